@@ -17,9 +17,12 @@ import { ImageApi } from "../../services/cli/src/images/image-api.ts";
 
 const readId = (file: string): string => (existsSync(file) ? readFileSync(file, "utf8").trim() : "");
 
+/** Images whose new pods fail like those of `bad`. */
+const failing = new Set<string>();
+
 /** The image `bad` fails for good. Any other has been ready for longer than `minReadySeconds`. */
 function podStatus({ spec: { containers } }: Pod): PodStatus {
-  const ready = containers.every(({ image }) => image !== "bad");
+  const ready = containers.every(({ image = "" }) => image !== "bad" && !failing.has(image));
   const since = "2020-01-01T00:00:00Z";
   const waiting = { reason: "CreateContainerError", message: "exec format error" };
   const state = ready ? { running: { startedAt: since } } : { waiting };
@@ -100,7 +103,7 @@ export async function startCluster({ hasControllers = true } = {}) {
     client.close();
     await server.stop();
   };
-  return { client, enter, stop };
+  return { client, enter, failing, stop };
 }
 
 /** Runs a command line without quotes, such as `tri get pods`. Returns its output, or throws it after a failure. */

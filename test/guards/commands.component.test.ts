@@ -24,9 +24,9 @@ import {
   podSpecOf,
 } from "@trireme/api";
 import { IMPORT_READ_ONLY, PART_OF_LABEL, VOLUME_ANNOTATIONS, VOLUME_NAMESPACE } from "@trireme/extensions";
+import { listMembers } from "@trireme/release";
 import { afterAll, beforeEach, describe, expect, it, onTestFinished } from "vitest";
 import { deleteTargets } from "../../services/cli/src/objects/delete.ts";
-import { listMembers } from "../../services/cli/src/project/prune.ts";
 import { run, startCluster } from "./cluster.ts";
 
 const { client, enter, stop } = await startCluster();
@@ -54,7 +54,7 @@ async function names(resource: Pick<Resource, "kind"> = PERSISTENTVOLUMECLAIMS):
 }
 
 async function mounted(): Promise<readonly string[]> {
-  return (await listMembers(client, project)).flatMap(({ object }) => claimsOf(podSpecOf(object)));
+  return (await listMembers(client, project)).flatMap((object) => claimsOf(podSpecOf(object)));
 }
 
 function apply(mounts: string, declared = "", flags = "", others = ""): Promise<string> {

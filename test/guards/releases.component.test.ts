@@ -22,6 +22,7 @@ import { STOPPED, WARM_UP_SECONDS } from "@trireme/extensions";
 import {
   WATCH_MANAGER,
   encodeVersion,
+  listMembers,
   listVersionSecrets,
   readRecord,
   releaseProgress,
@@ -30,9 +31,6 @@ import {
   writeVersion,
 } from "@trireme/release";
 import { afterAll, beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
-import { ImageApi } from "../../services/cli/src/images/image-api.ts";
-import { removeUnusedPins } from "../../services/cli/src/project/pins.ts";
-import { listMembers } from "../../services/cli/src/project/prune.ts";
 import { readFolders } from "../../services/cli/src/users/pod-security.ts";
 import { Members } from "../../services/controllers/src/workloads/project/members.ts";
 import { run, startCluster } from "./cluster.ts";
@@ -63,9 +61,7 @@ async function settled(): Promise<string> {
   const submitted = await projects().get(name);
   await expect.poll(async () => releaseProgress(submitted, await projects().get(name))).toBe("finished");
   const { phase, revisions = [] } = (await projects().get(name)).status!;
-  const images = (await listMembers(client, name)).flatMap(
-    ({ object }) => podSpecOf(object)?.containers[0]?.image ?? [],
-  );
+  const images = (await listMembers(client, name)).flatMap((object) => podSpecOf(object)?.containers[0]?.image ?? []);
   return [phase, revisions.map(({ outcome = "none" }) => outcome).join(" "), images.join(" ")].join("; ");
 }
 
@@ -129,8 +125,8 @@ describe("after a good release", () => {
     await up({ web: "v1", orphan: "slow" }, "--detach");
     writeFileSync("compose.yaml", "services: {web: {image: v1}}");
     await run("tri down -f .");
-    expect((await projects().get(name)).status?.phase).toBe("Suspended");
-    expect(await settled()).toBe("Suspended; good none; slow");
+    expect((await projects().get(name)).status?.phase).toBe("Removed");
+    expect(await settled()).toBe("Removed; good none; slow");
     expect(await listVersionSecrets(store())).toHaveLength(2);
   });
 
@@ -142,7 +138,7 @@ describe("after a good release", () => {
     await expect.poll(async () => (await deployments().get("web")).metadata.deletionTimestamp).toBeDefined();
     await submit(await versionWith("v2"));
     await hold([]);
-    expect(await down).toContain("applied again while it was removed");
+    expect(await down).toContain("has superseded this one");
     expect(await listVersionSecrets(store())).toHaveLength(2);
   });
 });
@@ -292,13 +288,14 @@ it("a workload that the controller deletes outlasts its pods", async () => {
   expect((await deployments().get("web")).metadata.deletionTimestamp).toBeDefined();
 });
 
-it("removes only the pinned images that no revision uses", async () => {
+it("removes only the pinned images that no revision uses, also after --detach", async () => {
   await up({ web: "v1" });
-  await up({ web: "v2" });
-  // An agent would remove them.
-  const remove = vi.spyOn(ImageApi.prototype, "remove").mockResolvedValue();
-  onTestFinished(() => remove.mockRestore());
-  await removeUnusedPins(client, name, ["v0", "v1", "v2"]);
+  // An agent would have pinned them.
+  const list = vi.spyOn(Members.prototype, "pins").mockResolvedValue(["v0", "v1", "v2"]);
+  const remove = vi.spyOn(Members.prototype, "removePin").mockResolvedValue();
+  onTestFinished(() => [list, remove].forEach((spy) => spy.mockRestore()));
+  await up({ web: "v2" }, "--detach");
+  await settled();
   expect(remove.mock.calls).toEqual([["v0"]]);
 });
 
@@ -309,7 +306,8 @@ it("a folder stays writable for the rollback of a release that mounts it read-on
   await mount("v1", "rw");
   await expect(mount("bad", "ro")).rejects.toThrow("was rolled back");
   expect(await mode()).toBe(false);
-  await mount("v1", "ro");
+  await up({ web: 'v1, volumes: ["./data:/data:ro"]' }, "--detach");
+  await settled();
   expect(await mode()).toBe(true);
 });
 

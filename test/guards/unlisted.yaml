@@ -38,13 +38,11 @@ Pods with their temporary volumes, and other objects without data:
   - libs/controller/src/drain.ts
   - libs/extensions/src/notifications/channels.ts
   - services/cli/src/commands/team/notify.ts
-  - services/ui/src/pages/notifications/channels.tsx
   - libs/release/src/stop.ts
-  - services/ui/src/api/stop.ts
   - services/apiserver/src/bootstrap/*.ts
   - services/apiserver/src/trust/{certificates/request-signer,join/server-list}.ts
   - services/cli/src/{access/tokens,commands/deploy/run*,users/accounts,volumes/copy-pod}.ts
-  - services/cli/src/{access/remove,project/stop,recovery/cluster}.ts
+  - services/cli/src/{access/remove,recovery/cluster}.ts
   - services/controllers/src/cluster/{node/controller,serviceaccount/token-controller}.ts
   - services/controllers/src/{network/**/*,storage/backup/controller}.ts
   - services/controllers/src/workloads/{{cronjob,deployment,job}/controller,pod-controller,revisions}.ts

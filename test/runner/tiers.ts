@@ -63,6 +63,7 @@ const SLOW_COMPONENTS = [
   "test/faults/aborted-requests",
   "test/guards/commands",
   "test/guards/releases",
+  "test/guards/revisions",
   "test/guards/tenants",
   "test/guards/undo",
   "test/runner/main",

@@ -138,8 +138,6 @@ export const FILES_CHECKSUM = annotation("trireme.dev/files-checksum", ["Pod", .
 export const VERSION_OF = annotation("trireme.dev/version-of", FILES, "client", "name");
 /** Marks the Secrets that `tri secret set` writes. */
 export const SECRET_LABEL = label("trireme.dev/secret", "Secret", "client", "boolean");
-/** Changes with the secrets of `tri secret set` that the pod uses. It is not derived from their values. */
-export const SECRET_VERSIONS = annotation("trireme.dev/secret-versions", "Pod", "client", "checksum");
 /** The seconds for which a ready pod receives no traffic, as long as a pod of an earlier release serves. */
 export const WARM_UP_SECONDS = annotation("trireme.dev/warm-up-seconds", "Pod", "client", "integer");
 /** The seconds that the pod's health checks allow for its start. */

@@ -68,6 +68,7 @@ export {
   podSecurityPolicy,
 } from "./pod-security/policy.ts";
 export * from "./pod-template.ts";
+export type * from "./port.ts";
 export * from "./rollouts.ts";
 export { type CronSchedule, parseCronSchedule } from "./schedule/cron.ts";
 export { nextStart, passedStarts } from "./schedule/next-start.ts";

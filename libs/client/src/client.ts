@@ -122,8 +122,15 @@ function clientOn(
 }
 
 /** Sends a request and parses the JSON response. Throws if the status is 400 or above. */
-async function requestJson(client: ApiClient, method: string, path: string, request?: RawOptions): Promise<unknown> {
+async function requestJson(
+  client: ApiClient,
+  method: string,
+  path: string,
+  request?: RawOptions,
+  onWarnings?: PatchOptions["onWarnings"],
+): Promise<unknown> {
   const response = await client.raw(method, path, request);
+  onWarnings?.([response.headers["warning"] ?? []].flat().join());
   if (response.status >= 400) throw errorFromResponse(response.status, response.body);
   try {
     return response.body.length === 0 ? undefined : parseJson(response.body.toString("utf8"));
@@ -177,9 +184,16 @@ function createResourceClient<T extends ApiObject>(
     update: async (object) => (await json("PUT", pathOfObject(object), { body: object })) as T,
     updateStatus: async (object) => (await json("PUT", pathOfObject(object, "status"), { body: object })) as T,
     async patch(name: string, options: PatchOptions): Promise<T> {
-      const query = queryString({ fieldManager: options.fieldManager, force: options.force });
-      const headers = { "content-type": PATCH_TYPES[options.type] };
-      return (await json("PATCH", pathOf(name, options.subresource) + query, { body: options.body, headers })) as T;
+      const { body, fieldManager, force, fieldValidation } = options;
+      const query = queryString({ fieldManager, force, fieldValidation, dryRun: options.dryRun ? "All" : undefined });
+      const request = { body, headers: { "content-type": PATCH_TYPES[options.type] } };
+      return (await requestJson(
+        client,
+        "PATCH",
+        pathOf(name, options.subresource) + query,
+        request,
+        options.onWarnings,
+      )) as T;
     },
     async delete(name: string, options: DeleteOptions = {}): Promise<unknown> {
       const body = { apiVersion: "v1", kind: "DeleteOptions", ...options };

@@ -4,7 +4,7 @@ import { PROJECTS, type Project, SECRETS, type Secret } from "@trireme/api";
 import type { ProjectStore } from "@trireme/release";
 import type { ApiClient } from "./types.ts";
 
-/** Returns the port through which libs/release reads and writes a project. */
+/** Returns the store of a project with a synchronous codec, which keeps a simulation deterministic. */
 export function projectStore(client: ApiClient, name: string): ProjectStore {
   return {
     name,

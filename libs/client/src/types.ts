@@ -66,6 +66,10 @@ export interface PatchOptions {
   readonly subresource?: string;
   readonly fieldManager?: string;
   readonly force?: boolean;
+  readonly fieldValidation?: "Strict";
+  readonly dryRun?: boolean;
+  /** Receives the `Warning` headers of the response, joined with commas. */
+  readonly onWarnings?: (headers: string) => void;
 }
 
 export interface DeleteOptions {

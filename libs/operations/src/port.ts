@@ -1,20 +1,6 @@
-import type { KubeObject, Resource } from "@trireme/api";
 import { type ErrorCode, type ErrorReason, ProblemError } from "@trireme/base";
 
-/** Requests with the caller's credentials. They reject with a TriremeError. */
-export interface Api {
-  resource<T extends KubeObject>(resource: ResourceName, namespace?: string): ResourceApi<T>;
-}
-
-export type ResourceName = Pick<Resource, "group" | "version" | "resource" | "namespaced">;
-
-export interface ResourceApi<T> {
-  get(name: string): Promise<T>;
-  list(options?: { labelSelector?: string; fieldSelector?: string }): Promise<{ readonly items: readonly T[] }>;
-  create(object: T): Promise<T>;
-  patch(name: string, patch: { type: "merge"; body: unknown }): Promise<T>;
-  delete(name: string, options?: { gracePeriodSeconds: number }): Promise<unknown>;
-}
+export type { Api, ResourceApi } from "@trireme/api";
 
 /** Receives lines that may contain a tenant's text. A warning starts with `warning: `. */
 export type Print = (line: string) => void;

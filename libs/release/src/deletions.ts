@@ -7,10 +7,13 @@ import {
   type Service,
   podSpecOf,
 } from "@trireme/api";
-import { type Member, type ProjectVersion, orphansOf } from "@trireme/compose";
+import { type Member, type ProjectVersion, isConverted, orphansOf, usedBy } from "@trireme/compose";
+import { VOLUME_ANNOTATIONS } from "@trireme/extensions";
 import { ownerOf, selectedObjects, serviceNames } from "./selection.ts";
 
 export const asMember = (object: KubeObject): Member => ({ resource: { kind: object.kind ?? "" }, object });
+
+export const isClaim = ({ kind }: KubeObject): boolean => kind === "PersistentVolumeClaim";
 
 /** Returns the members that have left a version. They include claims, whose deletion needs a request of its own. */
 export function leavingMembers(
@@ -29,8 +32,26 @@ export function leavingMembers(
   return orphans.flatMap(({ object }) => (isPartial && ownerOf(object) === undefined ? [] : object));
 }
 
-/** Whether `leaving` must be deleted before `arriving` is applied. Otherwise it stays until the release succeeds. */
-export function conflicts(leaving: KubeObject, arriving: KubeObject): boolean {
+/**
+ * Returns the members that `spec.remove` deletes, and the anonymous volumes that it keeps. As in Docker, those are not
+ * mounted again.
+ */
+export function removalOf(members: readonly KubeObject[], { skipServices = [], deleteVolumes = [] }: ProjectSpec) {
+  const spared = usedBy(members, (name) => skipServices.includes(name));
+  const { removed = [], kept = [] } = Object.groupBy(
+    members.filter((one) => !spared.includes(one)),
+    (object) =>
+      (isClaim(object) ? deleteVolumes.includes(object.metadata.uid!) : isConverted({ object })) ? "removed" : "kept",
+  );
+  const sourceOf = ({ metadata }: KubeObject): string => metadata.annotations?.[VOLUME_ANNOTATIONS.source] ?? "";
+  return { removed, anonymous: kept.filter((one) => isClaim(one) && sourceOf(one).startsWith("anonymous:")) };
+}
+
+/**
+ * Whether `leaving` must be deleted before `arriving`, one of `all`, is applied. Otherwise it stays until the release
+ * succeeds.
+ */
+export function conflicts(leaving: KubeObject, arriving: KubeObject, all: readonly KubeObject[] = []): boolean {
   // A removed service keeps its NetworkPolicy until its pods have stopped.
   if (leaving.kind === "NetworkPolicy") return ownerOf(leaving) === undefined || ownerOf(leaving) === ownerOf(arriving);
   if (leaving.kind === "HorizontalPodAutoscaler") return true;
@@ -41,6 +62,7 @@ export function conflicts(leaving: KubeObject, arriving: KubeObject): boolean {
   if (next === undefined) return false;
   // If a service changes its kind, the old and new workloads may overlap only with the order `start-first`.
   if (leaving.metadata.name === arriving.metadata.name) return !startsFirst(arriving);
+  if (all.some((one) => podSpecOf(one) && one.metadata.name === leaving.metadata.name)) return false;
   // A renamed database must stop before its successor opens the same volume.
   const stores = new Set(writtenBy(next));
   return writtenBy(old).some((store) => stores.has(store));
@@ -53,7 +75,7 @@ function isEntrance(object: KubeObject): boolean {
   return type !== "ClusterIP" || externalIPs.length > 0;
 }
 
-function usesNode(pod: PodSpec | undefined): boolean {
+export function usesNode(pod: PodSpec | undefined): boolean {
   const ports = (pod?.containers ?? []).flatMap((container) => container.ports ?? []);
   return pod?.hostNetwork === true || ports.some(({ hostPort }) => hostPort !== undefined);
 }

@@ -1,6 +1,13 @@
 import { type Deployment, type KubeObject, type Project, podTemplateOf } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
-import { type Edit, type StoredSecret, convert, loadProject, settingsOf, withEdit } from "@trireme/compose";
+import {
+  type Edit,
+  type StoredSecret,
+  convert,
+  loadProject,
+  settingsOf,
+  withEdit as editVersion,
+} from "@trireme/compose";
 import { COMPOSE_MANAGER, CONFIG_CHECKSUM } from "@trireme/extensions";
 import { expect, it } from "vitest";
 import { editRequest } from "./edit.ts";
@@ -11,7 +18,7 @@ import { submitRelease } from "./submit.ts";
 import { recordedChanges, summarize } from "./summary.ts";
 import { WEB_CODEC } from "./web-codec.ts";
 
-const stored = (version: string): StoredSecret[] => [{ name: "db-key", managed: { keys: ["DB_KEY"], version } }];
+const stored = (value: string): StoredSecret[] => [{ name: "db-key", data: { DB_KEY: btoa(value) } }];
 
 function converted(services: object, secrets = stored("1")): KubeObject[] {
   const text = JSON.stringify({ services });
@@ -26,6 +33,8 @@ function converted(services: object, secrets = stored("1")): KubeObject[] {
   return objects.filter(({ kind }) => kind !== "Namespace");
 }
 
+const withEdit = (objects: KubeObject[], edit: Edit, secrets: StoredSecret[]) =>
+  editVersion({ objects }, edit, secrets);
 const web = (more: object) => ({ web: { image: "shop", ports: ["80"], restart: "always", ...more } });
 const variable = (name: string, value?: string): Edit => ({
   type: "variable",
@@ -104,6 +113,9 @@ it("restarts the users of a stored secret as the next apply would", () => {
   const services = { ...web({ environment: { A: "${DB_KEY}" } }), other: { image: "o" } };
   const edited = withEdit(converted(services), { type: "secret", name: "DB_KEY" }, stored("2"));
   expect(edited).toEqual(converted(services, stored("2")));
+  expect(recordedChanges(plan(converted(services), edited))).toEqual([
+    "web: secret DB_KEY changed, by `tri secret set`",
+  ]);
 });
 
 it("routes a host to a port that the Service lacks", () => {
@@ -187,12 +199,13 @@ it("applies only the edited service and its dependencies, and requests only the 
 it("deletes the Ingress of the last host, and nothing else", () => {
   const request = editRequest(deployed(), { type: "host", host: "web.example.com" }, []);
   const dryRuns = selectedObjects(request.version.objects, ["other"]).map((object) => ({
-    verb: "keep" as const,
+    result: "unchanged" as const,
     object: object as Deployment,
-    current: object,
+    before: object,
+    after: object,
   }));
-  const { writes, cautions } = planOf(request, dryRuns);
-  expect([writes.filter(({ verb }) => verb === "delete").map(({ object }) => idOf(object)), cautions]).toEqual([
+  const { changes, cautions } = planOf(request, dryRuns);
+  expect([changes.filter(({ result }) => result === "deleted").map(({ object }) => idOf(object)), cautions]).toEqual([
     ["Ingress/web"],
     [],
   ]);

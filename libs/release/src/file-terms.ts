@@ -1,5 +1,5 @@
 /** The terms of a compose file for objects and their fields. The first page of the web interface loads this module. */
-import { DEPENDS_ON, HEALTH_PROBE, SECRET_VERSIONS } from "@trireme/api";
+import { DEPENDS_ON, HEALTH_PROBE } from "@trireme/api";
 
 const NOUNS: Readonly<Record<string, string>> = { PersistentVolumeClaim: "volume" };
 
@@ -31,7 +31,6 @@ export const KEYS: Readonly<Record<string, string>> = {
   annotations: "labels",
   [DEPENDS_ON]: "depends_on",
   [HEALTH_PROBE]: "x-trireme.site_check",
-  [SECRET_VERSIONS]: "secrets of `tri secret set`",
 };
 
 /** Returns the key of a compose file that sets a field, given its path such as `spec.template.spec.dnsConfig`. */

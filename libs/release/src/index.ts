@@ -1,8 +1,8 @@
 /**
- * The parts of a release that the project controller and its clients share. Pure: requests go through a
- * {@link ProjectStore}.
+ * The parts of a release that the project controller and its clients share. Pure: requests go through the
+ * port `Api` of libs/api.
  *
- * A client converts its files to a version, calls {@link submitRelease}, and passes each later state of the Project to
+ * A client converts its files to a version, shows the result of {@link planRelease}, calls {@link submitRelease}, and passes each later state of the Project to
  * {@link releaseProgress}. It writes no workload itself.
  */
 export * from "./deletions.ts";
@@ -10,7 +10,9 @@ export * from "./edit.ts";
 export { keyOfField, subjectOf } from "./file-terms.ts";
 export * from "./origins.ts";
 export * from "./overrides.ts";
+export * from "./pins.ts";
 export * from "./plan.ts";
+export * from "./planner.ts";
 export * from "./revisions.ts";
 export * from "./rollback-data.ts";
 export * from "./secrets.ts";

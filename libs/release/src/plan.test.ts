@@ -32,7 +32,7 @@ function planned(text: string, deployed = NOTHING, removeOrphans = false): Plan 
   const request = fileRequest(deployed, file, { pins: new Map(), report: "", spec });
   return planOf(
     request,
-    file.objects.map((object) => ({ verb: "update", object })),
+    file.objects.map((object) => ({ result: "configured", object, after: object })),
   );
 }
 
@@ -46,8 +46,8 @@ function running(text: string, claimAnnotations = {}): Deployed {
   return { ...NOTHING, members, claims, revisions };
 }
 
-const deleted = ({ writes }: Plan): string[] =>
-  writes.flatMap(({ verb, object }) => (verb === "delete" ? object.metadata.name : []));
+const deleted = ({ changes }: Plan): string[] =>
+  changes.flatMap(({ result, object }) => (result === "deleted" ? object.metadata.name : []));
 
 it("keeps a service that the file does not name, also in the version", () => {
   const plan = planned(WEB, running(WITH_DB));
@@ -87,7 +87,9 @@ it.each([
 
 it("stops for a port conflict, and only shows other warnings", () => {
   const object = { kind: "Service", metadata: { name: "web" } };
-  const plan = planOf(planned(WEB), [{ verb: "create", object, warnings: [`${PORT_CONFLICT}80 is taken`, "other"] }]);
+  const plan = planOf(planned(WEB), [
+    { result: "created", object, warnings: [`${PORT_CONFLICT}80 is taken`, "other"] },
+  ]);
   expect(plan.obstacles).toEqual(["Service/web: 80 is taken; publish another port"]);
   expect(plan.cautions).toEqual(["Service/web: other"]);
 });
@@ -95,7 +97,7 @@ it("stops for a port conflict, and only shows other warnings", () => {
 it("detects a plan that is out of date", () => {
   const plan = planned(WEB, NOTHING, true);
   const project = { metadata: { name: "shop", generation: 1 }, spec: {} };
-  expect(obstaclesSince(plan, { ...plan, writes: plan.writes.slice(1) })).toEqual([]);
+  expect(obstaclesSince(plan, { ...plan, changes: plan.changes.slice(1) })).toEqual([]);
   expect(obstaclesSince(plan, planned(WEB, running(WITH_DB), true))).toHaveLength(1);
   expect(obstaclesSince(plan, planned(WEB.replace("nginx", "nginx:2")))).toHaveLength(1);
   expect(obstaclesSince(plan, planned(WEB, { ...NOTHING, project }))).toHaveLength(1);

@@ -1,4 +1,4 @@
-/** The preview of a release, for a client without files of its own. The controller decides again. */
+/** The requests for a release, and their preview. Pure; `planner.ts` sends the dry runs. */
 import {
   type KubeObject,
   type PersistentVolumeClaim,
@@ -9,14 +9,21 @@ import {
   podSpecOf,
 } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
-import { type Conversion, type Pin, type ProjectVersion, type ServiceImage, isVolume } from "@trireme/compose";
+import {
+  type Conversion,
+  type Pin,
+  type ProjectVersion,
+  type ServiceImage,
+  isAmong,
+  isExternalVolume,
+} from "@trireme/compose";
 import { IMPORT_READ_ONLY, IMPORT_STATE, PORT_CONFLICT, ingressHostsOf } from "@trireme/extensions";
-import { asMember, leavingMembers, writtenBy } from "./deletions.ts";
-import { isSameVersion } from "./revisions.ts";
+import { asMember, isClaim, leavingMembers, writtenBy } from "./deletions.ts";
+import { commitOf, isSameVersion } from "./revisions.ts";
 import { rollbackProblems, withCurrentClasses } from "./rollback-data.ts";
 import { idOf, serviceNames, versionOf, withoutSkipped } from "./selection.ts";
 import type { ProjectRecord } from "./store.ts";
-import { type Difference, type ObjectChange, summarize } from "./summary.ts";
+import { type Difference, type ObjectChange, recordedChanges, summarize } from "./summary.ts";
 import { undeclaredConflict, undeclaredServices } from "./undeclared.ts";
 
 /** What a cluster holds of a project. */
@@ -35,24 +42,24 @@ export interface ReleaseRequest {
   readonly problems: readonly ProjectProblem[];
   /** Undefined for a rollback or an edit. */
   readonly conversion?: Conversion;
+  /** The manifests that are applied beside the release. They may take over members. */
+  readonly manifests?: readonly KubeObject[];
+  /** Whether to delete the volumes that have left the version. */
+  readonly deletesVolumes?: boolean | undefined;
 }
 
-export interface Write {
-  /** `replace` deletes the object and creates it again. */
-  readonly verb: "create" | "update" | "replace" | "delete" | "keep";
-  /** The object to send, or the one to delete. */
-  readonly object: KubeObject;
-  readonly current?: KubeObject | undefined;
-  /** The result of the dry run, if there was one. */
-  readonly desired?: KubeObject | undefined;
+export interface Change extends ObjectChange {
+  /** Those of the dry run. */
   readonly warnings?: readonly string[];
-  /** Why the server would reject the object or its pods. */
-  readonly rejection?: string | undefined;
+  /** Why the server would reject the object. */
+  readonly rejection?: TriremeError;
 }
 
 export interface Plan extends ReleaseRequest {
-  readonly writes: readonly Write[];
-  /** The writes in the terms of a compose file. */
+  readonly changes: readonly Change[];
+  /** The names of the claims that have left the version, and are kept. */
+  readonly unusedVolumes: readonly string[];
+  /** The changes in the terms of a compose file. */
   readonly differences: readonly Difference[];
   /** The reasons why the release must not be requested. */
   readonly obstacles: readonly string[];
@@ -86,6 +93,7 @@ export function fileRequest(
     ...recorded,
   };
   const conflict = spec.removeOrphans ? undefined : undeclaredConflict(deployed.members.map(asMember), conversion);
+  // Only the caller's own file may request a host. The skipped services come from the history.
   const hosts = ingressHostsOf(conversion.objects);
   return { deployed, conversion, version, spec: { ...spec, hosts }, problems: conflict ? [conflict] : [] };
 }
@@ -96,20 +104,25 @@ export function rollbackRequest(deployed: Deployed, revision: number): ReleaseRe
   const found = revisions.find((one) => one.revision === revision);
   if (!found) throw new TriremeError("NotFound", [`revision ${revision} is not available`, ...warnings].join("\n"));
   const version = withCurrentClasses(found.version, revisions.at(-1)!.version);
-  const spec = { cause: `rollback to ${revision}`, removeOrphans: true };
+  const spec = { cause: `rollback to ${revision}`, removeOrphans: true, ...commitOf(found) };
   return { deployed, version, spec, problems: rollbackProblems(members, { revision, version }) };
 }
 
+export const createsNamespace = (changes: readonly Change[]): boolean =>
+  changes.some(({ object, result }) => object.kind === "Namespace" && result === "created");
+
 /** `dryRuns` has an item for each object that the request applies. */
-export function planOf(request: ReleaseRequest, dryRuns: readonly Write[]): Plan {
-  const { conversion, deployed, spec, version } = request;
-  const isClaim = (object: KubeObject): boolean => isVolume(asMember(object));
+export function planOf(request: ReleaseRequest, dryRuns: readonly Change[]): Plan {
+  const { conversion, deployed, manifests = [], spec, version } = request;
   const claimNames = (objects: KubeObject[]): string[] => objects.filter(isClaim).map(({ metadata }) => metadata.name);
-  const leaving = leavingMembers(deployed.members, version, spec);
-  const deletions = leaving.flatMap((object): Write[] =>
-    isClaim(object) ? [] : [{ verb: "delete", object, current: object }],
+  const leaving = leavingMembers(deployed.members, version, spec).filter(
+    (one) => !isAmong(asMember(one), manifests) && !isExternalVolume(asMember(one), manifests),
   );
-  const created = dryRuns.flatMap(({ verb, object }) => (verb === "create" && conversion ? object : []));
+  const unused = request.deletesVolumes ? [] : leaving.filter(isClaim);
+  const deletions = leaving.flatMap((object): Change[] =>
+    unused.includes(object) ? [] : [{ result: "deleted", object, before: object }],
+  );
+  const created = dryRuns.flatMap(({ result, object }) => (result === "created" && conversion ? object : []));
   const removed = serviceNames(leaving).filter((name) => !serviceNames(version.objects).includes(name));
   const sentence = (start: string, names: readonly string[], end: string): string[] =>
     names.length === 0 ? [] : [`${start}: ${names.join(", ")}. ${end}`];
@@ -122,7 +135,7 @@ export function planOf(request: ReleaseRequest, dryRuns: readonly Write[]): Plan
     ),
     ...sentence("Not in this file", (conversion && spec.skipServices) ?? [], "These services are kept."),
     ...sentence("Not in this version", removed, "These services are deleted."),
-    ...sentence("Unused volumes", claimNames(leaving), "They are kept; `tri apply --volumes` deletes them."),
+    ...sentence("Unused volumes", claimNames(unused), "They are kept; `tri apply --volumes` deletes them."),
     ...sentence(
       "New volumes",
       claimNames(created),
@@ -134,30 +147,31 @@ export function planOf(request: ReleaseRequest, dryRuns: readonly Write[]): Plan
     ...importObstacles(deployed, dryRuns),
     ...dryRuns.flatMap(refusals),
   ];
-  const writes = [...dryRuns, ...deletions];
-  // Old pods mount versions of files that no write names.
-  const others = deployed.members.filter((one) => !writes.some(({ object }) => idOf(object) === idOf(one)));
+  const changes = [...deletions, ...dryRuns];
+  // Old pods mount versions of files that no change names.
+  const others = deployed.members.filter((one) => !changes.some(({ object }) => idOf(object) === idOf(one)));
   const differences = summarize(
-    writes.map(changeOf),
+    changes,
     others.filter(({ kind }) => kind === "ConfigMap" || kind === "Secret"),
   );
-  return { ...request, writes, differences, obstacles, cautions: [...new Set(cautions)] };
+  const unusedVolumes = claimNames(unused);
+  return { ...request, changes, unusedVolumes, differences, obstacles, cautions: [...new Set(cautions)] };
 }
 
-const RESULTS = {
-  create: "created",
-  update: "configured",
-  replace: "replaced",
-  delete: "deleted",
-  keep: "unchanged",
-} as const;
-
-function changeOf({ verb, object, current, desired = object }: Write): ObjectChange {
-  return { object, result: RESULTS[verb], before: current, after: verb === "delete" ? undefined : desired };
+/** Returns the spec that requests the release of a plan. `id` must be random. */
+export function specOf({ changes, deployed, differences, spec }: Plan, id: string) {
+  const claims = changes.filter(({ object, result }) => result === "deleted" && isClaim(object));
+  return {
+    origins: deployed.project?.spec.origins ?? [],
+    ...spec,
+    requestID: `tri-${id}`,
+    changes: recordedChanges(differences),
+    deleteVolumes: claims.map(({ object }) => object.metadata.uid!),
+  };
 }
 
-function importObstacles({ claims }: Deployed, writes: readonly Write[]): string[] {
-  const pods = writes.flatMap(({ object }) => podSpecOf(object) ?? []);
+function importObstacles({ claims }: Deployed, changes: readonly Change[]): string[] {
+  const pods = changes.flatMap(({ object }) => podSpecOf(object) ?? []);
   return claims.flatMap(({ metadata: { name, annotations = {} } }) => {
     if (!pods.flatMap(claimsOf).includes(name)) return [];
     if (["pending", "switching"].includes(annotations[IMPORT_STATE] ?? "")) {
@@ -169,16 +183,18 @@ function importObstacles({ claims }: Deployed, writes: readonly Write[]): string
   });
 }
 
-function refusals({ object, rejection, warnings = [] }: Write): string[] {
+function refusals({ object, rejection, warnings = [] }: Change): string[] {
   const ports = warnings.flatMap((text) => (text.startsWith(PORT_CONFLICT) ? text.slice(PORT_CONFLICT.length) : []));
   const fix = object.kind === "Ingress" ? "an Ingress needs ports 80 and 443" : "publish another port";
-  return [rejection ?? [], ports.map((text) => `${text}; ${fix}`)].flat().map((text) => `${idOf(object)}: ${text}`);
+  return [rejection?.message ?? [], ports.map((text) => `${text}; ${fix}`)]
+    .flat()
+    .map((text) => `${idOf(object)}: ${text}`);
 }
 
 /** Returns the obstacles of `fresh`, or one if it differs from `reviewed` in more than creating the namespace. */
 export function obstaclesSince(reviewed: Plan, fresh: Plan): readonly string[] {
-  const stepsOf = ({ writes }: Plan): string[] =>
-    writes.flatMap(({ verb, object }) => (object.kind === "Namespace" ? [] : `${verb} ${idOf(object)}`));
+  const stepsOf = ({ changes }: Plan): string[] =>
+    changes.flatMap(({ result, object }) => (object.kind === "Namespace" ? [] : `${result} ${idOf(object)}`));
   const isSame =
     isSameVersion(reviewed.version, fresh.version) &&
     reviewed.deployed.project?.metadata.generation === fresh.deployed.project?.metadata.generation &&

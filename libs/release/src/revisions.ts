@@ -1,6 +1,7 @@
 import { type KubeObject, type ProjectRevision, jsonEqual } from "@trireme/api";
 import { parseJson } from "@trireme/base";
 import type { ProjectVersion } from "@trireme/compose";
+import { VERSION_OF, VOLUME_ANNOTATIONS } from "@trireme/extensions";
 import { idOf, ownerOf } from "./selection.ts";
 
 /** An entry of a project's history, with its content. */
@@ -10,6 +11,7 @@ export interface Revision extends ProjectRevision {
 
 /** The default `revisionHistoryLimit` of Kubernetes. */
 export const MAX_REVISIONS = 10;
+const MAX_NAMED = 10;
 
 /** Returns a version as it is read back. The Namespace is not part of a release. */
 export function storedForm(version: ProjectVersion): ProjectVersion {
@@ -37,7 +39,9 @@ export function changedNames(a: ProjectVersion, b: ProjectVersion): string[] {
     const others = new Map(other.objects.map((object) => [idOf(object), object]));
     return one.objects.filter((object) => !jsonEqual(others.get(idOf(object)), object));
   };
-  const names = [...onlyIn(a, b), ...onlyIn(b, a)].map((object) => ownerOf(object) ?? object.metadata.name);
+  const names = [...onlyIn(a, b), ...onlyIn(b, a)].map(
+    (object) => ownerOf(object) ?? object.metadata.annotations?.[VERSION_OF] ?? object.metadata.name,
+  );
   return [...new Set(names)].toSorted();
 }
 
@@ -68,4 +72,17 @@ export function desiredState(object: KubeObject): KubeObject {
   Reflect.deleteProperty(copy, "status");
   for (const field of SERVER_METADATA) Reflect.deleteProperty(copy.metadata, field);
   return copy;
+}
+
+/** Returns the field for a request that is derived from a revision. */
+export const commitOf = ({ commit }: Pick<ProjectRevision, "commit">) => (commit ? { commit } : {});
+
+/** Describes what a return to a version leaves as it is now: volumes, and the paths that it mounts from a machine. */
+export function unrestored({ objects }: ProjectVersion): string {
+  const paths = objects.flatMap(({ metadata }) => metadata.annotations?.[VOLUME_ANNOTATIONS.folder] ?? []);
+  const shown = [
+    ...paths.slice(0, MAX_NAMED).map((path) => path.slice(-200)),
+    ...(paths.length > MAX_NAMED ? ["and more"] : []),
+  ];
+  return `volumes keep their content${paths.length > 0 ? `, and so do these mounts of the machine: ${shown.join(", ")}` : ""}`;
 }

@@ -17,7 +17,7 @@ it("keeps the other secrets of a Secret", () => {
 });
 
 it("finds the pod that uses a secret", () => {
-  const env = [{ name: "A", valueFrom: { secretKeyRef: { name: "db-key", key: "DB_KEY" } } }];
+  const env = [{ name: "A", valueFrom: { secretKeyRef: { name: "db-key-0123abcd", key: "DB_KEY" } } }];
   const pod: Pod = { metadata: { name: "web", namespace: "shop" }, spec: { containers: [{ name: "web", env }] } };
   const users = ["db-key", "other"].map((name) => secretUser([pod], { metadata: { name, namespace: "shop" } }));
   expect(users).toEqual([pod, undefined]);

@@ -25,10 +25,11 @@ export function secretsIn(managed: readonly Secret[]): { name: string; changed: 
   });
 }
 
-/** Returns a pod that could not start again without a Secret. */
+/** Returns a pod that uses a Secret, or a version of it. */
 export function secretUser(pods: readonly Pod[], { metadata: { namespace = "", name } }: Secret): Pod | undefined {
   const key = referenceKey("secrets", namespace, name);
-  return pods.find((pod) => !pod.metadata.deletionTimestamp && referencesOf(pod).has(key));
+  const isOfSecret = (other: string): boolean => other === key || other.replace(/-[\da-f]{8}$/, "") === key;
+  return pods.find((pod) => !pod.metadata.deletionTimestamp && [...referencesOf(pod)].some(isOfSecret));
 }
 
 /** Returns the merge patch that removes a secret, or undefined if it is the last one, whose Secret is deleted. */

@@ -1,32 +1,50 @@
-import type { KubeObject, Pod } from "@trireme/api";
+import type { Api, KubeObject, Pod } from "@trireme/api";
 import { DEPENDS_ON, ON_SUCCESS, STOPPED } from "@trireme/extensions";
 import { expect, it } from "vitest";
-import { type WorkloadClient, delaysStop, restartEnded, startWorkloads, stopWorkloads } from "./stop.ts";
+import { delaysStop, restartEnded, startWorkloads, stopWorkloads } from "./stop.ts";
 
 function workload(name: string, { needs = "", isStopped = false, kind = "Deployment" } = {}) {
   const annotations = needs ? { [DEPENDS_ON]: `${needs}=started` } : {};
-  const spec = { replicas: isStopped ? 0 : 1, template: { metadata: { annotations }, spec: { containers: [] } } };
+  const spec = {
+    replicas: isStopped ? 0 : 1,
+    selector: { matchLabels: { app: name } },
+    template: { metadata: { annotations }, spec: { containers: [] } },
+  };
   const metadata = { name, namespace: "shop", annotations: isStopped ? { [STOPPED]: "1" } : {} };
-  return { object: { kind, metadata, spec, status: { active: [{ name: `${name}-1` }] } } as KubeObject };
+  const apiVersion = kind === "CronJob" ? "batch/v1" : "apps/v1";
+  return { object: { apiVersion, kind, metadata, spec, status: { active: [{ name: `${name}-1` }] } } as KubeObject };
 }
 
-function recorder() {
+function recorder(pods: readonly Pod[] = []) {
   const calls: string[] = [];
-  const client: WorkloadClient<{ object: KubeObject }> = {
-    patch: async ({ object }) => (calls.push(`patch ${object.metadata.name}`), object),
-    listPods: async () => [],
-    delete: async (kind, _, name) => calls.push(`delete ${kind} ${name}`),
-    waitUntilStopped: async ({ object }) => void calls.push(await Promise.resolve(`ended ${object.metadata.name}`)),
-    report: () => {},
-  };
-  return { calls, client };
+  const resource = ({ resource: plural }: { resource: string }) => ({
+    patch: async (name: string) => (
+      calls.push(`patch ${name}`),
+      workload(name, { kind: plural === "cronjobs" ? "CronJob" : "Deployment" }).object
+    ),
+    list: async ({ labelSelector }: { labelSelector: string }) => (
+      calls.push(`list ${labelSelector}`),
+      { items: pods }
+    ),
+    delete: async (name: string) => calls.push(`delete ${plural} ${name}`),
+  });
+  return { calls, client: { resource } as unknown as Api };
 }
+
+const options = { sleep: async () => {} };
 
 it("stops a service once its dependents have ended, and the current run of a scheduled one", async () => {
   const { calls, client } = recorder();
-  await stopWorkloads(client, [workload("db"), workload("web", { needs: "db" })]);
-  await stopWorkloads(client, [workload("cron", { kind: "CronJob" })]);
-  expect(calls.join()).toBe("patch web,ended web,patch db,ended db,patch cron,delete Job cron-1,ended cron");
+  await stopWorkloads(client, [workload("db"), workload("web", { needs: "db" })], options);
+  await stopWorkloads(client, [workload("cron", { kind: "CronJob" })], options);
+  expect(calls.join()).toBe(
+    "patch web,list app=web,patch db,list app=db,patch cron,delete jobs cron-1,list job-name in (cron-1)",
+  );
+});
+
+it("names the pods that do not end", async () => {
+  const { client } = recorder([{ metadata: { name: "web-1", ownerReferences: [{ controller: true }] } } as Pod]);
+  await expect(stopWorkloads(client, [workload("web")], options)).rejects.toThrow("web-1 still running");
 });
 
 it("starts the dependencies of a service first, and no other", async () => {
@@ -40,14 +58,14 @@ it("starts the dependencies of a service first, and no other", async () => {
 });
 
 it("replaces the pods that have ended, and no running one", async () => {
-  const { calls, client } = recorder();
   const pod = (name: string, state: object): unknown => ({
     metadata: { name, annotations: { [`${ON_SUCCESS}c`]: "stop" }, ownerReferences: [{ controller: true }] },
     status: { containerStatuses: [{ name: "c", state }] },
   });
   const pods = [pod("running", { running: {} }), pod("ended", { terminated: { exitCode: 0 } })] as Pod[];
-  await restartEnded({ ...client, listPods: async () => pods }, "shop", ["web"]);
-  expect(calls).toEqual(["delete Pod ended"]);
+  const { calls, client } = recorder(pods);
+  await restartEnded(client, "shop", ["web"]);
+  expect(calls.slice(1)).toEqual(["delete pods ended"]);
 });
 
 it("waits only for the unfinished pods of a controller", () => {

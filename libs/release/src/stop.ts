@@ -1,24 +1,48 @@
 /** `tri stop` and `tri start`, for every client. Admission refuses a start that would give a volume a second writer. */
-import { type CronJob, type KubeObject, type Pod, controllerOf, podTemplateOf } from "@trireme/api";
+import {
+  type Api,
+  type CronJob,
+  type Deployment,
+  JOBS,
+  type KubeObject,
+  PODS,
+  type Pod,
+  type ResourceName,
+  controllerOf,
+  formatLabelSelector,
+  podTemplateOf,
+} from "@trireme/api";
+import { ProblemError, ignoring } from "@trireme/base";
 import { isConverted } from "@trireme/compose";
 import { DEPENDS_ON, NAME_LABEL, RESTARTS_WITH, isStopped, parseDependencies } from "@trireme/extensions";
 import { hasEnded, isFinished, startPatch, stopPatch } from "./overrides.ts";
+import { asApplied } from "./planner.ts";
+import { DEFAULT_TIMEOUT_MS } from "./verdict.ts";
 
 /** A workload, with what its client needs to address it. */
 interface Held {
   readonly object: KubeObject;
 }
 
-/** The requests of a stop or a start. */
-export interface WorkloadClient<T extends Held> {
-  /** Sends a merge patch, and returns the workload. */
-  patch(target: T, body: object): Promise<KubeObject>;
-  listPods(namespace: string, labelSelector: string): Promise<readonly Pod[]>;
-  /** Deletes an object and, in the background, its dependents. A missing one is no error. */
-  delete(kind: "Job" | "Pod", namespace: string, name: string): Promise<unknown>;
-  /** Resolves once no pod of the workload {@link delaysStop}. Rejects after a timeout. */
-  waitUntilStopped(target: T): Promise<void>;
-  report(line: string): void;
+type Report = (line: string) => void;
+
+interface StopOptions {
+  readonly sleep: (ms: number) => Promise<unknown>;
+  readonly report?: Report;
+  /** How long the pods of one workload may take to end. */
+  readonly timeoutMs?: number | undefined;
+}
+
+const POLL_MS = 250;
+
+function patch(api: Api, object: KubeObject, body: object | undefined): Promise<KubeObject> {
+  const { name, namespace } = object.metadata;
+  const workloads = api.resource<KubeObject>(asApplied(object).resource, namespace);
+  return body === undefined ? Promise.resolve(object) : workloads.patch(name, { type: "merge", body });
+}
+
+function remove(api: Api, resource: ResourceName, namespace: string | undefined, name: string): Promise<unknown> {
+  return ignoring("NotFound", api.resource(resource, namespace).delete(name, { propagationPolicy: "Background" }));
 }
 
 /** Whether a pod of a stopped workload has yet to end. */
@@ -66,29 +90,50 @@ export function withRestartedDependents<T extends Held>(targets: readonly T[], a
     .flat();
 }
 
-/** Stops workloads, each after the pods of its dependents have ended. */
-export async function stopWorkloads<T extends Held>(client: WorkloadClient<T>, targets: readonly T[]): Promise<void> {
+/** Stops workloads, each after the pods of its dependents have ended. Throws Timeout. */
+export async function stopWorkloads(api: Api, targets: readonly Held[], options: StopOptions): Promise<void> {
   for (const group of stopOrder(targets)) {
-    const stopping = group.map(async (target) => {
-      const body = stopPatch(target.object);
-      const { kind, metadata, status } = (body ? await client.patch(target, body) : target.object) as CronJob;
+    const stopping = group.map(async ({ object }) => {
+      const { kind, metadata, status } = (await patch(api, object, stopPatch(object))) as CronJob;
       // A suspended CronJob lets its current run continue.
-      for (const { name = "" } of (kind === "CronJob" && status?.active) || [])
-        await client.delete("Job", metadata.namespace ?? "", name);
-      await client.waitUntilStopped(target);
-      client.report(`${metadata.name}: ${isFinished(target.object) ? "has already ended" : "stopped"}`);
+      const runs = ((kind === "CronJob" && status?.active) || []).map(({ name = "" }) => name);
+      for (const name of runs) await remove(api, JOBS, metadata.namespace, name);
+      const selector =
+        runs.length > 0 ? `job-name in (${runs.join()})` : formatLabelSelector((object as Deployment).spec.selector);
+      if (selector !== "") await waitUntilStopped(api, object, selector, options);
+      options.report?.(`${metadata.name}: ${isFinished(object) ? "has already ended" : "stopped"}`);
     });
     await Promise.all(stopping);
   }
 }
 
+async function waitUntilStopped(
+  api: Api,
+  workload: KubeObject,
+  labelSelector: string,
+  options: StopOptions,
+): Promise<void> {
+  const { sleep, timeoutMs = DEFAULT_TIMEOUT_MS } = options;
+  const { name, namespace } = workload.metadata;
+  for (let waitedMs = 0; ; waitedMs += POLL_MS) {
+    const { items } = await api.resource<Pod>(PODS, namespace).list({ labelSelector });
+    const left = items.filter(delaysStop).map(({ metadata }) => metadata.name);
+    if (left.length === 0) return;
+    if (waitedMs >= timeoutMs) {
+      const fix = `see \`tri why ${name} -n ${namespace}\``;
+      const message = `${name} has not stopped yet: ${left.join(", ")} still running`;
+      throw new ProblemError("Timeout", [{ id: "not-ready", message, fix }], [message]);
+    }
+    await sleep(POLL_MS);
+  }
+}
+
 /** Starts the stopped workloads among `targets`. Returns all targets, dependencies first. */
-export async function startStopped<T extends Held>(client: WorkloadClient<T>, targets: readonly T[]): Promise<T[]> {
+export async function startStopped<T extends Held>(api: Api, targets: readonly T[], report?: Report): Promise<T[]> {
   const started = [];
   for (const target of stopOrder(targets).flat().toReversed()) {
-    const body = startPatch(target.object);
-    const object = body ? await client.patch(target, body) : target.object;
-    if (isStopped(target.object)) client.report(`${object.metadata.name}: started`);
+    const object = await patch(api, target.object, startPatch(target.object));
+    if (isStopped(target.object)) report?.(`${object.metadata.name}: started`);
     started.push({ ...target, object });
   }
   return started;
@@ -96,29 +141,28 @@ export async function startStopped<T extends Held>(client: WorkloadClient<T>, ta
 
 /** Starts `named` and their dependencies if stopped or ended. Returns `named` and the stopped dependencies. */
 export async function startWorkloads<T extends Held>(
-  client: WorkloadClient<T>,
+  api: Api,
   named: readonly T[],
   all: readonly T[],
+  report?: Report,
 ): Promise<T[]> {
   const needed = withDependencies(named, all);
   for (const { metadata } of needed.filter(isConverted).map(({ object }) => object))
-    await restartEnded(client, metadata.namespace ?? "", [metadata.name]);
+    await restartEnded(api, metadata.namespace ?? "", [metadata.name], report);
   return startStopped(
-    client,
+    api,
     needed.filter(({ object }, i) => i < named.length || isStopped(object)),
+    report,
   );
 }
 
 /** Replaces the pods of services that have ended, as `docker compose up` and `start` start them again. */
-export async function restartEnded<T extends Held>(
-  client: WorkloadClient<T>,
-  project: string,
-  services: readonly string[],
-): Promise<void> {
+export async function restartEnded(api: Api, project: string, services: readonly string[], report?: Report) {
   if (services.length === 0) return;
-  for (const pod of await client.listPods(project, `${NAME_LABEL} in (${services.join(",")})`)) {
+  const labelSelector = `${NAME_LABEL} in (${services.join(",")})`;
+  for (const pod of (await api.resource<Pod>(PODS, project).list({ labelSelector })).items) {
     if (!hasEnded(pod)) continue;
-    await client.delete("Pod", project, pod.metadata.name);
-    client.report(`pod/${pod.metadata.name} had ended, and is replaced (${project})`);
+    await remove(api, PODS, project, pod.metadata.name);
+    report?.(`pod/${pod.metadata.name} had ended, and is replaced (${project})`);
   }
 }

@@ -3,11 +3,15 @@
  * these, so a reader compares the digest with the one in the Project, and checks each object.
  */
 import {
+  type Api,
   type KubeObject,
   MEMBER_KINDS,
+  PROJECTS,
   type Project,
   type ProjectRevision,
   type ProjectSpec,
+  type ResourceApi,
+  SECRETS,
   type Secret,
   apiVersionOf,
   decodeStrict,
@@ -20,25 +24,17 @@ import type { ProjectVersion } from "@trireme/compose";
 import { ADOPTED_REVISIONS } from "@trireme/extensions";
 import { MAX_REVISIONS, type Revision, storedForm } from "./revisions.ts";
 import { idOf } from "./selection.ts";
+import { type Codec, WEB_CODEC } from "./web-codec.ts";
 
-/** Access to one project. Requests reject with a TriremeError. */
-export interface ProjectStore {
+/** The Project and the Secrets of one project. */
+export interface ProjectStore extends Codec {
   readonly name: string;
-  readonly projects: {
-    get(name: string): Promise<Project>;
-    create(project: Project): Promise<Project>;
-    patch(name: string, patch: { type: "json"; body: unknown }): Promise<Project>;
-  };
-  readonly secrets: {
-    list(options: { fieldSelector: string }): Promise<{ readonly items: readonly Secret[] }>;
-    create(secret: Secret): Promise<unknown>;
-    update(secret: Secret): Promise<unknown>;
-  };
-  gzip(text: string): Promise<Uint8Array>;
-  /** Inflates the concatenation of `parts`. Rejects if the result exceeds `maxBytes`. */
-  gunzip(parts: readonly Uint8Array[], maxBytes: number): Promise<string>;
-  /** Returns hexadecimal digits. */
-  sha256(text: string): Promise<string>;
+  readonly projects: ResourceApi<Project>;
+  readonly secrets: ResourceApi<Secret>;
+}
+
+export function storeOf(api: Api, name: string): ProjectStore {
+  return { ...WEB_CODEC, name, projects: api.resource(PROJECTS, name), secrets: api.resource(SECRETS, name) };
 }
 
 export type VersionSource = NonNullable<ProjectSpec["source"]>;
@@ -193,13 +189,21 @@ export function historyEntries(
 }
 
 /** Returns the fields of an entry in a form that the status accepts. Throws if one is malformed. */
-function adoptedEntry({ revision, secretName, digest, time, cause, outcome }: ProjectRevision): ProjectRevision {
+function adoptedEntry({
+  revision,
+  secretName,
+  digest,
+  time,
+  cause,
+  commit,
+  outcome,
+}: ProjectRevision): ProjectRevision {
   const isWellFormed =
     /^[1-9]\d{0,14}$/.test(JSON.stringify(revision)) &&
     /^\d{4}-/.test(formatTime(Date.parse(time))) &&
-    [secretName, digest, cause].every((text) => typeof text === "string" && text.length <= 253);
+    [secretName, digest, cause, commit ?? ""].every((text) => typeof text === "string" && text.length <= 253);
   if (!isWellFormed) throw new Error("a field has the wrong type");
-  const entry = { revision, secretName, digest, cause, time: formatTime(Date.parse(time)) };
+  const entry = { revision, secretName, digest, cause, time: formatTime(Date.parse(time)), ...(commit && { commit }) };
   return outcome === "good" || outcome === "failed" ? { ...entry, outcome } : entry;
 }
 

@@ -16,17 +16,18 @@ import {
   podTemplateOf,
   scheduleOf,
 } from "@trireme/api";
-import { describeNetworkChange, editsOf } from "@trireme/compose";
+import { describeNetworkChange, editsOf, isVersion } from "@trireme/compose";
 import {
   CONFIG_CHECKSUM,
   DEPENDS_ON,
   NAME_LABEL,
   ON_FAILURE,
   VOLUME_ANNOTATIONS,
+  isDatabaseImage,
   isStopped,
   shownImageName,
 } from "@trireme/extensions";
-import { startsFirst } from "./deletions.ts";
+import { startsFirst, usesNode, writtenBy } from "./deletions.ts";
 import { KEYS, subjectOf } from "./file-terms.ts";
 import { watchManagersOf } from "./overrides.ts";
 import { desiredState } from "./revisions.ts";
@@ -60,18 +61,7 @@ const DESCRIBED = /^(?:name|image|env|volumeMounts|volumes|containers|initContai
 const isDescribed = (key: string): boolean =>
   DESCRIBED.test(key) || (key.includes("trireme.dev/") && !Object.hasOwn(KEYS, key));
 
-/** Returns the ConfigMaps and Secrets that changed workloads mount now, but that the changes do not include. */
-export function replacedSources(changes: readonly ObjectChange[]) {
-  const isIncluded = (kind: string, name: string): boolean =>
-    changes.some(({ object }) => object.kind === kind && object.metadata.name === name);
-  return changes.flatMap(({ before, result }) =>
-    (before === undefined || result === "unchanged" ? [] : podsOf(before).flatMap(sourcesOf))
-      .filter(({ kind, name }) => !isIncluded(kind, name))
-      .map(({ kind, name }) => ({ kind, name, namespace: before?.metadata.namespace })),
-  );
-}
-
-/** Returns the differences, those of services first. `replaced` are the objects of {@link replacedSources}. */
+/** Returns the differences, those of services first. `replaced` are the versions of files that only old pods mount. */
 export function summarize(changes: readonly ObjectChange[], replaced: readonly KubeObject[] = []): Difference[] {
   const before = [...changes.flatMap((it) => it.before ?? []), ...replaced];
   const after = [...changes.flatMap((it) => it.after ?? []), ...replaced];
@@ -88,7 +78,7 @@ export function summarize(changes: readonly ObjectChange[], replaced: readonly K
     const { object, result } = change;
     const { kind = "", metadata } = object;
     if (result === "unchanged" || mounted.some((it) => it.kind === kind && it.name === metadata.name)) return [];
-    if (kind === "Namespace" || isBookkeeping(change)) return [];
+    if (kind === "Namespace" || isVersion(change) || isBookkeeping(change)) return [];
     const detail = kind === "PersistentVolumeClaim" ? volumeDetail(object, result) : "";
     return [{ subject: subjectOf(kind, metadata.name), text: RESULTS[result] + detail }];
   });
@@ -132,9 +122,14 @@ function stateOf(name: string, all: readonly KubeObject[]) {
   const ofKind = <T>(wanted: string): T[] => own.filter(({ kind }) => kind === wanted) as T[];
   const [autoscaler] = ofKind<HorizontalPodAutoscaler>("HorizontalPodAutoscaler");
   const variables = pod.containers.flatMap(({ env = [] }) => env);
+  const isOwn = (secret?: string): boolean =>
+    all.some((object) => object.kind === "Secret" && object.metadata.name === secret && !isVersion({ object }));
+  const references = variables.flatMap(({ valueFrom }) => valueFrom?.secretKeyRef ?? []);
   return {
     workload,
     pod,
+    /** The names of the versions of stored secrets. */
+    secrets: new Map(references.flatMap(({ key, name: version }) => (isOwn(version) ? [] : [[key, version]]))),
     replicas: autoscaler
       ? `${autoscaler.spec.minReplicas ?? 1} to ${autoscaler.spec.maxReplicas}`
       : workload.spec.replicas,
@@ -146,7 +141,7 @@ function stateOf(name: string, all: readonly KubeObject[]) {
     environment: new Map(
       variables.map(({ name: variable, value = "", valueFrom: { secretKeyRef: from } = {} }) => [
         variable,
-        from === undefined ? value : (contentOf(all, "Secret", from.name).get(from.key) ?? JSON.stringify(from)),
+        from === undefined ? value : isOwn(from.name) ? contentOf(all, "Secret", from.name).get(from.key) : [from.key],
       ]),
     ),
   };
@@ -166,6 +161,9 @@ function compareService(old: State | undefined, next: State | undefined, changes
   const texts = [
     ...next.pod.containers.flatMap(({ image = "" }, i) => imageChange(old.pod.containers[i]?.image ?? image, image)),
     ...changedKeys(old.environment, next.environment).map(([name, how]) => `environment ${name} ${how}`),
+    ...changedKeys(old.secrets, next.secrets).flatMap(([name, how]) =>
+      how === "changed" ? `secret ${name} changed, by \`tri secret set\`` : [],
+    ),
     ...list("ports"),
     ...list("hosts"),
     ...list("volumes"),
@@ -203,20 +201,24 @@ function compareService(old: State | undefined, next: State | undefined, changes
     const fields = changed.flatMap((change) => changedFields(change).map((it) => `${change.object.kind}${it}`));
     lines.push({ text: `settings changed (${[...new Set(fields)].join(", ")})` });
   }
-  return restarts ? [...lines, { topic: "restart", text: restartOf(next.workload, isReplaced) }] : lines;
+  return restarts ? [...lines, { topic: "restart", text: restartOf(next, changed) }] : lines;
 }
 
-function restartOf(workload: Deployment, isReplaced: boolean): string {
-  const {
-    kind,
-    spec: { replicas = 1, strategy },
-  } = workload;
+function restartOf({ workload, pod }: State, changes: readonly ObjectChange[]): string {
+  const { replicas = 1, strategy } = workload.spec;
   if (replicas === 0) return "has no pods";
-  if (kind === "CronJob") return "changes from its next run on";
-  if (kind === "Job") return "runs again";
-  if (isReplaced || strategy?.type === "Recreate") return "restarts, with downtime";
-  if (kind === "DaemonSet") return "restarts, one node after the other";
-  return startsFirst(workload) || replicas > 1 ? "restarts, without downtime" : "restarts, with downtime";
+  if (workload.kind === "CronJob") return "changes from its next run on";
+  if (workload.kind === "Job") return "runs again";
+  const results = changes.flatMap(({ object, result }) => (WORKLOADS.has(object.kind ?? "") ? result : []));
+  if (results.includes("replaced")) return "restarts, with downtime";
+  if (startsFirst(workload)) return "restarts, without downtime";
+  const isRolling = !results.includes("created") && strategy?.type !== "Recreate";
+  if (isRolling && workload.kind === "DaemonSet") return "restarts, one node after the other";
+  if (isRolling && replicas > 1) return "restarts, without downtime";
+  const mustStop =
+    writtenBy(pod).length === 0 || usesNode(pod) || pod.containers.some(({ image }) => isDatabaseImage(image));
+  const advice = "; if two pods may share its volumes, `deploy.update_config.order: start-first` avoids that";
+  return `restarts, with downtime${mustStop ? "" : advice}`;
 }
 
 /** Shows only the part of an image's name that differs. */

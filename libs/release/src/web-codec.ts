@@ -1,7 +1,13 @@
-import type { ProjectStore } from "./store.ts";
+export interface Codec {
+  gzip(text: string): Promise<Uint8Array>;
+  /** Inflates the concatenation of `parts`. Rejects if the result exceeds `maxBytes`. */
+  gunzip(parts: readonly Uint8Array[], maxBytes: number): Promise<string>;
+  /** Returns hexadecimal digits. */
+  sha256(text: string): Promise<string>;
+}
 
 /** The encoding of versions with the standard APIs of browsers, which Node has too. */
-export const WEB_CODEC: Pick<ProjectStore, "gzip" | "gunzip" | "sha256"> = {
+export const WEB_CODEC: Codec = {
   async gzip(text) {
     const gzipped = new Blob([text]).stream().pipeThrough(new CompressionStream("gzip"));
     return new Uint8Array(await new Response(gzipped).arrayBuffer());

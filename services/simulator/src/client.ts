@@ -1,9 +1,10 @@
-import { EVENTS, type Event, type KubeObject, LEASES, PODS, resourceFor, resourceForKind } from "@trireme/api";
+import { EVENTS, type Event, LEASES, PODS, resourceFor } from "@trireme/api";
 import type { MemoryApi, MemoryRequest } from "@trireme/apiserver";
 import { TriremeError, parseJson, sleepOn } from "@trireme/base";
 import { eventSubject } from "@trireme/bus";
 import type { ApiClient, ApiObject, ResourceClient, ResourceRef, WatchEvent } from "@trireme/client";
 import { ELECTION_NAMESPACE, type LeaseObject, type LeasePort } from "@trireme/controller";
+import { IMAGE_API_PATH } from "@trireme/extensions";
 import type { PodModel } from "./agents.ts";
 import type { Network } from "./network.ts";
 import type { VirtualProcess } from "./virtual-time.ts";
@@ -26,8 +27,8 @@ const POD_PATH = /^\/api\/v1\/namespaces\/([^/]+)\/pods\/(?:https?:)?([^/:]+)(?:
 export function createVirtualClient(connection: Connection): ApiClient {
   const client: ApiClient = {
     resource: (resource, namespace) => resourceClient(connection, resource, namespace),
-    async raw(method, path, options) {
-      const result = await sendRaw(connection, method, path, options?.body);
+    async raw(method, path) {
+      const result = await sendRaw(connection, method, path);
       return { status: result === undefined ? 404 : 200, headers: {}, body: Buffer.from(JSON.stringify(result ?? {})) };
     },
     as: (user) => createVirtualClient({ ...connection, as: user }),
@@ -38,16 +39,10 @@ export function createVirtualClient(connection: Connection): ApiClient {
   return client;
 }
 
-/** Serves discovery, and the applies and probes of a release. Pods have no logs. */
-async function sendRaw(connection: Connection, method: string, path: string, body: unknown): Promise<unknown> {
+/** Serves discovery, and the probes of a release. Pods have no logs, and no image is pushed. */
+async function sendRaw(connection: Connection, method: string, path: string): Promise<unknown> {
   if (path === "/apis") return { items: [] };
-  if (method === "PATCH") {
-    const { apiVersion = "", kind = "", metadata } = body as KubeObject;
-    const query = Object.fromEntries(new URLSearchParams(path.split("?")[1]));
-    const patch = { ...query, type: "apply", body, force: "force" in query, dryRun: "dryRun" in query };
-    const target = { resource: resourceForKind(apiVersion, kind)!, namespace: metadata.namespace, name: metadata.name };
-    return send(connection, { ...target, verb: "patch", body: patch });
-  }
+  if (path.startsWith(`${IMAGE_API_PATH}/list`)) return { images: [] };
   const [, namespace, name, subresource] = POD_PATH.exec(path) ?? [];
   if (name === undefined) throw new TriremeError("NotFound", `${method} ${path} is not simulated`);
   await sleepOn(connection.process, 1);

@@ -119,7 +119,7 @@ it("starts the folder's project, and prints the report only when it is new", asy
   expect(first.stderr).toContain("logging");
   await prints("db", "echo kept | tee /data/file /files/file", "kept", 1);
   const { stdout, stderr } = await ok("plan", { TAG: "2" });
-  expect(stdout).toContain("db: image 1 -> 2\ndb: restarts, with downtime\n");
+  expect(stdout).toContain("db: image 1 -> 2\ndb: restarts, with downtime");
   expect(stdout).toContain("web: environment API_TOKEN changed\nweb: restarts, without downtime\n");
   expect(stdout + stderr).not.toMatch(/secret-|logging/);
 }, 300_000);

@@ -1,5 +1,5 @@
 - file: services/cli/src/project/remove.ts
-  destroys: a project's claims, releases and namespace
+  destroys: a project's claims and namespace
   test: test/guards/commands.component.test.ts
   guards:
     - it: deletes volumes and their namespace only
@@ -9,36 +9,25 @@
       code: "!isExternalVolume(one, objects)"
       without: "true"
     - it: keeps an external volume
-      code: isConverted(one)
-      without: "true"
+      code: "isConverted(one) ||"
+      without: "true ||"
     - it: keeps an external volume
       code: other !== undefined
       without: "false"
     - it: changes nothing in a dry run
-      code: if (deletion.dryRun) return;
+      code: "!deletion.dryRun && "
       without: ""
     - it: deletes the volumes of manifests
       code: "hasClaims || "
       without: ""
 
-- file: services/cli/src/project/deploy.ts
-  destroys: claims that have left the compose file, or have changed
+- file: libs/release/src/plan.ts
+  destroys: claims that have left the compose file
   test: test/guards/commands.component.test.ts
   guards:
     - it: deletes an unused volume only
-      code: options.volumes
+      code: request.deletesVolumes
       without: "true"
-    - it: whose class has changed
-      code: "!isVolume(one)"
-      without: "true"
-
-- file: services/cli/src/manifests/apply.ts
-  destroys: objects with a changed immutable field
-  test: test/guards/commands.component.test.ts
-  guards:
-    - it: whose class has changed
-      code: "!manifest.isReplaceable"
-      without: "false"
 
 - file: libs/compose/src/deployed/members.ts
   destroys: claims that have left the compose file
@@ -124,7 +113,7 @@
       code: Object.keys(data).length === 1
       without: "true"
     - it: finds the pod that uses
-      code: referencesOf(pod).has(key)
+      code: "[...referencesOf(pod)].some(isOfSecret)"
       without: "false"
 
 - file: services/cli/src/history/select.ts
@@ -173,7 +162,7 @@
   test: test/guards/undo.component.test.ts
   guards:
     - it: a release that deletes no volume
-      code: '["deleteVolumes"], '
+      code: '"deleteVolumes",'
       without: ""
 
 - file: libs/history/src/undo/restore.ts

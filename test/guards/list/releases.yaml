@@ -55,7 +55,7 @@
       code: 'before.kind === "PersistentVolumeClaim"'
       without: "false"
     - it: only if it is in the way
-      code: "conflicts(one, other)"
+      code: "conflicts(one, other, arriving)"
       without: "true"
     - it: only the planned objects
       code: "release.obsolete?.includes(metadata.uid!)"
@@ -115,26 +115,55 @@
   destroys: any member
   test: test/guards/releases.component.test.ts
   guards:
-    - it: replaces no claim
-      code: 'object.kind === "PersistentVolumeClaim"'
-      without: "false"
     - it: deletes no later object
       code: "preconditions: { uid }, "
       without: ""
 
-- file: services/cli/src/project/remove.ts
-  destroys: a project's history and origins
+- file: libs/release/src/planner.ts
+  destroys: objects with a changed immutable field
   test: test/guards/releases.component.test.ts
   guards:
-    - it: down ends a release
-      code: "project !== undefined && !deletion.dryRun"
-      without: "false"
-    - it: down ends a release
-      code: "if (remaining.length > 0) return;"
-      without: ""
-    - it: applied again meanwhile
-      code: "!current.spec.suspend"
-      without: "false"
+    - it: replaces no claim
+      code: "!isClaim(object)"
+      without: "true"
+
+- file: libs/release/src/deletions.ts
+  destroys: the members of a project that is removed
+  test: services/controllers/src/workloads/project/remove.test.ts
+  guards:
+    - it: only the requested claims
+      code: deleteVolumes.includes(object.metadata.uid!)
+      without: "true"
+    - it: only the requested claims
+      code: "!spared.includes(one)"
+      without: "true"
+    - it: only the requested claims
+      code: isConverted({ object })
+      without: "true"
+
+- file: services/controllers/src/workloads/project/remove.ts
+  destroys: a project's history
+  test: services/controllers/src/workloads/project/remove.test.ts
+  guards:
+    - it: no version of a later apply
+      code: secrets.filter(isEarlier)
+      without: secrets
+    - it: the history while a skipped service
+      code: "hasOthers ? [] :"
+      without: "false ? [] :"
+
+- file: services/apiserver/src/admission/projects.ts
+  destroys: claims, by a removal that inherits them from an earlier request
+  test: test/guards/revisions.component.test.ts
+  guards:
+    - it: inherits no request to delete a volume
+      code: '"objects", "remove"]'
+      without: '"objects"]'
+
+- file: services/cli/src/project/remove.ts
+  destroys: a project's origins
+  test: test/guards/releases.component.test.ts
+  guards:
     - it: a volume after down
       code: "kept.length + undeclared.length === 0"
       without: "true"

@@ -234,6 +234,9 @@ export function quantityOf(size: Value): string {
 function checksumConcealer({ checksumKey, storage }: ConvertOptions): (sum: string) => string {
   if (checksumKey === undefined) return (sum) => sum;
   const deployed = new Set(JSON.stringify([storage?.workloads, storage?.claims]).match(/\b[\da-f]{8}\b/g));
-  const key = utf8ToBytes(checksumKey);
-  return (sum) => (deployed.has(sum) ? sum : bytesToHex(hmac(sha256, key, utf8ToBytes(sum))).slice(0, sum.length));
+  return (sum) => (deployed.has(sum) ? sum : keyedChecksum(checksumKey, sum));
 }
+
+/** Returns eight hexadecimal digits that confirm no guess of `text` without the key. */
+export const keyedChecksum = (key: string, text: string): string =>
+  bytesToHex(hmac(sha256, utf8ToBytes(key), utf8ToBytes(text))).slice(0, 8);

@@ -64,7 +64,7 @@ export function convert(whole: Project, options: ConvertOptions): Conversion {
   for (const service of owners) addWorkload(context, service, kinds.get(service.pod)!);
   if (!context.isPortable) reportDifferences(context);
 
-  const objects = withStoredSecrets(project, context.objects());
+  const objects = withStoredSecrets(project, context.objects(), options.checksumKey);
   const large = context.isPortable ? objects.filter(needsServerSideApply) : [];
   return {
     name: project.name,

@@ -21,6 +21,14 @@ secrets: {a: {file: a.key}}`;
 const visibleWords = (objects: readonly KubeObject[]): Set<string> =>
   new Set(JSON.stringify(objects.filter(({ kind }) => kind !== "Secret")).match(/\w+/g));
 
+it("names the version of a stored secret so that a viewer confirms no guess", () => {
+  const secrets = [{ name: "p", data: { P: btoa("password") } }];
+  const project = projectOf("services: {db: {image: a, environment: [P]}}", {}, { secrets });
+  const [a, b] = ["key", "guess"].map((checksumKey) => convert(project, { target: "trireme", checksumKey }).objects);
+  expect(visibleWords(a!)).not.toEqual(visibleWords(b!));
+  expect(visibleWords(a!)).not.toContain(btoa("password").replaceAll("=", ""));
+});
+
 describe.each([
   ["a variable", converter("environment: {PASSWORD: $P}")],
   ["a Job", converter("environment: {PASSWORD: $P}, x-trireme: {kind: Job}")],

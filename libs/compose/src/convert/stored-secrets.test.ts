@@ -3,11 +3,10 @@ import { expect, test } from "vitest";
 import { projectOf } from "../../testing/project.ts";
 import { type LoadOptions, type StoredSecret, convert, dnsLabel } from "../index.ts";
 
-const stored = (key: string, version = "1"): StoredSecret => ({
-  name: dnsLabel(key),
-  managed: { keys: [key], version },
-});
-const PW = { secretKeyRef: { name: "pw", key: "PW" } };
+const stored = (key: string, value = "1"): StoredSecret => ({ name: dnsLabel(key), data: { [key]: btoa(value) } });
+const VERSION = expect.stringMatching(/^pw-\w{8}$/);
+const PW = { secretKeyRef: { name: VERSION, key: "PW" } };
+const COPY = { metadata: { name: VERSION }, immutable: true, data: { PW: btoa("1") } };
 
 function converted(service: string, rest = "", options: Partial<LoadOptions> = { secrets: [stored("PW")] }) {
   const project = projectOf(`services: { web: { image: x, ${service} } }\n${rest}`, { ".env": "LOCAL=a" }, options);
@@ -27,7 +26,7 @@ test("a variable becomes a reference, also inside other text and in place of a d
     { name: "URL", value: "db://u:$(TRI_SECRET_PW)@db/$$$(TRI_SECRET_PW)" },
   ]);
   expect(container.args).toEqual(["run", "--pw=$(TRI_SECRET_PW)"]);
-  expect(objects.map(({ kind }) => kind)).not.toContain("Secret");
+  expect(objects.filter(({ kind }) => kind === "Secret")).toMatchObject([COPY]);
 });
 
 test("a shell expands a secret in a healthcheck", () => {
@@ -46,9 +45,9 @@ test("a secret takes precedence over .env, and the environment over a secret, wi
 test.each(["{ external: true, name: PW }", "{ environment: PW }"])("the secret %s is mounted", (definition) => {
   const { template, objects } = converted("secrets: [db]", `secrets: { db: ${definition} }`);
   expect(template.spec?.volumes?.[0]?.projected?.sources).toMatchObject([
-    { secret: { name: "pw", items: [{ key: "PW", path: "db" }] } },
+    { secret: { name: VERSION, items: [{ key: "PW", path: "db" }] } },
   ]);
-  expect(objects.map(({ kind }) => kind)).not.toContain("Secret");
+  expect(objects.filter(({ kind }) => kind === "Secret")).toMatchObject([COPY]);
 });
 
 test("only a change of a secret that the pod uses changes its template", () => {
@@ -75,7 +74,7 @@ test.each([
 
 test("a required variable may be a secret until the cluster is consulted", () => {
   const service = 'environment: { A: "${PW:?}", B: "${OTHER:?}" }';
-  expect(converted(service, "", { secrets: "unknown" }).container.env?.[0]?.valueFrom).toEqual(PW);
+  expect(converted(service, "", { secrets: "unknown" }).container.env?.[0]?.valueFrom?.secretKeyRef?.key).toBe("PW");
   expect(() => converted(service, "", { secrets: [] })).toThrow("required variable PW");
   expect(() => converted('working_dir: "${DIR:?}"', "", { secrets: "unknown" })).toThrow("required variable DIR");
 });

@@ -1,18 +1,11 @@
 /** Connects the pods of a project to the Secrets that exist in its namespace. */
-import {
-  type Container,
-  type EnvVar,
-  type KubeObject,
-  type PodSpec,
-  type PodTemplateSpec,
-  SECRET_VERSIONS,
-  type Secret,
-  podTemplateOf,
-} from "@trireme/api";
+import { type Container, type EnvVar, type KubeObject, type PodSpec, type Secret, podSpecOf } from "@trireme/api";
+import { PART_OF_LABEL, VERSION_OF } from "@trireme/extensions";
 import { ComposeError } from "../error.ts";
 import type { Project } from "../load/load.ts";
 import { MARKER, type StoredSecret, markedNames, markerOf } from "../load/stored-secrets.ts";
-import { checksum, dnsLabel } from "../names.ts";
+import { dnsLabel, sortedByKey } from "../names.ts";
+import { keyedChecksum } from "./context.ts";
 
 /** Prefix of the variables through which others include a stored secret. */
 export const SECRET_VARIABLE = "TRI_SECRET_";
@@ -25,26 +18,24 @@ interface Reference {
 }
 
 /** Replaces the markers in the objects with references. Throws if a Secret that a pod needs is missing. */
-export function withStoredSecrets(project: Project, converted: readonly KubeObject[]): KubeObject[] {
+export function withStoredSecrets(project: Project, converted: readonly KubeObject[], checksumKey = ""): KubeObject[] {
   // `secrets: {x: {environment: NAME}}` has produced a Secret that contains only a marker.
   const aliases = new Map(converted.flatMap((object) => aliasOf(object)));
   const objects = structuredClone(converted.filter((object) => aliasOf(object).length === 0));
   const own = new Set(objects.filter(({ kind }) => kind === "Secret").map(({ metadata }) => metadata.name));
   const missing = new Set<string>();
-  for (const object of objects) {
-    const template = podTemplateOf(object);
-    if (template?.spec === undefined) continue;
-    for (const container of containersOf(template.spec)) replaceMarkers(container);
-    for (const reference of referencesOf(template.spec)) {
+  const pods = objects.flatMap((object) => podSpecOf(object) ?? []);
+  for (const pod of pods) {
+    for (const container of containersOf(pod)) replaceMarkers(container);
+    for (const reference of referencesOf(pod)) {
       const alias = aliases.get(reference.name);
       const [name, key] = alias === undefined ? [reference.name, reference.key] : [dnsLabel(alias), alias];
       const stored = project.secrets?.find((one) => one.name === name);
       if (project.secrets && !stored && !own.has(name)) missing.add(dnsLabel(key) === name ? key : name);
-      const { keys = [key] } = stored?.managed ?? {};
+      const keys = Object.keys(stored?.data ?? {}).toSorted();
       // The key in the file differs from that of the Secret if an external secret has a `name`.
       reference.set(name, keys.includes(key) || own.has(name) ? key : (keys[0] ?? key));
     }
-    stampSecrets(template, project.secrets ?? []);
   }
   if (missing.size > 0) {
     const commands = [...missing].map((name) => `tri secret set ${name} -p ${project.name}`).join("\n");
@@ -52,17 +43,35 @@ export function withStoredSecrets(project: Project, converted: readonly KubeObje
     throw new ComposeError("reference", place, `the cluster has no secret ${[...missing].join(", ")}`, commands);
   }
   checkNoMarkers(project, objects);
-  return objects;
+  const stored = (project.secrets ?? []).filter(({ name }) => !own.has(name));
+  return withSecretVersions(objects, stored, checksumKey);
 }
 
-/** Records the versions of the stored secrets that a template uses, so that a new value restarts its pods. */
-export function stampSecrets(template: PodTemplateSpec, secrets: readonly StoredSecret[]): void {
-  const versions = referencesOf(template.spec!).flatMap(
-    ({ name }) => secrets.find((one) => one.name === name)?.managed?.version ?? [],
-  );
-  if (versions.length === 0) return void delete template.metadata?.annotations?.[SECRET_VERSIONS];
-  const annotations = { ...template.metadata?.annotations, [SECRET_VERSIONS]: checksum(versions) };
-  template.metadata = { ...template.metadata, annotations };
+/**
+ * Points the pods that refer to one of `secrets` to an immutable copy of its present values, which becomes part of the
+ * objects. A revision thus keeps its values, whatever is stored later. Changes the pods in place.
+ */
+export function withSecretVersions(
+  objects: readonly KubeObject[],
+  secrets: readonly StoredSecret[],
+  checksumKey: string,
+): KubeObject[] {
+  const added = new Map<string, Secret>();
+  for (const workload of objects.filter(podSpecOf)) {
+    const { namespace = "" } = workload.metadata;
+    for (const reference of referencesOf(podSpecOf(workload)!)) {
+      const { data } = secrets.find(({ name }) => name === reference.name) ?? {};
+      if (data === undefined) continue;
+      const name = `${reference.name}-${keyedChecksum(checksumKey, JSON.stringify(sortedByKey(Object.entries(data))))}`;
+      const marks = { labels: { [PART_OF_LABEL]: namespace }, annotations: { [VERSION_OF]: reference.name } };
+      const metadata = { name, namespace, ...marks };
+      added.set(name, { apiVersion: "v1", kind: "Secret", metadata, immutable: true, data: { ...data } });
+      reference.set(name, reference.key);
+    }
+  }
+  for (const { kind, metadata } of objects) if (kind === "Secret") added.delete(metadata.name);
+  // Objects are applied in order, and the Namespace is the first.
+  return objects.toSpliced(objects[0]?.kind === "Namespace" ? 1 : 0, 0, ...added.values());
 }
 
 function aliasOf({ kind, metadata, data = {} }: Secret): [string, string][] {

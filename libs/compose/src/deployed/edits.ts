@@ -12,15 +12,16 @@ import {
   podTemplateOf,
 } from "@trireme/api";
 import { TriremeError, parseJson } from "@trireme/base";
-import { CONFIG_CHECKSUM, EDITED, RESTARTS_WITH } from "@trireme/extensions";
+import { CONFIG_CHECKSUM, EDITED, RESTARTS_WITH, VERSION_OF } from "@trireme/extensions";
 import { environmentSecret, variableOf } from "../convert/environment.ts";
 import { TLS_ACME, tlsOf } from "../convert/ingress.ts";
 import { portName, tcp } from "../convert/ports.ts";
 import { HOST } from "../convert/proxies/route.ts";
-import { SECRET_VARIABLE, referencesOf, replaceMarkers, stampSecrets } from "../convert/stored-secrets.ts";
+import { SECRET_VARIABLE, referencesOf, replaceMarkers, withSecretVersions } from "../convert/stored-secrets.ts";
 import { MARKER, type StoredSecret, markerOf } from "../load/stored-secrets.ts";
 import { checksum, dnsLabel, sortedByKey } from "../names.ts";
-import { ownerOf } from "./members.ts";
+import { isVersion, ownerOf } from "./members.ts";
+import type { ProjectVersion } from "./revisions.ts";
 
 export const editsOf = ({ metadata }: KubeObject): string[] => metadata.annotations?.[EDITED]?.split(",") ?? [];
 
@@ -35,7 +36,7 @@ export type Edit =
   | { readonly type: "variable"; readonly service: string; readonly name: string; readonly value?: string }
   /** Without a backend, removes the host. */
   | { readonly type: "host"; readonly host: string; readonly backend?: Backend }
-  /** Restarts the users of a stored secret whose version has changed. */
+  /** Gives the users of a stored secret its present value. */
   | { readonly type: "secret"; readonly name: string };
 
 /** The settings of a service that an edit can change. */
@@ -59,7 +60,9 @@ const pathsOf = ({ spec }: Ingress) =>
 
 export function settingsOf(objects: readonly KubeObject[]): ServiceSettings[] {
   const paths = ingressesOf(objects).flatMap(pathsOf);
-  const own = objects.flatMap(({ kind, metadata }) => (kind === "Secret" ? metadata.name : []));
+  const own = objects.flatMap((object) =>
+    object.kind === "Secret" && !isVersion({ object }) ? object.metadata.name : [],
+  );
   return objects.flatMap((workload) =>
     (podSpecOf(workload)?.containers ?? []).map(({ name, env = [], ports = [] }) => {
       const routes = paths.filter((one) => one.name === name);
@@ -94,17 +97,25 @@ function reject(message: string, fix?: string): never {
 }
 
 /** Returns the objects after an edit. `secrets` are those of the namespace. Throws Invalid. */
-export function withEdit(original: readonly KubeObject[], edit: Edit, secrets: readonly StoredSecret[]): KubeObject[] {
+export function withEdit(
+  { objects: original, checksumKey = "" }: Pick<ProjectVersion, "objects" | "checksumKey">,
+  edit: Edit,
+  secrets: readonly StoredSecret[],
+): KubeObject[] {
   const objects = structuredClone([...original]);
+  const references = () => objects.flatMap((one) => podSpecOf(one) ?? []).flatMap(referencesOf);
+  const stemOf = (name: string) => find(objects, "Secret", name)?.metadata.annotations?.[VERSION_OF];
+  const before = references().map(({ name }) => name);
   if (edit.type === "variable") editVariable(objects, edit, secrets);
   else if (edit.type === "secret") {
-    for (const template of objects.flatMap((one) => podTemplateOf(one) ?? [])) {
-      if (referencesOf(template.spec!).some(({ name }) => name === dnsLabel(edit.name)))
-        stampSecrets(template, secrets);
-    }
+    const name = dnsLabel(edit.name);
+    for (const one of references()) if (stemOf(one.name) === name && one.key === edit.name) one.set(name, one.key);
   } else if (edit.backend === undefined) removeHost(objects, edit.host);
   else addHost(objects, edit.host, edit.backend);
-  return objects;
+  const stored = secrets.filter(({ name }) => edit.type !== "host" && !find(objects, "Secret", name));
+  const edited = withSecretVersions(objects, stored, checksumKey);
+  const unused = before.filter((name) => !references().some((one) => one.name === name));
+  return edited.filter(({ kind, metadata }) => kind !== "Secret" || !unused.includes(metadata.name));
 }
 
 /** Returns the workload and the container of a service, and records the edit of one of its keys. */
@@ -158,7 +169,6 @@ function editVariable(
   if (old === data[name] && jsonEqual(env, container.env ?? [])) reject(`${name} is unchanged`);
   container.env = env;
   if (env.length === 0) delete container.env;
-  stampSecrets(podTemplateOf(workload)!, secrets);
 
   const { namespace = "", labels = {} } = workload.metadata;
   const head = { apiVersion: "v1", kind: "Secret", metadata: { name: environmentSecret(service), namespace, labels } };
@@ -175,7 +185,7 @@ function editVariable(
 function marked(value: string, secrets: readonly StoredSecret[]): string {
   return value.replaceAll(/\$(\$?)\{(\w+)\}/g, (text, escape: string, name: string) => {
     if (escape) return text.slice(1);
-    if (secrets.some(({ managed }) => managed?.keys.includes(name))) return markerOf(name);
+    if (secrets.some(({ data = {} }) => Object.hasOwn(data, name))) return markerOf(name);
     return reject(`the project has no secret ${name}; add it first, or write $${text} for this text`);
   });
 }

@@ -22,11 +22,10 @@ export const memberSelector = (project: string): string => `${PART_OF_LABEL}=${p
 
 /** Describes `all` Secrets of a namespace, of which the metadata suffices. `managed` are those with {@link SECRET_LABEL}. */
 export function storedSecretsOf(all: readonly KubeObject[], managed: readonly Secret[]): StoredSecret[] {
-  return all.map(({ metadata: { name } }) => {
-    const found = managed.find(({ metadata }) => metadata.name === name);
-    const version = found?.metadata.resourceVersion ?? "";
-    return { name, managed: found && { keys: Object.keys(found.data ?? {}).toSorted(), version } };
-  });
+  return all.map(({ metadata: { name } }) => ({
+    name,
+    data: managed.find(({ metadata }) => metadata.name === name)?.data,
+  }));
 }
 
 /** Whether a namespace holds credentials of the cluster, which the pods of a project could use. */

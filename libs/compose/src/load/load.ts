@@ -54,7 +54,7 @@ const MAX_READS = 2000;
 export function loadProject(options: LoadOptions): Project {
   const { secrets, environment } = options;
   if (secrets === "unknown") return loadAssumingSecrets(options);
-  const names = secrets?.flatMap(({ managed }) => managed?.keys ?? []) ?? [];
+  const names = secrets?.flatMap(({ data = {} }) => Object.keys(data)) ?? [];
   const project = loadFiles({ ...options, environment: withMarkers(environment, names) });
   checkSecretUses(project.root, project.services);
   const hidden = names

@@ -1,6 +1,6 @@
 /**
- * Variables whose values are kept in the cluster (`tri secret set`). The values are not known here: such a variable
- * expands to a marker, which the conversion replaces with a reference to the Secret.
+ * Variables whose values are kept in the cluster (`tri secret set`). Such a variable expands to a marker, which the
+ * conversion replaces with a reference to a Secret, so its value reaches no other object and no message.
  */
 import { ComposeError } from "../error.ts";
 import type { Value, Variables } from "../value.ts";
@@ -8,8 +8,8 @@ import type { Value, Variables } from "../value.ts";
 /** A Secret in the project's namespace. */
 export interface StoredSecret {
   readonly name: string;
-  /** Undefined unless `tri secret set` wrote it. `version` changes with the values. */
-  readonly managed?: { readonly keys: readonly string[]; readonly version: string } | undefined;
+  /** The values in base64. Undefined unless `tri secret set` wrote it. */
+  readonly data?: Readonly<Record<string, string>> | undefined;
 }
 
 /** The name of a variable between two characters of Unicode's private use area. */

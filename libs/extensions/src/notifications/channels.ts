@@ -1,5 +1,5 @@
 /** The operations on notification channels that the command line and the web interface share. */
-import { type NotificationChannel, type Secret, formatTime } from "@trireme/api";
+import { type NotificationChannel, type ResourceApi, type Secret, formatTime } from "@trireme/api";
 import { TriremeError, ignoring } from "@trireme/base";
 import { parseDestination } from "./destination.ts";
 
@@ -16,13 +16,8 @@ const TEST_TIMEOUT_MS = 60_000;
 /** The API of one namespace. Its errors have the code of their Status. */
 export interface ChannelStore {
   readonly namespace: string;
-  readonly channels: {
-    get(name: string): Promise<NotificationChannel>;
-    create(channel: NotificationChannel): Promise<NotificationChannel>;
-    patch(name: string, patch: { readonly type: "merge"; readonly body: unknown }): Promise<unknown>;
-    delete(name: string): Promise<unknown>;
-  };
-  readonly secrets: { create(secret: Secret): Promise<unknown> };
+  readonly channels: ResourceApi<NotificationChannel>;
+  readonly secrets: ResourceApi<Secret>;
   /** Returns cryptographically random bytes. */
   randomBytes(count: number): Uint8Array;
   sleep(ms: number): Promise<void>;

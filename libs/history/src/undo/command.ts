@@ -32,7 +32,8 @@ const isStorage = ({ object }: Change): boolean => builtInKind(object).startsWit
 export async function planUndo(send: Send, id: string): Promise<UndoPlan> {
   const objects = await readChange(send, id);
   const { change } = objects;
-  const isWhole = isCommandId(id) || change.release !== undefined;
+  // A deleted volume can return without its services.
+  const isWhole = isCommandId(id) || (change.release !== undefined && !(change.verb === "delete" && isStorage(change)));
   if (isWhole || (change.verb === "delete" && ["Namespace", "Project"].includes(builtInKind(change.object)))) {
     const { changes, problems } = await readCommand(send, change);
     if (isWhole || changes.some(isOfProject)) {
@@ -82,7 +83,7 @@ async function planCommand(send: Send, all: readonly Change[]): Promise<Decision
   const names = new Set(specs.map(({ object }) => object.name));
   const others = all.filter((one) => {
     if (isOfProject(one) || (isOfRevision(one) && one.verb !== "delete")) return false;
-    if (isDown) return !isByRelease(one);
+    if (isDown) return true;
     return isStorage(one) ? one.verb === "delete" : !isByRelease(one) && !isPreparation(one, names);
   });
   const deleted = projects.filter((one) => one.after === undefined);

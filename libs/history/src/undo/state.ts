@@ -147,7 +147,19 @@ export function withRevisionsOf({ status }: Project, object: KubeObject): KubeOb
 
 /** Returns the spec that releases a revision for the undo of a change. It repeats no request to delete anything. */
 export function specFor({ spec }: Project, revision: ProjectRevision | undefined, id: string): ProjectSpec {
-  const kept = without(spec, [["deleteVolumes"], ["removeOrphans"], ["changes"]]);
+  const ofRequest = [
+    "deleteVolumes",
+    "removeOrphans",
+    "remove",
+    "restartServices",
+    "readOnlyFolders",
+    "changes",
+    "commit",
+  ];
+  const kept = without(
+    spec,
+    ofRequest.map((key) => [key]),
+  );
   const request = { requestID: `tri-undo-${id}`, cause: "undo" };
   if (revision === undefined) return { ...kept, ...request };
   const { secretName, digest } = revision;

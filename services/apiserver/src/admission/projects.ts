@@ -28,23 +28,28 @@ const REQUEST_FIELDS = [
   "skipServices",
   "removeOrphans",
   "deleteVolumes",
+  "commit",
+  "restartServices",
+  "readOnlyFolders",
+  "remove",
 ] as const;
 
 /** The command line and the web interface replace the whole spec, with a new id of this form. */
 const isOfTri = (spec: ProjectSpec | undefined): boolean => spec?.requestID?.startsWith("tri-") ?? false;
 
 /**
- * Drops the options of an earlier request from a spec with a new version. A patch, as by `kubectl apply`, would otherwise
+ * Drops the options of an earlier request from a spec with a new version or a removal. A patch, as by `kubectl apply`, would otherwise
  * inherit the `--volumes` or the `down` of the last `tri` command.
  */
 function withoutLeftovers(spec: ProjectSpec, before: ProjectSpec | undefined): ProjectSpec {
   const isInherited = (key: keyof ProjectSpec): boolean => deepEqual(spec[key], before?.[key]);
   const isPatch = isOfTri(before) && (isInherited("requestID") || !isOfTri(spec));
-  if (!isPatch || (isInherited("source") && isInherited("objects"))) return spec;
+  if (!isPatch || (["source", "objects", "remove"] as const).every(isInherited)) return spec;
   const kept = { ...spec };
   for (const key of [...REQUEST_FIELDS, "source", "objects"] as const) if (isInherited(key)) delete kept[key];
   return {
     ...kept,
+    ...(kept.remove && { suspend: true }),
     ...(isInherited("onFailure") && { onFailure: "RollBack" }),
     ...(isInherited("timeoutSeconds") && { timeoutSeconds: 300 }),
   };

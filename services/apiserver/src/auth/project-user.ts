@@ -1,4 +1,5 @@
 import { MEMBER_KINDS, PROJECTS, type PolicyRule } from "@trireme/api";
+import { IMAGES_RESOURCE } from "@trireme/extensions";
 import { ruleFor } from "./rbac/rules.ts";
 
 /** All permissions of a project's user, in its namespace. The author of a release must hold them too. */
@@ -7,5 +8,6 @@ export const PROJECT_RULES: readonly PolicyRule[] = [
   ruleFor("delete get list", "", "pods"),
   ruleFor("get", "", "pods/log", "pods/proxy"),
   ruleFor("get list", "apps", "controllerrevisions", "replicasets"),
+  ruleFor("delete list", IMAGES_RESOURCE.group, IMAGES_RESOURCE.resource),
   ruleFor("get", PROJECTS.group, PROJECTS.resource),
 ];

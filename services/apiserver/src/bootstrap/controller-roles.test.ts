@@ -107,7 +107,7 @@ const WORK: Readonly<Record<ControllerAccount, readonly string[]>> = {
     "list pods",
     "delete pods",
   ],
-  "project-controller": ["update projects.trireme.dev/status", "patch pods/status"],
+  "project-controller": ["update projects.trireme.dev/status", "patch persistentvolumes", "patch pods/status"],
   "replicaset-controller": ["create pods", "delete pods", "patch pods", "update replicasets.apps/status"],
   "replication-controller": ["create pods", "delete pods", "patch pods", "update replicationcontrollers/status"],
   "resourcequota-controller": ["update resourcequotas/status"],

@@ -119,7 +119,7 @@ const RULES: Readonly<Record<ClusterWide, readonly PolicyRule[]>> = {
   "project-controller": [
     ruleFor("get list watch", "trireme.dev", "projects"),
     ruleFor("patch update", "trireme.dev", "projects/status"),
-    ruleFor("patch", CORE, "pods/status"),
+    ruleFor("patch", CORE, "persistentvolumes", "pods/status"),
     ruleFor("create patch update", CORE, "events"),
   ],
   "replicaset-controller": [

@@ -8,10 +8,6 @@ export interface ResolvedManifest extends ManifestObject {
   readonly resource: ManifestResource;
   /** The field manager for server-side apply, if it is not the default. */
   readonly fieldManager?: string;
-  /** Whether the object is deleted and created again if an immutable field changes, or if it is a failed Job. */
-  readonly isReplaceable?: boolean;
-  /** Whether an existing object is left as it is. */
-  readonly isCreateOnly?: boolean;
 }
 
 /** Returns the API resources defined by CRDs in the manifests. */

@@ -19,18 +19,22 @@ export async function deleteTargets(
 ): Promise<void> {
   const { dryRun = false, wait = true, deadline, ...options } = deletion;
   for (const target of targets) {
-    const { name, namespace, uid = "" } = target.object.metadata;
+    const { name, uid = "" } = target.object.metadata;
     const request: DeleteOptions = { propagationPolicy: "Background", ...options, preconditions: { uid } };
     // The object may have been deleted together with an earlier one.
     if (!dryRun) await ignoreNotFound(clientFor(client, target).delete(name, request));
-    const where = namespace ? ` from ${namespace} namespace` : "";
-    printLine(
-      `${qualified(target.resource.singular, target.resource)} "${name}" deleted${where}${dryRun ? " (dry run)" : ""}`,
-    );
+    printDeleted(target, dryRun);
   }
   if (dryRun || !wait) return;
   for (const target of targets) {
     // A custom resource is no longer served once its definition is deleted.
     await ignoreNotFound(waitFor(client, target, (object) => (object === undefined ? true : undefined), deadline));
   }
+}
+
+export function printDeleted({ resource, object: { metadata } }: Target, isDryRun = false): void {
+  const where = metadata.namespace ? ` from ${metadata.namespace} namespace` : "";
+  printLine(
+    `${qualified(resource.singular, resource)} "${metadata.name}" deleted${where}${isDryRun ? " (dry run)" : ""}`,
+  );
 }

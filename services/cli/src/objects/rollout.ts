@@ -13,10 +13,26 @@ import {
 import { TriremeError } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import { isReleased } from "@trireme/extensions";
+import { cliError } from "../errors/problem.ts";
 import { type Target, clientFor, nameOf } from "./resolve.ts";
 
 export function hasRollouts({ resource }: Target): boolean {
   return resource.group === "apps" && ["Deployment", "StatefulSet", "DaemonSet"].includes(resource.kind);
+}
+
+/** Returns the targets that have rollouts. A project may contain Jobs, which are an error only if `words` name them. */
+export function withRollouts(found: readonly Target[], words: readonly string[]): Target[] {
+  if (found.length === 0) throw cliError("not-found", "no services found");
+  const isNamed = ({ object }: Target): boolean =>
+    words.some((word) => word.split("/").at(-1) === object.metadata.name);
+  const other = found.find((target) => !hasRollouts(target) && (isNamed(target) || !found.some(hasRollouts)));
+  if (other === undefined) return found.filter(hasRollouts);
+  throw cliError("invalid-request", `${nameOf(other)} has no rollouts`, {
+    fix:
+      other.resource.group === "batch"
+        ? `\`tri run ${other.object.metadata.name}\` runs a task once more`
+        : "name a Deployment, StatefulSet or DaemonSet",
+  });
 }
 
 /** Returns the revisions of a workload, oldest first. */
@@ -70,7 +86,7 @@ export async function setPaused(client: ApiClient, target: Target, paused: boole
   return paused ? "paused" : "resumed";
 }
 
-function rejectPaused(target: Target): void {
+export function rejectPaused(target: Target): void {
   if ((target.object as Deployment).spec?.paused !== true) return;
   throw new TriremeError("BadRequest", `${nameOf(target)} is paused`, { fix: "run tri rollout resume first" });
 }

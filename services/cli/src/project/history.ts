@@ -1,15 +1,23 @@
-import { type ApiClient, projectStore } from "@trireme/client";
-import { type ProjectRecord, readRecord } from "@trireme/release";
+import type { ApiClient } from "@trireme/client";
+import { type ProjectRecord, readDeployed, readRecord, storeOf } from "@trireme/release";
 import { plainLine } from "../colour.ts";
 import { printNote } from "../objects/output.ts";
 
 const warned = new Set<string>();
 
+function warn(text: string): void {
+  if (!warned.has(text)) printNote(plainLine(`warning: ${text}`));
+  warned.add(text);
+}
+
 /** Returns a Project with its revisions. Skips malformed and forged ones, with a warning. */
 export function readHistory(client: ApiClient, name: string): Promise<ProjectRecord> {
-  return readRecord(projectStore(client, name), (secret, reason) => {
-    const warning = plainLine(`warning: ${secret} of ${name} is skipped: ${reason}`);
-    if (!warned.has(warning)) printNote(warning);
-    warned.add(warning);
-  });
+  return readRecord(storeOf(client, name), (secret, reason) => warn(`${secret} of ${name} is skipped: ${reason}`));
+}
+
+/** Like {@link readHistory}, with the members of the project. */
+export async function readProjectState(client: ApiClient, name: string) {
+  const deployed = await readDeployed(client, name);
+  for (const text of deployed.warnings) warn(text);
+  return deployed;
 }

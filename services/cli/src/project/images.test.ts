@@ -37,8 +37,8 @@ async function resolve(cluster: Cluster, service: Partial<ServiceImage> = {}, op
   const draft = { name: "shop", builds: [], inactive: [], images } as unknown as Conversion;
   const progress = createProgress((line) => void notes.push(line));
   const latest = { name: "shop", objects: [], inactive: [], images: {}, pins: cluster.pins } as ProjectVersion;
-  const resolved = await resolveImages(clientOf(cluster), draft, [latest], { progress, ...options });
-  return { db: resolved.images.get("db"), notes: notes.join("") };
+  const resolved = await resolveImages(clientOf(cluster), draft, [{ version: latest }], { progress, ...options });
+  return { db: [...resolved.values()].map(imageInfoOf)[0], notes: notes.join("") };
 }
 
 describe("resolveImages", () => {

@@ -1,7 +1,7 @@
 import { DEPLOYMENTS, NAMESPACES, type Resource } from "@trireme/api";
+import { COMPOSE_MANAGER } from "@trireme/extensions";
 import { expect, it, onTestFinished, vi } from "vitest";
 import { printPlan } from "./plan-output.ts";
-import { COMPOSE_MANAGER } from "./prune.ts";
 
 function deployment(name: string, ...containers: string[]) {
   const template = { metadata: {}, spec: { containers: containers.map((one) => ({ name: one, image: one })) } };
@@ -11,7 +11,7 @@ function deployment(name: string, ...containers: string[]) {
 
 function unchanged(resource: unknown, object: object, live = object) {
   const manifest = { resource, object, fieldManager: COMPOSE_MANAGER };
-  return { manifest, before: live, after: live, result: "unchanged" } as never;
+  return { manifest, object, before: live, after: live, result: "unchanged" } as never;
 }
 
 it("the plan of an unchanged file shows the containers and workloads that a user has added", async () => {
@@ -20,9 +20,10 @@ it("the plan of an unchanged file shows the containers and workloads that a user
   const live = deployment("web", "web", "miner");
   const items = [live, deployment("extra", "miner")];
   const resource = ({ kind }: Resource) => ({ list: async () => ({ items: kind === "Deployment" ? items : [] }) });
-  await printPlan({ resource } as never, [
+  const changes = [
     unchanged(NAMESPACES, { kind: "Namespace", metadata: { name: "shop" } }),
     unchanged(DEPLOYMENTS, deployment("web", "web"), live),
-  ]);
+  ];
+  await printPlan({ resource } as never, { changes, plan: { changes, differences: [] } as never });
   expect(write.mock.calls.join()).toMatch(/container miner is not in the file[^]*deployment extra/);
 });

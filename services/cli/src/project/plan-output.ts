@@ -1,16 +1,9 @@
-import { CONFIGMAPS, type KubeObject, SECRETS } from "@trireme/api";
+import type { KubeObject } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
 import { ACTIVE_KINDS, addedFields, addedObjects } from "@trireme/compose";
-import {
-  type Difference,
-  type ObjectChange,
-  recordedChanges,
-  replacedSources,
-  summarize,
-  watchManagersOf,
-} from "@trireme/release";
+import { COMPOSE_MANAGER } from "@trireme/extensions";
+import { type Difference, type Plan, watchManagersOf } from "@trireme/release";
 import { structuredPatch } from "diff";
-import { ignoreNotFound } from "../access/access.ts";
 import { type Paint, isTerminal, painter, plainLine } from "../colour.ts";
 import type { Change } from "../manifests/apply.ts";
 import { formatPlan } from "../manifests/diff.ts";
@@ -18,8 +11,12 @@ import type { PublishedUrls } from "../manifests/urls.ts";
 import { printLine } from "../objects/output.ts";
 import type { Target } from "../objects/resolve.ts";
 import { hasRollouts } from "../objects/rollout.ts";
-import { ignoreForbidden } from "../objects/scope.ts";
-import { COMPOSE_MANAGER } from "./prune.ts";
+
+export interface Planned {
+  /** Those of the project, followed by those of the manifests. */
+  readonly changes: readonly Change[];
+  readonly plan?: Plan | undefined;
+}
 
 /** Maximum number of changed lines for which a file's difference is computed. */
 const MAX_EDITS = 1000;
@@ -40,56 +37,32 @@ function changedLines(before: string, after: string): string[] {
   return lines.filter((line) => !line.startsWith("\\"));
 }
 
-/** Whether a change belongs to a compose project. Only projects delete objects. */
-export function isProjectChange({ manifest, result }: Change): boolean {
-  return manifest.fieldManager === COMPOSE_MANAGER || result === "deleted";
-}
+export const isProjectChange = ({ manifest }: Change): boolean => manifest.fieldManager === COMPOSE_MANAGER;
 
 /** Prints the changes to a compose project in its own terms, and others as differences of manifests. */
-export async function printPlan(client: ApiClient, changes: readonly Change[], asManifests = false): Promise<void> {
+export async function printPlan(client: ApiClient, { changes, plan }: Planned, asManifests = false): Promise<void> {
   const paint = painter(process.stdout);
-  const own = asManifests ? [] : changes.filter(isProjectChange);
-  const others = changes.filter((one) => !own.includes(one));
-  const lines = formatSummary([...(await differencesOf(client, own)), ...(await strangersOf(client, changes))], paint);
+  const others = changes.filter((one) => asManifests || !isProjectChange(one));
+  const own = plan && !asManifests ? differencesOf(plan) : [];
+  const lines = formatSummary([...own, ...(await strangersOf(client, changes))], paint);
   process.stdout.write(lines.map((line) => `${line}\n`).join(""));
   if (lines.length === 0 || others.some(({ result }) => result !== "unchanged"))
     process.stdout.write(formatPlan(others, paint));
 }
 
-/** Prints what an apply is about to change in a compose project. Returns the lines for its revision. */
-export async function printChanges(client: ApiClient, project: string, changes: readonly Change[]): Promise<string[]> {
-  const own = changes.filter(isProjectChange);
-  const differences = await summaryOf(client, own);
-  const lines = formatSummary([...differences, ...additionsOf(own)]);
-  for (const line of lines.length > 0 ? lines : [`project ${project} unchanged`]) printLine(line);
-  return recordedChanges(differences);
+/** Prints what an apply is about to change in a compose project. */
+export function printChanges(plan: Plan): void {
+  const lines = formatSummary(differencesOf(plan));
+  for (const line of lines.length > 0 ? lines : [`project ${plan.version.name} unchanged`]) printLine(line);
 }
 
-export async function differencesOf(client: ApiClient, changes: readonly Change[]): Promise<Difference[]> {
-  return [...(await summaryOf(client, changes)), ...additionsOf(changes)];
-}
-
-async function summaryOf(client: ApiClient, planned: readonly Change[]): Promise<Difference[]> {
-  const changes = planned.map(({ manifest: { object, resource }, ...rest }): ObjectChange => ({
-    ...rest,
-    object: { ...object, kind: resource.kind },
-  }));
-  const requests = replacedSources(changes).map(({ kind, name, namespace }) =>
-    ignoreForbidden(
-      ignoreNotFound(client.resource<KubeObject>(kind === "Secret" ? SECRETS : CONFIGMAPS, namespace).get(name)),
-    ),
-  );
-  return summarize(
-    changes,
-    (await Promise.all(requests)).flatMap((one) => one ?? []),
-  );
-}
-
-function additionsOf(changes: readonly Change[]): Difference[] {
+/** Adds the fields that the objects have beyond the file. */
+export function differencesOf({ changes, differences }: Plan): Difference[] {
   // Skip objects that `tri watch` has changed: the apply removes its fields, and reports that separately.
-  return changes.flatMap(({ manifest, before, after }) =>
-    before && after && watchManagersOf(after).length === 0 ? addedFields(manifest.object, after) : [],
+  const additions = changes.flatMap(({ object, before, after }) =>
+    before && after && watchManagersOf(after).length === 0 ? addedFields(object, after) : [],
   );
+  return [...differences, ...additions];
 }
 
 /** Describes the objects in the namespace of a project that its files do not account for. */

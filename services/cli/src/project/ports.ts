@@ -30,6 +30,7 @@ import {
   managedIngresses,
 } from "@trireme/extensions";
 import { findProgram, readListeners } from "@trireme/machine";
+import { readSettings } from "@trireme/release";
 import type { Access } from "../access/access.ts";
 import { printable } from "../colour.ts";
 import { listenError } from "../doctor/ports.ts";
@@ -37,7 +38,6 @@ import { CliError, type Problem } from "../errors/problem.ts";
 import { localClusterOf } from "../local/api.ts";
 import type { Change } from "../manifests/apply.ts";
 import { ignoreForbidden } from "../objects/scope.ts";
-import { readSettings } from "./host-access.ts";
 import { type Machine, type PortConflict, portConflicts } from "./port-conflicts.ts";
 
 /** Nodes report their sockets every 2 s, so a program that has just stopped may still be listed. */

@@ -1,13 +1,13 @@
 import { randomUUID } from "node:crypto";
 import { imageInfoOf, isPin } from "@trireme/compose";
-import { confined, ingressHostsOf } from "@trireme/extensions";
+import { confined } from "@trireme/extensions";
 import {
   checksumKeyOf,
   skippedServices,
-  undeclaredConflict,
+  fileRequest,
+  keptServices,
+  listMembers,
   undeclaredNote,
-  undeclaredServices,
-  versionOf,
   withoutSkipped,
 } from "@trireme/release";
 import type { Access } from "../access/access.ts";
@@ -17,14 +17,12 @@ import type { ComposeOptions } from "../compose/read.ts";
 import { printReportIfNew, reportDigest } from "../compose/report.ts";
 import { localClusterOf } from "../local/api.ts";
 import type { DesiredState } from "./deploy.ts";
-import { readHistory } from "./history.ts";
-import { claimOrigin } from "./origin.ts";
-import { rejectProblems } from "./release.ts";
+import { readProjectState } from "./history.ts";
+import { claimOrigin, readCommit } from "./origin.ts";
 import { type ImageOptions, resolveImages } from "./images.ts";
 import { readStoredSecrets } from "./secrets.ts";
 import type { Source } from "./source.ts";
 import { type StorageOptions, readClasses, readMountedFolders, readStorage } from "./storage.ts";
-import { listMembers } from "./prune.ts";
 
 export interface PrepareOptions extends ComposeOptions, ImageOptions, StorageOptions {
   readonly removeOrphans?: boolean | undefined;
@@ -41,29 +39,23 @@ export async function prepareDeploy(access: Access, files: Source, options: Prep
   const draft = source.convert(target);
   if (draft === undefined) return { manifests };
   announceAccess(draft);
-  const [all, record, copy] = await Promise.all([
-    listMembers(access.client, draft.name),
-    readHistory(access.client, draft.name),
+  const [deployed, copy] = await Promise.all([
+    readProjectState(access.client, draft.name),
     readCopyMark(access.client, draft.name),
   ]);
   if (copy) await requireConfirmed(access.client, copy);
   if (copy) options.progress.note(`${draft.name} is a temporary copy of ${copy.source}, whose users have access to it`);
-  const origins = claimOrigin(
-    record.project,
-    all.map(({ object }) => object),
-    draft,
-  );
-  const versions = record.revisions.map(({ version }) => version);
-  const members = options.removeOrphans ? [] : all;
-  const undeclared = undeclaredServices(members, draft);
+  const origins = claimOrigin(deployed.project, deployed.members, draft);
+  const latest = deployed.revisions.at(-1)?.version;
+  const undeclared = options.removeOrphans ? [] : keptServices(deployed, draft);
   for (const service of undeclared) options.progress.note(undeclaredNote(service));
   const unselected = skippedServices(draft, source.selected);
   const skipped = [...unselected, ...undeclared];
-  const { images, stored } = await resolveImages(access.client, withoutSkipped(draft, skipped), versions, options);
+  const pins = await resolveImages(access.client, withoutSkipped(draft, skipped), deployed.revisions, options);
   // Skipped services keep their images and their volumes.
-  const kept = draft.images.flatMap(({ key, service }) => {
-    const pin = stored.pins?.[service];
-    return skipped.includes(service) && isPin(pin) ? [[key, imageInfoOf(pin)] as const] : [];
+  const images = draft.images.flatMap((image) => {
+    const pin = skipped.includes(image.service) ? latest?.pins?.[image.service] : pins.get(image);
+    return pins.has(image) || isPin(pin) ? [[image.key, imageInfoOf(pin!)] as const] : [];
   });
   const switchVolumes = [...(options.switchVolumes ?? []), ...skipped];
   const hasNamedVolumes = draft.volumes.some(({ origin }) => origin && "dockerVolume" in origin);
@@ -76,23 +68,23 @@ export async function prepareDeploy(access: Access, files: Source, options: Prep
     kept: skipped,
   });
   const classes = await readClasses(access.client);
-  const checksumKey = checksumKeyOf(record.revisions) ?? randomUUID();
-  const known = { images: new Map([...kept, ...images]), classes, checksumKey };
+  const checksumKey = checksumKeyOf(deployed.revisions) ?? randomUUID();
+  const known = { images: new Map(images), classes, checksumKey };
   const converted = source.convert(target, { ...known, storage: copy ? storageOfCopy(storage) : storage })!;
   // Admission would make the same changes, after the plan has reported conflicts with the original.
   const objects = converted.objects.map((one) => (copy ? confined(copy, one.kind, one) : one));
   const whole = { ...converted, objects };
-  const latest = versions.at(-1);
   printReportIfNew(whole, latest?.report, options);
-  const conversion = withoutSkipped(whole, skipped);
-  rejectProblems([undeclaredConflict(members, conversion) ?? []].flat());
-  // Only the caller's own files may request a host. The skipped services come from the history.
-  const hosts = ingressHostsOf(conversion.objects);
-  return {
-    manifests,
-    conversion,
-    isPartial: unselected.length > 0,
-    spec: { hosts, origins, skipServices: skipped, removeOrphans: options.removeOrphans === true },
-    version: { ...versionOf(whole, skipped, latest), ...stored, checksumKey, report: reportDigest(whole) },
+  const removeOrphans = options.removeOrphans === true;
+  const spec = {
+    cause: "apply",
+    origins,
+    skipServices: skipped,
+    removeOrphans,
+    ...(await readCommit(draft.directory)),
   };
+  // The builds may have taken minutes.
+  const current = { ...deployed, members: await listMembers(access.client, draft.name) };
+  const request = fileRequest(current, whole, { checksumKey, pins, report: reportDigest(whole), spec });
+  return { manifests, request, isPartial: unselected.length > 0 };
 }

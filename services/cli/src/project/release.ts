@@ -1,9 +1,9 @@
 /** Requests a release from the project's controller, and follows it. */
-import { PROJECTS, type Project, type ProjectProblem, type ProjectSpec } from "@trireme/api";
+import { PROJECTS, type Project, type ProjectProblem } from "@trireme/api";
 import { hasCode, retryUntil } from "@trireme/base";
-import { type ApiClient, projectStore } from "@trireme/client";
-import { releaseProgress, writeSpec } from "@trireme/release";
-import { plainLine } from "../colour.ts";
+import type { ApiClient } from "@trireme/client";
+import { releaseProgress } from "@trireme/release";
+import { plainLine, printable } from "../colour.ts";
 import { CATALOGUE, type ErrorId } from "../errors/catalogue.ts";
 import { CliError, type Problem, cliError } from "../errors/problem.ts";
 import type { ManifestObject } from "../manifests/parse.ts";
@@ -23,10 +23,11 @@ export async function submit(request: () => Promise<Project>): Promise<Project> 
 }
 
 /** Waits until `isEnough` accepts the Project, or its release has ended. Throws if another request supersedes it. */
-async function follow(
+export async function follow(
   client: ApiClient,
   submitted: Project,
   isEnough: (current: Project) => boolean,
+  deadline?: AbortSignal,
 ): Promise<Project> {
   const { name } = submitted.metadata;
   const ignored = new AbortController();
@@ -48,7 +49,12 @@ async function follow(
     );
   };
   try {
-    const result = await waitFor(client, { resource: PROJECTS, object: submitted }, check, ignored.signal);
+    const result = await waitFor(
+      client,
+      { resource: PROJECTS, object: submitted },
+      check,
+      AbortSignal.any([ignored.signal, ...(deadline ? [deadline] : [])]),
+    );
     if (result instanceof CliError) throw result;
     return result;
   } catch (cause) {
@@ -60,27 +66,32 @@ async function follow(
   }
 }
 
-/** Ends the release that is under way, if any. The controller writes no member after this has returned. */
-export async function suspendProject(client: ApiClient, name: string, spec: ProjectSpec): Promise<Project> {
-  return follow(
-    client,
-    await submit(() => writeSpec(projectStore(client, name), { ...spec, suspend: true })),
-    () => false,
-  );
-}
+type UrlsOf = (service: string) => readonly string[];
 
-/** Waits until the objects of a release are applied, or its rollback has begun. */
-export function awaitApplied(client: ApiClient, submitted: Project): Promise<Project> {
-  return follow(client, submitted, ({ status }) => status?.phase !== "Applying");
+/** Returns once a release has succeeded or, unless it `waits`, once its objects are applied. Throws if it fails. */
+export function followRelease(
+  client: ApiClient,
+  submitted: Project,
+  waits: boolean,
+  manifests: readonly ManifestObject[] = [],
+  readUrls?: () => Promise<UrlsOf>,
+): Promise<void> {
+  const state = `the release continues in the cluster; see \`tri get project -n ${submitted.metadata.name}\``;
+  return reportingInterrupt(state, async () => {
+    const applied = await follow(client, submitted, ({ status }) => status?.phase !== "Applying");
+    const hasFailed = Boolean(applied.status?.problems?.length);
+    const urlsOf = waits && !hasFailed ? await readUrls?.() : undefined;
+    if (waits || hasFailed) await awaitRelease(client, submitted, applied, manifests, urlsOf ?? (() => []));
+  });
 }
 
 /** Shows a release until it has ended, and throws unless it has succeeded. `manifests` locate its problems. */
-export async function awaitRelease(
+async function awaitRelease(
   client: ApiClient,
   submitted: Project,
   applied: Project,
   manifests: readonly ManifestObject[],
-  urlsOf: (service: string) => readonly string[],
+  urlsOf: UrlsOf,
 ): Promise<void> {
   const namespace = submitted.metadata.name;
   let tree = createTree();
@@ -117,7 +128,7 @@ export function locatedProblem(
 ): Problem {
   const manifest = manifests.find(({ object }) => object.kind === kind && object.metadata.name === name);
   const place = manifest?.locate?.(field ?? "metadata.name") ?? manifest?.place;
-  return { id: Object.hasOwn(CATALOGUE, id) ? (id as ErrorId) : "not-ready", message, place, fix };
+  return { id: Object.hasOwn(CATALOGUE, id) ? (id as ErrorId) : "not-ready", message: printable(message), place, fix };
 }
 
 /** Prints `state` if the process is interrupted during `work`. The signal then has its usual effect. */

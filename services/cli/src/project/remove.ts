@@ -1,34 +1,41 @@
+import { randomUUID } from "node:crypto";
 import {
   BUILT_IN,
   type KubeObject,
   NAMESPACES,
   PERSISTENTVOLUMECLAIMS,
-  PROJECTS,
+  type ProjectSpec,
   RESOURCES,
-  SECRETS,
+  podSpecOf,
 } from "@trireme/api";
-import { type ApiClient, discoverResources, projectStore } from "@trireme/client";
+import { type ApiClient, discoverResources } from "@trireme/client";
 import { type Conversion, isAmong, isConverted, isExternalVolume, isVolume } from "@trireme/compose";
-import { listVersionSecrets, stopOrder, undeclaredMembers, undeclaredNote, undeclaredServices } from "@trireme/release";
+import {
+  asApplied,
+  listMembers,
+  storeOf,
+  undeclaredMembers,
+  undeclaredNote,
+  undeclaredServices,
+  writeSpec,
+} from "@trireme/release";
 import { ignoreNotFound } from "../access/access.ts";
 import { removeCopy } from "../clones/copies.ts";
-import { type Deletion, deleteTargets } from "../objects/delete.ts";
+import { CliError, cliError } from "../errors/problem.ts";
+import { type Deletion, deleteTargets, printDeleted } from "../objects/delete.ts";
 import { type Target, nameOf } from "../objects/resolve.ts";
 import { ignoreForbidden } from "../objects/scope.ts";
 import { createProgress } from "../progress.ts";
-import { removeCopyPods } from "../volumes/copy-pod.ts";
-import { randomUUID } from "node:crypto";
 import { claimOrigin } from "./origin.ts";
 import { deletePulled } from "./pins.ts";
-import { suspendProject } from "./release.ts";
-import { listMembers } from "./prune.ts";
-import { deleteFolderVolumes, keepClaim } from "./storage.ts";
-import { podSpecOf } from "../volumes/mounts.ts";
-import { cliError } from "../errors/problem.ts";
+import { follow, locatedProblem, reportingInterrupt, submit } from "./release.ts";
+import { deleteFolderVolumes, describeKept } from "./storage.ts";
+
+const objectsOf = (targets: readonly Target[]): KubeObject[] => targets.map(({ object }) => object);
 
 /**
- * Removes a project with its history, as `docker compose down` does. Also deletes its namespace if it is then
- * empty.
+ * Has the controller remove a project, as `docker compose down` does. Then deletes what needs the caller's own rights:
+ * the Project, the PersistentVolumes of its folders, and its namespace if that is empty.
  */
 export async function removeProject(
   client: ApiClient,
@@ -37,71 +44,82 @@ export async function removeProject(
   { removeOrphans, volumes }: { readonly removeOrphans?: boolean; readonly volumes?: boolean },
 ): Promise<void> {
   const { name, objects } = conversion;
+  if (deletion.propagationPolicy === "Orphan")
+    throw cliError("usage", "a project cannot be removed without its pods", { fix: "omit --cascade" });
   if (await removeCopy(client, name, deletion.dryRun)) return;
-  const progress = createProgress();
-  const store = projectStore(client, name);
-  const list = async (): Promise<Target[]> =>
-    (await listMembers(client, name)).filter(
-      (one) => (isConverted(one) || isAmong(one, objects)) && !isExternalVolume(one, objects),
-    );
-  // Throws if the caller has no access to the project, in which case it only appears to be empty.
-  const project = await ignoreNotFound(store.projects.get(name));
-  const found = await list();
-  if (found.length === 0 && project === undefined) return progress.note(`there is no project "${name}"`);
-  const origins = claimOrigin(
-    project,
-    found.map(({ object }) => object),
-    conversion,
-  );
-  // A release that is under way would create members again.
-  if (project !== undefined && !deletion.dryRun)
-    await suspendProject(client, name, { origins, cause: "down", requestID: `tri-${randomUUID()}` });
-  const members = await list();
-  const secrets = await listVersionSecrets(store);
+  const { note } = createProgress();
+  const { projects } = storeOf(client, name);
+  const project = await ignoreNotFound(projects.get(name));
+  const members = (await listMembers(client, name))
+    .map(asApplied)
+    .filter((one) => (isConverted(one) || isAmong(one, objects)) && !isExternalVolume(one, objects));
+  if (members.length === 0 && project === undefined) return note(`there is no project "${name}"`);
+  const origins = claimOrigin(project, objectsOf(members), conversion);
   const undeclared = removeOrphans ? [] : undeclaredMembers(members, conversion);
   const own = members.filter((one) => !undeclared.includes(one));
   const kept = volumes ? [] : own.filter(isVolume);
   const targets = own.filter((one) => !kept.includes(one));
-  // Delete in the foreground, or the next `up` could start a second database on the same volume.
-  const propagationPolicy = deletion.propagationPolicy === "Orphan" ? "Orphan" : "Foreground";
-  for (const { object } of deletion.dryRun ? [] : targets.filter(isVolume))
-    await removeCopyPods(client, name, object.metadata.name);
-  // Delete dependents first: a service may still use its dependencies while it stops.
-  const workloads = targets.filter(({ object }) => podSpecOf(object) !== undefined);
-  const dependents = stopOrder(workloads).slice(0, -1);
-  for (const group of [...dependents, targets.filter((one) => !dependents.flat().includes(one))])
-    await deleteTargets(client, group, { ...deletion, propagationPolicy });
-  const remaining = undeclaredServices(undeclared, conversion);
-  for (const service of remaining) progress.note(undeclaredNote(service));
-  for (const { metadata } of undeclared.filter(isVolume).map(({ object }) => object))
-    progress.note(
-      `volume ${metadata.name} may be that of another file, and is kept; --remove-orphans --volumes deletes it`,
-    );
-  for (const { object } of kept) progress.note(await keepClaim(client, object, Boolean(deletion.dryRun)));
-  if (deletion.dryRun) return;
-  if (targets.some(isVolume)) progress.note("if this was a mistake, run `tri undo` before the next `tri up`");
-  await deleteFolderVolumes(
-    client,
-    name,
-    targets.filter(isVolume).map(({ object }) => object),
-  );
-  if (remaining.length > 0) return;
-  const current = await ignoreNotFound(store.projects.get(name));
-  if (current !== undefined && !current.spec.suspend)
+  const claims = objectsOf(targets.filter(isVolume));
+  const skipServices = undeclaredServices(undeclared, conversion);
+  // The controller does not know the objects that kubectl has applied from `tri compose convert`.
+  const foreign = targets.filter((one) => !isConverted(one) && !isVolume(one));
+  await deleteTargets(client, foreign, { ...deletion, propagationPolicy: "Foreground" });
+  const spec = { origins, skipServices, deleteVolumes: claims.map(({ metadata }) => metadata.uid!) };
+  const isDone = !deletion.dryRun && (await requestRemoval(client, name, spec, objectsOf(targets), deletion));
+  for (const target of targets) if (!foreign.includes(target)) printDeleted(target, deletion.dryRun);
+  for (const service of skipServices) note(undeclaredNote(service));
+  for (const { metadata } of objectsOf(undeclared.filter(isVolume)))
+    note(`volume ${metadata.name} may be that of another file, and is kept; --remove-orphans --volumes deletes it`);
+  for (const { object } of kept) note(describeKept(object));
+  if (!isDone) return;
+  if (claims.length > 0) note("if this was a mistake, run `tri undo` before the next `tri up`");
+  await deleteFolderVolumes(client, name, claims);
+  if (skipServices.length > 0) return;
+  const current = await projects.get(name);
+  if (!current.spec.remove)
     throw cliError("conflict", `${name} was applied again while it was removed`, {
       fix: "run `tri down` or `tri up` again",
     });
-  for (const { metadata } of secrets)
-    await ignoreNotFound(client.resource<KubeObject>(SECRETS, name).delete(metadata.name));
   await deletePulled(client, name);
-  // Keep the Project while volumes or services remain: it records which folder deployed them.
-  if (current !== undefined && kept.length + undeclared.length === 0)
-    await ignoreNotFound(client.resource<KubeObject>(PROJECTS, name).delete(name));
+  // Keep the Project while volumes remain: it records which folder deployed them.
+  if (kept.length + undeclared.length === 0) await ignoreNotFound(projects.delete(name));
   if (kept.length > 0 || name === "default" || name.startsWith("kube-")) return;
   const request = client.resource<KubeObject>(NAMESPACES).get(name);
   const [object, other] = await Promise.all([ignoreNotFound(request), findOtherContent(client, name)]);
-  if (other !== undefined) progress.note(`namespace ${name} is kept: ${other}`);
+  if (other !== undefined) note(`namespace ${name} is kept: ${other}`);
   else if (object !== undefined) await deleteTargets(client, [{ resource: NAMESPACES, object }], deletion);
+}
+
+/** Returns whether the removal has ended, which it has unless the caller does not wait. Throws if it fails. */
+async function requestRemoval(
+  client: ApiClient,
+  name: string,
+  scope: ProjectSpec,
+  objects: readonly KubeObject[],
+  { deadline, wait = true }: Deletion,
+): Promise<boolean> {
+  // Services may stop one after the other.
+  const seconds = objects.reduce((sum, one) => sum + Number(podSpecOf(one)?.terminationGracePeriodSeconds ?? 0), 300);
+  const request = { cause: "down", requestID: `tri-${randomUUID()}`, timeoutSeconds: Math.min(seconds, 86_400) };
+  const submitted = await submit(() =>
+    writeSpec(storeOf(client, name), { ...scope, ...request, suspend: true, remove: true }),
+  );
+  const {
+    phase,
+    message: outcome = "",
+    problems = [],
+  } = (
+    await reportingInterrupt("the removal continues in the cluster", () =>
+      follow(client, submitted, () => !wait, deadline),
+    )
+  ).status!;
+  if (phase === "Failed")
+    throw new CliError(
+      problems.map((one) => locatedProblem(one, [])),
+      { outcome },
+    );
+  if (phase !== "Suspended") return phase === "Removed";
+  throw cliError("conflict", `the servers are too old to remove ${name}`, { fix: "finish their upgrade first" });
 }
 
 /** Leaves out claims, volumes and the namespaces that have claims, and prints a line for each. */

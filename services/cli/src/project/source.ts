@@ -1,13 +1,7 @@
-import { resourceForKind } from "@trireme/api";
-import type {
-  Conversion,
-  ConvertOptions,
-  ConvertedService,
-  Place,
-  ProjectVersion,
-  StoredSecret,
-} from "@trireme/compose";
+import type { KubeObject } from "@trireme/api";
+import type { Conversion, ConvertOptions, ConvertedService, Place, StoredSecret } from "@trireme/compose";
 import { NAME_LABEL } from "@trireme/extensions";
+import type { ReleaseRequest } from "@trireme/release";
 import {
   type ComposeOptions,
   convertProject,
@@ -98,17 +92,16 @@ export function readSource(paths: readonly string[], options: SourceOptions): So
   return sourceOf(project);
 }
 
-/** Returns the objects of a project. With a conversion, errors point into the compose file. */
-export function manifestsOf(
-  { name, objects }: Pick<ProjectVersion, "name" | "objects">,
-  conversion?: Conversion,
-): ManifestObject[] {
-  return objects.map((object) => {
-    const manifest = { resource: resourceForKind(object.apiVersion ?? "", object.kind ?? ""), object, place: name };
-    const service = conversion?.services.find((one) => one.name === object.metadata.labels?.[NAME_LABEL]);
-    if (conversion === undefined || service === undefined) return manifest;
-    return { ...manifest, locate: (field: string) => shownPlace(placeOf(field, service, conversion)) };
-  });
+/** Returns the place of a project's object. With a conversion, errors point into the compose file. */
+export function placeInFiles(
+  { metadata }: KubeObject,
+  { version, conversion }: ReleaseRequest,
+): Pick<ManifestObject, "place" | "locate"> {
+  const service = conversion?.services.find(({ name }) => name === metadata.labels?.[NAME_LABEL]);
+  return {
+    place: version.name,
+    ...(service && { locate: (field) => shownPlace(placeOf(field, service, conversion!)) }),
+  };
 }
 
 function placeOf(field: string, service: ConvertedService, { report }: Conversion): Place {

@@ -37,19 +37,18 @@ import {
 } from "@trireme/compose";
 import {
   LOCAL_PATH_ROOT,
-  ORPHANED_VOLUME,
   PART_OF_LABEL,
   READ_ONLY_FOLDER,
   VOLUME_ANNOTATIONS,
   clusterSettings,
   defaultPodSecurity,
 } from "@trireme/extensions";
+import { listMembers, readSettings } from "@trireme/release";
 import { type Access, ignoreNotFound } from "../access/access.ts";
 import { localClusterOf } from "../local/api.ts";
 import { printNote } from "../objects/output.ts";
 import { ignoreForbidden } from "../objects/scope.ts";
 import { readFolders, warnOfNestedFolders } from "../users/pod-security.ts";
-import { readSettings } from "./host-access.ts";
 
 export interface StorageOptions {
   readonly hasNamedVolumes?: boolean;
@@ -103,12 +102,8 @@ async function readSharedVolumes(client: ApiClient): Promise<Storage["shared"]> 
   return isAllowed ? sharedVolumesOf({ claims, volumes, pods, namespaces, defaults }) : [];
 }
 
-async function readWorkloads(client: ApiClient, project: string): Promise<KubeObject[]> {
-  const lists = [DEPLOYMENTS, STATEFULSETS, DAEMONSETS, JOBS, CRONJOBS].map((resource) =>
-    client.resource<KubeObject>(resource, project).list({ labelSelector: `${PART_OF_LABEL}=${project}` }),
-  );
-  return (await Promise.all(lists)).flatMap(({ items }) => items);
-}
+const readWorkloads = (client: ApiClient, project: string): Promise<KubeObject[]> =>
+  listMembers(client, project, [DEPLOYMENTS, STATEFULSETS, DAEMONSETS, JOBS, CRONJOBS]);
 
 /** Returns the folders of all PersistentVolumes, in which pods may have left links. Empty without the permission. */
 export async function readMountedFolders({ client }: Access): Promise<string[]> {
@@ -151,8 +146,7 @@ async function mayCreateVolumes(client: ApiClient): Promise<boolean> {
  * Creates a PersistentVolume for each new claim that is a folder of this machine. The paths come from the caller's
  * file, never from the history or from annotations, which the users of the namespace can write.
  */
-export async function createFolderVolumes(client: ApiClient, conversion: Conversion): Promise<void> {
-  const { name, objects, volumes } = conversion;
+export async function createFolderVolumes(client: ApiClient, { name, objects, volumes }: Conversion): Promise<void> {
   const persistentVolumes = client.resource<PersistentVolume>(PERSISTENTVOLUMES);
   for (const { claim, folder, isReadOnly } of volumes) {
     if (!folder?.isNew) continue;
@@ -167,7 +161,6 @@ export async function createFolderVolumes(client: ApiClient, conversion: Convers
     });
   }
   if (volumes.some(({ folder }) => folder?.isNew)) await warnOfNestedFolders(client, name);
-  await setFolderModes(client, conversion);
 }
 
 /** Creates or updates the PersistentVolumes of NFS exports. Does nothing if the caller may not create volumes. */
@@ -183,15 +176,17 @@ export async function createNfsVolumes(client: ApiClient, { volumes }: Conversio
   }
 }
 
-/** Gives the folders the modes of the file. Runs before a release, and again once its old writers are gone. */
-export async function setFolderModes(client: ApiClient, { name, volumes }: Conversion): Promise<void> {
-  if (!volumes.some(({ folder }) => folder)) return;
+/** Gives the folders the modes of the file. Returns the volumes of those that must stay writable for now. */
+export async function setFolderModes(client: ApiClient, { name, volumes }: Conversion): Promise<string[]> {
+  if (!volumes.some(({ folder }) => folder)) return [];
   const [folders, workloads] = await Promise.all([readFolders(client, name), readWorkloads(client, name)]);
-  for (const { path, readOnly, volumeName, writer } of folderModeChanges(volumes, folders, workloads)) {
+  const changes = folderModeChanges(volumes, folders, workloads);
+  for (const { path, readOnly, volumeName, writer } of changes) {
     const body = { metadata: { annotations: { [READ_ONLY_FOLDER]: readOnly ? "true" : null } } };
     if (writer !== undefined) printNote(`${path} stays writable until ${writer} mounts it read-only`);
     else await client.resource<PersistentVolume>(PERSISTENTVOLUMES).patch(volumeName, { type: "merge", body });
   }
+  return changes.flatMap(({ volumeName, writer }) => (writer === undefined ? [] : volumeName));
 }
 
 /** Nodes neither delete, chown nor limit a hostPath volume. They create a missing folder, as Docker does. */
@@ -239,17 +234,14 @@ export async function deleteFolderVolumes(
   }
 }
 
-/** Keeps a claim at `down`, and returns the line to print. As in Docker, an anonymous volume is not mounted again. */
-export async function keepClaim(client: ApiClient, claim: KubeObject, isDryRun: boolean): Promise<string> {
-  const { annotations = {}, name, namespace } = claim.metadata;
+/** Returns the line to print for a claim that `down` keeps. */
+export function describeKept(claim: KubeObject): string {
+  const { annotations = {}, name } = claim.metadata;
   const source = annotations[VOLUME_ANNOTATIONS.source] ?? "";
   if (folderOf(claim) && !source.startsWith("docker:"))
     return `volume ${name} is a folder of the machine, which is never deleted`;
   if (isExport(claim)) return `volume ${name} is an NFS export, whose files are never deleted`;
   if (!source.startsWith("anonymous:")) return `volume ${name} is kept; --volumes deletes it`;
-  const body = { metadata: { annotations: { [VOLUME_ANNOTATIONS.source]: ORPHANED_VOLUME } } };
-  if (!isDryRun)
-    await client.resource<KubeObject>(PERSISTENTVOLUMECLAIMS, namespace).patch(name, { type: "merge", body });
   return (
     `volume ${name} is kept, but it is anonymous: as in Docker, the next apply starts with an empty one ` +
     `unless you add --reuse-volume ${name}; --volumes deletes it`

@@ -63,17 +63,28 @@ secrets: { key: { file: key } }`;
   expect(lines).not.toContain("hidden");
 });
 
-it.each([
-  [CONFIG_CHECKSUM, "web: a mounted file changed"],
-  ["trireme.dev/secret-versions", "web: secrets of `tri secret set` changed"],
-])("names the cause of a restart that only the annotation %s shows", (key, line) => {
+it("names the key that avoids downtime, except for a database", () => {
+  const version = (image: string, keys = "") =>
+    objectsOf(`services: {web: {image: "${image}", volumes: [data:/d], ${keys}}}\nvolumes: {data: {}}`);
+  const restart = (old: string, next: string, keys = "") => linesOf(version(old), version(next, keys)).at(-1);
+  expect(restart("shop:1", "shop:2")).toMatch(/with downtime; .*`deploy.update_config.order: start-first`/);
+  expect(restart("shop:1", "shop:2", "deploy: {update_config: {order: start-first}}")).toBe(
+    "web: restarts, without downtime",
+  );
+  expect(restart("redis:1", "redis:2")).toBe("web: restarts, with downtime");
+});
+
+it("names the cause of a restart that only a checksum shows", () => {
   const version = (value: string) => {
     const objects = structuredClone(objectsOf("services: { web: { image: nginx } }"));
     const { template } = (objects.find(({ kind }) => kind === "Deployment") as Deployment).spec;
-    template.metadata!.annotations![key] = value;
+    template.metadata!.annotations![CONFIG_CHECKSUM] = value;
     return objects;
   };
-  expect(linesOf(version("1"), version("2"))).toEqual([line, "web: restarts, without downtime"]);
+  expect(linesOf(version("1"), version("2"))).toEqual([
+    "web: a mounted file changed",
+    "web: restarts, without downtime",
+  ]);
 });
 
 it("does not describe a folder of the machine as empty, changed or deleted", () => {

@@ -7,9 +7,8 @@ import { type Access, ignoreNotFound } from "../access/access.ts";
 import { cliError } from "../errors/problem.ts";
 import { waitFor } from "../objects/follow.ts";
 import { printable } from "../objects/output.ts";
-import { ignoreForbidden } from "../objects/scope.ts";
 import { type Streams, exec } from "../pods/exec.ts";
-import { type Placement, claimsOf } from "./mounts.ts";
+import type { Placement } from "./mounts.ts";
 
 export interface ClaimRef {
   readonly client: Access["client"];
@@ -136,14 +135,6 @@ function waitForPod(
       });
     },
   );
-}
-
-/** Deletes the pods that killed commands have left on a claim. They would block its deletion. */
-export async function removeCopyPods(client: ApiClient, namespace: string, claim: string): Promise<void> {
-  const pods = client.resource<Pod>(PODS, namespace);
-  for (const { metadata, spec } of (await ignoreForbidden(pods.list({ labelSelector: COPY_LABEL })))?.items ?? []) {
-    if (claimsOf(spec).includes(claim)) await ignoreNotFound(pods.delete(metadata.name));
-  }
 }
 
 export async function waitUntilGone(client: ClaimRef["client"], object: Pod): Promise<void> {

@@ -8,6 +8,8 @@ import {
   editedRevision,
   isSecretName,
   obstaclesSince,
+  planRelease,
+  readDeployed,
   secretConflict,
   secretRemoval,
   secretUser,
@@ -16,7 +18,8 @@ import {
 } from "@trireme/release";
 import { PODS, SECRETS, pathOf } from "../model/kinds.ts";
 import { patch, request } from "./http.ts";
-import { list, planRelease, readDeployed, readSecrets, release, submit } from "./release.ts";
+import { api } from "./operations.ts";
+import { list, readSecrets, release, submit } from "./release.ts";
 
 /** What the forms of a project show. It has no secret value. */
 export interface Settings {
@@ -33,7 +36,7 @@ export interface Settings {
 
 /** Returns the settings, or why they cannot be edited. */
 export async function readSettings(project: string): Promise<Settings | string> {
-  const [deployed, managed] = await Promise.all([readDeployed(project), list(SECRETS, project, SECRET_LABEL)]);
+  const [deployed, managed] = await Promise.all([readDeployed(api, project), list(SECRETS, project, SECRET_LABEL)]);
   const base = editedRevision(deployed);
   if (typeof base === "string") return base;
   const secrets = managed.flatMap((one) =>
@@ -51,8 +54,8 @@ export interface PlannedEdit {
 const STARTED = "The release has started.";
 
 export async function planEdit({ project }: Settings, edit: Edit): Promise<PlannedEdit> {
-  const prepare = async () => editRequest(await readDeployed(project), edit, await readSecrets(project));
-  const plan = await planRelease(await prepare());
+  const prepare = async () => editRequest(await readDeployed(api, project), edit, await readSecrets(project));
+  const plan = await planRelease(api, await prepare());
   return { plan, run: () => release(plan, prepare).then(() => STARTED) };
 }
 
@@ -67,17 +70,19 @@ export async function planSecret(seen: Settings, name: string, value: string): P
   if (conflict !== undefined) throw new TriremeError("Conflict", `${conflict}; choose another name`);
   const isNew = old?.data?.[name] === undefined;
   const lead = { subject: `secret ${name}`, text: isNew ? "new" : "changed" };
-  const prepare = async (version?: string) => {
-    const secrets = (await readSecrets(project)).map((one) =>
-      version && one.name === secret.metadata.name ? { ...one, managed: { keys: [name], version } } : one,
+  const prepare = async () => {
+    const stored = { name: secret.metadata.name, data: { ...old?.data, ...secret.data } };
+    const others = (await readSecrets(project)).filter((one) => one.name !== stored.name);
+    const planned = await planRelease(
+      api,
+      editRequest(await readDeployed(api, project), { type: "secret", name }, [...others, stored]),
     );
-    const planned = await planRelease(editRequest(await readDeployed(project), { type: "secret", name }, secrets));
     return { ...planned, differences: [lead, ...planned.differences] };
   };
-  const plan = await prepare("planned");
-  const isUsed = plan.writes.some(({ verb }) => verb !== "keep");
+  const plan = await prepare();
+  const isUsed = plan.changes.some(({ result }) => result !== "unchanged");
   const run = async (): Promise<string> => {
-    const obstacles = obstaclesSince(plan, await prepare("planned"));
+    const obstacles = obstaclesSince(plan, await prepare());
     if (obstacles.length > 0) throw new TriremeError("Conflict", [...obstacles, "Nothing was changed."].join("\n"));
     const resourceVersion = seen.secrets.find((one) => one.name === name)?.version ?? old?.metadata.resourceVersion;
     const write = old
@@ -100,7 +105,8 @@ export async function planSecret(seen: Settings, name: string, value: string): P
   };
   if (!isNew && !seen.secrets.some((one) => one.name === name) && old?.metadata.labels?.[SECRET_LABEL])
     throw changedMeanwhile(name);
-  const caution = "If the release fails, the services return, but the secret keeps its new value.";
+  const caution =
+    "If the release fails, the services return to the old value, and the next apply tries the new one again.";
   return { plan: isUsed ? { ...plan, cautions: [...plan.cautions, caution] } : plan, run };
 }
 
@@ -111,7 +117,8 @@ export async function removeSecret({ project, secrets }: Settings, name: string)
   const path = pathOf(SECRETS, project, dnsLabel(name));
   const found = await request<Secret>(path);
   const user = secretUser(await list(PODS, project), found)?.metadata.name;
-  if (user !== undefined) throw new TriremeError("Conflict", `The pod ${user} could not start again without ${name}.`);
+  if (user !== undefined)
+    throw new TriremeError("Conflict", `The pod ${user} uses ${name}, which the next apply would lack.`);
   const { resourceVersion } = found.metadata;
   if (resourceVersion !== secrets.find((one) => one.name === name)?.version) throw changedMeanwhile(name);
   const body = secretRemoval(found, name);

@@ -1,22 +1,34 @@
+import type { Api, KubeObject, ResourceApi, ResourceName } from "@trireme/api";
 import type { ClientCommand } from "@trireme/extensions";
-import type { Api } from "@trireme/operations";
 import { pathOf } from "../model/kinds.ts";
 import { FIELD_MANAGER, request } from "./http.ts";
 
-/** Returns the port of @trireme/operations. Its writes become one entry of the history, however long they take. */
+const PATCH_TYPES = { merge: "merge-patch+json", json: "json-patch+json", apply: "apply-patch+yaml" };
+
+/** Returns the port of shared code. With `command`, its writes become one entry of the history, however long they take. */
 export function operationsApi(command?: ClientCommand): Api {
   return {
-    resource({ group, version, resource }, namespace) {
-      const path = (name?: string): string =>
-        pathOf({ apiVersion: group ? `${group}/${version}` : version, resource }, namespace, name);
-      const patching = { method: "PATCH", contentType: "application/merge-patch+json", command };
-      return {
+    resource<T extends KubeObject>({ group, version, resource }: ResourceName, namespace?: string) {
+      const apiVersion = group ? `${group}/${version}` : version;
+      const path = (name?: string): string => pathOf({ apiVersion, resource }, namespace, name);
+      const port: ResourceApi<T> = {
         get: (name) => request(path(name)),
-        list: (query = {}) => request(path(), { query }),
+        async list(query = {}) {
+          const { items, kind } = await request<{ items: T[]; kind: string }>(path(), { query });
+          return { items: items.map((item) => ({ ...item, apiVersion, kind: kind.replace(/List$/, "") })) };
+        },
         create: (body) => request(path(), { method: "POST", body, command, query: { fieldManager: FIELD_MANAGER } }),
-        patch: (name, { body }) => request(path(name), { ...patching, body, query: { fieldManager: FIELD_MANAGER } }),
+        update: (body) => request(path(body.metadata.name), { method: "PUT", body, command }),
+        patch(name, { type, body, dryRun, onWarnings = () => {}, ...options }) {
+          const query = { fieldManager: FIELD_MANAGER, ...options, dryRun: dryRun ? "All" : undefined };
+          const contentType = `application/${PATCH_TYPES[type]}`;
+          return request(path(name), { method: "PATCH", body, contentType, query, onWarnings, command });
+        },
         delete: (name, body) => request(path(name), { method: "DELETE", body, command }),
       };
+      return port;
     },
   };
 }
+
+export const api = operationsApi();

@@ -1,4 +1,4 @@
-import { type Plan, type Write, idOf } from "@trireme/release";
+import { type Change, type Plan, idOf } from "@trireme/release";
 import { counted, printable } from "../model/format.ts";
 import { Step } from "./change.tsx";
 import { Card, Notice } from "./page.tsx";
@@ -6,7 +6,7 @@ import { Card, Notice } from "./page.tsx";
 /** Shows a plan, and the keys of the file that do not act as they do in Docker. */
 export function Review({ plan }: { plan: Plan }) {
   const { report = [] } = plan.conversion ?? {};
-  const changes = plan.writes.filter(({ verb }) => verb !== "keep");
+  const changes = plan.changes.filter(({ result }) => result !== "unchanged");
   const keys = (["ignored", "adapted"] as const).flatMap((wanted) =>
     report.filter(({ outcome }) => outcome === wanted),
   );
@@ -51,8 +51,8 @@ export function Review({ plan }: { plan: Plan }) {
               </li>
             ))}
           </ul>
-          {changes.map((write) => (
-            <Steps key={idOf(write.object)} write={write} />
+          {changes.map((change) => (
+            <Steps key={idOf(change.object)} change={change} />
           ))}
         </div>
       </Card>
@@ -60,17 +60,17 @@ export function Review({ plan }: { plan: Plan }) {
   );
 }
 
-function Steps({ write: { verb, object, current, desired = object } }: { write: Write }) {
+function Steps({ change: { result, object, before: current, after: desired = object } }: { change: Change }) {
   const named = { kind: object.kind ?? "", name: object.metadata.name };
   return (
     <>
-      {(verb === "delete" || verb === "replace") && (
+      {(result === "deleted" || result === "replaced") && (
         <Step step={{ verb: "delete", object: named, current, desired: undefined }} />
       )}
-      {(verb === "create" || verb === "replace") && (
+      {(result === "created" || result === "replaced") && (
         <Step step={{ verb: "create", object: named, current: undefined, desired }} />
       )}
-      {verb === "update" && <Step step={{ verb, object: named, current, desired }} />}
+      {result === "configured" && <Step step={{ verb: "update", object: named, current, desired }} />}
     </>
   );
 }

@@ -21,6 +21,8 @@ export function WorkloadActions(target: Target) {
   const { kind, object } = target;
   const { namespace, name } = object.metadata;
   const restart = async (): Promise<string> => {
+    if (await (await import("../api/release.ts")).releaseRestart(object))
+      return `${name} is restarting. If its new pods fail, the old ones return.`;
     await patch(pathOf(kind, namespace, name), restartPatch(Date.now()));
     return `${name} is restarting.`;
   };

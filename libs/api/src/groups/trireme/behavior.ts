@@ -33,13 +33,14 @@ function validateProject({ metadata: { name, namespace }, spec }: Project, probl
     problems.invalid("metadata.name", name, `must be the name of its namespace, "${namespace}"`);
   }
   inRange("spec.timeoutSeconds", spec.timeoutSeconds, 1, MAX_TIMEOUT_SECONDS, problems);
-  for (const key of ["requestID", "cause"] as const) {
+  for (const key of ["requestID", "cause", "commit"] as const) {
     if ((spec[key] ?? "").length > MAX_TEXT_LENGTH) problems.tooLong(`spec.${key}`, MAX_TEXT_LENGTH);
   }
-  for (const key of ["skipServices", "deleteVolumes"] as const) {
+  for (const key of ["skipServices", "restartServices", "deleteVolumes", "readOnlyFolders"] as const) {
     const { length } = spec[key] ?? [];
     if (length > MAX_ENTRIES) problems.tooMany(`spec.${key}`, length, MAX_ENTRIES);
   }
+  if (spec.remove && !spec.suspend) problems.forbidden("spec.remove", "may be set only together with spec.suspend");
   const { changes = [] } = spec;
   if (changes.length > MAX_CHANGES) problems.tooMany("spec.changes", changes.length, MAX_CHANGES);
   if (changes.some(({ length }) => length > MAX_CHANGE_LENGTH)) problems.tooLong("spec.changes", MAX_CHANGE_LENGTH);

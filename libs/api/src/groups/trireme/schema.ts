@@ -35,6 +35,10 @@ export const ProjectSpec = trireme("ProjectSpec", {
   hosts: list(13, "string"),
   sharedHosts: list(14, "string"),
   changes: list(15, "string"),
+  commit: str(16),
+  restartServices: list(17, "string"),
+  readOnlyFolders: list(18, "string"),
+  remove: bool(19),
 });
 export interface ProjectSpec extends Infer<typeof ProjectSpec> {}
 
@@ -48,6 +52,7 @@ export const ProjectRevision = trireme("ProjectRevision", {
   outcome: str(7).oneOf("good", "failed"),
   changes: list(8, "string"),
   generation: int64(9).safe(),
+  commit: str(10),
 });
 export interface ProjectRevision extends Infer<typeof ProjectRevision> {}
 

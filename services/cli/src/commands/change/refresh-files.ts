@@ -43,13 +43,9 @@ export async function refreshFiles(access: Access, targets: readonly Target[]): 
   const options = { services, deps: false, build: false, pull: "missing", progress: createProgress() } as const;
   const source = readSource(files, options);
   const desired = await prepareDeploy(access, source, { ...options, isPlan: true });
-  const changes = await planDeploy(access, desired, { ...options });
-  const fills = await planFills(client, project, { ...desired, changes }, options);
-  const {
-    file = [],
-    other = [],
-    restart = [],
-  } = Object.groupBy(await differencesOf(client, changes), ({ topic }) => topic ?? "other");
+  const { changes, plan } = await planDeploy(access, desired, { ...options });
+  const fills = await planFills(client, project, { ...plan, changes }, options);
+  const { file = [], other = [], restart = [] } = Object.groupBy(differencesOf(plan!), ({ topic }) => topic ?? "other");
   if (file.length === 0 && !fills.some(({ isRefresh }) => isRefresh)) return [];
   const [pending] = other.filter(({ subject }) => names.includes(subject));
   if (pending !== undefined) {

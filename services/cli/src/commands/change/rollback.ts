@@ -1,5 +1,6 @@
 import { Command } from "commander";
 import type { Access } from "../../access/access.ts";
+import { plainLine } from "../../colour.ts";
 import { isCompose } from "../../compose/read.ts";
 import { cliError } from "../../errors/problem.ts";
 import { printLine } from "../../objects/output.ts";
@@ -7,17 +8,17 @@ import { namedNamespace } from "../../objects/scope.ts";
 import { createProgress } from "../../progress.ts";
 import { deploy, planDeploy } from "../../project/deploy.ts";
 import {
-  type ProjectRecord,
+  type Deployed,
   type Revision,
   changedNames,
+  isClaim,
   previousRevision,
-  rollbackProblems,
-  withCurrentClasses,
+  rollbackRequest,
+  unrestored,
 } from "@trireme/release";
 import { printPlan } from "../../project/plan-output.ts";
-import { readHistory } from "../../project/history.ts";
+import { readHistory, readProjectState } from "../../project/history.ts";
 import { rejectProblems } from "../../project/release.ts";
-import { listMembers } from "../../project/prune.ts";
 import { readSource } from "../../project/source.ts";
 import { formatTable } from "../../table.ts";
 import { withClient } from "../options/access-options.ts";
@@ -34,9 +35,9 @@ interface RollbackOptions extends ScopeOptions, WaitOptions {
 }
 
 const HELP = `
-A project returns to the services, settings, secrets and built images of one of its last 10
-revisions, and Jobs that differ run again. Data in volumes is not rolled back. The result is a new
-revision, so a second rollback undoes the first. Revisions that failed are skipped.
+A project returns to the services, variables, secrets, configs and images of one of its last 10
+revisions, and Jobs that differ run again. Volumes and bind mounts keep their content. The result is
+a new revision, so a second rollback undoes the first. Revisions that failed are skipped.
 
 Examples:
   tri rollback blog
@@ -60,7 +61,10 @@ export function rollbackCommand(): Command {
     await withClient(options, async (access) => {
       const name = given ?? options.namespace ?? projectOf(access, options);
       const record = name.includes("/") ? undefined : await readHistory(access.client, name);
-      if (record?.revisions.length) return rollBackProject(access, name, record, options);
+      if (record?.revisions.length && options.history)
+        return void process.stdout.write(formatHistory(record.revisions));
+      if (record?.revisions.length)
+        return rollBackProject(access, name, await readProjectState(access.client, name), options);
       const fix = "see `tri get projects -A`; a workload outside a project has `tri rollout undo`";
       throw cliError("not-found", `there is no project "${name}" with a history`, { fix });
     });
@@ -76,10 +80,10 @@ function projectOf(access: Access, { file = isCompose(".") ? ["."] : [] }: Rollb
 async function rollBackProject(
   access: Access,
   name: string,
-  { project, revisions: history }: ProjectRecord,
+  deployed: Deployed,
   options: RollbackOptions,
 ): Promise<void> {
-  if (options.history) return void process.stdout.write(formatHistory(history));
+  const history = deployed.revisions;
   const { toRevision = 0 } = options;
   const found = toRevision === 0 ? previousRevision(history) : history.find(({ revision }) => revision === toRevision);
   if (found === undefined) {
@@ -88,36 +92,30 @@ async function rollBackProject(
       fix: `see \`tri rollback ${name} --history\``,
     });
   }
-  const target = { ...found, version: withCurrentClasses(found.version, history.at(-1)!.version) };
-  const spec = { origins: project?.spec.origins ?? [], removeOrphans: true };
-  const desired = { manifests: [], version: target.version, spec };
+  const request = rollbackRequest(deployed, found.revision);
+  const desired = { manifests: [], request: { ...request, problems: [] } };
   const progress = createProgress();
-  if (options.dryRun) {
-    await printPlan(access.client, await planDeploy(access, desired, { progress }));
-    return;
+  if (options.dryRun) await printPlan(access.client, await planDeploy(access, desired, { progress }));
+  else {
+    if (!options.force) rejectProblems(request.problems, `revision ${found.revision} of ${name}`);
+    printLine(`rolling back ${name} to revision ${found.revision}`);
+    await deploy(access, desired, { progress, timeoutMs: waitTimeout(options), timeout: options.timeout });
   }
-  const current = (await listMembers(access.client, name)).map(({ object }) => object);
-  if (!options.force) rejectProblems(rollbackProblems(current, target), `revision ${target.revision} of ${name}`);
-  printLine(`rolling back ${name} to revision ${target.revision}`);
-  await deploy(access, desired, {
-    progress,
-    timeoutMs: waitTimeout(options),
-    timeout: options.timeout,
-    cause: `rollback to ${target.revision}`,
-  });
+  if (request.version.objects.some(isClaim)) progress.note(plainLine(unrestored(request.version)));
 }
 
 function formatHistory(history: readonly Revision[]): string {
-  const rows = history.map(({ revision, time, author, cause, version, outcome }, i) => {
+  const rows = history.map(({ revision, time, author, cause, commit, version, outcome }, i) => {
     const previous = history[i - 1]?.version;
     return [
       String(revision),
       time,
       author ?? "-",
+      plainLine(commit?.slice(0, 12) ?? "-"),
       cause,
       outcome ?? "unknown",
       previous === undefined ? "" : changedNames(previous, version).join(", "),
     ];
   });
-  return formatTable([["REVISION", "TIME", "AUTHOR", "CAUSE", "OUTCOME", "CHANGED"], ...rows]);
+  return formatTable([["REVISION", "TIME", "AUTHOR", "COMMIT", "CAUSE", "OUTCOME", "CHANGED"], ...rows]);
 }

@@ -1,24 +1,22 @@
 import { type Deployment, rolloutState } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
-import { startStopped, withRestartedDependents } from "@trireme/release";
 import { Command, Option } from "commander";
 import { deadlineAfter } from "../../access/duration.ts";
 import { cliError } from "../../errors/problem.ts";
 import { waitFor } from "../../objects/follow.ts";
 import { formatRows, formatYaml, printLine } from "../../objects/output.ts";
-import { type Target, listWorkloads, nameOf, resolveAll, wholeProject } from "../../objects/resolve.ts";
+import { type Target, nameOf, resolveAll } from "../../objects/resolve.ts";
 import {
   findRevision,
-  hasRollouts,
   restartRollout,
   revisionsOf,
   setPaused,
   undoRollout,
+  withRollouts,
 } from "../../objects/rollout.ts";
-import { isStopped, workloadClient } from "../../project/stop.ts";
 import { count } from "../options/cluster-option.ts";
 import { type ScopeOptions, withScope } from "../options/scope-options.ts";
-import { refreshFiles } from "./refresh-files.ts";
+import { restartCommand } from "./restart.ts";
 import { withClient } from "../options/access-options.ts";
 import { createScope } from "../../objects/scope.ts";
 
@@ -38,13 +36,12 @@ type Action = (
 ) => Promise<string | undefined>;
 
 const NAMES = "services, KIND [NAME...] or KIND/NAME...";
-const RESTART = "replace the pods of services with a rolling update";
 
 /** `rollout`, and `restart` as in compose. */
 export function rolloutCommands(): Command[] {
   const rollout = new Command("rollout").description("watch, pause and undo the updates of a service");
   const add = (name: string, description: string, action: Action): Command =>
-    withAction(rollout.command(name).description(description).argument("<names...>", NAMES), action, false);
+    withAction(rollout.command(name).description(description).argument("<names...>", NAMES), action);
   add("status", "wait until a rollout is complete", status)
     .addOption(new Option("-w, --watch [boolean]", "false prints the current state only").choices(["true", "false"]))
     .option("--timeout <duration>", "maximum time to wait, e.g. 2m");
@@ -56,44 +53,21 @@ export function rolloutCommands(): Command[] {
   add("undo", "return to an earlier revision", (client, target, { toRevision }) =>
     undoRollout(client, target, toRevision),
   ).option("--to-revision <number>", "the revision (default: the previous one)", count(0));
-  add("restart", RESTART, restartRollout);
+  add("restart", "replace the pods of workloads, without waiting for them", restartRollout);
   add("pause", "stop rolling out the changes of a Deployment", (client, target) => setPaused(client, target, true));
   add("resume", "resume a paused Deployment", (client, target) => setPaused(client, target, false));
-  const restart = new Command("restart")
-    .description(RESTART)
-    .argument("[names...]", "services or KIND/NAME... (default: all of the selected project)");
-  return [rollout, withAction(restart, restartRollout, true)];
+  return [rollout, restartCommand()];
 }
 
-/** With `isCompose`, a word never names a whole kind, dependents are included, and stopped services are started afterwards. */
-function withAction(command: Command, action: Action, isCompose: boolean): Command {
+function withAction(command: Command, action: Action): Command {
   return withScope(command, { selector: true }).action((words: string[], options: RolloutOptions) =>
     withClient(options, async (access) => {
       const scope = createScope(access, options);
       const deadline = deadlineAfter(options.timeout);
-      const found =
-        words.length === 0 ? await wholeProject(scope) : await resolveAll(scope, words, { wholeKinds: !isCompose });
-      if (found.length === 0) throw cliError("not-found", "no services found");
-      // A project may contain Jobs. They are skipped unless they are named.
-      const isNamed = ({ object }: Target): boolean =>
-        words.some((word) => word.split("/").at(-1) === object.metadata.name);
-      const unsupported = found.find((target) => !hasRollouts(target) && (isNamed(target) || !found.some(hasRollouts)));
-      if (unsupported !== undefined) {
-        throw cliError("invalid-request", `${nameOf(unsupported)} has no rollouts`, {
-          fix:
-            unsupported.resource.group === "batch"
-              ? `\`tri run ${unsupported.object.metadata.name}\` runs a task once more`
-              : "name a Deployment, StatefulSet or DaemonSet",
-        });
-      }
-      const all = isCompose ? withRestartedDependents(found, await listWorkloads({ ...scope, selectors: {} })) : found;
-      const released = isCompose ? await refreshFiles(access, all.filter(hasRollouts)) : [];
-      for (const target of all.filter((one) => hasRollouts(one) && !released.includes(one.object.metadata.name))) {
+      for (const target of withRollouts(await resolveAll(scope, words, { wholeKinds: true }), words)) {
         const outcome = await action(scope.client, target, options, deadline);
         if (outcome !== undefined) printLine(`${nameOf(target)} ${outcome}`);
       }
-      const stopped = isCompose ? all.filter(({ object }) => isStopped(object)) : [];
-      if (stopped.length > 0) await startStopped(workloadClient(scope.client), stopped);
     }),
   );
 }

@@ -7,7 +7,6 @@ import { cliError } from "../../errors/problem.ts";
 import { printLine, printNote } from "../../objects/output.ts";
 import { type Target, clientFor, nameOf, resolveAll, resolveOne } from "../../objects/resolve.ts";
 import { type Scope, ignoreForbidden } from "../../objects/scope.ts";
-import { workloadClient } from "../../project/stop.ts";
 import { count } from "../options/cluster-option.ts";
 import { type ScopeOptions, inScope, withScope } from "../options/scope-options.ts";
 import { resume } from "./stop.ts";
@@ -42,8 +41,11 @@ export function scaleCommand(): Command {
       const services = options.replicas === undefined ? changes.map(({ target }) => target).filter(isConverted) : [];
       const unstopped = services.map(async (one) => {
         if (!one.object.metadata.annotations?.[STOPPED]) return one;
-        const patch = { metadata: { annotations: { [STOPPED]: null } } };
-        return { ...one, object: await workloadClient(scope.client).patch(one, patch) };
+        const body = { metadata: { annotations: { [STOPPED]: null } } };
+        return {
+          ...one,
+          object: await clientFor(scope.client, one).patch(one.object.metadata.name, { type: "merge", body }),
+        };
       });
       if (services.length > 0) await resume(scope, await Promise.all(unstopped));
     }),

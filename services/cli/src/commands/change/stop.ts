@@ -1,12 +1,12 @@
 import { Command, Option } from "commander";
 import type { Deployment } from "@trireme/api";
+import { sleep } from "@trireme/base";
 import { isFinished, startWorkloads, stopWorkloads } from "@trireme/release";
 import { parseDuration } from "../../access/duration.ts";
 import { cliError } from "../../errors/problem.ts";
-import { printNote } from "../../objects/output.ts";
+import { printLine, printNote } from "../../objects/output.ts";
 import { type Target, listWorkloads, nameOf, resolveAll, wholeProject } from "../../objects/resolve.ts";
 import type { Scope } from "../../objects/scope.ts";
-import { workloadClient } from "../../project/stop.ts";
 import { waitForServices } from "../../project/progress/wait.ts";
 import { collect } from "../options/cluster-option.ts";
 import { type WaitOptions, waitTimeout, withWaitOptions } from "../options/deploy-options.ts";
@@ -53,12 +53,12 @@ async function findWorkloads(scope: Scope, words: readonly string[]): Promise<Ta
 }
 
 async function stop({ client }: Scope, targets: Target[], { timeout }: Options, _words: string[]): Promise<void> {
-  await stopWorkloads(workloadClient(client, timeout), targets);
+  await stopWorkloads(client, targets, { sleep, report: printLine, timeoutMs: timeout });
 }
 
 /** Starts what is stopped or has ended, of workloads and their dependencies. Returns the named and the stopped ones. */
 export async function resume(scope: Scope, named: readonly Target[]): Promise<Target[]> {
-  return startWorkloads(workloadClient(scope.client), named, await listWorkloads({ ...scope, selectors: {} }));
+  return startWorkloads(scope.client, named, await listWorkloads({ ...scope, selectors: {} }), printLine);
 }
 
 async function start(scope: Scope, named: Target[], options: Options, words: string[]): Promise<void> {

@@ -5,13 +5,12 @@ import { localClusterOf } from "../../local/api.ts";
 import { chooseDriver } from "../../local/drivers/choose.ts";
 import { PROBES } from "../../local/drivers/probes.ts";
 import { buildImages, permittedFolders } from "../../local/folder-images.ts";
-import type { Change } from "../../manifests/apply.ts";
 import { createProgress } from "../../progress.ts";
 import { planDeploy, pushArchives } from "../../project/deploy.ts";
 import { describeFills, planFills } from "../../project/fill.ts";
 import { prepareDeploy } from "../../project/prepare.ts";
 import { type Source, readSource } from "../../project/source.ts";
-import { printPlan } from "../../project/plan-output.ts";
+import { type Planned, printPlan } from "../../project/plan-output.ts";
 import { withClient } from "../options/access-options.ts";
 import {
   type ApplyOptions,
@@ -70,18 +69,15 @@ function planCommand(): Command {
 }
 
 /** Returns the changes that applying the files would make. */
-export async function planFiles(
-  access: Access,
-  source: Source,
-  options: FileOptions & ScopeOptions,
-): Promise<Change[]> {
+export async function planFiles(access: Access, source: Source, options: FileOptions & ScopeOptions): Promise<Planned> {
   const progress = createProgress();
   const desired = await prepareDeploy(access, source, { ...options, progress, isPlan: true });
-  const changes = await planDeploy(access, desired, { ...options, progress });
-  const { name } = desired.version ?? {};
-  const fills = name ? await planFills(access.client, name, { ...desired, changes }, { ...options, progress }) : [];
+  const { changes, plan } = await planDeploy(access, desired, { ...options, progress });
+  const fills = plan
+    ? await planFills(access.client, plan.version.name, { ...plan, changes }, { ...options, progress })
+    : [];
   for (const line of describeFills(fills)) progress.note(line);
-  return changes;
+  return { changes, plan };
 }
 
 export function readFiles(options: FileOptions): Source {

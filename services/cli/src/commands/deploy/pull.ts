@@ -3,11 +3,10 @@ import { isBuiltInImage } from "@trireme/extensions";
 import { Command } from "commander";
 import { withComposeOptions } from "../../compose/read.ts";
 import { cliError } from "../../errors/problem.ts";
-import { ImageApi } from "../../images/image-api.ts";
 import { printLine } from "../../objects/output.ts";
 import { createProgress } from "../../progress.ts";
 import { readHistory } from "../../project/history.ts";
-import { inspectImages, knownPins } from "../../project/images.ts";
+import { resolveImages } from "../../project/images.ts";
 import { writePulled } from "../../project/pins.ts";
 import { withClient } from "../options/access-options.ts";
 import { readFiles } from "./apply.ts";
@@ -41,15 +40,13 @@ export function pullCommand(): Command {
       ({ image, pull }) => pull !== "never" && !project.builds.some((one) => one.image === image),
     );
     await withClient(options, async ({ client }) => {
-      const progress = createProgress();
-      const versions = (await readHistory(client, project.name)).revisions.map(({ version }) => version);
-      const known = await knownPins(client, project.name, versions);
-      const request = { known, progress, pull: "always", isPlan: true } as const;
-      const pins = await inspectImages(new ImageApi(client, project.name), wanted, request);
+      const { revisions } = await readHistory(client, project.name);
+      const request = { progress: createProgress(), pull: "always", isPlan: true } as const;
+      const pins = await resolveImages(client, { name: project.name, builds: [], images: wanted }, revisions, request);
       const pulled = [...pins.values()].filter(isFromRegistry);
       if (pulled.length > 0) await writePulled(client, project.name, pulled);
       for (const service of selected) {
-        const running = versions.at(-1)?.pins?.[service.service];
+        const running = revisions.at(-1)?.version.pins?.[service.service];
         printLine(`${service.key}: ${service.image} ${describe(pins.get(service), running)}`);
       }
     });

@@ -13,22 +13,21 @@ import {
 import { parseJson } from "@trireme/base";
 import { serviceName } from "@trireme/compose";
 import { NAME_LABEL, VOLUME_ANNOTATIONS, isStopped } from "@trireme/extensions";
-import { DEFAULT_TIMEOUT_MS, restartEnded } from "@trireme/release";
+import { DEFAULT_TIMEOUT_MS, listMembers, restartEnded } from "@trireme/release";
 import type { Access } from "../../access/access.ts";
 import { currentProject, readProject, requireProjectFiles, selectServices } from "../../compose/read.ts";
 import { cliError } from "../../errors/problem.ts";
 import { type Change, applyChanges } from "../../manifests/apply.ts";
+import { printLine } from "../../objects/output.ts";
 import type { Target } from "../../objects/resolve.ts";
 import { namedNamespace } from "../../objects/scope.ts";
 import { createProgress } from "../../progress.ts";
 import { planDeploy, provideVolumes } from "../../project/deploy.ts";
 import { planFills } from "../../project/fill.ts";
 import { prepareDeploy } from "../../project/prepare.ts";
-import { listMembers } from "../../project/prune.ts";
 import { readSource } from "../../project/source.ts";
 import { mountsOf } from "../../volumes/mounts.ts";
 import { type FileOptions, deployFiles } from "../options/deploy-options.ts";
-import { workloadClient } from "../../project/stop.ts";
 
 export interface ServiceOptions extends FileOptions {
   readonly build?: boolean;
@@ -64,14 +63,14 @@ export async function planOneOff(
   const project = readProject(files, { ...options, named: [key], secrets: "unknown" });
   if (given.file === undefined && !project.services.has(key)) return undefined;
   const dependencies = selectServices(project, [key], given.deps).slice(1);
-  const members = (await listMembers(client, project.name)).map(({ object }) => object);
+  const members = await listMembers(client, project.name);
   const liveOf = (service: string) =>
     members.find((one) => podSpecOf(one) && one.metadata.name === serviceName(service));
   // This comes first, because an apply removes the images and files that no deployed service uses.
   if (!dryRun) {
     const services = dependencies.filter((one) => liveOf(one) === undefined || isStopped(liveOf(one)!));
     await checkNoOneOffs(client, project.name, services);
-    await restartEnded(workloadClient(client), project.name, dependencies.map(serviceName));
+    await restartEnded(client, project.name, dependencies.map(serviceName), printLine);
     const release = {
       ...options,
       detach: false,
@@ -83,12 +82,11 @@ export async function planOneOff(
   }
 
   const desired = await prepareDeploy(access, readSource(files, options), { ...options, isPlan: Boolean(dryRun) });
-  const conversion = {
-    ...desired.conversion!,
-    objects: desired.conversion!.objects.filter(({ kind = "" }) => !UNUSED.has(kind)),
-  };
-  const planned = await planDeploy(access, { ...desired, conversion, manifests: [], isPartial: true }, options);
-  const changes = planned.filter(({ result }) => result !== "deleted");
+  const request = desired.request!;
+  const { objects } = request.conversion!;
+  const conversion = { ...request.conversion!, objects: objects.filter(({ kind = "" }) => !UNUSED.has(kind)) };
+  const planned = await planDeploy(access, { request: { ...request, conversion }, manifests: [] }, options);
+  const changes = planned.changes.filter(({ result }) => result !== "deleted");
   const target = changes.find(
     ({ manifest: { object } }) => podSpecOf(object) && object.metadata.name === serviceName(key),
   )?.manifest;
@@ -96,13 +94,13 @@ export async function planOneOff(
   const live = liveOf(key);
   const create: OneOff["create"] = async (pod, submit) => {
     // The deployed version may write a folder that the file now mounts read-only, so its backups continue.
-    const version = { ...desired.version!, objects: [...desired.version!.objects, ...members] };
-    const plan = { manifests: [], version, changes, conversion };
+    const version = { ...request.version, objects: [...request.version.objects, ...members] };
+    const plan = { version, changes, conversion };
     const { stale = [], fills = [] } = Object.groupBy(await planFills(client, project.name, plan, options), (one) =>
       one.isRefresh ? "stale" : "fills",
     );
     for (const { claim } of stale) progress.note(`warning: volume ${claim.name} has the files of the last apply`);
-    await provideVolumes(client, plan, fills, progress);
+    await provideVolumes(client, plan, changes, fills, progress);
     // A policy would also select the deployed pods.
     const kinds = ["ConfigMap", "Secret", ...(live === undefined ? ["NetworkPolicy"] : [])];
     const missing = changes.filter(
@@ -116,7 +114,7 @@ export async function planOneOff(
       submit,
     );
   };
-  return { target, isStopped: live !== undefined && isStopped(live), objects: desired.conversion!.objects, create };
+  return { target, isStopped: live !== undefined && isStopped(live), objects, create };
 }
 
 /** Throws if a one-off pod runs in place of one of the services, such as the server of a database under repair. */

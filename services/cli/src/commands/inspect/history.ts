@@ -35,7 +35,7 @@ import { changesOf, isChangeId, searchedNamespace, sender } from "../../history/
 import { selectChange } from "../../history/select.ts";
 import { formatRows, printLine, printNote } from "../../objects/output.ts";
 import { type Scope, ignoreForbidden } from "../../objects/scope.ts";
-import { awaitRelease } from "../../project/release.ts";
+import { followRelease } from "../../project/release.ts";
 import { count } from "../options/cluster-option.ts";
 import { confirm } from "../options/confirm.ts";
 import { type ScopeOptions, inScope, withScope } from "../options/scope-options.ts";
@@ -189,7 +189,7 @@ async function undo(scope: Scope, words: readonly string[], options: HistoryOpti
     const outcome = `${done} of ${plan.steps.length} steps are done; \`tri undo ${id}\` runs the others`;
     throw new CliError(problemsOf(errorFrom(cause)), { outcome, cause });
   }
-  for (const one of releases) if (!one.spec.suspend) await awaitRelease(scope.client, one, one, [], () => []);
+  for (const one of releases) if (!one.spec.suspend) await followRelease(scope.client, one, true);
   for (const { object, desired } of plan.steps) {
     const request = desired && object.kind === "PersistentVolumeClaim" && replaceRequestOf(desired);
     const claim = { client: scope.client, namespace: object.namespace ?? "", name: object.name };

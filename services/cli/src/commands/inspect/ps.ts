@@ -7,6 +7,7 @@ import {
   type Pod,
   scheduleOf,
 } from "@trireme/api";
+import { isStopped } from "@trireme/extensions";
 import { Command } from "commander";
 import { readProblems } from "../../access/verdict.ts";
 import { painter } from "../../colour.ts";
@@ -24,7 +25,6 @@ import { listWorkloads, selectPods } from "../../objects/resolve.ts";
 import { type Scope, listIn, needsNamespaceColumn } from "../../objects/scope.ts";
 import { rowsOf } from "../../objects/tables.ts";
 import { isRunning } from "../../pods/containers.ts";
-import { isStopped } from "../../project/stop.ts";
 import { type ScopeOptions, inScope, withScope } from "../options/scope-options.ts";
 
 interface PsOptions extends ScopeOptions, OutputOptions {

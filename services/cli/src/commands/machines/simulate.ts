@@ -30,7 +30,7 @@ export function simulateCommand(): Command {
     async (services: string[], options: FileOptions & ScopeOptions & Output) => {
       const source = readFiles({ ...options, services });
       await withClient(options, async (access) => {
-        await show(access.client, whatIfApplied(await planFiles(access, source, options)), options);
+        await show(access.client, whatIfApplied((await planFiles(access, source, options)).changes), options);
       });
     },
   );

@@ -111,6 +111,6 @@ export async function deployFiles(
   options: ApplyOptions & { readonly progress: Progress; readonly waitsForManifests: boolean },
 ): Promise<void> {
   const desired = await prepareDeploy(access, source, options);
-  const timeoutMs = waitTimeout(options, options.waitsForManifests || desired.version !== undefined);
-  await deploy(access, desired, { ...options, timeoutMs, cause: "apply" });
+  const timeoutMs = waitTimeout(options, options.waitsForManifests || desired.request !== undefined);
+  await deploy(access, desired, { ...options, timeoutMs });
 }

@@ -23,7 +23,7 @@ The compose file uses a secret as a variable or as a file:
   environment: { POSTGRES_PASSWORD: "\${DB_PASSWORD}" }
   secrets: { DB_PASSWORD: { external: true } }
 
-A changed value restarts its services at the next tri apply.
+A changed value reaches its services at the next tri apply, and a rollback returns to the old one.
 For the key that encrypts all Secrets of the cluster, see tri secrets.`;
 
 export function secretCommand(): Command {
@@ -123,7 +123,7 @@ async function removeSecret(
   const object = found.metadata.name;
   const user = secretUser((await client.resource<Pod>(PODS, project).list()).items, found);
   if (user !== undefined && !force) {
-    throw cliError("conflict", `pod ${user.metadata.name} uses ${name} and could not start again without it`, {
+    throw cliError("conflict", `pod ${user.metadata.name} uses ${name}, which the next apply would lack`, {
       place,
       fix: "first apply a compose file that does not use it, or add --force",
     });

@@ -13,6 +13,7 @@ import {
 } from "@trireme/api";
 import { errorFrom, ignoring } from "@trireme/base";
 import { RESTORE_SOURCE, copyMarkOf } from "@trireme/extensions";
+import { REJECTIONS } from "@trireme/release";
 import {
   type ControllerContext,
   type Outcome,
@@ -20,7 +21,6 @@ import {
   combineSubscriptions,
 } from "../../shared/context.ts";
 import { settingsIn } from "../../shared/settings.ts";
-import { REJECTIONS } from "../project/members.ts";
 import { checkCopy, checkSites } from "./check.ts";
 import { Copier, boundClaims } from "./copier.ts";
 import { type Action, decideClone, inPhase } from "./decide.ts";

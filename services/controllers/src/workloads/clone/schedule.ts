@@ -38,7 +38,9 @@ export function nextVerification(scheduling: Scheduling): string | undefined {
     const next = own.map((one) => createdAt(one) + (one.status?.phase === "Verified" ? days : 1) * DAY_MS);
     return Math.max(createdAt(project) + DAY_MS, ...next);
   };
-  const due = projects.filter((one) => one.status?.phase !== "Suspended" && dueAt(one) + waitMs <= now);
+  const due = projects.filter(
+    (one) => !one.spec.suspend && one.status?.phase !== "Suspended" && dueAt(one) + waitMs <= now,
+  );
   const names = due.map(({ metadata }) => metadata.name).filter((name) => fits(scheduling, name));
   return names.toSorted()[Math.floor(now / INTERVAL_MS) % names.length];
 }

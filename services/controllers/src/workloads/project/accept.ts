@@ -5,15 +5,17 @@ import {
   type Project,
   type ProjectRevision,
   type Secret,
+  RESTARTED_AT,
   podTemplateOf,
 } from "@trireme/api";
 import { parseJson } from "@trireme/base";
 import type { ProjectVersion } from "@trireme/compose";
-import { CONFIG_CHECKSUM, NAME_LABEL, PART_OF_LABEL } from "@trireme/extensions";
+import { CONFIG_CHECKSUM, NAME_LABEL, PART_OF_LABEL, isStopped } from "@trireme/extensions";
 import {
   type Revision,
   type VersionSource,
   changedNames,
+  commitOf,
   holdingsBefore,
   isOldRevision,
   isPartOf,
@@ -115,9 +117,14 @@ export function decideAccept(request: Request): Decision {
   const { project, history, good, version, source, skipped, now } = request;
   const { author, changes, cause = "apply" } = project.spec;
   const isRepeated = history.at(-1)?.digest === source.digest;
+  const commit = commitOf(project.spec);
   const revisions = isRepeated
-    ? [...history]
-    : withRevision(history, { ...source, cause, ...(author && { author }), ...(changes && { changes }) }, request);
+    ? history.with(-1, { ...history.at(-1)!, ...commit })
+    : withRevision(
+        history,
+        { ...source, ...commit, cause, ...(author && { author }), ...(changes && { changes }) },
+        request,
+      );
   const differing = good === undefined ? serviceNames(version.objects) : changedNames(good.version, version);
   const workloads = selectedObjects(version.objects, skipped).filter(isRolledOut);
   const broken = leftBroken(request);
@@ -137,7 +144,7 @@ export function decideAccept(request: Request): Decision {
     source,
     baseline: baseline(request),
     skipped,
-    changed,
+    changed: [...new Set([...changed, ...Object.keys(restartTimes(request))])],
     stale,
     hasSuperseded: isUnderWay(project) || project.status?.phase === "RollingBack",
     ...(project.spec.removeOrphans && { removesOrphans: true }),
@@ -177,6 +184,19 @@ function readded({ project, good, version, skipped }: Request): string[] {
   return serviceNames(version.objects).filter((name) => !kept.includes(name));
 }
 
+/** Returns the workloads of `spec.restartServices` that have pods or are stopped, with the times of their last restarts. */
+function restartTimes({ project, live }: Request): Record<string, string> {
+  const restarted = live.members.filter(
+    (one) =>
+      one.apiVersion === "apps/v1" &&
+      project.spec.restartServices?.includes(one.metadata.name) &&
+      ((one as Deployment).spec.replicas !== 0 || isStopped(one)),
+  );
+  return Object.fromEntries(
+    restarted.map((one) => [one.metadata.name, podTemplateOf(one)?.metadata?.annotations?.[RESTARTED_AT] ?? ""]),
+  );
+}
+
 /** Returns the state before the release. After an unfinished or failed release, inherits that release's baseline. */
 function baseline(request: Request): Baseline {
   const { project, version, live, working } = request;
@@ -189,7 +209,9 @@ function baseline(request: Request): Baseline {
   const running = states.filter((one) => isRunning(one) || inherited?.running.includes(one.name));
   const added = readded(request);
   const existing = remainingServices(live.members).filter((name) => !added.includes(name));
+  const restartedAt = { ...restartTimes(request), ...(step !== "Done" && inherited?.restartedAt) };
   return {
+    ...(Object.keys(restartedAt).length > 0 && { restartedAt }),
     services: inherited && step !== "Done" ? inherited.services : existing,
     running: running.map(({ name }) => name),
     unready: states.flatMap(({ name, phase }) => (phase === "ready" ? [] : name)),

@@ -48,6 +48,14 @@ const RETRY_MS = 200;
 export const appliedObjects = ({ version, release }: Pick<InRelease, "version" | "release">): KubeObject[] =>
   selectedObjects(version.objects, release.skipped);
 
+/** Returns the times of restart that a release gives to workloads, by name. */
+export function restartsOf({ project, release }: Pick<InRelease, "project" | "release">): Map<string, string> {
+  const before = Object.entries(release.baseline.restartedAt ?? {});
+  if (release.returnsTo !== undefined) return new Map(before);
+  const requested = before.filter(([name]) => project.spec.restartServices?.includes(name));
+  return new Map(requested.map(([name]) => [name, new Date(release.startedAt).toISOString()]));
+}
+
 const isAmong = (names: readonly string[] | undefined, object: KubeObject): boolean =>
   isRolledOut(object) && (names?.includes(object.metadata.name) ?? false);
 
@@ -109,7 +117,7 @@ function heldWorkloads(planned: Attempted, members: readonly KubeObject[], repla
 }
 
 export function decidePlan(planned: Attempted & { readonly members: readonly KubeObject[] }): Decision {
-  const { attempts, members, project, release } = planned;
+  const { attempts, members, project, release, version } = planned;
   if (isRetried(planned)) return { recheckMs: RETRY_MS };
   const rejected = rejections(planned);
   const obstacles = [...rejected, ...orphanConflicts(planned, members)];
@@ -137,16 +145,21 @@ export function decidePlan(planned: Attempted & { readonly members: readonly Kub
   });
   const held = heldWorkloads(planned, members, replaced);
   const inTheWay = removedMembers(planned, members).filter((one) =>
-    arriving.some((other) => !isAmong(held, other) && conflicts(one, other)),
+    arriving.some((other) => !isAmong(held, other) && conflicts(one, other, arriving)),
   );
   const obsolete = [...replaced, ...inTheWay].flatMap((one) => (isAmong(held, one) ? [] : one.metadata.uid!));
   const changed = [
     ...new Set([...release.changed, ...arriving.filter(isRolledOut).map(({ metadata }) => metadata.name)]),
   ];
-  const sites = checkedSites(objects, release.baseline.endpoints);
+  const sites = checkedSites(version.objects, release.baseline.endpoints);
   const isGated = (workload: KubeObject): boolean =>
     changed.includes(workload.metadata.name) && startsFirst(workload) && servesAny(workload, sites);
-  const gatedServices = objects.filter((one) => isRolledOut(one) && isGated(one)).flatMap((one) => ownerOf(one) ?? []);
+  const restarted = version.objects.filter(
+    (one) => !objects.includes(one) && restartsOf(planned).has(one.metadata.name),
+  );
+  const gatedServices = [...objects, ...restarted]
+    .filter((one) => isRolledOut(one) && isGated(one))
+    .flatMap((one) => ownerOf(one) ?? []);
   const step = obsolete.length > 0 ? "Clear" : "Apply";
   return { status: advance(planned, { ...release, step, changed, obsolete, held }, { gatedServices }) };
 }

@@ -8,11 +8,13 @@ import { decideGates } from "./endpoints.ts";
 import { decideReturn, decideUnreadable } from "./failure.ts";
 import { decidePrune } from "./prune.ts";
 import type { Decision } from "./release.ts";
+import { decideRemove } from "./remove.ts";
 import { type Tracked, decideVerify } from "./verify.ts";
 
 const DECIDE = {
   Accept: decideAccept,
   Suspend: decideSuspend,
+  Remove: decideRemove,
   Unreadable: decideUnreadable,
   Plan: decidePlan,
   Clear: decideClear,

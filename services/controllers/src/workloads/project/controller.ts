@@ -1,6 +1,7 @@
 import type { ActorRef, ActorSystem } from "@trireme/actor";
 import {
   type KubeObject,
+  PERSISTENTVOLUMES,
   PODS,
   PROJECTS,
   type Pod,
@@ -11,7 +12,7 @@ import {
 } from "@trireme/api";
 import { hasCode, ignoring } from "@trireme/base";
 import { projectStore } from "@trireme/client";
-import { SERVES_GATE, projectFolders, projectUser } from "@trireme/extensions";
+import { READ_ONLY_FOLDER, SERVES_GATE, projectFolders, projectUser } from "@trireme/extensions";
 import { type ControllerContext, type ReconcilerSpec, combineSubscriptions } from "../../shared/context.ts";
 import { type Effect, type Message, PROJECT_BEHAVIOUR } from "./behaviour.ts";
 import { isGated } from "./endpoints.ts";
@@ -127,7 +128,13 @@ export class ProjectController implements ReconcilerSpec {
   private async act(members: Members, { project, decision }: Effect & { type: "act" }): Promise<Message> {
     const { client, clock, events } = this.context;
     const { admitted = [], deletions = [], status } = decision;
+    for (const { object, body } of decision.patches ?? []) await members.patch(object, body);
     for (const object of deletions) await members.delete(object);
+    for (const name of decision.pins ?? []) await members.removePin(name);
+    for (const name of decision.readOnlyFolders ?? []) {
+      const body = { metadata: { annotations: { [READ_ONLY_FOLDER]: "true" } } };
+      await ignoring("NotFound", client.resource(PERSISTENTVOLUMES).patch(name, { type: "merge", body }));
+    }
     for (const { name, namespace, uid } of admitted.map(({ metadata }) => metadata)) {
       const condition = { type: SERVES_GATE, status: "True", lastTransitionTime: formatTime(clock.now()) };
       const body = { metadata: { uid }, status: { conditions: [condition] } };

@@ -22,7 +22,7 @@ type Failing = Pick<InRelease, keyof Moment | "release">;
 /** Returns the revision that a failure could return to. */
 export function fallback({ project, release }: Pick<Failing, "project" | "release">): ProjectRevision | undefined {
   const good = release.returnsTo === undefined ? lastGoodRevision(project.status?.revisions ?? []) : undefined;
-  return good?.digest === release.source.digest ? undefined : good;
+  return good?.digest === release.source.digest && !release.baseline.restartedAt ? undefined : good;
 }
 
 export const rollsBack = (failing: Failing): boolean =>

@@ -1,39 +1,38 @@
 import {
   CONTROLLERREVISIONS,
+  DAEMONSETS,
+  DEPLOYMENTS,
   type KubeObject,
-  MEMBER_KINDS,
   PODS,
   type Pod,
   REPLICASETS,
+  RESTARTED_AT,
   type ReplicaSet,
-  jsonEqual,
+  STATEFULSETS,
   podSpecOf,
-  resourceForKind,
 } from "@trireme/api";
-import { type ErrorCode, errorFrom, hasCode, ignoring, parseJson } from "@trireme/base";
-import {
-  type ApiClient,
-  type ResourceClient,
-  type ResourceRef,
-  errorFromResponse,
-  objectPath,
-  queryString,
-} from "@trireme/client";
-import { memberSelector } from "@trireme/compose";
-import { COMPOSE_MANAGER } from "@trireme/extensions";
+import { errorFrom, hasCode, ignoring, parseJson } from "@trireme/base";
+import { type ApiClient, type ResourceClient, type ResourceRef, errorFromResponse, queryString } from "@trireme/client";
+import { IMAGE_API_PATH, type ProjectImageList, isPinnedImageName } from "@trireme/extensions";
 import type { Probe, Site, Visit } from "@trireme/health";
-import { desiredState, resumePatch, watchManagersOf } from "@trireme/release";
+import {
+  type Change,
+  REJECTIONS,
+  applyObject,
+  asApplied,
+  changeOf,
+  listMembers,
+  planObject,
+  resumePatch,
+  startPatch,
+  watchManagersOf,
+} from "@trireme/release";
 import { NO_RESPONSE, sender, visitAll } from "../../shared/visits.ts";
 import type { Attempt } from "./apply.ts";
 import type { Live } from "./verify.ts";
 
-/** The errors that a repeated request would get as well. */
-export const REJECTIONS: readonly ErrorCode[] = ["BadRequest", "Forbidden", "Invalid", "RequestEntityTooLarge"];
 const MAX_MESSAGE_LENGTH = 2000;
-const UNUSED_NAME = "tri-dry-run-replacement";
 const PROBE_TIMEOUT_MS = 5_000;
-
-const resourceFor = ({ apiVersion = "", kind = "" }: KubeObject): ResourceRef => resourceForKind(apiVersion, kind)!;
 
 /** The requests for the objects of one project. `client` has the project's identity; `signal` ends its writes. */
 export class Members {
@@ -47,12 +46,8 @@ export class Members {
     this.signal = signal;
   }
 
-  async list(kinds: readonly ResourceRef[] = MEMBER_KINDS): Promise<KubeObject[]> {
-    const options = { labelSelector: memberSelector(this.name) };
-    const lists = await Promise.all(
-      kinds.map((kind) => this.client.resource<KubeObject>(kind, this.name).list(options)),
-    );
-    return lists.flatMap(({ items }) => items);
+  list(kinds?: readonly ResourceRef[]): Promise<KubeObject[]> {
+    return listMembers(this.client, this.name, kinds);
   }
 
   async live(kinds?: readonly ResourceRef[]): Promise<Live> {
@@ -77,22 +72,45 @@ export class Members {
     const attempts: Attempt[] = [];
     for (const object of objects) {
       const before = await ignoring("NotFound", this.clientFor(object).get(object.metadata.name));
-      try {
-        const after = await (dryRun ? this.send(object, true) : this.write(object, before));
-        const isSame = before !== undefined && jsonEqual(desiredState(before), desiredState(after));
-        attempts.push({ object, before, after, result: isSame ? "unchanged" : "changed" });
-      } catch (thrown) {
-        if (hasCode(thrown, "Fenced") || this.signal.aborted) throw thrown;
-        const { code, message } = errorFrom(thrown);
-        if (dryRun && before !== undefined && code === "Invalid" && (await this.isReplaceable(object))) {
-          attempts.push({ object, before, result: "replaced" });
-          continue;
-        }
-        const result = REJECTIONS.includes(code) ? "rejected" : "unavailable";
-        return [...attempts, { object, before, result, message: message.slice(0, MAX_MESSAGE_LENGTH) }];
-      }
+      const attempt = await this.attempt(object, before, async () =>
+        dryRun
+          ? planObject(this.client, asApplied(object), before)
+          : changeOf(object, before, await this.write(object, before)),
+      );
+      attempts.push(attempt);
+      if (attempt.message !== undefined) break;
     }
     return attempts;
+  }
+
+  /** Sets the time of the last restart of workloads, by name, and starts them if stopped. "" removes the time. */
+  async restart(times: ReadonlyMap<string, string>): Promise<Attempt[]> {
+    const attempts: Attempt[] = [];
+    for (const before of times.size === 0 ? [] : await this.list([DEPLOYMENTS, STATEFULSETS, DAEMONSETS])) {
+      const time = times.get(before.metadata.name);
+      if (time === undefined) continue;
+      const body = { spec: { template: { metadata: { annotations: { [RESTARTED_AT]: time || null } } } } };
+      const attempt = await this.attempt(before, before, async () =>
+        changeOf(before, before, await this.patch(await this.patch(before, body), startPatch(before))),
+      );
+      attempts.push(attempt);
+    }
+    return attempts;
+  }
+
+  /** Sends a merge patch, if there is one. */
+  async patch(object: KubeObject, body: object | undefined): Promise<KubeObject> {
+    return body === undefined ? object : this.clientFor(object).patch(object.metadata.name, { type: "merge", body });
+  }
+
+  /** Returns the pinned versions of the project's pushed images. */
+  async pins(): Promise<string[]> {
+    const { images } = (await this.postImages("list")) as ProjectImageList;
+    return images.map(({ name }) => name).filter(isPinnedImageName);
+  }
+
+  async removePin(name: string): Promise<void> {
+    await ignoring("NotFound", this.postImages("remove", name));
   }
 
   /** A workload is deleted in the foreground, so that it exists for as long as its pods do. */
@@ -112,11 +130,29 @@ export class Members {
     return response?.status === 200 ? response.body.toString() : undefined;
   }
 
-  /** Whether an invalid update would be valid as a creation, which means that an immutable field differs. */
-  private async isReplaceable(object: KubeObject): Promise<boolean> {
-    if (object.kind === "PersistentVolumeClaim") return false;
-    const renamed = { ...object, metadata: { ...object.metadata, name: UNUSED_NAME } };
-    return (await ignoring(REJECTIONS, this.send(renamed, true))) !== undefined;
+  private async postImages(operation: string, name?: string): Promise<unknown> {
+    this.signal.throwIfAborted();
+    const path = `${IMAGE_API_PATH}/${operation}${queryString({ namespace: this.name, name })}`;
+    const { status, body } = await this.client.raw("POST", path);
+    if (status >= 400) throw errorFromResponse(status, body);
+    return parseJson(body.toString());
+  }
+
+  private async attempt(
+    object: KubeObject,
+    before: KubeObject | undefined,
+    send: () => Promise<Change>,
+  ): Promise<Attempt> {
+    try {
+      const { after, rejection, result } = await send();
+      if (rejection !== undefined) throw rejection;
+      if (result === "replaced") return { object, before, result };
+      return { object, before, after: after!, result: result === "unchanged" ? result : "changed" };
+    } catch (thrown) {
+      if (hasCode(thrown, "Fenced") || this.signal.aborted) throw thrown;
+      const result = hasCode(thrown, REJECTIONS) ? "rejected" : "unavailable";
+      return { object, before, result, message: errorFrom(thrown).message.slice(0, MAX_MESSAGE_LENGTH) };
+    }
   }
 
   /** Also starts a stopped workload, and removes what `tri watch` has added to it. */
@@ -124,34 +160,19 @@ export class Members {
     const { apiVersion, kind, metadata } = object;
     // Without the precondition, a request that has timed out could overwrite a later release.
     const precondition = before && { resourceVersion: before.metadata.resourceVersion! };
-    let after = await this.send({ ...object, metadata: { ...metadata, ...precondition } }, false);
+    this.signal.throwIfAborted();
+    let after = await applyObject(this.client, asApplied({ ...object, metadata: { ...metadata, ...precondition } }));
     if (podSpecOf(after) === undefined) return after;
     for (const fieldManager of watchManagersOf(after)) {
       // An apply without fields removes those that the manager owns.
       const body = { apiVersion, kind, metadata: { name: metadata.name } };
       after = await this.clientFor(object).patch(metadata.name, { type: "apply", body, fieldManager });
     }
-    const body = resumePatch(after, object);
-    return body === undefined ? after : this.clientFor(object).patch(metadata.name, { type: "merge", body });
-  }
-
-  private async send(object: KubeObject, isDryRun: boolean): Promise<KubeObject> {
-    this.signal.throwIfAborted();
-    const query = {
-      fieldManager: COMPOSE_MANAGER,
-      force: true,
-      fieldValidation: "Strict",
-      dryRun: isDryRun ? "All" : undefined,
-    };
-    const path = objectPath(resourceFor(object), this.name, object.metadata.name) + queryString(query);
-    const headers = { "content-type": "application/apply-patch+yaml" };
-    const { status, body } = await this.client.raw("PATCH", path, { body: object, headers });
-    if (status >= 400) throw errorFromResponse(status, body);
-    return parseJson(body.toString()) as KubeObject;
+    return this.patch(after, resumePatch(after, object));
   }
 
   private clientFor(object: KubeObject): ResourceClient<KubeObject> {
     this.signal.throwIfAborted();
-    return this.client.resource<KubeObject>(resourceFor(object), this.name);
+    return this.client.resource<KubeObject>(asApplied(object).resource, this.name);
   }
 }

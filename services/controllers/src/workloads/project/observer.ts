@@ -10,11 +10,12 @@ import {
   type Secret,
   isPodReady,
 } from "@trireme/api";
-import { type Clock, errorFrom, hasCode, ignoring } from "@trireme/base";
-import type { ProjectVersion } from "@trireme/compose";
+import { errorFrom, hasCode, ignoring } from "@trireme/base";
+import { type ProjectVersion, isPin } from "@trireme/compose";
 import { GRADE, type Visit, probesOf, sitesOf } from "@trireme/health";
 import {
   type ProjectStore,
+  REJECTIONS,
   type Revision,
   type VersionSource,
   checkedVersion,
@@ -26,17 +27,18 @@ import {
   isSameVersion,
   lastGoodRevision,
   listVersionSecrets,
+  readRecord,
   withCurrentClasses,
   writeVersion,
 } from "@trireme/release";
-import type { Logger } from "@trireme/telemetry";
+import type { ControllerContext } from "../../shared/context.ts";
 import { oldestProbes } from "../../shared/visits.ts";
 import { hasVersion, inlineVersion, isProven, withSkippedServices } from "./accept.ts";
-import { appliedObjects, dueObjects } from "./apply.ts";
+import { appliedObjects, dueObjects, restartsOf } from "./apply.ts";
 import type { Memory, Observation } from "./behaviour.ts";
 import { awaitsAdmission, requiredGrade, workingEndpoints } from "./endpoints.ts";
 import { fallback } from "./failure.ts";
-import { type Members, REJECTIONS } from "./members.ts";
+import type { Members } from "./members.ts";
 import { type InRelease, type Moment, type Release, currentStep, releaseIn, withOutcome } from "./release.ts";
 import { type Live, type Tracked, dueProbes, trackedServices, withVisits } from "./verify.ts";
 
@@ -49,11 +51,16 @@ const VERIFIED_KINDS = [DEPLOYMENTS, STATEFULSETS, DAEMONSETS, JOBS];
 export class Observer {
   private readonly store: ProjectStore;
   private readonly members: Members;
-  private readonly context: { readonly clock: Clock; readonly log: Logger };
+  private readonly context: Pick<ControllerContext, "caches" | "clock" | "log">;
   /** The version of the present release. */
   private cached: { readonly digest: string; readonly version: ProjectVersion } | undefined;
+  /**
+   * The pinned images when the present release began. Later ones may belong to an apply that has yet to submit its
+   * version. After a failover they stay until the next release.
+   */
+  private pins: readonly string[] = [];
 
-  constructor(store: ProjectStore, members: Members, context: { readonly clock: Clock; readonly log: Logger }) {
+  constructor(store: ProjectStore, members: Members, context: Observer["context"]) {
     this.store = store;
     this.members = members;
     this.context = context;
@@ -90,6 +97,10 @@ export class Observer {
       this.context.log.warn("revision not adopted", { project: store.name, secret, reason }),
     );
     const stored = entries.filter((entry) => secrets.some((one) => isPartOf(one, entry)));
+    if (project.spec.remove) {
+      const [members, pods] = [await this.members.list(), await this.members.pods()];
+      return { type: "Remove", ...moment, history: stored, secrets, members, pods };
+    }
     if (project.spec.suspend || !hasVersion(project)) return { type: "Suspend", ...moment, history: stored };
     const given = project.spec.source;
     const wanted = given
@@ -98,7 +109,9 @@ export class Observer {
     if (typeof wanted === "string") return { type: "Unreadable", ...moment, reason: wanted };
 
     const live = await this.members.live();
-    const isRepeated = stored.at(-1)?.outcome === "good" && stored.at(-1)?.digest === given?.digest;
+    const isRestart = Boolean(project.spec.restartServices?.length);
+    this.pins = isRestart ? [] : await this.listPins();
+    const isRepeated = !isRestart && stored.at(-1)?.outcome === "good" && stored.at(-1)?.digest === given?.digest;
     const visits = isRepeated ? [] : await this.visitAll(live);
     const latest = await this.revision(secrets, stored.at(-1));
     const history = latest && (await this.hasRun(project, latest, live, visits)) ? withOutcome(stored, "good") : stored;
@@ -156,7 +169,7 @@ export class Observer {
         return {
           type: "Apply",
           ...state,
-          attempts: await members.apply(dueObjects(state)),
+          attempts: [...(await members.apply(dueObjects(state))), ...(await members.restart(restartsOf(state)))],
           pods: await members.pods(),
         };
       case "Verify":
@@ -167,8 +180,28 @@ export class Observer {
           ...state,
           live: await members.live(),
           controllerRevisions: await members.controllerRevisions(),
+          unusedPins: await this.unusedPins(),
+          folders: (moment.project.spec.readOnlyFolders ?? []).flatMap(
+            (name) => this.context.caches.volumes.get("", name) ?? [],
+          ),
         };
     }
+  }
+
+  /** A release must not depend on the list of images. */
+  private listPins(): Promise<string[]> {
+    return this.members.pins().catch((err: unknown) => {
+      if (hasCode(err, "Fenced")) throw err;
+      this.context.log.warn("failed to list pinned images", { project: this.store.name, err });
+      return [];
+    });
+  }
+
+  private async unusedPins(): Promise<readonly string[]> {
+    if (this.pins.length === 0) return [];
+    const { revisions } = await readRecord(this.store, () => {});
+    const used = revisions.flatMap(({ version }) => Object.values(version.pins ?? {})).filter(isPin);
+    return (this.pins = this.pins.filter((name) => !used.some(({ reference }) => reference === name)));
   }
 
   private async verify(state: InRelease, tracked: readonly Tracked[]): Promise<Observation> {

@@ -86,3 +86,29 @@ it("keeps an object that has moved from the compose file to a manifest", () => {
   const members = [applied("moved", "tri-compose", "tri"), applied("adopted", "tri", "tri-compose")];
   expect(deleted(prune(releasing([]), members))).toEqual(["ConfigMap/adopted"]);
 });
+
+it("deletes an old secret although a workload has a revision with it", () => {
+  const old = member("Secret", "old", { annotations: { [VERSION_OF]: "key" } });
+  const data = workload("db", { volumes: [{ secret: { secretName: "old" } }] });
+  const decision = decidePrune({
+    ...releasing([]),
+    live: live([old]),
+    controllerRevisions: [member("ControllerRevision", "db", {}, { data })],
+  });
+  expect(deleted(decision)).toEqual(["Secret/old"]);
+});
+
+it("makes read-only only the project's own folders, and none that is written", () => {
+  const folder = (name: string, namespace: string) => ({
+    metadata: { name },
+    spec: { hostPath: { path: "/" }, claimRef: { name, namespace } },
+  });
+  const containers = [{ volumeMounts: [{ name: "v" }] }];
+  const writer = workload("web", {
+    containers,
+    volumes: [{ name: "v", persistentVolumeClaim: { claimName: "written" } }],
+  });
+  const folders = [folder("own", "shop"), folder("foreign", "blog"), folder("written", "shop")];
+  const decision = decidePrune({ ...releasing([writer]), live: live([writer]), controllerRevisions: [], folders });
+  expect(decision.readOnlyFolders).toEqual(["own"]);
+});

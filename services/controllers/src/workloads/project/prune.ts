@@ -2,6 +2,7 @@
 import {
   type Deployment,
   type KubeObject,
+  type PersistentVolume,
   type Pod,
   type ProjectProblem,
   type ReferencedKind,
@@ -12,11 +13,9 @@ import {
 } from "@trireme/api";
 import { isConverted, isVersion } from "@trireme/compose";
 import { COPY_LABEL, urlsOf } from "@trireme/extensions";
-import { idOf, leavingMembers, serviceNames } from "@trireme/release";
+import { idOf, isClaim, leavingMembers, serviceNames, unrestored, writtenBy } from "@trireme/release";
 import { type Decision, type InRelease, RECHECK_MS, REFUSED_MS, finish, timeBudget, withProblems } from "./release.ts";
 import type { Live } from "./verify.ts";
-
-const isClaim = ({ kind }: KubeObject): boolean => kind === "PersistentVolumeClaim";
 
 /** Returns the members that a release removes. A rollback removes the services that the failed release has added. */
 export function removedMembers(
@@ -58,37 +57,70 @@ export const notDeleted = (object: KubeObject): ProjectProblem => ({
 export interface Pruning extends InRelease {
   readonly live: Live;
   readonly controllerRevisions: readonly KubeObject[];
+  /** The pinned images that no revision uses. */
+  readonly unusedPins?: readonly string[];
+  /** The volumes that `spec.readOnlyFolders` names. They may be those of other projects. */
+  readonly folders?: readonly PersistentVolume[];
 }
+
+/** Returns the pods that killed imports and exports have left on some of the `removed` claims, which they would block. */
+export function copyPodsOf(removed: readonly KubeObject[], pods: readonly Pod[]): Pod[] {
+  const claims = removed.filter(isClaim).map(({ metadata }) => metadata.name);
+  return pods.filter(
+    ({ metadata, spec }) =>
+      metadata.labels?.[COPY_LABEL] !== undefined && claimsOf(spec).some((name) => claims.includes(name)),
+  );
+}
+
+export const pending = (objects: readonly KubeObject[]) =>
+  objects.filter(({ metadata }) => !metadata.deletionTimestamp);
 
 export function decidePrune(pruning: Pruning): Decision {
   const { live, project, release, version } = pruning;
   const removed = removedMembers(pruning, live.members);
   const workloads = removed.filter((one) => podSpecOf(one) !== undefined);
-  const pending = (objects: readonly KubeObject[]) => objects.filter(({ metadata }) => !metadata.deletionTimestamp);
   const { timeoutMs } = timeBudget(pruning);
   // The Services, policies and volumes of a workload outlast its pods.
   if (workloads.length > 0 && pruning.stepMs < timeoutMs)
     return { deletions: pending(workloads), recheckMs: RECHECK_MS };
-  const claims = removed.filter(isClaim).map(({ metadata }) => metadata.name);
-  const blocksClaim = ({ metadata, spec }: Pod): boolean =>
-    metadata.labels?.[COPY_LABEL] !== undefined && claimsOf(spec).some((name) => claims.includes(name));
-  const deletions = pending([...removed, ...unusedFiles(pruning), ...live.pods.filter(blocksClaim)]);
+  const deletions = pending([...removed, ...unusedFiles(pruning), ...copyPodsOf(removed, live.pods)]);
   if (deletions.length > 0 && pruning.stepMs > timeoutMs + REFUSED_MS) {
     const problems = withProblems(project, deletions.map(notDeleted));
     return { status: finish(pruning, "Failed", "the latest revision is running", { problems }) };
   }
-  const record = inventory(live.members.filter((one) => !removed.includes(one)));
+  const remaining = live.members.filter((one) => !removed.includes(one));
+  const record = inventory(remaining);
   if (release.returnsTo === undefined) {
     const message = `revision ${project.status?.revisions?.at(-1)?.revision} is running`;
-    return { deletions, status: finish(pruning, "Succeeded", message, record) };
+    // A clean-up that keeps failing must not hold up the release.
+    const cleanUp = pruning.stepMs < timeoutMs + REFUSED_MS && {
+      pins: pruning.unusedPins ?? [],
+      readOnlyFolders: unwrittenFolders(pruning, remaining),
+    };
+    return { ...cleanUp, deletions, status: finish(pruning, "Succeeded", message, record) };
   }
-  const message = `${version.name} was rolled back to revision ${release.returnsTo}, which is running; volumes and mounted folders keep their content`;
+  const message = `${version.name} was rolled back to revision ${release.returnsTo}, which is running; ${unrestored(version)}`;
   return { deletions, status: finish(pruning, "RolledBack", message, record) };
 }
 
-/** Returns the versions of mounted files that no pod uses, and that no workload can return to. */
+/** Returns the project's own folders among the requested ones that no workload writes any longer. */
+function unwrittenFolders({ folders = [], project }: Pruning, members: readonly KubeObject[]): string[] {
+  const written = members.flatMap((one) => podSpecOf(one) ?? []).flatMap(writtenBy);
+  return folders.flatMap(({ metadata, spec: { claimRef, hostPath } }) =>
+    hostPath && claimRef?.namespace === project.metadata.name && !written.includes(claimRef.name ?? "")
+      ? metadata.name
+      : [],
+  );
+}
+
+/**
+ * Returns the versions of files and secrets that no pod uses. A ConfigMap also stays while a workload can return to it.
+ * An old secret stays only in its revisions, and expires with them.
+ */
 function unusedFiles({ controllerRevisions, live, version }: Pruning): KubeObject[] {
-  const isUsed = usedByPods([...live.members, ...live.pods, ...live.replicaSets, ...controllerRevisions]);
+  const isMounted = usedByPods([...live.members, ...live.pods]);
+  const wasMounted = usedByPods([...live.replicaSets, ...controllerRevisions]);
+  const isUsed = (one: KubeObject): boolean => isMounted(one) || (one.kind !== "Secret" && wasMounted(one));
   const desired = new Set(version.objects.map(idOf));
   return live.members.filter(
     (object) => isVersion({ object }) && isConverted({ object }) && !desired.has(idOf(object)) && !isUsed(object),

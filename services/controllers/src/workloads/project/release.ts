@@ -10,7 +10,7 @@ import {
   formatTime,
 } from "@trireme/api";
 import type { ProjectVersion } from "@trireme/compose";
-import { DEFAULT_TIMEOUT_MS, type Holdings, type VersionSource, withoutExpired } from "@trireme/release";
+import { DEFAULT_TIMEOUT_MS, type Holdings, type VersionSource, commitOf, withoutExpired } from "@trireme/release";
 import type { Endpoint } from "./endpoints.ts";
 
 /**
@@ -30,6 +30,8 @@ export interface Baseline {
   /** Those that responded with a status below 500. */
   readonly endpoints: readonly Endpoint[];
   readonly holdings: Holdings;
+  /** The workloads that a release restarts, each with the time of its restart before, or "". A rollback restores it. */
+  readonly restartedAt?: Readonly<Record<string, string>>;
 }
 
 /** What a failed release has left running, for the case that its rollback fails too. */
@@ -77,6 +79,12 @@ export interface Release {
 export interface Decision {
   /** Deleted before the status is written, each with its uid as a precondition. */
   readonly deletions?: readonly KubeObject[];
+  /** Merge patches of members, sent before the deletions. */
+  readonly patches?: readonly { readonly object: KubeObject; readonly body: object }[];
+  /** The pinned images to remove. */
+  readonly pins?: readonly string[];
+  /** The names of the PersistentVolumes that become read-only. */
+  readonly readOnlyFolders?: readonly string[];
   /** The pods whose readiness gate opens. */
   readonly admitted?: readonly Pod[];
   readonly status?: ProjectStatus;
@@ -106,7 +114,7 @@ export const REFUSED_MS = 60_000;
 const MIN_ROLLBACK_MS = 120_000;
 /** An outage of the control plane uses up a timeout, so a leader watches at least this long before it applies one. */
 const MIN_WATCH_MS = 30_000;
-const MAX_PROBLEMS = 20;
+export const MAX_PROBLEMS = 20;
 
 export const releaseIn = (project: Project): Release | undefined => project.status?.release as Release | undefined;
 
@@ -117,6 +125,8 @@ export const isUnderWay = (project: Project): boolean =>
 export function currentStep(project: Project | undefined): Step {
   if (project === undefined || project.metadata.deletionTimestamp !== undefined) return "Done";
   if (project.status?.observedGeneration !== project.metadata.generation) return "Accept";
+  // A removal needs no checkpoint: it repeats this step until nothing is left.
+  if (project.status?.phase === "Removing") return "Accept";
   return releaseIn(project)?.step ?? "Done";
 }
 
@@ -145,7 +155,7 @@ export function advance(moment: Moment, release: Release, change: ProjectStatus 
   });
 }
 
-type FinalPhase = "Succeeded" | "RolledBack" | "Failed" | "Interrupted" | "Suspended";
+type FinalPhase = "Succeeded" | "RolledBack" | "Failed" | "Interrupted" | "Suspended" | "Removed";
 
 /** Returns the final status. After a failure, new pods stay gated and the next release inherits the baseline. */
 export function finish(moment: Moment, phase: FinalPhase, message: string, change: ProjectStatus = {}): ProjectStatus {
@@ -156,7 +166,7 @@ export function finish(moment: Moment, phase: FinalPhase, message: string, chang
   return withConditions(moment, true, { ...status, phase, message, ...kept });
 }
 
-function withConditions({ project, now }: Moment, isFinished: boolean, status: ProjectStatus): ProjectStatus {
+export function withConditions({ project, now }: Moment, isFinished: boolean, status: ProjectStatus): ProjectStatus {
   const { phase: reason = "", message = "" } = status;
   const observedGeneration = project.metadata.generation ?? 0;
   const released = isFinished ? (reason === "Succeeded" ? "True" : "False") : "Unknown";
@@ -174,9 +184,11 @@ export function withRevision(
   { project, now }: Moment,
 ): ProjectRevision[] {
   const { generation = 0 } = project.metadata;
+  // A return to a version also returns to its commit.
+  const commit = commitOf(history.findLast(({ digest }) => digest === entry.digest) ?? {});
   return withoutExpired([
     ...history,
-    { ...entry, generation, revision: (history.at(-1)?.revision ?? 0) + 1, time: formatTime(now) },
+    { ...commit, ...entry, generation, revision: (history.at(-1)?.revision ?? 0) + 1, time: formatTime(now) },
   ]);
 }
 

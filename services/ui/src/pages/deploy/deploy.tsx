@@ -2,11 +2,12 @@ import { useMutation } from "@tanstack/react-query";
 import { useNavigate } from "@tanstack/react-router";
 import { ignoring } from "@trireme/base";
 import { ComposeError, PULLED } from "@trireme/compose";
-import type { Plan } from "@trireme/release";
+import { type Plan, planRelease } from "@trireme/release";
 import { useId, useMemo, useState } from "react";
 import { useScope } from "../../api/access.ts";
 import { asCommand, request } from "../../api/http.ts";
-import { planRelease, release } from "../../api/release.ts";
+import { api } from "../../api/operations.ts";
+import { release } from "../../api/release.ts";
 import { Button } from "../../components/action.tsx";
 import { Editor } from "../../components/code-mirror.tsx";
 import { Checkbox, Notice, Page, Problems } from "../../components/page.tsx";
@@ -46,7 +47,7 @@ export function DeployPage() {
   const open = (name: string): void => void navigate({ to: projectLink({ namespace: name, name }) });
 
   const planning = useMutation({
-    mutationFn: async (input: Pasted) => planRelease(await preparePasted(input, { pins: false, report })),
+    mutationFn: async (input: Pasted) => planRelease(api, await preparePasted(input, { pins: false, report })),
     gcTime: 0,
   });
   const deploying = useMutation({

@@ -9,11 +9,11 @@ import {
 } from "@trireme/extensions";
 import { useState } from "react";
 import { describeDenial } from "../../api/access.ts";
-import { patch, request } from "../../api/http.ts";
 import { useList } from "../../api/lists.ts";
+import { api } from "../../api/operations.ts";
 import { useNow } from "../../api/store.ts";
 import { printable } from "../../model/format.ts";
-import { CHANNELS, SECRETS, pathOf } from "../../model/kinds.ts";
+import { CHANNELS, SECRETS } from "../../model/kinds.ts";
 import { command, inNamespace } from "../../model/links.ts";
 import type { Tone } from "../../model/status.ts";
 import { Confirm, type ConfirmProps, DialogButton, Modal } from "../../components/action.tsx";
@@ -40,13 +40,8 @@ const EXAMPLES = {
 function storeOf(namespace: string): ChannelStore {
   return {
     namespace,
-    channels: {
-      get: (name) => request(pathOf(CHANNELS, namespace, name)),
-      create: (body) => request(pathOf(CHANNELS, namespace), { method: "POST", body }),
-      patch: (name, { body }) => patch(pathOf(CHANNELS, namespace, name), body),
-      delete: (name) => request(pathOf(CHANNELS, namespace, name), { method: "DELETE" }),
-    },
-    secrets: { create: (body) => request(pathOf(SECRETS, namespace), { method: "POST", body }) },
+    channels: api.resource({ ...CHANNELS, group: "trireme.dev", version: "v1" }, namespace),
+    secrets: api.resource({ ...SECRETS, group: "", version: "v1" }, namespace),
     randomBytes: (count) => crypto.getRandomValues(new Uint8Array(count)),
     sleep: (ms) => new Promise((resolve) => setTimeout(resolve, ms)),
   };

@@ -39,8 +39,8 @@ export function EditDialog({ title, settings, fields, plan, words, onClose }: Ed
   const isOver = useRef(fields.length === 0);
   useEffect(() => void (fields.length === 0 && planning.mutate()), []);
   if (planning.data !== undefined) {
-    const { obstacles, writes, differences, deployed } = planning.data.plan;
-    const isRelease = writes.some(({ verb }) => verb !== "keep");
+    const { obstacles, changes: planned, differences, deployed } = planning.data.plan;
+    const isRelease = planned.some(({ result }) => result !== "unchanged");
     const apply = isRelease && command("tri", "apply", "-p", seen.project);
     const run = (): Promise<string> => planning.data.run().then((message) => ((isOver.current = true), message));
     return (

@@ -55,6 +55,7 @@ export function Releases({ name, record }: { name: string; record: Project | und
               </span>
               <span className="muted">
                 {printable(describeCause(one))} · <Age of={one.time} ago />
+                {one.commit && ` · commit ${printable(one.commit.slice(0, 12))}`}
               </span>
             </div>
             <ul>

@@ -1,16 +1,18 @@
 import { useQuery } from "@tanstack/react-query";
-import { rollbackRequest } from "@trireme/release";
-import { planRelease, readDeployed, release } from "../../api/release.ts";
+import { planRelease, readDeployed, rollbackRequest, unrestored } from "@trireme/release";
+import { api } from "../../api/operations.ts";
+import { release } from "../../api/release.ts";
 import { Confirm } from "../../components/action.tsx";
 import { Loading, Problems } from "../../components/page.tsx";
 import { Review } from "../../components/review.tsx";
+import { printable } from "../../model/format.ts";
 import { command } from "../../model/links.ts";
 
 export function Rollback({ name, revision, onClose }: { name: string; revision: number; onClose: () => void }) {
-  const prepare = async () => rollbackRequest(await readDeployed(name), revision);
+  const prepare = async () => rollbackRequest(await readDeployed(api, name), revision);
   const { data: plan, error } = useQuery({
     queryKey: ["rollback", name, revision],
-    queryFn: async () => planRelease(await prepare()),
+    queryFn: async () => planRelease(api, await prepare()),
     // The plan must not change under its reader.
     staleTime: Infinity,
     gcTime: 0,
@@ -25,6 +27,7 @@ export function Rollback({ name, revision, onClose }: { name: string; revision: 
       run={() => release(plan!, prepare).then(() => `${name} is returning to revision ${revision}.`)}
       onClose={onClose}
     >
+      {plan && <p>After the rollback, {printable(unrestored(plan.version))}.</p>}
       {plan ? <Review plan={plan} /> : error ? <Problems error={error} /> : <Loading />}
     </Confirm>
   );

@@ -184,7 +184,7 @@ function RemoveSecret({ settings, name, onClose }: { settings: Settings; name: s
       run={() => removeSecret(seen, name)}
       onClose={onClose}
     >
-      <p>Earlier revisions that use it can no longer start.</p>
+      <p>Earlier revisions that use it keep its value until they expire.</p>
     </Confirm>
   );
 }

@@ -1,0 +1,131 @@
+/** Resolves the images of a project to fixed versions. */
+import { type Api, CONFIGMAPS, type ConfigMap } from "@trireme/api";
+import { errorFrom, hasCode, ignoring } from "@trireme/base";
+import {
+  PULLED,
+  type Pin,
+  type Place,
+  type ProjectVersion,
+  type ServiceImage,
+  pinsByImage,
+  platformMismatch,
+  pulledPins,
+} from "@trireme/compose";
+import { runtimeFailure } from "@trireme/diagnosis";
+import {
+  type InspectRequest,
+  type Inspection,
+  type ProjectImageList,
+  projectImageName,
+  projectOfImage,
+} from "@trireme/extensions";
+
+/** Number of concurrent inspections, as many as a node pulls at once. */
+const PARALLEL = 3;
+
+export interface PinOptions {
+  readonly list: ProjectImageList;
+  /** Resolves once the result is no longer `pending`. */
+  readonly inspect: (request: InspectRequest) => Promise<Inspection>;
+  /** By image name. */
+  readonly known: ReadonlyMap<string, Pin>;
+  /** `always` resolves all tags in their registries again. Overrides the key `pull_policy`. */
+  readonly pull?: ServiceImage["pull"] | undefined;
+  /** A plan pins nothing. */
+  readonly isPlan?: boolean | undefined;
+  /** Whether the project builds an image. It may be missing for a plan. */
+  readonly isBuilt?: ((image: string) => boolean) | undefined;
+}
+
+/** Its message may contain a tenant's text. */
+interface ImageProblem {
+  readonly id: "image-not-found" | "not-ready" | "wrong-architecture";
+  readonly message: string;
+  readonly place: Place;
+  readonly fix?: string;
+}
+
+/** Returns the results of `tri pull` that no apply has used yet. */
+export async function readPulled(api: Api, project: string): Promise<Pin[]> {
+  return pulledPins(await ignoring("NotFound", api.resource<ConfigMap>(CONFIGMAPS, project).get(PULLED)));
+}
+
+/** Returns the versions that a project has used or pulled. Later ones take precedence. */
+export async function knownPins(api: Api, project: string, revisions: readonly { readonly version: ProjectVersion }[]) {
+  return pinsByImage(
+    revisions.map(({ version }) => version),
+    await readPulled(api, project),
+  );
+}
+
+/** Inspects each image once, and reports all problems together. */
+export async function pinImages(services: readonly ServiceImage[], options: PinOptions) {
+  const { architectures, images } = options.list;
+  const queue = [...Map.groupBy(services, ({ image }) => image).values()];
+  const results = new Map<string, Pin | ImageProblem | undefined>();
+  const work = async (): Promise<void> => {
+    for (let users = queue.shift(); users !== undefined; users = queue.shift()) {
+      const service = users.find(({ pull }) => pull === "always") ?? users[0]!;
+      results.set(service.image, platformProblem(service, architectures) ?? (await inspectImage(service, options)));
+    }
+  };
+  await Promise.all(Array.from({ length: PARALLEL }, work));
+  const pins = new Map<ServiceImage, Pin>();
+  const problems = new Set<ImageProblem>();
+  const warnings: string[] = [];
+  for (const service of services) {
+    const result = results.get(service.image);
+    if (result === undefined) continue;
+    if (!("reference" in result)) {
+      problems.add(result);
+      continue;
+    }
+    pins.set(service, result);
+    // Any user of the project can push under a public name, which then hides the registry's image.
+    const [{ image, place }, project] = [service, projectOfImage(result.reference) ?? ""];
+    const isPushed = !options.isBuilt?.(image) && images.some(({ name }) => name === projectImageName(project, image));
+    if (isPushed && service.pull !== "never") {
+      const message = `${image} was pushed for this project, and cannot be pulled`;
+      const fix = `\`tri image rm ${image} -n ${project}\` returns to the registry; \`pull_policy: never\` keeps it`;
+      if (options.isPlan) warnings.push(`${message}; ${fix}`);
+      else if ((options.pull ?? service.pull) === "always")
+        problems.add({ id: "image-not-found", message, place, fix });
+    }
+    const problem = platformProblem(service, architectures, result);
+    const lacking = architectures.filter((one) => !result.architectures.includes(one));
+    if (problem !== undefined) problems.add(problem);
+    else if (service.architecture === undefined && lacking.length > 0 && result.reference !== image) {
+      const fix = `add \`platform: linux/${architectures.find((one) => !lacking.includes(one))}\` to ${service.key}`;
+      warnings.push(`${image} cannot run on the ${lacking.join(" and ")} nodes; ${fix}`);
+    }
+  }
+  return { pins, problems: [...problems], warnings };
+}
+
+async function inspectImage(service: ServiceImage, options: PinOptions): Promise<Pin | ImageProblem | undefined> {
+  const { architecture, image, key, place } = service;
+  const known = options.known.get(image);
+  const isUnbuilt = options.isPlan && options.isBuilt?.(image);
+  const pull = isUnbuilt || service.pull === "never" ? "never" : (options.pull ?? service.pull);
+  let result: Inspection;
+  try {
+    result = await options.inspect({ image, pull, architecture, known: known?.reference, dryRun: options.isPlan });
+  } catch (thrown) {
+    if (!hasCode(thrown, "ServiceUnavailable")) throw thrown;
+    // No node is available. The previous result still holds for a built-in image, whose reference is its name.
+    if (known?.reference === image && pull !== "always") return known;
+    const message = `cannot inspect the image ${image} of ${key}: ${errorFrom(thrown).message}`;
+    const fix = "a node must read its volumes first: see `tri status`, then try again";
+    return { id: "not-ready", message, place, fix };
+  }
+  if (result.status === "unchanged") return known;
+  if (result.status === "found") return { ...result.image, image };
+  if (isUnbuilt) return undefined;
+  const id = runtimeFailure(result.message) === "WrongArchitecture" ? "wrong-architecture" : "image-not-found";
+  return { id, message: `the image ${image} of ${key} is not available: ${result.message}`, place };
+}
+
+function platformProblem(service: ServiceImage, nodes: readonly string[], found?: Pin): ImageProblem | undefined {
+  const mismatch = platformMismatch(service, nodes, found);
+  return mismatch && { id: "wrong-architecture", ...mismatch, place: service.place };
+}

@@ -1,0 +1,203 @@
+/** The requests of a plan, for the command line, the web interface and the controller. Only `applyObject` writes. */
+import {
+  type Api,
+  CONFIGMAPS,
+  type ConfigMap,
+  type KubeObject,
+  MEMBER_KINDS,
+  PERSISTENTVOLUMECLAIMS,
+  PODS,
+  type PersistentVolumeClaim,
+  type PodLike,
+  type ProjectProblem,
+  type ResourceName,
+  describeViolations,
+  formatLevel,
+  jsonEqual,
+  parseWarnings,
+  podSecurityViolations,
+  podTemplateOf,
+  resourceForKind,
+  stringifyObject,
+} from "@trireme/api";
+import { type ErrorCode, errorFrom, hasCode, ignoring, parseJson, reasonOf } from "@trireme/base";
+import { memberSelector } from "@trireme/compose";
+import {
+  COMPOSE_MANAGER,
+  type ClusterSettings,
+  SETTINGS_CONFIGMAP,
+  clusterSettings,
+  defaultPodSecurity,
+} from "@trireme/extensions";
+import { isClaim } from "./deletions.ts";
+import { type Change, type Deployed, type Plan, type ReleaseRequest, createsNamespace, planOf } from "./plan.ts";
+import { desiredState } from "./revisions.ts";
+import { selectedObjects } from "./selection.ts";
+import { readRecord, storeOf } from "./store.ts";
+import { runsAgain } from "./tasks.ts";
+
+/** The errors that a repeated request would get as well. */
+export const REJECTIONS: readonly ErrorCode[] = ["BadRequest", "Forbidden", "Invalid", "RequestEntityTooLarge"];
+const UNUSED_NAME = "tri-dry-run-replacement";
+
+/** An object to apply. Only those of a release, which have {@link COMPOSE_MANAGER}, are ever replaced. */
+export interface Applied {
+  readonly resource: ResourceName;
+  readonly object: KubeObject;
+  readonly fieldManager: string;
+}
+
+export function asApplied(object: KubeObject) {
+  return {
+    resource: resourceForKind(object.apiVersion ?? "", object.kind ?? "")!,
+    object,
+    fieldManager: COMPOSE_MANAGER,
+  };
+}
+
+export async function listMembers(api: Api, name: string, kinds: readonly ResourceName[] = MEMBER_KINDS) {
+  const lists = kinds.map((kind) => api.resource<KubeObject>(kind, name).list({ labelSelector: memberSelector(name) }));
+  return (await Promise.all(lists)).flatMap(({ items }) => items);
+}
+
+export async function readDeployed(api: Api, name: string): Promise<Deployed> {
+  const warnings: string[] = [];
+  const [record, claims, members] = await Promise.all([
+    readRecord(storeOf(api, name), (secret, reason) => warnings.push(`${secret} of ${name} is skipped: ${reason}`)),
+    api.resource<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, name).list(),
+    listMembers(api, name),
+  ]);
+  return { ...record, claims: claims.items, members, warnings };
+}
+
+/** Returns the cluster's settings, or undefined if there are none or the caller may not read them. */
+export async function readSettings(api: Api): Promise<ClusterSettings | undefined> {
+  const { name, namespace } = SETTINGS_CONFIGMAP;
+  const found = await ignoring(["Forbidden", "NotFound"], api.resource<ConfigMap>(CONFIGMAPS, namespace).get(name));
+  return found && clusterSettings(found.data);
+}
+
+export function readLive(api: Api, { resource, object: { metadata } }: Omit<Applied, "fieldManager">) {
+  return ignoring("NotFound", api.resource<KubeObject>(resource, metadata.namespace).get(metadata.name));
+}
+
+/** Sends a server-side apply, and returns the resulting object. Idempotent. */
+export function applyObject(
+  api: Api,
+  { resource, object, fieldManager }: Applied,
+  options: { readonly dryRun?: true; readonly onWarnings?: (headers: string) => void } = {},
+): Promise<KubeObject> {
+  const { name, namespace } = object.metadata;
+  const patch = { type: "apply", body: object, fieldManager, force: true, fieldValidation: "Strict" } as const;
+  return api
+    .resource<KubeObject>(resource, resource.namespaced ? namespace : undefined)
+    .patch(name, { ...patch, ...options });
+}
+
+/** Returns the change of an object from `before` to `after`. */
+export function changeOf(object: KubeObject, before: KubeObject | undefined, after: KubeObject): Change {
+  if (before === undefined) return { object, after, result: "created" };
+  const isSame = jsonEqual(desiredState(before), desiredState(after));
+  return { object, before, after, result: isSame ? "unchanged" : "configured" };
+}
+
+/** Dry-runs an object whose live form is `before`. Returns {@link REJECTIONS} in the change, and throws other errors. */
+export async function planObject(api: Api, applied: Applied, before: KubeObject | undefined): Promise<Change> {
+  const { object } = applied;
+  let warnings: string[] = [];
+  try {
+    const after = await applyObject(api, applied, {
+      dryRun: true,
+      onWarnings: (text) => (warnings = parseWarnings(text)),
+    });
+    return { ...changeOf(object, before, after), warnings };
+  } catch (thrown) {
+    if (!hasCode(thrown, REJECTIONS)) throw thrown;
+    // A claim is never replaced, since its data would be lost.
+    const isReplaceable = applied.fieldManager === COMPOSE_MANAGER && !isClaim(object) && hasCode(thrown, "Invalid");
+    const after = before && isReplaceable ? await planReplacement(api, applied, before) : undefined;
+    if (after !== undefined) return { object, before, after, result: "replaced" };
+    return { object, before, after: object, result: before ? "configured" : "created", rejection: errorFrom(thrown) };
+  }
+}
+
+/** Returns the object as a creation would give it. If that is valid, the update was rejected for an immutable field. */
+async function planReplacement(api: Api, applied: Applied, { metadata }: KubeObject): Promise<KubeObject | undefined> {
+  const object = { ...applied.object, metadata: { ...applied.object.metadata, name: UNUSED_NAME } };
+  const created = await ignoring(REJECTIONS, applyObject(api, { ...applied, object }, { dryRun: true }));
+  if (created === undefined) return undefined;
+  // The server copies the name and the uid into a Job's labels and selector.
+  const text = stringifyObject(created).replaceAll(UNUSED_NAME, metadata.name);
+  return parseJson(text.replaceAll(created.metadata.uid ?? UNUSED_NAME, metadata.uid ?? "")) as KubeObject;
+}
+
+/** Plans the release of a request. The controller decides again. */
+export async function planRelease(api: Api, request: ReleaseRequest): Promise<Plan> {
+  const { conversion, spec, version } = request;
+  const objects = conversion?.objects ?? selectedObjects(version.objects, spec.skipServices ?? []);
+  const changes: Change[] = [];
+  for (const object of objects) {
+    // The server cannot dry-run the objects of a missing namespace.
+    const isUnchecked = createsNamespace(changes);
+    const before = isUnchecked ? undefined : await readLive(api, asApplied(object));
+    if (isUnchecked) changes.push(changeOf(object, undefined, object));
+    else if (before?.kind === "Namespace") changes.push(changeOf(object, before, before));
+    else {
+      const change = await planObject(api, asApplied(object), before);
+      changes.push(before && runsAgain(before, objects) ? { ...change, result: "replaced" } : change);
+    }
+  }
+  const denied = await podSecurityProblems(api, version.name, changes, createsNamespace(changes));
+  return planOf({ ...request, problems: [...request.problems, ...denied] }, changes);
+}
+
+/** Reports the workloads whose pods Pod Security would reject. The API accepts such a workload, which then has no pods. */
+export async function podSecurityProblems(
+  api: Api,
+  project: string,
+  changes: readonly Change[],
+  isNew: boolean,
+): Promise<ProjectProblem[]> {
+  const settings = isNew ? await readSettings(api) : undefined;
+  const fix = isNew
+    ? `remove these keys, or add ${project} to the setting pod-security.exempt-namespaces`
+    : "remove these keys, or have an administrator give the project's users root on the nodes: " +
+      `\`kubectl label --overwrite namespace ${project} pod-security.kubernetes.io/enforce=privileged\``;
+  const problems: ProjectProblem[] = [];
+  for (const { object, result } of changes) {
+    const { metadata, spec } = podTemplateOf(object) ?? {};
+    if (spec === undefined || result === "unchanged") continue;
+    const pod = { annotations: metadata?.annotations ?? {}, spec };
+    const violation = isNew ? defaultViolation(settings, project, pod) : await podViolation(api, project, pod);
+    if (violation === undefined) continue;
+    const {
+      kind = "",
+      metadata: { name },
+    } = object;
+    const message = `the project ${project} may not run ${name}: it ${violation}`;
+    problems.push({ id: "policy-denied", message, kind, name, field: "spec", fix });
+  }
+  return problems;
+}
+
+function defaultViolation(settings: ClusterSettings | undefined, namespace: string, pod: PodLike): string | undefined {
+  if (settings === undefined || settings["pod-security.exempt-namespaces"].includes(namespace)) return undefined;
+  if (settings["pod-security.exempt-runtime-classes"].includes(pod.spec.runtimeClassName ?? "")) return undefined;
+  const { enforce } = defaultPodSecurity(settings);
+  const found = podSecurityViolations(enforce, pod);
+  return found.length === 0
+    ? undefined
+    : `violates PodSecurity "${formatLevel(enforce)}": ${describeViolations(found)}`;
+}
+
+async function podViolation(api: Api, namespace: string, { annotations, spec }: PodLike): Promise<string | undefined> {
+  const object = { apiVersion: "v1", kind: "Pod", metadata: { name: UNUSED_NAME, namespace, annotations }, spec };
+  try {
+    await applyObject(api, { resource: PODS, object, fieldManager: COMPOSE_MANAGER }, { dryRun: true });
+    return undefined;
+  } catch (thrown) {
+    // Other rejections, such as that of a full quota, may end once the old pods are gone.
+    if (!hasCode(thrown, [...REJECTIONS, "NotFound"])) throw thrown;
+    return reasonOf(thrown) === "ViolatesPodSecurity" ? errorFrom(thrown).details.causes![0]!.message : undefined;
+  }
+}

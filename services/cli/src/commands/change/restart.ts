@@ -1,0 +1,61 @@
+import { randomUUID } from "node:crypto";
+import { ignoring } from "@trireme/base";
+import type { ApiClient } from "@trireme/client";
+import { isConverted } from "@trireme/compose";
+import { startStopped, storeOf, submitRestart, withRestartedDependents } from "@trireme/release";
+import { Command } from "commander";
+import { printLine } from "../../objects/output.ts";
+import { type Target, listWorkloads, nameOf, resolveAll, wholeProject } from "../../objects/resolve.ts";
+import { hasRollouts, rejectPaused, restartRollout, withRollouts } from "../../objects/rollout.ts";
+import { createScope } from "../../objects/scope.ts";
+import { readHistory } from "../../project/history.ts";
+import { waitForServices } from "../../project/progress/wait.ts";
+import { followRelease } from "../../project/release.ts";
+import { withClient } from "../options/access-options.ts";
+import { type WaitOptions, waitTimeout, withWaitOptions } from "../options/deploy-options.ts";
+import { type ScopeOptions, withScope } from "../options/scope-options.ts";
+import { refreshFiles } from "./refresh-files.ts";
+
+export function restartCommand(): Command {
+  const command = new Command("restart")
+    .description("replace the pods of services; in a project, the old pods return if the new ones fail")
+    .argument("[names...]", "services or KIND/NAME... (default: all of the selected project)");
+  return withScope(withWaitOptions(command), { selector: true }).action(
+    (words: string[], options: ScopeOptions & WaitOptions) =>
+      withClient(options, async (access) => {
+        const scope = createScope(access, options);
+        const found =
+          words.length === 0 ? await wholeProject(scope) : await resolveAll(scope, words, { wholeKinds: false });
+        const all = withRestartedDependents(
+          withRollouts(found, words),
+          await listWorkloads({ ...scope, selectors: {} }),
+        ).filter(hasRollouts);
+        for (const target of all) rejectPaused(target);
+        const released = await refreshFiles(access, all);
+        const left = all.filter(({ object }) => !released.includes(object.metadata.name));
+        for (const group of Map.groupBy(left, (one) => isConverted(one) && one.object.metadata.namespace).values())
+          await restart(scope.client, group, options);
+      }),
+  );
+}
+
+/** Restarts services of one project, or workloads of none. */
+async function restart(client: ApiClient, targets: readonly Target[], options: WaitOptions): Promise<void> {
+  const project = isConverted(targets[0]!) ? targets[0]!.object.metadata.namespace : undefined;
+  const timeoutMs = waitTimeout(options, project !== undefined);
+  const record = project && (await ignoring("Forbidden", readHistory(client, project)));
+  const names = targets.map(({ object }) => object.metadata.name);
+  const request = { id: randomUUID(), timeoutSeconds: Math.ceil(options.timeout / 1000) };
+  const submitted = record && (await submitRestart(storeOf(client, project), record, names, request));
+  // A server of release 0.3.0 drops the field.
+  if (submitted && submitted.spec.restartServices) {
+    await followRelease(client, submitted, timeoutMs !== undefined);
+    for (const target of targets) printLine(`${nameOf(target)} restarted`);
+    return;
+  }
+  for (const target of targets) printLine(`${nameOf(target)} ${await restartRollout(client, target)}`);
+  const started = (await startStopped(client, targets, printLine)).map((one) => ({ ...one, place: nameOf(one) }));
+  const outcome = "the services were restarted, and nothing was rolled back";
+  if (timeoutMs !== undefined)
+    await waitForServices(client, started, { timeoutMs, settleMs: 0, urlsOf: () => [], outcome });
+}

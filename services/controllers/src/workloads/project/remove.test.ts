@@ -1,0 +1,49 @@
+import type { KubeObject, ProjectSpec } from "@trireme/api";
+import { DEPENDS_ON } from "@trireme/extensions";
+import { expect, it } from "vitest";
+import { deleted, entry, member, result, workload } from "../../../testing/project-fixture.ts";
+import { type Removing, decideRemove } from "./remove.ts";
+
+function remove(members: KubeObject[], spec: ProjectSpec = {}, change: Partial<Removing> = {}) {
+  const status = { phase: "Removing", observedGeneration: 2 };
+  const project = { metadata: { name: "shop", generation: 2 }, spec: { timeoutSeconds: 300, ...spec }, status };
+  return decideRemove({ project, members, pods: [], history: [], secrets: [], now: 0, stepMs: 0, ...change });
+}
+
+const claim = (name: string) => member("PersistentVolumeClaim", name);
+
+it("stops dependents first, and deletes the other members after the pods", () => {
+  const template = { metadata: { annotations: { [DEPENDS_ON]: "db=started" } }, spec: { containers: [] } };
+  const members = [workload("web", {}, { template }), workload("db"), member("Service", "db")];
+  expect([0, 1, 2].map((gone) => deleted(remove(members.slice(gone))))).toEqual([
+    ["Deployment/web"],
+    ["Deployment/db"],
+    ["Service/db"],
+  ]);
+});
+
+it("deletes only the requested claims, and nothing that a skipped service uses", () => {
+  const other = workload("other", { volumes: [{ persistentVolumeClaim: { claimName: "used" } }] });
+  const spec = { skipServices: ["other"], deleteVolumes: ["PersistentVolumeClaim/a", "PersistentVolumeClaim/used"] };
+  const members = [other, claim("a"), claim("b"), claim("used"), member("ConfigMap", "foreign", { managedFields: [] })];
+  expect(deleted(remove(members, spec))).toEqual(["PersistentVolumeClaim/a"]);
+});
+
+it("deletes the history last, but no version of a later apply", () => {
+  const secrets = ["v1", "new"].map((name) => member("Secret", name, { creationTimestamp: "2026-01-01T00:00:00Z" }));
+  expect(deleted(remove([], {}, { secrets, history: [entry(1)] }))).toEqual(["Secret/v1"]);
+  expect(result(remove([], {}, { secrets: secrets.slice(1) }))).toBe("Removed");
+});
+
+it("keeps the history while a skipped service remains", () => {
+  const history = { secrets: [member("Secret", "v1")], history: [entry(1)] };
+  expect(result(remove([workload("other")], { skipServices: ["other"] }, history))).toBe("Removed");
+});
+
+it("fails if a member outlasts the timeout", () => {
+  const decision = remove([workload("web")], {}, { stepMs: 301_000 });
+  expect([result(decision), decision.status?.problems?.[0]?.message]).toEqual([
+    "Failed",
+    "Deployment/web was not deleted",
+  ]);
+});

@@ -1,0 +1,56 @@
+/** The step that carries out `spec.remove`, as `docker compose down` does. Pure. */
+import { type KubeObject, type Pod, type ProjectRevision, type Secret, podSpecOf } from "@trireme/api";
+import { ORPHANED_VOLUME, VOLUME_ANNOTATIONS } from "@trireme/extensions";
+import { isClaim, isPartOf, removalOf, serviceNames, stopOrder } from "@trireme/release";
+import { copyPodsOf, notDeleted, pending } from "./prune.ts";
+import { type Decision, MAX_PROBLEMS, type Moment, RECHECK_MS, finish, withConditions } from "./release.ts";
+
+export interface Removing extends Moment {
+  readonly history: readonly ProjectRevision[];
+  /** Those of versions. */
+  readonly secrets: readonly Secret[];
+  readonly members: readonly KubeObject[];
+  readonly pods: readonly Pod[];
+}
+
+export function decideRemove(removing: Removing): Decision {
+  const { history, members, now, pods, project, secrets, stepMs } = removing;
+  const { metadata, spec, status } = project;
+  // The status comes first: its precondition fails if the request was replaced.
+  if (status?.phase !== "Removing" || status.observedGeneration !== metadata.generation) {
+    const record = { phase: "Removing", message: "", revisions: [...history], folders: status?.folders ?? [] };
+    return { status: withConditions(removing, false, record) };
+  }
+  const { removed, anonymous } = removalOf(members, spec);
+  const hasOthers = serviceNames(members).some((name) => spec.skipServices?.includes(name));
+  // A newer Secret belongs to an apply that is about to write the spec.
+  const isEarlier = (secret: Secret): boolean =>
+    history.some((one) => isPartOf(secret, one)) || Date.parse(secret.metadata.creationTimestamp ?? "") <= now - stepMs;
+  // Dependents go first, since a service may use its dependencies while it stops. Volumes outlast their pods.
+  const [workloads = []] = stopOrder(removed.filter(podSpecOf).map((object) => ({ object })));
+  const stages = [
+    workloads.map(({ object }) => object),
+    [...removed, ...copyPodsOf(removed, pods)],
+    hasOthers ? [] : secrets.filter(isEarlier),
+  ];
+  const due = stages.find(({ length }) => length > 0) ?? [];
+  if (due.length + anonymous.length === 0) {
+    const volumes = members.filter(isClaim).map((one) => one.metadata.name);
+    return { status: finish(removing, "Removed", "the services are removed", { revisions: [...history], volumes }) };
+  }
+  if (stepMs > spec.timeoutSeconds! * 1000) {
+    const problems = [...due, ...anonymous].slice(0, MAX_PROBLEMS).map((one) => ({
+      ...notDeleted(one),
+      fix: `see \`tri describe ${one.kind} ${one.metadata.name} -n ${metadata.name}\`, then run \`tri down\` again`,
+    }));
+    return { status: finish(removing, "Failed", "the project is removed only in part", { problems }) };
+  }
+  const body = { metadata: { annotations: { [VOLUME_ANNOTATIONS.source]: ORPHANED_VOLUME } } };
+  const deletions = pending(due);
+  // A deletion takes effect at once, unless the object has pods or finalizers.
+  return {
+    patches: anonymous.map((object) => ({ object, body })),
+    deletions,
+    recheckMs: deletions.length > 0 ? 1 : RECHECK_MS,
+  };
+}
