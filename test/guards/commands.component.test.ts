@@ -253,11 +253,6 @@ it("secret remove deletes a secret in use only with --force", async () => {
   expect(await names(SECRETS)).toEqual([]);
 });
 
-it("volume restore needs a confirmation", async () => {
-  await applyData();
-  await expect(run("tri volume restore data")).rejects.toThrow("not confirmed");
-});
-
 it("undo deletes a claim only by the id that it advises, and after a confirmation", async () => {
   await apply("");
   await claims().create({ metadata: { name: "data" }, spec: SPEC });

@@ -36,6 +36,8 @@ Logs, events and histories, which expire by design:
 
 Pods with their temporary volumes, and other objects without data:
   - libs/controller/src/drain.ts
+  - libs/operations/src/follow.ts
+  - services/controllers/src/storage/restore/controller.ts
   - libs/extensions/src/notifications/channels.ts
   - services/cli/src/commands/team/notify.ts
   - libs/release/src/stop.ts

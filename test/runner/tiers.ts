@@ -36,6 +36,7 @@ const CAMPAIGNS = files(
   "operations/lost-data",
   "operations/lost-majority",
   "operations/machine",
+  "operations/project-restore",
   "operations/rotation",
   "operations/upgrade",
   "storage/backup-faults",

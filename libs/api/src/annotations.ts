@@ -255,8 +255,6 @@ export const USED_BYTES = annotation("trireme.dev/used-bytes", [PV, PVC], ["node
 });
 /** The volume's folder has existed, so a missing folder means lost data. */
 export const VOLUME_HAS_DATA = annotation("trireme.dev/has-data", PV, ["node", "controller", "client"], "boolean");
-/** The node with which the volume was lost. A repeated `tri node recover` finds its services by it. */
-export const LOST_WITH = annotation("trireme.dev/lost-with", PV, "client", "name");
 /**
  * Set by the undo of a deletion. On a claim it is the uid of the deleted claim, and requests that claim's volume. On a
  * Namespace it is the uid of the original, which remains the identity of the namespace.

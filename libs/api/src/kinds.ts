@@ -34,6 +34,7 @@ export * from "./groups/scheduling/schema.ts";
 export * from "./groups/storage/schema.ts";
 export * from "./groups/trireme/backup.ts";
 export * from "./groups/trireme/clone.ts";
+export * from "./groups/trireme/recovery.ts";
 export * from "./groups/trireme/restore.ts";
 export * from "./groups/trireme/health.ts";
 export * from "./groups/trireme/image.ts";

@@ -21,8 +21,6 @@ import { SETTINGS_CONFIGMAP, clusterSettings, holdsVolumes, isUnfenceable } from
 import { boundVolumesOf } from "@trireme/scheduling";
 import type { Api, Print } from "./port.ts";
 
-export type Role = "server" | "node";
-
 const NAMESPACE = "kube-system";
 /** The time that the other servers may need to notice a dead one. */
 const DETECTION_MS = 60_000;
@@ -37,33 +35,32 @@ export function readMachineRecord(client: Api, name: string): Promise<ConfigMap 
 }
 
 /** Removes an undrained machine and its pods. Returns the pods that are kept since they may still write a volume. */
-export async function removeLostMachine(client: Api, name: string, role: Role, note: Print): Promise<Pod[]> {
+export async function removeLostMachine(client: Api, name: string, note: Print): Promise<Pod[]> {
   const cordon = { type: "merge", body: { spec: { unschedulable: true } } } as const;
   await ignoring("NotFound", client.resource<Node>(NODES).patch(name, cordon));
-  await removeMachine(client, name, role, note);
+  await removeMachine(client, name, note);
   return deletePodsOn(client, name, note);
 }
 
 /** Deletes a machine's record and its Node object, if it has one. */
-export async function removeMachine(client: Api, name: string, role: Role, note: Print): Promise<void> {
-  await deleteMachineRecord(client, name, role);
+export async function removeMachine(client: Api, name: string, note: Print): Promise<void> {
+  await deleteMachineRecord(client, name);
   if (await ignoring("NotFound", client.resource<Node>(NODES).delete(name))) await warnOfLostCopies(client, name, note);
 }
 
 /** Deletes a machine's record and invalidates its tokens: its certificates are rejected, and its name is free again. */
-async function deleteMachineRecord(client: Api, name: string, role: Role): Promise<void> {
+async function deleteMachineRecord(client: Api, name: string): Promise<void> {
   // Loop, because the machine may rejoin with one of its tokens before they are all invalidated.
   do await ignoring("NotFound", client.resource<ConfigMap>(CONFIGMAPS, NAMESPACE).delete(hostRecordName(name)));
-  while (await invalidateTokens(client, name, role));
-  if (role === "server")
-    await ignoring("NotFound", client.resource<Lease>(LEASES, NAMESPACE).delete(`apiserver-${name}`));
+  while (await invalidateTokens(client, name));
+  await ignoring("NotFound", client.resource<Lease>(LEASES, NAMESPACE).delete(`apiserver-${name}`));
 }
 
-async function invalidateTokens(client: Api, name: string, role: Role): Promise<boolean> {
+async function invalidateTokens(client: Api, name: string): Promise<boolean> {
   const secrets = client.resource<Secret>(SECRETS, NAMESPACE);
   const { items } = await secrets.list({ fieldSelector: `type=${TOKEN_SECRET_TYPE}` });
   const used = items.filter(({ data }) => data?.["used-by-name"] === btoa(name) && data["spent"] === undefined);
-  const body = { stringData: { spent: `${role} "${name}" was removed` } };
+  const body = { stringData: { spent: `machine "${name}" was removed` } };
   for (const { metadata } of used) await ignoring("NotFound", secrets.patch(metadata.name, { type: "merge", body }));
   return used.length > 0;
 }

@@ -1,11 +1,11 @@
-import { HOSTNAME_LABEL, type PersistentVolume, type Pod, VOLUME_REPLACEMENT } from "@trireme/api";
-import { SNAPSHOTS } from "@trireme/extensions";
+import { HOSTNAME_LABEL, type PersistentVolume, type Pod } from "@trireme/api";
+import { BACKED_UP_CONDITION, SNAPSHOTS } from "@trireme/extensions";
 import { BIND_COMPLETED } from "@trireme/scheduling";
 import { expect, it } from "vitest";
 import {
   type RecoveryFacts,
-  describePlan,
   placeVolumes,
+  planProjects,
   volumesLostWith,
   volumesLostWithCluster,
 } from "./recovery-plan.ts";
@@ -35,13 +35,13 @@ function pod(cpu: string, ...claims: string[]): object {
 }
 
 function factsOf(volumes: PersistentVolume[], pods: object[] = [], templates: object[] = []): RecoveryFacts {
-  const claims = volumes.map(({ metadata: { name } }) => ({
+  const claims = volumes.map(({ metadata: { name, annotations } }) => ({
     metadata: { name, namespace, annotations: { [BIND_COMPLETED]: "yes" } },
     spec: { volumeName: name },
-    status: { phase: "Bound" },
+    status: { phase: "Bound", conditions: [{ type: BACKED_UP_CONDITION, message: annotations?.[SNAPSHOTS] }] },
   }));
   const nodes = [node("lost", "8", "Unknown"), node("small", "1"), node("large", "2")];
-  return { nodes, volumes, claims, pods, templates } as unknown as RecoveryFacts;
+  return { nodes, volumes, claims, pods, templates, backups: [] } as unknown as RecoveryFacts;
 }
 
 const names = (volumes: readonly PersistentVolume[]): string[] =>
@@ -90,17 +90,48 @@ it("counts a terminating pod only if its replacement does not exist yet", () => 
   expect(() => beside("StatefulSet")).toThrow("no ready node");
 });
 
-it("continues on the node of an interrupted command", () => {
-  const begun = { [VOLUME_REPLACEMENT]: JSON.stringify({ node: "large", phase: "Preparing" }) };
-  expect(placed(factsOf([volume("a", "lost", begun)]))).toEqual(["a on large"]);
+/** `db` is lost. Each volume has snapshots of these hours, and it is five o'clock. */
+function recover(hours: Record<string, number[]>, keepsSurvivors = false, homeOfUploads = "small", holder = "") {
+  const volumes = Object.entries(hours).map(([name, own]) =>
+    volume(name, name === "uploads" ? homeOfUploads : "lost", {
+      [SNAPSHOTS]: own
+        .map((hour) => `${name}${hour}@1970-01-01T0${hour}:00:00Z@1@${name === "uploads" ? holder : ""}`)
+        .join(","),
+    }),
+  );
+  const lost = volumes.filter(({ metadata }) => metadata.name !== "uploads");
+  return planProjects([{ volumes: lost, node: "large" }], factsOf(volumes), keepsSurvivors, 5 * 3600_000)[0]!;
+}
+
+it("returns the surviving volumes to the instant of the lost ones, and shows that", () => {
+  expect(recover({ db: [4, 2], uploads: [3, 2] })).toEqual({
+    name: "shop",
+    restore: { backup: "db2", volumes: ["db", "uploads"], nodes: { db: "large" } },
+    survivors: ["shop/uploads"],
+    rows: [
+      ["shop/db", "3h old", "large"],
+      ["shop/uploads", "3h old", "stays, and loses its newer data"],
+    ],
+    warnings: [],
+  });
 });
 
-it("shows the age of the instant that a set returns to, and the volumes without a copy", () => {
-  const old = "00000000@1970-01-01T00:00:00Z";
-  const volumes = [`11111111@1970-01-01T04:00:00Z,${old}`, old].map((text) => volume("a", "", { [SNAPSHOTS]: text }));
-  expect(describePlan([{ volumes, node: "large" }], [volume("b")], 5 * 3600_000).rows).toEqual([
-    ["shop/a", "5h old", "large"],
-    ["shop/a", "5h old", "large"],
-    ["shop/b", "none", "cannot be restored"],
+it.each([
+  ["they are kept on request", recover({ db: [2], uploads: [2] }, true)],
+  ["the backups are of 0.3.0", recover({ db: [2], uploads: [3] })],
+  ["only the lost node held their copies", recover({ db: [2], uploads: [2] }, false, "small", "lost")],
+  ["the set lacks one", recover({ db: [2], uploads: [] })],
+  ["their node is gone as well", recover({ db: [2], uploads: [2] }, false, "gone")],
+])("leaves the surviving volumes, with a warning, if %s", (_, { restore, survivors, warnings }) => {
+  expect([restore.volumes, restore.mixInstants, survivors]).toEqual([["db"], true, []]);
+  expect(warnings).toEqual([expect.stringContaining("the data of uploads stays")]);
+});
+
+it("restores lost volumes without a common instant from the newest snapshot of each", () => {
+  const { restore, rows } = recover({ db: [2, 1], log: [3] });
+  expect([restore.backup, restore.mixInstants, rows.map(([, age]) => age)]).toEqual([
+    undefined,
+    true,
+    ["3h old", "120m old"],
   ]);
 });

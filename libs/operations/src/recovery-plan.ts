@@ -3,20 +3,26 @@ import {
   HOSTNAME_LABEL,
   type Node,
   type PersistentVolume,
+  type PersistentVolumeClaim,
   type Pod,
+  type ProjectBackup,
+  type ProjectRestoreSpec,
   controllerOf,
   humanDuration,
   isNodeReady,
   isPodTerminal,
 } from "@trireme/api";
 import { createPrng } from "@trireme/base";
-import { activeReplacementOf, claimKeyOf, snapshotsOf } from "@trireme/extensions";
+import { claimKeyOf, isDriverVolume } from "@trireme/extensions";
 import { type ClusterObjects, claimNamesOf, clusterOf, schedule } from "@trireme/scheduling";
 import { problemError } from "./port.ts";
+import { describeMix, selectSet } from "./restore-plan.ts";
 
 export interface RecoveryFacts extends ClusterObjects {
   readonly nodes: readonly Node[];
   readonly volumes: readonly PersistentVolume[];
+  readonly claims: readonly PersistentVolumeClaim[];
+  readonly backups: readonly ProjectBackup[];
   readonly pods: readonly Pod[];
   /** The templates of workloads, since a stopped service has no pod. */
   readonly templates: readonly Pod[];
@@ -69,8 +75,7 @@ export function groupVolumes(volumes: readonly PersistentVolume[], facts: Recove
     const used = groups.filter((group) => uses(pod, group));
     if (used.length > 1) groups = [...groups.filter((group) => !used.includes(group)), used.flat()];
   }
-  // Keep the order stable: a repeated command resumes its earlier request only if the lists of claims are equal.
-  return groups.map((group) => volumes.filter((volume) => group.includes(volume)));
+  return groups;
 }
 
 /** Selects for each group a node that can run all its pods, unless `to` names one. Throws if there is none. */
@@ -101,9 +106,7 @@ export function placeVolumes(volumes: readonly PersistentVolume[], facts: Recove
         return schedule(cluster, pod, createPrng(0)).kind === "placement";
       });
     const load = ({ metadata }: Node): number => running.filter(({ spec }) => spec.nodeName === metadata.name).length;
-    // An interrupted command has already selected a node.
-    const begun = ready.find((name) => group.some((volume) => activeReplacementOf(volume)?.node === name));
-    const node = begun ?? to ?? nodes.toSorted((a, b) => load(a) - load(b)).find(fits)?.metadata.name;
+    const node = to ?? nodes.toSorted((a, b) => load(a) - load(b)).find(fits)?.metadata.name;
     if (node === undefined) {
       throw problemError("not-ready", `no ready node can run the pods of ${group.map(claimKeyOf).join(", ")}`, {
         fix: "add a machine, or select a node with --to and then see `tri why`",
@@ -114,27 +117,68 @@ export function placeVolumes(volumes: readonly PersistentVolume[], facts: Recove
   });
 }
 
-/** Returns the rows of a table with the age of the newest instant that all volumes of a set have. */
-export function describePlan(
+export interface ProjectPlan {
+  readonly name: string;
+  readonly restore: ProjectRestoreSpec & { readonly volumes: string[] };
+  /** The volumes that have outlasted the loss, and return to the backup as well. Each is `NAMESPACE/CLAIM`. */
+  readonly survivors: readonly string[];
+  /** For each volume: its name, the age of its backup, and its node. */
+  readonly rows: readonly (readonly string[])[];
+  readonly warnings: readonly string[];
+}
+
+/**
+ * Returns the restore of each namespace that has lost volumes. A surviving volume can refer to data that the backup
+ * lacks, and can lack data that the backup refers to. So it returns to the same backup, unless `keepsSurvivors`.
+ */
+export function planProjects(
   sets: readonly VolumeSet[],
-  unsaved: readonly PersistentVolume[],
+  facts: RecoveryFacts,
+  keepsSurvivors: boolean,
   now: number,
-): { readonly rows: readonly (readonly string[])[]; readonly warnings: readonly string[] } {
-  const rows = sets.flatMap(({ volumes, node }) => {
-    const times = volumes.map((volume) => snapshotsOf(volume).map(({ at }) => at));
-    const common = times[0]!.find((at) => times.every((own) => own.includes(at)));
-    const age = common === undefined ? "none of one instant" : `${humanDuration(now - common)} old`;
-    return volumes.map((volume) => [claimKeyOf(volume), age, node]);
+): ProjectPlan[] {
+  const placed = sets.flatMap(({ volumes, node }) => volumes.map((volume) => ({ volume, node })));
+  const isReachable = ({ spec }: PersistentVolumeClaim): boolean => {
+    const volume = facts.volumes.find(({ metadata }) => metadata.name === spec.volumeName);
+    if (volume === undefined) return false;
+    if (isDriverVolume(volume) || volume.spec.nodeAffinity === undefined) return true;
+    return facts.nodes.some((node) => node.metadata.name === homeOf(volume) && isNodeReady(node));
+  };
+  return [...Map.groupBy(placed, ({ volume }) => volume.spec.claimRef!.namespace!)].map(([name, own]) => {
+    const claims = facts.claims.filter(({ metadata }) => metadata.namespace === name);
+    const backups = facts.backups.filter(({ metadata }) => metadata.namespace === name);
+    const nodes = new Map(own.map(({ volume, node }) => [volume.spec.claimRef!.name!, node]));
+    const homes = own.map(({ volume }) => homeOf(volume));
+    const whole = selectSet(claims, backups, {}, homes);
+    const covered = whole.volumes.filter(({ claim }) => nodes.has(claim.metadata.name));
+    const others = whole.volumes.filter((one) => !covered.includes(one) && isReachable(one.claim));
+    const isWhole = whole.id !== undefined && covered.length === nodes.size && others.length > 0 && !keepsSurvivors;
+    const set = isWhole
+      ? { ...whole, volumes: [...covered, ...others] }
+      : selectSet(claims, backups, { volumes: [...nodes.keys()] }, homes);
+    const volumes = set.volumes.map(({ claim }) => claim.metadata.name);
+    const mix = describeMix(claims, set);
+    const backup = set.id === undefined ? {} : { backup: set.id };
+    return {
+      name,
+      restore: { ...backup, volumes, nodes: Object.fromEntries(nodes), ...(mix.length > 0 && { mixInstants: true }) },
+      survivors: volumes.flatMap((claim) => (nodes.has(claim) ? [] : `${name}/${claim}`)),
+      rows: set.volumes.map(({ claim: { metadata }, snapshot }) => [
+        `${name}/${metadata.name}`,
+        snapshot ? `${humanDuration(now - snapshot.at)} old` : "unknown",
+        nodes.get(metadata.name) ?? "stays, and loses its newer data",
+      ]),
+      warnings: mix.map((text) => `warning: in ${name}, ${text}`),
+    };
   });
-  const all = [...rows, ...unsaved.map((volume) => [claimKeyOf(volume), "none", "cannot be restored"])];
-  const byPath = Map.groupBy(
-    sets.flatMap(({ volumes }) => volumes),
-    (one) => `${homeOf(one)} ${(one.spec.local ?? one.spec.hostPath)?.path ?? one.metadata.name}`,
-  );
-  const warnings = [...byPath.values()].flatMap((same) =>
-    same.length > 1
-      ? `warning: ${same.map(claimKeyOf).join(", ")} share a folder; on another node, each gets its own copy`
-      : [],
-  );
-  return { rows: all, warnings };
+}
+
+/** Returns a warning for each folder that several lost volumes share. */
+export function sharedFolderWarnings(volumes: readonly PersistentVolume[]): string[] {
+  const byPath = Map.groupBy(volumes, ({ metadata, spec }) => (spec.local ?? spec.hostPath)?.path ?? metadata.name);
+  return [...byPath.values()]
+    .filter((same) => same.length > 1)
+    .map(
+      (same) => `warning: ${same.map(claimKeyOf).join(", ")} share a folder; on another node, each gets its own copy`,
+    );
 }

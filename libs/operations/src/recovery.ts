@@ -1,86 +1,101 @@
-/** The recovery of a node, and the steps that it shares with that of a cluster. Each can be repeated. */
+/** Plans and requests the recovery of a node, and has the steps that it shares with the recovery of a cluster. */
 import * as api from "@trireme/api";
-import { errorFrom } from "@trireme/base";
-import { VOLUME_HAS_DATA, claimKeyOf, snapshotsOf } from "@trireme/extensions";
-import { type Role, keepsServing, readMachineRecord, removeLostMachine } from "./machines.ts";
-import { type Api, type Print, type Problem, type Progress, problemError, problemsError } from "./port.ts";
+import { VOLUME_HAS_DATA, claimKeyOf, protectingSnapshots } from "@trireme/extensions";
+import { awaitFinished, requestName } from "./follow.ts";
+import { keepsServing, readMachineRecord } from "./machines.ts";
+import { type Api, type Print, type Problem, problemError, problemsError } from "./port.ts";
 import {
+  type ProjectPlan,
   type RecoveryFacts,
-  type VolumeSet,
-  describePlan,
   homeOf,
   placeVolumes,
+  planProjects,
+  sharedFolderWarnings,
   volumesLostWith,
 } from "./recovery-plan.ts";
-import { restoreClaims } from "./replace.ts";
 
 export const WORKLOADS = [api.DEPLOYMENTS, api.STATEFULSETS, api.DAEMONSETS];
 
-export interface RecoveryPlan extends ReturnType<typeof describePlan> {
-  readonly name: string;
-  readonly role: Role;
-  readonly sets: readonly VolumeSet[];
-  readonly unsaved: readonly api.PersistentVolume[];
+export interface RecoveryPlan extends Pick<ProjectPlan, "survivors" | "rows" | "warnings"> {
+  /** The request. It permits the restore of surviving volumes only if the plan shows some. */
+  readonly spec: api.NodeRecoverySpec;
+  readonly isServer: boolean;
   /** The namespaces of the services that the machine has run. */
-  readonly namespaces: Set<unknown>;
+  readonly projects: readonly api.NodeRecoveryProject[];
+  readonly unsaved: readonly api.PersistentVolume[];
   /** The question before the recovery. */
   readonly consequence: string;
 }
 
-/** Changes nothing. Throws if the machine is not lost. `to` selects the node for all volumes. */
-export async function planRecovery(client: Api, name: string, progress: Progress, to?: string): Promise<RecoveryPlan> {
+/** Changes nothing. Throws if the machine is not lost. The check of a server can take a minute. */
+export async function planRecovery(client: Api, wanted: api.NodeRecoverySpec): Promise<RecoveryPlan> {
+  const { node: name, to, survivingVolumes } = wanted;
   const facts = await readFacts(client);
   const lost = volumesLostWith(name, facts);
-  const earlier = facts.volumes.filter(({ metadata }) => metadata.annotations?.[api.LOST_WITH] === name);
+  const earlier = (await listAll(client, api.NODERECOVERIES)).flatMap(({ spec, status }) =>
+    spec.node === name ? (status?.projects ?? []) : [],
+  );
   const pods = facts.pods.filter(({ spec }) => spec.nodeName === name);
   const record = await readMachineRecord(client, name);
-  const role = record?.data?.["role"] === "server" ? "server" : "node";
+  const isServer = record?.data?.["role"] === "server";
   // A server that runs no pods has no Node, whose condition would show that it is lost.
   const isRemoved = record === undefined && [...lost, ...earlier, ...pods].length > 0;
   if (!isRemoved && !facts.nodes.some(({ metadata }) => metadata.name === name)) {
     throw problemError("not-found", `the cluster has no node "${name}"`, { fix: "see `tri get nodes`" });
   }
-  const address = record?.data?.["address"];
-  if (
-    role === "server" &&
-    (await progress.step(`check whether ${name} is down`, () => keepsServing(client, address)))
-  ) {
+  if (isServer && (await keepsServing(client, record.data?.["address"]))) {
     throw problemError("conflict", `server "${name}" still serves the API, so its machine is not lost`, {
       fix: "run `tri doctor` on it",
     });
   }
-  const { saved = [], unsaved = [] } = Object.groupBy(lost, (one) => (snapshotsOf(one)[0] ? "saved" : "unsaved"));
-  const sets = placeVolumes(saved, facts, to);
-  const users = [...[...lost, ...earlier].map(({ spec }) => spec.claimRef), ...pods.map(({ metadata }) => metadata)];
-  const namespaces = new Set(users.map((one) => one?.namespace));
-  const consequence =
-    `This removes ${role} ${name} from the cluster.` +
-    (saved.length > 0 ? " What was written after these copies is lost." : "") +
-    (unsaved.length > 0 ? ` The services of ${unsaved.map(claimKeyOf).join(", ")} stay down.` : "");
-  return { name, role, sets, unsaved, namespaces, consequence, ...describePlan(sets, unsaved, Date.now()) };
+  const { saved = [], unsaved = [] } = Object.groupBy(lost, (one) =>
+    protectingSnapshots(one, Infinity)[0] ? "saved" : "unsaved",
+  );
+  const plans = planProjects(placeVolumes(saved, facts, to), facts, survivingVolumes === "Keep", Date.now());
+  const survivors = plans.flatMap((one) => one.survivors);
+  const users = [...lost.map(({ spec }) => spec.claimRef), ...pods.map(({ metadata }) => metadata)];
+  const namespaces = new Set([...users.map((one) => one?.namespace ?? ""), ...earlier.map((one) => one.name)]);
+  return {
+    ...{ isServer, survivors, unsaved },
+    spec: { ...wanted, ...(survivors.length > 0 && { survivingVolumes: "Restore" }) },
+    projects: [...namespaces].map((namespace) => {
+      const restore = plans.find((one) => one.name === namespace)?.restore;
+      return { name: namespace, ...(restore && { restore }) };
+    }),
+    rows: [
+      ...plans.flatMap(({ rows }) => rows),
+      ...unsaved.map((one) => [claimKeyOf(one), "none", "cannot be restored"]),
+    ],
+    warnings: [...plans.flatMap(({ warnings }) => warnings), ...sharedFolderWarnings(saved)],
+    consequence:
+      `This removes ${isServer ? "server" : "node"} ${name} from the cluster.` +
+      (saved.length > 0 ? " What was written after these copies is lost." : "") +
+      (survivors.length > 0 ? ` That includes the surviving ${survivors.join(", ")}, so that the data matches.` : "") +
+      (unsaved.length > 0 ? ` The services of ${unsaved.map(claimKeyOf).join(", ")} stay down.` : ""),
+  };
 }
 
-/** Removes the machine and restores its volumes. `leaveStore` runs beside the restores, and returns its failures. */
+/**
+ * Requests a recovery, or follows the one that is running. Throws what was not recovered. `leaveStore` runs once the
+ * machine is removed, and returns its failures.
+ */
 export async function runRecovery(
   client: Api,
-  { name, role, sets, unsaved }: RecoveryPlan,
-  progress: Progress,
+  { spec }: RecoveryPlan,
   print: Print,
   leaveStore: () => Promise<Problem[]> = async () => [],
 ): Promise<void> {
-  // The machine may have returned during the prompt, or another client may have restored a volume, which now has newer data.
-  const lost = volumesLostWith(name, await readFacts(client));
-  const isLost = ({ metadata }: api.PersistentVolume): boolean => lost.some((one) => one.metadata.uid === metadata.uid);
-  if (!sets.every(({ volumes }) => volumes.every(isLost))) {
-    throw problemError("conflict", `a volume has left ${name} since the plan was made`, {
-      fix: "start the recovery again, for a new plan",
-    });
-  }
-  await markLost(client, lost);
-  const writers = await progress.step(`remove ${name}`, () => removeLostMachine(client, name, role, progress.note));
-  const failures = await Promise.all([restoreSets(client, sets, progress, print), leaveStore()]);
-  const problems = [...failures.flat(), ...unsaved.map(unsavedProblem), ...writers.map(writerProblem)];
-  if (problems.length > 0) throw problemsError(problems, { outcome: `${name} is removed; all else is restored` });
+  const recoveries = client.resource<api.NodeRecovery>(api.NODERECOVERIES);
+  const { items } = await recoveries.list();
+  const running = items.find((one) => one.spec.node === spec.node && !api.isConditionTrue(one.status, "Finished"));
+  const metadata = { name: requestName("recover") };
+  const request =
+    running ?? (await recoveries.create({ apiVersion: "trireme.dev/v1", kind: "NodeRecovery", metadata, spec }));
+  const { status } = await awaitFinished(recoveries, request, (live) => print(live.status?.message ?? ""));
+  const problems = (status?.problems ?? []).map(({ name, ...problem }) => ({ ...problem, place: name }) as Problem);
+  if (status?.reason === "Refused") throw problemsError(problems);
+  problems.push(...(await leaveStore()));
+  if (problems.length > 0) throw problemsError(problems, { outcome: `${spec.node} is removed; all else is restored` });
 }
 
 export async function listAll<T extends api.KubeObject>(client: Api, of: api.Resource<T>): Promise<readonly T[]> {
@@ -99,52 +114,28 @@ export async function listTargets(client: Api, resources: readonly object[]) {
 }
 
 export async function readFacts(client: Api): Promise<RecoveryFacts> {
-  const [nodes, pods, claims, volumes, classes, workloads] = await Promise.all([
+  const [nodes, pods, claims, volumes, classes, backups, workloads] = await Promise.all([
     listAll(client, api.NODES),
     listAll(client, api.PODS),
     listAll(client, api.PERSISTENTVOLUMECLAIMS),
     listAll(client, api.PERSISTENTVOLUMES),
     listAll(client, api.STORAGECLASSES),
+    listAll(client, api.PROJECTBACKUPS),
     listTargets(client, [...WORKLOADS, api.JOBS]),
   ]);
   const templates = workloads.map(({ object }) => {
     const { metadata, spec } = object as api.Deployment;
     return { metadata: { ...metadata, labels: spec.template.metadata?.labels ?? {} }, spec: spec.template.spec };
   });
-  return { nodes, pods, claims, volumes, classes, templates };
+  return { nodes, pods, claims, volumes, classes, backups, templates };
 }
 
 /** Keeps a new machine with the name of the lost one from starting services on empty folders. */
 export async function markLost(client: Api, volumes: readonly api.PersistentVolume[]): Promise<void> {
   for (const volume of volumes) {
-    const body = { metadata: { annotations: { [VOLUME_HAS_DATA]: "true", [api.LOST_WITH]: homeOf(volume) } } };
+    const body = { metadata: { annotations: { [VOLUME_HAS_DATA]: "true" } } };
     await client.resource(api.PERSISTENTVOLUMES).patch(volume.metadata.name, { type: "merge", body });
   }
-}
-
-/** Restores all sets, even if some fail. Returns the failures. */
-export async function restoreSets(
-  client: Api,
-  sets: readonly VolumeSet[],
-  progress: Progress,
-  print: Print,
-): Promise<Problem[]> {
-  const restore = async ({ volumes, node }: VolumeSet): Promise<Problem[]> => {
-    const place = volumes.map(claimKeyOf).join(", ");
-    const namespace = volumes[0]!.spec.claimRef!.namespace!;
-    const claims = volumes.map(({ spec }) => spec.claimRef!.name!);
-    try {
-      await progress.step(`restore ${place} on ${node}`, () =>
-        restoreClaims(client, namespace, claims, { node }, print),
-      );
-      return [];
-    } catch (thrown) {
-      const alone = `tri volume restore ${claims.length > 1 ? "CLAIM" : claims[0]} -n ${namespace} --node ${node}`;
-      const fix = `remove the cause, and run this command again. To restore one volume or another --snapshot: \`${alone}\``;
-      return [{ id: "backup-failed", place, message: errorFrom(thrown).message, fix }];
-    }
-  };
-  return (await Promise.all(sets.map(restore))).flat();
 }
 
 export function unsavedProblem(volume: api.PersistentVolume): Problem {
@@ -159,7 +150,7 @@ export function unsavedProblem(volume: api.PersistentVolume): Problem {
   };
 }
 
-function writerProblem({ metadata: { name, namespace }, spec }: api.Pod): Problem {
+export function writerProblem({ metadata: { name, namespace }, spec }: api.Pod): Problem {
   return {
     id: "conflict",
     place: `${namespace}/${name}`,

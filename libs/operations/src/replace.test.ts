@@ -3,10 +3,10 @@ import type { ProblemError } from "@trireme/base";
 import { REPLACE_REQUEST } from "@trireme/extensions";
 import { expect, it } from "vitest";
 import type { Api, Problem } from "./port.ts";
-import { restoreClaims } from "./replace.ts";
+import { moveClaims } from "./replace.ts";
 
 /** The controller ends each request with `phase`, or drops it without one. */
-function restore(phase: string | undefined, annotations = {}, failure?: { reason: string; id: string | undefined }) {
+function move(phase: string | undefined, annotations = {}, failure?: { reason: string; id: string | undefined }) {
   const claim = {
     metadata: { name: "data", resourceVersion: "7", annotations },
     status: { phase: "Bound", conditions: [{ type: "Replaced", reason: "Done", message: "earlier: done" }] },
@@ -28,24 +28,24 @@ function restore(phase: string | undefined, annotations = {}, failure?: { reason
   return {
     patches,
     lines,
-    done: restoreClaims({ resource } as unknown as Api, "shop", ["data", "logs"], { snapshot: "s1" }, print),
+    done: moveClaims({ resource } as unknown as Api, "shop", ["data", "logs"], "n2", print),
   };
 }
 
-it("requests the snapshot for all claims, with a precondition", async () => {
-  const { done, lines, patches } = restore("Done");
+it("requests the move for all claims, with a precondition", async () => {
+  const { done, lines, patches } = move("Done");
   await done;
   expect(lines.filter((line) => line.startsWith("warning"))).toEqual([]);
-  expect(patches).toEqual([{ resourceVersion: "7", annotations: { source: "snapshot", ref: "s1", others: ["logs"] } }]);
+  expect(patches).toEqual([{ resourceVersion: "7", annotations: { source: "move", node: "n2", others: ["logs"] } }]);
 });
 
 it("fails with its request, and if that has vanished", async () => {
-  await expect(restore("Failed").done).rejects.toThrow("the reason");
-  await expect(restore(undefined).done).rejects.toThrow("its outcome is unknown");
+  await expect(move("Failed").done).rejects.toThrow("the reason");
+  await expect(move(undefined).done).rejects.toThrow("its outcome is unknown");
 });
 
 it("leaves the request of another client", async () => {
-  const { done, patches } = restore("Done", {
+  const { done, patches } = move("Done", {
     [REPLACE_REQUEST]: JSON.stringify({ id: "other", source: "move", node: "n1" }),
   });
   await expect(done).rejects.toThrow("is busy");
@@ -54,7 +54,7 @@ it("leaves the request of another client", async () => {
 
 it("selects the fix by the reason of its own failure", async () => {
   const fixOf = (reason: string, id?: string): Promise<unknown> =>
-    restore("Failed", {}, { reason, id }).done.catch((error: ProblemError<Problem>) => error.problems[0]!.fix);
+    move("Failed", {}, { reason, id }).done.catch((error: ProblemError<Problem>) => error.problems[0]!.fix);
   const general = await fixOf("OfLaterRelease");
   expect(await fixOf("NodeUnavailable")).toContain("tri volume restore data -n shop --node NAME");
   expect(await fixOf("NodeUnavailable", "earlier")).toBe(general);

@@ -1,4 +1,4 @@
-/** Requests the replacement of volumes, and follows it. The cluster completes a request without its client. */
+/** Requests an import or a move, and follows it. The cluster completes a request without its client. */
 import {
   PERSISTENTVOLUMECLAIMS,
   PODS,
@@ -7,9 +7,10 @@ import {
   isPodReady,
   isPodTerminal,
 } from "@trireme/api";
-import { type ErrorReason, errorFrom, hasCode, ignoring, pollUntil, sleep } from "@trireme/base";
+import { type ErrorReason, hasCode, pollUntil, sleep } from "@trireme/base";
 import { COPY_LABEL, REPLACE_REQUEST, type ReplaceRequest, progressOf, replaceRequestOf } from "@trireme/extensions";
 import { claimNamesOf } from "@trireme/scheduling";
+import { ACCEPT_TIMEOUT_MS, POLL_MS, notAccepted, reread } from "./follow.ts";
 import { type Api, type Print, problemError } from "./port.ts";
 
 interface Claim {
@@ -18,34 +19,14 @@ interface Claim {
   readonly name: string;
 }
 
-/** How long the controller may take to accept a request. */
-const ACCEPT_TIMEOUT_MS = 60_000;
 /** Attempts of a write that races with updates of the claim's status. */
 const MAX_ATTEMPTS = 20;
 /** How long a command waits for the pods after the switch. */
 const RESTART_TIMEOUT_MS = 60_000;
-const POLL_MS = 500;
-/** Consecutive failed reads before a wait is abandoned. Enough to outlast the restart of a server. */
-const MAX_FAILURES = 120;
 
 const apiOf = ({ client, namespace }: Claim) =>
   client.resource<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, namespace);
 const placeOf = ({ name }: Claim): string => `persistentvolumeclaim/${name}`;
-
-/** Restores claims to the time of `snapshot`, or else to the newest time at which all of them have a snapshot. */
-export function restoreClaims(
-  client: Api,
-  namespace: string,
-  [name = "", ...others]: readonly string[],
-  { node, snapshot }: { readonly node?: string | undefined; readonly snapshot?: string | undefined },
-  print: Print,
-): Promise<void> {
-  return replace(
-    { client, namespace, name },
-    { id: crypto.randomUUID(), source: "snapshot", ref: snapshot, node, others },
-    print,
-  );
-}
 
 export function moveClaims(
   client: Api,
@@ -68,7 +49,7 @@ async function replace(claim: Claim, request: ReplaceRequest, print: Print): Pro
   const running = replaceRequestOf(live);
   if (running && JSON.stringify(running) === JSON.stringify({ ...request, id: running.id }))
     return awaitRequest(claim, running, print);
-  if (live.status?.phase !== "Bound" && (request.source === "move" || request.node === undefined)) {
+  if (live.status?.phase !== "Bound") {
     throw problemError("conflict", `volume ${name} has no data, because it is on no node`, {
       fix: `to restore an earlier claim of this name: tri volume restore ${name} -n ${namespace} --node NAME`,
     });
@@ -81,9 +62,7 @@ async function replace(claim: Claim, request: ReplaceRequest, print: Print): Pro
 export async function submitRequest(claim: Claim, request: ReplaceRequest): Promise<void> {
   const text = JSON.stringify(request);
   if (replaceRequestOf({ metadata: { name: claim.name, annotations: { [REPLACE_REQUEST]: text } } }) === undefined)
-    throw problemError("usage", "the snapshot, node or class is not a valid name", {
-      fix: "see `tri volume snapshots`",
-    });
+    throw problemError("usage", "the node or class is not a valid name", { fix: "see `tri get nodes,storageclasses`" });
   await writeRequest(claim, async (other) => {
     if (other === undefined || other.id === request.id || (await isAbandoned(claim, other))) return text;
     throw problemError("conflict", `volume ${claim.name} is busy with another restore, import or move`, {
@@ -124,11 +103,13 @@ export async function awaitRequest(
   until: "Receiving" | "Done" = "Done",
 ): Promise<void> {
   const { id, others = [] } = request;
-  const { uid } = (await apiOf(claim).get(claim.name)).metadata;
-  const stopped = await readyUsers(claim, request);
+  const { client, namespace } = claim;
+  const names = [claim.name, ...others];
+  const first = await apiOf(claim).get(claim.name);
+  const stopped = await readyUsers(client, namespace, names);
   const acceptBy = performance.now() + ACCEPT_TIMEOUT_MS;
   for (let last = "Receiving"; ; await sleep(POLL_MS)) {
-    const live = await readClaim(claim, uid);
+    const live = await reread(apiOf(claim), first);
     const isPending = live !== undefined && replaceRequestOf(live)?.id === id;
     const progress = live && progressOf(live, id);
     if (progress === undefined) {
@@ -137,73 +118,63 @@ export async function awaitRequest(
       continue;
     }
     const { phase, text, reason } = progress;
-    if (phase !== last && phase !== "Failed") print(`volume ${[claim.name, ...others].join(", ")}: ${text}`);
+    if (phase !== last && phase !== "Failed") print(`volume ${names.join(", ")}: ${text}`);
     last = phase;
     if (phase === "Failed" && !isPending) throw failure(claim, request, text, reason);
     if (phase === "Done" ? !isPending : phase === until) break;
   }
-  if (until === "Done") await awaitRestart(claim, request, stopped, print);
-}
-
-/** Returns undefined if the claim was deleted. */
-async function readClaim(claim: Claim, uid: string | undefined): Promise<PersistentVolumeClaim | undefined> {
-  for (let failures = 0; ; await sleep(POLL_MS)) {
-    try {
-      const live = await ignoring("NotFound", apiOf(claim).get(claim.name));
-      return live?.metadata.uid === uid ? live : undefined;
-    } catch (thrown) {
-      const { code, retryable } = errorFrom(thrown);
-      if (!(retryable || code === "BadGateway" || code === "Unknown") || ++failures > MAX_FAILURES) throw thrown;
-    }
-  }
+  if (until === "Done") await awaitRestart(client, namespace, names, stopped, print);
 }
 
 /** Removes a request that was not accepted, which would otherwise overwrite the volume later. */
 async function withdraw(claim: Claim, id: string): Promise<never> {
   await writeRequest(claim, async (present) => (present?.id === id ? null : undefined));
-  throw problemError("not-ready", "the cluster has not accepted the request, so it was withdrawn", {
-    place: placeOf(claim),
-    fix: "see `tri status` and `tri events`",
-  });
+  throw notAccepted();
 }
 
-/** Counts the ready pods that mount a volume of the request. */
-async function readyUsers({ client, name, namespace }: Claim, { others = [] }: ReplaceRequest): Promise<number> {
+/** Counts the ready pods that mount one of the claims. */
+export async function readyUsers(client: Api, namespace: string, claims: readonly string[]): Promise<number> {
   const { items } = await client.resource<Pod>(PODS, namespace).list({ labelSelector: `!${COPY_LABEL}` });
-  const isUser = (pod: Pod): boolean => claimNamesOf(pod).some((one) => one === name || others.includes(one));
+  const isUser = (pod: Pod): boolean => claimNamesOf(pod).some((one) => claims.includes(one));
   return items.filter((pod) => isUser(pod) && isPodReady(pod) && !pod.metadata.deletionTimestamp).length;
 }
 
-async function awaitRestart(claim: Claim, request: ReplaceRequest, count: number, print: Print): Promise<void> {
-  const areReady = async (): Promise<boolean> => (await readyUsers(claim, request)) >= count;
+/** Waits until the claims have `count` ready pods again, or prints a warning. */
+export async function awaitRestart(
+  client: Api,
+  namespace: string,
+  claims: readonly string[],
+  count: number,
+  print: Print,
+): Promise<void> {
+  const areReady = async (): Promise<boolean> => (await readyUsers(client, namespace, claims)) >= count;
   if (await pollUntil(areReady, { intervalMs: POLL_MS, timeoutMs: RESTART_TIMEOUT_MS })) return;
-  print(`warning: the volume's pods are not ready yet; see \`tri why -n ${claim.namespace}\``);
+  print(`warning: the volume's pods are not ready yet; see \`tri why -n ${namespace}\``);
 }
 
 function failure(claim: Claim, { source }: ReplaceRequest, message: string, reason?: ErrorReason): Error {
-  const volume = `${claim.name} -n ${claim.namespace}`;
+  const fix = fixFor(reason, `${claim.name} -n ${claim.namespace}`);
+  return problemError(source === "kept" ? "undo-refused" : "copy-failed", message, {
+    place: placeOf(claim),
+    fix,
+    reason,
+  });
+}
+
+/** Returns the fix for a failed replacement. `volume` is `CLAIM -n NAMESPACE`. */
+export function fixFor(reason: ErrorReason | undefined, volume: string): string {
   const fixes: Partial<Record<ErrorReason, string>> = {
     UnknownClass: "see `tri get storageclasses`",
     UnknownNode: "see `tri get nodes`",
     NoMoveNeeded: "see `tri volume ls`",
-    NoKeptData: `if that change had failed, \`tri history pvc/${volume}\` lists earlier ones for \`tri undo ID\``,
+    NoKeptData: "if that change had failed, `tri history` lists earlier ones for `tri undo ID`",
     NodeUnavailable:
       "start the node and run this command again. If the volume's node is lost, " +
       `\`tri volume restore ${volume} --node NAME\` discards the writes since its last backup`,
-    NoCommonSnapshot: `see \`tri volume snapshots ${volume}\`, and restore one claim at a time`,
+    NoCommonSnapshot: `see \`tri volume snapshots ${volume}\`, and name a backup that all volumes have`,
     HolderUnavailable: `start that node and run this command again; see \`tri volume snapshots ${volume}\``,
     NoSnapshot: `see \`tri volume snapshots ${volume}\``,
     BackupsDisabled: "run `tri backup enable`",
   };
-  const fix = (reason && fixes[reason]) ?? "remove the cause, and run this command again";
-  const code = (
-    {
-      snapshot: "backup-failed",
-      move: "copy-failed",
-      class: "copy-failed",
-      upload: "copy-failed",
-      kept: "undo-refused",
-    } as const
-  )[source];
-  return problemError(code, message, { place: placeOf(claim), fix, reason });
+  return (reason && fixes[reason]) ?? "remove the cause, and run this command again";
 }

@@ -1,31 +1,138 @@
 /** Which volumes a restore covers, and what it costs. Pure. */
-import { type PersistentVolumeClaim, formatTime, humanDuration } from "@trireme/api";
-import { VOLUME_ANNOTATIONS, snapshotSet, snapshotsOfClaim } from "@trireme/extensions";
+import {
+  type PersistentVolumeClaim,
+  type ProjectBackup,
+  type ProjectRestoreSpec,
+  type ProjectRevision,
+  formatTime,
+  humanDuration,
+  parseTime,
+} from "@trireme/api";
+import { VOLUME_ANNOTATIONS, type VolumeSnapshot, snapshotSet, snapshotsOfClaim } from "@trireme/extensions";
+
+const nameOf = ({ metadata }: PersistentVolumeClaim): string => metadata.name;
 
 export const folderOf = ({ metadata }: PersistentVolumeClaim): string | undefined =>
   metadata.annotations?.[VOLUME_ANNOTATIONS.folder];
 
+const isSaved = (claim: PersistentVolumeClaim): boolean =>
+  folderOf(claim) === undefined || snapshotsOfClaim(claim).length > 0;
+
 /** Leaves out the folders of a service that have no backups, such as read-only ones. */
 export function savedClaims(claims: readonly PersistentVolumeClaim[]): readonly PersistentVolumeClaim[] {
-  const saved = claims.filter((claim) => folderOf(claim) === undefined || snapshotsOfClaim(claim).length > 0);
-  return saved.length > 0 ? saved : claims;
+  return claims.some(isSaved) ? claims.filter(isSaved) : claims;
 }
 
-/** Returns the question before a restore, and the snapshot that it describes. */
+/** Returns the names of the claims that hold data of the project, and are not among the `restored` ones. */
+export function otherVolumes(claims: readonly PersistentVolumeClaim[], restored: readonly string[]): string[] {
+  const holders = claims.filter(
+    (one) => one.status?.phase === "Bound" && !one.metadata.deletionTimestamp && isSaved(one),
+  );
+  return holders.map(nameOf).filter((name) => !restored.includes(name));
+}
+
+export interface SnapshotSet {
+  /** A named claim has no snapshot here if it lists none of that instant. Its repository may still have one. */
+  readonly volumes: readonly { readonly claim: PersistentVolumeClaim; readonly snapshot: VolumeSnapshot | undefined }[];
+  /** The value of `spec.backup` that selects these snapshots. Undefined if there is no common instant. */
+  readonly id: string | undefined;
+}
+
+/**
+ * Selects the snapshots of a restore from the claims and backups of a namespace. Without an ID, they are those of the
+ * newest backup, or else of the newest common instant, or else the newest one of each claim. Copies that only
+ * `lostNodes` hold do not count.
+ */
+export function selectSet(
+  claims: readonly PersistentVolumeClaim[],
+  backups: readonly ProjectBackup[],
+  { backup, volumes: named = [] }: Pick<ProjectRestoreSpec, "backup" | "volumes">,
+  lostNodes: readonly string[] = [],
+): SnapshotSet {
+  const sets = backups
+    .filter(({ status }) => status?.phase === "Succeeded")
+    .map(({ metadata, status }) => ({ id: metadata.name, at: parseTime(status?.time ?? "") ?? 0, status }))
+    .toSorted((a, b) => b.at - a.at);
+  const listOf = (claim: PersistentVolumeClaim): VolumeSnapshot[] => {
+    const listed = snapshotsOfClaim(claim);
+    if (listed.length > 0) return listed.filter(({ holder = "" }) => !lostNodes.includes(holder));
+    // A claim that was created again lists the snapshots of its name only after its first backup.
+    return sets.flatMap(({ at, status }) => {
+      const id = status?.volumes?.find(({ name }) => name === nameOf(claim))?.snapshot;
+      return id ? { id, at } : [];
+    });
+  };
+  const candidates = claims.filter((one) => (named.length > 0 ? named.includes(nameOf(one)) : listOf(one).length > 0));
+  const lists = candidates.map(listOf);
+  const anchor = backup
+    ? (sets.find(({ id }) => id === backup) ?? claims.flatMap(listOf).find(({ id }) => backup.startsWith(id)))
+    : ((named.length === 0 ? sets[0] : undefined) ?? snapshotSet(lists)?.[0]);
+  const volumes = candidates.map((claim, i) => ({
+    claim,
+    snapshot:
+      lists[i]!.find((one) => one.id === anchor?.id) ??
+      lists[i]!.find(({ at }) => (anchor ? at === anchor.at : !backup)),
+  }));
+  return { volumes: volumes.filter(({ snapshot }) => snapshot ?? named.length > 0), id: backup ?? anchor?.id };
+}
+
+/** Returns the sentences that say how a restore mixes instants. Empty if it does not. */
+export function describeMix(claims: readonly PersistentVolumeClaim[], { volumes }: SnapshotSet): string[] {
+  const names = volumes.map(({ claim }) => nameOf(claim));
+  const others = otherVolumes(claims, names);
+  const isSplit = new Set(volumes.map(({ snapshot }) => snapshot?.at)).size > 1;
+  return [
+    ...(isSplit ? [`${names.join(", ")} have no backup of one instant, so their data may not match`] : []),
+    ...(others.length > 0 ? [`the data of ${others.join(", ")} stays, and may not match the restored data`] : []),
+  ];
+}
+
+export interface RestorePlan {
+  /** Restores exactly what the plan describes, even if another backup finishes meanwhile. */
+  readonly spec: ProjectRestoreSpec & { readonly volumes: string[] };
+  /** The question before the restore. */
+  readonly consequence: string;
+  /** Each starts with `warning: `. */
+  readonly warnings: readonly string[];
+}
+
 export function planRestore(
   claims: readonly PersistentVolumeClaim[],
-  wanted: string | undefined,
+  backups: readonly ProjectBackup[],
+  wanted: Pick<ProjectRestoreSpec, "backup" | "volumes">,
   now: number,
-): { readonly consequence: string; readonly shown: string | undefined } {
-  const [snapshot] = snapshotSet(claims.map(snapshotsOfClaim), wanted) ?? [];
-  const names = claims.map((claim) => {
+): RestorePlan {
+  const set = selectSet(claims, backups, wanted);
+  const names = set.volumes.map(({ claim }) => {
     const shared = folderOf(claim) ?? claim.metadata.annotations?.[VOLUME_ANNOTATIONS.nfs];
-    return claim.metadata.name + (shared ? ` (all of ${shared})` : "");
+    return nameOf(claim) + (shared ? ` (all of ${shared})` : "");
   });
-  const source = snapshot
-    ? `snapshot ${snapshot.id}, which is ${humanDuration(now - snapshot.at)} old`
-    : `${wanted ? `snapshot ${wanted}` : "the newest snapshot"}, whose age is unknown`;
-  const loss = `Everything written since ${snapshot ? formatTime(snapshot.at) : "then"} is lost`;
-  const text = `This replaces ${names.join(", ")} with ${source}. ${loss}, unless you run \`tri undo\` within a day.`;
-  return { consequence: text, shown: snapshot?.id ?? wanted };
+  const oldest = Math.min(...set.volumes.map(({ snapshot }) => snapshot?.at ?? Infinity));
+  const isKnown = oldest !== Infinity;
+  const age = isKnown ? `${set.id ? "which is" : "up to"} ${humanDuration(now - oldest)} old` : "whose age is unknown";
+  const source = set.id ? `backup ${set.id}` : "the newest backup of each volume";
+  const loss = `Everything written since ${isKnown ? formatTime(oldest) : "then"} is lost`;
+  const mix = describeMix(claims, set);
+  const volumes = set.volumes.map(({ claim }) => nameOf(claim));
+  return {
+    spec: { volumes, ...(set.id && { backup: set.id }), ...(mix.length > 0 && { mixInstants: true }) },
+    consequence: `This replaces ${names.join(", ")} with ${source}, ${age}. ${loss}, unless you run \`tri undo\` within a day.`,
+    warnings: mix.map((text) => `warning: ${text}`),
+  };
+}
+
+/** Returns the ID of the last backup with the data of a revision: before the next revision could migrate that data. */
+export function backupOfRevision(
+  history: readonly ProjectRevision[],
+  backups: readonly ProjectBackup[],
+  revision: number,
+): string | undefined {
+  const [own, next] = history.filter((one) => one.revision >= revision);
+  const timeOf = ({ status }: ProjectBackup): string => status?.time ?? "";
+  // The numbers start again after `tri down`.
+  const isDuring = (time: string): boolean => own !== undefined && time >= own.time && (!next || time < next.time);
+  const fits = (one: ProjectBackup): boolean =>
+    one.metadata.name === next?.backup || (one.status?.revision === revision && isDuring(timeOf(one)));
+  const found = backups.filter((one) => one.status?.phase === "Succeeded" && fits(one));
+  return found.toSorted((a, b) => timeOf(a).localeCompare(timeOf(b))).at(-1)?.metadata.name;
 }

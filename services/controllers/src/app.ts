@@ -46,6 +46,8 @@ import { NamespaceController } from "./cluster/namespace/controller.ts";
 import { NodeController } from "./cluster/node/controller.ts";
 import { NotificationController } from "./cluster/notification/controller.ts";
 import { TokenController } from "./cluster/serviceaccount/token-controller.ts";
+import { RestoreController } from "./storage/restore/controller.ts";
+import { RecoveryController } from "./storage/restore/recovery.ts";
 import { createVolumeControllers } from "./storage/persistentvolume/controller.ts";
 import { type ActorHost, ProjectController } from "./workloads/project/controller.ts";
 import { ReplicaSetController, ReplicationManager } from "./workloads/replicaset/controller.ts";
@@ -241,6 +243,8 @@ function createReconcilers(
     new AutoscalerController(contextOf("horizontal-pod-autoscaler"), { custom, usage }),
     ...createVolumeControllers(contextOf("persistent-volume-binder", "persistentvolume-controller")),
     new BackupController(contextOf("backup-controller")),
+    new RestoreController(contextOf("restore-controller")),
+    new RecoveryController(contextOf("node-recovery-controller")),
     new AttachDetachController(contextOf("attachdetach-controller")),
     new EphemeralVolumeController(contextOf("ephemeral-volume-controller", "ephemeral_volume")),
     new ResourceQuotaController(contextOf("resourcequota-controller"), informers.collected, custom),

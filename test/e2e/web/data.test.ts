@@ -85,7 +85,7 @@ it.each(BROWSERS)("restores a chosen snapshot of a service in %s, and undoes tha
   await write("unsaved");
   await inspect(`volumes-${name}`);
   await button(`Restore data from ${chosen}`).click();
-  await shows(new RegExp(`replaces data, log with snapshot ${chosen}, which is \\w+ old. Everything written since`));
+  await shows(new RegExp(`replaces data, log with backup ${chosen}, which is \\w+ old. Everything written since`));
   await inspect(`question-${name}`);
   await holds("unsaved");
   await button("Restore").click();
@@ -100,7 +100,7 @@ it.each(BROWSERS)("restores a chosen snapshot of a service in %s, and undoes tha
   expect(tab.failures).toEqual([]);
 });
 
-it("recovers a killed node, although the first attempt ends after its removal", TIMEOUT, async () => {
+it("recovers a killed node, although the page is closed meanwhile", TIMEOUT, async () => {
   await start("chromium");
   await write("saved");
   await backUp();
@@ -113,20 +113,11 @@ it("recovers a killed node, although the first attempt ends after its removal", 
   await button(`Recover ${node}…`).click();
   await shows(`This removes node ${node} from the cluster. What was written after these copies is lost.`);
   await inspect("plan");
-  // The page is closed before it has requested a restore.
-  await tab.page.route("**/persistentvolumeclaims/*", () => undefined);
   await button("Recover").click();
-  await shows(/restore shop\/\w+, shop\/\w+ on node/);
+  await shows(/removing node|restoring the volumes|volume shop\//);
   await tab.page.close();
 
-  await start("firefox-esr");
-  await shows(`Node ${node} is removed, but still has 2 volumes.`);
-  await button(`Recover ${node}…`).click();
-  await shows("Newest copy");
-  await button("Recover").click();
-  await shows(`${node} is removed, and its volumes are restored.`);
-  await inspect("recovered");
+  await within(180_000, "the recovery has finished", () => sh("tri get noderecoveries | grep Succeeded"));
   await holds("saved");
   expect(await sh("tri get nodes")).not.toContain(node);
-  await button(`Recover ${node}…`).waitFor({ state: "detached" });
 });

@@ -250,14 +250,6 @@
       code: " && [ -e ${STAGING}/new/complete ]"
       without: ""
 
-- file: services/cli/src/commands/change/volume.ts
-  destroys: the files of a volume, by a restore
-  test: test/guards/commands.component.test.ts
-  guards:
-    - it: restore needs a confirmation
-      code: "!options.yes"
-      without: "false"
-
 - file: libs/release/src/undeclared.ts
   destroys: the services and volumes of another file with the same project name
   test: test/guards/commands.component.test.ts

@@ -14,13 +14,13 @@
     - it: keeps the volumes that have outlasted the cluster
       code: "isGone || isMissing(home, path)"
       without: "true"
-- file: libs/operations/src/recovery.ts
-  destroys: a node, and what was written to its volumes after their last backup
-  test: libs/operations/src/recovery.test.ts
+- file: services/controllers/src/storage/restore/recovery.ts
+  destroys: a node, and what was written to the volumes of its projects after their last backup
+  test: test/guards/restores.component.test.ts
   guards:
-    - it: does not restore a volume again
-      code: "volumes.every(isLost)"
-      without: "true"
+    - it: rolls back no surviving volume unasked
+      code: spec.survivingVolumes !== "Restore"
+      without: "false"
 - file: services/cli/src/recovery/images.ts
   destroys: the backups of pushed images
   test: services/cli/src/recovery/images.test.ts

@@ -89,3 +89,37 @@
     - it: does not switch before its pods are gone
       code: .some(isRunning)
       without: .some(() => false)
+- file: services/controllers/src/storage/restore/start.ts
+  destroys: the match between the volumes of a project
+  test: services/controllers/src/storage/restore/decide.test.ts
+  guards:
+    - it: mixes instants only on request
+      code: mix && !mixInstants
+      without: "false"
+- file: services/controllers/src/storage/restore/decide.ts
+  destroys: what was written to the volumes of a project after a backup
+  test: services/controllers/src/storage/restore/decide.test.ts
+  guards:
+    - it: stops no pod until every node has filled its folder
+      code: if (slow !== undefined)
+      without: if (false)
+    - it: does not start an old request
+      code: isExpired(restore, observed.now) &&
+      without: false &&
+    - it: switches for a release only once its workloads are gone
+      code: gate === "Open"
+      without: "true"
+- file: services/controllers/src/workloads/project/data.ts
+  destroys: the workloads that a rollback with data changes
+  test: services/controllers/src/workloads/project/data.test.ts
+  guards:
+    - it: does not stop a StatefulSet that would take its claims along
+      code: if (owner)
+      without: if (false)
+- file: services/cli/src/commands/options/confirm.ts
+  destroys: the files of volumes, by a restore
+  test: test/guards/restores.component.test.ts
+  guards:
+    - it: a restore shows what is lost, and needs a confirmation
+      code: if (!yes) await
+      without: if (false) await

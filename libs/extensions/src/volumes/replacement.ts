@@ -40,6 +40,8 @@ export interface ReplaceRequest {
   /** Fails the request if a volume has data. */
   readonly ifEmpty?: boolean | undefined;
   readonly isUploaded?: boolean | undefined;
+  /** Set for a part of a ProjectRestore: it waits at the end of `Preparing` or `Confirming` for the other parts. */
+  readonly upTo?: "Preparing" | "Confirming" | "Switching" | undefined;
 }
 
 /** The phases in their order. Pods run until `Stopping`, and a failure before `Switching` changes no data. */
@@ -99,7 +101,12 @@ export interface Replacement extends Pick<ReplaceRequest, "id" | "source" | "ref
 export interface PhaseResult {
   /** The snapshot that fills each volume, and for a move the draft that preceded it. */
   readonly snapshots?:
-    | readonly { readonly id: string; readonly bytes?: number | undefined; readonly draft?: string | undefined }[]
+    | readonly {
+        readonly id: string;
+        readonly at?: number | undefined;
+        readonly bytes?: number | undefined;
+        readonly draft?: string | undefined;
+      }[]
     | undefined;
   /** Describes the new content, or the failure. */
   readonly message?: string | undefined;

@@ -16,6 +16,7 @@ import { fieldAt } from "./fields.ts";
 import { inBatches, planRestore, planRevert, planScaledClaims } from "./plan.ts";
 import { releaseConflict } from "./releases.ts";
 import { isReplacedByController, isSameName } from "./restore.ts";
+import { planRestoreUndo } from "./restores.ts";
 import { type Decision, nothingLeft, refusal } from "./revert.ts";
 import { builtInKind, describeObject } from "./state.ts";
 import type { Send, UndoPlan } from "./types.ts";
@@ -70,7 +71,7 @@ async function planCommand(send: Send, all: readonly Change[]): Promise<Decision
   }
   const specs = own.filter((one) => isOfProject(one) && (one.release !== undefined || one.verb === "delete"));
   if (specs.length === 0) {
-    // The other writes of a restore or an import only prepare its request.
+    // The other writes of an import only prepare its request.
     const requests = own.filter(({ fields }) => fields.includes(`metadata.annotations[${REPLACE_REQUEST}]`));
     const changes = requests.length > 0 ? byObject(requests).map((same) => same.at(-1)!) : own;
     // `down` also deletes the revisions of a project whose Project is gone already.
@@ -126,6 +127,8 @@ async function planObjects(send: Send, all: readonly ChangeObjects[], withProjec
   const created = new Set(all.flatMap(({ before, change }) => (before ? [] : change.object.uid)));
   const written = all.filter(({ after }) => after !== undefined).toReversed();
   const revert = async (one: ChangeObjects): Promise<Decision[]> => {
+    const ofRestores = await planRestoreUndo(send, one);
+    if (ofRestores !== undefined) return ofRestores;
     const decision = await planRevert(send, one, created);
     return [...(decision.steps[0]?.verb === "update" ? await planScaledClaims(send, one.change) : []), decision];
   };

@@ -14,6 +14,7 @@ import { NAME_LABEL } from "@trireme/extensions";
 import { WEB_CODEC, decodeVersion, rollbackProblems, serviceNames } from "@trireme/release";
 import type { Change, ChangeObjects } from "../changes.ts";
 import { collectionPath, objectPath, read } from "./requests.ts";
+import { planReversal } from "./restores.ts";
 import { type Decision, nothingLeft, refusal } from "./revert.ts";
 import { desiredState, specFor, withRevisionsOf } from "./state.ts";
 import type { Send } from "./types.ts";
@@ -35,7 +36,9 @@ export async function planRelease(
   const { name } = change.object;
   const { before, after } = states as { before?: Project; after: Project };
   const live = await read<Project>(send, objectPath(change.object));
-  const target = before?.status?.revisions?.findLast(({ outcome }) => isDown || outcome === "good");
+  // The data from before a restore belongs to the latest revision, even if that has failed.
+  const takesLatest = isDown || after.spec.restore !== undefined;
+  const target = before?.status?.revisions?.findLast(({ outcome }) => takesLatest || outcome === "good");
   const fix = `\`tri rollback ${name} --history\` lists its revisions.`;
   if (live === undefined) return refusal(`Project ${name} has been deleted since. Undo the deletion first.`);
   if (isDown && (before === undefined || before.spec.suspend)) return nothingLeft(`Project ${name} was not running.`);
@@ -44,7 +47,10 @@ export async function planRelease(
   }
   const { uid = "", generation } = live.metadata;
   const present = live.status?.observedGeneration === generation ? live.status?.revisions?.at(-1) : live.spec.source;
-  if (!live.spec.suspend && present?.digest === target?.digest) {
+  const found = after.spec.restore && (await planReversal(send, name, after.spec.restore.name, change.id));
+  if (found && !("spec" in found) && !found.isDone) return found;
+  const data = found && "spec" in found ? found : undefined;
+  if (!live.spec.suspend && present?.digest === target?.digest && data === undefined) {
     return nothingLeft(`Project ${name} already has the version from before this command.`);
   }
   const isLatest = uid === after.metadata.uid && generation === after.metadata.generation;
@@ -71,8 +77,9 @@ export async function planRelease(
     touched("create").includes(service) && !touched("update").includes(service);
   const skipServices = serviceNames(members).filter((one) => isOther(one) && !isAdded(one));
   const lost = touched("delete").filter(isOther);
-  return release(current, { removeOrphans: true, ...(skipServices.length > 0 && { skipServices }) }, [
-    `${name} returns to revision ${revision}. Its volumes keep their present data.`,
+  const restore = data && { restore: { name: data.name, spec: data.spec }, onFailure: "Keep" };
+  return release(current, { removeOrphans: true, ...(skipServices.length > 0 && { skipServices }), ...restore }, [
+    `${name} returns to revision ${revision}. ${data?.loss ?? "Its volumes keep their present data."}`,
     ...lost.map((one) => `The service ${one} is not part of that revision, and does not come back.`),
   ]);
 }

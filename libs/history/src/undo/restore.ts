@@ -35,7 +35,7 @@ export interface Deleted extends ChangeObjects {
 
 /** Kinds that their controller creates again. */
 const REPLACEABLE = new Set(["Pod", "ReplicaSet", "ControllerRevision", "Job", "EndpointSlice"]);
-const NEVER_RESTORED = new Set(["Event", "Lease", "Endpoints"]);
+const NEVER_RESTORED = new Set(["Event", "Lease", "Endpoints", "ProjectRestore", "NodeRecovery"]);
 const BINDING = ["uid", "resourceVersion"].map((key) => ["spec", "claimRef", key]);
 const WORKLOADS = [
   "Deployment",
@@ -176,6 +176,7 @@ function withReservedVolumes(all: readonly Deleted[]): Deleted[] {
 function obstacleOf(root: Deleted): string | undefined {
   const { before, live } = root;
   if (builtInKind(before) === "Node") return "can only come back by joining the cluster again";
+  if (["ProjectRestore", "NodeRecovery"].includes(builtInKind(before))) return "would replace the data again";
   if (live === undefined || live.metadata.deletionTimestamp !== undefined) return undefined;
   if (isRestored(replacementOf(root), live) || isDefaultAccount(live)) return undefined;
   return "has been created again since. Delete that one first";

@@ -145,7 +145,7 @@ export function withRevisionsOf({ status }: Project, object: KubeObject): KubeOb
   return withField(object, annotation(ADOPTED_REVISIONS), JSON.stringify(status?.revisions));
 }
 
-/** Returns the spec that releases a revision for the undo of a change. It repeats no request to delete anything. */
+/** Returns the spec that releases a revision for the undo of a change. It repeats no request to delete or restore. */
 export function specFor({ spec }: Project, revision: ProjectRevision | undefined, id: string): ProjectSpec {
   const ofRequest = [
     "deleteVolumes",
@@ -155,6 +155,8 @@ export function specFor({ spec }: Project, revision: ProjectRevision | undefined
     "readOnlyFolders",
     "changes",
     "commit",
+    "restore",
+    "skipBackup",
   ];
   const kept = without(
     spec,

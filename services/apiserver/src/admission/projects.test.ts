@@ -160,6 +160,13 @@ it("a patch with a new version inherits no option of the last request", async ()
   expect(spec).toEqual({ objects: [MAP], cause: "own", author: "admin", onFailure: "RollBack", timeoutSeconds: 300 });
 });
 
+it("only the spec that requests a restore has it, and it is not rolled back", async () => {
+  const restore = { name: "rollback-1", spec: { backup: "b" } };
+  expect((await create({ spec: { source: SOURCE, restore } })).spec).toMatchObject({ restore, onFailure: "Keep" });
+  expect((await patch(ADMIN, { spec: { timeoutSeconds: 9 } })).spec.restore).toBeUndefined();
+  await expect(patch(ADMIN, { spec: { restore, onFailure: "RollBack" } })).rejects.toThrow("spec.onFailure");
+});
+
 it("a manifest with an id of its own inherits nothing either, and keeps its options", async () => {
   await create({ spec: { source: SOURCE, requestID: "tri-1", deleteVolumes: ["uid"] } });
   for (const secretName of ["a", "b"]) {

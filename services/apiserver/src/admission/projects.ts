@@ -32,6 +32,7 @@ const REQUEST_FIELDS = [
   "restartServices",
   "readOnlyFolders",
   "remove",
+  "skipBackup",
 ] as const;
 
 /** The command line and the web interface replace the whole spec, with a new id of this form. */
@@ -64,7 +65,11 @@ export function projectAuthor(authorizer: Authorizer): AdmissionPlugin {
       const { spec } = object as Project;
       const before = (old as Project | undefined)?.spec;
       const isUnchanged = deepEqual({ ...spec, author: before?.author }, before);
-      return { ...object, spec: isUnchanged ? before : { ...withoutLeftovers(spec, before), author: user.name } };
+      if (isUnchanged) return { ...object, spec: before };
+      const next = { ...withoutLeftovers(spec, before), author: user.name };
+      // Each new spec is a release, and only the one that has requested a restore may replace the data.
+      if (deepEqual(next.restore, before?.restore)) delete next.restore;
+      return { ...object, spec: next };
     },
     validate({ object: { metadata }, old, resource, user }) {
       if (old !== undefined && metadata.generation === old.metadata.generation) return [];

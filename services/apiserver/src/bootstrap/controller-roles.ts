@@ -22,6 +22,13 @@ export const OWN_SERVICES_RULES: readonly PolicyRule[] = [
   { ...ruleFor("delete patch", CORE, "services"), resourceNames: [INGRESS_SERVICE.name] },
 ];
 
+/** Permissions in kube-system to delete the record of a machine, and to invalidate its tokens. */
+export const MACHINE_REMOVAL_RULES: readonly PolicyRule[] = [
+  ruleFor("delete get", CORE, "configmaps"),
+  ruleFor("list patch", CORE, "secrets"),
+  ruleFor("delete", "coordination.k8s.io", "leases"),
+];
+
 /** Controllers that are granted {@link OWN_SERVICES_RULES}. Most have no other permissions. */
 export const OWN_SERVICES_ACCOUNTS = ["cluster-dns-controller", "ingress-controller", "monitoring-controller"] as const;
 
@@ -109,6 +116,21 @@ const RULES: Readonly<Record<ClusterWide, readonly PolicyRule[]>> = {
     ruleFor("patch", CORE, "nodes/status", "pods/status"),
     ruleFor("delete get", CORE, "pods"),
   ],
+  // It also has MACHINE_REMOVAL_RULES.
+  "node-recovery-controller": [
+    ruleFor("delete get list", "trireme.dev", "noderecoveries"),
+    ruleFor("update", "trireme.dev", "noderecoveries/status"),
+    ruleFor("create get list", "trireme.dev", "projectrestores"),
+    ruleFor("list", "trireme.dev", "projectbackups"),
+    ruleFor("delete list patch", CORE, "nodes"),
+    ruleFor("delete list", CORE, "pods"),
+    ruleFor("list patch", CORE, "persistentvolumes"),
+    ruleFor("list", CORE, "persistentvolumeclaims"),
+    ruleFor("list", "apps", "daemonsets", "deployments", "statefulsets"),
+    ruleFor("list", "batch", "jobs"),
+    ruleFor("list", "storage.k8s.io", "csidrivers", "storageclasses"),
+    ruleFor("get", "discovery.k8s.io", "endpointslices"),
+  ],
   "persistent-volume-binder": [
     ruleFor("create delete get patch update", CORE, "persistentvolumes"),
     ruleFor("create delete get patch update", CORE, "persistentvolumeclaims"),
@@ -119,6 +141,7 @@ const RULES: Readonly<Record<ClusterWide, readonly PolicyRule[]>> = {
   "project-controller": [
     ruleFor("get list watch", "trireme.dev", "projects"),
     ruleFor("patch update", "trireme.dev", "projects/status"),
+    ruleFor("create get", "trireme.dev", "projectbackups", "projectrestores"),
     ruleFor("patch", CORE, "persistentvolumes", "pods/status"),
     ruleFor("create patch update", CORE, "events"),
   ],
@@ -135,6 +158,12 @@ const RULES: Readonly<Record<ClusterWide, readonly PolicyRule[]>> = {
   "resourcequota-controller": [
     ruleFor("get", CORE, "resourcequotas"),
     ruleFor("update", CORE, "resourcequotas/status"),
+  ],
+  "restore-controller": [
+    ruleFor("delete list", "trireme.dev", "projectrestores"),
+    ruleFor("update", "trireme.dev", "projectrestores/status"),
+    ruleFor("get", "trireme.dev", "projects"),
+    ruleFor("list patch", CORE, "persistentvolumeclaims"),
   ],
   "root-ca-cert-publisher": [ruleFor("create update", CORE, "configmaps")],
   "service-account-controller": [ruleFor("create", CORE, "serviceaccounts")],

@@ -21,7 +21,13 @@ import {
 } from "@trireme/extensions";
 import { DELEGATED_AUTH_RULES, NODE_RULES } from "../auth/node/node-authorizer.ts";
 import { READ_VERBS, ruleFor } from "../auth/rbac/rules.ts";
-import { CONTROLLER_RULES, OWN_SERVICES_ACCOUNTS, OWN_SERVICES_RULES, controllerRole } from "./controller-roles.ts";
+import {
+  CONTROLLER_RULES,
+  MACHINE_REMOVAL_RULES,
+  OWN_SERVICES_ACCOUNTS,
+  OWN_SERVICES_RULES,
+  controllerRole,
+} from "./controller-roles.ts";
 
 const GROUP = "rbac.authorization.k8s.io";
 const LABELS = { "kubernetes.io/bootstrapping": "rbac-defaults" };
@@ -383,6 +389,10 @@ function grantsInKubeSystem(): (readonly [Role, Subject])[] {
     [
       systemRole("extension-apiserver-authentication-reader", [clientAuthorities]),
       user("system:kube-controller-manager"),
+    ],
+    [
+      systemRole(controllerRole("node-recovery-controller"), [...MACHINE_REMOVAL_RULES]),
+      accountOf("node-recovery-controller"),
     ],
     ...OWN_SERVICES_ACCOUNTS.map((account) => {
       return [systemRole(controllerRole(account), [...OWN_SERVICES_RULES]), accountOf(account)] as const;

@@ -180,6 +180,7 @@ const OBJECTS: readonly [string, string, object, object?][] = [
   ["trireme.dev/v1", "HealthReport", { metadata: { name: "default" } }],
   ["trireme.dev/v1", "NotificationChannel", { spec: { secretName: "url" } }, { error: "refused" }],
   ["trireme.dev/v1", "ProjectBackup", { spec: {} }],
+  ["trireme.dev/v1", "NodeRecovery", { spec: { node: "lost" } }],
   ["trireme.dev/v1", "ProjectRestore", { spec: {} }],
   ["trireme.dev/v1", "ProjectClone", { spec: { ttlSeconds: 3600 } }],
   [
@@ -294,6 +295,7 @@ const ONLY_STATUS = [
   "ProjectBackup",
   "ProjectClone",
   "ProjectRestore",
+  "NodeRecovery",
   "NotificationChannel",
   "ServiceCIDR",
   "VolumeAttachment",

@@ -2,7 +2,7 @@ import { CONFIGMAPS, type ConfigMap, NODES, type Node, isNodeReady } from "@trir
 import { TriremeError, errorFrom, hasCode, pollUntil, sleep } from "@trireme/base";
 import { drainNode, setUnschedulable } from "@trireme/controller";
 import { type Members, openMembers } from "@trireme/machine";
-import { type Role, apiserverEndpoints, isServing, removeLostMachine, removeMachine } from "@trireme/operations";
+import { apiserverEndpoints, isServing, removeLostMachine, removeMachine } from "@trireme/operations";
 import { type ServerAddress, hostRecordName } from "@trireme/pki";
 import type { Progress } from "../progress.ts";
 import { type Access, ignoreNotFound } from "./access.ts";
@@ -52,7 +52,7 @@ export async function removeServer(
     }
     const wasReady = await isServing(access.client, record?.data?.["address"]);
     const node = await ignoreNotFound(access.client.resource<Node>(NODES).get(name));
-    await drainAndRemove(access, name, "server", force || node === undefined || !isNodeReady(node), progress);
+    await drainAndRemove(access, name, force || node === undefined || !isNodeReady(node), progress);
     await progress.step(`remove ${name} from the server list`, () => waitUnlisted(access, record?.data?.["address"]));
     if (wasReady) await sleep(CLIENT_FAILOVER_MS);
     if (member !== undefined) await progress.step(`remove ${name} from the store`, () => removeMember(members, name));
@@ -96,20 +96,14 @@ export async function removeNode(access: Access, name: string, force: boolean, p
       `"${name}" is a server: remove it with ./tri server remove ${name}, or only move its pods with ./tri drain ${name}`,
     );
   }
-  await drainAndRemove(access, name, "node", force, progress);
+  await drainAndRemove(access, name, force, progress);
 }
 
-async function drainAndRemove(
-  access: Access,
-  name: string,
-  role: Role,
-  force: boolean,
-  progress: Progress,
-): Promise<void> {
-  if (force) return void (await removeLostMachine(access.client, name, role, progress.note));
+async function drainAndRemove(access: Access, name: string, force: boolean, progress: Progress): Promise<void> {
+  if (force) return void (await removeLostMachine(access.client, name, progress.note));
   const node = await ignoreNotFound(setUnschedulable(access.client, name, true));
   if (node !== undefined) await progress.step(`drain ${name}`, () => drain(access, name));
-  await removeMachine(access.client, name, role, progress.note);
+  await removeMachine(access.client, name, progress.note);
 }
 
 async function drain({ client }: Access, node: string): Promise<void> {

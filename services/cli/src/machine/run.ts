@@ -128,7 +128,7 @@ async function joinStore(host: Machine, file: HostFile, programs: Programs, prog
   );
   if (file.replace !== undefined && file.replace !== host.name) {
     const access = await serverAccess(host.dir);
-    await removeLostMachine(access.client, file.replace, "server", progress.note).finally(() => access.client.close());
+    await removeLostMachine(access.client, file.replace, progress.note).finally(() => access.client.close());
   }
   writeHostFile(host.dir, joinedFile(file));
   await run(joinedFile(file));

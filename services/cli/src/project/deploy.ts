@@ -65,6 +65,8 @@ export interface DeployOptions extends PlanOptions, FillOptions {
   readonly export?: string | undefined;
   /** If false, a failed release stays in place. */
   readonly rollback?: boolean | undefined;
+  /** If false, no backup is taken before a changed task or database image. */
+  readonly backup?: boolean | undefined;
 }
 
 /** Pushes the images that were built from `images.ts` files. */
@@ -172,6 +174,7 @@ async function prepareRelease(
     ...specOf(plan, randomUUID()),
     timeoutSeconds: Math.max(1, Math.ceil((options.timeoutMs ?? options.timeout ?? DEFAULT_TIMEOUT_MS) / 1000)),
     onFailure: options.rollback === false ? "Keep" : "RollBack",
+    ...(options.backup === false && { skipBackup: true }),
     readOnlyFolders,
   };
 }

@@ -78,7 +78,12 @@ export function followRelease(
 ): Promise<void> {
   const state = `the release continues in the cluster; see \`tri get project -n ${submitted.metadata.name}\``;
   return reportingInterrupt(state, async () => {
-    const applied = await follow(client, submitted, ({ status }) => status?.phase !== "Applying");
+    let last = "";
+    const applied = await follow(client, submitted, ({ status: { phase, message = "" } = {} }) => {
+      // The steps of a backup or a restore.
+      if (phase === "Applying" && message !== "" && message !== last) printLine((last = message));
+      return phase !== "Applying";
+    });
     const hasFailed = Boolean(applied.status?.problems?.length);
     const urlsOf = waits && !hasFailed ? await readUrls?.() : undefined;
     if (waits || hasFailed) await awaitRelease(client, submitted, applied, manifests, urlsOf ?? (() => []));

@@ -143,6 +143,7 @@ const AUTOMATIC = new Set([
   "HealthReport",
   "PodMetrics",
   "ProjectBackup",
+  "ProjectRestore",
   "serviceaccount/default",
   "configmap/kube-root-ca.crt",
 ]);

@@ -2,18 +2,22 @@
 import { existsSync } from "node:fs";
 import { connect } from "node:tls";
 import { NODES, type Node, PODS, internalIpv4, isNodeReady } from "@trireme/api";
+import { errorFrom, reasonOf } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import { isPullFailure } from "@trireme/diagnosis";
-import { claimKeyOf, isBackedUpKind } from "@trireme/extensions";
+import { claimKeyOf, isBackedUpKind, snapshotsOf } from "@trireme/extensions";
 import { type Machine, PORTS, waitReady } from "@trireme/machine";
 import {
+  type Problem,
+  type ProjectPlan,
   groupVolumes,
   homeOf,
   listAll,
   markLost,
+  planProjects,
   readFacts,
   removeLostMachine,
-  restoreSets,
+  restoreProject,
   unsavedProblem,
   volumesLostWithCluster,
 } from "@trireme/operations";
@@ -78,10 +82,38 @@ export async function restoreData(access: Access, cluster: RestoredCluster, prog
     const homes = volumes.filter(({ spec }) => spec.nodeAffinity).map(homeOf);
     return { volumes, node: own.find((name) => homes.includes(name)) ?? own[0]! };
   });
-  problems.push(...(await restoreSets(client, sets, progress, printLine)));
+  // The repository may have snapshots that the saved state does not list. If it has none, the others still return.
+  const { listed = [], unlisted = [] } = Object.groupBy(sets, ({ volumes }) =>
+    volumes.every((one) => snapshotsOf(one).length > 0) ? "listed" : "unlisted",
+  );
+  for (const some of [listed, ...unlisted.map((set) => [set])]) {
+    const restores = planProjects(some, facts, true, Date.now()).map((plan) => restoreNewest(client, plan, progress));
+    problems.push(...(await Promise.all(restores)).flat());
+  }
   problems.push(...lost.filter((volume) => !isBackedUpKind(volume)).map(unsavedProblem));
   if (problems.length > 0) throw new CliError(problems, { outcome: "the cluster runs; all else is restored" });
   await awaitWorkloads(access, progress);
+}
+
+/** Restores the newest set in the repository. If its upload was cut short, restores the newest one that is listed. */
+async function restoreNewest(client: ApiClient, plan: ProjectPlan, progress: Progress): Promise<Problem[]> {
+  const { name, restore, warnings } = plan;
+  const { backup, ...newest } = restore;
+  const place = restore.volumes.map((claim) => `${name}/${claim}`).join(", ");
+  warnings.forEach(printLine);
+  try {
+    await progress.step(`restore ${place}`, () =>
+      restoreProject(client, name, newest, printLine).catch((thrown: unknown) => {
+        if (backup === undefined || reasonOf(thrown) !== "NoCommonSnapshot") throw thrown;
+        return restoreProject(client, name, restore, printLine);
+      }),
+    );
+    return [];
+  } catch (thrown) {
+    const alone = `tri volume restore CLAIM -n ${name} --node NAME`;
+    const fix = `remove the cause, and run this command again. To restore one volume or another --snapshot: \`${alone}\``;
+    return [{ id: "backup-failed", place, message: errorFrom(thrown).message, fix }];
+  }
 }
 
 async function retireIfLost(access: Access, node: Node, server: Machine, progress: Progress): Promise<void> {
@@ -90,7 +122,7 @@ async function retireIfLost(access: Access, node: Node, server: Machine, progres
     progress.note(
       `${name} still runs. If it does not reconnect, run there: tri agent --join ${server.address} --install`,
     );
-  } else await progress.step(`remove ${name}`, () => removeLostMachine(access.client, name, "node", progress.note));
+  } else await progress.step(`remove ${name}`, () => removeLostMachine(access.client, name, progress.note));
 }
 
 /** Whether the node's agent responds. A forged response could only keep the node's volumes from being restored. */

@@ -1,4 +1,5 @@
 /** `node recover`: continues without a lost machine. */
+import type { NodeRecoverySpec } from "@trireme/api";
 import { errorFrom } from "@trireme/base";
 import { knownServers, readHostFile } from "@trireme/machine";
 import { type Problem, planRecovery, runRecovery } from "@trireme/operations";
@@ -13,7 +14,7 @@ import { backupWarnings } from "../volumes/backup-notice.ts";
 import { awaitWorkloads } from "./steps.ts";
 
 export interface RecoverOptions {
-  readonly to?: string | undefined;
+  readonly spec: NodeRecoverySpec;
   /** The data directory of this machine, if it is a server. */
   readonly serverDir: string | undefined;
   /** Throws unless the user agrees. */
@@ -21,27 +22,34 @@ export interface RecoverOptions {
   readonly progress: Progress;
 }
 
-export async function recoverNode(access: Access, name: string, options: RecoverOptions): Promise<void> {
+export async function recoverNode(access: Access, options: RecoverOptions): Promise<void> {
   const { client } = access;
-  const { progress } = options;
-  const plan = await planRecovery(client, name, progress, options.to);
+  const { progress, spec } = options;
+  const name = spec.node;
+  const plan = await progress.step(`check whether ${name} is down`, () => planRecovery(client, spec));
   if (plan.rows.length > 0) process.stdout.write(formatTable([["VOLUME", "NEWEST COPY", "NEW NODE"], ...plan.rows]));
   plan.warnings.forEach(printLine);
+  if (plan.survivors.length > 0) printLine("--keep-surviving keeps the newer data, which may then not match the rest");
   await options.confirm(plan.consequence);
-  await runRecovery(client, plan, progress, printLine, () => leaveStore(access, name, plan.role, options));
-  await awaitWorkloads(access, progress, plan.namespaces);
+  await runRecovery(client, plan, printLine, () => leaveStore(access, name, plan.isServer, options));
+  await awaitWorkloads(access, progress, new Set(plan.projects.map((one) => one.name)));
   printLine(`${name} is removed, and its services run on other nodes`);
   for (const line of await backupWarnings(client)) progress.note(line);
 }
 
 /** Removes the machine's member of the store, if it has one. That needs the keys of another server of this cluster. */
-async function leaveStore(access: Access, name: string, role: string, options: RecoverOptions): Promise<Problem[]> {
+async function leaveStore(
+  access: Access,
+  name: string,
+  isServer: boolean,
+  options: RecoverOptions,
+): Promise<Problem[]> {
   const local = localClusterOf(access)?.servers.filter((host) => host.name !== name);
   const dir = local === undefined ? options.serverDir : local[0]?.dir;
   const file = dir === undefined ? undefined : readHostFile(dir);
   const fix = `run \`tri server remove ${name}\` on another server`;
   if (dir === undefined || file === undefined || readTrusted(`${dir}/pki`, "ca") !== access.ca) {
-    if (role === "server") options.progress.note(`warning: ${name} still counts for the quorum; ${fix}`);
+    if (isServer) options.progress.note(`warning: ${name} still counts for the quorum; ${fix}`);
     return [];
   }
   try {

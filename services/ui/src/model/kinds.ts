@@ -35,6 +35,7 @@ export const CLASSES = define<api.StorageClass>("storage.k8s.io/v1", "StorageCla
 export const POLICIES = define<api.NetworkPolicy>("networking.k8s.io/v1", "NetworkPolicy", "networkpolicies");
 export const PROJECTS = define<api.Project>("trireme.dev/v1", "Project", "projects");
 export const BACKUPS = define<api.ProjectBackup>("trireme.dev/v1", "ProjectBackup", "projectbackups");
+export const RESTORES = define<api.ProjectRestore>("trireme.dev/v1", "ProjectRestore", "projectrestores");
 export const REPORTS = define<api.HealthReport>("trireme.dev/v1", "HealthReport", "healthreports");
 export const CHANNELS = define<api.NotificationChannel>(
   "trireme.dev/v1",

@@ -6,7 +6,7 @@ import type { Problems } from "../../values/field-error.ts";
 import { valueAt } from "../../values/json-path.ts";
 import { dnsSubdomainProblems } from "../../values/names.ts";
 import { BACKUP_BEHAVIOR } from "./backup-behavior.ts";
-import { RESTORE_BEHAVIOR } from "./restore-behavior.ts";
+import { RECOVERY_BEHAVIOR, RESTORE_BEHAVIOR, validateRestoreSpec } from "./restore-behavior.ts";
 import { CLONE_BEHAVIOR } from "./clone-behavior.ts";
 import { IMAGE_BEHAVIOR } from "./image-behavior.ts";
 import { CHANNEL_BEHAVIOR } from "./notification-behavior.ts";
@@ -25,7 +25,7 @@ const INLINE_KINDS = MEMBER_KINDS.filter(({ kind }) => kind !== "Secret");
 function defaultProject(project: Project): void {
   const spec = (project.spec ??= {});
   spec.timeoutSeconds ??= 300;
-  spec.onFailure ||= "RollBack";
+  spec.onFailure ||= spec.restore ? "Keep" : "RollBack";
 }
 
 function validateProject({ metadata: { name, namespace }, spec }: Project, problems: Problems): void {
@@ -44,6 +44,13 @@ function validateProject({ metadata: { name, namespace }, spec }: Project, probl
   const { changes = [] } = spec;
   if (changes.length > MAX_CHANGES) problems.tooMany("spec.changes", changes.length, MAX_CHANGES);
   if (changes.some(({ length }) => length > MAX_CHANGE_LENGTH)) problems.tooLong("spec.changes", MAX_CHANGE_LENGTH);
+  if (spec.restore !== undefined) {
+    const { name: restore, spec: wanted = {} } = spec.restore;
+    problems.each("spec.restore.name", restore, dnsSubdomainProblems(restore));
+    validateRestoreSpec("spec.restore.spec", wanted, problems);
+    if (spec.onFailure !== "Keep")
+      problems.invalid("spec.onFailure", spec.onFailure, 'must be "Keep": a rollback would not return the data');
+  }
   validateObjects(name, spec.objects ?? [], problems);
   if (spec.source === undefined) return;
   const { secretName, digest } = spec.source;
@@ -99,6 +106,7 @@ export const TRIREME_BEHAVIORS = [
   behavior(PROJECTS, { defaults: defaultProject, validate: validateProject, printer: projectPrinter }),
   BACKUP_BEHAVIOR,
   CLONE_BEHAVIOR,
+  RECOVERY_BEHAVIOR,
   RESTORE_BEHAVIOR,
   IMAGE_BEHAVIOR,
 ];

@@ -9,11 +9,13 @@ import { ProjectClone } from "./clone.ts";
 import { HealthReport } from "./health.ts";
 import { PushedImage } from "./image.ts";
 import { NotificationChannel } from "./notification.ts";
+import { NodeRecovery } from "./recovery.ts";
 import { ProjectRestore } from "./restore.ts";
 import { Project } from "./schema.ts";
 
 export const PROJECTS = define<Project>(Project, "projects", { status: true });
 export const HEALTHREPORTS = define<HealthReport>(HealthReport, "healthreports", { shortNames: ["health"] });
+export const NODERECOVERIES = define<NodeRecovery>(NodeRecovery, "noderecoveries", { namespaced: false, status: true });
 export const NOTIFICATIONCHANNELS = define<NotificationChannel>(NotificationChannel, "notificationchannels", {
   status: true,
 });
@@ -41,6 +43,7 @@ export const MEMBER_KINDS = [
 
 export const TRIREME_RESOURCES: readonly Resource[] = [
   HEALTHREPORTS,
+  NODERECOVERIES,
   NOTIFICATIONCHANNELS,
   PROJECTBACKUPS,
   PROJECTCLONES,

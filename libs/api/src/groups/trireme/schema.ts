@@ -1,6 +1,7 @@
 /** Projects. `kubectl explain project` describes the fields. */
 import { type Infer, anything, bool, int32, int64, list, packageOf, ref, str, time } from "../../schema/message.ts";
 import { Condition, ObjectMeta } from "../../schema/meta.ts";
+import { ProjectRestoreSpec } from "./restore.ts";
 
 const trireme = packageOf("dev.trireme.v1", "trireme.dev", "v1");
 
@@ -13,6 +14,11 @@ const ProjectOrigin = trireme.atomic("ProjectOrigin", {
   folder: str(1).required(),
   machine: str(2).required(),
   names: list(3, "string").required(),
+});
+
+const ProjectRestoreTemplate = trireme.atomic("ProjectRestoreTemplate", {
+  name: str(1).required(),
+  spec: ref(2, ProjectRestoreSpec),
 });
 
 /** The bounds of `spec.changes`, which the status repeats for each revision. */
@@ -39,6 +45,8 @@ export const ProjectSpec = trireme("ProjectSpec", {
   restartServices: list(17, "string"),
   readOnlyFolders: list(18, "string"),
   remove: bool(19),
+  skipBackup: bool(20),
+  restore: ref(21, ProjectRestoreTemplate),
 });
 export interface ProjectSpec extends Infer<typeof ProjectSpec> {}
 
@@ -53,6 +61,7 @@ export const ProjectRevision = trireme("ProjectRevision", {
   changes: list(8, "string"),
   generation: int64(9).safe(),
   commit: str(10),
+  backup: str(11),
 });
 export interface ProjectRevision extends Infer<typeof ProjectRevision> {}
 

@@ -58,6 +58,7 @@ export const STRATEGIES: ReadonlyMap<string, Strategy> = new Map(
     "deviceclasses.resource.k8s.io": { hasGeneration: true },
     "flowschemas.flowcontrol.apiserver.k8s.io": { hasGeneration: true, statusResets: "metadata" },
     "leases.coordination.k8s.io": leases,
+    "noderecoveries.trireme.dev": { hasGeneration: true, statusResets: "metadata" },
     "notificationchannels.trireme.dev": { statusResets: "metadata" },
     "prioritylevelconfigurations.flowcontrol.apiserver.k8s.io": { hasGeneration: true, statusResets: "metadata" },
     "projectbackups.trireme.dev": { hasGeneration: true, statusResets: "metadata", fields: fieldsAt("status.phase") },

@@ -1,3 +1,5 @@
+import { PROJECTBACKUPS, type ProjectBackup } from "@trireme/api";
+import { backupOfRevision, readRestorePlan, requestName } from "@trireme/operations";
 import { Command } from "commander";
 import type { Access } from "../../access/access.ts";
 import { plainLine } from "../../colour.ts";
@@ -23,6 +25,7 @@ import { readSource } from "../../project/source.ts";
 import { formatTable } from "../../table.ts";
 import { withClient } from "../options/access-options.ts";
 import { collect, count } from "../options/cluster-option.ts";
+import { confirmRestore } from "../options/confirm.ts";
 import { type WaitOptions, waitTimeout, withWaitOptions } from "../options/deploy-options.ts";
 import { type ScopeOptions, withScope } from "../options/scope-options.ts";
 
@@ -32,16 +35,20 @@ interface RollbackOptions extends ScopeOptions, WaitOptions {
   readonly history?: boolean;
   readonly dryRun?: boolean;
   readonly force?: boolean;
+  readonly data?: boolean;
+  readonly backup?: boolean;
+  readonly yes?: boolean;
 }
 
 const HELP = `
 A project returns to the services, variables, secrets, configs and images of one of its last 10
-revisions, and Jobs that differ run again. Volumes and bind mounts keep their content. The result is
-a new revision, so a second rollback undoes the first. Revisions that failed are skipped.
+revisions, and Jobs that differ run again. Without --data, volumes and bind mounts keep their content.
+The result is a new revision, so a second rollback undoes the first. Failed revisions are skipped.
 
 Examples:
   tri rollback blog
   tri rollback blog --history
+  tri rollback blog --data
   tri rollback blog --to-revision 3 --dry-run`;
 
 export function rollbackCommand(): Command {
@@ -50,6 +57,9 @@ export function rollbackCommand(): Command {
     .argument("[project]", "default: the project in this folder")
     .option("-f, --file <file>", "compose file or folder of the project; repeatable", collect)
     .option("--to-revision <n>", "revision to return to", count(0))
+    .option("--data", "also return the volumes to the last backup of that revision")
+    .option("-y, --yes", "with --data, do not prompt for confirmation")
+    .option("--no-backup", "take no backup before a changed task or database image")
     .option("--history", "only list the revisions")
     .option("--dry-run", "only show the changes")
     .option(
@@ -93,15 +103,31 @@ async function rollBackProject(
     });
   }
   const request = rollbackRequest(deployed, found.revision);
-  const desired = { manifests: [], request: { ...request, problems: [] } };
+  const data = options.data ? await planData(access, name, history, found.revision) : undefined;
+  const spec = { ...request.spec, ...(data && { restore: { name: requestName("rollback"), spec: data.spec } }) };
+  const desired = { manifests: [], request: { ...request, spec, problems: [] } };
   const progress = createProgress();
-  if (options.dryRun) await printPlan(access.client, await planDeploy(access, desired, { progress }));
+  const { backup, dryRun, timeout } = options;
+  if (!dryRun && !options.force) rejectProblems(request.problems, `revision ${found.revision} of ${name}`);
+  if (data) await confirmRestore(data, options.yes || dryRun);
+  if (dryRun) await printPlan(access.client, await planDeploy(access, desired, { progress }));
   else {
-    if (!options.force) rejectProblems(request.problems, `revision ${found.revision} of ${name}`);
     printLine(`rolling back ${name} to revision ${found.revision}`);
-    await deploy(access, desired, { progress, timeoutMs: waitTimeout(options), timeout: options.timeout });
+    await deploy(access, desired, { progress, timeoutMs: waitTimeout(options), timeout, backup, rollback: !data });
   }
-  if (request.version.objects.some(isClaim)) progress.note(plainLine(unrestored(request.version)));
+  if (!data && request.version.objects.some(isClaim)) progress.note(plainLine(unrestored(request.version)));
+}
+
+async function planData({ client }: Access, name: string, history: readonly Revision[], revision: number) {
+  const { items } = await client.resource<ProjectBackup>(PROJECTBACKUPS, name).list();
+  const backup = backupOfRevision(history, items, revision);
+  if (backup === undefined) {
+    throw cliError("not-found", `${name} has no backup from the time of revision ${revision}`, {
+      fix: `select another with --to-revision, or restore any backup with \`tri backup restore ID -n ${name}\``,
+    });
+  }
+  const plan = await readRestorePlan(client, name, { backup });
+  return { ...plan, consequence: `${name} returns to revision ${revision}. ${plan.consequence}` };
 }
 
 function formatHistory(history: readonly Revision[]): string {

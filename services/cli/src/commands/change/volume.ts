@@ -1,7 +1,14 @@
-import { backUpProject, moveClaims, moveToClass, planRestore, restoreClaims, savedClaims } from "@trireme/operations";
+import {
+  backUpProject,
+  moveClaims,
+  moveToClass,
+  readRestorePlan,
+  restoreProject,
+  savedClaims,
+} from "@trireme/operations";
 import { Command } from "commander";
 import { cliError } from "../../errors/problem.ts";
-import { printLine, printNote, printable } from "../../objects/output.ts";
+import { printLine, printNote } from "../../objects/output.ts";
 import { ignoreForbidden, selectedNamespace } from "../../objects/scope.ts";
 import { createProgress, formatBytes } from "../../progress.ts";
 import { openDestination, openSource } from "../../volumes/endpoints.ts";
@@ -10,7 +17,7 @@ import { createClaim, findVolume } from "../../volumes/resolve.ts";
 import { describeSnapshots, movedClaims } from "../../volumes/restore.ts";
 import { exportVolume, importVolume } from "../../volumes/transfer.ts";
 import { withClient } from "../options/access-options.ts";
-import { confirm } from "../options/confirm.ts";
+import { confirmRestore } from "../options/confirm.ts";
 import { type ScopeOptions, withScope } from "../options/scope-options.ts";
 
 const HELP = `
@@ -89,20 +96,22 @@ function restoreCommand(): Command {
   const command = new Command("restore")
     .description("restore a volume, or all volumes of a service, from a backup")
     .argument(...VOLUME)
-    .option("--snapshot <id>", "id of the snapshot (default: the newest)")
+    .option("--snapshot <id>", "id of a backup or snapshot (default: the newest)")
     .option("--node <name>", "the node to restore to (default: the volume's current node)")
     .option("-y, --yes", "do not prompt for confirmation");
   return withScope(command).action((word: string, options: RestoreOptions) =>
     withClient(options, async (access) => {
       const volume = await findVolume(access, word, { ...options, mayBeSeveral: true });
-      const claims = savedClaims(volume.claims);
-      const wanted = options.snapshot === "latest" ? undefined : options.snapshot;
-      const { consequence, shown } = planRestore(claims, wanted, Date.now());
-      if (!options.yes) await confirm(printable(consequence));
-      // A backup may finish while the question is open.
-      const snapshot = options.yes ? wanted : shown;
-      const names = claims.map(({ metadata }) => metadata.name);
-      await restoreClaims(access.client, volume.namespace, names, { snapshot, node: options.node }, printLine);
+      const volumes = savedClaims(volume.claims).map(({ metadata }) => metadata.name);
+      const { node, snapshot = "latest" } = options;
+      const wanted = { volumes, ...(snapshot !== "latest" && { backup: snapshot }) };
+      const plan = await readRestorePlan(access.client, volume.namespace, wanted);
+      await confirmRestore(plan, options.yes);
+      const nodes = node && { nodes: Object.fromEntries(volumes.map((name) => [name, node])) };
+      // Without a question, the node selects the newest snapshot, and refuses if that may not be the intended one.
+      const { backup: _, ...newest } = plan.spec;
+      const spec = { ...(options.yes ? newest : plan.spec), ...wanted, ...nodes };
+      await restoreProject(access.client, volume.namespace, spec, printLine);
     }),
   );
 }

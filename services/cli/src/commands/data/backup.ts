@@ -32,6 +32,7 @@ import { installPrograms } from "../../setup/install.ts";
 import { backupWarnings, verificationLines } from "../../volumes/backup-notice.ts";
 import { printLine } from "../../objects/output.ts";
 import { listCommand, nowCommand } from "./project-backups.ts";
+import { restoreProjectCommand } from "./restore-project.ts";
 import { verifyCommand } from "./verify.ts";
 
 const BACKUP_HELP = `
@@ -130,6 +131,7 @@ export function backupCommand(): Command {
     .addCommand(nowCommand())
     .addCommand(listCommand())
     .addCommand(statusCommand())
+    .addCommand(restoreProjectCommand())
     .addCommand(verifyCommand());
 }
 

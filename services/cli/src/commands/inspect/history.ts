@@ -1,4 +1,4 @@
-import { PROJECTS, type Project } from "@trireme/api";
+import { PROJECTS, type Project, type ProjectRestore } from "@trireme/api";
 import { errorFrom, pollUntil, sleep } from "@trireme/base";
 import { commandHeaders, replaceRequestOf } from "@trireme/extensions";
 import {
@@ -15,7 +15,7 @@ import {
   readEntry,
   runUndo,
 } from "@trireme/history";
-import { awaitRequest } from "@trireme/operations";
+import { awaitRequest, awaitRestore } from "@trireme/operations";
 import { Command, Option } from "commander";
 import { ignoreNotFound } from "../../access/access.ts";
 import { currentCommand } from "../../access/command.ts";
@@ -177,8 +177,11 @@ async function undo(scope: Scope, words: readonly string[], options: HistoryOpti
   printLine("");
   let done = 0;
   const releases: Project[] = [];
+  const restores: ProjectRestore[] = [];
   const report = ({ verb, object }: UndoPlan["steps"][number], response: unknown): void => {
     if (isOfProject({ object })) releases.push(response as Project);
+    if (object.apiVersion === "trireme.dev/v1" && object.kind === "ProjectRestore")
+      restores.push(response as ProjectRestore);
     done++;
     printLine(`${describeObject(object)} ${verb}d`);
   };
@@ -190,6 +193,7 @@ async function undo(scope: Scope, words: readonly string[], options: HistoryOpti
     throw new CliError(problemsOf(errorFrom(cause)), { outcome, cause });
   }
   for (const one of releases) if (!one.spec.suspend) await followRelease(scope.client, one, true);
+  for (const one of restores) await awaitRestore(scope.client, one, printLine);
   for (const { object, desired } of plan.steps) {
     const request = desired && object.kind === "PersistentVolumeClaim" && replaceRequestOf(desired);
     const claim = { client: scope.client, namespace: object.namespace ?? "", name: object.name };

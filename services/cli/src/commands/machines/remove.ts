@@ -56,21 +56,33 @@ export function nodeCommand(): Command {
 }
 
 const RECOVER_HELP = `
-Shows each volume of the node with the age of its newest copy, and prompts. It then removes the
-machine, restores its volumes and folders on other nodes, and waits for their services. It exits
-with 1 if a volume has no copy. An interrupted command can be repeated.`;
+Shows each volume of the node with the age of its newest copy, and prompts. The cluster then removes
+the machine and restores its volumes on other nodes, even if the command is interrupted. The other
+volumes of each project return to the same backup, so that rows and files match. The command waits
+for the services, and exits with 1 if a volume has no copy.`;
+
+interface RecoverOptions extends AccessOptions {
+  readonly to?: string;
+  readonly keepSurviving: boolean;
+  readonly yes: boolean;
+}
 
 function recoverNodeCommand(): Command {
   const command = new Command("recover")
     .description("continue without a lost machine, from the backups of its volumes")
     .argument("<node>", "a node that is not ready, or was removed")
     .option("--to <node>", "the node for all volumes (default: nodes that can run their pods)")
+    .option("--keep-surviving", "keep the newer data of the other volumes, which may then not match", false)
     .option("-y, --yes", "do not ask for confirmation", false)
     .addHelpText("after", RECOVER_HELP);
-  return withAccess(command).action((name: string, options: AccessOptions & { to?: string; yes: boolean }) =>
+  return withAccess(command).action((node: string, options: RecoverOptions) =>
     asAdministrator(options, (access) =>
-      recoverNode(access, name, {
-        to: options.to,
+      recoverNode(access, {
+        spec: {
+          node,
+          ...(options.to && { to: options.to }),
+          ...(options.keepSurviving && { survivingVolumes: "Keep" }),
+        },
         serverDir: isServer(options.dataDir) ? options.dataDir : undefined,
         confirm: options.yes ? async () => {} : confirm,
         progress: createProgress(),

@@ -1,5 +1,7 @@
 import { createInterface } from "node:readline/promises";
+import type { RestorePlan } from "@trireme/operations";
 import { cliError } from "../../errors/problem.ts";
+import { printNote, printable } from "../../objects/output.ts";
 
 /** Prompts on a terminal. Returns false without one. */
 export async function prompt(question: string, byDefault = false): Promise<boolean> {
@@ -13,4 +15,10 @@ export async function prompt(question: string, byDefault = false): Promise<boole
 export async function confirm(consequence: string): Promise<void> {
   if (await prompt(`${consequence} Continue?`)) return;
   throw cliError("usage", `not confirmed, so nothing was changed. ${consequence}`, { fix: "confirm with --yes" });
+}
+
+/** Shows what a restore costs. Throws unless the user confirms, or has done so with `--yes`. */
+export async function confirmRestore({ consequence, warnings }: RestorePlan, yes = false): Promise<void> {
+  for (const line of yes ? [...warnings, consequence] : warnings) printNote(printable(line));
+  if (!yes) await confirm(printable(consequence));
 }

@@ -33,6 +33,7 @@ export interface ApplyOptions extends FileOptions, WaitOptions {
   readonly pull?: "always" | "missing" | "never";
   readonly import?: boolean;
   readonly rollback?: boolean;
+  readonly backup?: boolean;
   readonly export?: string;
   readonly runImagesTs?: boolean;
   readonly dryRun?: true | string;
@@ -85,6 +86,7 @@ export function withApplyOptions(command: Command): Command {
     .option("--run-images-ts", "run the folder's images.ts with your permissions, and push the images that it defines")
     .option("--no-import", "start new volumes empty instead of copying local folders and Docker volumes")
     .option("--no-rollback", "leave a failed release in place instead of returning to the last good one")
+    .option("--no-backup", "take no backup before a changed task or database image")
     .addOption(dryRun.choices(["client"]))
     .addHelpText("after", FILE_HELP);
 }

@@ -124,6 +124,8 @@ function nextPhase(
   if (request === undefined) return failed(current, "the request was withdrawn");
   if (isRestoredBetween(current.revision, Number(members[0]!.metadata.resourceVersion)))
     return failed(current, "the request is from before the restore of the cluster");
+  // This is the vote of a two-phase commit. Other parts may be switching already, so only the restore can cancel.
+  if (request.upTo && phase === "Confirming" && report) return request.upTo === "Switching" ? next : undefined;
   const isAway = (name: string): boolean => isInOutage(observed.node(name), observed.now ?? 0);
   if (!phaseRule(phase).blocks && [node, current.from ?? node].some(isAway)) return undefined;
   const problem = nodeProblem(observed, current) ?? podProblem(observed, members);
@@ -135,6 +137,7 @@ function nextPhase(
     const hasPod = usersOf(observed, members).some(({ metadata }) => metadata.uid === id);
     return hasPod ? undefined : failed(current, "the upload was interrupted");
   }
+  if (phase === request.upTo) return undefined;
   if (phase !== "Stopping") return report && next;
   // A lost node never confirms that its pods have ended, and they have no access to the new folder.
   const isRunning = ({ spec }: Pod): boolean => isAvailable(observed, spec.nodeName ?? "");

@@ -3,7 +3,8 @@ import type { Behaviour, Transition } from "@trireme/actor";
 import type { Project } from "@trireme/api";
 import { backoffDelay, errorFrom } from "@trireme/base";
 import { decideAccept, decideSuspend } from "./accept.ts";
-import { decideApply, decideClear, decidePlan } from "./apply.ts";
+import { decideApply, decideClear } from "./apply.ts";
+import { decideBackup, decidePlanWithData, decideRestore } from "./data.ts";
 import { decideGates } from "./endpoints.ts";
 import { decideReturn, decideUnreadable } from "./failure.ts";
 import { decidePrune } from "./prune.ts";
@@ -16,7 +17,9 @@ const DECIDE = {
   Suspend: decideSuspend,
   Remove: decideRemove,
   Unreadable: decideUnreadable,
-  Plan: decidePlan,
+  Plan: decidePlanWithData,
+  Backup: decideBackup,
+  Restore: decideRestore,
   Clear: decideClear,
   Apply: decideApply,
   Verify: decideVerify,

@@ -36,6 +36,7 @@ import { oldestProbes } from "../../shared/visits.ts";
 import { hasVersion, inlineVersion, isProven, withSkippedServices } from "./accept.ts";
 import { appliedObjects, dueObjects, restartsOf } from "./apply.ts";
 import type { Memory, Observation } from "./behaviour.ts";
+import { isBackedUp, observeData } from "./data-observer.ts";
 import { awaitsAdmission, requiredGrade, workingEndpoints } from "./endpoints.ts";
 import { fallback } from "./failure.ts";
 import type { Members } from "./members.ts";
@@ -51,7 +52,7 @@ const VERIFIED_KINDS = [DEPLOYMENTS, STATEFULSETS, DAEMONSETS, JOBS];
 export class Observer {
   private readonly store: ProjectStore;
   private readonly members: Members;
-  private readonly context: Pick<ControllerContext, "caches" | "clock" | "log">;
+  private readonly context: ControllerContext;
   /** The version of the present release. */
   private cached: { readonly digest: string; readonly version: ProjectVersion } | undefined;
   /**
@@ -60,7 +61,7 @@ export class Observer {
    */
   private pins: readonly string[] = [];
 
-  constructor(store: ProjectStore, members: Members, context: Observer["context"]) {
+  constructor(store: ProjectStore, members: Members, context: ControllerContext) {
     this.store = store;
     this.members = members;
     this.context = context;
@@ -155,6 +156,8 @@ export class Observer {
     }
     if (typeof version === "string") return { type: "Unreadable", ...moment, reason: version };
     const state = { ...moment, release, version };
+    const waiting = await observeData(this.context, members, state);
+    if (waiting !== undefined) return waiting;
     switch (release.step) {
       case "Plan":
         return {
@@ -162,6 +165,7 @@ export class Observer {
           ...state,
           attempts: await members.apply(appliedObjects(state), { dryRun: true }),
           members: await members.list(),
+          hasBackups: isBackedUp(this.context, this.store.name),
         };
       case "Clear":
         return { type: "Clear", ...state, members: await members.list() };

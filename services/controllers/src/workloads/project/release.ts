@@ -67,6 +67,8 @@ export interface Release {
   readonly obsolete?: readonly string[];
   /** The applied form of each workload, by kind and name. Only a workload that still has it is evaluated. */
   readonly stamps?: Readonly<Record<string, string>>;
+  /** The backup or restore within `Plan`. A restore switches once the workloads with the uids `stopping` are gone. */
+  readonly data?: { readonly type: "Backup" | "Restore" | "Done"; readonly stopping?: readonly string[] };
   /** Set during a rollback: the number of its target. */
   readonly returnsTo?: number;
   /** The workloads that are not applied until the tasks that run now have completed. */

@@ -1,18 +1,16 @@
-import { type ConfigMap, type PersistentVolume, type PersistentVolumeClaim, claimsOf } from "@trireme/api";
+import { type ConfigMap, type PersistentVolume, type PersistentVolumeClaim } from "@trireme/api";
 import {
-  NAME_LABEL,
   SETTINGS_CONFIGMAP,
   type VolumeSnapshot,
   clusterSettings,
   hasBackups,
   progressOf,
   replaceRequestOf,
-  snapshotSet,
   snapshotsOfClaim,
   usedBytesOf,
 } from "@trireme/extensions";
 import { groupByCommand } from "@trireme/history";
-import { backUpProject, folderOf, homeOf, planRestore, restoreClaims, savedClaims } from "@trireme/operations";
+import { backUpProject, folderOf, homeOf, planRestore, restoreProject } from "@trireme/operations";
 import { useState } from "react";
 import { useList } from "../../api/lists.ts";
 import { useHistory } from "../../api/records.ts";
@@ -22,7 +20,7 @@ import { Operation, WithCode } from "../../components/operation.tsx";
 import { Age, Card, Checkbox, Command, Empty, Facts, Loading, Notice, Problems } from "../../components/page.tsx";
 import { type Column, Table } from "../../components/table.tsx";
 import { formatBytes, listed, printable } from "../../model/format.ts";
-import { BACKUPS, CLAIMS, CONFIGMAPS, VOLUMES } from "../../model/kinds.ts";
+import { BACKUPS, CLAIMS, CONFIGMAPS, RESTORES, VOLUMES } from "../../model/kinds.ts";
 import { command } from "../../model/links.ts";
 import { type ProjectView, referencedNames } from "../../model/projects.ts";
 
@@ -30,7 +28,6 @@ import { type ProjectView, referencedNames } from "../../model/projects.ts";
 const FIRST_SNAPSHOTS = 5;
 
 const nameOf = ({ metadata }: PersistentVolumeClaim): string => metadata.name;
-const toPatch = ({ metadata: { namespace } }: PersistentVolumeClaim) => ({ verb: "patch", kind: CLAIMS, namespace });
 
 export function Volumes({ project: { namespace, workloads } }: { project: ProjectView }) {
   const { items, state, error } = useList(CLAIMS, { namespace });
@@ -44,15 +41,6 @@ export function Volumes({ project: { namespace, workloads } }: { project: Projec
   );
   const used = workloads.flatMap((one) => referencedNames(one).claims);
   const claims = items.filter((one) => used.includes(nameOf(one)) || stems.includes(nameOf(one).replace(/-\d+$/, "")));
-  const mounts = workloads.flatMap(({ object: { metadata }, template, pods }) => {
-    const service = metadata.labels?.[NAME_LABEL] ?? metadata.name;
-    return [...pods.map(({ pod }) => pod), template].map(({ spec }) => ({ service, names: claimsOf(spec) }));
-  });
-  const serviceOf = (claim: PersistentVolumeClaim): Pick<VolumeProps, "service" | "partners"> => {
-    const { service = "", names = [] } = mounts.find((one) => one.names.includes(nameOf(claim))) ?? {};
-    const own = savedClaims(claims.filter((one) => names.includes(nameOf(one))));
-    return { service, partners: own.filter((one) => one !== claim) };
-  };
   if (state === "loading") return <Loading />;
   return (
     <>
@@ -69,7 +57,7 @@ export function Volumes({ project: { namespace, workloads } }: { project: Projec
           key={claim.metadata.uid}
           claim={claim}
           volume={volumes.find(({ metadata }) => metadata.name === claim.spec.volumeName)}
-          {...serviceOf(claim)}
+          claims={items}
         />
       ))}
     </>
@@ -80,12 +68,11 @@ interface VolumeProps {
   readonly claim: PersistentVolumeClaim;
   /** Undefined for a user who cannot read volumes. */
   readonly volume?: PersistentVolume | undefined;
-  /** The first service that mounts it, and the other claims of that one. */
-  readonly service: string;
-  readonly partners: readonly PersistentVolumeClaim[];
+  /** All claims of the namespace. */
+  readonly claims: readonly PersistentVolumeClaim[];
 }
 
-function Volume({ claim, volume, service, partners }: VolumeProps) {
+function Volume({ claim, volume, claims }: VolumeProps) {
   const { name, namespace = "" } = claim.metadata;
   const [chosen, setChosen] = useState<VolumeSnapshot>();
   const [showsAll, setShowsAll] = useState(false);
@@ -105,7 +92,7 @@ function Volume({ claim, volume, service, partners }: VolumeProps) {
       cell: (snapshot) => (
         <Button
           label={`Restore ${name} from ${snapshot.id}`}
-          needs={toPatch(claim)}
+          needs={{ verb: "create", kind: RESTORES, namespace }}
           onClick={() => setChosen(snapshot)}
         >
           Restore…
@@ -157,54 +144,44 @@ function Volume({ claim, volume, service, partners }: VolumeProps) {
           <Checkbox label={`Show all ${snapshots.length} snapshots`} value={showsAll} onChange={setShowsAll} />
         </div>
       )}
-      {chosen && <Restore {...{ claim, service, partners }} snapshot={chosen} onClose={() => setChosen(undefined)} />}
+      {chosen && <Restore {...{ claim, claims }} snapshot={chosen} onClose={() => setChosen(undefined)} />}
     </Card>
   );
 }
 
-function Restore({
-  claim,
-  service,
-  partners,
-  snapshot,
-  onClose,
-}: VolumeProps & { snapshot: VolumeSnapshot; onClose(): void }) {
+function Restore({ claim, claims, snapshot, onClose }: VolumeProps & { snapshot: VolumeSnapshot; onClose(): void }) {
   const { name, namespace = "" } = claim.metadata;
   const [isTogether, setTogether] = useState(true);
-  const claims = isTogether ? [claim, ...partners] : [claim];
-  const names = claims.map(nameOf);
-  const isComplete = snapshotSet(claims.map(snapshotsOfClaim), snapshot.id) !== undefined;
+  const whole = planRestore(claims, [], { backup: snapshot.id }, Date.now());
+  const plan = isTogether ? whole : planRestore(claims, [], { backup: snapshot.id, volumes: [name] }, Date.now());
+  const names = plan.spec.volumes;
+  const partners = whole.spec.volumes.filter((one) => one !== name);
+  const words = names[1] ? ["backup", "restore"] : ["volume", "restore", name, "--snapshot"];
   return (
     <Operation
       danger
       title={`Restore ${listed(names)}`}
       verb="Restore"
-      command={command(
-        "tri",
-        "volume",
-        "restore",
-        names[1] ? service : name,
-        "--snapshot",
-        snapshot.id,
-        "-n",
-        namespace,
-      )}
-      unless={!isComplete && "Not every volume has a snapshot of this instant."}
+      command={command("tri", ...words, snapshot.id, "-n", namespace)}
+      unless={names.length === 0 && "The snapshot no longer exists."}
       meanwhile="The restore is running. It continues if you close the page."
       run={async (api, print) => {
-        await restoreClaims(api, namespace, names, { snapshot: snapshot.id }, print);
+        await restoreProject(api, namespace, plan.spec, print);
         return `Restored ${listed(names)} to ${new Date(snapshot.at).toLocaleString()}.`;
       }}
       afterwards={(id) => <Undo {...{ id, namespace, onClose }} />}
       onClose={onClose}
     >
       <Notice>
-        <WithCode text={planRestore(claims, snapshot.id, Date.now()).consequence} />
+        <WithCode text={plan.consequence} />
       </Notice>
+      {plan.warnings.map((text) => (
+        <Notice key={text}>{text}</Notice>
+      ))}
       <p>The services that use the data restart.</p>
       {partners.length > 0 && (
         <Checkbox
-          label={`Also restore ${listed(partners.map(nameOf))}, of the same service, to this instant`}
+          label={`Also restore ${listed(partners)} to this instant`}
           value={isTogether}
           onChange={setTogether}
         />

@@ -1,34 +1,28 @@
 import { useQuery } from "@tanstack/react-query";
 import { isNodeReady } from "@trireme/api";
-import { type Print, type Progress, planRecovery, runRecovery } from "@trireme/operations";
+import { planRecovery, runRecovery } from "@trireme/operations";
 import { useState } from "react";
 import { useList } from "../../api/lists.ts";
 import { operationsApi } from "../../api/operations.ts";
 import { Operation, Refusal } from "../../components/operation.tsx";
-import { Command, Facts, Loading, Notice, Select } from "../../components/page.tsx";
+import { Checkbox, Command, Facts, Loading, Notice, Select } from "../../components/page.tsx";
 import { NODES } from "../../model/kinds.ts";
 import { command } from "../../model/links.ts";
 
-const progressTo = (print: Print): Progress => ({ note: print, step: (name, work) => (print(name), work()) });
-
 export function Recover({ name, onClose }: { name: string; onClose: () => void }) {
   const [to, setTo] = useState("");
+  const [keeps, setKeeps] = useState(false);
   const ready = useList(NODES).items.filter(isNodeReady);
   const { data: plan, error } = useQuery({
-    queryKey: ["recover", name, to],
+    queryKey: ["recover", name, to, keeps],
     queryFn: () =>
-      planRecovery(
-        operationsApi(),
-        name,
-        progressTo(() => undefined),
-        to || undefined,
-      ),
+      planRecovery(operationsApi(), { node: name, ...(to && { to }), ...(keeps && { survivingVolumes: "Keep" }) }),
     // The plan must not change under its reader.
     staleTime: Infinity,
     gcTime: 0,
     retry: false,
   });
-  const leaveStore = plan?.role === "server" && (
+  const leaveStore = plan?.isServer && (
     <Notice>
       <p>{name} is also a server. It counts for the quorum until you run this on another server:</p>
       <Command text={command("tri", "server", "remove", name)} />
@@ -39,12 +33,12 @@ export function Recover({ name, onClose }: { name: string; onClose: () => void }
       danger
       title={`Recover ${name}`}
       verb="Recover"
-      command={command("tri", "node", "recover", name, to !== "" && `--to=${to}`)}
+      command={command("tri", "node", "recover", name, to !== "" && `--to=${to}`, keeps && "--keep-surviving")}
       unless={plan === undefined && "There is no plan."}
-      meanwhile="The recovery is running. If you close the page before it ends, start it again on the overview."
+      meanwhile="The recovery is running. It continues if you close the page."
       run={async (api, print) => {
-        await runRecovery(api, plan!, progressTo(print), print);
-        const restored = plan!.sets.length > 0 ? ", and its volumes are restored" : "";
+        await runRecovery(api, plan!, print);
+        const restored = plan!.rows.length > 0 ? ", and its volumes are restored" : "";
         return `${name} is removed${restored}. The overview shows when its services are ready.`;
       }}
       reminder={leaveStore}
@@ -61,6 +55,13 @@ export function Recover({ name, onClose }: { name: string; onClose: () => void }
             <Notice key={text}>{text}</Notice>
           ))}
         </>
+      )}
+      {(keeps || Boolean(plan?.survivors.length)) && (
+        <Checkbox
+          label="Keep the newer data of the surviving volumes, which may then not match the rest"
+          value={keeps}
+          onChange={setKeeps}
+        />
       )}
       {ready.length > 1 && (
         <Select

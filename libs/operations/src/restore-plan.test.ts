@@ -1,0 +1,59 @@
+import { type PersistentVolumeClaim, type ProjectBackup, type ProjectRevision, formatTime } from "@trireme/api";
+import { BACKED_UP_CONDITION, formatSnapshots } from "@trireme/extensions";
+import { expect, it } from "vitest";
+import { backupOfRevision, planRestore, selectSet } from "./restore-plan.ts";
+
+const HOUR = 3600_000;
+
+function claim(name: string, ...hours: number[]): PersistentVolumeClaim {
+  const message = formatSnapshots(hours.map((hour) => ({ id: `${name}${hour}`, at: hour * HOUR })));
+  const conditions = [{ type: BACKED_UP_CONDITION, status: "True", message }];
+  return { metadata: { name }, spec: {}, status: { phase: "Bound", conditions } };
+}
+
+function backup(hour: number, revision = 1, phase = "Succeeded"): ProjectBackup {
+  const volumes = ["db", "up"].map((name) => ({ name, snapshot: `${name}${hour}` }));
+  return {
+    metadata: { name: `b${hour}` },
+    spec: {},
+    status: { phase, revision, volumes, time: formatTime(hour * HOUR) },
+  };
+}
+
+const CLAIMS = [claim("db", 4, 3), claim("up", 3), claim("excluded", 0)];
+
+it.each([
+  ["the newest backup, although a volume has a newer snapshot or only older ones", {}, ["db3", "up3"]],
+  ["the set of a snapshot", { backup: "up3" }, ["db3", "up3"]],
+  ["the newest snapshot of a named volume", { volumes: ["db"] }, ["db4"]],
+  ["nothing for a failed backup", { backup: "b5" }, []],
+])("selects %s", (_, wanted, ids) => {
+  const { volumes } = selectSet(CLAIMS, [backup(1), backup(3), backup(5, 1, "Failed")], wanted);
+  expect(volumes.map(({ snapshot }) => snapshot?.id)).toEqual(ids);
+});
+
+it("finds the backup of claims that were created again", () => {
+  const { volumes } = selectSet([claim("db"), claim("up")], [backup(1)], {});
+  expect(volumes.map(({ snapshot }) => snapshot?.id)).toEqual(["db1", "up1"]);
+});
+
+it("says what is lost, and permits a mix of instants only with a warning", () => {
+  const claims = CLAIMS.slice(0, 2);
+  expect(planRestore(claims, [backup(3)], {}, 8 * HOUR)).toEqual({
+    spec: { backup: "b3", volumes: ["db", "up"] },
+    consequence: expect.stringMatching(
+      /db, up with backup b3, which is 5h old. Everything written since 1970-01-01T03/,
+    ),
+    warnings: [],
+  });
+  const { spec, warnings } = planRestore(claims, [], { volumes: ["db"] }, 8 * HOUR);
+  expect([spec.mixInstants, warnings]).toEqual([true, [expect.stringContaining("the data of up stays")]]);
+});
+
+it("returns a revision to the last backup from before the next one could migrate the data", () => {
+  const history = [1, 2].map((revision) => ({ revision, time: formatTime(revision * HOUR) })) as ProjectRevision[];
+  const backups = [backup(0), backup(1), backup(3), backup(4)];
+  expect(backupOfRevision(history, backups, 1)).toBe("b1");
+  expect(backupOfRevision(history.with(1, { ...history[1]!, backup: "b3" }), backups, 1)).toBe("b3");
+  expect(backupOfRevision(history, backups.toSpliced(1, 1), 1)).toBeUndefined();
+});

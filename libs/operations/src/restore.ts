@@ -1,0 +1,83 @@
+/** Requests a ProjectRestore, and follows it. The cluster completes the restore without its client. */
+import {
+  PERSISTENTVOLUMECLAIMS,
+  PROJECTBACKUPS,
+  PROJECTRESTORES,
+  type PersistentVolumeClaim,
+  type ProjectBackup,
+  type ProjectRestore,
+  type ProjectRestoreSpec,
+  isConditionTrue,
+  jsonEqual,
+} from "@trireme/api";
+import { type ErrorReason, parseReason } from "@trireme/base";
+import { awaitFinished, requestName } from "./follow.ts";
+import { type Api, type Print, problemError } from "./port.ts";
+import { awaitRestart, fixFor, readyUsers } from "./replace.ts";
+import { type RestorePlan, planRestore } from "./restore-plan.ts";
+
+/** The values of `status.reason`. Only `SwitchFailed` has changed data. */
+export type RestoreFailure =
+  | ErrorReason
+  | "Busy"
+  | "Cancelled"
+  | "Expired"
+  | "MixedInstants"
+  | "NoVolume"
+  | "SwitchFailed"
+  | "VolumeFailed";
+
+/** Changes nothing. Throws if there is no such backup. */
+export async function readRestorePlan(
+  client: Api,
+  namespace: string,
+  wanted: Pick<ProjectRestoreSpec, "backup" | "volumes">,
+): Promise<RestorePlan> {
+  const claims = await client.resource<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, namespace).list();
+  const backups = await client.resource<ProjectBackup>(PROJECTBACKUPS, namespace).list();
+  const plan = planRestore(claims.items, backups.items, wanted, Date.now());
+  if (plan.spec.volumes.length > 0) return plan;
+  throw problemError("not-found", `${namespace} has no backup${wanted.backup ? ` "${wanted.backup}"` : ""}`, {
+    fix: `see \`tri backup list -n ${namespace}\`, or select a project with -n`,
+  });
+}
+
+/** Restores volumes, and waits for their pods. A repeated request follows the running one. Throws a failure. */
+export async function restoreProject(
+  client: Api,
+  namespace: string,
+  spec: ProjectRestoreSpec,
+  print: Print,
+): Promise<void> {
+  const api = client.resource<ProjectRestore>(PROJECTRESTORES, namespace);
+  const { items } = await api.list();
+  const running = items.find((one) => !isConditionTrue(one.status, "Finished") && jsonEqual(one.spec, spec));
+  const metadata = { name: requestName("restore") };
+  const request = { apiVersion: "trireme.dev/v1", kind: "ProjectRestore", metadata, spec };
+  await awaitRestore(client, running ?? (await api.create(request)), print);
+}
+
+/** Prints the steps of a restore, and waits for the pods that it has stopped. Throws a failure. */
+export async function awaitRestore(client: Api, restore: ProjectRestore, print: Print): Promise<void> {
+  const { name, namespace = "" } = restore.metadata;
+  const { volumes = [], undo } = restore.spec;
+  const stopped = await readyUsers(client, namespace, volumes);
+  const show = ({ status }: ProjectRestore): void => print(`volume ${volumes.join(", ")}: ${status?.message}`);
+  const final = await awaitFinished(client.resource<ProjectRestore>(PROJECTRESTORES, namespace), restore, show);
+  const { phase, message = "", reason } = final.status ?? {};
+  if (phase === "Succeeded") {
+    show(final);
+    return awaitRestart(client, namespace, volumes, stopped, print);
+  }
+  const volume = `${volumes.length === 1 ? volumes[0] : "CLAIM"} -n ${namespace}`;
+  const fixes: Partial<Record<string, string>> = {
+    Busy: `wait for it; see \`tri get projectrestores,pvc -n ${namespace}\``,
+    NoVolume: `to restore an earlier claim of this name: tri volume restore ${volume} --node NAME`,
+    SwitchFailed: "the other volumes are restored; remove the cause, and run this command again",
+  } satisfies Partial<Record<RestoreFailure, string>>;
+  throw problemError(undo ? "undo-refused" : "backup-failed", message, {
+    place: `projectrestore/${name}`,
+    fix: fixes[reason ?? ""] ?? fixFor(parseReason(reason), volume),
+    reason: parseReason(reason),
+  });
+}

@@ -1,0 +1,29 @@
+import { readRestorePlan, restoreProject } from "@trireme/operations";
+import { Command } from "commander";
+import { printLine } from "../../objects/output.ts";
+import { selectedNamespace } from "../../objects/scope.ts";
+import { withClient } from "../options/access-options.ts";
+import { confirmRestore } from "../options/confirm.ts";
+import { type ScopeOptions, withScope } from "../options/scope-options.ts";
+
+const HELP = `
+All volumes return to one instant, and their pods restart. The code stays; \`tri rollback --data\`
+returns both. \`tri undo\` reverts the restore for a day.`;
+
+/** `backup restore`. */
+export function restoreProjectCommand(): Command {
+  const command = new Command("restore")
+    .description("restore all volumes of a project from one backup")
+    .argument("[id]", "a backup, or one of its snapshots (default: the newest)")
+    .option("-y, --yes", "do not prompt for confirmation")
+    .addHelpText("after", HELP);
+  return withScope(command).action((backup: string | undefined) => {
+    const options = command.optsWithGlobals<ScopeOptions & { yes?: boolean }>();
+    return withClient(options, async (access) => {
+      const namespace = await selectedNamespace(access, options);
+      const plan = await readRestorePlan(access.client, namespace, backup ? { backup } : {});
+      await confirmRestore(plan, options.yes);
+      await restoreProject(access.client, namespace, plan.spec, printLine);
+    });
+  });
+}

@@ -1,0 +1,41 @@
+import { PROJECTBACKUPS, PROJECTRESTORES, type ProjectBackup, type ProjectRestore, type Resource } from "@trireme/api";
+import { errorFrom, hasCode, ignoring } from "@trireme/base";
+import { hasBackups, isSavedVolume } from "@trireme/extensions";
+import { REJECTIONS } from "@trireme/release";
+import type { ControllerContext } from "../../shared/context.ts";
+import { settingsIn } from "../../shared/settings.ts";
+import type { Observation } from "./behaviour.ts";
+import { dataRequest } from "./data.ts";
+import type { Members } from "./members.ts";
+import type { InRelease } from "./release.ts";
+
+/** Whether backups are on, and cover a volume of the project. */
+export function isBackedUp({ caches }: ControllerContext, project: string): boolean {
+  if (!hasBackups(settingsIn(caches))) return false;
+  return caches.claims.list(project).some(({ metadata, spec }) => {
+    const volume = caches.volumes.get("", spec.volumeName ?? "");
+    return volume !== undefined && volume.spec.claimRef?.uid === metadata.uid && isSavedVolume(volume);
+  });
+}
+
+/** Creates the backup or the restore that a release waits for, and returns it. Undefined if it waits for neither. */
+export async function observeData(
+  { client }: ControllerContext,
+  members: Members,
+  state: InRelease,
+): Promise<Observation | undefined> {
+  const ensure = async <T extends ProjectBackup | ProjectRestore>(resource: Resource<T>): Promise<T | string> => {
+    const api = client.resource<T>(resource, state.project.metadata.name);
+    const request = dataRequest(state.project) as T;
+    try {
+      return (await ignoring("NotFound", api.get(request.metadata.name))) ?? (await api.create(request));
+    } catch (thrown) {
+      if (!hasCode(thrown, REJECTIONS)) throw thrown;
+      return errorFrom(thrown).message;
+    }
+  };
+  const type = state.release.step === "Plan" && state.release.data?.type;
+  if (type === "Backup") return { type, ...state, request: await ensure(PROJECTBACKUPS) };
+  if (type !== "Restore") return undefined;
+  return { type, ...state, request: await ensure(PROJECTRESTORES), members: await members.list() };
+}

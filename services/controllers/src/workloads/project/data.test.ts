@@ -1,0 +1,86 @@
+import type { KubeObject, ProjectRestoreStatus, ProjectSpec } from "@trireme/api";
+import { expect, it } from "vitest";
+import { checkpoint, deleted, member, releasing, result, workload } from "../../../testing/project-fixture.ts";
+import type { Attempt } from "./apply.ts";
+import { decideBackup, decidePlanWithData, decideRestore } from "./data.ts";
+import type { Release } from "./release.ts";
+
+const db = (image: string): KubeObject => workload("db", { containers: [{ name: "db", image }] });
+const [web, task] = [
+  workload("web"),
+  member("Job", "migrate", {}, { spec: { template: { spec: { containers: [] } } } }),
+];
+const changed = (object: KubeObject, before = object): Attempt => ({ object, before, result: "changed" });
+const ROLLBACK = { restore: { name: "r" }, onFailure: "Keep" };
+
+function plan(attempts: Attempt[], spec: ProjectSpec = {}, change: Partial<Release> = {}, hasBackups = true) {
+  const members = attempts.map(({ before }) => before!);
+  const state = releasing(
+    attempts.map(({ object }) => object),
+    { step: "Plan", ...change },
+    spec,
+  );
+  return checkpoint(decidePlanWithData({ ...state, attempts, members, hasBackups }));
+}
+
+it.each([
+  ["a changed task", changed(task), "Backup"],
+  ["a new database image", changed(db("postgres:17"), db("postgres:15")), "Backup"],
+  ["another change of a database", changed(db("postgres:15")), undefined],
+  ["an unchanged task", { ...changed(task), result: "unchanged" } as const, undefined],
+  ["a changed service", changed(web), undefined],
+])("the backup before %s", (_, attempt, type) => {
+  expect(plan([attempt])?.data?.type).toBe(type);
+});
+
+it("takes no backup if they are off, skipped or taken, or on the way back", () => {
+  const attempts = [changed(task)];
+  const others = [
+    plan(attempts, {}, {}, false),
+    plan(attempts, { skipBackup: true }),
+    plan(attempts, {}, { returnsTo: 1 }),
+    plan(attempts, {}, { stamps: {} }),
+  ];
+  expect([...others, plan(attempts, {}, { data: { type: "Done" } })].map((one) => one?.step)).not.toContain("Plan");
+});
+
+it("applies nothing before the backup has succeeded, and records it", () => {
+  const state = releasing([task], { step: "Plan", data: { type: "Backup" } });
+  const after = (phase: string) =>
+    decideBackup({ ...state, request: { metadata: { name: "" }, spec: {}, status: { phase } } });
+  expect(after("Running").status).toBeUndefined();
+  expect([result(after("Failed")), after("Failed").status?.message]).toEqual(["Failed failed", "nothing was applied"]);
+  expect(after("Failed").status?.problems?.[0]?.fix).toContain("--no-backup");
+  expect(checkpoint(after("Succeeded"))?.data).toEqual({ type: "Done" });
+  expect(after("Succeeded").status?.revisions?.at(-1)?.backup).toMatch(/^release-2/);
+});
+
+it("stops the changed services only for the switch of a restore, and applies the old code only after it", () => {
+  const members = [web, db("postgres")];
+  const release = plan([changed(web), { ...changed(members[1]!), result: "unchanged" }], ROLLBACK)!;
+  const next = (status: ProjectRestoreStatus, left = members) =>
+    decideRestore({
+      ...releasing(members, release, ROLLBACK),
+      request: { metadata: { name: "r" }, spec: {}, status },
+      members: left,
+    });
+  expect(next({ step: "Stopping" })).toEqual({ recheckMs: expect.any(Number) });
+  expect(next({ step: "Stopping", phase: "Failed" }).status).toMatchObject({
+    phase: "Failed",
+    message: "nothing was changed",
+  });
+  expect([deleted(next({ step: "Waiting" })), next({ step: "Waiting" }).status]).toEqual([
+    ["Deployment/web"],
+    undefined,
+  ]);
+  expect(checkpoint(next({ step: "Waiting" }, members.slice(1)))).toMatchObject({
+    step: "Plan",
+    data: { type: "Restore" },
+  });
+  expect(checkpoint(next({ phase: "Succeeded" }))?.data).toEqual({ type: "Done" });
+});
+
+it("does not stop a StatefulSet that would take its claims along", () => {
+  const owner = workload("db", {}, { persistentVolumeClaimRetentionPolicy: { whenDeleted: "Delete" } });
+  expect(plan([changed(owner)], ROLLBACK)?.step).toBe("Done");
+});

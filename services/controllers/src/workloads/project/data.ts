@@ -1,0 +1,145 @@
+/**
+ * The part of a release that concerns its data: a backup before a change that may migrate it, or the restore that the
+ * spec requests. It runs between two plans. The stored step stays `Plan`, which every release of Trireme can read. Pure.
+ */
+import {
+  type KubeObject,
+  type Project,
+  type ProjectBackup,
+  type ProjectProblem,
+  type ProjectRestore,
+  type StatefulSet,
+  podSpecOf,
+} from "@trireme/api";
+import { isDatabaseImage } from "@trireme/extensions";
+import { idOf, runsAgain } from "@trireme/release";
+import { type Attempt, appliedObjects, decidePlan } from "./apply.ts";
+import { fail } from "./failure.ts";
+import { removedMembers } from "./prune.ts";
+import {
+  type Decision,
+  type InRelease,
+  RECHECK_MS,
+  REFUSED_MS,
+  type Release,
+  advance,
+  currentStep,
+  finish,
+  releaseIn,
+  timeBudget,
+  withOutcome,
+  withProblems,
+} from "./release.ts";
+
+type Planned = Parameters<typeof decidePlan>[0] & {
+  /** Whether backups are on, and cover a volume of the project. */
+  readonly hasBackups: boolean;
+};
+
+/** Whether applying an object may change the format of the data: it runs a task, or a database has a new image. */
+function mayMigrate({ object, before, result }: Attempt, objects: readonly KubeObject[]): boolean {
+  if (object.kind === "Job") return result !== "unchanged" || (before !== undefined && runsAgain(before, objects));
+  const imagesOf = (of: KubeObject) => podSpecOf(of)?.containers?.map(({ image }) => image) ?? [];
+  const old = before && imagesOf(before);
+  return old !== undefined && imagesOf(object).some((image) => isDatabaseImage(image) && !old.includes(image));
+}
+
+/** Returns the decision of {@link decidePlan}, unless the plan is accepted and a backup or a restore is due first. */
+export function decidePlanWithData(planned: Planned): Decision {
+  const { attempts, hasBackups, members, project, release } = planned;
+  const decision = decidePlan(planned);
+  const next = decision.status?.release as Release | undefined;
+  const isAccepted = next !== undefined && !["Plan", "Return", "Done"].includes(next.step);
+  // A release plans again after its tasks, and after a failure.
+  const isRepeated = Boolean(release.data ?? release.stamps ?? release.returnsTo ?? project.status?.problems?.length);
+  if (!isAccepted || isRepeated) return decision;
+  if (project.spec.restore !== undefined) {
+    const changing = attempts.flatMap(({ before, result }) => (result === "unchanged" ? [] : (before ?? [])));
+    const stopping = [...changing, ...removedMembers(planned, members)].filter((one) => podSpecOf(one) !== undefined);
+    const owner = stopping.find(
+      (one) => (one as StatefulSet).spec.persistentVolumeClaimRetentionPolicy?.whenDeleted === "Delete",
+    );
+    if (owner)
+      return reject(planned, { id: "data-at-risk", message: `stopping ${idOf(owner)} would delete its claims` });
+    const data = { type: "Restore", stopping: stopping.map(({ metadata }) => metadata.uid!) } as const;
+    return { status: advance(planned, { ...release, data }) };
+  }
+  const objects = appliedObjects(planned);
+  const isFirst = release.baseline.services.length === 0;
+  if (!hasBackups || project.spec.skipBackup || isFirst || !attempts.some((one) => mayMigrate(one, objects)))
+    return decision;
+  const message = "backing up the volumes before a changed task or database image";
+  return { status: advance(planned, { ...release, data: { type: "Backup" } }, { message }) };
+}
+
+/** Returns the object that the present step waits for. Its name is the same for every attempt of one release. */
+export function dataRequest({ metadata, spec }: Project): ProjectBackup | ProjectRestore {
+  const { name, uid = "", generation } = metadata;
+  if (spec.restore === undefined)
+    return { metadata: { name: `release-${generation}-${uid.slice(0, 5)}` }, spec: { cause: "Release" } };
+  const ownerReferences = [{ apiVersion: "trireme.dev/v1", kind: "Project", name, uid, controller: true }];
+  return { metadata: { name: spec.restore.name, ownerReferences }, spec: spec.restore.spec ?? {} };
+}
+
+function reject(state: InRelease, problem: ProjectProblem, outcome = "nothing was applied"): Decision {
+  const { project, release } = state;
+  if (release.hasSuperseded && project.spec.restore === undefined) return fail(state, [problem]);
+  const revisions = withOutcome(project.status?.revisions, "failed");
+  return { status: finish(state, "Failed", outcome, { revisions, problems: withProblems(project, [problem]) }) };
+}
+
+/** The time for the data does not count against the timeout of the release. */
+const resumed = ({ release, now }: InRelease): Release => ({ ...release, data: { type: "Done" }, startedAt: now });
+
+interface Awaiting<T> extends InRelease {
+  /** The object, or why the API has rejected it. */
+  readonly request: T | string;
+}
+
+function statusOf<T extends ProjectBackup | ProjectRestore>({ request }: Awaiting<T>): NonNullable<T["status"]> {
+  return typeof request === "string" ? { phase: "Failed", message: request } : (request.status ?? {});
+}
+
+export function decideBackup(state: Awaiting<ProjectBackup>): Decision {
+  const { phase, message } = statusOf(state);
+  if (phase === "Failed") {
+    const fix = "remove the cause and run the command again, or add --no-backup";
+    return reject(state, { id: "backup-failed", message: `the backup before the release failed: ${message}`, fix });
+  }
+  if (phase !== "Succeeded") return { recheckMs: RECHECK_MS };
+  const { name } = dataRequest(state.project).metadata;
+  const history = state.project.status?.revisions ?? [];
+  // A revision that is applied again keeps its first backup, since it may have migrated the data since.
+  const revisions = history.map((one) => (one === history.at(-1) ? { backup: name, ...one } : one));
+  return { status: advance(state, resumed(state), { revisions, message: `backup ${name} is taken` }) };
+}
+
+/** Deletes the workloads that change once the restore has nothing left to do but its switch. */
+export function decideRestore(state: Awaiting<ProjectRestore> & { readonly members: readonly KubeObject[] }): Decision {
+  const { members, release } = state;
+  const { phase, step, message = "" } = statusOf(state);
+  if (phase === "Succeeded") return { status: advance(state, resumed(state), { message }) };
+  const hasStopped = step === "Waiting" || step === "Switching";
+  const stopped = "the services that differ are stopped; run the command again, or `tri apply`";
+  if (phase === "Failed") {
+    const problem = { id: "backup-failed", message: `the restore failed: ${message}` };
+    return reject(state, problem, hasStopped ? stopped : "nothing was changed");
+  }
+  // Each new message restarts the timeout, which so limits only the wait for the workloads.
+  if (message !== (state.project.status?.message ?? ""))
+    return { status: advance(state, { ...release, startedAt: state.now }, { message }) };
+  if (!hasStopped || release.data?.stopping === undefined) return { recheckMs: RECHECK_MS };
+  const left = members.filter(({ metadata }) => release.data?.stopping?.includes(metadata.uid!));
+  if (left.length === 0) return { status: advance(state, { ...release, data: { type: "Restore" } }, { message }) };
+  if (state.now - release.startedAt > Math.max(timeBudget(state).timeoutMs, REFUSED_MS))
+    return reject(state, { id: "not-ready", message: `${idOf(left[0]!)} is still terminating` }, stopped);
+  return { deletions: left.filter(({ metadata }) => !metadata.deletionTimestamp), recheckMs: RECHECK_MS };
+}
+
+/** Whether the restore of a release may switch the data, has to wait for its workloads, or has lost its release. */
+export function restoreGate(project: Project | undefined, name: string): "Open" | "Closed" | "Cancelled" {
+  const isCurrent = project?.spec.restore?.name === name && currentStep(project) === "Plan";
+  const data = isCurrent ? releaseIn(project)?.data : undefined;
+  if (data?.type !== "Restore") return "Cancelled";
+  return data.stopping === undefined ? "Open" : "Closed";
+}

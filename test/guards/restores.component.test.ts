@@ -1,0 +1,106 @@
+/** Goal: commands and controllers replace data only on request. Method: no agent runs, so no restore starts. */
+import { writeFileSync } from "node:fs";
+import {
+  HOSTNAME_LABEL,
+  type KubeObject,
+  NAMESPACES,
+  NODERECOVERIES,
+  NODES,
+  type NodeRecovery,
+  type NodeRecoverySpec,
+  PERSISTENTVOLUMECLAIMS,
+  PERSISTENTVOLUMES,
+  PROJECTBACKUPS,
+  PROJECTRESTORES,
+  PROJECTS,
+  type PersistentVolume,
+  type PersistentVolumeClaim,
+  type Project,
+  type ProjectBackup,
+  type ProjectRestore,
+} from "@trireme/api";
+import { SNAPSHOTS, VOLUME_HAS_DATA, snapshotsOfClaim } from "@trireme/extensions";
+import { afterAll, beforeAll, expect, it, vi } from "vitest";
+import { run, startCluster } from "./cluster.ts";
+
+const { client, enter, stop } = await startCluster();
+afterAll(stop);
+
+const WAIT = { timeout: 30_000 };
+const nodes = client.resource<KubeObject>(NODES);
+const volumes = client.resource<PersistentVolume>(PERSISTENTVOLUMES);
+const restores = async () => (await client.resource<ProjectRestore>(PROJECTRESTORES, "shop").list()).items;
+
+/** `db` is on a lost node, and `uploads` is a folder that all nodes reach. */
+beforeAll(async () => {
+  enter("shop");
+  await client.resource(NAMESPACES).create({ metadata: { name: "shop" } });
+  await nodes.create({ metadata: { name: "lost" } });
+  const status = { conditions: [{ type: "Ready", status: "True" }] };
+  await nodes.patch("node1", { type: "merge", subresource: "status", body: { status } });
+  const claims = client.resource<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, "shop");
+  const [accessModes, storage] = [["ReadWriteOnce"], { storage: "1Gi" }];
+  const nodeSelectorTerms = [{ matchExpressions: [{ key: HOSTNAME_LABEL, operator: "In", values: ["lost"] }] }];
+  for (const name of ["db", "uploads"]) {
+    const annotations = { [SNAPSHOTS]: `${name}1@2099-01-01T00:00:00Z` };
+    const place = name === "db" && { nodeAffinity: { required: { nodeSelectorTerms } } };
+    await volumes.create({
+      metadata: { name, annotations, labels: { [HOSTNAME_LABEL]: "lost" } },
+      spec: { accessModes, capacity: storage, hostPath: { path: `/${name}` }, ...place },
+    });
+    const spec = { accessModes, resources: { requests: storage }, storageClassName: "", volumeName: name };
+    await claims.create({ metadata: { name }, spec });
+    await vi.waitFor(async () => expect(snapshotsOfClaim(await claims.get(name))).toHaveLength(1), WAIT);
+    await vi.waitFor(async () => expect((await volumes.get(name)).status?.phase).toBe("Bound"), WAIT);
+  }
+});
+
+async function recover(spec: NodeRecoverySpec) {
+  const api = client.resource<NodeRecovery>(NODERECOVERIES);
+  const { name } = (await api.create({ metadata: { name: crypto.randomUUID() }, spec })).metadata;
+  await expect.poll(async () => (await api.get(name)).status?.phase, WAIT).toMatch(/Succeeded|Failed/);
+  return (await api.get(name)).status;
+}
+
+it("a restore shows what is lost, and needs a confirmation", async () => {
+  await expect(run("tri backup restore -n shop")).rejects.toThrow(/not confirmed[^]*db, uploads[^]*since\s+2099-01-01/);
+  await expect(run("tri volume restore db -n shop")).rejects.toThrow(/data of uploads stays[^]*not confirmed/);
+  expect(await restores()).toEqual([]);
+});
+
+it("a rollback with data shows what is lost, and needs a confirmation", async () => {
+  writeFileSync("compose.yaml", JSON.stringify({ services: { web: { image: "web" } } }));
+  await run("tri apply --detach");
+  const rollback = "tri rollback --to-revision 1 --data";
+  await expect(run(rollback)).rejects.toThrow("no backup from the time of revision 1");
+  const backups = client.resource<ProjectBackup>(PROJECTBACKUPS, "shop");
+  await backups.create({ metadata: { name: "first" }, spec: {} });
+  const status = { phase: "Succeeded", revision: 1, time: "2099-01-01T00:00:00Z" };
+  await backups.patch("first", { type: "merge", subresource: "status", body: { status } });
+  await expect(run(rollback)).rejects.toThrow(/not confirmed[^]*revision 1[^]*backup\s+first/);
+  expect((await client.resource<Project>(PROJECTS, "shop").get("shop")).spec.restore).toBeUndefined();
+});
+
+it("a recovery refuses a ready node, and rolls back no surviving volume unasked", async () => {
+  expect(await recover({ node: "node1" })).toMatchObject({
+    reason: "Refused",
+    message: expect.stringContaining("is ready"),
+  });
+  expect(await recover({ node: "lost" })).toMatchObject({
+    reason: "Refused",
+    message: expect.stringContaining("shop/uploads"),
+  });
+  await expect(run("tri node recover lost")).rejects.toThrow(
+    /shop\/uploads .*loses[^]*--keep-surviving[^]*not confirmed/,
+  );
+  await nodes.get("lost");
+  expect(await restores()).toEqual([]);
+});
+
+it("a recovery needs no client, and reports the restore that has failed", async () => {
+  const status = await recover({ node: "lost", survivingVolumes: "Keep" });
+  expect(status).toMatchObject({ reason: "Incomplete", problems: [{ id: "backup-failed", name: "shop/db" }] });
+  expect(await restores()).toMatchObject([{ spec: { volumes: ["db"], nodes: { db: "node1" }, mixInstants: true } }]);
+  expect((await volumes.get("db")).metadata.annotations).toHaveProperty([VOLUME_HAS_DATA]);
+  await expect(nodes.get("lost")).rejects.toThrow("not found");
+});
