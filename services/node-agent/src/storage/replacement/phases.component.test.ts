@@ -3,7 +3,7 @@ import { execFileSync } from "node:child_process";
 import { existsSync, mkdtempSync, readdirSync, realpathSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { HOSTNAME_LABEL, type PersistentVolume, type Pod, VOLUME_REPLACEMENT } from "@trireme/api";
+import { HOSTNAME_LABEL, type PersistentVolume, type Pod, RESTORE_SOURCE, VOLUME_REPLACEMENT } from "@trireme/api";
 import { systemClock } from "@trireme/base";
 import type { Replacement, ReplacementPhase, VolumeSnapshot } from "@trireme/extensions";
 import { silentLogger } from "@trireme/telemetry";
@@ -120,6 +120,15 @@ describe.each([
       expect([workspace, kept].filter((one) => existsSync(one))).toEqual([]);
     },
   );
+});
+
+it("restores a single file of another claim into a volume, under the name of its path", async () => {
+  const original = { ...volumeAt("app.conf", "original"), status: { phase: "Bound" } } as PersistentVolume;
+  volumes[0]!.metadata.annotations = { [RESTORE_SOURCE]: "ns/original" };
+  options = { ...options, informer: { list: () => [...volumes, original] } };
+  content = "echo new >target-of-a-link";
+  await run(ALL);
+  expect(sh("grep -r . root/pv")).toBe("root/pv/app.conf:new");
 });
 
 it.each<[string, string, Partial<Replacement>, (() => unknown)?]>([

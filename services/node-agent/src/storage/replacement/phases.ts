@@ -8,7 +8,9 @@ import type { Informer } from "@trireme/controller";
 import {
   IMPORT_STAGING,
   type PhaseResult,
+  RESTORE_SOURCE,
   type Replacement,
+  claimKeyOf,
   hasHadData,
   isDriverVolume,
   isPinnedElsewhere,
@@ -258,7 +260,22 @@ export class Phase {
     const target = await this.download(member, draft && (await find(folder)) ? { base: { id: draft, folder } } : {});
     const [entry, ...others] = await readdir(target);
     if (entry === undefined || others.length > 0) throw invalid(`snapshot "${id}" is not a volume backup`);
-    await accept(workspace, join(target, entry));
+    await accept(workspace, await this.inShapeOf(member, join(target, entry)));
+  }
+
+  /** A volume that is granted the backups of a single file gets a folder with that file, as for a copy of a project. */
+  private async inShapeOf({ volume, workspace }: Member, data: string): Promise<string> {
+    const grant = volume.metadata.annotations?.[RESTORE_SOURCE];
+    const original = this.options.informer
+      .list()
+      .find((one) => one.status?.phase === "Bound" && claimKeyOf(one) === grant);
+    const path = original?.spec.hostPath?.path;
+    if (volume.spec.hostPath !== undefined || path === undefined || !(await find(data))?.isFile()) return data;
+    const folder = join(await scratchIn(workspace), "data");
+    await makeLocalPath(folder);
+    // The name in the snapshot differs if the path is a link.
+    await rename(data, join(folder, basename(path)));
+    return folder;
   }
 
   /** Restores the volume's snapshot into a new folder, and returns that. */
