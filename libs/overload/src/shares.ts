@@ -7,6 +7,8 @@ export interface ShareBounds {
   readonly perGroup?: number;
   /** Maximum number of waiting jobs per group. Omit it only if the caller bounds them. */
   readonly waiting?: number;
+  /** Returns the group in which a name counts, such as the project of a namespace. Default: the name. */
+  readonly groupOf?: ((name: string) => string) | undefined;
 }
 
 /**
@@ -14,12 +16,14 @@ export interface ShareBounds {
  * groups are served round-robin, and the jobs of a group in order.
  */
 export class Shares {
-  private readonly bounds: Required<ShareBounds>;
+  private readonly bounds: Required<Omit<ShareBounds, "groupOf">>;
+  private readonly groupOf: (name: string) => string;
   private readonly held = new Map<string, number>();
   private readonly waiting = new FairSet<() => void>({ members: Infinity });
   private total = 0;
 
-  constructor({ total, perGroup = total, waiting = Infinity }: ShareBounds) {
+  constructor({ total, perGroup = total, waiting = Infinity, groupOf = (name) => name }: ShareBounds) {
+    this.groupOf = groupOf;
     this.bounds = { total, perGroup, waiting };
   }
 
@@ -29,7 +33,11 @@ export class Shares {
   }
 
   /** Acquires slots without waiting. Returns an idempotent release function, or undefined at a bound. */
-  tryAcquire(group: string, amount = 1): (() => void) | undefined {
+  tryAcquire(name: string, amount = 1): (() => void) | undefined {
+    return this.acquire(this.groupOf(name), amount);
+  }
+
+  private acquire(group: string, amount = 1): (() => void) | undefined {
     if (!this.hasRoom(group, amount)) return undefined;
     this.count(group, amount);
     let isReleased = false;
@@ -42,9 +50,10 @@ export class Shares {
   }
 
   /** Runs a job in a slot. Throws TooManyRequests if the group's queue is full. `signal` ends only the wait. */
-  async run<T>(group: string, job: () => Promise<T>, signal?: AbortSignal): Promise<T> {
+  async run<T>(name: string, job: () => Promise<T>, signal?: AbortSignal): Promise<T> {
     signal?.throwIfAborted();
-    const release = this.tryAcquire(group) ?? (await this.wait(group, signal));
+    const group = this.groupOf(name);
+    const release = this.acquire(group) ?? (await this.wait(group, signal));
     try {
       return await job();
     } finally {
@@ -60,7 +69,7 @@ export class Shares {
     return new Promise((resolve, reject) => {
       const start = (): void => {
         signal?.removeEventListener("abort", abort);
-        resolve(this.tryAcquire(group)!);
+        resolve(this.acquire(group)!);
       };
       const abort = (): void => {
         this.waiting.delete(start);

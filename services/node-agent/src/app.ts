@@ -6,7 +6,7 @@ import type { Pod } from "@trireme/api";
 import { errorFrom, systemClock as clock } from "@trireme/base";
 import { delegatedAuthorizer } from "@trireme/client";
 import { type Cri, createCri } from "@trireme/cri";
-import { hasBackups } from "@trireme/extensions";
+import { hasBackups, projectOfNamespace } from "@trireme/extensions";
 import { findKubeletDir, findVarLog, mountLogs } from "@trireme/machine";
 import { RetentionClock } from "@trireme/system";
 import { type Logger, MetricsServer, type Registry, createRegistry } from "@trireme/telemetry";
@@ -139,6 +139,7 @@ export class Agent {
       varLog: this.varLog,
       cutoff: this.retention.cutoff,
       permit,
+      projectOf: this.projectOf,
       discardVolumes: (isEnough) => this.discardVolumes(isEnough),
       plugins: this.volumeManager.plugins,
       config,
@@ -171,6 +172,9 @@ export class Agent {
     this.metricsServer = this.createMetricsServer(registry, proxyRegistry);
   }
 
+  private readonly projectOf = (name: string): string =>
+    projectOfNamespace(name, this.cluster.informers.namespaces.get("", name));
+
   /** Records a Warning event on the Node. */
   private readonly warn = (reason: string, message: string): void => {
     const node = this.cluster.informers.nodes.get("", this.config.name);
@@ -188,7 +192,7 @@ export class Agent {
     this.run(this.repositories.held);
     await metricsServer.listen(config.httpsPort, address);
     await mountLogs(dir, this.varLog).catch((err: unknown) => log.warn("failed to mount container logs", { err }));
-    const { policies, ports, warn } = this;
+    const { policies, ports, projectOf, warn } = this;
     const kernel = new NodeKernel({ dir, warn, clock, log });
     this.run(new PacketFilter({ dir, address, informers, policies, ports, network, index, warn, clock, log }));
     await this.run(kernel);
@@ -223,7 +227,7 @@ export class Agent {
     this.run(this.replacer);
     this.run(network).catch((err: unknown) => log.error("failed to start network", { err }));
     this.run(policies);
-    void this.run(new ConntrackShares({ pods: () => policies.localPods(), warn, clock, log }));
+    void this.run(new ConntrackShares({ pods: () => policies.localPods(), projectOf, warn, clock, log }));
     const lostNodes = new LostNodes({ node: name, nodes: informers.nodes, cri, warn, clock, log });
     this.run(lostNodes).catch((err: unknown) => log.error("failed to reset connections of earlier pods", { err }));
     // The rules of running pods may have been removed while no agent ran.
@@ -232,7 +236,7 @@ export class Agent {
     this.run(kubelet).catch((err: unknown) => log.error("failed to start kubelet", { err }));
     const logs = new PodLogs({ host, index, pods: informers.pods, clock });
     const streams = new PodStreams(cri, index, { cri, pods, podsRoot: join(dir, "volumes"), log });
-    await this.run(new GrpcServer({ address, port, tls, logs, streams, pods: index, log }));
+    await this.run(new GrpcServer({ address, port, tls, logs, streams, pods: index, projectOf, log }));
     const health = new HealthReader(cri, () => kubelet.health, clock);
     const { nodes } = informers;
     void this.run(
@@ -293,6 +297,7 @@ export class Agent {
       return bavail * bsize - bytes >= (await diskThresholds(path, kubelet.settings.current)).bytes;
     };
     return new Replacer({
+      projectOf: this.projectOf,
       drivers,
       client: cluster.client,
       informer: cluster.informers.volumes,

@@ -88,6 +88,8 @@ export interface KubeletApi {
 }
 
 export interface KubeletOptions {
+  /** Returns the project in whose shares a namespace counts. */
+  readonly projectOf?: (namespace: string) => string;
   readonly config: Pick<
     AgentConfig,
     "name" | "address" | "dir" | "criSocket" | "cgroupParent" | "clusterDnsDomain" | "parallelStarts" | "shutdownFile"
@@ -326,7 +328,7 @@ export class Kubelet {
     const { cgroups, host, index, live, settings } = this;
     const perGroup = config.parallelStarts || Math.min(MAX_STARTS, STARTS_PER_CPU * availableParallelism());
     // The spare slot serves other namespaces while the runtime calls of one hang.
-    const parallel = { perGroup, total: perGroup + 1 };
+    const parallel = { perGroup, total: perGroup + 1, groupOf: this.options.projectOf };
     const volumes = new PodVolumes({ host, volumes: this.volumes, live, archive: this.archive });
     const hooks = new LifecycleHooks({ cri, index, events, clock, log });
     const links = new ServiceLinks(api.services, this.volumes);

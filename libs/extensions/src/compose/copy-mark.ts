@@ -1,7 +1,7 @@
 /** A copy is the namespace that the controller creates for a ProjectClone. */
 import { COPY_CONFIRMED, COPY_MARK, type KubeObject, type ProjectClone, parseTime } from "@trireme/api";
 
-/** The NetworkPolicy that limits the outgoing connections of a copy. */
+/** The NetworkPolicy that limits the outgoing connections of a copy, and the incoming ones of a verification. */
 export const ISOLATION_POLICY = "tri.isolation";
 /** The ClusterRoles whose bindings in a project also apply to its copies. */
 export const COPIED_ROLES: readonly string[] = ["admin", "edit", "view"];
@@ -23,6 +23,16 @@ export function copyMarkFor({ metadata: { name, namespace = "", uid = "" }, spec
 export function copyMarkOf(object: KubeObject | undefined): CopyMark | undefined {
   const text = object?.metadata.annotations?.[COPY_MARK];
   return text === undefined ? undefined : (JSON.parse(text) as CopyMark);
+}
+
+/** Returns the project in whose quota and shares a namespace counts. `namespace` is its object, if that is known. */
+export function projectOfNamespace(name: string, namespace: KubeObject | undefined): string {
+  return copyMarkOf(namespace)?.source ?? name;
+}
+
+/** Returns the names of the namespaces that count for a project: its own, and those of its copies. */
+export function namespacesOfProject(project: string, all: readonly KubeObject[]): string[] {
+  return [project, ...all.flatMap((one) => (copyMarkOf(one)?.source === project ? one.metadata.name : []))];
 }
 
 /** Returns why an administrator must not write to a copy: a tenant may have taken the name of its next project. */

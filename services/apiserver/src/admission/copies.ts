@@ -50,6 +50,9 @@ const CONTROLLER = controllerUser("clone-controller");
 /** Besides those of its copies, a project may have this many ProjectClones: verifications and refused ones. */
 const SPARE_CLONES = 10;
 
+/** The name of a ServiceAccount, or of the group of those in a namespace. */
+const ACCOUNTS = /^system:serviceaccounts?:([^:]+)/;
+
 const isClone = ({ group, resource }: Resource): boolean =>
   group === PROJECTCLONES.group && resource === PROJECTCLONES.resource;
 const isIsolation = ({ kind }: Resource, { metadata }: KubeObject): boolean =>
@@ -59,7 +62,7 @@ const mayCreateNamespaces = (authorizer: Authorizer, { user }: AdmissionRequest)
   authorizer.authorize(user, { verb: "create", group: "", resource: "namespaces" }).allowed;
 
 /** Only a copy becomes a precondition of the write. Whether a namespace is one never changes. */
-function copyNamed(cluster: ClusterReads, name = ""): KubeObject | undefined {
+export function copyNamed(cluster: ClusterReads, name = ""): KubeObject | undefined {
   const cached = cluster.peek(NAMESPACES as Resource, undefined, name);
   const namespace = cached && !copyMarkOf(cached) ? undefined : cluster.get(NAMESPACES as Resource, undefined, name);
   return copyMarkOf(namespace) && namespace;
@@ -106,26 +109,45 @@ function hasRemains(cluster: ClusterReads, name: string): boolean {
   return volumes.some((one) => one.spec.claimRef?.namespace === name && !copyMarkOf(one));
 }
 
-/** Keeps an administrator from deploying a project, or its passwords, into a copy that it does not know of. */
+const problemOf = (cluster: ClusterReads, mark: CopyMark) =>
+  unconfirmedCopy(mark, cluster.get(PROJECTCLONES as Resource, mark.source, mark.name));
+
+/** Keeps an administrator from giving a project, passwords or rights to a copy that it does not know of. */
 export function unconfirmedCopies(authorizer: Authorizer): AdmissionPlugin {
   // The components of the cluster bring nothing of their own.
   const isComponent = (name: string): boolean => name === CONTROLLER || /^system:(?!serviceaccount:)/.test(name);
-  const problemOf = (cluster: ClusterReads, mark: CopyMark) =>
-    unconfirmedCopy(mark, cluster.get(PROJECTCLONES as Resource, mark.source, mark.name));
   return {
     name: "UnconfirmedCopies",
-    appliesTo: ({ resource, subresource, user }) =>
-      resource.namespaced && subresource === undefined && !isComponent(user.name),
+    appliesTo: ({ subresource, user }) => subresource === undefined && !isComponent(user.name),
     validate(request) {
       const { cluster, object, old, resource } = request;
-      const mark = copyMarkOf(copyNamed(cluster, object.metadata.namespace));
-      const problem = mark && mayCreateNamespaces(authorizer, request) && problemOf(cluster, mark);
       // The removal of a copy may need that of a finalizer.
-      if (!problem || (old?.metadata.deletionTimestamp && deepEqual({ ...object, metadata: old.metadata }, old)))
-        return [];
-      throw forbidden(resource, object.metadata.name, `${problem.message}; ${problem.fix}`);
+      if (old?.metadata.deletionTimestamp && deepEqual({ ...object, metadata: old.metadata }, old)) return [];
+      const own = isCore(resource, "namespaces") ? old?.metadata.name : object.metadata.namespace;
+      const before = namespacesNamedBy(resource, old);
+      const added = [...namespacesNamedBy(resource, object)].filter(
+        (name) => !before.has(name) && cluster.peek(NAMESPACES as Resource, undefined, name),
+      );
+      for (const name of own === undefined ? added : [own, ...added]) {
+        const mark = copyMarkOf(copyNamed(cluster, name));
+        const problem = mark && mayCreateNamespaces(authorizer, request) && problemOf(cluster, mark);
+        if (problem) throw forbidden(resource, object.metadata.name, `${problem.message}; ${problem.fix}`);
+      }
+      return [];
     },
   };
+}
+
+/** Returns the namespaces to which an object gives rights or requests, as bindings, webhooks and APIServices do. */
+function namespacesNamedBy({ kind, namespaced }: Resource, object: KubeObject | undefined): Set<string> {
+  const names = new Set<string>();
+  if (namespaced && kind !== "RoleBinding") return names;
+  JSON.stringify({ ...object, metadata: undefined }, (key, value: unknown) => {
+    const name = typeof value === "string" && (key === "namespace" ? value : ACCOUNTS.exec(value)?.[1]);
+    if (name) names.add(name);
+    return value;
+  });
+  return names;
 }
 
 /** Whether a namespace of this name would have rights, although it may not exist yet. */
@@ -134,9 +156,7 @@ function hasPrivileges(cluster: ClusterReads, name: string): boolean {
   const bindings = [CLUSTERROLEBINDINGS, ROLEBINDINGS].flatMap((kind) => [...cluster.list(kind as Resource)]);
   return (bindings as RoleBinding[]).some(({ metadata, subjects = [] }) =>
     subjects.some(
-      (one) =>
-        metadata.namespace !== name &&
-        (one.namespace === name || /^system:serviceaccounts?:([^:]+)/.exec(one.name)?.[1] === name),
+      (one) => metadata.namespace !== name && (one.namespace === name || ACCOUNTS.exec(one.name)?.[1] === name),
     ),
   );
 }
@@ -160,6 +180,10 @@ export const copyMarks: AdmissionPlugin = {
     const { cluster, object, old, resource, user } = request;
     const { annotations = {}, name } = object.metadata;
     if (annotations[COPY_MARK] !== trueMark(request)) throw forbidden(resource, name, `${COPY_MARK} is read-only`);
+    // A binding may have been created while the request for the copy was waiting.
+    const mark = isCore(resource, "namespaces") && old === undefined ? copyMarkOf(object) : undefined;
+    if (mark && problemOf(cluster, mark) && hasPrivileges(cluster, name))
+      throw forbidden(resource, name, `the name "${name}" is reserved`);
     const isFolder = (one: KubeObject | undefined): boolean =>
       !!copyMarkOf(one) && isReadOnlyFolder(one as PersistentVolume);
     if (isCore(resource, "persistentvolumes") && isFolder(old) && !isFolder(object))

@@ -1,9 +1,10 @@
-import { EVENTS, NODES, RESOURCEQUOTAS, type Resource } from "@trireme/api";
+import { EVENTS, NAMESPACES, NODES, RESOURCEQUOTAS, type Resource } from "@trireme/api";
+import { projectOfNamespace } from "@trireme/extensions";
 import type { Location, ObjectStore } from "./object-store.ts";
 import type { WriteContext } from "./write-context.ts";
 
 /**
- * Serializes the creates that compete for one key: those in a namespace with a ResourceQuota, and those of Nodes, which
+ * Serializes the creates that compete for one key: those in a project with a ResourceQuota, and those of Nodes, which
  * all pick the first free pod CIDR. Otherwise n concurrent creates would need n²/2 transactions. Does not serialize
  * across servers. A create leaves the queue while it waits for a webhook.
  */
@@ -49,7 +50,9 @@ export class CreateQueue {
     if (resource === NODES) return "nodes";
     // Quotas do not count Events, as in Kubernetes.
     if (namespace === undefined || resource === EVENTS) return undefined;
-    for (const _ of this.objects.cachedIn(RESOURCEQUOTAS as Resource, namespace)) return `quota/${namespace}`;
+    const cached = this.objects.cached({ resource: NAMESPACES as Resource, namespace: undefined, name: namespace });
+    const project = projectOfNamespace(namespace, cached?.object);
+    for (const _ of this.objects.cachedIn(RESOURCEQUOTAS as Resource, project)) return `quota/${project}`;
     return undefined;
   }
 }

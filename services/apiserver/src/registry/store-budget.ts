@@ -1,5 +1,5 @@
 import { EVENTS, LEASES, NAMESPACES, type Resource, isQuantity, parseQuantity } from "@trireme/api";
-import { QUOTA_PERCENT, STORE_BUDGET, grantsOf } from "@trireme/extensions";
+import { QUOTA_PERCENT, STORE_BUDGET, grantsOf, namespacesOfProject, projectOfNamespace } from "@trireme/extensions";
 import { resourceId } from "../storage/keys.ts";
 import type { WatchCache } from "../storage/watch-cache.ts";
 
@@ -31,7 +31,7 @@ export function quotaPercentOf(
   return isSmall || id === resourceId(LEASES) ? undefined : QUOTA_PERCENT.components;
 }
 
-/** Limits the bytes that a tenant's namespace has in the store. Writes in flight at other servers are not counted. */
+/** Limits the bytes of a tenant's project and its copies. Writes in flight at other servers are not counted. */
 export class StoreBudget {
   private readonly cache: WatchCache;
   private readonly inFlight = new Map<string, number>();
@@ -41,14 +41,23 @@ export class StoreBudget {
   }
 
   /** Returns why a write may not add `bytes` to a namespace, or undefined. */
-  problemOf(namespace: string, kind: WriteKind, bytes: number): { message: string; fix: string } | undefined {
+  problemOf(name: string, kind: WriteKind, bytes: number): { message: string; fix: string } | undefined {
     const isSmall = kind !== "create" && bytes <= SMALL_BYTES;
     if (bytes === 0 || kind === "delete" || (kind === "status" && isSmall)) return undefined;
-    const object = this.cache.of(NAMESPACES).get(namespace)?.object;
+    const namespaces = this.cache.of(NAMESPACES);
+    const namespace = projectOfNamespace(name, namespaces.get(name)?.object);
+    const object = namespaces.get(namespace)?.object;
     if (grantsOf(object) === undefined) return undefined;
     const annotated = object?.metadata.annotations?.[STORE_BUDGET] ?? "";
     const budget = isQuantity(annotated) ? annotated : DEFAULT_BUDGET;
-    const needed = this.cache.usage.bytesIn(namespace) + (this.inFlight.get(namespace) ?? 0) + bytes;
+    const names = namespacesOfProject(
+      namespace,
+      Array.from(namespaces.range(""), (one) => one.object),
+    );
+    const needed = names.reduce(
+      (sum, one) => sum + this.cache.usage.bytesIn(one) + (this.inFlight.get(one) ?? 0),
+      bytes,
+    );
     if (needed <= parseQuantity(budget).value * (isSmall ? HEADROOM : 1)) return undefined;
     const mebibytes = Math.ceil(needed / 2 ** 20);
     const raise = `kubectl annotate --overwrite namespace ${namespace} ${STORE_BUDGET}=${2 * mebibytes}Mi`;

@@ -9,6 +9,8 @@ export interface User {
   readonly uid?: string;
   /** Additional attributes from authentication, such as the pod that a token is bound to. */
   readonly extra?: Readonly<Record<string, readonly string[]>>;
+  /** Set for a ServiceAccount of a copy: the project in whose shares its requests count. */
+  readonly project?: string;
 }
 
 /** A credential that has requested a token, as far as revocations refer to it. See `Credential` for the fields. */
@@ -62,12 +64,12 @@ export function isComponent({ name }: User): boolean {
 }
 
 /**
- * Classifies a user for the limits per user. All ServiceAccounts of a namespace share one key, since a user with write
- * access to the namespace can create any number of them. Users of projects have one each.
+ * Classifies a user for the limits per user. All ServiceAccounts of a namespace and its copies share one key, since a
+ * user with write access can create any number of them. Users of projects have one each.
  */
 export function flowOf(user: User): Flow {
   const { name } = user;
-  const namespace = accountNamespace(name);
+  const namespace = user.project ?? accountNamespace(name);
   const key = namespace === undefined || namespace === USERS_NAMESPACE ? name : `system:serviceaccounts:${namespace}`;
   return { key, level: levelOf(user), user: name, isAnonymous: user === ANONYMOUS };
 }

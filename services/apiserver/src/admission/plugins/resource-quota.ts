@@ -14,8 +14,10 @@ import {
   quotaSelects,
   quotaUsage,
 } from "@trireme/api";
+import { projectOfNamespace } from "@trireme/extensions";
 import type { AdmissionRequest } from "../../registry/admission.ts";
 import { forbidden } from "../../registry/errors.ts";
+import { copyNamed } from "../copies.ts";
 import { type AdmissionPlugin, isCore } from "../plugin.ts";
 
 /** The resources whose usage or scope an update can change. */
@@ -23,7 +25,8 @@ const CHANGE_ON_UPDATE = ["pods", "services", "persistentvolumeclaims"];
 
 /**
  * Charges the quotas of the namespace in the transaction that writes the object, so concurrent writes cannot exceed
- * them. The controller computes the initial usage and releases quota when objects are deleted.
+ * them. The controller computes the initial usage and releases quota when objects are deleted. A copy also charges the
+ * quotas of its project.
  */
 export const resourceQuota: AdmissionPlugin = {
   name: "ResourceQuota",
@@ -36,14 +39,14 @@ export const resourceQuota: AdmissionPlugin = {
       (old === undefined || CHANGE_ON_UPDATE.some((name) => isCore(resource, name)))),
   validate(request) {
     const { cluster, object } = request;
-    const { namespace } = object.metadata;
-    for (const cached of cluster.list(RESOURCEQUOTAS as Resource, namespace)) {
+    const own = object.metadata.namespace ?? "";
+    const namespaces = new Set([own, projectOfNamespace(own, copyNamed(cluster, own))]);
+    for (const cached of [...namespaces].flatMap((one) => [...cluster.list(RESOURCEQUOTAS as Resource, one)])) {
+      const { name, namespace } = cached.metadata;
       const requested = requestedUsage(request, cached as ResourceQuota);
       // Reading a quota adds a precondition, so skip those that the write does not affect.
       if (requested.size === 0) continue;
-      const quota = cluster.get(RESOURCEQUOTAS as Resource, namespace, cached.metadata.name) as
-        | ResourceQuota
-        | undefined;
+      const quota = cluster.get(RESOURCEQUOTAS as Resource, namespace, name) as ResourceQuota | undefined;
       const charged = quota === undefined ? undefined : charge(request, quota, requested);
       if (charged !== undefined) cluster.update(RESOURCEQUOTAS as Resource, charged);
     }

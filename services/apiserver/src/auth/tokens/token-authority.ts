@@ -1,7 +1,7 @@
 import { randomBytes, randomUUID } from "node:crypto";
-import { type KubeObject, NODES, PODS, type Resource, SECRETS, SERVICEACCOUNTS } from "@trireme/api";
+import { type KubeObject, NAMESPACES, NODES, PODS, type Resource, SECRETS, SERVICEACCOUNTS } from "@trireme/api";
 import type { Clock } from "@trireme/base";
-import { REQUESTERS, USERS_NAMESPACE } from "@trireme/extensions";
+import { REQUESTERS, USERS_NAMESPACE, copyMarkOf } from "@trireme/extensions";
 import { decodeJwt } from "jose";
 import type { ObjectStore } from "../../registry/object-store.ts";
 import type { ConsistentReads } from "../../storage/consistent-reads.ts";
@@ -111,7 +111,12 @@ export class TokenAuthority {
       (await this.missingReference(claims["kubernetes.io"], allowsStale)) ??
       (await this.revokedRequester(requestersIn(payload), allowsStale));
     if (ended !== undefined) return { user: undefined, reason: ended };
-    return { user: userOfClaims(claims), audiences: claims.aud.filter((one) => audiences.includes(one)) };
+    const at = { resource: NAMESPACES as Resource, namespace: undefined, name: claims["kubernetes.io"].namespace };
+    const project = copyMarkOf(this.objects.cached(at)?.object)?.source;
+    return {
+      user: { ...userOfClaims(claims), ...(project && { project }) },
+      audiences: claims.aud.filter((one) => audiences.includes(one)),
+    };
   }
 
   /** Describes a token that {@link authenticate} has accepted for `user`. */

@@ -1,6 +1,8 @@
 import {
   CONFIGMAPS,
+  COPY_MARK,
   type ConfigMap,
+  NAMESPACES,
   PODS,
   type Pod,
   RESOURCEQUOTAS,
@@ -74,4 +76,19 @@ it("releases the usage of deleted and finished pods", async () => {
   expect(enqueued).toEqual([KEY, KEY]);
   await controller.reconcile(KEY);
   expect(status()).toMatchObject({ used: { pods: "0", cpu: "0" } });
+});
+
+it("counts and releases the objects of the project's copies", async () => {
+  const { cluster, controller, enqueued, status } = setup();
+  const annotations = { [COPY_MARK]: JSON.stringify({ source: "default" }) };
+  cluster.put(NAMESPACES, { metadata: { name: "copy", annotations } });
+  for (const namespace of ["copy", "other"]) cluster.put(PODS, pod("a", {}, { namespace }));
+  cluster.deliver();
+  await controller.reconcile(KEY);
+  expect(status()).toMatchObject({ used: { pods: "2" } });
+  cluster.deliver();
+  enqueued.length = 0;
+  cluster.remove(PODS as Resource, "copy", "a");
+  cluster.deliver();
+  expect(enqueued).toEqual([KEY]);
 });

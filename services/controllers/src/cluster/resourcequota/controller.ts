@@ -1,5 +1,6 @@
 import { RESOURCEQUOTAS, type ResourceQuota, keyOf, splitKey } from "@trireme/api";
 import { ignoring } from "@trireme/base";
+import { namespacesOfProject, projectOfNamespace } from "@trireme/extensions";
 import type { Collected, CustomResources } from "../../shared/custom-resources.ts";
 import { canonical } from "../../shared/canonical.ts";
 import {
@@ -23,7 +24,7 @@ const RESYNC_MS = 30_000;
 
 /**
  * Calculates the initial usage of quotas and releases quota when objects are deleted. The apiserver charges for new
- * objects.
+ * objects. The objects of a copy count in the quotas of its project.
  */
 export class ResourceQuotaController implements ReconcilerSpec {
   readonly name = "resourcequota";
@@ -48,8 +49,13 @@ export class ResourceQuotaController implements ReconcilerSpec {
     // Wait until the caches have caught up with the quota's resourceVersion, so that they contain every charged object.
     // Any later charge makes the status update conflict.
     const revision = Number(quota.metadata.resourceVersion);
-    if (counted.some(({ informer }) => informer.revision < revision)) return { requeueAfterMs: STALE_CACHE_REQUEUE_MS };
-    const objects = counted.map(({ resource, informer }) => [resource, informer.list(namespace)] as const);
+    const { namespaces } = this.context.caches;
+    if ([namespaces, ...counted.map(({ informer }) => informer)].some((one) => one.revision < revision))
+      return { requeueAfterMs: STALE_CACHE_REQUEUE_MS };
+    const names = namespacesOfProject(namespace, namespaces.list());
+    const objects = counted.map(
+      ({ resource, informer }) => [resource, names.flatMap((one) => informer.list(one))] as const,
+    );
     const status = countUsage(quota, objects, this.context.clock.now());
     if (canonical(status) !== canonical(quota.status ?? {})) {
       const api = this.context.client.resource<ResourceQuota>(RESOURCEQUOTAS, namespace);
@@ -62,7 +68,7 @@ export class ResourceQuotaController implements ReconcilerSpec {
     const stops: (() => void)[] = [];
     const follow = ({ resource, informer }: Collected): (() => void) =>
       informer.onChange(({ type, object, old }) => {
-        const quotas = type === "added" ? [] : this.context.caches.quotas.list(object.metadata.namespace);
+        const quotas = type === "added" ? [] : this.quotasOf(object.metadata.namespace ?? "");
         if (quotas.length === 0) return;
         if (type === "modified" && !releasesQuota(resource, object, old!)) return;
         for (const quota of quotas) if (mayCount(quota, resource)) enqueue(keyOf(quota));
@@ -77,6 +83,11 @@ export class ResourceQuotaController implements ReconcilerSpec {
       this.custom.follow((added) => void stops.push(follow(added))),
       () => stops.forEach((stop) => stop()),
     );
+  }
+
+  private quotasOf(name: string): ResourceQuota[] {
+    const { namespaces, quotas } = this.context.caches;
+    return [...new Set([name, projectOfNamespace(name, namespaces.get("", name))])].flatMap((one) => quotas.list(one));
   }
 }
 

@@ -36,6 +36,8 @@ const MAX_CONNECTIONS = 2048;
 const KEEPALIVE = { "grpc.keepalive_time_ms": 30_000, "grpc.keepalive_timeout_ms": 10_000 };
 
 export interface GrpcServerOptions {
+  /** Returns the project in whose shares a namespace counts. */
+  readonly projectOf?: (namespace: string) => string;
   readonly address: string;
   readonly port: number;
   readonly tls: TlsFiles;
@@ -50,12 +52,13 @@ export class GrpcServer {
   private readonly options: GrpcServerOptions;
   private readonly server = new Server({ interceptors: [onlyApiservers], ...KEEPALIVE });
   private readonly listener: TlsListener;
-  private readonly tunnels = new Shares(MAX_TUNNELS);
+  private readonly tunnels: Shares;
   private connections = 0;
 
   constructor(options: GrpcServerOptions) {
     const { log, tls } = options;
     this.options = options;
+    this.tunnels = new Shares({ ...MAX_TUNNELS, groupOf: options.projectOf });
     this.server.addService(NodeServiceService, {
       logs: (call: ServerWritableStream<LogsRequest, LogsResponse>) => this.logs(call),
       tunnel: (call: TunnelCall) => this.tunnel(call),

@@ -26,6 +26,7 @@ describe("ImagePuller", () => {
     pushed = new Map();
     const record = (_: unknown, reason: string, message: string): void => void events.push(`${reason}: ${message}`);
     puller = new ImagePuller({
+      projectOf: (namespace) => namespace.replace(/-copy$/, ""),
       cri: {
         imageStatus: async (name) => {
           if (isRuntimeDown) throw new TriremeError("ServiceUnavailable", "no connection");
@@ -144,6 +145,12 @@ describe("ImagePuller", () => {
     for (const image of ["a:1", "b:1", "c:1", "d:1", "e:1"]) await pullIn("greedy", image);
     await pullIn("ns", "e:1");
     expect(calls).toEqual(["a:1", "b:1", "c:1", "e:1"]);
+  });
+
+  it("gives a project and its copies one share", async () => {
+    for (const image of ["a:1", "b:1", "c:1"]) await pullIn("greedy", image);
+    await pullIn("greedy-copy", "d:1");
+    expect(calls).toEqual(["a:1", "b:1", "c:1"]);
   });
 
   it("cancels a running or waiting pull with its last pod", async () => {

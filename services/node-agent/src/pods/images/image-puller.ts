@@ -54,6 +54,8 @@ const FAILURE_EVENTS: Readonly<Record<FailedImage["reason"], string>> = {
 };
 
 export interface ImagePullerOptions {
+  /** Returns the project in whose shares a namespace counts. */
+  readonly projectOf?: (namespace: string) => string;
   readonly cri: Pick<Cri, "imageStatus" | "listDownloads" | "pullImage">;
   readonly secrets: SecretReader;
   /** Returns the node's own credentials for an image. */
@@ -70,13 +72,14 @@ export interface ImagePullerOptions {
  */
 export class ImagePuller {
   private readonly options: ImagePullerOptions;
-  private readonly slots = new Shares(MAX_PULLS);
+  private readonly slots: Shares;
   private readonly pulls = new Map<string, SharedPull>();
   /** Images whose pull has started. */
   private readonly active = new Set<string>();
 
   constructor(options: ImagePullerOptions) {
     this.options = options;
+    this.slots = new Shares({ ...MAX_PULLS, groupOf: options.projectOf });
   }
 
   /**

@@ -30,6 +30,8 @@ const MAX_TRANSFERS = { total: 3, perGroup: 2 };
 const MAX_MESSAGE = 1000;
 
 export interface ReplacerOptions extends PhaseOptions {
+  /** Returns the project in whose shares a namespace counts. */
+  readonly projectOf?: (namespace: string) => string;
   readonly client: ApiClient;
   readonly informer: Pick<Informer<PersistentVolume>, "get" | "hasSynced" | "list" | "onChange">;
   /** Whether a backup of the volume is running. */
@@ -62,13 +64,14 @@ export function retryMsOf(phase: Replacement["phase"], error: TriremeError): num
 export class Replacer {
   private readonly options: ReplacerOptions;
   private readonly jobs = new Map<string, Job>();
-  private readonly transfers = new Shares(MAX_TRANSFERS);
+  private readonly transfers: Shares;
   private unsubscribe: (() => void) | undefined;
   private cancel: (() => void) | undefined;
   private stopped = false;
 
   constructor(options: ReplacerOptions) {
     this.options = options;
+    this.transfers = new Shares({ ...MAX_TRANSFERS, groupOf: options.projectOf });
   }
 
   start(): void {

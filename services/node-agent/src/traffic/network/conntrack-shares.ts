@@ -25,6 +25,8 @@ const LIST_TIMEOUT_MS = 20_000;
 const EXPIRY = "30s";
 
 export interface ConntrackSharesOptions {
+  /** Returns the project in whose shares a namespace counts. */
+  readonly projectOf?: (namespace: string) => string;
   /** Returns the pod that has, or last had, each address of this node. */
   readonly pods: () => ReadonlyMap<Ipv4, Pod>;
   /** The size of the table. Default: `nf_conntrack_max`. */
@@ -61,14 +63,15 @@ export class ConntrackShares {
 
   /** Returns whether the table has room. */
   private async check(): Promise<boolean> {
-    const { capacity = readSysctl("max"), log, pods, warn } = this.options;
+    const { capacity = readSysctl("max"), log, pods, projectOf = (name) => name, warn } = this.options;
     const reserve = capacity * RESERVE;
     // The capacity 0 means no limit.
     const hasRoom = capacity === 0 || capacity - readSysctl("count") >= reserve;
-    const counts = hasRoom ? [] : [...(await countEntries(pods()))].filter(([, count]) => count > reserve);
+    const ownerOf = ({ metadata }: Pod): string => projectOf(metadata.namespace!);
+    const counts = hasRoom ? [] : [...(await countEntries(pods(), ownerOf))].filter(([, count]) => count > reserve);
     const limited = counts.map(([namespace]) => namespace);
     if (limited.length + this.limited.length === 0) return hasRoom;
-    const addresses = [...pods()].flatMap(([ip, { metadata }]) => (limited.includes(metadata.namespace!) ? [ip] : []));
+    const addresses = [...pods()].flatMap(([ip, pod]) => (limited.includes(ownerOf(pod)) ? [ip] : []));
     await runTool("nft", ["-f", "-"], renderLimit(addresses));
     for (const [namespace, entries] of counts.filter(([one]) => !this.limited.includes(one))) {
       log.warn("connection table nearly full, dropping new connections", { namespace, entries, capacity });
@@ -92,12 +95,16 @@ function readSysctl(name: "max" | "count"): number {
   }
 }
 
-/** Counts by namespace the entries of the connections that pods have opened. The list is too long to keep. */
-async function countEntries(pods: ReadonlyMap<string, Pod>): Promise<Map<string, number>> {
+/** Counts by project the entries of the connections that pods have opened. The list is too long to keep. */
+async function countEntries(
+  pods: ReadonlyMap<string, Pod>,
+  ownerOf: (pod: Pod) => string,
+): Promise<Map<string, number>> {
   const counts = new Map<string, number>();
   const onLine = (line: string): void => {
     // The first source is that of the original direction.
-    const namespace = pods.get(/ src=(\S+)/.exec(line)?.[1] ?? "")?.metadata.namespace;
+    const pod = pods.get(/ src=(\S+)/.exec(line)?.[1] ?? "");
+    const namespace = pod && ownerOf(pod);
     if (namespace !== undefined) counts.set(namespace, (counts.get(namespace) ?? 0) + 1);
   };
   await runProgram(["conntrack", "-L", "-f", "ipv4"], { onLine, timeout: LIST_TIMEOUT_MS });
