@@ -309,6 +309,8 @@ export const BACKUP_FOLDER = annotation("backup.trireme.dev/folder", PV, ["user"
 export const BACKUP_NODE = annotation("backup.trireme.dev/node", PV, "controller", "name");
 /** Permits a restore of the volume from the snapshots of the claim `NAMESPACE/NAME`. Tenants cannot write it. */
 export const RESTORE_SOURCE = annotation("backup.trireme.dev/restore-source", PV, ["user", "controller"], "text");
+/** With `false`, the cluster does not verify the backups of the workload's project by itself. */
+export const BACKUP_VERIFY = annotation("backup.trireme.dev/verify", "workload", "client", "boolean");
 export const BACKUP_HOOKS = {
   /** The command that runs before a backup: a JSON array, or a shell command line. */
   pre: annotation("backup.trireme.dev/pre-command", "Pod", ["user", "client"], "text"),

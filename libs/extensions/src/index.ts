@@ -23,6 +23,7 @@ export * from "./notifications/destination.ts";
 export { proxyVariables } from "./settings/proxy-variables.ts";
 export * from "./volumes/used-bytes.ts";
 export * from "./volumes/writers.ts";
+export * from "./copies/adapt.ts";
 export * from "./copies/confine.ts";
 export * from "./copies/verification.ts";
 export * from "./compose/converted.ts";

@@ -1,13 +1,15 @@
-import type { ProjectClone } from "@trireme/api";
 import type { ErrorReason } from "@trireme/base";
 import { sh } from "@trireme/diagnosis";
 import {
   backupVerdict,
   claimKeyOf,
   clusterSettings,
+  finishedVerifications,
   hasBackups,
+  isConclusive,
   isSavedVolume,
   lastAttempts,
+  skipsVerification,
   stateNotice,
 } from "@trireme/extensions";
 import type { ClusterFacts, Context, Finding } from "./facts.ts";
@@ -87,28 +89,26 @@ export function repositoryFindings(context: Context, { backups = [], volumes }: 
   return findings;
 }
 
-/** Returns the problem of a namespace whose last finished verification has failed. */
-export function verificationFindings({ clones, namespace, raised }: Context): Finding[] {
+/** Returns the problem of a namespace whose backups are damaged, or else could not be verified. */
+export function verificationFindings({ clones, namespace, raised, workloads }: Context): Finding[] {
   const id = "backups/verification";
-  const verifications = clones.filter(({ spec }) => spec.verify);
-  const endOf = ({ status }: ProjectClone): string => status?.completionTime ?? "";
-  const last = verifications
-    .filter(({ status }) => status?.phase === "Verified" || status?.phase === "Failed")
-    .toSorted((a, b) => endOf(a).localeCompare(endOf(b)))
-    .at(-1);
+  const finished = finishedVerifications(clones);
   const before = raised.get(id);
   // A new verification may have replaced the failed one.
-  if (last === undefined) return before && verifications.length > 0 ? [{ ...before, delayMs: 0 }] : [];
-  if (last.status?.phase !== "Failed") return [];
+  if (finished.length === 0) return before && clones.some(({ spec }) => spec.verify) ? [{ ...before, delayMs: 0 }] : [];
+  const verdict = finished.find(isConclusive);
+  const isDamaged = verdict?.status?.phase === "Failed";
+  const { completionTime, message, phase } = (isDamaged ? verdict : finished[0]!).status!;
+  if (!isDamaged && (phase !== "Inconclusive" || workloads.some(skipsVerification))) return [];
   return [
     {
       id,
-      type: "BackupVerificationFailed",
-      severity: "Critical",
-      summary: `the backups of ${namespace} fail their verification`,
-      reason: quoted(last.status.message),
+      type: isDamaged ? "BackupVerificationFailed" : "BackupUnverified",
+      severity: isDamaged ? "Critical" : "Warning",
+      summary: `the backups of ${namespace} ${isDamaged ? "fail their verification" : "could not be verified"}`,
+      reason: quoted(message),
       fix: sh`tri backup verify -n ${namespace}`,
-      since: last.status.completionTime,
+      since: completionTime,
       delayMs: 0,
     },
   ];

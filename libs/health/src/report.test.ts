@@ -129,15 +129,20 @@ describe("backups", () => {
     expect(world.run(60, { backups: [...backups, attempt(3, { snapshot: "abc" })] }).report.alerts).toEqual([]);
   });
 
-  it("a failed verification lasts until a newer one succeeds", () => {
+  it("a failed verification lasts until a newer one succeeds, and an inconclusive one is a warning", () => {
     const clone = (phase: string, seconds: number): ProjectClone => {
       return { metadata: { name: phase }, spec: { verify: true }, status: { phase, completionTime: at(seconds) } };
     };
     const world = empty().run(0, { clones: [clone("Verified", -9), clone("Failed", 0)] });
-    expect(world.run(60, { clones: [clone("Restoring", 0)] }).report.alerts).toMatchObject([
+    expect(world.run(60, { clones: [{ ...clone("Restoring", 0), status: {} }] }).report.alerts).toMatchObject([
       { fix: "tri backup verify -n blog" },
     ]);
     expect(world.run(10, { clones: [clone("Failed", 0), clone("Verified", 60)] }).report.alerts).toEqual([]);
+
+    const unknown = clone("Inconclusive", 70);
+    const alerts = (facts: object) => empty().run(0, facts).report.alerts;
+    expect(alerts({ clones: [clone("Failed", 0), unknown] })).toMatchObject([{ severity: "Critical" }]);
+    expect(alerts({ clones: [clone("Verified", 0), unknown] })).toMatchObject([{ severity: "Warning" }]);
   });
 });
 

@@ -150,9 +150,11 @@ it("the plan of the file names the edits that it undoes", () => {
   const edited = withEdit(withEdit(file, variable("A", "b"), []), host("a.example.com"), []);
   expect(recordedChanges(plan(file, edited))).toEqual([
     "web: environment A changed",
+    "web: environment TRI_HOST added",
     "web: hosts none -> a.example.com",
   ]);
   expect(recordedChanges(plan(edited, file))).toEqual([
+    "web: environment TRI_HOST removed",
     "web: environment A changed, which undoes an edit in the web interface",
     "web: hosts a.example.com -> none, which undoes an edit in the web interface",
   ]);

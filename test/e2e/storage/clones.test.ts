@@ -69,7 +69,7 @@ services:
     image: trireme.local/hello:1
     stop_grace_period: 0s
     environment: { WORD: "\${WORD:?}" }
-    volumes: ["./data:/data", "./fixed:/fixed:ro"]
+    volumes: ["./data:/data", "./fixed:/fixed:ro", "./app.conf:/etc/app.conf"]
     x-trireme: { host: notes.localhost, port: 8080, https: false, backup: { check: cat /data/rows } }
     ${more}
   nightly: { image: "trireme.local/hello:1", command: "true", x-trireme: { schedule: "0 3 * * *" } }
@@ -81,6 +81,7 @@ services:
   beforeAll(async () => {
     for (const name of ["data", "fixed", "preview"]) mkdirSync(join(work, name));
     write("fixed/text", "fixed\n");
+    write("app.conf", "setting\n");
     write("data/rows", "first\n");
     await ok(["secret", "set", "WORD", "-p", "notes"], { input: "secret" });
     await ok(["apply", "-f", write("compose.yaml", file())]);
@@ -109,6 +110,7 @@ services:
       "secret\nfirst\nsecond\n",
     );
     expect(readFileSync(join(work, "data/rows"), "utf8")).toBe("first\n");
+    expect(await sh("notes-pr-1", "cat /etc/app.conf; echo $TRI_HOST")).toBe("setting\nnotes-pr-1.notes.localhost\n");
     expect((await getJson("cronjob", "nightly", "-n", "notes-pr-1")).spec.suspend).toBe(true);
     await ok(["clone", "notes", "notes-pr-1", "-f", changed, ...tenant]);
     expect(await sh("notes-pr-1", "cat /data/rows")).toBe("first\nsecond\n");
@@ -121,8 +123,9 @@ services:
     await ok(apply);
     await sh("notes-pr-1", "echo third >>/data/rows; ! touch /fixed/other");
     expect(readFileSync(join(work, "data/rows"), "utf8")).toBe("first\n");
-    const open = write("open.yaml", file("network_mode: host"));
-    expect(await failure(["apply", "-p", "notes-pr-1", "-f", open])).toContain("hostNetwork");
+    const open = write("open.yaml", file("cap_add: [SYS_NICE]"));
+    const { stderr, stdout } = await exits(0, ["apply", "-p", "notes-pr-1", "-f", open]);
+    expect(stdout + stderr).toContain("service app runs without the capability SYS_NICE");
     await ok(["down", "-p", "notes-pr-1", ...tenant]);
     await gone("notes-pr-1");
     expect(readFileSync(join(work, "fixed/text"), "utf8")).toBe("fixed\n");
@@ -200,7 +203,7 @@ services:
     await gone("journal-verify");
   }, 240_000);
 
-  it("fails it if the database does not start", async () => {
+  it("does not pass it if the database does not start", async () => {
     await backUpWithout("/var/lib/postgresql/data/cluster/pg_hba.conf");
     expect(await failure(["backup", "verify", NS])).toMatch(/postgres did not start[^]*pg_hba\.conf/);
   }, 300_000);

@@ -204,8 +204,9 @@ export const TRIREME_DESCRIPTIONS: Readonly<Record<string, string>> = {
   "ProjectCloneSpec.verify": "If true, the copy is checked and then removed.",
   ProjectCloneStatus: "Progress of the copy. Written by the controller.",
   "ProjectCloneStatus.phase":
-    "Pending, Restoring, Starting, Ready, Verified, Failed, or Refused if nothing was created.",
+    "Pending, Restoring, Starting, Ready, Verified, Failed, or Refused if nothing was created. A verification is Failed only if the backups are damaged, and otherwise Inconclusive.",
   "ProjectCloneStatus.message": "Details of the phase.",
+  "ProjectCloneStatus.notes": "How the copy differs from its project: dropped privileges, and data of other instants.",
   "ProjectCloneStatus.fix": "What to do about a refusal or a failure.",
   "ProjectCloneStatus.conditions": "Restored is true once the copy has its data, and Ready once it is healthy.",
   "ProjectCloneStatus.revision": "The revision of the project that is copied.",
@@ -213,9 +214,10 @@ export const TRIREME_DESCRIPTIONS: Readonly<Record<string, string>> = {
   "ProjectCloneStatus.namespaceUID": "The uid of the copy's namespace.",
   ProjectCloneVolume: "A volume of a copy.",
   "ProjectCloneVolume.name": "Name of the claim, in the project and in the copy.",
-  "ProjectCloneVolume.snapshot": "The backup that fills it. Absent for a read-only folder, which the copy shares.",
+  "ProjectCloneVolume.snapshot":
+    "The backup that fills it. Absent for a shared read-only folder, and for a volume that starts empty.",
   "ProjectCloneVolume.time": "The instant of that backup.",
-  "ProjectCloneVolume.node": "The node that has the volume.",
+  "ProjectCloneVolume.node": "The node that has the volume. Absent for a shared folder.",
   "ProjectCloneStatus.startTime": "When the restore began.",
   "ProjectCloneStatus.completionTime": "When the copy became healthy, or failed.",
 };

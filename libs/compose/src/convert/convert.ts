@@ -1,3 +1,4 @@
+import { BACKUP_VERIFY, podSpecOf } from "@trireme/api";
 import type { Conversion, ConvertOptions, PublishedPort, WorkloadKind } from "../conversion.ts";
 import type { Project } from "../load/load.ts";
 import { serviceName } from "../names.ts";
@@ -13,7 +14,7 @@ import { reportDifferences } from "./differences.ts";
 import { convertEnvironment } from "./environment.ts";
 import { convertKernelSettings } from "./host.ts";
 import { buildOf, convertImage, imageOf } from "./images.ts";
-import { addIngresses } from "./ingress.ts";
+import { addIngresses, setHostVariables } from "./ingress.ts";
 import { checkFixedAddresses } from "./networks.ts";
 import { convertPlacement } from "./placement.ts";
 import { addPolicy } from "./policies.ts";
@@ -65,6 +66,10 @@ export function convert(whole: Project, options: ConvertOptions): Conversion {
   if (!context.isPortable) reportDifferences(context);
 
   const objects = withStoredSecrets(project, context.objects(), options.checksumKey);
+  setHostVariables(objects);
+  if (project.root.given("x-trireme.backup.verify")?.boolean() === false)
+    for (const { metadata } of objects.filter(podSpecOf))
+      metadata.annotations = { ...metadata.annotations, [BACKUP_VERIFY]: "false" };
   const large = context.isPortable ? objects.filter(needsServerSideApply) : [];
   return {
     name: project.name,

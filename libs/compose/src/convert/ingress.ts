@@ -1,5 +1,5 @@
-import { toBase64 } from "@trireme/api";
-import { HTPASSWD_KEY, NGINX_PREFIX, PROXY_PREFIX } from "@trireme/extensions";
+import { type Ingress, type KubeObject, podSpecOf, toBase64 } from "@trireme/api";
+import { HOST_VARIABLE, HTPASSWD_KEY, NGINX_PREFIX, PROXY_PREFIX } from "@trireme/extensions";
 import { checksum, sortedByKey } from "../names.ts";
 import type { Context, Service } from "./context.ts";
 import { containerPorts } from "./ports.ts";
@@ -171,4 +171,23 @@ export function tlsOf(service: string, hosts: readonly string[], others: readonl
     { hosts: others },
   ].filter((one) => one.hosts.length > 0);
   return tls.length > 0 ? tls : undefined;
+}
+
+export const ingressesOf = (objects: readonly KubeObject[]) =>
+  objects.filter(({ kind }) => kind === "Ingress") as Ingress[];
+
+export const pathsOf = ({ spec }: Ingress) =>
+  (spec?.rules ?? []).flatMap(({ host, http }) =>
+    (http?.paths ?? []).map(({ backend }) => ({ host, ...backend.service })),
+  );
+
+/** Sets {@link HOST_VARIABLE} in the containers to which a host name leads, and removes it from the others. */
+export function setHostVariables(objects: readonly KubeObject[]): void {
+  const paths = ingressesOf(objects).flatMap(pathsOf);
+  for (const container of objects.flatMap((one) => podSpecOf(one)?.containers ?? [])) {
+    const value = paths.find(({ host, name }) => name === container.name && host && !host.startsWith("*"))?.host;
+    const others = (container.env ?? []).filter(({ name }) => name !== HOST_VARIABLE);
+    container.env = value === undefined ? others : [{ name: HOST_VARIABLE, value }, ...others];
+    if (container.env.length === 0) delete container.env;
+  }
 }

@@ -12,9 +12,9 @@ import {
   podTemplateOf,
 } from "@trireme/api";
 import { TriremeError, parseJson } from "@trireme/base";
-import { CONFIG_CHECKSUM, EDITED, RESTARTS_WITH, VERSION_OF } from "@trireme/extensions";
+import { CONFIG_CHECKSUM, EDITED, HOST_VARIABLE, RESTARTS_WITH, VERSION_OF } from "@trireme/extensions";
 import { environmentSecret, variableOf } from "../convert/environment.ts";
-import { TLS_ACME, tlsOf } from "../convert/ingress.ts";
+import { TLS_ACME, ingressesOf, pathsOf, setHostVariables, tlsOf } from "../convert/ingress.ts";
 import { portName, tcp } from "../convert/ports.ts";
 import { HOST } from "../convert/proxies/route.ts";
 import { SECRET_VARIABLE, referencesOf, replaceMarkers, withSecretVersions } from "../convert/stored-secrets.ts";
@@ -52,12 +52,6 @@ export interface ServiceSettings {
   readonly edits: readonly string[];
 }
 
-const ingressesOf = (objects: readonly KubeObject[]) => objects.filter(({ kind }) => kind === "Ingress") as Ingress[];
-const pathsOf = ({ spec }: Ingress) =>
-  (spec?.rules ?? []).flatMap(({ host, http }) =>
-    (http?.paths ?? []).map(({ backend }) => ({ host, ...backend.service })),
-  );
-
 export function settingsOf(objects: readonly KubeObject[]): ServiceSettings[] {
   const paths = ingressesOf(objects).flatMap(pathsOf);
   const own = objects.flatMap((object) =>
@@ -79,7 +73,7 @@ export function settingsOf(objects: readonly KubeObject[]): ServiceSettings[] {
   );
 }
 
-const isHelper = ({ name }: EnvVar): boolean => name.startsWith(SECRET_VARIABLE);
+const isHelper = ({ name }: EnvVar): boolean => name.startsWith(SECRET_VARIABLE) || name === HOST_VARIABLE;
 
 function textOf({ value = "", valueFrom }: EnvVar, ownSecrets: readonly string[]): string | undefined {
   const { name = "", key } = valueFrom?.secretKeyRef ?? {};
@@ -112,6 +106,7 @@ export function withEdit(
     for (const one of references()) if (stemOf(one.name) === name && one.key === edit.name) one.set(name, one.key);
   } else if (edit.backend === undefined) removeHost(objects, edit.host);
   else addHost(objects, edit.host, edit.backend);
+  if (edit.type === "host") setHostVariables(objects);
   const stored = secrets.filter(({ name }) => edit.type !== "host" && !find(objects, "Secret", name));
   const edited = withSecretVersions(objects, stored, checksumKey);
   const unused = before.filter((name) => !references().some((one) => one.name === name));

@@ -281,6 +281,11 @@ export const PROJECT = object({
   version: honoured("has no effect, as in compose"),
   include: honoured("added to the project", listOf(INCLUDE)),
   models: ignored("it needs the Docker engine"),
-  "x-trireme": object({ backup: honoured("false excludes all volumes from backups") }),
+  "x-trireme": object({
+    backup: honoured("false excludes all volumes from backups, and `verify: false` from their verification", {
+      ...object({ verify: text }),
+      types: ["mapping", "scalar"],
+    }),
+  }),
   ...Object.fromEntries(Object.entries(SECTIONS).map(([key, shape]) => [key, mapOf(shape)])),
 });

@@ -1,5 +1,7 @@
 /** The form that objects have in a copy. Admission enforces it, and clients use it to show true plans. Pure. */
 import {
+  ADMITS_NODES,
+  ADMITS_PUBLISHED,
   type CronJob,
   type Ingress,
   type KubeObject,
@@ -50,9 +52,8 @@ export function confined(mark: CopyMark, kind: string | undefined, object: KubeO
   else if (kind === "PersistentVolumeClaim")
     confineClaim(mark, next as PersistentVolumeClaim, old as PersistentVolumeClaim | undefined);
   else if (kind === "CronJob" && !mark.allow.includes("schedules")) (next as CronJob).spec.suspend = true;
-  // Policies add up, so any other rule could open the copy.
-  else if (kind === "NetworkPolicy" && !mark.allow.includes("egress") && next.metadata.name !== ISOLATION_POLICY)
-    delete (next as NetworkPolicy).spec.egress;
+  else if (kind === "NetworkPolicy" && next.metadata.name !== ISOLATION_POLICY)
+    confinePolicy(mark, next as NetworkPolicy);
   return next;
 }
 
@@ -83,16 +84,26 @@ function confineService({ verify }: CopyMark, service: Service, old: Service | u
   }
 }
 
+/** Policies add up, so any rule besides those of the isolation could open the copy. */
+function confinePolicy({ allow, verify }: CopyMark, { metadata, spec }: NetworkPolicy): void {
+  if (!allow.includes("egress")) delete spec.egress;
+  if (!verify) return;
+  delete spec.ingress;
+  for (const key of [ADMITS_NODES, ADMITS_PUBLISHED]) delete metadata.annotations?.[key];
+}
+
 /** `blog.example.com` becomes `NAME.blog.example.com`, and a rule for all hosts one for `NAME.localhost`. */
-function confineIngress({ allow, name }: CopyMark, ingress: Ingress): void {
-  const prefixed = (host: string | undefined): string =>
-    (host || "localhost").replace(new RegExp(String.raw`^(\*\.)?(?:${name}\.)?`), `$1${name}.`);
+export function hostInCopy({ name }: CopyMark, host: string | undefined): string {
+  return (host || "localhost").replace(new RegExp(String.raw`^(\*\.)?(?:${name}\.)?`), `$1${name}.`);
+}
+
+function confineIngress(mark: CopyMark, ingress: Ingress): void {
   const { rules = [], tls = [] } = ingress.spec!;
-  for (const rule of rules) rule.host = prefixed(rule.host);
-  for (const one of tls) one.hosts &&= one.hosts.map(prefixed);
+  for (const rule of rules) rule.host = hostInCopy(mark, rule.host);
+  for (const one of tls) one.hosts &&= one.hosts.map((host) => hostInCopy(mark, host));
   delete ingress.spec!.defaultBackend;
   // An issuer counts these orders against the limits of the project's own domain.
-  if (!allow.includes("certificates")) for (const key of TLS_ACME) delete ingress.metadata.annotations?.[key];
+  if (!mark.allow.includes("certificates")) for (const key of TLS_ACME) delete ingress.metadata.annotations?.[key];
 }
 
 /** A claim gets a new folder of a node, unless it is that of a shared read-only folder. */

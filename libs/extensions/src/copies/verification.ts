@@ -1,5 +1,5 @@
 /** A verification of backups is a ProjectClone with `spec.verify`. */
-import { type ProjectClone, parseTime } from "@trireme/api";
+import { BACKUP_VERIFY, type KubeObject, type ProjectClone, parseTime } from "@trireme/api";
 
 const UNITS = [
   ["day", 86_400_000],
@@ -13,6 +13,14 @@ export function verificationOf(project: string, suffix: string): ProjectClone {
 
 export const isFinishedVerification = ({ spec, status }: ProjectClone): boolean =>
   spec.verify === true && status?.completionTime !== undefined;
+
+/** Whether a verification has shown that the backups are good, or that they are damaged. */
+export const isConclusive = ({ status }: ProjectClone): boolean =>
+  status?.phase === "Verified" || status?.phase === "Failed";
+
+/** Whether a workload's project has opted out of the periodic verification. */
+export const skipsVerification = ({ metadata }: KubeObject): boolean =>
+  metadata.annotations?.[BACKUP_VERIFY] === "false";
 
 const endOf = ({ status }: ProjectClone): number => parseTime(status?.completionTime ?? "") ?? 0;
 

@@ -1,6 +1,7 @@
 /** Goal: a copy stays isolated for every caller, and its author gains nothing. Method: requests to a pipeline. */
 import { type KubeObject, type Resource, resourceForKind } from "@trireme/api";
 import {
+  ADMITS_PUBLISHED,
   COPY_CONFIRMED,
   COPY_MARK,
   COPY_RESTORING,
@@ -8,11 +9,13 @@ import {
   HOST_IP,
   ISOLATION_POLICY,
   NETWORKS,
+  STORE_BUDGET,
   controllerUser,
   copyMarkFor,
 } from "@trireme/extensions";
 import { afterEach, beforeEach, expect, it } from "vitest";
 import { ADMIN, type Fixture, callerNamed, startPipeline } from "../../testing/fixture.ts";
+import { flowOf } from "../request/user.ts";
 
 // oxlint-disable-next-line typescript/no-explicit-any
 type Any = any;
@@ -21,6 +24,7 @@ const RBAC = "rbac.authorization.k8s.io";
 const VERSIONS: Record<string, string> = {
   StorageClass: "storage.k8s.io/v1",
   ClusterRoleBinding: `${RBAC}/v1`,
+  APIService: "apiregistration.k8s.io/v1",
   CronJob: "batch/v1",
   Ingress: "networking.k8s.io/v1",
   NetworkPolicy: "networking.k8s.io/v1",
@@ -56,10 +60,8 @@ const binding = (role: string, subject: object) => ({
 });
 
 /** Requests a copy of `blog`, creates its namespace as the controller does, and returns its mark. */
-async function startCopy(name: string, caller = ADMIN, metadata = {}): Promise<string> {
-  const text = JSON.stringify(
-    copyMarkFor(await create("ProjectClone", `blog/${name}`, { metadata, spec: {} }, caller)),
-  );
+async function startCopy(name: string, caller = ADMIN, metadata = {}, spec = {}): Promise<string> {
+  const text = JSON.stringify(copyMarkFor(await create("ProjectClone", `blog/${name}`, { metadata, spec }, caller)));
   await create("Namespace", name, { metadata: { annotations: { [COPY_MARK]: text } } }, CONTROLLER);
   return text;
 }
@@ -116,6 +118,68 @@ it("keeps what an administrator deploys out of a name that a tenant has taken, u
   await patch("ProjectClone", "blog/blog-admin", { spec: { ttlSeconds: 60 } });
   await patch("ProjectClone", "blog/blog-admin", { spec: { ttlSeconds: 90 } }, TENANT);
   await create("Secret", "blog-admin/db", password);
+});
+
+it("gives no rights, requests or labels to a name that a tenant has taken", async () => {
+  await startCopy("blog-ops", TENANT);
+  const account = { kind: "ServiceAccount", namespace: "blog-ops", name: "a" };
+  const group = { apiGroup: RBAC, kind: "Group", name: "system:serviceaccounts:blog-ops" };
+  const service = { namespace: "blog-ops", name: "a" };
+  const spec = { group: "a.example", version: "v1", groupPriorityMinimum: 1, versionPriority: 1, service };
+  for (const request of [
+    () => create("ClusterRoleBinding", "a", binding("admin", account)),
+    () => create("RoleBinding", "kube-system/a", binding("admin", group)),
+    () => create("APIService", "v1.a.example", { spec }),
+    () => patch("Namespace", "blog-ops", { metadata: { labels: { trusted: "true" } } }),
+  ])
+    await expect(request()).rejects.toThrow("tri clone blog blog-ops");
+  await create("ClusterRoleBinding", "a", binding("admin", { ...account, namespace: "copy" }));
+});
+
+it("creates no copy whose name has got rights since its request", async () => {
+  const text = JSON.stringify(copyMarkFor(await create("ProjectClone", "blog/blog-ops", { spec: {} }, TENANT)));
+  await create(
+    "ClusterRoleBinding",
+    "a",
+    binding("admin", { kind: "ServiceAccount", namespace: "blog-ops", name: "a" }),
+  );
+  const namespace = { metadata: { annotations: { [COPY_MARK]: text } } };
+  await expect(create("Namespace", "blog-ops", namespace, CONTROLLER)).rejects.toThrow("is reserved");
+});
+
+it("charges the quota and the store budget of the project", async () => {
+  const hard = { pods: "2" };
+  const quota = await create("ResourceQuota", "blog/q", { spec: { hard } });
+  const at = { ...target("ResourceQuota", "blog/q"), subresource: "status" };
+  await fixture.pipeline.update(ADMIN, at, { ...quota, status: { hard, used: {} } }, {});
+  for (const path of ["blog/a", "copy/a"]) await create("Pod", path, { spec: POD });
+  for (const path of ["blog/b", "copy/b"])
+    await expect(create("Pod", path, { spec: POD })).rejects.toThrow("exceeded quota");
+
+  await patch("Namespace", "blog", { metadata: { annotations: { [GRANTS]: "", [STORE_BUDGET]: "150Ki" } } });
+  const large = { data: { text: "x".repeat(100_000) } };
+  await create("ConfigMap", "copy/a", large);
+  for (const path of ["blog/b", "copy/b"]) await expect(create("ConfigMap", path, large)).rejects.toThrow("budget");
+});
+
+it("counts the requests of a copy's ServiceAccounts in the share of its project", async () => {
+  await create("ServiceAccount", "copy/a");
+  const request = { apiVersion: "authentication.k8s.io/v1", kind: "TokenRequest", metadata: { name: "a" }, spec: {} };
+  const at = { ...target("ServiceAccount", "copy/a"), subresource: "token" };
+  const { status } = (await fixture.pipeline.create(ADMIN, at, request, {})).object as Any;
+  const { user } = await fixture.core.tokens.authenticate(status.token);
+  expect(flowOf(user!).key).toBe("system:serviceaccounts:blog");
+});
+
+it("lets no policy admit anyone to a verification", async () => {
+  await startCopy("verify", ADMIN, {}, { verify: true });
+  const open = {
+    metadata: { annotations: { [ADMITS_PUBLISHED]: "true" } },
+    spec: { podSelector: {}, policyTypes: ["Ingress"], ingress: [{}] },
+  };
+  const { metadata, spec } = await create("NetworkPolicy", "verify/open", open);
+  expect([spec.ingress, metadata.annotations?.[ADMITS_PUBLISHED]]).toEqual([undefined, undefined]);
+  expect((await create("NetworkPolicy", "copy/open", open)).spec.ingress).toEqual([{}]);
 });
 
 it("bounds the ProjectClones of a project", async () => {

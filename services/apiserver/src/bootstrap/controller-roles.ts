@@ -52,7 +52,7 @@ const RULES: Readonly<Record<ClusterWide, readonly PolicyRule[]>> = {
     ruleFor("create delete get", "trireme.dev", "projectclones"),
     ruleFor("update", "trireme.dev", "projectclones/status"),
     ruleFor("create delete get patch", CORE, "namespaces", "persistentvolumes"),
-    ruleFor("create", CORE, "limitranges", "resourcequotas"),
+    ruleFor("create", CORE, "limitranges"),
     ruleFor("create list patch", "trireme.dev", "pushedimages"),
     ruleFor("create get", CORE, "pods/exec"),
     ruleFor("patch", CORE, "serviceaccounts"),

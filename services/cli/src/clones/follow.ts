@@ -17,19 +17,24 @@ export function timeoutOption(): Option {
   return option.argParser(parseDuration).default(CLONE_TIMEOUT_SECONDS * 1000, "1h");
 }
 
-/** Prints the steps of a copy, and returns it once it is ready, verified, refused or has failed. */
+/** Prints the steps of a copy, and returns it once it has an outcome. */
 export async function awaitClone(client: ApiClient, clone: ProjectClone, progress: Progress): Promise<ProjectClone> {
   const { name, namespace } = clone.metadata;
   const ignored = new AbortController();
   const timer = setTimeout(() => ignored.abort(), ACCEPT_MS);
   let shown = clone.status?.phase;
+  let isPlanShown = false;
   const check = (current: ProjectClone | undefined): ProjectClone | CliError | undefined => {
     if (current === undefined) return cliError("conflict", `the copy ${name} was removed`, { fix: "run this again" });
-    const { completionTime, message, phase, revision, volumes = [] } = current.status ?? {};
+    const { completionTime, message, notes = [], phase, revision, volumes = [] } = current.status ?? {};
     if (phase !== undefined) clearTimeout(timer);
     if (phase === "Pending" && shown !== phase) progress.note(message ?? "");
-    for (const { name: claim, snapshot, time } of phase === "Restoring" && shown !== phase ? volumes : [])
-      progress.note(`volume ${claim}: ${snapshot ? `restoring backup ${snapshot} of ${time}` : "shared, read-only"}`);
+    if (revision !== undefined && !isPlanShown) {
+      isPlanShown = true;
+      for (const note of notes) progress.note(printable(note));
+      for (const { name: claim, snapshot, time } of phase === "Restoring" ? volumes : [])
+        if (snapshot) progress.note(`volume ${claim}: restoring backup ${snapshot} of ${time}`);
+    }
     if (phase === "Starting" && shown !== phase) progress.note(`starting revision ${revision} of ${namespace}`);
     shown = phase;
     return completionTime === undefined ? undefined : current;

@@ -1,6 +1,6 @@
 import { randomUUID } from "node:crypto";
 import { imageInfoOf, isPin } from "@trireme/compose";
-import { confined } from "@trireme/extensions";
+import { adaptedToCopy } from "@trireme/extensions";
 import {
   checksumKeyOf,
   skippedServices,
@@ -71,8 +71,9 @@ export async function prepareDeploy(access: Access, files: Source, options: Prep
   const checksumKey = checksumKeyOf(deployed.revisions) ?? randomUUID();
   const known = { images: new Map(images), classes, checksumKey };
   const converted = source.convert(target, { ...known, storage: copy ? storageOfCopy(storage) : storage })!;
-  // Admission would make the same changes, after the plan has reported conflicts with the original.
-  const objects = converted.objects.map((one) => (copy ? confined(copy, one.kind, one) : one));
+  // Admission would change these objects only after the plan has reported conflicts with the original.
+  const { objects, notes } = copy ? adaptedToCopy(copy, converted.objects) : { ...converted, notes: [] };
+  for (const note of notes) options.progress.note(note);
   const whole = { ...converted, objects };
   printReportIfNew(whole, latest?.report, options);
   const removeOrphans = options.removeOrphans === true;

@@ -40,6 +40,7 @@ export const ProjectCloneStatus = trireme("ProjectCloneStatus", {
   volumes: list(7, ProjectCloneVolume),
   namespaceUID: str(8),
   fix: str(9),
+  notes: list(10, "string"),
 });
 export interface ProjectCloneStatus extends Infer<typeof ProjectCloneStatus> {}
 

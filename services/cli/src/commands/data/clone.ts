@@ -28,8 +28,9 @@ import { type AccessOptions, withAccess, withClient } from "../options/access-op
 import { collect } from "../options/cluster-option.ts";
 
 const HELP = `
-The copy has the project's running version and secrets, and new volumes that are filled from its
-backups. Each host name gets the copy's name as a prefix, and each published port another number.
+The copy has the project's secrets, the data of one backup, and the revision that ran at that time.
+Each host name gets the copy's name as a prefix, and each published port another number. Services
+lose their privileges on the node.
 It cannot open connections to the outside, runs no schedules and orders no certificates, unless
 --allow names these. Repeating the command renews --ttl; \`tri down -p NAME\` removes the copy.`;
 

@@ -3,6 +3,7 @@ import { PROJECTCLONES, PROJECTS, type Project, type ProjectClone, isConditionTr
 import type { ApiClient } from "@trireme/client";
 import { verificationOf, verificationText } from "@trireme/extensions";
 import { Command } from "commander";
+import { printable } from "../../colour.ts";
 import { CliError, type Problem, cliError } from "../../errors/problem.ts";
 import { printLine } from "../../objects/output.ts";
 import { namedNamespace } from "../../objects/scope.ts";
@@ -41,7 +42,9 @@ async function verifyBackups(client: ApiClient, projects: readonly string[], tim
       ? `to inspect the backups in a copy that stays, run \`tri clone ${project} ${project}-test\``
       : "see `tri backup status` for the backups and their destination";
     if (clone.status?.phase !== "Verified") problems.push(...cloneError(clone, fix).problems);
-    else printLine(`backups of ${project}: ${verificationText([clone], Date.parse(clone.status.completionTime!))}`);
+    printLine(
+      printable(`backups of ${project}: ${verificationText([clone], Date.parse(clone.status!.completionTime!))}`),
+    );
   }
   if (problems.length > 0) throw new CliError(problems);
 }

@@ -4,6 +4,7 @@ import {
   type KubeObject,
   PODS,
   type Pod,
+  type ProjectClone,
   SERVICES,
   type Status,
   claimsOf,
@@ -32,7 +33,7 @@ const REQUEST_MS = 10_000;
 /** Returns why the pods of a copy do not prove its backups, or undefined if they do. */
 export async function checkCopy(
   client: ApiClient,
-  copy: string,
+  { metadata: { name: copy }, status: planned }: ProjectClone,
   workloads: readonly KubeObject[],
   signal: AbortSignal,
 ): Promise<Problem | undefined> {
@@ -40,12 +41,17 @@ export async function checkCopy(
   // A stale cache could lack the pod with the check.
   const { items } = await client.resource<Pod>(PODS, copy).list();
   const live = items.filter(({ metadata }) => metadata.deletionTimestamp === undefined);
-  for (const pod of live.filter(({ spec }) => claimsOf(spec).length > 0)) {
+  // A database that is excluded from backups, or has no volume, rightly starts empty.
+  const hasOnlyBackups = ({ spec }: Pod): boolean => {
+    const own = (planned?.volumes ?? []).filter(({ name, node }) => node && claimsOf(spec).includes(name));
+    return own.length > 0 && own.every(({ snapshot }) => snapshot);
+  };
+  for (const pod of live.filter(hasOnlyBackups)) {
     const [line] = INITIALIZED.exec(await logsOf(client, pod, signal)) ?? [];
     if (line === undefined) continue;
     const fix = "check that the database keeps its files in a volume, and back it up again";
     const message = `${serviceOf(pod)} found no database in the backup, and created an empty one\nlog line: ${line}`;
-    return { message, fix };
+    return { message, fix, isDamage: true };
   }
   const checked = live.filter(({ metadata }) => metadata.annotations?.[BACKUP_HOOKS.check] !== undefined);
   for (const workload of workloads) {
@@ -61,7 +67,10 @@ export async function checkCopy(
     const { status, output } = await runCheck(client, pod, AbortSignal.any([signal, AbortSignal.timeout(TIMEOUT_MS)]));
     if (status.status === "Success") continue;
     const lines = output.split("\n").flatMap((one) => (one.trim() ? `  ${one.replaceAll(/\p{Cc}/gu, " ")}` : []));
-    return { message: [`the check of ${serviceOf(pod)} failed: ${status.message}`, ...lines].join("\n") };
+    return {
+      message: [`the check of ${serviceOf(pod)} failed: ${status.message}`, ...lines].join("\n"),
+      isDamage: true,
+    };
   }
   return undefined;
 }

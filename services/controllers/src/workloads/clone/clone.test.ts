@@ -2,21 +2,27 @@
 import {
   type KubeObject,
   NAMESPACES,
+  type NetworkPolicy,
   type Node,
   PERSISTENTVOLUMES,
   PROJECTCLONES,
   type PersistentVolume,
   type Project,
+  type ProjectBackup,
   type ProjectClone,
+  type ProjectRevision,
   type Resource,
   formatTime,
+  podSpecOf,
 } from "@trireme/api";
 import {
   COPY_MARK,
   READ_ONLY_FOLDER,
+  REPLACE_FAILED_CONDITION,
   RESTORE_SOURCE,
   SNAPSHOTS,
   USED_BYTES,
+  VOLUME_ANNOTATIONS,
   copyMarkFor,
   verificationText,
 } from "@trireme/extensions";
@@ -24,8 +30,8 @@ import { describe, expect, it } from "vitest";
 import { FakeCluster } from "../../../testing/fake-api.ts";
 import { CloneController } from "./controller.ts";
 import { type Observed, decideClone, inPhase } from "./decide.ts";
-import { neededBy, versionFor } from "./objects.ts";
-import { type Bound, planCopy } from "./plan.ts";
+import { isolationPolicy, neededBy, versionFor, withPolicies } from "./objects.ts";
+import { type Bound, originOf, planCopy } from "./plan.ts";
 import { type Scheduling, nextVerification } from "./schedule.ts";
 
 const NOW = Date.parse("2026-11-22T10:00:00Z");
@@ -58,15 +64,42 @@ const saved = (...hours: number[]): Bound =>
 
 describe("the plan", () => {
   const nodes = [{ metadata: { name: "n1" }, status: { conditions: [{ type: "Ready", status: "True" }] } } as Node];
-  function plan(claims: Record<string, Bound>, spec = {}, pod = {}) {
-    const volumes = Object.keys(claims).map((name) => ({ name, persistentVolumeClaim: { claimName: name } }));
-    const template = { spec: { containers: [], volumes, ...pod } };
-    const objects = [{ kind: "StatefulSet", metadata: { name: "db" }, spec: { template } }];
+  const revisionOf = (revision: number, hours: number) =>
+    ({ revision, time: ago(hours * HOUR), outcome: "good" }) as ProjectRevision;
+
+  /** A claim whose name begins with `other` belongs to a second service. */
+  function plan(claims: Record<string, Bound>, spec = {}, origin = {}) {
+    const objects = [...Map.groupBy(Object.keys(claims), (name) => name.startsWith("other")).values()].map((names) => {
+      const volumes = names.map((name) => ({ name, persistentVolumeClaim: { claimName: name } }));
+      return { kind: "StatefulSet", metadata: { name: "db" }, spec: { template: { spec: { volumes } } } };
+    });
     const state = { objects, claims: new Map(Object.entries(claims)), nodes, hasBackups: true, now: NOW };
-    const result = planCopy({ clone: cloneOf(spec), ...state });
-    if (!("phase" in result)) return result.volumes.map(({ snapshot }) => snapshot);
+    const result = planCopy({ clone: cloneOf(spec), origin: { revision: revisionOf(1, 9), ...origin }, ...state });
+    if (!("phase" in result)) return [...result.volumes.map(({ snapshot }) => snapshot), ...result.notes];
     return [`${result.phase}: ${result.message}`, result.fix ?? []].flat().join("\n");
   }
+
+  it("takes one instant for all services, and notes if it must mix them", () => {
+    expect(plan({ a: saved(1, 3), other: saved(2, 3) })).toEqual(["s3", "s3"]);
+    expect(plan({ a: saved(1, 3), other: saved(1, 3) }, {}, { time: ago(3 * HOUR) })).toEqual(["s3", "s3"]);
+    expect(plan({ a: saved(1), other: saved(2) })).toEqual(["s1", "s2", expect.stringContaining("mixes data")]);
+  });
+
+  it("takes the revision that ran during the backup, and notes if that is gone", () => {
+    const backup = (hours: number, revision: number, phase = "Succeeded") =>
+      ({ status: { phase, revision, time: ago(hours * HOUR) } }) as ProjectBackup;
+    const backups = [backup(7, 1), backup(3, 2), backup(1, 3, "Failed")];
+    const origin = (spec = {}) => originOf(cloneOf(spec), backups, [revisionOf(2, 5), revisionOf(3, 2)], NOW)!;
+    expect([origin().revision.revision, plan({ a: saved(1, 3, 7) }, {}, origin())]).toEqual([2, ["s3"]]);
+    const early = { at: ago(4 * HOUR) };
+    const note = expect.stringContaining("revision 3 runs on older data");
+    expect(plan({ a: saved(1, 3, 7) }, early, origin(early))).toEqual(["s7", note]);
+  });
+
+  it("starts a volume that is excluded from backups empty", () => {
+    const excluded = bound({ "pv.kubernetes.io/provisioned-by": "" }, {}, { hostPath: { path: "/cache" } });
+    expect(plan({ a: saved(1), b: excluded })).toEqual(["s1", undefined, expect.stringContaining("starts empty")]);
+  });
 
   it("takes the newest instant that all volumes of a service have, before `at`", () => {
     expect(plan({ a: saved(1, 2, 3), b: saved(2, 3) })).toEqual(["s2", "s2"]);
@@ -75,11 +108,8 @@ describe("the plan", () => {
     expect(plan({ a: saved(1) }, { at: ago(DAY) })).toContain("its oldest is of");
   });
 
-  it("refuses a volume without a backup and a pod with access to its node, and shares a read-only folder", () => {
-    expect(plan({ a: saved(1), b: saved() })).toMatch(
-      /^Refused: volume b has no backup\n.*tri volume backup b -n blog/,
-    );
-    expect(plan({ a: saved(1) }, {}, { hostNetwork: true })).toMatch(/^Refused: service db .*hostNetwork/);
+  it("refuses a volume without a backup, and shares a read-only folder", () => {
+    expect(plan({ a: saved(1), b: saved() })).toMatch(/^Refused: volume b has no backup\n.*tri backup now blog/);
     const folder = bound({ [READ_ONLY_FOLDER]: "true" }, {}, { hostPath: { path: "/etc/app" } });
     expect(plan({ a: folder, b: saved(1) })).toEqual([undefined, "s1"]);
   });
@@ -160,7 +190,7 @@ describe("the steps", () => {
     expect(step(cloneOf(), { namespace: undefined, copies, siblings, maxCopies: 2 })).toBe("plan");
   });
 
-  it("checks a verification only after a successful release, and fails it when its time is up", () => {
+  it("checks a verification only after a successful release, and draws no conclusion from any other end", () => {
     const status = { ...restoring, phase: "Starting", conditions: [{ type: "Restored", status: "True" }] };
     const clone = cloneOf({ verify: true }, status as ProjectClone["status"]);
     const after = (phase: string): Partial<Observed> => {
@@ -173,7 +203,25 @@ describe("the steps", () => {
       step(clone, after("Failed")),
       step(clone, { now: NOW + DAY }),
     ];
-    expect(steps).toEqual(["Starting", "check", "Failed", "Failed"]);
+    expect(steps).toEqual(["Starting", "check", "Inconclusive", "Inconclusive"]);
+  });
+
+  it("fails a verification whose snapshot cannot be read, but not one whose holder is down", () => {
+    const after = (reason: string): string => {
+      const conditions = [
+        { type: "Replaced", reason: "Failed", message: "copy: text" },
+        { type: REPLACE_FAILED_CONDITION, reason, message: "copy" },
+      ];
+      const claims = new Map([["a", bound({}, { status: { conditions } })]]);
+      return step(cloneOf({ verify: true }, restoring), { claims });
+    };
+    expect(["ResticFailed", "HolderUnavailable"].map(after)).toEqual(["Failed", "Inconclusive"]);
+  });
+
+  it("keeps a failed verification after an inconclusive one", () => {
+    const ended = (phase: string, ms: number) => cloneOf({ verify: true }, { phase, completionTime: ago(ms) }, phase);
+    const siblings = [ended("Failed", DAY), ended("Inconclusive", HOUR)];
+    expect(siblings.map((one) => step(one, { namespace: undefined, siblings }))).toEqual(["", ""]);
   });
 });
 
@@ -231,7 +279,7 @@ it("renames a version, and copies no Secret that it does not need", () => {
     { kind: "Ingress", metadata: { name: "web" }, spec: { tls: [{ secretName: "web-tls" }] } },
   ];
   const version = { name: "blog", objects, inactive: [], images: {} };
-  expect(versionFor(copyMarkFor(cloneOf({ verify: true })), version).objects).toMatchObject([
+  expect(versionFor(copyMarkFor(cloneOf({ verify: true })), version, []).version.objects).toMatchObject([
     {
       metadata: { name: "blog", namespace: "copy", labels: { ...labels, "app.kubernetes.io/part-of": "copy" } },
       spec: { template: { spec: { containers: [{ name: "blog", image: "copy.trireme.local/web:1" }] } } },
@@ -239,6 +287,44 @@ it("renames a version, and copies no Secret that it does not need", () => {
   ]);
   const secrets = ["used", "web-tls", "webhook"].map((name) => ({ metadata: { name } }));
   expect(neededBy(version, "Secret", secrets)).toEqual([{ metadata: { name: "used" } }]);
+});
+
+it("mounts a single file from the volume that it is restored into", () => {
+  const names = ["written", "shared", "excluded"];
+  const claims = names.map((name) => {
+    const annotations = { [VOLUME_ANNOTATIONS.source]: "file:./a.conf", [VOLUME_ANNOTATIONS.folder]: "/blog/a.conf" };
+    return { kind: "PersistentVolumeClaim", metadata: { name, annotations }, spec: {} };
+  });
+  const spec = {
+    containers: [{ name: "c", volumeMounts: names.map((name) => ({ name, mountPath: `/${name}` })) }],
+    volumes: names.map((name) => ({ name, persistentVolumeClaim: { claimName: name } })),
+  };
+  const objects = [{ kind: "Deployment", metadata: { name: "web" }, spec: { template: { spec } } }, ...claims];
+  const volumes = [{ name: "written", snapshot: "s", node: "n" }, { name: "shared" }, { name: "excluded", node: "n" }];
+  const { version } = versionFor(copyMarkFor(cloneOf()), { name: "blog", objects, inactive: [], images: {} }, volumes);
+  expect(podSpecOf(version.objects[0]!)!.containers[0]!.volumeMounts).toEqual([
+    { name: "written", mountPath: "/written", subPath: "a.conf" },
+    { name: "shared", mountPath: "/shared" },
+  ]);
+});
+
+it("guards a copy with the policies that its project has now, and a verification against all", () => {
+  const policy = (name: string, app: string, ingress: object[]) =>
+    ({
+      kind: "NetworkPolicy",
+      metadata: { name },
+      spec: { podSelector: { matchLabels: { app } }, policyTypes: ["Ingress"], ingress },
+    }) as NetworkPolicy;
+  const objects = ["db", "web", "old"].flatMap((app) => [
+    { kind: "Deployment", metadata: { name: app }, spec: { template: { metadata: { labels: { app } }, spec: {} } } },
+    policy(app, app, [{}]),
+  ]);
+  const live = [policy("own", "db", []), policy("web", "web", [])];
+  const { others, version } = withPolicies({ name: "blog", objects, inactive: [], images: {} }, live);
+  expect(others).toMatchObject([live[0]]);
+  expect(version.objects.filter(({ kind }) => kind === "NetworkPolicy")).toEqual([live[1], policy("old", "old", [{}])]);
+  const { spec } = isolationPolicy(copyMarkFor(cloneOf({ verify: true, allow: ["egress"] })))!;
+  expect(spec).toEqual({ podSelector: {}, policyTypes: ["Ingress"], ingress: [{ from: [{ podSelector: {} }] }] });
 });
 
 it("finds the Secrets of a large version in linear time", () => {

@@ -28,7 +28,7 @@ import type { Problem } from "./plan.ts";
 
 /** Indexes volumes by the key of their ProjectClone. */
 const BY_CLONE = "clone";
-/** How long a step is repeated while the API rejects it. A new quota rejects all objects until it is counted. */
+/** How long a step is repeated while the API rejects it. A removed copy may still count in the quota. */
 const REJECTED_MS = 20_000;
 const RETRY_MS = 500;
 const MAX_REQUEUE_MS = 3_600_000;
@@ -161,7 +161,7 @@ export class CloneController implements ReconcilerSpec {
     const { name } = clone.metadata;
     const kinds = [caches.deployments, caches.statefulSets, caches.daemonSets, caches.cronJobs];
     const workloads = kinds.flatMap((informer): readonly KubeObject[] => informer.list(name));
-    void checkCopy(client, name, workloads, check.stop.signal)
+    void checkCopy(client, clone, workloads, check.stop.signal)
       .then((problem) => problem ?? checkSites(this.context, clone.metadata.namespace!, name, check.stop.signal))
       .catch((thrown: unknown) => ({ message: `the copy could not be checked: ${errorFrom(thrown).message}` }))
       .then((problem) => {

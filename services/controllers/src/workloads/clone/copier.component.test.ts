@@ -118,7 +118,7 @@ it("refuses to copy a project without a good release", async () => {
   expect(status).toMatchObject({ phase: "Refused", fix: expect.stringContaining("tri apply") });
 });
 
-it("admits pods only once the copy has its quota, isolation and Secrets", async () => {
+it("admits pods only once the copy has its isolation, policies and Secrets", async () => {
   const version = { name: "blog", objects: [], inactive: [], images: {} };
   const { source, secrets } = await encodeVersion(projectStore(context.client, "blog"), version);
   for (const secret of secrets) cluster.put(api.SECRETS, secret);
@@ -131,11 +131,11 @@ it("admits pods only once the copy has its quota, isolation and Secrets", async 
     "shop.trireme.local/web:1",
   ])
     put(api.PUSHEDIMAGES, pushedImageKey(image), { spec: { image, digest: "d" } });
+  put(api.NETWORKPOLICIES, "blog/own", { spec: {} });
   addClone({}, {});
-  expect(await step()).toEqual(["create ResourceQuota copy/quota"]);
-  put(api.RESOURCEQUOTAS, "copy/quota", { status: { hard: {} } });
-  expect((await step()).slice(1)).toEqual([
+  expect(await step()).toEqual([
     "create NetworkPolicy copy/tri.isolation",
+    "create NetworkPolicy copy/own",
     "create Secret copy/pull",
     "patch ConfigMap kube-system/trireme-images",
     `create PushedImage /${pushedImageKey("copy.trireme.local/web:1")}`,
@@ -168,29 +168,31 @@ describe("a verification", () => {
   const checked = { labels, annotations: { [BACKUP_HOOKS.check]: "true" } };
   const spec = { containers: [{ name: "db" }], volumes: [{ name: "v", persistentVolumeClaim: { claimName: "data" } }] };
 
-  async function outcome(): Promise<string> {
-    addClone({ verify: true }, RESTORED);
+  async function outcome(snapshot = "s1"): Promise<string> {
+    addClone({ verify: true }, { ...RESTORED, volumes: [{ name: "data", node: "n1", snapshot }] });
     const status = { phase: "Succeeded", conditions: [{ type: "Finished", status: "True" }] };
     put(api.PROJECTS, "copy/copy", { status });
     while (statusOf().completionTime === undefined) await step().then(() => setImmediate());
     return `${statusOf().phase}: ${statusOf().message ?? ""}`;
   }
 
-  it("succeeds on a quiet log, and fails on a new database or a log that it cannot read", async () => {
+  it("succeeds on a quiet log, and fails on a new database that should have data", async () => {
     put(api.PODS, "copy/db-0", { spec }, { labels });
     expect(await outcome()).toBe("Verified: ");
     await step();
     logs = { status: 200, body: "Initializing database files" };
     expect(await outcome()).toMatch(/^Failed: db found no database/);
     await step();
+    expect(await outcome("")).toBe("Verified: ");
+    await step();
     logs = { status: 502, body: "no node" };
-    expect(await outcome()).toMatch(/^Failed: the copy could not be checked/);
+    expect(await outcome()).toMatch(/^Inconclusive: the copy could not be checked/);
   });
 
   it.each([
     [{ status: "Success" }, "Verified: "],
     [{ status: "Failure", message: "exit code 1" }, "Failed: the check of db failed: exit code 1\n  no orders"],
-    [undefined, "Failed: the copy could not be checked: the connection to the pod was lost"],
+    [undefined, "Inconclusive: the copy could not be checked: the connection to the pod was lost"],
   ])("has the outcome of its check: %j", async (status, expected) => {
     const server = new WebSocketServer({ host: "127.0.0.1", port: 0 }).on("connection", (socket) => {
       socket.send(Buffer.from("\u0001no orders"));
@@ -205,13 +207,13 @@ describe("a verification", () => {
     expect(await outcome()).toBe(expected);
   });
 
-  it("fails if a service with a check has no pod", async () => {
+  it("is inconclusive if a service with a check has no pod", async () => {
     put(api.STATEFULSETS, "copy/db", { spec: { template: { metadata: checked, spec } } });
     put(api.PODS, "copy/db-0", { spec }, { ...checked, deletionTimestamp: "2026-11-22T10:00:00Z" });
-    expect(await outcome()).toMatch(/^Failed: the check of db did not run/);
+    expect(await outcome()).toMatch(/^Inconclusive: the check of db did not run/);
   });
 
-  it("is requested once in an interval, unless the setting turns that off", async () => {
+  it("is requested once in an interval, unless the setting or the project turns that off", async () => {
     const settings = (days: string): unknown => {
       const { name, namespace } = extensions.SETTINGS_CONFIGMAP;
       const data = { "backup.repository": "/backups", "backup.verify-days": days };
@@ -229,7 +231,12 @@ describe("a verification", () => {
     const scheduler = new VerificationScheduler(context, usage);
     settings("0");
     expect([await scheduler.reconcile(), writes]).toEqual([undefined, []]);
+    put(api.DEPLOYMENTS, "blog/web", {}, { annotations: { [api.BACKUP_VERIFY]: "false" } });
     settings("7");
+    await scheduler.reconcile();
+    expect(writes).toEqual([]);
+    cluster.remove(api.DEPLOYMENTS, "blog", "web");
+    cluster.deliver();
     for (let i = 0; i < 2; i++) {
       expect(await scheduler.reconcile()).toEqual({ requeueAfterMs: 1_800_000 });
       cluster.clock.advance(1000);

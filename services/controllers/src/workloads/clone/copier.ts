@@ -5,14 +5,15 @@ import {
   LIMITRANGES,
   NAMESPACES,
   NETWORKPOLICIES,
+  type NetworkPolicy,
   PERSISTENTVOLUMECLAIMS,
   PERSISTENTVOLUMES,
+  PROJECTBACKUPS,
   PROJECTS,
   type ProjectClone,
   type ProjectCloneStatus,
   type ProjectCloneVolume,
   type ProjectRevision,
-  RESOURCEQUOTAS,
   ROLEBINDINGS,
   type RoleBinding,
   SECRETS,
@@ -36,7 +37,7 @@ import {
   hasBackups,
   isReadOnlyFolder,
 } from "@trireme/extensions";
-import { decodeVersion, lastGoodRevision, listVersionSecrets, projectManifest, writeVersion } from "@trireme/release";
+import { decodeVersion, listVersionSecrets, projectManifest, writeVersion } from "@trireme/release";
 import type { ControllerContext } from "../../shared/context.ts";
 import type { Informers } from "../../shared/informers.ts";
 import { settingsIn } from "../../shared/settings.ts";
@@ -50,8 +51,13 @@ import {
   neededBy,
   sharedFolderFor,
   versionFor,
+  withPolicies,
 } from "./objects.ts";
-import { type Bound, planCopy } from "./plan.ts";
+import { type Bound, originOf, planCopy } from "./plan.ts";
+
+/** The bounds of `status.notes`. */
+const MAX_NOTES = 50;
+const MAX_NOTE_LENGTH = 500;
 
 /** Returns the claims of a namespace by name. A tenant can name any volume in a claim, so the volume must agree. */
 export function boundClaims({ claims, volumes }: Informers, namespace: string): Map<string, Bound> {
@@ -83,20 +89,25 @@ export class Copier {
     const { clone, mark } = this;
     const now = clock.now();
     // The cache must include a backup that the user has made just before the request.
-    await this.context.catchUp([{ resource: PERSISTENTVOLUMES, informer: caches.volumes }]);
-    const revision = lastGoodRevision(await this.revisions());
-    const version = await this.read(revision);
+    await this.context.catchUp([
+      { resource: PERSISTENTVOLUMES, informer: caches.volumes },
+      { resource: PROJECTBACKUPS, informer: caches.backups },
+    ]);
+    const origin = originOf(clone, caches.backups.list(mark.source), await this.revisions(), now);
+    const version = await this.read(origin?.revision);
     if (typeof version === "string")
       return inPhase(clone, "Refused", { message: version, fix: "deploy it with `tri apply`" }, now);
     // A claim that no pod has used has no data.
     const claims = new Map([...boundClaims(caches, mark.source)].filter(([, { claim }]) => claim.spec.volumeName));
     const cluster = { nodes: caches.nodes.list(), hasBackups: hasBackups(settingsIn(caches)) };
-    const plan = planCopy({ clone, objects: version.objects, claims, now, ...cluster });
+    const plan = planCopy({ clone, origin: origin!, objects: version.objects, claims, now, ...cluster });
     if ("phase" in plan) return inPhase(clone, plan.phase, plan, now);
+    const notes = [...plan.notes, ...versionFor(mark, version, plan.volumes).notes].slice(0, MAX_NOTES);
     return {
       ...inPhase(clone, "Restoring", "", now),
-      ...plan,
-      revision: revision!.revision,
+      volumes: plan.volumes,
+      notes: notes.map((note) => note.slice(0, MAX_NOTE_LENGTH).toWellFormed()),
+      revision: origin!.revision.revision,
       startTime: formatTime(now),
     };
   }
@@ -131,14 +142,12 @@ export class Copier {
   async release(): Promise<void> {
     const { caches, client } = this.context;
     const { clone, mark } = this;
-    const quotas = caches.quotas.list(mark.source);
-    for (const one of quotas) await this.create(RESOURCEQUOTAS, moved(mark, one));
-    // A quota rejects all objects until it has a status.
-    if (!quotas.every(({ metadata }) => caches.quotas.get(mark.name, metadata.name)?.status?.hard))
-      throw new TriremeError("Forbidden", "the quota of the copy has no status yet");
     const version = await this.read((await this.revisions()).find((one) => one.revision === clone.status?.revision));
     if (typeof version === "string") throw new TriremeError("Invalid", version);
     await this.isolate();
+    const { items: policies } = await client.resource<NetworkPolicy>(NETWORKPOLICIES, mark.source).list();
+    const guarded = withPolicies(version, policies);
+    for (const one of guarded.others) await this.create(NETWORKPOLICIES, moved(mark, one));
     for (const one of caches.limitRanges.list(mark.source)) await this.create(LIMITRANGES, moved(mark, one));
     for (const resource of [SECRETS, CONFIGMAPS]) {
       const { items } = await client.resource<KubeObject>(resource, mark.source).list();
@@ -148,7 +157,8 @@ export class Copier {
     if (imagePullSecrets !== undefined)
       await client.resource(SERVICEACCOUNTS, mark.name).patch("default", { type: "merge", body: { imagePullSecrets } });
     await this.copyImages(version);
-    const source = await writeVersion(projectStore(client, mark.name), versionFor(mark, version));
+    const own = versionFor(mark, guarded.version, clone.status?.volumes ?? []);
+    const source = await writeVersion(projectStore(client, mark.name), own.version);
     const cause = `copy of ${mark.source}, revision ${clone.status?.revision}`;
     const body = { metadata: { uid: clone.status?.namespaceUID, annotations: { [COPY_RESTORING]: null } } };
     await client.resource(NAMESPACES).patch(mark.name, { type: "merge", body });
@@ -182,7 +192,8 @@ export class Copier {
   }
 
   private async isolate(): Promise<void> {
-    if (!this.mark.allow.includes("egress")) await this.create(NETWORKPOLICIES, isolationPolicy());
+    const policy = isolationPolicy(this.mark);
+    if (policy) await this.create(NETWORKPOLICIES, policy);
   }
 
   private async copyImages(version: ProjectVersion): Promise<void> {

@@ -11,13 +11,14 @@ import {
   isConditionTrue,
   parseTime,
 } from "@trireme/api";
-import { type Cutoff, isFuture, msUntilExpired } from "@trireme/base";
+import { type Cutoff, type ErrorReason, isFuture, msUntilExpired } from "@trireme/base";
 import {
   REPLACE_REQUEST,
   RESTORE_SOURCE,
   copyMarkOf,
   expiryOf,
   finishedVerifications,
+  isConclusive,
   isFinishedVerification,
   progressOf,
 } from "@trireme/extensions";
@@ -65,6 +66,8 @@ export const RESTORE_ID = "copy";
 /** How long a claim may wait for its volume. It includes an outage of the controllers or of a node. */
 const BIND_MS = 600_000;
 const MAX_MESSAGE_LENGTH = 8000;
+/** The failures of a restore that a node without room, or a repository out of reach, does not cause. */
+const DAMAGE: readonly (ErrorReason | undefined)[] = ["NoSnapshot", "ResticFailed", "WrongPassword"];
 
 export function decideClone(observed: Observed): Decision {
   const { clone, namespace, now, siblings, source, volumes } = observed;
@@ -102,12 +105,12 @@ function needsCopy({ metadata, spec, status }: ProjectClone): boolean {
 const deletion = (object: ProjectClone): Action => ({ type: "deleteClone", object });
 
 /**
- * A project keeps its last verification. A refusal does not erase an outcome, and one from the future is not the last.
+ * A project keeps its last verification. Only a verdict replaces a verdict, and one from the future is not the last.
  */
 function isSuperseded(clone: ProjectClone, siblings: readonly ProjectClone[], now: number): boolean {
   if (isFuture(parseTime(clone.status?.completionTime ?? "") ?? 0, now)) return true;
   const finished = finishedVerifications(siblings);
-  const kept = [finished[0], finished.find(({ status }) => status?.phase !== "Refused")];
+  const kept = [finished[0], finished.find(isConclusive)];
   const isThis = (one: ProjectClone | undefined): boolean => one?.metadata.uid === clone.metadata.uid;
   return finished.some(isThis) && !kept.some(isThis);
 }
@@ -174,8 +177,10 @@ function restore({ claims, now, source }: Observed, clone: ProjectClone): Decisi
     const { claim, volume } = claims.get(planned.name) ?? {};
     const progress = claim && progressOf(claim, RESTORE_ID);
     const isGranted = volume?.metadata.annotations?.[RESTORE_SOURCE] !== undefined;
-    if (progress?.phase === "Failed")
-      return enter(clone, "Failed", `volume ${planned.name} was not restored: ${progress.text}`, now);
+    if (progress?.phase === "Failed") {
+      const message = `volume ${planned.name} was not restored: ${progress.text}`;
+      return enter(clone, "Failed", { message, isDamage: DAMAGE.includes(progress.reason) }, now);
+    }
     if (volume === undefined && now > parseTime(startTime)! + BIND_MS)
       return enter(clone, "Failed", `claim ${planned.name} got no volume of the class local-path`, now);
     if (volume && (planned.snapshot === undefined || (progress?.phase === "Done" && !isGranted))) continue;
@@ -206,13 +211,15 @@ function enter(clone: ProjectClone, phase: string, why: Problem | string, now: n
   return { actions: [], status: inPhase(clone, phase, why, now) };
 }
 
+/** Returns the status for a phase. A verification that fails without a sign of damage becomes Inconclusive. */
 export function inPhase(
-  { status }: ProjectClone,
-  phase: string,
+  { spec, status }: ProjectClone,
+  wanted: string,
   why: Problem | string,
   now: number,
 ): ProjectCloneStatus {
-  const { message: text, fix } = typeof why === "string" ? { message: why, fix: undefined } : why;
+  const { message: text, fix, isDamage }: Problem = typeof why === "string" ? { message: why } : why;
+  const phase = wanted === "Failed" && spec.verify && !isDamage ? "Inconclusive" : wanted;
   const { completionTime = formatTime(now), message: _, fix: __, ...kept } = status ?? {};
   const values = {
     Restored: phase === "Starting" || isConditionTrue(status, "Restored"),
@@ -223,7 +230,7 @@ export function inPhase(
     const lastTransitionTime = findCondition(status, type, value)?.lastTransitionTime ?? formatTime(now);
     return { type, status: value, reason: phase, message: "", lastTransitionTime };
   });
-  const isComplete = ["Ready", "Verified", "Failed", "Refused"].includes(phase);
+  const isComplete = ["Ready", "Verified", "Failed", "Inconclusive", "Refused"].includes(phase);
   const message = text.slice(0, MAX_MESSAGE_LENGTH).toWellFormed();
   return {
     ...kept,

@@ -5,9 +5,13 @@ import {
   type NetworkPolicy,
   type PersistentVolume,
   type PersistentVolumeClaim,
+  type ProjectCloneVolume,
   type PushedImageSpec,
   SELECTED_NODE,
   type Secret,
+  labelSelectorMatches,
+  podSpecOf,
+  podTemplateOf,
 } from "@trireme/api";
 import { parseJson } from "@trireme/base";
 import type { ProjectVersion } from "@trireme/compose";
@@ -20,6 +24,8 @@ import {
   PART_OF_LABEL,
   READ_ONLY_FOLDER,
   SECRET_LABEL,
+  VOLUME_ANNOTATIONS,
+  adaptedToCopy,
   confined,
   isPinnedImageName,
   ownAnnotations,
@@ -27,6 +33,8 @@ import {
   sharedFolderName,
 } from "@trireme/extensions";
 import { idOf } from "@trireme/release";
+
+const NAMESPACE_NAME = "kubernetes.io/metadata.name";
 
 const pick = (all: Readonly<Record<string, string>> = {}, isKept: (key: string) => boolean): Record<string, string> =>
   Object.fromEntries(Object.entries(all).filter(([key]) => isKept(key)));
@@ -57,16 +65,22 @@ export function namespaceFor(mark: CopyMark, source: Namespace, level: string): 
   };
 }
 
-export function isolationPolicy(): NetworkPolicy {
+/** Returns undefined if the copy may connect to all, and admits what its project admits. */
+export function isolationPolicy({ allow, verify }: CopyMark): NetworkPolicy | undefined {
   const dns = {
-    namespaceSelector: { matchLabels: { "kubernetes.io/metadata.name": "kube-system" } },
+    namespaceSelector: { matchLabels: { [NAMESPACE_NAME]: "kube-system" } },
     podSelector: { matchLabels: { "k8s-app": "kube-dns" } },
   };
   const ports = ["UDP", "TCP"].map((protocol) => ({ protocol, port: 53 }));
-  return {
-    metadata: { name: ISOLATION_POLICY },
-    spec: { podSelector: {}, policyTypes: ["Egress"], egress: [{ to: [{ podSelector: {} }] }, { to: [dns], ports }] },
+  const own = [{ podSelector: {} }];
+  const limitsEgress = !allow.includes("egress");
+  const spec = {
+    podSelector: {},
+    policyTypes: [...(verify ? ["Ingress"] : []), ...(limitsEgress ? ["Egress"] : [])],
+    ...(verify && { ingress: [{ from: own }] }),
+    ...(limitsEgress && { egress: [{ to: own }, { to: [dns], ports }] }),
   };
+  return verify || limitsEgress ? { metadata: { name: ISOLATION_POLICY }, spec } : undefined;
 }
 
 /** Returns an object of the project for the copy's namespace, without its identity, owners and status. */
@@ -80,20 +94,66 @@ export function moved<T extends KubeObject>(mark: CopyMark, object: T): T {
 function renamed<T>({ source, name }: CopyMark, value: T): T {
   const json = JSON.stringify(value, (key, one: unknown) => {
     if (typeof one !== "string") return one;
-    if (key === PART_OF_LABEL && one === source) return name;
+    if ((key === PART_OF_LABEL || key === NAMESPACE_NAME) && one === source) return name;
     const isImage = (key === "image" || key === "reference") && projectOfImage(one) === source;
     return isImage ? name + one.slice(source.length) : one;
   });
   return parseJson(json) as T;
 }
 
-export function versionFor(mark: CopyMark, version: ProjectVersion): ProjectVersion {
-  const objects = version.objects.filter(({ kind }) => !(mark.verify && kind === "Ingress"));
-  return {
-    ...renamed(mark, { ...version, objects: [] }),
-    name: mark.name,
-    objects: objects.map((one) => confined(mark, one.kind, moved(mark, one))),
-  };
+/** Returns the version of a copy with these volumes, and what its services lose. */
+export function versionFor(
+  mark: CopyMark,
+  version: ProjectVersion,
+  volumes: readonly ProjectCloneVolume[],
+): { version: ProjectVersion; notes: string[] } {
+  const originals = version.objects.map((one) => moved(mark, one));
+  mountFilesFromVolumes(originals, volumes);
+  const { objects, notes } = adaptedToCopy(mark, originals);
+  return { version: { ...renamed(mark, { ...version, objects: [] }), name: mark.name, objects }, notes };
+}
+
+/** The node restores a single file into the copy's volume, under its name. A file without a backup is not mounted. */
+function mountFilesFromVolumes(objects: readonly KubeObject[], volumes: readonly ProjectCloneVolume[]): void {
+  const files = new Map<string | undefined, string | undefined>();
+  for (const { kind, metadata } of objects) {
+    const { [VOLUME_ANNOTATIONS.folder]: path, [VOLUME_ANNOTATIONS.source]: source } = metadata.annotations ?? {};
+    const { node, snapshot } = volumes.find(({ name }) => name === metadata.name) ?? {};
+    if (kind === "PersistentVolumeClaim" && node && path && source?.startsWith("file:"))
+      files.set(metadata.name, snapshot && path.split("/").at(-1));
+  }
+  for (const { containers, initContainers = [], volumes: own = [] } of objects.flatMap((one) => podSpecOf(one) ?? [])) {
+    const claims = new Map(own.map(({ name, persistentVolumeClaim }) => [name, persistentVolumeClaim?.claimName]));
+    for (const container of [...initContainers, ...containers])
+      container.volumeMounts &&= container.volumeMounts.flatMap((mount) => {
+        const subPath = files.get(claims.get(mount.name));
+        return subPath ? { ...mount, subPath } : files.has(claims.get(mount.name)) ? [] : mount;
+      });
+  }
+}
+
+/**
+ * Gives a version the policies that its project has now, which its owner may have written or tightened by hand. Returns
+ * those that are not a part of it as `others`. Policies add up, so the version keeps its own only for unguarded pods.
+ */
+export function withPolicies(
+  version: ProjectVersion,
+  live: readonly NetworkPolicy[],
+): { version: ProjectVersion; others: NetworkPolicy[] } {
+  const pods = version.objects.filter(podSpecOf).map((one) => podTemplateOf(one)!.metadata?.labels ?? {});
+  const selected = ({ spec }: NetworkPolicy) => pods.filter((one) => labelSelectorMatches(spec.podSelector ?? {}, one));
+  const guarded = new Set(live.filter(({ spec }) => spec.policyTypes?.includes("Ingress")).flatMap(selected));
+  const others = new Map(live.map((one) => [one.metadata.name, one]));
+  const objects = version.objects.flatMap((object) => {
+    if (object.kind !== "NetworkPolicy") return object;
+    const present = others.get(object.metadata.name);
+    others.delete(object.metadata.name);
+    if (present) return { ...object, spec: present.spec };
+    return selected(object as NetworkPolicy).some((one) => guarded.has(one)) ? [] : object;
+  });
+  // With the labels of a member, the copy's release would prune it.
+  const unlabelled = [...others.values()].map((one) => ({ ...one, metadata: { ...one.metadata, labels: {} } }));
+  return { version: { ...version, objects }, others: unlabelled };
 }
 
 /** Returns an empty claim on `node`, or without one the claim for a shared folder. */

@@ -1,23 +1,24 @@
-/** Selects the backups for a copy, or the reason for refusing it. Pure. */
+/** Selects the revision and the backups for a copy, or the reason for refusing it. Pure. */
 import {
   type KubeObject,
   type Node,
   type PersistentVolume,
   type PersistentVolumeClaim,
+  type ProjectBackup,
   type ProjectClone,
   type ProjectCloneVolume,
+  type ProjectRevision,
   type StatefulSet,
   claimsOf,
   formatTime,
   isNodeReady,
   parseTime,
   podSpecOf,
-  podTemplateOf,
 } from "@trireme/api";
+import { isFuture } from "@trireme/base";
 import {
   type VolumeSnapshot,
   backupNodeOf,
-  copyPodProblem,
   isBackedUpKind,
   isReadOnlyFolder,
   pastSnapshots,
@@ -25,6 +26,7 @@ import {
   snapshotsOf,
   usedBytesOf,
 } from "@trireme/extensions";
+import { lastGoodRevision } from "@trireme/release";
 
 /** A claim of the project, with the volume that is bound to it. */
 export interface Bound {
@@ -32,9 +34,19 @@ export interface Bound {
   readonly volume: PersistentVolume | undefined;
 }
 
+/** The state of a project from which a copy starts. */
+export interface Origin {
+  readonly revision: ProjectRevision;
+  /** The instant of the backup. Undefined if no ProjectBackup describes the snapshots, as for those of 0.3.0. */
+  readonly time?: string | undefined;
+  /** Whether that backup has recorded the revision. */
+  readonly isRecorded?: boolean;
+}
+
 export interface Planning {
   readonly clone: ProjectClone;
-  /** The objects of the version to copy. */
+  readonly origin: Origin;
+  /** The objects of its revision. */
   readonly objects: readonly KubeObject[];
   readonly claims: ReadonlyMap<string, Bound>;
   readonly nodes: readonly Node[];
@@ -46,73 +58,112 @@ export interface Planning {
 export interface Problem {
   readonly message: string;
   readonly fix?: string;
+  /** Set if the cause lies in the backups. Any other problem leaves a verification inconclusive. */
+  readonly isDamage?: boolean;
 }
 
-export type Plan = { readonly volumes: ProjectCloneVolume[] } | ({ readonly phase: "Refused" | "Failed" } & Problem);
+export type Plan =
+  | { readonly volumes: ProjectCloneVolume[]; readonly notes: string[] }
+  | ({ readonly phase: "Refused" | "Failed" } & Problem);
 
 /** A volume that uses this much has more than empty folders. */
 const DATA_BYTES = 1024 * 1024;
 
 const refused = (message: string): Plan => ({ phase: "Refused", message });
 
+/** Returns the newest backup before `spec.at`, with the revision that ran then, or else with the last good one. */
+export function originOf(
+  { spec }: ProjectClone,
+  backups: readonly ProjectBackup[],
+  revisions: readonly ProjectRevision[],
+  now: number,
+): Origin | undefined {
+  const timeOf = ({ status }: ProjectBackup): number => parseTime(status?.time ?? "") ?? 0;
+  const limit = parseTime(spec.at ?? "") ?? Infinity;
+  const [newest] = backups
+    .filter((one) => one.status?.phase === "Succeeded" && timeOf(one) <= limit && !isFuture(timeOf(one), now))
+    .toSorted((a, b) => timeOf(b) - timeOf(a));
+  const recorded = revisions.find(({ revision }) => revision === newest?.status?.revision);
+  const revision = recorded ?? lastGoodRevision(revisions);
+  return revision && { revision, time: newest?.status?.time, isRecorded: recorded !== undefined };
+}
+
 export function planCopy(planning: Planning): Plan {
-  const { clone, objects, claims } = planning;
-  for (const object of objects) {
-    const { metadata, spec } = podTemplateOf(object) ?? {};
-    const problem = spec && copyPodProblem({ annotations: metadata?.annotations ?? {}, spec });
-    if (problem) return refused(`service ${object.metadata.name} cannot be copied: ${problem}`);
+  const { claims, clone, hasBackups, objects } = planning;
+  const groups = groupsOf(objects, [...claims.keys()]);
+  const lost = groups.flat().find((name) => claims.get(name)!.volume === undefined);
+  if (lost !== undefined) return refused(`claim ${lost} has lost its volume`);
+  const volumeOf = (name: string): PersistentVolume => claims.get(name)!.volume!;
+  const isShared = (name: string): boolean => isReadOnlyFolder(volumeOf(name));
+  const isSaved = (name: string): boolean => !isShared(name) && (!hasBackups || isBackedUpKind(volumeOf(name)));
+  const saved = groups.map((group) => group.filter(isSaved)).filter((group) => group.length > 0);
+  const snapshots = selectSnapshots(planning, saved);
+  if ("message" in snapshots) return { phase: "Refused", ...snapshots };
+  if (clone.spec.verify) {
+    const [empty] =
+      [...snapshots].find(([name, { bytes }]) => bytes === 0 && usedBytesOf(volumeOf(name))! >= DATA_BYTES) ?? [];
+    const message = `volume ${empty} has data, but its backup is empty`;
+    if (empty !== undefined) return { phase: "Failed", message, fix: backUp(planning) };
+    if ([...snapshots.values()].every(({ bytes }) => bytes === 0))
+      return refused(`the backups of ${clone.metadata.namespace} have no data`);
   }
   const volumes: ProjectCloneVolume[] = [];
-  let hasData = false;
-  for (const group of groupsOf(objects, [...claims.keys()])) {
-    const shared = group.filter((name) => claims.get(name)!.volume && isReadOnlyFolder(claims.get(name)!.volume!));
-    const own = group.filter((name) => !shared.includes(name));
-    volumes.push(...shared.map((name) => ({ name })));
-    if (own.length === 0) continue;
-    const set = snapshotsFor(planning, own);
-    if (!Array.isArray(set)) return { phase: "Refused", ...set };
+  const notes = instantNotes(planning.origin, [...snapshots.values()]);
+  for (const group of groups) {
     const node = nodeFor(planning, group);
     if (node === undefined) return refused("no node is ready");
-    const empty = own.find((name, i) => set[i]!.bytes === 0 && usedBytesOf(claims.get(name)!.volume!)! >= DATA_BYTES);
-    if (empty !== undefined && clone.spec.verify)
-      return {
-        phase: "Failed",
-        message: `volume ${empty} has data, but its backup is empty`,
-        fix: backUp(planning, empty),
-      };
-    hasData ||= set.some(({ bytes }) => bytes !== 0);
-    volumes.push(...own.map((name, i) => ({ name, snapshot: set[i]!.id, time: formatTime(set[i]!.at), node })));
+    for (const name of group) {
+      const snapshot = snapshots.get(name);
+      if (isShared(name)) volumes.push({ name });
+      else if (snapshot) volumes.push({ name, snapshot: snapshot.id, time: formatTime(snapshot.at), node });
+      else {
+        volumes.push({ name, node });
+        notes.push(`volume ${name} is excluded from backups, and starts empty`);
+      }
+    }
   }
-  return clone.spec.verify && !hasData
-    ? refused(`the backups of ${clone.metadata.namespace} have no data`)
-    : { volumes };
+  return { volumes, notes };
 }
 
-function backUp({ clone, hasBackups }: Planning, claim: string): string {
-  return `run \`${hasBackups ? `tri volume backup ${claim} -n ${clone.metadata.namespace}` : "tri backup enable"}\``;
+/** Describes how code and data are not of one instant. */
+function instantNotes({ isRecorded, revision, time }: Origin, snapshots: readonly VolumeSnapshot[]): string[] {
+  const instants = [...new Set(snapshots.map(({ at }) => formatTime(at)))].toSorted();
+  const [first] = instants;
+  if (instants.length > 1)
+    return [`no backup has all volumes at one instant, so the copy mixes data from ${first} to ${instants.at(-1)}`];
+  if (first === undefined || (isRecorded && first === time) || revision.time <= first) return [];
+  return [
+    `the revision that ran at ${first} is not known any more, so revision ${revision.revision} runs on older data`,
+  ];
 }
 
-/** Returns the newest snapshots of one instant, or why there are none. */
-function snapshotsFor(planning: Planning, names: readonly string[]): VolumeSnapshot[] | Problem {
-  const { claims, clone, hasBackups, now } = planning;
+function backUp({ clone, hasBackups }: Planning): string {
+  return `run \`${hasBackups ? `tri backup now ${clone.metadata.namespace}` : "tri backup enable"}\``;
+}
+
+/** Returns a snapshot for each claim: one set for the project if there is one, or else a set for each group. */
+function selectSnapshots(planning: Planning, groups: readonly string[][]): Map<string, VolumeSnapshot> | Problem {
+  const { claims, clone, hasBackups, now, origin } = planning;
   const { at } = clone.spec;
-  const lists: VolumeSnapshot[][] = [];
-  for (const name of names) {
-    const { volume } = claims.get(name)!;
-    if (volume === undefined) return { message: `claim ${name} has lost its volume` };
-    const all = pastSnapshots(snapshotsOf(volume), now);
-    if (all.length === 0 && hasBackups && !isBackedUpKind(volume))
-      return { message: `volume ${name} is excluded from backups` };
-    if (all.length === 0 || !hasBackups)
-      return { message: `volume ${name} has no backup`, fix: backUp(planning, name) };
-    lists.push(all.filter((one) => at === undefined || one.at <= parseTime(at)!));
-    if (lists.at(-1)!.length === 0)
+  const lists = new Map<string, VolumeSnapshot[]>();
+  for (const name of groups.flat()) {
+    const all = pastSnapshots(snapshotsOf(claims.get(name)!.volume!), now);
+    if (all.length === 0 || !hasBackups) return { message: `volume ${name} has no backup`, fix: backUp(planning) };
+    const early = all.filter((one) => at === undefined || one.at <= parseTime(at)!);
+    if (early.length === 0)
       return {
         message: `volume ${name} has no backup from before ${at}; its oldest is of ${formatTime(all.at(-1)!.at)}`,
       };
+    lists.set(name, early);
   }
-  const message = `volumes ${names.join(", ")} have no backup of one instant`;
-  return snapshotSet(lists) ?? { message, fix: backUp(planning, names[0]!) };
+  const setOf = (names: readonly string[], time?: string) =>
+    snapshotSet(names.map((name) => lists.get(name)!.filter((one) => !time || one.at === parseTime(time))));
+  const names = [...lists.keys()];
+  const whole = setOf(names, origin.time) ?? setOf(names);
+  const split = whole ? undefined : groups.find((group) => !setOf(group));
+  if (split) return { message: `volumes ${split.join(", ")} have no backup of one instant`, fix: backUp(planning) };
+  const set = whole ?? groups.flatMap((group) => setOf(group)!);
+  return new Map(names.map((name, i) => [name, set[i]!]));
 }
 
 /** Prefers the node of the original volumes, which satisfies the placement of their pods. */
@@ -122,7 +173,7 @@ function nodeFor({ claims, nodes }: Planning, group: readonly string[]): string 
   return present.find((name) => usable.includes(name)) ?? usable.toSorted()[0];
 }
 
-/** Returns the claims that a version uses, in the groups that its long-running pods connect, as backups do. */
+/** Returns the claims that a version uses, in the groups that its long-running pods connect. A group has one node. */
 function groupsOf(objects: readonly KubeObject[], existing: readonly string[]): string[][] {
   const sets = objects.flatMap((object): string[][] => {
     const { kind, metadata } = object;

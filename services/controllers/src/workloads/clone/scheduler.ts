@@ -1,7 +1,7 @@
 import { PROJECTCLONES, type ProjectClone, isNodeReady, parseQuantity } from "@trireme/api";
 import { ignoring } from "@trireme/base";
 import type { UsageCache } from "@trireme/bus";
-import { hasBackups, isSettingsConfigMap, verificationOf } from "@trireme/extensions";
+import { hasBackups, isSettingsConfigMap, skipsVerification, verificationOf } from "@trireme/extensions";
 import type { ControllerContext, Outcome, ReconcilerSpec } from "../../shared/context.ts";
 import { settingsIn } from "../../shared/settings.ts";
 import { INTERVAL_MS, nextVerification } from "./schedule.ts";
@@ -35,7 +35,11 @@ export class VerificationScheduler implements ReconcilerSpec {
         memory: parseQuantity(status?.allocatable?.["memory"] ?? "0").value,
         sample: this.usage.node(name),
       }));
-    const lists = { projects: caches.projects.list(), clones: caches.clones.list(), volumes: caches.volumes.list() };
+    const workloads = [caches.deployments, caches.statefulSets, caches.daemonSets, caches.cronJobs];
+    const projects = caches.projects
+      .list()
+      .filter(({ metadata }) => !workloads.some((informer) => informer.list(metadata.name).some(skipsVerification)));
+    const lists = { projects, clones: caches.clones.list(), volumes: caches.volumes.list() };
     const project = nextVerification({ ...lists, nodes, days, now });
     if (project !== undefined) {
       // The name follows from the time, so a stale cache cannot create a second one.
