@@ -110,7 +110,7 @@ export class Observer {
       if (!(await this.get(url.slice(1)).catch(() => undefined))?.equals(picture)) missing.add(url);
     const losses = {
       articles: lostWrites(articles, new Set(stored.keys()), discarded),
-      uploads: lostWrites(recent, new Set(recent.keys()).difference(missing), discarded),
+      uploads: lostWrites(recent, new Set([...recent.keys()].filter((url) => !missing.has(url))), discarded),
       "uploads of stored articles": [...stored.values()].filter((url) => missing.has(url)),
     };
     for (const title of articles.keys()) if (!stored.has(title)) this.articles.delete(title);

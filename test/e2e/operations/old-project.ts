@@ -30,8 +30,8 @@ const inside = (project: OldProject, service: string, script: string, checkout =
   sh(project, `tri exec -T ${service} sh -ec '${script}'`, checkout);
 
 /**
- * Applies the project with the `tri` of an older checkout, and writes to its volumes. Edits the file, so that the next
- * apply replaces its pods.
+ * Applies the project with the `tri` of an older checkout, writes to its volumes, and backs them up. Edits the file, so
+ * that the next apply replaces its pods.
  */
 export async function applyOldProject(project: OldProject, checkout: string): Promise<void> {
   cpSync(join(import.meta.dirname, NAME), project.folder, { recursive: true });
@@ -44,9 +44,10 @@ export async function applyOldProject(project: OldProject, checkout: string): Pr
     inside(project, "app", "echo named >/data/rows; echo bound >/bound/rows", checkout),
   );
   await eventually("db runs", () => inside(project, "db", "echo image >/data/rows; test -s /data/writers", checkout));
+  await sh(project, "tri backup enable --schedule none", checkout);
 }
 
-/** Takes the project through the first apply of this release, a rollback, and another apply. Then deletes it. */
+/** Takes the project through a restore of its old backup, an apply, a rollback, and another apply. Then deletes it. */
 export async function adoptOldProject(project: OldProject): Promise<void> {
   const expectData = async (after: string, writers: number): Promise<void> => {
     expect(await inside(project, "db", "cat /data/rows"), after).toBe("image\n");
@@ -56,7 +57,9 @@ export async function adoptOldProject(project: OldProject): Promise<void> {
       expect(await inside(project, service, "uniq /data/writers | wc -l"), `${service}: ${after}`).toBe(`${writers}\n`);
   };
   await expectData("tri upgrade", 1);
-  for (const [i, command] of ["tri apply", "tri rollback --to-revision 1", "tri apply"].entries()) {
+  for (const service of ["db", "app"]) await inside(project, service, "echo later >/data/rows");
+  const commands = ["tri backup restore --yes", "tri apply", "tri rollback --to-revision 1", "tri apply"];
+  for (const [i, command] of commands.entries()) {
     await sh(project, command);
     await expectData(command, i + 2);
   }

@@ -13,6 +13,7 @@ const OBSERVATIONS: Record<string, Observation> = {
     ...releasing([member("Ingress", "web", {}, { spec: { rules: 1 } })]),
     attempts: [],
     members: [],
+    hasBackups: false,
   },
   done: { type: "Done", project: undefined, pods: [gated, pod("db")], visits: [] },
 };
