@@ -104,3 +104,15 @@ it("a recovery needs no client, and reports the restore that has failed", async 
   expect((await volumes.get("db")).metadata.annotations).toHaveProperty([VOLUME_HAS_DATA]);
   await expect(nodes.get("lost")).rejects.toThrow("not found");
 });
+
+it("a recovery ends although the lost node has listed a snapshot that no restore accepts", async () => {
+  const annotations = { [SNAPSHOTS]: `${"0".repeat(1000)}@2099-01-03T00:00:00Z,FORGED@2099-01-02T00:00:00Z` };
+  await volumes.patch("db", { type: "merge", body: { metadata: { annotations } } });
+  const claims = client.resource<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, "shop");
+  await expect.poll(async () => JSON.stringify(await claims.get("db")), WAIT).toContain("FORGED");
+  expect(await recover({ node: "lost", survivingVolumes: "Keep" })).toMatchObject({
+    reason: "Incomplete",
+    projects: [{ restore: { backup: "FORGED" } }],
+    problems: [{ id: "backup-failed", name: "shop/db" }],
+  });
+});

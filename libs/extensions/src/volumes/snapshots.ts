@@ -11,6 +11,9 @@ import { isFuture } from "@trireme/base";
 /** Claim condition whose message is a copy of {@link SNAPSHOTS}, for users who cannot read volumes. */
 export const BACKED_UP_CONDITION = "BackedUp";
 
+/** Nodes write the IDs, and controllers copy them into objects that several projects share. */
+const MAX_ID_LENGTH = 64;
+
 /** A backup of a volume. */
 export interface VolumeSnapshot {
   readonly id: string;
@@ -45,7 +48,7 @@ function parseSnapshots(text = ""): readonly VolumeSnapshot[] {
   return text.split(",").flatMap((entry) => {
     const [id = "", time = "", bytes = "", holder] = entry.split("@");
     const at = parseTime(time);
-    return at === undefined
+    return at === undefined || id.length > MAX_ID_LENGTH
       ? []
       : [{ id, at, ...(/^\d+$/.test(bytes) && { bytes: Number(bytes) }), ...(holder && { holder }) }];
   });

@@ -18,6 +18,7 @@ import {
   volumesLostWith,
   writerProblem,
 } from "@trireme/operations";
+import { REJECTIONS } from "@trireme/release";
 import { type ControllerContext, type ReconcilerSpec, combineSubscriptions } from "../../shared/context.ts";
 import { isRestoredBetween } from "../persistentvolume/restore-gap.ts";
 import { isExpired, isFinished, sortRequests, statusWith } from "./requests.ts";
@@ -103,9 +104,9 @@ export class RecoveryController implements ReconcilerSpec {
     const writers = await removeLostMachine(client, spec.node, () => {});
     for (const { name: namespace, restore } of status?.projects ?? []) {
       const api = client.resource<ProjectRestore>(PROJECTRESTORES, namespace);
-      // A namespace may be gone, or terminating. The next phase reports the missing restore.
+      // A namespace may be gone, and the lost node has written a part of the spec. The next phase reports the gap.
       if (restore)
-        await ignoring(["AlreadyExists", "Forbidden", "NotFound"], api.create({ metadata: { name }, spec: restore }));
+        await ignoring(["AlreadyExists", "NotFound", ...REJECTIONS], api.create({ metadata: { name }, spec: restore }));
     }
     const problems = [...(status?.problems ?? []), ...writers.map(writerProblem).map(stored)].slice(0, MAX_PROBLEMS);
     return { phase: "Restoring", message: "restoring the volumes", ...(problems[0] && { problems }) };
