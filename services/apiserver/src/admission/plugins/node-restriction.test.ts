@@ -190,6 +190,8 @@ describe("a node may write", () => {
       { nodes: [nodes[0], { ...nodes[1], ...paused }] },
       { volumes: [volumes[0], { ...volumes[1], ...saved }] },
       { volumes: [volumes[0], { ...volumes[1], node: "n1" }] },
+      { nodes: [{ ...nodes[0], phase: "x".repeat(5000) }, nodes[1]] },
+      { volumes: [{ ...volumes[0], message: "x".repeat(5000) }, volumes[1]] },
     ])
       expect(report(status), JSON.stringify(status)).toThrow("can only");
     expect(report({}, { nodes: [{ name: "n1", phase: "Finished" }, nodes[1]] })).toThrow("can only");

@@ -114,6 +114,9 @@ function refusalOf(
   }
 }
 
+/** The characters of one entry of a backup's status. A larger one could leave no room to record the backup's end. */
+const MAX_ENTRY_LENGTH = 4096;
+
 /** Until its part has finished, a node may write its own entry and the outcomes of its volumes. */
 function mayReport(node: string, next: ProjectBackup, current: ProjectBackup): boolean {
   const fixed = ({ status }: ProjectBackup): object => ({
@@ -122,7 +125,9 @@ function mayReport(node: string, next: ProjectBackup, current: ProjectBackup): b
     volumes: status?.volumes?.map((one) => (one.node === node ? one.name : one)),
   });
   const isActive = current.status?.phase === "Running" && activeNodes(current.status).some(({ name }) => name === node);
-  return isActive && deepEqual(fixed(next), fixed(current));
+  const { nodes = [], volumes = [] } = next.status ?? {};
+  const isSmall = [...nodes, ...volumes].every((one) => JSON.stringify(one).length <= MAX_ENTRY_LENGTH);
+  return isActive && isSmall && deepEqual(fixed(next), fixed(current));
 }
 
 /** Returns the parts of a claim that a node must not change. */

@@ -174,6 +174,12 @@ describe("the schedule", () => {
     },
   );
 
+  it("waits no longer than a day after a failure, whatever pause a node has reported", () => {
+    const world = Object.assign(saved(), { now: 2 * HOUR }).request();
+    world.status.nodes![1]!.pauseMilliseconds = 2 ** 31 - 1;
+    expect(nextBackupTime(world.complete({ files: "no room" }).observed)).toBe(26 * HOUR);
+  });
+
   it("retries a failing volume with a backoff, which does not delay the others", () => {
     const world = Object.assign(saved(), { now: 2 * HOUR });
     const delays = Array.from({ length: 9 }, () => {

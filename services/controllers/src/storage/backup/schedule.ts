@@ -53,7 +53,9 @@ export function nextBackupTime(observed: Observed): number {
     return Math.max(dueTime(volume, schedule, now), retryAt);
   });
   const pausedMs = failures > 0 ? (finished[0]?.status?.pauseMilliseconds ?? 0) : 0;
-  return Math.max(Math.min(...times), endedAt + Math.max(RETRY_BACKOFF.baseMs, pausedMs * RETRY_PER_PAUSE));
+  // A node can report any pause.
+  const restMs = Math.min(pausedMs * RETRY_PER_PAUSE, DAY_MS);
+  return Math.max(Math.min(...times), endedAt + Math.max(RETRY_BACKOFF.baseMs, restMs));
 }
 
 function dueTime(volume: PersistentVolume, schedule: CronSchedule, now: number): number {
