@@ -23,7 +23,7 @@ import { type AuditedViolation, podSecurity } from "./plugins/pod-security.ts";
 import { portConflicts } from "./plugins/port-conflicts.ts";
 import { priority } from "./plugins/priority.ts";
 import { healthReportWriter } from "./health-reports.ts";
-import { projectAuthor, projectStatus, servesGate } from "./projects.ts";
+import { projectAuthor, projectRequests, projectStatus, servesGate } from "./projects.ts";
 import { pushedImages } from "./pushed-images.ts";
 import { rbacEscalation } from "./plugins/rbac-escalation.ts";
 import { resourceQuota } from "./plugins/resource-quota.ts";
@@ -63,6 +63,7 @@ export function createAdmission(parts: AdmissionParts): AdmissionChain {
     projectHosts(authorizer),
     projectAuthor(authorizer),
     projectStatus(authorizer),
+    projectRequests,
     healthReportWriter(authorizer),
     pushedImages,
     paramPermissions(authorizer, parts.catalog),

@@ -176,3 +176,11 @@ it("a manifest with an id of its own inherits nothing either, and keeps its opti
     expect([spec.deleteVolumes, spec.removeOrphans]).toEqual([undefined, true]);
   }
 });
+
+it.each(["ProjectBackup", "ProjectRestore"])("bounds the %ss of a namespace", async (kind) => {
+  const tenant = await bound("tenant", "edit");
+  const request = (name: string) =>
+    fixture.create({ apiVersion: "trireme.dev/v1", kind, metadata: { name }, spec: {} } as KubeObject, tenant);
+  for (let i = 0; i < 250; i++) await request(`r${i}`);
+  await expect(request("more")).rejects.toThrow(`default has 250 ${kind}s`);
+});

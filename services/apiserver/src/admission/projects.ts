@@ -97,6 +97,21 @@ export function projectStatus(authorizer: Authorizer): AdmissionPlugin {
   };
 }
 
+/** The controller keeps 210 finished backups, and fewer restores. */
+const MAX_REQUESTS = 250;
+
+/** Bounds the backups and the restores of a namespace. Each step of their shared controllers reads all of them. */
+export const projectRequests: AdmissionPlugin = {
+  name: "ProjectRequests",
+  appliesTo: ({ resource, old }) =>
+    old === undefined &&
+    [PROJECTBACKUPS, PROJECTRESTORES].some((one) => groupResource(one) === groupResource(resource)),
+  validate({ cluster, object: { metadata }, resource }) {
+    if ([...cluster.list(resource, metadata.namespace)].length < MAX_REQUESTS) return [];
+    throw forbidden(resource, metadata.name, `${metadata.namespace} has ${MAX_REQUESTS} ${resource.kind}s`);
+  },
+};
+
 /** Adds {@link SERVES_GATE} to new pods of the services that a release verifies. In a template it would restart pods. */
 export const servesGate: AdmissionPlugin = {
   name: "ServesGate",
