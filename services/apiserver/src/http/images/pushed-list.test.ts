@@ -133,7 +133,8 @@ describe.each(["objects", "the list of 0.3.0"])("an image of a deleted namespace
 });
 
 it("a copy receives images only under its own name, and loses them with its namespace", async () => {
-  await create("Namespace", { metadata: { name: "shop", annotations: { [COPY_MARK]: "{}" } } }, CONTROLLER);
+  const mark = JSON.stringify({ source: "default", name: "shop", uid: "1" });
+  await create("Namespace", { metadata: { name: "shop", annotations: { [COPY_MARK]: mark } } }, CONTROLLER);
   await create("PushedImage", objectOf(WEB), CONTROLLER);
   for (const image of [DB, "default.trireme.local/web:1"])
     await expect(create("PushedImage", objectOf(image), CONTROLLER)).rejects.toThrow("only copies");
