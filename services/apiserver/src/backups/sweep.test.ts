@@ -58,3 +58,13 @@ it("removes a set from all its repositories at once, and reports its instant but
   await pass.offSite((path) => open(path) as Repository);
   expect(pass.removed).toEqual(owners.map(({ claim }) => ({ path: `${claim}/live`, at: 1 })));
 });
+
+it("does not report a backup as removed if its removal has failed", async () => {
+  const repository: Partial<Repository> = {
+    list: async () => [1, 2].map((at) => ({ id: "", fullId: "", at, tags: [] })),
+    forget: async () => Promise.reject(new Error("read-only file system")),
+  };
+  const pass = sweep();
+  await pass.offSite(() => repository as Repository);
+  expect([pass.removed, pass.problems]).toEqual([[], [expect.stringContaining("read-only file system")]]);
+});

@@ -134,6 +134,16 @@ describe("a backup", () => {
     expect(world.report("Finished", "n1", "n2").status.phase).toBe("Failed");
   });
 
+  it("waits a minute for the end of a replacement, and then omits that volume", () => {
+    const world = new World();
+    const { members } = world.observed;
+    members[0]!.volume.metadata.annotations![x.VOLUME_REPLACEMENT] = JSON.stringify({ id: "r", phase: "Switching" });
+    world.changes = { members };
+    expect(world.request().status).toEqual({});
+    world.now += 60_000;
+    expect(world.run().status).toMatchObject({ volumes: [{ reason: "VolumeBusy" }, {}], nodes: [{ name: "n2" }] });
+  });
+
   it("is refused while five others wait, and waits while a node runs four", () => {
     const world = new World();
     world.others = Array.from({ length: 4 }, () => ({

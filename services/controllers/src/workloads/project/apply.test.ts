@@ -82,6 +82,16 @@ it("holds a service that stops first until each task before it has completed", (
   expect(passes).toEqual(["schema db", "schema seed db", "schema seed web db"]);
 });
 
+it("holds a service that stops first for a completed task only if that task runs again", () => {
+  const [task, stopping] = [job("seed", true), after("seed", workload("web", {}, { strategy: { type: "Recreate" } }))];
+  const heldWith = (before: KubeObject) => {
+    const attempts = [{ ...attempt(task, "unchanged"), before }, attempt(stopping, "changed")];
+    return checkpoint(decidePlan({ ...releasing([task, stopping]), attempts, members: [before, stopping] }))?.held;
+  };
+  const terminating = { ...task, metadata: { ...task.metadata, deletionTimestamp: "2026-01-01T00:00:00Z" } };
+  expect([heldWith(task), heldWith(terminating)]).toEqual([[], ["web"]]);
+});
+
 it("clears only the planned objects, and applies nothing until they are gone", () => {
   const state = releasing([web], { obsolete: ["Deployment/old"] });
   const members = [web, workload("old")];

@@ -54,7 +54,13 @@ function setUp(names = ["docker.io/library/shop:1"]) {
   const cri = { imageStatus: () => ({ id: digestOf(config) }), listContainers: () => [] };
   const clock = new ManualClock();
   // Both watches are empty, as if the objects lagged behind the deletion of the ConfigMap.
-  const watcher = { watch: () => ({ hasSynced: true, data: undefined, stop() {} }) };
+  const oldList = { hasSynced: true, data: new Map<string, Buffer>(), stop() {} };
+  const watcher = { watch: vi.fn((_config: object, _namespace: string, _onChange: () => void) => oldList) };
+  /** Reports the images in the watch of the ConfigMap. */
+  const relist = (): void => {
+    oldList.data = new Map(Object.entries(data).map(([key, value]) => [key, Buffer.from(value)]));
+    watcher.watch.mock.lastCall![2]();
+  };
   const get = vi.fn(async (_name: string): Promise<object> => ({}));
   const api = { get, list: async () => ({ items: [], resourceVersion: "1" }), watch: () => new Promise(() => {}) };
   const list = new ImageList({ client: { resource: () => api } as unknown as ApiClient, watcher, file, clock, log });
@@ -68,7 +74,8 @@ function setUp(names = ["docker.io/library/shop:1"]) {
     syncBlobs: async () => {},
     hasDiskPressure: () => false,
   };
-  return { images: new PushedImages(options as unknown as PushedImagesOptions), clock, get, peers, store, written };
+  const images = new PushedImages(options as unknown as PushedImagesOptions);
+  return { images, clock, get, list, peers, relist, store, written };
 }
 
 it("limits the bytes that a peer can send for a blob, and continues with the next peer", async () => {
@@ -107,6 +114,16 @@ it("removes an image only once the API confirms that it is not listed", async ()
     await new Promise(setImmediate);
     expect([images.includes("shop:1"), store.untag.mock.calls.length]).toEqual([isKept, isKept ? 0 : 1]);
   }
+});
+
+it("keeps an image that is pushed again while the API confirms its removal", async () => {
+  const { get, list, relist } = setUp();
+  await new Promise<void>((resolve) => list.start(resolve));
+  get.mockImplementation(async () => {
+    relist();
+    throw new TriremeError("NotFound", "");
+  });
+  expect([await list.confirmRemoval("docker.io/library/shop:1"), list.current.size]).toEqual([false, 1]);
 });
 
 it.each([

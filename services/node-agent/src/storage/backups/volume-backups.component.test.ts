@@ -11,6 +11,7 @@ import { afterEach, beforeEach, expect, it, vi } from "vitest";
 import { directoryStore } from "../../../testing/directory-store.ts";
 import { PodPauses } from "../../runtime/pod-pauses.ts";
 import type { SaveOptions, SnapshotSource } from "../repositories/snapshot-store.ts";
+import { Copier } from "./copier.ts";
 import { NodeBackup, type NodeBackupOptions } from "./node-backup.ts";
 import { Participant } from "./participant.ts";
 import { Staging } from "./staging.ts";
@@ -55,14 +56,18 @@ class World {
     this.backup = { metadata: { name: "b", namespace: "ns", resourceVersion: "1" }, spec: {}, status };
   }
 
-  /** Returns the snapshot or the failure of each volume. */
+  /** Returns the snapshot or the failure of each volume. Fails if a copier is left running. */
   async run(changes: object = {}): Promise<unknown[]> {
+    const [started, closed] = [vi.spyOn(Copier.prototype, "request"), vi.spyOn(Copier.prototype, "close")];
     const parts = this.backup.status!.nodes!.map(({ name }) => {
       const options = { ...this.optionsOf(name), ...changes } as NodeBackupOptions;
       this.participants.push(new Participant(options, this.backup));
       return new NodeBackup(options, this.participants.at(-1)!);
     });
     await Promise.all(parts.map((part) => part.run()));
+    expect(started.mock.contexts.filter((one) => !closed.mock.contexts.includes(one)).length, "running copiers").toBe(
+      0,
+    );
     return this.backup.status!.volumes!.map(({ message, snapshot }) => snapshot ?? message);
   }
 
@@ -121,6 +126,12 @@ it("saves the other volumes if one is a link to the node's files, or is missing"
   symlinkSync("..", join(work, "data/link"));
   const failures = [/leads out of the volume/, /^saved$/, /does not exist/];
   expect(await world.run()).toEqual(failures.map((pattern) => expect.stringMatching(pattern)));
+});
+
+it("waits for a volume that the agent's cache lacks", async () => {
+  const world = new World({ rows: "n1" });
+  const list = vi.fn(() => world.volumes).mockReturnValueOnce([]);
+  expect(await world.run({ informer: { hasSynced: true, list } })).toEqual(["saved"]);
 });
 
 it("an agent that has restarted during the pause runs the post-hooks, and fails its volumes", async () => {
