@@ -6,14 +6,8 @@ import {
   type ProjectBackup,
 } from "@trireme/api";
 import { ignoring, untilNextPeriod } from "@trireme/base";
-import {
-  SETTINGS_CONFIGMAP,
-  hasBackups,
-  isFinishedBackup,
-  isSavedVolume,
-  isSettingsConfigMap,
-  newBackup,
-} from "@trireme/extensions";
+import { SETTINGS_CONFIGMAP, hasBackups, isFinishedBackup, isSettingsConfigMap, newBackup } from "@trireme/extensions";
+import { savedVolumes } from "../../shared/claims.ts";
 import {
   type ControllerContext,
   type Outcome,
@@ -100,13 +94,7 @@ export class BackupController implements ReconcilerSpec {
     return {
       backups: caches.backups.list(namespace),
       running: caches.backups.byIndex(BY_PHASE, "Running"),
-      members: caches.claims.list(namespace).flatMap((claim) => {
-        // A claim can name the volume of another tenant.
-        const volume = caches.volumes.get("", claim.spec.volumeName ?? "");
-        return volume && volume.spec.claimRef?.uid === claim.metadata.uid && isSavedVolume(volume)
-          ? { claim, volume }
-          : [];
-      }),
+      members: savedVolumes(caches, namespace),
       project: caches.projects.get(namespace, namespace),
       isRestoring: caches.restores.list(namespace).some(({ status }) => status?.phase === "Running"),
       node: (name) => caches.nodes.get("", name),

@@ -31,7 +31,8 @@ import { FakeCluster } from "../../../testing/fake-api.ts";
 import { CloneController } from "./controller.ts";
 import { type Observed, decideClone, inPhase } from "./decide.ts";
 import { isolationPolicy, neededBy, versionFor, withPolicies } from "./objects.ts";
-import { type Bound, originOf, planCopy } from "./plan.ts";
+import type { Bound } from "../../shared/claims.ts";
+import { originOf, planCopy } from "./plan.ts";
 import { type Scheduling, nextVerification } from "./schedule.ts";
 
 const NOW = Date.parse("2026-11-22T10:00:00Z");

@@ -20,9 +20,10 @@ import {
   type ReconcilerSpec,
   combineSubscriptions,
 } from "../../shared/context.ts";
+import { boundClaims } from "../../shared/claims.ts";
 import { settingsIn } from "../../shared/settings.ts";
 import { checkCopy, checkSites } from "./check.ts";
-import { Copier, boundClaims } from "./copier.ts";
+import { Copier } from "./copier.ts";
 import { type Action, decideClone, inPhase } from "./decide.ts";
 import type { Problem } from "./plan.ts";
 

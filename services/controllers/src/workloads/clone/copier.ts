@@ -38,8 +38,8 @@ import {
   isReadOnlyFolder,
 } from "@trireme/extensions";
 import { decodeVersion, listVersionSecrets, projectManifest, writeVersion } from "@trireme/release";
+import { boundClaims } from "../../shared/claims.ts";
 import type { ControllerContext } from "../../shared/context.ts";
-import type { Informers } from "../../shared/informers.ts";
 import { settingsIn } from "../../shared/settings.ts";
 import { RESTORE_ID, inPhase } from "./decide.ts";
 import {
@@ -53,24 +53,11 @@ import {
   versionFor,
   withPolicies,
 } from "./objects.ts";
-import { type Bound, originOf, planCopy } from "./plan.ts";
+import { originOf, planCopy } from "./plan.ts";
 
 /** The bounds of `status.notes`. */
 const MAX_NOTES = 50;
 const MAX_NOTE_LENGTH = 500;
-
-/** Returns the claims of a namespace by name. A tenant can name any volume in a claim, so the volume must agree. */
-export function boundClaims({ claims, volumes }: Informers, namespace: string): Map<string, Bound> {
-  return new Map(
-    claims.list(namespace).map((claim) => {
-      const volume = volumes.get("", claim.spec.volumeName ?? "");
-      return [
-        claim.metadata.name,
-        { claim, volume: volume?.spec.claimRef?.uid === claim.metadata.uid ? volume : undefined },
-      ];
-    }),
-  );
-}
 
 /** The requests that fill one copy. Each method is idempotent. */
 export class Copier {

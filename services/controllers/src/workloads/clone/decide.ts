@@ -22,7 +22,8 @@ import {
   isFinishedVerification,
   progressOf,
 } from "@trireme/extensions";
-import type { Bound, Problem } from "./plan.ts";
+import type { Bound } from "../../shared/claims.ts";
+import type { Problem } from "./plan.ts";
 
 export interface Observed {
   /** The project and the name of the copy. */

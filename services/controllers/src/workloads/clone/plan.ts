@@ -3,7 +3,6 @@ import {
   type KubeObject,
   type Node,
   type PersistentVolume,
-  type PersistentVolumeClaim,
   type ProjectBackup,
   type ProjectClone,
   type ProjectCloneVolume,
@@ -27,12 +26,7 @@ import {
   usedBytesOf,
 } from "@trireme/extensions";
 import { lastGoodRevision } from "@trireme/release";
-
-/** A claim of the project, with the volume that is bound to it. */
-export interface Bound {
-  readonly claim: PersistentVolumeClaim;
-  readonly volume: PersistentVolume | undefined;
-}
+import type { Bound } from "../../shared/claims.ts";
 
 /** The state of a project from which a copy starts. */
 export interface Origin {

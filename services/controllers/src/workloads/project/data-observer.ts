@@ -1,7 +1,8 @@
 import { PROJECTBACKUPS, PROJECTRESTORES, type ProjectBackup, type ProjectRestore, type Resource } from "@trireme/api";
 import { errorFrom, hasCode, ignoring } from "@trireme/base";
-import { hasBackups, isSavedVolume } from "@trireme/extensions";
+import { hasBackups } from "@trireme/extensions";
 import { REJECTIONS } from "@trireme/release";
+import { savedVolumes } from "../../shared/claims.ts";
 import type { ControllerContext } from "../../shared/context.ts";
 import { settingsIn } from "../../shared/settings.ts";
 import type { Observation } from "./behaviour.ts";
@@ -11,11 +12,7 @@ import type { InRelease } from "./release.ts";
 
 /** Whether backups are on, and cover a volume of the project. */
 export function isBackedUp({ caches }: ControllerContext, project: string): boolean {
-  if (!hasBackups(settingsIn(caches))) return false;
-  return caches.claims.list(project).some(({ metadata, spec }) => {
-    const volume = caches.volumes.get("", spec.volumeName ?? "");
-    return volume !== undefined && volume.spec.claimRef?.uid === metadata.uid && isSavedVolume(volume);
-  });
+  return hasBackups(settingsIn(caches)) && savedVolumes(caches, project).length > 0;
 }
 
 /** Creates the backup or the restore that a release waits for, and returns it. Undefined if it waits for neither. */
