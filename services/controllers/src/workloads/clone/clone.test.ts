@@ -97,6 +97,12 @@ describe("the plan", () => {
     expect(plan({ a: saved(1, 3, 7) }, early, origin(early))).toEqual(["s7", note]);
   });
 
+  it("does not take a later revision for that of the backup, since the numbers start again after `tri down`", () => {
+    const backups = [{ status: { phase: "Succeeded", revision: 1, time: ago(3 * HOUR) } } as ProjectBackup];
+    const origin = originOf(cloneOf({}), backups, [revisionOf(1, 2), revisionOf(2, 1)], NOW)!;
+    expect(plan({ a: saved(3) }, {}, origin)).toEqual(["s3", expect.stringContaining("revision 2 runs on older data")]);
+  });
+
   it("starts a volume that is excluded from backups empty", () => {
     const excluded = bound({ "pv.kubernetes.io/provisioned-by": "" }, {}, { hostPath: { path: "/cache" } });
     expect(plan({ a: saved(1), b: excluded })).toEqual(["s1", undefined, expect.stringContaining("starts empty")]);

@@ -77,7 +77,9 @@ export function originOf(
   const [newest] = backups
     .filter((one) => one.status?.phase === "Succeeded" && timeOf(one) <= limit && !isFuture(timeOf(one), now))
     .toSorted((a, b) => timeOf(b) - timeOf(a));
-  const recorded = revisions.find(({ revision }) => revision === newest?.status?.revision);
+  const { revision: number, time = "" } = newest?.status ?? {};
+  // The numbers start again after `tri down`.
+  const recorded = revisions.find((one) => one.revision === number && one.time <= time);
   const revision = recorded ?? lastGoodRevision(revisions);
   return revision && { revision, time: newest?.status?.time, isRecorded: recorded !== undefined };
 }
