@@ -113,7 +113,7 @@ export * from "./volumes/project-backups.ts";
 export * from "./volumes/replacement.ts";
 export * from "./volumes/repositories.ts";
 export * from "./volumes/snapshots.ts";
-export * from "./volumes/volume-task.ts";
+export * from "./volumes/backup-rules.ts";
 export * from "./credentials.ts";
 export * from "./key-rotation.ts";
 export * from "./web.ts";

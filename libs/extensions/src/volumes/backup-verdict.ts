@@ -15,7 +15,7 @@ import { isKeptForUndo } from "./deleted-volumes.ts";
 import { LOCAL_PATH_PROVISIONER } from "./local-path.ts";
 import { hasBackups } from "./repositories.ts";
 import { protectingSnapshots } from "./snapshots.ts";
-import { isSavedDriverVolume, savedFolderOf } from "./volume-task.ts";
+import { isSavedDriverVolume, savedFolderOf } from "./backup-rules.ts";
 import { backupNodeOf } from "./driver-volumes.ts";
 
 /** A scheduled backup may take one period of its schedule, within these limits, before it is late. */
