@@ -1,9 +1,8 @@
 import { PROJECTBACKUPS, type ProjectBackup } from "@trireme/api";
-import { ignoring, parseReason, sleep } from "@trireme/base";
+import { parseReason, sleep } from "@trireme/base";
 import { BACKUP_TIMEOUT_MS, isFinishedBackup, newBackup } from "@trireme/extensions";
+import { POLL_MS, reread } from "./follow.ts";
 import { type Api, type Print, problemError } from "./port.ts";
-
-const POLL_MS = 250;
 
 /** The fixes that do not depend on the details of a failure, by its reason. */
 const FIXES: Readonly<Record<string, string>> = {
@@ -31,7 +30,7 @@ export async function backUpProject(client: Api, namespace: string, print: Print
   for (const deadline = performance.now() + BACKUP_TIMEOUT_MS; !isFinishedBackup(backup);) {
     if (performance.now() > deadline) throw problemError("backup-failed", "the backup is still running", { place });
     await sleep(POLL_MS);
-    const next = await ignoring("NotFound", backups.get(name));
+    const next = await reread(backups, backup);
     if (next === undefined) throw problemError("backup-failed", "the backup was deleted before it ended", { place });
     if (next.status?.phase === "Running" && next.status.message !== backup.status?.message) print(next.status.message!);
     backup = next;

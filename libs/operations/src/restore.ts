@@ -12,7 +12,7 @@ import {
 } from "@trireme/api";
 import { type ErrorReason, parseReason } from "@trireme/base";
 import { awaitFinished, requestName } from "./follow.ts";
-import { type Api, type Print, problemError } from "./port.ts";
+import { type Api, type Print, type Problem, problemError } from "./port.ts";
 import { awaitRestart, fixFor, readyUsers } from "./replace.ts";
 import { type RestorePlan, planRestore } from "./restore-plan.ts";
 
@@ -80,4 +80,11 @@ export async function awaitRestore(client: Api, restore: ProjectRestore, print: 
     fix: fixes[reason ?? ""] ?? fixFor(parseReason(reason), volume),
     reason: parseReason(reason),
   });
+}
+
+/** Describes a restore that has failed during the recovery of a node or a cluster. */
+export function unrestoredProblem(namespace: string, { volumes = [] }: ProjectRestoreSpec, message: string): Problem {
+  const alone = `tri volume restore CLAIM -n ${namespace} --node NAME`;
+  const fix = `remove the cause, and run this command again. To restore one volume or another --snapshot: \`${alone}\``;
+  return { id: "backup-failed", place: volumes.map((claim) => `${namespace}/${claim}`).join(", "), message, fix };
 }

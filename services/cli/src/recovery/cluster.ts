@@ -18,6 +18,7 @@ import {
   readFacts,
   removeLostMachine,
   restoreProject,
+  unrestoredProblem,
   unsavedProblem,
   volumesLostWithCluster,
 } from "@trireme/operations";
@@ -110,9 +111,7 @@ async function restoreNewest(client: ApiClient, plan: ProjectPlan, progress: Pro
     );
     return [];
   } catch (thrown) {
-    const alone = `tri volume restore CLAIM -n ${name} --node NAME`;
-    const fix = `remove the cause, and run this command again. To restore one volume or another --snapshot: \`${alone}\``;
-    return [{ id: "backup-failed", place, message: errorFrom(thrown).message, fix }];
+    return [unrestoredProblem(name, restore, errorFrom(thrown).message)];
   }
 }
 

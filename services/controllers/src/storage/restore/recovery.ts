@@ -14,6 +14,7 @@ import {
   planRecovery,
   readFacts,
   removeLostMachine,
+  unrestoredProblem,
   unsavedProblem,
   volumesLostWith,
   writerProblem,
@@ -119,11 +120,9 @@ export class RecoveryController implements ReconcilerSpec {
       const api = this.context.client.resource<ProjectRestore>(PROJECTRESTORES, namespace);
       const restore = await ignoring("NotFound", api.get(name));
       const { phase, message = restore ? "starting" : "the restore is missing" } = restore?.status ?? {};
-      const place = (wanted.volumes ?? []).map((claim) => `${namespace}/${claim}`).join(", ");
-      if (restore && !isFinished(restore)) return { message: `volume ${place}: ${message}` };
-      const alone = `tri volume restore CLAIM -n ${namespace} --node NAME`;
-      const fix = `remove the cause, and run this command again. To restore one volume or another --snapshot: \`${alone}\``;
-      if (phase !== "Succeeded") problems.push(stored({ id: "backup-failed", place, message, fix }));
+      const problem = unrestoredProblem(namespace, wanted, message);
+      if (restore && !isFinished(restore)) return { message: `volume ${problem.place}: ${message}` };
+      if (phase !== "Succeeded") problems.push(stored(problem));
     }
     if (problems.length === 0) return { phase: "Succeeded", message: `${spec.node} is removed` };
     const message = `${spec.node} is removed; all else is restored`;
