@@ -27,7 +27,9 @@ export interface Outcome extends ProgramResult {
 /** Returns a command line whose process dies with this one, and does not inherit its protection from the OOM killer. */
 export function dependent(command: readonly string[]): readonly string[] {
   if (process.platform !== "linux") return command;
-  return ["setpriv", "--pdeathsig", "KILL", "choom", "-n", "1000", "--", ...command];
+  // In a sandbox, /proc is read-only.
+  const script = 'echo 1000 2>/dev/null >/proc/self/oom_score_adj; exec "$@"';
+  return ["setpriv", "--pdeathsig", "KILL", "sh", "-c", script, "sh", ...command];
 }
 
 /** Runs a program that may be slow but must not hang. After an abort, throws its reason once the process has ended. */
