@@ -59,7 +59,7 @@ it.each([
   const decision = fail(state, [], {}, { working, others: [], tasks: [], untried: [] });
   expect(result(decision)).toBe(expected);
   const { stays = decision.status?.message, ...next } = checkpoint(decision)!;
-  expect(stays).toMatch(/the task migrate .*`tri rollback --data shop`/);
+  expect(stays).toMatch(/the task migrate .*`tri rollback --data shop --to-revision 1`/);
   if (next.step === "Plan") expect(next).toMatchObject({ source: source(2), skipped: ["worker"] });
 });
 

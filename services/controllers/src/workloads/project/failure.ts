@@ -73,9 +73,11 @@ export function fail(
 const staying = (failing: Failing, remains: Remains, why: string): string =>
   `revision ${remains.revision} stays, because ${why}${dataAdvice(failing, remains)}`;
 
-function dataAdvice({ project }: Failing, { tasks }: Remains): string {
+function dataAdvice(failing: Failing, { tasks }: Remains): string {
+  // After a failed return, the default of that command is a revision before the last good one.
+  const revision = failing.release.returnsTo ?? fallback(failing)!.revision;
   const cause = tasks.length === 0 ? "the release" : `the task ${tasks.join(", ")}`;
-  return `; ${cause} may have changed the data: apply a corrected version, or return code and data to a backup with \`tri rollback --data ${project.metadata.name}\``;
+  return `; ${cause} may have changed the data: apply a corrected version, or return code and data to a backup with \`tri rollback --data ${failing.project.metadata.name} --to-revision ${revision}\``;
 }
 
 /** Returns the final status of a release that has failed and is not rolled back. */
