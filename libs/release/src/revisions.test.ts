@@ -1,5 +1,6 @@
+import type { Project } from "@trireme/api";
 import { expect, it } from "vitest";
-import { type Revision, previousRevision, withoutExpired } from "./revisions.ts";
+import { type Revision, previousRevision, repeatedRestore, withoutExpired } from "./revisions.ts";
 
 function history(...entries: string[]): Revision[] {
   return entries.map((text, i) => {
@@ -21,6 +22,17 @@ it.each([
   ["one that was superseded, even without a good one", ["a none ann", "b good"], undefined],
 ])("a rollback skips %s", (_, entries, revision) => {
   expect(previousRevision(history(...entries))?.revision).toBe(revision);
+});
+
+it.each([
+  ["a release without data", undefined, "False", false, false],
+  ["a running one, even with a revision", { name: "r" }, "False", true, true],
+  ["a finished one, without a revision", { name: "r" }, "True", false, true],
+  ["a finished one, with a revision", { name: "r" }, "True", true, false],
+])("a rollback with data after %s", (_, restore, status, namesRevision, isRefused) => {
+  const conditions = [{ type: "Finished", status }];
+  const project = { metadata: { name: "shop" }, spec: { restore }, status: { conditions } } as Project;
+  expect(repeatedRestore(project, namesRevision) !== undefined).toBe(isRefused);
 });
 
 it("keeps ten revisions and the last good one", () => {

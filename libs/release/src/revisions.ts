@@ -1,4 +1,4 @@
-import { type KubeObject, type ProjectRevision, jsonEqual } from "@trireme/api";
+import { type KubeObject, type Project, type ProjectRevision, isConditionTrue, jsonEqual } from "@trireme/api";
 import { parseJson } from "@trireme/base";
 import type { ProjectVersion } from "@trireme/compose";
 import { VERSION_OF, VOLUME_ANNOTATIONS } from "@trireme/extensions";
@@ -57,6 +57,17 @@ export function lastGoodRevision<T extends ProjectRevision>(history: readonly T[
 /** Returns the newest good revision that differs from the latest. */
 export function previousRevision(history: readonly Revision[]): Revision | undefined {
   return lastGoodRevision(history.filter(({ version }) => !isSameVersion(version, history.at(-1)!.version)));
+}
+
+/**
+ * Returns why a rollback with data must not follow the last request. If that has asked for data too, the previous
+ * revision is one further back, so a repeated command would lose more data than the first.
+ */
+export function repeatedRestore({ metadata, spec, status }: Project, namesRevision: boolean): string | undefined {
+  if (spec.restore === undefined) return undefined;
+  if (status?.observedGeneration !== metadata.generation || !isConditionTrue(status, "Finished"))
+    return `${metadata.name} is already returning to other code and data`;
+  return namesRevision ? undefined : `the last release of ${metadata.name} has already asked for other data`;
 }
 
 /** Drops the revisions beyond the limit, except for the last good one. */

@@ -15,6 +15,7 @@ import {
   changedNames,
   isClaim,
   previousRevision,
+  repeatedRestore,
   rollbackRequest,
   unrestored,
 } from "@trireme/release";
@@ -95,6 +96,11 @@ async function rollBackProject(
 ): Promise<void> {
   const history = deployed.revisions;
   const { toRevision = 0 } = options;
+  const repeated = options.data && deployed.project && repeatedRestore(deployed.project, toRevision !== 0);
+  if (repeated) {
+    const fix = `see \`tri rollback ${name} --history\`; once that release has ended, name a revision with --to-revision`;
+    throw cliError("conflict", repeated, { fix });
+  }
   const found = toRevision === 0 ? previousRevision(history) : history.find(({ revision }) => revision === toRevision);
   if (found === undefined) {
     const wanted = toRevision === 0 ? "previous revision" : `revision ${toRevision}`;
