@@ -1,6 +1,5 @@
-import type { Project } from "@trireme/api";
 import { expect, it } from "vitest";
-import { type Revision, previousRevision, repeatedRestore, withoutExpired } from "./revisions.ts";
+import { type Revision, hasReturned, previousRevision, withoutExpired } from "./revisions.ts";
 
 function history(...entries: string[]): Revision[] {
   return entries.map((text, i) => {
@@ -25,14 +24,13 @@ it.each([
 });
 
 it.each([
-  ["a release without data", undefined, "False", false, false],
-  ["a running one, even with a revision", { name: "r" }, "False", true, true],
-  ["a finished one, without a revision", { name: "r" }, "True", false, true],
-  ["a finished one, with a revision", { name: "r" }, "True", true, false],
-])("a rollback with data after %s", (_, restore, status, namesRevision, isRefused) => {
-  const conditions = [{ type: "Finished", status }];
-  const project = { metadata: { name: "shop" }, spec: { restore }, status: { conditions } } as Project;
-  expect(repeatedRestore(project, namesRevision) !== undefined).toBe(isRefused);
+  ["a new version", ["a good", "b good"], false],
+  ["the same version again", ["a good", "b good", "b good"], false],
+  ["an automatic rollback", ["a good", "b good", "c failed", "b good"], true],
+  ["a failed rollback", ["a good", "b good", "a failed"], true],
+  ["a failed version that stays", ["a good", "b failed", "a failed", "b failed"], false],
+])("recognizes a return to a good version: %s", (_, entries, expected) => {
+  expect(hasReturned(history(...entries))).toBe(expected);
 });
 
 it("keeps ten revisions and the last good one", () => {

@@ -1,4 +1,4 @@
-import { type KubeObject, type Project, type ProjectRevision, isConditionTrue, jsonEqual } from "@trireme/api";
+import { type KubeObject, type ProjectRevision, jsonEqual } from "@trireme/api";
 import { parseJson } from "@trireme/base";
 import type { ProjectVersion } from "@trireme/compose";
 import { VERSION_OF, VOLUME_ANNOTATIONS } from "@trireme/extensions";
@@ -59,15 +59,11 @@ export function previousRevision(history: readonly Revision[]): Revision | undef
   return lastGoodRevision(history.filter(({ version }) => !isSameVersion(version, history.at(-1)!.version)));
 }
 
-/**
- * Returns why a rollback with data must not follow the last request. If that has asked for data too, the previous
- * revision is one further back, so a repeated command would lose more data than the first.
- */
-export function repeatedRestore({ metadata, spec, status }: Project, namesRevision: boolean): string | undefined {
-  if (spec.restore === undefined) return undefined;
-  if (status?.observedGeneration !== metadata.generation || !isConditionTrue(status, "Finished"))
-    return `${metadata.name} is already returning to other code and data`;
-  return namesRevision ? undefined : `the last release of ${metadata.name} has already asked for other data`;
+/** Whether the latest revision has returned to a good version. The previous one is then not the one just replaced. */
+export function hasReturned(history: readonly Revision[]): boolean {
+  const isLatest = ({ version }: Revision): boolean => isSameVersion(version, history.at(-1)!.version);
+  const first = history.findIndex((one) => one.outcome === "good" && isLatest(one));
+  return first >= 0 && !history.slice(first).every(isLatest);
 }
 
 /** Drops the revisions beyond the limit, except for the last good one. */

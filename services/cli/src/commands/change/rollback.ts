@@ -1,4 +1,4 @@
-import { PROJECTBACKUPS, type ProjectBackup } from "@trireme/api";
+import { PROJECTBACKUPS, type ProjectBackup, isConditionTrue } from "@trireme/api";
 import { backupOfRevision, readRestorePlan, requestName } from "@trireme/operations";
 import { Command } from "commander";
 import type { Access } from "../../access/access.ts";
@@ -13,9 +13,9 @@ import {
   type Deployed,
   type Revision,
   changedNames,
+  hasReturned,
   isClaim,
   previousRevision,
-  repeatedRestore,
   rollbackRequest,
   unrestored,
 } from "@trireme/release";
@@ -96,11 +96,7 @@ async function rollBackProject(
 ): Promise<void> {
   const history = deployed.revisions;
   const { toRevision = 0 } = options;
-  const repeated = options.data && deployed.project && repeatedRestore(deployed.project, toRevision !== 0);
-  if (repeated) {
-    const fix = `see \`tri rollback ${name} --history\`; once that release has ended, name a revision with --to-revision`;
-    throw cliError("conflict", repeated, { fix });
-  }
+  if (options.data) rejectRepetition(name, deployed, toRevision);
   const found = toRevision === 0 ? previousRevision(history) : history.find(({ revision }) => revision === toRevision);
   if (found === undefined) {
     const wanted = toRevision === 0 ? "previous revision" : `revision ${toRevision}`;
@@ -122,6 +118,16 @@ async function rollBackProject(
     await deploy(access, desired, { progress, timeoutMs: waitTimeout(options), timeout, backup, rollback: !data });
   }
   if (!data && request.version.objects.some(isClaim)) progress.note(plainLine(unrestored(request.version)));
+}
+
+/** After a rollback the previous revision is one further back, so a repeated command would lose more data. */
+function rejectRepetition(name: string, { project, revisions }: Deployed, toRevision: number): void {
+  const fix = `see \`tri rollback ${name} --history\`, and name a revision with --to-revision once no release runs`;
+  const { metadata, spec, status } = project ?? {};
+  if (spec?.restore && (status?.observedGeneration !== metadata?.generation || !isConditionTrue(status, "Finished")))
+    throw cliError("conflict", `${name} is already returning to other code and data`, { fix });
+  if (toRevision === 0 && hasReturned(revisions))
+    throw cliError("conflict", `the last release of ${name} was itself a return to an earlier version`, { fix });
 }
 
 async function planData({ client }: Access, name: string, history: readonly Revision[], revision: number) {
