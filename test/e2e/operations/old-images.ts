@@ -7,6 +7,7 @@ import { type ApiClient, OLD_IMAGE_LIST } from "@trireme/client";
 import { expect } from "vitest";
 import { helloImages } from "../../../deploy/images/hello.ts";
 import { packImages } from "../../../deploy/images/image.ts";
+import { within } from "../process.ts";
 import { type OldProject, sh } from "./old-project.ts";
 
 const RUN_AS = { "for-all": "default", own: "pusher", kept: "deleted" };
@@ -25,7 +26,7 @@ export async function pushOldImages(project: OldProject, client: ApiClient, chec
   await client.resource(NAMESPACES).delete("deleted");
   const marks = async () =>
     Object.keys((await readOldList(client))?.data ?? {}).filter((key) => key.endsWith(".deleted"));
-  await expect.poll(marks, { timeout: 60_000, interval: 500 }).toHaveLength(1);
+  await within(60_000, "the image is marked", async () => expect(await marks()).toHaveLength(1));
 }
 
 /** Waits for the migration, and runs each image. */
