@@ -144,8 +144,7 @@ describe("backups", { timeout: 40 * MINUTE_MS }, () => {
     expect(orders).not.toEqual([]);
     await tri(`host kill ${lost}`);
     await within(2 * MINUTE_MS, "the folder's project is down", async () => {
-      expect(await tri("ps")).toContain("orders is down");
-      expect(await tri("why")).toContain(`tri node recover ${lost}`);
+      expect(await tri("why")).toMatch(new RegExp(`orders is down[^]*tri node recover ${lost}`));
     });
     await tri(`node recover ${lost} --yes`);
     expect(await audit()).toEqual(expect.arrayContaining(rows));

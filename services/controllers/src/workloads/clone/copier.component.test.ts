@@ -219,7 +219,7 @@ describe("a verification", () => {
       const data = { "backup.repository": "/backups", "backup.verify-days": days };
       return (put(api.CONFIGMAPS, `${namespace}/${name}`, { data }), cluster.deliver());
     };
-    put(api.PROJECTS, "blog/blog", {}, { creationTimestamp: "2026-01-01T00:00:00Z" });
+    put(api.PROJECTS, "blog/blog", { spec: {} }, { creationTimestamp: "2026-01-01T00:00:00Z" });
     put(api.NODES, "n1", { status: { conditions: [{ type: "Ready", status: "True" }] } });
     const annotations = { [extensions.SNAPSHOTS]: "s@2026-11-22T09:00:00Z@100" };
     const volume = { spec: { claimRef: { namespace: "blog" } }, status: { phase: "Bound" } };
