@@ -71,14 +71,17 @@ it("a restore shows what is lost, and needs a confirmation", async () => {
 it("a rollback with data shows what is lost, and needs a confirmation", async () => {
   writeFileSync("compose.yaml", JSON.stringify({ services: { web: { image: "web" } } }));
   await run("tri apply --detach");
+  const project = () => client.resource<Project>(PROJECTS, "shop").get("shop");
+  await expect.poll(async () => (await project()).status?.revisions, WAIT).toHaveLength(1);
   const rollback = "tri rollback --to-revision 1 --data";
   await expect(run(rollback)).rejects.toThrow("no backup from the time of revision 1");
   const backups = client.resource<ProjectBackup>(PROJECTBACKUPS, "shop");
   await backups.create({ metadata: { name: "first" }, spec: {} });
+  await expect.poll(async () => (await backups.get("first")).status?.phase, WAIT).toBe("Failed");
   const status = { phase: "Succeeded", revision: 1, time: "2099-01-01T00:00:00Z" };
   await backups.patch("first", { type: "merge", subresource: "status", body: { status } });
   await expect(run(rollback)).rejects.toThrow(/not confirmed[^]*revision 1[^]*backup\s+first/);
-  expect((await client.resource<Project>(PROJECTS, "shop").get("shop")).spec.restore).toBeUndefined();
+  expect((await project()).spec.restore).toBeUndefined();
 });
 
 it("a recovery refuses a ready node, and rolls back no surviving volume unasked", async () => {
