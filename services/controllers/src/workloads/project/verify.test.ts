@@ -97,6 +97,10 @@ it.each([
   expect(probe(gated, codes, { ...ANSWERED, grade })).toContain(expected.replace("good", "admitted"));
 });
 
+it("does not admit a pod that an earlier release has gated, and whose service has left the file", () => {
+  expect(probe(gated, [500], ANSWERED, [])).not.toContain("admitted");
+});
+
 it("follows a host to the closed port that it is now routed to", () => {
   const backend = { service: { name: "web", port: { number: 80 } } };
   const ingress = member("Ingress", "web", {}, { spec: { rules: [{ host: "shop", http: { paths: [{ backend }] } }] } });

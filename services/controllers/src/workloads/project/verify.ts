@@ -1,7 +1,7 @@
 /** The step that evaluates an applied version. Pure. */
 import { type Deployment, type KubeObject, RESTARTED_AT, podSpecOf } from "@trireme/api";
 import { fnv1a } from "@trireme/base";
-import { isStopped } from "@trireme/extensions";
+import { NAME_LABEL, isStopped } from "@trireme/extensions";
 import { GRADE, type Probe, type Visit, isUp, probesOf, sitesOf } from "@trireme/health";
 import {
   type Dependents,
@@ -170,7 +170,10 @@ export function decideVerify(probed: Probed): Decision & { readonly tracked: rea
   if (verdict.type === "failed") return { tracked, ...decideFailed(probed, tracked, verdict) };
   if (verdict.type === "ready" && !isDraining(probed, tracked)) return { tracked, ...decideReady(probed, tracked) };
   const failed = failedVisits(probed).map(({ pod }) => pod);
-  const admitted = live.pods.filter((pod) => awaitsAdmission(pod) && !failed.includes(pod));
+  // The sites of a service that has left the file are not checked.
+  const names = serviceNames(version.objects);
+  const checked = live.pods.filter((pod) => names.includes(pod.metadata.labels?.[NAME_LABEL] ?? ""));
+  const admitted = checked.filter((pod) => awaitsAdmission(pod) && !failed.includes(pod));
   return {
     tracked,
     admitted,
