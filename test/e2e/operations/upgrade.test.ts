@@ -136,7 +136,11 @@ it(
   400_000,
 );
 
-it("keeps the data of a project through the upgrade, a restore and a rollback", () => adoptOldProject(project), 600_000);
+it(
+  "keeps the data of a project through the upgrade, a restore and a rollback",
+  () => adoptOldProject(project),
+  600_000,
+);
 
 it("restarts nothing if all programs are up to date", async () => {
   const before = pidsOf(await status());
