@@ -32,10 +32,13 @@ export function hostsFile(
         "fe00::2\tip6-allrouters",
       ];
   const name = hostnameOf(pod);
-  const short = pod.metadata.annotations?.[POD_HOSTNAME] ? name.split(".")[0]! : name;
+  // The host name of a compose service is not in the cluster's domain: DNS has no record for it.
+  const [short, canonical] = pod.metadata.annotations?.[POD_HOSTNAME]
+    ? [name.split(".")[0]!, name]
+    : [name, fqdnOf(pod, clusterDomain) ?? name];
   const requested = pod.metadata.annotations?.[POD_FQDN] ?? "";
-  const full = isWord(requested) ? requested : fqdnOf(pod, clusterDomain);
-  if (ip !== "" && !pod.spec.hostNetwork) lines.push(`${ip}\t${[...new Set([full ?? name, name, short])].join(" ")}`);
+  const full = isWord(requested) ? requested : canonical;
+  if (ip !== "" && !pod.spec.hostNetwork) lines.push(`${ip}\t${[...new Set([full, name, short])].join(" ")}`);
   // The name of a compose service resolves to its Service elsewhere, but a server cannot listen on that address.
   // The pod of `tri run` is a client of its service.
   const isService =

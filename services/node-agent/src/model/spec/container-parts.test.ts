@@ -334,11 +334,12 @@ describe("pod files", () => {
 
 it("gives a compose service its host name with a domain, and names for its node", () => {
   const hostsOf = (annotations: Record<string, string>): string =>
-    hostsFile({ metadata: { name: "p", annotations }, spec: { containers: [] } }, "10.244.1.2", "", {
+    hostsFile({ metadata: { name: "p", annotations }, spec: { containers: [], subdomain: "s" } }, "10.244.1.2", "", {
       address: "10.0.0.1",
     });
   const hosts = hostsOf({ [POD_HOSTNAME]: "mail.test", [POD_FQDN]: "mail.test", [HOST_GATEWAY]: "a.internal,b" });
   expect(hosts).toContain("\n10.244.1.2\tmail.test mail\n");
   expect(hosts).toContain("\n10.0.0.1\ta.internal\tb\n");
+  expect(hostsOf({ [POD_HOSTNAME]: "mq" })).toContain("\n10.244.1.2\tmq\n");
   expect(hostsOf({ [HOST_GATEWAY]: "a\n10.0.0.2 b" })).not.toContain("10.0.0.");
 });
