@@ -1,5 +1,5 @@
-#!/usr/bin/env node
-// Runs the command line of the npm package.
+#!/usr/bin/env -S node --
+// Runs the command line of the npm package. Without `--`, Node reads our option --env-file too.
 if (Number.parseInt(process.versions.node, 10) < 24) {
   process.stderr.write(`tri needs Node 24 or newer, and this is ${process.version}\n`);
   process.exit(1);
