@@ -48,6 +48,7 @@ function costOf(given: object, lost?: string[]): string | undefined {
     now: 5 * 3600_000,
     nodes,
     claims: [],
+    namespaces: [],
     volumes: [],
     drivers: [],
     servers: [{ name: "s", ready: true }],
@@ -90,4 +91,9 @@ it("gives the free capacity to one replacement in each case", () => {
   const pods = [pod("a", "n1", LARGE), pod("b", "n2", LARGE)];
   expect(costOf({ pods })).toBe("a pause: a on n1, b on n2");
   expect(costOf({ pods }, ["n1", "n2"])).toBe("an outage: b on n2 (fits on no other node)");
+});
+
+it("reports no cost for a namespace that is being deleted", () => {
+  const namespaces = [{ metadata: { name: "shop", deletionTimestamp: "2026-01-01T00:00:00Z" } }];
+  expect(costOf({ ...database(LOCAL), namespaces })).toBeUndefined();
 });

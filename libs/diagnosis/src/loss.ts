@@ -61,8 +61,9 @@ export function lossesOf(facts: LossFacts, lost?: readonly string[]): Loss[] {
     ...cases.flatMap((nodes) => interruptions(facts, cluster, workloads, nodes)),
     ...pods.map(({ metadata }): Loss => ({ namespace: metadata.namespace!, cost: "nothing", causes: [] })),
   ];
+  const terminating = facts.namespaces.flatMap(({ metadata }) => (metadata.deletionTimestamp ? metadata.name : []));
   return [...Map.groupBy(found, ({ namespace }) => namespace)]
-    .filter(([namespace]) => namespace !== "kube-system")
+    .filter(([namespace]) => namespace !== "kube-system" && !terminating.includes(namespace))
     .map(([namespace, all]) => {
       const cost = COSTS.find((one) => all.some((loss) => loss.cost === one))!;
       const causes = new Set(all.flatMap((loss) => (loss.cost === cost ? loss.causes : [])));

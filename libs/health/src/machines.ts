@@ -51,13 +51,15 @@ function nodeFinding(context: Context, cluster: ClusterFacts, faults: readonly F
   };
 }
 
-/** Returns a clause on the recovery of a node, if its volumes can be restored on another. A recovery is never a fix. */
+/** Returns a clause on the recovery of a node, if another can restore some of its volumes. A recovery is never a fix. */
 function recoveryOf({ evidence, nodes, now }: Context, { volumes }: ClusterFacts, name: string): string {
   const own = volumes.filter((volume) => homeOf(volume) === name && volume.status?.phase === "Bound");
-  const savedAt = Math.min(...own.map((volume) => protectingSnapshots(volume, now)[0]?.at ?? -Infinity));
-  if (!Number.isFinite(savedAt) || evidence.get(name)?.status || ![...nodes.values()].some(isNodeReady)) return "";
+  const times = own.flatMap((volume) => protectingSnapshots(volume, now)[0]?.at ?? []);
+  if (times.length === 0 || evidence.get(name)?.status || ![...nodes.values()].some(isNodeReady)) return "";
   const recover = sh`tri node recover ${name}`;
-  return `; start it if you can. If it is lost, \`${recover}\` discards the writes since ${formatTime(savedAt)}`;
+  const unsaved = times.length < own.length ? ", and cannot restore the volumes that have no backup" : "";
+  const cost = `discards the writes since ${formatTime(Math.min(...times))}${unsaved}`;
+  return `; start it if you can. If it is lost, \`${recover}\` ${cost}`;
 }
 
 function diskFinding(

@@ -59,6 +59,14 @@ describe("machines", () => {
     expect(verdictOf([world.report])).toMatchObject({ state: "Degraded", summary: "node node1 is down" });
   });
 
+  it("a volume without a backup does not hide the recovery of the others", () => {
+    const unsaved = volume("cache", 0);
+    delete unsaved.metadata.annotations![SNAPSHOTS];
+    const volumes = [volume("data", 0), unsaved];
+    const { alerts } = empty().run(15, { nodes: LOST, cluster: cluster({ volumes }) }).report;
+    expect(alerts![0]!.reason).toContain(`since ${at(0)}, and cannot restore the volumes that have no backup`);
+  });
+
   it("a backup that is dated in the future does not understate the cost of a recovery", () => {
     const saved = volume("data", 0);
     saved.metadata.annotations![SNAPSHOTS] = `def@${at(86_400)},abc@${at(0)}`;

@@ -41,7 +41,7 @@ function factsOf(volumes: PersistentVolume[], pods: object[] = [], templates: ob
     status: { phase: "Bound", conditions: [{ type: BACKED_UP_CONDITION, message: annotations?.[SNAPSHOTS] }] },
   }));
   const nodes = [node("lost", "8", "Unknown"), node("small", "1"), node("large", "2")];
-  return { nodes, volumes, claims, pods, templates, backups: [] } as unknown as RecoveryFacts;
+  return { nodes, volumes, claims, pods, templates, backups: [], namespaces: [] } as unknown as RecoveryFacts;
 }
 
 const names = (volumes: readonly PersistentVolume[]): string[] =>
@@ -51,6 +51,11 @@ const placed = (facts: RecoveryFacts, to?: string): string[] =>
 
 it("refuses to recover a ready node", () => {
   expect(() => volumesLostWith("small", factsOf([]))).toThrow("is ready");
+});
+
+it("recovers nothing for a namespace that is being deleted", () => {
+  const namespaces = [{ metadata: { name: namespace, deletionTimestamp: "2026-01-01T00:00:00Z" } }];
+  expect(volumesLostWith("lost", { ...factsOf([volume("a")]), namespaces })).toEqual([]);
 });
 
 it("restores only the volumes that were lost with the node", () => {

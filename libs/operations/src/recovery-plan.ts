@@ -1,6 +1,7 @@
 /** Decides which volumes a recovery restores, and where. Pure. */
 import {
   HOSTNAME_LABEL,
+  type Namespace,
   type Node,
   type PersistentVolume,
   type PersistentVolumeClaim,
@@ -20,6 +21,7 @@ import { describeMix, selectSet } from "./restore-plan.ts";
 
 export interface RecoveryFacts extends ClusterObjects {
   readonly nodes: readonly Node[];
+  readonly namespaces: readonly Namespace[];
   readonly volumes: readonly PersistentVolume[];
   readonly claims: readonly PersistentVolumeClaim[];
   readonly backups: readonly ProjectBackup[];
@@ -36,15 +38,21 @@ export interface VolumeSet {
 
 export const homeOf = ({ metadata }: PersistentVolume): string => metadata.labels?.[HOSTNAME_LABEL] ?? "";
 
+/** Whether a namespace is being deleted. Its deletion waits for the pods of a lost node, and leaves nothing to recover. */
+export const isTerminating = (name: string | undefined, { namespaces }: RecoveryFacts): boolean =>
+  namespaces.some(({ metadata }) => metadata.name === name && metadata.deletionTimestamp !== undefined);
+
 /** Returns the volumes whose data only this node has. Throws if it is ready, since a restore would drop newer data. */
-export function volumesLostWith(name: string, { nodes, volumes }: RecoveryFacts): PersistentVolume[] {
-  if (nodes.some((node) => node.metadata.name === name && isNodeReady(node))) {
+export function volumesLostWith(name: string, facts: RecoveryFacts): PersistentVolume[] {
+  if (facts.nodes.some((node) => node.metadata.name === name && isNodeReady(node))) {
     throw problemError("conflict", `node "${name}" is ready, so it has newer data than any backup`, {
       fix: "if it has failed just now, try again; `tri volume move` takes a volume from a running node",
     });
   }
   // The folders of a local cluster have no affinity: they are on the machine, and outlast a node.
-  return volumes.filter((one) => homeOf(one) === name && one.status?.phase === "Bound" && one.spec.nodeAffinity);
+  return facts.volumes
+    .filter((one) => homeOf(one) === name && one.status?.phase === "Bound" && one.spec.nodeAffinity)
+    .filter(({ spec }) => !isTerminating(spec.claimRef?.namespace, facts));
 }
 
 /** Returns the volumes of a restored cluster whose node is gone, or whose folder `isMissing` on their node. */

@@ -8,6 +8,7 @@ import {
   type ProjectPlan,
   type RecoveryFacts,
   homeOf,
+  isTerminating,
   placeVolumes,
   planProjects,
   sharedFolderWarnings,
@@ -35,7 +36,9 @@ export async function planRecovery(client: Api, wanted: api.NodeRecoverySpec): P
   const earlier = (await listAll(client, api.NODERECOVERIES)).flatMap(({ spec, status }) =>
     spec.node === name ? (status?.projects ?? []) : [],
   );
-  const pods = facts.pods.filter(({ spec }) => spec.nodeName === name);
+  const pods = facts.pods.filter(
+    ({ metadata, spec }) => spec.nodeName === name && !isTerminating(metadata.namespace, facts),
+  );
   const record = await readMachineRecord(client, name);
   const isServer = record?.data?.["role"] === "server";
   // A server that runs no pods has no Node, whose condition would show that it is lost.
@@ -114,8 +117,9 @@ export async function listTargets(client: Api, resources: readonly object[]) {
 }
 
 export async function readFacts(client: Api): Promise<RecoveryFacts> {
-  const [nodes, pods, claims, volumes, classes, backups, workloads] = await Promise.all([
+  const [nodes, namespaces, pods, claims, volumes, classes, backups, workloads] = await Promise.all([
     listAll(client, api.NODES),
+    listAll(client, api.NAMESPACES),
     listAll(client, api.PODS),
     listAll(client, api.PERSISTENTVOLUMECLAIMS),
     listAll(client, api.PERSISTENTVOLUMES),
@@ -127,7 +131,7 @@ export async function readFacts(client: Api): Promise<RecoveryFacts> {
     const { metadata, spec } = object as api.Deployment;
     return { metadata: { ...metadata, labels: spec.template.metadata?.labels ?? {} }, spec: spec.template.spec };
   });
-  return { nodes, pods, claims, volumes, classes, backups, templates };
+  return { nodes, namespaces, pods, claims, volumes, classes, backups, templates };
 }
 
 /** Keeps a new machine with the name of the lost one from starting services on empty folders. */

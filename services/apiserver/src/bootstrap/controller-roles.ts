@@ -125,7 +125,7 @@ const RULES: Readonly<Record<ClusterWide, readonly PolicyRule[]>> = {
     ruleFor("delete list patch", CORE, "nodes"),
     ruleFor("delete list", CORE, "pods"),
     ruleFor("list patch", CORE, "persistentvolumes"),
-    ruleFor("list", CORE, "persistentvolumeclaims"),
+    ruleFor("list", CORE, "namespaces", "persistentvolumeclaims"),
     ruleFor("list", "apps", "daemonsets", "deployments", "statefulsets"),
     ruleFor("list", "batch", "jobs"),
     ruleFor("list", "storage.k8s.io", "csidrivers", "storageclasses"),

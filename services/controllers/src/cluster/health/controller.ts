@@ -106,6 +106,7 @@ export class HealthController implements ReconcilerSpec {
       caches.volumes.onChange(({ object }) =>
         [object.spec.claimRef?.namespace, CLUSTER_NAMESPACE].forEach((one) => mark(one)),
       ),
+      caches.namespaces.onChange(({ object: { metadata } }) => metadata.deletionTimestamp && mark(metadata.name)),
       caches.nodes.onChange((change) => {
         if (!isRelevant(change)) return;
         this.nodes = undefined;
@@ -136,9 +137,11 @@ export class HealthController implements ReconcilerSpec {
   async reconcile(namespace: string): Promise<Outcome | void> {
     const { healthReports, namespaces } = this.context.caches;
     const metadata = namespaces.get("", namespace)?.metadata;
-    // The namespace controller deletes the report.
     if (metadata === undefined || metadata.deletionTimestamp !== undefined) {
       this.prober.results(namespace, { sites: [], pods: [] }, () => undefined);
+      // The namespace controller would delete the report only after the pods, which a lost node keeps.
+      if (healthReports.get(namespace, namespace))
+        await ignoring("NotFound", this.context.client.resource(HEALTHREPORTS, namespace).delete(namespace));
       return void this.memories.delete(namespace);
     }
     const sample = namespace === CLUSTER_NAMESPACE ? await this.servers.sample() : undefined;
@@ -175,6 +178,7 @@ export class HealthController implements ReconcilerSpec {
       informer.list(namespace).map((one) => (one.kind === resource.kind ? one : withKind(resource, one)));
     const nodes = (this.nodes ??= new Map(caches.nodes.list().map((node) => [node.metadata.name, node])));
     const claims = list(PERSISTENTVOLUMECLAIMS, caches.claims);
+    const isTerminating = (name = ""): boolean => Boolean(caches.namespaces.get("", name)?.metadata.deletionTimestamp);
     const createdAt = Date.parse(caches.namespaces.get("", CLUSTER_NAMESPACE)?.metadata.creationTimestamp ?? "");
     return {
       namespace,
@@ -211,7 +215,7 @@ export class HealthController implements ReconcilerSpec {
           sample,
           disks: new Map(Array.from(nodes.keys(), (name) => [name, usage.node(name)?.disk])),
           backups: caches.backups.list(),
-          volumes: caches.volumes.list(),
+          volumes: caches.volumes.list().filter(({ spec }) => !isTerminating(spec.claimRef?.namespace)),
         },
       }),
     };
