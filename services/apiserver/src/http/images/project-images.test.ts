@@ -161,6 +161,12 @@ describe("a loaded image", () => {
     },
   );
 
+  it("is pinned only once", async () => {
+    const { inspect } = create({ nodes: { a: image }, listed: { [pinOf(image)]: rootOf(image) } });
+    expect(await inspect({ known: pinOf(image) })).toEqual({ status: "unchanged" });
+    expect(await create({ nodes: { a: image } }).inspect({ known: pinOf(image) })).toHaveProperty("status", "found");
+  });
+
   it("stays valid after nodes without it have joined", async () => {
     const { inspect } = create({ nodes: { a: image, b: "" }, listed: { [pinOf(image)]: rootOf(image) } });
     expect(await inspect({ known: pinOf(image) })).toEqual({ status: "unchanged" });

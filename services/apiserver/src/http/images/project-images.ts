@@ -193,12 +193,13 @@ export class ProjectImages {
     );
     const needed = Math.min(2, this.nodes().filter((node) => hasArchitecture(node, architecture)).length);
     const [answer] = [...versions.values()].find((same) => same.length >= needed) ?? [];
+    const isKnown = ({ result }: Answer<VerifiedImage>): boolean =>
+      isPinned && known === pinnedImageName(request.namespace, image, result.manifest);
     if (answer !== undefined) {
+      if (canPin && isKnown(answer)) return { status: "unchanged" };
       return canPin ? this.pin(request, wanted, answer) : { status: "found", image: answer.result.image };
     }
-    const other = loaded.find(
-      ({ result }) => !isPinned || known !== pinnedImageName(request.namespace, image, result.manifest),
-    );
+    const other = loaded.find((one) => !isKnown(one));
     if (other === undefined) return { status: "unchanged" };
     const fix = "push it with `tri image push`, load it onto a second running node, or apply with `--pull`";
     const message = `only the node "${other.node.metadata.name}" reports this version, which was not pulled: ${fix}`;
