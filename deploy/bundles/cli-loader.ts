@@ -11,5 +11,9 @@ function afterSuccess(write: () => void): void {
 }
 
 if (/^[a-z]+$/.test(command) && existsSync(script)) {
-  await runScript(script, import.meta, [{ name: "exit", schedule: afterSuccess }]);
+  await runScript(script, import.meta, [
+    // The first run is not typical: it creates the project that later runs compare. The second adds its functions.
+    { name: "second", schedule: (write, isCached) => isCached && afterSuccess(write) },
+    { name: "exit", schedule: afterSuccess },
+  ]);
 } else await import(new URL("cli-main.mjs", import.meta.url).href);

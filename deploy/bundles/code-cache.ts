@@ -8,8 +8,8 @@ import { crc32 } from "node:zlib";
 /** A point in the life of a program at which its cache is written. */
 export interface Stage {
   readonly name: string;
-  /** Arranges for `write` to be called at that point. */
-  readonly schedule: (write: () => void) => void;
+  /** Arranges for `write` to be called at that point. `isCached` tells whether this run has started from a cache. */
+  readonly schedule: (write: () => void, isCached: boolean) => void;
 }
 
 /** Runs a script of build.ts with V8's code cache. `stages` are ordered by the quality of their caches, best first. */
@@ -20,10 +20,11 @@ export function runScript(filename: string, meta: ImportMeta, stages: readonly S
   const caches = stages.map(({ name, schedule }) => ({ schedule, path: `${prefix}-${name}` }));
   const best = caches.find(({ path }) => existsSync(path));
   const script = new Script(source.toString(), { filename, cachedData: best && readFileSync(best.path) });
-  const better = best === undefined || script.cachedDataRejected ? caches : caches.slice(0, caches.indexOf(best));
+  const isCached = best !== undefined && !script.cachedDataRejected;
+  const better = isCached ? caches.slice(0, caches.indexOf(best)) : caches;
   for (const { schedule, path } of better) {
     // Keep a cache that another process writes meanwhile. The first server of a cluster runs the most code.
-    schedule(() => (path === best?.path || !existsSync(path)) && save(script, path));
+    schedule(() => (path === best?.path || !existsSync(path)) && save(script, path), isCached);
   }
   return (script.runInThisContext() as (meta: ImportMeta) => Promise<void>)(meta);
 }

@@ -43,7 +43,7 @@ it("replaces a cache that V8 rejects", async () => {
   expect(statSync(cache()).size).toBeGreaterThan(64);
 });
 
-it("runs the script of a command, and caches its first successful run", () => {
+it("runs the script of a command, and caches its first two successful runs", () => {
   const dir = mkdtempSync(join(tmpdir(), "trireme-loader-"));
   onTestFinished(() => rmSync(dir, { recursive: true }));
   buildLoader("cli-loader.ts", `${dir}/cli.mjs`);
@@ -54,8 +54,10 @@ it("runs the script of a command, and caches its first successful run", () => {
   write("old");
   expect([tri("get"), tri("ps", "1"), tri("ps", "--help")]).toEqual(["all\n", "old\n", "old\n"]);
   expect(existsSync(`${dir}/code-cache`)).toBe(false);
-  expect([tri("ps"), tri("ps")]).toEqual(["old\n", "old\n"]);
-  expect(readdirSync(`${dir}/code-cache`)).toHaveLength(1);
+  for (const caches of [1, 2, 2]) {
+    expect(tri("ps")).toBe("old\n");
+    expect(readdirSync(`${dir}/code-cache`)).toHaveLength(caches);
+  }
   rmSync(`${dir}/code-cache`, { recursive: true });
   spawnSync("sh", ["-c", 'umask 0; exec "$@"', "sh", process.execPath, `${dir}/cli.mjs`, "ps"]);
   expect(statSync(`${dir}/code-cache`).mode & 0o777).toBe(0o755);
