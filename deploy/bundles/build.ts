@@ -3,7 +3,7 @@ import { globSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { builtinModules } from "node:module";
 import { fileURLToPath } from "node:url";
 import { deflateSync } from "node:zlib";
-import { type BuildOptions, type Plugin, build } from "esbuild";
+import { type BuildOptions, type Metafile, type Plugin, build } from "esbuild";
 import { buildUi } from "./ui.ts";
 
 const outdir = process.argv[2]!;
@@ -122,7 +122,7 @@ for (const [pattern, hours] of Object.entries({ "cli/*": 24, "code-cache/{,*/}*.
   }
 }
 
-const [ui, ...bundles] = await Promise.all([
+const [ui, programs, ...cli] = await Promise.all([
   buildUi(`${outdir}/ui`),
   build({ ...asScript, entryPoints: PROGRAMS }),
   ...Object.entries(QUICK_COMMANDS).map(([name, module]) =>
@@ -167,15 +167,18 @@ const loaders = await build({
   sourcemap: false,
 });
 
-const metafiles = [ui, ...[...bundles, loaders].map(({ metafile }) => metafile)];
+const ofCli = cli.map(({ metafile }) => metafile);
+const metafiles = [ui, programs.metafile, ...ofCli, loaders.metafile];
 
-// The files of the checkout that the build has read. `tri` builds again once one of them has changed.
-const read = new Set(metafiles.flatMap((one) => Object.keys(one.inputs)));
-const sources = [...read].filter(
-  (path) => /^(?:libs|services|deploy)\//.test(path) && !path.includes("/node_modules/"),
-);
-sources.push("services/ui/src/index.html", ...globSync("{libs,services}/*/{package,tsconfig}.json"));
-writeFileSync(`${outdir}/sources.txt`, sources.join("\n"));
+/** Lists the files of the checkout that builds have read. `tri` builds again once one of them has changed. */
+function listSources(file: string, builds: readonly Metafile[], ...others: string[]): void {
+  const read = [...new Set(builds.flatMap((one) => Object.keys(one.inputs)))];
+  const own = read.filter((path) => /^(?:libs|services|deploy)\//.test(path) && !path.includes("/node_modules/"));
+  const sources = [...own, ...others, ...globSync("{libs,services}/*/{package,tsconfig}.json")];
+  writeFileSync(`${outdir}/${file}`, sources.join("\n"));
+}
+listSources("sources.txt", metafiles, "services/ui/src/index.html");
+listSources("cli-sources.txt", ofCli);
 
 // The source files of each bundle. A release derives its bill of materials from them.
 const outputs = metafiles.flatMap((one) => Object.entries(one.outputs));

@@ -21,10 +21,11 @@ function write(path: string, text = ""): void {
 }
 
 describe("the script tri", () => {
+  const envOf = () => ({ PATH: `${root}/bin:${dirname(process.execPath)}:${process.env.PATH}` });
   const tri = (env: object = {}, args: string[] = []) =>
     spawnSync("sh", [join(root, "tri"), "a b", ...args], {
       encoding: "utf8",
-      env: { PATH: `${root}/bin:${dirname(process.execPath)}:${process.env.PATH}`, ...env },
+      env: { ...envOf(), ...env },
     });
 
   beforeEach(() => {
@@ -46,6 +47,41 @@ describe("the script tri", () => {
   it("does not repeat the work of npm install", () => {
     expect(tri({ npm_package_name: "trireme", npm_lifecycle_event: "prepare" }).stderr).toBe("");
     expect(tri()).toMatchObject({ stdout: "a b\n", stderr: "" });
+  });
+
+  describe("in a built checkout", () => {
+    const touch = (path: string): void => utimesSync(join(root, path), 0, Date.now() / 1000 + 100);
+    const entry = (command: string): string =>
+      spawnSync("sh", [join(root, "tri"), command], { encoding: "utf8", env: envOf() }).stdout.trim();
+
+    beforeEach(() => {
+      write("node_modules/.tri-stamp", spawnSync("cksum", { input: "1", encoding: "utf8" }).stdout);
+      write("services/cli/src/setup/main.ts", "console.log('setup');");
+      write(".build/cli.mjs", "console.log('bundle');");
+      write(".build/built-from.txt", "proto\n");
+      write(".build/sources.txt", "cli.ts\nserver.ts");
+      write(".build/cli-sources.txt", "cli.ts");
+      for (const path of ["proto/a.proto", "cli.ts", "server.ts", ".build/bundles.stamp"]) write(path);
+    });
+
+    it("checks only the sources that a command can run", () => {
+      expect(entry("up")).toBe("bundle");
+      touch("server.ts");
+      expect([entry("up"), entry("ps")]).toEqual(["setup", "bundle"]);
+    });
+
+    it.each(["cli.ts", "proto/a.proto", "proto"])("notices a change of %s", (path) => {
+      touch(path);
+      expect(entry("ps")).toBe("setup");
+    });
+
+    it.each(["cli.ts", ".build/built-from.txt", ".build/cli-sources.txt", ".build/bundles.stamp", ".build/cli.mjs"])(
+      "notices the loss of %s",
+      (path) => {
+        rmSync(join(root, path));
+        expect(entry("ps")).toBe("setup");
+      },
+    );
   });
 
   it("keeps Node from reading the file of --env-file", () => {
@@ -101,8 +137,11 @@ it("keeps a target stale until its build succeeds", () => {
   write("deploy/images/build.ts", "process.exit(process.env.CODE);");
   for (const code of [1, 0]) {
     vi.stubEnv("CODE", String(code));
+    write(".build/built-from.txt");
     expect(spawnSync(process.execPath, [join(import.meta.dirname, "build.ts"), "images"]).status).toBe(code);
     expect(isStale("images")).toBe(code !== 0);
+    // The bundles are stale, so the script `tri` must not skip the build.
+    expect(existsSync(join(root, ".build/built-from.txt"))).toBe(false);
   }
 });
 

@@ -1,4 +1,4 @@
-// Runs from source before every command of a checkout, so it imports no library.
+// Runs from source before a command of a checkout, so it imports no library.
 import { join } from "node:path";
 import { repoRoot } from "../machine/programs.ts";
 
@@ -47,6 +47,9 @@ export const TARGETS = {
 } satisfies Record<string, Target>;
 
 export type TargetName = keyof typeof TARGETS;
+
+/** The targets that every command needs, in order. */
+export const NEEDED = ["generated", "descriptions", "bundles"] as const;
 
 /** Returns the file whose time is the start of a target's last successful build. */
 export function stampFile(name: TargetName): string {
