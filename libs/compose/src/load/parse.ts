@@ -21,9 +21,13 @@ const MAX_DEPTH = 100;
 
 type Substitute = (text: string, place: Place) => string;
 
+/** The syntax of the last text. A command loads its project several times, and parses each file twice for it. */
+let last: { readonly text: string; readonly lineCounter: LineCounter; readonly documents: Document[] } | undefined;
+
 /** Parses the documents of a file. Expands aliases and merge keys, and passes each scalar through `substitute`. */
 export function parseFile(file: string, text: string, scope: Scope, substitute: Substitute): Value[] {
-  const lineCounter = new LineCounter();
+  const known = last?.text === text ? last : undefined;
+  const lineCounter = known?.lineCounter ?? new LineCounter();
   const placeAt = (offset = 0): Place => {
     const { line, col } = lineCounter.linePos(offset);
     return { file, line, column: col };
@@ -88,7 +92,8 @@ export function parseFile(file: string, text: string, scope: Scope, substitute: 
     }
   }
 
-  const documents = parseDocuments().map((document) => {
+  last = known ?? { text, lineCounter, documents: parseDocuments() };
+  const documents = last.documents.map((document) => {
     const [error] = document.errors;
     anchored = undefined;
     if (error === undefined) return valueOf(document, document.contents, "", 0);

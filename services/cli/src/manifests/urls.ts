@@ -44,6 +44,15 @@ interface Endpoint {
   readonly port: number;
 }
 
+/** Reads the objects that have URLs again, since the result of an apply or a dry run may lack their final address. */
+export function withAddresses({ client }: Pick<Access, "client">, targets: readonly Target[]): Promise<Target[]> {
+  return Promise.all(targets.map(async (one) => (hasUrls(one) ? { ...one, object: await reload(client, one) } : one)));
+}
+
+const hasUrls = ({ object }: Target): boolean => urlsOf(object).length > 0;
+const reload = (client: Access["client"], target: Target): Promise<KubeObject> =>
+  clientFor(client, target).get(target.object.metadata.name);
+
 /** Returns the URLs of the Services and Ingresses among `targets`, as seen from this machine. */
 export async function publishedUrls(
   access: Pick<Access, "client">,
@@ -52,15 +61,12 @@ export async function publishedUrls(
 ): Promise<PublishedUrls> {
   const plan = localClusterOf(access);
   const isInDocker = plan?.shape.driver === "docker";
-  const reload = (target: Target): Promise<KubeObject> =>
-    clientFor(access.client, target).get(target.object.metadata.name);
-  const withUrls = targets.filter(({ object }) => urlsOf(object).length > 0);
-  const [list, ...exposed] = await Promise.all([
-    withUrls.length > 0 ? ignoreForbidden(access.client.resource<Node>(NODES).list()) : undefined,
-    ...withUrls.map(async (one) => ({ ...one, object: await reload(one) })),
-  ]);
-  const nodes = list?.items ?? [];
-  const node = nodes.find(isNodeReady);
+  const exposed = targets.filter(hasUrls);
+  let listed: Promise<readonly Node[]> | undefined;
+  const listNodes = () =>
+    (listed ??= ignoreForbidden(access.client.resource<Node>(NODES).list()).then((list) => list?.items ?? []));
+  const hasNodePorts = exposed.some(({ object }) => (object as Service).spec.type === "NodePort");
+  const node = hasNodePorts ? (await listNodes()).find(isNodeReady) : undefined;
   const endpointOf = (object: KubeObject, { scheme, port }: PublishedUrl): Endpoint | undefined => {
     // The load balancer of a local cluster forwards only TCP.
     if (plan !== undefined && scheme !== "udp") {
@@ -82,10 +88,10 @@ export async function publishedUrls(
       const isLate = performance.now() > deadline;
       if (endpoint === undefined) {
         if (isLate) return `port ${url.port} of ${object.kind} ${object.metadata.name} has no address yet`;
-        object = await reload(target);
+        object = await reload(access.client, target);
         continue;
       }
-      const { scheme } = (await reach(url, endpoint, nodes)) ?? {};
+      const { scheme } = (await probe(url, endpoint)) ?? (await probeBehindNat(url, endpoint, await listNodes())) ?? {};
       if (scheme === undefined && !isLate) continue;
       if (endpoint.port !== url.port) progress.note(await describeConflict(url.port, endpoint.port));
       return scheme === undefined
@@ -170,10 +176,14 @@ interface Answer {
 }
 
 /** Many NAT routers do not forward a connection from the inside to their own public address. */
-async function reach(url: PublishedUrl, endpoint: Endpoint, nodes: readonly Node[]): Promise<Answer | undefined> {
+async function probeBehindNat(
+  url: PublishedUrl,
+  endpoint: Endpoint,
+  nodes: readonly Node[],
+): Promise<Answer | undefined> {
   const behindNat = nodes.find((one) => externalIpv4(one) === endpoint.address);
   const address = behindNat && internalIpv4(behindNat);
-  return (await probe(url, endpoint)) ?? (address === undefined ? undefined : probe(url, { ...endpoint, address }));
+  return address === undefined ? undefined : probe(url, { ...endpoint, address });
 }
 
 /**

@@ -29,7 +29,7 @@ import { type Change, applyChanges, describeChange, planChanges, retrying } from
 import { certificateNote } from "../manifests/certificates.ts";
 import type { ManifestObject } from "../manifests/parse.ts";
 import { type ResolvedManifest, resolveManifests } from "../manifests/resolve.ts";
-import { publishedUrls } from "../manifests/urls.ts";
+import { publishedUrls, withAddresses } from "../manifests/urls.ts";
 import { printLine } from "../objects/output.ts";
 import { type Progress, progressMode } from "../progress.ts";
 import { backupWarnings } from "../volumes/backup-notice.ts";
@@ -146,7 +146,7 @@ export async function deploy(access: Access, desired: DesiredState, options: Dep
   if (timeoutMs === undefined) return;
 
   const live = [...released, ...applied];
-  const urls = await publishedUrls(access, live, progress);
+  const urls = await publishedUrls(access, await withAddresses(access, live), progress);
   await waitForServices(client, applied, {
     timeoutMs,
     settleMs: 0,
@@ -154,15 +154,15 @@ export async function deploy(access: Access, desired: DesiredState, options: Dep
     outcome: "the objects are applied",
   });
   printUrls(await urls.confirmed(), live, urls.of);
-  for (const line of plan ? await outageWarnings(client, plan) : []) progress.note(line);
-  const note = await certificateNote(
-    client,
-    live.map(({ object }) => object),
-  );
-  if (note !== undefined) progress.note(note);
+  const objects = live.map(({ object }) => object);
   const withData = live.filter(({ resource }) => ["PersistentVolumeClaim", "StatefulSet"].includes(resource.kind));
   const namespaces = withData.map(({ object }) => object.metadata.namespace);
-  for (const line of await backupWarnings(client, namespaces)) progress.note(line);
+  const notes = await Promise.all([
+    plan && outageWarnings(client, plan),
+    certificateNote(client, objects),
+    backupWarnings(client, namespaces),
+  ]);
+  for (const line of notes.flat()) if (line !== undefined) progress.note(line);
 }
 
 const resultsOf = (changes: readonly Change[]): ResolvedManifest[] =>
@@ -210,7 +210,8 @@ async function exportRelease(
 
 /** Only the JSON form of the progress has URLs. */
 async function urlsByService(access: Access, objects: readonly ResolvedManifest[], progress: Progress) {
-  const urls = progressMode() === "json" ? await publishedUrls(access, objects, progress) : undefined;
+  const urls =
+    progressMode() === "json" && (await publishedUrls(access, await withAddresses(access, objects), progress));
   return (service: string): string[] =>
     objects.flatMap(({ object }) =>
       urls && isRolledOut(object) && object.metadata.name === service ? urls.of(object) : [],

@@ -31,23 +31,22 @@ export interface PrepareOptions extends ComposeOptions, ImageOptions, StorageOpt
 
 /** Returns the desired state of the files on this cluster, and prints the report. Changes no running project. */
 export async function prepareDeploy(access: Access, files: Source, options: PrepareOptions): Promise<DesiredState> {
-  const source = files.projectName
-    ? files.inCluster(
-        ...(await Promise.all([readStoredSecrets(access, files.projectName), readMountedFolders(access)])),
-      )
-    : files;
-  const { manifests } = source;
+  const { manifests, projectName: name } = files;
+  if (name === undefined) return { manifests };
+  const inputs = Promise.all([readStoredSecrets(access, name), readMountedFolders(access)]);
+  // The server answers while the files are converted. An error is thrown below, after those that explain more.
+  const state = Promise.all([
+    readProjectState(access.client, name),
+    readCopyMark(access.client, name),
+    readClasses(access.client),
+  ]);
+  state.catch(() => undefined);
+  const source = files.inCluster(...(await inputs));
   const { machineAddress, target } = conversionTarget(access);
   // The first conversion validates the files and lists their images.
-  const draft = source.convert(target);
-  if (draft === undefined) return { manifests };
+  const draft = source.convert(target)!;
   announceAccess(draft);
-  const [deployed, copy, classes, commit] = await Promise.all([
-    readProjectState(access.client, draft.name),
-    readCopyMark(access.client, draft.name),
-    readClasses(access.client),
-    readCommit(draft.directory),
-  ]);
+  const [[deployed, copy, classes], commit] = await Promise.all([state, readCommit(draft.directory)]);
   if (copy) await requireConfirmed(access.client, copy);
   if (copy) options.progress.note(`${draft.name} is a temporary copy of ${copy.source}, whose users have access to it`);
   const origins = claimOrigin(deployed.project, deployed.members, draft);

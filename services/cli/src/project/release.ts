@@ -30,6 +30,7 @@ export async function follow(
   isEnough: (current: Project) => boolean,
   deadline?: AbortSignal,
 ): Promise<Project> {
+  if (releaseProgress(submitted, submitted) === "finished") return submitted;
   const { name } = submitted.metadata;
   const ignored = new AbortController();
   const stalledMs = (submitted.spec.timeoutSeconds ?? 0) * 1000 + STALLED_MS;

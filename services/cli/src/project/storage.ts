@@ -67,16 +67,18 @@ export async function readStorage(
   options: StorageOptions,
 ): Promise<Storage> {
   const { client } = access;
+  let review: Promise<boolean> | undefined;
+  const mayCreate = (): Promise<boolean> => (review ??= mayCreateVolumes(client));
   const [machine, shared, policies, folders] = await Promise.all([
-    findMachine(access),
-    options.hasNamedVolumes ? ignoreForbidden(readSharedVolumes(client)) : undefined,
+    findMachine(access, mayCreate),
+    options.hasNamedVolumes ? ignoreForbidden(readSharedVolumes(client, mayCreate)) : undefined,
     client.resource<NetworkPolicy>(NETWORKPOLICIES, namespace).list(),
     readFolders(client, namespace),
   ]);
   return {
     machine,
     shared,
-    canMountNfs: options.hasExports && (await mayCreateVolumes(client)),
+    canMountNfs: options.hasExports && (await mayCreate()),
     claims,
     policies: policies.items,
     folders,
@@ -92,7 +94,7 @@ export async function readClasses(client: ApiClient): Promise<readonly StorageCl
 }
 
 /** Only administrators share volumes between projects. */
-async function readSharedVolumes(client: ApiClient): Promise<Storage["shared"]> {
+async function readSharedVolumes(client: ApiClient, mayCreate: () => Promise<boolean>): Promise<Storage["shared"]> {
   const all = async <T extends KubeObject>(resource: ResourceRef, labelSelector = "") =>
     (await client.resource<T>(resource).list({ labelSelector })).items;
   const [claims, volumes, pods, namespaces, settings, isAllowed] = await Promise.all([
@@ -101,7 +103,7 @@ async function readSharedVolumes(client: ApiClient): Promise<Storage["shared"]> 
     all<Pod>(PODS, PART_OF_LABEL),
     all(NAMESPACES),
     readSettings(client),
-    mayCreateVolumes(client),
+    mayCreate(),
   ]);
   const defaults = defaultPodSecurity(settings ?? clusterSettings(undefined));
   return isAllowed ? sharedVolumesOf({ claims, volumes, pods, namespaces, defaults }) : [];
@@ -113,13 +115,16 @@ export async function readMountedFolders({ client }: Access): Promise<string[]> 
   return list?.items.flatMap(({ spec }) => (spec.hostPath ?? spec.local)?.path ?? []) ?? [];
 }
 
-export async function findMachine(access: Access): Promise<Storage["machine"]> {
+export async function findMachine(
+  access: Access,
+  mayCreate = () => mayCreateVolumes(access.client),
+): Promise<Storage["machine"]> {
   const { client } = access;
-  if (localClusterOf(access) !== undefined) return { node: undefined, canShare: await mayCreateVolumes(client) };
+  if (localClusterOf(access) !== undefined) return { node: undefined, canShare: await mayCreate() };
   const nodes = (await ignoreForbidden(client.resource<Node>(NODES).list()))?.items ?? [];
   const own = nodes.find(isThisMachine)?.metadata;
   if (own === undefined) return undefined;
-  const canShare = nodes.length === 1 && (await mayCreateVolumes(client));
+  const canShare = nodes.length === 1 && (await mayCreate());
   return { node: own.labels?.[HOSTNAME_LABEL] ?? own.name, canShare };
 }
 

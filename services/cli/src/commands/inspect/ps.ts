@@ -6,6 +6,8 @@ import {
   PODS,
   POD_TEMPLATE_HASH,
   type Pod,
+  cellsAt,
+  podPrinter,
   scheduleOf,
 } from "@trireme/api";
 import { isStopped } from "@trireme/extensions";
@@ -23,8 +25,7 @@ import {
   printNote,
 } from "../../objects/output.ts";
 import { listWorkloads, selectPods } from "../../objects/resolve.ts";
-import { type Scope, listIn, needsNamespaceColumn } from "../../objects/scope.ts";
-import { rowsOf } from "../../objects/tables.ts";
+import { type Scope, ignoreForbidden, listIn, narrowed, needsNamespaceColumn } from "../../objects/scope.ts";
 import { isRunning } from "../../pods/containers.ts";
 import { type ScopeOptions, inScope, withScope } from "../options/scope-options.ts";
 
@@ -34,8 +35,8 @@ interface PsOptions extends ScopeOptions, OutputOptions {
   readonly services?: boolean;
 }
 
-/** The columns of `get pods -o wide` that are rarely set. */
-const OMITTED = new Set(["NOMINATED NODE", "READINESS GATES"]);
+/** The name, and the columns of `get pods -o wide` that are rarely set. */
+const OMITTED = new Set(["NAME", "NOMINATED NODE", "READINESS GATES"]);
 
 export function psCommand(): Command {
   const command = new Command("ps")
@@ -47,8 +48,18 @@ export function psCommand(): Command {
     .option("--no-headers", "omit the header of the table")
     .addOption(outputOption());
   return withScope(command, { all: true, selector: true }).action((words: string[], options: PsOptions) =>
-    inScope(options, (scope) => ps(scope, words, options)),
+    inScope(options, async (scope) => ps(words.length > 0 ? scope : await withoutIdleDefault(scope), words, options)),
   );
+}
+
+/** In the folder of a project, leaves out `default` unless it has pods. That saves nearly half of the requests. */
+async function withoutIdleDefault(scope: Scope): Promise<Scope> {
+  if (scope.isExplicit || scope.namespace !== "default") return scope;
+  const [project, list] = await Promise.all([
+    scope.currentProject(),
+    ignoreForbidden(scope.client.resource<Pod>(PODS, "default").list({ limit: 1 })),
+  ]);
+  return project === undefined || list?.items.length ? scope : narrowed(scope, project);
 }
 
 async function ps(scope: Scope, words: readonly string[], options: PsOptions): Promise<void> {
@@ -74,7 +85,7 @@ async function ps(scope: Scope, words: readonly string[], options: PsOptions): P
       ),
     );
   else if (pods.length + idle.length > 0)
-    process.stdout.write(formatRows(await tableOf(scope, pods, idle, urlsOf, options.output === "wide"), options));
+    process.stdout.write(formatRows(tableOf(scope, pods, idle, urlsOf, options.output === "wide"), options));
   else
     printNote(
       all.length > 0
@@ -84,17 +95,21 @@ async function ps(scope: Scope, words: readonly string[], options: PsOptions): P
   for (const line of problems) printNote(line);
 }
 
-async function tableOf(
+function tableOf(
   scope: Scope,
   pods: readonly Pod[],
   idle: readonly KubeObject[],
   urlsOf: (pod: Pod) => string[],
   wide: boolean,
-): Promise<string[][]> {
-  const [titles = [], ...cells] =
-    pods.length > 0 ? await rowsOf(scope.client, PODS, pods, { wide }) : [["NAME", "READY", "STATUS"]];
-  const state = (row: readonly string[] = []): string[] => row.filter((_, i) => i > 0 && !OMITTED.has(titles[i] ?? ""));
-  const rows = pods.map((pod, i) => {
+): string[][] {
+  // Not `rowsOf`, which would load the code of all kinds.
+  const titles = podPrinter.columns.map(({ name }) => name.toUpperCase());
+  const isShown = (title: string, i: number): boolean =>
+    pods.length === 0
+      ? ["READY", "STATUS"].includes(title)
+      : !OMITTED.has(title) && (wide || !podPrinter.columns[i]!.priority);
+  const state = (row: readonly unknown[]): string[] => row.filter((_, i) => isShown(titles[i]!, i)).map(String);
+  const rows = pods.map((pod) => {
     const { metadata, spec } = pod;
     const ports = spec.containers
       .flatMap((one) => one.ports ?? [])
@@ -104,7 +119,7 @@ async function tableOf(
       metadata.namespace ?? "",
       metadata.name,
       serviceOf(pod),
-      ...state(cells[i]),
+      ...state(cellsAt(podPrinter.cells(pod), Date.now())),
       ...images,
       (isRunning(pod) && urlsOf(pod).join(", ")) || ports.join(", "),
     ];
