@@ -8,7 +8,7 @@ import {
   imageInfoOf,
 } from "@trireme/compose";
 import type { InspectRequest, Inspection } from "@trireme/extensions";
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { createProgress } from "../progress.ts";
 import { planBuilds } from "./build.ts";
 import { type ImageOptions, resolveImages } from "./images.ts";
@@ -88,6 +88,8 @@ describe("resolveImages", () => {
   });
 
   it("reports the progress of a pull until the image is found", async () => {
+    vi.stubEnv("TRIREME_VERBOSE", "1");
+    onTestFinished(() => void vi.unstubAllEnvs());
     const responses: Inspection[] = [
       { status: "pending", message: "downloaded 1 of 2 MiB" },
       { status: "found", image: PIN },
