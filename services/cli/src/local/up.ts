@@ -38,14 +38,16 @@ import { applyUplink, readUplink, requireUplink, waitForUplink } from "./network
 export async function up(options: UpOptions, whole: Progress): Promise<ClusterPlan> {
   const progress = partsOf("starting the cluster", whole);
   rejectOldCluster(`${STATE_ROOT}/${options.cluster}`);
-  const found = findCluster(options.cluster)?.shape;
+  const existing = findCluster(options.cluster);
+  const found = existing?.shape;
   requireSpace(`${STATE_ROOT}/${options.cluster}`);
   if ((found ?? options).driver === "loopback") return upOnLoopback(options, progress);
   const isOnline = !isOffline(options, process.env.TRIREME_OFFLINE, found);
   await installPrograms(isOnline ? [...CLUSTER_PROGRAMS, "slirp4netns"] : CLUSTER_PROGRAMS, whole);
   // Debian's essential packages have the other programs that such disks need.
   if ((found?.diskBytes ?? options.diskSize) !== undefined) await installPrograms(["mkfs.ext4"], whole);
-  requirePrograms(undefined);
+  // This starts each program, and a running cluster has passed it.
+  if (existing === undefined || keeperPid(existing) === undefined) requirePrograms(undefined);
   if (isOnline) requireUplink();
   ensureBuilt("images");
   const programs = findPrograms();
