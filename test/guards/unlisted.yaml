@@ -45,7 +45,7 @@ Pods with their temporary volumes, and other objects without data:
   - services/apiserver/src/trust/{certificates/request-signer,join/server-list}.ts
   - services/cli/src/{access/tokens,commands/deploy/run*,project/logins,users/accounts,volumes/copy-pod}.ts
   - services/cli/src/{access/remove,recovery/cluster}.ts
-  - services/controllers/src/cluster/{node/controller,serviceaccount/token-controller}.ts
+  - services/controllers/src/cluster/{{health,node}/controller,serviceaccount/token-controller}.ts
   - services/controllers/src/{network/**/*,storage/backup/controller}.ts
   - services/controllers/src/workloads/{{cronjob,deployment,job}/controller,pod-controller,revisions}.ts
   - services/node-agent/src/{pods/runner/pod-volumes,pods/status/status-writer,storage/volumes/bind,storage/volumes/volumes}.ts
