@@ -9,6 +9,7 @@ import {
   type GetResponse,
   PatchRequest,
   type PatchResponse,
+  PatchType,
   ScaleRequest,
   type ScaleResponse,
 } from "@trireme/proto/trireme/api/v1/manifest";
@@ -152,7 +153,7 @@ function resourceClient<T extends KubeObject>(
     async patch(name, { type, patch, subresource, fieldManager, force, dryRun, ...settings }) {
       const request = PatchRequest.fromPartial({
         object: objectOf(name),
-        type,
+        type: PatchType[type.toUpperCase() as Uppercase<typeof type>],
         patch: Buffer.from(typeof patch === "string" ? patch : JSON.stringify(patch)),
         subresource: subresource ?? "",
         fieldManager: fieldManager ?? "",
@@ -168,7 +169,7 @@ function resourceClient<T extends KubeObject>(
       const request = DeleteRequest.fromPartial({
         object: objectOf(name),
         propagationPolicy: propagationPolicy ?? "",
-        uid: uid ?? "",
+        uid,
         dryRun: dryRun ?? false,
         ...(gracePeriodSeconds === undefined ? {} : { gracePeriodSeconds: BigInt(gracePeriodSeconds) }),
       });

@@ -110,8 +110,7 @@ describe("the API in gRPC", () => {
     await call(client, "delete", {
       object,
       propagationPolicy: "",
-      uid: "",
-      resourceVersion: "",
+      propagation: 0,
       dryRun: false,
     });
     await eventually("the watch shows it gone", () => expectThat(seen.at(-1)?.type === "DELETED", seen.at(-1)?.type));

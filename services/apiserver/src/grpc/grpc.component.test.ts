@@ -1,15 +1,15 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { Metadata, type ServiceError, credentials, status } from "@grpc/grpc-js";
+import { type ServiceError, credentials, status } from "@grpc/grpc-js";
 import { readKeyPair } from "@trireme/pki";
 import {
   type ApplyResponse,
-  type BindBatchResponse,
   type DeleteResponse,
   type GetResponse,
   type ListResponse,
   ManifestServiceClient,
   type PatchResponse,
+  PatchType,
   type ScaleResponse,
   type WatchResponse,
   type WhyResponse,
@@ -138,7 +138,7 @@ describe("ManifestService", () => {
         {
           object: web,
           subresource: "",
-          type: "merge",
+          type: PatchType.MERGE,
           patch,
           fieldManager: "",
           force: false,
@@ -156,10 +156,7 @@ describe("ManifestService", () => {
     const stale = call<ScaleResponse>((done) => client.scale({ object: web, replicas: 6, currentReplicas: 4 }, done));
     await expect(stale).rejects.toMatchObject({ code: status.ABORTED });
     const deleted = await call<DeleteResponse>((done) =>
-      client.delete(
-        { object: web, propagationPolicy: "", uid: "", resourceVersion: "", dryRun: false, readable: false },
-        done,
-      ),
+      client.delete({ object: web, propagation: 0, propagationPolicy: "", dryRun: false, readable: false }, done),
     );
     expect(deleted.gone).toBe(true);
     await expect.poll(() => events).toEqual(["ADDED 2", "MODIFIED 3", "MODIFIED 4", "MODIFIED 5", "DELETED 5"]);
@@ -200,7 +197,10 @@ describe("ManifestService", () => {
     const rest = { fieldManager: "", force: false, dryRun: false, readable: false };
     const patch = (subresource: string) =>
       call<PatchResponse>((done) =>
-        clientOf("admin").patch({ object, subresource, type: "merge", patch: Buffer.from("{}"), ...rest }, done),
+        clientOf("admin").patch(
+          { object, subresource, type: PatchType.MERGE, patch: Buffer.from("{}"), ...rest },
+          done,
+        ),
       );
     const get = (subresource: string) =>
       call<GetResponse>((done) =>
@@ -213,24 +213,6 @@ describe("ManifestService", () => {
     }
     await get("status");
     await patch("status");
-  });
-
-  it("binds a batch with a fence", async () => {
-    await apply(
-      ["a", "b"]
-        .map(
-          (name) => `apiVersion: v1\nkind: Pod\nmetadata: {name: ${name}}\nspec: {containers: [{name: c, image: x}]}\n`,
-        )
-        .join("---\n"),
-    );
-    const bindings = ["a", "b", "gone"].map((pod) => ({ namespace: "default", pod, podUid: "", node: "node1" }));
-    const bind = (metadata: Metadata) =>
-      call<BindBatchResponse>((done) => clientOf("scheduler").bindBatch({ bindings }, metadata, done));
-    const metadata = new Metadata();
-    metadata.set("trireme-fence", "scheduler=3");
-    await expect(bind(metadata)).rejects.toMatchObject({ code: status.FAILED_PRECONDITION });
-    const { results } = await bind(new Metadata());
-    expect(results.map((one) => one.error?.reason ?? "bound")).toEqual(["bound", "bound", "NotFound"]);
   });
 
   it("explains a pending pod", async () => {

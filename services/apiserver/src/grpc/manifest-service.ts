@@ -5,10 +5,10 @@ import type { LogsRequest, ManifestServiceServer } from "@trireme/proto/trireme/
 import { parseAnyBody } from "../http/body.ts";
 import type { RequestPipeline } from "../pipeline/pipeline.ts";
 import { applyManifest } from "./apply.ts";
-import { encode, encodeEvent, encodeServed, encodeStored, errorStatusOf } from "./rendering.ts";
+import { encode, encodeEvent, encodeServed, encodeStored } from "./rendering.ts";
 import { type CallHandler, send } from "./call-handler.ts";
 import { streamMethods } from "./stream-service.ts";
-import { objectTargetOf, patchTypeOf, required, targetOf, withSubresource } from "./targets.ts";
+import { objectTargetOf, patchTypeOf, propagationOf, required, targetOf, withSubresource } from "./targets.ts";
 import { whyMethod } from "./why.ts";
 
 /** Maximum number of attempts when a scale update conflicts. */
@@ -16,7 +16,7 @@ const SCALE_TRIES = 5;
 
 type ScaleDocument = KubeObject & { spec: { replicas: number } };
 type ReadMethods = Pick<ManifestServiceServer, "get" | "list" | "watch" | "logs" | "why">;
-type WriteMethods = Pick<ManifestServiceServer, "apply" | "patch" | "delete" | "scale" | "bindBatch">;
+type WriteMethods = Pick<ManifestServiceServer, "apply" | "patch" | "delete" | "scale">;
 
 /** Returns the methods of `trireme.api.v1.ManifestService`. */
 export function manifestService(pipeline: RequestPipeline, calls: CallHandler): ManifestServiceServer {
@@ -106,13 +106,15 @@ function writeMethods(pipeline: RequestPipeline, calls: CallHandler): WriteMetho
       return encodeServed(of, object, request.readable);
     }),
     delete: calls.unary("delete", "mutating", async ({ caller }, request) => {
-      const { gracePeriodSeconds: grace, propagationPolicy, uid, resourceVersion, dryRun, readable } = request;
+      const { gracePeriodSeconds: grace, uid, resourceVersion, dryRun, readable } = request;
       const of = await objectTargetOf(catalog, request.object);
+      if (uid === "") throw required("uid");
+      if (resourceVersion === "") throw required("resource_version");
       const { object, gone } = await pipeline.delete(caller, of, {
         gracePeriodSeconds: grace === undefined ? undefined : Number(grace),
-        propagationPolicy: propagationPolicy || "Background",
-        uid: uid || undefined,
-        resourceVersion: resourceVersion || undefined,
+        propagationPolicy: propagationOf(request),
+        uid,
+        resourceVersion,
         dryRun,
       });
       return { gone, ...encodeServed(of, object, readable) };
@@ -121,6 +123,7 @@ function writeMethods(pipeline: RequestPipeline, calls: CallHandler): WriteMetho
       "scale",
       "mutating",
       async ({ caller, throwIfCancelled }, { object, replicas, currentReplicas }) => {
+        if (replicas === undefined) throw required("replicas");
         const of = { ...(await objectTargetOf(catalog, object)), subresource: "scale" };
         for (let left = SCALE_TRIES; ; left--) {
           const scale = (await pipeline.getScale(caller, of)) as ScaleDocument;
@@ -140,17 +143,6 @@ function writeMethods(pipeline: RequestPipeline, calls: CallHandler): WriteMetho
         }
       },
     ),
-    bindBatch: calls.unary("bindBatch", "mutating", async ({ caller }, request) => {
-      const bindings = request.bindings.map(({ podUid, ...rest }) => ({ ...rest, uid: podUid }));
-      const outcomes = await pipeline.bindAll(caller, bindings);
-      return {
-        results: outcomes.map((one) =>
-          "error" in one
-            ? { bound: false, error: errorStatusOf(one.error), resourceVersion: "" }
-            : { bound: true, error: undefined, resourceVersion: String(one.revision) },
-        ),
-      };
-    }),
   };
 }
 

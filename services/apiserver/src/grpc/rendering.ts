@@ -1,5 +1,5 @@
 import { type KubeObject, apiVersionOf, servedForm, statusOf } from "@trireme/api";
-import type { ErrorStatus, WatchResponse } from "@trireme/proto/trireme/api/v1/manifest";
+import { type ErrorStatus, EventType, type WatchResponse } from "@trireme/proto/trireme/api/v1/manifest";
 import type { Target } from "../request/request.ts";
 import type { StoredObject } from "../request/stored-object.ts";
 import type { WatchItem } from "../registry/watch-session.ts";
@@ -36,14 +36,20 @@ export function encodeEvent(of: Target, item: WatchItem, readable: boolean): Wat
     case "BOOKMARK": {
       const metadata = { resourceVersion: String(item.revision), creationTimestamp: null };
       const { kind, ...version } = of.served ?? of.resource;
-      return { type: item.type, ...encode({ kind, apiVersion: apiVersionOf(version), metadata }, readable) };
+      const object = encode({ kind, apiVersion: apiVersionOf(version), metadata }, readable);
+      return { type: item.type, eventType: EventType.HEARTBEAT, resourceVersion: metadata.resourceVersion, ...object };
     }
     case "ERROR":
-      return { type: item.type, ...encode(statusOf(item.error), readable) };
+      throw item.error;
     case "ADDED":
     case "MODIFIED":
     case "DELETED":
-      return { type: item.type, ...encodeStored(of, item.state, readable) };
+      return {
+        type: item.type,
+        eventType: EventType[item.type],
+        resourceVersion: "",
+        ...encodeStored(of, item.state, readable),
+      };
   }
 }
 

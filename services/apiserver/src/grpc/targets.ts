@@ -1,5 +1,11 @@
 import { TriremeError } from "@trireme/base";
-import type { ObjectRef, ResourceRef } from "@trireme/proto/trireme/api/v1/manifest";
+import {
+  type DeleteRequest,
+  type ObjectRef,
+  PatchType as WirePatchType,
+  PropagationPolicy,
+  type ResourceRef,
+} from "@trireme/proto/trireme/api/v1/manifest";
 import type { LiveCatalog } from "../storage/catalog.ts";
 import { type NamedTarget, type PatchType, type Target, versionsOf } from "../request/request.ts";
 
@@ -34,12 +40,39 @@ export function withSubresource(target: NamedTarget, name: string): NamedTarget 
   throw new TriremeError("NotFound", `${kind} has no subresource "${name}" that can be read or patched`);
 }
 
-export function patchTypeOf(text: string): PatchType {
-  if (text === "json" || text === "merge" || text === "strategic" || text === "apply") return text;
-  throw new TriremeError(
-    "BadRequest",
-    `type: Unsupported value: "${text}": supported values: json, merge, strategic, apply`,
-  );
+const PATCH_TYPES: Readonly<Record<number, PatchType>> = {
+  [WirePatchType.JSON]: "json",
+  [WirePatchType.MERGE]: "merge",
+  [WirePatchType.STRATEGIC]: "strategic",
+  [WirePatchType.APPLY]: "apply",
+};
+
+/** Returns the type of a patch. Throws BadRequest if it is missing or unknown. */
+export function patchTypeOf(type: WirePatchType): PatchType {
+  if (type === WirePatchType.UNSPECIFIED) throw required("type");
+  return known("type", PATCH_TYPES, type);
+}
+
+const POLICIES: Readonly<Record<number, string>> = {
+  [PropagationPolicy.BACKGROUND]: "Background",
+  [PropagationPolicy.FOREGROUND]: "Foreground",
+  [PropagationPolicy.ORPHAN]: "Orphan",
+};
+
+/** Returns the propagation policy of a deletion. Throws BadRequest if it is unknown or ambiguous. */
+export function propagationOf({ propagation, propagationPolicy: text }: DeleteRequest): string {
+  // Ignoring the text of a 0.3.0 client would delete the dependents that it wants to keep.
+  if (propagation === PropagationPolicy.UNSPECIFIED) return text || "Background";
+  const policy = known("propagation", POLICIES, propagation);
+  if (text === "" || text === policy) return policy;
+  throw new TriremeError("BadRequest", `propagation_policy: Invalid value: "${text}": propagation is ${policy}`);
+}
+
+/** Looks up the value of an enum, which a newer client may have extended. */
+function known<T>(field: string, values: Readonly<Record<number, T>>, value: number): T {
+  const found = values[value];
+  if (found === undefined) throw new TriremeError("BadRequest", `${field}: Unsupported value: ${value}`);
+  return found;
 }
 
 /** Returns the error for a missing field. */
