@@ -148,7 +148,7 @@ export * from "./values/quantity.ts";
 export { shorten } from "./values/shorten.ts";
 export { closest } from "./values/suggest.ts";
 export { formatMicroTime, formatTime, parseTime } from "./values/time.ts";
-export { parseWarnings } from "./values/warning-header.ts";
+export { formatWarning, parseWarnings } from "./values/warning-header.ts";
 export { YAML_OPTIONS, repeatedKeys } from "./values/yaml.ts";
 export {
   claimsOf,

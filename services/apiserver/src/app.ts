@@ -155,6 +155,7 @@ interface Context {
   readonly certificate: ProxyCertificate;
   readonly core: Core;
   readonly history: History;
+  readonly images: ProjectImages;
   readonly retention: RetentionClock;
   readonly readiness: Readiness;
   readonly registry: MetricsRegistry;
@@ -184,7 +185,8 @@ export async function createApiserver(config: ApiserverConfig, deps: ApiserverDe
   const retention = createRetentionClock(config.historyDir, cache, clock, log);
   const { cutoff } = retention;
   const history = new History({ ...core, ...encryption, dir: config.historyDir, cutoff, registry, clock, log });
-  const parts = { encryption, tokenKeys, authorities, core, history, retention, readiness };
+  const images = new ProjectImages({ ...core, list: new PushedList(core), post: createPostToAgent(core), clock, log });
+  const parts = { encryption, tokenKeys, authorities, core, history, images, retention, readiness };
   const context: Context = { config, deps, clock, log, registry, ...parts, ...aggregation };
   const usage = new UsageCache(clock);
   const servers = createServers(context, usage);
@@ -297,7 +299,7 @@ function createServers(context: Context, usage: UsageCache) {
   const handler = new RequestHandler({ ...shared, pacer, resources, routes, aggregated: context.aggregated });
   const rest = new HttpsServer(tls, connections, handler.handle.bind(handler), log);
   web.certificate.follow((host, pair) => rest.presentFor(host, pair), log);
-  const grpc = new GrpcServer({ ...shared, pacer, tls });
+  const grpc = new GrpcServer({ ...shared, pacer, tls, images: context.images });
   const authorize = createMetricsAuthorizer(authenticator, authorizer);
   const problems = (): readonly string[] => readiness.problems();
   const own = new Map<string, Page>([
@@ -348,7 +350,6 @@ function createRoutes(
   const authorize: Authorize = ({ caller, method, path }) => access.authorizePath(caller.user, method, path);
   const reserved = reservedIn(core.ranges, tls.cert);
   const discovery = new Discovery(authorize, core.catalog, (own) => aggregated.withOthers(own, availability.versions));
-  const images = new ProjectImages({ ...core, list: new PushedList(core), post: createPostToAgent(core), clock, log });
   const routes = [
     ...healthRoutes(authorize, readiness),
     ...new JoinHandler({ ...core, config, store, clock, log, reserved }).routes(),
@@ -360,7 +361,7 @@ function createRoutes(
     ...auditRoutes(authorize, audit, servers),
     ...credentialRoutes(authorize, { ...core, peers: servers, clock }),
     ...historyRoutes(context.history, core),
-    ...imageRoutes(access, images),
+    ...imageRoutes(access, context.images),
     ...recordRoutes({ ...core, access, post: createPostToAgent(core), clock, log }),
     passwordRoute(core),
     emptyResourcesRoute(authorize, core.catalog, core.cache),

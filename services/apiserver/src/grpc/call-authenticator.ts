@@ -11,12 +11,14 @@ import { requestersFor } from "../auth/tokens/claims.ts";
 import { unauthenticated } from "../request/policy.ts";
 import { ANONYMOUS, flowOf } from "../request/user.ts";
 import type { Readiness } from "../http/health.ts";
+import type { ProjectImages } from "../http/images/project-images.ts";
 import type { Caller } from "../request/request.ts";
 
 /** Dependencies of the gRPC server. */
 export interface GrpcParts extends Omit<RequestHandlerParts, "resources" | "routes" | "aggregated"> {
   readonly readiness: Readiness;
   readonly tls: TlsFiles;
+  readonly images: ProjectImages;
 }
 
 /** The parts of a call needed for authentication. */

@@ -3,7 +3,7 @@ import { type Http2ServerRequest, Http2ServerResponse } from "node:http2";
 import type { Writable } from "node:stream";
 import type { TLSSocket } from "node:tls";
 import { TriremeError } from "@trireme/base";
-import { statusOf } from "@trireme/api";
+import { formatWarning, statusOf } from "@trireme/api";
 import type { RequestAudit } from "../audit/request-audit.ts";
 import type { Credential } from "../auth/tokens/claims.ts";
 import type { Caller } from "../request/request.ts";
@@ -225,9 +225,7 @@ export function write(stream: Writable, bytes: Buffer | string, stallMs = STALL_
 /** Returns `Warning` headers in Kubernetes' format. */
 export function warningHeaders(warnings: readonly string[]): Readonly<Record<string, string[]>> {
   if (warnings.length === 0) return {};
-  return {
-    warning: warnings.map((text) => `299 - "${text.replaceAll(/[\\"]/g, "\\$&").replaceAll(/[^\x20-\x7e]/g, "?")}"`),
-  };
+  return { warning: warnings.map(formatWarning) };
 }
 
 /** Flushes the status and headers. The cast is needed because the HTTP/2 typings omit `flushHeaders`. */

@@ -1,0 +1,68 @@
+import {
+  type Api,
+  type KubeObject,
+  type ResourceApi,
+  type ResourceName,
+  formatWarning,
+  servedForm,
+} from "@trireme/api";
+import { TriremeError, parseJson } from "@trireme/base";
+import { type Caller, type Target, versionsOf } from "../request/request.ts";
+import { toDeletionOptions } from "./deletion-options.ts";
+import type { RequestPipeline } from "./pipeline.ts";
+
+/**
+ * Returns the port of shared code within this process. Each request is authorized, admitted and audited as one of the
+ * caller. It first awaits `turn`, which may yield to other callers, or throw to end the work. Results must not be
+ * mutated.
+ */
+export function apiAs(
+  pipeline: RequestPipeline,
+  // No request outlasts its authorization, so none has to be authorized again later.
+  { permissions: _permissions, ...caller }: Caller,
+  turn: () => Promise<void> | undefined = () => undefined,
+): Api {
+  return {
+    resource<T extends KubeObject>({ group, version, resource }: ResourceName, namespace?: string): ResourceApi<T> {
+      const target = async (): Promise<Target> => {
+        await turn();
+        const found = await pipeline.catalog.find((served) => served.resourceFor(group, version, resource));
+        if (found !== undefined) return { ...versionsOf(found), namespace: found.namespaced ? namespace : undefined };
+        throw new TriremeError("NotFound", `no resource "${resource}" in group "${group}", version "${version}"`);
+      };
+      const served = (of: Target, { object }: { object: KubeObject }): T =>
+        servedForm(of.served ?? of.resource, object) as T;
+      return {
+        async get(name) {
+          const of = { ...(await target()), name };
+          return served(of, await pipeline.get(caller, of));
+        },
+        async list(options = {}) {
+          const of = await target();
+          return { items: (await pipeline.list(caller, of, options)).items.map((item) => served(of, item)) };
+        },
+        async create(object) {
+          const of = await target();
+          return served(of, await pipeline.create(caller, of, asBody(object), {}));
+        },
+        async update(object) {
+          const of = { ...(await target()), name: object.metadata.name };
+          return served(of, await pipeline.update(caller, of, asBody(object), {}));
+        },
+        async patch(name, { body, onWarnings, ...options }) {
+          const of = { ...(await target()), name };
+          const written = await pipeline.patch(caller, of, { ...options, body: asBody(body) });
+          if (written.warnings.length > 0) onWarnings?.(written.warnings.map(formatWarning).join(", "));
+          return served(of, written);
+        },
+        async delete(name, options = {}) {
+          const of = { ...(await target()), name };
+          return served(of, await pipeline.delete(caller, of, toDeletionOptions(options)));
+        },
+      };
+    },
+  };
+}
+
+/** Returns a copy without undefined fields. The pipeline takes ownership of a body. */
+const asBody = (value: unknown): unknown => parseJson(JSON.stringify(value));
