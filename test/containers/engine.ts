@@ -1,36 +1,22 @@
-import { type ChildProcess, spawn } from "node:child_process";
+import { spawn } from "node:child_process";
 import { existsSync, mkdirSync, openSync, readFileSync, readdirSync, rmSync, rmdirSync, writeFileSync } from "node:fs";
 import { createConnection } from "node:net";
 import { basename, join } from "node:path";
-import { must, run, eventually, within } from "../e2e/process.ts";
+import { eventually, within } from "../e2e/process.ts";
 
-/** A running Docker engine. */
+/** A Docker engine of a test. */
 export interface Engine {
   /** The value of DOCKER_HOST. */
   readonly url: string;
-  readonly isPrivate: boolean;
-  /** Assigns the test process an address on a Docker bridge. A no-op unless the engine is private. */
-  reach(bridge: string, address: string): Promise<void>;
-  /** Stops a private engine and deletes its data. Other engines keep running. */
+  /** The path of the engine's network namespace. */
+  readonly network: string;
+  /** Kills the engine and its containers, and deletes its data. */
   stop(): Promise<void>;
 }
 
-/** Data directory of the private engine (images, volumes, containers). Deleted when the engine stops. */
-const DIR = "/var/lib/trireme-chaos";
-/** Host end of the veth pair into the engine's network namespace. */
-const LINK = "trichaos0";
 /** CPU shares above the default, so that concurrent builds do not delay heartbeats. */
 const CPU_SHARES = 8 * 1024;
 const START_MS = 60_000;
-
-/** Returns the engine at DOCKER_HOST or at the default socket, or starts a private one. */
-export async function openEngine(): Promise<Engine> {
-  const usual = process.env.DOCKER_HOST ?? "unix:///var/run/docker.sock";
-  if (await responds(usual)) {
-    return { url: usual, isPrivate: false, reach: () => Promise.resolve(), stop: () => Promise.resolve() };
-  }
-  return startPrivateEngine(DIR);
-}
 
 async function responds(url: string): Promise<boolean> {
   const path = url.replace(/^unix:\/\//, "");
@@ -47,14 +33,14 @@ async function responds(url: string): Promise<boolean> {
  * Starts dockerd in its own process, mount, network and IPC namespaces: its processes end with it, and neither its
  * mounts nor its bridge affect the machine. It sets no firewall rules, since containers of one bridge reach each other
  * without them. Its containers' cgroup has the name of `dir`, and `settings` override its daemon.json.
- * `network` is the path of its network namespace.
+ * `setup` is a command that runs in the namespaces before dockerd. Its processes find the network namespace of this process at `dir`/outer-network.
  */
-export async function startPrivateEngine(dir: string, settings = {}): Promise<Engine & { readonly network: string }> {
+export async function startPrivateEngine(dir: string, settings = {}, setup = ":"): Promise<Engine> {
   const name = basename(dir);
   const socket = `${dir}/docker.sock`;
   if (await responds(`unix://${socket}`)) throw new Error(`another run uses the engine at ${socket}`);
   await removeLeftovers(dir);
-  mkdirSync(dir, { recursive: true, mode: 0o700 });
+  mkdirSync(dir, { recursive: true, mode: 0o711 });
   makeCgroup(name);
   const config = {
     "data-root": `${dir}/data`,
@@ -77,11 +63,12 @@ export async function startPrivateEngine(dir: string, settings = {}): Promise<En
 mount --make-rprivate /
 mkdir -p /run/containerd
 mount -t tmpfs tmpfs /run/containerd
-ip link set lo up
-exec dockerd --config-file ${dir}/daemon.json`;
+touch ${dir}/outer-network
+mount --bind /proc/self/ns/net ${dir}/outer-network
+exec unshare --net sh -ec 'ip link set lo up; ${setup}; exec dockerd --config-file ${dir}/daemon.json'`;
   const log = openSync(`${dir}/dockerd.log`, "a");
   // dockerd is killed when this process ends.
-  const own = ["unshare", "--mount", "--pid", "--fork", "--net", "--ipc", "--mount-proc", "--kill-child"];
+  const own = ["unshare", "--mount", "--pid", "--fork", "--ipc", "--mount-proc", "--kill-child"];
   const child = spawn("setpriv", ["--pdeathsig", "KILL", ...own, "sh", "-c", boot], {
     stdio: ["ignore", log, log],
     detached: true,
@@ -107,23 +94,8 @@ exec dockerd --config-file ${dir}/daemon.json`;
     await stop();
     throw error;
   }
-  return {
-    url,
-    isPrivate: true,
-    network: `/proc/${child.pid}/ns/net`,
-    reach: (bridge, address) => reach(child, bridge, address),
-    stop,
-  };
-}
-
-/** Connects the root namespace with the engine's bridge through a veth pair. */
-async function reach(child: ChildProcess, bridge: string, address: string): Promise<void> {
-  const inside = readFileSync(`/proc/${child.pid}/task/${child.pid}/children`, "utf8").trim().split(" ")[0]!;
-  const enter = ["--net", "--target", inside, "ip"];
-  await must("ip", ["link", "add", LINK, "type", "veth", "peer", "name", "root", "netns", inside]);
-  await must("nsenter", [...enter, "link", "set", "root", "master", bridge, "up"]);
-  await must("ip", ["addr", "add", address, "dev", LINK]);
-  await must("ip", ["link", "set", LINK, "up"]);
+  const pid = readFileSync(`/proc/${child.pid}/task/${child.pid}/children`, "utf8").trim();
+  return { url, network: `/proc/${pid}/ns/net`, stop };
 }
 
 /** Returns the mounted cgroup hierarchies. */
@@ -143,13 +115,9 @@ function makeCgroup(name: string): void {
   }
 }
 
-/**
- * Deletes a private engine's files, cgroups and link, including those left by a killed run. The engine must have
- * exited.
- */
+/** Deletes the files and cgroups of an engine that has exited, including those left by a killed run. */
 async function removeLeftovers(dir: string): Promise<void> {
   const name = basename(dir);
-  await run("ip", ["link", "del", LINK]);
   await eventually("the engine's cgroups are empty", () => cgroupRoots().forEach((it) => removeGroups(join(it, name))));
   await eventually(`${dir} can be removed`, () => rmSync(dir, { recursive: true, force: true }));
 }

@@ -1,5 +1,5 @@
 import { relative } from "node:path";
-import type { DebianLayer, FilesLayer, ImageRecipe } from "../recipe.ts";
+import type { DebianLayer, FilesLayer, ImageRecipe, LayerRecipe } from "../recipe.ts";
 
 /**
  * Images for running servers and nodes as containers. The base image is built from Debian packages and can be replaced
@@ -46,7 +46,16 @@ const layout: FilesLayer = {
 };
 
 /** Packages that are only needed at install time. The image build unpacks packages without installing them. */
-const INSTALLERS = ["adduser", "debconf", "dpkg", "init-system-helpers", "lsb-base", "perl", "sensible-utils", "ucf"];
+export const INSTALLERS = [
+  "adduser",
+  "debconf",
+  "dpkg",
+  "init-system-helpers",
+  "lsb-base",
+  "perl",
+  "sensible-utils",
+  "ucf",
+];
 
 const base: DebianLayer = {
   from: "debian",
@@ -100,12 +109,13 @@ const alternatives: FilesLayer = {
   ),
 };
 
-/** Layer that contains a copy of the Node.js binary running this build. */
-const node: FilesLayer = {
+/** Returns a layer with a copy of the Node.js binary running this build. */
+const nodeFor = (folder: string): FilesLayer => ({
   from: "files",
-  copy: { "usr/local/bin/node": relative(import.meta.dirname, process.execPath) },
+  copy: { "usr/local/bin/node": relative(folder, process.execPath) },
   executable: ["usr/local/bin/node"],
-};
+});
+const node = nodeFor(import.meta.dirname);
 
 /** Returns the `copy` entries for the named bundles, the supervisor and the CLI. */
 const bundlesOf = (names: readonly string[]): Readonly<Record<string, string>> =>
@@ -160,6 +170,11 @@ const healthcheck = {
 
 /** Data directory for a server or node. */
 const DATA = "/var/lib/trireme";
+
+/** Returns the layers with the programs of both servers and nodes, without Trireme, for a recipe in `folder`. */
+export function programLayers(folder: string): LayerRecipe[] {
+  return [layout, base, nodeFor(folder), common, serverPackages, nodePackages, alternatives];
+}
 
 export const images: readonly ImageRecipe[] = [
   { name: BASE, layers: [layout, base], config: { entrypoint: ["/bin/sh"] } },
