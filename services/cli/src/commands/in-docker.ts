@@ -40,10 +40,6 @@ const RULES: Readonly<Record<string, Rule>> = {
   "tri cluster certs rotate authorities": () => ({ changesCluster: true }),
   "tri server recover": (_, { cluster }) => (cluster === undefined ? undefined : {}),
   "tri upgrade": refuse("a cluster in Docker has no rolling upgrade", "`tri up` restarts it with the current programs"),
-  "tri cluster metrics prometheus-config": refuse(
-    "a Prometheus server outside of the container cannot reach the hosts",
-    "run Prometheus in the cluster; see deploy/prometheus",
-  ),
   "tri dev profile": refuse("the processes are in a container", "profile a cluster with the driver native"),
 };
 

@@ -19,8 +19,8 @@ export const CLIENT_FILES = ["admin.kubeconfig", "pki/ca.crt", "pki/node-ca.crt"
 const SPEC_LABEL = "dev.trireme.spec";
 
 /** Returns the name of the container, its volume and its image. Users of one engine have different state folders. */
-export function containerOf({ name, dir }: Pick<ClusterPlan, "name" | "dir">): string {
-  return `trireme-${name}-${hash("sha256", dir).slice(0, 8)}`;
+export function containerOf({ name, dir, shape }: Pick<ClusterPlan, "name" | "dir"> & Partial<ClusterPlan>): string {
+  return shape?.container ?? `trireme-${name}-${hash("sha256", dir).slice(0, 8)}`;
 }
 
 /** Runs a command of Docker and returns the lines of its output. */
@@ -88,5 +88,5 @@ export async function copyClientFiles(plan: ClusterPlan): Promise<void> {
   const text = await runProgram(execCommand(plan, [...GUEST, "export", plan.name]));
   const { shape, files } = JSON.parse(text) as { shape: ClusterShape; files: string[] };
   for (const [i, file] of CLIENT_FILES.entries()) writeIfChanged(`${plan.dir}/${file}`, files[i]!);
-  writeShape({ ...shape, name: plan.name, driver: "docker" });
+  writeShape({ ...shape, name: plan.name, driver: "docker", container: plan.shape.container });
 }

@@ -60,11 +60,18 @@ export async function upInDocker(options: UpOptions, mounts: Mounts, whole: Prog
     progress,
   );
   const plan = await choosePlan(options);
+  await ensureContainer(plan, image, mounts, progress);
+  const started = await startInContainer(plan, progress);
+  await progress.step("port forwarder", () => ensureForwarder(started));
+  return started;
+}
+
+/** Starts the cluster in its running container. Returns the plan with the subnet that was chosen there. */
+export async function startInContainer(plan: ClusterPlan, progress: Progress): Promise<ClusterPlan> {
   const { name, shape } = plan;
   for (const variable of shape.offline ? [] : proxyVariables().onLoopback) {
     progress.note(`warning: ${variable} is not used, because a container cannot reach this machine's 127.0.0.1`);
   }
-  await ensureContainer(plan, image, mounts, progress);
   const request: UpRequest = { shape, auths: shape.offline ? {} : await readCredentials(process.env, progress.note) };
   const command = execCommand(plan, ["start-host", "local", ...GUEST, "up", name], ["--interactive"]);
   if ((await runAttached(command, JSON.stringify(request))) !== 0) {
@@ -74,7 +81,6 @@ export async function upInDocker(options: UpOptions, mounts: Mounts, whole: Prog
     });
   }
   await copyClientFiles(plan);
-  await progress.step("port forwarder", () => ensureForwarder(readCluster(name)));
   return readCluster(name);
 }
 

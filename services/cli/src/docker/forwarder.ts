@@ -1,6 +1,7 @@
 /** The process on this machine that holds the tunnel. It has a lock while it runs, and exits with the container. */
 import { once } from "node:events";
-import { closeSync, openSync } from "node:fs";
+import { closeSync, openSync, readFileSync } from "node:fs";
+import { BlockList } from "node:net";
 import { writePrivateFile } from "@trireme/pki";
 import { startProgram } from "@trireme/system";
 import { cliError } from "../errors/problem.ts";
@@ -11,11 +12,12 @@ import { tryLock } from "../local/state.ts";
 import { requireApiPorts } from "../local/up.ts";
 import { findPrograms } from "../machine/programs.ts";
 import { GUEST, containerOf } from "./container.ts";
-import { Tunnel } from "./tunnel.ts";
+import { type PortMap, Tunnel, portOf } from "./tunnel.ts";
 
 const START_MS = 60_000;
 
 const lockOf = (plan: ClusterPlan): string => `forwarder-${containerOf(plan)}`;
+const proxyFileOf = (plan: ClusterPlan): string => `${plan.dir}/run/proxy-url`;
 
 export async function isForwarding(plan: ClusterPlan): Promise<boolean> {
   const release = await tryLock(lockOf(plan));
@@ -47,14 +49,42 @@ export async function ensureForwarder(plan: ClusterPlan): Promise<void> {
 /** Runs the forwarder. */
 export async function forward(plan: ClusterPlan): Promise<void> {
   await waitForLock(lockOf(plan));
-  const args = ["exec", "--interactive", containerOf(plan), ...GUEST, "tunnel", plan.name];
-  const child = startProgram(["docker", ...args], { stdio: ["pipe", "pipe", "inherit"] });
-  child.on("exit", (code) => process.exit(code ?? 1));
-  const tunnel = new Tunnel(child.stdout, child.stdin);
+  const tunnel = openTunnel(containerOf(plan), plan.name, (code) => process.exit(code ?? 1));
   for (const port of [plan.shape.httpsPort, plan.shape.grpcPort]) await tunnel.listen([port], () => port);
+  await serveProxy(tunnel, plan);
   await tunnel.follow((ports) => {
-    writePrivateFile(balancerConfigOf(plan).nodePortsFile, `${JSON.stringify(ports)}\n`);
-    // Sending fails once `tri up` has exited.
-    process.send?.("ready", undefined, {}, () => undefined);
+    writePorts(plan, ports);
+    notifyParent("ready");
   });
 }
+
+/** Starts the container's end of a tunnel, below the command `wrapper`. */
+export function openTunnel(
+  container: string,
+  cluster: string,
+  onExit: (code: number | null) => void,
+  wrapper: readonly string[] = [],
+): Tunnel {
+  const args = ["exec", "--interactive", container, ...wrapper, ...GUEST, "tunnel", cluster];
+  const child = startProgram(["docker", ...args], { stdio: ["pipe", "pipe", "inherit"] }).on("exit", onExit);
+  return new Tunnel(child.stdout, child.stdin);
+}
+
+export function writePorts(plan: ClusterPlan, ports: PortMap): void {
+  writePrivateFile(balancerConfigOf(plan).nodePortsFile, `${JSON.stringify(ports)}\n`);
+}
+
+/** Sends a message, unless the parent has exited. */
+export function notifyParent(message: string | object): void {
+  process.send?.(message, undefined, {}, () => undefined);
+}
+
+/** Serves an HTTP proxy to the cluster's hosts, for Prometheus. */
+export async function serveProxy(tunnel: Tunnel, plan: ClusterPlan): Promise<void> {
+  const hosts = new BlockList();
+  hosts.addSubnet(plan.fabric.gateway, plan.fabric.prefixLength);
+  writePrivateFile(proxyFileOf(plan), `http://127.0.0.1:${portOf(await tunnel.proxy(hosts))}`);
+}
+
+/** Returns the URL of the running forwarder's proxy. */
+export const readProxyUrl = (plan: ClusterPlan): string => readFileSync(proxyFileOf(plan), "utf8");

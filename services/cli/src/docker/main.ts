@@ -1,10 +1,11 @@
-/** `docker.mjs ACTION CLUSTER`: the processes of the driver docker. All but `forward` run in the container. */
+/** `docker.mjs ACTION ARGUMENT`: the processes of the driver docker. The first three run outside of the container. */
 import { once } from "node:events";
 import { existsSync, readFileSync } from "node:fs";
 import { createInterface } from "node:readline";
 import { writePrivateFile } from "@trireme/pki";
 import { reportFailure } from "../errors/report.ts";
 import { choosePlan } from "../local/choose-plan.ts";
+import type { ClusterPlan } from "../local/cluster-plan.ts";
 import { withClusterLock } from "../local/guards.ts";
 import { balancerConfigOf } from "../local/processes.ts";
 import { findCluster, readCluster, writeShape } from "../local/state.ts";
@@ -13,10 +14,15 @@ import { createProgress } from "../progress.ts";
 import { CLIENT_FILES, INSIDE } from "./container.ts";
 import type { UpRequest } from "./driver.ts";
 import { forward } from "./forwarder.ts";
+import { type SessionRequest, runSession, sharedImage } from "./session.ts";
 import { serveTunnel } from "./tunnel.ts";
 
-const ACTIONS: Readonly<Record<string, (cluster: string) => Promise<unknown>>> = {
+const print = (text: string) => new Promise((resolve) => process.stdout.write(text, resolve));
+
+const ACTIONS: Readonly<Record<string, (argument: string) => Promise<unknown>>> = {
   forward: (cluster) => forward(readCluster(cluster)),
+  image: async (repository) => print(await sharedImage(repository)),
+  session: (request) => runSession(JSON.parse(request) as SessionRequest),
 
   async up(cluster) {
     // `docker exec` forwards no signals, but the input ends if the caller is interrupted.
@@ -44,19 +50,24 @@ const ACTIONS: Readonly<Record<string, (cluster: string) => Promise<unknown>>> =
   export(cluster) {
     const { dir, shape } = readCluster(cluster);
     const files = CLIENT_FILES.map((file) => readFileSync(`${dir}/${file}`, "utf8"));
-    return new Promise((resolve) => process.stdout.write(JSON.stringify({ shape, files }), resolve));
+    return print(JSON.stringify({ shape, files }));
   },
 
   tunnel(cluster) {
-    const file = balancerConfigOf(readCluster(cluster)).nodePortsFile;
-    serveTunnel(process.stdin, process.stdout, () => (existsSync(file) ? readFileSync(file, "utf8") : "{}\n"));
+    let plan: ClusterPlan | undefined;
+    serveTunnel(process.stdin, process.stdout, () => {
+      // A session opens its tunnel before the cluster exists.
+      plan ??= findCluster(cluster);
+      const file = plan && balancerConfigOf(plan).nodePortsFile;
+      return file && existsSync(file) ? readFileSync(file, "utf8") : "{}\n";
+    });
     return once(process.stdin, "end");
   },
 };
 
-const [action = "", name = ""] = process.argv.slice(2);
+const [action = "", argument = ""] = process.argv.slice(2);
 try {
-  await ACTIONS[action]!(name);
+  await ACTIONS[action]!(argument);
 } catch (thrown) {
   process.exitCode = reportFailure(thrown, "tri up");
 }

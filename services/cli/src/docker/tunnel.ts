@@ -1,11 +1,12 @@
 /**
  * Carries TCP connections from this machine's loopback interface to that of the container, as HTTP/2 streams on one
- * connection: the input and output of a `docker exec`. `POST /PORT` is a connection. `GET /` streams the balancer's
- * ports, one line of JSON for each change.
+ * connection: the input and output of a `docker exec`. `POST /PORT` is a connection, and its header `address` selects
+ * a host instead of the loopback interface. `GET /` streams the balancer's ports, one line of JSON for each change.
  */
 import { once } from "node:events";
+import { createServer as createHttpServer } from "node:http";
 import { type ClientHttp2Session, type Http2Stream, connect as connectHttp2, performServerHandshake } from "node:http2";
-import { type AddressInfo, type Server, type Socket, connect, createServer } from "node:net";
+import { type AddressInfo, type BlockList, type Server, type Socket, connect, createServer } from "node:net";
 import { createInterface } from "node:readline";
 import { Duplex, type Readable, Writable } from "node:stream";
 
@@ -20,6 +21,11 @@ const MAX_CONNECTIONS = 4_096;
 const SESSION = { maxSessionMemory: 1_024, streamResetBurst: 2 ** 30, streamResetRate: 2 ** 30 };
 /** Without root, a port below 1024 is served at this offset. Browsers block port 10080. */
 const LOW_PORT_OFFSET = 20_000;
+
+export const portOf = (server: Server): number => (server.address() as AddressInfo).port;
+
+/** Like the balancer, the forwarder moves a port that is taken. */
+const sameOrMoved = (port: number): number[] => [port, ...(port < 1024 ? [port + LOW_PORT_OFFSET] : []), 0];
 
 /**
  * Returns a connection whose writes complete at once. Node's HTTP/2 does not read during a write, so two ends that
@@ -48,7 +54,8 @@ export function serveTunnel(input: Readable, output: Writable, readPorts: () => 
     if (stream.closed) return void stream.on("error", () => undefined); // The client has already reset it.
     stream.respond();
     const port = Number(headers[":path"]?.slice(1));
-    if (port > 0) return splice(connect({ host: LOCALHOST, port, allowHalfOpen: true, noDelay: true }), stream);
+    const host = String(headers["address"] ?? LOCALHOST);
+    if (port > 0) return splice(connect({ host, port, allowHalfOpen: true, noDelay: true }), stream);
     let sent = "";
     const timer = setInterval(() => {
       const line = readPorts();
@@ -84,8 +91,28 @@ export class Tunnel {
     }
   }
 
-  /** Forwards the published ports until the tunnel closes. Like the balancer, it moves a port that is taken. */
-  async follow(publish: (ports: PortMap) => void): Promise<void> {
+  /** Serves the HTTP method CONNECT on a free port, for the `allowed` addresses in the container's network. */
+  async proxy(allowed: BlockList): Promise<Server> {
+    const server = createHttpServer((_, response) => response.writeHead(405).end());
+    server.maxConnections = MAX_CONNECTIONS;
+    server.on("connect", ({ url = "" }, socket: Socket, head) => {
+      const [, address = "", port] = /^([\d.]+):([1-9]\d*)$/.exec(url) ?? [];
+      if (!allowed.check(address) || Number(port) > 65_535) {
+        return void socket
+          .on("error", () => undefined)
+          .resume()
+          .end("HTTP/1.1 403 Forbidden\r\n\r\n");
+      }
+      socket.write("HTTP/1.1 200 OK\r\n\r\n");
+      socket.unshift(head);
+      splice(socket, this.#session.request({ ":method": "POST", ":path": `/${port}`, address }));
+    });
+    await once(server.listen(0, LOCALHOST), "listening");
+    return server;
+  }
+
+  /** Forwards each published port, from the first of its `candidates` that is available, until the tunnel closes. */
+  async follow(publish: (ports: PortMap) => void, candidates = sameOrMoved): Promise<void> {
     const servers = new Map<string, Server>();
     let inside: PortMap = {};
     const targetOf = (key: string) => (): number => inside[key]!;
@@ -97,10 +124,9 @@ export class Tunnel {
         servers.delete(key);
       }
       for (const key of Object.keys(inside).filter((one) => !servers.has(one))) {
-        const port = Number(key);
-        servers.set(key, await this.listen([port, ...(port < 1024 ? [port + LOW_PORT_OFFSET] : []), 0], targetOf(key)));
+        servers.set(key, await this.listen(candidates(Number(key)), targetOf(key)));
       }
-      publish(Object.fromEntries([...servers].map(([key, server]) => [key, (server.address() as AddressInfo).port])));
+      publish(Object.fromEntries([...servers].map(([key, server]) => [key, portOf(server)])));
     }
   }
 }

@@ -15,6 +15,8 @@ export interface ClusterShape {
   readonly name: string;
   /** Default: native. */
   readonly driver?: Driver | undefined;
+  /** With the driver docker, a container that the test kit has created. */
+  readonly container?: string | undefined;
   /** The cluster's subnet is <prefix>.<index>.0/24. The index is unique on the machine. */
   readonly index: number;
   /** Default: {@link DEFAULT_PREFIX}. */

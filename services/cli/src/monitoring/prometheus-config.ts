@@ -13,6 +13,8 @@ export interface OutsideOptions {
   readonly tokenFile: string;
   /** Path of a client certificate and its key, without `.crt` and `.key`. It replaces the token. */
   readonly identity?: string | undefined;
+  /** An HTTP proxy to the hosts. It does not reach pods, so their job is left out. */
+  readonly proxyUrl?: string | undefined;
   /** If set, targets are written as `static_configs` instead of using service discovery. */
   readonly found?: Discovered;
 }
@@ -32,13 +34,15 @@ const NODE_CA = "node-ca.crt";
  */
 export function outsideConfig(inside: string, options: OutsideOptions): string {
   const config = parse(inside) as { readonly scrape_configs: readonly ScrapeConfig[] };
-  const { found, identity } = options;
+  const { found, identity, proxyUrl } = options;
   const authorization = identity === undefined ? { credentials_file: options.tokenFile } : undefined;
   const client = identity === undefined ? {} : { cert_file: `${identity}.crt`, key_file: `${identity}.key` };
   const tls = { ca_file: options.caFile, ...client };
   const nodes = { ca_file: options.nodeCaFile, ...client };
-  const scrapeConfigs = config.scrape_configs.map(({ kubernetes_sd_configs: discoveries = [], ...job }) => ({
+  const jobs = config.scrape_configs.filter((job) => !proxyUrl || job.kubernetes_sd_configs?.[0]?.role !== "pod");
+  const scrapeConfigs = jobs.map(({ kubernetes_sd_configs: discoveries = [], ...job }) => ({
     ...job,
+    proxy_url: proxyUrl,
     ...(job.authorization === undefined ? {} : { authorization }),
     ...(job.tls_config === undefined ? {} : { tls_config: job.tls_config.ca_file === NODE_CA ? nodes : tls }),
     ...(found === undefined

@@ -2,6 +2,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { ENDPOINTSLICES, type EndpointSlice, NODES, type Node, PODS, type Pod } from "@trireme/api";
 import { Command, Option } from "commander";
+import { readProxyUrl } from "../../docker/forwarder.ts";
 import { withAdminClient } from "../../local/api.ts";
 import { apiAddressOf } from "../../local/cluster-plan.ts";
 import { readCluster } from "../../local/state.ts";
@@ -35,7 +36,8 @@ export function metricsCommand(): Command {
       const inside = readFileSync(join(process.env["TRIREME_ROOT"] ?? ".", "deploy/prometheus/prometheus.yml"), "utf8");
       const { tokenFile, caFile = `${plan.dir}/pki/ca.crt`, nodeCaFile = `${plan.dir}/pki/node-ca.crt` } = options;
       const identity = options.admin && `${plan.dir}/pki/admin`;
-      const common = { apiServer: apiAddressOf(plan), caFile, nodeCaFile, tokenFile, identity };
+      const proxyUrl = plan.shape.driver === "docker" ? readProxyUrl(plan) : undefined;
+      const common = { apiServer: apiAddressOf(plan), caFile, nodeCaFile, tokenFile, identity, proxyUrl };
       if (options.static !== true) {
         process.stdout.write(outsideConfig(inside, common));
         return;
