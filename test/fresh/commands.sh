@@ -49,7 +49,7 @@ responds() {
 repeat_up() {
   local started=$SECONDS
   up && [ $((SECONDS - started)) -le 60 ] && grep -q 'demo unchanged' /tmp/up.log &&
-    ! grep -E '^  (apt-get|downloading|installing|code from proto/|field descriptions|bundles) ' /tmp/up.log
+    ! grep -E '^  (apt-get|downloading|installing|code from proto/|field descriptions|types of the gRPC client|bundles) ' /tmp/up.log
 }
 
 # Uses a clone of its own, so that the tutorial still starts from nothing.

@@ -89,8 +89,8 @@ describe.each(CALLERS)("where $cause", ({ cause, prefix, hasNats }) => {
   });
 
   it("serves the gRPC example, and lists all servers for Prometheus", async () => {
-    const { grpcAddress, kubeconfig } = await status();
-    expect(await sh(`KUBECONFIG=${kubeconfig} ${GRPC} --server ${grpcAddress}`)).toContain("scaled to 3");
+    const { kubeconfig } = await status();
+    expect(await sh(`KUBECONFIG=${kubeconfig} ${GRPC}`)).toContain("scaled to 3");
     await expectPods(3);
     await eventually("the stores are targets", async () =>
       expect(

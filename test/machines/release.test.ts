@@ -38,7 +38,7 @@ it("is the same when it is built in another folder", async () => {
   const copy = join(ROOT, ".tools/reproduction");
   try {
     await sh(`rm -rf ${copy}; mkdir -p ${copy}/.tools; cd ${ROOT}
-      cp -al $(ls -A | grep -vxE '\\.(tools|build|git)') ${copy}; rm -r ${copy}/libs/{proto/src,*/src/openapi}/gen
+      cp -al $(ls -A | grep -vxE '\\.(tools|build|git)') ${copy}; rm -r ${copy}/libs/*/src/{,openapi/}gen
       ln -s ${ROOT}/.tools/{busybox,release} ${copy}/.tools`);
     await sh(`umask 077; TZ=Asia/Tokyo ${copy}/tri dev release --out again`);
   } finally {

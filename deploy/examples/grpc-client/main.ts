@@ -3,9 +3,8 @@
  * Deployment. See README.md for how to run it.
  */
 import { readFileSync } from "node:fs";
-import { DEPLOYMENTS, NODES, PODS } from "@trireme/api";
-import { type GrpcClient, StatusError, createGrpcClient } from "@trireme/grpc-client";
-import { readAccess } from "./access.ts";
+import { parseArgs } from "node:util";
+import { DEPLOYMENTS, type GrpcClient, NODES, PODS, StatusError, connect } from "@trireme/grpc-client";
 
 /** How long to wait for a rollout to complete. */
 const ROLLOUT_MS = 60_000;
@@ -13,11 +12,7 @@ const ROLLOUT_MS = 60_000;
 /** Applies the manifest and returns the name of its first Deployment. */
 async function apply(client: GrpcClient, manifest: string, namespace: string): Promise<string> {
   const applied = await client.apply(manifest, { namespace, fieldManager: "grpc-client" });
-  for (const { resource, name, outcome, error } of applied) {
-    console.log(`${resource}/${name} ${outcome}${error === undefined ? "" : `: ${error.message}`}`);
-  }
-  const failed = applied.find((one) => one.error !== undefined);
-  if (failed?.error !== undefined) throw failed.error;
+  for (const { resource, name, outcome } of applied) console.log(`${resource}/${name} ${outcome}`);
   const deployment = applied.find((one) => one.resource === "deployments.apps");
   if (deployment === undefined) throw new Error("the manifest contains no Deployment");
   return deployment.name;
@@ -59,7 +54,7 @@ async function showLog(client: GrpcClient, namespace: string, name: string): Pro
 /** Whether pods can run. Assumes so if the caller may not list nodes. */
 async function hasNodes(client: GrpcClient): Promise<boolean> {
   try {
-    return (await client.resource(NODES).list({ limit: 1 })).items.length > 0;
+    return (await client.resource(NODES).list()).items.length > 0;
   } catch (thrown) {
     if (thrown instanceof StatusError && thrown.code === "Forbidden") return true;
     throw thrown;
@@ -87,18 +82,19 @@ function advice(error: StatusError): string {
   return fields;
 }
 
-const access = readAccess(process.argv.slice(2));
-if (access === undefined) {
-  process.exitCode = 2;
-} else {
-  const client = createGrpcClient(access.options);
-  try {
-    await run(client, access.manifest, access.namespace);
-  } catch (thrown) {
-    const isStatusError = thrown instanceof StatusError;
-    console.error(isStatusError ? `${thrown.code}: ${thrown.message}${advice(thrown)}` : String(thrown));
-    process.exitCode = 1;
-  } finally {
-    client.close();
-  }
+const text = { type: "string" } as const;
+const { values, positionals } = parseArgs({
+  allowPositionals: true,
+  options: { kubeconfig: text, token: text, namespace: { type: "string", short: "n" } },
+});
+if (positionals[0] === undefined) {
+  console.error("usage: node main.ts [--kubeconfig FILE] [--token TOKEN] [-n NAMESPACE] MANIFEST");
+  process.exit(2);
+}
+try {
+  await using client = connect(values);
+  await run(client, positionals[0], values.namespace ?? client.namespace);
+} catch (thrown) {
+  console.error(thrown instanceof StatusError ? `${thrown.code}: ${thrown.message}${advice(thrown)}` : String(thrown));
+  process.exitCode = 1;
 }

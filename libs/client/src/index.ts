@@ -8,7 +8,7 @@
  * - read the object before repeating a write after `Unknown`: the write was sent, but no response arrived. The client
  *   retries only reads and requests that were never sent.
  */
-export { checkServer } from "./client-tls.ts";
+export { type ClientTls, checkServer } from "./client-tls.ts";
 export { type ClientOptions, createApiClient } from "./client.ts";
 export { CERTIFICATE_EXTRA, delegatedAuthorizer } from "./delegated-authorizer.ts";
 export {
@@ -20,6 +20,7 @@ export {
 export {
   type ContextSettings,
   type Kubeconfig,
+  SERVERS_EXTENSION,
   clusterOfContext,
   contextSettings,
   loadKubeconfig,

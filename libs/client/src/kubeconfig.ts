@@ -28,6 +28,9 @@ export interface ContextSettings {
   readonly token: string | undefined;
 }
 
+/** The extension of a kubeconfig's cluster that lists all servers. Other clients ignore it. */
+export const SERVERS_EXTENSION = "trireme.dev/servers";
+
 /** Fields that are rejected, because ignoring them would bypass a proxy or send requests as the wrong user. */
 const UNSUPPORTED = ["proxy-url", "auth-provider", "username", "as", "as-groups"];
 

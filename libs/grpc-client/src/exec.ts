@@ -1,18 +1,7 @@
 import { once } from "node:events";
 import type { ExecRequest, ExecResponse } from "@trireme/proto/trireme/api/v1/manifest";
-import type { CallSettings, Transport } from "./transport.ts";
-
-export interface ExecOptions extends CallSettings {
-  readonly namespace: string;
-  readonly pod: string;
-  /** Default: the pod's only container. */
-  readonly container?: string;
-  readonly command: readonly string[];
-  /** Data for the command's stdin, which is closed after the last chunk. Default: no stdin. */
-  readonly stdin?: AsyncIterable<string | Uint8Array> | Iterable<string | Uint8Array>;
-  readonly stdout?: (data: Buffer) => void;
-  readonly stderr?: (data: Buffer) => void;
-}
+import type { Transport } from "./transport.ts";
+import type { ExecOptions } from "./types.ts";
 
 /** Runs a command in a container and returns its exit code. */
 export async function exec(transport: Transport, options: ExecOptions): Promise<number> {
@@ -21,7 +10,7 @@ export async function exec(transport: Transport, options: ExecOptions): Promise<
   return transport.duplex<ExecRequest, ExecResponse, number>(
     what,
     settings,
-    (client, metadata, callOptions) => client.exec(metadata, callOptions),
+    ({ manifests }, ...rest) => manifests.exec(...rest),
     async (call) => {
       const open = { namespace, pod, container, command: [...command], stdin: stdin !== undefined, tty: false };
       call.write({ message: { $case: "open", value: open } });

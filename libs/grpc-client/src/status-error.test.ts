@@ -2,7 +2,8 @@ import { Metadata, status } from "@grpc/grpc-js";
 import { BadRequest, ErrorInfo, ResourceInfo, RetryInfo } from "@trireme/proto/google/rpc/error_details";
 import { Status } from "@trireme/proto/google/rpc/status";
 import { describe, expect, it } from "vitest";
-import { StatusError, errorFromCall, errorFromStatus, isUnavailable } from "./status-error.ts";
+import { StatusError } from "./errors.ts";
+import { errorFromCall, isUnavailable } from "./status-error.ts";
 
 function failure(code: number, parts: Readonly<Record<string, Uint8Array>>) {
   const metadata = new Metadata();
@@ -39,7 +40,6 @@ describe("errorFromCall", () => {
     expect(error).toBeInstanceOf(StatusError);
     expect(error).toMatchObject({
       code: "Invalid",
-      reason: "Invalid",
       message: "message",
       grpcCode: status.INVALID_ARGUMENT,
       fromServer: true,
@@ -47,7 +47,6 @@ describe("errorFromCall", () => {
       resource: { type: "deployments.apps", name: "web" },
       retryAfterMs: 1500,
     });
-    expect(error.details.causes).toMatchObject([{ field: "spec.replicas", reason: "FieldValueInvalid" }]);
   });
 
   it("derives the reason from the gRPC code if there are no details", () => {
@@ -69,6 +68,5 @@ describe("isUnavailable", () => {
     expect(broken(status.UNAVAILABLE, { ErrorInfo: info("ServiceUnavailable") })).toBe(true);
     expect(broken(status.INTERNAL, { ErrorInfo: info("InternalError") })).toBe(false);
     expect(broken(status.OUT_OF_RANGE, { ErrorInfo: info("Expired") })).toBe(false);
-    expect(isUnavailable(errorFromStatus({ reason: "Expired", message: "too old", code: 410 }))).toBe(false);
   });
 });

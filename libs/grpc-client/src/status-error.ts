@@ -1,21 +1,8 @@
 import { type Metadata, status } from "@grpc/grpc-js";
-import { type ErrorCause, type ErrorCode, type ErrorDetails, TriremeError } from "@trireme/base";
 import { BadRequest, ErrorInfo, ResourceInfo, RetryInfo } from "@trireme/proto/google/rpc/error_details";
 import { Status } from "@trireme/proto/google/rpc/status";
-
-/** An invalid field. */
-export interface FieldViolation {
-  /** Field path such as `spec.replicas`. */
-  readonly field: string;
-  readonly message: string;
-}
-
-/** The object that an error concerns. */
-export interface ErrorResource {
-  /** Resource and group, e.g. `deployments.apps`. */
-  readonly type: string;
-  readonly name: string;
-}
+import type { ObjectRef } from "@trireme/proto/trireme/api/v1/manifest";
+import { type ErrorCode, type ObjectName, StatusError } from "./errors.ts";
 
 /** The gRPC error fields that {@link errorFromCall} reads. */
 export interface CallFailure {
@@ -38,99 +25,47 @@ const CODE_WITHOUT_REASON: Readonly<Record<number, ErrorCode>> = {
   [status.UNAUTHENTICATED]: "Unauthorized",
 };
 
-/**
- * A failed call. `code` is the Kubernetes reason, such as `NotFound`, `Conflict`, `Invalid`, `Forbidden` or `Expired`.
- * `Unknown`: the write was sent, but no response arrived; it may have taken effect.
- */
-export class StatusError extends TriremeError {
-  /** The gRPC status code. */
-  readonly grpcCode: number;
-  /** Whether an apiserver returned the error, as opposed to a connection error. */
-  readonly fromServer: boolean;
-  /** Invalid fields, for `Invalid` and `BadRequest`. */
-  readonly fields: readonly FieldViolation[];
-  readonly resource: ErrorResource | undefined;
-  /** Delay after which the call may succeed, in milliseconds. */
-  readonly retryAfterMs: number | undefined;
-
-  constructor(
-    code: ErrorCode,
-    message: string,
-    more: {
-      readonly grpcCode: number;
-      readonly fromServer?: boolean;
-      readonly fields?: readonly FieldViolation[];
-      readonly resource?: ErrorResource | undefined;
-      readonly retryAfterMs?: number | undefined;
-      readonly cause?: unknown;
-      readonly details?: ErrorDetails;
-    },
-  ) {
-    super(code, message, {
-      ...(more.cause === undefined ? {} : { cause: more.cause }),
-      ...(more.details === undefined ? {} : { details: more.details }),
-    });
-    this.grpcCode = more.grpcCode;
-    this.fromServer = more.fromServer ?? false;
-    this.fields = more.fields ?? [];
-    this.resource = more.resource;
-    this.retryAfterMs = more.retryAfterMs;
-  }
-
-  /** Same as `code`. */
-  get reason(): ErrorCode {
-    return this.code;
-  }
-}
-
 /** Converts a gRPC error, including the details in its trailers. */
 export function errorFromCall(failure: CallFailure, what: string): StatusError {
   const { code: grpcCode, details: text } = failure;
   const [bytes] = failure.metadata?.get("grpc-status-details-bin") ?? [];
   const details = Buffer.isBuffer(bytes) ? Status.decode(bytes).details : [];
-  const find = (name: string): Buffer | undefined =>
-    details.find((one) => one.typeUrl.endsWith(`/google.rpc.${name}`))?.value;
-  const info = find("ErrorInfo");
+  const find = <T>(name: string, type: { decode(value: Uint8Array): T }): T | undefined => {
+    const found = details.find(({ typeUrl }) => typeUrl.endsWith(`/${name}`));
+    return found && type.decode(found.value);
+  };
+  const info = find("google.rpc.ErrorInfo", ErrorInfo);
   if (info === undefined) {
     const code = CODE_WITHOUT_REASON[grpcCode] ?? "Unknown";
     return new StatusError(code, `${what}: ${text}`, { grpcCode, cause: failure });
   }
-  const violations = find("BadRequest");
-  const fields = violations === undefined ? [] : BadRequest.decode(violations).fieldViolations;
-  const about = find("ResourceInfo");
-  const resource = about === undefined ? undefined : ResourceInfo.decode(about);
-  const retry = find("RetryInfo");
-  const delay = retry === undefined ? undefined : RetryInfo.decode(retry).retryDelay;
-  const retryAfterMs = delay === undefined ? undefined : Number(delay.seconds) * 1000 + delay.nanos / 1e6;
-  const causes = fields.map(({ field, description, reason }): ErrorCause => ({ field, message: description, reason }));
-  return new StatusError(ErrorInfo.decode(info).reason as ErrorCode, text, {
+  const violations = find("google.rpc.BadRequest", BadRequest)?.fieldViolations ?? [];
+  const about = find("google.rpc.ResourceInfo", ResourceInfo);
+  const delay = find("google.rpc.RetryInfo", RetryInfo)?.retryDelay;
+  return new StatusError(info.reason, text, {
     grpcCode,
     fromServer: true,
-    fields: fields.map(({ field, description }) => ({ field, message: description })),
-    resource: resource === undefined ? undefined : { type: resource.resourceType, name: resource.resourceName },
-    retryAfterMs,
-    cause: failure,
-    details: {
-      ...(causes.length === 0 ? {} : { causes }),
-      ...(resource === undefined ? {} : { name: resource.resourceName }),
-    },
+    fields: violations.map(({ field, description }) => ({ field, message: description })),
+    resource: about && { type: about.resourceType, name: about.resourceName },
+    retryAfterMs: delay && Number(delay.seconds) * 1000 + delay.nanos / 1e6,
   });
 }
 
-/** The fields of a Kubernetes Status or an ErrorStatus message that describe the error. */
-export interface StatusLike {
-  readonly reason?: string;
-  readonly message?: string;
-  readonly code?: number;
+export function objectNameOf(ref: ObjectRef | undefined): ObjectName {
+  const { group = "", resource = "" } = ref?.resource ?? {};
+  const { namespace, name = "" } = ref ?? {};
+  return { resource: group === "" ? resource : `${resource}.${group}`, namespace: namespace || undefined, name };
 }
 
-/** Converts an in-band error: a watch ERROR event, or a per-object failure from applying a manifest. */
-export function errorFromStatus({ reason, message, code }: StatusLike): StatusError {
-  const errorCode = (reason === undefined || reason === "" ? "InternalError" : reason) as ErrorCode;
-  return new StatusError(errorCode, message ?? `the server returned ${code}`, {
-    grpcCode: status.UNKNOWN,
-    fromServer: true,
-  });
+/** The error for a response of 0.3.0, which lacks fields that the client needs. */
+export function outdatedServer(what: string): StatusError {
+  const message = `${what}: the server is older than this client; upgrade the cluster`;
+  return new StatusError("MethodNotAllowed", message, { grpcCode: status.UNIMPLEMENTED, fromServer: true });
+}
+
+/** Whether a stream may be resumed after this error. */
+export function isTransient(error: StatusError): boolean {
+  return isUnavailable(error) || ["Timeout", "TooManyRequests", "Unknown"].includes(error.code);
 }
 
 /**

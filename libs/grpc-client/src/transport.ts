@@ -1,37 +1,26 @@
 import {
-  type CallOptions,
-  type ChannelOptions,
-  type Client,
+  type CallOptions as GrpcOptions,
   type ClientDuplexStream,
   type ClientReadableStream,
   Metadata,
   type ServiceError,
-  connectivityState,
   status,
 } from "@grpc/grpc-js";
-import { TriremeError, sleep } from "@trireme/base";
-import { ServerPool } from "@trireme/client";
-import { HealthClient } from "@trireme/proto/grpc/health/v1/health";
-import { ManifestServiceClient } from "@trireme/proto/trireme/api/v1/manifest";
-import { type Identity, SLOW_KEEPALIVE, channelTo } from "./credentials.ts";
-import { StatusError, errorFromCall, isUnavailable } from "./status-error.ts";
+import { sleep } from "@trireme/base";
+import { type ClientTls, ServerPool } from "@trireme/client";
+import { type CallKind, Connection } from "./connection.ts";
+import { StatusError } from "./errors.ts";
+import { errorFromCall, isTransient, isUnavailable } from "./status-error.ts";
+import type { CallOptions, ConnectOptions } from "./types.ts";
 
-/** Addresses and credentials for the apiservers. */
-export type TransportOptions = Identity & {
-  /** gRPC address (`host:port`, usually port 6444) of each apiserver, in order of preference. */
+export interface TransportOptions extends Omit<ConnectOptions, "ca" | "cert" | "key"> {
   readonly servers: readonly string[];
-  /** PEM-encoded cluster CA certificate. */
-  readonly ca: string | Buffer;
-  /** Default per-call timeout. */
-  readonly timeoutMs?: number;
-  /** Impersonates another user, like `kubectl --as`. */
-  readonly impersonate?: { readonly user: string; readonly groups?: readonly string[] };
-};
+  readonly tls: ClientTls;
+}
 
-/** Per-call timeout and cancellation. */
-export interface CallSettings {
-  readonly timeoutMs?: number;
-  readonly signal?: AbortSignal;
+interface StreamOptions extends CallOptions {
+  /** Whether the server sends a message every 2 s, and the reader ends the stream. Silence and OK are then losses. */
+  readonly hasHeartbeats: boolean;
 }
 
 /** Default per-call timeout. */
@@ -43,141 +32,230 @@ const CONNECT_MS = 1200;
 /** Delay before trying all servers again. */
 const RETRY_MS = 250;
 
+/** Three missed heartbeats. */
+const SILENCE_MS = 6000;
+
+/** Default for how long a stream tries to resume. */
+const RESUME_MS = 120_000;
+
+/** A stream has recovered once a call has lasted this long. Messages prove less: a failing server sends heartbeats. */
+const RECOVERED_MS = 20_000;
+
 /** grpc-js's message for a call that was never sent because no connection existed. */
 const NEVER_SENT = "No connection established";
 
-type CallKind = "read" | "write";
+interface Call {
+  cancel(): void;
+}
 
-type Run<A> = (
-  client: ManifestServiceClient,
-  metadata: Metadata,
-  options: CallOptions,
-  done: (error: ServiceError | null, response: A) => void,
-) => { cancel(): void };
+type Open<C> = (connection: Connection, metadata: Metadata, options: GrpcOptions) => C;
+type Run<A> = (...args: [...Parameters<Open<Call>>, done: (error: ServiceError | null, response: A) => void]) => Call;
 
-/** Sends calls to the apiservers, with failover. */
+/** Sends calls to the apiservers, with failover. Its methods throw StatusError. */
 export class Transport {
-  readonly servers: readonly string[];
   private readonly options: TransportOptions;
-  /** One client per server for reads, which fail over quickly, and one for writes and exec. */
-  private readonly clients: Readonly<Record<CallKind, ReadonlyMap<string, ManifestServiceClient>>>;
+  private readonly timeoutMs: number;
   private readonly pool: ServerPool;
+  /** By kind and server. */
+  private readonly connections = new Map<string, Connection>();
+  private readonly calls = new Set<Call>();
+  private isClosed = false;
 
   constructor(options: TransportOptions) {
-    if (options.servers.length === 0)
-      throw new TriremeError("BadRequest", "servers must contain at least one host:port");
+    const { servers } = options;
+    if (servers.length === 0 || !servers.every((server) => /.:[1-9]\d*$/.test(server))) {
+      throw new Error(`invalid servers ${JSON.stringify(servers)}: must be at least one host:port`);
+    }
     this.options = options;
-    this.servers = options.servers;
-    this.pool = new ServerPool(options.servers);
-    const clientsWith = (keepalive: ChannelOptions): Map<string, ManifestServiceClient> =>
-      new Map(
-        options.servers.map((address) => {
-          const { credentials, options: defaults } = channelTo(address, options.ca, options);
-          return [address, new ManifestServiceClient(address, credentials, { ...defaults, ...keepalive })];
-        }),
-      );
-    this.clients = { read: clientsWith({}), write: clientsWith(SLOW_KEEPALIVE) };
+    this.timeoutMs = options.timeoutMs ?? TIMEOUT_MS;
+    this.pool = new ServerPool(servers);
+    // Rejects an invalid certificate or key before the first call.
+    this.use(servers[0]!, "read").release();
   }
 
-  /** `host:port` of the currently preferred server. */
   get currentServer(): string {
     return this.pool.order()[0]!;
   }
 
-  /** Closes all connections. Calls in flight fail. */
   close(): void {
-    for (const clients of Object.values(this.clients)) clients.forEach((client) => client.close());
+    this.isClosed = true;
+    for (const call of this.calls) call.cancel();
+    for (const server of this.pool.addresses) this.drop(server);
   }
 
   /** Makes a unary call. Reads are retried on other servers; writes only if they were never sent. */
-  async unary<A>(what: string, kind: CallKind, settings: CallSettings, run: Run<A>): Promise<A> {
-    const deadline = Date.now() + (settings.timeoutMs ?? this.options.timeoutMs ?? TIMEOUT_MS);
+  async unary<A>(what: string, kind: CallKind, { signal, timeoutMs }: CallOptions, run: Run<A>): Promise<A> {
+    const deadline = Date.now() + (timeoutMs ?? this.timeoutMs);
     for (;;) {
-      const server = await this.connect(what, kind, deadline, settings.signal);
+      const response = Promise.withResolvers<A>();
+      const { connection, end } = await this.start(what, kind, deadline, signal, (to, metadata) =>
+        run(to, metadata, { deadline }, (error, value) => (error ? response.reject(error) : response.resolve(value))),
+      );
+      let error: StatusError;
       try {
-        const response = await this.callOnce(this.clients[kind].get(server)!, what, deadline, settings.signal, run);
-        this.pool.markUp(server);
-        return response;
+        const value = await response.promise;
+        this.pool.markUp(connection.server);
+        return value;
       } catch (thrown) {
-        const error = thrown as StatusError;
-        if (error.grpcCode === status.DEADLINE_EXCEEDED && !error.fromServer) this.pool.markDown(server);
-        if (settings.signal?.aborted === true || !isUnavailable(error)) throw error;
-        this.pool.markDown(server);
-        const wasSent = error.fromServer || !error.message.includes(NEVER_SENT);
-        if (kind === "write" && wasSent) throw error.fromServer ? error : unknown(what, error);
-        await retryDelay(what, deadline, settings.signal, error);
+        error = this.failure(what, connection, signal, thrown);
+      } finally {
+        end();
       }
+      const wasSent = error.fromServer || !error.message.includes(NEVER_SENT);
+      if (kind === "write" && wasSent) throw isLost(error) ? unknown(what, error) : error;
+      if (!isUnavailable(error)) throw error;
+      await this.backOff(what, deadline, signal, error);
     }
   }
 
-  /** Makes a server-streaming call, which runs until it completes, is aborted or times out. Throws StatusError. */
+  /** Makes a server-streaming call, and calls `open` again to resume it after the loss of a server. */
   async *stream<A>(
     what: string,
-    settings: CallSettings,
-    open: (client: ManifestServiceClient, metadata: Metadata, options: CallOptions) => ClientReadableStream<A>,
+    { signal, timeoutMs, hasHeartbeats }: StreamOptions,
+    open: Open<ClientReadableStream<A>>,
   ): AsyncGenerator<A, void, undefined> {
-    const until = settings.timeoutMs === undefined ? undefined : Date.now() + settings.timeoutMs;
-    const connectDeadline = Date.now() + (this.options.timeoutMs ?? TIMEOUT_MS);
-    const server = await this.connect(
-      what,
-      "read",
-      Math.min(until ?? connectDeadline, connectDeadline),
-      settings.signal,
-    );
-    if (settings.signal?.aborted) throw cancelled(what);
-    const call = open(this.clients.read.get(server)!, this.metadata(), until === undefined ? {} : { deadline: until });
-    // The iterator throws the error; an error event without a listener would end the process.
-    call.on("error", () => undefined);
-    const onAbort = (): void => call.cancel();
-    settings.signal?.addEventListener("abort", onAbort, { once: true });
-    try {
-      for await (const message of call as AsyncIterable<A>) yield message;
-      this.pool.markUp(server);
-    } catch (thrown) {
-      const error = errorFromCall(thrown as ServiceError, what);
-      if (settings.signal?.aborted) throw cancelled(what);
-      if (isUnavailable(error)) this.pool.markDown(server);
-      throw error;
-    } finally {
-      settings.signal?.removeEventListener("abort", onAbort);
-      call.cancel();
+    const deadline = Date.now() + (timeoutMs ?? Infinity);
+    let resumeBy: number | undefined;
+    for (;;) {
+      const connectBy = Math.min(deadline, resumeBy ?? Date.now() + this.timeoutMs);
+      const { call, connection, end } = await this.start(what, "read", connectBy, signal, (to, metadata) =>
+        // The iterator throws the error; an error event without a listener would end the process.
+        open(to, metadata, { deadline }).on("error", () => undefined),
+      );
+      const startedAt = Date.now();
+      let error: StatusError;
+      try {
+        yield* hasHeartbeats ? withHeartbeats(call, this.options.heartbeatTimeoutMs) : (call as AsyncIterable<A>);
+        return;
+      } catch (thrown) {
+        error = this.failure(what, connection, signal, thrown);
+      } finally {
+        end();
+      }
+      if (!isTransient(error) || (error.code === "Timeout" && timeoutMs !== undefined)) throw error;
+      if (resumeBy === undefined || Date.now() - startedAt > RECOVERED_MS) {
+        resumeBy = Date.now() + (this.options.resumeTimeoutMs ?? RESUME_MS);
+      }
+      await this.backOff(what, Math.min(deadline, resumeBy), signal, error);
     }
   }
 
-  /**
-   * Makes a bidirectional streaming call. `run` writes and reads messages and returns the result. Never retried: after
-   * a disconnect the result is unknown, and the call throws `Unknown`.
-   */
+  /** Makes a bidirectional streaming call, whose messages `run` writes and reads. A disconnect throws `Unknown`. */
   async duplex<Q, A, T>(
     what: string,
-    settings: CallSettings,
-    open: (client: ManifestServiceClient, metadata: Metadata, options: CallOptions) => ClientDuplexStream<Q, A>,
+    { signal, timeoutMs }: CallOptions,
+    open: Open<ClientDuplexStream<Q, A>>,
     run: (call: ClientDuplexStream<Q, A>) => Promise<T>,
   ): Promise<T> {
-    const { signal, timeoutMs } = settings;
-    const until = timeoutMs === undefined ? undefined : Date.now() + timeoutMs;
-    const connectDeadline = Date.now() + (this.options.timeoutMs ?? TIMEOUT_MS);
-    const server = await this.connect(what, "write", Math.min(until ?? connectDeadline, connectDeadline), signal);
-    if (signal?.aborted) throw cancelled(what);
-    const call = open(this.clients.write.get(server)!, this.metadata(), until === undefined ? {} : { deadline: until });
-    call.on("error", () => undefined);
-    const onAbort = (): void => call.cancel();
-    signal?.addEventListener("abort", onAbort, { once: true });
+    const deadline = Date.now() + (timeoutMs ?? Infinity);
+    const connectBy = Math.min(deadline, Date.now() + this.timeoutMs);
+    const { call, connection, end } = await this.start(what, "write", connectBy, signal, (to, metadata) =>
+      open(to, metadata, { deadline }).on("error", () => undefined),
+    );
     try {
       return await run(call);
     } catch (thrown) {
-      if (signal?.aborted) throw cancelled(what);
       if (typeof (thrown as Partial<ServiceError>).code !== "number") throw thrown;
-      const error = errorFromCall(thrown as ServiceError, what);
+      const error = this.failure(what, connection, signal, thrown);
       throw isUnavailable(error) && !error.fromServer ? unknown(what, error) : error;
     } finally {
-      signal?.removeEventListener("abort", onAbort);
-      call.cancel();
+      end();
     }
   }
 
+  /** Returns why each server does not serve, or undefined if it does. */
+  async check({ signal, timeoutMs = CONNECT_MS }: CallOptions): Promise<Map<string, string | undefined>> {
+    this.throwIfCancelled("health", signal);
+    const checks = this.pool.addresses.map(async (server) => {
+      const connection = this.use(server, "read");
+      return [server, await connection.check(Date.now() + timeoutMs).finally(() => connection.release())] as const;
+    });
+    return new Map(await Promise.all(checks));
+  }
+
+  /** Starts a call on the first server that is connected by the deadline. `end` must be called. */
+  private async start<C extends Call>(
+    what: string,
+    kind: CallKind,
+    deadline: number,
+    signal: AbortSignal | undefined,
+    open: (connection: Connection, metadata: Metadata) => C,
+  ): Promise<{ call: C; connection: Connection; end: () => void }> {
+    for (;;) {
+      for (const server of this.pool.order()) {
+        this.throwIfCancelled(what, signal);
+        const connection = this.use(server, kind);
+        try {
+          const isReady = await connection.isReady(Math.min(deadline, Date.now() + CONNECT_MS));
+          this.throwIfCancelled(what, signal);
+          if (isReady) return this.track(open(connection, this.metadata()), connection, signal);
+          this.pool.markDown(server);
+        } finally {
+          connection.release();
+        }
+      }
+      if (Date.now() + RETRY_MS >= deadline) {
+        const reasons = [...(await this.check({ signal, timeoutMs: RETRY_MS }))];
+        const lines = reasons.map(([server, reason]) => `\n  ${server}: ${reason ?? "connected too late"}`);
+        throw unavailable(`${what}: no server is reachable${lines.join("")}`);
+      }
+      await sleep(RETRY_MS);
+    }
+  }
+
+  private track<C extends Call>(call: C, connection: Connection, signal: AbortSignal | undefined) {
+    const cancel = (): void => call.cancel();
+    signal?.addEventListener("abort", cancel);
+    this.calls.add(call);
+    const end = (): void => {
+      signal?.removeEventListener("abort", cancel);
+      this.calls.delete(call);
+      cancel();
+      connection.release();
+    };
+    return { call, connection: connection.retain(), end };
+  }
+
+  /** Returns the connection to a server, which the caller must release. */
+  private use(server: string, kind: CallKind): Connection {
+    const key = `${kind} ${server}`;
+    if (!this.connections.has(key)) this.connections.set(key, new Connection(server, kind, this.options.tls));
+    return this.connections.get(key)!.retain();
+  }
+
+  private drop(server: string): void {
+    for (const [key, connection] of this.connections) {
+      if (connection.server === server && this.connections.delete(key)) connection.release();
+    }
+  }
+
+  /** Converts the error of a call, and leaves a failed server. Throws `Cancelled` if the caller has ended the call. */
+  private failure(what: string, { server }: Connection, signal: AbortSignal | undefined, thrown: unknown): StatusError {
+    this.throwIfCancelled(what, signal);
+    const error = errorFromCall(thrown as ServiceError, what);
+    if (isUnavailable(error) || isLost(error)) {
+      this.pool.markDown(server);
+      // Behind a load balancer, only a new connection reaches another server.
+      this.drop(server);
+    }
+    return error;
+  }
+
+  /** Waits before the next attempt. Throws if the deadline leaves no time for it. */
+  private async backOff(what: string, deadline: number, signal: AbortSignal | undefined, cause: StatusError) {
+    const delayMs = (cause.code === "TooManyRequests" ? cause.retryAfterMs : undefined) ?? RETRY_MS;
+    if (Date.now() + delayMs >= deadline) throw unavailable(cause.message, cause);
+    await sleep(delayMs, signal).catch(() => this.throwIfCancelled(what, signal));
+  }
+
+  private throwIfCancelled(what: string, signal: AbortSignal | undefined): void {
+    if (!this.isClosed && signal?.aborted !== true) return;
+    const message = `${what}: ${this.isClosed ? "the client is closed" : "cancelled"}`;
+    throw new StatusError("Cancelled", message, { grpcCode: status.CANCELLED, cause: signal?.reason });
+  }
+
   /** Returns metadata with the token and impersonation headers. */
-  metadata(): Metadata {
+  private metadata(): Metadata {
     const metadata = new Metadata();
     const { token, impersonate } = this.options;
     if (token !== undefined) {
@@ -189,99 +267,32 @@ export class Transport {
     }
     return metadata;
   }
+}
 
-  /** Returns the health of each server; false if it does not respond in time. */
-  async health(settings: CallSettings): Promise<{ readonly server: string; readonly serving: boolean }[]> {
-    return Promise.all(
-      this.servers.map(async (server) => {
-        const channel = channelTo(server, this.options.ca, this.options);
-        const client = new HealthClient(server, channel.credentials, channel.options);
-        const deadline = Date.now() + (settings.timeoutMs ?? CONNECT_MS);
-        try {
-          const serving = await new Promise<boolean>((resolve) => {
-            client.check({ service: "" }, new Metadata(), { deadline }, (error, response) => {
-              resolve(error === null && response.status === SERVING);
-            });
-          });
-          return { server, serving };
-        } finally {
-          client.close();
-        }
-      }),
-    );
-  }
-
-  /** Returns the address of a connected server, preferably the current one. Tries all servers until the deadline. */
-  async connect(what: string, kind: CallKind, deadline: number, signal: AbortSignal | undefined): Promise<string> {
-    for (;;) {
-      for (const server of this.pool.order()) {
-        if (signal?.aborted === true) throw cancelled(what);
-        const connectDeadline = Math.min(deadline, Date.now() + CONNECT_MS);
-        if (await isConnected(this.clients[kind].get(server)!, connectDeadline)) return server;
-        this.pool.markDown(server);
-      }
-      await retryDelay(what, deadline, signal, undefined, `no apiserver is reachable at ${this.servers.join(", ")}`);
+/** Yields the messages of a call, and fails after silence or its end. The reader's own time is not counted. */
+async function* withHeartbeats<A>(call: ClientReadableStream<A>, silenceMs = SILENCE_MS): AsyncGenerator<A, never> {
+  const lost = (details: string): Error => Object.assign(new Error(details), { code: status.UNAVAILABLE, details });
+  const arm = () => setTimeout(() => call.destroy(lost(`the server sent nothing for ${silenceMs} ms`)), silenceMs);
+  let timer = arm();
+  try {
+    for await (const message of call as AsyncIterable<A>) {
+      clearTimeout(timer);
+      yield message;
+      timer = arm();
     }
+  } finally {
+    clearTimeout(timer);
   }
-
-  private async callOnce<A>(
-    client: ManifestServiceClient,
-    what: string,
-    deadline: number,
-    signal: AbortSignal | undefined,
-    run: Run<A>,
-  ): Promise<A> {
-    let onAbort: (() => void) | undefined;
-    try {
-      return await new Promise<A>((resolve, reject) => {
-        const call = run(client, this.metadata(), { deadline }, (error, response) => {
-          if (error === null) resolve(response);
-          else reject(signal?.aborted === true ? cancelled(what) : errorFromCall(error, what));
-        });
-        onAbort = () => call.cancel();
-        signal?.addEventListener("abort", onAbort, { once: true });
-        if (signal?.aborted === true) onAbort();
-      });
-    } finally {
-      if (onAbort !== undefined) signal?.removeEventListener("abort", onAbort);
-    }
-  }
+  throw lost("the server ended the stream");
 }
 
-const SERVING = 1;
-
-/** Waits for a channel to connect. Returns false when it fails or times out. */
-async function isConnected(client: Client, until: number): Promise<boolean> {
-  const channel = client.getChannel();
-  for (;;) {
-    const state = channel.getConnectivityState(true);
-    if (state === connectivityState.READY) return true;
-    if (state === connectivityState.TRANSIENT_FAILURE || state === connectivityState.SHUTDOWN) return false;
-    const changed = await new Promise<boolean>((resolve) => {
-      channel.watchConnectivityState(state, until, (error) => resolve(error === undefined || error === null));
-    });
-    if (!changed) return false;
-  }
+/** Whether a call ended without a response of the server. */
+function isLost(error: StatusError): boolean {
+  return !error.fromServer && (isUnavailable(error) || error.code === "Timeout");
 }
 
-/** Waits before the next attempt. Throws if the deadline leaves no time for it. */
-async function retryDelay(
-  what: string,
-  deadline: number,
-  signal: AbortSignal | undefined,
-  cause: StatusError | undefined,
-  why = cause?.message ?? "",
-): Promise<void> {
-  if (Date.now() + RETRY_MS >= deadline) {
-    throw new StatusError("ServiceUnavailable", `${what}: ${why}`, { grpcCode: status.UNAVAILABLE, cause });
-  }
-  await sleep(RETRY_MS, signal).catch(() => {
-    throw cancelled(what);
-  });
-}
-
-function cancelled(what: string): StatusError {
-  return new StatusError("Cancelled", `${what}: cancelled`, { grpcCode: status.CANCELLED });
+function unavailable(message: string, cause?: StatusError): StatusError {
+  return new StatusError("ServiceUnavailable", message, { grpcCode: status.UNAVAILABLE, cause });
 }
 
 function unknown(what: string, cause: StatusError): StatusError {

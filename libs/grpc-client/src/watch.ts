@@ -1,137 +1,75 @@
-import type { KubeObject, Resource } from "@trireme/api";
-import { ListRequest, WatchRequest } from "@trireme/proto/trireme/api/v1/manifest";
-import { parseJson, sleep } from "@trireme/base";
-import { type StatusError, errorFromStatus, isUnavailable } from "./status-error.ts";
-import type { CallSettings, Transport } from "./transport.ts";
+import { hasCode, parseJson } from "@trireme/base";
+import { EventType, ListRequest, type ListResponse, WatchRequest } from "@trireme/proto/trireme/api/v1/manifest";
+import { outdatedServer } from "./status-error.ts";
+import type { Transport } from "./transport.ts";
+import type { KubeObject, ListOptions, ObjectList, Resource, WatchEvent, WatchOptions } from "./types.ts";
 
-/** Selectors for a list or watch. */
-export interface Selection {
-  readonly labelSelector?: string;
-  readonly fieldSelector?: string;
+/** The objects of a resource in one namespace, or in all if it is empty. */
+export interface Collection<T extends KubeObject> {
+  readonly resource: Resource<T>;
+  readonly namespace: string;
 }
 
-export interface WatchOptions extends Selection, CallSettings {
-  /** Resume after this version. Default: start with an ADDED event for each existing object. */
-  readonly resourceVersion?: string;
-}
+const EVENT_TYPES: Readonly<Record<number, WatchEvent<never>["type"]>> = {
+  [EventType.ADDED]: "ADDED",
+  [EventType.MODIFIED]: "MODIFIED",
+  [EventType.DELETED]: "DELETED",
+};
 
-/** A change to a watched object. `resourceVersion` is the version to resume from. */
-export interface WatchEvent<T> {
-  readonly type: "ADDED" | "MODIFIED" | "DELETED";
-  readonly object: T;
-  readonly resourceVersion: string;
-}
-
-/** A list at one revision. */
-export interface ObjectList<T> {
-  readonly items: readonly T[];
-  readonly resourceVersion: string;
-  /** Set if the list was truncated at `limit`. */
-  readonly continueToken: string | undefined;
-}
-
-export interface ListOptions extends Selection, CallSettings {
-  readonly limit?: number;
-  readonly continueToken?: string;
-  /** Pass `"0"` to accept possibly stale data from the server's cache. Defaults to the latest version. */
-  readonly resourceVersion?: string;
-}
-
-/** Delay before a disconnected watch or log is opened again. */
-const REOPEN_MS = 250;
-
-/** Waits before a disconnected stream is opened again. Returns false once the signal aborts. */
-export async function waitToReopen(signal: AbortSignal | undefined): Promise<boolean> {
-  return sleep(REOPEN_MS, signal).then(
-    () => true,
-    () => false,
-  );
-}
-
-export async function list<T extends KubeObject>(
+export async function* pages<T extends KubeObject>(
   transport: Transport,
-  resource: Resource<T>,
-  namespace: string,
+  collection: Collection<T>,
   options: ListOptions,
-): Promise<ObjectList<T>> {
-  const { labelSelector, fieldSelector, resourceVersion, continueToken, limit, ...settings } = options;
-  const request = ListRequest.fromPartial({
-    resource,
-    namespace,
-    labelSelector: labelSelector ?? "",
-    fieldSelector: fieldSelector ?? "",
-    resourceVersion: resourceVersion ?? "",
-    continueToken: continueToken ?? "",
-    limit: BigInt(limit ?? 0),
-  });
-  const response = await transport.unary<{ json: Buffer[]; resourceVersion: string; continueToken: string }>(
-    `list ${resource.resource}`,
-    "read",
-    settings,
-    (client, metadata, callOptions, done) => client.list(request, metadata, callOptions, done),
-  );
-  return {
-    items: response.json.map((bytes) => parseJson(bytes.toString()) as T),
-    resourceVersion: response.resourceVersion,
-    continueToken: response.continueToken === "" ? undefined : response.continueToken,
-  };
+): AsyncGenerator<ObjectList<T>, void, undefined> {
+  const { labelSelector = "", fieldSelector = "", resourceVersion = "", pageSize = 0 } = options;
+  const what = `list ${collection.resource.resource}`;
+  let continueToken = "";
+  do {
+    const start = continueToken === "" ? { resourceVersion } : { continueToken };
+    const limit = BigInt(pageSize);
+    const request = ListRequest.fromPartial({ ...collection, labelSelector, fieldSelector, limit, ...start });
+    const page = await transport.unary<ListResponse>(what, "read", options, ({ manifests }, ...rest) =>
+      manifests.list(request, ...rest),
+    );
+    yield { items: page.json.map((bytes) => parseJson(bytes.toString()) as T), resourceVersion: page.resourceVersion };
+    continueToken = page.continueToken;
+  } while (continueToken !== "");
 }
 
-/**
- * Yields watch events for a resource. After a disconnect it resumes after the last event, on another server if
- * necessary. Throws `Expired` if events were compacted meanwhile: list again. Ends when the signal aborts; throws
- * `Timeout` at the deadline.
- */
+export async function list<T extends KubeObject>(...args: Parameters<typeof pages<T>>): Promise<ObjectList<T>> {
+  const all: ObjectList<T>[] = [];
+  for await (const page of pages(...args)) all.push(page);
+  return { items: all.flatMap(({ items }) => items), resourceVersion: all[0]!.resourceVersion };
+}
+
 export async function* watch<T extends KubeObject>(
   transport: Transport,
-  resource: Resource<T>,
-  namespace: string,
+  collection: Collection<T>,
   options: WatchOptions,
 ): AsyncGenerator<WatchEvent<T>, void, undefined> {
-  const { signal, timeoutMs } = options;
-  const what = `watch ${resource.resource}`;
-  const deadline = timeoutMs === undefined ? undefined : Date.now() + timeoutMs;
-  const settings = (): CallSettings => ({
-    ...(signal === undefined ? {} : { signal }),
-    ...(deadline === undefined ? {} : { timeoutMs: Math.max(1, deadline - Date.now()) }),
-  });
-  const { labelSelector, fieldSelector } = options;
-  const selection = { labelSelector: labelSelector ?? "", fieldSelector: fieldSelector ?? "" };
-  let version = options.resourceVersion;
-  if (version === undefined) {
-    const current = await list(transport, resource, namespace, {
-      ...selection,
-      ...(signal === undefined ? {} : { signal }),
-    });
-    for (const object of current.items) {
-      yield { type: "ADDED", object, resourceVersion: object.metadata.resourceVersion ?? "" };
+  const { labelSelector = "", fieldSelector = "", signal } = options;
+  const what = `watch ${collection.resource.resource}`;
+  let resourceVersion = options.resourceVersion ?? "";
+  try {
+    // The server could send the existing objects too, but a call that is lost among them cannot be resumed.
+    if (resourceVersion === "" || resourceVersion === "0") {
+      const existing = await list(transport, collection, options);
+      for (const object of existing.items) yield { type: "ADDED", object, resourceVersion: undefined };
+      resourceVersion = existing.resourceVersion;
     }
-    version = current.resourceVersion;
-  }
-  for (;;) {
-    const request = WatchRequest.fromPartial({
-      resource,
-      namespace,
-      ...selection,
-      resourceVersion: version,
-      // Bookmarks keep the resume point current even when no watched object changes.
-      allowBookmarks: true,
-    });
-    const messages = transport.stream(what, settings(), (client, metadata, callOptions) =>
-      client.watch(request, metadata, callOptions),
+    const request = () => WatchRequest.fromPartial({ ...collection, labelSelector, fieldSelector, resourceVersion });
+    const messages = transport.stream(
+      what,
+      { signal, timeoutMs: options.timeoutMs, hasHeartbeats: true },
+      ({ manifests }, ...rest) => manifests.watch(request(), ...rest),
     );
-    try {
-      for await (const { type, json } of messages) {
-        const object = parseJson(json.toString()) as T;
-        if (type === "ERROR") throw errorFromStatus(object as object);
-        version = object.metadata.resourceVersion ?? version;
-        if (type !== "BOOKMARK") yield { type: type as WatchEvent<T>["type"], object, resourceVersion: version };
-      }
-    } catch (thrown) {
-      if (signal?.aborted === true) return;
-      if (!isUnavailable(thrown as StatusError)) throw thrown;
+    for await (const message of messages) {
+      if (message.eventType === EventType.UNSPECIFIED) throw outdatedServer(what);
+      resourceVersion = message.resourceVersion || resourceVersion;
+      const type = EVENT_TYPES[message.eventType];
+      if (type !== undefined) yield { type, object: parseJson(message.json.toString()) as T, resourceVersion };
     }
-    // A server that shuts down ends its watches: resume on the next one.
-    if (!(await waitToReopen(signal))) return;
+  } catch (thrown) {
+    if (!hasCode(thrown, "Cancelled")) throw thrown;
   }
 }

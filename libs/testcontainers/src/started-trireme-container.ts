@@ -1,6 +1,6 @@
 import { PROJECTS, isConditionTrue } from "@trireme/api";
 import { pollUntil } from "@trireme/base";
-import { type GrpcClient, createGrpcClient, readKubeconfig } from "@trireme/grpc-client";
+import { type GrpcClient, connect } from "@trireme/grpc-client";
 import {
   AbstractStartedContainer,
   type StartedTestContainer,
@@ -49,8 +49,7 @@ export class StartedTriremeContainer extends AbstractStartedContainer {
     this.servers = numbered("server", servers);
     this.nodes = numbered("node", nodes);
     this.#session = session;
-    const { host, port, ...access } = readKubeconfig(session.kubeconfig);
-    this.#client = createGrpcClient({ ...access, servers: [`${host}:${port + 1}`] });
+    this.#client = connect({ kubeconfig: session.kubeconfig });
   }
 
   /** Returns the path of the administrator's kubeconfig. Its address survives the loss of any server. */

@@ -6,9 +6,18 @@ import { mkdtempSync, readFileSync, rmSync, symlinkSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { credentials } from "@grpc/grpc-js";
-import { CONFIGMAPS, DEPLOYMENTS, PODS, type Resource, SECRETS } from "@trireme/api";
 import { sleep } from "@trireme/base";
-import { type GrpcClient, type GrpcClientOptions, StatusError, createGrpcClient } from "@trireme/grpc-client";
+import {
+  CONFIGMAPS,
+  type ConnectOptions,
+  DEPLOYMENTS,
+  type GrpcClient,
+  PODS,
+  type Resource,
+  SECRETS,
+  StatusError,
+  connect as connectTo,
+} from "@trireme/grpc-client";
 import {
   type AttachResponse,
   ManifestServiceClient,
@@ -72,8 +81,8 @@ roleRef: { apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: edit }
 const configMap = (name: string) => `apiVersion: v1\nkind: ConfigMap\nmetadata: { name: ${name} }\n`;
 
 const clients: GrpcClient[] = [];
-function connect(options: GrpcClientOptions): GrpcClient {
-  const client = createGrpcClient(options);
+function connect(options: ConnectOptions): GrpcClient {
+  const client = connectTo(options);
   clients.push(client);
   return client;
 }
@@ -185,25 +194,18 @@ describe("gRPC authorization", () => {
     const inA = await amy.apply(configMap("mine"), { namespace: "grpc-a" });
     expect(inA.map((one) => one.outcome)).toEqual(["created"]);
     expect((await amy.resource(CONFIGMAPS, "grpc-a").get("mine")).metadata.name).toBe("mine");
-    const inB = await amy.apply(configMap("mine"), { namespace: "grpc-b" });
-    expect(inB.map((one) => [one.outcome, one.error?.code])).toEqual([["failed", "Forbidden"]]);
     const b = (resource: Resource) => amy.resource(resource, "grpc-b");
     const forbidden: (() => Promise<unknown>)[] = [
-      () => b(CONFIGMAPS as Resource).get("mine"),
-      () => b(PODS as Resource).list(),
-      () =>
-        b(SECRETS as Resource)
-          .watch({ resourceVersion: "0" })
-          .next(),
-      () => b(DEPLOYMENTS as Resource).scale("web", 3),
-      () => b(CONFIGMAPS as Resource).patch("mine", { type: "merge", patch: {} }),
-      () => b(CONFIGMAPS as Resource).delete("mine"),
+      () => b(CONFIGMAPS).get("mine"),
+      () => b(PODS).list(),
+      () => b(SECRETS).watch({ resourceVersion: "0" }).next(),
+      () => b(DEPLOYMENTS).scale("web", 3),
+      () => b(CONFIGMAPS).patch("mine", { type: "merge", patch: {} }),
+      () => b(CONFIGMAPS).delete("mine"),
       () => amy.logs({ namespace: "grpc-b", pod: "web" }).next(),
       () => amy.resource(PODS).list(),
-      () =>
-        amy
-          .apply("apiVersion: v1\nkind: Namespace\nmetadata: { name: grpc-c }\n")
-          .then(([one]) => Promise.reject(one!.error)),
+      () => amy.apply(configMap("mine"), { namespace: "grpc-b" }),
+      () => amy.apply("apiVersion: v1\nkind: Namespace\nmetadata: { name: grpc-c }\n"),
     ];
     for (const work of forbidden) expect((await failure(work())).code).toBe("Forbidden");
   });

@@ -9,13 +9,12 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { BUSYBOX_IMAGE } from "@trireme/extensions";
-import { createGrpcClient } from "@trireme/grpc-client";
+import { connect } from "@trireme/grpc-client";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import {
   type Any,
   CLUSTER,
   ROOT,
-  adminCredentials,
   ensureCluster,
   getJson,
   kubectl,
@@ -148,12 +147,8 @@ describe.concurrent("releases", { timeout: TIMEOUT_MS }, () => {
       },
       kubectl: async () => kubectl("apply", "-f", await exported()),
       async grpc() {
-        const servers = (await status()).servers.map(({ endpoints }) => endpoints.grpc);
-        const client = createGrpcClient({ servers, ...(await adminCredentials()) });
-        const applied = await client
-          .apply(readFileSync(await exported()), { force: true })
-          .finally(() => client.close());
-        expect(applied.flatMap(({ error }) => error ?? [])).toEqual([]);
+        const client = connect({ kubeconfig: (await status()).kubeconfig });
+        await client.apply(readFileSync(await exported()), { force: true }).finally(() => client.close());
       },
     };
     return underLoad(name, 8_617, async () => {

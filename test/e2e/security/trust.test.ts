@@ -11,7 +11,7 @@ import { connect } from "node:net";
 import { credentials } from "@grpc/grpc-js";
 import { SERVICES } from "@trireme/api";
 import { createApiClient } from "@trireme/client";
-import { createGrpcClient } from "@trireme/grpc-client";
+import { connect as connectGrpc } from "@trireme/grpc-client";
 import { joinCluster } from "@trireme/machine";
 import {
   type HostRole,
@@ -326,7 +326,7 @@ describe("the trust relations:", () => {
     const grpc = (identity: Identity): Promise<string> => {
       const { cert, key } = identity;
       const tls = { ca: admin.ca, cert: Buffer.from(cert!), key: Buffer.from(key!) };
-      const client = createGrpcClient({ servers: [server().endpoints.grpc.replace("https://", "")], ...tls });
+      const client = connectGrpc({ servers: [server().endpoints.grpc.replace("https://", "")], ...tls });
       const list = client.resource(SERVICES, "default").list();
       return list
         .then(

@@ -1,9 +1,6 @@
-import { type Kubeconfig, clusterOfContext } from "@trireme/client";
+import { type Kubeconfig, SERVERS_EXTENSION, clusterOfContext } from "@trireme/client";
 import { cliError } from "../errors/problem.ts";
 import { isSshDestination, openTunnel } from "./ssh-tunnel.ts";
-
-/** The extension of a kubeconfig's cluster that lists all servers. Other clients ignore it. */
-export const SERVERS_EXTENSION = "trireme.dev/servers";
 
 /** A name in the certificate of every apiserver, so that any address of a server can be used. */
 export const SERVER_NAME = "kubernetes";

@@ -2,11 +2,11 @@
 import { createHash } from "node:crypto";
 import { existsSync } from "node:fs";
 import { errorFrom } from "@trireme/base";
-import { type Kubeconfig, loadKubeconfig } from "@trireme/client";
+import { type Kubeconfig, SERVERS_EXTENSION, loadKubeconfig } from "@trireme/client";
 import { PORTS, kubeconfigOf } from "@trireme/machine";
 import { parse } from "yaml";
 import { createAccess } from "../access/access.ts";
-import { type ContextServer, SERVERS_EXTENSION, SERVER_NAME, contextServers } from "../access/context-servers.ts";
+import { type ContextServer, SERVER_NAME, contextServers } from "../access/context-servers.ts";
 import { mergeIntoFiles } from "../access/merge-kubeconfig.ts";
 import type { Problem } from "../errors/problem.ts";
 import { OWN_CLUSTER } from "./actions.ts";

@@ -101,19 +101,18 @@ export async function createShape(
 /** Number of ports to try. */
 const PORT_TRIES = 400;
 
+/** The ports are adjacent, because gRPC clients derive their port from the address in a kubeconfig. */
 async function freePorts(others: readonly ClusterShape[]): Promise<{ httpsPort: number; grpcPort: number }> {
   const taken = new Set(others.flatMap((shape) => [shape.httpsPort, shape.grpcPort]));
-  const next = async (from: number): Promise<number> => {
-    for (let port = from; port < from + PORT_TRIES; port++) {
-      if (!taken.has(port) && (await listenError(port, "127.0.0.1")) === undefined) return port;
-    }
-    throw new TriremeError(
-      "ServiceUnavailable",
-      `no port from ${from} to ${from + PORT_TRIES - 1} is free on 127.0.0.1`,
-    );
-  };
-  const httpsPort = await next(PORTS.https);
-  return { httpsPort, grpcPort: await next(httpsPort + 1) };
+  const isFree = async (port: number) => !taken.has(port) && (await listenError(port, "127.0.0.1")) === undefined;
+  const last = PORTS.https + PORT_TRIES;
+  for (let port: number = PORTS.https; port < last; port++) {
+    if ((await isFree(port)) && (await isFree(port + 1))) return { httpsPort: port, grpcPort: port + 1 };
+  }
+  throw new TriremeError(
+    "ServiceUnavailable",
+    `no two adjacent ports from ${PORTS.https} to ${last} are free on 127.0.0.1`,
+  );
 }
 
 /** The flag of open(2) on macOS that takes an exclusive lock. Node has no name for it. */

@@ -17,6 +17,7 @@ interface Target {
 }
 
 const DESCRIPTIONS = "libs/api-machinery/src/openapi/gen";
+const KINDS = "libs/grpc-client/src/gen";
 
 export const TARGETS = {
   generated: {
@@ -30,6 +31,12 @@ export const TARGETS = {
     sources: ["deploy/bundles/kubernetes-definitions.ts", "package-lock.json"],
     output: DESCRIPTIONS,
     script: ["deploy/bundles/kubernetes-definitions.ts", DESCRIPTIONS],
+  },
+  kinds: {
+    title: "types of the gRPC client",
+    sources: ["deploy/bundles/client-kinds.ts", "libs/api/src/groups", "libs/api/src/schema"],
+    output: KINDS,
+    script: ["deploy/bundles/client-kinds.ts", KINDS],
   },
   bundles: {
     title: "bundles",
@@ -49,7 +56,7 @@ export const TARGETS = {
 export type TargetName = keyof typeof TARGETS;
 
 /** The targets that every command needs, in order. */
-export const NEEDED = ["generated", "descriptions", "bundles"] as const;
+export const NEEDED = ["generated", "descriptions", "kinds", "bundles"] as const;
 
 /** Returns the file whose time is the start of a target's last successful build. */
 export function stampFile(name: TargetName): string {

@@ -1,7 +1,8 @@
 import { CONFIGMAPS, type ConfigMap, ENDPOINTSLICES, type EndpointSlice } from "@trireme/api";
+import { SERVERS_EXTENSION } from "@trireme/client";
 import { PORTS, readHostFile } from "@trireme/machine";
 import type { Access } from "../access/access.ts";
-import { SERVERS_EXTENSION, SERVER_NAME } from "../access/context-servers.ts";
+import { SERVER_NAME } from "../access/context-servers.ts";
 import { isSshDestination } from "../access/ssh-tunnel.ts";
 import { localClusterOf } from "../local/api.ts";
 import type { User } from "./accounts.ts";

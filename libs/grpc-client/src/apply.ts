@@ -1,0 +1,32 @@
+import { parseJson } from "@trireme/base";
+import { ApplyRequest, type ApplyResponse } from "@trireme/proto/trireme/api/v1/manifest";
+import { StatusError } from "./errors.ts";
+import { objectNameOf } from "./status-error.ts";
+import type { Transport } from "./transport.ts";
+import type { Applied, ApplyOptions, KubeObject, Manifest } from "./types.ts";
+
+/** The server's own default. A manifest may have hundreds of objects. */
+const APPLY_MS = 60_000;
+
+export function manifestText(manifest: Manifest): string {
+  if (typeof manifest === "string" || manifest instanceof Uint8Array) return Buffer.from(manifest).toString();
+  return JSON.stringify(Array.isArray(manifest) ? { apiVersion: "v1", kind: "List", items: manifest } : manifest);
+}
+
+export async function apply(
+  transport: Transport,
+  namespace: string,
+  manifest: Manifest,
+  { fieldManager = "", force = false, dryRun = false, signal, timeoutMs = APPLY_MS }: ApplyOptions,
+): Promise<Applied[]> {
+  const bytes = Buffer.from(manifestText(manifest));
+  const request = ApplyRequest.fromPartial({ manifest: bytes, namespace, fieldManager, force, dryRun });
+  const { results } = await transport.unary<ApplyResponse>("apply", "write", { signal, timeoutMs }, (to, ...rest) =>
+    to.manifests.apply(request, ...rest),
+  );
+  return results.map(({ object, outcome, json, error, warnings }) => {
+    if (error !== undefined) throw new StatusError(error.reason, error.message, { grpcCode: 2, fromServer: true });
+    const parsed = json.length === 0 ? undefined : (parseJson(json.toString()) as KubeObject);
+    return { ...objectNameOf(object), outcome: outcome as Applied["outcome"], object: parsed, diff: "", warnings };
+  });
+}

@@ -1,0 +1,109 @@
+import { randomUUID } from "node:crypto";
+import { isDeepStrictEqual } from "node:util";
+import { status } from "@grpc/grpc-js";
+import {
+  type Accepted,
+  DeployRequest,
+  type DeployResponse,
+  type Result,
+  Result_Outcome,
+  WaitRequest,
+} from "@trireme/proto/trireme/api/v1/deploy";
+import type { ObjectRef } from "@trireme/proto/trireme/api/v1/manifest";
+import { manifestText } from "./apply.ts";
+import { RolloutError, StatusError } from "./errors.ts";
+import { isTransient } from "./status-error.ts";
+import type { Transport } from "./transport.ts";
+import type { DeployOptions, DeployResult, Progress, RolloutOptions, WaitOptions } from "./types.ts";
+
+const OUTCOMES: Readonly<Record<number, RolloutError["outcome"]>> = {
+  [Result_Outcome.ROLLED_BACK]: "rolledBack",
+  [Result_Outcome.SUPERSEDED]: "superseded",
+};
+
+export async function deploy(transport: Transport, namespace: string, options: DeployOptions): Promise<DeployResult> {
+  const { timeoutSeconds, signal, dryRun = false } = options;
+  // With an empty ID, the server would execute each attempt.
+  const requestId = options.requestId || randomUUID();
+  const what = `deploy ${namespace}`;
+  const request = DeployRequest.fromPartial({
+    requestId,
+    namespace,
+    source: sourceOf(options),
+    timeoutSeconds,
+    dryRun,
+  });
+  const report = progressReporter(options);
+  let wasSent = false;
+  let accepted: Accepted | undefined;
+  const messages = transport.stream(what, { signal, hasHeartbeats: true }, ({ deploys }, ...rest) => {
+    wasSent = true;
+    return deploys.deploy(request, ...rest);
+  });
+  const resultOf = (message: string, revision: number): DeployResult => {
+    const { changes = [], warnings = [] } = accepted ?? {};
+    return { requestId, namespace, changes, warnings, message, revision };
+  };
+  try {
+    for await (const { event } of messages) {
+      if (event?.$case === "accepted") accepted ??= event.value;
+      if (dryRun && accepted !== undefined) break;
+      const result = report(event, requestId);
+      if (result !== undefined) return resultOf(result.message, Number(result.revision));
+    }
+    return resultOf("", 0);
+  } catch (cause) {
+    if (!(cause instanceof StatusError) || !wasSent || dryRun) throw cause;
+    const isRejected =
+      accepted === undefined && cause.fromServer && cause.code !== "InternalError" && !isTransient(cause);
+    if (isRejected) throw cause;
+    const message = `${cause.message}; the outcome of request ${requestId} is not known: deploy with this ID again`;
+    const code = cause.code === "Cancelled" ? "Cancelled" : "Unknown";
+    throw new StatusError(code, message, { grpcCode: cause.grpcCode, requestId, cause });
+  }
+}
+
+export async function wait(transport: Transport, object: ObjectRef, options: WaitOptions): Promise<void> {
+  const { condition = "", timeoutSeconds, signal } = options;
+  const startedAt = Date.now();
+  const request = (): WaitRequest => {
+    const elapsed = Math.floor((Date.now() - startedAt) / 1000);
+    const remaining = timeoutSeconds && Math.max(1, timeoutSeconds - elapsed);
+    return WaitRequest.fromPartial({ object, condition, timeoutSeconds: remaining });
+  };
+  const what = `wait for ${object.resource?.resource} ${object.name}`;
+  const report = progressReporter(options);
+  const messages = transport.stream(what, { signal, hasHeartbeats: true }, ({ deploys }, ...rest) =>
+    deploys.wait(request(), ...rest),
+  );
+  for await (const { event } of messages) if (report(event, undefined) !== undefined) return;
+}
+
+function sourceOf({ manifest, compose, requestId }: DeployOptions): DeployRequest["source"] {
+  if (manifest !== undefined && compose === undefined) return { $case: "manifest", value: manifestText(manifest) };
+  if (compose !== undefined && manifest === undefined) {
+    const { file, variables = {}, profiles = [] } = compose;
+    const files = Object.entries(compose.files ?? {}).map(([path, content]) => [path, Buffer.from(content)] as const);
+    return { $case: "compose", value: { file, variables, files: Object.fromEntries(files), profiles: [...profiles] } };
+  }
+  if (manifest === undefined && requestId) return undefined;
+  const message = "deploy: set either manifest or compose, or only the requestId of an earlier call";
+  throw new StatusError("BadRequest", message, { grpcCode: status.INVALID_ARGUMENT });
+}
+
+/** Returns a handler of events. It reports changed progress, returns a success, and throws any other result. */
+function progressReporter({ onProgress }: RolloutOptions) {
+  // A heartbeat is empty, or repeats the progress.
+  let last: Progress | undefined;
+  return (event: DeployResponse["event"], requestId: string | undefined): Result | undefined => {
+    if (event?.$case === "progress") {
+      const isEmpty = event.value.message === "" && event.value.workloads.length === 0;
+      if (!isEmpty && !isDeepStrictEqual(event.value, last)) onProgress?.((last = event.value));
+    }
+    if (event?.$case !== "result") return undefined;
+    const { outcome, message, problems } = event.value;
+    if (outcome === Result_Outcome.SUCCEEDED) return event.value;
+    const lines = problems.map((one) => `\n  ${one.kind} ${one.name}: ${one.message}${one.fix && `; ${one.fix}`}`);
+    throw new RolloutError(message + lines.join(""), { outcome: OUTCOMES[outcome] ?? "failed", problems, requestId });
+  };
+}
