@@ -1,17 +1,26 @@
-// `node build.ts DIR VERSION ARCH...` writes the files of a release to DIR, from the bundles in `.build`.
+// `node build.ts [--no-npm] DIR VERSION ARCH...` writes the files of a release to DIR, from the bundles in `.build`.
 import { readFileSync, readdirSync } from "node:fs";
 import { join } from "node:path";
+import { parseArgs } from "node:util";
 import { gzipSync } from "node:zlib";
 import { builtinImages } from "../images/builtin.ts";
 import { findBusybox } from "../images/busybox.ts";
 import { ARCHITECTURES, imageDigest, packImages } from "../images/image.ts";
 import { INPUTS, ROOT, readBundle, readCommit, readNode, readText, runCli } from "./checkout.ts";
-import { type Build, packArchive, packClient, packDeb, renderScript } from "./formats.ts";
-import { busyboxComponent, librariesIn, nodeComponent, renderBom, renderLicenses } from "./materials.ts";
+import { type Build, DESCRIPTION, packArchive, packDeb, packNpm, renderScript } from "./formats.ts";
+import {
+  type Component,
+  busyboxComponent,
+  librariesIn,
+  nodeComponent,
+  renderBom,
+  renderLicenses,
+} from "./materials.ts";
 import { type FileEntry, fileEntry, sha256, writeAtomically } from "./pack.ts";
 
-const [out, version, ...architectures] = process.argv.slice(2);
-if (out === undefined || version === undefined) throw new Error("usage: node build.ts DIR VERSION ARCH...");
+const { values, positionals } = parseArgs({ options: { "no-npm": { type: "boolean" } }, allowPositionals: true });
+const [out, version, ...architectures] = positionals;
+if (out === undefined || version === undefined) throw new Error("usage: node build.ts [--no-npm] DIR VERSION ARCH...");
 const build: Build = { version, ...readCommit() };
 
 const copy = (path: string): FileEntry => fileEntry(path, readFileSync(join(ROOT, path)));
@@ -42,6 +51,8 @@ const clientBundles = bundles.filter((path) => /^\.build\/(?:cli|simulate)\b/.te
 const libraries = librariesIn(bundles);
 const installer = fileEntry("install.sh", renderScript("files/install.sh", build), 0o755);
 const common = ["LICENSE", "CHANGELOG.md", "deploy/prometheus/prometheus.yml"].map(copy);
+/** The programs, and what the driver docker needs to build its image from them. */
+const programFiles = [...filesIn("deploy/images/hosts", /\.(?:sh|Dockerfile)$/).map(copy), ...bundles.map(readBundle)];
 const portable = [
   fileEntry("tri", readText("deploy/release/files/tri.sh"), 0o755),
   installer,
@@ -51,8 +62,7 @@ const portable = [
     .flatMap((folder) => filesIn(`docs${folder}`, /\.md$/))
     .map(copy),
   ...["SECURITY.md", "deploy/examples/demo/compose.yaml"].map(copy),
-  ...filesIn("deploy/images/hosts", /\.(?:sh|Dockerfile)$/).map(copy),
-  ...bundles.map(readBundle),
+  ...programFiles,
   fileEntry("share/man/man1/tri.1.gz", gzipSync(runCli("dev", "man", "--as", version))),
   fileEntry("share/bash-completion/completions/tri", runCli("completion", "bash")),
   fileEntry("share/zsh/site-functions/_tri", runCli("completion", "zsh")),
@@ -78,11 +88,47 @@ for (const arch of architectures) {
   components.push(...programs);
 }
 
-const licenses = fileEntry("THIRD-PARTY-LICENSES", renderLicenses(librariesIn(clientBundles)));
-write(
-  `trireme-${version}.tgz`,
-  await packClient(withManifest([...common, ...clientBundles.map(readBundle), licenses]), build),
-);
+/** `contained` are the libraries whose code is in the files. */
+async function writeNpm(name: string, fields: object, files: readonly FileEntry[], contained: readonly Component[]) {
+  const licenses = fileEntry("THIRD-PARTY-LICENSES", renderLicenses(contained));
+  write(`${name}-${version}.tgz`, await packNpm(fields, withManifest([...files, licenses]), build));
+  components.push(...contained);
+}
+
+if (values["no-npm"] !== true) {
+  const launcher = fileEntry("tri.mjs", readText("deploy/release/files/client.mjs"), 0o755);
+  await writeNpm(
+    "trireme",
+    {
+      name: "trireme",
+      description: `${DESCRIPTION}: the client`,
+      type: "module",
+      bin: { tri: "tri.mjs" },
+      exports: {},
+    },
+    [...common, ...clientBundles.map(readBundle), launcher],
+    librariesIn(clientBundles),
+  );
+
+  const { buildLibrary } = await import("./npm.ts");
+  const [client, kit] = await Promise.all([buildLibrary("grpc-client"), buildLibrary("testcontainers")]);
+  // The files of google/protobuf come with each compiler.
+  const protos = ["proto/trireme/api/v1", "proto/google/rpc", "proto/grpc/health/v1"].flatMap((folder) =>
+    filesIn(folder, /\.proto$/),
+  );
+  await writeNpm(
+    "trireme-grpc-client",
+    { ...client.manifest, description: `${DESCRIPTION}: the client of its gRPC API` },
+    [...client.files, ...["LICENSE", ...protos].map(copy)],
+    librariesIn([], client.sources),
+  );
+  await writeNpm(
+    "trireme-testcontainers",
+    { ...kit.manifest, description: `${DESCRIPTION}: a Testcontainers module` },
+    [...kit.files, ...common, ...programFiles],
+    librariesIn(bundles, kit.sources),
+  );
+}
 write(`trireme-${version}.cdx.json`, Buffer.from(renderBom(version, build.commit, build.time, components)));
 write("install.sh", installer.content);
 write("SHA256SUMS", Buffer.from(sums.join("")));

@@ -6,7 +6,7 @@ import { CACHE, readText } from "./checkout.ts";
 import { type FileEntry, below, fileEntry, packAr, packTarGz, withFolders } from "./pack.ts";
 import { CLUSTER_PROGRAMS, PACKAGES, type ProgramName, debianPackages } from "../../services/cli/src/setup/packages.ts";
 
-const DESCRIPTION = "A container orchestrator with the Kubernetes API";
+export const DESCRIPTION = "A container orchestrator with the Kubernetes API";
 
 /** Packages that provide the same programs. Docker's containerd.io conflicts with Debian's containerd and runc. */
 const ALTERNATIVES: Readonly<Record<string, string>> = {
@@ -97,18 +97,9 @@ function renderControl(version: string, arch: string, files: readonly FileEntry[
     .join("");
 }
 
-export function packClient(files: readonly FileEntry[], { version, time }: Build): Promise<Buffer> {
-  const manifest = {
-    name: "trireme",
-    version,
-    description: `${DESCRIPTION}: the client`,
-    license: "Apache-2.0",
-    bin: { tri: "tri.mjs" },
-    engines: { node: ">=24" },
-  };
-  const own = [
-    fileEntry("package.json", `${JSON.stringify(manifest, null, 2)}\n`),
-    fileEntry("tri.mjs", readText("deploy/release/files/client.mjs"), 0o755),
-  ];
-  return packTarGz(below("package", [...files, ...own]), time, CACHE);
+/** `fields` are those of package.json. */
+export function packNpm(fields: object, files: readonly FileEntry[], { version, time }: Build): Promise<Buffer> {
+  const manifest = { ...fields, version, license: "Apache-2.0", engines: { node: ">=24" } };
+  const entries = [fileEntry("package.json", `${JSON.stringify(manifest, null, 2)}\n`), ...files];
+  return packTarGz(below("package", entries), time, CACHE);
 }

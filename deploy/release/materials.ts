@@ -23,12 +23,12 @@ interface Locked {
   readonly license?: string;
 }
 
-/** Returns the npm packages whose code is in the bundles. */
-export function librariesIn(bundles: readonly string[]): Component[] {
+/** Returns the npm packages whose code is in the bundles, or among the other source files. */
+export function librariesIn(bundles: readonly string[], sources: readonly string[] = []): Component[] {
   const { packages } = JSON.parse(readText("package-lock.json")) as { packages: Record<string, Locked> };
-  const folders = bundles
-    .flatMap((path) => INPUTS[path]!)
-    .flatMap((source) => /^.*node_modules\/(?:@[^/]+\/)?[^/]+/.exec(source) ?? []);
+  const folders = [...bundles.flatMap((path) => INPUTS[path]!), ...sources].flatMap(
+    (source) => /^.*node_modules\/(?:@[^/]+\/)?[^/]+/.exec(source) ?? [],
+  );
   const components = [...new Set(folders)].toSorted().map((folder): Component => {
     const { version, integrity, license = "NOASSERTION" } = packages[folder]!;
     const name = folder.split("node_modules/").at(-1)!;

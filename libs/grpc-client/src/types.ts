@@ -1,4 +1,4 @@
-/** The public types. They refer to no other package of Trireme, because none is published. */
+// The public types. They refer to no other package of Trireme, because none is published.
 
 /** The fields that the client needs of every object. */
 export interface KubeObject {

@@ -65,7 +65,7 @@ export async function openRelease(
   if (installed === undefined) {
     const flags = [...new Set(architectures)].map((arch) => `--arch=${arch}`);
     await progress.step("build the release", () =>
-      runProgram([`${root}/tri`, "dev", "release", ...flags, `--out=${dir}`]),
+      runProgram([`${root}/tri`, "dev", "release", "--no-npm", ...flags, `--out=${dir}`]),
     );
     return readRelease(dir, architectures, progress.note);
   }

@@ -17,6 +17,7 @@ interface ReleaseOptions {
   readonly out?: string;
   readonly sign?: string;
   readonly as: string;
+  readonly npm: boolean;
 }
 
 function versionOption(): Option {
@@ -31,16 +32,23 @@ function versionOption(): Option {
 /** `dev release`: runs deploy/release. */
 export function releaseCommand(): Command {
   return new Command("release")
-    .description("build archives, .deb packages, the npm client, install.sh, checksums and the bill of materials")
+    .description("build archives, .deb packages, npm packages, install.sh, checksums and the bill of materials")
     .addOption(new Option("--arch <arch...>", "architectures (default: all)").choices(ARCHITECTURES))
     .option("--out <dir>", "the folder for the files (default: .build/release)")
+    .option("--no-npm", "skip the npm packages, which machines do not need")
     .option("--sign <key>", "sign SHA256SUMS with this ssh key: a private one, or a public one of ssh-agent")
     .addOption(versionOption())
-    .action(async ({ arch = ARCHITECTURES, out, sign, as }: ReleaseOptions) => {
+    .action(async ({ arch = ARCHITECTURES, out, sign, as, npm }: ReleaseOptions) => {
       await installPrograms(["busybox", "git"], createProgress());
       const dir = resolve(out ?? join(repoRoot(), ".build/release"));
       const builder = join(repoRoot(), "deploy/release/build.ts");
-      const args = [builder, dir, as, ...ARCHITECTURES.filter((one) => arch.includes(one))];
+      const args = [
+        builder,
+        ...(npm ? [] : ["--no-npm"]),
+        dir,
+        as,
+        ...ARCHITECTURES.filter((one) => arch.includes(one)),
+      ];
       rmSync(join(dir, "SHA256SUMS.sig"), { force: true });
       if (tryProgramSync([process.execPath, ...args], { stdio: "inherit" }).code !== 0)
         throw cliError("setup-failed", "failed to build the release; see above", { place: builder });
