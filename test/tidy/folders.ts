@@ -10,7 +10,7 @@ const FOLDER_LAYERS: Readonly<Record<string, readonly (readonly string[])[]>> = 
   // Clients import resources. No file in their layer or below may import the table of all behaviors.
   "libs/api": [
     ["table.ts", "behaviors.ts"],
-    ["pod-security", "catalog.ts", "pod-template.ts", "rollouts.ts", "workloads.ts"],
+    ["pod-security", "catalog.ts", "manifests.ts", "pod-template.ts", "rollouts.ts", "workloads.ts"],
     ["groups", "annotations.ts", "kinds.ts", "resources.ts"],
     ["behavior", "objects", "schedule"],
     ["schema"],
@@ -85,7 +85,7 @@ const FOLDER_LAYERS: Readonly<Record<string, readonly (readonly string[])[]>> = 
   "services/apiserver": [
     ["bootstrap", "history"],
     ["grpc", "trust", "relay", "web"],
-    ["compose"],
+    ["apply", "compose"],
     ["http"],
     ["pipeline"],
     ["egress"],

@@ -7,6 +7,7 @@ export { parseDuration } from "@trireme/cel";
 export * from "./annotations.ts";
 export { channelState } from "./groups/trireme/channel-state.ts";
 export * from "./kinds.ts";
+export * from "./manifests.ts";
 export * from "./resources.ts";
 export { type Behavior, behavior, groupKind } from "./behavior/behavior.ts";
 export {

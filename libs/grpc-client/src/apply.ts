@@ -1,12 +1,16 @@
 import { parseJson } from "@trireme/base";
-import { ApplyRequest, type ApplyResponse } from "@trireme/proto/trireme/api/v1/manifest";
-import { StatusError } from "./errors.ts";
+import { ApplyRequest, type ApplyResponse, ApplyResult_Outcome } from "@trireme/proto/trireme/api/v1/manifest";
 import { objectNameOf } from "./status-error.ts";
 import type { Transport } from "./transport.ts";
 import type { Applied, ApplyOptions, KubeObject, Manifest } from "./types.ts";
 
 /** The server's own default. A manifest may have hundreds of objects. */
 const APPLY_MS = 60_000;
+
+const OUTCOMES: Readonly<Record<number, Applied["outcome"]>> = {
+  [ApplyResult_Outcome.CREATED]: "created",
+  [ApplyResult_Outcome.UNCHANGED]: "unchanged",
+};
 
 export function manifestText(manifest: Manifest): string {
   if (typeof manifest === "string" || manifest instanceof Uint8Array) return Buffer.from(manifest).toString();
@@ -24,9 +28,8 @@ export async function apply(
   const { results } = await transport.unary<ApplyResponse>("apply", "write", { signal, timeoutMs }, (to, ...rest) =>
     to.manifests.apply(request, ...rest),
   );
-  return results.map(({ object, outcome, json, error, warnings }) => {
-    if (error !== undefined) throw new StatusError(error.reason, error.message, { grpcCode: 2, fromServer: true });
+  return results.map(({ object, outcome, json, diff, warnings }) => {
     const parsed = json.length === 0 ? undefined : (parseJson(json.toString()) as KubeObject);
-    return { ...objectNameOf(object), outcome: outcome as Applied["outcome"], object: parsed, diff: "", warnings };
+    return { ...objectNameOf(object), outcome: OUTCOMES[outcome] ?? "configured", object: parsed, diff, warnings };
   });
 }

@@ -129,8 +129,8 @@ export interface Applied {
   readonly outcome: "created" | "configured" | "unchanged";
   /** The object after the apply. Undefined if the response had no room for it. */
   readonly object: KubeObject | undefined;
-  /** The difference of a dry run. */
-  readonly diff: string;
+  /** The fields that a dry run would change. The values are JSON, or empty if the field is absent. */
+  readonly diff: readonly { readonly path: string; readonly before: string; readonly after: string }[];
   readonly warnings: readonly string[];
 }
 

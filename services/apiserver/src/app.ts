@@ -30,6 +30,7 @@ import { Authenticator } from "./auth/authenticator.ts";
 import { createMetricsAuthorizer } from "./auth/metrics-authorizer.ts";
 import { cachedHosts, revocationReason, subscribeHosts } from "./auth/node/host-records.ts";
 import { SigningKeyFiles } from "./auth/tokens/signing-keys.ts";
+import { applyRoute } from "./apply/route.ts";
 import { passwordRoute } from "./backups/passwords.ts";
 import { pruneOffSite } from "./backups/off-site.ts";
 import { Pruner } from "./backups/pruner.ts";
@@ -295,7 +296,7 @@ function createServers(context: Context, usage: UsageCache) {
     actors,
     tls,
   });
-  const routes = createRoutes(context, metrics, tls, audit, connections, web);
+  const routes = createRoutes(context, shared, tls, web);
   const handler = new RequestHandler({ ...shared, pacer, resources, routes, aggregated: context.aggregated });
   const rest = new HttpsServer(tls, connections, handler.handle.bind(handler), log);
   web.certificate.follow((host, pair) => rest.presentFor(host, pair), log);
@@ -338,10 +339,13 @@ function createServers(context: Context, usage: UsageCache) {
 /** Creates the non-resource routes. */
 function createRoutes(
   context: Context,
-  metrics: ApiMetrics,
+  {
+    metrics,
+    audit,
+    connections,
+    limits,
+  }: { metrics: ApiMetrics; audit: AuditLog; connections: ConnectionGuard; limits: InFlightLimits },
   tls: LiveIdentity,
-  audit: AuditLog,
-  connections: ConnectionGuard,
   web: WebInterface,
 ): RouteTable {
   const { config, clock, log, core, encryption, tokenKeys, readiness, aggregated, availability } = context;
@@ -363,6 +367,7 @@ function createRoutes(
     ...historyRoutes(context.history, core),
     ...imageRoutes(access, context.images),
     ...recordRoutes({ ...core, access, post: createPostToAgent(core), clock, log }),
+    applyRoute(core.pipeline, limits),
     passwordRoute(core),
     emptyResourcesRoute(authorize, core.catalog, core.cache),
     metricsRoute(authorize, metrics),

@@ -30,7 +30,8 @@ import { parseBlock } from "./registry/allocation/ipv4.ts";
 import { Lists } from "./registry/lists.ts";
 import { ObjectStore } from "./registry/object-store.ts";
 import { Registry } from "./registry/registry.ts";
-import { LiveCatalog } from "./storage/catalog.ts";
+import { StagedObjects } from "./registry/staged-objects.ts";
+import { type Catalog, LiveCatalog } from "./storage/catalog.ts";
 import { ConsistentReads } from "./storage/consistent-reads.ts";
 import { Conversions } from "./storage/conversions.ts";
 import { CREDENTIALS } from "./storage/keys.ts";
@@ -87,17 +88,23 @@ export function createCore({ config, store, tokenKeys, rootCa, clock, log }: Cor
   const oidc = new OidcAuthenticator(followServerConfig("authentication.config", settings, onInvalid), clock, log);
   const credentials = new CredentialRecords({ store, cache, clock, log });
   const tokens = new TokenAuthority(tokenKeys, objects, reads, credentials, clock, oidc);
-  const plugins = createAdmission({
-    authorizer,
-    catalog: () => catalog.current,
-    audit: (record) => log.info("admission policy audit", { ...record }),
-    auditPodSecurity: (violation) => log.info("pod security audit violation", { ...violation }),
-  });
-  const admission = withWebhooks(plugins, {
-    call: createWebhookClient(webhooks),
-    authorizer,
-    catalog: () => catalog.current,
-  });
+  const registryOver = (own: ObjectStore, kinds: Catalog): Registry => {
+    const parts = { authorizer, catalog: () => kinds.current };
+    const plugins = createAdmission({
+      ...parts,
+      audit: (record) => log.info("admission policy audit", { ...record }),
+      auditPodSecurity: (violation) => log.info("pod security audit violation", { ...violation }),
+    });
+    const admission = withWebhooks(plugins, { ...parts, call: createWebhookClient(webhooks) });
+    return new Registry({
+      objects: own,
+      ranges: rangesOf(config, cache, kinds),
+      clock,
+      admission,
+      conversions,
+      rootCa,
+    });
+  };
   const pipeline = new RequestPipeline({
     authorizer,
     tokens,
@@ -106,7 +113,11 @@ export function createCore({ config, store, tokenKeys, rootCa, clock, log }: Cor
     catalog,
     lists,
     objects,
-    registry: new Registry({ objects, ranges, clock, admission, conversions, rootCa }),
+    registry: registryOver(objects, catalog),
+    stage() {
+      const kinds = catalog.copy();
+      return { catalog: kinds, registry: registryOver(new StagedObjects(store, cache, kinds), kinds) };
+    },
     bindings: new Bindings(objects, store, clock),
     logs: new PodLogs(agents),
     streams: new PodStreams(agents),
@@ -137,7 +148,7 @@ export function createCore({ config, store, tokenKeys, rootCa, clock, log }: Cor
 function rangesOf(
   { serviceCidr, podCidr, nodePortRange }: CoreOptions["config"],
   cache: WatchCache,
-  catalog: LiveCatalog,
+  catalog: Catalog,
 ): AllocationRanges {
   const [from = 0, to = 0] = nodePortRange.split("-").map(Number);
   return {

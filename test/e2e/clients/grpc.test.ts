@@ -3,7 +3,12 @@
  * certificate.
  */
 import { Metadata, type ServiceError, credentials } from "@grpc/grpc-js";
-import { ManifestServiceClient, type WatchResponse } from "@trireme/proto/trireme/api/v1/manifest";
+import {
+  type ApplyResponse,
+  ApplyResult_Outcome as Outcome,
+  ManifestServiceClient,
+  type WatchResponse,
+} from "@trireme/proto/trireme/api/v1/manifest";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { adminCredentials, type Any, ensureCluster, leaveNamespace, status, tryKubectl } from "../cluster.ts";
 import { expectThat, eventually } from "../process.ts";
@@ -63,7 +68,7 @@ describe("the API in gRPC", () => {
       force: false,
       dryRun: false,
       namespace: "",
-    }) as Promise<{ results: { outcome: string; error?: { reason: string; message: string } }[] }>;
+    }) as Promise<ApplyResponse>;
 
   it("applies a manifest, watches, lists, scales and deletes its objects", async () => {
     const seen: Any[] = [];
@@ -83,12 +88,15 @@ describe("the API in gRPC", () => {
     watch.on("error", (error: ServiceError) => {
       if (error.details !== "Cancelled on client") broken.push(error.message);
     });
-    expect((await apply(MANIFEST)).results.map((result) => result.outcome)).toEqual(["created", "created"]);
+    expect((await apply(MANIFEST)).results.map((result) => result.outcome)).toEqual([Outcome.CREATED, Outcome.CREATED]);
     await eventually("the watch shows two available", () => {
       expectThat(seen.at(-1)?.object.status?.availableReplicas === 2, JSON.stringify(seen.at(-1)));
     });
     expect(seen[0].type).toBe("ADDED");
-    expect((await apply(MANIFEST)).results.map((result) => result.outcome)).toEqual(["unchanged", "unchanged"]);
+    expect((await apply(MANIFEST)).results.map((result) => result.outcome)).toEqual([
+      Outcome.UNCHANGED,
+      Outcome.UNCHANGED,
+    ]);
 
     const object = { resource: DEPLOYMENTS, namespace: NS, name: "by-grpc" };
     const got = await call(client, "get", { object, subresource: "", resourceVersion: "" });
@@ -120,11 +128,7 @@ describe("the API in gRPC", () => {
 
   it("reports an unknown field and applies no object of the manifest", async () => {
     const manifest = MANIFEST.replaceAll("by-grpc", "half").replace("replicas: 2", "replica: 2");
-    const message = await apply(manifest).then(
-      (response) => response.results.map((result) => result.error?.message ?? "").join(),
-      (error: ServiceError) => error.details,
-    );
-    expect(message).toContain("spec.replica");
+    await expect(apply(manifest)).rejects.toMatchObject({ details: expect.stringContaining("spec.replica") });
     expect((await tryKubectl(["get", "deployment", "half", "-n", NS])).code).not.toBe(0);
   });
 });

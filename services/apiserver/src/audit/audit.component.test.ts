@@ -74,6 +74,7 @@ it("logs the objects of a gRPC call, and an unauthenticated call", async () => {
   await applyOverGrpc(undefined, manifest);
   const requestURI = "/trireme.api.v1.ManifestService/Apply";
   expect(await eventsOf("name=grpc")).toMatchObject([
+    { requestURI: `${requestURI}?dryRun=All`, verb: "patch" },
     { requestURI, verb: "patch", user: { username: "admin" }, responseStatus: { code: 201 } },
   ]);
   expect(await eventsOf("refused=true&verb=post")).toMatchObject([{ requestURI, responseStatus: { code: 401 } }]);

@@ -1,56 +1,66 @@
-import { ignoring } from "@trireme/base";
-import type { ApplyRequest, ApplyResult } from "@trireme/proto/trireme/api/v1/manifest";
+import { systemClock } from "@trireme/base";
+import { TimeSlice } from "@trireme/overload";
+import {
+  type ApplyRequest,
+  type ApplyResponse,
+  ApplyResult,
+  ApplyResult_Outcome as Outcome,
+} from "@trireme/proto/trireme/api/v1/manifest";
+import { diffOf } from "../apply/diff.ts";
+import { readManifest } from "../apply/manifest.ts";
+import { type ObjectChange, planManifest } from "../apply/plan.ts";
 import type { RequestPipeline } from "../pipeline/pipeline.ts";
-import { sameObject } from "../registry/equality.ts";
-import { versionsOf } from "../request/request.ts";
-import { type ManifestObject, readManifest } from "./manifest.ts";
-import { encodeServed, errorStatusOf } from "./rendering.ts";
+import { flowOf } from "../request/user.ts";
+import { referenceTo } from "./apply-failure.ts";
 import type { CallContext } from "./call-handler.ts";
+import { encode } from "./rendering.ts";
 
-const DEFAULT_MANAGER = "trireme";
+/** Leaves room below the 4 MiB that clients accept by default. */
+const MAX_RESPONSE_BYTES = 3.5 * 1024 * 1024;
 
-/** Applies the objects of a manifest in order, until the call is cancelled. */
+const OUTCOMES = { created: Outcome.CREATED, configured: Outcome.CONFIGURED, unchanged: Outcome.UNCHANGED };
+
+/** Implements ManifestService.Apply. */
 export async function applyManifest(
   pipeline: RequestPipeline,
   context: CallContext,
   request: ApplyRequest,
-): Promise<ApplyResult[]> {
-  const results: ApplyResult[] = [];
-  for (const object of await readManifest(
-    request.manifest.toString(),
-    request.namespace || "default",
-    context.caller.user,
-    pipeline.catalog,
-  )) {
-    context.throwIfCancelled();
-    results.push(await applyOne(pipeline, context, object, request));
+): Promise<ApplyResponse> {
+  const { user } = context.caller;
+  const plan = await planManifest(pipeline, context, await readManifest(request.manifest, user), request);
+  const changes = request.dryRun ? plan.changes : await plan.write();
+  const results = changes.map(({ target, result }) =>
+    ApplyResult.fromPartial({ object: referenceTo(target), outcome: OUTCOMES[result] }),
+  );
+  const slice = new TimeSlice(systemClock, flowOf(user));
+  let room = results.reduce((bytes, result) => bytes - sizeOf(result), MAX_RESPONSE_BYTES);
+  for (const partOf of partsOf(request)) {
+    const parts = [];
+    for (const [i, change] of changes.entries()) {
+      const part = partOf(change);
+      parts.push({ result: results[i]!, part, bytes: sizeOf({ ...EMPTY, ...part }) });
+      await slice.pause();
+    }
+    for (const { result, part, bytes } of parts.toSorted((a, b) => a.bytes - b.bytes)) {
+      Object.assign(result, bytes <= room ? part : { truncated: true });
+      if (bytes <= room) room -= bytes;
+    }
   }
-  return results;
+  return { results };
 }
 
-async function applyOne(
-  pipeline: RequestPipeline,
-  { caller }: CallContext,
-  manifest: ManifestObject,
-  { fieldManager, force, dryRun, readable }: ApplyRequest,
-): Promise<ApplyResult> {
-  const { name, body } = manifest;
-  const resource = await manifest.resource();
-  const namespace = resource.namespaced ? manifest.namespace : undefined;
-  const { group, version, resource: plural } = resource;
-  const object = { resource: { group, version, resource: plural }, namespace: namespace ?? "", name };
-  const options = { type: "apply", fieldManager: fieldManager || DEFAULT_MANAGER, force, dryRun } as const;
-  try {
-    const of = { ...versionsOf(resource), namespace, name };
-    const before = await ignoring("NotFound", pipeline.get(caller, of));
-    const written = await pipeline.patch(caller, of, { ...options, body });
-    // A dry run keeps the resourceVersion of a changed object.
-    const isSame = before !== undefined && sameObject(before.object, written.object);
-    const outcome = written.created ? "created" : isSame ? "unchanged" : "configured";
-    const { json, object: applied } = encodeServed(of, written.object, readable);
-    return { object, outcome, json, applied, error: undefined, warnings: [...written.warnings] };
-  } catch (thrown) {
-    const error = errorStatusOf(thrown);
-    return { object, outcome: "failed", json: Buffer.alloc(0), applied: undefined, error, warnings: [] };
-  }
+const EMPTY = ApplyResult.fromPartial({});
+
+const sizeOf = (result: ApplyResult): number => ApplyResult.encode(result).finish().length;
+
+/** Returns the optional parts of a result, the most important first. */
+function partsOf({ dryRun, readable }: ApplyRequest): ((change: ObjectChange) => Partial<ApplyResult>)[] {
+  return [
+    ({ warnings }) => ({ warnings: [...warnings] }),
+    ({ before, after }) => ({ diff: dryRun && after ? diffOf(before, after) : [] }),
+    ({ after }) => {
+      const encoded = after && encode(after, readable);
+      return encoded ? { json: encoded.json, applied: encoded.object } : {};
+    },
+  ];
 }

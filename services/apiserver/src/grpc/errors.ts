@@ -4,6 +4,8 @@ import { statusOf } from "@trireme/api";
 import type { Any } from "@trireme/proto/google/protobuf/any";
 import { BadRequest, ErrorInfo, ResourceInfo, RetryInfo } from "@trireme/proto/google/rpc/error_details";
 import { Status } from "@trireme/proto/google/rpc/status";
+import { ManifestError } from "../apply/plan.ts";
+import { encodeFailure } from "./apply-failure.ts";
 
 /** The `domain` reported in google.rpc.ErrorInfo. */
 const DOMAIN = "trireme.dev";
@@ -16,6 +18,10 @@ const MAX_MESSAGE = 1024;
 const MAX_VIOLATIONS = 8;
 const MAX_DESCRIPTION = 256;
 const MAX_STATUS_BYTES = 2048;
+
+/** A failed apply has a short message, and its detail fills the trailers up to this size of their values. */
+const MAX_APPLY_MESSAGE = 320;
+const MAX_TRAILER_BYTES = 7400;
 
 /** Default retry delay for transient errors without `retryAfterSeconds`. */
 const RETRY_SECONDS = 1;
@@ -52,16 +58,23 @@ const GRPC_CODE: Readonly<Record<ErrorCode, number>> = {
 export function toGrpcError(thrown: unknown): ServerErrorResponse & Partial<StatusObject> {
   const error = errorFrom(thrown);
   const code = GRPC_CODE[error.code];
-  const message = shorten(error.message, MAX_MESSAGE);
+  const message = shorten(error.message, error instanceof ManifestError ? MAX_APPLY_MESSAGE : MAX_MESSAGE);
   const metadata = new Metadata();
   metadata.set("trireme-reason", error.code);
   const details = detailsOf(error).map(([name, value]): Any => ({
     typeUrl: `type.googleapis.com/google.rpc.${name}`,
     value,
   }));
-  metadata.set("grpc-status-details-bin", Buffer.from(Status.encode({ code, message, details }).finish()));
   const whole = Buffer.from(JSON.stringify(statusOf(error)));
-  if (whole.length <= MAX_STATUS_BYTES) metadata.set("trireme-status-bin", whole);
+  const statusBytes = whole.length <= MAX_STATUS_BYTES ? whole.length : 0;
+  if (statusBytes > 0) metadata.set("trireme-status-bin", whole);
+  const encoded = (): Buffer => bytes(Status.encode({ code, message, details }));
+  if (error instanceof ManifestError) {
+    // The message is percent-encoded, and binary trailers are base64.
+    const room = ((MAX_TRAILER_BYTES - encodeURI(message).length) * 3) / 4 - statusBytes - encoded().length;
+    details.push({ typeUrl: "type.googleapis.com/trireme.api.v1.ApplyFailure", value: encodeFailure(error, room) });
+  }
+  metadata.set("grpc-status-details-bin", encoded());
   return { name: error.code, message, code, details: message, metadata };
 }
 

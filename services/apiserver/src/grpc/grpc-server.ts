@@ -5,7 +5,7 @@ import { HealthService as HealthDefinition } from "@trireme/proto/grpc/health/v1
 import { ServerReflectionService as ReflectionV1 } from "@trireme/proto/grpc/reflection/v1/reflection";
 import { ServerReflectionService as ReflectionV1Alpha } from "@trireme/proto/grpc/reflection/v1alpha/reflection";
 import { ManifestServiceService } from "@trireme/proto/trireme/api/v1/manifest";
-import { MAX_BODY_BYTES } from "../http/body.ts";
+import { MAX_MANIFEST_BYTES } from "../apply/manifest.ts";
 import { CallAuthenticator, type GrpcParts } from "./call-authenticator.ts";
 import { HealthService } from "./health.ts";
 import { manifestService } from "./manifest-service.ts";
@@ -13,8 +13,8 @@ import { reflectionHandler, servicesOf } from "./reflection.ts";
 import { CallReceiver } from "./call-receiver.ts";
 import { CallHandler, MANIFESTS } from "./call-handler.ts";
 
-/** Maximum request size: the body limit plus headroom for the other fields. */
-const MAX_MESSAGE_BYTES = MAX_BODY_BYTES + 64 * 1024;
+/** Maximum request size: the largest manifest plus headroom for the other fields. */
+const MAX_MESSAGE_BYTES = MAX_MANIFEST_BYTES + 64 * 1024;
 
 /** Maximum response size. The default of 4 MiB is too small for lists of a thousand pods. */
 const MAX_RESPONSE_BYTES = 64 * 1024 * 1024;

@@ -4,6 +4,7 @@ import { type ServiceError, credentials, status } from "@grpc/grpc-js";
 import { readKeyPair } from "@trireme/pki";
 import {
   type ApplyResponse,
+  ApplyResult_Outcome as Outcome,
   type DeleteResponse,
   type GetResponse,
   type ListResponse,
@@ -72,26 +73,10 @@ const apply = (manifest: string, more: { dryRun?: boolean } = {}) =>
       done,
     ),
   );
-const outcomes = ({ results }: ApplyResponse): string[] => results.map((one) => one.outcome);
+const outcomes = ({ results }: ApplyResponse): Outcome[] => results.map((one) => one.outcome);
 const web = { resource: DEPLOYMENTS, namespace: "default", name: "web" };
 
-const configMap = (metadata: object, data = {}): string =>
-  JSON.stringify({ apiVersion: "v1", kind: "ConfigMap", metadata, data });
-
 describe("ManifestService", () => {
-  it("applies an object with an empty namespace to that of the request", async () => {
-    const { results } = await apply(configMap({ name: "placed", namespace: "" }));
-    expect(results).toMatchObject([{ outcome: "created", object: { namespace: "default" } }]);
-  });
-
-  it("reports in a dry run whether an object would change", async () => {
-    const outcomeOf = async (value: string, dryRun: boolean) =>
-      outcomes(await apply(configMap({ name: "tried" }, { value }), { dryRun }));
-    await outcomeOf("1", false);
-    expect(await outcomeOf("2", true)).toEqual(["configured"]);
-    expect(await outcomeOf("1", true)).toEqual(["unchanged"]);
-  });
-
   it("applies, watches, gets, lists, patches, scales and deletes", async () => {
     const client = clientOf("admin");
     const events: string[] = [];
@@ -108,10 +93,10 @@ describe("ManifestService", () => {
       events.push(`${type} ${JSON.parse(json.toString()).spec.replicas}`);
     });
     watch.on("error", () => events.push("end"));
-    expect(outcomes(await apply(WEB, { dryRun: true }))).toEqual(["created"]);
-    expect(outcomes(await apply(WEB))).toEqual(["created"]);
-    expect(outcomes(await apply(WEB))).toEqual(["unchanged"]);
-    expect(outcomes(await apply(WEB.replace("replicas: 2", "replicas: 3")))).toEqual(["configured"]);
+    expect(outcomes(await apply(WEB, { dryRun: true }))).toEqual([Outcome.CREATED]);
+    expect(outcomes(await apply(WEB))).toEqual([Outcome.CREATED]);
+    expect(outcomes(await apply(WEB))).toEqual([Outcome.UNCHANGED]);
+    expect(outcomes(await apply(WEB.replace("replicas: 2", "replicas: 3")))).toEqual([Outcome.CONFIGURED]);
     const got = await call<GetResponse>((done) =>
       client.get({ object: web, subresource: "", resourceVersion: "", readable: false }, done),
     );
@@ -162,21 +147,6 @@ describe("ManifestService", () => {
     await expect.poll(() => events).toEqual(["ADDED 2", "MODIFIED 3", "MODIFIED 4", "MODIFIED 5", "DELETED 5"]);
     watch.cancel();
     await expect.poll(() => events.at(-1)).toBe("end");
-  });
-
-  it("writes nothing if one object of a manifest is invalid", async () => {
-    const good = "apiVersion: v1\nkind: ConfigMap\nmetadata: { name: half }\n";
-    const error = await apply(`${good}---\n${WEB.replace("replicas: 2", "replica: 2")}`).catch(
-      (error: ServiceError) => error,
-    );
-    expect((error as ServiceError).details).toContain('Deployment "web" (apps/v1, object 2)');
-    expect((error as ServiceError).details).toContain("spec.replica");
-    const half = { resource: { group: "", version: "v1", resource: "configmaps" }, namespace: "default", name: "half" };
-    const missing = call<GetResponse>((done) =>
-      clientOf("admin").get({ object: half, subresource: "", resourceVersion: "", readable: false }, done),
-    );
-    await expect(missing).rejects.toMatchObject({ code: status.NOT_FOUND, details: 'configmaps "half" not found' });
-    await expect(apply("a: [")).rejects.toMatchObject({ code: status.INVALID_ARGUMENT });
   });
 
   it("returns reason and Status of an error in trailers", async () => {

@@ -86,9 +86,7 @@ function readMethods(pipeline: RequestPipeline, calls: CallHandler): ReadMethods
 function writeMethods(pipeline: RequestPipeline, calls: CallHandler): WriteMethods {
   const { catalog } = pipeline;
   return {
-    apply: calls.unary("apply", "mutating", async (context, request) => ({
-      results: await applyManifest(pipeline, context, request),
-    })),
+    apply: calls.unary("apply", "mutating", (context, request) => applyManifest(pipeline, context, request)),
     patch: calls.unary("patch", "mutating", async ({ caller }, request) => {
       const of = withSubresource(await objectTargetOf(catalog, request.object), request.subresource);
       const type = patchTypeOf(request.type);

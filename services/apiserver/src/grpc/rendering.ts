@@ -1,5 +1,5 @@
-import { type KubeObject, apiVersionOf, servedForm, statusOf } from "@trireme/api";
-import { type ErrorStatus, EventType, type WatchResponse } from "@trireme/proto/trireme/api/v1/manifest";
+import { type KubeObject, apiVersionOf, servedForm } from "@trireme/api";
+import { EventType, type WatchResponse } from "@trireme/proto/trireme/api/v1/manifest";
 import type { Target } from "../request/request.ts";
 import type { StoredObject } from "../request/stored-object.ts";
 import type { WatchItem } from "../registry/watch-session.ts";
@@ -51,9 +51,4 @@ export function encodeEvent(of: Target, item: WatchItem, readable: boolean): Wat
         ...encodeStored(of, item.state, readable),
       };
   }
-}
-
-export function errorStatusOf(thrown: unknown): ErrorStatus {
-  const { reason, message, code } = statusOf(thrown);
-  return { reason: reason ?? "", message: message ?? "", code: code ?? 500 };
 }

@@ -4,6 +4,7 @@ import { decodeProtobuf } from "@trireme/api-machinery";
 import { TriremeError, parseJson, systemClock, tryParseJson } from "@trireme/base";
 import { TimeSlice } from "@trireme/overload";
 import { type User, flowOf } from "../request/user.ts";
+import type { YamlDocument } from "../yaml/read-documents.ts";
 import { parseYaml } from "../yaml/yaml-thread.ts";
 import { repeatedJsonKeys } from "./json-keys.ts";
 
@@ -97,6 +98,7 @@ const PROTOBUF_TYPE = "application/vnd.kubernetes.protobuf";
 /** Parses a body by its media type. YAML is parsed on a worker thread. */
 export async function parseAnyBody(body: Buffer, contentType: string | undefined, user: User): Promise<ParsedBody> {
   if (body.length === 0) return { value: undefined };
+  if (body.length > MAX_BODY_BYTES) throw tooLarge(MAX_BODY_BYTES);
   const type = mediaTypeOf(contentType);
   const slice = body.length > LARGE_BODY_BYTES ? new TimeSlice(systemClock, flowOf(user)) : undefined;
   await slice?.next();
@@ -115,6 +117,18 @@ async function parseText(text: string, type: string, user: User): Promise<Parsed
   if (documents.length > 1) throw new TriremeError("BadRequest", "the body has more than one YAML document");
   const [{ value, repeated } = { value: undefined, repeated: [] }] = documents;
   return { value, repeated: { lines: repeated } };
+}
+
+/** Parses all documents of a YAML or JSON text. */
+export async function parseDocuments(body: Buffer, user: User): Promise<YamlDocument[]> {
+  const slice = body.length > LARGE_BODY_BYTES ? new TimeSlice(systemClock, flowOf(user)) : undefined;
+  await slice?.next();
+  const text = body.toString();
+  const json = text.trimStart().startsWith("{") ? jsonIn(text) : undefined;
+  if (json === undefined) return parseYaml(text, user);
+  await slice?.next();
+  const repeated = Array.from(json.repeated?.fields ?? [], (path) => `duplicate field "${path}"`);
+  return [{ value: json.value, repeated }];
 }
 
 /** Parses a JSON or protobuf body. Returns undefined if the body is empty. */

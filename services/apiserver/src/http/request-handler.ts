@@ -15,7 +15,7 @@ import type { Caller } from "../request/request.ts";
 import { ANONYMOUS, type User, flowOf } from "../request/user.ts";
 import type { AggregatedApi, AggregatedApis } from "./aggregation/aggregated-apis.ts";
 import { auditedPath } from "./audited-path.ts";
-import { readBody } from "./body.ts";
+import { MAX_BODY_BYTES, readBody } from "./body.ts";
 import { createBatch, isBatch } from "./create-batch.ts";
 import {
   type Exchange,
@@ -171,18 +171,24 @@ export class RequestHandler {
       signal.throwIfAborted();
       return user === ANONYMOUS
         ? this.receiveUnauthenticated(request, response, resources)
-        : this.receive(request, user, resources);
+        : this.receive(request, user, resources, route?.maxBodyBytes);
     };
     const body = (): Promise<Buffer> => (received ??= receive());
     return { request, response, method, ...target, caller, credential, audit, body, signal, upgrade };
   }
 
   /** Reads a body. Its memory counts against the user's limits until the response is complete. */
-  private async receive(request: Request, user: User, resources: RequestResources): Promise<Buffer> {
+  private async receive(
+    request: Request,
+    user: User,
+    resources: RequestResources,
+    maxBytes = MAX_BODY_BYTES,
+  ): Promise<Buffer> {
     const { limits } = this.parts;
     const arrived = limits.admit(flowOf(user), "receiving");
     try {
       return await readBody(request, headerOf(request, "content-length"), {
+        maxBytes,
         reserve: (bytes) => resources.add(limits.admit(flowOf(user), "bufferedBytes", bytes)),
       });
     } finally {

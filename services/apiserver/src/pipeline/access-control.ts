@@ -40,6 +40,10 @@ export class AccessControl {
     return () => refuse(user, attributes, decision);
   }
 
+  async allows(user: User, verb: string, target: Target): Promise<boolean> {
+    return (await this.decide(user, attributesOf(verb, target))).allowed;
+  }
+
   /** Throws Forbidden unless the user has a permission. */
   async authorizeAttributes({ user, permissions }: Caller, attributes: Attributes): Promise<void> {
     refuse(user, attributes, await this.decide(user, attributes));

@@ -1,5 +1,6 @@
 import { PODS, type KubeObject, type Resource } from "@trireme/api";
 import type { BindingOutcome, PodBinding } from "../registry/binding.ts";
+import type { Registry } from "../registry/registry.ts";
 import type { WatchSession } from "../registry/watch-session.ts";
 import type {
   Caller,
@@ -16,7 +17,8 @@ import type {
 } from "../request/request.ts";
 import type { StoredObject } from "../request/stored-object.ts";
 import type { User } from "../request/user.ts";
-import type { LiveCatalog } from "../storage/catalog.ts";
+import type { Catalog, LiveCatalog } from "../storage/catalog.ts";
+import type { ConsistentReads } from "../storage/consistent-reads.ts";
 import { AccessControl } from "./access-control.ts";
 import { type OperationParts, ResourceOperations } from "./operations.ts";
 import type { StreamKind, Tunnel } from "../egress/pod-streams.ts";
@@ -26,8 +28,16 @@ interface Operation {
   readonly target: Target;
   readonly fieldSelector?: string | undefined;
   readonly body?: unknown;
-  readonly query?: URLSearchParams;
+  readonly query?: URLSearchParams | undefined;
 }
+
+interface PipelineParts extends OperationParts {
+  /** Returns a registry whose writes change only a private copy of the cluster, and the catalog of that copy. */
+  readonly stage: () => { readonly registry: Registry; readonly catalog: Catalog };
+}
+
+/** Marks a dry run in the audit log, as in a REST request. */
+const DRY_RUN = new URLSearchParams({ dryRun: "All" });
 
 /**
  * Authorizes and runs requests from gRPC and from in-process components. The HTTP handler must authorize before reading
@@ -37,11 +47,22 @@ export class RequestPipeline {
   readonly access: AccessControl;
   readonly operations: ResourceOperations;
   readonly catalog: LiveCatalog;
+  readonly reads: ConsistentReads;
+  private readonly parts: PipelineParts;
 
-  constructor(parts: OperationParts) {
+  constructor(parts: PipelineParts) {
+    this.parts = parts;
+    this.reads = parts.reads;
     this.access = new AccessControl(parts.authorizer, parts.reads);
     this.catalog = parts.catalog;
     this.operations = new ResourceOperations(parts, this.access);
+  }
+
+  /** Begins a series of dry runs, each of which sees the results of the earlier ones. Authorization sees none of them. */
+  sandbox(): Pick<RequestPipeline, "patch"> & { readonly catalog: Catalog } {
+    const { registry, catalog } = this.parts.stage();
+    const staged = new RequestPipeline({ ...this.parts, registry });
+    return { catalog, patch: (caller, target, options) => staged.patch(caller, target, { ...options, dryRun: true }) };
   }
 
   get(caller: Caller, target: NamedTarget, resourceVersion?: string): Promise<StoredObject> {
@@ -82,8 +103,10 @@ export class RequestPipeline {
   }
 
   patch(caller: Caller, target: NamedTarget, options: PatchOptions): Promise<Written> {
-    return this.run(caller, { verb: "patch", target, body: options.body }, () =>
-      this.operations.patch(caller, target, options),
+    return this.run(
+      caller,
+      { verb: "patch", target, body: options.body, query: options.dryRun ? DRY_RUN : undefined },
+      () => this.operations.patch(caller, target, options),
     );
   }
 

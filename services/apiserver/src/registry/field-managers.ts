@@ -8,7 +8,7 @@ import { withScope } from "./preparation.ts";
 import { type WriteContext, readBody } from "./write-context.ts";
 
 /** The annotation in which `kubectl apply` without `--server-side` stores its configuration. */
-const LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration";
+export const LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration";
 
 /** Returns the field manager: the requested one, else the first word of the User-Agent. */
 function managerOf(caller: Caller, options: WriteOptions): string {

@@ -90,11 +90,11 @@ export interface Outcome {
  * computed again from the state in the store.
  */
 export class ObjectStore {
-  private readonly store: StoreClient;
+  private readonly store: Pick<StoreClient, "range" | "txn">;
   private readonly cache: WatchCache;
   private readonly budget: StoreBudget;
 
-  constructor(store: StoreClient, cache: WatchCache) {
+  constructor(store: Pick<StoreClient, "range" | "txn">, cache: WatchCache) {
     this.store = store;
     this.cache = cache;
     this.budget = new StoreBudget(cache);
@@ -132,9 +132,9 @@ export class ObjectStore {
     return this.cached(at) ?? (await this.fresh(at));
   }
 
-  /** Passes an object that another transaction of this server has written to the cache. */
-  wrote(key: string, value: Uint8Array, revision: number, object: KubeObject): void {
-    this.cache.written(key, value, revision, object);
+  /** Passes an object that a transaction of this server has written to the cache, and returns its state. */
+  wrote(key: string, value: Uint8Array, revision: number, object: KubeObject): StoredObject {
+    return this.cache.written(key, value, revision, object);
   }
 
   /** Creates, updates or deletes an object. `decide` receives undefined if the object does not exist. */
@@ -215,7 +215,7 @@ export class ObjectStore {
       .txn({ ...request, quotaPercent })
       .finally(() => this.budget.reserve(namespace, -added));
     if (!result.succeeded) return readFailure(result, key, preconditions, fence);
-    return { after: value && this.cache.written(key, value, result.revision, change.next!) };
+    return { after: value && this.wrote(key, value, result.revision, change.next!) };
   }
 }
 

@@ -299,7 +299,8 @@ export class Registry {
       last = typeof change === "object" && "last" in change ? change.last : undefined;
       return change;
     });
-    return { object: outcome.after?.object ?? last ?? outcome.before!.object, stored: outcome.after };
+    const { before, after } = outcome;
+    return { object: after?.object ?? last ?? before!.object, stored: after, previous: before };
   }
 
   private readForAdmission(write: WriteContext, object: KubeObject, old: KubeObject | undefined): Promise<Observed> {
@@ -420,7 +421,7 @@ function noStrategicPatch(): TriremeError {
   );
 }
 
-type Result = Pick<Written, "object" | "stored">;
+type Result = Pick<Written, "object" | "stored" | "previous">;
 
 /** A change, or the deletion of an object whose last finalizer was removed. */
 type Decision = (Change & object) | "unchanged" | { readonly next: undefined; readonly last: KubeObject };

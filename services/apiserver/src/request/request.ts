@@ -21,7 +21,7 @@ export interface Caller {
   readonly permissions?: (() => Promise<{ readonly allowed: boolean }>)[];
   /** Returns the credentials whose revocation ends a token that this caller requests. */
   readonly requesters?: () => readonly Requester[];
-  /** Begins the audit of one operation. Set for gRPC calls, which may consist of several. */
+  /** Begins the audit of one operation. Set for calls that may consist of several. */
   readonly audit?: (verb: string, target: Target, query?: URLSearchParams) => OperationAudit;
 }
 
@@ -113,6 +113,8 @@ export interface Written {
   readonly object: KubeObject;
   /** The state that holds `object`, whose JSON can be shared. */
   readonly stored?: StoredObject | undefined;
+  /** The state that an update or a patch was applied to. */
+  readonly previous?: StoredObject | undefined;
   readonly created: boolean;
   readonly warnings: readonly string[];
 }

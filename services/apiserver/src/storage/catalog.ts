@@ -28,19 +28,50 @@ const NEWEST_WAIT_MS = 500;
 /** Called when a CRD's schema changes or the CRD is deleted. */
 export type OnChange = (definition: string) => void;
 
+/** The built-in resources, and those of a set of CustomResourceDefinitions. */
+export class Catalog {
+  /** Cache of conversion webhook results. */
+  readonly conversions: Conversions;
+  protected readonly entries: Map<string, Entry>;
+  private built: ResourceCatalog | undefined;
+
+  constructor(conversions: Conversions, entries = new Map<string, Entry>()) {
+    this.conversions = conversions;
+    this.entries = entries;
+  }
+
+  /** The catalog, including the resources of all established CRDs. */
+  get current(): ResourceCatalog {
+    this.built ??= new ResourceCatalog([...this.entries.values()].flatMap(({ resources }) => resources));
+    return this.built;
+  }
+
+  /** Yields all CRDs, without their schemas. */
+  *definitions(): Generator<CustomResourceDefinition> {
+    for (const { definition } of this.entries.values()) yield definition;
+  }
+
+  /** Adds, replaces or removes a CRD. */
+  set(name: string, state: StoredObject | undefined): void {
+    this.built = undefined;
+    if (state === undefined) this.entries.delete(name);
+    else this.entries.set(name, entryOf(state, this.conversions));
+  }
+
+  copy(): Catalog {
+    return new Catalog(this.conversions, new Map(this.entries));
+  }
+}
+
 /** The resources that this server serves. Follows the CustomResourceDefinitions in the watch cache. */
-export class LiveCatalog {
+export class LiveCatalog extends Catalog {
   private readonly cache: WatchCache;
   private readonly reads: ConsistentReads;
   private readonly clock: Clock;
-  /** Cache of conversion webhook results. */
-  readonly conversions: Conversions;
-  private readonly entries = new Map<string, Entry>();
-  private built: ResourceCatalog | undefined;
   private onChange: OnChange = () => {};
 
   constructor(cache: WatchCache, reads: ConsistentReads, clock: Clock, conversions: Conversions) {
-    this.conversions = conversions;
+    super(conversions);
     this.cache = cache;
     this.reads = reads;
     this.clock = clock;
@@ -52,17 +83,6 @@ export class LiveCatalog {
 
   whenChanged(listener: OnChange): void {
     this.onChange = listener;
-  }
-
-  /** The catalog, including the resources of all established CRDs in the cache. */
-  get current(): ResourceCatalog {
-    this.built ??= new ResourceCatalog([...this.entries.values()].flatMap(({ resources }) => resources));
-    return this.built;
-  }
-
-  /** Yields all CRDs, without their schemas. */
-  *definitions(): Generator<CustomResourceDefinition> {
-    for (const { definition } of this.entries.values()) yield definition;
   }
 
   /**
@@ -94,9 +114,7 @@ export class LiveCatalog {
 
   private apply(name: string, state: StoredObject | undefined): void {
     const before = this.entries.get(name);
-    this.built = undefined;
-    if (state === undefined) this.entries.delete(name);
-    else this.entries.set(name, entryOf(state, this.conversions));
+    this.set(name, state);
     if (before === undefined) return;
     const now = this.entries.get(name);
     const isSame = now?.definition.metadata.generation === before.definition.metadata.generation;

@@ -22,8 +22,11 @@ type Intercept = (batch: Batch, call: () => Promise<Batch>) => Promise<Batch>;
  */
 export class Conversions {
   private readonly convert: Convert;
-  /** Results keyed by source object, then by webhook and apiVersion. Entries live as long as the source object. */
-  private readonly known = new WeakMap<KubeObject, Map<string, KubeObject>>();
+  /**
+   * Results by the webhook's configuration, the source object and the apiVersion. The keys are compared by identity, so
+   * the definition of a dry run shares no result with a stored one.
+   */
+  private readonly known = new WeakMap<object, WeakMap<KubeObject, Map<string, KubeObject>>>();
 
   constructor(convert: Convert) {
     this.convert = convert;
@@ -54,17 +57,19 @@ export class Conversions {
     apiVersion: string,
     intercept: Intercept,
   ): Promise<void> {
+    const known = this.known.get(webhook.config) ?? new WeakMap<KubeObject, Map<string, KubeObject>>();
+    this.known.set(webhook.config, known);
     for (let at = 0; at < objects.length; at += BATCH) {
       const batch = objects.slice(at, at + BATCH);
       const converted = await intercept(batch, () => this.convert(webhook, batch, apiVersion));
       for (const [i, object] of batch.entries()) {
-        const versions = this.known.get(object) ?? new Map<string, KubeObject>();
-        this.known.set(object, versions.set(`${webhook.id} ${apiVersion}`, converted[i]!));
+        const versions = known.get(object) ?? new Map<string, KubeObject>();
+        known.set(object, versions.set(apiVersion, converted[i]!));
       }
     }
   }
 
   private find(webhook: ConversionWebhook, object: KubeObject, apiVersion: string): KubeObject | undefined {
-    return object.apiVersion === apiVersion ? object : this.known.get(object)?.get(`${webhook.id} ${apiVersion}`);
+    return object.apiVersion === apiVersion ? object : this.known.get(webhook.config)?.get(object)?.get(apiVersion);
   }
 }

@@ -1,18 +1,20 @@
 import {
+  CLUSTERROLES,
   type ClusterRole,
   type ClusterRoleBinding,
   type PolicyRule,
+  ROLES,
   type Resource,
   type Role,
   type RoleBinding,
 } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
 import type { AdmissionPlugin } from "../plugin.ts";
+import type { AdmissionRequest } from "../../registry/admission.ts";
 import { forbidden } from "../../registry/errors.ts";
 import { deepEqual } from "../../registry/equality.ts";
 import type { Authorizer } from "../../auth/authorizer.ts";
 import { describeRules, quoted, uncovered } from "../../auth/rbac/cover.ts";
-import { rulesOfRole } from "../../auth/rbac/policies.ts";
 import { ALL } from "../../auth/rbac/rules.ts";
 import type { User } from "../../request/user.ts";
 
@@ -32,10 +34,11 @@ export function rbacEscalation(authorizer: Authorizer): AdmissionPlugin {
   return {
     name: "RBACEscalation",
     appliesTo: ({ resource }) => resource.group === GROUP,
-    validate({ user, resource, object, old }) {
+    validate(request) {
+      const { user, resource, object, old } = request;
       if (resource.resource.endsWith("roles"))
         checkRole(authorizer, user, resource, object as Role, old as Role | undefined);
-      else checkBinding(authorizer, user, resource, object as RoleBinding, old as RoleBinding | undefined);
+      else checkBinding(authorizer, request, object as RoleBinding, old as RoleBinding | undefined);
       return [];
     },
   };
@@ -67,8 +70,7 @@ function grants(role: Role | ClusterRole): unknown {
 
 function checkBinding(
   authorizer: Authorizer,
-  user: User,
-  resource: Resource,
+  { user, resource, cluster }: AdmissionRequest,
   next: RoleBinding | ClusterRoleBinding,
   current: RoleBinding | ClusterRoleBinding | undefined,
 ): void {
@@ -77,13 +79,16 @@ function checkBinding(
   const { roleRef } = next;
   const role = { group: GROUP, resource: `${roleRef.kind.toLowerCase()}s`, name: roleRef.name };
   if (authorizer.authorize(user, { ...role, namespace, verb: "bind" }).allowed) return;
-  const rules = rulesOfRole(authorizer.source, roleRef, namespace ?? "");
-  if (rules === undefined) {
+  const found =
+    roleRef.kind === "Role"
+      ? cluster.peek(ROLES as Resource, namespace, roleRef.name)
+      : cluster.peek(CLUSTERROLES as Resource, undefined, roleRef.name);
+  if (found === undefined) {
     throw new TriremeError("NotFound", `${role.resource}.${GROUP} "${roleRef.name}" not found`, {
       details: { name: roleRef.name, group: GROUP, kind: role.resource },
     });
   }
-  checkHeld(authorizer, user, resource, name, namespace, rules);
+  checkHeld(authorizer, user, resource, name, namespace, (found as Role).rules ?? []);
 }
 
 function checkHeld(

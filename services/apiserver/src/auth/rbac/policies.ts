@@ -43,7 +43,7 @@ export function rulesOf(source: PolicySource, user: User, namespace: string): Re
  * Returns the rules of a binding's role, or undefined if it does not exist. `namespace` is empty for
  * ClusterRoleBindings.
  */
-export function rulesOfRole(source: PolicySource, ref: RoleRef, namespace: string): readonly PolicyRule[] | undefined {
+function rulesOfRole(source: PolicySource, ref: RoleRef, namespace: string): readonly PolicyRule[] | undefined {
   const role = ref.kind === "Role" ? source.role(namespace, ref.name) : source.clusterRole(ref.name);
   return role === undefined ? undefined : (role.rules ?? []);
 }
