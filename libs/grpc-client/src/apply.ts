@@ -1,6 +1,6 @@
 import { parseJson } from "@trireme/base";
 import { ApplyRequest, type ApplyResponse, ApplyResult_Outcome } from "@trireme/proto/trireme/api/v1/manifest";
-import { objectNameOf } from "./status-error.ts";
+import { objectNameOf, outdatedServer } from "./status-error.ts";
 import type { Transport } from "./transport.ts";
 import type { Applied, ApplyOptions, KubeObject, Manifest } from "./types.ts";
 
@@ -25,10 +25,14 @@ export async function apply(
 ): Promise<Applied[]> {
   const bytes = Buffer.from(manifestText(manifest));
   const request = ApplyRequest.fromPartial({ manifest: bytes, namespace, fieldManager, force, dryRun });
-  const { results } = await transport.unary<ApplyResponse>("apply", "write", { signal, timeoutMs }, (to, ...rest) =>
+  const kind = dryRun ? "read" : "write";
+  const { results } = await transport.unary<ApplyResponse>("apply", kind, { signal, timeoutMs }, (to, ...rest) =>
     to.manifests.apply(request, ...rest),
   );
   return results.map(({ object, outcome, json, diff, warnings }) => {
+    // A server of 0.3.0 reports failed objects in fields that no longer exist.
+    if (outcome === ApplyResult_Outcome.UNSPECIFIED)
+      throw outdatedServer("apply was sent, but its result is unreadable");
     const parsed = json.length === 0 ? undefined : (parseJson(json.toString()) as KubeObject);
     return { ...objectNameOf(object), outcome: OUTCOMES[outcome] ?? "configured", object: parsed, diff, warnings };
   });

@@ -1,4 +1,4 @@
-/** The client against scripted gRPC servers with real TLS. deploy/release/npm.component.test.ts uses an apiserver. */
+/** The client against scripted gRPC servers with real TLS. test/machines/npm.test.ts uses an apiserver. */
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -42,13 +42,13 @@ async function serve({ onTestFinished }: TestContext, handlers: Handlers): Promi
   return { port, kill: () => server.forceShutdown() };
 }
 
-/** Returns a client of one server for each of `handlers`. */
-async function cluster(test: TestContext, handlers: Handlers[], options: ConnectOptions = {}) {
-  const servers = await Promise.all(handlers.map((one) => serve(test, one)));
+/** Returns a client of `count` servers with the same handlers: a busy client may start with any of them. */
+async function cluster(test: TestContext, count: number, handlers: Handlers, options: ConnectOptions = {}) {
+  const servers = await Promise.all(Array.from({ length: count }, () => serve(test, handlers)));
   const addresses = servers.map(({ port }) => `127.0.0.1:${port}`);
   const client = connect({ servers: addresses, ca: ca.cert, token: "t", timeoutMs: 30_000, ...options });
   test.onTestFinished(() => client.close());
-  return { client, servers };
+  return { client, killCurrent: () => servers[addresses.indexOf(client.currentServer)]!.kill() };
 }
 
 function serverError(code: status, reason: string) {
@@ -90,7 +90,7 @@ describe.concurrent("connect", () => {
   });
 
   it("reports why no server is reachable, and that nothing was deployed", async (test) => {
-    const { client } = await cluster(test, [{}], { ca: (await createCa("another CA")).cert, timeoutMs: 1500 });
+    const { client } = await cluster(test, 1, {}, { ca: (await createCa("another CA")).cert, timeoutMs: 1500 });
     const message = expect.stringMatching(/no server is reachable\n {2}127\.0\.0\.1:\d+: \w+/);
     await expect(client.deploy(RELEASE)).rejects.toMatchObject({ code: "ServiceUnavailable", message });
   });
@@ -101,14 +101,16 @@ describe.concurrent("calls", () => {
     const peers: string[] = [];
     const get: Handlers["get"] = (call, done) =>
       done(peers.push(call.getPeer()) === 1 ? UNAVAILABLE : null, GetResponse.fromPartial({ json: json("web") }));
-    const { client } = await cluster(test, [{ get }]);
+    const { client } = await cluster(test, 1, { get });
     await client.resource(PODS, "shop").get("web");
     expect(new Set(peers).size).toBe(2);
   });
 
   it("does not repeat a write whose server was lost", async (test) => {
-    const { client, servers } = await cluster(test, [{ scale: () => servers[0]!.kill() }, {}]);
+    let calls = 0;
+    const { client, killCurrent } = await cluster(test, 2, { scale: () => ++calls && killCurrent() });
     await expect(client.resource(DEPLOYMENTS, "shop").scale("web", 2)).rejects.toMatchObject({ code: "Unknown" });
+    expect(calls).toBe(1);
   });
 
   it("follows the pages of a list", async (test) => {
@@ -117,7 +119,7 @@ describe.concurrent("calls", () => {
         null,
         ListResponse.fromPartial({ json: [json(`a${at}`)], resourceVersion: "7", continueToken: at ? "" : "b" }),
       );
-    const pods = (await cluster(test, [{ list }])).client.resource(PODS);
+    const pods = (await cluster(test, 1, { list })).client.resource(PODS);
     const items = [{ metadata: { name: "a" } }, { metadata: { name: "ab" } }];
     expect(await pods.list()).toEqual({ items, resourceVersion: "7" });
     const iterated = [];
@@ -127,7 +129,7 @@ describe.concurrent("calls", () => {
 
   it("starts no call that was cancelled while it connected", async (test) => {
     let calls = 0;
-    const { client } = await cluster(test, [{ exec: () => void calls++ }]);
+    const { client } = await cluster(test, 1, { exec: () => void calls++ });
     const stop = new AbortController();
     const running = client.exec({ namespace: "shop", pod: "web", command: ["true"], signal: stop.signal });
     stop.abort();
@@ -136,7 +138,7 @@ describe.concurrent("calls", () => {
   });
 
   it("cancels its calls when it is closed", async (test) => {
-    const { client } = await cluster(test, [{ wait: () => client.close() }]);
+    const { client } = await cluster(test, 1, { wait: () => client.close() });
     await expect(client.wait(DEPLOYMENTS, "web")).rejects.toMatchObject({ code: "Cancelled" });
     await expect(client.resource(PODS).list()).rejects.toMatchObject({ code: "Cancelled" });
   });
@@ -144,14 +146,14 @@ describe.concurrent("calls", () => {
   it("resumes a watch after the last heartbeat, and ends it on abort", async (test) => {
     const event = (eventType: EventType, resourceVersion: string, name = "") =>
       WatchResponse.fromPartial({ eventType, resourceVersion, json: json(name) });
-    const first: Handlers["watch"] = (call) => {
+    const watch: Handlers["watch"] = (call) => {
+      const from = call.request.resourceVersion;
+      if (from !== "1") return void call.write(event(EventType.DELETED, "10", `after ${from}`));
       call.write(event(EventType.ADDED, "5", "a"));
       call.write(event(EventType.HEARTBEAT, "9"));
       call.end();
     };
-    const second: Handlers["watch"] = (call) =>
-      call.write(event(EventType.DELETED, "10", `after ${call.request.resourceVersion}`));
-    const { client } = await cluster(test, [{ watch: first }, { watch: second }]);
+    const { client } = await cluster(test, 2, { watch });
     const stop = new AbortController();
     const seen = [];
     for await (const { type, object } of client.resource(PODS).watch({ resourceVersion: "1", signal: stop.signal })) {
@@ -163,53 +165,61 @@ describe.concurrent("calls", () => {
 
 describe.concurrent("deploy", () => {
   it("resumes with its request ID after a dead server, and reports each progress once", async (test) => {
-    const ids: string[] = [];
+    const requests: string[] = [];
     const deploy: Handlers["deploy"] = (call) => {
-      const isFirst = ids.push(call.request.requestId) === 1;
+      const isFirst = requests.push(`${call.request.requestId} ${call.request.source?.$case ?? "follow"}`) === 1;
       send(call, "progress", {});
       send(call, "accepted", { changes: isFirst ? ["create web"] : [] });
       send(call, "progress", { message: "starting" });
       if (!isFirst) send(call, "result", SUCCEEDED);
     };
-    const { client, servers } = await cluster(test, [{ deploy }, { deploy }]);
+    const { client, killCurrent } = await cluster(test, 2, { deploy });
     const steps: string[] = [];
     const result = await client.deploy({
       ...RELEASE,
-      onProgress: ({ message }) => steps.push(message) && servers[0]!.kill(),
+      onProgress: ({ message }) => steps.push(message) && killCurrent(),
     });
     expect(result).toMatchObject({ changes: ["create web"], revision: 3 });
-    expect(ids).toEqual([result.requestId, result.requestId]);
+    expect(requests).toEqual([`${result.requestId} compose`, `${result.requestId} follow`]);
     expect(steps).toEqual(["starting"]);
   });
 
   it("leaves a server that responds to pings but sends no heartbeat", async (test) => {
-    const { client } = await cluster(test, [{ deploy() {} }, { deploy: (call) => send(call, "result", SUCCEEDED) }], {
-      heartbeatTimeoutMs: 500,
-    });
+    let calls = 0;
+    const deploy: Handlers["deploy"] = (call) => calls++ > 0 && send(call, "result", SUCCEEDED);
+    const { client } = await cluster(test, 2, { deploy }, { heartbeatTimeoutMs: 500 });
     expect(await client.deploy(RELEASE)).toMatchObject({ revision: 3 });
   });
 
   it("rejects a failed rollout with its problems", async (test) => {
     const problems = [{ id: "not-ready", kind: "service", name: "web", message: "is not ready", fix: "" }];
     const failed = { outcome: Result_Outcome.ROLLED_BACK, message: "failed", problems };
-    const { client } = await cluster(test, [{ deploy: (call) => send(call, "result", failed) }]);
+    const { client } = await cluster(test, 1, { deploy: (call) => send(call, "result", failed) });
     const error: unknown = await client.deploy({ ...RELEASE, requestId: "r" }).catch((thrown: unknown) => thrown);
     expect([error instanceof RolloutError, error instanceof StatusError]).toEqual([true, false]);
     expect(error).toMatchObject({ name: "RolloutError", outcome: "rolledBack", problems, requestId: "r" });
   });
 
+  const [INVALID, FORBIDDEN] = [
+    serverError(status.INVALID_ARGUMENT, "Invalid"),
+    serverError(status.PERMISSION_DENIED, "Forbidden"),
+  ];
   it.for([
-    ["a rejection", false, serverError(status.INVALID_ARGUMENT, "Invalid"), { code: "Invalid", requestId: undefined }],
-    ["an outage", false, UNAVAILABLE, { code: "Unknown", requestId: "r" }],
-    ["a later error", true, serverError(status.PERMISSION_DENIED, "Forbidden"), { code: "Unknown", requestId: "r" }],
-  ] as const)("reports %s", async ([, isAccepted, error, expected], test) => {
-    let calls = 0;
+    ["a rejection", [FORBIDDEN], "Forbidden"],
+    ["an invalid source after a lost attempt", [UNAVAILABLE, INVALID], "Invalid"],
+    ["another error after a lost attempt", [UNAVAILABLE, FORBIDDEN], "Unknown"],
+    ["an error after the acceptance", ["accepted", INVALID], "Unknown"],
+    ["an outage", [], "Unknown"],
+  ] as const)("reports %s", async ([, script, code], test) => {
+    const steps = [...script];
     const deploy: Handlers["deploy"] = (call) => {
-      if (calls++ > 0 || !isAccepted) return call.emit("error", error);
+      const step = steps.shift() ?? UNAVAILABLE;
+      if (step !== "accepted") return call.emit("error", step);
       send(call, "accepted", {});
       return call.end();
     };
-    const { client } = await cluster(test, [{ deploy }], { resumeTimeoutMs: 1000 });
-    await expect(client.deploy({ ...RELEASE, requestId: "r" })).rejects.toMatchObject(expected);
+    const { client } = await cluster(test, 1, { deploy }, { resumeTimeoutMs: script.length > 0 ? 30_000 : 500 });
+    const requestId = code === "Unknown" ? "r" : undefined;
+    await expect(client.deploy({ ...RELEASE, requestId: "r" })).rejects.toMatchObject({ code, requestId });
   });
 });

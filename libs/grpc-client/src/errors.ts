@@ -52,10 +52,11 @@ export class StatusError extends Error {
   readonly fields: readonly FieldViolation[];
   /** The object that the error concerns. `type` is its resource and group, e.g. `deployments.apps`. */
   readonly resource: { readonly type: string; readonly name: string } | undefined;
-  /** The objects of a manifest that were rejected. */
+  /** The objects of a manifest that were rejected. The server cuts a long list. */
   readonly objects: readonly ObjectError[];
-  /** The objects of a manifest that were written before the failure. */
+  /** The objects of a manifest that were written before the failure: the first ones of `writtenCount`. */
   readonly written: readonly ObjectName[];
+  readonly writtenCount: number;
   /** The delay after which the call may succeed. */
   readonly retryAfterMs: number | undefined;
   /** Set if `deploy` has stopped following a request. Pass it to `deploy` to get the outcome. */
@@ -70,6 +71,7 @@ export class StatusError extends Error {
     this.resource = details.resource;
     this.objects = details.objects ?? [];
     this.written = details.written ?? [];
+    this.writtenCount = details.writtenCount ?? 0;
     this.retryAfterMs = details.retryAfterMs;
     this.requestId = details.requestId;
   }

@@ -1,6 +1,6 @@
-import { hasCode } from "@trireme/base";
 import { LogLines } from "@trireme/client";
 import { LogsRequest } from "@trireme/proto/trireme/api/v1/manifest";
+import { isCancelled } from "./status-error.ts";
 import type { Transport } from "./transport.ts";
 import type { LogLine, LogOptions } from "./types.ts";
 
@@ -24,7 +24,7 @@ export async function* logs(transport: Transport, options: LogOptions): AsyncGen
     for await (const { data } of chunks) yield* lines.push(data);
     yield* lines.end();
   } catch (thrown) {
-    if (!hasCode(thrown, "Cancelled")) throw thrown;
+    if (!isCancelled(thrown)) throw thrown;
   }
 }
 

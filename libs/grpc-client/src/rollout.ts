@@ -34,11 +34,12 @@ export async function deploy(transport: Transport, namespace: string, options: D
     dryRun,
   });
   const report = progressReporter(options);
-  let wasSent = false;
+  let attempts = 0;
   let accepted: Accepted | undefined;
   const messages = transport.stream(what, { signal, hasHeartbeats: true }, ({ deploys }, ...rest) => {
-    wasSent = true;
-    return deploys.deploy(request, ...rest);
+    attempts += 1;
+    // Without its source, a request is not executed again even if its project has been deleted meanwhile.
+    return deploys.deploy(accepted === undefined ? request : { ...request, source: undefined }, ...rest);
   });
   const resultOf = (message: string, revision: number): DeployResult => {
     const { changes = [], warnings = [] } = accepted ?? {};
@@ -53,10 +54,8 @@ export async function deploy(transport: Transport, namespace: string, options: D
     }
     return resultOf("", 0);
   } catch (cause) {
-    if (!(cause instanceof StatusError) || !wasSent || dryRun) throw cause;
-    const isRejected =
-      accepted === undefined && cause.fromServer && cause.code !== "InternalError" && !isTransient(cause);
-    if (isRejected) throw cause;
+    if (!(cause instanceof StatusError) || attempts === 0 || dryRun) throw cause;
+    if (accepted === undefined && isRejection(cause, attempts)) throw cause;
     const message = `${cause.message}; the outcome of request ${requestId} is not known: deploy with this ID again`;
     const code = cause.code === "Cancelled" ? "Cancelled" : "Unknown";
     throw new StatusError(code, message, { grpcCode: cause.grpcCode, requestId, cause });
@@ -77,6 +76,12 @@ export async function wait(transport: Transport, object: ObjectRef, options: Wai
     deploys.wait(request(), ...rest),
   );
   for await (const { event } of messages) if (report(event, undefined) !== undefined) return;
+}
+
+/** Whether an error shows that the request was not accepted. After a lost attempt, only a fault of its source does. */
+function isRejection(error: StatusError, attempts: number): boolean {
+  if (attempts > 1) return ["BadRequest", "Invalid"].includes(error.code);
+  return !isTransient(error) && !["InternalError", "Cancelled"].includes(error.code);
 }
 
 function sourceOf({ manifest, compose, requestId }: DeployOptions): DeployRequest["source"] {

@@ -1,7 +1,7 @@
 import { type Metadata, status } from "@grpc/grpc-js";
 import { BadRequest, ErrorInfo, ResourceInfo, RetryInfo } from "@trireme/proto/google/rpc/error_details";
 import { Status } from "@trireme/proto/google/rpc/status";
-import type { ObjectRef } from "@trireme/proto/trireme/api/v1/manifest";
+import { ApplyFailure, type ObjectRef } from "@trireme/proto/trireme/api/v1/manifest";
 import { type ErrorCode, type ObjectName, StatusError } from "./errors.ts";
 
 /** The gRPC error fields that {@link errorFromCall} reads. */
@@ -42,11 +42,19 @@ export function errorFromCall(failure: CallFailure, what: string): StatusError {
   const violations = find("google.rpc.BadRequest", BadRequest)?.fieldViolations ?? [];
   const about = find("google.rpc.ResourceInfo", ResourceInfo);
   const delay = find("google.rpc.RetryInfo", RetryInfo)?.retryDelay;
+  const { errors = [], written = [], writtenCount = 0 } = find("trireme.api.v1.ApplyFailure", ApplyFailure) ?? {};
   return new StatusError(info.reason, text, {
     grpcCode,
     fromServer: true,
     fields: violations.map(({ field, description }) => ({ field, message: description })),
     resource: about && { type: about.resourceType, name: about.resourceName },
+    objects: errors.map(({ object, error }) => ({
+      ...objectNameOf(object),
+      code: error?.reason ?? "Unknown",
+      message: error?.message ?? "",
+    })),
+    written: written.map(objectNameOf),
+    writtenCount,
     retryAfterMs: delay && Number(delay.seconds) * 1000 + delay.nanos / 1e6,
   });
 }
@@ -61,6 +69,11 @@ export function objectNameOf(ref: ObjectRef | undefined): ObjectName {
 export function outdatedServer(what: string): StatusError {
   const message = `${what}: the server is older than this client; upgrade the cluster`;
   return new StatusError("MethodNotAllowed", message, { grpcCode: status.UNIMPLEMENTED, fromServer: true });
+}
+
+/** Whether the caller has aborted the call, or closed the client. */
+export function isCancelled(thrown: unknown): boolean {
+  return thrown instanceof StatusError && thrown.code === "Cancelled" && !thrown.fromServer;
 }
 
 /** Whether a stream may be resumed after this error. */

@@ -133,9 +133,8 @@ export class Transport {
         end();
       }
       if (!isTransient(error) || (error.code === "Timeout" && timeoutMs !== undefined)) throw error;
-      if (resumeBy === undefined || Date.now() - startedAt > RECOVERED_MS) {
-        resumeBy = Date.now() + (this.options.resumeTimeoutMs ?? RESUME_MS);
-      }
+      if (error.code !== "Timeout" && Date.now() - startedAt > RECOVERED_MS) resumeBy = undefined;
+      resumeBy ??= Date.now() + (this.options.resumeTimeoutMs ?? RESUME_MS);
       await this.backOff(what, Math.min(deadline, resumeBy), signal, error);
     }
   }
@@ -244,7 +243,7 @@ export class Transport {
   /** Waits before the next attempt. Throws if the deadline leaves no time for it. */
   private async backOff(what: string, deadline: number, signal: AbortSignal | undefined, cause: StatusError) {
     const delayMs = (cause.code === "TooManyRequests" ? cause.retryAfterMs : undefined) ?? RETRY_MS;
-    if (Date.now() + delayMs >= deadline) throw unavailable(cause.message, cause);
+    if (Date.now() + delayMs >= deadline) throw cause.fromServer ? cause : unavailable(cause.message, cause);
     await sleep(delayMs, signal).catch(() => this.throwIfCancelled(what, signal));
   }
 

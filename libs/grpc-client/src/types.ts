@@ -127,7 +127,7 @@ export interface Applied {
   readonly namespace: string | undefined;
   readonly name: string;
   readonly outcome: "created" | "configured" | "unchanged";
-  /** The object after the apply. Undefined if the response had no room for it. */
+  /** The object after the apply. Undefined if the caller may not read it, or the response has no room for it. */
   readonly object: KubeObject | undefined;
   /** The fields that a dry run would change. The values are JSON, or empty if the field is absent. */
   readonly diff: readonly { readonly path: string; readonly before: string; readonly after: string }[];
@@ -148,7 +148,7 @@ export interface Compose {
 export interface RolloutOptions {
   /** The compose project, or the namespace of the objects. Default: the namespace of the client. */
   readonly namespace?: string | undefined;
-  /** How long the rollout may take before the server reports a failure. Default: that of `tri up`. */
+  /** How long the rollout may take before the server reports a failure. Default: 300. */
   readonly timeoutSeconds?: number | undefined;
   /** Rejects the call with the code `Cancelled`. The rollout continues. */
   readonly signal?: AbortSignal | undefined;
@@ -169,7 +169,7 @@ export interface DeployOptions extends RolloutOptions {
 export interface DeployResult {
   readonly requestId: string;
   readonly namespace: string;
-  /** One line for each change, as `tri plan` prints it. Empty if an earlier call has submitted the request. */
+  /** One line for each change, for people. Empty if an earlier call has submitted the request. */
   readonly changes: readonly string[];
   readonly warnings: readonly string[];
   readonly message: string;

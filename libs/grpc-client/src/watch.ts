@@ -1,6 +1,6 @@
-import { hasCode, parseJson } from "@trireme/base";
+import { parseJson } from "@trireme/base";
 import { EventType, ListRequest, type ListResponse, WatchRequest } from "@trireme/proto/trireme/api/v1/manifest";
-import { outdatedServer } from "./status-error.ts";
+import { isCancelled, outdatedServer } from "./status-error.ts";
 import type { Transport } from "./transport.ts";
 import type { KubeObject, ListOptions, ObjectList, Resource, WatchEvent, WatchOptions } from "./types.ts";
 
@@ -70,6 +70,6 @@ export async function* watch<T extends KubeObject>(
       if (type !== undefined) yield { type, object: parseJson(message.json.toString()) as T, resourceVersion };
     }
   } catch (thrown) {
-    if (!hasCode(thrown, "Cancelled")) throw thrown;
+    if (!isCancelled(thrown)) throw thrown;
   }
 }
