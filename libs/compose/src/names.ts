@@ -1,4 +1,5 @@
 import { fnv1a } from "@trireme/base";
+import { USERS_NAMESPACE } from "@trireme/extensions";
 
 /** Leaves room for the suffixes of controllers: a StatefulSet's revision label has at most 63 characters. */
 const MAX_NAME_LENGTH = 52;
@@ -26,4 +27,9 @@ export function checksum(value: unknown): string {
 /** Sorts entries by key, independently of the locale. */
 export function sortedByKey<T>(entries: Iterable<readonly [string, T]>): (readonly [string, T])[] {
   return [...entries].toSorted(([a], [b]) => (a < b ? -1 : Number(a > b)));
+}
+
+/** Whether a namespace holds credentials of the cluster, which the pods of a project could use. */
+export function isReservedName(name: string): boolean {
+  return ["kube-system", "kube-public", "kube-node-lease", USERS_NAMESPACE].includes(name);
 }

@@ -3,7 +3,7 @@ import { formatUlimits, raisesHardLimit } from "@trireme/api";
 import type { HostAccess } from "../conversion.ts";
 import { isWithin, resolvePath } from "../files.ts";
 import type { Value } from "../value.ts";
-import { boundPath } from "./storage/bind-sources.ts";
+import { boundPath, isNodePath } from "./storage/bind-sources.ts";
 import type { Context, Service } from "./context.ts";
 import { SAFE_SYSCTLS, ulimitsOf } from "./host.ts";
 import { buildContext } from "./images.ts";
@@ -138,5 +138,27 @@ export function checkEssentialKeys(context: Context, { source }: Service): void 
   for (const value of [source.get("network_mode"), ...source.list("volumes_from")]) {
     if (value?.text.startsWith("container:"))
       value.fail("it names a container outside the project", "add that container to this file, and name its service");
+  }
+}
+
+/** Throws a ComposeError with the way on if a service of a sent project needs the client's machine. */
+export function checkSentKeys(context: Context, service: Service): void {
+  const { source } = service;
+  source
+    .get("build")
+    ?.fail("the cluster builds no image", "push the image and name it with `image`, or use `tri up`", "key");
+  for (const mount of source.list("volumes")) {
+    const path = boundPath(context, mount);
+    if (path === undefined || isNodePath(context, service, path)) continue;
+    if (!mount.isTrue("read_only"))
+      mount.fail(
+        `${path.text} of the client's machine cannot be written`,
+        "add :ro to mount a copy, use a named volume for data, or use `tri up`",
+      );
+    if (context.project.files.stat(path.path()) === undefined)
+      mount.fail(
+        `${path.text} is not among the files that were sent`,
+        "add it to `files`, or mount a path of the node with x-trireme.host_access",
+      );
   }
 }

@@ -93,6 +93,9 @@ const ORDER = [
   "Service",
 ];
 
+/** Bounds the JSON of all objects, which a large variable or file in many services multiplies. */
+const MAX_CHARACTERS = 64 * 1024 * 1024;
+
 interface Content {
   readonly annotations?: Readonly<Record<string, string>> | undefined;
   readonly [field: string]: unknown;
@@ -102,6 +105,7 @@ interface Content {
 export class Context {
   readonly project: Project;
   readonly target: ConvertOptions["target"];
+  readonly isSent: boolean;
   /** The range with the address of a local cluster's machine, and nothing else. */
   readonly machineRange: string;
   readonly images: ConvertOptions["images"];
@@ -117,11 +121,13 @@ export class Context {
   /** By key, dependencies first. */
   readonly services = new Map<string, Service>();
   private readonly added = new Map<string, { readonly object: KubeObject; readonly source: Value }>();
+  private characters = 0;
 
   constructor(project: Project, options: ConvertOptions) {
     const { classes, images, storage, target } = options;
     this.project = project;
     this.target = target;
+    this.isSent = options.isSent ?? false;
     this.machineRange = `${options.machineAddress ?? LOOPBACK}/32`;
     this.images = images;
     this.storage = storage;
@@ -164,6 +170,8 @@ export class Context {
       annotations: unlessEmpty(annotations),
     };
     const json = JSON.stringify({ apiVersion: apiVersionOf(resource), kind, metadata, ...content });
+    if ((this.characters += json.length) > MAX_CHARACTERS)
+      source.fail("the project has more than 64 MiB of objects", "move large files to an image or a volume");
     const stored = applyDefaults(resource, decodeStrict(resource, parseJson(json)).object);
     // Add a Job's selector for validation, as the apiserver would.
     if (kind === "Job" && pod) (stored as Job).spec.selector = { matchLabels: this.selector(pod) };

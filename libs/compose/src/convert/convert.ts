@@ -3,7 +3,7 @@ import type { Conversion, ConvertOptions, PublishedPort, WorkloadKind } from "..
 import type { Project } from "../load/load.ts";
 import { serviceName } from "../names.ts";
 import type { Value } from "../value.ts";
-import { accessOf, checkEssentialKeys } from "./access.ts";
+import { accessOf, checkEssentialKeys, checkSentKeys } from "./access.ts";
 import { addClaims, colocate } from "./storage/claims.ts";
 import { convertContainer } from "./container.ts";
 import { Context, type Draft, type Service } from "./context.ts";
@@ -41,6 +41,7 @@ export function convert(whole: Project, options: ConvertOptions): Conversion {
   const services = [...context.services.values()];
 
   if (!options.isRemoval) for (const service of services) checkEssentialKeys(context, service);
+  if (context.isSent) for (const service of services) checkSentKeys(context, service);
   for (const service of services) {
     convertImage(context, service);
     convertSecurity(context, service);

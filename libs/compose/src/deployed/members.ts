@@ -6,7 +6,6 @@ import {
   NAME_LABEL,
   PART_OF_LABEL,
   SECRET_LABEL,
-  USERS_NAMESPACE,
   VERSION_OF,
   VOLUME_ANNOTATIONS,
 } from "@trireme/extensions";
@@ -26,11 +25,6 @@ export function storedSecretsOf(all: readonly KubeObject[], managed: readonly Se
     name,
     data: managed.find(({ metadata }) => metadata.name === name)?.data,
   }));
-}
-
-/** Whether a namespace holds credentials of the cluster, which the pods of a project could use. */
-export function isReservedName(name: string): boolean {
-  return ["kube-system", "kube-public", "kube-node-lease", USERS_NAMESPACE].includes(name);
 }
 
 /** Returns the members that came from the compose file and have since been removed from it. */

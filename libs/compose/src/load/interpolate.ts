@@ -67,5 +67,6 @@ function evaluate(expression: string, place: Place, context: Interpolation): str
 
 function malformed(text: string, place: Place): never {
   const fix = "write ${NAME} or ${NAME:-default} for a variable, and $$ for a dollar sign";
-  throw new ComposeError("variable", place, `invalid interpolation ${JSON.stringify(text)}`, fix);
+  const message = place.isSecret ? "invalid interpolation" : `invalid interpolation ${JSON.stringify(text)}`;
+  throw new ComposeError("variable", place, message, fix);
 }

@@ -49,6 +49,8 @@ export interface Project {
 
 /** Bounds `include` and `extends`, which can multiply the work at each level. */
 const MAX_READS = 2000;
+/** Bounds the text of all values, which aliases and variables can multiply. A release holds no more than this. */
+const MAX_CHARACTERS = 16 * 1024 * 1024;
 
 /** Loads a project as docker compose does. Throws a ComposeError. */
 export function loadProject(options: LoadOptions): Project {
@@ -162,6 +164,7 @@ class Loader {
   readonly paths = new Set<string>();
   private readonly files: Files;
   private reads = 0;
+  private characters = 0;
 
   constructor(files: Files) {
     this.files = files;
@@ -258,16 +261,21 @@ class Loader {
   }
 
   private interpolate(text: string, place: Place, { variables }: Scope): string {
-    return interpolate(text, place, { lookup: (name) => variables.get(name), unset: this.unset });
+    const value = interpolate(text, place, { lookup: (name) => variables.get(name), unset: this.unset });
+    this.count(value, place);
+    return value;
+  }
+
+  private count({ length }: string, place: Place | undefined): void {
+    if ((this.characters += length) > MAX_CHARACTERS)
+      throw new ComposeError("value", place, "the values expand to more than 16 MiB", "put large values into files");
   }
 
   private envFile(source: Source, known: Variables, isRaw = false): Variables {
-    return parseEnvFile(
-      pathOf(source),
-      this.text(source),
-      { lookup: (name) => known.get(name), unset: this.unset },
-      isRaw,
-    );
+    const context = { lookup: (name: string) => known.get(name), unset: this.unset };
+    const found = parseEnvFile(pathOf(source), this.text(source), context, isRaw);
+    for (const value of found.values()) this.count(value, typeof source === "string" ? undefined : source.origin.place);
+    return found;
   }
 
   private text(source: Source): string {

@@ -4,14 +4,14 @@ import {
   ComposeError,
   type Conversion,
   type ConvertOptions,
-  type LoadOptions,
   type Project,
+  SENT_FOLDER,
+  type Sent,
   type StoredSecret,
   convert,
-  isReservedName,
-  loadProject,
+  loadSent,
   localBindsOf,
-  projectNameOf,
+  sentName,
 } from "@trireme/compose";
 import { command } from "./links.ts";
 
@@ -25,37 +25,14 @@ export interface Pasted {
 
 type Texts = Omit<Pasted, "project">;
 
-/** Not a valid project name, so that a file without `name` has none. */
-const FOLDER = "/__";
-const FILE = `${FOLDER}/compose.yaml`;
-
-function loadOptions({ file, variables }: Texts): LoadOptions {
-  const texts = new Map([[FILE, file]]);
-  if (variables.trim() !== "") texts.set(`${FOLDER}/.env`, variables);
-  const read = (path: string): Uint8Array => new TextEncoder().encode(texts.get(path));
-  return {
-    paths: [FILE],
-    environment: new Map(),
-    files: {
-      read,
-      list: () => [],
-      stat: (path) =>
-        texts.has(path) ? { type: "file", bytes: read(path).length, mode: 0o644, uid: 0, gid: 0 } : undefined,
-    },
-  };
-}
+const sentOf = ({ file, variables }: Texts): Sent => ({
+  file,
+  files: variables.trim() === "" ? {} : { ".env": new TextEncoder().encode(variables) },
+});
 
 /** Returns the project name that the file or its variables set. */
-export function declaredName(texts: Texts): string | undefined {
-  try {
-    return projectNameOf(loadOptions(texts));
-  } catch {
-    // The plan reports the mistakes in the file.
-    return undefined;
-  }
-}
+export const declaredName = (texts: Texts): string | undefined => sentName(sentOf(texts));
 
-/** A declared name is not overridden, since its spelling, as in `my_shop`, is part of some host names. */
 const nameOption = (pasted: Pasted): string | undefined =>
   declaredName(pasted) === pasted.project ? undefined : pasted.project || undefined;
 
@@ -77,15 +54,7 @@ export function loadPasted(pasted: Pasted, secrets: readonly StoredSecret[]): Pr
       "run `tri apply -f FILE`",
     );
   }
-  const project = loadProject({ ...loadOptions(pasted), name: nameOption(pasted), secrets });
-  if (isReservedName(project.name)) {
-    throw new ComposeError(
-      "value",
-      undefined,
-      `${project.name} is a namespace of the cluster itself`,
-      "choose another project name",
-    );
-  }
+  const { project } = loadSent(sentOf(pasted), pasted.project, secrets);
   for (const service of project.services.values()) {
     service.get("build")?.fail("this page cannot build images", fix, "key");
     for (const path of localBindsOf({ project }, service)) {
@@ -112,10 +81,10 @@ export function convertPasted(project: Project, host: string, known: Omit<Conver
 
 /** Returns the place, the reason and the fix of an error, in the terms of the page. */
 export function describeComposeError({ kind, place, message, fix }: ComposeError): string {
-  const where = place && `${place.file === FILE ? "Line" : "Variables, line"} ${place.line}, column ${place.column}: `;
+  const where = place && `${place.isSecret ? "Variables, line" : "Line"} ${place.line}, column ${place.column}: `;
   const advice =
     kind === "file"
       ? "this page has only the compose file, and the variables as .env; run `tri apply` in the project's folder"
       : `${fix}${/\s`?--[a-z]/.test(fix) ? "\nOptions belong to `tri apply`; this page has none." : ""}`;
-  return `${where ?? ""}${message}\nFix: ${advice}`.replaceAll(`${FOLDER}/`, "./");
+  return `${where ?? ""}${message}\nFix: ${advice}`.replaceAll(`${SENT_FOLDER}/`, "./");
 }

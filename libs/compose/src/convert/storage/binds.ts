@@ -283,6 +283,13 @@ class BindMount {
   /** A claim that is filled once. A path inside another claimed folder is a part of that claim. */
   private claim(): Mounted | undefined {
     const { bind: own, context, mount } = this;
+    if (context.isSent) {
+      const reason = own.existing ? `is in the volume ${own.existing.name}` : "has more than 1 MiB or 500 files";
+      mount.fail(
+        `${own.label} ${reason}, and only \`tri up\` fills a volume`,
+        "put it into the image, or use `tri up`",
+      );
+    }
     if (own.granted) {
       const fix = `to mount it again, add \`--switch-volumes ${this.service.pod.name}\`; to keep the copy, delete the PersistentVolume ${own.granted.volumeName} and its claim`;
       mount.fail(`${own.label} was mounted from this machine, but the project now has a claim for a copy`, fix, "data");

@@ -25,6 +25,9 @@ interface Listed {
   readonly isImplicit?: boolean;
 }
 
+/** A release has no more objects than this. */
+const MAX_CLAIMED_REPLICAS = 1000;
+
 /** The VOLUMEs of common images, by the last component of the name. Used only if the image was not inspected. */
 const KNOWN_VOLUMES: Readonly<Record<string, readonly string[]>> = {
   mysql: ["/var/lib/mysql"],
@@ -198,6 +201,11 @@ function anonymousVolume(context: Context, service: Service, item: Listed): Clai
     );
     return undefined;
   }
+  if (replicasOf(source) > MAX_CLAIMED_REPLICAS)
+    source.fail(
+      `more than ${MAX_CLAIMED_REPLICAS} replicas would each get a volume for ${point.target}`,
+      "use fewer replicas",
+    );
   const template = templateName(context, point, identity);
   const claims = Array.from({ length: Math.max(1, replicasOf(source)) }, (_, ordinal) =>
     claimOf(ordinal, `${template}-${pod.name}-${ordinal}`, true),
