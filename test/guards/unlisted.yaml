@@ -28,6 +28,7 @@ Configuration, caches and credentials that are generated again:
 
 Logs, events and histories, which expire by design:
   - services/apiserver/src/{audit/log-files,history/archive,history/recorder,history/segments,relay/event-expiry}.ts
+  - libs/release/src/pins.ts
   - services/cli/src/project/pins.ts
   - services/node-agent/src/pods/records/{pod-archive,usage-recorder}.ts
   - services/node-agent/src/runtime/logs/{log-files,rotation}.ts
@@ -54,7 +55,7 @@ Carries out the decision of a listed file, or of a client:
   - libs/client/src/{client,pushed-images}.ts
   - libs/{pki,system}/src/files.ts
   - services/ui/src/api/edit.ts
-  - services/apiserver/src/{grpc/manifest-service,http/resource-handler,memory-api}.ts
+  - services/apiserver/src/{grpc/manifest-service,http/resource-handler,memory-api,pipeline/caller-api}.ts
   - services/cli/src/{clones/copies,docker/driver,volumes/docker}.ts
   - services/controllers/src/workloads/project/controller.ts
 

@@ -51,6 +51,11 @@ export async function readPulled(api: Api, project: string): Promise<Pin[]> {
   return pulledPins(await ignoring("NotFound", api.resource<ConfigMap>(CONFIGMAPS, project).get(PULLED)));
 }
 
+/** Discards the results of `tri pull`, once a version has them or its project is removed. */
+export async function deletePulled(api: Api, project: string): Promise<void> {
+  await ignoring("NotFound", api.resource<ConfigMap>(CONFIGMAPS, project).delete(PULLED));
+}
+
 /** Returns the versions that a project has used or pulled. Later ones take precedence. */
 export async function knownPins(api: Api, project: string, revisions: readonly { readonly version: ProjectVersion }[]) {
   return pinsByImage(

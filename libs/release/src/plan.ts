@@ -14,11 +14,13 @@ import {
   type Pin,
   type ProjectVersion,
   type ServiceImage,
+  addedFields,
   isAmong,
   isExternalVolume,
 } from "@trireme/compose";
 import { IMPORT_READ_ONLY, IMPORT_STATE, PORT_CONFLICT, ingressHostsOf } from "@trireme/extensions";
 import { asMember, isClaim, leavingMembers, writtenBy } from "./deletions.ts";
+import { watchManagersOf } from "./overrides.ts";
 import { commitOf, isSameVersion } from "./revisions.ts";
 import { rollbackProblems, withCurrentClasses } from "./rollback-data.ts";
 import { idOf, serviceNames, versionOf, withoutSkipped } from "./selection.ts";
@@ -158,6 +160,15 @@ export function planOf(request: ReleaseRequest, dryRuns: readonly Change[]): Pla
   return { ...request, changes, unusedVolumes, differences, obstacles, cautions: [...new Set(cautions)] };
 }
 
+/** Adds the fields that the objects have beyond the file. */
+export function differencesOf({ changes, differences }: Plan): Difference[] {
+  // Skip objects that `tri watch` has changed: the apply removes its fields, and reports that separately.
+  const additions = changes.flatMap(({ object, before, after }) =>
+    before && after && watchManagersOf(after).length === 0 ? addedFields(object, after) : [],
+  );
+  return [...differences, ...additions];
+}
+
 /** Returns the spec that requests the release of a plan. `id` must be random. */
 export function specOf({ changes, deployed, differences, spec }: Plan, id: string) {
   const claims = changes.filter(({ object, result }) => result === "deleted" && isClaim(object));
@@ -170,7 +181,8 @@ export function specOf({ changes, deployed, differences, spec }: Plan, id: strin
   };
 }
 
-function importObstacles({ claims }: Deployed, changes: readonly Change[]): string[] {
+/** Returns why the pods of `changes` must not mount a claim that an import has filled. */
+export function importObstacles({ claims }: Deployed, changes: readonly Change[]): string[] {
   const pods = changes.flatMap(({ object }) => podSpecOf(object) ?? []);
   return claims.flatMap(({ metadata: { name, annotations = {} } }) => {
     if (!pods.flatMap(claimsOf).includes(name)) return [];

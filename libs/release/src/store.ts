@@ -87,11 +87,16 @@ export async function encodeVersion(
 /** Stores a version. Idempotent. */
 export async function writeVersion(store: ProjectStore, version: ProjectVersion): Promise<VersionSource> {
   const { source, secrets } = await encodeVersion(store, version);
+  await writeParts(store, secrets);
+  return source;
+}
+
+/** Stores the Secrets of {@link encodeVersion}. Idempotent. */
+export async function writeParts(store: ProjectStore, secrets: readonly Secret[]): Promise<void> {
   for (const secret of secrets) {
     if ((await ignoring("AlreadyExists", store.secrets.create(secret))) === undefined)
       await store.secrets.update(secret);
   }
-  return source;
 }
 
 type Decoder = Pick<ProjectStore, "name" | "gunzip" | "sha256">;

@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { YAML_OPTIONS } from "@trireme/api";
 import { expect, it, onTestFinished, vi } from "vitest";
 import { parse } from "yaml";
+import { accessLines } from "./announce.ts";
 import { formatManifests } from "./manifests.ts";
 import { convertProject, currentProject, isCompose, readProject } from "./read.ts";
 import { remarkLines } from "./report.ts";
@@ -70,4 +71,8 @@ it("remarks only on what is particular to a file, and once", () => {
     expect.stringMatching(/^ignored: logging of web, db: the nodes store and rotate logs \(.*compose\.yaml:1:\d+\)$/),
     expect.stringMatching(/^note: command of web: truncated at "&"/),
   ]);
+});
+
+it("announces host access without control characters", () => {
+  expect(accessLines([{ subject: "web", action: "reads /a\n\u001B[2K" }])).toEqual(["  web reads /a \uFFFD[2K"]);
 });

@@ -1,38 +1,24 @@
-import { createHash } from "node:crypto";
-import { type Conversion, type ReportEntry, canonicalReport } from "@trireme/compose";
+import { type Conversion, type ReportEntry, remarksOf } from "@trireme/compose";
 import { type Paint, painter, plainLine, printable } from "../colour.ts";
 import { CliError, formatPlace } from "../errors/problem.ts";
 import { isVerbose, progressMode } from "../progress.ts";
 import { type ComposeOptions, shownPlace } from "./read.ts";
 
-/** Returns a digest of the keys that are adapted or ignored. Their places do not count. */
-export function reportDigest(conversion: Conversion): string {
-  return createHash("sha256").update(canonicalReport(conversion)).digest("hex").slice(0, 16);
-}
-
-/**
- * Prints the remarks on a file if its report differs from the one with the digest `previous`, and its warnings in any
- * case. Prints the whole report on request.
- */
-export function printReportIfNew(conversion: Conversion, previous: string | undefined, options: ComposeOptions): void {
+/** Prints the remarks on a file if its report is new, and its warnings in any case. Prints the whole report on request. */
+export function printReportIfNew(conversion: Conversion, isNew: boolean, options: ComposeOptions): void {
   const ignored = conversion.report.filter(({ outcome }) => outcome === "ignored").length;
   if (options.report || isVerbose() || (options.strict && ignored > 0) || progressMode() === "json")
     return printReport(conversion, options);
   const paint = painter(process.stderr);
   const reminder = `  ${ignored} ${ignored === 1 ? "key is" : "keys are"} still ignored; --verbose shows why`;
-  const remarks =
-    reportDigest(conversion) !== previous ? remarkLines(conversion, paint) : ignored > 0 ? [reminder] : [];
+  const remarks = isNew ? remarkLines(conversion, paint) : ignored > 0 ? [reminder] : [];
   for (const line of [...remarks, ...conversion.warnings.map((text) => warningLine(text, paint))])
     process.stderr.write(`${line}\n`);
 }
 
-/** Returns a line for each key that is ignored, or adapted in a way that is particular to the file. */
-export function remarkLines({ report }: Pick<Conversion, "report">, paint: Paint): string[] {
-  const remarks = report.filter(({ outcome, isRoutine }) => outcome !== "honoured" && !isRoutine);
-  return [...Map.groupBy(remarks, ({ key, outcome, reason }) => `${outcome} ${key} ${reason}`).values()].map((same) => {
-    const { key, outcome, place, reason } = same[0]!;
-    const owners = new Set(same.map(({ section }) => section.replace(/^(\w+)s\./, "$1 ").replace(/^service /, "")));
-    const text = plainLine(`${key}${owners.has("") ? "" : ` of ${[...owners].join(", ")}`}: ${reason}`);
+export function remarkLines(conversion: Pick<Conversion, "report">, paint: Paint): string[] {
+  return remarksOf(conversion).map(({ outcome, place, text: remark }) => {
+    const text = plainLine(remark);
     if (outcome === "adapted") return `${paint("cyan", "note")}: ${text}`;
     return `${paint("yellow", "ignored")}: ${text} (${printable(formatPlace(shownPlace(place)))})`;
   });

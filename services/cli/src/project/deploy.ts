@@ -9,7 +9,9 @@ import {
   type ReleaseRequest,
   asApplied,
   changesNothing,
+  createVolumes,
   createsNamespace,
+  deletePulled,
   encodeVersion,
   isRepeated,
   isRolledOut,
@@ -30,19 +32,16 @@ import { certificateNote } from "../manifests/certificates.ts";
 import type { ManifestObject } from "../manifests/parse.ts";
 import { type ResolvedManifest, resolveManifests } from "../manifests/resolve.ts";
 import { publishedUrls, withAddresses } from "../manifests/urls.ts";
-import { printLine } from "../objects/output.ts";
+import { printLine, printNote } from "../objects/output.ts";
 import { type Progress, progressMode } from "../progress.ts";
 import { backupWarnings } from "../volumes/backup-notice.ts";
 import { type Fill, type FillOptions, fillVolumes, planFills, withPendingMark } from "./fill.ts";
-import { markSavedFolders } from "./folder-backups.ts";
 import { checkSharedMounts } from "./mounts.ts";
-import { deletePulled } from "./pins.ts";
 import { type Planned, isProjectChange, printChanges, printUrls } from "./plan-output.ts";
 import { checkPorts } from "./ports.ts";
 import { waitForServices } from "./progress/wait.ts";
 import { followRelease, locatedProblem, submit } from "./release.ts";
 import { placeInFiles } from "./source.ts";
-import { createFolderVolumes, createNfsVolumes, setFolderModes } from "./storage.ts";
 import { outageWarnings, unchangedProject } from "./unchanged.ts";
 
 /** The desired state: manifests, a version of a compose project, or both. */
@@ -218,13 +217,10 @@ async function urlsByService(access: Access, objects: readonly ResolvedManifest[
     );
 }
 
-/**
- * Creates the namespace and the new volumes of a plan, and fills them before their pods start. Returns the
- * PersistentVolumes of the folders that become read-only once the release has replaced their writers.
- */
+/** Like {@link createVolumes}, and fills the volumes before their pods start. */
 export async function provideVolumes(
   client: ApiClient,
-  { version, conversion }: Pick<Plan, "version" | "conversion">,
+  plan: Pick<Plan, "version" | "conversion">,
   changes: readonly Change[],
   fills: readonly Fill[],
   progress: Progress,
@@ -237,13 +233,7 @@ export async function provideVolumes(
         .map((one) => withPendingMark(one, fills)),
       () => {},
     );
-  await create("Namespace");
-  if (conversion !== undefined) await createFolderVolumes(client, conversion);
-  const readOnly = conversion === undefined ? [] : await setFolderModes(client, conversion);
-  if (conversion !== undefined) await createNfsVolumes(client, conversion);
-  await create("PersistentVolumeClaim");
-  // A service that is not applied may be the one that writes a folder.
-  if (conversion !== undefined) await markSavedFolders(client, { ...conversion, objects: version.objects });
+  const readOnly = await createVolumes(client, plan, create, printNote);
   await fillVolumes(fills, changes, progress);
   return readOnly;
 }

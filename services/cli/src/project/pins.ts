@@ -12,7 +12,3 @@ export async function writePulled(client: ApiClient, project: string, pins: read
   await ignoreNotFound(maps.delete(PULLED));
   await ignoreNotFound(maps.create({ metadata: { name: PULLED }, data }));
 }
-
-export async function deletePulled(client: ApiClient, project: string): Promise<void> {
-  await ignoreNotFound(client.resource<ConfigMap>(CONFIGMAPS, project).delete(PULLED));
-}

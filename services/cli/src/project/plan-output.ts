@@ -1,8 +1,8 @@
 import type { KubeObject } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
-import { ACTIVE_KINDS, addedFields, addedObjects } from "@trireme/compose";
+import { ACTIVE_KINDS, addedObjects } from "@trireme/compose";
 import { COMPOSE_MANAGER } from "@trireme/extensions";
-import { type Difference, type Plan, watchManagersOf } from "@trireme/release";
+import { type Difference, type Plan, differencesOf } from "@trireme/release";
 import { structuredPatch } from "diff";
 import { type Paint, isTerminal, painter, plainLine } from "../colour.ts";
 import type { Change } from "../manifests/apply.ts";
@@ -54,15 +54,6 @@ export async function printPlan(client: ApiClient, { changes, plan }: Planned, a
 export function printChanges(plan: Plan): void {
   const lines = formatSummary(differencesOf(plan));
   for (const line of lines.length > 0 ? lines : [`project ${plan.version.name} unchanged`]) printLine(line);
-}
-
-/** Adds the fields that the objects have beyond the file. */
-export function differencesOf({ changes, differences }: Plan): Difference[] {
-  // Skip objects that `tri watch` has changed: the apply removes its fields, and reports that separately.
-  const additions = changes.flatMap(({ object, before, after }) =>
-    before && after && watchManagersOf(after).length === 0 ? addedFields(object, after) : [],
-  );
-  return [...differences, ...additions];
 }
 
 /** Describes the objects in the namespace of a project that its files do not account for. */

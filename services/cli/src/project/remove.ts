@@ -12,6 +12,7 @@ import { type ApiClient, discoverResources } from "@trireme/client";
 import { type Conversion, isAmong, isConverted, isExternalVolume, isVolume } from "@trireme/compose";
 import {
   asApplied,
+  deletePulled,
   listMembers,
   serviceNames,
   storeOf,
@@ -29,7 +30,6 @@ import { type Target, nameOf } from "../objects/resolve.ts";
 import { ignoreForbidden } from "../objects/scope.ts";
 import { createProgress } from "../progress.ts";
 import { claimOrigin } from "./origin.ts";
-import { deletePulled } from "./pins.ts";
 import { follow, locatedProblem, reportingInterrupt, submit } from "./release.ts";
 import { deleteFolderVolumes, describeKept } from "./storage.ts";
 

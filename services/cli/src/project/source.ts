@@ -1,6 +1,5 @@
 import type { KubeObject } from "@trireme/api";
-import type { Conversion, ConvertOptions, ConvertedService, Place, StoredSecret } from "@trireme/compose";
-import { NAME_LABEL } from "@trireme/extensions";
+import { type Conversion, type ConvertOptions, type StoredSecret, locatorOf } from "@trireme/compose";
 import type { ReleaseRequest } from "@trireme/release";
 import {
   type ComposeOptions,
@@ -94,17 +93,9 @@ export function readSource(paths: readonly string[], options: SourceOptions): So
 
 /** Returns the place of a project's object. With a conversion, errors point into the compose file. */
 export function placeInFiles(
-  { metadata }: KubeObject,
+  object: KubeObject,
   { version, conversion }: ReleaseRequest,
 ): Pick<ManifestObject, "place" | "locate"> {
-  const service = conversion?.services.find(({ name }) => name === metadata.labels?.[NAME_LABEL]);
-  return {
-    place: version.name,
-    ...(service && { locate: (field) => shownPlace(placeOf(field, service, conversion!)) }),
-  };
-}
-
-function placeOf(field: string, service: ConvertedService, { report }: Conversion): Place {
-  const key = /\b(?:image|ports)\b/.exec(field)?.[0];
-  return report.find((one) => one.section === `services.${service.key}` && one.key === key)?.place ?? service.place;
+  const locate = conversion && locatorOf(conversion, object);
+  return { place: version.name, ...(locate && { locate: (field) => shownPlace(locate(field)) }) };
 }

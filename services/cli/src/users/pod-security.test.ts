@@ -1,6 +1,7 @@
 import type { RoleBinding } from "@trireme/api";
+import { nestedFolders } from "@trireme/release";
 import { expect, test } from "vitest";
-import { nestedFolders, outsideGrants } from "./pod-security.ts";
+import { outsideGrants } from "./pod-security.ts";
 
 test.each([
   [undefined, { kind: "ServiceAccount", namespace: "shop", name: "operator" }, 1],

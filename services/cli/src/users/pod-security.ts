@@ -5,29 +5,19 @@ import {
   type ConfigMap,
   type KubeObject,
   NAMESPACES,
-  PERSISTENTVOLUMES,
   PODS,
-  type PersistentVolume,
   type Pod,
   type PodLike,
-  type ProjectFolder,
   type RoleBinding,
   podSecurityPolicy,
   podSecurityViolations,
 } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
-import {
-  ENFORCE_LABEL,
-  PART_OF_LABEL,
-  SETTINGS_CONFIGMAP,
-  clusterSettings,
-  defaultPodSecurity,
-  projectFolders,
-} from "@trireme/extensions";
+import { ENFORCE_LABEL, SETTINGS_CONFIGMAP, clusterSettings, defaultPodSecurity } from "@trireme/extensions";
+import { nestedFolders, readFolders } from "@trireme/release";
 import { ignoreNotFound } from "../access/access.ts";
 import { cliError } from "../errors/problem.ts";
 import { printNote } from "../objects/output.ts";
-import { ignoreForbidden } from "../objects/scope.ts";
 import { listBindings } from "./accounts.ts";
 
 /** Returns the ways in which a pod reaches into its node, such as "privileged" or "hostPath volumes". */
@@ -89,28 +79,4 @@ export function outsideGrants(project: string, bindings: readonly RoleBinding[])
     const binding = namespace === undefined ? `ClusterRoleBinding ${name}` : `RoleBinding ${namespace}/${name}`;
     return `the user can act as ${subject.name}, which has access outside of ${project} (${binding})`;
   });
-}
-
-/** Returns the folders of machines that a project has been given. Empty without the permission. */
-export async function readFolders(client: ApiClient, project: string): Promise<ProjectFolder[]> {
-  const labelSelector = `${PART_OF_LABEL}=${project}`;
-  const list = await ignoreForbidden(client.resource<PersistentVolume>(PERSISTENTVOLUMES).list({ labelSelector }));
-  return projectFolders(project, list?.items ?? []);
-}
-
-/** Describes the mounted paths within another one. A user may write to any claim, and so leave a link there. Pure. */
-export function nestedFolders(paths: readonly string[]): string[] {
-  return paths.flatMap((inner) => {
-    const outer = paths.find((one) => inner.startsWith(`${one}/`));
-    if (outer === undefined) return [];
-    return `the project mounts ${outer} and ${inner}: a user can replace the latter by a link to any path of the node, which nodes follow once the former is no longer a volume`;
-  });
-}
-
-/** Warns if a namespace that enforces Pod Security has folders that give its users the node. */
-export async function warnOfNestedFolders(client: ApiClient, project: string): Promise<void> {
-  const namespace = await ignoreNotFound(client.resource<KubeObject>(NAMESPACES).get(project));
-  if ((namespace?.metadata.labels?.[ENFORCE_LABEL] ?? "privileged") === "privileged") return;
-  const paths = (await readFolders(client, project)).map(({ path }) => path);
-  for (const risk of nestedFolders(paths)) printNote(`warning: ${risk}`);
 }

@@ -1,7 +1,7 @@
 import { type KubeObject, PERSISTENTVOLUMECLAIMS, podSpecOf } from "@trireme/api";
 import { isConverted, serviceName } from "@trireme/compose";
 import { IMPORT_READ_ONLY } from "@trireme/extensions";
-import { DEFAULT_TIMEOUT_MS } from "@trireme/release";
+import { DEFAULT_TIMEOUT_MS, differencesOf } from "@trireme/release";
 import type { Access } from "../../access/access.ts";
 import { currentProject, readProject, requireProjectFiles } from "../../compose/read.ts";
 import { cliError } from "../../errors/problem.ts";
@@ -9,7 +9,6 @@ import type { Target } from "../../objects/resolve.ts";
 import { createProgress } from "../../progress.ts";
 import { planDeploy } from "../../project/deploy.ts";
 import { planFills } from "../../project/fill.ts";
-import { differencesOf } from "../../project/plan-output.ts";
 import { prepareDeploy } from "../../project/prepare.ts";
 import { readSource } from "../../project/source.ts";
 import { deployFiles } from "../options/deploy-options.ts";

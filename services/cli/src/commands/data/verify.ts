@@ -2,6 +2,7 @@ import { randomUUID } from "node:crypto";
 import { PROJECTCLONES, PROJECTS, type Project, type ProjectClone, isConditionTrue } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
 import { verificationOf, verificationText } from "@trireme/extensions";
+import { readCopyMark } from "@trireme/release";
 import { Command } from "commander";
 import { printable } from "../../colour.ts";
 import { CliError, type Problem, cliError } from "../../errors/problem.ts";
@@ -11,7 +12,6 @@ import { createProgress } from "../../progress.ts";
 import { reportingInterrupt } from "../../project/release.ts";
 import { withClient } from "../options/access-options.ts";
 import { type ScopeOptions, withScope } from "../options/scope-options.ts";
-import { readCopyMark } from "../../clones/copies.ts";
 import { awaitClone, cloneError, timeoutOption } from "../../clones/follow.ts";
 
 export function verifyCommand(): Command {

@@ -9,9 +9,8 @@ import { printReport } from "../../compose/report.ts";
 import { printLine } from "../../objects/output.ts";
 import type { Progress } from "../../progress.ts";
 import { deploy } from "../../project/deploy.ts";
-import { prepareDeploy } from "../../project/prepare.ts";
+import { type StorageOptions, prepareDeploy } from "../../project/prepare.ts";
 import type { Source, SourceOptions } from "../../project/source.ts";
-import type { StorageOptions } from "../../project/storage.ts";
 import { collect } from "./cluster-option.ts";
 import { withVerbose } from "./verbose.ts";
 

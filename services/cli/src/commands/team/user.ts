@@ -1,10 +1,10 @@
 import { dnsLabel, isReservedName } from "@trireme/compose";
 import { PART_OF_LABEL } from "@trireme/extensions";
+import { readCopyMark } from "@trireme/release";
 import { Command, InvalidArgumentError, Option } from "commander";
 import type { Access } from "../../access/access.ts";
 import { parseDuration } from "../../access/duration.ts";
 import { parseServer } from "../../access/export-kubeconfig.ts";
-import { readCopyMark } from "../../clones/copies.ts";
 import { cliError } from "../../errors/problem.ts";
 import { localClusterOf } from "../../local/api.ts";
 import { formatRows, formatYaml, printLine, printNote } from "../../objects/output.ts";

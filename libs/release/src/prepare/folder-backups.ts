@@ -1,4 +1,5 @@
 import {
+  type Api,
   HOSTNAME_LABEL,
   NODES,
   type Node,
@@ -7,19 +8,21 @@ import {
   isNodeReady,
   podTemplateOf,
 } from "@trireme/api";
-import type { ApiClient } from "@trireme/client";
+import { ignoring } from "@trireme/base";
 import type { Conversion } from "@trireme/compose";
 import { BACKUP_FOLDER, PART_OF_LABEL } from "@trireme/extensions";
-import { writtenBy } from "@trireme/release";
-import { ignoreForbidden } from "../objects/scope.ts";
+import { writtenBy } from "../deletions.ts";
 
 /** Includes the folders that a service can write, and shared volumes, in the backups. Needs an administrator's rights. */
-export async function markSavedFolders(client: ApiClient, { name, objects, volumes }: Conversion): Promise<void> {
+export async function markSavedFolders(
+  api: Api,
+  { name, objects, volumes }: Pick<Conversion, "name" | "objects" | "volumes">,
+): Promise<void> {
   const folders = volumes.flatMap(({ claim, folder }) => (folder ? claim : []));
   if (folders.length === 0) return;
-  const api = client.resource<PersistentVolume>(PERSISTENTVOLUMES);
-  const own = await ignoreForbidden(api.list({ labelSelector: `${PART_OF_LABEL}=${name}` }));
-  const nodes = (await ignoreForbidden(client.resource<Node>(NODES).list()))?.items ?? [];
+  const persistentVolumes = api.resource<PersistentVolume>(PERSISTENTVOLUMES);
+  const own = await ignoring("Forbidden", persistentVolumes.list({ labelSelector: `${PART_OF_LABEL}=${name}` }));
+  const nodes = (await ignoring("Forbidden", api.resource<Node>(NODES).list()))?.items ?? [];
   const ready = nodes.filter(isNodeReady).map(({ metadata }) => metadata.name);
   const written = objects.flatMap((one) => podTemplateOf(one)?.spec ?? []).flatMap(writtenBy);
   for (const { metadata, spec } of own?.items ?? []) {
@@ -34,6 +37,6 @@ export async function markSavedFolders(client: ApiClient, { name, objects, volum
     const saver = !wanted || spec.nodeAffinity || ready.includes(node ?? "") ? node : (ready[0] ?? node);
     if (wanted === mark && saver === node) continue;
     const changes = { annotations: { [BACKUP_FOLDER]: wanted ?? null }, labels: { [HOSTNAME_LABEL]: saver } };
-    await ignoreForbidden(api.patch(metadata.name, { type: "merge", body: { metadata: changes } }));
+    await ignoring("Forbidden", persistentVolumes.patch(metadata.name, { type: "merge", body: { metadata: changes } }));
   }
 }

@@ -1,7 +1,6 @@
 import type { Ingress, KubeObject } from "@trireme/api";
 import { HOST_IP, type Listener, boundPortsOf } from "@trireme/extensions";
 import { expect, it } from "vitest";
-import { accessLines } from "../compose/announce.ts";
 import { type PortState, portConflicts, routeConflicts } from "./port-conflicts.ts";
 
 const service = (port: number, address = "0.0.0.0", namespace = "shop") => ({
@@ -48,10 +47,6 @@ it.each<[KubeObject, Partial<PortState>, string | undefined]>([
 ])("checks ports, case %#", (object, state, message) => {
   const found = portConflicts({ wanted: [object], others: [], current: [], machines: [node], ...state });
   expect(found.map((one) => one.message)).toEqual(message === undefined ? [] : [expect.stringContaining(message)]);
-});
-
-it("announces host access without control characters", () => {
-  expect(accessLines([{ subject: "web", action: "reads /a\n\u001B[2K" }])).toEqual(["  web reads /a \uFFFD[2K"]);
 });
 
 it("refuses a new route that another project serves", () => {
