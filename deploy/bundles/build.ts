@@ -10,8 +10,9 @@ const outdir = process.argv[2]!;
 const SERVICES = ["state-store", "control", "scheduler", "controllers", "node-agent", "dns", "balancer"];
 const PROGRAMS = {
   ...Object.fromEntries(SERVICES.map((name) => [name, `services/${name}/src/main.ts`])),
-  // The apiserver's worker thread for YAML.
+  // The apiserver's worker threads.
   yaml: "services/apiserver/src/yaml/main.ts",
+  compose: "services/apiserver/src/compose/main.ts",
   "backup-job": "services/control/src/backup-job/main.ts",
   // The worker thread of `tri node simulate`.
   simulate: "services/simulator/src/main.ts",

@@ -9,6 +9,7 @@ import {
   type Deployment,
   type KubeObject,
   NAMESPACES,
+  NODES,
   PERSISTENTVOLUMECLAIMS,
   PODS,
   PROJECTS,
@@ -18,26 +19,30 @@ import {
   type Secret,
   podSpecOf,
 } from "@trireme/api";
+import { pollUntil } from "@trireme/base";
 import { projectStore } from "@trireme/client";
 import type { ProjectVersion } from "@trireme/compose";
-import { STOPPED, WARM_UP_SECONDS } from "@trireme/extensions";
+import { type InspectRequest, LOCAL_PATH_ROOT, STOPPED, WARM_UP_SECONDS } from "@trireme/extensions";
 import {
   WATCH_MANAGER,
   encodeVersion,
   listMembers,
   listVersionSecrets,
+  readFolders,
   readRecord,
   releaseProgress,
+  secretWith,
   submitRelease,
   writeSpec,
   writeVersion,
 } from "@trireme/release";
 import { afterAll, beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
-import { readFolders } from "../../services/cli/src/users/pod-security.ts";
+import { planCompose } from "../../services/apiserver/src/compose/plan.ts";
+import { ADMIN } from "../../services/apiserver/testing/fixture.ts";
 import { Members } from "../../services/controllers/src/workloads/project/members.ts";
 import { run, startCluster } from "./cluster.ts";
 
-const { client, enter, stop } = await startCluster();
+const { client, enter, pipeline, stop } = await startCluster();
 afterAll(stop);
 
 let count = 0;
@@ -331,3 +336,49 @@ it("status names a release that has failed and is still in place", async () => {
   const status = () => run("tri status");
   await expect.poll(status, { timeout: 10_000 }).toContain(`the last release of ${name} failed at`);
 });
+
+it("gives a sent compose file the release that it has from another machine, in turns", async () => {
+  const nodes = client.resource<KubeObject>(NODES);
+  const setRoot = (root: unknown) =>
+    nodes.patch("node1", { type: "merge", body: { metadata: { annotations: { [LOCAL_PATH_ROOT]: root } } } });
+  const root = (await nodes.get("node1")).metadata.annotations![LOCAL_PATH_ROOT];
+  await setRoot(null);
+  onTestFinished(async () => void (await setRoot(root)));
+  const file = `services:
+  web:
+    image: web
+    env_file: web.env
+    environment: { TOKEN: $TOKEN, COLOUR: $COLOUR }
+    secrets: [key]
+    volumes: [data:/data, ./conf:/etc/web:ro]
+secrets: { key: { file: key } }
+volumes: { data: {} }`;
+  const texts = { "compose.yaml": file, ".env": "COLOUR=a", "web.env": "A=1", key: "1", "conf/a.pem": "2" };
+  mkdirSync("conf");
+  for (const [path, text] of Object.entries(texts)) writeFileSync(path, text, { mode: 0o644 });
+  const files = Object.fromEntries(Object.entries(texts).map(([path, text]) => [path, Buffer.from(text)]));
+  const images = {
+    list: async () => ({ images: [], architectures: [] }),
+    inspect: async (_: unknown, { image }: InspectRequest) =>
+      ({ status: "found", image: { reference: image, architectures: [], config: {} } }) as const,
+  };
+  const deploy = async (): Promise<string[]> => {
+    const call = { caller: ADMIN, signal: new AbortController().signal, turn: () => undefined };
+    const compose = { file, files, variables: {}, profiles: [] };
+    const plan = await planCompose({ pipeline, images }, call, { namespace: name, compose, dryRun: false });
+    const submitted = await plan.submit({});
+    const isOver = async () => releaseProgress(submitted, await projects().get(name)) === "finished";
+    expect(await pollUntil(isOver, { intervalMs: 20, timeoutMs: 30_000 })).toBe(true);
+    return plan.changes;
+  };
+  await createNamespace();
+  await secrets().create(secretWith("TOKEN", btoa("stored")));
+  await deploy();
+  const first = await projects().get(name);
+  expect(await run("tri apply")).toContain(`project ${name} unchanged`);
+  const { origins } = (await projects().get(name)).spec;
+  expect(await deploy()).toEqual([]);
+  const { spec, status } = await projects().get(name);
+  expect(spec).toMatchObject({ source: first.spec.source, origins });
+  expect([status?.phase, status?.revisions?.length]).toEqual(["Succeeded", 1]);
+}, 60_000);

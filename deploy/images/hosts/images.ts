@@ -137,7 +137,7 @@ const serverFiles: FilesLayer = {
   from: "files",
   copy: {
     ...hostFiles,
-    ...bundlesOf(["state-store", "control", "backup-job", "yaml", "scheduler", "controllers", "simulate"]),
+    ...bundlesOf(["state-store", "control", "backup-job", "yaml", "compose", "scheduler", "controllers", "simulate"]),
     "opt/trireme/.build/ui": "../../../.build/ui",
   },
   executable: EXECUTABLE,

@@ -18,7 +18,7 @@ import {
 } from "@trireme/pki";
 import { createMemoryStore } from "@trireme/store-client";
 import { silentLogger } from "@trireme/telemetry";
-import { type ListeningPorts, createApiserver } from "../src/app.ts";
+import { type Apiserver, type ListeningPorts, createApiserver } from "../src/app.ts";
 
 /**
  * Returns a per-process loopback address for a fake agent. Agents use a fixed port, so test files that run in parallel
@@ -34,6 +34,7 @@ export interface ServerFixture {
   /** Directory with `ca.crt` and the admin, node, component and `foreign` (untrusted CA) certificates. */
   readonly dir: string;
   readonly ports: ListeningPorts;
+  readonly pipeline: Apiserver["pipeline"];
   /** Issues an additional certificate. With `foreign`, it is signed by an untrusted CA. */
   identity(file: string, name: { cn: string; san: string; foreign?: boolean }): Promise<void>;
   /** Returns the content of all files of the audit log. */
@@ -82,6 +83,7 @@ export async function startServer(bus?: Bus, store = createMemoryStore()): Promi
   return {
     dir,
     ports,
+    pipeline: server.pipeline,
     identity: (file, { cn, san, foreign }) =>
       identity(dir, foreign === true ? foreignCa : ca, file, cn, "system:nodes", san),
     auditFiles: () =>

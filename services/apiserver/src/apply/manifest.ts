@@ -33,6 +33,10 @@ function tooLarge(size: string, limit: number): TriremeError {
 function identified(value: unknown, where: string): KubeObject {
   if (!isRecord(value)) throw new TriremeError("BadRequest", `${where} is not an object`);
   const { apiVersion, kind, metadata } = value;
+  if (kind === undefined && ("services" in value || "include" in value)) {
+    const fix = "send it as `compose` to DeployService.Deploy, or use `tri up`";
+    throw new TriremeError("BadRequest", `${where} is a compose file, not a manifest`, { fix });
+  }
   if (typeof apiVersion !== "string" || typeof kind !== "string") {
     throw new TriremeError("BadRequest", `${where} has no apiVersion and kind`);
   }

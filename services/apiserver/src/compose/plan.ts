@@ -1,19 +1,44 @@
-import type { Project, ProjectSpec } from "@trireme/api";
-import { TriremeError } from "@trireme/base";
+/**
+ * The release of a compose file that a client has sent. The plan is made on a worker thread, which also decodes the
+ * project's history: both are a tenant's input. This thread only serves its reads, and writes the result.
+ */
+import { MessageChannel, type MessagePort } from "node:worker_threads";
+import { type Api, type KubeObject, type Project, type ProjectSpec, SELFSUBJECTACCESSREVIEWS } from "@trireme/api";
+import { TriremeError, assert } from "@trireme/base";
+import { dnsLabel } from "@trireme/compose";
 import type { Compose } from "@trireme/proto/trireme/api/v1/deploy";
-import type { ProjectImages } from "../http/images/project-images.ts";
-import type { RequestPipeline } from "../pipeline/pipeline.ts";
+import {
+  DEFAULT_TIMEOUT_MS,
+  applyObject,
+  asApplied,
+  createVolumes,
+  deletePulled,
+  storeOf,
+  writeParts,
+  writeSpec,
+} from "@trireme/release";
+import { apiAs } from "../pipeline/caller-api.ts";
 import type { Caller } from "../request/request.ts";
+import { JobThread, programBeside } from "../yaml/job-thread.ts";
+import { type ImageParts, PlanImages } from "./images.ts";
+import type { PlanJob, Planned } from "./planner.ts";
+import { type Reads, type Settled, serveReads, unwrap } from "./reads.ts";
 
-export interface ComposeParts {
-  readonly pipeline: RequestPipeline;
-  readonly images: Pick<ProjectImages, "inspect" | "list">;
-}
+/** The first round lists the images. Only a concurrent release or pull changes the list, and causes a third. */
+const MAX_ROUNDS = 4;
+
+const thread = new JobThread<PlanJob & { readonly port: MessagePort }, Settled<Planned>>({
+  program: programBeside(import.meta.url, "compose"),
+  maxWaitingPerUser: 16,
+  exceeded: (limit) => `the compose project takes too much ${limit} to plan; split it, or use \`tri up\``,
+});
+
+export type ComposeParts = ImageParts;
 
 /** The call for which a compose file is planned. */
 export interface ComposeCall {
   readonly caller: Caller;
-  /** Ends the plan, or a submission that has not written its Project yet. */
+  /** Ends the plan. A submission that has begun completes. */
   readonly signal: AbortSignal;
   /** Yields to other callers. */
   turn(): Promise<void> | undefined;
@@ -31,6 +56,7 @@ export interface ComposeRequest {
 export interface ComposePlan {
   /** One line for each change, as `tri plan` prints it. */
   readonly changes: string[];
+  /** `submit` may add to them. */
   readonly warnings: string[];
   /**
    * Creates the namespace and the new volumes, stores the version, and replaces the spec of the Project. `spec`
@@ -39,11 +65,95 @@ export interface ComposePlan {
   submit(spec: Partial<ProjectSpec>): Promise<Project>;
 }
 
-/** Plans the release of a compose project as `tri up` does, with the caller's rights. Changes no object. */
+/**
+ * Plans the release of a compose project as `tri up` does, with the caller's rights. Changes no object of the project.
+ * Throws BadRequest or Forbidden with a cause for each problem, RequestEntityTooLarge and TooManyRequests at a limit,
+ * and ServiceUnavailable if no node can inspect an image.
+ */
 export async function planCompose(
-  _parts: ComposeParts,
-  _call: ComposeCall,
-  _request: ComposeRequest,
+  parts: ComposeParts,
+  call: ComposeCall,
+  request: ComposeRequest,
 ): Promise<ComposePlan> {
-  throw new TriremeError("MethodNotAllowed", "this server cannot deploy a compose file");
+  const { namespace } = request;
+  if (dnsLabel(namespace) !== namespace) {
+    const fix = "use at most 52 lower case letters, digits and hyphens";
+    throw new TriremeError("BadRequest", `namespace: "${namespace}" is not the name of a project`, { fix });
+  }
+  const { changes, created, secrets, spec: planned, warnings, ...volumes } = await plan(parts, call, request);
+  return {
+    changes,
+    warnings,
+    async submit(spec) {
+      assert(!request.dryRun, "a dry run must not be submitted");
+      call.signal.throwIfAborted();
+      const api = apiAs(parts.pipeline, call.caller, () => call.turn());
+      const create = async (kind: string): Promise<void> => {
+        for (const object of created) if (object.kind === kind) await applyObject(api, asApplied(object));
+      };
+      const readOnlyFolders = await createVolumes(api, volumes, create, (text) => warnings.push(text));
+      const store = storeOf(api, namespace);
+      await writeParts(store, secrets);
+      const defaults = { timeoutSeconds: DEFAULT_TIMEOUT_MS / 1000, onFailure: "RollBack", readOnlyFolders };
+      const submitted = await writeSpec(store, { ...planned, ...defaults, ...spec });
+      await deletePulled(api, namespace);
+      return submitted;
+    },
+  };
+}
+
+async function plan(
+  parts: ComposeParts,
+  call: ComposeCall,
+  { report = () => {}, ...job }: ComposeRequest,
+): Promise<Planned> {
+  const { caller, signal } = call;
+  const images = new PlanImages(parts, caller, { namespace: job.namespace, signal });
+  // Once the call is cancelled, the next read fails and so frees the thread.
+  const api = apiAs(parts.pipeline, withoutAuditedBodies(caller), () => (signal.throwIfAborted(), call.turn()));
+  for (let round = 1; ; round++) {
+    const { port1, port2: port } = new MessageChannel();
+    serveReads(port1, readsOf(api, images));
+    const settled = await thread
+      .run({ ...job, port }, caller.actor ?? caller.user, [port], signal)
+      .finally(() => port1.close());
+    signal.throwIfAborted();
+    if (images.isComplete) return unwrap(settled);
+    if (round === MAX_ROUNDS)
+      throw new TriremeError("ServiceUnavailable", `other releases keep changing the images of ${job.namespace}`);
+    await images.inspectWanted(report);
+  }
+}
+
+function readsOf(api: Api, images: PlanImages): Reads {
+  return {
+    get: (of, name) => api.resource<KubeObject>(...of).get(name),
+    list: (of, options) => api.resource<KubeObject>(...of).list(options),
+    async dryRun(of, name, patch) {
+      let warnings = "";
+      const onWarnings = (text: string): void => void (warnings = text);
+      const object = await api.resource<KubeObject>(...of).patch(name, { ...patch, dryRun: true, onWarnings });
+      return { object, warnings };
+    },
+    review: (object) => api.resource<KubeObject>(SELFSUBJECTACCESSREVIEWS).create(object),
+    listImages: () => images.list(),
+    inspect: (request) => images.inspect(request),
+  };
+}
+
+/** The objects of a dry run contain the caller's variables and files, which no audit policy may record. */
+function withoutAuditedBodies({ audit, ...caller }: Caller): Caller {
+  if (audit === undefined) return caller;
+  return {
+    ...caller,
+    audit(...request) {
+      const operation = audit(...request);
+      return {
+        requestBody() {},
+        responseBody() {},
+        completed: (code) => operation.completed(code),
+        failed: (thrown) => operation.failed(thrown),
+      };
+    },
+  };
 }

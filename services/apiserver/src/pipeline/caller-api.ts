@@ -6,10 +6,15 @@ import {
   formatWarning,
   servedForm,
 } from "@trireme/api";
-import { TriremeError, parseJson } from "@trireme/base";
+import { TriremeError, parseJson, systemClock } from "@trireme/base";
+import { TimeSlice } from "@trireme/overload";
 import { type Caller, type Target, versionsOf } from "../request/request.ts";
+import { flowOf } from "../request/user.ts";
 import { toDeletionOptions } from "./deletion-options.ts";
 import type { RequestPipeline } from "./pipeline.ts";
+
+/** A list is decoded as a whole, unlike one that is sent to a client. */
+const MAX_LIST_BYTES = 128 * 1024 * 1024;
 
 /**
  * Returns the port of shared code within this process. Each request is authorized, admitted and audited as one of the
@@ -39,7 +44,16 @@ export function apiAs(
         },
         async list(options = {}) {
           const of = await target();
-          return { items: (await pipeline.list(caller, of, options)).items.map((item) => served(of, item)) };
+          const stored = (await pipeline.list(caller, of, options)).items;
+          if (stored.reduce((bytes, { size }) => bytes + size, 0) > MAX_LIST_BYTES)
+            throw new TriremeError("RequestEntityTooLarge", `the ${resource} that this call reads exceed 128 MiB`);
+          const slice = new TimeSlice(systemClock, flowOf(caller.actor ?? caller.user));
+          const items: T[] = [];
+          for (const item of stored) {
+            await slice.pause();
+            items.push(served(of, item));
+          }
+          return { items };
         },
         async create(object) {
           const of = await target();

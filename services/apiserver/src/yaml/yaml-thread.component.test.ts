@@ -1,13 +1,12 @@
 import { expect, it } from "vitest";
-import { YamlThread } from "./yaml-thread.ts";
+import { parseYaml } from "./yaml-thread.ts";
 
 const userOf = (name: string) => ({ name, groups: [] });
 
 it("serves users in turns, and limits the waiting texts of each", async () => {
-  const thread = new YamlThread();
   const order: string[] = [];
   const parse = (user: string): Promise<unknown> =>
-    thread.parse("a: 1", userOf(user)).then(
+    parseYaml("a: 1", userOf(user)).then(
       () => order.push(user),
       (thrown: { code: string }) => thrown.code,
     );
@@ -17,15 +16,12 @@ it("serves users in turns, and limits the waiting texts of each", async () => {
   const outcomes = await Promise.all([...crowd, admin]);
   expect(outcomes.filter((one) => one === "TooManyRequests")).toHaveLength(3);
   expect(order.map((user) => user.replace(namespace, ""))).toEqual(["0", "1", "admin", "2", "3", "4"]);
-  expect(await thread.parse("a: 1\n---\nb: 2", userOf("admin"))).toMatchObject([
-    { value: { a: 1 } },
-    { value: { b: 2 } },
-  ]);
+  expect(await parseYaml("a: 1\n---\nb: 2", userOf("admin"))).toMatchObject([{ value: { a: 1 } }, { value: { b: 2 } }]);
 });
 
 it("refuses a text whose aliases multiply it", async () => {
   const list = `x: &a [${"{},".repeat(50_000)}]`;
   const aliases = Array.from({ length: 99 }, (_, i) => `b${i}: *a`);
-  const parsed = new YamlThread().parse([list, ...aliases].join("\n"), userOf("a"));
+  const parsed = parseYaml([list, ...aliases].join("\n"), userOf("a"));
   await expect(parsed).rejects.toThrow("aliases make it too large");
 });

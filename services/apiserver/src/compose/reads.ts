@@ -1,0 +1,84 @@
+/** The requests of the planner's thread to the main thread. They are all that a plan can reach, and none writes. */
+import type { MessagePort } from "node:worker_threads";
+import type { Api, KubeObject, ResourceApi, ResourceName } from "@trireme/api";
+import { TriremeError, errorFrom } from "@trireme/base";
+import type { InspectRequest, Inspection, ProjectImageList } from "@trireme/extensions";
+
+type Objects = ResourceApi<KubeObject>;
+type Patch = Parameters<Objects["patch"]>[1];
+type Collection = readonly [resource: ResourceName, namespace: string | undefined];
+
+export interface Reads {
+  get(of: Collection, name: string): Promise<KubeObject>;
+  list(of: Collection, options: Parameters<Objects["list"]>[0]): ReturnType<Objects["list"]>;
+  dryRun(of: Collection, name: string, patch: Patch): Promise<{ object: KubeObject; warnings: string }>;
+  /** Sends a SelfSubjectAccessReview. */
+  review(object: KubeObject): Promise<KubeObject>;
+  listImages(): Promise<ProjectImageList>;
+  inspect(request: InspectRequest): Promise<Inspection>;
+}
+
+/** The outcome of a promise, in a form that can be sent to another thread. */
+export type Settled<T> = { readonly value: T } | { readonly error: Pick<TriremeError, "code" | "message" | "details"> };
+
+export async function settle<T>(work: Promise<T>): Promise<Settled<T>> {
+  try {
+    return { value: await work };
+  } catch (thrown) {
+    const { code, message, details } = errorFrom(thrown);
+    return { error: { code, message, details } };
+  }
+}
+
+export function unwrap<T>(settled: Settled<T>): T {
+  if ("value" in settled) return settled.value;
+  const { code, message, details } = settled.error;
+  throw new TriremeError(code, message, { details });
+}
+
+export function serveReads(port: MessagePort, reads: Reads): void {
+  port.on("message", ([id, method, parameters]: [number, keyof Reads, unknown[]]) => {
+    const response = Reflect.apply(reads[method], reads, parameters) as Promise<unknown>;
+    void settle(response).then((settled) => port.postMessage([id, settled]));
+  });
+}
+
+/** Returns the client of {@link serveReads}. */
+export function connectReads(port: MessagePort): Reads {
+  const waiting: ((settled: Settled<unknown>) => void)[] = [];
+  port.on("message", ([id, settled]: [number, Settled<unknown>]) => waiting[id]!(settled));
+  const send = (method: string | symbol, parameters: unknown[]): Promise<unknown> =>
+    new Promise<Settled<unknown>>((resolve) => port.postMessage([waiting.push(resolve) - 1, method, parameters])).then(
+      unwrap,
+    );
+  return new Proxy({} as Reads, {
+    get:
+      (_, method) =>
+      (...parameters: unknown[]) =>
+        send(method, parameters),
+  });
+}
+
+/** Returns the port of shared code. Each patch is a dry run, and only reviews can be created. */
+export function apiOver(reads: Reads): Api {
+  return {
+    resource<T extends KubeObject>({ group, version, resource, namespaced }: ResourceName, namespace?: string) {
+      const of = [{ group, version, resource, namespaced }, namespace] as const;
+      const objects: Objects = {
+        get: (name) => reads.get(of, name),
+        list: (options) => reads.list(of, options),
+        create: (review) => reads.review(review),
+        async patch(name, { onWarnings, ...patch }) {
+          const { object, warnings } = await reads.dryRun(of, name, patch);
+          onWarnings?.(warnings);
+          return object;
+        },
+        update: refuse,
+        delete: refuse,
+      };
+      return objects as ResourceApi<T>;
+    },
+  };
+}
+
+const refuse = (): Promise<never> => Promise.reject(new TriremeError("InternalError", "a plan must not write"));
