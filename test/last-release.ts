@@ -11,22 +11,23 @@ export interface Release {
 
 /**
  * Returns the release that upgrade tests start from: the newest one in CHANGELOG.md that names its commit. A release
- * does so only after its own tests. Throws if there is none, or if the repository lacks that commit.
+ * does so only after its own tests. Throws if there is none.
  */
 export function lastRelease(): Release {
   const sections = readFileSync(join(ROOT, "CHANGELOG.md"), "utf8").split(/^## (?=\d)/m);
   for (const section of sections.slice(1)) {
     const version = /^\S+/.exec(section)![0];
     const commit = /that\s+of\s+commit\s+([0-9a-f]{8,40})\b/.exec(section)?.[1];
-    if (commit === undefined) continue;
-    if (spawnSync("git", ["cat-file", "-e", commit], { cwd: ROOT }).status === 0) return { version, commit };
-    throw new Error(`commit ${commit} of release ${version} is missing: use a full clone, or git fetch --unshallow`);
+    if (commit !== undefined) return { version, commit };
   }
   throw new Error('CHANGELOG.md must say of a release: "Its code is that of commit HASH"');
 }
 
-/** Extracts the sources of a release into an existing folder. */
-export function extractRelease({ commit }: Release, dir: string): void {
+/** Extracts the sources of a release into an existing folder. Throws if the repository lacks its commit. */
+export function extractRelease({ version, commit }: Release, dir: string): void {
+  if (spawnSync("git", ["cat-file", "-e", commit], { cwd: ROOT }).status !== 0) {
+    throw new Error(`commit ${commit} of release ${version} is missing: use a full clone, or git fetch --unshallow`);
+  }
   const archive = execFileSync("git", ["archive", commit], { cwd: ROOT, maxBuffer: 256 * 1024 * 1024 });
   execFileSync("tar", ["-x", "-C", dir], { input: archive });
 }

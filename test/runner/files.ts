@@ -7,7 +7,7 @@ export const ROOT = join(import.meta.dirname, "../..");
 const BESIDE_CODE = [
   "{libs,services}/*/{src,testing}",
   "deploy",
-  "test/{bench,chaos,differential,faults,guarantees,guards,runner,sim}",
+  "test/{bench,chaos,differential,faults,guarantees,guards,protos,runner,sim}",
 ];
 
 const COMPONENT = ".component.test.ts";

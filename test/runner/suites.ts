@@ -34,6 +34,7 @@ const bin = (path: string): readonly string[] => [process.execPath, `node_module
 /** The steps of `check`; each counts as one test. */
 const CHECKS: readonly { readonly name: string; readonly command: readonly string[] }[] = [
   { name: "proto lint", command: [...bin("@bufbuild/buf/bin/buf"), "lint"] },
+  { name: "proto breaks", command: [process.execPath, "test/protos/main.ts"] },
   // The linter reports the errors of tsc, which would compute all types a second time.
   { name: "types and lint", command: [...bin("oxlint/bin/oxlint"), "--type-aware", "--type-check"] },
   { name: "format", command: [...bin("oxfmt/bin/oxfmt"), "--check"] },
@@ -47,7 +48,7 @@ const node = (path: string): readonly string[] => [process.execPath, join(ROOT, 
 
 /** The suites, with the fast ones first. */
 export const SUITES: readonly Suite[] = [
-  { name: "check", help: "proto lint, types, lint, format, nothing unused", run: runChecks },
+  { name: "check", help: "proto lint and breaks, types, lint, format, nothing unused", run: runChecks },
   vitestSuite("unit", "one module at a time, without a socket, a process or root"),
   vitestSuite("component", "one package with its sockets, programs or mounts"),
   vitestSuite("tidy", "repository rules"),

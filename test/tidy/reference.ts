@@ -1,4 +1,5 @@
 /** Renders the pages of docs/reference from the code. `UPDATE=1 ./tri test tidy` writes them. */
+import { basename } from "node:path";
 import { stripVTControlCharacters } from "node:util";
 import { OWN_KEYS, type OwnKey } from "@trireme/api";
 import { describeClusterSettings } from "@trireme/extensions";
@@ -14,7 +15,7 @@ import type { RepoFile } from "./repo.ts";
 export type Command = Awaited<ReturnType<typeof createProgram>>;
 
 const HELP_COLUMNS = 84;
-const API_PROTO = "proto/trireme/api/v1/manifest.proto";
+const API_PROTOS = ["manifest", "deploy"].map((name) => `proto/trireme/api/v1/${name}.proto`);
 
 /** Returns the text of each page, by its file name. */
 export async function renderReference(files: readonly RepoFile[]): Promise<Record<string, string>> {
@@ -24,7 +25,7 @@ export async function renderReference(files: readonly RepoFile[]): Promise<Recor
     "annotations.md": annotationsPage(files.find(({ path }) => path === TABLE_PATH)!.text),
     "errors.md": errorsPage(),
     "metrics.md": metricsPage(files),
-    "grpc.md": grpcPage(files.find(({ path }) => path === API_PROTO)!.text),
+    "grpc.md": grpcPage(API_PROTOS.map((wanted) => files.find(({ path }) => path === wanted)!)),
   };
 }
 
@@ -191,7 +192,7 @@ function metricsPage(files: readonly RepoFile[]): string {
   ]);
 }
 
-function grpcPage(proto: string): string {
+function grpcPage(protos: readonly RepoFile[]): string {
   const paragraphsOf = (comment: string): string[] =>
     comment
       .replaceAll(/^ *\/\/ ?/gm, "")
@@ -199,25 +200,28 @@ function grpcPage(proto: string): string {
       .filter((text) => text.trim() !== "")
       .map((text) => prose(text.replaceAll("\n", " ")));
   const link = (type: string): string => type.replace(/\w+$/, (name) => `[${name}](#${name.toLowerCase()})`);
-  const methods = proto.matchAll(/((?:^ *\/\/.*\n)*) *rpc (\w+)\((.*?)\) returns \((.*?)\);/gm);
-  const messages = proto.matchAll(/((?:^\/\/.*\n)*)^(message (\w+) \{(?:\}|[^]*?^\}))/gm);
+  const serviceOf = ({ path, text }: RepoFile): string[] => {
+    const [, comment, service] = /((?:^\/\/.*\n)*)^service (\w+)/m.exec(text)!;
+    const methods = text.matchAll(/((?:^ *\/\/.*\n)*) *rpc (\w+)\((.*?)\) returns \((.*?)\);/gm);
+    return [
+      `## ${service}`,
+      ...paragraphsOf(comment!),
+      prose(`\`trireme.api.v1.${service}\` is defined in [${basename(path)}](../../${path}).`),
+      ...[...methods].flatMap(([, about, name, request, response]) => [
+        `### ${name}`,
+        `${link(request!)} → ${link(response!)}`,
+        ...paragraphsOf(about!),
+      ]),
+    ];
+  };
+  const types = protos.flatMap(({ text }) => [
+    ...text.matchAll(/((?:^\/\/.*\n)*)^((?:message|enum) (\w+) \{(?:\}|[^]*?^\}))/gm),
+  ]);
   return page("gRPC API", [
-    ...paragraphsOf(/((?:^\/\/.*\n)+)package /m.exec(proto)![1]!),
-    prose(
-      `The service is \`trireme.api.v1.ManifestService\`, in [manifest.proto](../../${API_PROTO}). ` +
-        "See the [example](../../deploy/examples/grpc-client/README.md).",
-    ),
-    "## Methods",
-    ...[...methods].flatMap(([, comment, name, request, response]) => [
-      `### ${name}`,
-      `${link(request!)} → ${link(response!)}`,
-      ...paragraphsOf(comment!),
-    ]),
-    "## Messages",
-    ...[...messages].flatMap(([, comment, code, name]) => [
-      `### ${name}`,
-      ...paragraphsOf(comment!),
-      fenced("proto", code!),
-    ]),
+    ...paragraphsOf(/((?:^\/\/.*\n)+)package /m.exec(protos[0]!.text)![1]!),
+    prose("See the [example](../../deploy/examples/grpc-client/README.md)."),
+    ...protos.flatMap(serviceOf),
+    "## Messages and enums",
+    ...types.flatMap(([, comment, code, name]) => [`### ${name}`, ...paragraphsOf(comment!), fenced("proto", code!)]),
   ]);
 }

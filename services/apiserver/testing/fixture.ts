@@ -1,7 +1,7 @@
 /** Test fixture: a request pipeline over an in-memory store, without servers. */
 import { generateKeyPairSync } from "node:crypto";
 import { type Clock, systemClock } from "@trireme/base";
-import { type KubeObject, type Resource, resourceForKind } from "@trireme/api";
+import { BINDINGS, type KubeObject, PODS, type Resource, type Status, resourceForKind } from "@trireme/api";
 import { type StoreClient, createMemoryStore } from "@trireme/store-client";
 import { silentLogger } from "@trireme/telemetry";
 import { tokenKeyFromPem } from "../src/auth/tokens/jwt.ts";
@@ -9,6 +9,7 @@ import type { SigningKeys } from "../src/auth/tokens/signing-keys.ts";
 import { bootstrap } from "../src/bootstrap/bootstrap.ts";
 import { type Core, createCore } from "../src/core.ts";
 import type { RequestPipeline } from "../src/pipeline/pipeline.ts";
+import type { PodBinding } from "../src/registry/binding.ts";
 import type { Caller } from "../src/request/request.ts";
 import type { WatchCache } from "../src/storage/watch-cache.ts";
 
@@ -18,6 +19,8 @@ export function callerNamed(name: string, ...groups: string[]): Caller {
   return { user: { name, groups: [...groups, "system:authenticated"] }, userAgent: "test/1" };
 }
 
+type Refusal = { readonly code: string; readonly message: string };
+
 export interface Fixture {
   readonly store: StoreClient;
   readonly cache: WatchCache;
@@ -25,6 +28,8 @@ export interface Fixture {
   readonly core: Core;
   /** Creates an object in `metadata.namespace`, or in `default` if that is unset. */
   create(object: KubeObject, caller?: Caller): Promise<KubeObject>;
+  /** Binds pods of `default` with one BindingList. Returns the error or the new revision of each. */
+  bindAll(caller: Caller, bindings: readonly PodBinding[]): Promise<({ error: Refusal } | { revision: number })[]>;
   stop(): Promise<void>;
 }
 
@@ -79,6 +84,18 @@ export async function startPipeline(
       const resource = resourceForKind(object.apiVersion!, object.kind!) as Resource;
       const namespace = resource.namespaced ? (object.metadata.namespace ?? "default") : undefined;
       return (await pipeline.create(caller, { resource, namespace }, object, { fieldValidation: "Strict" })).object;
+    },
+    async bindAll(caller, bindings) {
+      const items = bindings.map(({ pod, uid, node }) => ({ metadata: { name: pod, uid }, target: { name: node } }));
+      const target = { resource: BINDINGS as Resource, namespace: "default" };
+      const { object } = await pipeline.create(caller, target, { kind: "BindingList", items }, {});
+      const { causes = [] } = (object as Status).details!;
+      const outcomes = bindings.map(async ({ pod: name }, i) => {
+        const cause = causes.find(({ field }) => field === `items[${i}]`);
+        if (cause !== undefined) return { error: { code: cause.reason!, message: cause.message! } };
+        return { revision: (await pipeline.get(ADMIN, { ...target, resource: PODS as Resource, name })).revision };
+      });
+      return Promise.all(outcomes);
     },
     async stop() {
       cache.stop();

@@ -3,6 +3,7 @@ import { mkdtempSync, globSync, readFileSync, rmSync } from "node:fs";
 import { type Agent, type RequestOptions, request as httpsRequest } from "node:https";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { systemClock } from "@trireme/base";
 import type { Bus } from "@trireme/bus";
 import {
   type Ca,
@@ -43,7 +44,7 @@ export interface ServerFixture {
 }
 
 /** Starts a server on ephemeral loopback ports. */
-export async function startServer(bus?: Bus, store = createMemoryStore()): Promise<ServerFixture> {
+export async function startServer(bus?: Bus, store = createMemoryStore(), clock = systemClock): Promise<ServerFixture> {
   const dir = mkdtempSync(join(tmpdir(), "apiserver-"));
   const ca = await createCa("test CA");
   writePrivateFile(join(dir, "ca.crt"), ca.cert);
@@ -77,7 +78,7 @@ export async function startServer(bus?: Bus, store = createMemoryStore()): Promi
       grpcPort: 0,
       metricsPort: 0,
     },
-    { store, log: silentLogger, uiDir: join(dir, "ui"), ...(bus === undefined ? {} : { bus }) },
+    { store, clock, log: silentLogger, uiDir: join(dir, "ui"), ...(bus === undefined ? {} : { bus }) },
   );
   const ports = await server.start();
   return {

@@ -5,10 +5,12 @@ import { request as httpsRequest } from "node:https";
 import { join } from "node:path";
 import { Server, ServerCredentials, type ServerWritableStream, status } from "@grpc/grpc-js";
 import { type LogsRequest, type LogsResponse, NodeServiceService } from "@trireme/proto/trireme/node/v1/node";
+import { LogsRequest as ApiLogsRequest } from "@trireme/proto/trireme/api/v1/manifest";
 import { readKeyPair } from "@trireme/pki";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { WebSocket } from "ws";
 import { podNamed } from "../../testing/fixture.ts";
+import { GrpcFixture } from "../../testing/grpc-fixture.ts";
 import { AGENT_ADDRESS, type ServerFixture, startServer } from "../../testing/server-fixture.ts";
 
 let server: ServerFixture;
@@ -24,6 +26,12 @@ beforeAll(async () => {
       requests.push(request);
       if (request.previous) {
         call.emit("error", { code: status.NOT_FOUND, details: `previous terminated container "c" not found` });
+        return;
+      }
+      if (request.limitBytes === 3_000_000n) {
+        call.write({ data: Buffer.concat([Buffer.alloc(2_000_000, 0xff), Buffer.from("ä").subarray(0, 1)]) });
+        call.write({ data: Buffer.from("ä").subarray(1) });
+        call.end();
         return;
       }
       call.write({ data: Buffer.from("one\n") });
@@ -140,5 +148,32 @@ describe("pod logs", () => {
     expect(await errorOf("bound", "?previous=true")).toBe('404 previous terminated container "c" not found');
     expect(await errorOf("free")).toContain('400 container "c" in pod "free" is waiting to start');
     expect(await errorOf("lost")).toBe('503 the agent of node "node2" is unreachable; is the node Ready?');
+  });
+});
+
+describe("the log by gRPC", () => {
+  async function partsOf(options: Partial<ApiLogsRequest>): Promise<{ data: Buffer; text: string }[]> {
+    const { client } = new GrpcFixture(server);
+    const request = ApiLogsRequest.fromPartial({ namespace: "default", pod: "bound", ...options });
+    return Array.fromAsync(client.logs(request)).finally(() => client.close());
+  }
+
+  it("passes its options to the agent, and distinguishes 0 lines from all lines", async () => {
+    expect(await partsOf({})).toEqual([{ data: Buffer.from("one\n"), text: "" }]);
+    expect(requests.at(-1)).toMatchObject({ container: "c", tailLines: undefined });
+    for (const options of [
+      { tailLines: 0n, sinceSeconds: 5n, limitBytes: 9n },
+      { sinceTimeMs: 7n, timestamps: true },
+    ]) {
+      await partsOf(options);
+      expect(requests.at(-1)).toMatchObject(options);
+    }
+    await expect(partsOf({ previous: true })).rejects.toThrow("previous terminated container");
+  });
+
+  it("is readable in parts that a default client accepts, with whole characters", async () => {
+    const parts = await partsOf({ readable: true, limitBytes: 3_000_000n });
+    expect(parts.map(({ text }) => text).join("") === `${"\ufffd".repeat(2_000_000)}ä`).toBe(true);
+    expect(parts.filter(({ data }) => data.length > 0)).toEqual([]);
   });
 });

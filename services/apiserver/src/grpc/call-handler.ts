@@ -134,6 +134,7 @@ export class CallHandler {
       const buffer = (bytes: number): void => hold(limits.admit(flowOf(user), "bufferedBytes", bytes));
       const turn = (): Promise<void> | undefined => pacer.turn(flowOf(user));
       await turn();
+      throwIfCancelled();
       const signal = AbortSignal.any([disconnected.signal, this.stopping.signal]);
       return await this.untilStopped(seat, act({ caller, buffer, turn, signal, throwIfCancelled }));
     } catch (thrown) {

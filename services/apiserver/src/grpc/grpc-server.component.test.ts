@@ -17,6 +17,7 @@ import {
   LogsRequest,
   ManifestServiceClient,
   PatchRequest,
+  PatchType,
   ScaleRequest,
   WatchRequest,
 } from "@trireme/proto/trireme/api/v1/manifest";
@@ -179,7 +180,7 @@ describe("errors", () => {
     await apply("apiVersion: v1\nkind: ConfigMap\nmetadata: { name: patched }\n");
     const patch = Buffer.from(JSON.stringify({ metadata: { labels: { "a b": "c d" } } }));
     const object = { resource: CONFIGMAPS, namespace: "default", name: "patched" };
-    const request = PatchRequest.fromPartial({ object, type: "merge", patch });
+    const request = PatchRequest.fromPartial({ object, type: PatchType.MERGE, patch });
     const error = await failure(call((done) => clientOf("admin").patch(request, done)));
     expect(error.code).toBe(status.INVALID_ARGUMENT);
     const violations = BadRequest.decode(detailsOf(error).find("BadRequest")!).fieldViolations;
@@ -209,7 +210,11 @@ describe("errors", () => {
     const labels = Array.from({ length: 500 }, (_, i) => [`bad key ${i} ${"x".repeat(60)}`, "ä".repeat(64)]);
     const manifest = { metadata: { labels: Object.fromEntries(labels) } };
     const object = { resource: CONFIGMAPS, namespace: "default", name: "patched" };
-    const request = PatchRequest.fromPartial({ object, type: "merge", patch: Buffer.from(JSON.stringify(manifest)) });
+    const request = PatchRequest.fromPartial({
+      object,
+      type: PatchType.MERGE,
+      patch: Buffer.from(JSON.stringify(manifest)),
+    });
     const error = await failure(call((done) => clientOf("admin").patch(request, done)));
     expect(error.code).toBe(status.INVALID_ARGUMENT);
     expect(error.metadata.get("trireme-reason")).toEqual(["Invalid"]);

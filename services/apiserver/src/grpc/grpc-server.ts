@@ -16,7 +16,7 @@ import { CallHandler, MANIFESTS } from "./call-handler.ts";
 /** Maximum request size: the largest manifest plus headroom for the other fields. */
 const MAX_MESSAGE_BYTES = MAX_MANIFEST_BYTES + 64 * 1024;
 
-/** Maximum response size. The default of 4 MiB is too small for lists of a thousand pods. */
+/** Maximum response size. The JSON or the Struct of a single object can exceed 4 MiB. */
 const MAX_RESPONSE_BYTES = 64 * 1024 * 1024;
 
 /** Maximum concurrent calls per connection; the same as for REST. */
@@ -72,7 +72,7 @@ export class GrpcServer {
     this.calls = new CallHandler(parts, receiver);
     const services = servicesOf(SERVED);
     this.health = new HealthService(parts, services);
-    this.server.addService(ManifestServiceService, manifestService(parts.pipeline, this.calls));
+    this.server.addService(ManifestServiceService, manifestService(parts, this.calls));
     this.server.addService(HealthDefinition, this.health.handlers());
     const serverReflectionInfo = reflectionHandler(services, this.calls);
     this.server.addService(ReflectionV1, { serverReflectionInfo });

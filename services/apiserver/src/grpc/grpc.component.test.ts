@@ -90,7 +90,7 @@ describe("ManifestService", () => {
       readable: false,
     });
     watch.on("data", ({ type, json }: WatchResponse) => {
-      events.push(`${type} ${JSON.parse(json.toString()).spec.replicas}`);
+      if (type !== "BOOKMARK") events.push(`${type} ${JSON.parse(json.toString()).spec.replicas}`);
     });
     watch.on("error", () => events.push("end"));
     expect(outcomes(await apply(WEB, { dryRun: true }))).toEqual([Outcome.CREATED]);

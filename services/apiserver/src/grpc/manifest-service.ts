@@ -3,27 +3,36 @@ import { TriremeError, errorFrom } from "@trireme/base";
 import { type KubeObject, PODS, type Resource } from "@trireme/api";
 import type { LogsRequest, ManifestServiceServer } from "@trireme/proto/trireme/api/v1/manifest";
 import { parseAnyBody } from "../http/body.ts";
+import { writeOptions } from "../http/options.ts";
 import type { RequestPipeline } from "../pipeline/pipeline.ts";
 import { applyManifest } from "./apply.ts";
-import { encode, encodeEvent, encodeServed, encodeStored } from "./rendering.ts";
+import { encode, encodeServed, encodeStored } from "./rendering.ts";
 import { type CallHandler, send } from "./call-handler.ts";
+import type { GrpcParts } from "./call-authenticator.ts";
+import { listPage } from "./list.ts";
 import { streamMethods } from "./stream-service.ts";
-import { objectTargetOf, patchTypeOf, propagationOf, required, targetOf, withSubresource } from "./targets.ts";
+import { deletionOptionsOf, objectTargetOf, patchTypeOf, required, withSubresource } from "./targets.ts";
+import { watchMessages } from "./watch.ts";
 import { whyMethod } from "./why.ts";
 
 /** Maximum number of attempts when a scale update conflicts. */
 const SCALE_TRIES = 5;
+
+/** As `text`, an invalid byte takes three bytes, and a part must still fit 4 MiB. */
+const LOG_PART_BYTES = 1024 * 1024;
 
 type ScaleDocument = KubeObject & { spec: { replicas: number } };
 type ReadMethods = Pick<ManifestServiceServer, "get" | "list" | "watch" | "logs" | "why">;
 type WriteMethods = Pick<ManifestServiceServer, "apply" | "patch" | "delete" | "scale">;
 
 /** Returns the methods of `trireme.api.v1.ManifestService`. */
-export function manifestService(pipeline: RequestPipeline, calls: CallHandler): ManifestServiceServer {
-  return { ...readMethods(pipeline, calls), ...writeMethods(pipeline, calls), ...streamMethods(pipeline, calls) };
+export function manifestService(parts: GrpcParts, calls: CallHandler): ManifestServiceServer {
+  const { pipeline } = parts;
+  return { ...readMethods(parts, calls), ...writeMethods(pipeline, calls), ...streamMethods(pipeline, calls) };
 }
 
-function readMethods(pipeline: RequestPipeline, calls: CallHandler): ReadMethods {
+function readMethods(parts: GrpcParts, calls: CallHandler): ReadMethods {
+  const { pipeline } = parts;
   const { catalog } = pipeline;
   return {
     get: calls.unary("get", "readOnly", async ({ caller }, request) => {
@@ -32,40 +41,12 @@ function readMethods(pipeline: RequestPipeline, calls: CallHandler): ReadMethods
       if (subresource === "scale") return encode(await pipeline.getScale(caller, of, resourceVersion), readable);
       return encodeStored(of, await pipeline.get(caller, of, resourceVersion), readable);
     }),
-    list: calls.unary("list", "readOnly", async ({ caller, buffer }, request) => {
-      const { labelSelector, fieldSelector, resourceVersion, continueToken, readable } = request;
-      const of = await targetOf(catalog, request.resource, request.namespace);
-      const options = { labelSelector, fieldSelector, resourceVersion, continueToken, limit: Number(request.limit) };
-      const result = await pipeline.list(caller, of, options);
-      // The whole list is buffered as one message, so charge it to the caller's memory limit.
-      buffer(result.items.reduce((bytes, { json }) => bytes + json.length, 0));
-      const items = result.items.map((item) => encodeStored(of, item, readable));
-      return {
-        resourceVersion: String(result.revision),
-        continueToken: result.continueToken ?? "",
-        json: readable ? [] : items.map((item) => item.json),
-        objects: readable ? items.map((item) => item.object!) : [],
-      };
-    }),
+    list: calls.unary("list", "readOnly", (context, request) => listPage(pipeline, context, request)),
     why: whyMethod(pipeline, calls),
-    watch: calls.stream("watch", async ({ caller, signal, turn }, call) => {
-      const { namespace, labelSelector, fieldSelector, resourceVersion, allowBookmarks, readable } = call.request;
-      const of = await targetOf(catalog, call.request.resource, namespace);
-      const options = { labelSelector, fieldSelector, resourceVersion, allowBookmarks };
-      const session = await pipeline.watch(caller, of, options);
-      const end = (): void => session.close();
-      signal.addEventListener("abort", end, { once: true });
-      if (signal.aborted) end();
-      try {
-        for (let items = await session.next(); items !== undefined; items = await session.next()) {
-          for (const item of items) {
-            await turn();
-            await send(call, encodeEvent(of, item, readable));
-          }
-        }
-      } finally {
-        signal.removeEventListener("abort", end);
-        end();
+    watch: calls.stream("watch", async (context, call) => {
+      for await (const message of watchMessages(parts, context, call.request)) {
+        await context.turn();
+        await send(call, message);
       }
     }),
     logs: calls.stream("logs", async ({ caller, signal }, call) => {
@@ -76,8 +57,11 @@ function readMethods(pipeline: RequestPipeline, calls: CallHandler): ReadMethods
       const pieces = await pipeline.logs(caller, of, logQueryOf(request), signal);
       // A multi-byte character may span two chunks.
       const decoder = new StringDecoder("utf8");
-      for await (const data of pieces) {
-        await send(call, request.readable ? { data: NOTHING, text: decoder.write(data) } : { data, text: "" });
+      for await (const piece of pieces) {
+        for (let at = 0; at < piece.length; at += LOG_PART_BYTES) {
+          const data = piece.subarray(at, at + LOG_PART_BYTES);
+          await send(call, request.readable ? { data: NOTHING, text: decoder.write(data) } : { data, text: "" });
+        }
       }
     }),
   };
@@ -89,40 +73,29 @@ function writeMethods(pipeline: RequestPipeline, calls: CallHandler): WriteMetho
     apply: calls.unary("apply", "mutating", (context, request) => applyManifest(pipeline, context, request)),
     patch: calls.unary("patch", "mutating", async ({ caller }, request) => {
       const of = withSubresource(await objectTargetOf(catalog, request.object), request.subresource);
+      const { force, dryRun, fieldManager } = request;
       const type = patchTypeOf(request.type);
+      if (request.patch.length === 0) throw required("patch");
+      const query = new URLSearchParams({ fieldManager, fieldValidation: "Strict", ...(force && { force: "true" }) });
+      const options = { ...writeOptions(query, "PatchOptions", type), type, force, dryRun };
       const media = type === "apply" ? "application/yaml" : "application/json";
-      const { value, repeated } = await parseAnyBody(request.patch, media, caller.user);
-      const { object } = await pipeline.patch(caller, of, {
-        type,
-        body: value,
-        repeated,
-        force: request.force,
-        dryRun: request.dryRun,
-        fieldManager: request.fieldManager || undefined,
-        fieldValidation: "Strict",
-      });
-      return encodeServed(of, object, request.readable);
+      const { value: body, repeated } = await parseAnyBody(request.patch, media, caller.user);
+      const { object, warnings } = await pipeline.patch(caller, of, { ...options, body, repeated });
+      return { ...encodeServed(of, object, request.readable), warnings: [...warnings] };
     }),
     delete: calls.unary("delete", "mutating", async ({ caller }, request) => {
-      const { gracePeriodSeconds: grace, uid, resourceVersion, dryRun, readable } = request;
       const of = await objectTargetOf(catalog, request.object);
-      if (uid === "") throw required("uid");
-      if (resourceVersion === "") throw required("resource_version");
-      const { object, gone } = await pipeline.delete(caller, of, {
-        gracePeriodSeconds: grace === undefined ? undefined : Number(grace),
-        propagationPolicy: propagationOf(request),
-        uid,
-        resourceVersion,
-        dryRun,
-      });
-      return { gone, ...encodeServed(of, object, readable) };
+      const { object, gone } = await pipeline.delete(caller, of, deletionOptionsOf(request));
+      // A removal does not depend on a conversion webhook, so its response must not either.
+      const isAsStored = gone && (of.served ?? of.resource).custom?.webhook !== undefined;
+      return { gone, ...(isAsStored ? encode(object, request.readable) : encodeServed(of, object, request.readable)) };
     }),
     scale: calls.unary(
       "scale",
       "mutating",
       async ({ caller, throwIfCancelled }, { object, replicas, currentReplicas }) => {
+        const of = withSubresource(await objectTargetOf(catalog, object), "scale");
         if (replicas === undefined) throw required("replicas");
-        const of = { ...(await objectTargetOf(catalog, object)), subresource: "scale" };
         for (let left = SCALE_TRIES; ; left--) {
           const scale = (await pipeline.getScale(caller, of)) as ScaleDocument;
           if (currentReplicas !== undefined && scale.spec.replicas !== currentReplicas) {
@@ -153,6 +126,11 @@ function logQueryOf(request: LogsRequest): URLSearchParams {
   for (const name of ["tailLines", "sinceSeconds", "limitBytes"] as const) {
     if (request[name] !== undefined) query.set(name, String(request[name]));
   }
-  if (request.sinceTimeMs !== undefined) query.set("sinceTime", new Date(Number(request.sinceTimeMs)).toISOString());
+  if (request.sinceTimeMs === undefined) return query;
+  const since = new Date(Number(request.sinceTimeMs));
+  if (Number.isNaN(since.getTime())) {
+    throw new TriremeError("BadRequest", `since_time_ms: Invalid value: ${request.sinceTimeMs}: must be milliseconds`);
+  }
+  query.set("sinceTime", since.toISOString());
   return query;
 }

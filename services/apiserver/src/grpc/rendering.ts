@@ -1,8 +1,6 @@
-import { type KubeObject, apiVersionOf, servedForm } from "@trireme/api";
-import { EventType, type WatchResponse } from "@trireme/proto/trireme/api/v1/manifest";
+import { type KubeObject, servedForm } from "@trireme/api";
 import type { Target } from "../request/request.ts";
 import type { StoredObject } from "../request/stored-object.ts";
-import type { WatchItem } from "../registry/watch-session.ts";
 
 /** An API object encoded for a gRPC message: either JSON bytes, or a Struct that tools such as grpcurl can print. */
 interface Encoded {
@@ -29,26 +27,4 @@ export function encodeStored({ served }: Target, state: StoredObject, readable: 
   if (served !== undefined) return encode(servedForm(served, state.object), readable);
   if (!readable) return { json: state.json, object: undefined };
   return { json: NOTHING, object: JSON.parse(state.json.toString()) as Encoded["object"] };
-}
-
-export function encodeEvent(of: Target, item: WatchItem, readable: boolean): WatchResponse {
-  switch (item.type) {
-    case "BOOKMARK": {
-      const metadata = { resourceVersion: String(item.revision), creationTimestamp: null };
-      const { kind, ...version } = of.served ?? of.resource;
-      const object = encode({ kind, apiVersion: apiVersionOf(version), metadata }, readable);
-      return { type: item.type, eventType: EventType.HEARTBEAT, resourceVersion: metadata.resourceVersion, ...object };
-    }
-    case "ERROR":
-      throw item.error;
-    case "ADDED":
-    case "MODIFIED":
-    case "DELETED":
-      return {
-        type: item.type,
-        eventType: EventType[item.type],
-        resourceVersion: "",
-        ...encodeStored(of, item.state, readable),
-      };
-  }
 }

@@ -36,8 +36,8 @@ export function streamMethods(pipeline: RequestPipeline, calls: CallHandler): St
       const requests = requestsOf(call);
       const open = await openOf(requests);
       const channels = await connect(pipeline, context, "attach", { ...open, query: new URLSearchParams() });
-      // Attach returns no exit code; clients read it from the pod's status.
-      await forwardCommand(channels, open, requests, call);
+      // Throws the runtime's error. Attach returns no exit code; clients read it from the pod's status.
+      exitCodeOf(await forwardCommand(channels, open, requests, call));
     }),
     portForward: calls.stream<ServerDuplexStream<PortForwardRequest, PortForwardResponse>>(
       "portforward",

@@ -1,3 +1,4 @@
+import { COMPUTED_RESOURCES } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
 import {
   type DeleteRequest,
@@ -7,16 +8,22 @@ import {
   type ResourceRef,
 } from "@trireme/proto/trireme/api/v1/manifest";
 import type { LiveCatalog } from "../storage/catalog.ts";
-import { type NamedTarget, type PatchType, type Target, versionsOf } from "../request/request.ts";
+import { type DeletionOptions, type NamedTarget, type PatchType, type Target, versionsOf } from "../request/request.ts";
 
-/** Resolves a resource reference to a request target. Throws NotFound. */
+/** Resolves a resource reference to a request target. Throws BadRequest, NotFound or MethodNotAllowed. */
 export async function targetOf(catalog: LiveCatalog, ref: ResourceRef | undefined, namespace: string): Promise<Target> {
   const { group = "", version = "", resource = "" } = ref ?? {};
+  // NotFound would mean to the caller of Delete that the object is gone.
+  if (resource === "") throw required("resource.resource");
+  if (version === "") throw required("resource.version");
   const found = await catalog.find((served) => served.resourceFor(group, version, resource));
-  if (found !== undefined) {
-    return { ...versionsOf(found), namespace: found.namespaced ? namespace || undefined : undefined };
+  if (found === undefined) {
+    throw new TriremeError("NotFound", `no resource "${resource}" in group "${group}", version "${version}"`);
   }
-  throw new TriremeError("NotFound", `no resource "${resource}" in group "${group}", version "${version}"`);
+  if (COMPUTED_RESOURCES.includes(found)) {
+    throw new TriremeError("MethodNotAllowed", `resource "${resource}" is not stored: use the REST API`);
+  }
+  return { ...versionsOf(found), namespace: found.namespaced ? namespace || undefined : undefined };
 }
 
 /** Resolves an object reference to a request target. Throws BadRequest if a required field is missing. */
@@ -59,8 +66,20 @@ const POLICIES: Readonly<Record<number, string>> = {
   [PropagationPolicy.ORPHAN]: "Orphan",
 };
 
-/** Returns the propagation policy of a deletion. Throws BadRequest if it is unknown or ambiguous. */
-export function propagationOf({ propagation, propagationPolicy: text }: DeleteRequest): string {
+/** Returns the options of a deletion. Throws BadRequest. */
+export function deletionOptionsOf(request: DeleteRequest): DeletionOptions {
+  const { gracePeriodSeconds: grace, uid, resourceVersion, dryRun } = request;
+  if (uid === "") throw required("uid");
+  if (resourceVersion === "") throw required("resource_version");
+  // kubectl takes -1 for the default, and the registry for one second.
+  if (grace !== undefined && grace < 0) {
+    throw new TriremeError("BadRequest", `grace_period_seconds: Invalid value: ${grace}: must not be negative`);
+  }
+  const gracePeriodSeconds = grace === undefined ? undefined : Number(grace);
+  return { gracePeriodSeconds, propagationPolicy: propagationOf(request), uid, resourceVersion, dryRun };
+}
+
+function propagationOf({ propagation, propagationPolicy: text }: DeleteRequest): string {
   // Ignoring the text of a 0.3.0 client would delete the dependents that it wants to keep.
   if (propagation === PropagationPolicy.UNSPECIFIED) return text || "Background";
   const policy = known("propagation", POLICIES, propagation);

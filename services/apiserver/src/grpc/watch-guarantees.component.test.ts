@@ -1,7 +1,7 @@
 /**
  * Goal: watches at the HTTP and gRPC APIs are complete, ordered and free of duplicates. Method: open watches before and
- * during bursts of concurrent writes, and compare their events with the responses to the writes. Bookmarks are off,
- * since they would wake up a stuck watch.
+ * during bursts of concurrent writes, and compare their events with the responses to the writes. Bookmarks are off
+ * for HTTP, since they would wake up a stuck watch.
  */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -9,7 +9,12 @@ import { credentials } from "@grpc/grpc-js";
 import { CONFIGMAPS, type KubeObject } from "@trireme/api";
 import { type ApiClient, createApiClient } from "@trireme/client";
 import { readKeyPair } from "@trireme/pki";
-import { ManifestServiceClient, WatchRequest, type WatchResponse } from "@trireme/proto/trireme/api/v1/manifest";
+import {
+  EventType,
+  ManifestServiceClient,
+  WatchRequest,
+  type WatchResponse,
+} from "@trireme/proto/trireme/api/v1/manifest";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { type ServerFixture, startServer } from "../../testing/server-fixture.ts";
 
@@ -68,7 +73,9 @@ function openWatches(from: number): Watch[] {
   });
   const received: unknown[] = [];
   const call = grpc.watch(WatchRequest.fromPartial({ resource: CONFIGMAPS, namespace: "default", ...options }));
-  call.on("data", ({ type, json }: WatchResponse) => received.push(changeOf(type, JSON.parse(json.toString()))));
+  call.on("data", ({ type, eventType, json }: WatchResponse) => {
+    if (eventType !== EventType.HEARTBEAT) received.push(changeOf(type, JSON.parse(json.toString())));
+  });
   call.on("error", (error) => received.push(error));
   stopped.signal.addEventListener("abort", () => call.cancel());
   return [...rest, { api: "grpc", from, received }];

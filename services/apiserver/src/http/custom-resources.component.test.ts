@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { readKeyPair } from "@trireme/pki";
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
 import { serviceAt, startAgent } from "../../testing/agent-fixture.ts";
+import { GrpcFixture, ref } from "../../testing/grpc-fixture.ts";
 import { type ServerFixture, startServer } from "../../testing/server-fixture.ts";
 
 let server: ServerFixture;
@@ -353,6 +354,10 @@ it("converts objects with the webhook of a definition", async () => {
     body: { message: expect.stringContaining("conversion webhook for f.example.com/v2, Kind=Backup failed: Post") },
   });
   expect((await send("GET", `${at("v1")}/c`)).code).toBe(200);
+  const grpc = new GrpcFixture(server);
+  const object = ref({ group: "f.example.com", version: "v2", resource: "backups" }, "c");
+  const deleted = await grpc.call("delete", { object, readable: true }).finally(() => grpc.client.close());
+  expect(deleted).toMatchObject({ gone: true, object: { apiVersion: "f.example.com/v1", host: "w" } });
 });
 
 it("publishes resources in discovery and OpenAPI while they are served", async () => {

@@ -45,11 +45,7 @@ export async function createBinding(
 }
 
 /** Runs admission on each binding and applies those that are admitted. */
-export async function bindAll(
-  parts: Parts,
-  caller: Caller,
-  bindings: readonly PodBinding[],
-): Promise<BindingOutcome[]> {
+async function bindAll(parts: Parts, caller: Caller, bindings: readonly PodBinding[]): Promise<BindingOutcome[]> {
   const refusals = await Promise.all(
     bindings.map((binding) => review(parts, caller, binding, false).then(() => undefined, errorFrom)),
   );

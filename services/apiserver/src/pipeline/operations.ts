@@ -3,7 +3,7 @@ import * as api from "@trireme/api";
 import type { KubeObject, Resource } from "@trireme/api";
 import type { Authorizer } from "../auth/authorizer.ts";
 import type { TokenAuthority } from "../auth/tokens/token-authority.ts";
-import type { BindingOutcome, Bindings, PodBinding } from "../registry/binding.ts";
+import type { Bindings } from "../registry/binding.ts";
 import { isDecidedElsewhere } from "../registry/external-calls.ts";
 import { strategyFor } from "../registry/kinds/strategies.ts";
 import type { Lists } from "../registry/lists.ts";
@@ -33,7 +33,7 @@ import type { LiveCatalog } from "../storage/catalog.ts";
 import type { ConsistentReads } from "../storage/consistent-reads.ts";
 import type { WatchCache } from "../storage/watch-cache.ts";
 import type { AccessControl } from "./access-control.ts";
-import { bindAll, createBinding } from "./binding-requests.ts";
+import { createBinding } from "./binding-requests.ts";
 import { checkCertificateRequest } from "./certificate-requests.ts";
 import { toDeletionOptions } from "./deletion-options.ts";
 import type { PodLogs } from "../egress/pod-logs.ts";
@@ -235,11 +235,6 @@ export class ResourceOperations {
     };
     await Promise.all(Array.from({ length: COLLECTION_CONCURRENCY }, work));
     return found;
-  }
-
-  /** Runs admission on each binding and applies those that are admitted. */
-  bindAll(caller: Caller, bindings: readonly PodBinding[]): Promise<BindingOutcome[]> {
-    return bindAll(this.parts, caller, bindings);
   }
 
   /** Opens a container's log. */

@@ -1,5 +1,4 @@
-import { PODS, type KubeObject, type Resource } from "@trireme/api";
-import type { BindingOutcome, PodBinding } from "../registry/binding.ts";
+import type { KubeObject, Resource } from "@trireme/api";
 import type { Registry } from "../registry/registry.ts";
 import type { WatchSession } from "../registry/watch-session.ts";
 import type {
@@ -112,26 +111,6 @@ export class RequestPipeline {
 
   delete(caller: Caller, target: NamedTarget, options: DeletionOptions): Promise<Deleted> {
     return this.run(caller, { verb: "delete", target }, () => this.operations.delete(caller, target, options));
-  }
-
-  /** Binds pods to nodes in batched, fenced transactions. */
-  async bindAll(caller: Caller, bindings: readonly PodBinding[]): Promise<BindingOutcome[]> {
-    const subresource = { resource: PODS as Resource, subresource: "binding" };
-    const targets = bindings.map(({ namespace, pod }) => ({ ...subresource, namespace, name: pod }));
-    const audits = targets.map((target) => caller.audit?.("create", target));
-    try {
-      for (const target of targets) await this.access.authorize(caller, "create", target);
-      const outcomes = await this.operations.bindAll(caller, bindings);
-      for (const [i, outcome] of outcomes.entries()) {
-        if ("error" in outcome) audits[i]?.failed(outcome.error);
-        else audits[i]?.completed(201);
-      }
-      return outcomes;
-    } catch (thrown) {
-      // One event for a batch that failed as a whole, so that one call cannot flood the log.
-      audits[0]?.failed(thrown);
-      throw thrown;
-    }
   }
 
   logs(

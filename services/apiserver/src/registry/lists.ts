@@ -189,8 +189,13 @@ function toResult(
   remaining: number | undefined,
 ): ListResult {
   if (last === undefined) return { revision, items };
-  const continueToken = encodeToken({ v: 1, rv: revision, after: last.path });
+  const continueToken = tokenAfter(revision, last);
   return { revision, items, continueToken, ...(remaining === undefined ? {} : { remaining }) };
+}
+
+/** Returns the token that continues a list at `revision` after one of its objects. */
+export function tokenAfter(revision: number, last: StoredObject): string {
+  return encodeToken({ v: 1, rv: revision, after: last.path });
 }
 
 function encodeToken(token: Continue): string {

@@ -331,9 +331,9 @@ describe("bindings", () => {
   it("bind a batch in one revision, and report each pod if one fails", async () => {
     const pods = await Promise.all(["a", "b", "c"].map((name) => fixture.create(podNamed(name))));
     const wanted = (name: string, uid = "") => ({ namespace: "default", pod: name, uid, node: "node1" });
-    const together = await fixture.pipeline.bindAll(scheduler, [wanted("a", pods[0]!.metadata.uid), wanted("b")]);
+    const together = await fixture.bindAll(scheduler, [wanted("a", pods[0]!.metadata.uid), wanted("b")]);
     expect(new Set(together.map((one) => "revision" in one && one.revision)).size).toBe(1);
-    const mixed = await fixture.pipeline.bindAll(scheduler, [wanted("a"), wanted("c"), wanted("gone")]);
+    const mixed = await fixture.bindAll(scheduler, [wanted("a"), wanted("c"), wanted("gone")]);
     expect(mixed.map((one) => ("error" in one ? one.error.code : "bound"))).toEqual(["Conflict", "bound", "NotFound"]);
   });
 });
@@ -358,17 +358,13 @@ describe("fences", () => {
     await fixture.create(podNamed("c"));
     const wanted = (pod: string) => [{ namespace: "default", pod, uid: "", node: "node1" }];
     await patch(leaseAt, { spec: { renewTime: "2026-01-01T00:00:01.000000Z" } });
-    expect(await fixture.pipeline.bindAll(fenced(first), wanted("a"))).toMatchObject([
-      { revision: expect.any(Number) },
-    ]);
+    expect(await fixture.bindAll(fenced(first), wanted("a"))).toMatchObject([{ revision: expect.any(Number) }]);
     const taken = Number((await patch(leaseAt, spec("server2"))).object.metadata.resourceVersion);
-    await expect(fixture.pipeline.bindAll(fenced(first), wanted("b"))).rejects.toMatchObject({ code: "Fenced" });
-    expect(await fixture.pipeline.bindAll(fenced(taken), wanted("b"))).toMatchObject([
-      { revision: expect.any(Number) },
-    ]);
+    await expect(fixture.bindAll(fenced(first), wanted("b"))).rejects.toMatchObject({ code: "Fenced" });
+    expect(await fixture.bindAll(fenced(taken), wanted("b"))).toMatchObject([{ revision: expect.any(Number) }]);
     // The same holder starts a new term after a restart.
     await patch(leaseAt, spec("server2", "2026-01-01T00:01:00.000000Z"));
-    await expect(fixture.pipeline.bindAll(fenced(taken), wanted("c"))).rejects.toMatchObject({ code: "Fenced" });
+    await expect(fixture.bindAll(fenced(taken), wanted("c"))).rejects.toMatchObject({ code: "Fenced" });
   });
 
   it("are restricted to one user", async () => {

@@ -75,7 +75,7 @@ describe("a watch", () => {
   it("resumes within a revision that changed several objects", async () => {
     for (const name of ["a", "b"]) await fixture.create(podNamed(name));
     const bindings = ["a", "b"].map((pod) => ({ namespace: "default", pod, uid: "", node: "n" }));
-    const [bound] = await fixture.pipeline.bindAll(ADMIN, bindings);
+    const [bound] = await fixture.bindAll(ADMIN, bindings);
     const resourceVersion = String((bound as { revision: number }).revision);
     await fixture.create(podNamed("c"));
     const session = await watch({ resourceVersion });

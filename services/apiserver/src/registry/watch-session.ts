@@ -152,6 +152,18 @@ export class WatchSession {
     this.wake?.();
   }
 
+  /** Ends the watch with an ERROR item. */
+  fail(error: TriremeError): void {
+    this.failure = error;
+    this.close();
+  }
+
+  /** Makes {@link next} return a bookmark after the events that have occurred. */
+  requestBookmark(): void {
+    this.isBookmarkDue = true;
+    this.wake?.();
+  }
+
   private resume(revision: number): void {
     const history = this.cache.of(this.scope.resource);
     if (revision < history.floor) throw expired(`too old resource version: ${revision} (${history.floor})`);
@@ -269,15 +281,9 @@ export class WatchSession {
     }
   }
 
-  private fail(error: TriremeError): void {
-    this.failure = error;
-    this.close();
-  }
-
   private scheduleBookmark(): void {
     this.cancelBookmark = this.clock.after(BOOKMARK_EVERY_MS, () => {
-      this.isBookmarkDue = true;
-      this.wake?.();
+      this.requestBookmark();
       if (!this.ended) this.scheduleBookmark();
     });
   }

@@ -131,7 +131,7 @@ describe("the relay", () => {
     await startRelay("server1");
     await until(() => mine.length > 0 && other.length > 0);
     await fixture.create(podNamed("p"));
-    await fixture.pipeline.bindAll(ADMIN, [{ namespace: "default", pod: "p", uid: "", node: "node1" }]);
+    await fixture.bindAll(ADMIN, [{ namespace: "default", pod: "p", uid: "", node: "node1" }]);
     await until(() => events(mine).length === 1);
     expect(events(mine)).toMatchObject([
       { type: "MODIFIED", key: "default/p", object: { spec: { nodeName: "node1" } } },

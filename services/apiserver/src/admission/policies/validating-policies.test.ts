@@ -140,6 +140,6 @@ describe("a policy", () => {
     const evict = fixture.pipeline.create(ADMIN, { ...target, subresource: "eviction" }, {}, {});
     await expect(evict).rejects.toMatchObject(denied("'kept'"));
     const binding = { namespace: "default", pod: "kept", uid: "", node: "n" };
-    expect(await fixture.pipeline.bindAll(ADMIN, [binding])).toEqual([{ error: expect.objectContaining(denied("")) }]);
+    expect(await fixture.bindAll(ADMIN, [binding])).toEqual([{ error: expect.objectContaining(denied("")) }]);
   });
 });
