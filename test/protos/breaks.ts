@@ -3,6 +3,8 @@
  * Its value has the findings of `buf breaking`, each as the rule and the names that its message quotes.
  */
 export const INTENDED: Readonly<Record<string, readonly string[]>> = {
+  "ApplyResult.error": ["FIELD_NO_DELETE 4 error ApplyResult"],
+  "ApplyResult.outcome": ["FIELD_NO_DELETE 2 outcome ApplyResult"],
   BindBatch: [
     "RPC_NO_DELETE BindBatch ManifestService",
     "MESSAGE_NO_DELETE BindBatchRequest",
@@ -15,6 +17,7 @@ export const INTENDED: Readonly<Record<string, readonly string[]>> = {
   "PatchRequest.type": ["FIELD_NO_DELETE 3 type PatchRequest"],
   "ScaleRequest.replicas": ["FIELD_SAME_CARDINALITY 2 replicas ScaleRequest"],
   // Changes of behavior, which buf cannot find.
+  Apply: [],
   List: [],
   Watch: [],
 };

@@ -82,7 +82,7 @@ describe("the API in gRPC", () => {
       readable: false,
     });
     watch.on("data", (event: WatchResponse) => {
-      seen.push({ type: event.type, object: JSON.parse(event.json.toString()) });
+      if (event.json.length > 0) seen.push({ type: event.type, object: JSON.parse(event.json.toString()) });
     });
     const broken: string[] = [];
     watch.on("error", (error: ServiceError) => {

@@ -1,0 +1,147 @@
+/**
+ * Goal: the promises of manifest.proto that need a container runtime, controllers or several servers. Method: the
+ * generated client with default options.
+ */
+import { type ServiceError, credentials, status as Code } from "@grpc/grpc-js";
+import { CONFIGMAPS } from "@trireme/api";
+import {
+  AttachOpen,
+  type AttachResponse,
+  DeleteRequest,
+  ExecOpen,
+  type ExecRequest,
+  type ExecResponse,
+  LogsRequest,
+  type LogsResponse,
+  ManifestServiceClient,
+  PropagationPolicy,
+  WatchRequest,
+  type WatchResponse,
+} from "@trireme/proto/trireme/api/v1/manifest";
+import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import {
+  type ServerStatus,
+  adminCredentials,
+  applyText,
+  ensureCluster,
+  freshNamespace,
+  getJson,
+  kubectl,
+  leaveNamespace,
+  settledStatus,
+  triOk,
+} from "../cluster.ts";
+
+const NS = "grpc-streams";
+
+let servers: ServerStatus[];
+let clients: ManifestServiceClient[];
+/** The client of a follower. */
+let client: ManifestServiceClient;
+
+beforeAll(async () => {
+  await ensureCluster();
+  await freshNamespace(NS);
+  const { ca, cert, key } = await adminCredentials();
+  servers = (await settledStatus()).servers.toSorted((a, b) => Number(a.leader) - Number(b.leader));
+  // TLS server names cannot be IP addresses. All server certificates contain this name.
+  const options = { "grpc.ssl_target_name_override": "localhost" };
+  const secure = credentials.createSsl(ca, key, cert);
+  clients = servers.map(({ address }) => new ManifestServiceClient(`${address}:6444`, secure, options));
+  client = clients[0]!;
+});
+afterAll(async () => {
+  for (const one of clients) one.close();
+  await leaveNamespace(NS);
+});
+
+describe("streams into a pod", () => {
+  const pod = { namespace: NS, pod: "echo" };
+  beforeAll(async () => {
+    const command = ["sh", "-c", "echo started; read line; echo got $line"];
+    const containers = [{ name: "c", image: "trireme.local/hello:1", command, stdin: true }];
+    const spec = { restartPolicy: "Never", containers };
+    await applyText(JSON.stringify({ apiVersion: "v1", kind: "Pod", metadata: { name: "echo", namespace: NS }, spec }));
+    await kubectl("wait", "-n", NS, "pod/echo", "--for=condition=Ready", "--timeout=120s");
+  });
+
+  async function exec(open: Partial<ExecOpen>, ...more: ExecRequest["message"][]) {
+    const call = client.exec();
+    call.write({ message: { $case: "open", value: ExecOpen.fromPartial({ ...pod, ...open }) } });
+    for (const message of more) call.write({ message });
+    return (await Array.fromAsync<ExecResponse>(call)).map(({ message }) => message!);
+  }
+
+  const resize = { $case: "resize", value: { columns: 77, rows: 11 } } as const;
+
+  it("Exec has a terminal of the requested size, whose output is all stdout", async () => {
+    const script = 'until [ "$(busybox stty size 2>&1)" = "11 77" ]; do sleep 1; done; echo resized >&2; exit 3';
+    const [first, ...rest] = await exec({ command: ["sh", "-c", script], tty: true }, resize);
+    expect([first!.$case, rest.pop()]).toEqual(["opened", { $case: "exit", value: { code: 3 } }]);
+    expect(rest.map(({ $case, value }) => ($case === "stdout" ? value.toString() : $case)).join("")).toBe(
+      "resized\r\n",
+    );
+  });
+
+  it("Exec rejects input that `open` has not requested", async () => {
+    for (const message of [resize, { $case: "stdin", value: Buffer.from("x") } as const]) {
+      await expect(exec({ command: ["sleep", "60"] }, message)).rejects.toMatchObject({ code: Code.INVALID_ARGUMENT });
+    }
+  });
+
+  it("Attach reaches the main process, and ends with it, as does a followed log", async () => {
+    const log = Array.fromAsync<LogsResponse>(client.logs(LogsRequest.fromPartial({ ...pod, follow: true })));
+    const call = client.attach();
+    call.write({ message: { $case: "open", value: AttachOpen.fromPartial({ ...pod, stdin: true }) } });
+    call.write({ message: { $case: "stdin", value: Buffer.from("this\n") } });
+    const [first, ...rest] = (await Array.fromAsync<AttachResponse>(call)).map(({ message }) => message!);
+    expect(first!.$case).toBe("opened");
+    expect(rest.map(({ $case, value }) => ($case === "stdout" ? value.toString() : $case)).join("")).toBe("got this\n");
+    expect((await log).map(({ data }) => data.toString()).join("")).toBe("started\ngot this\n");
+  });
+});
+
+it("Delete removes dependents unless they are orphaned", async () => {
+  for (const policy of ["BACKGROUND", "FOREGROUND", "ORPHAN"] as const) {
+    const name = policy.toLowerCase();
+    const uid = await kubectl("create", "configmap", name, "-n", NS, "-o", "jsonpath={.metadata.uid}");
+    const ownerReferences = [{ apiVersion: "v1", kind: "ConfigMap", name, uid, blockOwnerDeletion: true }];
+    const metadata = { name: `of-${name}`, namespace: NS, ownerReferences };
+    await applyText(JSON.stringify({ apiVersion: "v1", kind: "ConfigMap", metadata }));
+    const object = { resource: CONFIGMAPS, namespace: NS, name };
+    const request = DeleteRequest.fromPartial({ object, propagation: PropagationPolicy[policy] });
+    expect(await new Promise((resolve) => client.delete(request, resolve))).toBeNull();
+  }
+  const names = async () =>
+    (await getJson("configmaps", "-n", NS)).items.map(({ metadata }: never) => metadata["name"]);
+  await expect.poll(names, { timeout: 90_000 }).toEqual(["kube-root-ca.crt", "of-orphan"]);
+});
+
+it("Watch ends on a server that has lost the majority, and resumes on another", async () => {
+  const request = WatchRequest.fromPartial({
+    resource: CONFIGMAPS,
+    namespace: NS,
+    fieldSelector: "metadata.name=late",
+  });
+  let resourceVersion = "";
+  let error: ServiceError | undefined;
+  const watch = client.watch(request).on("error", (thrown: ServiceError) => (error = thrown));
+  watch.on("data", (message: WatchResponse) => ({ resourceVersion } = message));
+  await expect.poll(() => resourceVersion).not.toBe("");
+  const [isolated, ...others] = servers.map(({ name }) => name);
+  try {
+    for (const other of others) await triOk("local", "cut", isolated!, "--from", other);
+    await expect.poll(() => error?.details, { timeout: 60_000 }).toContain("no response from a majority");
+    expect(error!.code).toBe(Code.UNAVAILABLE);
+  } finally {
+    await triOk("local", "heal", isolated!);
+  }
+  await settledStatus();
+  await kubectl("create", "configmap", "late", "-n", NS);
+  const resumed = clients.at(-1)!.watch({ ...request, resourceVersion, readable: true });
+  const seen: unknown[] = [];
+  resumed.on("data", ({ object }: WatchResponse) => seen.push(object?.["metadata"].name));
+  resumed.on("error", (thrown) => seen.push(thrown));
+  await expect.poll(() => seen).toContain("late");
+  resumed.cancel();
+});
