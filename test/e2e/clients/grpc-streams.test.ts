@@ -2,11 +2,11 @@
  * Goal: the promises of manifest.proto that need a container runtime, controllers or several servers. Method: the
  * generated client with default options.
  */
+import type { Readable } from "node:stream";
 import { type ServiceError, credentials, status as Code } from "@grpc/grpc-js";
 import { CONFIGMAPS } from "@trireme/api";
 import {
   AttachOpen,
-  type AttachResponse,
   DeleteRequest,
   ExecOpen,
   type ExecRequest,
@@ -55,6 +55,14 @@ afterAll(async () => {
   await leaveNamespace(NS);
 });
 
+type Message = NonNullable<ExecResponse["message"]>;
+
+const messagesOf = async (call: Readable): Promise<Message[]> => (await call.toArray()).map(({ message }) => message);
+
+/** Any other message appears by its type. */
+const stdoutOf = (messages: readonly Message[]): string =>
+  messages.map(({ $case, value }) => ($case === "stdout" ? value.toString() : $case)).join("");
+
 describe("streams into a pod", () => {
   const pod = { namespace: NS, pod: "echo" };
   beforeAll(async () => {
@@ -69,7 +77,7 @@ describe("streams into a pod", () => {
     const call = client.exec();
     call.write({ message: { $case: "open", value: ExecOpen.fromPartial({ ...pod, ...open }) } });
     for (const message of more) call.write({ message });
-    return (await Array.fromAsync<ExecResponse>(call)).map(({ message }) => message!);
+    return messagesOf(call);
   }
 
   const resize = { $case: "resize", value: { columns: 77, rows: 11 } } as const;
@@ -78,9 +86,7 @@ describe("streams into a pod", () => {
     const script = 'until [ "$(busybox stty size 2>&1)" = "11 77" ]; do sleep 1; done; echo resized >&2; exit 3';
     const [first, ...rest] = await exec({ command: ["sh", "-c", script], tty: true }, resize);
     expect([first!.$case, rest.pop()]).toEqual(["opened", { $case: "exit", value: { code: 3 } }]);
-    expect(rest.map(({ $case, value }) => ($case === "stdout" ? value.toString() : $case)).join("")).toBe(
-      "resized\r\n",
-    );
+    expect(stdoutOf(rest)).toBe("resized\r\n");
   });
 
   it("Exec rejects input that `open` has not requested", async () => {
@@ -90,14 +96,14 @@ describe("streams into a pod", () => {
   });
 
   it("Attach reaches the main process, and ends with it, as does a followed log", async () => {
-    const log = Array.fromAsync<LogsResponse>(client.logs(LogsRequest.fromPartial({ ...pod, follow: true })));
+    const log = client.logs(LogsRequest.fromPartial({ ...pod, follow: true })).toArray();
     const call = client.attach();
     call.write({ message: { $case: "open", value: AttachOpen.fromPartial({ ...pod, stdin: true }) } });
     call.write({ message: { $case: "stdin", value: Buffer.from("this\n") } });
-    const [first, ...rest] = (await Array.fromAsync<AttachResponse>(call)).map(({ message }) => message!);
+    const [first, ...rest] = await messagesOf(call);
     expect(first!.$case).toBe("opened");
-    expect(rest.map(({ $case, value }) => ($case === "stdout" ? value.toString() : $case)).join("")).toBe("got this\n");
-    expect((await log).map(({ data }) => data.toString()).join("")).toBe("started\ngot this\n");
+    expect(stdoutOf(rest)).toBe("got this\n");
+    expect((await log).map(({ data }: LogsResponse) => data.toString()).join("")).toBe("started\ngot this\n");
   });
 });
 

@@ -155,7 +155,10 @@ describe("the log by gRPC", () => {
   async function partsOf(options: Partial<ApiLogsRequest>): Promise<{ data: Buffer; text: string }[]> {
     const { client } = new GrpcFixture(server);
     const request = ApiLogsRequest.fromPartial({ namespace: "default", pod: "bound", ...options });
-    return Array.fromAsync(client.logs(request)).finally(() => client.close());
+    return client
+      .logs(request)
+      .toArray()
+      .finally(() => client.close());
   }
 
   it("passes its options to the agent, and distinguishes 0 lines from all lines", async () => {

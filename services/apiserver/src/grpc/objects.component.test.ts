@@ -1,5 +1,6 @@
 /** Goal: the calls for one object keep the promises of manifest.proto. Method: a server without controllers or nodes. */
-import { type ServiceError, status } from "@grpc/grpc-js";
+import type { Readable } from "node:stream";
+import { type ClientDuplexStream, type ServiceError, status } from "@grpc/grpc-js";
 import * as api from "@trireme/api";
 import { type Clock, TriremeError, systemClock } from "@trireme/base";
 import { RetryInfo } from "@trireme/proto/google/rpc/error_details";
@@ -286,11 +287,11 @@ describe("Why", () => {
 });
 
 describe("streams into pods", () => {
-  const endOf = (stream: AsyncIterable<unknown>): Promise<string> => outcomeOf(Array.fromAsync(stream));
+  const endOf = (stream: Readable): Promise<string> => outcomeOf(stream.toArray());
 
   it("must start with `open`", async () => {
     for (const stream of [grpc.client.exec(), grpc.client.attach(), grpc.client.portForward()]) {
-      stream.write({ message: undefined });
+      (stream as ClientDuplexStream<object, object>).write({});
       expect(await endOf(stream)).toMatch(/^INVALID_ARGUMENT open: Required value/);
     }
   });
