@@ -14,6 +14,8 @@ const PROGRAMS = {
   yaml: "services/apiserver/src/yaml/main.ts",
   compose: "services/apiserver/src/compose/main.ts",
   "backup-job": "services/control/src/backup-job/main.ts",
+  // The process of `startControlPlane()` in libs/testcontainers.
+  "ephemeral-control": "services/control/src/ephemeral/main.ts",
   // The worker thread of `tri node simulate`.
   simulate: "services/simulator/src/main.ts",
   // Runs in the build of the container of the driver docker.

@@ -4,7 +4,7 @@ export { ConnectionGuard, connectionKey } from "./connection-guard.ts";
 export { FairSet } from "./fair-set.ts";
 export type { Flow, PriorityLevel } from "./flow.ts";
 export { InFlightLimits, LEVELS, type Seat } from "./in-flight-limits.ts";
-export { PortListener } from "./port-listener.ts";
+export { type Port, PortListener } from "./port-listener.ts";
 export { RequestPacer } from "./request-pacer.ts";
 export { dropResetCalls, dropResetStreams, http2ServersOf } from "./reset-streams.ts";
 export { type ShareBounds, Shares } from "./shares.ts";

@@ -11,6 +11,9 @@ const SOCKETS = 64;
 /** Accept queue length per socket. When the queue is full, Linux drops new connections and clients retry after a second. */
 const BACKLOG = 128;
 
+/** A port number, or a socket that already listens. */
+export type Port = number | Server;
+
 /** Listens on behalf of a `node:tls`, `node:https` or `node:http2` server, and schedules its TLS handshakes. */
 export class PortListener {
   private readonly server: Server;
@@ -27,24 +30,30 @@ export class PortListener {
   /**
    * Starts listening and returns the bound port (ephemeral if `port` is 0). Rejects with EADDRINUSE if it is in use.
    */
-  async listen(port: number, host: string): Promise<number> {
+  async listen(port: Port, host: string): Promise<number> {
+    if (typeof port === "number") await this.bind(port, host);
+    else this.add(port);
+    // An HTTP server starts checking its timeouts on this event.
+    this.server.emit("listening");
+    return (this.sockets[0]!.address() as AddressInfo).port;
+  }
+
+  private async bind(port: number, host: string): Promise<void> {
     // With SO_REUSEPORT another process could share the port unnoticed, so bind it exclusively first.
     const probe = new Server();
     const free = await start(probe, { port, host });
     probe.close();
     await once(probe, "close");
     const options = { port: free, host, backlog: BACKLOG, reusePort: true };
-    while (this.sockets.length < SOCKETS) {
-      const socket = new Server({ noDelay: true }, (connection) => {
-        this.connections.add(connection.once("close", () => this.connections.delete(connection)));
-        this.handshakes.add(connection);
-      });
-      this.sockets.push(socket);
-      await start(socket, options);
-    }
-    // An HTTP server starts checking its timeouts on this event.
-    this.server.emit("listening");
-    return free;
+    while (this.sockets.length < SOCKETS) await start(this.add(new Server({ noDelay: true })), options);
+  }
+
+  private add(socket: Server): Server {
+    this.sockets.push(socket);
+    return socket.on("connection", (connection) => {
+      this.connections.add(connection.once("close", () => this.connections.delete(connection)));
+      this.handshakes.add(connection);
+    });
   }
 
   /** Stops listening. Resolves when the last connection is closed. */

@@ -1,7 +1,7 @@
 import { X509Certificate } from "node:crypto";
 import { type PeerCertificate, type SecureContextOptions, type Server, type TLSSocket, createServer } from "node:tls";
 import { BoundedMap } from "@trireme/base";
-import { ConnectionGuard, PortListener } from "@trireme/overload";
+import { ConnectionGuard, type Port, PortListener } from "@trireme/overload";
 import type { TlsFiles } from "./live-identity.ts";
 import { certificatesIn } from "./rotation.ts";
 
@@ -101,7 +101,7 @@ export class TlsListener {
   }
 
   /** Starts listening and returns the bound port (ephemeral if `port` is 0). */
-  async listen(port: number, address: string): Promise<number> {
+  async listen(port: Port, address: string): Promise<number> {
     return this.listener.listen(port, address);
   }
 

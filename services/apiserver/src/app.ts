@@ -1,3 +1,4 @@
+import type { Server } from "node:net";
 import { join } from "node:path";
 import { ACTORS_PATH, actorsPage } from "@trireme/actor";
 import {
@@ -103,6 +104,8 @@ export interface ApiserverDeps extends Pick<ClusterStatusParts, "isNatsUp" | "kn
   readonly metrics?: MetricsRegistry;
   /** Metrics endpoints that the apiserver serves on behalf of other local components, each on its own port. */
   readonly metricsEndpoints?: readonly MetricsEndpoint[];
+  /** Sockets that already listen on the configured ports. */
+  readonly sockets?: { readonly rest: Server; readonly grpc: Server };
   /** Default: prunes in this process, which must then be able to write the backup directory. */
   readonly pruneOffSite?: typeof pruneOffSite;
 }
@@ -318,8 +321,8 @@ function createServers(context: Context, usage: UsageCache) {
     async start(): Promise<ListeningPorts> {
       for (const { port, server } of metricsServers) await server.listen(port, config.address);
       return {
-        rest: await rest.listen(config.restPort, config.address),
-        grpc: await grpc.listen(config.grpcPort, config.address),
+        rest: await rest.listen(context.deps.sockets?.rest ?? config.restPort, config.address),
+        grpc: await grpc.listen(context.deps.sockets?.grpc ?? config.grpcPort, config.address),
         metrics: metricsServers[0]!.server.port,
       };
     },

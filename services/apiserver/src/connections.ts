@@ -4,7 +4,7 @@ import type { EndpointSlice } from "@trireme/api";
 import { type Bus, type NatsCredentials, createNatsBus } from "@trireme/bus";
 import { ServerDirectory, type ServerSwitch } from "@trireme/controller";
 import { LiveIdentity, applyRotation } from "@trireme/pki";
-import { type StoreClient, createStoreClient } from "@trireme/store-client";
+import { createStoreClient } from "@trireme/store-client";
 import { type Logger, type Registry, createRegistry } from "@trireme/telemetry";
 import { type Apiserver, type ApiserverDeps, createApiserver } from "./app.ts";
 import type { ApiserverConfig } from "./config.ts";
@@ -15,11 +15,14 @@ export interface ConnectedApiserver extends Pick<Apiserver, "cached" | "clusterS
   stop(): Promise<void>;
 }
 
-/** Creates an apiserver connected to the store and the bus. Certificates and credentials are read from `pkiDir`. */
+/**
+ * Creates an apiserver connected to the store and the bus. Certificates and credentials are read from `pkiDir`.
+ * `more.store` replaces the connection to the store.
+ */
 export async function connectApiserver(
   config: ApiserverConfig,
   log: Logger,
-  more: Pick<ApiserverDeps, "isNatsUp" | "metricsEndpoints" | "pruneOffSite"> = {},
+  more: Partial<Pick<ApiserverDeps, "isNatsUp" | "metricsEndpoints" | "pruneOffSite" | "sockets" | "store">> = {},
 ): Promise<ConnectedApiserver> {
   await applyRotation(config.pkiDir);
   const metrics = createRegistry();
@@ -28,15 +31,16 @@ export async function connectApiserver(
   const storeTls = new LiveIdentity({ dir: config.pkiDir, name: "store-apiserver", ca: "store-ca" }, (err) => {
     log.error("failed to reload the client certificate for the store, keeping the previous one", { err });
   });
-  const store = connectStore(storeTls, servers.addressesOn(storeEndpoints));
+  const connect = (endpoints: readonly string[]) => createStoreClient({ endpoints, tls: storeTls });
+  const connected = more.store === undefined ? connect(servers.addressesOn(storeEndpoints)) : undefined;
+  const store = more.store ?? connected!;
   const bus = connectBus(config, servers.natsUrls, log, metrics);
-  servers.addClient(store, storeEndpoints);
+  servers.addClient(connected, storeEndpoints);
   servers.addClient(bus, natsUrls);
   const onServers = (slice: EndpointSlice): void => servers.update(slice);
-  const connectOwnMember = (): StoreClient => connectStore(storeTls, storeEndpoints.slice(0, 1));
   const deps = {
     store,
-    connectOwnMember,
+    ...(connected && { connectOwnMember: () => connect(storeEndpoints.slice(0, 1)) }),
     log,
     metrics,
     ...more,
@@ -58,10 +62,6 @@ export async function connectApiserver(
       storeTls.close();
     },
   };
-}
-
-function connectStore(tls: LiveIdentity, endpoints: readonly string[]): StoreClient & ServerSwitch {
-  return createStoreClient({ endpoints, tls });
 }
 
 function connectBus(

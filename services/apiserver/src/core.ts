@@ -38,7 +38,9 @@ import { CREDENTIALS } from "./storage/keys.ts";
 import { WatchCache } from "./storage/watch-cache.ts";
 
 export interface CoreOptions {
-  readonly config: Pick<ApiserverConfig, "pkiDir" | "serviceCidr" | "podCidr" | "nodePortRange">;
+  readonly config: Pick<ApiserverConfig, "pkiDir" | "serviceCidr" | "podCidr" | "nodePortRange"> & {
+    readonly address?: string;
+  };
   readonly store: StoreClient;
   readonly tokenKeys: SigningKeys;
   /** The PEM-encoded cluster CA certificate. */
@@ -74,7 +76,12 @@ export function createCore({ config, store, tokenKeys, rootCa, clock, log }: Cor
   const objects = new ObjectStore(store, cache);
   const agents = new Agents(objects, config.pkiDir, log);
   const [dialer, endpoints] = [new Dialer(agents), new Endpoints(cache)];
-  const webhooks = new WebhookTransport({ objects, endpoints, dialer });
+  const webhooks = new WebhookTransport({
+    objects,
+    endpoints,
+    dialer,
+    isOnLoopback: config.address?.startsWith("127."),
+  });
   const conversions = new Conversions(convertWith(webhooks));
   const catalog = new LiveCatalog(cache, reads, clock, conversions);
   const lists = new Lists(store, cache, reads);

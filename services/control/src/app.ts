@@ -1,6 +1,11 @@
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
-import { type MetricsEndpoint, connectApiserver } from "@trireme/apiserver";
+import {
+  type ApiserverDeps,
+  type ConnectedApiserver,
+  type MetricsEndpoint,
+  connectApiserver,
+} from "@trireme/apiserver";
 import { sleep, systemClock } from "@trireme/base";
 import { writeMachines } from "@trireme/machine";
 import { deliver } from "@trireme/notify";
@@ -26,13 +31,17 @@ const WORKERS_WAIT_MS = 3_000;
 const STANDBY_DELAY_MS = 2_000;
 
 /** The control plane of one server. */
-export interface Control {
+export interface Control extends Pick<ConnectedApiserver, "holderOf"> {
   start(): Promise<void>;
   stop(): Promise<void>;
 }
 
 /** Creates the control plane of a server: the apiserver and its workers. */
-export async function createControl(config: ControlConfig, log: Logger): Promise<Control> {
+export async function createControl(
+  config: ControlConfig,
+  log: Logger,
+  more: Partial<Pick<ApiserverDeps, "sockets" | "store">> = {},
+): Promise<Control> {
   const workers = WORKERS.map((name) => new SupervisedWorker(workerSpec(name, config), systemClock, log));
   const [scheduler, controllers] = workers;
   const metricsEndpoints: readonly MetricsEndpoint[] = [
@@ -44,6 +53,7 @@ export async function createControl(config: ControlConfig, log: Logger): Promise
   ];
   const { hostDir } = config;
   const apiserver = await connectApiserver(config, log.child({ part: "apiserver" }), {
+    ...more,
     metricsEndpoints,
     isNatsUp: async () =>
       config.natsUrls.length === 0 || (await readVarz(config.natsMonitorHost, config.natsMonitorPort)) !== undefined,
@@ -70,6 +80,7 @@ export async function createControl(config: ControlConfig, log: Logger): Promise
   });
   outages.start();
   return {
+    holderOf: apiserver.holderOf,
     async start() {
       // Start the apiserver first: the workers need it, and threads that start concurrently slow each other down. If it
       // is slow to start, launch the workers anyway, since they can use another server.

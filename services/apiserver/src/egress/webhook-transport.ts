@@ -21,6 +21,8 @@ export interface WebhookTransportParts {
   readonly objects: Pick<ObjectStore, "cachedOrFresh">;
   readonly endpoints: Pick<Endpoints, "ofService">;
   readonly dialer: Pick<Dialer, "dial">;
+  /** Whether this server listens on a loopback address. Its clients are then local, and so may its webhooks be. */
+  readonly isOnLoopback?: boolean | undefined;
 }
 
 /** Returns the URL of a webhook. For a Service it uses the DNS name, which the certificate must match. */
@@ -53,9 +55,13 @@ export class WebhookTransport {
     };
     const options = { method: "POST", headers, signal };
     if (service === undefined) {
+      const check = (address: string): void => checkAddress(address, this.parts.isOnLoopback === true);
       // Node.js skips the lookup for an IP address. A URL has an IPv6 address in brackets.
-      if (isIP(url.hostname) !== 0 || url.hostname.startsWith("[")) checkAddress(url.hostname);
-      return exchange(httpsRequest(url, { ...options, agent: false, lookup: checkedLookup, ...(ca && { ca }) }), body);
+      if (isIP(url.hostname) !== 0 || url.hostname.startsWith("[")) check(url.hostname);
+      return exchange(
+        httpsRequest(url, { ...options, agent: false, lookup: checkedLookup(check), ...(ca && { ca }) }),
+        body,
+      );
     }
     const connection = await this.connect(service, { ...(ca && { ca }) }, signal);
     try {
@@ -96,20 +102,21 @@ async function exchange(request: ClientRequest, body: string): Promise<string> {
 }
 
 /** Rejects addresses that are local to this server, such as the cloud metadata service, to prevent SSRF. */
-function checkAddress(address: string): void {
+function checkAddress(address: string, allowsLoopback: boolean): void {
   const ipv4 = parseIpv4(address);
-  if (ipv4 === undefined || !isUnicastIpv4(ipv4))
+  if (ipv4 === undefined || !(isUnicastIpv4(ipv4) || (allowsLoopback && address.startsWith("127."))))
     throw new TriremeError("BadRequest", `address not allowed: ${address}`);
 }
 
-const checkedLookup: LookupFunction = (host, _options, done) => {
-  lookup(host, { family: 4 }, (error, address) => {
-    if (error !== null) return done(error, "", 4);
-    try {
-      checkAddress(address);
-    } catch (thrown) {
-      return done(thrown as Error, "", 4);
-    }
-    done(null, [{ address, family: 4 }], 4);
-  });
-};
+function checkedLookup(check: (address: string) => void): LookupFunction {
+  return (host, _options, done) =>
+    lookup(host, { family: 4 }, (error, address) => {
+      if (error !== null) return done(error, "", 4);
+      try {
+        check(address);
+      } catch (thrown) {
+        return done(thrown as Error, "", 4);
+      }
+      done(null, [{ address, family: 4 }], 4);
+    });
+}

@@ -1,5 +1,5 @@
 import { Server, ServerCredentials } from "@grpc/grpc-js";
-import { dropResetCalls } from "@trireme/overload";
+import { type Port, dropResetCalls } from "@trireme/overload";
 import { TlsListener } from "@trireme/pki";
 import { HealthService as HealthDefinition } from "@trireme/proto/grpc/health/v1/health";
 import { ServerReflectionService as ReflectionV1 } from "@trireme/proto/grpc/reflection/v1/reflection";
@@ -79,7 +79,7 @@ export class GrpcServer {
     this.server.addService(ReflectionV1Alpha, { serverReflectionInfo });
   }
 
-  async listen(port: number, address: string): Promise<number> {
+  async listen(port: Port, address: string): Promise<number> {
     return this.listener.listen(port, address);
   }
 

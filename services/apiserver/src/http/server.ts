@@ -2,7 +2,7 @@ import { type IncomingMessage, STATUS_CODES, ServerResponse } from "node:http";
 import { type Http2SecureServer, type ServerHttp2Stream, createSecureServer } from "node:http2";
 import type { TLSSocket } from "node:tls";
 import { systemClock } from "@trireme/base";
-import { type ConnectionGuard, PortListener, dropResetStreams } from "@trireme/overload";
+import { type ConnectionGuard, type Port, PortListener, dropResetStreams } from "@trireme/overload";
 import { MIN_TLS_VERSION, type TlsFiles, followTls, keepCertificate, serverContextOf } from "@trireme/pki";
 import type { Logger } from "@trireme/telemetry";
 import type { Request, Response, Upgrade } from "./exchange.ts";
@@ -130,7 +130,7 @@ export class HttpsServer {
   }
 
   /** Starts listening and returns the bound port. Port 0 selects an ephemeral port. */
-  async listen(port: number, address: string): Promise<number> {
+  async listen(port: Port, address: string): Promise<number> {
     return this.listener.listen(port, address);
   }
 
