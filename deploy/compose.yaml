@@ -1,5 +1,5 @@
-# Three servers and two nodes as containers on one machine, to try Trireme and for test/containers. Each server runs
-# nats-server, store and control plane; see deploy/images/README.md.
+# Three servers and two nodes as containers on one machine, to try Trireme. Each server runs nats-server, store and
+# control plane; see deploy/images/README.md.
 #
 #   cd deploy
 #   docker compose up -d --wait server1

@@ -2,7 +2,8 @@ import { spawn } from "node:child_process";
 import { existsSync, mkdirSync, openSync, readFileSync, readdirSync, rmSync, rmdirSync, writeFileSync } from "node:fs";
 import { createConnection } from "node:net";
 import { basename, join } from "node:path";
-import { eventually, within } from "../e2e/process.ts";
+import { eventually, must, within } from "../e2e/process.ts";
+import { ROOT } from "../runner/files.ts";
 
 /** A Docker engine of a test. */
 export interface Engine {
@@ -16,7 +17,18 @@ export interface Engine {
 
 /** CPU shares above the default, so that concurrent builds do not delay heartbeats. */
 const CPU_SHARES = 8 * 1024;
+const COMPOSE_VERSION = "5.5.1";
 const START_MS = 60_000;
+
+/** Returns the path of conda-forge's docker-compose, which is downloaded once. Debian 12 has only version 1. */
+export async function composePath(): Promise<string> {
+  const dir = join(ROOT, `.tools/docker-compose-${COMPOSE_VERSION}`);
+  const path = join(dir, "bin/docker-compose");
+  const args = ["create", "-qy", "-p", dir, "--override-channels", "-c", "conda-forge"];
+  if (!existsSync(path))
+    await must("micromamba", [...args, `docker-compose=${COMPOSE_VERSION}`], { timeoutMs: 240_000 });
+  return path;
+}
 
 async function responds(url: string): Promise<boolean> {
   const path = url.replace(/^unix:\/\//, "");

@@ -1,7 +1,5 @@
-import { NAMESPACE } from "./writers.ts";
-
-export const NODE_PORT = 30_180;
-export const STATEFUL_SET = "single";
+export const NAMESPACE = "chaos";
+const STATEFUL_SET = "single";
 const WEB_REPLICAS = 4;
 const SINGLE_REPLICAS = 2;
 export const POD_COUNT = WEB_REPLICAS + SINGLE_REPLICAS;
@@ -45,7 +43,7 @@ metadata: { name: web, namespace: ${NAMESPACE} }
 spec:
   type: NodePort
   selector: { app: web }
-  ports: [{ name: http, port: 80, targetPort: http, nodePort: ${NODE_PORT} }]
+  ports: [{ name: http, port: 80, targetPort: http }]
 ---
 apiVersion: apps/v1
 kind: StatefulSet

@@ -1,6 +1,6 @@
 /** Docker and Trireme behind one interface. */
 import { once } from "node:events";
-import { existsSync, readFileSync, writeFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import * as http from "node:http";
 import * as https from "node:https";
 import { join } from "node:path";
@@ -8,13 +8,12 @@ import { text } from "node:stream/consumers";
 import { type Pod, isPodTerminal } from "@trireme/api";
 import { busyboxImage } from "../../deploy/images/hello.ts";
 import { layerOf, packImages } from "../../deploy/images/image.ts";
-import { startPrivateEngine } from "../containers/engine.ts";
+import { composePath, startPrivateEngine } from "../containers/engine.ts";
 import { type Any, CLUSTER, ROOT, adminCredentials, leaveNamespace, status, triOk } from "../e2e/cluster.ts";
 import { expectThat, must } from "../e2e/process.ts";
 import { IMAGES } from "./project.ts";
 
 export const PROBE = join(import.meta.dirname, "probe.sh");
-const COMPOSE_VERSION = "5.5.1";
 /** Starts the names of external networks. */
 export const JOINT = "joint";
 /** An address of Docker's machine. The default is that of its default bridge, which this engine lacks. */
@@ -65,16 +64,6 @@ export async function writeImages(folder: string): Promise<string> {
   ];
   const path = join(folder, "images.tar");
   writeFileSync(path, await packImages(images, process.arch));
-  return path;
-}
-
-/** Returns the path of conda-forge's docker-compose, which is downloaded once. Debian 12 has only version 1. */
-async function composePath(): Promise<string> {
-  const dir = join(ROOT, `.tools/docker-compose-${COMPOSE_VERSION}`);
-  const path = join(dir, "bin/docker-compose");
-  const args = ["create", "-qy", "-p", dir, "--override-channels", "-c", "conda-forge"];
-  if (!existsSync(path))
-    await must("micromamba", [...args, `docker-compose=${COMPOSE_VERSION}`], { timeoutMs: 240_000 });
   return path;
 }
 

@@ -1,4 +1,3 @@
-import { existsSync } from "node:fs";
 import { userInfo } from "node:os";
 import { CEPH_PROGRAMS, CLUSTER_PROGRAMS, type ProgramName, containerObstacle, missingPrograms } from "@trireme/cli";
 
@@ -14,7 +13,6 @@ const LAB: readonly Need[] = [...E2E, "debootstrap", "git", "pebble", "rclone", 
 /** OpenSSH refuses to run without an account, as under `docker run --user`. */
 const SSH: readonly Need[] = ["account", "ssh"];
 const AIOSMTPD = "/usr/lib/python3/dist-packages/aiosmtpd";
-const hasEngine = process.env.DOCKER_HOST !== undefined || existsSync("/var/run/docker.sock");
 
 /**
  * The needs of tests, other than Node and Debian's essential programs. A key is the start of a path, or the name of a
@@ -79,6 +77,7 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   "test/integration/state-repository.test.ts": ["containers", "mount", "restic"],
   "test/integration/store-": STORES,
   "test/integration/systemd.test.ts": ["systemd-analyze"],
+  "test/integration/test-control-plane.test.ts": [],
   "test/integration/tunnels.test.ts": [...CLUSTER, "wg", "wireguard-go"],
 
   "test/e2e/": E2E,
@@ -112,7 +111,8 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   ],
   "test/e2e/web/": [...E2E, ...BROWSER, "firefox-esr", "pebble", "restic", "rsync"],
 
-  "test/containers/containers.test.ts": hasEngine ? E2E : [...E2E, "dockerd"],
+  "test/containers/": [...E2E, "dockerd"],
+  "test/containers/checks.test.ts": [],
 
   "test/machines/": LAB,
   "test/machines/laptop.test.ts": [...LAB, "dnsmasq", "slirp4netns"],

@@ -3,6 +3,7 @@ import { once } from "node:events";
 import { join } from "node:path";
 import { errorFrom } from "@trireme/base";
 import { builderOf, canInstall, createProgress, ensureBuilt, installPrograms } from "@trireme/cli";
+import { baseImageBuilder } from "../containers/docker.ts";
 import { ROOT } from "./files.ts";
 import { declaredNeeds, findObstacle } from "./needs.ts";
 import { AS_CHILD } from "./suites.ts";
@@ -11,7 +12,7 @@ import { AS_CHILD } from "./suites.ts";
 const DOWNLOADS: Readonly<Record<string, () => readonly string[]>> = {
   fresh: () => ["bash", "test/fresh/bare-root.sh"],
   chaos: () => builderOf(join(ROOT, "deploy/examples/blog")),
-  "test/containers/containers": () => [process.execPath, "deploy/images/build-hosts.ts"],
+  "test/containers/containers": baseImageBuilder,
   "test/e2e/examples/blog": () => builderOf(join(ROOT, "deploy/examples/blog")),
   "test/e2e/storage/clones": () => builderOf(join(ROOT, "deploy/examples/blog")),
   "test/machines/virtual-machine": () => ["bash", "test/machines/debian-root.sh"],

@@ -58,7 +58,7 @@ export const SUITES: readonly Suite[] = [
   scriptSuite("fresh", "the manual's first session inside a bare Debian root", ["bash", "test/fresh/fresh.sh"]),
   vitestSuite("e2e", "a local cluster with real clients"),
   scriptSuite("chaos", "the blog under random operations and faults, and the verdict: --seed N, --rounds N, --keep"),
-  vitestSuite("containers", "machines as Docker containers, killed, restarted and cut off: --fault NAME"),
+  vitestSuite("containers", "the test kit and deploy/compose.yaml in Docker, under faults: --fault NAME"),
   vitestSuite("machines", "the release on Debian 13 with systemd, in containers and a virtual machine"),
   scriptSuite("differential", "random projects and commands, compared with docker compose: --seed N, --seeds N"),
   scriptSuite("soak", "writes, rollouts and faults for an hour, to find leaks: --minutes N, --seed N"),

@@ -92,7 +92,7 @@ const SHORT: Stages<Command> = [
         "observability/scrape",
         "operations/as-typed",
       ),
-      ["containers", "--fault", "kill the leader"],
+      [...files("containers", "checks", "containers"), "--fault", "kill the leader"],
     ],
   ],
 ];
