@@ -104,7 +104,7 @@ export async function startCluster({ hasControllers = true } = {}) {
     client.close();
     await server.stop();
   };
-  return { client, enter, failing, pipeline: server.pipeline, stop };
+  return { client, enter, failing, pipeline: server.pipeline, server, stop };
 }
 
 /** Runs a command line without quotes, such as `tri get pods`. Returns its output, or throws it after a failure. */

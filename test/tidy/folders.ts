@@ -85,6 +85,7 @@ const FOLDER_LAYERS: Readonly<Record<string, readonly (readonly string[])[]>> = 
   "services/apiserver": [
     ["bootstrap", "history"],
     ["grpc", "trust", "relay", "web"],
+    ["deploy"],
     ["apply", "compose"],
     ["http"],
     ["pipeline"],

@@ -153,6 +153,12 @@ export const SERVE_UNREADY = annotation("trireme.dev/serve-unready", "Pod", "cli
 export const TARGET_PORT = annotation("target-port.trireme.dev/", "Pod", "client", "integer");
 /** The earlier `status.revisions` of a Project that is created again, which it adopts. */
 export const ADOPTED_REVISIONS = annotation("trireme.dev/revisions", "Project", "client", "JSON");
+/** The records of requests to the gRPC method `Deploy`, by which a server resumes them. */
+export const REQUESTS = annotation("trireme.dev/requests", ["Project", "Lease"], "apiserver", "JSON", {
+  history: "omits",
+  undo: "drops",
+  clone: "drops",
+});
 
 // Services and networks
 

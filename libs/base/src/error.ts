@@ -37,6 +37,7 @@ const ERROR_REASONS = [
   "InvalidJoinToken",
   "NoEndpoints",
   "NoServiceAccount",
+  "RolloutFailed",
   "ServerUnreachable",
   "StoreFull",
   "ViolatesPodSecurity",

@@ -30,7 +30,7 @@ it("pauses while it builds the scheduler's state", async () => {
   const pods = [pod("api", {}), pod("db", { nodeName: "node1" })];
   let pauses = 0;
   const list = async (resource: unknown): Promise<KubeObject[]> => (resource === PODS ? pods : []);
-  const facts = await gatherFacts(list, "shop", 0, () => void pauses++);
+  const facts = await gatherFacts(list, "shop", 0, { pause: () => void pauses++ });
   expect(pauses).toBe(pods.length);
   expect(diagnose(facts, PODS, pods[0]!).message).toContain("the cluster has none");
 });

@@ -1,4 +1,4 @@
-import type { KubeObject, PersistentVolumeClaim, Resource } from "@trireme/api";
+import { type KubeObject, MEMBER_KINDS, type PersistentVolumeClaim, type Resource } from "@trireme/api";
 import { TriremeError, ownValue } from "@trireme/base";
 import { claimNamesOf } from "@trireme/scheduling";
 import { diagnoseClaim } from "./claim.ts";
@@ -8,6 +8,7 @@ import { fixIn, sh } from "./fixes.ts";
 import { diagnoseIngress, withCertificates } from "./ingress.ts";
 import { diagnoseNode } from "./node.ts";
 import { diagnosePod, diagnosePods } from "./pod.ts";
+import { diagnoseProject } from "./project.ts";
 import { diagnoseService } from "./service.ts";
 import { diagnoseDaemonSet, diagnoseDeployment, diagnoseJob, diagnoseStatefulSet } from "./workload.ts";
 
@@ -23,6 +24,14 @@ const BY_RESOURCE: Readonly<Record<string, (facts: Facts, object: never) => Diag
   "daemonsets.apps": diagnoseDaemonSet,
   "jobs.batch": diagnoseJob,
   "ingresses.networking.k8s.io": diagnoseIngress,
+  "projects.trireme.dev": (facts, project) =>
+    diagnoseProject(facts, project, (one) =>
+      diagnose(
+        facts,
+        MEMBER_KINDS.find(({ kind }) => kind === one.kind)!,
+        one,
+      ),
+    ),
 };
 
 /** Explains the state of an object. Throws BadRequest if its resource is not supported. */

@@ -18,6 +18,9 @@ const LOCAL = {
   classes: api.STORAGECLASSES,
 };
 
+/** Resources that are only needed for a Project. */
+const MEMBERS = { statefulSets: api.STATEFULSETS, daemonSets: api.DAEMONSETS, jobs: api.JOBS };
+
 /** Resources that the scheduler reads in all namespaces. They are only needed if a pod is unscheduled. */
 const GLOBAL = {
   allPods: api.PODS,
@@ -38,7 +41,7 @@ const CSI = {
 export type Lists<R> = { readonly [K in keyof R]?: R[K] extends Resource<infer T> ? readonly T[] : never };
 
 /** The objects needed for diagnoses in one namespace. A list is undefined if the caller may not read it. */
-export interface Facts extends Lists<typeof LOCAL & typeof GLOBAL & typeof CSI> {
+export interface Facts extends Lists<typeof LOCAL & typeof MEMBERS & typeof GLOBAL & typeof CSI> {
   /** Milliseconds since the epoch. */
   readonly now: number;
   /** The metadata of the Secrets with ACME certificates. */
@@ -61,16 +64,16 @@ type Pause = () => Promise<void> | undefined;
 
 /**
  * Lists the objects needed for diagnoses in a namespace. Lists nothing if `namespace` is undefined, as for a node.
- * `pause` is called between the steps of work that grows with the cluster.
+ * `pause` is called between the steps of work that grows with the cluster. A Project needs `hasProject`.
  */
 export async function gatherFacts(
   list: List,
   namespace: string | undefined,
   now: number,
-  pause?: Pause,
+  { pause, hasProject }: { readonly pause?: Pause; readonly hasProject?: boolean } = {},
 ): Promise<Facts> {
   if (namespace === undefined) return { now };
-  const local: Facts = { now, ...(await listEach(list, LOCAL, namespace)) };
+  const local: Facts = { now, ...(await listEach(list, hasProject ? { ...LOCAL, ...MEMBERS } : LOCAL, namespace)) };
   const acme = local.ingresses?.filter(extensions.usesAcme) ?? [];
   const facts = acme.length > 0 ? { ...local, ...(await acmeFacts(list, namespace, acme)) } : local;
   const isUnscheduled = facts.pods?.some((pod) => !pod.spec.nodeName) === true;

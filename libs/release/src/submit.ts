@@ -1,5 +1,13 @@
 /** The client's half of a release. */
-import { PROJECTS, type Project, type ProjectSpec, apiVersionOf, isConditionTrue } from "@trireme/api";
+import {
+  PROJECTS,
+  type Project,
+  type ProjectProblem,
+  type ProjectSpec,
+  apiVersionOf,
+  isConditionTrue,
+  shorten,
+} from "@trireme/api";
 import { TriremeError, hasCode, ignoring } from "@trireme/base";
 import type { ProjectVersion } from "@trireme/compose";
 import { type ProjectStore, writeVersion } from "./store.ts";
@@ -64,4 +72,54 @@ export function releaseProgress(
   if (current?.metadata.uid !== submitted.metadata.uid || lag < 0) return "superseded";
   if (lag > 0) return "pending";
   return isConditionTrue(current?.status, "Finished") ? "finished" : "running";
+}
+
+/** How long a request may wait for a server, and then for the controller. Enough for an election of each. */
+export const ACCEPT_MS = 90_000;
+/** How much longer than its timeout a release may leave its status unchanged. A health check can extend the timeout. */
+const STALLED_MS = 600_000;
+
+/** Returns how long `current` may stay unchanged before a client assumes that no controller runs. */
+export function maxSilenceMs(submitted: Project, current: Project | undefined): number {
+  if (releaseProgress(submitted, current) === "pending") return ACCEPT_MS;
+  return (submitted.spec.timeoutSeconds ?? 0) * 1000 + STALLED_MS;
+}
+
+/** How a request has ended. */
+export interface Outcome {
+  readonly type: "Succeeded" | "Failed" | "RolledBack" | "Superseded";
+  readonly message: string;
+  /** The revision that has the version of the request. */
+  readonly revision?: number | undefined;
+  readonly problems: readonly ProjectProblem[];
+}
+
+/** Returns the outcome of the present spec, or undefined until its release has ended. */
+export function releaseOutcome(project: Project): Outcome | undefined {
+  if (releaseProgress(project, project) !== "finished") return undefined;
+  const { phase, message = "", problems = [], revisions = [] } = project.status!;
+  // A rollback adds a revision to the same generation, and a repeated version adds none.
+  const { revision } =
+    revisions.findLast(
+      ({ generation, cause }) =>
+        generation !== project.metadata.generation || cause === (project.spec.cause ?? "apply"),
+    ) ?? {};
+  return { type: phase === "Succeeded" || phase === "RolledBack" ? phase : "Failed", message, revision, problems };
+}
+
+/** Returns the outcome of a request whose spec `later` has replaced. */
+export function supersededBy({ metadata, spec }: Pick<Project, "metadata" | "spec">): Outcome {
+  const { author = "another user", cause = "change" } = spec;
+  const message = `a later request for ${metadata.name} has superseded this one: ${cause} by ${author}`;
+  return { type: "Superseded", message, problems: [] };
+}
+
+/** The bounds of an outcome that is stored. */
+const KEPT_PROBLEMS = 3;
+const KEPT_LENGTH = 500;
+
+export function abridged({ message, problems, ...rest }: Outcome): Outcome {
+  const cut = (text: string): string => shorten(text, KEPT_LENGTH).toWellFormed();
+  const kept = problems.slice(0, KEPT_PROBLEMS).map((one) => ({ ...one, message: cut(one.message) }));
+  return { ...rest, message: cut(message), problems: kept };
 }

@@ -3,8 +3,8 @@ import { type KubeObject, type ProjectProblem, type ProjectService, podSpecOf } 
 import { runtimeFailure } from "@trireme/diagnosis";
 import type { Watched } from "./verdict.ts";
 
-/** How many lines of a log to request. The cause of a crash often precedes a stack trace. */
-const LOG_LINES = 40;
+/** How much of a log to request. The cause of a crash often precedes a stack trace. */
+export const LOG_QUERY = "tailLines=40&limitBytes=65536";
 const SHOWN_LINES = 6;
 const MAX_LINE_LENGTH = 300;
 const MAX_MESSAGE_LENGTH = 2000;
@@ -17,7 +17,7 @@ export function dueLogPath({ workload, state, logDueAt = Infinity }: Watched, no
   // The log of a failing service is always read, because a rollback deletes the pod.
   if (container?.hasLog !== true || (now < logDueAt && phase !== "failing")) return undefined;
   const pod = `/api/v1/namespaces/${workload.metadata.namespace}/pods/${container.pod}`;
-  return `${pod}/log?container=${container.name}&tailLines=${LOG_LINES}&limitBytes=65536`;
+  return `${pod}/log?container=${container.name}&${LOG_QUERY}`;
 }
 
 /** Records a read of the log. `text` is undefined if none was due, or if it has failed. */

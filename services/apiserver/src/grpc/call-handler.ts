@@ -28,6 +28,8 @@ export interface CallContext {
   readonly caller: Caller;
   /** Reserves memory for the response until the client has read it. Throws TooManyRequests. */
   buffer(bytes: number): void;
+  /** Takes another seat for a part of the call, and returns its release. Throws TooManyRequests. */
+  admit(seat: Seat, amount?: number): () => void;
   /**
    * Waits until fair queuing admits the caller's next step, such as sending a message. Returns undefined if it need not
    * wait.
@@ -132,11 +134,12 @@ export class CallHandler {
       const user = caller.actor ?? caller.user;
       hold(limits.admit(flowOf(user), seat));
       const buffer = (bytes: number): void => hold(limits.admit(flowOf(user), "bufferedBytes", bytes));
+      const admit = (other: Seat, amount?: number): (() => void) => limits.admit(flowOf(user), other, amount);
       const turn = (): Promise<void> | undefined => pacer.turn(flowOf(user));
       await turn();
       throwIfCancelled();
       const signal = AbortSignal.any([disconnected.signal, this.stopping.signal]);
-      return await this.untilStopped(seat, act({ caller, buffer, turn, signal, throwIfCancelled }));
+      return await this.untilStopped(seat, act({ caller, buffer, admit, turn, signal, throwIfCancelled }));
     } catch (thrown) {
       const error = errorFrom(thrown);
       code = HTTP_STATUS[error.code];

@@ -1,5 +1,5 @@
 import { Metadata, type ServerErrorResponse, type StatusObject, status } from "@grpc/grpc-js";
-import { type ErrorCode, type TriremeError, errorFrom } from "@trireme/base";
+import { type ErrorCode, type TriremeError, errorFrom, reasonOf } from "@trireme/base";
 import { statusOf } from "@trireme/api";
 import type { Any } from "@trireme/proto/google/protobuf/any";
 import { BadRequest, ErrorInfo, ResourceInfo, RetryInfo } from "@trireme/proto/google/rpc/error_details";
@@ -57,7 +57,7 @@ const GRPC_CODE: Readonly<Record<ErrorCode, number>> = {
  */
 export function toGrpcError(thrown: unknown): ServerErrorResponse & Partial<StatusObject> {
   const error = errorFrom(thrown);
-  const code = GRPC_CODE[error.code];
+  const code = reasonOf(error) === "RolloutFailed" ? status.FAILED_PRECONDITION : GRPC_CODE[error.code];
   const message = shorten(error.message, error instanceof ManifestError ? MAX_APPLY_MESSAGE : MAX_MESSAGE);
   const metadata = new Metadata();
   metadata.set("trireme-reason", error.code);

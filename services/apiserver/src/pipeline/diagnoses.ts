@@ -26,7 +26,7 @@ export async function diagnoseAs(
     },
     subjects.find(({ resource }) => resource.namespaced)?.object.metadata.namespace,
     Date.now(),
-    () => slice.pause(),
+    { pause: () => slice.pause(), hasProject: subjects.some(({ resource }) => resource.kind === "Project") },
   );
   const diagnoses: Diagnosis[] = [];
   for (const { resource, object } of subjects) {

@@ -1,10 +1,10 @@
 import { type Clock, type TriremeError, errorFrom } from "@trireme/base";
 import { type KubeObject, PODS, type Pod, type Resource, conflict, notFound } from "@trireme/api";
 import type { StoreClient } from "@trireme/store-client";
-import { fenceCompare, fencedError } from "./fence.ts";
+import { fenceCompare, fencedError, keyOfFence } from "./fence.ts";
 import type { Caller } from "../request/request.ts";
 import { encodeObject } from "../storage/codec.ts";
-import { fenceKey, keyOfObject } from "../storage/keys.ts";
+import { keyOfObject } from "../storage/keys.ts";
 import type { StoredObject } from "../request/stored-object.ts";
 import { rfc3339 } from "./metadata.ts";
 import type { Location, ObjectStore } from "./object-store.ts";
@@ -79,7 +79,7 @@ export class Bindings {
         ...states.map(({ key, revision }) => ({ key, target: "mod", result: "=", value: revision }) as const),
       ],
       success: states.map(({ key, value }) => ({ put: { key, value } })),
-      failure: fence === undefined ? [] : [{ range: { key: fenceKey(fence.election) } }],
+      failure: fence === undefined ? [] : [{ range: { key: keyOfFence(fence) } }],
     });
     if (result.succeeded) {
       for (const { key, value, next } of states) this.objects.wrote(key, value, result.revision, next);

@@ -22,13 +22,15 @@ export function parseFence(header: string | undefined): Fence | undefined {
 
 /** Throws Forbidden unless the user may hold the election's Lease. */
 export function checkFenceIdentity(user: User, fence: Fence | undefined): void {
-  if (fence === undefined || mayUseFence(user, fence.election)) return;
+  if (fence === undefined || fence.key !== undefined || mayUseFence(user, fence.election)) return;
   throw new TriremeError("Forbidden", `User "${user.name}" may not use the fence of the election "${fence.election}"`);
 }
 
+export const keyOfFence = ({ election, key }: Fence): string => key ?? fenceKey(election);
+
 /** Returns the precondition of a fenced write. */
 export function fenceCompare(fence: Fence): Compare {
-  return { key: fenceKey(fence.election), target: "mod", result: "=", value: fence.revision };
+  return { key: keyOfFence(fence), target: "mod", result: "=", value: fence.revision };
 }
 
 /** The error for a write whose fence is stale. */

@@ -11,12 +11,12 @@ import {
 } from "@trireme/api";
 import type { Compare, KeyValue, StoreClient, TxnOp, TxnResult } from "@trireme/store-client";
 import { forbidden } from "./errors.ts";
-import { fenceCompare, fencedError } from "./fence.ts";
+import { fenceCompare, fencedError, keyOfFence } from "./fence.ts";
 import { StoreBudget, type WriteKind, quotaPercentOf } from "./store-budget.ts";
 import type { Fence } from "../request/request.ts";
 import type { Author, AuthoredTxn } from "../storage/authors.ts";
 import { FORMAT_BYTES, FORMAT_GZIP, decodeObject, encodeObject, sizeOf } from "../storage/codec.ts";
-import { fenceKey, keyOfObject, pathOf } from "../storage/keys.ts";
+import { keyOfObject, pathOf } from "../storage/keys.ts";
 import { StoredObject } from "../request/stored-object.ts";
 import type { WatchCache } from "../storage/watch-cache.ts";
 
@@ -189,7 +189,7 @@ export class ObjectStore {
     const own: TxnOp = value === undefined ? { deleteRange: { key } } : { put: { key, value } };
     const observedKeys = [
       key,
-      ...(fence === undefined ? [] : [fenceKey(fence.election)]),
+      ...(fence === undefined ? [] : [keyOfFence(fence)]),
       ...preconditions.map((one) => one.key),
     ];
     const request: AuthoredTxn = {

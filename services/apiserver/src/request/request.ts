@@ -7,6 +7,8 @@ import type { StoredObject } from "./stored-object.ts";
 export interface Fence {
   readonly election: string;
   readonly revision: number;
+  /** Replaces the election's key, if this server holds a Lease for the caller. Clients cannot set it. */
+  readonly key?: string;
 }
 
 export interface Caller {

@@ -2,7 +2,7 @@
 import { PROJECTS, type Project, type ProjectProblem } from "@trireme/api";
 import { hasCode, retryUntil } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
-import { releaseProgress } from "@trireme/release";
+import { ACCEPT_MS, maxSilenceMs, releaseProgress, supersededBy } from "@trireme/release";
 import { plainLine, printable } from "../colour.ts";
 import { CATALOGUE, type ErrorId } from "../errors/catalogue.ts";
 import { CliError, type Problem, cliError } from "../errors/problem.ts";
@@ -11,11 +11,6 @@ import { RETRY_MS, isTransient, waitFor } from "../objects/follow.ts";
 import { printLine, printNote } from "../objects/output.ts";
 import { isVerbose, progressMode } from "../progress.ts";
 import { type Row, createTree } from "./progress/tree.ts";
-
-/** How long a request may wait for a server, and then for the controller. Enough for an election of each. */
-const ACCEPT_MS = 90_000;
-/** How much longer than its timeout a release may leave its status unchanged. A health check can extend the timeout. */
-const STALLED_MS = 600_000;
 
 /** Sends an idempotent request for a Project, and repeats it while a server fails over. */
 export async function submit(request: () => Promise<Project>): Promise<Project> {
@@ -33,22 +28,16 @@ export async function follow(
   if (releaseProgress(submitted, submitted) === "finished") return submitted;
   const { name } = submitted.metadata;
   const ignored = new AbortController();
-  const stalledMs = (submitted.spec.timeoutSeconds ?? 0) * 1000 + STALLED_MS;
   let timer = setTimeout(() => ignored.abort(), ACCEPT_MS);
   const check = (current: Project | undefined): Project | CliError | undefined => {
     const progress = releaseProgress(submitted, current);
     if (progress === "pending") return undefined;
     clearTimeout(timer);
-    timer = setTimeout(() => ignored.abort(), stalledMs);
+    timer = setTimeout(() => ignored.abort(), maxSilenceMs(submitted, current));
     if (progress !== "superseded") return isEnough(current!) || progress === "finished" ? current : undefined;
-    const { author = "another user", cause = "change" } = current?.spec ?? {};
-    return cliError(
-      "conflict",
-      plainLine(`a later request for ${name} has superseded this one: ${cause} by ${author}`),
-      {
-        fix: `see \`tri rollback ${name} --history\`; run this command again if it should prevail`,
-      },
-    );
+    return cliError("conflict", plainLine(supersededBy(current ?? { ...submitted, spec: {} }).message), {
+      fix: `see \`tri rollback ${name} --history\`; run this command again if it should prevail`,
+    });
   };
   try {
     const result = await waitFor(

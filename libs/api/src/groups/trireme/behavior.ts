@@ -12,9 +12,8 @@ import { IMAGE_BEHAVIOR } from "./image-behavior.ts";
 import { CHANNEL_BEHAVIOR } from "./notification-behavior.ts";
 import { MEMBER_KINDS, PROJECTS } from "./resources.ts";
 import { HEALTH_BEHAVIOR } from "./health-behavior.ts";
-import { MAX_CHANGES, MAX_CHANGE_LENGTH, type Project } from "./schema.ts";
+import { MAX_CHANGES, MAX_CHANGE_LENGTH, MAX_TIMEOUT_SECONDS, type Project } from "./schema.ts";
 
-const MAX_TIMEOUT_SECONDS = 86_400;
 /** Bounds the texts that the status repeats. */
 const MAX_TEXT_LENGTH = 1024;
 /** The controller, which all projects share, compares each entry of a list with each object. */

@@ -25,6 +25,8 @@ const ProjectRestoreTemplate = trireme.atomic("ProjectRestoreTemplate", {
 export const MAX_CHANGES = 12;
 export const MAX_CHANGE_LENGTH = 200;
 
+export const MAX_TIMEOUT_SECONDS = 86_400;
+
 export const ProjectSpec = trireme("ProjectSpec", {
   source: ref(1, ProjectSource),
   objects: list(2, "any"),

@@ -7,6 +7,7 @@ import { leases } from "./leases.ts";
 import { namespaces } from "./namespaces.ts";
 import { nodes } from "./nodes.ts";
 import { pods } from "./pods.ts";
+import { projects } from "./projects.ts";
 import { services } from "./services.ts";
 import { type Strategy, fieldsAt } from "./strategy.ts";
 import { persistentVolumeClaims, persistentVolumes, storageClasses } from "./volumes.ts";
@@ -64,7 +65,7 @@ export const STRATEGIES: ReadonlyMap<string, Strategy> = new Map(
     "projectbackups.trireme.dev": { hasGeneration: true, statusResets: "metadata", fields: fieldsAt("status.phase") },
     "projectrestores.trireme.dev": { hasGeneration: true, statusResets: "metadata" },
     "projectclones.trireme.dev": { hasGeneration: true, statusResets: "metadata" },
-    "projects.trireme.dev": { hasGeneration: true, statusResets: "metadata" },
+    "projects.trireme.dev": projects,
     "resourceslices.resource.k8s.io": { hasGeneration: true, fields: fieldsAt("spec.nodeName", "spec.driver") },
     "runtimeclasses.node.k8s.io": { createsOnUpdate: true },
     "storageclasses.storage.k8s.io": storageClasses,

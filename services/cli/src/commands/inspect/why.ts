@@ -28,7 +28,7 @@ const RECENT_MS = 86_400_000;
 type Answer = Diagnosis & Partial<Failure>;
 
 const HELP = `
-Explains pods, workloads, Services, Ingresses, claims and nodes. In the proposed commands, replace the
+Explains projects, pods, workloads, Services, Ingresses, claims and nodes. In proposed commands, replace the
 words in capitals. Make the same change in your manifest, or the next apply reverts it. For administrators,
 it also sends packets through the network of the nodes on which the pods run. It shows the last failure
 of a container and the changes before it, even if the pod or the service no longer exists.
@@ -121,6 +121,7 @@ async function diagnoseAll(client: ApiClient, targets: readonly Target[], failur
       },
       namespace,
       Date.now(),
+      { hasProject: group.some(({ resource }) => resource.kind === PROJECTS.kind) },
     );
     for (const { resource, object } of group) {
       const diagnosis = await withLogs(client, namespace ?? "", diagnose(facts, resource, object));

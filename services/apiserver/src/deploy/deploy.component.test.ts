@@ -1,0 +1,176 @@
+/** Goal: a request is executed at most once, wherever its server stops. No controllers run. */
+import { CONFIGMAPS, type ConfigMap, LEASES, type Lease, PROJECTS, type Project, REQUESTS } from "@trireme/api";
+import { systemClock } from "@trireme/base";
+import type { InspectRequest } from "@trireme/extensions";
+import type { DeployRequest } from "@trireme/proto/trireme/api/v1/deploy";
+import { storeOf, writeSpec } from "@trireme/release";
+import { type StoreClient, type TxnRequest, createMemoryStore } from "@trireme/store-client";
+import { afterAll, describe, expect, it } from "vitest";
+import { ADMIN, type Fixture, startPipeline } from "../../testing/fixture.ts";
+import { apiAs } from "../pipeline/caller-api.ts";
+import { requestsOf, specRequestId } from "../registry/kinds/projects.ts";
+import { decodeObject, encodeObject } from "../storage/codec.ts";
+import { keyOfObject } from "../storage/keys.ts";
+import { execute } from "./deploy.ts";
+import { readRequest } from "./request.ts";
+
+const store = createMemoryStore();
+/** By namespace: awaited before each write of the first server. */
+const gates = new Map<string, () => Promise<void> | undefined>();
+async function txn(request: TxnRequest) {
+  const [, gate] = [...gates].find(([name]) => request.compare[0]?.key.split("/").includes(name)) ?? [];
+  await gate?.();
+  return store.txn(request);
+}
+const gated = new Proxy(store, {
+  get: (_, name: keyof StoreClient) => (name === "txn" ? txn : store[name].bind(store)),
+});
+const [first, second] = [await startPipeline(gated), await startPipeline(store)];
+afterAll(() => Promise.all([first.stop(), second.stop()]));
+const api = apiAs(second.pipeline, ADMIN);
+
+const images = {
+  list: async () => ({ images: [], architectures: [] }),
+  inspect: async (_: unknown, { image }: InspectRequest) =>
+    ({ status: "found", image: { reference: image, architectures: [], config: {} } }) as const,
+};
+
+type Source = DeployRequest["source"];
+
+/** `laterMs` advances the server's time of day, and `speed` multiplies its durations. */
+function send(
+  { pipeline }: Fixture,
+  namespace: string,
+  source: Source,
+  { requestId = "one", laterMs = 0, speed = 1 } = {},
+) {
+  const clock = { ...systemClock, now: () => Date.now() + laterMs, monotonic: () => speed * performance.now() };
+  const { signal } = new AbortController();
+  const call = { caller: ADMIN, signal, turn: () => undefined, admit: () => () => {}, report() {} };
+  return execute({ pipeline, images, clock }, call, readRequest({ requestId, namespace, source, dryRun: false }));
+}
+
+const outcomeOf = async (...args: Parameters<typeof send>) => (await (await send(...args)).follow()).type;
+
+/** Sends a request to the first server, which freezes before a write. Returns the function that thaws it. */
+async function freeze(namespace: string, source: Source, writes: number) {
+  const [frozen, thawed] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+  gates.set(namespace, () => (writes-- === 0 ? (frozen.resolve(), thawed.promise) : undefined));
+  const sent = send(first, namespace, source);
+  await Promise.race([frozen.promise, sent.then(() => expect.fail("the request has fewer writes"))]);
+  return () => (thawed.resolve(), sent);
+}
+
+function manifest(namespace: string, value: string): Source {
+  const maps = ["a", "b"].map((name) => ({ apiVersion: "v1", kind: "ConfigMap", metadata: { name }, data: { value } }));
+  const items = [{ apiVersion: "v1", kind: "Namespace", metadata: { name: namespace } }, ...maps];
+  return { $case: "manifest", value: JSON.stringify({ kind: "List", items }) };
+}
+
+const valuesIn = async (namespace: string) =>
+  (await api.resource<ConfigMap>(CONFIGMAPS, namespace).list()).items.flatMap(({ data }) => data?.["value"] ?? []);
+
+describe.concurrent("a manifest", () => {
+  // The writes are the namespace, the record, the three objects with one no-op, and the record again.
+  it.each([0, 1, 2, 3, 4])("is completed after %i writes, and the first server undoes nothing", async (writes) => {
+    const name = `frozen-${writes}`;
+    const thaw = await freeze(name, manifest(name, "1"), writes);
+    await expect(send(second, name, undefined)).rejects.toMatchObject({ code: "NotFound" });
+    expect(await outcomeOf(second, name, manifest(name, "1"))).toBe("Succeeded");
+    expect(await valuesIn(name)).toEqual(["1", "1"]);
+    await send(second, name, manifest(name, "2"), { requestId: "two" });
+    expect(await (await thaw()).follow()).toMatchObject({ type: "Succeeded" });
+    expect(await outcomeOf(first, name, manifest(name, "1"))).toBe("Succeeded");
+    expect(await valuesIn(name)).toEqual(["2", "2"]);
+  });
+
+  it("is not completed after a later change, even if that has restored the earlier content", async () => {
+    const name = "changed";
+    await send(second, name, manifest(name, "0"), { requestId: "zero" });
+    const thaw = await freeze(name, manifest(name, "1"), 2);
+    expect(await valuesIn(name)).toEqual(["1", "0"]);
+    await send(second, name, manifest(name, "0"), { requestId: "two" });
+    expect(await outcomeOf(second, name, manifest(name, "1"))).toBe("Superseded");
+    await thaw();
+    expect(await valuesIn(name)).toEqual(["0", "0"]);
+  });
+
+  it("is not completed after its timeout", async () => {
+    await freeze("late", manifest("late", "1"), 3);
+    expect(await outcomeOf(second, "late", manifest("late", "1"), { laterMs: 301_000 })).toBe("Failed");
+    expect(await valuesIn("late")).toEqual(["1"]);
+  });
+
+  it("is remembered until its timeout has passed and it is not among the latest 20", async () => {
+    const leases = api.resource<Lease>(LEASES, "many");
+    for (let i = 0; i < 22; i++) await send(second, "many", manifest("many", "1"), { requestId: `${i}`, laterMs: i });
+    expect((await leases.list()).items).toHaveLength(22);
+    await send(second, "many", manifest("many", "1"), { laterMs: 400_000 });
+    expect((await leases.list()).items).toHaveLength(20);
+    await expect(send(second, "many", undefined, { requestId: "2" })).rejects.toMatchObject({ code: "NotFound" });
+    expect(await outcomeOf(second, "many", undefined, { requestId: "3" })).toBe("Succeeded");
+  });
+
+  it("may have 500 workloads", async () => {
+    const template = { spec: { restartPolicy: "Never", containers: [{ name: "job", image: "job" }] } };
+    const job = { apiVersion: "batch/v1", kind: "Job", metadata: { name: "job" }, spec: { template } };
+    const value = JSON.stringify({ kind: "List", items: Array.from({ length: 501 }, () => job) });
+    await expect(send(second, "default", { $case: "manifest", value })).rejects.toThrow("more than 500 workloads");
+  });
+
+  it("is not executed again if its record is damaged", async () => {
+    await send(second, "damaged", manifest("damaged", "1"));
+    const leases = api.resource<Lease>(LEASES, "damaged");
+    const body = { metadata: { annotations: { [REQUESTS]: '{"step":"rolling out","workloads":[1]}' } } };
+    await leases.patch((await leases.list()).items[0]!.metadata.name, { type: "merge", body });
+    await expect(send(second, "damaged", manifest("damaged", "1"))).rejects.toThrow("is malformed");
+  });
+});
+
+describe.concurrent("a compose file", () => {
+  const file = "services: {web: {image: web}}";
+  const compose: Source = { $case: "compose", value: { file, variables: {}, files: {}, profiles: [] } };
+  const projects = (name: string) => api.resource<Project>(PROJECTS, name);
+
+  // The writes are the namespace, the version and the Project.
+  it.each([0, 1, 2])("is submitted once after %i writes, and the first server undoes nothing", async (writes) => {
+    const name = `project-${writes}`;
+    const thaw = await freeze(name, compose, writes);
+    await send(second, name, compose);
+    await writeSpec(storeOf(api, name), { suspend: true, cause: "stop" });
+    const message = expect.stringContaining("superseded this one: stop by admin");
+    expect(await (await thaw()).follow()).toMatchObject({ type: "Superseded", message });
+    expect(await projects(name).get(name)).toMatchObject({ metadata: { generation: 2 }, spec: { suspend: true } });
+  });
+
+  it("is not submitted again after a server of release 0.3.0 has replaced the spec", async () => {
+    await send(second, "mixed", compose);
+    const key = keyOfObject(PROJECTS, "mixed", "mixed");
+    const { metadata, ...rest } = decodeObject((await store.range({ key })).kvs[0]!.value, 0);
+    await store.put({
+      key,
+      value: encodeObject({ ...rest, metadata: { ...metadata, generation: 2 }, spec: {} } as Project),
+    });
+    await writeSpec(storeOf(api, "mixed"), { cause: "third" });
+    const message = expect.stringContaining("not recorded");
+    expect(await (await send(second, "mixed", compose)).follow()).toMatchObject({ type: "Superseded", message });
+  });
+
+  it("is among the 20 requests of its Project, which no user can change", async () => {
+    await send(second, "ledger", manifest("ledger", "1"));
+    const keys = Array.from({ length: 21 }, (_, i) => String(i).padStart(32, "0"));
+    for (const key of keys)
+      await writeSpec(storeOf(api, "ledger"), { requestID: specRequestId({ key, digest: key }, "a") });
+    for (const forged of [null, "[]"])
+      await projects("ledger").patch("ledger", {
+        type: "merge",
+        body: { metadata: { annotations: { [REQUESTS]: forged } } },
+      });
+    expect(requestsOf(await projects("ledger").get("ledger")).map(({ key }) => key)).toEqual(keys.slice(1));
+  });
+
+  it("ends with a timeout if no controller accepts it", async () => {
+    await expect(outcomeOf(second, "ignored", compose, { speed: 1000 })).rejects.toMatchObject({ code: "Timeout" });
+    await projects("ignored").get("ignored");
+  });
+});
