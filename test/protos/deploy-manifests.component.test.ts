@@ -114,7 +114,7 @@ describe.concurrent("Deploy", () => {
     expect((await running.ended).code).toBe("CANCELLED");
     await until(() => /DeployService\/Deploy.*"ann".*"deployments"/.test(server.auditFiles()));
     expect((await sendTo(server.dir, server.ports.rest, "/metrics")).text).toMatch(
-      /^apiserver_request_total.*verb="deploy"/m,
+      /^apiserver_request_total.*verb="DEPLOY"/m,
     );
   });
 });

@@ -30,7 +30,7 @@ const EXPIRY_BUCKETS = [
   0, 1800, 3600, 7200, 21_600, 43_200, 86_400, 172_800, 345_600, 604_800, 2_592_000, 7_776_000, 15_552_000, 31_104_000,
 ];
 
-/** Kubernetes' verb labels. Unknown verbs are `other`. */
+/** Kubernetes' verb labels, and those of DeployService. Unknown verbs are `other`. */
 const VERBS: Readonly<Record<string, string>> = {
   get: "GET",
   list: "LIST",
@@ -42,6 +42,8 @@ const VERBS: Readonly<Record<string, string>> = {
   deletecollection: "DELETE",
   GET: "GET",
   HEAD: "GET",
+  deploy: "DEPLOY",
+  wait: "WAIT",
 };
 
 /** Status codes of requests that were terminated by the server: too many requests, or timeout. */
