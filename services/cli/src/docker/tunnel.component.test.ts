@@ -1,6 +1,6 @@
 import { randomBytes } from "node:crypto";
 import { once } from "node:events";
-import { type AddressInfo, type Server, type Socket, connect, createServer } from "node:net";
+import { type AddressInfo, BlockList, type Server, type Socket, connect, createServer } from "node:net";
 import { duplexPair } from "node:stream";
 import { buffer } from "node:stream/consumers";
 import { expect, it, onTestFinished, vi } from "vitest";
@@ -73,6 +73,16 @@ it("closes the other end of aborted connections, and survives more of them than 
   }
   expect(String(await buffer(dial(port).end("alive")))).toBe("alive");
   await vi.waitFor(() => expect(sockets.size).toBe(0), WAIT);
+});
+
+it("is an HTTP proxy, but only to the allowed addresses", async () => {
+  const allowed = new BlockList();
+  allowed.addAddress("127.0.0.1");
+  const [proxy, target] = [portOf(await open().proxy(allowed)), await serve(echo)];
+  const send = async (to: string) => String(await buffer(dial(proxy).end(`CONNECT ${to} HTTP/1.1\r\n\r\nhello`)));
+  expect(await send(`127.0.0.1:${target}`)).toBe("HTTP/1.1 200 OK\r\n\r\nhello");
+  for (const to of [`127.0.0.2:${target}`, `localhost:${target}`, "127.0.0.1:0", "127.0.0.1:65536"])
+    expect(await send(to)).toContain("403");
 });
 
 it("follows the published ports, and reports another port for one that is taken", async () => {
