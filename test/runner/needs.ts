@@ -78,6 +78,7 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   "test/integration/store-": STORES,
   "test/integration/systemd.test.ts": ["systemd-analyze"],
   "test/integration/test-control-plane.test.ts": [],
+  "test/integration/testcontainers.test.ts": [...E2E, "dockerd", "prometheus"],
   "test/integration/tunnels.test.ts": [...CLUSTER, "wg", "wireguard-go"],
 
   "test/e2e/": E2E,
