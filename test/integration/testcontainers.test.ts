@@ -79,7 +79,13 @@ it("rejects with the cause of a failed release, an unknown name or a missing por
 it("has a configuration with which Prometheus scrapes all hosts", async () => {
   writeFileSync(join(dir, "prometheus.yml"), await cluster.getScrapeConfig());
   const address = "127.71.0.1:9090";
-  const command = ["--pdeathsig", "KILL", "prometheus", `--web.listen-address=${address}`, "--config.file=prometheus.yml"];
+  const command = [
+    "--pdeathsig",
+    "KILL",
+    "prometheus",
+    `--web.listen-address=${address}`,
+    "--config.file=prometheus.yml",
+  ];
   const prometheus = spawn("setpriv", command, { cwd: dir, stdio: "ignore" });
   onTestFinished(async () => void (prometheus.kill("SIGKILL") && (await once(prometheus, "exit"))));
   await within(PATIENT.timeoutMs, "all targets are up", async () => {
@@ -112,7 +118,9 @@ it("copies a bind mount, and waits for the boot of its node although the leader 
   await cluster.start(node);
   await data.waitUntilHealthy(PATIENT);
   const { items } = await cluster.getClient().resource(PODS, "data").list();
-  expect(items.find(({ metadata }) => metadata.name.startsWith("db"))?.status?.containerStatuses?.[0]?.restartCount).toBe(1);
+  expect(
+    items.find(({ metadata }) => metadata.name.startsWith("db"))?.status?.containerStatuses?.[0]?.restartCount,
+  ).toBe(1);
   await within(PATIENT.timeoutMs, "it serves", async () =>
     expect(await (await fetch(`${await data.getUrl("db")}seed`)).text()).toBe("seed"),
   );

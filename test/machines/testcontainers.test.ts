@@ -54,7 +54,9 @@ beforeAll(async () => {
     export npm_config_cache=${lab.cache}/npm npm_config_ignore_scripts=true; ${INSTALL} ${TYPES}
     cp -r $npm_config_cache ../shared/cache; npm config get registry`;
   const registry = (await must("sh", ["-ec", fill], SLOW)).trim().split("\n").at(-1);
-  await machine.ok(`chmod -R a+rX /srv/shared; for x in npm npx; do ln -s /srv/shared/npm/bin/$x-cli.js /usr/local/bin/$x; done`);
+  await machine.ok(
+    `chmod -R a+rX /srv/shared; for x in npm npx; do ln -s /srv/shared/npm/bin/$x-cli.js /usr/local/bin/$x; done`,
+  );
   const home = `cp -r /srv/shared/cache .npm; echo registry=${registry} >.npmrc; cp -r /srv/shared/files shop
     mkdir .kube; echo 'not a kubeconfig' >.kube/config`;
   await machine.ok(asUser(home));

@@ -1,4 +1,4 @@
-import type { Deployment, HealthReport, Lease, Pod } from "@trireme/api";
+import type { HealthReport, Lease, Pod } from "@trireme/api";
 import { expect, it } from "vitest";
 import { type Action, type HostState, type Observed, afterAction, obstacleOf } from "./health.ts";
 
@@ -32,7 +32,7 @@ function after(host: string, actions: readonly Action[], changes: Partial<Observ
   for (const action of actions) hosts.set(host, afterAction(hosts.get(host), action, FAULT));
   const web = { kind: "Deployment", metadata: { name: "web" }, spec: { selector: { matchLabels: labels } } };
   const observed = { report: report("Healthy"), pods: [pod("node1")], leases: leases(AFTER, AFTER) };
-  return obstacleOf({ ...observed, workloads: [web as Deployment], ...changes }, hosts);
+  return obstacleOf({ ...observed, workloads: [web], ...changes }, hosts);
 }
 
 const LACKING = "web has 0 of 1 pods ready on working nodes";
@@ -63,6 +63,8 @@ it("waits until the controllers and a healed node have reported since the fault"
 });
 
 it("returns the cause of the cluster's verdict, and needs a verdict", () => {
-  expect(after("node1", ["kill"], { report: report("Down", "web was on node1") })).toBe("shop is down: web was on node1");
+  expect(after("node1", ["kill"], { report: report("Down", "web was on node1") })).toBe(
+    "shop is down: web was on node1",
+  );
   expect(after("node1", [], { report: undefined })).toBe("no application is running");
 });
