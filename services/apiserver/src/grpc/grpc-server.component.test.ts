@@ -268,7 +268,7 @@ describe("health", () => {
   it("reports the server and each service without authentication, and watches them", async () => {
     const client = new HealthClient(address, secure());
     closers.push(() => client.close());
-    for (const service of ["", "trireme.api.v1.ManifestService"]) {
+    for (const service of ["", "trireme.api.v1.DeployService", "trireme.api.v1.ManifestService"]) {
       const answer = await call<{ status: number }>((done) => client.check({ service }, done));
       expect(answer.status).toBe(Serving.SERVING);
     }
@@ -330,6 +330,7 @@ describe("reflection", () => {
       "grpc.health.v1.Health",
       "grpc.reflection.v1.ServerReflection",
       "grpc.reflection.v1alpha.ServerReflection",
+      "trireme.api.v1.DeployService",
       "trireme.api.v1.ManifestService",
     ]);
     const expected = [base64Of("trireme/api/v1/manifest.proto"), base64Of("google/protobuf/struct.proto")];
