@@ -1,6 +1,5 @@
-import { PROJECTS, isConditionTrue } from "@trireme/api";
-import { pollUntil } from "@trireme/base";
-import { type GrpcClient, connect } from "@trireme/grpc-client";
+import { errorFrom, pollUntil } from "@trireme/base";
+import { type GrpcClient, type Manifest, PROJECTS, connect } from "@trireme/grpc-client";
 import {
   AbstractStartedContainer,
   type StartedTestContainer,
@@ -27,6 +26,7 @@ interface ComposeConfig {
   readonly services: Readonly<Record<string, { image?: string; build?: unknown; pull_policy?: string }>>;
 }
 
+const ROLLOUT_MS = 300_000;
 const LEADER_MS = 60_000;
 
 const numbered = (role: string, count: number): string[] => Array.from({ length: count }, (_, i) => `${role}${i + 1}`);
@@ -90,7 +90,8 @@ export class StartedTriremeContainer extends AbstractStartedContainer {
    * and loads those that the Docker engine has. Rejects with the cause if the release fails.
    */
   async deploy(files: string | readonly string[], options: DeployOptions = {}): Promise<Application> {
-    const { projectName, variables, profiles = [], timeoutMs = 300_000 } = options;
+    const { projectName, variables, profiles = [], timeoutMs = ROLLOUT_MS } = options;
+    const seconds = Math.ceil(timeoutMs / 1000);
     const { timeline } = this.#session;
     const tri = (...args: string[]): Promise<string> => {
       const project = [
@@ -105,22 +106,19 @@ export class StartedTriremeContainer extends AbstractStartedContainer {
     const images = await imagesOfEngine(config);
     if (images.length > 0) await this.loadImage(...images);
     // Without --detach, the command would also wait for the addresses of the nodes, which this machine cannot reach.
-    timeline.note((await tri("apply", "--detach", `--timeout=${Math.ceil(timeoutMs / 1000)}s`)).trim());
-    const finished = async () => {
-      const { metadata, status } = await this.#client.resource(PROJECTS, config.name).get(config.name);
-      return status?.observedGeneration === metadata.generation && isConditionTrue(status, "Finished") && status;
-    };
-    const status = await pollUntil(finished, { intervalMs: 250, timeoutMs: 2 * timeoutMs });
-    if (status?.phase !== "Succeeded")
-      throw timeline.failure(`${config.name} did not start: ${status?.problems?.[0]?.message}`);
-    timeline.note(`${config.name} is deployed`);
-    return this.getApplication(config.name);
+    timeline.note((await tri("apply", "--detach", `--timeout=${seconds}s`)).trim());
+    // The release has its own timeout, which a health check can extend.
+    const wait = { namespace: config.name, timeoutSeconds: 2 * seconds };
+    return this.#rollOut(config.name, this.#client.wait(PROJECTS, config.name, wait));
   }
 
-  /** Applies the objects of a manifest, given as YAML or JSON text, and returns the application of `namespace`. */
-  async apply(manifest: string, { namespace = "default" } = {}): Promise<Application> {
-    await this.#client.apply(manifest, { namespace });
-    return this.getApplication(namespace);
+  /**
+   * Applies a manifest, given as its text or as objects, and waits until its workloads have rolled out. Returns the
+   * application of `namespace`, which also applies to objects without one.
+   */
+  apply(manifest: Manifest, { namespace = "default", timeoutMs = ROLLOUT_MS } = {}): Promise<Application> {
+    const timeoutSeconds = Math.ceil(timeoutMs / 1000);
+    return this.#rollOut(namespace, this.#client.deploy({ manifest, namespace, timeoutSeconds }));
   }
 
   /** Returns the server that leads the store. Waits for an election, and rejects if none succeeds within a minute. */
@@ -182,6 +180,15 @@ export class StartedTriremeContainer extends AbstractStartedContainer {
     await this.#session.stop();
     console.info(`The timeline and the logs of the Trireme cluster are in ${this.getLogDirectory()}`);
     return { getId: () => this.getId(), copyArchiveFromContainer: (path) => this.copyArchiveFromContainer(path) };
+  }
+
+  async #rollOut(namespace: string, rollout: Promise<unknown>): Promise<Application> {
+    const { timeline } = this.#session;
+    await rollout.catch((cause: unknown) => {
+      throw timeline.failure(`failed to deploy to ${namespace}: ${errorFrom(cause).message}`, cause);
+    });
+    timeline.note(`deployed to ${namespace}`);
+    return this.getApplication(namespace);
   }
 
   async #act(action: Action, hosts: readonly string[]): Promise<void> {
