@@ -117,6 +117,7 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
 
   "test/machines/": LAB,
   "test/machines/laptop.test.ts": [...LAB, "dnsmasq", "slirp4netns"],
+  "test/machines/npm.test.ts": ["git"],
   "test/machines/release.test.ts": [...LAB, "qemu-aarch64"],
   "test/machines/virtual-": [...LAB, "mkfs.ext4", "qemu-system-x86_64"],
 
