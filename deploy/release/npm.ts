@@ -1,5 +1,4 @@
 // Turns a workspace package into the files of an npm package that needs no other package of the workspace.
-import { globSync } from "node:fs";
 import { build } from "esbuild";
 import { rolldown } from "rolldown";
 import { dts } from "rolldown-plugin-dts";
@@ -50,9 +49,7 @@ export async function buildLibrary(name: string): Promise<Library> {
     peerDependencies: ranges(PEERS),
   };
   const files = [
-    ...globSync("README.md", { cwd: `${ROOT}/libs/${name}` }).map((path) =>
-      fileEntry(path, readText(`libs/${name}/${path}`)),
-    ),
+    fileEntry("README.md", readText(`libs/${name}/README.md`)),
     fileEntry("dist/index.js", esm.code),
     fileEntry("dist/index.cjs", cjs.code),
     fileEntry("dist/index.d.ts", types),

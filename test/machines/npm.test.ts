@@ -41,10 +41,12 @@ async function compile(exec: Awaited<ReturnType<typeof install>>, files: readonl
 
 const USES_CLIENT = `
 import assert from "node:assert/strict";
-import { CONFIGMAPS, type ConfigMap, DEPLOYMENTS, RolloutError, StatusError, connect } from "@trireme/grpc-client";
+import { CONFIGMAPS, type ConfigMap, DEPLOYMENTS, type Deployment } from "@trireme/grpc-client";
+import { RolloutError, StatusError, connect } from "@trireme/grpc-client";
 
 await using client = connect();
-const map = (name: string): ConfigMap => ({ apiVersion: "v1", kind: "ConfigMap", metadata: { name, labels: { a: "" } } });
+const map = (name: string): ConfigMap =>
+  ({ apiVersion: "v1", kind: "ConfigMap", metadata: { name, labels: { a: "" } } });
 const maps = client.resource(CONFIGMAPS, client.namespace);
 
 const rejected = await client.apply([map("a"), map("B")]).catch((error: unknown) => error);
@@ -62,10 +64,10 @@ assert.equal((await client.deploy({ requestId })).requestId, requestId);
 assert.equal((await maps.watch({ labelSelector: "a", resourceVersion }).next()).value?.object.metadata.name, "c");
 
 // Without nodes, no pod starts.
-const compose = { file: "services: { web: { image: 'web:$TAG' } }", variables: { TAG: "1" } };
-await assert.rejects(client.deploy({ namespace: "shop", compose, timeoutSeconds: 3 }), RolloutError);
-await client.apply(\`{ apiVersion: apps/v1, kind: Deployment, metadata: { name: web }, spec: { selector: { matchLabels: { a: b } },
-  template: { metadata: { labels: { a: b } }, spec: { containers: [{ name: web, image: web }] } } } }\`);
+const template = { metadata: { labels: { a: "b" } }, spec: { containers: [{ name: "web", image: "web" }] } };
+const spec = { selector: { matchLabels: { a: "b" } }, template };
+const manifest: Deployment = { apiVersion: "apps/v1", kind: "Deployment", metadata: { name: "web" }, spec };
+await assert.rejects(client.deploy({ manifest, timeoutSeconds: 3 }), RolloutError);
 await assert.rejects(client.wait(DEPLOYMENTS, "web", { timeoutSeconds: 1 }), RolloutError);
 assert.equal((await client.why(DEPLOYMENTS, "web")).healthy, false);
 await client.resource(DEPLOYMENTS, "default").scale("web", 0);

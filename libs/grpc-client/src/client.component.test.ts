@@ -4,6 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Metadata, Server, ServerCredentials, type ServerWritableStream, status } from "@grpc/grpc-js";
 import { createCa, issue } from "@trireme/pki";
+import { type HealthServer, HealthService } from "@trireme/proto/grpc/health/v1/health";
 import { ErrorInfo } from "@trireme/proto/google/rpc/error_details";
 import { Status } from "@trireme/proto/google/rpc/status";
 import {
@@ -23,7 +24,7 @@ import {
 import { describe, expect, it, type TestContext } from "vitest";
 import { type ConnectOptions, DEPLOYMENTS, PODS, RolloutError, StatusError, connect } from "./index.ts";
 
-type Handlers = Partial<ManifestServiceServer & DeployServiceServer>;
+type Handlers = Partial<ManifestServiceServer & DeployServiceServer & Pick<HealthServer, "check">>;
 type Stream = Pick<ServerWritableStream<unknown, unknown>, "emit" | "write">;
 
 const ca = await createCa("test CA");
@@ -31,7 +32,8 @@ const pair = await issue({ ca, cn: "kube-apiserver", sans: ["127.0.0.1", "kubern
 
 async function serve({ onTestFinished }: TestContext, handlers: Handlers): Promise<{ port: number; kill(): void }> {
   const server = new Server();
-  for (const service of [ManifestServiceService, DeployServiceService]) server.addService(service, handlers as never);
+  for (const service of [ManifestServiceService, DeployServiceService, { check: HealthService.check }])
+    server.addService(service, handlers as never);
   const keys = [{ private_key: Buffer.from(pair.key), cert_chain: Buffer.from(pair.cert) }];
   const port = await new Promise<number>((resolve, reject) =>
     server.bindAsync("127.0.0.1:0", ServerCredentials.createSsl(null, keys), (error, bound) =>
@@ -111,6 +113,16 @@ describe.concurrent("calls", () => {
     const { client, killCurrent } = await cluster(test, 2, { scale: () => ++calls && killCurrent() });
     await expect(client.resource(DEPLOYMENTS, "shop").scale("web", 2)).rejects.toMatchObject({ code: "Unknown" });
     expect(calls).toBe(1);
+  });
+
+  it("sends no write on a connection whose server does not respond", async (test) => {
+    let silent: string | undefined;
+    const { client } = await cluster(test, 1, {
+      check: (call, done) => call.getPeer() !== (silent ??= call.getPeer()) && done(null, { status: 1 }),
+      scale: (call, done) => call.getPeer() !== silent && done(null, { replicas: 2, resourceVersion: "" }),
+    });
+    expect(await client.resource(DEPLOYMENTS, "shop").scale("web", 2)).toBe(2);
+    expect(silent).toBeDefined();
   });
 
   it("follows the pages of a list", async (test) => {

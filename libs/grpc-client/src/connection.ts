@@ -1,6 +1,6 @@
 import { isIP } from "node:net";
 import type { PeerCertificate } from "node:tls";
-import { type ChannelOptions, Metadata, connectivityState, credentials } from "@grpc/grpc-js";
+import { type ChannelOptions, Metadata, connectivityState, credentials, status } from "@grpc/grpc-js";
 import { type ClientTls, checkServer } from "@trireme/client";
 import { HealthCheckResponse_ServingStatus, HealthClient } from "@trireme/proto/grpc/health/v1/health";
 import { DeployServiceClient } from "@trireme/proto/trireme/api/v1/deploy";
@@ -82,6 +82,15 @@ export class Connection {
       });
       if (!changed) return false;
     }
+  }
+
+  /** Whether the server sends any response. A connection to a frozen or cut-off server stays ready for a while. */
+  responds(deadline: number): Promise<boolean> {
+    return new Promise((resolve) => {
+      this.health.check({ service: "" }, new Metadata(), { deadline }, (error) =>
+        resolve(error?.code !== status.DEADLINE_EXCEEDED && error?.code !== status.UNAVAILABLE),
+      );
+    });
   }
 
   /** Returns why the server does not serve, such as an error of TLS, or undefined if it does. */

@@ -29,6 +29,9 @@ const TIMEOUT_MS = 10_000;
 /** Timeout for connecting to one server, including TLS. */
 const CONNECT_MS = 1200;
 
+/** Timeout of the probe before a write, the same as the keepalive of reads. */
+const PROBE_MS = 3000;
+
 /** Delay before trying all servers again. */
 const RETRY_MS = 250;
 
@@ -86,7 +89,7 @@ export class Transport {
   /** Makes a unary call. Reads are retried on other servers; writes only if they were never sent. */
   async unary<A>(what: string, kind: CallKind, { signal, timeoutMs }: CallOptions, run: Run<A>): Promise<A> {
     const deadline = Date.now() + (timeoutMs ?? this.timeoutMs);
-    for (;;) {
+    for (let attempt = 0; ; attempt++) {
       const response = Promise.withResolvers<A>();
       const { connection, end } = await this.start(what, kind, deadline, signal, (to, metadata) =>
         run(to, metadata, { deadline }, (error, value) => (error ? response.reject(error) : response.resolve(value))),
@@ -104,7 +107,7 @@ export class Transport {
       const wasSent = error.fromServer || !error.message.includes(NEVER_SENT);
       if (kind === "write" && wasSent) throw isLost(error) ? unknown(what, error) : error;
       if (!isUnavailable(error)) throw error;
-      await this.backOff(what, deadline, signal, error);
+      await this.backOff(what, deadline, signal, error, attempt);
     }
   }
 
@@ -116,7 +119,7 @@ export class Transport {
   ): AsyncGenerator<A, void, undefined> {
     const deadline = Date.now() + (timeoutMs ?? Infinity);
     let resumeBy: number | undefined;
-    for (;;) {
+    for (let attempt = 0; ; attempt++) {
       const connectBy = Math.min(deadline, resumeBy ?? Date.now() + this.timeoutMs);
       const { call, connection, end } = await this.start(what, "read", connectBy, signal, (to, metadata) =>
         // The iterator throws the error; an error event without a listener would end the process.
@@ -135,7 +138,7 @@ export class Transport {
       if (!isTransient(error) || (error.code === "Timeout" && timeoutMs !== undefined)) throw error;
       if (error.code !== "Timeout" && Date.now() - startedAt > RECOVERED_MS) resumeBy = undefined;
       resumeBy ??= Date.now() + (this.options.resumeTimeoutMs ?? RESUME_MS);
-      await this.backOff(what, Math.min(deadline, resumeBy), signal, error);
+      await this.backOff(what, Math.min(deadline, resumeBy), signal, error, attempt);
     }
   }
 
@@ -186,9 +189,13 @@ export class Transport {
         const connection = this.use(server, kind);
         try {
           const isReady = await connection.isReady(Math.min(deadline, Date.now() + CONNECT_MS));
+          // A write to a server that has already failed would have an unknown outcome.
+          const isSilent =
+            isReady && kind === "write" && !(await connection.responds(Math.min(deadline, Date.now() + PROBE_MS)));
           this.throwIfCancelled(what, signal);
-          if (isReady) return this.track(open(connection, this.metadata()), connection, signal);
+          if (isReady && !isSilent) return this.track(open(connection, this.metadata()), connection, signal);
           this.pool.markDown(server);
+          if (isSilent) this.drop(server);
         } finally {
           connection.release();
         }
@@ -241,8 +248,15 @@ export class Transport {
   }
 
   /** Waits before the next attempt. Throws if the deadline leaves no time for it. */
-  private async backOff(what: string, deadline: number, signal: AbortSignal | undefined, cause: StatusError) {
-    const delayMs = (cause.code === "TooManyRequests" ? cause.retryAfterMs : undefined) ?? RETRY_MS;
+  private async backOff(
+    what: string,
+    deadline: number,
+    signal: AbortSignal | undefined,
+    cause: StatusError,
+    attempt: number,
+  ) {
+    // The delay that a server requests applies once each server has been tried.
+    const delayMs = (attempt < this.pool.addresses.length ? undefined : cause.retryAfterMs) ?? RETRY_MS;
     if (Date.now() + delayMs >= deadline) throw cause.fromServer ? cause : unavailable(cause.message, cause);
     await sleep(delayMs, signal).catch(() => this.throwIfCancelled(what, signal));
   }
