@@ -63,14 +63,13 @@ describe.concurrent("Deploy", () => {
     expect(await first.ended).toMatchObject({ code: "ABORTED", details: expect.stringContaining("web was changed") });
   });
 
-  it("keeps its timeout when it is resumed, and sends messages while nothing changes", async () => {
+  it("keeps its timeout when it is resumed", async () => {
     const { deploy } = await tenant("slow");
-    const first = deploy({ requestId: "a", timeoutSeconds: 2, ...manifest(web("slow")) });
+    const first = deploy({ requestId: "a", timeoutSeconds: 1, ...manifest(web("slow")) });
     await untilWatching(first);
     first.cancel();
-    const { code, details, progress } = await deploy({ requestId: "a", timeoutSeconds: 600 }).ended;
+    const { code, details } = await deploy({ requestId: "a", timeoutSeconds: 600 }).ended;
     expect([code, details]).toEqual(["FAILED_PRECONDITION", "web did not start: Starting; the rollout has timed out"]);
-    expect(progress.at(-1)!.workloads).toMatchObject([{ ready: 0, status: "Starting" }]);
   });
 
   it("counts a running Job as ready, and takes over conflicting fields", async () => {

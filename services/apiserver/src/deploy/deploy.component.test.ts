@@ -1,5 +1,14 @@
 /** Goal: a request is executed at most once, wherever its server stops. No controllers run. */
-import { CONFIGMAPS, type ConfigMap, LEASES, type Lease, PROJECTS, type Project, REQUESTS } from "@trireme/api";
+import {
+  CONFIGMAPS,
+  type ConfigMap,
+  LEASES,
+  type Lease,
+  PROJECTS,
+  type Project,
+  REQUESTS,
+  type Resource,
+} from "@trireme/api";
 import { systemClock } from "@trireme/base";
 import type { InspectRequest } from "@trireme/extensions";
 import type { DeployRequest } from "@trireme/proto/trireme/api/v1/deploy";
@@ -12,7 +21,9 @@ import { requestsOf, specRequestId } from "../registry/kinds/projects.ts";
 import { decodeObject, encodeObject } from "../storage/codec.ts";
 import { keyOfObject } from "../storage/keys.ts";
 import { execute } from "./deploy.ts";
+import type { DeployCall } from "./follow.ts";
 import { readRequest } from "./request.ts";
+import { wait } from "./wait.ts";
 
 const store = createMemoryStore();
 /** By namespace: awaited before each write of the first server. */
@@ -37,17 +48,25 @@ const images = {
 
 type Source = DeployRequest["source"];
 
-/** `laterMs` advances the server's time of day, and `speed` multiplies its durations. */
-function send(
-  { pipeline }: Fixture,
-  namespace: string,
-  source: Source,
-  { requestId = "one", laterMs = 0, speed = 1 } = {},
-) {
+interface Options extends Partial<Pick<DeployCall, "admit">> {
+  readonly requestId?: string;
+  /** Advances the server's time of day. */
+  readonly laterMs?: number;
+  /** Multiplies the durations that the server measures. */
+  readonly speed?: number;
+}
+
+function callOf({ pipeline }: Fixture, { laterMs = 0, speed = 1, admit = () => () => {} }: Options) {
   const clock = { ...systemClock, now: () => Date.now() + laterMs, monotonic: () => speed * performance.now() };
   const { signal } = new AbortController();
-  const call = { caller: ADMIN, signal, turn: () => undefined, admit: () => () => {}, report() {} };
-  return execute({ pipeline, images, clock }, call, readRequest({ requestId, namespace, source, dryRun: false }));
+  return [
+    { pipeline, images, clock },
+    { caller: ADMIN, signal, turn: () => undefined, admit, report() {} },
+  ] as const;
+}
+
+function send(server: Fixture, namespace: string, source: Source, { requestId = "one", ...options }: Options = {}) {
+  return execute(...callOf(server, options), readRequest({ requestId, namespace, source, dryRun: false }));
 }
 
 const outcomeOf = async (...args: Parameters<typeof send>) => (await (await send(...args)).follow()).type;
@@ -111,19 +130,35 @@ describe.concurrent("a manifest", () => {
     expect(await outcomeOf(second, "many", undefined, { requestId: "3" })).toBe("Succeeded");
   });
 
-  it("may have 500 workloads", async () => {
+  function jobs(length: number): Source {
     const template = { spec: { restartPolicy: "Never", containers: [{ name: "job", image: "job" }] } };
     const job = { apiVersion: "batch/v1", kind: "Job", metadata: { name: "job" }, spec: { template } };
-    const value = JSON.stringify({ kind: "List", items: Array.from({ length: 501 }, () => job) });
-    await expect(send(second, "default", { $case: "manifest", value })).rejects.toThrow("more than 500 workloads");
+    return { $case: "manifest", value: JSON.stringify({ kind: "List", items: Array.from({ length }, () => job) }) };
+  }
+
+  it("may have 500 workloads", async () => {
+    await expect(send(second, "default", jobs(501))).rejects.toThrow("more than 500 workloads");
+  });
+
+  it("holds seats for its writes until it is accepted, and one for each watch until it has ended", async () => {
+    const [taken, released]: [string[], string[]] = [[], []];
+    const admit = (seat: string) => (taken.push(seat), () => void released.push(seat));
+    const { follow } = await send(second, "default", jobs(1), { admit, speed: 10_000 });
+    expect(released).toEqual(["mutating", "bufferedBytes"]);
+    expect(await follow()).toMatchObject({ type: "Failed", message: "the rollout has timed out" });
+    expect(taken).toEqual(["mutating", "bufferedBytes", "longRunning", "longRunning"]);
+    expect(released).toEqual(taken);
   });
 
   it("is not executed again if its record is damaged", async () => {
     await send(second, "damaged", manifest("damaged", "1"));
     const leases = api.resource<Lease>(LEASES, "damaged");
-    const body = { metadata: { annotations: { [REQUESTS]: '{"step":"rolling out","workloads":[1]}' } } };
-    await leases.patch((await leases.list()).items[0]!.metadata.name, { type: "merge", body });
-    await expect(send(second, "damaged", manifest("damaged", "1"))).rejects.toThrow("is malformed");
+    const { name, annotations } = (await leases.list()).items[0]!.metadata;
+    for (const damage of [{ workloads: [1] }, { step: "ended", outcome: { problems: [null] } }]) {
+      const forged = JSON.stringify({ ...JSON.parse(annotations![REQUESTS]!), ...damage });
+      await leases.patch(name, { type: "merge", body: { metadata: { annotations: { [REQUESTS]: forged } } } });
+      await expect(send(second, "damaged", manifest("damaged", "1"))).rejects.toThrow("is malformed");
+    }
   });
 });
 
@@ -171,6 +206,21 @@ describe.concurrent("a compose file", () => {
 
   it("ends with a timeout if no controller accepts it", async () => {
     await expect(outcomeOf(second, "ignored", compose, { speed: 1000 })).rejects.toMatchObject({ code: "Timeout" });
-    await projects("ignored").get("ignored");
+    expect((await projects("ignored").get("ignored")).spec.timeoutSeconds).toBe(300);
+  });
+
+  it("does not have the outcome of the previous generation", async () => {
+    const target = { resource: PROJECTS as Resource, namespace: "stale", name: "stale" };
+    await send(second, "stale", compose);
+    const condition = { status: "True", reason: "Succeeded", lastTransitionTime: "2020-01-01T00:00:00Z" };
+    const conditions = ["Finished", "Released"].map((type) => ({ ...condition, type }));
+    const body = { status: { phase: "Succeeded", observedGeneration: 1, conditions } };
+    await second.pipeline.patch(ADMIN, { ...target, subresource: "status" }, { type: "merge", body });
+    const waits = () =>
+      Promise.all(["", "Released"].map((type) => wait(...callOf(second, { speed: 1000 }), target, type, 1000)));
+    expect(await waits()).toMatchObject([{ type: "Succeeded" }, { type: "Succeeded" }]);
+    await send(second, "stale", compose, { requestId: "two" });
+    expect(await waits()).toMatchObject([{ type: "Failed" }, { type: "Failed" }]);
+    expect(await outcomeOf(second, "stale", undefined)).toBe("Succeeded");
   });
 });

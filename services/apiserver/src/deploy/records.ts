@@ -94,8 +94,15 @@ function stateOf({ metadata }: Lease): State | undefined {
   const isWellFormed =
     (step === "writing" && Array.isArray(before)) ||
     (step === "rolling out" && Array.isArray(workloads) && workloads.every(isWorkload)) ||
-    (step === "ended" && isRecord(outcome) && Array.isArray(outcome["problems"]));
+    (step === "ended" && isOutcome(outcome));
   return isWellFormed && Number.isFinite(startedAt) && Number.isFinite(timeoutMs)
     ? (state as unknown as State)
     : undefined;
+}
+
+function isOutcome(value: unknown): boolean {
+  const { problems, ...rest } = isRecord(value) ? value : {};
+  const hasOnlyTexts = (one: unknown): boolean =>
+    isRecord(one) && Object.values(one).every((text) => typeof text === "string");
+  return Array.isArray(problems) && [rest, ...problems].every(hasOnlyTexts);
 }
