@@ -330,8 +330,8 @@ describe("reflection", () => {
       "grpc.health.v1.Health",
       "grpc.reflection.v1.ServerReflection",
       "grpc.reflection.v1alpha.ServerReflection",
-      "trireme.api.v1.DeployService",
       "trireme.api.v1.ManifestService",
+      "trireme.api.v1.DeployService",
     ]);
     const expected = [base64Of("trireme/api/v1/manifest.proto"), base64Of("google/protobuf/struct.proto")];
     // The response includes all dependencies, so one request returns the complete schema.
