@@ -76,12 +76,7 @@ export function createCore({ config, store, tokenKeys, rootCa, clock, log }: Cor
   const objects = new ObjectStore(store, cache);
   const agents = new Agents(objects, config.pkiDir, log);
   const [dialer, endpoints] = [new Dialer(agents), new Endpoints(cache)];
-  const webhooks = new WebhookTransport({
-    objects,
-    endpoints,
-    dialer,
-    isOnLoopback: config.address?.startsWith("127."),
-  });
+  const webhooks = new WebhookTransport({ objects, endpoints, dialer, ownAddress: config.address });
   const conversions = new Conversions(convertWith(webhooks));
   const catalog = new LiveCatalog(cache, reads, clock, conversions);
   const lists = new Lists(store, cache, reads);

@@ -30,6 +30,7 @@ afterAll(() => {
 function post(config: WebhookConfig, timeoutMs = 30_000): Promise<string> {
   const service = { metadata: { name: "hook", namespace: "team" } } as KubeObject;
   const transport = new WebhookTransport({
+    ownAddress: "192.0.2.1",
     objects: {
       cachedOrFresh: async ({ name }) => (name === "hook" ? ({ object: service } as StoredObject) : undefined),
     },

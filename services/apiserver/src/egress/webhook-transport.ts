@@ -21,8 +21,8 @@ export interface WebhookTransportParts {
   readonly objects: Pick<ObjectStore, "cachedOrFresh">;
   readonly endpoints: Pick<Endpoints, "ofService">;
   readonly dialer: Pick<Dialer, "dial">;
-  /** Whether this server listens on a loopback address. Its clients are then local, and so may its webhooks be. */
-  readonly isOnLoopback?: boolean | undefined;
+  /** The address on which this server listens. If it is loopback, its clients are local, and so may its webhooks be. */
+  readonly ownAddress?: string | undefined;
 }
 
 /** Returns the URL of a webhook. For a Service it uses the DNS name, which the certificate must match. */
@@ -55,7 +55,7 @@ export class WebhookTransport {
     };
     const options = { method: "POST", headers, signal };
     if (service === undefined) {
-      const check = (address: string): void => checkAddress(address, this.parts.isOnLoopback === true);
+      const check = (address: string): void => checkAddress(address, this.parts.ownAddress);
       // Node.js skips the lookup for an IP address. A URL has an IPv6 address in brackets.
       if (isIP(url.hostname) !== 0 || url.hostname.startsWith("[")) check(url.hostname);
       return exchange(
@@ -102,9 +102,10 @@ async function exchange(request: ClientRequest, body: string): Promise<string> {
 }
 
 /** Rejects addresses that are local to this server, such as the cloud metadata service, to prevent SSRF. */
-function checkAddress(address: string, allowsLoopback: boolean): void {
+function checkAddress(address: string, ownAddress = ""): void {
+  if (address.startsWith("127.") && ownAddress.startsWith("127.")) return;
   const ipv4 = parseIpv4(address);
-  if (ipv4 === undefined || !(isUnicastIpv4(ipv4) || (allowsLoopback && address.startsWith("127."))))
+  if (ipv4 === undefined || !isUnicastIpv4(ipv4))
     throw new TriremeError("BadRequest", `address not allowed: ${address}`);
 }
 
