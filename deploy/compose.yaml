@@ -51,7 +51,7 @@ services:
       TRIREME_TOKEN: ${SERVER2_TOKEN:-}
     volumes: ["server2:/var/lib/trireme"]
     networks: { fabric: { ipv4_address: 172.30.200.12 } }
-    depends_on: { server1: { condition: service_healthy } }
+    # No depends_on: after a stop, server1 is not healthy until a second server runs.
   server3:
     <<: *server
     hostname: server3
