@@ -48,10 +48,8 @@ beforeAll(async () => {
   const [docker, kubectl] = await Promise.all([startDocker().then((one) => cleanup.use(one)), kubectlPath()]);
   Object.assign(process.env, docker.env);
   cluster = cleanup.use(await Observer.equip(new TriremeContainer().withServers(3).withNodes(2)).start());
-  [app, observer] = await Promise.all([
-    cluster.apply(MANIFEST).then(() => cluster.getApplication(NAMESPACE)),
-    Observer.start(cluster),
-  ]);
+  [observer] = await Promise.all([Observer.start(cluster), cluster.getClient().apply(MANIFEST)]);
+  app = cluster.getApplication(NAMESPACE);
   await app.waitUntilHealthy({ timeoutMs: RECOVERY_MS });
   writers = startWriters(cluster, kubectl).map((writer) => cleanup.adopt(writer, () => writer.stop()));
 }, 400_000);
