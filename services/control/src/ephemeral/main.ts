@@ -2,7 +2,7 @@
  * `ephemeral-control.mjs DIR`: the control plane of one server on 127.0.0.1, with its store in memory, for tests. Once it
  * is ready, it writes DIR/kubeconfig and a line to file descriptor 3. When its input ends, it deletes DIR and exits.
  */
-import { readFileSync, rmSync, writeFileSync, writeSync } from "node:fs";
+import { readFileSync, readdirSync, rmSync, writeFileSync, writeSync } from "node:fs";
 import type { AddressInfo } from "node:net";
 import { pollUntil, sleep } from "@trireme/base";
 import { parseConfig } from "@trireme/config";
@@ -18,6 +18,8 @@ const [NAME, CLUSTER, ADDRESS] = ["server1", "test", "127.0.0.1"];
 const COMPACT_MS = 300_000;
 
 const dir = process.argv[2]!;
+if (readdirSync(dir).some((name) => name !== "control.log"))
+  throw new Error(`${dir} is not empty, and would be deleted`);
 // The input also ends if the parent is killed.
 process.stdin.resume().on("end", () => {
   rmSync(dir, { recursive: true, force: true, maxRetries: 3 });
