@@ -86,7 +86,7 @@ export async function planCompose(
     warnings,
     async submit(spec) {
       assert(!request.dryRun, "a dry run must not be submitted");
-      call.signal.throwIfAborted();
+      throwIfCancelled(call);
       const api = apiAs(parts.pipeline, call.caller, () => call.turn());
       const create = async (kind: string): Promise<void> => {
         for (const object of created) if (object.kind === kind) await applyObject(api, asApplied(object));
@@ -110,19 +110,26 @@ async function plan(
   const { caller, signal } = call;
   const images = new PlanImages(parts, caller, { namespace: job.namespace, signal });
   // Once the call is cancelled, the next read fails and so frees the thread.
-  const api = apiAs(parts.pipeline, withoutAuditedBodies(caller), () => (signal.throwIfAborted(), call.turn()));
+  const api = apiAs(parts.pipeline, withoutAuditedBodies(caller), () => {
+    throwIfCancelled(call);
+    return call.turn();
+  });
   for (let round = 1; ; round++) {
     const { port1, port2: port } = new MessageChannel();
     serveReads(port1, readsOf(api, images));
-    const settled = await thread
-      .run({ ...job, port }, caller.actor ?? caller.user, [port], signal)
-      .finally(() => port1.close());
-    signal.throwIfAborted();
+    const settled = await thread.run({ ...job, port }, caller.actor ?? caller.user, [port], signal).finally(() => {
+      port1.close();
+      throwIfCancelled(call);
+    });
     if (images.isComplete) return unwrap(settled);
     if (round === MAX_ROUNDS)
       throw new TriremeError("ServiceUnavailable", `other releases keep changing the images of ${job.namespace}`);
     await images.inspectWanted(report);
   }
+}
+
+function throwIfCancelled({ signal }: ComposeCall): void {
+  if (signal.aborted) throw new TriremeError("Cancelled", "the call has ended");
 }
 
 function readsOf(api: Api, images: PlanImages): Reads {
