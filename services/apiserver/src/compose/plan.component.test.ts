@@ -1,7 +1,7 @@
 /** Goal: a compose file is checked before any write, with the caller's rights, and its values stay with the caller. */
-import { type KubeObject, NAMESPACES, PERSISTENTVOLUMECLAIMS, SECRETS } from "@trireme/api";
+import { CONFIGMAPS, type KubeObject, NAMESPACES, PERSISTENTVOLUMECLAIMS, SECRETS } from "@trireme/api";
 import { errorFrom } from "@trireme/base";
-import type { InspectRequest, Inspection } from "@trireme/extensions";
+import { type InspectRequest, type Inspection, SETTINGS_CONFIGMAP } from "@trireme/extensions";
 import type { Compose } from "@trireme/proto/trireme/api/v1/deploy";
 import { applyObject, asApplied, readRecord, secretWith, storeOf } from "@trireme/release";
 import { afterAll, expect, it } from "vitest";
@@ -57,6 +57,14 @@ it("writes nothing until it is submitted, and then the volumes, the version and 
   await api.resource(SECRETS, "shop").get(spec.source!.secretName);
   expect((await readRecord(storeOf(api, "shop"), () => {})).project?.spec).toEqual(spec);
 }, 60_000);
+
+it("warns if its volumes would have no backup", async () => {
+  const { name, namespace } = SETTINGS_CONFIGMAP;
+  const body = { data: { "backup.peers": "on" } };
+  await api.resource(CONFIGMAPS, namespace).patch(name, { type: "merge", body });
+  const { warnings } = await plan("shop", web("volumes: [data:/data]\nvolumes: {data: {}}"));
+  expect(warnings).toContainEqual(expect.stringContaining("no volume is backed up"));
+});
 
 it("refuses what the cluster would not run, with its line", async () => {
   await createNamespace("strict", { "pod-security.kubernetes.io/enforce": "baseline" });

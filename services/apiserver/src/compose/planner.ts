@@ -16,6 +16,7 @@ import {
   isRepeated,
   keptServices,
   knownPins,
+  missingBackups,
   pinImages,
   planRelease,
   prepareRequest,
@@ -56,6 +57,7 @@ async function planned(reads: Reads, job: PlanJob) {
   // The controller reads a version in the same way.
   const decoded = await decodeVersion(store, secrets, source);
   if (typeof decoded === "string") throw new TriremeError("BadRequest", `the project cannot be released: ${decoded}`);
+  if (conversion!.volumes.length > 0) warnings.push(...(await missingBackups(api, Date.now(), [job.namespace])));
   // The main thread needs no file's content other than in `secrets`.
   const withoutFiles = (objects: readonly KubeObject[]): KubeObject[] =>
     objects.filter(({ kind }) => kind !== "ConfigMap" && kind !== "Secret");
