@@ -63,6 +63,7 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   "test/tidy/tidy.test.ts": ["git"],
 
   "test/integration/": CLUSTER,
+  "test/integration/apply.test.ts": [],
   "test/integration/bus.test.ts": ["nats-server"],
   "test/integration/control-plane.test.ts": [],
   "test/integration/image-": [...CLUSTER, "docker-registry"],

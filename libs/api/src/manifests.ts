@@ -9,6 +9,12 @@ import type { KubeObject } from "./schema/resource.ts";
  */
 export const APPLY_PATH = "/trireme/v1/apply";
 
+/** kube-prometheus, with its definitions, has 5.4 MiB. */
+export const MAX_MANIFEST_BYTES = 8 * 1024 * 1024;
+
+/** The references to this many objects fit into a gRPC response. */
+export const MAX_MANIFEST_OBJECTS = 5000;
+
 /** The objects are applied unless an item has an `error`. In that case, only those with a `result` were written. */
 export interface AppliedObject {
   readonly result?: "created" | "configured" | "unchanged";

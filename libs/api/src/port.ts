@@ -1,9 +1,15 @@
 /** The port through which shared code reaches the API. The client of libs/client fits it, and the web interface adapts. */
+import type { AppliedObject } from "./manifests.ts";
 import type { KubeObject, Resource } from "./schema/resource.ts";
 
 /** Sends requests with the caller's credentials. They reject with a TriremeError. */
 export interface Api {
   resource<T extends KubeObject>(resource: ResourceName, namespace?: string): ResourceApi<T>;
+  /** Posts a list to `APPLY_PATH`. Without this method, its objects are sent one by one. */
+  applyManifest?(
+    list: { readonly items: readonly KubeObject[] },
+    query: { readonly fieldManager: string; readonly force: string; readonly dryRun?: string },
+  ): Promise<{ readonly items: readonly AppliedObject[] }>;
 }
 
 export type ResourceName = Pick<Resource, "group" | "version" | "resource" | "namespaced">;

@@ -122,7 +122,7 @@ function clientOn(
 }
 
 /** Sends a request and parses the JSON response. Throws if the status is 400 or above. */
-async function requestJson(
+export async function requestJson(
   client: ApiClient,
   method: string,
   path: string,

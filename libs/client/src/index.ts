@@ -9,7 +9,7 @@
  *   retries only reads and requests that were never sent.
  */
 export { type ClientTls, checkServer } from "./client-tls.ts";
-export { type ClientOptions, createApiClient } from "./client.ts";
+export { type ClientOptions, createApiClient, requestJson } from "./client.ts";
 export { CERTIFICATE_EXTRA, delegatedAuthorizer } from "./delegated-authorizer.ts";
 export {
   type DiscoveredResource,

@@ -1,9 +1,12 @@
-/** The requests of a plan, for the command line, the web interface and the controller. Only `applyObject` writes. */
+/** The requests of a plan, for the command line, the web interface and the controller. Only `apply*` write. */
 import {
   type Api,
+  type AppliedObject,
   CONFIGMAPS,
   type ConfigMap,
   type KubeObject,
+  MAX_MANIFEST_BYTES,
+  MAX_MANIFEST_OBJECTS,
   MEMBER_KINDS,
   PERSISTENTVOLUMECLAIMS,
   PODS,
@@ -11,8 +14,11 @@ import {
   type PodLike,
   type ProjectProblem,
   type ResourceName,
+  builtInKindOf,
   describeViolations,
   formatLevel,
+  inWriteOrder,
+  isPrerequisite,
   jsonEqual,
   parseWarnings,
   podSecurityViolations,
@@ -20,7 +26,16 @@ import {
   resourceForKind,
   stringifyObject,
 } from "@trireme/api";
-import { type ErrorCode, errorFrom, hasCode, ignoring, parseJson, reasonOf } from "@trireme/base";
+import {
+  type ErrorCode,
+  type ErrorDetails,
+  TriremeError,
+  errorFrom,
+  hasCode,
+  ignoring,
+  parseJson,
+  reasonOf,
+} from "@trireme/base";
 import { memberSelector } from "@trireme/compose";
 import {
   COMPOSE_MANAGER,
@@ -139,6 +154,70 @@ async function planReplacement(api: Api, applied: Applied, { metadata }: KubeObj
   return parseJson(text.replaceAll(created.metadata.uid ?? UNUSED_NAME, metadata.uid ?? "")) as KubeObject;
 }
 
+/** The outcome of one object. It is empty if the apply has ended before the object. */
+export interface Outcome extends Omit<AppliedObject, "error"> {
+  readonly error?: TriremeError;
+}
+
+/** How a server of 0.3.0 rejects the path, and a later one the objects of an aggregated API. */
+const UNSUPPORTED: readonly ErrorCode[] = ["NotFound", "Forbidden", "MethodNotAllowed"];
+
+/** A server of 0.3.0 may reset the connection instead of rejecting a larger body. */
+const UNREAD_BYTES = 16 * 1024;
+
+/**
+ * Has the server apply objects of one field manager, and take their fields from other managers. Returns an outcome for
+ * each. Idempotent.
+ */
+export async function applyManifest(api: Api, all: readonly Applied[], dryRun: boolean): Promise<Outcome[]> {
+  if (all.length === 0) return [];
+  const items = await ignoring(UNSUPPORTED, applyAtOnce(api, all, dryRun));
+  if (items === undefined) return applyEach(api, all, dryRun);
+  return items.map(({ error, ...item }) => {
+    if (error === undefined) return item;
+    const options = { details: (error.details ?? {}) as ErrorDetails, cause: { httpStatus: error.code } };
+    return { error: new TriremeError(error.reason as ErrorCode, error.message!, options) };
+  });
+}
+
+async function applyAtOnce(api: Api, all: readonly Applied[], dryRun: boolean) {
+  const query = { fieldManager: all[0]!.fieldManager, force: "true", ...(dryRun && { dryRun: "All" }) };
+  const list = { apiVersion: "v1", kind: "List", items: all.map(({ object }) => object) };
+  const bytes = new TextEncoder().encode(JSON.stringify(list)).length;
+  if (api.applyManifest === undefined || bytes > MAX_MANIFEST_BYTES || all.length > MAX_MANIFEST_OBJECTS) return;
+  if (bytes > UNREAD_BYTES) await ignoring("BadRequest", api.applyManifest({ ...list, items: [] }, query));
+  return (await api.applyManifest(list, query)).items;
+}
+
+/**
+ * Sends a request for each object, if the server cannot take them at once. Such a dry run does not see the earlier
+ * objects, so it ignores the rejections that they may explain.
+ */
+async function applyEach(api: Api, all: readonly Applied[], dryRun: boolean): Promise<Outcome[]> {
+  const outcomes = all.map((): Outcome => ({}));
+  let lacksPrerequisite = false;
+  for (const [index, object] of inWriteOrder(all.map((one) => one.object))) {
+    const applied = all[index]!;
+    let before: KubeObject | undefined;
+    try {
+      before = await readLive(api, applied);
+      const change = dryRun
+        ? await planObject(api, applied, before)
+        : changeOf(object, before, await applyObject(api, applied));
+      if (change.rejection) throw change.rejection;
+      outcomes[index] = change as Outcome;
+    } catch (thrown) {
+      const isRejected = dryRun && hasCode(thrown, [...REJECTIONS, "NotFound"]);
+      const isDependent = hasCode(thrown, "NotFound") || ["", "Pod"].includes(builtInKindOf(object));
+      const unchecked = { result: before ? "configured" : "created", before } as const;
+      outcomes[index] = isRejected && isDependent && lacksPrerequisite ? unchecked : { error: errorFrom(thrown) };
+      if (!isRejected) break;
+    }
+    lacksPrerequisite ||= isPrerequisite(object) && outcomes[index].result !== "unchanged";
+  }
+  return outcomes;
+}
+
 /**
  * Plans the release of a request. The controller decides again. An object needs no request if `isApplied` finds that its
  * member has it already.
@@ -152,12 +231,14 @@ export async function planRelease(
   const objects = conversion?.objects ?? selectedObjects(version.objects, spec.skipServices ?? []);
   const changes: Change[] = [];
   for (const object of objects) {
-    // The server cannot dry-run the objects of a missing namespace.
-    const isUnchecked = createsNamespace(changes);
     const member = deployed.members.find((one) => idOf(one) === idOf(object) && isApplied?.(object, one));
-    const before = isUnchecked ? undefined : (member ?? (await readLive(api, asApplied(object))));
-    if (isUnchecked) changes.push(changeOf(object, undefined, object));
-    else if (before?.kind === "Namespace") changes.push(changeOf(object, before, before));
+    const before = member ?? (await readLive(api, asApplied(object)));
+    // The Namespace is the first object.
+    if (object.kind === "Namespace" && before === undefined) {
+      changes.push(...(await planCreation(api, objects)));
+      break;
+    }
+    if (before?.kind === "Namespace") changes.push(changeOf(object, before, before));
     else {
       const change = member ? changeOf(object, member, member) : await planObject(api, asApplied(object), before);
       changes.push(before && runsAgain(before, objects) ? { ...change, result: "replaced" } : change);
@@ -165,6 +246,16 @@ export async function planRelease(
   }
   const denied = await podSecurityProblems(api, version.name, changes, createsNamespace(changes));
   return planOf({ ...request, problems: [...request.problems, ...denied] }, changes);
+}
+
+/** Dry-runs the objects of a new project together with their namespace. */
+async function planCreation(api: Api, objects: readonly KubeObject[]): Promise<Change[]> {
+  const outcomes = await applyManifest(api, objects.map(asApplied), true);
+  return objects.map((object, i) => {
+    const { after = object, warnings = [], error } = outcomes[i]!;
+    if (error !== undefined && !hasCode(error, [...REJECTIONS, "NotFound"])) throw error;
+    return { object, after, result: "created", warnings, ...(error && { rejection: error }) };
+  });
 }
 
 /** Reports the workloads whose pods Pod Security would reject. The API accepts such a workload, which then has no pods. */

@@ -1,13 +1,7 @@
-import { type KubeObject, isManifestList } from "@trireme/api";
+import { type KubeObject, MAX_MANIFEST_BYTES, MAX_MANIFEST_OBJECTS, isManifestList } from "@trireme/api";
 import { TriremeError, isRecord } from "@trireme/base";
 import { parseDocuments } from "../http/body.ts";
 import type { User } from "../request/user.ts";
-
-/** kube-prometheus, with its definitions, has 5.4 MiB. */
-export const MAX_MANIFEST_BYTES = 8 * 1024 * 1024;
-
-/** The references to this many objects fit into a gRPC response, however long their names are. */
-export const MAX_OBJECTS = 5000;
 
 /**
  * Parses a YAML or JSON manifest, and expands its lists. Each object has an apiVersion, a kind and a name. Throws
@@ -21,7 +15,7 @@ export async function readManifest(manifest: Buffer, user: User): Promise<KubeOb
     return isManifestList(value) ? value.items : [value];
   });
   if (objects.length === 0) throw new TriremeError("BadRequest", "the manifest has no objects");
-  if (objects.length > MAX_OBJECTS) throw tooLarge(`${objects.length} objects`, MAX_OBJECTS);
+  if (objects.length > MAX_MANIFEST_OBJECTS) throw tooLarge(`${objects.length} objects`, MAX_MANIFEST_OBJECTS);
   return objects.map((value, i) => identified(value, `object ${i + 1}`));
 }
 

@@ -259,6 +259,30 @@ describe("a failed write", () => {
     expect(results.map(({ result }) => result)).toEqual(["unchanged", "configured", "created", "unchanged"]);
   });
 
+  it("follows a quota that has come into force", async () => {
+    const hard = { configmaps: "0" };
+    await apply([namespace("slow"), object("v1", "ResourceQuota", "slow/q", { spec: { hard } })]);
+    const { write } = await plan([configMap("slow/a")]);
+    const target = { resource: RESOURCEQUOTAS as Resource, namespace: "slow", name: "q", subresource: "status" };
+    await api.pipeline.patch(ADMIN, target, { type: "merge", body: { status: { hard } } });
+    expect(await failureOf(write())).toEqual({ written: [], errors: matching(/^0 Forbidden.*exceeded quota/) });
+  });
+
+  it("follows a webhook that accepts only dry runs, but none of the same manifest", async () => {
+    const webhook = {
+      name: "down.example.com",
+      clientConfig: { service: { namespace: "default", name: "down" } },
+      rules: [{ operations: ["CREATE"], apiGroups: [""], apiVersions: ["v1"], resources: ["configmaps"] }],
+      matchConditions: [{ name: "real", expression: "!request.dryRun && request.namespace == 'hooked'" }],
+      sideEffects: "None",
+      admissionReviewVersions: ["v1"],
+    };
+    const configuration = object(ADMISSION, "ValidatingWebhookConfiguration", "down", { webhooks: [webhook] });
+    await apply([configuration, namespace("hooked"), configMap("hooked/a")]);
+    const failure = await failureOf(apply([configMap("unhooked"), configMap("hooked/b")]));
+    expect(failure).toEqual({ written: ["unhooked"], errors: matching(/^1 InternalError.*failed calling webhook/) });
+  });
+
   it("follows the sum of a store budget", async () => {
     const annotations = { [STORE_BUDGET]: "100Ki", "trireme.dev/grants": "{}" };
     await apply([object("v1", "Namespace", "budget", {}, { annotations })]);

@@ -1,4 +1,5 @@
 import { Server, ServerCredentials } from "@grpc/grpc-js";
+import { MAX_MANIFEST_BYTES } from "@trireme/api";
 import { type Port, dropResetCalls } from "@trireme/overload";
 import { TlsListener } from "@trireme/pki";
 import { HealthService as HealthDefinition } from "@trireme/proto/grpc/health/v1/health";
@@ -6,7 +7,6 @@ import { ServerReflectionService as ReflectionV1 } from "@trireme/proto/grpc/ref
 import { ServerReflectionService as ReflectionV1Alpha } from "@trireme/proto/grpc/reflection/v1alpha/reflection";
 import { DeployServiceService } from "@trireme/proto/trireme/api/v1/deploy";
 import { ManifestServiceService } from "@trireme/proto/trireme/api/v1/manifest";
-import { MAX_MANIFEST_BYTES } from "../apply/manifest.ts";
 import { CallAuthenticator, type GrpcParts } from "./call-authenticator.ts";
 import { deployService } from "./deploy-service.ts";
 import { HealthService } from "./health.ts";

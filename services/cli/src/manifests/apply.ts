@@ -1,11 +1,13 @@
-import { type ErrorCode, retryUntil } from "@trireme/base";
-import type { ApiClient } from "@trireme/client";
+import { APPLY_PATH, type Api } from "@trireme/api";
+import { type ErrorCode, hasCode, retryUntil } from "@trireme/base";
+import { type ApiClient, requestJson } from "@trireme/client";
 import { MANIFEST_MANAGER } from "@trireme/extensions";
-import { type Applied, type Change as Planned, applyObject, changeOf, planObject, readLive } from "@trireme/release";
+import { type Outcome, type Change as Planned, applyManifest } from "@trireme/release";
+import { problemsOf } from "../errors/classify.ts";
 import { CliError } from "../errors/problem.ts";
 import { nameOf } from "../objects/resolve.ts";
 import { problemsIn } from "./parse.ts";
-import { type ResolvedManifest, namespaceOf, resourcesDefinedBy } from "./resolve.ts";
+import { type ResolvedManifest, namespaceOf } from "./resolve.ts";
 
 /** A planned or applied change to one object, with its place in the files. */
 export interface Change extends Omit<Planned, "object"> {
@@ -26,63 +28,86 @@ export function retrying<T>(requests: () => Promise<T>): Promise<T> {
   return retryUntil(requests, { intervalMs: 200, timeoutMs: 20_000, retryIf: ({ code }) => TRANSIENT.includes(code) });
 }
 
-const appliedOf = (manifest: ResolvedManifest): Applied => ({ fieldManager: MANIFEST_MANAGER, ...manifest });
+/** Longer than the server's own limit, whose error says more. */
+const APPLY_TIMEOUT_MS = 65_000;
+
+/** Returns the port of shared code, with the apply of whole manifests. */
+export function portOf(client: ApiClient): Api {
+  return {
+    resource: (resource, namespace) => client.resource(resource, namespace),
+    applyManifest: (body, query) =>
+      requestJson(client, "POST", `${APPLY_PATH}?${new URLSearchParams(query)}`, {
+        body,
+        timeoutMs: APPLY_TIMEOUT_MS,
+      }) as ReturnType<NonNullable<Api["applyManifest"]>>,
+  };
+}
+
+/** Repeats an apply while a server fails over. An object keeps the outcome of the last attempt that has reached it. */
+async function send(client: ApiClient, manifests: readonly ResolvedManifest[], dryRun: boolean): Promise<Outcome[]> {
+  const all = manifests.map((manifest) => ({ fieldManager: MANIFEST_MANAGER, ...manifest }));
+  let outcomes: Outcome[] = [];
+  try {
+    await retrying(async () => {
+      const latest = await applyManifest(portOf(client), all, dryRun);
+      outcomes = latest.map((one, i) => (one.result || one.error || !outcomes[i]?.result ? one : outcomes[i]));
+      for (const { error } of latest) if (hasCode(error, TRANSIENT)) throw error;
+    });
+  } catch (thrown) {
+    if (!outcomes.some(({ error }) => error === thrown)) throw thrown;
+  }
+  return outcomes;
+}
 
 /**
- * Dry-runs manifests that follow the `planned` changes, and returns all changes. Throws if one is rejected, so that an
- * invalid object does not cause a partial apply.
+ * Dry-runs manifests that follow the `planned` changes of a project, and returns all changes. Throws if one is rejected,
+ * so that an invalid object does not cause a partial apply.
  */
 export async function planChanges(
   client: ApiClient,
   manifests: readonly ResolvedManifest[],
   planned: readonly Change[],
 ): Promise<Change[]> {
-  const changes = [...planned];
-  const problems = planned.flatMap(({ manifest, rejection }) => (rejection ? problemsIn(manifest, rejection) : []));
-  for (const manifest of manifests) {
-    const { object } = manifest;
-    try {
-      const before = await readLive(client, manifest);
-      const change = changes.some((earlier) => isPrerequisite(earlier, manifest))
-        ? changeOf(object, before, object)
-        : await retrying(() => planObject(client, appliedOf(manifest), before));
-      if (change.rejection) throw change.rejection;
-      changes.push({ ...change, manifest });
-    } catch (thrown) {
-      problems.push(...problemsIn(manifest, thrown));
-    }
-  }
+  // The manifests may lie in the new namespace of the project.
+  const namespace = planned.find(
+    ({ manifest, result }) =>
+      manifest.resource.kind === "Namespace" &&
+      result === "created" &&
+      manifests.length > 0 &&
+      !manifests.some((one) => nameOf(one) === nameOf(manifest)),
+  );
+  const all = [...manifests, ...(namespace ? [namespace.manifest] : [])];
+  const outcomes = namespace?.rejection ? [] : await send(client, all, true);
+  const problems = [
+    ...planned.flatMap(({ manifest, rejection }) => (rejection ? problemsIn(manifest, rejection) : [])),
+    ...outcomes.flatMap(({ error }, i) => (error ? problemsIn(all[i]!, error) : [])),
+  ];
   if (problems.length > 0) throw new CliError(problems, { outcome: "nothing was applied" });
-  return changes;
+  const changes = manifests.map((manifest, i): Change => {
+    const { result, before, after = manifest.object, warnings = [] } = outcomes[i]!;
+    return { manifest, result: result!, before, after, warnings };
+  });
+  return [...planned, ...changes];
 }
 
-/** Whether a dry run of an object may fail only because an earlier change is not applied yet. */
-function isPrerequisite({ manifest, result }: Change, { resource, object }: ResolvedManifest): boolean {
-  const { kind, metadata } = manifest.object;
-  if (result === "unchanged") return false;
-  if (kind === "Namespace") return result === "created" && metadata.name === object.metadata.namespace;
-  if (kind === "ServiceAccount" || kind === "PriorityClass") return result === "created" && resource.kind === "Pod";
-  return resourcesDefinedBy([manifest]).some((one) => one.group === resource.group && one.kind === resource.kind);
-}
-
-/** Creates or updates objects, and reports each when it is done. Only a release deletes or replaces any. */
+/** Creates or updates objects, and reports those that were written. Only a release deletes or replaces any. */
 export async function applyChanges(
   client: ApiClient,
   changes: readonly Change[],
   report: (change: Change) => void,
 ): Promise<Change[]> {
-  const applied: Change[] = [];
-  for (const change of changes) {
-    const { manifest } = change;
-    try {
-      applied.push({ ...change, after: await retrying(() => applyObject(client, appliedOf(manifest))) });
-      report(change);
-    } catch (cause) {
-      const outcome = `${applied.length} of ${changes.length} objects were applied`;
-      throw new CliError(problemsIn(manifest, cause), { outcome, cause });
-    }
-  }
-  return applied;
+  const manifests = changes.map(({ manifest }) => manifest);
+  const outcomes = await send(client, manifests, false).catch((cause: unknown) => {
+    throw new CliError(problemsOf(cause), { outcome: "some objects may have been applied", cause });
+  });
+  const applied = changes.flatMap((change, i) => {
+    const { result, after = change.manifest.object } = outcomes[i]!;
+    return result === undefined ? [] : { ...change, after };
+  });
+  for (const change of applied) report(change);
+  const problems = outcomes.flatMap(({ error }, i) => (error ? problemsIn(manifests[i]!, error) : []));
+  if (problems.length === 0) return applied;
+  throw new CliError(problems, { outcome: `${applied.length} of ${changes.length} objects were applied` });
 }
 
 /** Formats a change like kubectl. */

@@ -8,6 +8,7 @@ import {
   apiVersionOf,
   closest,
   decodeStrict,
+  isManifestList,
   repeatedKeys,
   resourceForKind,
 } from "@trireme/api";
@@ -107,8 +108,7 @@ function valueOf(document: Document.Parsed, place: SourcePlace): unknown {
 /** Returns the objects of a document, each with the prefix of its field paths. */
 function openList(value: unknown): [string, unknown][] {
   if (value === null || value === undefined) return [];
-  const { kind, items } = value as { kind?: unknown; items?: unknown };
-  if (kind === "List" && Array.isArray(items)) return items.map((item, i) => [`items[${i}].`, item]);
+  if (isManifestList(value)) return value.items.map((item, i) => [`items[${i}].`, item]);
   return [["", value]];
 }
 

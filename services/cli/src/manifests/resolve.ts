@@ -11,7 +11,7 @@ export interface ResolvedManifest extends ManifestObject {
 }
 
 /** Returns the API resources defined by CRDs in the manifests. */
-export function resourcesDefinedBy(manifests: readonly ManifestObject[]): ManifestResource[] {
+function resourcesDefinedBy(manifests: readonly ManifestObject[]): ManifestResource[] {
   return manifests.flatMap(({ resource, object }) => {
     if (resource !== CUSTOMRESOURCEDEFINITIONS) return [];
     const { group, names, scope, versions } = (object as CustomResourceDefinition & KubeObject).spec;

@@ -27,7 +27,7 @@ import { formatManifests } from "../compose/manifests.ts";
 import { CliError } from "../errors/problem.ts";
 import { defaultTarget, pushArchive } from "../images/push-archive.ts";
 import type { ImageArchive } from "../machine/images.ts";
-import { type Change, applyChanges, describeChange, planChanges, retrying } from "../manifests/apply.ts";
+import { type Change, applyChanges, describeChange, planChanges, portOf, retrying } from "../manifests/apply.ts";
 import { certificateNote } from "../manifests/certificates.ts";
 import type { ManifestObject } from "../manifests/parse.ts";
 import { type ResolvedManifest, resolveManifests } from "../manifests/resolve.ts";
@@ -96,11 +96,13 @@ export async function planDeploy(
   const scope = { manifests: resolved.map(({ object }) => object), deletesVolumes: options.volumes };
   // The server has accepted the objects of a repeated request before, so only those that differ need a dry run.
   const shortcut = request && isRepeated(request) ? isApplied : undefined;
-  const plan = request && (await retrying(() => planRelease(client, { ...request, ...scope }, shortcut)));
+  const plan = request && (await retrying(() => planRelease(portOf(client), { ...request, ...scope }, shortcut)));
   const own = (plan?.changes ?? []).map((one) => ({
     ...one,
     manifest: { ...asApplied(one.object), ...placeInFiles(one.object, plan!) },
   }));
+  // Unlike the server's rejection, this check names the holder of a port.
+  if (own.some(({ object, rejection }) => rejection && object.kind === "Service")) await checkPorts(access, own, true);
   const changes = await planChanges(client, resolved, own);
   if (plan !== undefined) {
     const denied = await podSecurityProblems(

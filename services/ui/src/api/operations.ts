@@ -1,4 +1,4 @@
-import type { Api, KubeObject, ResourceApi, ResourceName } from "@trireme/api";
+import { APPLY_PATH, type Api, type KubeObject, type ResourceApi, type ResourceName } from "@trireme/api";
 import type { ClientCommand } from "@trireme/extensions";
 import { pathOf } from "../model/kinds.ts";
 import { FIELD_MANAGER, request } from "./http.ts";
@@ -28,6 +28,7 @@ export function operationsApi(command?: ClientCommand): Api {
       };
       return port;
     },
+    applyManifest: (body, query) => request(APPLY_PATH, { method: "POST", body, query, command }),
   };
 }
 
