@@ -17,6 +17,8 @@ import {
   writeParts,
   writeSpec,
 } from "@trireme/release";
+import { readManifest } from "../apply/manifest.ts";
+import { applyObjects } from "../apply/route.ts";
 import { apiAs } from "../pipeline/caller-api.ts";
 import type { Caller } from "../request/request.ts";
 import { JobThread, programBeside } from "../yaml/job-thread.ts";
@@ -114,9 +116,15 @@ async function plan(
     throwIfCancelled(call);
     return call.turn();
   });
+  const dryRunManifest: Reads["dryRunManifest"] = async (list, fieldManager) => {
+    const objects = await readManifest(Buffer.from(JSON.stringify(list)), caller.user);
+    // Plans run one at a time, which bounds their memory.
+    const own = { caller: withoutAuditedBodies(caller), buffer() {}, throwIfCancelled: () => throwIfCancelled(call) };
+    return { items: await applyObjects(parts.pipeline, own, objects, { fieldManager, force: true }, true) };
+  };
   for (let round = 1; ; round++) {
     const { port1, port2: port } = new MessageChannel();
-    serveReads(port1, readsOf(api, images));
+    serveReads(port1, { ...readsOf(api, images), dryRunManifest });
     const settled = await thread.run({ ...job, port }, caller.actor ?? caller.user, [port], signal).finally(() => {
       port1.close();
       throwIfCancelled(call);
@@ -132,7 +140,7 @@ function throwIfCancelled({ signal }: ComposeCall): void {
   if (signal.aborted) throw new TriremeError("Cancelled", "the call has ended");
 }
 
-function readsOf(api: Api, images: PlanImages): Reads {
+function readsOf(api: Api, images: PlanImages): Omit<Reads, "dryRunManifest"> {
   return {
     get: (of, name) => api.resource<KubeObject>(...of).get(name),
     list: (of, options) => api.resource<KubeObject>(...of).list(options),

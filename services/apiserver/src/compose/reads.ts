@@ -1,6 +1,6 @@
 /** The requests of the planner's thread to the main thread. They are all that a plan can reach, and none writes. */
 import type { MessagePort } from "node:worker_threads";
-import type { Api, KubeObject, ResourceApi, ResourceName } from "@trireme/api";
+import type { Api, AppliedObject, KubeObject, ResourceApi, ResourceName } from "@trireme/api";
 import { TriremeError, errorFrom } from "@trireme/base";
 import type { InspectRequest, Inspection, ProjectImageList } from "@trireme/extensions";
 
@@ -12,6 +12,7 @@ export interface Reads {
   get(of: Collection, name: string): Promise<KubeObject>;
   list(of: Collection, options: Parameters<Objects["list"]>[0]): ReturnType<Objects["list"]>;
   dryRun(of: Collection, name: string, patch: Patch): Promise<{ object: KubeObject; warnings: string }>;
+  dryRunManifest(list: object, fieldManager: string): Promise<{ items: AppliedObject[] }>;
   /** Sends a SelfSubjectAccessReview. */
   review(object: KubeObject): Promise<KubeObject>;
   listImages(): Promise<ProjectImageList>;
@@ -78,6 +79,7 @@ export function apiOver(reads: Reads): Api {
       };
       return objects as ResourceApi<T>;
     },
+    applyManifest: (list, { fieldManager }) => reads.dryRunManifest(list, fieldManager),
   };
 }
 
