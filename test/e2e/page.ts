@@ -3,7 +3,7 @@
  *
  * - A block whose first line is a comment with a file name, such as `# compose.yaml`, is written to that file.
  * - A `diff` block is applied to compose.yaml.
- * - A shell block with the mark `run: SUITE` runs as one script. It must succeed, unless it says `# exits with 1`.
+ * - A shell block with the mark `run: SUITE` runs as one script. It must succeed, unless it says `# exits with N`.
  * - A `text` block is an excerpt of the output of the shell block before it.
  */
 import { readFileSync } from "node:fs";
@@ -12,7 +12,7 @@ import { expect } from "vitest";
 import type { Finished } from "./process.ts";
 
 const BLOCK = /^```(\w+)\n([^]*?)^```$(?:\s*<!-- run: (\w+) -->)?/gm;
-const FILE_NAME = /^# ([\w-]*\.\w+)\n/;
+const FILE_NAME = /^(?:#|\/\/) ([\w-]*\.\w+)\n/;
 
 /** Runs a script with `sh -e` in the reader's folder. */
 export type Shell = (script: string, input?: string) => Promise<Finished>;
@@ -49,7 +49,7 @@ export async function followPage(path: string, shell: Shell, reading: Reading = 
       else if (language === "text")
         expect.soft(missingLines(code, output), `${path}, in the output\n${output}`).toEqual([]);
       else if (suites.includes(suite)) {
-        output = await outputOf(shell, code, "", code.includes("# exits with 1") ? 1 : 0);
+        output = await outputOf(shell, code, "", Number(/# exits with (\d+)/.exec(code)?.[1] ?? 0));
         process.stdout.write(`$ ${code}${output}\n`);
       }
     }

@@ -219,7 +219,7 @@ function grpcPage(protos: readonly RepoFile[]): string {
   ]);
   return page("gRPC API", [
     ...paragraphsOf(/((?:^\/\/.*\n)+)package /m.exec(protos[0]!.text)![1]!),
-    prose("See the [example](../../deploy/examples/grpc-client/README.md)."),
+    prose("See the [guide](../guides/grpc.md)."),
     ...protos.flatMap(serviceOf),
     "## Messages and enums",
     ...types.flatMap(([, comment, code, name]) => [`### ${name}`, ...paragraphsOf(comment!), fenced("proto", code!)]),
