@@ -79,5 +79,6 @@ check "${session[0]}" up
 check "the printed URL responds through the Service" responds
 check "a repeated ./tri up is fast and changes nothing" repeat_up
 for command in "${session[@]:1}"; do check "$command" bash -c "$command" </dev/null; done
+check "the tour" deploy/examples/tour/run.sh
 check "nothing is left" nothing_left
 exit "$failed"

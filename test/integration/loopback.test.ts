@@ -3,16 +3,16 @@
  * Method: the script `tri`, as the user of the tests. Root runs it once without capabilities, and once as another user on
  * a machine without nats-server.
  */
-import { existsSync, mkdtempSync, rmSync } from "node:fs";
+import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { containerObstacle } from "@trireme/cli";
+import { connect } from "@trireme/grpc-client";
 import { findProgram, processIdOf } from "@trireme/machine";
 import { afterAll, describe, expect, it } from "vitest";
 import { type ClusterStatus, ROOT } from "../e2e/cluster.ts";
 import { eventually, must, run } from "../e2e/process.ts";
 
 const DEMO = "deploy/examples/demo/compose.yaml";
-const GRPC = "node deploy/examples/grpc-client/main.ts deploy/examples/grpc-client/web.yaml";
 
 /** In a user namespace of its own, a process has another id and no capabilities, but can still read the checkout. */
 const AS_USER = `mount --bind /dev/null ${findProgram("nats-server")}; exec unshare --user --map-user=1000 --map-group=1000 "$@"`;
@@ -88,9 +88,9 @@ describe.each(CALLERS)("where $cause", ({ cause, prefix, hasNats }) => {
     expect(await failure("./tri host cut server1")).toContain("no network of their own");
   });
 
-  it("serves the gRPC example, and lists all servers for Prometheus", async () => {
-    const { kubeconfig } = await status();
-    expect(await sh(`KUBECONFIG=${kubeconfig} ${GRPC}`)).toContain("scaled to 3");
+  it("serves gRPC, and lists all servers for Prometheus", async () => {
+    await using client = connect({ kubeconfig: (await status()).kubeconfig });
+    await client.apply(readFileSync(`${ROOT}/deploy/examples/tour/web.yaml`, "utf8"));
     await expectPods(3);
     await eventually("the stores are targets", async () =>
       expect(

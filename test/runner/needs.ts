@@ -97,7 +97,7 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   "test/e2e/operations/failover.test.ts": [...E2E, ...CEPH_PROGRAMS],
   "test/e2e/operations/guides.test.ts": [...E2E, "mount", "rclone", "restic", "rsync"],
   "test/e2e/operations/tutorial.test.ts": [...E2E, "mount", "slirp4netns"],
-  "test/e2e/operations/readme-tour.test.ts": [...E2E, "mount", "slirp4netns", "prometheus"],
+  "test/e2e/operations/readme-tour.test.ts": [...E2E, "mount", "prometheus"],
   "test/e2e/pods/images.test.ts": [...E2E, "docker-registry"],
   "test/e2e/security/shares.test.ts": [...E2E, "docker-registry"],
   "test/e2e/storage/": [...E2E, "rclone", "restic", "rsync"],

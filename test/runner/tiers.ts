@@ -22,6 +22,7 @@ const files = (suite: string, ...names: string[]): Command => [
  */
 const CAMPAIGNS = files(
   "e2e",
+  "clients/grpc-guide",
   "examples/orders",
   "failures/fencing",
   "failures/full-store",
@@ -38,6 +39,7 @@ const CAMPAIGNS = files(
   "operations/lost-majority",
   "operations/machine",
   "operations/project-restore",
+  "operations/readme-tour",
   "operations/rotation",
   "operations/tutorial",
   "operations/upgrade",

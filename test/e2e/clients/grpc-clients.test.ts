@@ -1,10 +1,4 @@
-/**
- * Goal: the commands in deploy/examples/grpc-client/README.md work as described, and gRPC rejects the same requests as
- * REST. Method: bash runs the page's commands in order; then the typed client runs as several users.
- */
-import { mkdtempSync, readFileSync, rmSync, symlinkSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { dirname, join } from "node:path";
+/** Goal: gRPC rejects the same requests as REST, and survives a frozen server. Method: the client runs as several users. */
 import { credentials } from "@grpc/grpc-js";
 import { sleep } from "@trireme/base";
 import {
@@ -24,40 +18,10 @@ import {
   type PortForwardResponse,
 } from "@trireme/proto/trireme/api/v1/manifest";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import {
-  CLUSTER,
-  ROOT,
-  adminCredentials,
-  ensureCluster,
-  kubectl,
-  kubectlPath,
-  settledStatus,
-  status,
-  triOk,
-  tryKubectl,
-} from "../cluster.ts";
-import { eventually, run } from "../process.ts";
+import { adminCredentials, ensureCluster, kubectl, settledStatus, status, triOk, tryKubectl } from "../cluster.ts";
+import { eventually } from "../process.ts";
 
-const PAGE = readFileSync(join(ROOT, "deploy/examples/grpc-client/README.md"), "utf8");
-
-/** Returns the README's code blocks in the given language, in order. */
-function blocks(mark: string): string[] {
-  return [...PAGE.matchAll(/^```(\w+)\n([\s\S]*?)^```$/gm)].filter((one) => one[1] === mark).map((one) => one[2]!);
-}
-
-const normalized = (text: string): string => text.replaceAll("\\\n", " ").replaceAll(/\s+/g, " ");
-
-/** Extracts the method and request message of each gRPC call in `text`. */
-function callsOf(text: string): string[] {
-  const lines = text.replaceAll("\\\n", " ").split("\n");
-  return lines.flatMap((line) => {
-    const method = /trireme\.api\.v1\.ManifestService\/\w+/.exec(line)?.[0];
-    const message = /-d ('.*')\s/.exec(line)?.[1];
-    return method === undefined || message === undefined ? [] : [`${method} ${normalized(message)}`];
-  });
-}
-
-const NAMESPACES = ["shop", "grpc-a", "grpc-b"];
+const NAMESPACES = ["grpc-a", "grpc-b"];
 const remove = () => tryKubectl(["delete", "namespace", ...NAMESPACES, "--ignore-not-found", "--timeout=60s"]);
 
 /** Grants user amy the `edit` role in the grpc-a namespace. */
@@ -119,75 +83,6 @@ const failure = (work: Promise<unknown>): Promise<StatusError> =>
       throw error;
     },
   );
-
-describe("the example's README", () => {
-  it("has commands with the described output", async () => {
-    // The README expects kubectl and node in PATH.
-    const bin = mkdtempSync(join(tmpdir(), "trireme-grpc-"));
-    symlinkSync(await kubectlPath(), join(bin, "kubectl"));
-    const script = blocks("sh")
-      .map((block, i) => `echo "== block ${i + 1}"\n${block}`)
-      .join("");
-    // The README uses the default cluster; point its commands at the test cluster.
-    const env = { TRIREME_CLUSTER: CLUSTER, PATH: `${bin}:${dirname(process.execPath)}:${process.env["PATH"]}` };
-    const done = await run("bash", ["-euo", "pipefail", "-c", script], { cwd: ROOT, timeoutMs: 110_000, env });
-    rmSync(bin, { recursive: true });
-    const outputs = done.stdout.split(/^== block \d+\n/m).slice(1);
-    expect(done.code, `${done.stdout}\n${done.stderr}`).toBe(0);
-    const [, , program, byToken, lists, applied, watched, log, ran, scaled, , tokens, health] = outputs;
-    for (const line of [
-      "deployments.apps/web created",
-      "services/web created",
-      "web: 1 of 1 available",
-      "scaled to 3",
-      "web: 3 of 3 available",
-    ]) {
-      expect(program!.split("\n")).toContain(line);
-    }
-    expect(program).toMatch(/^log of (web-\S+): hello: version 1 on \1 listens on 8080$/m);
-    expect(byToken).toContain("deployments.apps/web unchanged");
-    expect(byToken).toContain("web: 3 of 3 available");
-    expect(lists).toContain("trireme.api.v1.ManifestService\n");
-    for (const method of [
-      "Apply",
-      "Get",
-      "List",
-      "Watch",
-      "Patch",
-      "Delete",
-      "Scale",
-      "Logs",
-      "Exec",
-      "Attach",
-      "PortForward",
-    ]) {
-      expect(lists).toContain(`trireme.api.v1.ManifestService/${method}\n`);
-    }
-    expect(JSON.parse(applied!)).toMatchObject({
-      results: [
-        { object: { name: "web" }, applied: { kind: "Deployment" } },
-        { object: { name: "web" }, applied: { kind: "Service" } },
-      ],
-    });
-    expect(watched).toContain('"type": "ADDED"');
-    expect(done.stderr).toContain('"code": "deadline_exceeded"');
-    expect(log).toMatch(/"text": "hello: version 1 on web-\S+ listens on 8080\\n"/);
-    expect(scaled).toContain('"replicas": 1');
-    expect(ran).toMatch(/"exit": \{\s+"code": 7/);
-    expect(done.stderr).toContain('deployments.apps \\"wbe\\" not found');
-    expect(done.stderr).toContain('"type": "google.rpc.ResourceInfo"');
-    expect(tokens).toContain('"replicas": 2');
-    expect(done.stderr).toContain('User \\"system:serviceaccount:shop:deployer\\" cannot list resource');
-    expect(health).toContain('"status": "SERVING"');
-  });
-
-  it("has the same calls for grpcurl and buf", () => {
-    const tested = new Set(blocks("sh").flatMap(callsOf));
-    const untested = blocks("console").flatMap(callsOf);
-    expect(untested.length).toBeGreaterThanOrEqual(5);
-    for (const call of untested) expect([...tested]).toContain(call);
-  });
-});
 
 describe("gRPC authorization", () => {
   it("allows the actions of the user's role in its namespace only", async () => {

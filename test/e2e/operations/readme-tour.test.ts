@@ -1,37 +1,37 @@
-/** Goal: the README's section "Try it" does what it says. Method: run its commands on a closed machine. */
-import { expect, it, onTestFinished } from "vitest";
-import type { Any } from "../cluster.ts";
-import { eventually } from "../process.ts";
+/** Goal: the tour does what the README says, and leaves nothing behind. Method: run its command on a closed machine. */
+import { expect, it } from "vitest";
+import { SHARED_STATE } from "../shared-state.ts";
 import { README, SHARED_MOUNTS, startMachine } from "./closed-machine.ts";
 
-it("applies through gRPC, is scraped by Prometheus, and replaces the pods of a killed node", async () => {
+const TOUR = README[1]![0]!;
+/** The machine's /tmp is shared, and its /run is not. */
+const PREPARE = "mkdir -p /run/tmp; export TMPDIR=/run/tmp";
+const REMAINS = `${SHARED_STATE}; ls -A /var/lib/trireme /run/tmp; ss -Hlt`;
+
+async function start(): Promise<{ sh: (script: string) => Promise<string>; expectClean: () => Promise<void> }> {
   // The data has a disk of its own, whose mount point a purge cannot remove.
-  const sh = await startMachine(`${SHARED_MOUNTS}; mount --mkdir --bind /var/lib/trireme /var/lib/trireme`);
-  // The machine's /tmp is shared, and its /run is not.
-  const [status, grpc, config, prometheus, kill, ps, ui, purge] = README[1]!.map((line) =>
-    line.replaceAll("/tmp/", "/run/"),
-  );
-  await sh(README[0]![0]!);
-  expect(await sh(status!)).toMatch(/^servers .*server\d \(leader\)/m);
-  expect(await sh(grpc!)).toContain("hello: 3 of 3 available");
+  const machine = await startMachine(`${SHARED_MOUNTS}; mount --mkdir --bind /var/lib/trireme /var/lib/trireme`);
+  const sh = (script: string): Promise<string> => machine(`${PREPARE}\n${script}`);
+  const before = await sh(REMAINS);
+  return { sh, expectClean: async () => expect(await sh(REMAINS)).toBe(before) };
+}
 
-  await sh(config!);
-  const pid = Number.parseInt(await sh(`{ ${prometheus} } >/dev/null 2>&1; echo $!`), 10);
-  onTestFinished(() => void process.kill(pid, "SIGKILL"));
-  await eventually("all targets are up", async () => {
-    const targets: Any[] = JSON.parse(await sh("curl -fsS 127.0.0.1:9090/api/v1/targets")).data.activeTargets;
-    expect(
-      targets.filter(({ health }) => health !== "up").map(({ scrapeUrl, lastError }) => `${scrapeUrl} ${lastError}`),
-    ).toEqual([]);
-    expect(targets.map(({ labels }) => labels.job)).toEqual(expect.arrayContaining(["apiserver", "etcd", "kubelet"]));
-  });
+it("shows what Prometheus and the visitors saw when a leader and a node died", { timeout: 300_000 }, async () => {
+  const { sh, expectClean } = await start();
+  const output = await sh(`${TOUR} 2>&1`);
+  process.stdout.write(output);
+  const [, leader, node] = /power of (server\d), which is the leader, and of (node\d)/.exec(output)!;
+  expect(output).toMatch(new RegExp(`is_leader == 1\n +${leader} →.* server\\d \\(\\d+ s\\)\n`));
+  expect(output).toMatch(new RegExp(`up\\{.*\n +none →.* ${node} ${leader} \\(\\d+ s\\)\n`));
+  expect(output).toMatch(new RegExp(`kube_node_status_condition.*\n +none →.* ${node} \\(\\d+ s\\)\n`));
+  expect(output).toMatch(/\d+ of \d{3,} requests failed[^]*The cluster held/);
+  await expectClean();
+});
 
-  await sh(kill!);
-  await eventually("all pods run on the other nodes", async () => {
-    const { items } = JSON.parse(await sh("./tri get pods -A -o json")) as { items: Any[] };
-    expect(items.filter((pod) => pod.spec.nodeName !== "node1" && pod.status.phase === "Running")).toHaveLength(6);
-  });
-  expect(await sh(ps!)).toContain("web-");
-  expect(await sh(ui!)).toContain("https://");
-  await sh(purge!);
+it("removes its cluster and Prometheus after Ctrl-C", { timeout: 300_000 }, async () => {
+  const { sh, expectClean } = await start();
+  // `script` provides the terminal, and reads the key from its input.
+  const press = `until grep -qsE 'Prometheus scrapes|Script done' /run/screen; do sleep 1; done; printf '\\3'`;
+  expect(await sh(`{ ${press}; } | script -qefc ${TOUR} /run/screen; echo "exit $?"`)).toMatch(/exit 130\n$/);
+  await expectClean();
 });

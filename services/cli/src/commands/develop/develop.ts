@@ -9,7 +9,7 @@ import { manCommand, releaseCommand } from "./release.ts";
 import { createProgress } from "../../progress.ts";
 import { ensureBuilt } from "../../setup/checkout.ts";
 import { installPrograms } from "../../setup/install.ts";
-import { CEPH_PROGRAMS, CLUSTER_PROGRAMS, type ProgramName } from "../../setup/packages.ts";
+import { CEPH_PROGRAMS, CLUSTER_PROGRAMS, PACKAGES, type ProgramName } from "../../setup/packages.ts";
 
 const RUNNER = "test/runner/main.ts";
 
@@ -79,6 +79,16 @@ function devCommand(): Command {
       .action(() => {
         // Nothing to do: setup/main.ts has built everything before it loaded this module.
         process.stdout.write("the generated code and the bundles in .build are up to date\n");
+      }),
+  );
+  command.addCommand(
+    new Command("install")
+      .description("install the Debian packages of missing programs, and start none of their services")
+      .argument("<programs...>", "e.g. prometheus")
+      .action((names: string[]) => {
+        const unknown = names.find((name) => !Object.hasOwn(PACKAGES, name));
+        if (unknown !== undefined) throw new TriremeError("NotFound", `no package is listed for "${unknown}"`);
+        return installPrograms(names as ProgramName[], createProgress());
       }),
   );
   command.addCommand(

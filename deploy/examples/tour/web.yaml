@@ -1,12 +1,10 @@
-# A web server behind a Service, for the gRPC examples. It has no `replicas`, so that scaling does not conflict with server-side apply
-# of this manifest.
+# Three web servers behind one port of all nodes. The image is part of every local cluster.
 apiVersion: apps/v1
 kind: Deployment
 metadata:
   name: web
-  labels:
-    app: web
 spec:
+  replicas: 3
   selector:
     matchLabels:
       app: web
@@ -15,26 +13,23 @@ spec:
       labels:
         app: web
     spec:
-      terminationGracePeriodSeconds: 1
       containers:
         - name: web
           image: trireme.local/hello:1
-          ports:
-            - name: http
-              containerPort: 8080
           readinessProbe:
             httpGet:
               path: /readyz
-              port: http
+              port: 8080
             periodSeconds: 1
+            timeoutSeconds: 5
 ---
 apiVersion: v1
 kind: Service
 metadata:
   name: web
 spec:
+  type: NodePort
   selector:
     app: web
   ports:
-    - port: 80
-      targetPort: http
+    - port: 8080
