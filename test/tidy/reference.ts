@@ -198,7 +198,7 @@ function grpcPage(protos: readonly RepoFile[]): string {
       .replaceAll(/^ *\/\/ ?/gm, "")
       .split("\n\n")
       .filter((text) => text.trim() !== "")
-      .map((text) => prose(text.replaceAll("\n", " ")));
+      .map((text) => (text.startsWith("- ") ? text.trimEnd() : prose(text.replaceAll("\n", " "))));
   const link = (type: string): string => type.replace(/\w+$/, (name) => `[${name}](#${name.toLowerCase()})`);
   const serviceOf = ({ path, text }: RepoFile): string[] => {
     const [, comment, service] = /((?:^\/\/.*\n)*)^service (\w+)/m.exec(text)!;
