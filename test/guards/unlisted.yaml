@@ -13,7 +13,8 @@ Temporary files, locks and markers of its own:
   - services/node-agent/src/storage/{mounted/nfs-plugin,repositories/snapshot-store,volumes/claim-links}.ts
   - services/node-agent/src/{node/fencing/watchdog,node/streams/user-exec,runtime/pod-pauses}.ts
   - services/state-store/src/wal/reserve.ts
-  - libs/testcontainers/src/control-plane.ts
+  - libs/testcontainers/src/{control-plane,session,timeline}.ts
+  - services/cli/src/docker/session.ts
   - services/control/src/ephemeral/main.ts
 
 Configuration, caches and credentials that are generated again:

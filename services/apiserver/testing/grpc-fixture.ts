@@ -15,6 +15,7 @@ const REQUESTS = {
   why: proto.WhyRequest,
 };
 
+type Unary = (request: never, metadata: Metadata, done: (error: Error | null, response: unknown) => void) => unknown;
 type Method = keyof typeof REQUESTS;
 export type RequestOf<M extends Method> = proto.DeepPartial<ReturnType<(typeof REQUESTS)[M]["create"]>>;
 type ResponseOf<M extends Method> = ReturnType<proto.ManifestServiceService[M]["responseDeserialize"]>;
@@ -35,7 +36,7 @@ export class GrpcFixture {
     for (const [name, value] of Object.entries(headers)) metadata.set(name, value);
     const whole = REQUESTS[method].fromPartial(request as never) as never;
     return new Promise((resolve, reject) => {
-      this.client[method](whole, metadata, (error: Error | null, response: unknown) =>
+      (this.client[method] as Unary).call(this.client, whole, metadata, (error, response) =>
         error === null ? resolve(response as ResponseOf<M>) : reject(error),
       );
     });

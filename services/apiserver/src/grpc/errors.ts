@@ -51,16 +51,21 @@ const GRPC_CODE: Readonly<Record<ErrorCode, number>> = {
   Unknown: status.UNKNOWN,
 };
 
+/** Kubernetes has no reason for a failed rollout. */
+const grpcReasonOf = (error: TriremeError): ErrorCode | "RolloutFailed" =>
+  reasonOf(error) === "RolloutFailed" ? "RolloutFailed" : error.code;
+
 /**
  * Converts an error to a gRPC status: google.rpc details in `grpc-status-details-bin`, the reason in `trireme-reason`,
  * and the Kubernetes Status in `trireme-status-bin` unless it is too large for a trailer.
  */
 export function toGrpcError(thrown: unknown): ServerErrorResponse & Partial<StatusObject> {
   const error = errorFrom(thrown);
-  const code = reasonOf(error) === "RolloutFailed" ? status.FAILED_PRECONDITION : GRPC_CODE[error.code];
+  const reason = grpcReasonOf(error);
+  const code = reason === "RolloutFailed" ? status.FAILED_PRECONDITION : GRPC_CODE[reason];
   const message = shorten(error.message, error instanceof ManifestError ? MAX_APPLY_MESSAGE : MAX_MESSAGE);
   const metadata = new Metadata();
-  metadata.set("trireme-reason", error.code);
+  metadata.set("trireme-reason", reason);
   const details = detailsOf(error).map(([name, value]): Any => ({
     typeUrl: `type.googleapis.com/google.rpc.${name}`,
     value,
@@ -82,7 +87,7 @@ export function toGrpcError(thrown: unknown): ServerErrorResponse & Partial<Stat
 export function detailsOf(error: TriremeError): [name: string, value: Buffer][] {
   const { group = "", kind, name = "", causes = [], retryAfterSeconds } = error.details;
   const out: [string, Buffer][] = [
-    ["ErrorInfo", bytes(ErrorInfo.encode({ reason: error.code, domain: DOMAIN, metadata: {} }))],
+    ["ErrorInfo", bytes(ErrorInfo.encode({ reason: grpcReasonOf(error), domain: DOMAIN, metadata: {} }))],
   ];
   const fieldViolations = causes
     .filter((cause) => cause.field !== undefined)
