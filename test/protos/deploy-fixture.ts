@@ -23,7 +23,7 @@ export interface Stream {
   accepted?: Accepted;
   result?: Result;
   /** Resolves at the end, with the name and the message of the status. */
-  readonly ended: Promise<Omit<Stream, "ended"> & { code: string; details: string }>;
+  readonly ended: Promise<Omit<Stream, "ended"> & { code: string; details: string; metadata: Metadata }>;
   cancel(): void;
 }
 
@@ -37,8 +37,8 @@ function collect(call: ClientReadableStream<DeployResponse>): Stream {
   });
   // The status may arrive before the last messages are read.
   call.on("error", () => {});
-  call.on("status", ({ code, details }) =>
-    setImmediate(() => ended.resolve({ ...stream, code: status[code]!, details })),
+  call.on("status", ({ code, details, metadata }) =>
+    setImmediate(() => ended.resolve({ ...stream, code: status[code]!, details, metadata })),
   );
   return stream;
 }

@@ -1,6 +1,8 @@
 /** Goal: the promises of deploy.proto for manifests and for Wait. This file needs a new process. */
 import { CONFIGMAPS, DEPLOYMENTS, type Deployment, JOBS, type Job, LEASES, ROLEBINDINGS } from "@trireme/api";
+import { Status } from "@trireme/proto/google/rpc/status";
 import { Result_Outcome as Outcome } from "@trireme/proto/trireme/api/v1/deploy";
+import { ApplyFailure } from "@trireme/proto/trireme/api/v1/manifest";
 import { afterAll, describe, expect, it } from "vitest";
 import { sendTo } from "../../services/apiserver/testing/server-fixture.ts";
 import { type Stream, startDeployCluster, until } from "./deploy-fixture.ts";
@@ -73,12 +75,13 @@ describe.concurrent("Deploy", () => {
   });
 
   it("counts a running Job as ready, and takes over conflicting fields", async () => {
-    const { deploy } = await tenant("job");
+    const { deploy, wait } = await tenant("job");
     const map = { apiVersion: "v1", kind: "ConfigMap", metadata: { name: "map" }, data: { a: "1" } };
     await client.resource(CONFIGMAPS, "job").create({ ...map, data: { a: "0" } } as never);
     const template = { spec: { restartPolicy: "Never", containers: [{ name: "job", image: "job" }] } };
     const job = { apiVersion: "batch/v1", kind: "Job", metadata: { name: "job" }, spec: { template } };
     expect((await deploy(manifest(map, job)).ended).code).toBe("OK");
+    expect((await wait("batch", "jobs", "job").ended).code).toBe("OK");
     const { metadata } = await client.resource<Job>(JOBS, "job").get("job");
     expect([metadata.annotations, metadata.managedFields![0]!.manager]).toEqual([undefined, "tri"]);
   });
@@ -100,6 +103,28 @@ describe.concurrent("Deploy", () => {
     }
     for (const resource of [DEPLOYMENTS, LEASES])
       expect((await client.resource(resource, "dry").list()).items).toEqual([]);
+  });
+
+  it("has the errors of Apply, and the warnings of its objects", async () => {
+    const { deploy } = await tenant("detail");
+    const { metadata } = await deploy(manifest(web("one"), web("one", { replicas: -1 }, "other"))).ended;
+    const { details } = Status.decode(metadata.get("grpc-status-details-bin")[0] as Buffer);
+    const { value } = details.find(({ typeUrl }) => typeUrl.endsWith("ApplyFailure"))!;
+    expect(ApplyFailure.decode(value).errors).toMatchObject([{ index: 1, object: { name: "other" } }]);
+    const spec = { type: "LoadBalancer", loadBalancerIP: "192.0.2.1", ports: [{ port: 8000 }] };
+    const service = { apiVersion: "v1", kind: "Service", metadata: { name: "web" }, spec };
+    const { accepted } = await deploy({ dryRun: true, ...manifest(service) }).ended;
+    expect(accepted!.warnings).toContainEqual(expect.stringMatching(/^service.web: .*spec.loadBalancerIP/));
+  });
+
+  it.each(["StatefulSet", "DaemonSet"])("follows a %s, as Wait does", async (kind) => {
+    const { deploy, wait } = await tenant(kind.toLowerCase());
+    const workload = { ...web("bad"), kind };
+    // The node is not ready.
+    Object.assign(workload.spec.template.spec, { tolerations: [{ operator: "Exists" }] });
+    const ends = [await deploy(manifest(workload)).ended, await wait("apps", `${kind.toLowerCase()}s`, "web").ended];
+    for (const { result } of ends)
+      expect(result).toMatchObject({ outcome: Outcome.FAILED, problems: [{ id: "wrong-architecture", kind }] });
   });
 
   it("keeps tenants apart, is audited and counted, and ends when its caller loses the role", async () => {

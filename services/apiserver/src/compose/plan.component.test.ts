@@ -1,9 +1,17 @@
 /** Goal: a compose file is checked before any write, with the caller's rights, and its values stay with the caller. */
-import { CONFIGMAPS, type KubeObject, NAMESPACES, PERSISTENTVOLUMECLAIMS, SECRETS } from "@trireme/api";
-import { errorFrom } from "@trireme/base";
+import {
+  CONFIGMAPS,
+  type KubeObject,
+  NAMESPACES,
+  PERSISTENTVOLUMECLAIMS,
+  PERSISTENTVOLUMES,
+  type PersistentVolume,
+  SECRETS,
+} from "@trireme/api";
+import { errorFrom, sleep } from "@trireme/base";
 import { type InspectRequest, type Inspection, SETTINGS_CONFIGMAP } from "@trireme/extensions";
 import type { Compose } from "@trireme/proto/trireme/api/v1/deploy";
-import { applyObject, asApplied, readRecord, secretWith, storeOf } from "@trireme/release";
+import { applyObject, asApplied, createVolumes, readRecord, secretWith, storeOf } from "@trireme/release";
 import { afterAll, expect, it } from "vitest";
 import { ADMIN, callerNamed, startPipeline } from "../../testing/fixture.ts";
 import { readManifest } from "../apply/manifest.ts";
@@ -57,6 +65,39 @@ it("writes nothing until it is submitted, and then the volumes, the version and 
   await api.resource(SECRETS, "shop").get(spec.source!.secretName);
   expect((await readRecord(storeOf(api, "shop"), () => {})).project?.spec).toEqual(spec);
 }, 60_000);
+
+const volumes = api.resource<PersistentVolume>(PERSISTENTVOLUMES);
+
+/** Leaves the volume of a project with the UID of a deleted claim, and returns its `claimRef` after `provide`. */
+async function claimAfterRelease(project: string, provide: () => Promise<unknown>) {
+  await provide();
+  const { name } = (await volumes.list()).items.find(({ spec }) => spec.claimRef?.namespace === project)!.metadata;
+  await volumes.patch(name, { type: "merge", body: { spec: { claimRef: { uid: "deleted" } } } });
+  await provide();
+  return (await volumes.get(name)).spec.claimRef;
+}
+
+it("creates the volume of an NFS export, which a later claim can bind again", async () => {
+  const file = web("volumes: [data:/data]\nvolumes: {data: {driver_opts: {type: nfs, o: addr=nas, device: ':/x'}}}");
+  const claimRef = await claimAfterRelease("nfs", async () => (await plan("nfs", file)).submit({}));
+  expect([claimRef?.name, claimRef?.uid]).toEqual(["data", undefined]);
+});
+
+it("shares the code that lets a later claim bind the volume of a folder again", async () => {
+  const spec = { volumeName: "folder", accessModes: ["ReadWriteOnce"], resources: { requests: { storage: "1Gi" } } };
+  const version = { name: "folder", objects: [{ kind: "PersistentVolumeClaim", metadata: { name: "data" }, spec }] };
+  const volume = { claim: "data", mounts: [], folder: { isNew: true, path: "/srv/data", node: undefined } };
+  const planned = { version, conversion: { ...version, volumes: [volume as never] } };
+  const claimRef = await claimAfterRelease("folder", () =>
+    createVolumes(
+      api,
+      planned,
+      async () => {},
+      () => {},
+    ),
+  );
+  expect([claimRef?.name, claimRef?.uid]).toEqual(["data", undefined]);
+});
 
 it("warns if its volumes would have no backup", async () => {
   const { name, namespace } = SETTINGS_CONFIGMAP;
@@ -131,6 +172,21 @@ it("plans for others while an image is pulled", async () => {
   await plan("quick", web());
   pulled.resolve(found("slow"));
   expect((await slow).changes).not.toEqual([]);
+});
+
+it("inspects three images at a time", async () => {
+  let [running, most] = [0, 0];
+  const inspect = async (_: unknown, { image }: InspectRequest): Promise<Inspection> => {
+    most = Math.max(most, ++running);
+    await sleep(50);
+    running--;
+    return found(image);
+  };
+  const file = `services: {${["a", "b", "c", "d", "e"].map((name) => `${name}: {image: ${name}}`).join()}}`;
+  const call = { caller: ADMIN, signal: new AbortController().signal, turn: () => undefined };
+  const request = { namespace: "many", compose: { file, variables: {}, files: {}, profiles: [] }, dryRun: true };
+  await planCompose({ pipeline, images: { ...images, inspect } }, call, request);
+  expect(most).toBe(3);
 });
 
 it("is named in the error for a compose file that is sent as a manifest", async () => {

@@ -40,9 +40,8 @@ export type ComposeParts = ImageParts;
 /** The call for which a compose file is planned. */
 export interface ComposeCall {
   readonly caller: Caller;
-  /** Ends the plan. A submission that has begun completes. */
   readonly signal: AbortSignal;
-  /** Yields to other callers. */
+  /** Yields to other callers. May throw once the call is cancelled, which also stops a submission between its writes. */
   turn(): Promise<void> | undefined;
 }
 

@@ -9,7 +9,7 @@ import {
   REQUESTS,
   type Resource,
 } from "@trireme/api";
-import { systemClock } from "@trireme/base";
+import { type Clock, systemClock } from "@trireme/base";
 import type { InspectRequest } from "@trireme/extensions";
 import type { DeployRequest } from "@trireme/proto/trireme/api/v1/deploy";
 import { storeOf, writeSpec } from "@trireme/release";
@@ -27,10 +27,10 @@ import { wait } from "./wait.ts";
 
 const store = createMemoryStore();
 /** By namespace: awaited before each write of the first server. */
-const gates = new Map<string, () => Promise<void> | undefined>();
+const gates = new Map<string, (key: string) => Promise<unknown> | undefined>();
 async function txn(request: TxnRequest) {
   const [, gate] = [...gates].find(([name]) => request.compare[0]?.key.split("/").includes(name)) ?? [];
-  await gate?.();
+  await gate?.(request.compare[0]!.key);
   return store.txn(request);
 }
 const gated = new Proxy(store, {
@@ -50,6 +50,7 @@ type Source = DeployRequest["source"];
 
 interface Options extends Partial<Pick<DeployCall, "admit">> {
   readonly requestId?: string;
+  readonly timeoutSeconds?: number;
   /** Advances the server's time of day. */
   readonly laterMs?: number;
   /** Multiplies the durations that the server measures. */
@@ -66,7 +67,11 @@ function callOf({ pipeline }: Fixture, { laterMs = 0, speed = 1, admit = () => (
 }
 
 function send(server: Fixture, namespace: string, source: Source, { requestId = "one", ...options }: Options = {}) {
-  return execute(...callOf(server, options), readRequest({ requestId, namespace, source, dryRun: false }));
+  const { timeoutSeconds } = options;
+  return execute(
+    ...callOf(server, options),
+    readRequest({ requestId, namespace, source, timeoutSeconds, dryRun: false }),
+  );
 }
 
 const outcomeOf = async (...args: Parameters<typeof send>) => (await (await send(...args)).follow()).type;
@@ -118,6 +123,36 @@ describe.concurrent("a manifest", () => {
     await freeze("late", manifest("late", "1"), 3);
     expect(await outcomeOf(second, "late", manifest("late", "1"), { laterMs: 301_000 })).toBe("Failed");
     expect(await valuesIn("late")).toEqual(["1"]);
+  });
+
+  it("is completed even if its new object was deleted again", async () => {
+    await freeze("deleted", manifest("deleted", "1"), 3);
+    await api.resource(CONFIGMAPS, "deleted").delete("a");
+    expect(await outcomeOf(second, "deleted", manifest("deleted", "1"))).toBe("Succeeded");
+    expect(await valuesIn("deleted")).toEqual(["1", "1"]);
+  });
+
+  it("backs off while another call takes the request over, and then fails as unavailable", async () => {
+    const leases = api.resource<Lease>(LEASES, "contested");
+    gates.set("contested", async (key) => {
+      if (!key.includes("configmaps")) return;
+      const lease = (await leases.list()).items[0]!;
+      await leases.update({ ...lease, spec: { leaseTransitions: (lease.spec?.leaseTransitions ?? 0) + 1 } });
+    });
+    const delays: number[] = [];
+    const after: Clock["after"] = (ms, run) => (delays.push(ms), systemClock.after(0, run));
+    const [parts, call] = callOf(first, {});
+    const request = { requestId: "one", namespace: "contested", source: manifest("contested", "1"), dryRun: false };
+    const sent = execute({ ...parts, clock: { ...parts.clock, after } }, call, readRequest(request));
+    await expect(sent).rejects.toMatchObject({ code: "ServiceUnavailable" });
+    expect([delays, await valuesIn("contested")]).toEqual([[500, 1000, 1500], []]);
+  });
+
+  it("has the namespace `default` and 300 s by default, and at most a day", () => {
+    const request = { requestId: "a".repeat(128), namespace: "", source: manifest("a", "1"), dryRun: false };
+    expect(readRequest(request)).toMatchObject({ namespace: "default", timeoutMs: 300_000 });
+    expect(readRequest({ ...request, timeoutSeconds: 86_400 }).timeoutMs).toBe(86_400_000);
+    expect(() => readRequest({ ...request, timeoutSeconds: 86_401 })).toThrow("timeout_seconds");
   });
 
   it("is remembered until its timeout has passed and it is not among the latest 20", async () => {
@@ -207,6 +242,25 @@ describe.concurrent("a compose file", () => {
   it("ends with a timeout if no controller accepts it", async () => {
     await expect(outcomeOf(second, "ignored", compose, { speed: 1000 })).rejects.toMatchObject({ code: "Timeout" });
     expect((await projects("ignored").get("ignored")).spec.timeoutSeconds).toBe(300);
+  });
+
+  it("passes its timeout to the Project", async () => {
+    await send(second, "timed", compose, { timeoutSeconds: 7 });
+    expect((await projects("timed").get("timed")).spec.timeoutSeconds).toBe(7);
+  });
+
+  it("keeps three shortened problems after a later request", async () => {
+    await send(second, "long", compose);
+    const target = { resource: PROJECTS as Resource, namespace: "long", name: "long", subresource: "status" };
+    const problems = ["a", "b", "c", "d"].map((name) => ({ id: "not-ready", name, message: "x".repeat(900) }));
+    const conditions = [
+      { type: "Finished", status: "True", reason: "Failed", lastTransitionTime: "2020-01-01T00:00:00Z" },
+    ];
+    const body = { status: { phase: "Failed", observedGeneration: 1, conditions, problems } };
+    await second.pipeline.patch(ADMIN, target, { type: "merge", body });
+    await send(second, "long", compose, { requestId: "two" });
+    const kept = ["a", "b", "c"].map((name) => ({ name, message: expect.stringMatching(/^.{400,510}$/) }));
+    expect(await (await send(second, "long", undefined)).follow()).toMatchObject({ type: "Failed", problems: kept });
   });
 
   it("does not have the outcome of the previous generation", async () => {
