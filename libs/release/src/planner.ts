@@ -155,7 +155,7 @@ async function planReplacement(api: Api, applied: Applied, { metadata }: KubeObj
 }
 
 /** The outcome of one object. It is empty if the apply has ended before the object. */
-export interface Outcome extends Omit<AppliedObject, "error"> {
+export interface ObjectOutcome extends Omit<AppliedObject, "error"> {
   readonly error?: TriremeError;
 }
 
@@ -169,7 +169,7 @@ const UNREAD_BYTES = 16 * 1024;
  * Has the server apply objects of one field manager, and take their fields from other managers. Returns an outcome for
  * each. Idempotent.
  */
-export async function applyManifest(api: Api, all: readonly Applied[], dryRun: boolean): Promise<Outcome[]> {
+export async function applyManifest(api: Api, all: readonly Applied[], dryRun: boolean): Promise<ObjectOutcome[]> {
   if (all.length === 0) return [];
   const items = await ignoring(UNSUPPORTED, applyAtOnce(api, all, dryRun));
   if (items === undefined) return applyEach(api, all, dryRun);
@@ -193,8 +193,8 @@ async function applyAtOnce(api: Api, all: readonly Applied[], dryRun: boolean) {
  * Sends a request for each object, if the server cannot take them at once. Such a dry run does not see the earlier
  * objects, so it ignores the rejections that they may explain.
  */
-async function applyEach(api: Api, all: readonly Applied[], dryRun: boolean): Promise<Outcome[]> {
-  const outcomes = all.map((): Outcome => ({}));
+async function applyEach(api: Api, all: readonly Applied[], dryRun: boolean): Promise<ObjectOutcome[]> {
+  const outcomes = all.map((): ObjectOutcome => ({}));
   let lacksPrerequisite = false;
   for (const [index, object] of inWriteOrder(all.map((one) => one.object))) {
     const applied = all[index]!;
@@ -205,7 +205,7 @@ async function applyEach(api: Api, all: readonly Applied[], dryRun: boolean): Pr
         ? await planObject(api, applied, before)
         : changeOf(object, before, await applyObject(api, applied));
       if (change.rejection) throw change.rejection;
-      outcomes[index] = change as Outcome;
+      outcomes[index] = change as ObjectOutcome;
     } catch (thrown) {
       const isRejected = dryRun && hasCode(thrown, [...REJECTIONS, "NotFound"]);
       const isDependent = hasCode(thrown, "NotFound") || ["", "Pod"].includes(builtInKindOf(object));

@@ -2,7 +2,7 @@ import { APPLY_PATH, type Api } from "@trireme/api";
 import { type ErrorCode, hasCode, retryUntil } from "@trireme/base";
 import { type ApiClient, requestJson } from "@trireme/client";
 import { MANIFEST_MANAGER } from "@trireme/extensions";
-import { type Outcome, type Change as Planned, applyManifest } from "@trireme/release";
+import { type ObjectOutcome, type Change as Planned, applyManifest } from "@trireme/release";
 import { problemsOf } from "../errors/classify.ts";
 import { CliError } from "../errors/problem.ts";
 import { nameOf } from "../objects/resolve.ts";
@@ -44,9 +44,13 @@ export function portOf(client: ApiClient): Api {
 }
 
 /** Repeats an apply while a server fails over. An object keeps the outcome of the last attempt that has reached it. */
-async function send(client: ApiClient, manifests: readonly ResolvedManifest[], dryRun: boolean): Promise<Outcome[]> {
+async function send(
+  client: ApiClient,
+  manifests: readonly ResolvedManifest[],
+  dryRun: boolean,
+): Promise<ObjectOutcome[]> {
   const all = manifests.map((manifest) => ({ fieldManager: MANIFEST_MANAGER, ...manifest }));
-  let outcomes: Outcome[] = [];
+  let outcomes: ObjectOutcome[] = [];
   try {
     await retrying(async () => {
       const latest = await applyManifest(portOf(client), all, dryRun);
