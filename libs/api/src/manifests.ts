@@ -25,7 +25,7 @@ export interface AppliedObject {
   readonly error?: Status;
 }
 
-/** Whether a document stands for its `items`, such as a `List` or a `RoleList`. */
+/** Whether a document is a list of `items`, such as a `List` or a `RoleList`. */
 export function isManifestList(value: unknown): value is { readonly items: readonly unknown[] } {
   const { kind, items } = (value ?? {}) as { kind?: unknown; items?: unknown };
   return typeof kind === "string" && kind.endsWith("List") && Array.isArray(items);

@@ -118,7 +118,7 @@ const ESSENTIAL_KEYS: Readonly<Record<string, readonly [string, string]>> = {
   ],
 };
 
-/** Throws a ComposeError with the way on if the cluster cannot provide something that the service needs for its job. */
+/** Throws a ComposeError if the cluster cannot provide something that the service needs for its job. */
 export function checkEssentialKeys(context: Context, { source }: Service): void {
   for (const [key, [message, fix]] of Object.entries(ESSENTIAL_KEYS)) {
     const value = source.given(key);
@@ -141,7 +141,7 @@ export function checkEssentialKeys(context: Context, { source }: Service): void 
   }
 }
 
-/** Throws a ComposeError with the way on if a service of a sent project needs the client's machine. */
+/** Throws a ComposeError if a service of a sent project needs the client's machine. */
 export function checkSentKeys(context: Context, service: Service): void {
   const { source } = service;
   source

@@ -64,7 +64,7 @@ it.each([
   ["build: .", "services.web.build: the cluster builds no image"],
   ["volumes: [./conf:/etc/conf]", "services.web.volumes[0]: ./conf of the client's machine cannot be written"],
   ["volumes: [./large:/large:ro]", "services.web.volumes[0]: ./large has more than 1 MiB"],
-])("refuses %s with its line and the way on", (keys, message) => {
+])("refuses %s with its line and a fix", (keys, message) => {
   const files = { "conf/a.conf": "a", large: "a".repeat(2 ** 20 + 1) };
   expect(() => converted(web(keys), files)).toThrow(
     expect.objectContaining({

@@ -35,8 +35,6 @@ const thread = new JobThread<PlanJob & { readonly port: MessagePort }, Settled<P
   exceeded: (limit) => `the compose project takes too much ${limit} to plan; split it, or use \`tri up\``,
 });
 
-export type ComposeParts = ImageParts;
-
 /** The call for which a compose file is planned. */
 export interface ComposeCall {
   readonly caller: Caller;
@@ -71,11 +69,7 @@ export interface ComposePlan {
  * Throws BadRequest or Forbidden with a cause for each problem, RequestEntityTooLarge and TooManyRequests at a limit,
  * and ServiceUnavailable if no node can inspect an image.
  */
-export async function planCompose(
-  parts: ComposeParts,
-  call: ComposeCall,
-  request: ComposeRequest,
-): Promise<ComposePlan> {
+export async function planCompose(parts: ImageParts, call: ComposeCall, request: ComposeRequest): Promise<ComposePlan> {
   const { namespace } = request;
   if (dnsLabel(namespace) !== namespace) {
     const fix = "use at most 52 lower case letters, digits and hyphens";
@@ -104,7 +98,7 @@ export async function planCompose(
 }
 
 async function plan(
-  parts: ComposeParts,
+  parts: ImageParts,
   call: ComposeCall,
   { report = () => {}, ...job }: ComposeRequest,
 ): Promise<Planned> {

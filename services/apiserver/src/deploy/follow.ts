@@ -3,10 +3,11 @@ import type { KubeObject } from "@trireme/api";
 import { type Clock, TriremeError, sleepOn, within } from "@trireme/base";
 import type { Seat } from "@trireme/overload";
 import type { Progress } from "@trireme/proto/trireme/api/v1/deploy";
-import type { ComposeCall, ComposeParts } from "../compose/plan.ts";
+import type { ImageParts } from "../compose/images.ts";
+import type { ComposeCall } from "../compose/plan.ts";
 import type { Target } from "../request/request.ts";
 
-export interface DeployParts extends ComposeParts {
+export interface DeployParts extends ImageParts {
   readonly clock: Clock;
 }
 

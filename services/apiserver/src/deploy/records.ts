@@ -2,7 +2,7 @@
 import { type Api, LEASES, type Lease, REQUESTS, type Resource, type ResourceApi } from "@trireme/api";
 import { TriremeError, ignoring, isRecord, tryParseJson } from "@trireme/base";
 import type { Outcome } from "@trireme/release";
-import { REMEMBERED_REQUESTS } from "../registry/kinds/projects.ts";
+import { RECORDED_REQUESTS } from "../registry/kinds/projects.ts";
 import type { Fence } from "../request/request.ts";
 import { keyOfObject } from "../storage/keys.ts";
 import type { Request } from "./request.ts";
@@ -67,7 +67,7 @@ export class Records {
       .flatMap((lease) => (lease.metadata.name.startsWith(PREFIX) ? { lease, state: stateOf(lease) } : []))
       .filter((one): one is RequestRecord => one.state !== undefined && one.lease.metadata.name !== this.name)
       .toSorted((a, b) => b.state.startedAt - a.state.startedAt);
-    for (const old of earlier.slice(REMEMBERED_REQUESTS - 1)) {
+    for (const old of earlier.slice(RECORDED_REQUESTS - 1)) {
       if (isExpired(old.state, state.startedAt))
         await ignoring("NotFound", this.leases.delete(old.lease.metadata.name));
     }

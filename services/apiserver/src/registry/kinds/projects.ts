@@ -5,7 +5,7 @@ import { type Outcome, abridged, releaseOutcome, supersededBy } from "@trireme/r
 import type { Strategy } from "./strategy.ts";
 
 /** deploy.proto states this number. */
-export const REMEMBERED_REQUESTS = 20;
+export const RECORDED_REQUESTS = 20;
 
 /** The hashes of a request's ID and of its source, as 32 hexadecimal digits each. */
 export interface RequestHashes {
@@ -59,5 +59,5 @@ function recorded(next: Project, current: Project | undefined): string | undefin
       });
     requests.push({ key, digest: digest!, generation: next.metadata.generation! });
   }
-  return requests.length === 0 ? undefined : JSON.stringify(requests.slice(-REMEMBERED_REQUESTS));
+  return requests.length === 0 ? undefined : JSON.stringify(requests.slice(-RECORDED_REQUESTS));
 }
