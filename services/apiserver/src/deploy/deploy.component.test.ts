@@ -185,9 +185,36 @@ describe.concurrent("a manifest", () => {
     expect(released).toEqual(taken);
   });
 
+  /** Returns the Lease of a request that has written nothing else, and the function that lets it continue. */
+  async function recorded(name: string) {
+    const thaw = await freeze(name, manifest(name, "1"), 2);
+    const { metadata } = (await api.resource<Lease>(LEASES, name).list()).items[0]!;
+    return { thaw, lease: metadata.name, state: JSON.parse(metadata.annotations![REQUESTS]!) };
+  }
+
+  it.each(["changes", "replaces"])("does not succeed unwritten if a user %s its record", async (name) => {
+    const { thaw, lease, state } = await recorded(name);
+    const outcome = { type: "Succeeded", message: "", problems: [] };
+    const metadata = { name: lease, annotations: { [REQUESTS]: JSON.stringify({ ...state, step: "ended", outcome }) } };
+    const leases = api.resource<Lease>(LEASES, name);
+    if (name === "replaces") await leases.delete(lease);
+    await leases.update({ metadata, spec: { holderIdentity: "tenant" } });
+    if (name === "replaces") return expect(thaw()).rejects.toThrow("is malformed");
+    await thaw();
+    expect(await valuesIn(name)).toEqual(["1", "1"]);
+  });
+
+  it("does not have the outcome of a release to which a user has given its hashes", async () => {
+    const { thaw, lease, state } = await recorded("posing");
+    const requestID = specRequestId({ key: lease.slice(-32), digest: state.digest }, "a");
+    await writeSpec(storeOf(api, "posing"), { requestID });
+    await api.resource(LEASES, "posing").delete(lease);
+    await expect(thaw()).rejects.toMatchObject({ code: "AlreadyExists" });
+  });
+
   it("is not executed again if its record is damaged", async () => {
     await send(second, "damaged", manifest("damaged", "1"));
-    const leases = api.resource<Lease>(LEASES, "damaged");
+    const leases = apiAs(second.pipeline, { ...ADMIN, isRecorder: true }).resource<Lease>(LEASES, "damaged");
     const { name, annotations } = (await leases.list()).items[0]!.metadata;
     for (const damage of [{ workloads: [1] }, { step: "ended", outcome: { problems: [null] } }]) {
       const forged = JSON.stringify({ ...JSON.parse(annotations![REQUESTS]!), ...damage });

@@ -44,7 +44,10 @@ async function find(parts: DeployParts, call: DeployCall, request: Request): Pro
   const isCompose = source?.$case === "compose";
   const release = await lookUp(isCompose, () => findRelease(parts, call, request));
   const record = release === undefined ? await lookUp(!isCompose, () => records.read()) : undefined;
-  if (source !== undefined && (release ?? record?.state.digest ?? request.digest) !== request.digest)
+  // A user can give a release the hashes of a manifest, which its Lease shows.
+  const isOther =
+    (release ?? record?.state.digest ?? request.digest) !== request.digest || (release !== undefined && !isCompose);
+  if (source !== undefined && isOther)
     throw new TriremeError("AlreadyExists", `the request ID "${id}" has been used for another source`);
   const resumed = (follow: Execution["follow"]) => () => ({ changes: [], warnings: [], follow });
   if (release !== undefined) return resumed(() => followRelease(parts, call, request));

@@ -25,7 +25,7 @@ import { WORKLOADS, followWorkloads } from "./workloads.ts";
 const MAX_WORKLOADS = 500;
 
 export const recordsOf = ({ pipeline }: DeployParts, call: DeployCall, request: Request): Records =>
-  new Records(apiAs(pipeline, call.caller, call.turn), request);
+  new Records(apiAs(pipeline, { ...call.caller, isRecorder: true }, call.turn), request);
 
 /**
  * Validates a manifest, records the request, and writes the objects. `interrupted` is the record of an earlier call that

@@ -84,7 +84,7 @@ export class Records {
   }
 }
 
-/** The users of a namespace can write its Leases. */
+/** A server of release 0.3.0 lets users write the annotation. */
 function stateOf({ metadata }: Lease): State | undefined {
   const state = tryParseJson(metadata.annotations?.[REQUESTS] ?? "");
   if (!isRecord(state)) return undefined;

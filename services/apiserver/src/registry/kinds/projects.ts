@@ -1,5 +1,5 @@
 /** A Project records the requests of Deploy, in the transactions that replace its spec. */
-import { type Project, REQUESTS } from "@trireme/api";
+import { type KubeObject, type Project, REQUESTS } from "@trireme/api";
 import { TriremeError, isRecord, tryParseJson } from "@trireme/base";
 import { type Outcome, abridged, releaseOutcome, supersededBy } from "@trireme/release";
 import type { Strategy } from "./strategy.ts";
@@ -36,12 +36,16 @@ export const projects: Strategy<Project> = {
   statusResets: "metadata",
   beforeWrite(next, current) {
     const isNewSpec = next.metadata.generation !== current?.metadata.generation;
-    const value = isNewSpec ? recorded(next, current) : current?.metadata.annotations?.[REQUESTS];
-    const { [REQUESTS]: sent, ...others } = next.metadata.annotations ?? {};
-    if (sent === value) return next;
-    return { ...next, metadata: { ...next.metadata, annotations: { ...others, ...(value && { [REQUESTS]: value }) } } };
+    return withRequests(next, isNewSpec ? recorded(next, current) : current?.metadata.annotations?.[REQUESTS]);
   },
 };
+
+/** Replaces the records that a client has sent. */
+export function withRequests<T extends KubeObject>(next: T, value: string | undefined): T {
+  const { [REQUESTS]: sent, ...others } = next.metadata.annotations ?? {};
+  if (sent === value) return next;
+  return { ...next, metadata: { ...next.metadata, annotations: { ...others, ...(value && { [REQUESTS]: value }) } } };
+}
 
 /** Returns the annotation for a new spec. Throws AlreadyExists if the spec repeats a request. */
 function recorded(next: Project, current: Project | undefined): string | undefined {
