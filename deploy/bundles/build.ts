@@ -10,7 +10,7 @@ const outdir = process.argv[2]!;
 const SERVICES = ["state-store", "control", "scheduler", "controllers", "node-agent", "dns", "balancer"];
 const PROGRAMS = {
   ...Object.fromEntries(SERVICES.map((name) => [name, `services/${name}/src/main.ts`])),
-  // The apiserver's worker threads.
+  // The apiserver's child processes.
   yaml: "services/apiserver/src/yaml/main.ts",
   compose: "services/apiserver/src/compose/main.ts",
   "backup-job": "services/control/src/backup-job/main.ts",

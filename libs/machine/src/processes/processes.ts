@@ -56,7 +56,7 @@ const CONTROL_ENVIRONMENT = mallocSettings(2048, 4096);
 
 /**
  * With a limit of 2 GiB or more, V8 lets a heap grow fourfold between collections instead of twofold. On small machines
- * its default is lower. Not for the control process, where the flag would override the lower limit of the YAML thread.
+ * its default is lower. The control process limits its growth instead.
  */
 const HEAP_LIMIT = totalmem() > 4 * 1024 ** 3 ? ["--max-old-space-size=2000"] : [];
 

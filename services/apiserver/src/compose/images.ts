@@ -18,7 +18,7 @@ export interface ImageParts {
 }
 
 /**
- * The image API of one namespace for one plan, with the caller's rights. A pull must not hold the planner's thread, so
+ * The image API of one namespace for one plan, with the caller's rights. A pull must not hold the planner, so
  * a new inspection is `pending` at once. It runs in {@link inspectWanted}, and the plan is then made again.
  */
 export class PlanImages {

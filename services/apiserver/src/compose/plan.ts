@@ -1,8 +1,7 @@
 /**
- * The release of a compose file that a client has sent. The plan is made on a worker thread, which also decodes the
- * project's history: both are a tenant's input. This thread only serves its reads, and writes the result.
+ * The release of a compose file that a client has sent. The plan is made in a child process, which also decodes the
+ * project's history: both are a tenant's input. This process only serves its reads, and writes the result.
  */
-import { MessageChannel, type MessagePort } from "node:worker_threads";
 import { type Api, type KubeObject, type Project, type ProjectSpec, SELFSUBJECTACCESSREVIEWS } from "@trireme/api";
 import { TriremeError, assert } from "@trireme/base";
 import { dnsLabel } from "@trireme/compose";
@@ -21,7 +20,7 @@ import { readManifest } from "../apply/manifest.ts";
 import { applyObjects } from "../apply/route.ts";
 import { apiAs } from "../pipeline/caller-api.ts";
 import type { Caller } from "../request/request.ts";
-import { JobThread, programBeside } from "../yaml/job-thread.ts";
+import { JobProcess, programBeside } from "../yaml/job-process.ts";
 import { type ImageParts, PlanImages } from "./images.ts";
 import type { PlanJob, Planned } from "./planner.ts";
 import { type Reads, type Settled, serveReads, unwrap } from "./reads.ts";
@@ -29,7 +28,7 @@ import { type Reads, type Settled, serveReads, unwrap } from "./reads.ts";
 /** The first round lists the images. Only a concurrent release or pull changes the list, and causes a third. */
 const MAX_ROUNDS = 4;
 
-const thread = new JobThread<PlanJob & { readonly port: MessagePort }, Settled<Planned>>({
+const planner = new JobProcess<PlanJob, Settled<Planned>>({
   program: programBeside(import.meta.url, "compose"),
   maxWaitingPerUser: 16,
   exceeded: (limit) => `the compose project takes too much ${limit} to plan; split it, or use \`tri up\``,
@@ -104,7 +103,7 @@ async function plan(
 ): Promise<Planned> {
   const { caller, signal } = call;
   const images = new PlanImages(parts, caller, { namespace: job.namespace, signal });
-  // Once the call is cancelled, the next read fails and so frees the thread.
+  // Once the call is cancelled, the next read fails and so frees the planner.
   const api = apiAs(parts.pipeline, withoutAuditedBodies(caller), () => {
     throwIfCancelled(call);
     return call.turn();
@@ -116,12 +115,10 @@ async function plan(
     return { items: await applyObjects(parts.pipeline, own, objects, { fieldManager, force: true }, true) };
   };
   for (let round = 1; ; round++) {
-    const { port1, port2: port } = new MessageChannel();
-    serveReads(port1, { ...readsOf(api, images), dryRunManifest });
-    const settled = await thread.run({ ...job, port }, caller.actor ?? caller.user, [port], signal).finally(() => {
-      port1.close();
-      throwIfCancelled(call);
-    });
+    const answer = serveReads({ ...readsOf(api, images), dryRunManifest });
+    const settled = await planner
+      .run(job, caller.actor ?? caller.user, answer, signal)
+      .finally(() => throwIfCancelled(call));
     if (images.isComplete) return unwrap(settled);
     if (round === MAX_ROUNDS)
       throw new TriremeError("ServiceUnavailable", `other releases keep changing the images of ${job.namespace}`);

@@ -1,4 +1,4 @@
-/** Plans the release of a compose file with the functions of `tri up`. Runs on a worker thread. */
+/** Plans the release of a compose file with the functions of `tri up`. Runs in a child process. */
 import { randomUUID } from "node:crypto";
 import { type Api, type KubeObject, SECRETS, type Secret } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
@@ -58,7 +58,7 @@ async function planned(reads: Reads, job: PlanJob) {
   const decoded = await decodeVersion(store, secrets, source);
   if (typeof decoded === "string") throw new TriremeError("BadRequest", `the project cannot be released: ${decoded}`);
   if (conversion!.volumes.length > 0) warnings.push(...(await missingBackups(api, Date.now(), [job.namespace])));
-  // The main thread needs no file's content other than in `secrets`.
+  // The server needs no file's content other than in `secrets`.
   const withoutFiles = (objects: readonly KubeObject[]): KubeObject[] =>
     objects.filter(({ kind }) => kind !== "ConfigMap" && kind !== "Secret");
   return {

@@ -1,8 +1,8 @@
-/** The requests of the planner's thread to the main thread. They are all that a plan can reach, and none writes. */
-import type { MessagePort } from "node:worker_threads";
+/** The requests of the planner's process to the server. They are all that a plan can reach, and none writes. */
 import type { Api, AppliedObject, KubeObject, ResourceApi, ResourceName } from "@trireme/api";
 import { TriremeError, errorFrom } from "@trireme/base";
 import type { InspectRequest, Inspection, ProjectImageList } from "@trireme/extensions";
+import type { Ask } from "../yaml/serve-jobs.ts";
 
 type Objects = ResourceApi<KubeObject>;
 type Patch = Parameters<Objects["patch"]>[1];
@@ -19,7 +19,7 @@ export interface Reads {
   inspect(request: InspectRequest): Promise<Inspection>;
 }
 
-/** The outcome of a promise, in a form that can be sent to another thread. */
+/** The outcome of a promise, in a form that can be sent to another process. */
 export type Settled<T> = { readonly value: T } | { readonly error: Pick<TriremeError, "code" | "message" | "details"> };
 
 export async function settle<T>(work: Promise<T>): Promise<Settled<T>> {
@@ -37,26 +37,20 @@ export function unwrap<T>(settled: Settled<T>): T {
   throw new TriremeError(code, message, { details });
 }
 
-export function serveReads(port: MessagePort, reads: Reads): void {
-  port.on("message", ([id, method, parameters]: [number, keyof Reads, unknown[]]) => {
-    const response = Reflect.apply(reads[method], reads, parameters) as Promise<unknown>;
-    void settle(response).then((settled) => port.postMessage([id, settled]));
-  });
+export function serveReads(reads: Reads): Ask {
+  return (question) => {
+    const [method, parameters] = question as [keyof Reads, unknown[]];
+    return settle(Reflect.apply(reads[method], reads, parameters) as Promise<unknown>);
+  };
 }
 
 /** Returns the client of {@link serveReads}. */
-export function connectReads(port: MessagePort): Reads {
-  const waiting: ((settled: Settled<unknown>) => void)[] = [];
-  port.on("message", ([id, settled]: [number, Settled<unknown>]) => waiting[id]!(settled));
-  const send = (method: string | symbol, parameters: unknown[]): Promise<unknown> =>
-    new Promise<Settled<unknown>>((resolve) => port.postMessage([waiting.push(resolve) - 1, method, parameters])).then(
-      unwrap,
-    );
+export function connectReads(ask: Ask): Reads {
   return new Proxy({} as Reads, {
     get:
       (_, method) =>
-      (...parameters: unknown[]) =>
-        send(method, parameters),
+      async (...parameters: unknown[]) =>
+        unwrap((await ask([method, parameters])) as Settled<unknown>),
   });
 }
 

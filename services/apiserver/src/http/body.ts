@@ -5,7 +5,7 @@ import { TriremeError, parseJson, systemClock, tryParseJson } from "@trireme/bas
 import { TimeSlice } from "@trireme/overload";
 import { type User, flowOf } from "../request/user.ts";
 import type { YamlDocument } from "../yaml/read-documents.ts";
-import { parseYaml } from "../yaml/yaml-thread.ts";
+import { parseYaml } from "../yaml/yaml-process.ts";
 import { repeatedJsonKeys } from "./json-keys.ts";
 
 /** Bodies above this size are parsed in one time slice and decoded in another. */
@@ -95,7 +95,7 @@ const JSON_TYPE = "application/json";
 const YAML_TYPE = "application/yaml";
 const PROTOBUF_TYPE = "application/vnd.kubernetes.protobuf";
 
-/** Parses a body by its media type. YAML is parsed on a worker thread. */
+/** Parses a body by its media type. YAML is parsed in a child process. */
 export async function parseAnyBody(body: Buffer, contentType: string | undefined, user: User): Promise<ParsedBody> {
   if (body.length === 0) return { value: undefined };
   if (body.length > MAX_BODY_BYTES) throw tooLarge(MAX_BODY_BYTES);

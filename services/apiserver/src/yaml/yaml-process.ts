@@ -1,20 +1,20 @@
 import { TriremeError, parseJson } from "@trireme/base";
 import type { User } from "../request/user.ts";
-import { JobThread, programBeside } from "./job-thread.ts";
+import { JobProcess, programBeside } from "./job-process.ts";
 import type { YamlDocument } from "./read-documents.ts";
 
-const thread = new JobThread<string, { readonly json: string } | { readonly problem: string }>({
+const parser = new JobProcess<string, { readonly json: string } | { readonly problem: string }>({
   program: programBeside(import.meta.url, "yaml"),
   maxWaitingPerUser: 4,
   exceeded: (limit) => `the YAML body takes too much ${limit} to parse; send JSON`,
 });
 
 /**
- * Parses all documents on a worker thread, since the parser reads less than 1 MB/s and would block the server. Throws
+ * Parses all documents in a child process, since the parser reads less than 1 MB/s and would block the server. Throws
  * BadRequest for invalid YAML, or TooManyRequests if the user's queue is full.
  */
 export async function parseYaml(text: string, user: User): Promise<YamlDocument[]> {
-  const result = await thread.run(text, user);
+  const result = await parser.run(text, user);
   if ("problem" in result) throw new TriremeError("BadRequest", `the body is not valid YAML: ${result.problem}`);
   return parseJson(result.json) as YamlDocument[];
 }

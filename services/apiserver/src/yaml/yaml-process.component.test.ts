@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { parseYaml } from "./yaml-thread.ts";
+import { parseYaml } from "./yaml-process.ts";
 
 const userOf = (name: string) => ({ name, groups: [] });
 
