@@ -1,4 +1,4 @@
-import { appendFileSync, mkdirSync, mkdtempSync, readdirSync, rmSync, statSync } from "node:fs";
+import { appendFileSync, lstatSync, mkdirSync, mkdtempSync, readdirSync, rmSync, statSync } from "node:fs";
 import { tmpdir, userInfo } from "node:os";
 import { join, resolve } from "node:path";
 
@@ -29,8 +29,13 @@ export class Timeline {
 }
 
 function defaultParent(): string {
-  const parent = join(tmpdir(), `trireme-tests-${userInfo().uid}`);
+  const { uid } = userInfo();
+  const parent = join(tmpdir(), `trireme-tests-${uid}`);
   mkdirSync(parent, { recursive: true, mode: 0o700 });
+  // Any user can take this name first, and could then replace the logs by links. Windows has no user IDs.
+  const found = lstatSync(parent);
+  if (uid >= 0 && (!found.isDirectory() || found.uid !== uid || (found.mode & 0o022) !== 0))
+    throw new Error(`${parent} is not a private folder of this user: remove it, or use withLogDirectory()`);
   for (const name of readdirSync(parent).filter((one) => /^\d{4}-\d\d-\d\dT\d{6}-\w{6}$/.test(one))) {
     const changedAt = statSync(join(parent, name), { throwIfNoEntry: false })?.mtimeMs ?? Infinity;
     if (Date.now() - changedAt > KEPT_MS) rmSync(join(parent, name), { recursive: true, force: true });
