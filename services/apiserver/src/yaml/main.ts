@@ -4,15 +4,16 @@ import { readDocuments } from "./read-documents.ts";
 import { serveJobs } from "./serve-jobs.ts";
 
 /**
- * Maximum length of the JSON output: twice the body limit, to allow for added quotes and braces. A limit is needed
+ * The JSON output may be this much longer than the text, to allow for added quotes and braces. A limit is needed
  * because aliases and escapes expand the text, and the server has to parse the result.
  */
-const MAX_JSON_LENGTH = 6 * 1024 * 1024;
+const MAX_GROWTH = 4 * 1024 * 1024;
 
 serveJobs((text: string) => {
   try {
     const json = JSON.stringify(readDocuments(text));
-    if (json.length > MAX_JSON_LENGTH) throw new Error("its aliases make it too large; write the object without them");
+    if (json.length > text.length + MAX_GROWTH)
+      throw new Error("its aliases make it too large; write the object without them");
     return { json };
   } catch (thrown) {
     return { problem: errorFrom(thrown).message };

@@ -1,3 +1,4 @@
+import { MAX_MANIFEST_BYTES } from "@trireme/api";
 import { expect, it } from "vitest";
 import { parseYaml } from "./yaml-process.ts";
 
@@ -24,4 +25,8 @@ it("refuses a text whose aliases multiply it", async () => {
   const aliases = Array.from({ length: 99 }, (_, i) => `b${i}: *a`);
   const parsed = parseYaml([list, ...aliases].join("\n"), userOf("a"));
   await expect(parsed).rejects.toThrow("aliases make it too large");
+});
+
+it("parses a text of the size of the largest manifest", async () => {
+  expect(await parseYaml(`a: ${"x".repeat(MAX_MANIFEST_BYTES - 3)}`, userOf("a"))).toHaveLength(1);
 });
