@@ -7,7 +7,7 @@ export const seeds = [...YAML_TEXTS, "a: &a [*a]", "a: &a {b: !!binary YQ==}\nc:
 
 export const run = (data: Buffer) => create(() => parse(data.toString()));
 
-/** Does the work of the YAML thread, whose coverage the fuzzer cannot see. */
+/** Does the work of the YAML process, whose coverage the fuzzer cannot see. */
 function parse(text: string): unknown {
   try {
     return JSON.parse(JSON.stringify(readDocuments(text)))[0]?.value;

@@ -89,9 +89,9 @@ export async function planCompose(parts: ImageParts, call: ComposeCall, request:
       const store = storeOf(api, namespace);
       await writeParts(store, secrets);
       const defaults = { timeoutSeconds: DEFAULT_TIMEOUT_MS / 1000, onFailure: "RollBack", readOnlyFolders };
-      const submitted = await writeSpec(store, { ...planned, ...defaults, ...spec });
       await deletePulled(api, namespace);
-      return submitted;
+      // The last write, so that a call does not fail although its release runs.
+      return writeSpec(store, { ...planned, ...defaults, ...spec });
     },
   };
 }
