@@ -1,5 +1,15 @@
 /** Goal: the promises of deploy.proto for manifests and for Wait. This file needs a new process. */
-import { CONFIGMAPS, DEPLOYMENTS, type Deployment, JOBS, type Job, LEASES, ROLEBINDINGS } from "@trireme/api";
+import {
+  CONFIGMAPS,
+  DEPLOYMENTS,
+  type Deployment,
+  JOBS,
+  type Job,
+  LEASES,
+  PODS,
+  type Pod,
+  ROLEBINDINGS,
+} from "@trireme/api";
 import { Status } from "@trireme/proto/google/rpc/status";
 import { Result_Outcome as Outcome } from "@trireme/proto/trireme/api/v1/deploy";
 import { ApplyFailure } from "@trireme/proto/trireme/api/v1/manifest";
@@ -74,16 +84,31 @@ describe.concurrent("Deploy", () => {
     expect([code, details]).toEqual(["FAILED_PRECONDITION", "web did not start: Starting; the rollout has timed out"]);
   });
 
-  it("counts a running Job as ready, and takes over conflicting fields", async () => {
-    const { deploy, wait } = await tenant("job");
+  it.each([
+    ["Succeeded", "OK"],
+    ["Failed", "FAILED_PRECONDITION"],
+  ])("follows a Job until its pod has %s, as does Wait, and takes over conflicting fields", async (phase, code) => {
+    const namespace = phase.toLowerCase();
+    const { deploy, wait } = await tenant(namespace);
     const map = { apiVersion: "v1", kind: "ConfigMap", metadata: { name: "map" }, data: { a: "1" } };
-    await client.resource(CONFIGMAPS, "job").create({ ...map, data: { a: "0" } } as never);
+    await client.resource(CONFIGMAPS, namespace).create({ ...map, data: { a: "0" } } as never);
     const template = { spec: { restartPolicy: "Never", containers: [{ name: "job", image: "job" }] } };
-    const job = { apiVersion: "batch/v1", kind: "Job", metadata: { name: "job" }, spec: { template } };
-    expect((await deploy(manifest(map, job)).ended).code).toBe("OK");
-    expect((await wait("batch", "jobs", "job").ended).code).toBe("OK");
-    const { metadata } = await client.resource<Job>(JOBS, "job").get("job");
-    expect([metadata.annotations, metadata.managedFields![0]!.manager]).toEqual([undefined, "tri"]);
+    const job = { apiVersion: "batch/v1", kind: "Job", metadata: { name: "job" }, spec: { backoffLimit: 0, template } };
+    const untilRunning = (stream: Stream) =>
+      until(() => stream.progress.at(-1)?.workloads[0]?.status.includes("running"));
+    const deploying = deploy(manifest(map, job));
+    await untilRunning(deploying);
+    const waiting = wait("batch", "jobs", "job");
+    await untilRunning(waiting);
+    const pods = client.resource<Pod>(PODS, namespace);
+    const { name } = (await pods.list()).items[0]!.metadata;
+    await pods.patch(name, { type: "merge", subresource: "status", body: { status: { phase } } });
+    expect([(await deploying.ended).code, (await waiting.ended).code]).toEqual([code, code]);
+    const { metadata } = await client.resource<Job>(JOBS, namespace).get("job");
+    expect([metadata.annotations, metadata.managedFields!.map((one) => one.manager)]).toEqual([
+      undefined,
+      expect.arrayContaining(["tri"]),
+    ]);
   });
 
   it("writes nothing for a dry run or an invalid request", async () => {

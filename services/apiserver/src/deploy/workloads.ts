@@ -19,7 +19,6 @@ import {
   type Outcome,
   type Watched,
   evaluate,
-  isAwaited,
   isFinished,
   serviceProblem,
   serviceState,
@@ -65,13 +64,13 @@ export function followWorkloads<T extends WorkloadRef>(
   let services: readonly Watched[] = [];
   return follow(parts, call, mirror.subscriptions, async (): Promise<Outcome | undefined> => {
     const slice = new TimeSlice(clock, flowOf(call.caller.user));
-    const all = workloads.flatMap((one) => mirror.get(one) ?? []);
     const observed: Watched[] = [];
     for (const [i, one] of workloads.entries()) {
       const workload = mirror.get(one);
       const ended = check(one, workload);
       if (ended !== undefined || workload === undefined) return ended;
-      const state = serviceState(workload, mirror.dependents(one.namespace), { isAwaited: isAwaited(workload, all) });
+      // A program acts on the outcome, and a running Job may yet fail.
+      const state = serviceState(workload, mirror.dependents(one.namespace), { isAwaited: true });
       // The failures of an earlier generation do not count.
       const earlier = services[i]?.workload.metadata.generation === workload.metadata.generation && services[i];
       observed.push({ ...earlier, workload, state, isUpdate: false });
