@@ -337,6 +337,27 @@ it("status names a release that has failed and is still in place", async () => {
   await expect.poll(status, { timeout: 10_000 }).toContain(`the last release of ${name} failed at`);
 });
 
+function planSent(file: string, files: Record<string, Buffer>) {
+  const images = {
+    list: async () => ({ images: [], architectures: [] }),
+    inspect: async (_: unknown, { image }: InspectRequest) =>
+      ({ status: "found", image: { reference: image, architectures: [], config: {} } }) as const,
+  };
+  const call = { caller: ADMIN, signal: new AbortController().signal, turn: () => undefined };
+  const compose = { file, files, variables: {}, profiles: [] };
+  return planCompose({ pipeline, images }, call, { namespace: name, compose, dryRun: false });
+}
+
+it("refuses a sent file that differs from the folder that the service mounts", async () => {
+  const file = "services: { web: { image: web, volumes: [./conf:/etc/web:ro] } }";
+  mkdirSync("conf");
+  writeFileSync("conf/a.conf", "1");
+  writeFileSync("compose.yaml", file);
+  await run("tri apply");
+  await planSent(file, { "conf/a.conf": Buffer.from("1") });
+  await expect(planSent(file, { "conf/a.conf": Buffer.from("2") })).rejects.toThrow("./conf differs from the folder");
+}, 60_000);
+
 it("gives a sent compose file the release that it has from another machine, in turns", async () => {
   const nodes = client.resource<KubeObject>(NODES);
   const setRoot = (root: unknown) =>
@@ -357,15 +378,8 @@ volumes: { data: {} }`;
   mkdirSync("conf");
   for (const [path, text] of Object.entries(texts)) writeFileSync(path, text, { mode: 0o644 });
   const files = Object.fromEntries(Object.entries(texts).map(([path, text]) => [path, Buffer.from(text)]));
-  const images = {
-    list: async () => ({ images: [], architectures: [] }),
-    inspect: async (_: unknown, { image }: InspectRequest) =>
-      ({ status: "found", image: { reference: image, architectures: [], config: {} } }) as const,
-  };
   const deploy = async (): Promise<string[]> => {
-    const call = { caller: ADMIN, signal: new AbortController().signal, turn: () => undefined };
-    const compose = { file, files, variables: {}, profiles: [] };
-    const plan = await planCompose({ pipeline, images }, call, { namespace: name, compose, dryRun: false });
+    const plan = await planSent(file, files);
     const submitted = await plan.submit({});
     const isOver = async () => releaseProgress(submitted, await projects().get(name)) === "finished";
     expect(await pollUntil(isOver, { intervalMs: 20, timeoutMs: 30_000 })).toBe(true);

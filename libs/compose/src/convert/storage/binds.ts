@@ -184,9 +184,11 @@ class BindMount {
     if (sum !== undefined) service.pod.inputs.push(sum);
     const subject = bind.isFile ? "file" : "folder";
     if (!isLocal && sum !== undefined && bind.info !== undefined && sum !== localSum()) {
-      context.warnings.add(
-        `${bind.label} differs from the ${subject} that ${service.key} mounts on the cluster's machine; edit it and apply there, or copy it with --switch-volumes ${service.pod.name}`,
-      );
+      const problem = `${bind.label} differs from the ${subject} that ${service.key} mounts on the cluster's machine`;
+      const fix = `edit it and apply there, or copy it with --switch-volumes ${service.pod.name}`;
+      // A program would take the outcome for the release of the files that it has sent.
+      if (context.isSent) mount.fail(problem, fix, "data");
+      context.warnings.add(`${problem}; ${fix}`);
     }
     if (isLocal) this.note("honoured", `the ${subject} itself`);
     else
