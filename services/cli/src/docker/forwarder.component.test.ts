@@ -1,3 +1,4 @@
+import { EventEmitter } from "node:events";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { PassThrough } from "node:stream";
@@ -11,7 +12,7 @@ import { serveTunnel } from "./tunnel.ts";
 function dockerExec(_: string, args: string[]) {
   const [stdin, stdout] = [new PassThrough(), new PassThrough()];
   serveTunnel(args.includes("--interactive") ? stdin : new PassThrough(), stdout, () => "{}\n");
-  return { stdin, stdout, on() {} };
+  return Object.assign(new EventEmitter(), { stdin, stdout });
 }
 
 vi.mock("node:child_process", async (original) => ({ ...(await original<object>()), spawn: dockerExec }));
