@@ -61,8 +61,8 @@ async function stored({ dir, ports }: ServerFixture, { object }: ApplyResponse["
   const path = `${group ? `/apis/${group}` : "/api"}/${version}${scope}/${resource}/${object!.name}`;
   const { status, text } = await sendTo(dir, ports.rest, path);
   expect(status, path).toBe(200);
-  // A LoadBalancer gets random node ports.
-  const isRandom = (key: string): boolean => key === "nodePort" && text.includes('"type":"LoadBalancer"');
+  // A node port that no manager owns is random.
+  const isRandom = (key: string): boolean => key === "nodePort" && !text.includes('"f:nodePort"');
   return JSON.parse(text, (key, value: unknown) => (CHOSEN.has(key) || isRandom(key) ? "chosen" : value));
 }
 
