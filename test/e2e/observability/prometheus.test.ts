@@ -65,8 +65,9 @@ afterAll(async () => {
 
 /** Waits until exactly these alerts fire. Alerts that match `also` are allowed, as effects of the same fault. */
 async function fires(expected: readonly string[], also: RegExp = /^$/): Promise<void> {
-  // The slowest alert takes 18 s on an idle machine and up to a minute on a loaded one.
-  await within(120_000, `alerts: ${expected.join(", ") || "none"}`, async () => {
+  // The slowest alert takes 18 s on an idle machine and up to a minute on a loaded one. If an earlier file has restarted
+  // the leading server, the alerts of applications also wait for the grace period of a restart.
+  await within(240_000, `alerts: ${expected.join(", ") || "none"}`, async () => {
     const firing = (await prometheus.alerts("firing")).filter((one) => expected.includes(one) || !also.test(one));
     expectThat(
       isDeepStrictEqual(firing, expected.toSorted()),
