@@ -71,6 +71,7 @@ const SLOW_COMPONENTS = [
   "test/guards/revisions",
   "test/guards/tenants",
   "test/guards/undo",
+  "test/protos/deploy-compose",
   "test/runner/main",
 ].map((name) => `${name}.component.test.ts`);
 
