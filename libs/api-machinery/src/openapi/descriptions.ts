@@ -18,6 +18,7 @@ const OWN: Readonly<Record<string, string>> = {
   "PodMetrics.window": "Period over which CPU usage is averaged.",
   "PodMetrics.containers": "Usage of each container.",
   "CSIDriverSpec.serviceAccountTokenInSecrets": "Whether the driver receives tokens as secrets of the request.",
+  "CSIDriverSpec.preventPodSchedulingIfMissing": "Whether Pods avoid nodes on which the driver is not registered.",
   "CustomResourceDefinitionCondition.observedGeneration": "Generation to which this condition applies.",
   "CustomResourceDefinitionStatus.observedGeneration": "Generation to which this status applies.",
   "CustomResourceValidation.openAPIV3Schema": "OpenAPI v3 schema for validation and pruning.",

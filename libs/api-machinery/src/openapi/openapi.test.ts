@@ -91,12 +91,14 @@ describe("OpenAPI v3", () => {
  * resource claims.
  */
 const UNSUPPORTED =
-  /^(gcePersistentDisk|awsElasticBlockStore|gitRepo|nfs|iscsi|glusterfs|rbd|flexVolume|cinder|cephfs|flocker|fc|azure\w+|vsphereVolume|quobyte|photonPersistentDisk|portworxVolume|scaleIO|storageos|csi|windowsOptions|clusterTrustBundle|podCertificate|workloadRef|fileKeyRef|hostnameOverride|dataSource(Ref)?|volumeAttributesClassName|swap|deprecatedTopology|\w*[rR]esourceClaim\w*)$/;
+  /^(gcePersistentDisk|awsElasticBlockStore|gitRepo|nfs|iscsi|glusterfs|rbd|flexVolume|cinder|cephfs|flocker|fc|azure\w+|vsphereVolume|quobyte|photonPersistentDisk|portworxVolume|scaleIO|storageos|csi|windowsOptions|clusterTrustBundle|podCertificate|schedulingGroup|fileKeyRef|hostnameOverride|dataSource(Ref)?|volumeAttributesClassName|swap|deprecatedTopology|\w*[rR]esourceClaim\w*)$/;
 
 /** Deprecated and alpha fields. */
 const UNUSED = new Set([
   ...["NodeSpec.externalID", "NodeSpec.configSource", "NodeStatus.phase", "NodeStatus.config"],
   ...["NodeStatus.runtimeHandlers", "NodeStatus.features", "NodeStatus.declaredFeatures"],
+  ...["ints", "bools", "strings", "versions"].map((field) => `DeviceAttribute.${field}`),
+  ...["Device.nodeAllocatableResourceMappings", "VolumeMountStatus.volumeStatus"],
   ...["LeaseSpec.strategy", "LeaseSpec.preferredHolder", "ContainerStatus.allocatedResourcesStatus"],
   ...["allocatedResources", "allocatedResourceStatuses", "currentVolumeAttributesClassName", "modifyVolumeStatus"].map(
     (field) => `PersistentVolumeClaimStatus.${field}`,

@@ -17,10 +17,16 @@ const models = definitions();
 
 /** The models are those of 1.34. These messages and fields are newer, or Trireme's own. */
 const NOT_IN_MODELS: ReadonlySet<string> = new Set([
-  ...["PodSchedulingGroup", "WorkloadReference", "PodSpec.workloadRef", "PodCertificateProjection.userAnnotations"],
+  ...["PodSchedulingGroup", "WorkloadReference", "PodSpec.schedulingGroup", "PodCertificateProjection.userAnnotations"],
   ...["PodStatus.allocatedResources", "PodStatus.resources", "NodeStatus.declaredFeatures"],
   ...["CustomResourceDefinitionCondition.observedGeneration", "CustomResourceDefinitionStatus.observedGeneration"],
-  "CSIDriverSpec.serviceAccountTokenInSecrets",
+  ...["CSIDriverSpec.serviceAccountTokenInSecrets", "CSIDriverSpec.preventPodSchedulingIfMissing"],
+  ...["MutatingAdmissionPolicy", "MutatingAdmissionPolicySpec", "Mutation", "ApplyConfiguration", "JSONPatch"],
+  ...["MutatingAdmissionPolicyBinding", "MutatingAdmissionPolicyBindingSpec", "ShardInfo", "ListMeta.shardInfo"],
+  ...["VolumeMountStatus.volumeStatus", "VolumeStatus", "ImageVolumeStatus", "ResourceHealth.message"],
+  ...["PodStatus.nodeAllocatableResourceClaimStatuses", "NodeAllocatableResourceClaimStatus"],
+  ...["Device.nodeAllocatableResourceMappings", "NodeAllocatableResourceMapping"],
+  ...["ints", "bools", "strings", "versions"].map((name) => `DeviceAttribute.${name}`),
 ]);
 
 /** Fields that became required or optional after 1.34. */

@@ -1,10 +1,8 @@
+import { KUBERNETES_MINOR } from "@trireme/base";
 import { BASELINE } from "./baseline.ts";
 import type { Check, CheckPod, PodLike, Violation } from "./check.ts";
 import type { LevelVersion, PodSecurityLevel } from "./policy.ts";
 import { RESTRICTED } from "./restricted.ts";
-
-/** Newest supported policy minor version. `latest` and any newer version resolve to it. */
-const LATEST_MINOR = 35;
 
 const cache = new Map<string, readonly CheckPod[]>();
 
@@ -20,7 +18,8 @@ export function describeViolations(violations: readonly Violation[]): string {
 
 function checksOf({ level, version }: LevelVersion): readonly CheckPod[] {
   if (level === "privileged") return [];
-  const minor = version === "latest" ? LATEST_MINOR : Math.min(LATEST_MINOR, Number(version.slice("v1.".length)));
+  const minor =
+    version === "latest" ? KUBERNETES_MINOR : Math.min(KUBERNETES_MINOR, Number(version.slice("v1.".length)));
   const key = `${level}:${minor}`;
   const known = cache.get(key);
   if (known !== undefined) return known;

@@ -171,7 +171,7 @@ export class Field<T, N extends Presence = "optional"> {
     return this.with({ wire });
   }
 
-  /** Omits the field from OpenAPI. For fields of a later Kubernetes version that stored objects may contain. */
+  /** Omits the field from OpenAPI. For fields that Kubernetes has removed, but that stored objects may contain. */
   unpublished(): Field<T, N> {
     return this.with({ unpublished: true });
   }

@@ -3,11 +3,16 @@ import { type Infer, anything, bool, int32, int64, list, map, packageOf, ref, st
 
 const meta = packageOf("io.k8s.apimachinery.pkg.apis.meta.v1", "", "v1");
 
+export const ShardInfo = meta("ShardInfo", {
+  selector: str(1).required(),
+});
+
 export const ListMeta = meta("ListMeta", {
   selfLink: str(1),
   resourceVersion: str(2),
   continue: str(3),
   remainingItemCount: int64(4).explicit(),
+  shardInfo: ref(5, ShardInfo),
 });
 
 export const Preconditions = meta("Preconditions", {

@@ -227,7 +227,7 @@ describe("discovery", () => {
     const items = json["items"] as { metadata: { name: string } }[];
     expect(items.map((item) => item.metadata.name)).toContain("apps");
     expect((await send("/apis/apps/v1")).json).toMatchObject({ kind: "APIResourceList" });
-    expect((await send("/version")).json).toMatchObject({ major: "1", minor: "35" });
+    expect((await send("/version")).json).toMatchObject({ major: "1", minor: "36" });
     expect((await send("/openapi/v3")).json["paths"]).toHaveProperty("apis/apps/v1");
   });
 

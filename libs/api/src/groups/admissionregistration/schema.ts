@@ -1,4 +1,4 @@
-/** Admission webhooks and ValidatingAdmissionPolicies. */
+/** Admission webhooks and admission policies. */
 import { type Infer, bytes, inline, int32, int64, list, packageOf, ref, str } from "../../schema/message.ts";
 import { Condition, LabelSelector, ObjectMeta } from "../../schema/meta.ts";
 
@@ -166,3 +166,47 @@ export const ValidatingAdmissionPolicyBinding = admission.kind("ValidatingAdmiss
   spec: ref(2, ValidatingAdmissionPolicyBindingSpec).required(),
 });
 export interface ValidatingAdmissionPolicyBinding extends Infer<typeof ValidatingAdmissionPolicyBinding> {}
+
+export const ApplyConfiguration = admission("ApplyConfiguration", {
+  expression: str(1),
+});
+
+export const JSONPatch = admission("JSONPatch", {
+  expression: str(1),
+});
+
+export const Mutation = admission("Mutation", {
+  patchType: str(2).oneOf("ApplyConfiguration", "JSONPatch").required(),
+  applyConfiguration: ref(3, ApplyConfiguration),
+  jsonPatch: ref(4, JSONPatch),
+});
+
+export const MutatingAdmissionPolicySpec = admission("MutatingAdmissionPolicySpec", {
+  paramKind: ref(1, ParamKind),
+  matchConstraints: ref(2, MatchResources),
+  variables: list(3, Variable),
+  mutations: list(4, Mutation),
+  failurePolicy: str(5).oneOf("Fail", "Ignore").explicit(),
+  matchConditions: list(6, MatchCondition).by("name"),
+  reinvocationPolicy: str(7).oneOf("IfNeeded", "Never"),
+});
+export interface MutatingAdmissionPolicySpec extends Infer<typeof MutatingAdmissionPolicySpec> {}
+
+export const MutatingAdmissionPolicy = admission.kind("MutatingAdmissionPolicy", {
+  metadata: ref(1, ObjectMeta).always(),
+  spec: ref(2, MutatingAdmissionPolicySpec).always(),
+});
+export interface MutatingAdmissionPolicy extends Infer<typeof MutatingAdmissionPolicy> {}
+
+export const MutatingAdmissionPolicyBindingSpec = admission("MutatingAdmissionPolicyBindingSpec", {
+  policyName: str(1),
+  paramRef: ref(2, ParamRef),
+  matchResources: ref(3, MatchResources),
+});
+export interface MutatingAdmissionPolicyBindingSpec extends Infer<typeof MutatingAdmissionPolicyBindingSpec> {}
+
+export const MutatingAdmissionPolicyBinding = admission.kind("MutatingAdmissionPolicyBinding", {
+  metadata: ref(1, ObjectMeta).always(),
+  spec: ref(2, MutatingAdmissionPolicyBindingSpec).always(),
+});
+export interface MutatingAdmissionPolicyBinding extends Infer<typeof MutatingAdmissionPolicyBinding> {}

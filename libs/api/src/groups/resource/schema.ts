@@ -189,6 +189,10 @@ export const DeviceAttribute = resource("DeviceAttribute", {
   bool: bool(3).explicit(),
   string: str(4).explicit(),
   version: str(5).explicit(),
+  ints: list(6, "int64").gatedBy("DRAListTypeAttributes"),
+  bools: list(7, "bool").gatedBy("DRAListTypeAttributes"),
+  strings: list(8, "string").gatedBy("DRAListTypeAttributes"),
+  versions: list(9, "string").gatedBy("DRAListTypeAttributes"),
 });
 
 export const CapacityRequestPolicyRange = resource("CapacityRequestPolicyRange", {
@@ -226,6 +230,11 @@ export const DeviceTaint = resource("DeviceTaint", {
   timeAdded: time(4),
 });
 
+export const NodeAllocatableResourceMapping = resource("NodeAllocatableResourceMapping", {
+  capacityKey: str(1).explicit(),
+  allocationMultiplier: quantity(2).explicit(),
+});
+
 export const Device = resource("Device", {
   name: str(1).required(),
   attributes: map(2, DeviceAttribute),
@@ -239,6 +248,7 @@ export const Device = resource("Device", {
   bindingConditions: list(10, "string"),
   bindingFailureConditions: list(11, "string"),
   allowMultipleAllocations: bool(12).explicit(),
+  nodeAllocatableResourceMappings: map(13, NodeAllocatableResourceMapping).gatedBy("DRANodeAllocatableResources"),
 });
 export interface Device extends Infer<typeof Device> {}
 

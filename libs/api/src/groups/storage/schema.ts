@@ -45,7 +45,7 @@ export const CSIDriverSpec = storage("CSIDriverSpec", {
   seLinuxMount: bool(8).explicit(),
   nodeAllocatableUpdatePeriodSeconds: int64(9).explicit(),
   serviceAccountTokenInSecrets: bool(10).explicit(),
-  preventPodSchedulingIfMissing: bool(11).explicit().unpublished(),
+  preventPodSchedulingIfMissing: bool(11).explicit(),
 });
 
 export const CSIDriver = storage.kind("CSIDriver", {

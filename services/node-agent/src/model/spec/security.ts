@@ -7,6 +7,7 @@ import {
   type SeccompProfile,
   safeSysctls,
 } from "@trireme/api";
+import { KUBERNETES_MINOR } from "@trireme/base";
 import type { DeepPartial, SecurityProfile } from "@trireme/cri";
 import { SecurityProfile_ProfileType as ProfileType } from "@trireme/cri";
 import type { ClusterSettings } from "@trireme/extensions";
@@ -21,9 +22,7 @@ export const RUNTIME_DEFAULT: DeepPartial<SecurityProfile> = {
   localhostRef: "",
 };
 
-/** Kubernetes minor version whose list of safe sysctls is used. */
-const SYSCTLS_OF_MINOR = 35;
-const SAFE_SYSCTLS = safeSysctls(SYSCTLS_OF_MINOR);
+const SAFE_SYSCTLS = safeSysctls(KUBERNETES_MINOR);
 
 /** Converts a sysctl name such as `net/ipv4/conf/eth0.1/x` to dot-separated form. */
 function sysctlName(name: string): string {

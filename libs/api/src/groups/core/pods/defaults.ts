@@ -90,6 +90,7 @@ function defaultVolume(volume: Volume): void {
   if (volume.secret) volume.secret.defaultMode ??= FILE_MODE;
   if (volume.configMap) volume.configMap.defaultMode ??= FILE_MODE;
   if (volume.hostPath) volume.hostPath.type ??= "";
+  if (volume.image) volume.image.pullPolicy ||= pullPolicyOf(volume.image.reference ?? "");
   if (volume.downwardAPI) volume.downwardAPI.defaultMode ??= FILE_MODE;
   const downwardItems = [...(volume.downwardAPI?.items ?? [])];
   if (volume.projected) {

@@ -185,8 +185,8 @@ export const PodSpec = core("PodSpec", {
   resourceClaims: list(39, PodResourceClaim).by("name").retainKeys(),
   resources: ref(40, ResourceRequirements),
   hostnameOverride: str(41).explicit().gatedBy("HostnameOverride"),
-  workloadRef: ref(42, WorkloadReference).gatedBy("GenericWorkload"),
-  schedulingGroup: ref(43, PodSchedulingGroup).unpublished().gatedBy("GenericWorkload"),
+  workloadRef: ref(42, WorkloadReference).unpublished().gatedBy("GenericWorkload"),
+  schedulingGroup: ref(43, PodSchedulingGroup).gatedBy("GenericWorkload"),
 });
 export interface PodSpec extends Infer<typeof PodSpec> {}
 

@@ -18,6 +18,7 @@ export interface PodCondition extends Infer<typeof PodCondition> {}
 export const ResourceHealth = core("ResourceHealth", {
   resourceID: str(1).required(),
   health: str(2),
+  message: str(6).explicit(),
 });
 
 export const ResourceStatus = core("ResourceStatus", {
@@ -61,11 +62,20 @@ export const ContainerUser = core("ContainerUser", {
   linux: ref(1, LinuxContainerUser),
 });
 
+export const ImageVolumeStatus = core("ImageVolumeStatus", {
+  imageRef: str(1).required(),
+});
+
+export const VolumeStatus = core("VolumeStatus", {
+  image: ref(1, ImageVolumeStatus),
+});
+
 export const VolumeMountStatus = core("VolumeMountStatus", {
   name: str(1).required(),
   mountPath: str(2).required(),
   readOnly: bool(3),
   recursiveReadOnly: str(4).explicit(),
+  volumeStatus: ref(5, VolumeStatus),
 });
 
 export const ContainerStatus = core("ContainerStatus", {
@@ -111,6 +121,12 @@ export const PodResourceClaimStatus = core("PodResourceClaimStatus", {
   resourceClaimName: str(2).explicit(),
 });
 
+export const NodeAllocatableResourceClaimStatus = core("NodeAllocatableResourceClaimStatus", {
+  resourceClaimName: str(1).required(),
+  containers: list(2, "string").set(),
+  resources: map(3, "quantity").required(),
+});
+
 export const PodStatus = core("PodStatus", {
   phase: str(1),
   conditions: list(2, PodCondition).by("type"),
@@ -132,5 +148,6 @@ export const PodStatus = core("PodStatus", {
   extendedResourceClaimStatus: ref(18, PodExtendedResourceClaimStatus),
   allocatedResources: map(19, "quantity"),
   resources: ref(20, ResourceRequirements),
+  nodeAllocatableResourceClaimStatuses: list(21, NodeAllocatableResourceClaimStatus),
 });
 export interface PodStatus extends Infer<typeof PodStatus> {}

@@ -25,6 +25,10 @@ import { validateVolumes } from "./volume.ts";
 const MAX_NAMESERVERS = 3;
 
 export function validatePod(pod: Pod, problems: Problems): void {
+  // A template may omit the reference, for admission to add.
+  for (const [index, { image }] of (pod.spec.volumes ?? []).entries()) {
+    if (image && !image.reference) problems.required(`spec.volumes[${index}].image.reference`);
+  }
   validatePodSpec(pod.spec, "spec", problems);
   validateSecurity(pod.spec, "spec", problems);
   validateStatusAddresses(pod, problems);
