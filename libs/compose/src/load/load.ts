@@ -4,7 +4,7 @@ import { dnsLabel } from "../names.ts";
 import { type Scope, type Value, type Variables, definitionOf } from "../value.ts";
 import { parseEnvFile } from "./env-file.ts";
 import { interpolate } from "./interpolate.ts";
-import { parseFile } from "./parse.ts";
+import { type SyntaxCache, parseFile } from "./parse.ts";
 import { PROJECT, SECTIONS, SERVICE } from "./schema.ts";
 import { compact, merge, normalize } from "./shape.ts";
 import { MissingVariable, type StoredSecret, checkSecretUses, withMarkers } from "./stored-secrets.ts";
@@ -25,6 +25,8 @@ export interface LoadOptions {
    * "unknown", required variables that are not set are assumed to be among them.
    */
   readonly secrets?: readonly StoredSecret[] | "unknown" | undefined;
+  /** Lets several loads of a project parse its file once. */
+  readonly cache?: SyntaxCache;
 }
 
 export interface Project {
@@ -130,7 +132,7 @@ export function projectNameOf(options: LoadOptions): string {
 
 function identify(options: LoadOptions) {
   const { files, paths } = options;
-  const loader = new Loader(files);
+  const loader = new Loader(files, options.cache);
   const directory = parentOf(paths[0]);
   const variables = loader.variables(directory, options.environment, options.envFiles);
   const given =
@@ -163,11 +165,13 @@ class Loader {
   readonly unset = new Map<string, Place>();
   readonly paths = new Set<string>();
   private readonly files: Files;
+  private readonly cache: SyntaxCache;
   private reads = 0;
   private characters = 0;
 
-  constructor(files: Files) {
+  constructor(files: Files, cache: SyntaxCache = new Map()) {
     this.files = files;
+    this.cache = cache;
   }
 
   /** Returns the variables of the given env files (default: `.env`), overridden by those of `outer`. */
@@ -182,7 +186,7 @@ class Loader {
 
   /** Returns the key `name`, which is needed before the rest of the files can be interpolated. */
   declaredName(paths: readonly string[], scope: Scope): string | undefined {
-    const documents = paths.flatMap((path) => parseFile(path, this.text(path), scope, (text) => text));
+    const documents = paths.flatMap((path) => parseFile(path, this.text(path), scope, (text) => text, this.cache));
     const name = documents.flatMap((document) => document.given("name") ?? []).at(-1);
     return name && this.interpolate(name.text, name.origin.place, scope);
   }
@@ -257,7 +261,9 @@ class Loader {
 
   private documents(source: Source, scope: Scope): Value[] {
     const substitute = (text: string, place: Place): string => this.interpolate(text, place, scope);
-    return parseFile(pathOf(source), this.text(source), scope, substitute).map((one) => normalize(one, PROJECT));
+    return parseFile(pathOf(source), this.text(source), scope, substitute, this.cache).map((one) =>
+      normalize(one, PROJECT),
+    );
   }
 
   private interpolate(text: string, place: Place, { variables }: Scope): string {

@@ -21,12 +21,18 @@ const MAX_DEPTH = 100;
 
 type Substitute = (text: string, place: Place) => string;
 
-/** The syntax of the last text. A command loads its project several times, and parses each file twice for it. */
-let last: { readonly text: string; readonly lineCounter: LineCounter; readonly documents: Document[] } | undefined;
+/** The syntax tree of the last text. A load parses a file twice, first for the name of the project. */
+export type SyntaxCache = Map<string, { readonly lineCounter: LineCounter; readonly documents: Document[] }>;
 
 /** Parses the documents of a file. Expands aliases and merge keys, and passes each scalar through `substitute`. */
-export function parseFile(file: string, text: string, scope: Scope, substitute: Substitute): Value[] {
-  const known = last?.text === text ? last : undefined;
+export function parseFile(
+  file: string,
+  text: string,
+  scope: Scope,
+  substitute: Substitute,
+  cache?: SyntaxCache,
+): Value[] {
+  const known = cache?.get(text);
   const lineCounter = known?.lineCounter ?? new LineCounter();
   const placeAt = (offset = 0): Place => {
     const { line, col } = lineCounter.linePos(offset);
@@ -92,8 +98,11 @@ export function parseFile(file: string, text: string, scope: Scope, substitute: 
     }
   }
 
-  last = known ?? { text, lineCounter, documents: parseDocuments() };
-  const documents = last.documents.map((document) => {
+  const syntax = known ?? { lineCounter, documents: parseDocuments() };
+  // Only the last text is kept, since a syntax tree takes 70 times its size.
+  cache?.clear();
+  cache?.set(text, syntax);
+  const documents = syntax.documents.map((document) => {
     const [error] = document.errors;
     anchored = undefined;
     if (error === undefined) return valueOf(document, document.contents, "", 0);

@@ -134,6 +134,9 @@ export function currentProject(): string | undefined {
   return withCliErrors(() => projectNameOf(loadOptions([], {})));
 }
 
+/** A command loads its project several times. */
+const SYNTAX: NonNullable<LoadOptions["cache"]> = new Map();
+
 function loadOptions(given: readonly string[], options: ComposeOptions): LoadOptions {
   const named = given.length > 0 ? given : (process.env.COMPOSE_FILE || nearestProject(resolve())).split(delimiter);
   const [first = "", ...rest] = named.flatMap((path) => {
@@ -152,6 +155,7 @@ function loadOptions(given: readonly string[], options: ComposeOptions): LoadOpt
     paths: [first, ...rest],
     files: { ...confinedFiles([dirname(first)]), mounted: options.mounted },
     environment,
+    cache: SYNTAX,
     name,
     profiles,
     services: options.named,
