@@ -1,4 +1,4 @@
-import { connect } from "node:net";
+import { type AddressInfo, type Server, connect } from "node:net";
 
 /** The errors with which the local kernel or a router reports that a machine does not respond. */
 const UNREACHABLE = new Set(["EHOSTUNREACH", "ENETUNREACH", "EHOSTDOWN", "ETIMEDOUT"]);
@@ -27,4 +27,22 @@ export function probePort(host: string, port: number, timeoutMs: number): Promis
     clearTimeout(timer);
     socket.destroy();
   });
+}
+
+const PAIR_ATTEMPTS = 100;
+
+/**
+ * Listens on a port that the kernel assigns, and on the next one: clients of a kubeconfig find gRPC after REST. The
+ * sockets stay open, so no other process can take these ports. `listen` rejects if its port is taken.
+ */
+export async function listenOnPair(listen: (port: number) => Promise<Server>): Promise<[Server, Server]> {
+  for (let attempt = 1; ; attempt++) {
+    const first = await listen(0);
+    try {
+      return [first, await listen((first.address() as AddressInfo).port + 1)];
+    } catch (thrown) {
+      first.close();
+      if (attempt === PAIR_ATTEMPTS) throw thrown;
+    }
+  }
 }

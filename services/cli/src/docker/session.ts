@@ -1,8 +1,9 @@
 /** The process that owns a cluster of libs/testcontainers. It outlives the test's process in order to clean up. */
 import { once } from "node:events";
 import { rmSync } from "node:fs";
+import type { Server } from "node:net";
 import { pollUntil } from "@trireme/base";
-import { runProgram, startProgram } from "@trireme/system";
+import { listenOnPair, runProgram, startProgram } from "@trireme/system";
 import { cliError } from "../errors/problem.ts";
 import { reportFailure } from "../errors/report.ts";
 import { isOffline } from "../local/choose-plan.ts";
@@ -30,7 +31,6 @@ export interface SessionRequest extends Pick<ClusterShape, "servers" | "nodes" |
 const CLUSTER = "local";
 const BUILD_MS = 1_800_000;
 const SAVE_MS = 60_000;
-const PORT_TRIES = 20;
 
 /** Writes an archive of the logs. The API may be down, and the logs may grow meanwhile. */
 const COLLECT = `cd ${INSIDE.state}/${CLUSTER} || exit
@@ -88,19 +88,13 @@ async function start(request: SessionRequest, tunnel: Tunnel, fail: (error: unkn
   notifyParent({ kubeconfig: kubeconfigPath(plan), portsFile: balancerConfigOf(plan).nodePortsFile });
 }
 
-/** Listens on two free ports, and returns the first. gRPC clients use the port after that of the kubeconfig. */
+/** Listens on two adjacent ports that lead to the same ones in the container, and returns the first. */
 async function listenForApi(tunnel: Tunnel): Promise<number> {
-  for (let tries = 1; ; tries++) {
-    const https = await tunnel.listen([0], (): number => port);
-    const port = portOf(https);
-    try {
-      await tunnel.listen([port + 1], () => port + 1);
-      return port;
-    } catch (thrown) {
-      https.close();
-      if (tries === PORT_TRIES) throw thrown;
-    }
-  }
+  const [https] = await listenOnPair(async (port) => {
+    const server: Server = await tunnel.listen([port], () => portOf(server));
+    return server;
+  });
+  return portOf(https);
 }
 
 async function saveLogs({ container, logs }: SessionRequest): Promise<void> {

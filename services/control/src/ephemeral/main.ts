@@ -2,16 +2,17 @@
  * `ephemeral-control.mjs DIR`: the control plane of one server on 127.0.0.1, with its store in memory, for tests. Once it
  * is ready, it writes DIR/kubeconfig and a line to file descriptor 3. When its input ends, it deletes DIR and exits.
  */
+import { once } from "node:events";
 import { readFileSync, readdirSync, rmSync, writeFileSync, writeSync } from "node:fs";
-import type { AddressInfo } from "node:net";
+import { type AddressInfo, Server } from "node:net";
 import { pollUntil, sleep } from "@trireme/base";
 import { parseConfig } from "@trireme/config";
 import { PORTS, createCluster } from "@trireme/machine";
 import { createMemoryStore } from "@trireme/store-client";
+import { listenOnPair } from "@trireme/system";
 import { createLogger } from "@trireme/telemetry";
 import { createControl } from "../app.ts";
 import { controlFlags } from "../config.ts";
-import { listenOnPair } from "./ports.ts";
 
 const [NAME, CLUSTER, ADDRESS] = ["server1", "test", "127.0.0.1"];
 /** The store keeps its history for one to two such periods. */
@@ -27,7 +28,11 @@ process.stdin.resume().on("end", () => {
 });
 
 await createCluster({ name: NAME, role: "server", address: ADDRESS, dir, cgroup: "" }, CLUSTER, async () => undefined);
-const [rest, grpc] = await listenOnPair(ADDRESS);
+const [rest, grpc] = await listenOnPair(async (port) => {
+  const server = new Server({ noDelay: true }).listen(port, ADDRESS);
+  await once(server, "listening");
+  return server;
+});
 const restPort = (rest.address() as AddressInfo).port;
 const own = `${ADDRESS}:${restPort}`;
 const flags = { name: NAME, address: ADDRESS, "pki-dir": `${dir}/pki`, "api-servers": own, "store-endpoints": own };
