@@ -67,11 +67,13 @@ const SLOW_COMPONENTS = [
   "services/node-agent/src/traffic/ingress/haproxy",
   "test/faults/aborted-requests",
   "test/guards/commands",
+  "test/guards/machine",
   "test/guards/releases",
   "test/guards/revisions",
   "test/guards/tenants",
   "test/guards/undo",
   "test/protos/deploy-compose",
+  "test/protos/deploy-manifests",
   "test/runner/main",
 ].map((name) => `${name}.component.test.ts`);
 
