@@ -341,5 +341,6 @@ it("gives a compose service its host name with a domain, and names for its node"
   expect(hosts).toContain("\n10.244.1.2\tmail.test mail\n");
   expect(hosts).toContain("\n10.0.0.1\ta.internal\tb\n");
   expect(hostsOf({ [POD_HOSTNAME]: "mq" })).toContain("\n10.244.1.2\tmq\n");
+  expect(hostsOf({ [POD_HOSTNAME]: "mq", [POD_FQDN]: "mq.s.shop.svc" })).toContain("\n10.244.1.2\tmq.s.shop.svc mq\n");
   expect(hostsOf({ [HOST_GATEWAY]: "a\n10.0.0.2 b" })).not.toContain("10.0.0.");
 });
