@@ -128,6 +128,7 @@ export {
   searchPath,
   versionOf,
 } from "./required-programs.ts";
+export { pinnedRuntime } from "./pinned-runtime.ts";
 export {
   type HeldOptions,
   type HeldRepository,

@@ -1,6 +1,7 @@
 import { accessSync, constants, statSync } from "node:fs";
 import type { HostRole } from "@trireme/pki";
 import { tryProgramSync } from "@trireme/system";
+import { pinnedRuntime, runtimeFolders } from "./pinned-runtime.ts";
 
 export type Version = readonly [major: number, minor: number];
 
@@ -55,9 +56,10 @@ export const REQUIRED_PROGRAMS: readonly RequiredProgram[] = [
   { name: "ip", debianPackage: "iproute2", version: since(5, 10, "-V") },
 ];
 
-/** Returns the value of PATH, followed by the usual folders that it lacks. */
+/** Returns the folder of the pinned runtime if it is in use, the value of PATH, and the usual folders that it lacks. */
 export function searchPath(path = process.env["PATH"] ?? ""): string {
-  return [...new Set([...path.split(":").filter((folder) => folder !== ""), ...PROGRAM_FOLDERS])].join(":");
+  const inherited = path.split(":").filter((folder) => folder !== "" && !runtimeFolders().includes(folder));
+  return [...new Set([pinnedRuntime() ?? [], inherited, PROGRAM_FOLDERS].flat())].join(":");
 }
 
 /** Returns the path of a program on PATH or in the usual folders. */
@@ -69,7 +71,7 @@ export function findProgram(name: string, path = searchPath()): string | undefin
 }
 
 /** Returns the first folder that has all CNI plugins of the pod network. containerd 1.x accepts only one folder. */
-export function findCniFolder(folders = CNI_FOLDERS): string | undefined {
+export function findCniFolder(folders = [pinnedRuntime() ?? [], CNI_FOLDERS].flat()): string | undefined {
   return folders.find((folder) => CNI_PLUGINS.every((plugin) => isExecutable(`${folder}/${plugin}`)));
 }
 

@@ -1,7 +1,8 @@
 import { existsSync } from "node:fs";
-import { findCniFolder, findProgram } from "@trireme/machine";
+import { findCniFolder, findProgram, searchPath } from "@trireme/machine";
 import { tryProgram } from "@trireme/system";
 import { cliError } from "../errors/problem.ts";
+import { repoRoot } from "../machine/programs.ts";
 import type { Progress } from "../progress.ts";
 import { maySetUp } from "./checkout.ts";
 import { type ProgramName, debianPackages } from "./packages.ts";
@@ -63,6 +64,11 @@ export function canInstall(): boolean {
  * release or a systemd unit, which only check their programs.
  */
 export async function installPrograms(programs: readonly ProgramName[], progress: Progress): Promise<void> {
+  if (maySetUp() && programs.includes("nats-server") && process.env.TRIREME_RUNTIME !== "system") {
+    const { code } = await tryProgram([process.execPath, `${repoRoot()}/deploy/runtime/fetch.ts`]);
+    if (code !== 0) progress.note("failed to download the pinned runtime; using the system's");
+    process.env.PATH = searchPath();
+  }
   const packages = maySetUp() ? debianPackages(missingPrograms(programs)) : [];
   if (packages.length === 0) return;
   const names = packages.join(" ");

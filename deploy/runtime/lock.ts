@@ -1,0 +1,28 @@
+/** The format of lock.json, which pins the programs that Trireme brings along. See README.md. */
+import { readFileSync } from "node:fs";
+
+export type Architecture = "amd64" | "arm64";
+
+export interface PinnedPackage {
+  readonly name: string;
+  readonly version: string;
+  /** The URL of a .deb, a tar archive or a program, or `debian:PATH` for a file below a mirror of Debian. */
+  readonly source: string;
+  readonly sha256: string;
+  /** An SPDX expression. */
+  readonly license: string;
+  /** The path of the licence's text in the archive. */
+  readonly licenseFile?: string;
+  /** The paths of the programs in the archive. If the source is a program, its name. */
+  readonly files: readonly string[];
+  /** What the unpacked programs load, such as `GLIBC_2.34` and `libseccomp.so.2`. */
+  readonly needs: readonly string[];
+}
+
+export type Lock = Readonly<Record<Architecture, readonly PinnedPackage[]>>;
+
+export const LOCK_FILE = `${import.meta.dirname}/lock.json`;
+
+export function readLock(): Lock {
+  return JSON.parse(readFileSync(LOCK_FILE, "utf8")) as Lock;
+}
