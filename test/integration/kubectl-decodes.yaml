@@ -64,6 +64,12 @@ ValidatingAdmissionPolicy:
     validations: [{ expression: "true" }]
     matchConstraints: { resourceRules: [{ apiGroups: [a], apiVersions: [v1], resources: [a], operations: [CREATE] }] }
 ValidatingAdmissionPolicyBinding: { spec: { policyName: a, validationActions: [Warn] } }
+MutatingAdmissionPolicy:
+  spec:
+    reinvocationPolicy: Never
+    mutations: [{ patchType: ApplyConfiguration, applyConfiguration: { expression: "Object{}" } }]
+    matchConstraints: { resourceRules: [{ apiGroups: [a], apiVersions: [v1], resources: [a], operations: [CREATE] }] }
+MutatingAdmissionPolicyBinding: { spec: { policyName: a } }
 ResourceClaim: &claim { spec: { devices: { requests: [{ name: a, exactly: { deviceClassName: a } }] } } }
 ResourceClaimTemplate: { spec: *claim }
 ResourceSlice: { spec: { driver: a.io, nodeName: a, pool: { name: a, resourceSliceCount: 1 }, devices: [{ name: a }] } }

@@ -24,9 +24,11 @@ export { strategicMergePatch } from "./patch/strategic.ts";
 export { decodeProtobuf } from "./protobuf/decode.ts";
 export { encodeProtobuf, protobufListHead, protobufListItem, protobufWatchEvent } from "./protobuf/encode.ts";
 export { accessValues } from "./rules/access-checks.ts";
-export { compileConditions, compilePolicy } from "./rules/admission-rules.ts";
+export { compileConditions, compileMutatingPolicy, compilePolicy } from "./rules/admission-rules.ts";
 export { RuleBudget } from "./rules/budget.ts";
+export { evaluateMutation } from "./rules/evaluate-mutation.ts";
 export {
+  POLICY_BUDGET,
   type PolicyResult,
   type PolicyViolation,
   type RuleValues,

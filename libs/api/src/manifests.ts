@@ -43,6 +43,7 @@ const PREREQUISITES = [
   "ServiceAccount",
   "ClusterRole",
   "Role",
+  "MutatingAdmissionPolicy",
   "ValidatingAdmissionPolicy",
 ];
 

@@ -6,10 +6,12 @@
  * runs it within a budget. JSON numbers are converted to their declared types on access, so objects can be passed
  * unchanged.
  */
+export type { Environment } from "./check/checker.ts";
 export { type Overload, define, delayed, method } from "./check/functions.ts";
 export * from "./check/types.ts";
 export { compilePattern } from "./pattern.ts";
-export { type Environment, type Evaluation, type Program, compile, evaluate, functionsWith } from "./program.ts";
-export { EvaluationError, Lazy, Opaque, Optional } from "./values/values.ts";
+export { type Evaluation, type Program, compile, evaluate, functionsWith } from "./program.ts";
+export { EvaluationError, Lazy, Opaque, Optional, type Value } from "./values/values.ts";
+export { toJson } from "./values/json.ts";
 export { parseUrl } from "./url.ts";
 export { parseDuration } from "./values/time.ts";

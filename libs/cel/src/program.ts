@@ -1,4 +1,4 @@
-import { Checker } from "./check/checker.ts";
+import { Checker, type Environment } from "./check/checker.ts";
 import { estimateCost } from "./check/cost.ts";
 import { FunctionTable, type Overload } from "./check/functions.ts";
 import type { Node } from "./check/node.ts";
@@ -15,12 +15,6 @@ import { SourceError, describeSourceError } from "./syntax/problem.ts";
 import { parse } from "./syntax/parser.ts";
 
 const FUNCTIONS = new FunctionTable([...OPERATORS, ...STANDARD, ...STRINGS, ...LISTS, ...NETWORK, ...SEMVERS]);
-
-/** Variables and functions available to expressions. */
-export interface Environment {
-  readonly variables: ReadonlyMap<string, Type>;
-  readonly functions: FunctionTable;
-}
 
 /** Returns the built-in CEL and Kubernetes functions, extended with `overloads`. */
 export function functionsWith(overloads: readonly Overload[]): FunctionTable {
@@ -40,7 +34,7 @@ export interface Program {
 /** Compiles an expression. Returns a description of its first error if it is invalid. */
 export function compile(source: string, environment: Environment): Program | string {
   try {
-    const checker = new Checker(environment.variables, environment.functions);
+    const checker = new Checker(environment);
     const node = checker.check(parse(source));
     return { node, type: node.type, variables: checker.used, maxCost: estimateCost(node) };
   } catch (error) {

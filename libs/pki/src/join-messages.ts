@@ -21,8 +21,11 @@ export const HOST_RENEW_PATH = "/trireme/v1/renew-host";
  */
 export const MOVE_PATH = "/trireme/v1/move";
 
-/** The newest format of stored objects that this release reads: 4 in the apiserver's codec, 5 for PushedImages. */
-export const STORAGE_FORMAT = 5;
+/**
+ * The newest format of stored objects that this release reads: 4 in the apiserver's codec, 5 for PushedImages, 6 for
+ * MutatingAdmissionPolicies.
+ */
+export const STORAGE_FORMAT = 6;
 
 export type HostRole = "server" | "node";
 

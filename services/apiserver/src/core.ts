@@ -91,10 +91,10 @@ export function createCore({ config, store, tokenKeys, rootCa, clock, log }: Cor
   const credentials = new CredentialRecords({ store, cache, clock, log });
   const tokens = new TokenAuthority(tokenKeys, objects, reads, credentials, clock, oidc);
   const registryOver = (own: ObjectStore, kinds: Catalog): Registry => {
-    const parts = { authorizer, catalog: () => kinds.current };
+    const audit = (record: object): void => log.info("admission policy audit", { ...record });
+    const parts = { authorizer, catalog: () => kinds.current, audit };
     const plugins = createAdmission({
       ...parts,
-      audit: (record) => log.info("admission policy audit", { ...record }),
       auditPodSecurity: (violation) => log.info("pod security audit violation", { ...violation }),
     });
     const admission = withWebhooks(plugins, { ...parts, call: createWebhookClient(webhooks) });

@@ -5,12 +5,14 @@ import {
   type Resource,
   type Shape,
   apiVersionOf,
+  decodeStrict,
+  shorten,
   valueAt,
 } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
 import { COMPOSE_MANAGER, UNDO_MANAGER, isConvertedOver } from "@trireme/extensions";
 import { compare } from "./compare.ts";
-import { checkDistinct, fieldElement, fieldsWithin, formatPath, objectShape } from "./field-set.ts";
+import { atomicPaths, checkDistinct, fieldElement, fieldsWithin, formatPath, objectShape } from "./field-set.ts";
 import { type FieldTree, LEAF, difference, intersection, isEmpty, pathsIn, sameTree, union } from "./field-tree.ts";
 import { mergeApplied, prune } from "./merge.ts";
 import {
@@ -114,6 +116,20 @@ export function serverSideApply<T extends KubeObject>(request: ApplyRequest<T>):
   const unchanged = previous !== undefined && isEmpty(lost) && sameTree(previous.fields, fields);
   const time = unchanged ? previous.time : now;
   return withManagers(merged, [...withoutFields(others, lost), { ...self, time, fields }]);
+}
+
+/**
+ * Merges the ApplyConfiguration of an admission policy into an object, and leaves managedFields as it is. Throws
+ * BadRequest for unknown fields and wrong types. As in Kubernetes, it also rejects atomic lists, maps and structs, since
+ * a merge would remove their other contents.
+ */
+export function mergeConfiguration(resource: Resource, live: KubeObject, applied: unknown): unknown {
+  const shape = shapeOf(resource);
+  decodeStrict(resource, applied, "Apply");
+  checkDistinct(shape, applied);
+  const atomic = shorten(atomicPaths(shape, applied).join(", "));
+  if (atomic !== "") throw new TriremeError("BadRequest", `may not mutate atomic arrays, maps or structs: ${atomic}`);
+  return mergeApplied(shape, live, applied);
 }
 
 /** Returns the fields of a configuration that have the same value in the live object. */

@@ -100,6 +100,18 @@ export function checkDistinct(shape: Shape, value: unknown, path = ""): void {
   }
 }
 
+/** Returns the paths of the declared lists, maps and structs in a value that are replaced as a whole. */
+export function atomicPaths(shape: Shape, value: unknown, path = ""): string[] {
+  if (typeof value !== "object" || value === null) return [];
+  if (shape.type === "leaf") return [path];
+  if (shape.type === "set" || (shape.type === "object" && shape.isMap)) return [];
+  return Object.entries(value).flatMap(([key, item]) =>
+    shape.type === "keyed"
+      ? atomicPaths(shape.item, item, `${path}[${key}]`)
+      : atomicPaths(shape.child(key), item, `${path}.${key}`),
+  );
+}
+
 /** Formats a path for errors: `.spec.containers[name="a"].image`. */
 export function formatPath(elements: readonly string[]): string {
   return shorten(elements.map(formatElement).join(""));

@@ -17,6 +17,23 @@ const OWN: Readonly<Record<string, string>> = {
   "PodMetrics.timestamp": "Time of the sample.",
   "PodMetrics.window": "Period over which CPU usage is averaged.",
   "PodMetrics.containers": "Usage of each container.",
+  MutatingAdmissionPolicy: "Changes objects with CEL expressions before they are validated. It needs a binding.",
+  MutatingAdmissionPolicySpec: "The requests that a policy matches, and its mutations.",
+  "MutatingAdmissionPolicySpec.failurePolicy":
+    "Whether an error rejects the request (Fail, the default) or not (Ignore).",
+  "MutatingAdmissionPolicySpec.reinvocationPolicy":
+    "Whether the policy runs again after a mutation: IfNeeded or Never.",
+  Mutation: "A change of the object. Each mutation sees the result of the previous one.",
+  "Mutation.patchType": "ApplyConfiguration or JSONPatch. The field of that name is required.",
+  ApplyConfiguration: "Fields that are merged into the object as by server-side apply.",
+  "ApplyConfiguration.expression":
+    "CEL expression such as Object{spec: Object.spec{replicas: 2}}. It cannot set atomic lists, maps or structs.",
+  JSONPatch: "A JSON patch (RFC 6902). If a test operation fails, the patch is skipped.",
+  "JSONPatch.expression":
+    'CEL expression such as [JSONPatch{op: "add", path: "/data/" + jsonpatch.escapeKey("a/b"), value: "c"}].',
+  MutatingAdmissionPolicyBinding: "Puts a MutatingAdmissionPolicy into effect, and selects its parameters.",
+  MutatingAdmissionPolicyBindingSpec: "A policy, its parameters, and a further restriction of the requests.",
+  "MutatingAdmissionPolicyBindingSpec.policyName": "Name of the policy. The binding has no effect while it is missing.",
   "CSIDriverSpec.serviceAccountTokenInSecrets": "Whether the driver receives tokens as secrets of the request.",
   "CSIDriverSpec.preventPodSchedulingIfMissing": "Whether Pods avoid nodes on which the driver is not registered.",
   "CustomResourceDefinitionCondition.observedGeneration": "Generation to which this condition applies.",

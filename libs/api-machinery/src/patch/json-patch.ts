@@ -24,8 +24,11 @@ interface Operation {
   readonly value?: unknown;
 }
 
-/** Applies a JSON patch (RFC 6902). Does not modify its inputs. Throws Invalid if a path is missing or a test fails. */
-export function jsonPatch(document: unknown, operations: unknown): unknown {
+/**
+ * Applies a JSON patch (RFC 6902). Does not modify its inputs. Throws Invalid if a path is missing or a test fails. With
+ * `skipsIfTestFails`, a failed test returns the document unchanged.
+ */
+export function jsonPatch(document: unknown, operations: unknown, { skipsIfTestFails = false } = {}): unknown {
   if (!Array.isArray(operations)) throw new TriremeError("BadRequest", "a JSON patch must be a list of operations");
   if (operations.length > MAX_OPERATIONS) {
     throw new TriremeError(
@@ -51,9 +54,8 @@ export function jsonPatch(document: unknown, operations: unknown): unknown {
         at.remove();
         break;
       case "test":
-        if (!jsonEqual(at.getOrNull(), operation.value ?? null))
-          fail(index, `test failed: the value at "${operation.path}" differs`);
-        break;
+        if (jsonEqual(at.getOrNull(), operation.value ?? null)) break;
+        return skipsIfTestFails ? document : fail(index, `test failed: the value at "${operation.path}" differs`);
       case "move": {
         const from = pointerFrom(root, operation, index);
         if (operation.path.startsWith(`${String(operation.from)}/`)) fail(index, "cannot move a value into itself");

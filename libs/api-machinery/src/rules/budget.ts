@@ -34,12 +34,12 @@ export class RuleBudget {
     this.remaining = -1;
   }
 
-  private get left(): number {
-    return Math.min(this.remaining, this.whole?.left ?? Infinity);
-  }
-
-  private spend(cost: number): void {
+  spend(cost: number): void {
     this.remaining -= cost;
     this.whole?.spend(cost);
+  }
+
+  private get left(): number {
+    return Math.min(this.remaining, this.whole?.left ?? Infinity);
   }
 }

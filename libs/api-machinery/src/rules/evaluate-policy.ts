@@ -1,13 +1,13 @@
 import type { ValidatingAdmissionPolicySpec } from "@trireme/api";
-import { Lazy, evaluate } from "@trireme/cel";
-import type { CompiledExpression, CompiledPolicy } from "./admission-rules.ts";
+import { Lazy, type Value, evaluate } from "@trireme/cel";
+import type { CompiledExpression, CompiledInputs, CompiledPolicy } from "./admission-rules.ts";
 import { RuleBudget } from "./budget.ts";
 
 /** CEL variable bindings, by name. */
 export type RuleValues = ReadonlyMap<string, unknown>;
 
 /** Maximum cost of one policy for one request, about 25 ms. */
-const POLICY_BUDGET = 500_000;
+export const POLICY_BUDGET = 500_000;
 const MAX_MESSAGE_LENGTH = 5 * 1024;
 
 /** A validation that evaluated to false or resulted in an error. */
@@ -72,11 +72,11 @@ export function evaluatePolicy(
   return { violations, annotations };
 }
 
-function evaluateExpression(
+export function evaluateExpression(
   { program, source }: CompiledExpression,
   values: RuleValues,
   budget: RuleBudget,
-): { readonly value: unknown } | { readonly error: string } {
+): { readonly value: Value } | { readonly error: string } {
   // Objects stored by older releases may contain expressions that do not compile.
   if (typeof program === "string") return { error: `expression '${source}': ${program}` };
   const result = budget.evaluate(program, values);
@@ -84,7 +84,7 @@ function evaluateExpression(
 }
 
 /** Binds a policy's variables. Each is evaluated lazily and charged to the expression that reads it. */
-function withVariables({ variables }: CompiledPolicy, values: RuleValues): RuleValues {
+export function withVariables({ variables }: CompiledInputs, values: RuleValues): RuleValues {
   const fields: Record<string, Lazy> = {};
   const all = new Map([...values, ["variables", fields]]);
   for (const { name, program } of variables) {

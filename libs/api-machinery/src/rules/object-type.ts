@@ -12,14 +12,14 @@ const ESCAPES = new Map([
 ]);
 
 /** Returns a CEL object type whose field types are resolved by `typeOf`. */
-export function objectType(typeOf: (key: string) => Type | undefined): Type {
+export function objectType(typeOf: (key: string) => Type | undefined, typeName = "object"): Type {
   const field = (name: string): Field | undefined => {
     const key = unescapeFieldName(name);
     const type = typeOf(key);
     return type === undefined ? undefined : { key, type };
   };
   // Kubernetes' cost estimator treats object comparisons as free.
-  return { kind: "object", name: "object", field, maxSize: 0 };
+  return { kind: "object", name: typeName, field, maxSize: 0 };
 }
 
 /** Converts an escaped CEL field name to its JSON key, e.g. `__namespace__` to `namespace`. */

@@ -3,6 +3,8 @@ import {
   CUSTOMRESOURCEDEFINITIONS,
   type FieldError,
   type KubeObject,
+  MUTATINGADMISSIONPOLICIES,
+  MUTATINGADMISSIONPOLICYBINDINGS,
   MUTATINGWEBHOOKCONFIGURATIONS,
   Problems,
   type Resource,
@@ -16,12 +18,17 @@ import {
   validateMetadataUpdate,
 } from "@trireme/api";
 import { checkSchemas, validateDefinition, validateDefinitionUpdate } from "../custom-resources/validation.ts";
-import { validateAdmissionPolicy, validateAdmissionPolicyBinding } from "../rules/policy-validation.ts";
+import {
+  validateAdmissionPolicy,
+  validateAdmissionPolicyBinding,
+  validateMutatingPolicy,
+  validateMutatingPolicyBinding,
+} from "../rules/policy-validation.ts";
 import { validateWebhooks } from "../rules/webhook-validation.ts";
 import { stateProblems, validateBuiltIn } from "./built-in.ts";
+import { applyDefaults } from "./defaults.ts";
 import { withEmptyFields } from "./empty-fields.ts";
 import { newErrors } from "./ratchet.ts";
-import { fillRequiredFields } from "./required-fields.ts";
 import { withoutZeroValues } from "./zero-values.ts";
 
 /** Validation of the kinds that contain schemas or CEL expressions, which only this package compiles. */
@@ -35,6 +42,8 @@ const COMPILING: ReadonlyMap<string, Behavior> = new Map([
   behavior(MUTATINGWEBHOOKCONFIGURATIONS, { validate: validateWebhooks }),
   behavior(VALIDATINGADMISSIONPOLICIES, { validate: validateAdmissionPolicy }),
   behavior(VALIDATINGADMISSIONPOLICYBINDINGS, { validate: validateAdmissionPolicyBinding }),
+  behavior(MUTATINGADMISSIONPOLICIES, { validate: validateMutatingPolicy }),
+  behavior(MUTATINGADMISSIONPOLICYBINDINGS, { validate: validateMutatingPolicyBinding }),
 ]);
 
 /**
@@ -99,11 +108,9 @@ function validateChanges(
   update(normalized(object), normalized(old), problems);
 }
 
-/** Returns a copy with all required fields, which an object stored by an earlier release may lack. */
-function completed<T extends KubeObject>({ schema }: Resource, object: T): T {
-  const copy = structuredClone(object);
-  fillRequiredFields(schema, copy);
-  return copy;
+/** Returns a copy with all required fields and defaults, which an object stored by an earlier release may lack. */
+function completed(resource: Resource, object: KubeObject): KubeObject {
+  return applyDefaults(resource, structuredClone(object));
 }
 
 function validationOf(resource: Resource): Behavior {

@@ -53,17 +53,27 @@ const MAX_TYPE_PARTS = 256;
 /** No function or type has more parts in its name. */
 const MAX_NAME_PARTS = 8;
 
+/** The variables, functions and types that are available to expressions. */
+export interface Environment {
+  readonly variables: ReadonlyMap<string, Type>;
+  readonly functions: FunctionTable;
+  /** Returns the object type that `name{...}` creates, if there is one. */
+  readonly typeNamed?: (name: string) => Type | undefined;
+}
+
 /** Type checker for CEL expressions. Throws a {@link SourceError} on the first error. */
 export class Checker implements ExpressionChecker {
   /** Declared variables that the expression references. */
   readonly used = new Set<string>();
   private readonly functions: FunctionTable;
+  private readonly typeNamed: Environment["typeNamed"];
   /** Whether list and map literals may mix element types, which is allowed in `format` arguments. */
   private allowsMixed = false;
   private depth = 0;
   private readonly scopes: ReadonlyMap<string, Type>[];
 
-  constructor(variables: ReadonlyMap<string, Type>, functions: FunctionTable) {
+  constructor({ variables, functions, typeNamed }: Environment) {
+    this.typeNamed = typeNamed;
     this.functions = functions;
     this.scopes = [variables];
   }
@@ -91,6 +101,8 @@ export class Checker implements ExpressionChecker {
         return this.list(expression.entries);
       case "map":
         return this.map(expression.entries);
+      case "object":
+        return this.object(expression);
       case "call":
         return this.call(expression);
     }
@@ -186,6 +198,24 @@ export class Checker implements ExpressionChecker {
     const key = this.common(checked.map((item, index) => [item.key, entries[index]!.key!]));
     const value = this.common(checked.map((item, index) => [unwrapped(item), entries[index]!.value]));
     return { op: "map", entries: checked, type: mapOf(key, value) };
+  }
+
+  /** At run time, an object is a map of its fields. */
+  private object({ name, entries, at }: Expression & { kind: "object" }): Node {
+    const type = this.typeNamed?.(name);
+    if (type === undefined) throw new SourceError(`undeclared reference to '${name}' (in container '')`, at);
+    const fields = entries.map((entry) => {
+      const { value: fieldName, at: fieldAt } = entry.key as Expression & { value: string };
+      const field = fieldOf(type, fieldName, fieldAt);
+      const checked = { value: this.entry(entry), isOptional: entry.isOptional };
+      const given = unwrapped(checked).type;
+      if (!isAssignable(given, field.type, new Map())) {
+        const types = `is '${formatType(field.type)}' but provided type is '${formatType(given)}'`;
+        throw new SourceError(`expected type of field '${fieldName}' ${types}`, fieldAt);
+      }
+      return { ...checked, key: { op: "constant", value: field.key, type: STRING } as const };
+    });
+    return { op: "map", entries: fields, type };
   }
 
   private call(expression: Expression & { kind: "call" }): Node {

@@ -1,6 +1,6 @@
 import type { Token } from "./lexer.ts";
 
-/** An element of a list or map literal. Optional elements (`?x`) are omitted if they have no value. */
+/** An element of a list, map or object literal. Optional elements (`?x`) are omitted if they have no value. */
 export interface Entry {
   readonly key?: Expression;
   readonly value: Expression;
@@ -26,4 +26,6 @@ export type Expression =
       readonly args: readonly Expression[];
       readonly at: number;
     }
-  | { readonly kind: "list" | "map"; readonly entries: readonly Entry[]; readonly at: number };
+  | { readonly kind: "list" | "map"; readonly entries: readonly Entry[]; readonly at: number }
+  /** An initializer such as `Object.spec{replicas: 1}`. The keys of its entries are string literals. */
+  | { readonly kind: "object"; readonly name: string; readonly entries: readonly Entry[]; readonly at: number };

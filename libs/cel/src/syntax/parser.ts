@@ -171,26 +171,40 @@ class Parser {
       this.expect(")");
       return expression;
     }
-    if (this.accept("[")) return { kind: "list", entries: this.entries("]", false), at };
+    if (this.accept("[")) return { kind: "list", entries: this.entries("]"), at };
     // `[?x]` starts with the same token as an optional index.
-    if (this.accept("[?")) return { kind: "list", entries: this.entries("]", false, true), at };
-    if (this.accept("{")) return { kind: "map", entries: this.entries("}", true), at };
+    if (this.accept("[?")) return { kind: "list", entries: this.entries("]", undefined, true), at };
+    if (this.accept("{")) return { kind: "map", entries: this.entries("}", () => this.expression()), at };
     this.accept(".");
     const name = this.name();
-    return this.is("(") ? { kind: "call", name, args: this.args(), at } : { kind: "identifier", name, at };
+    if (this.is("(")) return { kind: "call", name, args: this.args(), at };
+    return this.initializer(name) ?? { kind: "identifier", name, at };
   }
 
-  private entries(end: string, hasKeys: boolean, firstIsOptional = false): Entry[] {
+  /** Parses the rest of `a.b{field: value}` after `a`. Consumes nothing if no brace follows the qualified name. */
+  private initializer(first: string): Expression | undefined {
+    const start = this.position;
+    let name = first;
+    while (this.is(".") && this.tokens[this.position + 1]!.type === "identifier") {
+      this.position++;
+      name += `.${this.name(true)}`;
+    }
+    const { at } = this.token;
+    if (this.accept("{")) {
+      const field = (): Expression => ({ kind: "literal", at: this.token.at, value: this.name(true) });
+      return { kind: "object", name, entries: this.entries("}", field), at };
+    }
+    this.position = start;
+    return undefined;
+  }
+
+  private entries(end: string, readKey?: () => Expression, firstIsOptional = false): Entry[] {
     const entries: Entry[] = [];
     while (!this.is(end)) {
       const isOptional = this.accept("?") || (firstIsOptional && entries.length === 0);
-      const first = this.expression();
-      if (hasKeys) {
-        this.expect(":");
-        entries.push({ key: first, value: this.expression(), isOptional });
-      } else {
-        entries.push({ value: first, isOptional });
-      }
+      const key = readKey?.();
+      if (key !== undefined) this.expect(":");
+      entries.push({ ...(key && { key }), value: this.expression(), isOptional });
       if (!this.accept(",")) break;
     }
     this.expect(end);

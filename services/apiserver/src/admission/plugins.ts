@@ -16,8 +16,10 @@ import { namespaceLifecycle } from "./plugins/namespace-lifecycle.ts";
 import { nodeRestriction } from "./plugins/node-restriction.ts";
 import { notificationChannels } from "./notifications.ts";
 import { type AdmissionChain, admissionChain } from "./plugin.ts";
+import type { PolicyParts } from "./policies/applications.ts";
 import { paramPermissions } from "./policies/param-permissions.ts";
-import { type PolicyParts, validatingPolicies } from "./policies/validating-policies.ts";
+import { validatingPolicies } from "./policies/validating-policies.ts";
+import { mutatingPolicySupport } from "./policies/support.ts";
 import { podSecurityLabels } from "./plugins/pod-security-labels.ts";
 import { type AuditedViolation, podSecurity } from "./plugins/pod-security.ts";
 import { portConflicts } from "./plugins/port-conflicts.ts";
@@ -66,6 +68,7 @@ export function createAdmission(parts: AdmissionParts): AdmissionChain {
     projectRequests,
     healthReportWriter(authorizer),
     pushedImages,
+    mutatingPolicySupport,
     paramPermissions(authorizer, parts.catalog),
     notificationChannels(authorizer),
     certificateApproval(authorizer),

@@ -1,7 +1,7 @@
-import { AGENT_LEVEL, CONFIGMAPS, type KubeObject, NODES, type PushedImage, type Resource } from "@trireme/api";
+import { AGENT_LEVEL, type KubeObject, NODES, type PushedImage, type Resource } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
 import { pushedImageKey } from "@trireme/client";
-import { JOIN_NAMESPACE, recordOf } from "../auth/node/host-records.ts";
+import { serverOlderThan } from "../auth/node/host-records.ts";
 import { forbidden } from "../registry/errors.ts";
 import type { AdmissionPlugin } from "./plugin.ts";
 
@@ -16,13 +16,11 @@ export const isImageResource = ({ group, resource }: Resource): boolean =>
 export function oldMemberIn(
   list: (resource: Resource, namespace?: string) => Iterable<KubeObject>,
 ): string | undefined {
-  const hosts = [...list(CONFIGMAPS as Resource, JOIN_NAMESPACE)].flatMap((one) => recordOf(one) ?? []);
-  const server = hosts.find(({ role, storageFormat = 0 }) => role === "server" && storageFormat < SERVER_FORMAT);
   // A Node without a level has no agent.
   const node = [...list(NODES as Resource)].find(
     ({ metadata }) => Number(metadata.annotations?.[AGENT_LEVEL]) < AGENT_READS,
   );
-  return server?.name ?? node?.metadata.name;
+  return serverOlderThan(SERVER_FORMAT, list) ?? node?.metadata.name;
 }
 
 /** Permits one object for each image, and no new one that a member of the cluster would overlook. */

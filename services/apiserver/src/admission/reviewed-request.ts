@@ -1,5 +1,7 @@
 import { type KubeObject, NAMESPACES, type Resource, apiVersionOf, groupResource, servedForm } from "@trireme/api";
+import { applyDefaults, withoutOmittedFields } from "@trireme/api-machinery";
 import type { AdmissionRequest, DeletionRequest, SubresourceRequest } from "../registry/admission.ts";
+import { adoptPath } from "../registry/metadata.ts";
 import { APISERVER } from "../request/user.ts";
 import type { Matched } from "./matching.ts";
 
@@ -38,6 +40,17 @@ export function namespaceOf({ cluster, object, old, resource }: ReviewedRequest)
   if (groupResource(resource) === "namespaces") return current;
   const name = current?.metadata.namespace;
   return resource.namespaced && name !== undefined ? cluster.get(NAMESPACES as Resource, undefined, name) : undefined;
+}
+
+/**
+ * Returns an object that a webhook or policy has mutated in `version`, in its storage version and with defaults. The
+ * caller must await its conversion first. Throws BadRequest if the name or the namespace has changed.
+ */
+export function storedMutation(request: ReviewedRequest, version: Resource, mutated: KubeObject): KubeObject {
+  const { resource, object, old } = request;
+  const { name, namespace } = object!.metadata;
+  const stored = adoptPath(resource, version.conversion?.toStored(mutated) ?? mutated, namespace, name);
+  return withoutOmittedFields(resource, applyDefaults(resource, stored), old);
 }
 
 /** The `request` of an AdmissionReview, without its uid. */

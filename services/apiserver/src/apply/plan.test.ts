@@ -110,6 +110,7 @@ describe("validation", () => {
       ["v1", "ServiceAccount"],
       [`${RBAC}/v1`, "ClusterRole"],
       [`${RBAC}/v1`, "Role"],
+      [ADMISSION, "MutatingAdmissionPolicy"],
       [ADMISSION, "ValidatingAdmissionPolicy"],
       ["example.com/v1", "Namespace"],
       [ADMISSION, "MutatingWebhookConfiguration"],

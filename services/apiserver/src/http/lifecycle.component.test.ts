@@ -207,6 +207,18 @@ const OBJECTS: readonly [string, string, object, object?][] = [
     "ValidatingAdmissionPolicyBinding",
     { spec: { policyName: "none", validationActions: ["Deny"] } },
   ],
+  [
+    "admissionregistration.k8s.io/v1",
+    "MutatingAdmissionPolicy",
+    {
+      spec: {
+        matchConstraints: { resourceRules: [rule] },
+        reinvocationPolicy: "Never",
+        mutations: [{ patchType: "ApplyConfiguration", applyConfiguration: { expression: "Object{}" } }],
+      },
+    },
+  ],
+  ["admissionregistration.k8s.io/v1", "MutatingAdmissionPolicyBinding", { spec: { policyName: "none" } }],
   ["apiextensions.k8s.io/v1", "CustomResourceDefinition", definition, { storedVersions: ["v1"] }],
   [
     "apiregistration.k8s.io/v1",

@@ -3,17 +3,21 @@ import { behavior } from "../../behavior/behavior.ts";
 import { AGE, NAME, count, printer, text } from "../../behavior/column.ts";
 import { HTTPS_PORT } from "../../values/address.ts";
 import {
+  MUTATINGADMISSIONPOLICIES,
+  MUTATINGADMISSIONPOLICYBINDINGS,
   MUTATINGWEBHOOKCONFIGURATIONS,
   VALIDATINGADMISSIONPOLICIES,
   VALIDATINGADMISSIONPOLICYBINDINGS,
   VALIDATINGWEBHOOKCONFIGURATIONS,
 } from "./resources.ts";
 import type {
+  AdmissionPolicy,
+  AdmissionPolicyBinding,
   MatchResources,
+  MutatingAdmissionPolicy,
   MutatingWebhookConfiguration,
   RuleWithOperations,
   ValidatingAdmissionPolicy,
-  ValidatingAdmissionPolicyBinding,
   ValidatingWebhookConfiguration,
 } from "./schema.ts";
 
@@ -41,13 +45,13 @@ function defaultRules(rules: readonly RuleWithOperations[] | undefined): void {
   for (const rule of rules ?? []) rule.scope ??= "*";
 }
 
-function defaultAdmissionPolicy({ spec }: ValidatingAdmissionPolicy): void {
+function defaultAdmissionPolicy({ spec }: AdmissionPolicy): void {
   if (!spec) return;
   spec.failurePolicy ??= "Fail";
   if (spec.matchConstraints) defaultMatch(spec.matchConstraints);
 }
 
-function defaultAdmissionPolicyBinding({ spec }: ValidatingAdmissionPolicyBinding): void {
+function defaultAdmissionPolicyBinding({ spec }: AdmissionPolicyBinding): void {
   if (spec?.matchResources) defaultMatch(spec.matchResources);
 }
 
@@ -65,21 +69,28 @@ const webhookPrinter = printer<ValidatingWebhookConfiguration | MutatingWebhookC
   AGE,
 ]);
 
-const admissionPolicyPrinter = printer<ValidatingAdmissionPolicy>([
+const PARAM_KIND = text("ParamKind", "Kind of the parameters.", ({ spec: { paramKind } }: AdmissionPolicy) => {
+  return paramKind === undefined ? "<unset>" : `${paramKind.apiVersion}/${paramKind.kind}`;
+});
+
+const validatingPolicyPrinter = printer<ValidatingAdmissionPolicy>([
   NAME,
-  count("Validations", "Number of validations.", ({ spec }: ValidatingAdmissionPolicy) => {
-    return (spec.validations ?? []).length;
-  }),
-  text("ParamKind", "Kind of the parameters.", ({ spec: { paramKind } }: ValidatingAdmissionPolicy) => {
-    return paramKind === undefined ? "<unset>" : `${paramKind.apiVersion}/${paramKind.kind}`;
-  }),
+  count("Validations", "Number of validations.", ({ spec }) => (spec.validations ?? []).length),
+  PARAM_KIND,
   AGE,
 ]);
 
-const admissionPolicyBindingPrinter = printer<ValidatingAdmissionPolicyBinding>([
+const mutatingPolicyPrinter = printer<MutatingAdmissionPolicy>([
   NAME,
-  text("PolicyName", "Name of the policy.", ({ spec }: ValidatingAdmissionPolicyBinding) => spec.policyName),
-  text("ParamRef", "Object with parameters.", ({ spec: { paramRef } }: ValidatingAdmissionPolicyBinding) => {
+  count("Mutations", "Number of mutations.", ({ spec }) => (spec.mutations ?? []).length),
+  PARAM_KIND,
+  AGE,
+]);
+
+const bindingPrinter = printer<AdmissionPolicyBinding>([
+  NAME,
+  text("PolicyName", "Name of the policy.", ({ spec }) => spec.policyName ?? ""),
+  text("ParamRef", "Object with parameters.", ({ spec: { paramRef } }) => {
     if (paramRef === undefined) return "<unset>";
     const { namespace, name = "*" } = paramRef;
     return namespace === undefined ? name : `${namespace}/${name}`;
@@ -90,9 +101,8 @@ const admissionPolicyBindingPrinter = printer<ValidatingAdmissionPolicyBinding>(
 export const ADMISSIONREGISTRATION_BEHAVIORS = [
   behavior(VALIDATINGWEBHOOKCONFIGURATIONS, { defaults: defaultWebhooks, printer: webhookPrinter }),
   behavior(MUTATINGWEBHOOKCONFIGURATIONS, { defaults: defaultMutatingWebhooks, printer: webhookPrinter }),
-  behavior(VALIDATINGADMISSIONPOLICIES, { defaults: defaultAdmissionPolicy, printer: admissionPolicyPrinter }),
-  behavior(VALIDATINGADMISSIONPOLICYBINDINGS, {
-    defaults: defaultAdmissionPolicyBinding,
-    printer: admissionPolicyBindingPrinter,
-  }),
+  behavior(VALIDATINGADMISSIONPOLICIES, { defaults: defaultAdmissionPolicy, printer: validatingPolicyPrinter }),
+  behavior(VALIDATINGADMISSIONPOLICYBINDINGS, { defaults: defaultAdmissionPolicyBinding, printer: bindingPrinter }),
+  behavior(MUTATINGADMISSIONPOLICIES, { defaults: defaultAdmissionPolicy, printer: mutatingPolicyPrinter }),
+  behavior(MUTATINGADMISSIONPOLICYBINDINGS, { defaults: defaultAdmissionPolicyBinding, printer: bindingPrinter }),
 ];

@@ -1,5 +1,7 @@
 import { type Resource, define } from "../../schema/resource.ts";
 import {
+  MutatingAdmissionPolicy,
+  MutatingAdmissionPolicyBinding,
   MutatingWebhookConfiguration,
   ValidatingAdmissionPolicy,
   ValidatingAdmissionPolicyBinding,
@@ -26,10 +28,22 @@ export const VALIDATINGADMISSIONPOLICYBINDINGS = define<ValidatingAdmissionPolic
   "validatingadmissionpolicybindings",
   { namespaced: false, categories: ["api-extensions"] },
 );
+export const MUTATINGADMISSIONPOLICIES = define<MutatingAdmissionPolicy>(
+  MutatingAdmissionPolicy,
+  "mutatingadmissionpolicies",
+  { namespaced: false, categories: ["api-extensions"] },
+);
+export const MUTATINGADMISSIONPOLICYBINDINGS = define<MutatingAdmissionPolicyBinding>(
+  MutatingAdmissionPolicyBinding,
+  "mutatingadmissionpolicybindings",
+  { namespaced: false, categories: ["api-extensions"] },
+);
 
 export const ADMISSIONREGISTRATION_RESOURCES: readonly Resource[] = [
   VALIDATINGWEBHOOKCONFIGURATIONS,
   MUTATINGWEBHOOKCONFIGURATIONS,
   VALIDATINGADMISSIONPOLICIES,
   VALIDATINGADMISSIONPOLICYBINDINGS,
+  MUTATINGADMISSIONPOLICIES,
+  MUTATINGADMISSIONPOLICYBINDINGS,
 ];

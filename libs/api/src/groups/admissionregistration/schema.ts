@@ -210,3 +210,6 @@ export const MutatingAdmissionPolicyBinding = admission.kind("MutatingAdmissionP
   spec: ref(2, MutatingAdmissionPolicyBindingSpec).always(),
 });
 export interface MutatingAdmissionPolicyBinding extends Infer<typeof MutatingAdmissionPolicyBinding> {}
+
+export type AdmissionPolicy = ValidatingAdmissionPolicy | MutatingAdmissionPolicy;
+export type AdmissionPolicyBinding = ValidatingAdmissionPolicyBinding | MutatingAdmissionPolicyBinding;

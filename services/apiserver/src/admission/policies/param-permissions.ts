@@ -1,9 +1,8 @@
 import {
+  type AdmissionPolicy,
+  type AdmissionPolicyBinding,
+  type Resource,
   type ResourceCatalog,
-  VALIDATINGADMISSIONPOLICIES,
-  VALIDATINGADMISSIONPOLICYBINDINGS,
-  type ValidatingAdmissionPolicy,
-  type ValidatingAdmissionPolicyBinding,
   apiGroupOf,
 } from "@trireme/api";
 import type { Authorizer } from "../../auth/authorizer.ts";
@@ -11,19 +10,23 @@ import type { AdmissionRequest } from "../../registry/admission.ts";
 import { deepEqual } from "../../registry/equality.ts";
 import { forbidden } from "../../registry/errors.ts";
 import type { AdmissionPlugin } from "../plugin.ts";
+import { MUTATING, VALIDATING } from "./applications.ts";
 
 const ALL = "*";
 
+/** The resource of the policies, by the resource of a policy or binding. */
+const POLICIES: ReadonlyMap<Resource, Resource> = new Map(
+  [VALIDATING, MUTATING].flatMap(({ policies, bindings }) => [policies, bindings].map((one) => [one, policies])),
+);
+
 /**
  * Requires read access to the params that a policy or binding references (Kubernetes'
- * `pkg/registry/admissionregistration`). Otherwise a policy's messages could leak their contents.
+ * `pkg/registry/admissionregistration`). Otherwise a policy's messages or mutations could leak their contents.
  */
 export function paramPermissions(authorizer: Authorizer, catalog: () => ResourceCatalog): AdmissionPlugin {
   return {
     name: "PolicyParamPermissions",
-    appliesTo: ({ resource, subresource }) =>
-      subresource === undefined &&
-      (resource === VALIDATINGADMISSIONPOLICIES || resource === VALIDATINGADMISSIONPOLICYBINDINGS),
+    appliesTo: ({ resource, subresource }) => subresource === undefined && POLICIES.has(resource),
     validate(request) {
       const { resource, object, old, user } = request;
       const referred = paramsIn(request);
@@ -53,11 +56,12 @@ interface Params {
 }
 
 function paramsIn({ resource, object, cluster }: AdmissionRequest): Params | undefined {
-  if (resource === VALIDATINGADMISSIONPOLICIES) return (object as ValidatingAdmissionPolicy).spec.paramKind;
-  const { paramRef, policyName } = (object as ValidatingAdmissionPolicyBinding).spec;
-  const policy = cluster.peek(VALIDATINGADMISSIONPOLICIES, undefined, policyName);
+  const policies = POLICIES.get(resource)!;
+  if (resource === policies) return (object as AdmissionPolicy).spec.paramKind;
+  const { paramRef, policyName = "" } = (object as AdmissionPolicyBinding).spec;
+  const policy = cluster.peek(policies, undefined, policyName);
   // A policy that is created later may have parameters of any kind.
   const paramKind =
-    policy === undefined ? { apiVersion: "*/*", kind: ALL } : (policy as ValidatingAdmissionPolicy).spec.paramKind;
+    policy === undefined ? { apiVersion: "*/*", kind: ALL } : (policy as AdmissionPolicy).spec.paramKind;
   return paramRef === undefined || paramKind === undefined ? undefined : { ...paramRef, ...paramKind };
 }

@@ -1,9 +1,9 @@
 import {
+  type AdmissionPolicy,
+  type AdmissionPolicyBinding,
   type KubeObject,
   type Resource,
   type ResourceCatalog,
-  type ValidatingAdmissionPolicyBindingSpec,
-  type ValidatingAdmissionPolicySpec,
   labelSelectorMatches,
   storedResource,
 } from "@trireme/api";
@@ -18,8 +18,8 @@ type Problem = { readonly problem: string };
  * has no params. Error messages match Kubernetes.
  */
 export function paramsOf(
-  { paramKind }: ValidatingAdmissionPolicySpec,
-  { paramRef }: ValidatingAdmissionPolicyBindingSpec,
+  { paramKind }: AdmissionPolicy["spec"],
+  { paramRef }: AdmissionPolicyBinding["spec"],
   request: ReviewedRequest,
   catalog: ResourceCatalog,
 ): Params | Problem | undefined {

@@ -8,23 +8,17 @@ import {
   decodeStrict,
   servedForm,
 } from "@trireme/api";
-import {
-  RuleBudget,
-  applyDefaults,
-  compileConditions,
-  conditionsHold,
-  jsonPatch,
-  withoutOmittedFields,
-} from "@trireme/api-machinery";
+import { RuleBudget, compileConditions, conditionsHold, jsonPatch } from "@trireme/api-machinery";
 import { TriremeError, errorFrom } from "@trireme/base";
-import { adoptPath } from "../../registry/metadata.ts";
 import type { Admission, Warnings } from "../../registry/admission.ts";
 import { forbidden } from "../../registry/errors.ts";
 import { type ExternalCall, type ExternalCalls, decidedElsewhere, hashJson } from "../../registry/external-calls.ts";
 import { matchedVersion, selectorsMatch } from "../matching.ts";
 import { oncePerObject } from "../once-per-object.ts";
 import { type AdmissionChain, truncateWarnings } from "../plugin.ts";
-import { type PolicyParts, policyInputs } from "../policies/validating-policies.ts";
+import { MUTATING, type PolicyParts, applicationsOf } from "../policies/applications.ts";
+import { PolicyMutator } from "../policies/mutating-policies.ts";
+import { policyInputs } from "../policies/validating-policies.ts";
 import {
   type ReviewedRequest,
   isExempt,
@@ -33,6 +27,7 @@ import {
   reviewedDeletion,
   reviewedSubresource,
   reviewedWrite,
+  storedMutation,
 } from "../reviewed-request.ts";
 import { ruleValues } from "../rule-values.ts";
 import type { ReviewResult, Webhook } from "./review.ts";
@@ -46,11 +41,11 @@ interface Match {
   readonly version: Resource;
 }
 
-export interface WebhookParts extends Pick<PolicyParts, "authorizer" | "catalog"> {
+export interface WebhookParts extends PolicyParts {
   readonly call: CallWebhook;
 }
 
-/** Adds the mutating and validating webhooks to the admission plugins. */
+/** Adds webhooks and mutating policies to the admission plugins. Both may await other servers. */
 export function withWebhooks(plugins: AdmissionChain, parts: WebhookParts): Admission {
   const reviewer = new WebhookReviewer(parts);
   return {
@@ -58,9 +53,10 @@ export function withWebhooks(plugins: AdmissionChain, parts: WebhookParts): Admi
     mutate(request) {
       const object = plugins.mutate(request);
       const reviewed = reviewedWrite({ ...request, object });
-      const webhooks = matchesOf(MUTATINGWEBHOOKCONFIGURATIONS, reviewed);
-      if (webhooks.length === 0) return object;
-      return reviewer.mutate(reviewed, webhooks, (changed) => plugins.mutate({ ...request, object: changed }));
+      const matches =
+        matchesOf(MUTATINGWEBHOOKCONFIGURATIONS, reviewed).length + applicationsOf(MUTATING, reviewed).length;
+      if (matches === 0) return object;
+      return reviewer.mutate(reviewed, (changed) => plugins.mutate({ ...request, object: changed }));
     },
     validate: (request) =>
       reviewer.validate([VALIDATINGWEBHOOKCONFIGURATIONS], reviewedWrite(request), () => [
@@ -114,22 +110,23 @@ class WebhookReviewer {
     this.parts = parts;
   }
 
-  /** As in Kubernetes, a mutation reinvokes the plugins, and then the webhooks with reinvocationPolicy IfNeeded. */
-  async mutate(
-    request: ReviewedRequest,
-    webhooks: readonly Match[],
-    reinvokePlugins: (object: KubeObject) => KubeObject,
-  ): Promise<KubeObject> {
+  /**
+   * Runs the mutating policies and then the webhooks. As in Kubernetes, a change reinvokes the plugins, and then the
+   * policies and webhooks with reinvocationPolicy IfNeeded. Unlike there, the plugins also follow a change in that
+   * second round, since some enforce a rule by a mutation.
+   */
+  async mutate(request: ReviewedRequest, reinvokePlugins: (object: KubeObject) => KubeObject): Promise<KubeObject> {
     const done: Mutations = { seen: new Map(), warnings: [] };
     mutationWarnings.set(request.calls, done.warnings);
-    const changed = await this.mutateInOrder(request, webhooks, request.object!, done);
-    if (changed === request.object) return changed;
-    const again = reinvokePlugins(changed);
-    const isStale = ({ webhook }: Match): boolean =>
-      webhook.reinvocationPolicy === "IfNeeded" &&
-      done.seen.has(webhook) &&
-      hashJson(done.seen.get(webhook)) !== hashJson(again);
-    return this.mutateInOrder(request, webhooks.filter(isStale), again, done);
+    const policies = new PolicyMutator(this.parts);
+    let object = request.object!;
+    for (const isReinvocation of [false, true]) {
+      const byPolicies = await policies.mutate({ ...request, object }, isReinvocation);
+      const changed = await this.mutateInOrder({ ...request, object: byPolicies }, isReinvocation, done);
+      if (changed === object) break;
+      object = reinvokePlugins(changed);
+    }
+    return object;
   }
 
   /** Runs the validating plugins, and then the matching webhooks of each kind. */
@@ -151,16 +148,20 @@ class WebhookReviewer {
     return truncateWarnings(plugins());
   }
 
-  /** Calls mutating webhooks serially, applying each patch. Returns `object` itself if no webhook patches it. */
+  /** Calls mutating webhooks serially, applying each patch. Returns the request's own object if none patches it. */
   private async mutateInOrder(
     request: ReviewedRequest,
-    webhooks: readonly Match[],
-    object: KubeObject,
+    isReinvocation: boolean,
     { seen, warnings }: Mutations,
   ): Promise<KubeObject> {
     const budget = new RuleBudget();
-    let current = object;
-    for (const match of webhooks) {
+    let current = request.object!;
+    const isStale = (webhook: Webhook): boolean =>
+      webhook.reinvocationPolicy === "IfNeeded" &&
+      seen.has(webhook) &&
+      hashJson(seen.get(webhook)) !== hashJson(current);
+    for (const match of matchesOf(MUTATINGWEBHOOKCONFIGURATIONS, request)) {
+      if (isReinvocation && !isStale(match.webhook)) continue;
       const calls = await this.callsOf([match], { ...request, object: current }, budget);
       const [result] = await request.calls.all(calls);
       if (result === undefined) continue;
@@ -233,7 +234,7 @@ function accepted(
 
 async function patched(
   { webhook, version }: Match,
-  { resource, calls, old }: ReviewedRequest,
+  request: ReviewedRequest,
   object: KubeObject,
   patch: readonly unknown[],
 ): Promise<KubeObject> {
@@ -246,11 +247,6 @@ async function patched(
     }
   };
   const decoded = checked(() => decodeStrict(version, jsonPatch(servedForm(version, object), patch), "Ignore").object);
-  await calls.convert({ version: resource, objects: [decoded] });
-  return checked(() => {
-    const stored = version.conversion?.toStored(decoded) ?? decoded;
-    // A patch cannot change the object's name or namespace.
-    const { name, namespace } = object.metadata;
-    return withoutOmittedFields(resource, applyDefaults(resource, adoptPath(resource, stored, namespace, name)), old);
-  });
+  await request.calls.convert({ version: request.resource, objects: [decoded] });
+  return checked(() => storedMutation(request, version, decoded));
 }

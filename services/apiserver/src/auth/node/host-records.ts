@@ -78,3 +78,12 @@ export function revocationReason(cache: WatchCache, user: User): string | undefi
   if (user.extra?.[AUTHORITY]?.[0] === NODE_AUTHORITY) return undefined;
   return `the certificate of node "${name}" is not from the node CA`;
 }
+
+/** Returns the name of a server that has not reported the storage format, whether it is running or not. */
+export function serverOlderThan(
+  format: number,
+  list: (resource: Resource, namespace?: string) => Iterable<KubeObject>,
+): string | undefined {
+  const hosts = [...list(CONFIGMAPS as Resource, JOIN_NAMESPACE)].flatMap((one) => recordOf(one) ?? []);
+  return hosts.find(({ role, storageFormat = 0 }) => role === "server" && storageFormat < format)?.name;
+}

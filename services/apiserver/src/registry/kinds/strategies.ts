@@ -51,6 +51,8 @@ export const STRATEGIES: ReadonlyMap<string, Strategy> = new Map(
 
     "apiservices.apiregistration.k8s.io": apiServices,
     "customresourcedefinitions.apiextensions.k8s.io": definitions,
+    "mutatingadmissionpolicies.admissionregistration.k8s.io": { hasGeneration: true },
+    "mutatingadmissionpolicybindings.admissionregistration.k8s.io": { hasGeneration: true },
     "mutatingwebhookconfigurations.admissionregistration.k8s.io": { hasGeneration: true },
     "validatingadmissionpolicies.admissionregistration.k8s.io": validatingPolicies,
     "validatingadmissionpolicybindings.admissionregistration.k8s.io": { hasGeneration: true },
