@@ -54,6 +54,11 @@ describe("validation of custom objects", () => {
       "Invalid value: 0: spec.x in body should have at least 1 items",
     ],
     [
+      { type: "number", format: "float" },
+      1e39,
+      "Invalid value: 1e+39: Checked value must be of type number with format float in spec.x",
+    ],
+    [
       { type: "string", format: "ipv4" },
       "1.2.3",
       'Invalid value: "1.2.3": spec.x in body must be of type ipv4: "1.2.3"',

@@ -174,8 +174,9 @@ function checkType(schema: JsonSchema, value: unknown, path: string, problems: P
 function checkNumber(schema: JsonSchema, value: number | bigint, path: string, problems: Problems): void {
   const { minimum, maximum, multipleOf, type, format } = schema;
   const isInt32 = Number.isInteger(value) && Math.abs(Number(value) + 0.5) < 2 ** 31;
-  if (type === "integer" && format === "int32" && !isInt32) {
-    problems.invalid(path, value, `Checked value must be of type integer with format int32 in ${path}`);
+  const isFloat = Number.isFinite(Math.fround(Number(value)));
+  if (type === "integer" ? format === "int32" && !isInt32 : format === "float" && !isFloat) {
+    problems.invalid(path, value, `Checked value must be of type ${type} with format ${format} in ${path}`);
   }
   if (isNumeric(multipleOf) && !isMultiple(value, multipleOf)) {
     problems.invalid(path, value, `${path} in body should be a multiple of ${multipleOf}`);

@@ -26,7 +26,8 @@ export function evaluateMutation(
     const patched = mutation.isJsonPatch
       ? jsonPatch(object, patch, { skipsIfTestFails: true })
       : mergeConfiguration(version, object, patch);
-    return decodeStrict(version, patched).object;
+    // As in Kubernetes, unknown fields of a custom resource are pruned.
+    return decodeStrict(version, patched, version.custom === undefined ? "Strict" : "Ignore").object;
   } catch (thrown) {
     throw new TriremeError("Invalid", `error applying patch: ${errorFrom(thrown).message}`, { cause: thrown });
   }

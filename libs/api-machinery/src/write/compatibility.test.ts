@@ -1,5 +1,5 @@
 /** Goal: objects and updates that Kubernetes accepts are accepted, and similar invalid ones are not. */
-import { RESOURCES, decodeStrict } from "@trireme/api";
+import { PODS, type Pod, RESOURCES, decodeStrict } from "@trireme/api";
 import { describe, expect, it } from "vitest";
 import { applyDefaults, validateCreate, validateUpdate, withEmptyFields } from "../index.ts";
 
@@ -186,4 +186,51 @@ describe("as in Kubernetes", () => {
     expect(rejected(kind, body)).toContain(field);
     expect(rejected(kind, body, body)).toEqual([]);
   });
+});
+
+describe("an image volume", () => {
+  const withImage = (image: object) => pod({ volumes: [{ name: "v", image }] });
+  const read = (image: object): Pod =>
+    applyDefaults(PODS, decodeStrict(PODS, { metadata: { name: "a", namespace: "a" }, ...withImage(image) }).object);
+
+  it("gets the pull policy of its tag", () => {
+    const policies = ["x", "x:1"].map((reference) => read({ reference }).spec.volumes![0]!.image!.pullPolicy);
+    expect(policies).toEqual(["Always", "IfNotPresent"]);
+  });
+
+  it("needs a reference in a pod, but not in a template", () => {
+    expect(rejected("Pod", withImage({}))).toEqual(["spec.volumes[0].image.reference"]);
+    expect(rejected("Deployment", workload({}, withImage({}).spec))).toEqual([]);
+  });
+
+  it("that was stored without a pull policy does not prevent updates", () => {
+    const [updated, stored] = [read({ reference: "x" }), read({ reference: "x" })];
+    delete stored.spec.volumes![0]!.image!.pullPolicy;
+    expect(validateUpdate(PODS, updated, stored)).toEqual([]);
+  });
+});
+
+it("accepts a Service whose name starts with a digit", () => {
+  const metadata = { name: "1a", namespace: "a" };
+  expect(rejected("Service", { metadata, spec: { ports: [{ port: 80 }] } })).toEqual([]);
+  expect(rejected("Ingress", { spec: { defaultBackend: { service: { name: "1a", port: { number: 80 } } } } })).toEqual(
+    [],
+  );
+});
+
+it.each(["10.0.0.5/24", "10.0.0.0/024", "2001:db8::1/64"])("rejects the range %s, unless it is stored", (cidr) => {
+  const policy = { spec: { ingress: [{ from: [{ ipBlock: { cidr } }] }] } };
+  expect(rejected("NetworkPolicy", policy)).toEqual(["spec.ingress[0].from[0].ipBlock.cidr"]);
+  expect(rejected("NetworkPolicy", { spec: { ...policy.spec, egress: [{}] } }, policy)).toEqual([]);
+});
+
+it("lets the resources of a Job change only while it is suspended and has no pods", () => {
+  const job = (cpu: string, suspend: boolean, status: object = {}) => {
+    const containers = [{ name: "c", image: "x:1", resources: { requests: { cpu } } }];
+    return { ...workload({ suspend }, { restartPolicy: "Never", containers }), status };
+  };
+  const started = { startTime: "2026-01-01T00:00:00Z", conditions: [{ type: "Suspended", status: "True" }] };
+  expect(rejected("Job", job("2", true, started), job("1", true, started))).toEqual([]);
+  expect(rejected("Job", job("2", true), job("1", true, { active: 1 }))).toEqual(["spec.template"]);
+  expect(rejected("Job", job("2", false), job("1", false))).toEqual(["spec.template"]);
 });

@@ -48,8 +48,8 @@ describe("metadata", () => {
     expect(errors[1]).toContain('metadata.labels: Invalid value: "a b": name part must consist');
     expect(errors[2]).toContain('metadata.labels: Invalid value: "-x": a valid label must be an empty string');
     expect(created(NAMESPACES, { metadata: { name: "a.b" } })[0]).toContain("RFC 1123 label");
-    expect(created(SERVICES, { metadata: { name: "1a", namespace: "ns" }, spec: { clusterIP: "None" } })[0]).toContain(
-      "DNS-1035",
+    expect(created(SERVICES, { metadata: { name: "a.b", namespace: "ns" }, spec: { clusterIP: "None" } })[0]).toContain(
+      "RFC 1123 label",
     );
     expect(created(CONFIGMAPS, { metadata: { name: "", namespace: "ns" } })).toEqual([
       "metadata.name: Required value: name or generateName is required",

@@ -1,4 +1,4 @@
-import { RESOURCES, decodeStrict } from "@trireme/api";
+import { HOST_IP, RESOURCES, decodeStrict } from "@trireme/api";
 import { expect, it } from "vitest";
 import { applyDefaults, warningsFor } from "../index.ts";
 
@@ -24,6 +24,7 @@ it.each([
   ["Pod", pod({ volumes: [{ name: "v", secret: { secretName: "s", items } }] }), 'overlapping paths: "a/b" with "a"'],
   ["Deployment", { spec: { template: pod({ imagePullSecrets: [{}] }) } }, "spec.template.spec.imagePullSecrets[0]"],
   ["Service", { spec: { externalName: "a" } }, "spec.externalName is ignored"],
+  ["Service", { spec: { externalIPs: ["192.0.2.1"] } }, "spec.externalIPs is deprecated"],
   ["Endpoints", {}, "v1 Endpoints is deprecated"],
 ])("warns about a %s (%#)", (kind, body, text) => {
   expect(warnings(kind, body)).toEqual([expect.stringContaining(text)]);
@@ -31,4 +32,9 @@ it.each([
 
 it("does not warn about a workload whose spec is unchanged", () => {
   expect(warnings("Deployment", { spec: { template: pod({ imagePullSecrets: [{}] }) } }, true)).toEqual([]);
+});
+
+it("does not warn about the externalIPs of a port that compose publishes", () => {
+  const metadata = { name: "a", annotations: { [HOST_IP]: "192.0.2.1" } };
+  expect(warnings("Service", { metadata, spec: { externalIPs: ["192.0.2.1"] } })).toEqual([]);
 });

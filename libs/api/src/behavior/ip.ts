@@ -2,8 +2,7 @@ import ipaddr from "ipaddr.js";
 import { parseIpv4 } from "../values/address.ts";
 import type { Problems } from "../values/field-error.ts";
 
-/** Error message for an invalid CIDR. */
-export const NOT_A_CIDR = "must be a valid CIDR value, (e.g. 10.9.8.0/24 or 2001:db8::/64)";
+const NOT_A_CIDR = "must be a valid CIDR value, (e.g. 10.9.8.0/24 or 2001:db8::/64)";
 const NOT_AN_IP = "must be a valid IP address, (e.g. 10.9.8.7 or 2001:db8::ffff)";
 
 /** Returns whether the text is a canonical IPv4 address. Shorthand and octal forms are rejected as ambiguous. */
@@ -20,10 +19,22 @@ export function isIp(text: string): boolean {
   return isIpv4(text) || isIpv6(text);
 }
 
-/** Returns whether the text is an address range such as `10.244.1.0/24`. */
-export function isCidr(text: string): boolean {
-  const slash = text.lastIndexOf("/");
-  return slash !== -1 && isIp(text.slice(0, slash)) && ipaddr.isValidCIDR(text);
+/**
+ * Validates an address range such as `10.244.1.0/24`, and returns whether it is valid. As with Kubernetes'
+ * `StrictIPCIDRValidation`, `10.244.1.5/24` is invalid, since it could mean the range or one address.
+ */
+export function validateCidr(cidr: string, path: string, problems: Problems): boolean {
+  const problem = cidrProblem(cidr);
+  if (problem !== undefined) problems.invalid(path, cidr, problem);
+  return problem === undefined;
+}
+
+function cidrProblem(cidr: string): string | undefined {
+  const address = /^(.*)\/(?:0|[1-9]\d*)$/.exec(cidr)?.[1];
+  if (address === undefined || !isIp(address) || !ipaddr.isValidCIDR(cidr)) return NOT_A_CIDR;
+  const network = (isIpv4(address) ? ipaddr.IPv4 : ipaddr.IPv6).networkAddressFromCIDR(cidr);
+  if (network.toString() === ipaddr.parse(address).toString()) return undefined;
+  return "must not have bits set beyond the prefix length";
 }
 
 export function validateIp(ip: string, path: string, problems: Problems): void {

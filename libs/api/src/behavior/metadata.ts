@@ -3,7 +3,6 @@ import type { KubeObject, Resource } from "../schema/resource.ts";
 import type { Problems } from "../values/field-error.ts";
 import { jsonEqual } from "../values/json.ts";
 import {
-  dns1035LabelProblems,
   dnsLabelProblems,
   dnsSubdomainProblems,
   labelValueProblems,
@@ -52,8 +51,7 @@ function nameCheckOf({ group, kind }: Resource): (name: string) => string[] {
   if (group !== "") return dnsSubdomainProblems;
   // Events are named after their involved object, which may be a role with colons in its name.
   if (kind === "Event") return pathSegmentProblems;
-  if (kind === "Namespace") return dnsLabelProblems;
-  return kind === "Service" ? dns1035LabelProblems : dnsSubdomainProblems;
+  return kind === "Namespace" || kind === "Service" ? dnsLabelProblems : dnsSubdomainProblems;
 }
 
 function validateOwners({ ownerReferences }: ObjectMeta, problems: Problems): void {

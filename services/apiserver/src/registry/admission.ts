@@ -20,6 +20,8 @@ export interface AdmissionRequest extends Attributes {
   readonly object: KubeObject;
   /** The stored object; undefined for a create. */
   readonly old: KubeObject | undefined;
+  /** The plugins' previous result, if they run again after a webhook or policy has changed it. */
+  readonly previous?: KubeObject;
   /** The uid for a new object. Admission derives generated names from it, so that retries are deterministic. */
   readonly newUid: string;
   /** Any user of the namespace may have written the object of an undo, so it gets none of the caller's exemptions. */

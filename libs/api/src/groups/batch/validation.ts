@@ -118,7 +118,8 @@ export function validateJobUpdate(job: Job, { spec: old, status }: Job, problems
   else if (spec.completions !== old?.completions && spec.completions !== spec.parallelism) {
     problems.invalid("spec.completions", spec.completions, "can only be modified in tandem with spec.parallelism");
   }
-  const isQueued = old?.suspend === true && status?.startTime === undefined;
+  const isStopped = status?.startTime === undefined || holds(status, "Suspended");
+  const isQueued = old?.suspend === true && isStopped && !status?.active;
   const [template, before] = [spec, old].map((one) => (isQueued ? withoutScheduling(one?.template) : one?.template));
   immutable("spec.template", template, before, problems);
 }
@@ -145,11 +146,14 @@ function holds({ conditions = [] }: JobStatus, ...types: string[]): boolean {
   return types.every((type) => isConditionTrue({ conditions }, type));
 }
 
-/** Strips the scheduling fields from a pod template. Queue controllers may change these before the Job starts. */
+/** Strips the scheduling fields and resources from a template. Queue controllers change these in a suspended Job. */
 function withoutScheduling({ metadata, spec }: Partial<PodTemplateSpec> = {}): object {
   const affinity = { ...spec?.affinity, nodeAffinity: {} };
+  const [containers, initContainers] = [spec?.containers, spec?.initContainers].map((list) =>
+    list?.map((container) => ({ ...container, resources: {} })),
+  );
   return {
     metadata: { ...metadata, labels: {}, annotations: {} },
-    spec: { ...spec, affinity, nodeSelector: {}, tolerations: [], schedulingGates: [] },
+    spec: { ...spec, containers, initContainers, affinity, nodeSelector: {}, tolerations: [], schedulingGates: [] },
   };
 }

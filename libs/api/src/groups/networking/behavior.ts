@@ -1,6 +1,6 @@
 import { behavior } from "../../behavior/behavior.ts";
 import { AGE, NAME, listed, orNone, printer, text } from "../../behavior/column.ts";
-import { NOT_A_CIDR, isCidr, validateIp } from "../../behavior/ip.ts";
+import { validateCidr, validateIp } from "../../behavior/ip.ts";
 import { immutable } from "../../behavior/metadata.ts";
 import { when } from "../../behavior/warnings.ts";
 import { formatLabelSelector } from "../../objects/selectors.ts";
@@ -40,9 +40,7 @@ function validateServiceCidr({ spec }: ServiceCIDR, problems: Problems): void {
   const { cidrs = [] } = spec ?? {};
   if (cidrs.length === 0) problems.required("spec.cidrs", "at least one CIDR required");
   if (cidrs.length > CIDRS_MAX) problems.invalid("spec.cidrs", cidrs, "may only hold up to 2 values");
-  for (const [index, cidr] of cidrs.entries()) {
-    if (!isCidr(cidr)) problems.invalid(`spec.cidrs[${index}]`, cidr, NOT_A_CIDR);
-  }
+  for (const [index, cidr] of cidrs.entries()) validateCidr(cidr, `spec.cidrs[${index}]`, problems);
   const families = new Set(cidrs.map((cidr) => cidr.includes(":")));
   if (cidrs.length === CIDRS_MAX && families.size < CIDRS_MAX) {
     const example = "i.e 192.168.0.0/24 and 2001:db8::/64";

@@ -2,7 +2,6 @@ import { isIp } from "../../behavior/ip.ts";
 import { immutable } from "../../behavior/metadata.ts";
 import type { Problems } from "../../values/field-error.ts";
 import {
-  dns1035LabelProblems,
   dnsLabelProblems,
   dnsSubdomainProblems,
   pathSegmentProblems,
@@ -106,7 +105,7 @@ function validateBackend({ resource, service }: IngressBackend, path: string, pr
   } else if (service === undefined) {
     problems.invalid(path, "", "resource or service backend is required");
   } else {
-    if (service.name) problems.each(`${path}.service.name`, service.name, dns1035LabelProblems(service.name));
+    if (service.name) problems.each(`${path}.service.name`, service.name, dnsLabelProblems(service.name));
     const { name = "", number = 0 } = service.port ?? {};
     if (name !== "" && number !== 0) problems.invalid(path, "", "cannot set both port name & port number");
     else if (name !== "") problems.each(`${path}.service.port.name`, name, portNameProblems(name));

@@ -1,5 +1,5 @@
 import ipaddr from "ipaddr.js";
-import { NOT_A_CIDR, isCidr } from "../../behavior/ip.ts";
+import { validateCidr } from "../../behavior/ip.ts";
 import { validateSelector } from "../../behavior/metadata.ts";
 import type { Problems } from "../../values/field-error.ts";
 import { portNameProblems, portNumberProblems } from "../../values/names.ts";
@@ -71,12 +71,10 @@ function validatePeers(peers: readonly NetworkPolicyPeer[] = [], path: string, p
 }
 
 function validateBlock({ cidr, except = [] }: IPBlock, path: string, problems: Problems): void {
-  if (!cidr) return;
-  if (!isCidr(cidr)) return problems.invalid(`${path}.cidr`, cidr, NOT_A_CIDR);
+  if (!cidr || !validateCidr(cidr, `${path}.cidr`, problems)) return;
   for (const [index, excluded] of except.entries()) {
     const at = `${path}.except[${index}]`;
-    if (!isCidr(excluded)) problems.invalid(at, excluded, NOT_A_CIDR);
-    else if (!isStrictSubset(excluded, cidr)) {
+    if (validateCidr(excluded, at, problems) && !isStrictSubset(excluded, cidr)) {
       problems.invalid(at, excluded, "must be a strict subset of `cidr`");
     }
   }

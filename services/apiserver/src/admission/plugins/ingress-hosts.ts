@@ -72,9 +72,9 @@ export function projectHosts(authorizer: Authorizer): AdmissionPlugin {
     name: "ProjectHosts",
     appliesTo: isWriteOf(PROJECTS as Resource),
     mutate(request) {
-      const { cluster, object, old } = request;
+      const { cluster, object, old, previous = old } = request;
       const { hosts, sharedHosts: _, ...spec } = (object as Partial<Project>).spec ?? {};
-      let sharedHosts = (old as Project | undefined)?.spec.sharedHosts ?? [];
+      let sharedHosts = (previous as Project | undefined)?.spec.sharedHosts ?? [];
       if (hosts !== undefined) {
         // A failed release returns to the hosts that are served now.
         const live = served(cluster, cluster.list(INGRESSES as Resource, object.metadata.namespace));

@@ -41,6 +41,15 @@ describe("writes", () => {
     expect(await write(service("192.0.2.2", 81))).toEqual([warning]);
   });
 
+  it("of roles with constrained impersonation return a warning", async () => {
+    const role = (verb: string): object => {
+      const rules = [{ apiGroups: [""], resources: ["users"], verbs: [verb] }];
+      return { apiVersion: "rbac.authorization.k8s.io/v1", kind: "Role", metadata: { name: "r" }, rules };
+    };
+    expect(await write(role("impersonate:user-info"))).toEqual([expect.stringContaining(`rules.verbs: ${STORED}`)]);
+    expect(await write(role("impersonate"))).toEqual([]);
+  });
+
   it("of pod templates return warnings for lists of containers and volumes", async () => {
     const container = {
       name: "c",

@@ -88,6 +88,14 @@ const POD_FIELDS: readonly UnenforcedField[] = [
     .map((source) => field(`volumes.${source}`, NO_START, (value) => value !== undefined)),
 ];
 
+/** Whether a list has a string that matches. */
+const has =
+  (pattern: RegExp) =>
+  (value: unknown): boolean =>
+    (value as string[]).some((item) => pattern.test(item));
+
+const ROLE_FIELDS = [field("rules.verbs", "constrained impersonation grants nothing", has(/^impersonate(?:-on)?:/))];
+
 const FIELDS: Readonly<Record<string, readonly UnenforcedField[]>> = {
   services: [field("spec.loadBalancerIP", "except for addresses in the setting services.load-balancer")],
   persistentvolumes: [
@@ -112,7 +120,21 @@ const FIELDS: Readonly<Record<string, readonly UnenforcedField[]>> = {
     ),
   ],
   "storageclasses.storage.k8s.io": [ofFolders(field("mountOptions")), ofFolders(field("parameters"))],
-  "csidrivers.storage.k8s.io": [field("spec.seLinuxMount"), field("spec.nodeAllocatableUpdatePeriodSeconds")],
+  "csidrivers.storage.k8s.io": [
+    field("spec.seLinuxMount"),
+    field("spec.nodeAllocatableUpdatePeriodSeconds"),
+    field("spec.preventPodSchedulingIfMissing"),
+  ],
+  "roles.rbac.authorization.k8s.io": ROLE_FIELDS,
+  "clusterroles.rbac.authorization.k8s.io": ROLE_FIELDS,
+  "mutatingadmissionpolicies.admissionregistration.k8s.io": [
+    field("spec.matchConstraints.resourceRules.operations", "connections are not mutated", has(/^CONNECT$/)),
+    field(
+      "spec.matchConstraints.resourceRules.resources",
+      "these subresources are not mutated",
+      has(/\/(?:attach|binding|eviction|exec|portforward|proxy|scale|token)$/),
+    ),
+  ],
 };
 
 /** A trie of field paths, so that a check visits only the fields that are present in an object. */

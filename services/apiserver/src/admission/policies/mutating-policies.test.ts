@@ -1,6 +1,6 @@
 /** Goal: MutatingAdmissionPolicies change objects as in Kubernetes, and the other rules apply to the result. */
 import { CONFIGMAPS, HOST_LABEL, type KubeObject, NAMESPACES, RESOURCEQUOTAS, type Resource } from "@trireme/api";
-import { GRANTS, LOOPBACK_PORTS } from "@trireme/extensions";
+import { GRANTS, INGRESS_CONTROLLER, LOOPBACK_PORTS } from "@trireme/extensions";
 import { hostRecordName } from "@trireme/pki";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { ADMIN, type Fixture, callerNamed, podNamed, startPipeline } from "../../../testing/fixture.ts";
@@ -45,6 +45,7 @@ describe("a mutation", () => {
   it.each([
     ['Object{data: {"b": "2"}}', { a: "1", b: "2" }],
     ["Object{?data: optional.none()}", { a: "1" }],
+    ['[JSONPatch{op: "add", path: "/data/a", value: duration("1m")}]', { a: "60s" }],
     ['[JSONPatch{op: "move", from: "/data/a", path: "/data/b"}]', { b: "1" }],
     ['[JSONPatch{op: "test", path: "/data/a", value: "2"}, JSONPatch{op: "remove", path: "/data"}]', { a: "1" }],
     ['[JSONPatch{op: "add", path: "/data/b", value: jsonpatch.escapeKey("~/")}]', { a: "1", b: "~0~1" }],
@@ -66,7 +67,7 @@ describe("a mutation", () => {
     [inPod("replicas: 1"), ".spec.replicas: field not declared in schema"],
     [inPod("hostname: 1"), "spec.hostname: expected a string"],
     [inPod("hostname: object.spec.missing"), "no such key: missing"],
-    [inPod('hostname: duration("1s")'), "cannot be converted to JSON"],
+    [inPod('hostname: quantity("1")'), "cannot be converted to JSON"],
     ['Object{metadata: Object.metadata{name: "b"}}', "does not match the name"],
     ['[JSONPatch{op: "add", path: "/spec/a/b", value: 1}]', 'path "/spec/a/b" does not exist'],
     [`[JSONPatch{op: "add", path: "/a", value: [1]${".map(x, dyn([x, x]))".repeat(40)}}]`, "the result is too large"],
@@ -133,6 +134,16 @@ describe("policies", () => {
     await policy("persistentvolumeclaims", [inPod('resources: Object.spec.resources{requests: {"storage": "2Gi"}}')]);
     const spec = { accessModes: ["ReadWriteOnce"], resources: { requests: { storage: "1Gi" } } };
     await expect(make("v1", "PersistentVolumeClaim", "a", { spec })).rejects.toThrow("exceeded quota");
+  });
+
+  it("keep the hosts that a Project shares, although the plugins run twice", async () => {
+    const network = "networking.k8s.io/v1";
+    await make(network, "IngressClass", "own", { spec: { controller: INGRESS_CONTROLLER } });
+    const metadata = { name: "a", namespace: "kube-public" };
+    await make(network, "Ingress", "a", { metadata, spec: { ingressClassName: "own", rules: [{ host: "a.test" }] } });
+    await policy("projects", ['Object{metadata: Object.metadata{labels: {"a": "b"}}}']);
+    const project = await make("trireme.dev/v1", "Project", "default", { spec: { hosts: ["a.test"] } });
+    expect(project).toMatchObject({ metadata: { labels: { a: "b" } }, spec: { sharedHosts: ["kube-public/a.test"] } });
   });
 
   it("cannot undo a plugin's mutation in their second run", async () => {

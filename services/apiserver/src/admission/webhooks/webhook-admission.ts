@@ -56,7 +56,9 @@ export function withWebhooks(plugins: AdmissionChain, parts: WebhookParts): Admi
       const matches =
         matchesOf(MUTATINGWEBHOOKCONFIGURATIONS, reviewed).length + applicationsOf(MUTATING, reviewed).length;
       if (matches === 0) return object;
-      return reviewer.mutate(reviewed, (changed) => plugins.mutate({ ...request, object: changed }));
+      return reviewer.mutate(reviewed, (changed, previous) =>
+        plugins.mutate({ ...request, object: changed, previous }),
+      );
     },
     validate: (request) =>
       reviewer.validate([VALIDATINGWEBHOOKCONFIGURATIONS], reviewedWrite(request), () => [
@@ -115,7 +117,10 @@ class WebhookReviewer {
    * policies and webhooks with reinvocationPolicy IfNeeded. Unlike there, the plugins also follow a change in that
    * second round, since some enforce a rule by a mutation.
    */
-  async mutate(request: ReviewedRequest, reinvokePlugins: (object: KubeObject) => KubeObject): Promise<KubeObject> {
+  async mutate(
+    request: ReviewedRequest,
+    reinvokePlugins: (object: KubeObject, previous: KubeObject) => KubeObject,
+  ): Promise<KubeObject> {
     const done: Mutations = { seen: new Map(), warnings: [] };
     mutationWarnings.set(request.calls, done.warnings);
     const policies = new PolicyMutator(this.parts);
@@ -124,7 +129,7 @@ class WebhookReviewer {
       const byPolicies = await policies.mutate({ ...request, object }, isReinvocation);
       const changed = await this.mutateInOrder({ ...request, object: byPolicies }, isReinvocation, done);
       if (changed === object) break;
-      object = reinvokePlugins(changed);
+      object = reinvokePlugins(changed, object);
     }
     return object;
   }

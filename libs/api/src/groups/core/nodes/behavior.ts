@@ -1,6 +1,6 @@
 import { behavior } from "../../../behavior/behavior.ts";
 import { AGE, NAME, orNone, printer, text, wide } from "../../../behavior/column.ts";
-import { isCidr, isIp, validateIp } from "../../../behavior/ip.ts";
+import { validateCidr, isIp, validateIp } from "../../../behavior/ip.ts";
 import { immutable } from "../../../behavior/metadata.ts";
 import { when } from "../../../behavior/warnings.ts";
 import { findCondition } from "../../../objects/conditions.ts";
@@ -25,9 +25,7 @@ function validateNode({ spec, status }: Node, problems: Problems): void {
   }
   const ranges = (spec?.podCIDRs ?? []).map((cidr, index) => [`spec.podCIDRs[${index}]`, cidr] as const);
   for (const [path, cidr] of [["spec.podCIDR", spec?.podCIDR] as const, ...ranges]) {
-    if (cidr && !isCidr(cidr)) {
-      problems.invalid(path, cidr, "must be a valid CIDR value, (e.g. 10.9.8.0/24 or 2001:db8::/64)");
-    }
+    if (cidr) validateCidr(cidr, path, problems);
   }
   validateNodeAddresses(status, problems);
 }

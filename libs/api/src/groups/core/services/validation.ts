@@ -1,4 +1,4 @@
-import { NOT_A_CIDR, isCidr, isIp, validateEndpointIp } from "../../../behavior/ip.ts";
+import { isIp, validateCidr, validateEndpointIp } from "../../../behavior/ip.ts";
 import { immutable, validateLabels } from "../../../behavior/metadata.ts";
 import type { Problems } from "../../../values/field-error.ts";
 import {
@@ -49,9 +49,7 @@ export function validateService({ spec, status }: Service, problems: Problems): 
   const maxRanges = Math.floor(SOURCE_RULES_MAX / Math.max(1, ports.length));
   if (ranges.length > maxRanges) problems.tooMany("spec.loadBalancerSourceRanges", ranges.length, maxRanges);
   for (const [index, range] of ranges.entries()) {
-    if (!isCidr(range.trim())) {
-      problems.invalid(`spec.loadBalancerSourceRanges[${index}]`, range, NOT_A_CIDR);
-    }
+    validateCidr(range.trim(), `spec.loadBalancerSourceRanges[${index}]`, problems);
   }
   validateLoadBalancer(status, problems);
   validateFamilies(spec, problems);
