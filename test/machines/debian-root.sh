@@ -1,26 +1,29 @@
 #!/usr/bin/env bash
-# Creates the files that all test machines start from, unless they exist, and prints their folder:
-#   root/      Debian 13 with systemd, sshd and Debian's kernel, but without anything that Trireme needs
+# debian-root.sh [SUITE]: creates the files that test machines start from, unless they exist, and prints their folder:
+#   root/      Debian with systemd and sshd, but without anything that Trireme needs
 #   packages/  an apt repository, so that machines without a network can install packages
 # Concurrent calls wait for each other.
 set -euo pipefail
 
 HERE=$(cd "$(dirname "$0")" && pwd)
-SUITE=trixie
+SUITE=${1:-trixie}
 ARCH=$(dpkg --print-architecture)
 # What a provider's image contains.
-INSTALLED=(
-  systemd systemd-sysv systemd-resolved udev dbus kmod apparmor ca-certificates openssh-server sudo iproute2 procps curl
-  "linux-image-cloud-$ARCH" tiny-initramfs
-)
-# What Trireme and the tests install, with dependencies.
-AVAILABLE=(
-  containerd runc containernetworking-plugins nftables iptables conntrack nats-server haproxy busybox-static slirp4netns rclone restic rsync
-  docker.io docker-cli docker-buildx docker-compose buildah ufw firewalld pebble openssl man-db nfs-kernel-server
-)
+INSTALLED=(systemd systemd-sysv systemd-resolved udev dbus kmod apparmor ca-certificates openssh-server sudo iproute2 procps curl)
+# What Trireme installs, with dependencies.
+AVAILABLE=(nftables iptables conntrack haproxy slirp4netns rclone restic rsync)
+# Only the tests of the installation use another suite.
+if [ "$SUITE" = trixie ]; then
+  INSTALLED+=("linux-image-cloud-$ARCH" tiny-initramfs)
+  # The first line is for the upgrade from 0.3.0.
+  AVAILABLE+=(
+    containerd runc containernetworking-plugins nats-server busybox-static
+    docker.io docker-cli docker-buildx docker-compose buildah ufw firewalld pebble openssl man-db nfs-kernel-server
+  )
+fi
 
-mkdir -p "$HERE/../../.tools/machines"
-CACHE=$(cd "$HERE/../../.tools/machines" && pwd -P)
+mkdir -p "$HERE/../../.tools/machines/$SUITE"
+CACHE=$(cd "$HERE/../../.tools/machines/$SUITE" && pwd -P)
 ROOT=$CACHE/root
 MIRROR=$(cat /etc/apt/sources.list /etc/apt/sources.list.d/debian.sources 2>/dev/null |
   grep -v '^#' | grep -oE 'https?://[^ ]+' | head -n 1 || true)
@@ -56,8 +59,10 @@ create_root() {
   # These timers would use the processor in the middle of a test.
   in_root systemctl mask apt-daily.timer apt-daily-upgrade.timer dpkg-db-backup.timer fstrim.timer
   # The package's own initramfs has the modules for the disk of this machine.
-  in_root mktirfs -o /boot/initrd -m no -M no --include-modules=virtio_pci,virtio_blk,ext4,crc32c_generic \
-    "$(ls "$ROOT/usr/lib/modules")"
+  if [ "$SUITE" = trixie ]; then
+    in_root mktirfs -o /boot/initrd -m no -M no --include-modules=virtio_pci,virtio_blk,ext4,crc32c_generic \
+      "$(ls "$ROOT/usr/lib/modules")"
+  fi
   : >"$ROOT/etc/machine-id"
 }
 
