@@ -47,7 +47,7 @@ export const REQUIRED_PROGRAMS: readonly RequiredProgram[] = [
   { name: "ctr", debianPackage: "containerd", role: "node" },
   { name: "runc", debianPackage: "runc", role: "node", version: since(1, 1) },
   { name: CNI, debianPackage: "containernetworking-plugins", role: "node", version: since(1, 0) },
-  { name: "haproxy", debianPackage: "haproxy", role: "node", version: since(2, 6, "-v") },
+  { name: "haproxy", debianPackage: "haproxy", role: "node", version: since(2, 4, "-v") },
   { name: "nft", debianPackage: "nftables", role: "node", version: since(1, 0) },
   // The portmap plugin runs iptables.
   { name: "iptables", debianPackage: "iptables", role: "node", version: since(1, 8) },

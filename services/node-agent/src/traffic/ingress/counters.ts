@@ -48,9 +48,10 @@ export function countingRules(service: string | undefined): string[] {
     `  http-request set-var(txn.forwarded) ${NOW}`,
     ...[
       `set-var(txn.micros) ${NOW},sub(txn.forwarded) ${isCounted}`,
-      `set-var(${micros}) var(${micros},0),add(txn.micros) ${isCounted}`,
-      `set-var(${requests}) var(${requests},0),add(1) ${isCounted}`,
-      `set-var(${errors}) var(${errors},0),add(1) ${isCounted} { status ge 500 }`,
+      `set-var(${requests}) int(0),set-var(${errors}),set-var(${micros}) ${isCounted} !{ var(${requests}) -m found }`,
+      `set-var(${micros}) var(${micros}),add(txn.micros) ${isCounted}`,
+      `set-var(${requests}) var(${requests}),add(1) ${isCounted}`,
+      `set-var(${errors}) var(${errors}),add(1) ${isCounted} { status ge 500 }`,
       `set-var(${respondedAt}) ${NOW} ${isCounted}`,
     ].map((rule) => `  http-after-response ${rule}`),
   ];

@@ -152,6 +152,7 @@ const INGRESSES = [
   ingress("code", "code.test", ["/"], { "permanent-redirect": "https://b.test", "permanent-redirect-code": "308" }),
   ...["rpm", "rpm2"].map((name) => ingress(name, `${name}.test`, ["/"], { "limit-rpm": "1" })),
   ingress("rps", "rps.test", ["/"], { "limit-rps": "2", "limit-burst-multiplier": "1" }),
+  ingress("rates", "rates.test", ["/"], { "limit-rps": "1", "limit-rpm": "1000" }),
   ingress("exempt", "exempt.test", ["/"], { "limit-rpm": "1", "limit-whitelist": "127.0.0.0/8" }),
   ingress("single", "single.test", ["/"], { "limit-connections": "1" }),
   ingress("sso", "sso.test", ["/"], { "auth-url": AUTH_URL, "auth-response-headers": "X-User, X-Groups" }),
@@ -520,7 +521,7 @@ it("limits the rate of a client for each Ingress, after a burst", async () => {
   const burst = [200, 200, 200, 200, 200, 200, 503, 503];
   expect([await statusesOf("rpm.test", 8), await statusesOf("rpm2.test", 8)]).toEqual([burst, burst]);
   expect(await statusesOf("exempt.test", 8)).not.toContain(503);
-  expect(await statusesOf("rps.test", 30)).toContain(503);
+  for (const host of ["rates.test", "rps.test"]) expect(await statusesOf(host, 30)).toContain(503);
   await vi.waitFor(async () => expect(await statusesOf("rps.test", 1)).toEqual([200]), { timeout: 5000 });
 });
 

@@ -5,6 +5,11 @@ export const digestOf = (text: string): string => hash("sha256", text).slice(0, 
 
 export const textOf = (lines: readonly string[]): string => lines.map((line) => `${line}\n`).join("");
 
+/** Renders `lines` for haproxy 2.6 and newer, and `older` for 2.4, which Ubuntu 22.04 and RHEL 9 have. */
+export function byVersion(lines: readonly string[], older: readonly string[] = []): string[] {
+  return [".if version_atleast(2.6)", ...lines, ".else", ...older, ".endif"];
+}
+
 /** The ID of the user `nobody` and of its group. */
 export const WORKER_ID = 65_534;
 

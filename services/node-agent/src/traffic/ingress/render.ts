@@ -14,7 +14,7 @@ import { CLIENTS_SECTION, SCHEME, type TrustSettings, clientConditions, clientRu
 import { WORKER_SETTING, countingRules } from "./counters.ts";
 import { AUTH_FILE, AUTH_SCRIPT, externalAuthentication } from "./external-auth.ts";
 import { PROXY_GID } from "../network/ingress-identity.ts";
-import { digestOf, keepAlive, processSettings, textOf } from "./process.ts";
+import { byVersion, digestOf, keepAlive, processSettings, textOf } from "./process.ts";
 import { limitSections, rateLimits } from "./rate-limits.ts";
 import { AMBIGUOUS, NORMALIZED_PATH, SITE, UNAMBIGUOUS_HOST, UNAMBIGUOUS_PATH, lookup, routeMaps } from "./routing.ts";
 import { shareRules } from "./shares.ts";
@@ -127,7 +127,7 @@ function globalSection(structure: string, { dir }: ProxyAddress, scripts: readon
     // Required by normalize-uri.
     "  expose-experimental-directives",
     // Cap file descriptors, because haproxy reserves memory for every possible connection.
-    `  fd-hard-limit ${2 * MAX_CONNECTIONS}`,
+    ...byVersion([`  fd-hard-limit ${2 * MAX_CONNECTIONS}`], [`  maxconn ${MAX_CONNECTIONS}`, "  no strict-limits"]),
     // Messages may have 32 KiB of headers, as in ingress-nginx. The rest is for the headers that the proxy adds.
     "  tune.bufsize 45056",
     "  tune.maxrewrite 10240",
@@ -151,7 +151,7 @@ function globalSection(structure: string, { dir }: ProxyAddress, scripts: readon
     // A server may close a keep-alive connection while a request is in flight.
     "  retry-on conn-failure empty-response",
     // A reload must not close a keep-alive connection while a client sends a request.
-    "  option idle-close-on-response",
+    ...byVersion(["  option idle-close-on-response"]),
   ];
 }
 
@@ -179,7 +179,7 @@ function frontend(proxy: ProxyAddress): string[] {
     ...clientRules(trust, capacity),
     ...UNAMBIGUOUS_HOST,
     `  http-request return status 414 content-type text/plain string "the path is too long" if { path,length gt ${MAX_REQUEST_PATH} }`,
-    "  http-request set-var(txn.host) req.hdr(host),host_only,lower,rtrim(.)",
+    `  http-request set-var(txn.host) 'req.hdr(host),regsub(":[0-9]*$",),lower,rtrim(.)'`,
     ...challenges(thumbprint),
     ...NORMALIZED_PATH,
     `  http-request set-var(txn.site) ${HOST},map_str(hosts.map)`,

@@ -21,10 +21,9 @@ const NEARLY_FULL = 0.85;
  * connections of an address that has more than are free. The rules apply only to connections that meet `condition`.
  */
 export function addressShareRules(table: string, capacity: number, condition: string): string[] {
-  const isNearlyFull = `{ fe_conn gt ${Math.floor(capacity * NEARLY_FULL)} }`;
+  const isNearlyFull = `{ fe_conn,set-var(sess.connections) -m int gt ${Math.floor(capacity * NEARLY_FULL)} }`;
   return [
     `track-sc0 src,ipmask(32,64) table ${table} if ${condition}`,
-    "set-var(sess.connections) fe_conn",
     `reject if ${isNearlyFull} { sc_conn_cur(0),add(sess.connections) gt ${capacity} }`,
   ].map((rule) => `tcp-request connection ${rule}`);
 }
