@@ -16,7 +16,8 @@ const healthy: Facts = {
   kernel: "6.1.0-18-amd64",
   isRoot: true,
   cgroupControllers: new Set(["cpu", "memory", "pids", "io"]),
-  system: { hasApt: true, hasSystemd: true },
+  securityModules: {},
+  system: { packageManager: "apt", hasSystemd: true },
   programs: [runc],
   takenPorts: [],
   takenIngressPorts: [],
@@ -26,10 +27,23 @@ const healthy: Facts = {
   certificates: [{ file: "node.crt", daysLeft: 364 }],
 };
 
+const withAppArmor = (hasParser: boolean, confinesRunc: boolean, release: string): Partial<Facts> => ({
+  securityModules: { appArmor: { hasParser, confinesRunc } },
+  programs: [{ ...runc, name: "containerd", release }],
+});
+
 describe("checkFacts", () => {
   it("passes a healthy machine", () => {
     expect(checkFacts(healthy).filter((result) => result.level !== "ok")).toEqual([]);
     expect(checkFacts(healthy).map((result) => result.check)).toContain("clock of server1");
+  });
+
+  it.each([
+    ["1.7.12", "warn"],
+    ["2.1.9", "ok"],
+  ])("checks containerd %s with a runc that AppArmor confines", (release, level) => {
+    const results = checkFacts({ ...healthy, ...withAppArmor(true, true, release) });
+    expect(results.find(({ check }) => check === "AppArmor")?.level).toBe(level);
   });
 
   it.each<[string, Partial<Facts>, "warn" | "fail", string]>([
@@ -46,10 +60,21 @@ describe("checkFacts", () => {
     ],
     [
       "an old program on a system without apt",
-      { system: { hasApt: false, hasSystemd: true }, programs: [{ ...runc, problem: "old" }] },
+      { system: { packageManager: undefined, hasSystemd: true }, programs: [{ ...runc, problem: "old" }] },
       "fail",
       "install runc",
     ],
+    [
+      "a missing program on a system with dnf",
+      {
+        system: { packageManager: "dnf", hasSystemd: true },
+        programs: [{ name: "ip", debianPackage: "iproute2", path: undefined, problem: "not found" }],
+      },
+      "fail",
+      "$ dnf install -y --best iproute\n",
+    ],
+    ["SELinux", { securityModules: { selinux: "enforcing" } }, "warn", "ausearch"],
+    ["AppArmor without its parser", withAppArmor(false, false, "2.1.9"), "warn", "package apparmor"],
     ["a runc with a known escape", { programs: [{ ...runc, release: "1.1.5+ds1-1+deb12u1" }] }, "warn", "1.2.8"],
     ["a default range in use", { routes: [{ dst: "10.244.3.0/24", dev: "eth0" }] }, "fail", "--pod-cidr 10.42.0.0/16"],
     ["rules without a data directory", { hasRules: true }, "fail", "tri uninstall"],

@@ -20,6 +20,7 @@ import type { Obstacle } from "./privileges.ts";
 import { checkEscapes } from "./escapes.ts";
 import { type System, installAdvice, installCommand } from "./programs.ts";
 import { type CheckResult, fail, ok } from "./result.ts";
+import { type SecurityModules, checkSecurityModules } from "./security-modules.ts";
 
 /** A server of the cluster, as seen from this machine. */
 export interface ServerFact {
@@ -45,6 +46,7 @@ export interface Facts {
   readonly obstacle?: Obstacle | undefined;
   /** Available cgroup controllers, v1 and v2 combined. */
   readonly cgroupControllers: ReadonlySet<string>;
+  readonly securityModules: SecurityModules;
   readonly system: System;
   readonly programs: readonly InstalledProgram[];
   /** Required ports that are in use. */
@@ -106,6 +108,7 @@ export function checkFacts(facts: Facts): CheckResult[] {
     checkKernel(facts),
     ...checkFeatures(facts),
     checkCgroups(facts),
+    ...checkSecurityModules(facts.securityModules, facts.programs.find(({ name }) => name === "containerd")?.release),
     ...facts.programs.map((program) => checkProgram(program, facts.system)),
     ...checkPorts(facts),
     ...checkIngressPorts(facts),

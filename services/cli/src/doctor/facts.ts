@@ -38,6 +38,7 @@ import { checkOwnNetwork } from "./network.ts";
 import { type RequiredPort, takenIngressPorts, takenPorts } from "./ports.ts";
 import { containerObstacle } from "./privileges.ts";
 import { readSystem } from "./programs.ts";
+import { readSecurityModules } from "./security-modules.ts";
 
 /** Number of timed writes; the median is used. */
 const SYNCS = 15;
@@ -108,6 +109,7 @@ export async function collectFacts(dir: string, options: FactOptions): Promise<F
     // Before the network check, whose CNI plugin enables forwarding.
     features: obstacle === undefined && role !== "server" && has("nft") ? await inspectKernel(hasStarted) : undefined,
     cgroupControllers: readControllers(),
+    securityModules: readSecurityModules(programs.find(({ name }) => name === "runc")?.path),
     system: readSystem(),
     takenPorts: await takenPorts(dir, requiredPorts(role), address),
     takenIngressPorts: role === "server" ? [] : await takenIngressPorts(dir, address),

@@ -1,22 +1,25 @@
 import { existsSync } from "node:fs";
-import type { InstalledProgram } from "@trireme/machine";
+import { type InstalledProgram, findProgram } from "@trireme/machine";
+import { rpmPackage } from "../setup/packages.ts";
 
 /** The facilities of a machine on which the wording of a fix depends. */
 export interface System {
-  readonly hasApt: boolean;
+  readonly packageManager: "apt" | "dnf" | undefined;
   readonly hasSystemd: boolean;
 }
 
 export function readSystem(): System {
-  return { hasApt: existsSync("/etc/debian_version"), hasSystemd: existsSync("/run/systemd/system") };
+  const packageManager = existsSync("/etc/debian_version") ? "apt" : findProgram("dnf") ? "dnf" : undefined;
+  return { packageManager, hasSystemd: existsSync("/run/systemd/system") };
 }
 
 /** The folders that belong to the package manager. */
 const PACKAGED = /^(\/usr)?\/(s?bin|lib|libexec)\//;
 
-/** Returns the command that installs or upgrades a program, or undefined on a system without apt. */
+/** Returns the command that installs or upgrades a program, or undefined on a system without apt and dnf. */
 export function installCommand({ debianPackage, path }: InstalledProgram, system: System): string | undefined {
-  if (!system.hasApt) return undefined;
+  if (system.packageManager === undefined) return undefined;
+  if (system.packageManager === "dnf") return `dnf install -y --best ${rpmPackage(debianPackage)}`;
   return [
     // A copy that was installed by hand precedes the package's on PATH.
     ...(path === undefined || PACKAGED.test(path) ? [] : [`mv ${path} ${path}.old`]),
