@@ -2,8 +2,8 @@ import { execFileSync } from "node:child_process";
 import { mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { basename, join } from "node:path";
 import { parseArgs } from "node:util";
+import { fetchRuntime } from "../runtime/fetch.ts";
 import { dockerfileOf } from "./dockerfile.ts";
-import { BASE, images } from "./hosts/images.ts";
 
 /**
  * `node build-hosts.ts` builds the images that hosts/images.ts describes and prints the path of their archive for
@@ -13,6 +13,11 @@ import { BASE, images } from "./hosts/images.ts";
  * that build.
  */
 const { base, context } = parseArgs({ options: { base: { type: "string" }, context: { type: "string" } } }).values;
+await fetchRuntime(process.arch === "x64" ? "amd64" : "arm64").catch(({ message }: Error) => {
+  process.stderr.write(`warning: the images get Debian's containerd, runc and nats-server: ${message}\n`);
+});
+// The recipes depend on the result.
+const { BASE, images } = await import("./hosts/images.ts");
 const root = join(import.meta.dirname, "../..");
 const cache = join(root, ".tools/images/hosts");
 mkdirSync(cache, { recursive: true });

@@ -59,6 +59,7 @@ describe("from a checkout, with the classic builder", () => {
   it("serves the demo after the first command of the tutorial", async () => {
     const output = await ok(`cd ${ROOT}; DOCKER_BUILDKIT=0 ${SESSION[0]} 2>&1`);
     expect(output).toContain("driver docker");
+    expect(await ok(`docker top ${CONTAINER}`)).toContain("/opt/trireme/runtime/containerd-shim-runc-v2");
     expect(await get(output.trim().split("\n").at(-1)!)).toMatch(/^web-/);
     expect(await ok(`${/^export .*/m.exec(output)![0]}; ${kubectl} get nodes`)).toMatch(/node3 +Ready/);
     expect(await get(`-kL '${(await ok("tri ui --no-open")).trim()}'`)).toContain("<html");

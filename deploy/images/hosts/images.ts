@@ -1,4 +1,6 @@
+import { readdirSync } from "node:fs";
 import { relative } from "node:path";
+import { pinnedRuntime } from "@trireme/machine";
 import type { DebianLayer, FilesLayer, ImageRecipe, LayerRecipe } from "../recipe.ts";
 
 /**
@@ -77,16 +79,13 @@ const serverPackages: DebianLayer = { from: "debian", packages: ["nats-server"],
 
 const nodePackages: DebianLayer = {
   from: "debian",
-  packages: [
-    "containerd",
-    "runc",
-    "containernetworking-plugins",
-    "nftables",
-    "iptables",
-    "conntrack",
-    "kmod",
-    "haproxy",
-  ],
+  packages: ["nftables", "iptables", "conntrack", "kmod", "haproxy", "libseccomp2"],
+  without: INSTALLERS,
+};
+
+const runtimePackages: DebianLayer = {
+  from: "debian",
+  packages: ["containerd", "runc", "containernetworking-plugins"],
   without: INSTALLERS,
   // The agent uses only the CNI plugins bridge, host-local, loopback and portmap.
   drop: [
@@ -98,6 +97,19 @@ const nodePackages: DebianLayer = {
       .map((name) => `usr/lib/cni/${name}`),
   ],
 };
+
+/** Returns a layer with some programs of the pinned runtime, or `fallback` if the checkout does not have it. */
+function runtimeLayer(isWanted: (name: string) => boolean, fallback: DebianLayer): LayerRecipe {
+  const folder = pinnedRuntime();
+  if (folder === undefined) return fallback;
+  const names = readdirSync(folder).filter((name) => name === "pins.json" || isWanted(name));
+  const from = relative(import.meta.dirname, folder);
+  const copy = Object.fromEntries(names.toSorted().map((name) => [`opt/trireme/runtime/${name}`, `${from}/${name}`]));
+  return { from: "files", copy, executable: Object.keys(copy).filter((path) => !path.includes(".")) };
+}
+
+const serverRuntime = runtimeLayer((name) => name.startsWith("nats-server"), serverPackages);
+const nodeRuntime = runtimeLayer((name) => !name.startsWith("nats-server"), runtimePackages);
 
 /** Links that update-alternatives would create. */
 const alternatives: FilesLayer = {
@@ -171,16 +183,16 @@ const healthcheck = {
 /** Data directory for a server or node. */
 const DATA = "/var/lib/trireme";
 
-/** Returns the layers with the programs of both servers and nodes, without Trireme, for a recipe in `folder`. */
+/** Returns the layers with Debian's programs for both servers and nodes, without Trireme, for a recipe in `folder`. */
 export function programLayers(folder: string): LayerRecipe[] {
-  return [layout, base, nodeFor(folder), common, serverPackages, nodePackages, alternatives];
+  return [layout, base, nodeFor(folder), common, serverPackages, nodePackages, runtimePackages, alternatives];
 }
 
 export const images: readonly ImageRecipe[] = [
   { name: BASE, layers: [layout, base], config: { entrypoint: ["/bin/sh"] } },
   {
     name: "trireme.local/control-plane:1",
-    layers: [layout, base, node, common, serverPackages, serverFiles],
+    layers: [layout, base, node, common, serverRuntime, serverFiles],
     config: {
       entrypoint: ["/usr/bin/tini", "--", "start-host", "server"],
       exposedPorts: ["6443/tcp", "6444/tcp"],
@@ -190,7 +202,7 @@ export const images: readonly ImageRecipe[] = [
   },
   {
     name: "trireme.local/node:1",
-    layers: [layout, base, node, common, nodePackages, alternatives, nodeFiles],
+    layers: [layout, base, node, common, nodePackages, alternatives, nodeRuntime, nodeFiles],
     config: { entrypoint: ["/usr/bin/tini", "--", "start-host", "agent"], volumes: [DATA], healthcheck },
   },
 ];

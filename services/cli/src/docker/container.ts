@@ -8,7 +8,12 @@ import { loopbackPortOf } from "../local/network/uplink-plan.ts";
 import { writeShape } from "../local/state.ts";
 
 /** Paths in the container. */
-export const INSIDE = { state: "/var/lib/trireme", bundles: "/opt/trireme/.build", docker: "/run/docker" } as const;
+export const INSIDE = {
+  state: "/var/lib/trireme",
+  bundles: "/opt/trireme/.build",
+  runtime: "/opt/trireme/runtime",
+  docker: "/run/docker",
+} as const;
 
 /** Runs main.ts in the container. */
 export const GUEST = ["node", `${INSIDE.bundles}/docker.mjs`] as const;

@@ -1,20 +1,29 @@
 import { createHash } from "node:crypto";
-import { globSync, readFileSync } from "node:fs";
+import { existsSync, globSync, readFileSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { Readable } from "node:stream";
 import { tryProgram } from "@trireme/system";
 import { pack } from "tar-stream";
 import { cliError } from "../errors/problem.ts";
 import { repoRoot } from "../machine/programs.ts";
+import { installedRelease } from "../machine/release.ts";
 import type { Progress } from "../progress.ts";
-import { CLUSTER_PROGRAMS, debianPackages } from "../setup/packages.ts";
+import { CLUSTER_PROGRAMS, RUNTIME_PROGRAMS, debianPackages } from "../setup/packages.ts";
 import { INSIDE, docker, proxyVariables } from "./container.ts";
 
-const PACKAGES = [
-  ...debianPackages([...CLUSTER_PROGRAMS, "mount", "rclone", "restic", "rsync", "slirp4netns"]),
-  "kmod",
-  "tini",
-];
+function packagesFor(hasRuntime: boolean): string[] {
+  const programs = CLUSTER_PROGRAMS.filter((name) => !(hasRuntime && RUNTIME_PROGRAMS.includes(name)));
+  const others = debianPackages([...programs, "mount", "rclone", "restic", "rsync", "slirp4netns"]);
+  return [...others, "kmod", "libseccomp2", "tini"];
+}
+
+/** Returns the folder of the pinned runtime for the engine, or undefined if the image gets Debian's. */
+async function findRuntime(): Promise<string | undefined> {
+  if (process.env.TRIREME_RUNTIME === "system") return undefined;
+  const [arch] = await docker("version", "--format={{.Server.Arch}}");
+  const folder = join(repoRoot(), installedRelease()?.arch === arch ? "runtime" : `.tools/runtime-${arch}`);
+  return existsSync(`${folder}/pins.json`) ? folder : undefined;
+}
 
 /** The lines of a failed build that are shown. */
 const LOG_LINES = 15;
@@ -35,15 +44,20 @@ function readContext(): [name: string, content: Buffer][] {
 export async function ensureImage(repository: string, progress: Progress): Promise<string> {
   const base = process.env.TRIREME_BASE_IMAGE;
   const files = readContext();
+  const runtime = await findRuntime();
   const digest = createHash("sha256").update(base ?? "");
+  if (runtime !== undefined) digest.update(readFileSync(`${runtime}/pins.json`));
   for (const [name, content] of files) digest.update(name).update(content);
   const image = `${repository}:${digest.digest("hex").slice(0, 12)}`;
   if ((await listImages(repository)).includes(image)) return image;
 
+  for (const name of runtime === undefined ? [] : readdirSync(runtime))
+    files.push([`root${INSIDE.runtime}/${name}`, readFileSync(`${runtime}/${name}`)]);
   const context = pack();
   for (const [name, content] of files) context.entry({ name, mode: 0o755 }, content);
   context.finalize();
-  const args = [`PACKAGES=${PACKAGES.join(" ")}`, ...(base ? [`BASE=${base}`] : []), ...proxyVariables().usable];
+  const packages = packagesFor(runtime !== undefined).join(" ");
+  const args = [`PACKAGES=${packages}`, ...(base ? [`BASE=${base}`] : []), ...proxyVariables().usable];
   const command = ["docker", "build", "--force-rm", `--tag=${image}`, ...args.map((one) => `--build-arg=${one}`), "-"];
   await progress.step("docker build", async () => {
     const { code, stdout, stderr } = await tryProgram(command, { input: Readable.from(context) });
