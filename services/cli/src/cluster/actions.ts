@@ -1,5 +1,6 @@
 /** The scripts that change a machine. They use only documented commands of `tri`, which other releases also have. */
 import { DATA_DIR, PORTS } from "@trireme/machine";
+import { TRUSTED_KEYS } from "../machine/release.ts";
 import { INSTALLED_FILE, LOCK_FILE, STAGING_DIR, STARTED_FILE } from "./facts.ts";
 import type { Start } from "./plan.ts";
 import type { ReleaseFile } from "./release.ts";
@@ -39,13 +40,17 @@ mv $part ${staged}`;
   await remote.run(script, path);
 }
 
-/** Installs a copied file with the script that it contains. */
-export function installRelease(remote: Remote, file: ReleaseFile): Promise<void> {
+/** Installs a copied file with the script that it contains. A machine that trusts no keys yet keeps `keys`. */
+export function installRelease(remote: Remote, file: ReleaseFile, keys?: string): Promise<void> {
   const extract =
     file.kind === "deb"
       ? `dpkg-deb --fsys-tarfile "$file" | tar -xO --occurrence ./usr/lib/trireme/install.sh`
       : `tar -xzOf "$file" --occurrence trireme/install.sh`;
-  return consume(remote, file, `${extract} >${STAGING_DIR}/install.sh\nsh ${STAGING_DIR}/install.sh "$file"`);
+  const install = `${extract} >${STAGING_DIR}/install.sh\nsh ${STAGING_DIR}/install.sh "$file"`;
+  if (keys === undefined) return consume(remote, file, install);
+  const staged = `${STAGING_DIR}/keys`;
+  const trust = `printf %s ${quote(keys)} >${staged}\n[ -e ${TRUSTED_KEYS} ] || install -D -m 644 ${staged} ${TRUSTED_KEYS}`;
+  return consume(remote, file, `${trust}\n${install}`);
 }
 
 /** Installs a copied file on a running machine, and restarts its outdated processes. */

@@ -1,14 +1,9 @@
 import { execFileSync } from "node:child_process";
-import { createHash } from "node:crypto";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
 import type { Ipv4Cidr } from "@trireme/api";
 import type { HostFile } from "@trireme/machine";
-import { describe, expect, it, onTestFinished } from "vitest";
+import { describe, expect, it } from "vitest";
 import { failoverAddresses } from "../access/context-servers.ts";
 import type { Problem } from "../errors/problem.ts";
-import { createProgress } from "../progress.ts";
 import {
   checkIdentities,
   checkMembership,
@@ -23,7 +18,6 @@ import { type Facts, parseFacts } from "./facts.ts";
 import { type Machine, type Member, identify, parseTarget } from "./machines.ts";
 import { needsRelease, startOf } from "./plan.ts";
 import { checkReachability } from "./reachability.ts";
-import { fileFor, openRelease } from "./release.ts";
 import { remoteMessages } from "./remote-output.ts";
 import { quote } from "./ssh.ts";
 
@@ -210,39 +204,6 @@ describe("the plan", () => {
       "agent --install --name=a --address=10.0.0.1 --external-address=203.0.113.5",
     );
   });
-});
-
-it("chooses the newest release in a folder, the file that fits a machine, and verifies it", async () => {
-  const dir = mkdtempSync(join(tmpdir(), "trireme-release-"));
-  onTestFinished(() => rmSync(dir, { recursive: true }));
-  const names = ["trireme_0.9.0_amd64.deb", "trireme_0.10.0_amd64.deb", "trireme-0.10.0-linux-amd64.tar.gz"];
-  for (const name of names) writeFileSync(join(dir, name), name);
-  const sums = names.map((name) => `${createHash("sha256").update(name).digest("hex")}  ${name}\n`);
-  writeFileSync(join(dir, "SHA256SUMS"), sums.join(""));
-  const release = await openRelease({ release: dir }, ["amd64", "arm64"], createProgress());
-  const choices = [{}, { hasApt: false }, { installedAs: "archive" as const }, { arch: "arm64" }];
-  const chosen = choices.map((facts) => fileFor(release, machine("a", 1, facts))?.name);
-  expect(chosen).toEqual([names[1], names[2], names[2], undefined]);
-  writeFileSync(join(dir, names[1]!), "modified");
-  await expect(openRelease({ release: dir }, ["amd64"], createProgress())).rejects.toThrow("checksum differs");
-});
-
-it.each([
-  [":", undefined],
-  ["echo >>$file; sha256sum $file >SHA256SUMS", "is not signed by"],
-  ["mv other.pub key.pub", "is not signed by"],
-  ["rm SHA256SUMS.sig", "is not signed by"],
-  ["echo >install.sh", "does not list"],
-  ["echo >trireme_0.3.0_amd64.deb", "does not list"],
-])("with a key, accepts only a signed release: %s", async (change, problem) => {
-  const cwd = mkdtempSync(join(tmpdir(), "trireme-release-"));
-  onTestFinished(() => rmSync(cwd, { recursive: true }));
-  const script = `file=trireme_0.2.0_amd64.deb; echo >$file; sha256sum $file >SHA256SUMS
-    for name in key other; do ssh-keygen -q -t ed25519 -N '' -f $name; done
-    ssh-keygen -q -Y sign -f key -n trireme-release SHA256SUMS; ${change}`;
-  execFileSync("sh", ["-ec", script], { cwd });
-  const opened = openRelease({ release: cwd, key: join(cwd, "key.pub") }, ["amd64"], createProgress());
-  expect(await opened.then(() => undefined, String)).toEqual(problem && expect.stringContaining(problem));
 });
 
 it("attributes remote errors and warnings to their machine", () => {

@@ -1,6 +1,7 @@
 /** The state of a machine, read with the programs that a bare Linux server has. */
 import { DATA_DIR, type HostFile } from "@trireme/machine";
 import type { Route } from "../addresses/ranges.ts";
+import { TRUSTED_KEYS } from "../machine/release.ts";
 
 /** Holds the release from the start of its transfer until it is installed. */
 export const STAGING_DIR = "/var/cache/trireme-release";
@@ -42,6 +43,8 @@ export interface Facts {
   readonly installedAs: "deb" | "archive" | undefined;
   /** Content of {@link INSTALLED_FILE}. */
   readonly installedFrom: string | undefined;
+  /** Content of {@link TRUSTED_KEYS}. */
+  readonly trustedKeys: string | undefined;
   /** Whether a transfer or an installation has not completed. */
   readonly isStaging: boolean;
   readonly hasHostKey: boolean;
@@ -76,6 +79,7 @@ has tri && echo "version=$(tri version --client </dev/null)"
 [ -e /usr/lib/trireme/release.json ] && echo kind=deb
 [ -e /usr/local/lib/trireme/release.json ] && echo kind=archive
 [ -e ${INSTALLED_FILE} ] && echo "installed=$(cat ${INSTALLED_FILE})"
+[ -e ${TRUSTED_KEYS} ] && echo trusted= && sed s/^/trusted=/ ${TRUSTED_KEYS} && echo
 [ -e ${STAGING_DIR} ] && echo staging=
 [ -e ${STARTED_FILE} ] && echo "started=$(cat ${STARTED_FILE})"
 [ -e ${DATA_DIR}/pki/host.key ] && echo key=
@@ -122,6 +126,7 @@ export function parseFacts(output: string, sentMs: number, receivedMs: number): 
     version: /^Client Version: v(\S+)/.exec(one("version") ?? "")?.[1],
     installedAs: one("kind") as Facts["installedAs"],
     installedFrom: one("installed"),
+    trustedKeys: one("trusted") === undefined ? undefined : all("trusted").join("\n"),
     isStaging: one("staging") !== undefined,
     hasHostKey: one("key") !== undefined,
     host: host === undefined ? undefined : (JSON.parse(host) as HostFile),

@@ -11,7 +11,7 @@ import { type OpenCluster, readMembers, recordDestinations, waitForNodes } from 
 import { type Machine, type Member, type Target, identify } from "./machines.ts";
 import { type ServerOptions, type Start, needsRelease, startOf } from "./plan.ts";
 import { type Peer, checkReachability, joinRule, reachabilityScript } from "./reachability.ts";
-import { type Release, type ReleaseOptions, checkHasFile, fileFor, openRelease } from "./release.ts";
+import { type Release, type ReleaseOptions, checkHasFile, checkTrust, fileFor, openRelease } from "./release.ts";
 import { INCOMPLETE, type Session, UNCHANGED, dialledAddress, failOn, forEach, inspect } from "./session.ts";
 import { quote } from "./ssh.ts";
 
@@ -129,11 +129,7 @@ async function releaseFor(
   const version = (server?.facts.host && server.facts.version) ?? own;
   const lacking = machines.filter((machine) => version === undefined || needsRelease(machine, version));
   if (lacking.length === 0) return undefined;
-  return openRelease(
-    options,
-    lacking.map(({ facts }) => facts.arch),
-    progress,
-  );
+  return openRelease(options, lacking, progress, "optional");
 }
 
 async function checkRelease(
@@ -150,6 +146,9 @@ async function checkRelease(
     ];
   }
   const lacking = machines.filter((machine) => needsRelease(machine, release.version));
+  // Nothing of the release may run on a machine before this check.
+  const untrusted = await forEach(lacking, (machine) => checkTrust(release, machine));
+  if (untrusted.problems.length > 0) return untrusted.problems;
   const { installer } = release;
   const { problems } = await forEach(installer === undefined ? [] : lacking, ({ destination }) =>
     connect(destination).run(`sh -c ${quote(installer!)} install.sh --check`),
@@ -172,7 +171,7 @@ async function execute(session: Session, plan: Plan, planned: (machine: Machine)
     if (release === undefined || !needsRelease(machine, release.version)) return;
     const [remote, file] = [connect(machine.destination), fileFor(release, machine)!];
     await progress.step(`${machine.name}: copy ${file.name}`, () => copyRelease(remote, file));
-    await progress.step(`${machine.name}: install`, () => installRelease(remote, file));
+    await progress.step(`${machine.name}: install`, () => installRelease(remote, file, release.keys));
   });
   await inParallel(starting("create", "resume"), start);
   for (const machine of starting("reconfigure")) await inParallel([machine], start);

@@ -1,4 +1,4 @@
-/** Finds or builds the release files for a set of machines. */
+/** Finds, downloads or builds the release files for a set of machines. */
 import { createHash } from "node:crypto";
 import {
   createReadStream,
@@ -16,56 +16,83 @@ import { pipeline } from "node:stream/promises";
 import { runProgram, tryProgram } from "@trireme/system";
 import { type Problem, cliError } from "../errors/problem.ts";
 import { repoRoot } from "../machine/programs.ts";
-import { installedRelease } from "../machine/release.ts";
+import { TRUSTED_KEYS, installedRelease, isUrl } from "../machine/release.ts";
 import type { Progress } from "../progress.ts";
 import { compareVersions } from "./checks.ts";
 import type { Machine } from "./machines.ts";
 
-export interface ReleaseFile {
+/** The text of SHA256SUMS and of its signature. */
+interface Sums {
+  readonly sums: string | undefined;
+  readonly signature: string | undefined;
+}
+
+export interface ReleaseFile extends Sums {
   readonly path: string;
   readonly name: string;
   readonly kind: "deb" | "archive";
   readonly arch: string;
   readonly sha256: string;
-  /** The text of SHA256SUMS and of its signature, which the machine verifies. */
-  readonly sums: string | undefined;
-  readonly signature: string | undefined;
 }
 
-export interface Release {
+export interface Release extends Sums {
   readonly version: string;
   readonly files: readonly ReleaseFile[];
   /** The text of install.sh, if it is available outside of the files. */
   readonly installer: string | undefined;
+  /** The names of the files that SHA256SUMS does not list, including install.sh. */
+  readonly unlisted: readonly string[];
+  /** The keys of `--key`, with which it was verified. */
+  readonly keys?: string;
 }
 
 export interface ReleaseOptions {
-  /** A release file, or a folder of them. */
+  /** A release file or a folder of them, as a path or a URL. */
   readonly release?: string | undefined;
   /** A file with public ssh keys, one of which must have signed the release. */
   readonly key?: string | undefined;
 }
 
+/** Follows redirects, and bounds the size and the time without progress. */
+const CURL_OPTIONS = "-fsSL --retry 3 --connect-timeout 20 --speed-limit 1000 --max-filesize 1G".split(" ");
+
 const FILE_NAME = /^trireme[-_](?<version>\d[\w.+~-]*?)(?:-linux-|_)(?<arch>amd64|arm64)\.(?:tar\.gz|deb)$/;
 
 /**
  * Returns the release at `path`. Without a path, builds it from this checkout or packs this installation. Throws if
- * there is none, or if a checksum or the signature is wrong.
+ * there is none, or if a checksum or the signature is wrong. Only new machines can do without the pinned `runtime`: an
+ * upgrade would replace it by an older one.
  */
 export async function openRelease(
   { release: path, key }: ReleaseOptions,
-  architectures: readonly string[],
+  machines: readonly Machine[],
   progress: Progress,
+  runtime: "required" | "optional" = "required",
 ): Promise<Release> {
-  if (path !== undefined) return readRelease(path, architectures, progress.note, key);
+  const architectures = [...new Set(machines.map(({ facts }) => facts.arch))];
+  if (path !== undefined && key !== undefined) {
+    const keys = readFileSync(key, "utf8");
+    const verify = (release: Sums & Partial<Release>): Promise<void> => requireSigned(release, keys, key, path);
+    const local = isUrl(path)
+      ? await progress.step("download the release", () => download(path, machines, verify))
+      : path;
+    const release = await readRelease(local, architectures, () => undefined);
+    await verify(release);
+    return { ...release, keys };
+  }
   if (key !== undefined) throw cliError("usage", "--key needs --release");
+  if (path !== undefined && isUrl(path))
+    throw cliError("usage", "a release from a URL must be signed", { fix: "give its publisher's key with --key" });
+  if (path !== undefined) return readRelease(path, architectures, progress.note);
   const root = repoRoot();
   const dir = temporaryFolder();
   const installed = installedRelease();
   if (installed === undefined) {
-    const flags = [...new Set(architectures)].map((arch) => `--arch=${arch}`);
+    const flags = [...architectures.map((arch) => `--arch=${arch}`), `--out=${dir}`];
+    if (runtime === "optional") flags.push("--optional-runtime");
+    const onLine = (line: string): void => void (line.startsWith("warning: ") && progress.note(line));
     await progress.step("build the release", () =>
-      runProgram([`${root}/tri`, "dev", "release", "--no-npm", ...flags, `--out=${dir}`]),
+      runProgram([`${root}/tri`, "dev", "release", "--no-npm", ...flags], { onLine }),
     );
     return readRelease(dir, architectures, progress.note);
   }
@@ -87,28 +114,70 @@ function temporaryFolder(): string {
   return dir;
 }
 
-/** Like `verify_signature` of install.sh, which a new machine can get only from the release itself. */
-async function verifySignature(dir: string, sums: string, key: string): Promise<void> {
-  const signers = join(temporaryFolder(), "signers");
-  writeFileSync(signers, readFileSync(key, "utf8").replaceAll(/^(?=[a-z])/gm, "trireme "));
-  const flags = ["-f", signers, "-I", "trireme", "-n", "trireme-release", "-s", join(dir, "SHA256SUMS.sig")];
-  if ((await tryProgram(["ssh-keygen", "-Y", "verify", ...flags], { input: sums })).code === 0) return;
+/** Downloads the file of each machine, once `verify` has accepted the checksums. Returns their folder. */
+async function download(url: string, machines: readonly Machine[], verify: (sums: Sums) => Promise<void>) {
+  const dir = temporaryFolder();
+  const named = FILE_NAME.test(basename(url)) ? basename(url) : undefined;
+  const base = named === undefined ? url.replace(/\/?$/, "/") : url.slice(0, -named.length);
+  const get = (name: string): Promise<string> =>
+    runProgram(["curl", ...CURL_OPTIONS, "--output", join(dir, name), base + name], { name: `curl ${base}${name}` });
+  for (const name of ["SHA256SUMS", "SHA256SUMS.sig"]) await get(name);
+  const sums = readSums(dir);
+  await verify(sums);
+  const files = parseNames(named === undefined ? (sums.sums!.match(/\S+$/gm) ?? []) : [named]);
+  const names = new Set(machines.flatMap((machine) => fileFor({ files }, machine)?.name ?? []));
+  for (const name of ["install.sh", ...names]) await get(name);
+  return dir;
+}
+
+function readIfExists(path: string): string | undefined {
+  return existsSync(path) ? readFileSync(path, "utf8") : undefined;
+}
+
+function readSums(dir: string): Sums {
+  return { sums: readIfExists(join(dir, "SHA256SUMS")), signature: readIfExists(join(dir, "SHA256SUMS.sig")) };
+}
+
+/**
+ * Throws unless one of `keys`, the content of `keysFile`, has signed all files. Like `verify_signature` of install.sh,
+ * which a new machine can get only from the release itself.
+ */
+async function requireSigned(release: Sums & Partial<Release>, keys: string, keysFile: string, place: string) {
+  const { sums = "", signature = "", unlisted = [] } = release;
+  const dir = mkdtempSync(join(tmpdir(), "tri-signature-"));
+  writeFileSync(join(dir, "signers"), keys.replaceAll(/^(?=[a-z])/gm, "trireme "));
+  writeFileSync(join(dir, "signature"), signature);
+  const flags = ["-f", "signers", "-I", "trireme", "-n", "trireme-release", "-s", "signature"];
+  const { code } = await tryProgram(["ssh-keygen", "-Y", "verify", ...flags], { cwd: dir, input: sums }).finally(() =>
+    rmSync(dir, { recursive: true }),
+  );
+  if (code === 0 && unlisted.length === 0) return;
+  const message =
+    code === 0
+      ? `the signed SHA256SUMS does not list ${unlisted.join(", ")}`
+      : `SHA256SUMS is not signed by a key in ${keysFile}`;
   const fix = "get the release again from its publisher, with SHA256SUMS and SHA256SUMS.sig";
-  throw cliError("invalid-release", `SHA256SUMS is not signed by a key in ${key}`, { place: dir, fix });
+  throw cliError("invalid-release", message, { place, fix });
+}
+
+/** Throws if a machine has keys, and none of them has signed the release. */
+export async function checkTrust(release: Release, { destination, facts }: Machine): Promise<void> {
+  if (facts.trustedKeys !== undefined) await requireSigned(release, facts.trustedKeys, TRUSTED_KEYS, destination);
+}
+
+/** Returns those of the names that are names of release files, with their parts. */
+function parseNames(names: readonly string[]): (Pick<ReleaseFile, "name" | "kind" | "arch"> & { version: string })[] {
+  return names.flatMap((name) => {
+    const { version, arch } = FILE_NAME.exec(name)?.groups ?? {};
+    if (version === undefined || arch === undefined) return [];
+    return { name, arch, kind: name.endsWith(".deb") ? "deb" : "archive", version: version.replace("~", "-") };
+  });
 }
 
 /** Reads one file, or the files of the newest version in a folder. */
-async function readRelease(
-  path: string,
-  architectures: readonly string[],
-  note: Progress["note"],
-  key?: string,
-): Promise<Release> {
+async function readRelease(path: string, architectures: readonly string[], note: Progress["note"]): Promise<Release> {
   const [dir, names] = statSync(path).isDirectory() ? [path, readdirSync(path)] : [dirname(path), [basename(path)]];
-  const found = names.flatMap((name) => {
-    const { version, arch } = FILE_NAME.exec(name)?.groups ?? {};
-    return version === undefined || arch === undefined ? [] : [{ name, arch, version: version.replace("~", "-") }];
-  });
+  const found = parseNames(names);
   const version = found
     .map((one) => one.version)
     .toSorted(compareVersions)
@@ -117,35 +186,33 @@ async function readRelease(
     const message = "expected trireme_VERSION_ARCH.deb or trireme-VERSION-linux-ARCH.tar.gz";
     throw cliError("invalid-release", message, { place: path });
   }
-  const read = (name: string) => (existsSync(join(dir, name)) ? readFileSync(join(dir, name), "utf8") : undefined);
-  const [sums, signature] = [read("SHA256SUMS"), read("SHA256SUMS.sig")];
-  if (key !== undefined) await verifySignature(dir, sums ?? "", key);
+  const { sums, signature } = readSums(dir);
+  const unlisted: string[] = [];
   const verify = async (name: string, text?: string): Promise<string> => {
     const hash = createHash("sha256");
     if (text === undefined) await pipeline(createReadStream(join(dir, name)), hash);
     else hash.update(text);
     const sha256 = hash.digest("hex");
     const listed = sums?.split(/\r?\n/).find((line) => line.slice(sha256.length + 2) === name);
-    if (listed === undefined && key !== undefined)
-      throw cliError("invalid-release", `the signed SHA256SUMS does not list ${name}`, { place: dir });
-    if (listed === undefined) note(`warning: ${name} is not verified, because no SHA256SUMS next to it lists it`);
+    if (listed === undefined) unlisted.push(name);
     else if (!listed.startsWith(sha256))
       throw cliError("invalid-release", "the checksum differs from that in SHA256SUMS", { place: join(dir, name) });
     return sha256;
   };
-  const installer = read("install.sh");
+  const installer = readIfExists(join(dir, "install.sh"));
   if (installer !== undefined) await verify("install.sh", installer);
-  const files = found
-    .filter((one) => one.version === version && architectures.includes(one.arch))
-    .map(async ({ name, arch }): Promise<ReleaseFile> => {
-      const kind = name.endsWith(".deb") ? "deb" : "archive";
-      return { path: join(dir, name), name, kind, arch, sha256: await verify(name), sums, signature };
-    });
-  return { version, files: await Promise.all(files), installer };
+  const files: ReleaseFile[] = [];
+  for (const one of found.filter((one) => one.version === version && architectures.includes(one.arch)))
+    files.push({ ...one, path: join(dir, one.name), sha256: await verify(one.name), sums, signature });
+  for (const name of unlisted) note(`warning: ${name} is not verified, because no SHA256SUMS next to it lists it`);
+  return { version, files, installer, sums, signature, unlisted };
 }
 
 /** Returns the file for a machine: the kind that it has installed, or else the package if it has apt. */
-export function fileFor({ files }: Release, machine: Machine): ReleaseFile | undefined {
+export function fileFor<T extends Pick<ReleaseFile, "kind" | "arch">>(
+  { files }: { readonly files: readonly T[] },
+  machine: Machine,
+): T | undefined {
   return kindsFor(machine)
     .map((kind) => files.find((file) => file.kind === kind && file.arch === machine.facts.arch))
     .find((file) => file !== undefined);

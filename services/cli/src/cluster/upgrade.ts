@@ -18,11 +18,7 @@ export async function upgrade(
   const { results: machines, problems } = await progress.step("inspect the machines", () => inspect(session, targets));
   // A given release is checked together with the machines. Building one takes too long for that.
   if (options.release === undefined) failOn(problems, UNCHANGED);
-  const release = await openRelease(
-    options,
-    machines.map(({ facts }) => facts.arch),
-    progress,
-  );
+  const release = await openRelease(options, machines, progress);
   for (const machine of machines) {
     const foreign = checkIsMember(machine, server.facts.caHash);
     problems.push(...foreign);

@@ -3,17 +3,17 @@ import { resolve } from "node:path";
 import { tryProgram } from "@trireme/system";
 import { cliError } from "../errors/problem.ts";
 import { repoRoot } from "./programs.ts";
-import { installedRelease } from "./release.ts";
+import { installedRelease, isUrl } from "./release.ts";
 
-/** Verifies an archive or a .deb, and installs it over this release. Returns the path of its `tri`. */
+/** Verifies an archive, a .deb or the release at a URL, and installs it over this release. Returns the path of its `tri`. */
 export async function installRelease(path: string, note: (text: string) => void): Promise<string> {
-  const file = resolve(path);
+  const file = isUrl(path) ? path : resolve(path);
   if (installedRelease() === undefined) {
     throw cliError("usage", "a checkout is not upgraded from a release file", {
       fix: `run \`git pull\` and this command without the file; or change to releases: sh install.sh ${path} && tri upgrade`,
     });
   }
-  statSync(file);
+  if (!isUrl(file)) statSync(file);
   const { code, stdout, stderr } = await tryProgram(["sh", `${repoRoot()}/install.sh`, "--upgrade", file]);
   if (code === 0) {
     for (const warning of new Set(stderr.match(/^warning: .*/gm))) note(warning);

@@ -15,6 +15,11 @@ export const PACKAGE_ROOT = "/usr/lib/trireme";
 /** The prefix under which install.sh installs an archive. */
 export const ARCHIVE_PREFIX = "/usr/local";
 
+/** The public ssh keys of which one must have signed each release that a machine installs. */
+export const TRUSTED_KEYS = "/etc/trireme/release-keys.pub";
+
+export const isUrl = (release: string): boolean => /^https?:\/\//.test(release);
+
 /** Commands that act on the machine on which they run, each with its subcommands. */
 const MACHINE_COMMAND =
   /^tri (?:local|upgrade|uninstall|server(?! remove)|agent|doctor|cluster restore|node shutdown|image load)\b/;

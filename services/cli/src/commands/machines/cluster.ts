@@ -131,11 +131,11 @@ function withSelection(command: Command): Command {
 }
 
 function releaseOption(): Option {
-  return new Option("--release <file>", "release file, or folder of them (default: this checkout or installation)");
+  return new Option("--release <file>", "release file, folder or URL (default: this checkout or installation)");
 }
 
 function keyOption(): Option {
-  return new Option("--key <file>", "public ssh keys; one must have signed the release");
+  return new Option("--key <file>", "public ssh keys; one must have signed the release. Required for a URL");
 }
 
 function kubeconfigOption(): Option {

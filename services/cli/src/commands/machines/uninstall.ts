@@ -23,7 +23,7 @@ import { cgroupOption } from "./machine.ts";
 const HELP = `
 It stops this machine's server, node and local clusters with all their containers. It removes units,
 mounts, links, routes, firewall rules, cgroups, /etc/trireme and the installed release. Data stays
-without --purge, and a new installation continues with it. Debian packages such as containerd stay.
+without --purge, and a new installation continues with it. Packages such as haproxy stay.
 
 A machine of a larger cluster stays a member: first run tri node remove or tri server remove.`;
 

@@ -30,7 +30,8 @@ import { ensureBuilt } from "../../setup/checkout.ts";
 const HELP = `
 With FILE, an archive or a .deb, that release is installed first. Processes that are older than the
 installed release or the checkout are then restarted one at a time. Containers keep running.
-If /etc/trireme/release-keys.pub exists, the release must be signed by one of its keys.
+If /etc/trireme/release-keys.pub exists, the release must be signed by one of its keys. FILE can
+then also be the URL of a release.
 
 On separate machines, run it on each server, one after the other, then on each node; tri cluster
 upgrade does that for you. With --cluster, or if --data-dir contains no host, the local cluster is
