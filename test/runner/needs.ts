@@ -19,8 +19,9 @@ const AIOSMTPD = "/usr/lib/python3/dist-packages/aiosmtpd";
  * suite that is one script. Only the longest matching key applies.
  */
 export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
-  "deploy/release/install.component.test.ts": SSH,
-  "services/cli/src/cluster/cluster.component.test.ts": SSH,
+  "deploy/release/install.component.test.ts": [...SSH, "curl"],
+  "deploy/release/workflow.component.test.ts": [...SSH, "shellcheck"],
+  "services/cli/src/cluster/release.component.test.ts": [...SSH, "curl"],
   "libs/bus/src/bus.component.test.ts": ["nats-server"],
   "libs/bus/src/permissions.component.test.ts": ["nats-server"],
   "libs/cri/src/descriptor.component.test.ts": ["containerd"],

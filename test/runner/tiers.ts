@@ -56,6 +56,7 @@ const DECODING = files("integration", "kubectl-decodes");
 
 /** The component tests that take over ten seconds each, and that the short tier leaves to `full`. */
 const SLOW_COMPONENTS = [
+  "deploy/release/workflow",
   "libs/api-machinery/src/cost",
   "libs/client/src/client",
   "services/apiserver/src/history/undo",

@@ -76,6 +76,7 @@ export function checkLinks(file: RepoFile, exists: (path: string) => boolean): V
 const TOP_LEVEL = new Set([
   ".ci",
   ".git",
+  ".github",
   ".gitignore",
   ".npmrc",
   ".oxfmtrc.json",
