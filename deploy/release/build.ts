@@ -1,4 +1,5 @@
-// `node build.ts [--no-npm] DIR VERSION ARCH...` writes the files of a release to DIR, from the bundles in `.build`.
+// `node build.ts [--no-npm] [--optional-runtime] DIR VERSION ARCH...` writes the files of a release to DIR, from the
+// bundles in `.build`.
 import { readFileSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
@@ -6,6 +7,8 @@ import { gzipSync } from "node:zlib";
 import { builtinImages } from "../images/builtin.ts";
 import { findBusybox } from "../images/busybox.ts";
 import { ARCHITECTURES, imageDigest, packImages } from "../images/image.ts";
+import { fetchRuntime } from "../runtime/fetch.ts";
+import type { Architecture } from "../runtime/lock.ts";
 import { INPUTS, ROOT, readBundle, readCommit, readNode, readText, runCli } from "./checkout.ts";
 import { type Build, DESCRIPTION, packArchive, packDeb, packNpm, renderScript } from "./formats.ts";
 import {
@@ -16,12 +19,28 @@ import {
   renderBom,
   renderLicenses,
 } from "./materials.ts";
-import { type FileEntry, fileEntry, sha256, writeAtomically } from "./pack.ts";
+import { type FileEntry, below, fileEntry, sha256, writeAtomically } from "./pack.ts";
+import { type Runtime, readRuntime } from "./runtime.ts";
 
-const { values, positionals } = parseArgs({ options: { "no-npm": { type: "boolean" } }, allowPositionals: true });
+const options = { "no-npm": { type: "boolean" }, "optional-runtime": { type: "boolean" } } as const;
+const { values, positionals } = parseArgs({ options, allowPositionals: true });
 const [out, version, ...architectures] = positionals;
-if (out === undefined || version === undefined) throw new Error("usage: node build.ts [--no-npm] DIR VERSION ARCH...");
-const build: Build = { version, ...readCommit() };
+if (out === undefined || version === undefined) throw new Error("usage: node build.ts [OPTIONS] DIR VERSION ARCH...");
+
+/** Returns the runtime of all architectures or of none, because they share install.sh. */
+async function readRuntimes(): Promise<Map<string, Runtime>> {
+  const fetching = architectures.map(async (arch) => [arch, await fetchRuntime(arch as Architecture)] as const);
+  const fetched = await Promise.all(fetching).catch((thrown: unknown) => {
+    if (values["optional-runtime"] !== true) throw thrown;
+    const [cause] = (thrown as Error).message.split("\n");
+    process.stderr.write(`warning: the machines get their distribution's containerd, runc and nats-server: ${cause}\n`);
+    return [];
+  });
+  return new Map(fetched.map(([arch, runtime]) => [arch, readRuntime(runtime)]));
+}
+
+const runtimes = await readRuntimes();
+const build: Build = { version, ...readCommit(), hasRuntime: runtimes.size > 0 };
 
 const copy = (path: string): FileEntry => fileEntry(path, readFileSync(join(ROOT, path)));
 const filesIn = (folder: string, pattern: RegExp): string[] =>
@@ -49,13 +68,12 @@ const bundles = Object.keys(INPUTS)
   .toSorted();
 const clientBundles = bundles.filter((path) => /^\.build\/(?:cli|simulate)\b/.test(path));
 const libraries = librariesIn(bundles);
-const installer = fileEntry("install.sh", renderScript("files/install.sh", build), 0o755);
 const common = ["LICENSE", "CHANGELOG.md", "deploy/prometheus/prometheus.yml"].map(copy);
 /** The programs, and what the driver docker needs to build its image from them. */
 const programFiles = [...filesIn("deploy/images/hosts", /\.(?:sh|Dockerfile)$/).map(copy), ...bundles.map(readBundle)];
 const portable = [
   fileEntry("tri", readText("deploy/release/files/tri.sh"), 0o755),
-  installer,
+  fileEntry("install.sh", renderScript("files/install.sh", build), 0o755),
   ...common,
   ...[...filesIn("deploy/systemd", /./), ...filesIn("docs/images", /./)].map(copy),
   ...["", "/tutorial", "/guides", "/concepts", "/reference", "/reference/internals"]
@@ -73,7 +91,8 @@ const components = [...libraries];
 for (const arch of architectures) {
   const nodeArch = Object.keys(ARCHITECTURES).find((name) => ARCHITECTURES[name] === arch)!;
   const [node, busybox] = [readNode(nodeArch), findBusybox(nodeArch)];
-  const programs = [nodeComponent(node), busyboxComponent(busybox, arch)];
+  const runtime = runtimes.get(arch);
+  const programs = [nodeComponent(node), busyboxComponent(busybox, arch), ...(runtime?.components ?? [])];
   const images = await builtinImages(nodeArch, busybox);
   const digests = images.map((image) => `${image.name} ${imageDigest(image, nodeArch)}\n`);
   const own = [
@@ -81,12 +100,14 @@ for (const arch of architectures) {
     fileEntry(".build/images/images.tar", await packImages(images, nodeArch)),
     fileEntry(".build/images/images.txt", digests.join("")),
     fileEntry("node", node.binary, 0o755),
+    ...below("runtime", runtime?.files ?? []),
   ];
   const files = withManifest([...portable, ...own], arch);
   write(`trireme-${version}-linux-${arch}.tar.gz`, await packArchive(files, build));
   write(`trireme_${version}_${arch}.deb`, await packDeb(files, arch, build));
   components.push(...programs);
 }
+write("install.sh", Buffer.from(renderScript("files/install.sh", build, sums.join(""))));
 
 /** `contained` are the libraries whose code is in the files. */
 async function writeNpm(name: string, fields: object, files: readonly FileEntry[], contained: readonly Component[]) {
@@ -122,13 +143,14 @@ if (values["no-npm"] !== true) {
     [...client.files, ...["LICENSE", ...protos].map(copy)],
     librariesIn([], client.sources),
   );
+  // As in a checkout.
+  const runtimeFiles = [...runtimes].flatMap(([arch, { files }]) => below(`.tools/runtime-${arch}`, files));
   await writeNpm(
     "trireme-testcontainers",
     { ...kit.manifest, description: `${DESCRIPTION}: a Testcontainers module` },
-    [...kit.files, ...common, ...programFiles],
-    librariesIn(bundles, kit.sources),
+    [...kit.files, ...common, ...programFiles, ...runtimeFiles],
+    [...librariesIn(bundles, kit.sources), ...[...runtimes.values()].flatMap((runtime) => runtime.components)],
   );
 }
 write(`trireme-${version}.cdx.json`, Buffer.from(renderBom(version, build.commit, build.time, components)));
-write("install.sh", installer.content);
 write("SHA256SUMS", Buffer.from(sums.join("")));

@@ -4,7 +4,15 @@ import { gzipSync } from "node:zlib";
 import type { TarEntry } from "../images/tar.ts";
 import { CACHE, readText } from "./checkout.ts";
 import { type FileEntry, below, fileEntry, packAr, packTarGz, withFolders } from "./pack.ts";
-import { CLUSTER_PROGRAMS, PACKAGES, type ProgramName, debianPackages } from "../../services/cli/src/setup/packages.ts";
+import { GLIBC } from "./runtime.ts";
+import {
+  CLUSTER_PROGRAMS,
+  PACKAGES,
+  type ProgramName,
+  RUNTIME_PROGRAMS,
+  debianPackages,
+  rpmPackage,
+} from "../../services/cli/src/setup/packages.ts";
 
 export const DESCRIPTION = "A container orchestrator with the Kubernetes API";
 
@@ -12,29 +20,42 @@ export const DESCRIPTION = "A container orchestrator with the Kubernetes API";
 const ALTERNATIVES: Readonly<Record<string, string>> = {
   containerd: "containerd.io",
   runc: "containerd.io",
-  "busybox-static": "busybox",
+  "busybox-static": "busybox | iputils-arping",
 };
 /** For the network of a local cluster, and for backups. */
 const RECOMMENDED: readonly ProgramName[] = ["slirp4netns", "rclone", "restic", "rsync"];
-/** The libraries that Node links. */
-const LIBRARIES = ["libc6 (>= 2.28)", "libgcc-s1", "libstdc++6"];
+/** The libraries that Node and the runtime link. */
+const LIBRARIES = [`libc6 (>= ${GLIBC})`, "libgcc-s1", "libseccomp2", "libstdc++6"];
+/** The programs whose Debian packages start a service. */
+const SERVICES: readonly ProgramName[] = ["containerd", "haproxy", "nats-server"];
 
 export interface Build {
   readonly version: string;
   readonly commit: string;
   /** The time of all files, in seconds. */
   readonly time: number;
+  /** Whether it contains the pinned runtime. Otherwise it depends on the distribution's. */
+  readonly hasRuntime: boolean;
 }
 
-/** Reads a shell script of this folder and fills in its placeholders. */
-export function renderScript(path: string, { version }: Build): string {
-  const entries = (programs: readonly ProgramName[]): string =>
-    programs.map((name) => `${PACKAGES[name]}:${name}`).join("\n");
+/** Returns the programs that a machine gets from its distribution. */
+function requiredPrograms({ hasRuntime }: Build): ProgramName[] {
+  return CLUSTER_PROGRAMS.filter((name) => !(hasRuntime && RUNTIME_PROGRAMS.includes(name)));
+}
+
+/** Reads a shell script of this folder and fills in its placeholders. `checksums` has the format of SHA256SUMS. */
+export function renderScript(path: string, build: Build, checksums = ""): string {
+  const required = requiredPrograms(build);
+  const entry = (name: ProgramName): string =>
+    `${PACKAGES[name]}:${rpmPackage(PACKAGES[name])}:${name === "busybox" ? "arping busybox" : name}`;
   return readText(`deploy/release/${path}`)
     .replace("@SERVICES@", () => readText("deploy/release/files/services.sh").trim())
-    .replace("@PACKAGES@", entries(CLUSTER_PROGRAMS))
-    .replace("@RECOMMENDED@", entries(RECOMMENDED))
-    .replace("@VERSION@", version);
+    .replace("@UNITS@", required.filter((name) => SERVICES.includes(name)).join(" "))
+    .replace("@PACKAGES@", required.map(entry).join("\n"))
+    .replace("@RECOMMENDED@", RECOMMENDED.map(entry).join("\n"))
+    .replace("@CHECKSUMS@", checksums.trim())
+    .replace("@GLIBC@", GLIBC)
+    .replace("@VERSION@", build.version);
 }
 
 export function packArchive(files: readonly FileEntry[], { time }: Build): Promise<Buffer> {
@@ -58,7 +79,7 @@ export async function packDeb(files: readonly FileEntry[], arch: string, build: 
   const link: TarEntry = { type: "symlink", path: "usr/bin/tri", target: "../lib/trireme/tri" };
   const sums = installed.map((file) => `${createHash("md5").update(file.content).digest("hex")}  ${file.path}\n`);
   const control = [
-    fileEntry("control", renderControl(build.version, arch, installed)),
+    fileEntry("control", renderControl(build, arch, installed)),
     fileEntry("md5sums", sums.join("")),
     // install.sh reads it without unpacking the data.
     fileEntry("release", content("release.json")),
@@ -76,18 +97,20 @@ export async function packDeb(files: readonly FileEntry[], arch: string, build: 
   return packAr(members, build.time);
 }
 
-function renderControl(version: string, arch: string, files: readonly FileEntry[]): string {
+function renderControl(build: Build, arch: string, files: readonly FileEntry[]): string {
   const names = (programs: readonly ProgramName[]): string[] =>
     debianPackages(programs).map((name) => (name in ALTERNATIVES ? `${name} | ${ALTERNATIVES[name]}` : name));
   const fields = {
     Package: "trireme",
     // For dpkg, a dash starts the revision, and a tilde a pre-release.
-    Version: version.replace("-", "~"),
+    Version: build.version.replace("-", "~"),
     Architecture: arch,
     Maintainer: "The Trireme authors <root@localhost>",
     "Installed-Size": Math.ceil(files.reduce((sum, { content }) => sum + content.length, 0) / 1024),
-    Depends: [...LIBRARIES, ...names(CLUSTER_PROGRAMS)].join(", "),
+    Depends: [...LIBRARIES, ...names(requiredPrograms(build))].join(", "),
     Recommends: names(RECOMMENDED).join(", "),
+    // `apt autoremove` keeps suggested packages. The containers that 0.3.0 has started need them until they end.
+    Suggests: debianPackages(RUNTIME_PROGRAMS).join(", "),
     Section: "admin",
     Priority: "optional",
     Description: `${DESCRIPTION}\n The command tri runs servers, nodes and a local cluster, and deploys compose files\n and Kubernetes manifests. The installation starts nothing.`,

@@ -3,16 +3,21 @@
  * temporary folder and without the checks of the machine, and a release of empty programs.
  */
 import { spawnSync } from "node:child_process";
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { once } from "node:events";
+import { createReadStream, existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { createServer } from "node:http";
+import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
-import { beforeEach, expect, it } from "vitest";
+import { tryProgram } from "@trireme/system";
+import { beforeEach, describe, expect, it } from "vitest";
 import { signRelease } from "../../services/cli/src/commands/develop/release.ts";
 
 const FILE = "trireme-1.0.0-linux-amd64.tar.gz";
 const SCRIPT = readFileSync(`${import.meta.dirname}/files/install.sh`, "utf8")
   .replace("@VERSION@", "1.0.0")
   .replace("@SERVICES@", "disable_new_services() { :; }")
-  .replaceAll(/@[A-Z]+@/g, "dash:sh")
+  .replace("@CHECKSUMS@", "")
+  .replaceAll(/@[A-Z]+@/g, "dash:dash:sh")
   .replace(/^main "/m, 'check_machine() { arch=amd64; }; keep_packages() { :; }; sync() { :; }; main "');
 
 let dir: string;
@@ -57,6 +62,67 @@ it.each([
     expect(sh(`sh install.sh ${mode} *.tar.gz`)).toMatchObject({ status: 1, stderr: expect.stringContaining(cause) });
   }
   expect(["ran", "usr"].filter((name) => existsSync(`${dir}/${name}`))).toEqual([]);
+});
+
+/** Gives the script the checksums of its release, as the build does. */
+const EMBED = `sed -i "s/^CHECKSUMS=.*/CHECKSUMS='$(cat SHA256SUMS)'/" install.sh`;
+
+it("verifies the files of its own release without SHA256SUMS", () => {
+  expect(sh(`${EMBED}; rm SHA256SUMS*; sh install.sh ${FILE}`)).toMatchObject({ status: 0, stderr: "" });
+  const changed = sh(`echo >>${FILE}; sha256sum ${FILE} >SHA256SUMS; sh install.sh ${FILE}`);
+  expect(changed).toMatchObject({ status: 1, stderr: expect.stringContaining("differs from that in install.sh") });
+});
+
+describe("with a URL", () => {
+  let url: string;
+  /** The machine has no package manager, so it gets the archive. */
+  const online = (script: string) =>
+    tryProgram(["sh", "-ec", `sed -i 's/manager=$(find_manager)/manager=/' install.sh; ${script}`], {
+      cwd: dir,
+      env: { PATH: process.env.PATH, URL: url },
+    });
+
+  beforeEach(async () => {
+    const server = createServer(({ url: path = "" }, response) => {
+      if (path.startsWith("/v1/")) response.writeHead(302, { location: path.slice("/v1".length) }).end();
+      else if (existsSync(dir + path)) createReadStream(dir + path).pipe(response);
+      else response.writeHead(404).end();
+    });
+    await once(server.listen(0, "127.0.0.1"), "listening");
+    url = `http://127.0.0.1:${(server.address() as AddressInfo).port}/v1`;
+    return () => void server.close();
+  });
+
+  it.each([
+    ["a signed folder", "sh install.sh --key=key.pub $URL/; sh install.sh --upgrade $URL; ls ran"],
+    ["a signed file", `sh install.sh --key=key.pub $URL/${FILE}`],
+    ["its own release", `${EMBED}; curl -fsSL $URL/install.sh | sh -s $URL`],
+  ])("installs %s", async (_, script) => {
+    expect(await online(script)).toMatchObject({
+      code: 0,
+      stderr: "",
+      stdout: expect.stringContaining("is installed"),
+    });
+  });
+
+  it.each([
+    ["the server's checksums alone", "sh install.sh $URL", "cannot be verified"],
+    ["them for an upgrade", `sh install.sh --upgrade $URL/${FILE}`, "cannot be verified"],
+    ["another signer", "sh install.sh --key=other.pub $URL", "is not signed by"],
+    ["no signature", "rm *.sig; sh install.sh --key=key.pub $URL", "failed to download"],
+    ["a changed file", `${EMBED}; echo >>${FILE}; sh install.sh $URL`, "differs from that in install.sh"],
+  ])("rejects %s", async (_, script, cause) => {
+    expect(await online(script)).toMatchObject({ code: 1, stderr: expect.stringContaining(cause) });
+    expect(["ran", "usr"].filter((name) => existsSync(`${dir}/${name}`))).toEqual([]);
+  });
+});
+
+it("installs missing packages with dnf, by their names there, and labels the launcher for SELinux", () => {
+  const done = sh(`mkdir bin; PATH=$PWD/bin:$PATH
+    for name in dnf selinuxenabled chcon; do printf '#!/bin/sh\\necho %s $*' $name >bin/$name; chmod +x bin/*; done
+    sed -i 's/has dpkg-query/false/; s/^PACKAGES=.*/PACKAGES="conntrack:conntrack-tools:absent"/' install.sh
+    sh install.sh ${FILE}`);
+  expect(done.stdout).toMatch(/^dnf install -y \S+ conntrack-tools\n[^]*^chcon -t bin_t \S+\/tri\n.* is installed\n$/m);
 });
 
 it("warns of a signature or file that it does not verify", () => {

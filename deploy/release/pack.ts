@@ -5,8 +5,8 @@ import { gzipSync } from "node:zlib";
 import { digestOf } from "../images/image.ts";
 import { type TarEntry, tarChunks } from "../images/tar.ts";
 
-/** Files from this size on are compressed once and cached. Only Node is that large. */
-const CACHED_BYTES = 32 * 1024 * 1024;
+/** Executable files from this size on are compressed once and cached. They are the pinned programs. */
+const CACHED_BYTES = 1024 * 1024;
 
 export type FileEntry = Extract<TarEntry, { type: "file" }>;
 
@@ -30,12 +30,13 @@ export function withFolders(entries: readonly TarEntry[]): TarEntry[] {
   });
 }
 
-/** Returns a .tar.gz. A large file is a gzip member of its own (RFC 1952, 2.2), which is kept in `cache`. */
+/** Returns a .tar.gz. A large program is a gzip member of its own (RFC 1952, 2.2), which is kept in `cache`. */
 export async function packTarGz(entries: readonly TarEntry[], mtime: number, cache: string): Promise<Buffer> {
+  const programs = new Set(entries.flatMap((one) => (one.type === "file" && one.mode === 0o755 ? [one.content] : [])));
   const members: Buffer[] = [];
   let pending: Uint8Array[] = [];
   for await (const chunk of tarChunks(entries, mtime)) {
-    if (chunk.length < CACHED_BYTES) pending.push(chunk);
+    if (chunk.length < CACHED_BYTES || !programs.has(chunk)) pending.push(chunk);
     else {
       members.push(gzipSync(Buffer.concat(pending)), gzipCached(chunk, cache));
       pending = [];

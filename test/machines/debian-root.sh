@@ -11,13 +11,13 @@ ARCH=$(dpkg --print-architecture)
 # What a provider's image contains.
 INSTALLED=(systemd systemd-sysv systemd-resolved udev dbus kmod apparmor ca-certificates openssh-server sudo iproute2 procps curl)
 # What Trireme installs, with dependencies.
-AVAILABLE=(nftables iptables conntrack haproxy slirp4netns rclone restic rsync)
+AVAILABLE=(nftables iptables conntrack haproxy busybox-static slirp4netns rclone restic rsync)
 # Only the tests of the installation use another suite.
 if [ "$SUITE" = trixie ]; then
   INSTALLED+=("linux-image-cloud-$ARCH" tiny-initramfs)
-  # The first line is for the upgrade from 0.3.0.
+  # The first line is for the upgrade from 0.3.0, and for TRIREME_RUNTIME=system.
   AVAILABLE+=(
-    containerd runc containernetworking-plugins nats-server busybox-static
+    containerd runc containernetworking-plugins nats-server
     docker.io docker-cli docker-buildx docker-compose buildah ufw firewalld pebble openssl man-db nfs-kernel-server
   )
 fi

@@ -90,12 +90,12 @@ it("finds default ranges that overlap a route, before the first start", async ()
 });
 
 it("finds a missing and an old program, with which the machine does not start", async () => {
-  await machine.ok(`rm /usr/sbin/nats-server
-    printf '#!/bin/sh\\necho runc version 1.0.3\\n' >/usr/local/sbin/runc && chmod +x /usr/local/sbin/runc`);
+  await machine.ok(`rm /usr/sbin/conntrack
+    printf '#!/bin/sh\\necho HAProxy version 2.2.9\\n' >/usr/local/sbin/haproxy && chmod +x /usr/local/sbin/haproxy`);
   const start = await machine.run("tri server --with-node --install");
-  expect(start.stderr).toMatch(/missing-program[^]*nats-server[^]*version 1.0, older than 1.1/);
+  expect(start.stderr).toMatch(/missing-program[^]*version 2.2, older than 2.4[^]*conntrack/);
   expect(start.code).toBe(1);
-  await cure(/^fail +nats-server +not found[^]*^fail +runc +\/usr\/local\/sbin\/runc is version 1.0/m);
+  await cure(/^fail +haproxy +\/usr\/local\/sbin\/haproxy is version 2.2[^]*^fail +conntrack +not found/m);
 });
 
 it("sends packets along every path of a healthy machine, and leaves nothing", async () => {

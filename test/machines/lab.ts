@@ -1,4 +1,4 @@
-/** Machines with Debian 13, systemd and sshd on a closed network. */
+/** Machines with Debian, systemd and sshd on a closed network. */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { closeSync, mkdirSync, openSync, readFileSync, writeFileSync } from "node:fs";
@@ -87,8 +87,8 @@ export class Lab extends Shell {
 }
 
 /** Creates a lab, replacing one of this name that an interrupted run left. The first call downloads Debian. */
-export async function openLab(name: string): Promise<Lab> {
-  const cache = await must(join(import.meta.dirname, "debian-root.sh"), [], { timeoutMs: ROOT_MS });
+export async function openLab(name: string, suite: "bookworm" | "trixie" = "trixie"): Promise<Lab> {
+  const cache = await must(join(import.meta.dirname, "debian-root.sh"), [suite], { timeoutMs: ROOT_MS });
   const lab = new Lab(name, cache.trim());
   await lab.close();
   mkdirSync(lab.dir);

@@ -89,10 +89,9 @@ describe("the .deb", () => {
     const haproxy = await machine.ok("pgrep -x haproxy");
     before = { packages: await packagesOf(machine), state: await machine.ok(SNAPSHOT) };
     await install(machine);
-    expect(await packagesOf(machine)).toEqual(expect.arrayContaining([...before.packages, "trireme", "nats-server"]));
+    expect(await packagesOf(machine)).toEqual(expect.arrayContaining([...before.packages, "trireme", "conntrack"]));
+    expect(await packagesOf(machine)).not.toContain("nats-server");
     expect(await machine.ok("pgrep -x haproxy; systemctl is-enabled haproxy")).toBe(`${haproxy}enabled\n`);
-    const nats = "systemctl show nats-server -p UnitFileState -p ActiveEnterTimestampMonotonic -p DropInPaths --value";
-    expect((await machine.ok(nats)).split("\n").filter(Boolean).toSorted()).toEqual(["0", "disabled"]);
   });
 
   it("has tri on PATH, with its commit, man page and completion, and without the developers' commands", async () => {
@@ -172,14 +171,15 @@ describe("the checkout and the archive", () => {
     for (const words of [`up --dry-run -f ${DEMO}`, "server --help", "version --client"])
       await machine.ok(`cd ${ROOT}; ${checkout} ${words}`);
     expect((await machine.run(`${checkout} volume ls`)).stderr).toContain("error[no-cluster]");
-    expect(await machine.ok(`sh ${installer} --check`)).toMatch(/apt will add: .*nats-server/);
+    expect(await machine.ok(`sh ${installer} --check`)).toMatch(/apt will add: .*haproxy/);
     expect(await packagesOf(machine)).toEqual(before.packages);
   });
 
   it("fail if apt would remove a package", async () => {
     await machine.ok("mv /usr/bin/runc /var/tmp/runc");
-    const script = await machine.run(`${checkout} agent`);
-    const release = await machine.run(`sh ${installer} --check`);
+    const script = await machine.run(`TRIREME_RUNTIME=system ${checkout} agent`);
+    // As in a release without the pinned runtime.
+    const release = await machine.run(`sed 's/^PACKAGES="/&runc:runc:runc\\n/' ${installer} | sh -s -- --check`);
     await machine.ok("mv /var/tmp/runc /usr/bin/runc");
     expect([script.code, script.stderr]).toEqual([1, expect.stringContaining("error[packages-conflict]")]);
     expect([release.code, release.stderr]).toEqual([1, expect.stringContaining("apt would remove docker-ce")]);
@@ -189,16 +189,14 @@ describe("the checkout and the archive", () => {
   it("install the missing programs beside Docker's, and start no service", async () => {
     const command = `sh ${installer} ${await upload(machine, current, ".tar.gz")}`;
     await machine.ok(`${command} && ${command}`);
-    expect(await packagesOf(machine)).toEqual(expect.arrayContaining([...before.packages, "nats-server", "haproxy"]));
-    const services = await machine.run("systemctl is-enabled nats-server haproxy; pgrep 'nats|haproxy'");
-    expect(services.stdout).toBe("disabled\ndisabled\n");
+    expect(await packagesOf(machine)).toEqual(expect.arrayContaining([...before.packages, "haproxy"]));
+    const services = await machine.run("systemctl is-enabled haproxy; pgrep haproxy");
+    expect(services.stdout).toBe("disabled\n");
   });
 
   it("keep the programs that a previous .deb has left marked as automatic", async () => {
-    await machine.ok(
-      `apt-mark auto haproxy nats-server && sh ${installer} ${await upload(machine, current, ".tar.gz")}`,
-    );
-    expect(await machine.ok("apt-mark showauto haproxy nats-server")).toBe("");
+    await machine.ok(`apt-mark auto haproxy conntrack && sh ${installer} ${await upload(machine, current, ".tar.gz")}`);
+    expect(await machine.ok("apt-mark showauto haproxy conntrack")).toBe("");
   });
 
   it("report that the .deb of the same release is not installed", async () => {

@@ -4,23 +4,27 @@ set -eu
 
 TRUSTED_KEYS=/etc/trireme/release-keys.pub
 
-USAGE="usage: sh install.sh [--check] [--key=KEYS] [FILE]
+USAGE="usage: sh install.sh [--check] [--key=KEYS] [FILE | URL]
 
   FILE      trireme-VERSION-linux-ARCH.tar.gz or trireme_VERSION_ARCH.deb
             (default: the unpacked archive that contains this script, or the release file next to it)
+  URL       such a file, or the folder of a release; it must be signed, or be the release of this script
   --check   change nothing; fail with the reason if the installation is not possible
   --key     require a signature by one of the public ssh keys in the file KEYS, also of later releases
             (default: $TRUSTED_KEYS, if it exists)"
 
 VERSION=@VERSION@
-# Debian packages, each with the programs of which one shows that it is installed.
+GLIBC=@GLIBC@
+# The checksums of the files of this release. Empty in the copy of this script that they contain.
+CHECKSUMS="@CHECKSUMS@"
+# Packages: the name for apt, the name for dnf, and the programs of which one shows that it is installed.
 PACKAGES="@PACKAGES@"
-# Only a local cluster needs these.
+# Only a local cluster and backups need these.
 RECOMMENDED="@RECOMMENDED@"
 PREFIX=/usr/local
 TARGET=$PREFIX/lib/trireme
 # Twice the size of a release, because an upgrade unpacks the new one before it deletes the old one.
-NEEDED_MB=300
+NEEDED_MB=600
 
 PATH=$PATH:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 export DEBIAN_FRONTEND=noninteractive LC_ALL=C TRIREME_INSTALLER=1
@@ -36,19 +40,29 @@ fail() {
 
 has() { command -v "$1" >/dev/null; }
 
-has_apt() { has apt-get && has dpkg-query; }
+has_apt() { [ "$manager" = apt ]; }
+
+find_manager() { if has apt-get && has dpkg-query; then echo apt; elif has dnf; then echo dnf; fi; }
+
+# is_ordered VERSION VERSION. With a tilde, a pre-release sorts before its release.
+is_ordered() { printf '%s\n' "$1" "$2" | sed 's/-/~/' | sort -C -V; }
 
 # missing_packages LIST: prints the packages whose programs are not installed.
 missing_packages() {
   PATH=$PATH:/usr/lib/cni:/usr/libexec/cni:/opt/cni/bin
-  echo "$1" | while IFS=: read -r package programs; do
+  echo "$1" | while IFS=: read -r for_apt for_dnf programs; do
     for program in $programs; do if has "$program"; then continue 2; fi; done
-    printf '%s ' "$package"
+    if [ "$manager" = dnf ]; then printf '%s ' "$for_dnf"; else printf '%s ' "$for_apt"; fi
   done
 }
 
-apt_install() {
-  apt-get install -q -y --no-install-recommends --no-remove -o DPkg::Lock::Timeout=300 "$@" </dev/null
+# dnf removes no package unless it gets --allowerasing, and starts no service.
+add_packages() {
+  case $manager in
+    apt) apt-get install -q -y --no-install-recommends --no-remove -o DPkg::Lock::Timeout=300 "$@" ;;
+    dnf) dnf install -y --setopt=install_weak_deps=False "$@" ;;
+    *) false ;;
+  esac </dev/null
 }
 
 # field NAME: prints a field of the release.json on stdin.
@@ -62,7 +76,8 @@ check_machine() {
     *) fail "there is no release for $(uname -m)" "use an amd64 or arm64 machine" ;;
   esac
   [ "$(id -u)" = 0 ] || fail "user $(id -u) is not root" "run this command with sudo"
-  getconf GNU_LIBC_VERSION >/dev/null 2>&1 || fail "this system has no glibc, which Node needs" "use a distribution such as Debian"
+  libc=$(getconf GNU_LIBC_VERSION 2>/dev/null) && is_ordered $GLIBC "${libc#* }" ||
+    fail "this system has ${libc:-no glibc}, and $GLIBC or newer is needed" "use Debian 12, Ubuntu 22.04, RHEL 9 or a newer system"
   for program in tar gzip sha256sum; do has $program || fail "$program is not installed" "install it"; done
   free=$(df -Pm /usr | { read -r _ && read -r _ _ _ available _ && echo "$available"; })
   [ "$free" -ge $NEEDED_MB ] || fail "/usr has $free MB free, and $NEEDED_MB MB are needed" "free space"
@@ -72,13 +87,54 @@ check_packages() {
   missing=$(missing_packages "$PACKAGES")
   missing=${missing% }
   [ -n "$missing" ] || return 0
-  has_apt || fail "missing packages: $missing" "install the equivalent packages of your distribution (these are Debian's names)"
+  [ -n "$manager" ] || fail "missing packages: $missing" "install the equivalent packages of your distribution (these are Debian's names)"
+  has_apt || return 0
   if [ -n "$(ls /var/lib/dpkg/updates)" ]; then fail "the package manager was interrupted" "run: dpkg --configure -a"; fi
   # Other failures are not final: the package lists may be out of date.
   # shellcheck disable=SC2086 # a list of words
   removed=$(apt-get install --simulate --no-install-recommends $missing 2>/dev/null | sed -n 's/^Remv \([^ ]*\).*/\1/p' | xargs)
   [ -z "$removed" ] || fail "apt would remove $removed to install $missing" "install these programs in another way, or remove $removed"
 }
+
+# Creates `private`, a folder that no other user can write.
+create_private() {
+  [ -z "$private" ] || return 0
+  private=$(mktemp -d -p /var/tmp)
+  trap 'rm -rf "$private"' EXIT
+}
+
+# download NAME: gets a file of the folder `url`.
+download() {
+  if has curl; then
+    curl -fsSL --retry 3 --connect-timeout 20 --speed-limit 1000 --max-filesize 1G -o "$private/$1" "$url/$1"
+  else
+    wget -nv --tries=3 --timeout=30 -O "$private/$1" "$url/$1"
+  fi || fail "failed to download $url/$1" "check the URL, and that curl or wget is installed"
+}
+
+# Replaces the URL in `file` by a copy. A server's checksums prove nothing without their signature.
+download_release() {
+  create_private
+  url=${file%/} name= sums=$CHECKSUMS
+  case $url in *.deb | *.tar.gz) name=${url##*/} url=${url%/*} ;; esac
+  if [ -n "$keys" ]; then
+    download SHA256SUMS
+    download SHA256SUMS.sig
+    sums=$(cat "$private/SHA256SUMS")
+  fi
+  [ -n "$name" ] || name=$(echo "$sums" | sed -n "s/^[0-9a-f]*  \(trireme[-_][0-9a-z.-]*$(preferred_suffix)\)\$/\1/p" | head -n 1)
+  [ -n "$keys" ] || [ -n "$(echo "$sums" | sum_of "$name")" ] ||
+    fail "$file cannot be verified" "give its publisher's key with --key, or run the install.sh of that release"
+  [ -n "$name" ] || fail "$url has no release for $arch" "check the URL"
+  download "$name"
+  file=$private/$name
+}
+
+# Prints the end of the name of the file for this machine: the kind that it has installed, or else a .deb if it has apt.
+preferred_suffix() { if has_apt && [ ! -e $TARGET ]; then echo "_$arch.deb"; else echo "-linux-$arch.tar.gz"; fi; }
+
+# sum_of NAME: prints the checksum of a file from the list on stdin.
+sum_of() { while read -r sum listed; do [ "$listed" != "$1" ] || echo "$sum"; done; }
 
 # Replaces `file` by a private copy, which no other user can swap after the check.
 verify_signature() {
@@ -89,26 +145,29 @@ verify_signature() {
   for one in "$sums" "$sums.sig"; do
     [ -f "$one" ] || fail "$keys requires a signed release, but $one does not exist" "copy it from a signed release"
   done
-  copies=$(mktemp -d)
-  trap 'rm -rf "$copies"' EXIT
-  cp "$file" "$sums" "$sums.sig" "$copies"
-  file=$copies/${file##*/}
-  sed -n 's/^[a-z]/trireme &/p' "$keys" >"$copies/signers"
-  ssh-keygen -Y verify -f "$copies/signers" -I trireme -n trireme-release -s "$copies/SHA256SUMS.sig" <"$copies/SHA256SUMS" >/dev/null ||
-    fail "$sums is not signed by a key in $keys" "get the release again from its publisher"
+  create_private
+  [ "$file" -ef "$private/${file##*/}" ] || cp "$file" "$sums" "$sums.sig" "$private"
+  file=$private/${file##*/}
+  sed -n 's/^[a-z]/trireme &/p' "$keys" >"$private/signers"
+  ssh-keygen -Y verify -f "$private/signers" -I trireme -n trireme-release -s "$private/SHA256SUMS.sig" <"$private/SHA256SUMS" >/dev/null ||
+    fail "the SHA256SUMS of $named is not signed by a key in $keys" "get the release again from its publisher"
 }
 
 verify_release() {
+  named=$file
+  case $file in http://* | https://*) download_release ;; esac
   [ -e "$file" ] || fail "$file does not exist" "name a release file"
   file=$(readlink -f "$file")
-  named=$file
+  list=install.sh sum=$(echo "$CHECKSUMS" | sum_of "${file##*/}")
   [ -z "$keys" ] || verify_signature
-  sum=$(grep -s "  ${file##*/}\$" "${file%/*}/SHA256SUMS" || true)
+  if [ -n "$keys" ] || [ -z "$sum" ]; then
+    list=SHA256SUMS sum=$(grep -s '' "${file%/*}/SHA256SUMS" | sum_of "${file##*/}")
+  fi
   if [ -z "$sum" ]; then
     [ -z "$keys" ] || fail "the signed SHA256SUMS does not list $named" "use the files of one release, with their original names"
     echo "warning: $named is not verified, because no SHA256SUMS next to it lists it" >&2
-  elif [ "${sum%% *}  -" != "$(sha256sum <"$file")" ]; then
-    fail "the checksum of $named differs from that in SHA256SUMS" "copy both files again"
+  elif [ "$sum  -" != "$(sha256sum <"$file")" ]; then
+    fail "the checksum of $named differs from that in $list" "get both files again, from one release"
   elif [ -z "$keys" ] && [ -e "${file%/*}/SHA256SUMS.sig" ]; then
     echo "warning: the signature of $named is not verified; copy its publisher's key to $TRUSTED_KEYS" >&2
   fi
@@ -125,7 +184,7 @@ hand_over() {
 keep_keys() {
   [ "${keys:-$TRUSTED_KEYS}" != $TRUSTED_KEYS ] || return 0
   mkdir -p ${TRUSTED_KEYS%/*}
-  cut -d' ' -f2- "$copies/signers" >$TRUSTED_KEYS
+  cut -d' ' -f2- "$private/signers" >$TRUSTED_KEYS
 }
 
 # Sets `kind` and the fields of the release in `file`.
@@ -158,8 +217,7 @@ check_installed() {
       /usr/lib/trireme:archive | /usr/lib/trireme:folder) fail "Trireme is installed from a .deb" "use the .deb, or run \`tri uninstall\` first, which keeps the data" ;;
     esac
     current=$(field version <$root/release.json)
-    # With a tilde, a pre-release sorts before its release.
-    if ! printf '%s\n' "$current" "$version" | sed 's/-/~/' | sort -C -V; then
+    if ! is_ordered "$current" "$version"; then
       fail "$version is older than the installed $current, and downgrades are not supported" "use a newer release"
     fi
   done
@@ -167,12 +225,12 @@ check_installed() {
 
 install_packages() {
   if [ -n "$missing" ]; then
-    block_new_services
+    if has_apt; then block_new_services; fi
     # shellcheck disable=SC2086 # a list of words
-    apt_install $missing || failed=1
+    add_packages $missing || failed=1
   fi
   disable_new_services
-  [ -z "${failed:-}" ] || fail "apt-get failed to install $missing" "correct what its output above reports, and run this command again"
+  [ -z "${failed:-}" ] || fail "$manager failed to install $missing" "correct what its output above reports, and run this command again"
 }
 
 # A previous .deb leaves its dependencies marked as automatic, and `apt autoremove` would remove them.
@@ -187,7 +245,7 @@ keep_packages() {
 
 install_recommended() {
   for package in $(missing_packages "$RECOMMENDED"); do
-    if has_apt && apt_install "$package"; then continue; fi
+    if add_packages "$package"; then continue; fi
     effect="backups fail"
     [ "$package" != slirp4netns ] || effect="a local cluster needs \`tri up --offline\`"
     echo "warning: $package is not installed; without it, $effect" >&2
@@ -197,7 +255,7 @@ install_recommended() {
 install_deb() {
   if [ -n "$is_installed" ] && [ -z "$missing" ] && [ "$(dpkg-query -W -f '${db:Status-Status}' trireme)" = installed ]; then return; fi
   # The file may be in a folder that apt's own user cannot read.
-  apt_install --reinstall -o APT::Sandbox::User=root "$file" ||
+  add_packages --reinstall -o APT::Sandbox::User=root "$file" ||
     fail "apt-get failed to install $file" "correct what its output above reports, and run this command again"
 }
 
@@ -210,7 +268,12 @@ install_files() {
   else
     tar -xzf "$file" -C $TARGET.new --strip-components=1 --no-same-owner
   fi
-  $TARGET.new/node --version >/dev/null || fail "Node does not run on this system" "install the libraries that are named above"
+  for program in node runtime/runc; do
+    [ ! -e $TARGET.new/$program ] || $TARGET.new/$program --version >/dev/null ||
+      fail "$program does not run on this system" "install the libraries that are named above"
+  done
+  # A service whose program has the type of a library stays in the restricted domain of systemd.
+  if selinuxenabled 2>/dev/null; then chcon -t bin_t $TARGET.new/tri; fi
   # `tri upgrade` restarts the processes that are older than their program.
   touch $TARGET.new/.build/*.mjs
   sync -f $TARGET.new
@@ -235,15 +298,15 @@ default_file() {
     fail "other users can write to $here, so a release there may be theirs" "name the release: sh $0 FILE"
   if [ -e "$here/release.json" ]; then
     echo "$here"
-  elif has_apt && [ ! -e $TARGET ] && [ -e "$here/trireme_${VERSION}_$arch.deb" ]; then
-    echo "$here/trireme_${VERSION}_$arch.deb"
+  elif [ -e "$here/trireme_$VERSION$(preferred_suffix)" ]; then
+    echo "$here/trireme_$VERSION$(preferred_suffix)"
   else
     echo "$here/trireme-$VERSION-linux-$arch.tar.gz"
   fi
 }
 
 main() {
-  only_check= is_upgrade= file= keys=
+  only_check= is_upgrade= file= keys= private= manager=$(find_manager)
   [ ! -e $TRUSTED_KEYS ] || keys=$TRUSTED_KEYS
   for argument in "$@"; do
     case $argument in
@@ -255,11 +318,11 @@ main() {
       *) file=$argument ;;
     esac
   done
+  check_machine
   if [ -n "$is_upgrade" ]; then
     hand_over
     return
   fi
-  check_machine
   check_packages
   if [ -z "$only_check$file" ]; then file=$(default_file); fi
   if [ -n "$file" ]; then
@@ -268,11 +331,11 @@ main() {
     check_installed
   fi
   if [ -n "$only_check" ]; then
-    echo "Trireme can be installed on this machine${missing:+; apt will add: $missing}"
+    echo "Trireme can be installed on this machine${missing:+; $manager will add: $missing}"
     return
   fi
   keep_keys
-  if [ -n "$missing" ]; then
+  if [ -n "$missing" ] && has_apt; then
     # One unreachable source is no reason to stop: the installation reports what it cannot download.
     apt-get update -q </dev/null || echo "warning: apt-get update failed" >&2
   fi

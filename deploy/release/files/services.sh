@@ -1,6 +1,6 @@
-# Debian starts and enables the service of a package that it installs, and nats-server then listens on all addresses
-# without authentication. Trireme runs these programs itself. A drop-in blocks the start, and marks the service as new.
-SERVICES="containerd haproxy nats-server"
+# Debian starts and enables the service of a package that it installs, but Trireme runs these programs itself. A drop-in
+# blocks the start, and marks the service as new.
+SERVICES="@UNITS@"
 
 drop_in_of() { echo "/etc/systemd/system/$1.service.d/trireme-install.conf"; }
 

@@ -18,6 +18,7 @@ interface ReleaseOptions {
   readonly sign?: string;
   readonly as: string;
   readonly npm: boolean;
+  readonly optionalRuntime?: true;
 }
 
 function versionOption(): Option {
@@ -36,15 +37,17 @@ export function releaseCommand(): Command {
     .addOption(new Option("--arch <arch...>", "architectures (default: all)").choices(ARCHITECTURES))
     .option("--out <dir>", "the folder for the files (default: .build/release)")
     .option("--no-npm", "skip the npm packages, which machines do not need")
+    .option("--optional-runtime", "depend on the distribution's runtime if the pinned one cannot be downloaded")
     .option("--sign <key>", "sign SHA256SUMS with this ssh key: a private one, or a public one of ssh-agent")
     .addOption(versionOption())
-    .action(async ({ arch = ARCHITECTURES, out, sign, as, npm }: ReleaseOptions) => {
+    .action(async ({ arch = ARCHITECTURES, out, sign, as, npm, optionalRuntime }: ReleaseOptions) => {
       await installPrograms(["busybox", "git"], createProgress());
       const dir = resolve(out ?? join(repoRoot(), ".build/release"));
       const builder = join(repoRoot(), "deploy/release/build.ts");
       const args = [
         builder,
         ...(npm ? [] : ["--no-npm"]),
+        ...(optionalRuntime ? ["--optional-runtime"] : []),
         dir,
         as,
         ...ARCHITECTURES.filter((one) => arch.includes(one)),
@@ -53,6 +56,8 @@ export function releaseCommand(): Command {
       if (tryProgramSync([process.execPath, ...args], { stdio: "inherit" }).code !== 0)
         throw cliError("setup-failed", "failed to build the release; see above", { place: builder });
       if (sign !== undefined) signRelease(dir, sign);
+      // Only a complete release is published.
+      if (!npm) return;
       const verdict = join(repoRoot(), "test/runner/verdict.ts");
       if (tryProgramSync([process.execPath, verdict], { stdio: ["ignore", 2, 2] }).code !== 0)
         throw cliError("setup-failed", "failed to read the record of the tests; see above", { place: verdict });

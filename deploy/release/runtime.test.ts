@@ -1,0 +1,17 @@
+import { expect, it } from "vitest";
+import { readLock } from "../runtime/lock.ts";
+import { GLIBC, readRuntime } from "./runtime.ts";
+
+it("refuses a runtime with a known escape", () => {
+  const runc = { name: "runc", version: "1.1.15+ds1-2", license: "", licenseText: "", purl: "", sha256: "", needs: [] };
+  expect(() => readRuntime({ folder: "/missing", packages: [runc] })).toThrow(/runc 1.1.15.* known container escapes/);
+});
+
+it("pins only programs that start with the libraries that a release requires", () => {
+  const needs = Object.values(readLock()).flatMap((pins) => pins.flatMap((pin) => pin.needs));
+  const isMet = (need: string): boolean =>
+    need.startsWith("GLIBC_")
+      ? need.localeCompare(`GLIBC_${GLIBC}`, "en", { numeric: true }) <= 0
+      : need === "libseccomp.so.2";
+  expect(needs.filter((need) => !isMet(need))).toEqual([]);
+});

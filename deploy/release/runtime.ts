@@ -1,0 +1,32 @@
+// The pinned runtime as a part of a release.
+import { readFileSync, readdirSync, statSync } from "node:fs";
+import { checkEscapes } from "../../services/cli/src/doctor/escapes.ts";
+import type { FetchedRuntime } from "../runtime/fetch.ts";
+import type { Component } from "./materials.ts";
+import { type FileEntry, fileEntry } from "./pack.ts";
+
+/** The oldest glibc that a release supports: that of RHEL 9. */
+export const GLIBC = "2.34";
+
+export interface Runtime {
+  /** Their paths have no folder. */
+  readonly files: readonly FileEntry[];
+  readonly components: readonly Component[];
+}
+
+/** Reads the files of a runtime. Throws if `tri doctor` would warn of an escape in it. */
+export function readRuntime({ folder, packages }: FetchedRuntime): Runtime {
+  const escapes = packages.flatMap(({ name, version }) => checkEscapes(name, version)).map(({ message }) => message);
+  if (escapes.length > 0) throw new Error(`${escapes.join("\n")}\nfix: pin a newer version with ./tri dev runtime`);
+  const files = readdirSync(folder)
+    .toSorted()
+    .map((name) => {
+      const path = `${folder}/${name}`;
+      return fileEntry(name, readFileSync(path), statSync(path).mode & 0o100 ? 0o755 : 0o644);
+    });
+  const components = packages.map(({ name, version, purl, license, licenseText, sha256 }): Component => {
+    const hash = { alg: "SHA-256", content: sha256 };
+    return { type: "application", name, version, purl, license, hash, notice: licenseText };
+  });
+  return { files, components };
+}
