@@ -35,6 +35,7 @@ let certificate = "";
 let clusterCa = "";
 
 const CAPACITY = 100;
+let capacity = CAPACITY;
 const MAX_HEADER_SIZE = 65_536;
 const COOKIES = Array.from({ length: 7 }, (_, index) => `c${index}=${"x".repeat(4000)}`);
 const MANY = Object.fromEntries(Array.from({ length: 400 }, (_, index) => [`h${index}`, "1"]));
@@ -231,7 +232,7 @@ function filesFor(
       httpPort,
       httpsPort,
       dir,
-      capacity: CAPACITY,
+      capacity,
       thumbprint,
       trust,
       ca: clusterCa,
@@ -775,6 +776,34 @@ it.each([
   await haproxy.load(files, true, systemClock);
   expect((await send("tri.test", "/api", { secure: true })).status).toBe(status);
   expect((await send("former.test", "/api", { secure: true })).status).toBe(404);
+});
+
+it("keeps the web interface open to others while a user holds many watches", async () => {
+  const ca = await createCa("cluster");
+  const pair = await issue({ ca, cn: "kubernetes", sans: ["kubernetes"], server: true });
+  const server = createSecureServer(pair, ({ url }, response) =>
+    response.writeHead(200)[url === "/api" ? "end" : "write"]("{}"),
+  );
+  onTestFinished(() => server.close().closeAllConnections());
+  await once(server.listen(0, LOCAL), "listening");
+  clusterCa = ca.cert;
+  capacity = 10_000;
+  const files = filesFor([webIngress("tri.test", undefined)], (server.address() as AddressInfo).port as Port);
+  await configFiles.replace(files, (path) => haproxy.check(path));
+  await haproxy.load(files, true, systemClock);
+  for (const localAddress of ["127.0.0.2", "127.0.0.3", "127.0.0.4"]) {
+    const options = {
+      host: LOCAL,
+      port: ports.https,
+      localAddress,
+      ALPNProtocols: ["h2"],
+      rejectUnauthorized: false,
+    };
+    const session = connectHttp2("https://tri.test", { createConnection: () => connect(options) });
+    onTestFinished(() => session.destroy());
+    for (let i = 0; i < 86; i++) await once(session.request({ ":path": "/api/v1/pods?watch=1" }), "response");
+  }
+  expect((await send("tri.test", "/api", { secure: true })).status).toBe(200);
 });
 
 it("needs few rules for many paths, ranges and origins", () => {

@@ -2,9 +2,6 @@
 import { type IngressPlan, type IngressTarget, WEB_INGRESS } from "@trireme/extensions";
 import { digestOf } from "./process.ts";
 
-/** A quarter of an apiserver's bound for unauthenticated connections, which it shares with those of this node's agent. */
-const MAX_CONNECTIONS = 256;
-
 const NOT_FOUND = '  http-request return status 404 content-type text/plain string "not found"';
 
 export interface WebBackend {
@@ -34,6 +31,7 @@ export function webBackend({ certificates, targets }: IngressPlan, ca = ""): Web
       // These trust the address of the connection, which would be that of this node.
       `${NOT_FOUND} if { var(txn.path) -m reg '^/trireme/v1/(join|renew|move)' }`,
     ],
-    serverOptions: ` ssl verify required ca-file ${file} sni str(kubernetes) maxconn ${MAX_CONNECTIONS}`,
+    // No `maxconn`, which one user could take from all. The Ingress limits each address, and an apiserver each user.
+    serverOptions: ` ssl verify required ca-file ${file} sni str(kubernetes)`,
   };
 }
