@@ -22,3 +22,12 @@ it("frequent changes do not postpone an update", async () => {
   proxy.stop();
   expect(informer.list).toHaveBeenCalled();
 });
+
+it("reports no error if the last Ingress is deleted while endpoints are applied", async () => {
+  const log = { ...silentLogger, info: vi.fn<() => void>() };
+  const proxy = new IngressProxy({ dir: "/absent", clock: new ManualClock(), network: () => ({}), log } as never);
+  const servers = async () => (Reflect.set(proxy, "plan", undefined), new Map());
+  Object.assign(proxy, { plan: { targets: [] }, haproxy: { servers } });
+  await proxy.applyEndpoints([]);
+  expect(log.info).not.toHaveBeenCalled();
+});

@@ -134,6 +134,8 @@ export class IngressProxy {
     if (this.plan === undefined) return;
     try {
       const present = await this.haproxy.servers();
+      // The last Ingress may have been deleted meanwhile.
+      if (this.plan === undefined) return;
       const wanted = this.slotsOf(this.plan, slices, present);
       const commands = serverCommands(present, wanted);
       await this.haproxy.run(commands);
