@@ -50,6 +50,17 @@ describe("writes", () => {
     expect(await write(role("impersonate"))).toEqual([]);
   });
 
+  it("of a limit for bodies warn that it omits chunked ones", async () => {
+    const ingress = (size: string): object => ({
+      apiVersion: "networking.k8s.io/v1",
+      kind: "Ingress",
+      metadata: { name: "upload", annotations: { "nginx.ingress.kubernetes.io/proxy-body-size": size } },
+      spec: { rules: [{ host: "upload.test" }] },
+    });
+    expect(await write(ingress("1m"))).toContainEqual(expect.stringContaining("chunked"));
+    expect(await write(ingress("0"))).not.toContainEqual(expect.stringContaining("chunked"));
+  });
+
   it("of pod templates return warnings for lists of containers and volumes", async () => {
     const container = {
       name: "c",

@@ -7,7 +7,7 @@ import {
   parseJsonPath,
   valueAt,
 } from "@trireme/api";
-import { LOCAL_PATH_PROVISIONER } from "@trireme/extensions";
+import { LOCAL_PATH_PROVISIONER, NGINX_PREFIX, parseIngressOptions } from "@trireme/extensions";
 import { type AdmissionPlugin, isCore } from "../plugin.ts";
 import { templatePath } from "../pod-templates.ts";
 
@@ -174,6 +174,11 @@ export const unenforced: AdmissionPlugin = {
     const warnings = KINDS.has(name) ? [`${name}: ${STORED}`] : [];
     const prefix = podSpecPath(resource);
     if (prefix !== undefined) warnings.push(...warningsOf(POD_TREE, prefix, object));
+    // Haproxy has no rule that counts the bytes of a body while it forwards them.
+    if (resource.kind === "Ingress" && parseIngressOptions(object.metadata.annotations).options.maxBodyBytes)
+      warnings.push(
+        `${NGINX_PREFIX}proxy-body-size: a body without Content-Length, such as a chunked one, is not limited`,
+      );
     const tree = TREES.get(name);
     return tree === undefined ? warnings : [...warnings, ...warningsOf(tree, [], object)];
   },
