@@ -1,6 +1,6 @@
 import { existsSync } from "node:fs";
 import { homedir } from "node:os";
-import { delimiter, join } from "node:path";
+import { delimiter, dirname, join } from "node:path";
 import { hasCode } from "@trireme/base";
 import { type Kubeconfig, clusterOfContext, contextSettings, loadKubeconfig } from "@trireme/client";
 import { sharedFolderOf } from "@trireme/pki";
@@ -72,7 +72,12 @@ async function openAccess(options: AccessOptions, isAdministrative: boolean): Pr
     const files = kubeconfig === undefined ? kubeconfigFiles().filter(existsSync) : [kubeconfig];
     return contextAccess(loadKubeconfig(files), context);
   }
-  if (cluster !== undefined) return localAccess(cluster);
+  if (cluster !== undefined) {
+    const { KUBECONFIG, TRIREME_CLUSTER } = process.env;
+    if (KUBECONFIG && cluster === TRIREME_CLUSTER && dirname(KUBECONFIG) !== dirname(clusterFile(cluster)))
+      process.stderr.write(`Acting as the administrator of TRIREME_CLUSTER=${cluster}. Unset it to use KUBECONFIG\n`);
+    return localAccess(cluster);
+  }
   return selectsDataDir(options) ? ownServerAccess(dataDir) : defaultAccess(dataDir, isAdministrative);
 }
 

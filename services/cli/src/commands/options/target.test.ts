@@ -2,7 +2,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, it, onTestFinished, vi } from "vitest";
-import type { AccessOptions } from "./access-options.ts";
+import { type AccessOptions, withClient } from "./access-options.ts";
 import { prefersOtherContext, selectTarget } from "./target.ts";
 
 /** Returns the target if the current context has this name, and is in ~/.kube/config or in the file of KUBECONFIG. */
@@ -49,4 +49,11 @@ it.each([
 ] as const)("shows the status of the cluster that up has deployed to, with %s from %s", (name, from, isRemote) => {
   expect(select(name, from).local === undefined).toBe(isRemote);
   expect(prefersOtherContext()).toBe(isRemote);
+});
+
+it("says that TRIREME_CLUSTER overrides the user of KUBECONFIG", async () => {
+  vi.stubEnv("TRIREME_CLUSTER", "absent").stubEnv("KUBECONFIG", "/tenant.json");
+  using write = vi.spyOn(process.stderr, "write").mockReturnValue(true);
+  await expect(withClient({ cluster: "absent", dataDir: "/absent" }, async () => {})).rejects.toThrow("absent");
+  expect(write).toHaveBeenCalledWith(expect.stringContaining("administrator"));
 });
