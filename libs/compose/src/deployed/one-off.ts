@@ -10,7 +10,6 @@ import {
   type StatefulSet,
   finishedCondition,
   isPodTerminal,
-  labelSelectorMatches,
   labelSelectorRequirements,
   podSpecOf,
 } from "@trireme/api";
@@ -35,20 +34,16 @@ import { loadProject } from "../load/load.ts";
 import { dnsLabel } from "../names.ts";
 
 /** Returns a pod that runs the main container of a workload once, with its environment and volumes. */
-export function oneOffPod(workload: KubeObject, main: string, services: readonly Service[]): Pod {
+export function oneOffPod(workload: KubeObject, main: string): Pod {
   const { name, namespace = "" } = workload.metadata;
   const owner = ((workload as CronJob).spec?.jobTemplate ?? workload) as StatefulSet;
   const { template, selector, volumeClaimTemplates = [], ordinals } = structuredClone(owner.spec);
   const { subdomain: _subdomain, ...spec } = template.spec;
   const container: Container = spec.containers.find((one) => one.name === main)!;
   for (const field of ["ports", "livenessProbe", "readinessProbe", "startupProbe"] as const) delete container[field];
-  // Keep the labels for NetworkPolicies. Drop only those that would get the pod adopted or send it traffic.
+  // NetworkPolicies select the pod by the labels of its service. Only those of a single Job are dropped.
   const given = template.metadata?.labels ?? {};
-  const selectors = [
-    ...(["Deployment", "StatefulSet"].includes(workload.kind ?? "") ? [] : [selector]),
-    ...services.flatMap((one) => (one.spec.publishNotReadyAddresses ? [{ matchLabels: one.spec.selector ?? {} }] : [])),
-  ];
-  const dropped = selectors.filter((one) => labelSelectorMatches(one, given)).flatMap(labelSelectorRequirements);
+  const dropped = workload.kind === "Job" && selector ? labelSelectorRequirements(selector) : [];
   const labels = Object.entries(given).filter(([label]) => !dropped.some(({ key }) => key === label));
   const claims = volumeClaimTemplates.map(({ metadata }) => ({
     name: metadata.name,

@@ -9,7 +9,7 @@ import {
   parseIpv4,
   parsePort,
 } from "@trireme/api";
-import { TARGET_PORT } from "@trireme/extensions";
+import { ONE_OFF, TARGET_PORT } from "@trireme/extensions";
 import { isLost } from "../shared/ownership.ts";
 import { decideTraffic } from "./release-traffic.ts";
 import type { EndpointGroup } from "./service-pods.ts";
@@ -87,7 +87,9 @@ function targetPort(target: number | string, port: number, protocol: string, pod
 function endpointOf(service: Service, pod: Pod, address: string, node: Node | undefined, serving: boolean): Endpoint {
   const { name, namespace, uid } = pod.metadata;
   const terminating = pod.metadata.deletionTimestamp !== undefined;
-  const ready = service.spec.publishNotReadyAddresses === true || (serving && !terminating);
+  // A pod of `tri run` is published only by its own Services.
+  const isGuest = pod.metadata.labels?.[ONE_OFF] !== undefined && service.spec.selector?.[ONE_OFF] === undefined;
+  const ready = (service.spec.publishNotReadyAddresses === true && !isGuest) || (serving && !terminating);
   const zone = node?.metadata.labels?.["topology.kubernetes.io/zone"];
   return {
     addresses: [address],

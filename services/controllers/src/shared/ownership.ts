@@ -12,6 +12,7 @@ import {
   labelSelectorMatches,
 } from "@trireme/api";
 import { isFuture } from "@trireme/base";
+import { ONE_OFF } from "@trireme/extensions";
 
 export { controllerOf, isPodReady as isReady } from "@trireme/api";
 
@@ -60,7 +61,8 @@ export function claim<T extends KubeObject>(
       if (selected || !isOwnerActive) owned.push(candidate);
       else release.push(candidate);
     } else if (selected && isOwnerActive && candidate.metadata.deletionTimestamp === undefined) {
-      adopt.push(candidate);
+      // A pod of `tri run` has the labels of its workload for the sake of NetworkPolicies.
+      if (candidate.metadata.labels?.[ONE_OFF] === undefined) adopt.push(candidate);
     }
   }
   return { owned, adopt, release };

@@ -9,7 +9,6 @@ import {
   type PersistentVolumeClaim,
   type Pod,
   SERVICES,
-  type Service,
   podTemplateOf,
 } from "@trireme/api";
 import { DEPENDS_ON, ONE_OFF, isDatabaseImage, startsDatabase } from "@trireme/extensions";
@@ -28,7 +27,7 @@ import {
   printingNotes,
 } from "../../objects/output.ts";
 import { type Target, listWorkloads, nameOf, resolveOne } from "../../objects/resolve.ts";
-import { type Scope, createScope } from "../../objects/scope.ts";
+import { createScope } from "../../objects/scope.ts";
 import type { Interaction } from "../../pods/exec.ts";
 import { addMount, attachToNew, setUser } from "../../pods/run.ts";
 import { collect, count } from "../options/cluster-option.ts";
@@ -147,7 +146,7 @@ async function run(access: Access, name: string, line: string[], options: RunOpt
       : undefined;
   const workload = service?.target ?? (image === undefined ? await resolveOne(scope, [name]) : undefined);
   const pod: Pod = workload
-    ? await copyOf(scope, workload)
+    ? copyOf(workload)
     : {
         metadata: { name, labels: { run: name } },
         spec: { containers: [{ name: name.replaceAll(".", "-"), image: image! }] },
@@ -189,12 +188,11 @@ async function run(access: Access, name: string, line: string[], options: RunOpt
   }
 }
 
-async function copyOf({ client }: Scope, target: Target): Promise<Pod> {
+function copyOf(target: Target): Pod {
   const template = podTemplateOf(target.object);
   if (template?.spec === undefined)
     throw cliError("usage", `${nameOf(target)} has no pod template`, { fix: "name a service, or add --image" });
-  const { items } = await client.resource<Service>(SERVICES, target.object.metadata.namespace).list();
-  return oneOffPod(target.object, defaultContainer(template), items);
+  return oneOffPod(target.object, defaultContainer(template));
 }
 
 /** Adds the mounts of `--volume`. Throws if the pod would then be a second server on the data of a database. */
