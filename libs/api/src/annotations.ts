@@ -106,6 +106,10 @@ export const ON_SUCCESS = annotation("on-success.trireme.dev/", "Pod", "client",
 export const ON_FAILURE = annotation("on-failure.trireme.dev/", "Pod", "client", "text");
 /** Ends in a container's name. Its volumes in memory are emptied when it restarts. */
 export const EMPTY_TMPFS = annotation("empty-tmpfs.trireme.dev/", "Pod", "client", "boolean");
+/** Ends in the name of a volume in memory. Lists `noexec`, `nosuid`, `nodev`, `mode=OCTAL`, `uid=ID` and `gid=ID`. */
+export const TMPFS_OPTIONS = annotation("tmpfs.trireme.dev/", "Pod", "client", "list");
+/** Ends in a container's name. Its maximum of processes and threads, within the setting `pods.pids-limit`. */
+export const PIDS_LIMIT = annotation("pids-limit.trireme.dev/", "Pod", "client", "text");
 /** Ends in a container's name. The time at which `tri watch` last restarted the container. */
 export const WATCH_RESTARTED = annotation("restarted.trireme.dev/", "Pod", "client", "time");
 

@@ -1,4 +1,4 @@
-import type { Deployment, NetworkPolicy, Service } from "@trireme/api";
+import { type Deployment, type NetworkPolicy, PIDS_LIMIT, type Service, TMPFS_OPTIONS } from "@trireme/api";
 import * as x from "@trireme/extensions";
 import { describe, expect, it } from "vitest";
 import { projectOf } from "../../testing/project.ts";
@@ -23,6 +23,29 @@ describe("a container", () => {
     ["hostname: mail.shop.test", { [x.POD_HOSTNAME]: "mail.shop.test", [x.POD_FQDN]: "mail.shop.test" }],
     ["hostname: mail, domainname: shop.test", { [x.POD_FQDN]: "mail.shop.test" }],
   ])("with %s has its names", (web, expected) => expect(converted(web).annotations).toMatchObject(expected));
+
+  it.each([
+    ["tmpfs: [/a]", "noexec,nosuid,nodev"],
+    ["shm_size: 1m", "noexec,nosuid,nodev"],
+    ["tmpfs: ['/a:exec,size=1m,mode=700,uid=7']", "nosuid,nodev,mode=700,uid=7"],
+    ["volumes: [{type: tmpfs, target: /a, tmpfs: {mode: 01770}}]", "noexec,nosuid,nodev,mode=1770"],
+  ])("with %s has the mount options of Docker", (web, options) => {
+    const { annotations, container } = converted(web);
+    expect(annotations[TMPFS_OPTIONS + container.volumeMounts![0]!.name]).toBe(options);
+  });
+
+  it.each(["pids_limit: 9", "deploy: {resources: {limits: {pids: 9}}}"])("with %s has that limit", (web) => {
+    expect(converted(web).annotations).toMatchObject({ [`${PIDS_LIMIT}web`]: "9" });
+  });
+
+  it("keeps no-new-privileges beside SYS_ADMIN", () => {
+    const { container } = converted("cap_add: [CAP_SYS_ADMIN], security_opt: [no-new-privileges=1]");
+    expect(container.securityContext).toMatchObject({ allowPrivilegeEscalation: false });
+  });
+
+  it.each(["4294967296", "'1:42949672960000'", "'+4294967296'"])("cannot have the user %s", (user) => {
+    expect(() => converted(`user: ${user}`)).toThrow(/runAs|user/);
+  });
 
   it("keeps the first label of its host name", () => {
     expect(converted("hostname: my_mq.test").annotations).not.toHaveProperty([x.POD_HOSTNAME]);

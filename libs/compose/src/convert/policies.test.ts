@@ -35,7 +35,9 @@ it("separates networks, and opens published ports", () => {
 });
 
 it("closes a service whose only network is internal in both directions", () => {
-  expect(applied({ db: TIERS.db }).specOf("db").policyTypes).toEqual(["Ingress", "Egress"]);
+  const { egress, policyTypes } = applied({ db: TIERS.db }).specOf("db");
+  expect(policyTypes).toEqual(["Ingress", "Egress"]);
+  expect(egress!.filter(({ to }) => to === undefined)).toEqual([]);
 });
 
 const JOINED = { "network.trireme.dev/shop-default": "true" };

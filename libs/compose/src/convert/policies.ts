@@ -21,6 +21,11 @@ const API_PORTS = [tcp(443), tcp(6443)];
 const NAMESPACE_NAME = "kubernetes.io/metadata.name";
 /** The namespaces whose pods may join another project's network with a label. Their users are root on the nodes. */
 const TRUSTED = { key: ENFORCE_LABEL, operator: "NotIn", values: ["baseline", "restricted"] };
+/** Other clusters may have their DNS elsewhere. */
+const CLUSTER_DNS = {
+  namespaceSelector: { matchLabels: { [NAMESPACE_NAME]: "kube-system" } },
+  podSelector: { matchLabels: { "k8s-app": "kube-dns" } },
+};
 /** The ingress proxy, which follows only the Ingresses of the project, and clients such as Prometheus. */
 const CLUSTER_CLIENTS = [
   {
@@ -53,7 +58,8 @@ export function addPolicy(
   const podSelector = values.length > 0 ? { matchExpressions: [{ key: NAME_LABEL, operator: "NotIn", values }] } : {};
   const peers = [{ podSelector }, ...otherProjects(context, service)];
   const ingress: object[] = networks.length > 0 ? [{ from: [...peers, ...CLUSTER_CLIENTS] }] : [];
-  const egress: object[] = networks.length > 0 ? [{ to: peers }, { ports: DNS_PORTS }] : [];
+  const egress: object[] =
+    networks.length > 0 ? [{ to: peers }, { ...(!context.isPortable && { to: [CLUSTER_DNS] }), ports: DNS_PORTS }] : [];
   if (publicPorts.length > 0) ingress.push({ ports: distinctPorts(publicPorts) });
   if (hasPrivatePorts && context.target === "local")
     ingress.push({ from: [{ ipBlock: { cidr: context.machineRange } }] });

@@ -1,4 +1,4 @@
-import type { Container } from "@trireme/api";
+import { type Container, PIDS_LIMIT } from "@trireme/api";
 import { RUN_AS_USERNAME } from "@trireme/extensions";
 import { type Context, type Service, assign, hasHostAccess } from "./context.ts";
 
@@ -11,7 +11,7 @@ const IDS = new Map([
   ["nogroup", 65_534],
 ]);
 
-const idOf = (name: string): number | undefined => (/^\d{1,10}$/.test(name) ? Number(name) : IDS.get(name));
+const idOf = (name: string): number | undefined => (/^[+-]?\d+$/.test(name) ? Number(name) : IDS.get(name));
 
 /** Converts users, privileges and shared namespaces. */
 export function convertSecurity(context: Context, service: Service): void {
@@ -28,7 +28,7 @@ export function convertSecurity(context: Context, service: Service): void {
     const option = item.text.replace("=", ":");
     if (option === "seccomp:unconfined") security.seccompProfile = { type: "Unconfined" };
     else if (option === "apparmor:unconfined") security.appArmorProfile = { type: "Unconfined" };
-    else if (/^no-new-privileges(?::true)?$/.test(option) && !security.privileged && !add?.includes("SYS_ADMIN")) {
+    else if (/^no-new-privileges(?::(?:1|t|true))?$/i.test(option) && !security.privileged) {
       security.allowPrivilegeEscalation = false;
     } else if (option !== "no-new-privileges:false")
       note("security_opt", "ignored", `${item.text} has no equivalent for this container`, item);
@@ -40,7 +40,16 @@ export function convertSecurity(context: Context, service: Service): void {
     if (id === undefined) note("group_add", "ignored", `${item.text}: groups must be numeric`, item);
     else ((pod.spec.securityContext ??= {}).supplementalGroups ??= []).push(id);
   }
+  convertPidsLimit(context, service);
   convertNamespaces(context, service);
+}
+
+function convertPidsLimit({ isPortable }: Context, { name, note, pod, source }: Service): void {
+  const key = source.given("deploy.resources.limits.pids") ? "deploy.resources.limits.pids" : "pids_limit";
+  const limit = source.given(key)?.integer(-1) ?? 0;
+  if (limit <= 0) return;
+  pod.annotations[PIDS_LIMIT + name] = String(limit);
+  if (isPortable) note(key, "ignored", "only Trireme applies it; other clusters have one limit for all pods");
 }
 
 function userOf({ isPortable }: Context, { name, note, pod, source }: Service): SecurityContext {

@@ -205,10 +205,14 @@ export function fileMounts(
   ];
 }
 
+/** Parses an octal mode of at most `max`. A number that cannot be one is decimal. */
+export function fileMode(written: Value, max: number): number {
+  const octal = Number.parseInt(/^(?:0o?)?([0-7]{3,4})$/.exec(written.text)?.[1] ?? "", 8);
+  return octal <= max ? octal : written.integer(0, max);
+}
+
 function modeOf(item: Value): number {
-  const written = item.given("mode") ?? item.with("0444");
-  const octal = /^(?:0o?)?([0-7]{3})$/.exec(written.text)?.[1];
-  const mode = octal === undefined ? written.integer(0, 0o777) : Number.parseInt(octal, 8);
+  const mode = fileMode(item.given("mode") ?? item.with("0444"), 0o777);
   return (item.given("uid") ?? item.given("gid")) ? mode | 0o444 : mode;
 }
 

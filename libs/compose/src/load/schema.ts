@@ -44,10 +44,7 @@ const DEPLOY = object({
   labels: LABELS,
   endpoint_mode: honoured("dnsrr makes the Service headless"),
   resources: object({
-    limits: honoured(
-      "limits",
-      object({ cpus: text, memory: text, pids: ignored("the nodes set one limit for all pods") }),
-    ),
+    limits: honoured("limits", object({ cpus: text, memory: text, pids: text })),
     reservations: honoured(
       "requests",
       object({ cpus: text, memory: text, ...all("devices generic_resources", NO_DEVICES) }),
@@ -86,7 +83,7 @@ const MOUNT = object({
     ...all("propagation recursive selinux", ignored("mounts use the runtime's defaults")),
   }),
   volume: object({ nocopy: text, subpath: text, labels: ignored("set labels under the top-level key volumes") }),
-  tmpfs: object({ size: text, mode: ignored("all users may write to the folder") }),
+  tmpfs: object({ size: text, mode: text }),
   image: ignored("images cannot be mounted"),
 });
 
@@ -222,7 +219,7 @@ export const SERVICE = object({
   attach: ignored("logs are only shown on request"),
   develop: honoured("tri watch follows these rules", object({ watch: listOf(WATCH_RULE) })),
   ulimits: honoured("limits of the processes", mapOf(short(asLimit, object(all("soft hard", text))))),
-  pids_limit: ignored("the nodes set one limit for all pods"),
+  pids_limit: honoured("limit of the container, within that of the nodes for all pods"),
   cpu_shares: ignored("shares are derived from deploy.resources.reservations.cpus"),
   external_links: ignored("services of other projects have the name SERVICE.PROJECT"),
   domainname: honoured("the domain of hostname"),

@@ -41,6 +41,14 @@ export function hookSteps([, , script, first = "", ...lines]: readonly string[])
 export const BUSYBOX_IMAGE = "docker.io/library/busybox:1.35.0-uclibc";
 
 /**
+ * An init container with the command `COPY_TOOLS/busybox sh -ec SCRIPT NAME` copies files out of its image. It mounts
+ * its volumes below this folder, and each of its arguments that is another absolute path names a file of the image.
+ * Nodes give it the image only as read-only files, not as its root.
+ */
+export const COPY_FOLDER = "/.compose";
+export const COPY_TOOLS = `${COPY_FOLDER}/bin`;
+
+/**
  * The namespace of the ServiceAccounts that `tri user add` creates. They are not in their projects, where every member
  * could request tokens for them.
  */

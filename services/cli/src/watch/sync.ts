@@ -11,7 +11,7 @@ import type { ContainerRef } from "../pods/containers.ts";
 import { exec } from "../pods/exec.ts";
 import { confinedFiles, readResolved } from "../project-files.ts";
 import { isMissing } from "./files.ts";
-import { GATE_BUSYBOX } from "./gate.ts";
+import { pathInGate } from "./gate.ts";
 
 /** A container that receives files. */
 export interface Destination extends ContainerRef {
@@ -31,12 +31,15 @@ const FIXES = {
 
 /** Makes paths in a container equal to their local state: deletes those that are gone, and copies the others. */
 export async function syncPaths(to: Destination, rule: WatchRule, paths: readonly string[]): Promise<void> {
-  const targetOf = (path: string): string => join(rule.target ?? "", relative(rule.path, path));
+  const targetOf = (path: string): string => {
+    const target = join(rule.target ?? "", relative(rule.path, path));
+    return to.isGate ? pathInGate(to.pod, to.container, target) : target;
+  };
   const { deleted, present } = await planSync(rule.path, paths);
   for (const batch of batches(deleted.map(targetOf))) await runTool(to, ["rm", "-rf", "--", ...batch]);
   if (present.size === 0) return;
   // The gate runs as root, so it gives the files the owner of the target. In the service, they belong to its user.
-  const owner = to.isGate ? await ownerOf(to, rule.target ?? "/") : {};
+  const owner = to.isGate ? await ownerOf(to, targetOf(rule.path)) : {};
   await runTool(to, ["tar", to.isGate ? "-xmf" : "-xmof", "-", "-C", "/"], archiveOf(rule, present, targetOf, owner));
 }
 
@@ -61,7 +64,7 @@ export async function planSync(root: string, paths: readonly string[]) {
 }
 
 async function ownerOf(to: Destination, path: string): Promise<{ uid: number; gid: number }> {
-  const script = `until [ -e "\${1:-/}" ]; do set -- "\${1%/*}"; done; ${GATE_BUSYBOX} stat -Lc %u:%g "\${1:-/}"`;
+  const script = `until [ -e "\${1:-/}" ]; do set -- "\${1%/*}"; done; stat -Lc %u:%g "\${1:-/}"`;
   const [uid = 0, gid = 0] = (await runTool(to, ["sh", "-c", script, "owner", path])).split(":").map(Number);
   return { uid, gid };
 }
@@ -99,7 +102,7 @@ async function* archiveOf(
   yield* output;
 }
 
-/** Runs a program of the image, or of busybox in a gate. Returns its output. */
+/** Runs a program of the container's image. Returns its output. */
 export async function runTool(
   to: Destination,
   words: readonly string[],
@@ -107,7 +110,7 @@ export async function runTool(
 ): Promise<string> {
   const place = `pod/${to.pod.metadata.name}`;
   try {
-    const { code, output } = await runIn(to, to.isGate ? [GATE_BUSYBOX, ...words] : words, stdin);
+    const { code, output } = await runIn(to, words, stdin);
     if (code === 0) return output;
     const message = plainLine(output).trim() || `${words[0]} exited with code ${code}`;
     throw cliError("watch-failed", message, { place, fix: FIXES.write });

@@ -1,9 +1,10 @@
 /**
  * Docker initializes an empty volume with the files and the owner of the image's folder; Kubernetes does not. An init
- * container emulates this. It runs the service's image with a static busybox, because the image may have no shell.
+ * container of the service's image emulates this with a static busybox. Nodes run nothing of the image in it: see
+ * {@link COPY_FOLDER}.
  */
 import type { Container } from "@trireme/api";
-import { BUSYBOX_IMAGE } from "@trireme/extensions";
+import { BUSYBOX_IMAGE, COPY_FOLDER, COPY_TOOLS } from "@trireme/extensions";
 import { type Service, assign } from "../context.ts";
 import { literal } from "../environment.ts";
 import { addVolume } from "../stored-files.ts";
@@ -25,8 +26,7 @@ export interface Seed {
 }
 
 export const SEED_FOLDER = "files/";
-
-const TOOLS = "/.compose/bin";
+export const TOOLS_VOLUME = "compose-tools";
 
 /**
  * Arguments for each volume: source, destination, owner and version; the last two may be empty.
@@ -35,10 +35,10 @@ const TOOLS = "/.compose/bin";
  * volume have different sources. A new version starts with the files that the service has added to the earlier ones.
  * The files are synced before the marker is removed or the version appears, so a power cut only repeats the copy.
  */
-const SCRIPT = `PATH=${TOOLS}
+const SCRIPT = `PATH=${COPY_TOOLS}
 fill() {
   [ ! -d "$from" ] || busybox cp -af "$from/." "$1"
-  case $from in /.compose/*) busybox find "$1" -type d -exec busybox chmod 777 {} + ;; esac
+  case $from in ${COPY_FOLDER}/*) busybox find "$1" -type d -exec busybox chmod 777 {} + ;; esac
   if [ -n "$owner" ] && [ -O "$1" ]; then busybox chown -hR "$owner" "$1"; fi
   busybox sync -f "$1"
 }
@@ -82,21 +82,22 @@ export function userOf({ container, image, source }: Service): string | undefine
 export function populateVolumes({ container, name, pod }: Service, all: readonly Seed[]): void {
   const { runAsUser, runAsGroup } = container.securityContext ?? {};
   const user = runAsUser ? `${runAsUser}:${runAsGroup ?? 0}` : "";
-  const seeds = all.filter(
-    ({ filesVolume, imagePath, isFormatted }) => filesVolume ?? imagePath ?? isFormatted ?? user,
-  );
+  const seeds = all
+    .filter(({ filesVolume, imagePath, isFormatted }) => filesVolume ?? imagePath ?? isFormatted ?? user)
+    // With such a VOLUME, an image would get a copy of another volume, including the files that its user cannot read.
+    .filter(({ imagePath }) => !imagePath?.startsWith(`${COPY_FOLDER}/`));
   if (seeds.length === 0) return;
-  const tools = { name: addVolume(pod, "compose-tools", { emptyDir: {} }), mountPath: TOOLS };
+  const tools = { name: addVolume(pod, TOOLS_VOLUME, { emptyDir: {} }), mountPath: COPY_TOOLS };
   const initContainers = (pod.spec.initContainers ??= []);
   if (initContainers.length === 0) {
     initContainers.push({
       name: "copy-busybox",
       image: BUSYBOX_IMAGE,
-      command: ["/bin/cp", "/bin/busybox", TOOLS],
+      command: ["/bin/cp", "/bin/busybox", COPY_TOOLS],
       volumeMounts: [tools],
     });
   }
-  const pathOf = (volume: string): string => `/.compose/volumes/${volume}`;
+  const pathOf = (volume: string): string => `${COPY_FOLDER}/volumes/${volume}`;
   const args = seeds.flatMap(({ filesVolume, imagePath = "", link, owner = user, version = "", volume }, i) => [
     filesVolume ? `${pathOf(filesVolume)}/${SEED_FOLDER}` : literal(imagePath),
     pathOf(volume),
@@ -112,7 +113,7 @@ export function populateVolumes({ container, name, pod }: Service, all: readonly
       {
         image: container.image,
         imagePullPolicy: container.imagePullPolicy,
-        command: [`${TOOLS}/busybox`, "sh", "-ec", [SCRIPT, ...linking].join("\n"), `populate-${name}`],
+        command: [`${COPY_TOOLS}/busybox`, "sh", "-ec", [SCRIPT, ...linking].join("\n"), `populate-${name}`],
         args,
         env: links.map((one) => ({
           name: one.variable,

@@ -1,4 +1,4 @@
-import type { VolumeMount } from "@trireme/api";
+import { TMPFS_OPTIONS, type VolumeMount } from "@trireme/api";
 import { ownValue } from "@trireme/base";
 import { ANONYMOUS_VOLUMES, EMPTY_TMPFS, PART_OF_LABEL, VOLUME_ANNOTATIONS, repositoryOf } from "@trireme/extensions";
 import { baseName, isWithin } from "../../files.ts";
@@ -11,8 +11,8 @@ import { type Claim, type Context, type Service, annotationsOf, assign, quantity
 import { awaitedConditions, isReplicated, isScheduled, replicasOf } from "../dependencies.ts";
 import type { MountPoint } from "../existing.ts";
 import { deviceMounts } from "../host.ts";
-import { type Seed, populateVolumes } from "./populate.ts";
-import { addVolume, fileMounts, isExternal, objectName } from "../stored-files.ts";
+import { type Seed, TOOLS_VOLUME, populateVolumes } from "./populate.ts";
+import { addVolume, fileMode, fileMounts, isExternal, objectName } from "../stored-files.ts";
 import { borrowedFolder, isGivenTo } from "./borrowed.ts";
 import { classOf, hasDriver } from "./classes.ts";
 import { nfsExportOf } from "./nfs.ts";
@@ -66,7 +66,7 @@ export function convertVolumes(context: Context, service: Service): void {
     ...deviceMounts(context, service),
   ];
   const listed = mountsOf(context, service);
-  for (const mount of memoryMounts(service)) listed.set(targetOf(mount), { mount, owner: service });
+  for (const mount of memoryMounts(context, service)) listed.set(targetOf(mount), { mount, owner: service });
   const targets = [...listed.keys(), ...mounts.map(({ mountPath }) => mountPath)];
   const seeds: Seed[] = [];
   for (const [mountPath, item] of sortedByKey(listed)) {
@@ -126,18 +126,35 @@ function mountsOf(context: Context, owner: Service): Map<string, Listed> {
 }
 
 /** Returns `tmpfs` and `shm_size` in the syntax of `volumes`. */
-function memoryMounts({ note, source }: Service): Value[] {
-  const mountOf = (at: Value, target: string, size?: string): Value =>
-    at.withFields({ type: "tmpfs", target, tmpfs: at.withFields({ size }) });
-  const mounts = source.list("tmpfs").map((item) => {
-    const [target = "", options = ""] = item.text.split(":");
-    const size = /(?:^|,)size=(\w+)(?:,|$)/.exec(options)?.[1];
-    if (options !== "" && options !== `size=${size}`)
-      note("tmpfs", "adapted", `${target}: only the option size applies`, item);
-    return mountOf(item, target, size);
+function memoryMounts({ isPortable }: Context, { note, source }: Service): Value[] {
+  const mounts = source.list("tmpfs").map((at) => {
+    const [target = "", options = ""] = at.text.split(":");
+    const words = options.split(",");
+    const size = words.findLast((word) => /^size=\w+$/.test(word))?.slice("size=".length);
+    const known = /^(?:size=\w+|r[ow]|(?:no)?(?:exec|suid|dev)|mode=[0-7]+|[ug]id=\d+|)$/;
+    if (isPortable && options !== "" && options !== `size=${size}`)
+      note("tmpfs", "adapted", `${target}: other clusters apply only the options size and ro`, at);
+    for (const word of words) if (!known.test(word)) note("tmpfs", "ignored", `${target}: the option ${word}`, at);
+    const tmpfs = at.withFields({ size, options });
+    return at.withFields({ type: "tmpfs", target, read_only: String(words.includes("ro")), tmpfs });
   });
   const shared = source.given("shm_size");
-  return shared ? [...mounts, mountOf(shared, "/dev/shm", shared.text)] : mounts;
+  if (shared === undefined) return mounts;
+  return [
+    ...mounts,
+    shared.withFields({ type: "tmpfs", target: "/dev/shm", tmpfs: shared.withFields({ size: shared }) }),
+  ];
+}
+
+/** Returns the value of {@link TMPFS_OPTIONS}. Docker's three restrictions apply unless the file lifts them. */
+function tmpfsOptions(mount: Value): string {
+  const words = mount.given("tmpfs.options")?.text.split(",") ?? [];
+  const mode = mount.given("tmpfs.mode");
+  return [
+    ...["exec", "suid", "dev"].flatMap((flag) => (words.includes(flag) ? [] : `no${flag}`)),
+    ...words.filter((word) => /^(?:mode|uid|gid)=/.test(word)),
+    ...(mode ? [`mode=${fileMode(mode, 0o7777).toString(8)}`] : []),
+  ].join();
 }
 
 function volumeOf(context: Context, service: Service, item: Listed, hasNested: boolean): Mounted | undefined {
@@ -149,10 +166,11 @@ function volumeOf(context: Context, service: Service, item: Listed, hasNested: b
   if (boundPath(context, mount)) return bindMount(context, service, mount, hasNested);
   if (type === "tmpfs") {
     const size = mount.given("tmpfs.size");
+    const emptyDir = { medium: "Memory", ...(size && { sizeLimit: quantityOf(size) }) };
+    const volume = addVolume(pod, unnamed, { emptyDir });
     if (!context.isPortable) pod.annotations[EMPTY_TMPFS + service.container.name] = "true";
-    return {
-      volume: addVolume(pod, unnamed, { emptyDir: { medium: "Memory", ...(size && { sizeLimit: quantityOf(size) }) } }),
-    };
+    pod.annotations[TMPFS_OPTIONS + volume] = tmpfsOptions(mount);
+    return { volume };
   }
   if (type !== "volume") {
     note("volumes", "ignored", `${target}: the type ${type} is not supported`, mount);
@@ -228,7 +246,8 @@ function templateName({ claims, existing }: Context, { service, target }: MountP
   const all = [...claims.values(), ...existing].filter(({ name }) => name.endsWith(suffix));
   const own = all.find(({ sources }) => sources[0] === identity);
   if (own !== undefined) return own.name.slice(0, -suffix.length);
-  const stem = dnsLabel(baseName(target));
+  // A template replaces the pod's volume of that name, and an image can choose the name with a VOLUME.
+  const stem = dnsLabel(baseName(target)).replace(TOOLS_VOLUME, "tools");
   const names = Array.from({ length: all.length + 1 }, (_, i) => (i === 0 ? stem : `${stem}-${i + 1}`));
   return names.find((one) => !all.some(({ name, sources }) => name === one + suffix && sources.length > 0))!;
 }

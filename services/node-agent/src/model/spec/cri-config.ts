@@ -272,6 +272,7 @@ export function mountsOf(
   volumes: ReadonlyMap<string, { readonly path: string; readonly readOnly: boolean }>,
   subPaths: ReadonlyMap<number, string>,
   files: Readonly<Record<string, string>>,
+  areFilesReadOnly = false,
 ): DeepPartial<Mount>[] {
   const out: DeepPartial<Mount>[] = [];
   for (const [index, mount] of (container.volumeMounts ?? []).entries()) {
@@ -286,7 +287,7 @@ export function mountsOf(
   }
   const mounted = new Set(out.map((mount) => mount.containerPath));
   for (const [containerPath, hostPath] of Object.entries(files)) {
-    if (!mounted.has(containerPath)) out.push({ containerPath, hostPath, readonly: false });
+    if (!mounted.has(containerPath)) out.push({ containerPath, hostPath, readonly: areFilesReadOnly });
   }
   return out;
 }

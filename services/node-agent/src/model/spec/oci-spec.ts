@@ -1,14 +1,17 @@
-/** Edits of a container's OCI runtime specification, for pod fields that the CRI of containerd 1.x lacks. Pure. */
+/** Edits of a container's OCI runtime specification, for settings that CRI lacks. Pure. */
 import { posix } from "node:path";
-import type { Container, ContainerStatus, Pod } from "@trireme/api";
+import { type Container, type ContainerStatus, PIDS_LIMIT, type Pod, type VolumeMount } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
 import { supplementalGroups } from "./cri-config.ts";
+import { type ImageSpec, copiesImage, isolateCopy } from "./image-copy.ts";
+import { isComposePod } from "./run-as.ts";
+import { tmpfsOptions } from "./tmpfs.ts";
 
 /** The edited parts of a specification. Numbers are opaque. */
-interface OciSpec {
+type OciSpec = ImageSpec & {
   process: { rlimits?: { type: string }[]; user: { gid: unknown; additionalGids?: unknown[] } };
-  mounts: { destination: string; options?: string[] }[];
-}
+  linux: { resources?: object };
+};
 
 /** Keeps the 64-bit numbers of a specification exact. */
 export const { rawJSON } = JSON as unknown as { rawJSON: (text: string) => unknown };
@@ -30,35 +33,51 @@ export function userIn(info: string): ContainerStatus["user"] {
 }
 
 /**
- * Returns the idempotent edit for `supplementalGroupsPolicy: Strict` and `recursiveReadOnly`, or undefined if the
- * container needs none. Throws Invalid if a mount must be recursively read-only and cannot be.
+ * Returns the idempotent edit that restricts a container beyond its CRI configuration, or undefined if it needs none.
+ * Throws Invalid if a mount must be recursively read-only and cannot be.
  */
-export function securityEdit(pod: Pod, container: Container, kernel: string): ((json: string) => string) | undefined {
-  const isStrict = pod.spec.securityContext?.supplementalGroupsPolicy === "Strict";
-  const paths = recursiveMountPaths(pod, container, kernel);
-  if (!isStrict && paths.length === 0) return undefined;
+export function securityEdit(
+  pod: Pod,
+  container: Container,
+  kernel: string,
+  sandboxId: string,
+): ((json: string) => string) | undefined {
+  // Docker adds none of the image's groups to a user that has a group.
+  const isStrict =
+    pod.spec.securityContext?.supplementalGroupsPolicy === "Strict" ||
+    (isComposePod(pod) && container.securityContext?.runAsGroup !== undefined);
+  const pids = /^[1-9]\d{0,8}$/.exec(pod.metadata.annotations?.[PIDS_LIMIT + container.name] ?? "")?.[0];
+  const options = (container.volumeMounts ?? []).flatMap((mount) =>
+    [...(isRecursive(pod, mount, kernel) ? ["rro"] : []), ...tmpfsOptions(pod, mount.name).flags].map((option) => ({
+      path: posix.resolve("/", mount.mountPath),
+      option,
+    })),
+  );
+  if (!isStrict && !pids && options.length === 0 && !copiesImage(container)) return undefined;
   return (json) => {
     const spec = parseSpec(json);
     const { user } = spec.process;
     // The primary group is included, so that a setgid program cannot drop it (CVE-2023-25173).
     if (isStrict) user.additionalGids = [user.gid, ...supplementalGroups(pod).map(Number)];
-    for (const mount of spec.mounts.filter(({ destination }) => paths.includes(posix.resolve("/", destination)))) {
-      mount.options = [...(mount.options ?? []).filter((option) => option !== "rro"), "rro"];
+    if (pids) spec.linux.resources = { ...spec.linux.resources, pids: { limit: Number(pids) } };
+    for (const mount of spec.mounts) {
+      const added = options.filter(({ path }) => path === posix.resolve("/", mount.destination));
+      if (added.length > 0) mount.options = [...new Set([...(mount.options ?? []), ...added.map((one) => one.option)])];
     }
+    if (copiesImage(container)) isolateCopy(spec, container, sandboxId);
     return JSON.stringify(spec);
   };
 }
 
-function recursiveMountPaths({ spec }: Pod, { volumeMounts = [] }: Container, kernel: string): string[] {
+function isRecursive(pod: Pod, { name, readOnly, recursiveReadOnly }: VolumeMount, kernel: string): boolean {
+  // Since version 25, `:ro` of Docker includes the mounts below a folder.
+  const mode = recursiveReadOnly ?? (isComposePod(pod) ? "IfPossible" : "Disabled");
+  if (!readOnly || mode === "Disabled") return false;
   const [major = 0, minor = 0] = kernel.split(".").map((part) => Number.parseInt(part, 10));
   // mount_setattr(2) exists since Linux 5.12. Runtimes other than runc may ignore the option `rro`.
-  const isSupported = (major > 5 || (major === 5 && minor >= 12)) && !spec.runtimeClassName;
-  return volumeMounts.flatMap(({ mountPath, name, readOnly, recursiveReadOnly }) => {
-    if (!readOnly || (recursiveReadOnly !== "Enabled" && recursiveReadOnly !== "IfPossible")) return [];
-    if (isSupported) return posix.resolve("/", mountPath);
-    if (recursiveReadOnly === "IfPossible") return [];
-    const needs = "it needs Linux 5.12 and a pod without runtimeClassName";
-    const fix = "set recursiveReadOnly to IfPossible";
-    throw new TriremeError("Invalid", `volume "${name}" requested recursive read-only mode, but ${needs}`, { fix });
-  });
+  const isSupported = (major > 5 || (major === 5 && minor >= 12)) && !pod.spec.runtimeClassName;
+  if (isSupported || mode === "IfPossible") return isSupported;
+  const needs = "it needs Linux 5.12 and a pod without runtimeClassName";
+  const fix = "set recursiveReadOnly to IfPossible";
+  throw new TriremeError("Invalid", `volume "${name}" requested recursive read-only mode, but ${needs}`, { fix });
 }

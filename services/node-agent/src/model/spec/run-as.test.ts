@@ -1,6 +1,14 @@
 import { expect, it } from "vitest";
 import { PART_OF_LABEL, commandWithUsers } from "@trireme/extensions";
-import { checkExecUser, hookCommandsOf, parseImageUser, resolveUser, runAs } from "./run-as.ts";
+import {
+  checkExecUser,
+  hookCommandsOf,
+  nonRootError,
+  parseImageUser,
+  resolveUser,
+  runAs,
+  userIdError,
+} from "./run-as.ts";
 
 it.each([
   ["", {}, ":"],
@@ -16,6 +24,22 @@ it.each([
   const pod = { metadata: { name: "p" }, spec: { containers: [container] } };
   const { runAsUser, runAsUsername, runAsGroup } = runAs(pod, container, parseImageUser(user));
   expect(`${runAsUsername ?? runAsUser?.value ?? ""}:${runAsGroup?.value ?? ""}`).toBe(expected);
+});
+
+it.each([
+  ...["", "root", "0", "00", "+0", "-0", "0:0", ":1", "app", "2147483648", "4294967296", "18446744073709551616"],
+  ...["1:4294967296", "1:+4294967296", "1:-1", "65521", "065521"],
+])("does not run an image of the user %j under runAsNonRoot", (text) => {
+  const [settings, image] = [{ user: undefined, nonRoot: true }, parseImageUser(text)];
+  expect(userIdError(settings, image, [65_521]) ?? nonRootError(settings, image, "c")).toBeDefined();
+});
+
+it("accepts the user IDs of Docker, except those of the node's processes", () => {
+  const errorOf = (text: string, user?: number) =>
+    userIdError({ user, nonRoot: false }, parseImageUser(text), [65_521]);
+  for (const text of ["", "app:staff", "2147483647:2147483647", "65532:65521"]) expect(errorOf(text)).toBeUndefined();
+  expect(errorOf("+4294967296")).toContain("not in 0 to");
+  expect(errorOf("", 65_521)).toContain("reserved");
 });
 
 it("resolves the user of an exec as Docker does", () => {

@@ -57,6 +57,19 @@ function namedUser(pod: Pod, container: Container): ImageUser | undefined {
   return name && !userSettings(pod, container).nonRoot ? { name } : undefined;
 }
 
+/** The limit of Docker and of the API. Runtimes truncate larger IDs or take them for names, and either can yield root. */
+const MAX_ID = 2 ** 31 - 1;
+
+/** Returns why a container cannot have its numeric IDs. Processes of the node have the `reserved` user IDs. Pure. */
+export function userIdError({ user }: UserSettings, image: ImageUser, reserved: readonly number[]): string | undefined {
+  const advice = "set securityContext.runAsUser, or `user` in a compose file, to another user";
+  // The runtime also reads a number with a sign.
+  const ids = [user ?? image.id ?? image.name, image.group].map((id) => (/^[+-]?\d+$/.test(`${id}`) ? Number(id) : 0));
+  if (ids.some((id) => id < 0 || id > MAX_ID)) return `the image's user or group is not in 0 to ${MAX_ID}: ${advice}`;
+  // The kernel counts processes, pipes and inotify watches by user.
+  return reserved.includes(ids[0]!) ? `user ${ids[0]} is reserved for a process of the node: ${advice}` : undefined;
+}
+
 /** Returns kubelet's error message if the container violates `runAsNonRoot`. Pure. */
 export function nonRootError({ user, nonRoot }: UserSettings, image: ImageUser, container: string): string | undefined {
   if (!nonRoot) return undefined;

@@ -5,6 +5,7 @@ import { type Container, type EphemeralContainer, type Pod, ULIMITS, formatUlimi
 import { type Clock, TriremeError } from "@trireme/base";
 import type { Cri } from "@trireme/cri";
 import type { ClusterSettings } from "@trireme/extensions";
+import { USERS } from "@trireme/machine";
 import { type ShareBounds, Shares } from "@trireme/overload";
 import type { LogFiles } from "../../runtime/logs/log-files.ts";
 import { findContainer } from "../../model/containers.ts";
@@ -15,7 +16,7 @@ import { isRunning } from "../../model/lifecycle/killing.ts";
 import type { PodActor, PodEvents } from "../../model/lifecycle/messages.ts";
 import { securityEdit } from "../../model/spec/oci-spec.ts";
 import type { PodHost } from "../../runtime/pod-host.ts";
-import { type ImageUser, nonRootError, parseImageUser, userSettings } from "../../model/spec/run-as.ts";
+import { type ImageUser, nonRootError, parseImageUser, userIdError, userSettings } from "../../model/spec/run-as.ts";
 import type { BridgePorts } from "../../traffic/network/bridge-ports.ts";
 import type { PolicyGate } from "../../traffic/policy/enforcer.ts";
 import type { RuntimeIndex } from "../../runtime/runtime-index.ts";
@@ -67,7 +68,7 @@ export class ContainerRunner {
     if (hasPredecessor(pod, index.running()))
       throw new TriremeError("Conflict", "waiting until the deleted pod of this name has stopped using the volumes");
     const { sandboxId } = step;
-    const edit = securityEdit(pod, findContainer(pod, step.name)!, release());
+    const edit = securityEdit(pod, findContainer(pod, step.name)!, release(), sandboxId);
     const id = step.createdId ?? (await this.create(pod, facts, step));
     // Index the container before it starts, since it may exit before the runtime first lists it.
     index.add(id, { uid: pod.metadata.uid ?? "", sandboxId });
@@ -177,11 +178,12 @@ export class ContainerRunner {
     return data;
   }
 
-  /** Looks up the image's user, unless `runAsUser` overrides it. Throws if the container violates `runAsNonRoot`. */
+  /** Looks up the image's user, unless `runAsUser` overrides it. Throws if the container may not run as its user. */
   private async imageUserOf(pod: Pod, container: Container, imageRef: string): Promise<ImageUser> {
     const settings = userSettings(pod, container);
     const user = parseImageUser(settings.user === undefined ? await this.options.cri.imageUser(imageRef) : "");
-    const error = nonRootError(settings, user, container.name);
+    const reserved = pod.spec.hostUsers === false ? [] : Object.values(USERS);
+    const error = userIdError(settings, user, reserved) ?? nonRootError(settings, user, container.name);
     if (error !== undefined) throw new TriremeError("Invalid", error);
     return user;
   }

@@ -1,4 +1,4 @@
-import { mkdir, rm } from "node:fs/promises";
+import { chmod, chown, mkdir, rm } from "node:fs/promises";
 import { join } from "node:path";
 import { type Container, type Pod, containersOf, parseQuantity } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
@@ -7,6 +7,7 @@ import { EMPTY_TMPFS } from "@trireme/extensions";
 import { mountTmpfs, unmountAll } from "../../storage/volumes/mounts.ts";
 import { mountsOf } from "../../model/spec/cri-config.ts";
 import { isComposePod } from "../../model/spec/run-as.ts";
+import { tmpfsOptions } from "../../model/spec/tmpfs.ts";
 import type { BlockDevice } from "../../model/spec/devices.ts";
 import type { RuntimePod } from "../../model/facts.ts";
 import type { PodHost } from "../../runtime/pod-host.ts";
@@ -71,9 +72,16 @@ export class PodVolumes {
     }
     if (attempt > 0 && pod.metadata.annotations?.[EMPTY_TMPFS + container.name] === "true")
       await this.emptyTmpfs(pod, container, prepared);
+    for (const { name } of container.volumeMounts ?? []) {
+      const { gid = -1, mode, uid: owner = -1 } = tmpfsOptions(pod, name);
+      if (owner >= 0 || gid >= 0) await chown(prepared.get(name)!.path, owner, gid);
+      if (mode !== undefined) await chmod(prepared.get(name)!.path, mode);
+    }
     const subPaths = await volumes.bindSubPaths(uid, container, prepared, env);
     await this.makeLogDirectory(pod, container);
-    return mountsOf(container, prepared, subPaths, files);
+    // As in Docker, a service with `read_only` can write no file that the node adds.
+    const isReadOnly = isComposePod(pod) && container.securityContext?.readOnlyRootFilesystem === true;
+    return mountsOf(container, prepared, subPaths, files, isReadOnly);
   }
 
   unmount({ uid }: RuntimePod): Promise<void> {
