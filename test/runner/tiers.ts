@@ -23,6 +23,7 @@ const files = (suite: string, ...names: string[]): Command => [
 const CAMPAIGNS = files(
   "e2e",
   "clients/grpc-guide",
+  "compose/hardening",
   "examples/orders",
   "failures/fencing",
   "failures/full-store",
