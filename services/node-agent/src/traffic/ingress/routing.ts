@@ -111,6 +111,8 @@ export const AMBIGUOUS = '  http-request return status 400 content-type text/pla
 export const UNAMBIGUOUS_PATH = ((): string[] => {
   const hasParent = String.raw`{ var(txn.loose) -m reg '/\.\.(/|$)' }`;
   return [
+    // Haproxy rejects a fragment itself only since the fix of CVE-2023-45539.
+    `${AMBIGUOUS} { var(txn.original) -m sub '#' }`,
     String.raw`  http-request set-var(txn.loose) 'var(txn.decoded),regsub("%2f|%5c|\\\\",/,gi),regsub(";[^/]*",,g)'`,
     `${AMBIGUOUS} ${hasParent} !{ var(txn.loose),strcmp(txn.decoded) eq 0 }`,
     String.raw`${AMBIGUOUS} { var(txn.loose) -m reg '//(.*/)?\.\.(/|$)' }`,
