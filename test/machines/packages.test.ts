@@ -52,7 +52,7 @@ beforeAll(async () => {
   lab = await openLab("packages");
   current = await releaseDir();
   next = join(lab.dir, "next");
-  await must(join(ROOT, "tri"), ["dev", "release", "--arch", ARCH, "--as", NEXT, "--out", next], {
+  await must(join(ROOT, "tri"), ["dev", "release", "--no-npm", "--arch", ARCH, "--as", NEXT, "--out", next], {
     timeoutMs: 600_000,
   });
 });

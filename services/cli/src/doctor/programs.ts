@@ -1,6 +1,5 @@
 import { existsSync } from "node:fs";
 import { type InstalledProgram, findProgram } from "@trireme/machine";
-import { rpmPackage } from "../setup/packages.ts";
 
 /** The facilities of a machine on which the wording of a fix depends. */
 export interface System {
@@ -11,6 +10,18 @@ export interface System {
 export function readSystem(): System {
   const packageManager = existsSync("/etc/debian_version") ? "apt" : findProgram("dnf") ? "dnf" : undefined;
   return { packageManager, hasSystemd: existsSync("/run/systemd/system") };
+}
+
+/** The names that differ on RHEL and Fedora, by Debian's name. An installed machine needs only the arping of busybox. */
+const RPM_PACKAGES: Readonly<Record<string, string>> = {
+  "busybox-static": "iputils",
+  conntrack: "conntrack-tools",
+  iproute2: "iproute",
+  iptables: "iptables-nft",
+};
+
+export function rpmPackage(debianPackage: string): string {
+  return RPM_PACKAGES[debianPackage] ?? debianPackage;
 }
 
 /** The folders that belong to the package manager. */

@@ -92,18 +92,6 @@ export const CLUSTER_PROGRAMS: readonly ProgramName[] = [
 /** Those of CLUSTER_PROGRAMS that the pinned runtime provides. */
 export const RUNTIME_PROGRAMS: readonly ProgramName[] = ["containerd", "runc", "host-local", "nats-server"];
 
-/** The names that differ on RHEL and Fedora, by Debian's name. An installed machine needs only the arping of busybox. */
-const RPM_PACKAGES: Readonly<Record<string, string>> = {
-  "busybox-static": "iputils",
-  conntrack: "conntrack-tools",
-  iproute2: "iproute",
-  iptables: "iptables-nft",
-};
-
-export function rpmPackage(debianPackage: string): string {
-  return RPM_PACKAGES[debianPackage] ?? debianPackage;
-}
-
 /** The programs of the tests with Ceph. From Debian 13 on, qemu-storage-daemon is in the package of qemu-img. */
 export const CEPH_PROGRAMS: readonly ProgramName[] = [
   ...(["ceph-crash", "ceph-fuse", "ceph-mds", "ceph-mon", "ceph-osd", "mkfs.ext4", "mount"] as const),
