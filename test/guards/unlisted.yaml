@@ -56,6 +56,7 @@ Pods with their temporary volumes, and other objects without data:
   - services/node-agent/src/{pods/runner/pod-volumes,pods/status/status-writer,storage/volumes/bind,storage/volumes/volumes}.ts
 
 Carries out the decision of a listed file, or of a client:
+  - services/apiserver/src/backups/gateway/bucket.ts
   - libs/client/src/{client,pushed-images}.ts
   - libs/{pki,system}/src/files.ts
   - services/ui/src/api/edit.ts

@@ -9,12 +9,12 @@ import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createServer } from "node:tls";
-import { backupOwnerOf, clusterSettings } from "@trireme/extensions";
+import { backupOwnerOf } from "@trireme/extensions";
 import { Holder } from "@trireme/machine";
 import { createCa, issue } from "@trireme/pki";
 import { afterAll, expect, it, onTestFinished, vi } from "vitest";
 import { readRepository, withRepository } from "../../services/cli/src/backup/to-repository.ts";
-import { directoryStore } from "../../services/node-agent/testing/directory-store.ts";
+import { createStore } from "../../services/node-agent/testing/snapshot-store.ts";
 import { startHolder } from "../../services/node-agent/testing/holder.ts";
 
 vi.setConfig({ testTimeout: 300_000 });
@@ -52,8 +52,7 @@ it("a later snapshot with the id of a backup changes neither its data, time nor 
     onTestFinished(stop);
   }
   const holders = nodes.map(({ holder }) => holder);
-  const settings = () => clusterSettings({ "backup.peers": "on" });
-  const store = directoryStore(work, { settings, namespace, holders: () => holders });
+  const store = createStore(work, { namespace, holders: () => holders });
   const save = (holder: Holder, content: string, at: number, tags: string[]): Promise<string> => {
     fs.writeFileSync(join(work, "rows"), content);
     return holder.write(held, (repository) => repository.save(work, "rows", { at, tags }));

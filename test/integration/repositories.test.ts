@@ -16,8 +16,9 @@ import { Repository } from "@trireme/machine";
 import { afterAll, beforeEach, expect, it, onTestFinished, vi } from "vitest";
 import { policyOf } from "../../services/apiserver/src/backups/retention.ts";
 import { Sweep } from "../../services/apiserver/src/backups/sweep.ts";
-import { directoryStore } from "../../services/node-agent/testing/directory-store.ts";
+import { startGateway } from "../../services/apiserver/testing/gateway.ts";
 import { startHolder } from "../../services/node-agent/testing/holder.ts";
+import { createStore } from "../../services/node-agent/testing/snapshot-store.ts";
 
 vi.setConfig({ testTimeout: 300_000 });
 
@@ -35,7 +36,9 @@ const warnings: string[] = [];
 let data: Record<string, string>;
 let project: Namespace;
 let volume: PersistentVolume;
-const store = directoryStore(work, {
+const gateway = await startGateway(join(work, "server"), offSite, { RESTIC_PASSWORD: "secret" });
+const store = createStore(work, {
+  gateways: () => [async (claim, options) => gateway.open("append", claim, options)],
   settings: () => clusterSettings(data),
   namespace: () => project,
   holders: () => holders.filter(({ node }) => !unready.includes(node)),
@@ -74,7 +77,7 @@ async function sweep(days: number): Promise<string[]> {
     signal,
   });
   await pass.peers(holders, async (path) => ({ path, password: `password of ${path}`, cacheDir }));
-  await pass.offSite(open);
+  await pass.offSite((claim) => gateway.open("prune", claim, { cacheDir }));
   for (const { state } of nodes) state.caller = owners;
   return pass.problems;
 }
@@ -92,14 +95,14 @@ beforeEach(() => {
   become("first", NOW - DAY);
 });
 afterAll(async () => {
-  for (const { stop } of nodes) await stop();
+  for (const { stop } of [...nodes, gateway]) await stop();
   fs.rmSync(work, { recursive: true });
 });
 
 it("a missing directory neither stops the copy to another node, nor is hidden", async () => {
   const saved = await save("one", NOW - 9000);
   ids.first = saved.id;
-  expect(saved.problem?.message).toContain(`mkdir -p ${offSite}`);
+  expect(saved.problem?.message).toContain(`${offSite} does not exist`);
   expect(reasonOf(saved.problem)).toBe("RepositoryUnusable");
   expect(holding().map(({ holder }) => holder.node)).toEqual([expect.stringMatching(/^[ab]$/)]);
   expect(await store.list(volume)).toEqual([
@@ -107,7 +110,7 @@ it("a missing directory neither stops the copy to another node, nor is hidden", 
   ]);
   expect(warnings).toEqual([expect.stringContaining(offSite)]);
   expect(await restored(saved.id)).toBe("one");
-  fs.mkdirSync(offSite);
+  fs.mkdirSync(join(offSite, "cluster"), { recursive: true });
 });
 
 it("a snapshot on a node that is not ready is unavailable, not absent", async () => {

@@ -32,6 +32,7 @@ const CAMPAIGNS = files(
   "observability/faults",
   "observability/health",
   "observability/notifications",
+  "operations/bucket",
   "operations/certificates",
   "operations/failover",
   "operations/guides",

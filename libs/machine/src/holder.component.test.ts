@@ -25,7 +25,7 @@ it("waits for a slow agent while its machine responds", async () => {
 
 it("fails after a long time without data", async () => {
   probes = Infinity;
-  await expect(holder.repositories()).rejects.toThrow("its agent has not responded for");
+  await expect(holder.repositories()).rejects.toThrow("it has not responded for");
 });
 
 it("reports a stopped agent as unavailable", async () => {

@@ -7,7 +7,8 @@ import type { AddressInfo } from "node:net";
 import type { ConnectionOptions } from "node:tls";
 import { TriremeError, errorFrom, hasCode, readAtMost, repeat, systemClock } from "@trireme/base";
 import { errorFromResponse } from "@trireme/client";
-import { REPOSITORIES_PATH, isPeerPath } from "@trireme/extensions";
+import { type OffSiteAccess, REPOSITORIES_PATH, isPeerPath } from "@trireme/extensions";
+import { checkApiserver } from "@trireme/pki";
 import { probePort } from "@trireme/system";
 import { Repository, type RepositoryOptions, type Snapshot } from "./restic.ts";
 import type { RestoreBase } from "./unchanged-files.ts";
@@ -16,6 +17,8 @@ import type { RestoreBase } from "./unchanged-files.ts";
 export const WRITER_HEADER = "trireme-writer";
 /** The header that hides the index files that nodes have appended after a time. */
 export const UNTIL_HEADER = "trireme-until";
+/** The header of a failure after which restic repeats its request. */
+export const RETRY_HEADER = "retry-after";
 
 const AGENT_PORT = 10_250;
 /** After this time without data, the holder's machine is probed. It has as long again to respond. */
@@ -33,7 +36,8 @@ const MAX_CONNECTIONS = 64;
 /** The tolerated difference between the clocks of two nodes. */
 const SKEW_MS = 5 * 60_000;
 
-type Target = Pick<ConnectionOptions, "host" | "port" | "ca" | "cert" | "key" | "checkServerIdentity">;
+type Target = Pick<ConnectionOptions, "host" | "port" | "ca" | "cert" | "key" | "checkServerIdentity"> &
+  Pick<RequestOptions, "auth">;
 
 export interface HeldRepository {
   readonly path: string;
@@ -44,6 +48,8 @@ export interface HeldRepository {
 export interface HeldSnapshot extends Snapshot {
   /** By the clock of the holder. Unlike `at`, the author cannot choose it. */
   readonly arrivedAt: number;
+  /** The time in a snapshot that is dated after its arrival. */
+  readonly claimedAt?: number;
 }
 
 export interface HeldOptions extends Pick<RepositoryOptions, "path" | "cacheDir" | "isConfined" | "signal"> {
@@ -52,7 +58,24 @@ export interface HeldOptions extends Pick<RepositoryOptions, "path" | "cacheDir"
   readonly keepsSnapshots?: boolean;
 }
 
-/** A client for the repositories that a node holds for other nodes. */
+/** A repository in the backup directory or bucket. */
+export interface OffSite {
+  readonly holder: Holder;
+  readonly held: HeldOptions;
+}
+
+/** Returns a client for the gateway of the server `host`, which has issued the access. */
+export function gatewayOf(
+  host: string,
+  { ca, cert, key }: Pick<Target, "ca" | "cert" | "key">,
+  { password, path, port, token }: OffSiteAccess,
+  options: Omit<HeldOptions, "password" | "path">,
+): OffSite {
+  const holder = new Holder(host, { host, port, ca, cert, key, auth: token, checkServerIdentity: checkApiserver });
+  return { holder, held: { ...options, path, password } };
+}
+
+/** A client for the repositories that a node holds for other nodes, or that the gateway of a server serves. */
 export class Holder {
   readonly node: string;
   private readonly target: Target;
@@ -83,8 +106,8 @@ export class Holder {
     return listed.flatMap((snapshot) => {
       const arrivedAt = arrivals[snapshot.fullId];
       if (arrivedAt === undefined) return [];
-      const at = snapshot.at <= arrivedAt + SKEW_MS ? snapshot.at : arrivedAt - (arrivedAt % 1000);
-      return { ...snapshot, at, arrivedAt };
+      if (snapshot.at <= arrivedAt + SKEW_MS) return { ...snapshot, arrivedAt };
+      return { ...snapshot, at: arrivedAt - (arrivedAt % 1000), arrivedAt, claimedAt: snapshot.at };
     });
   }
 
@@ -128,7 +151,8 @@ export class Holder {
 
   /**
    * Connects restic to the holder through a loopback port with a one-time password. restic reads the files of pods, so
-   * it must not have the node's key. The first failure ends it, since it would retry for up to 15 minutes.
+   * it must not have the node's key. A failure ends it, since it would retry for up to 15 minutes, unless the
+   * holder expects the failure to pass.
    */
   private async relay<T>(
     options: HeldOptions,
@@ -163,7 +187,7 @@ export class Holder {
         .once("response", (answer: IncomingMessage) => {
           const status = answer.statusCode!;
           const relayed = Object.fromEntries(Object.entries(answer.headers).filter(([name]) => RELAYED.includes(name)));
-          if (status >= 300 && status !== 404)
+          if (status >= 300 && status !== 404 && answer.headers[RETRY_HEADER] === undefined)
             readAtMost(answer, MAX_RESPONSE_BYTES).then((body) => fail(errorFromResponse(status, body)), fail);
           else answer.on("error", fail).pipe(response.writeHead(Math.max(status, 200), relayed));
         });
@@ -213,7 +237,7 @@ export class Holder {
     const check = async (): Promise<void> => {
       quiet = bytes() === before ? quiet + 1 : 0;
       before = bytes();
-      if (quiet >= STALL_MS / QUIET_MS) return fail(`its agent has not responded for ${STALL_MS / 1000} s`);
+      if (quiet >= STALL_MS / QUIET_MS) return fail(`it has not responded for ${STALL_MS / 1000} s`);
       const isSilent = quiet > 0 && (await probePort(host, port, QUIET_MS)) === "silent";
       if (isSilent && bytes() === before) fail("its machine does not respond");
     };
@@ -227,7 +251,7 @@ export class Holder {
 function classified(cause: unknown): TriremeError {
   const { code = "", message } = cause as NodeJS.ErrnoException;
   if (!CONNECTION_ERRORS.has(code)) return errorFrom(cause);
-  return new TriremeError("ServiceUnavailable", `its agent is unreachable: ${message}`, {
+  return new TriremeError("ServiceUnavailable", `it is unreachable: ${message}`, {
     cause,
     reason: "HolderUnavailable",
   });

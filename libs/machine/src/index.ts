@@ -134,9 +134,14 @@ export {
   type HeldRepository,
   type HeldSnapshot,
   Holder,
+  type OffSite,
+  RETRY_HEADER,
+  gatewayOf,
   UNTIL_HEADER,
   WRITER_HEADER,
 } from "./holder.ts";
+export { Rclone, type RcloneResponse } from "./rclone.ts";
+export { REPOSITORY_FILE, REPOSITORY_LISTING, respondWith, storedPathOf, uploadOf } from "./rest-protocol.ts";
 export { Repository, STALE_LOCK_MS, type Snapshot } from "./restic.ts";
 export { dependent } from "./watched-process.ts";
 export { waitReady } from "./readiness.ts";

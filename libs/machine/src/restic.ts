@@ -42,8 +42,8 @@ const NETWORK_FILES = [
 /** The directory in which a confined restic finds the volume. */
 const DATA = "/.data";
 /**
- * Takes a root, a path below it and a command. Runs the command in that directory, unless a link has led there: every
- * node can write below the root. Unlike the shell's own `pwd`, the program returns the kernel's answer.
+ * Takes a root, a path below it and a command. Runs the command in that directory, unless a link has led there: a
+ * node may have the root mounted. Unlike the shell's own `pwd`, the program returns the kernel's answer.
  */
 const INSIDE = `
 cd -P "$1"; top=$(env pwd -P); cd -P "./$2"; here=$(env pwd -P); expected=\${top%/}/$2
@@ -94,7 +94,7 @@ export interface RepositoryOptions {
   readonly cacheDir: string;
   /**
    * Always hides the machine's other files from restic, which is required for the data of pods. Needs root. By default
-   * they are hidden where that is possible, for a directory and for restores: nodes can write links into both.
+   * they are hidden where that is possible, for a directory and for restores: nodes may write links into both.
    */
   readonly isConfined?: boolean;
   /** Kills restic. */

@@ -1,5 +1,5 @@
 import * as fs from "node:fs";
-import { open, rename, rm } from "node:fs/promises";
+import { open, rename, rm, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { ignoring, ignoringSync } from "@trireme/base";
 
@@ -17,14 +17,14 @@ export interface ReplaceOptions {
 /** Creates or replaces a file atomically, in a folder that exists. A failure leaves no temporary file. */
 export async function replaceFile(
   path: string,
-  content: string | Uint8Array,
+  content: string | Uint8Array | AsyncIterable<Uint8Array>,
   { mode = 0o600, owner, sync = "all" }: ReplaceOptions = {},
 ): Promise<void> {
   const temporary = temporaryBeside(path);
   try {
     const file = await open(temporary, "wx", 0o600);
     try {
-      await file.writeFile(content);
+      await writeFile(file, content);
       if (owner !== undefined) await file.chown(owner.uid, owner.gid);
       await file.chmod(mode);
       if (sync !== "none") await file.sync();

@@ -1,4 +1,4 @@
-import type { Server } from "node:net";
+import type { Server, Socket } from "node:net";
 import { join } from "node:path";
 import { ACTORS_PATH, actorsPage } from "@trireme/actor";
 import {
@@ -32,6 +32,7 @@ import { createMetricsAuthorizer } from "./auth/metrics-authorizer.ts";
 import { cachedHosts, revocationReason, subscribeHosts } from "./auth/node/host-records.ts";
 import { SigningKeyFiles } from "./auth/tokens/signing-keys.ts";
 import { applyRoute } from "./apply/route.ts";
+import { OffSiteGrants } from "./backups/grants.ts";
 import { passwordRoute } from "./backups/passwords.ts";
 import { pruneOffSite } from "./backups/off-site.ts";
 import { Pruner } from "./backups/pruner.ts";
@@ -106,7 +107,9 @@ export interface ApiserverDeps extends Pick<ClusterStatusParts, "isNatsUp" | "kn
   readonly metricsEndpoints?: readonly MetricsEndpoint[];
   /** Sockets that already listen on the configured ports. */
   readonly sockets?: { readonly rest: Server; readonly grpc: Server };
-  /** Default: prunes in this process, which must then be able to write the backup directory. */
+  /** Starts `runGateway` and returns its channel. Without it, nodes cannot use a backup directory or bucket. */
+  readonly startGateway?: () => Socket;
+  /** Default: prunes in this process. */
   readonly pruneOffSite?: typeof pruneOffSite;
 }
 
@@ -158,6 +161,7 @@ interface Context {
   readonly authorities: AuthorityRotation;
   readonly certificate: ProxyCertificate;
   readonly core: Core;
+  readonly grants: OffSiteGrants;
   readonly history: History;
   readonly images: ProjectImages;
   readonly retention: RetentionClock;
@@ -190,7 +194,8 @@ export async function createApiserver(config: ApiserverConfig, deps: ApiserverDe
   const { cutoff } = retention;
   const history = new History({ ...core, ...encryption, dir: config.historyDir, cutoff, registry, clock, log });
   const images = new ProjectImages({ ...core, list: new PushedList(core), post: createPostToAgent(core), clock, log });
-  const parts = { encryption, tokenKeys, authorities, core, history, images, retention, readiness };
+  const grants = new OffSiteGrants({ ...core, startGateway: deps.startGateway, log });
+  const parts = { encryption, tokenKeys, authorities, core, grants, history, images, retention, readiness };
   const context: Context = { config, deps, clock, log, registry, ...parts, ...aggregation };
   const usage = new UsageCache(clock);
   const servers = createServers(context, usage);
@@ -235,6 +240,7 @@ export async function createApiserver(config: ApiserverConfig, deps: ApiserverDe
       await sleep(DRAIN_NOTICE_MS);
       pipeline.endWatches();
       await servers.stop();
+      grants.stop();
       core.agents.close();
       readiness.stop();
       cache.stop();
@@ -372,6 +378,7 @@ function createRoutes(
     ...recordRoutes({ ...core, access, post: createPostToAgent(core), clock, log }),
     applyRoute(core.pipeline, limits),
     passwordRoute(core),
+    context.grants.route(),
     emptyResourcesRoute(authorize, core.catalog, core.cache),
     metricsRoute(authorize, metrics),
     ...web.routes,
@@ -381,7 +388,7 @@ function createRoutes(
 
 /** Creates the background tasks, in the order in which they start and stop. */
 function createTasks(
-  { config, deps, clock, log, core, readiness, registry, retention, availability }: Context,
+  { config, deps, clock, log, core, grants, readiness, registry, retention, availability }: Context,
   usage: UsageCache,
 ): Task[] {
   const { cache, pipeline, reads } = core;
@@ -400,7 +407,8 @@ function createTasks(
     availability,
     new Pruner({
       ...core,
-      name,
+      ...config,
+      grants,
       cacheDir: join(pkiDir, "../prune-cache"),
       offSite: deps.pruneOffSite ?? pruneOffSite,
       cutoff: retention.cutoff,

@@ -22,7 +22,9 @@ export interface ConnectedApiserver extends Pick<Apiserver, "cached" | "clusterS
 export async function connectApiserver(
   config: ApiserverConfig,
   log: Logger,
-  more: Partial<Pick<ApiserverDeps, "isNatsUp" | "metricsEndpoints" | "pruneOffSite" | "sockets" | "store">> = {},
+  more: Partial<
+    Pick<ApiserverDeps, "isNatsUp" | "metricsEndpoints" | "pruneOffSite" | "sockets" | "startGateway" | "store">
+  > = {},
 ): Promise<ConnectedApiserver> {
   await applyRotation(config.pkiDir);
   const metrics = createRegistry();

@@ -5,6 +5,7 @@
  * existing connections; then `start()` and `stop()`.
  */
 export { type Apiserver, type ApiserverDeps, type MetricsEndpoint, createApiserver } from "./app.ts";
+export { type GatewayOptions, runGateway } from "./backups/gateway/server.ts";
 export { type OffSitePrune, pruneOffSite } from "./backups/off-site.ts";
 export type { SweepResult } from "./backups/sweep.ts";
 export { type ApiserverConfig, apiserverFlags } from "./config.ts";

@@ -19,7 +19,7 @@ import {
 } from "@trireme/pki";
 import { createMemoryStore } from "@trireme/store-client";
 import { silentLogger } from "@trireme/telemetry";
-import { type Apiserver, type ListeningPorts, createApiserver } from "../src/app.ts";
+import { type Apiserver, type ApiserverDeps, type ListeningPorts, createApiserver } from "../src/app.ts";
 
 /**
  * Returns a per-process loopback address for a fake agent. Agents use a fixed port, so test files that run in parallel
@@ -44,7 +44,12 @@ export interface ServerFixture {
 }
 
 /** Starts a server on ephemeral loopback ports. */
-export async function startServer(bus?: Bus, store = createMemoryStore(), clock = systemClock): Promise<ServerFixture> {
+export async function startServer(
+  bus?: Bus,
+  store = createMemoryStore(),
+  clock = systemClock,
+  more: Partial<ApiserverDeps> = {},
+): Promise<ServerFixture> {
   const dir = mkdtempSync(join(tmpdir(), "apiserver-"));
   const ca = await createCa("test CA");
   writePrivateFile(join(dir, "ca.crt"), ca.cert);
@@ -78,7 +83,7 @@ export async function startServer(bus?: Bus, store = createMemoryStore(), clock 
       grpcPort: 0,
       metricsPort: 0,
     },
-    { store, clock, log: silentLogger, uiDir: join(dir, "ui"), ...(bus === undefined ? {} : { bus }) },
+    { store, clock, log: silentLogger, uiDir: join(dir, "ui"), ...(bus === undefined ? {} : { bus }), ...more },
   );
   const ports = await server.start();
   return {

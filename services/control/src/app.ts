@@ -1,5 +1,6 @@
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
+import { BACKUP_GATEWAY_PORT } from "@trireme/api";
 import {
   type ApiserverDeps,
   type ConnectedApiserver,
@@ -10,7 +11,7 @@ import { sleep, systemClock } from "@trireme/base";
 import { writeMachines } from "@trireme/machine";
 import { deliver } from "@trireme/notify";
 import type { Logger } from "@trireme/telemetry";
-import { runBackupJob } from "./backup-job/client.ts";
+import { runBackupJob, startBackupJob } from "./backup-job/client.ts";
 import type { ControlConfig } from "./config.ts";
 import { natsPage, readVarz } from "./nats-page.ts";
 import { OutageReporter } from "./outage.ts";
@@ -58,6 +59,8 @@ export async function createControl(
     isNatsUp: async () =>
       config.natsUrls.length === 0 || (await readVarz(config.natsMonitorHost, config.natsMonitorPort)) !== undefined,
     ...(hostDir !== undefined && {
+      startGateway: () =>
+        startBackupJob(hostDir, { type: "serve", address: config.address, port: BACKUP_GATEWAY_PORT }),
       pruneOffSite: (prune, _, signal) => runBackupJob(hostDir, { type: "prune", ...prune }, signal),
     }),
   });

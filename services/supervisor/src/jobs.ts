@@ -5,8 +5,8 @@ import type { JobSpec } from "@trireme/machine";
 import { startProgram } from "@trireme/system";
 import type { Log } from "./supervisor.ts";
 
-/** A backup and a prune, and those of a previous control process that are about to exit. */
-const MAX_JOBS = 4;
+/** A backup, a prune and the gateway, and those of a previous control process that are about to exit. */
+const MAX_JOBS = 6;
 
 /**
  * Runs the command for each connection to the socket, with the connection as its input and output, like inetd. The

@@ -86,11 +86,11 @@ it("a second destination that fails is reported, and does not stop the first", a
   const folder = join(home, "backups");
   mkdirSync(folder);
   expect(await triOk("backup", "enable", folder)).toContain(`go to another node and to ${folder}`);
-  rmSync(folder, { recursive: true });
-  expect(await volume("backup")).toMatchObject({ code: 1, stderr: expect.stringContaining(`mkdir -p ${folder}`) });
+  await must("mv", [folder, `${folder}.away`]);
+  expect(await volume("backup")).toMatchObject({ code: 1, stderr: expect.stringContaining("mount it there") });
   expect(readdirSync(snapshotsOn(holder))).toHaveLength(3);
   expect(await triOk("backup", "status")).toContain(`${NS}/files has only one of two copies`);
-  mkdirSync(folder);
+  await must("mv", ["-T", `${folder}.away`, folder]);
 });
 
 it("the volume is restored on the node that holds its copy", async () => {

@@ -37,6 +37,9 @@
     - it: other projects
       code: "ownsSnapshot(owner, one)"
       without: "true"
+    - it: whose clock was behind
+      code: "isExpired(one.claimedAt ?? -1, this.options)"
+      without: "true"
 
 - file: services/node-agent/src/storage/repositories/held-repositories.ts
   destroys: the backups that a node holds
@@ -57,14 +60,35 @@
     - it: silent server
       code: "writer?.id !== id"
       without: "writer === undefined"
-
-- file: services/node-agent/src/storage/repositories/rclone.ts
-  destroys: the backups that a node holds
-  test: services/node-agent/src/storage/repositories/held-repositories.component.test.ts
-  guards:
     - it: cannot delete
       code: '"--append-only", '
       without: ""
+
+- file: services/apiserver/src/backups/gateway/gateway.ts
+  destroys: the backups in a directory or bucket
+  test: services/apiserver/src/backups/gateway/gateway.component.test.ts
+  guards:
+    - it: cannot delete
+      code: 'access === "prune" || file.startsWith("locks/") || file === writer.snapshot'
+      without: "true"
+    - it: cannot delete
+      code: '!file.startsWith("locks/") && (await exists(scope, file))'
+      without: "false"
+    - it: a prune ends
+      code: "!writer.indexes!.has(name)"
+      without: "false"
+    - it: a lock is removed
+      code: "arrivedAt < Date.now() - STALE_LOCK_MS"
+      without: "true"
+
+- file: services/apiserver/src/backups/gateway/directory.ts
+  destroys: the files behind a link in a backup directory
+  test: services/apiserver/src/backups/gateway/gateway.component.test.ts
+  guards:
+    - it: no link
+      code: "O_DIRECTORY | O_NOFOLLOW"
+      without: "O_DIRECTORY"
+
 - file: libs/system/src/retention-clock.ts
   destroys: everything that expires by age
   test: libs/system/src/retention-clock.test.ts

@@ -10,6 +10,8 @@ export const VXLAN_PORT = 4789;
 export const WIREGUARD_PORT = 51_871;
 /** UDP port of the monitor, on servers and nodes. */
 export const MONITOR_PORT = 10_252;
+/** TCP port on which a server gives nodes access to the backup directory or bucket. */
+export const BACKUP_GATEWAY_PORT = 10_253;
 
 export interface ProtocolPort {
   readonly protocol: "tcp" | "udp";
@@ -20,8 +22,8 @@ const tcp = (port: number): ProtocolPort => ({ protocol: "tcp", port });
 const udp = (port: number): ProtocolPort => ({ protocol: "udp", port });
 
 const MONITOR = udp(MONITOR_PORT);
-/** Internal server ports: store clients and peers, NATS clients and routes, the monitor. Pods cannot reach them. */
-export const PRIVATE_SERVER_PORTS = [...[2379, 2380, 4222, 6222].map(tcp), MONITOR];
+/** Internal server ports: store clients and peers, NATS clients and routes, backups, the monitor. Closed to pods. */
+export const PRIVATE_SERVER_PORTS = [...[2379, 2380, 4222, 6222, BACKUP_GATEWAY_PORT].map(tcp), MONITOR];
 /** Internal node ports: the agent's gRPC API, the overlay tunnels and the monitor. Pods cannot reach them. */
 export const PRIVATE_NODE_PORTS = [tcp(10_251), udp(VXLAN_PORT), udp(WIREGUARD_PORT), MONITOR];
 const PRIVATE_PORTS = [...new Set([...PRIVATE_SERVER_PORTS, ...PRIVATE_NODE_PORTS])];

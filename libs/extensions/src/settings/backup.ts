@@ -9,7 +9,7 @@ const S3 = /^s3:https?:\/\/[a-z0-9][a-z0-9.-]*(?::\d{1,5})?(?:\/[\w.-]+)+$/;
 
 export const BACKUP_REPOSITORY = pattern(
   (text) => !text.split("/").includes("..") && (DIRECTORY.test(text) || S3.test(text)),
-  'a directory that all nodes share, such as "/mnt/backups", or "s3:https://HOST/BUCKET"',
+  'a directory that all servers share, such as "/mnt/backups", or "s3:https://HOST/BUCKET"',
   "",
   "Directory or bucket for backups.",
 );

@@ -8,6 +8,16 @@ import { nodesOfVolume } from "./replacement.ts";
 export const REPOSITORIES_PATH = "/repositories/";
 /** The apiserver's route for the password of the repository in the parameter `path`. */
 export const REPOSITORY_PASSWORD_PATH = "/trireme/v1/repository-password";
+/** The apiserver's route for the {@link OffSiteAccess} of the NAMESPACE/CLAIM in the parameter `claim`. */
+export const OFF_SITE_PATH = "/trireme/v1/off-site-access";
+
+/** The access to one repository in the backup directory or bucket, through the gateway of the server that issued it. */
+export interface OffSiteAccess {
+  readonly port: number;
+  readonly token: string;
+  readonly path: string;
+  readonly password: string;
+}
 
 /** Tags of restic snapshots. Those that end with "=" have a value. */
 export const SNAPSHOT_TAGS = {

@@ -264,27 +264,6 @@ describe("the node graph", () => {
   });
 });
 
-it("a node reads the credentials of backups only while it has a volume", async () => {
-  const may = async (name: string): Promise<boolean> => {
-    const { user } = callerNamed(`system:node:${name}`, "system:nodes");
-    const read = want("get secrets trireme-backup", { namespace: "kube-system" });
-    return (await fixture.pipeline.access.decide(user, read)).allowed;
-  };
-  expect(await may("n1")).toBe(false);
-  await fixture.create({
-    apiVersion: "v1",
-    kind: "PersistentVolume",
-    metadata: { name: "pvc-1", labels: { "kubernetes.io/hostname": "n1" } },
-    spec: {
-      capacity: { storage: "1Mi" },
-      accessModes: ["ReadWriteOnce"],
-      claimRef: { namespace: "default", name: "data", uid: "1" },
-      hostPath: { path: "/data" },
-    },
-  } as KubeObject);
-  expect([await may("n1"), await may("n2")]).toEqual([true, false]);
-});
-
 describe("a user that writes roles", () => {
   const eve = callerNamed("eve");
   const role = (name: string, ...rules: object[]): KubeObject =>

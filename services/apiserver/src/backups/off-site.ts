@@ -1,24 +1,30 @@
 import { rm } from "node:fs/promises";
-import { Repository } from "@trireme/machine";
+import type { OffSiteAccess } from "@trireme/extensions";
+import { gatewayOf } from "@trireme/machine";
+import { LiveIdentity } from "@trireme/pki";
 import { Sweep, type SweepOptions, type SweepResult } from "./sweep.ts";
 
 /** The input of a prune of the backup directory or bucket. It is plain data, so that another process can run it. */
 export interface OffSitePrune extends Omit<SweepOptions, "namespace" | "signal"> {
-  readonly root: string;
-  /** The data of the backup Secret, in base64. */
-  readonly secret: Readonly<Record<string, string>>;
+  /** The address of this server. */
+  readonly address: string;
+  /** By NAMESPACE/CLAIM. */
+  readonly accesses: Readonly<Record<string, OffSiteAccess>>;
 }
 
-/** Deletes the expired backups, and then `cacheDir`. */
+/** Deletes the expired backups through the gateway, and then `cacheDir`. */
 export async function pruneOffSite(
-  { root, secret, ...options }: OffSitePrune,
-  cacheDir: string,
+  { accesses, address, ...options }: OffSitePrune,
+  { cacheDir, pkiDir }: { readonly cacheDir: string; readonly pkiDir: string },
   signal: AbortSignal,
 ): Promise<SweepResult> {
-  const credentials = new Map(Object.entries(secret).map(([key, text]) => [key, Buffer.from(text, "base64")]));
   const sweep = new Sweep({ ...options, namespace: () => undefined, signal });
-  await sweep
-    .offSite((path) => new Repository({ root, path, credentials, cacheDir, signal }))
-    .finally(() => rm(cacheDir, { recursive: true, force: true }));
+  const tls = new LiveIdentity({ dir: pkiDir, name: "apiserver-client" }, () => {});
+  try {
+    await sweep.offSite((claim) => gatewayOf(address, tls, accesses[claim]!, { cacheDir, signal }));
+  } finally {
+    tls.close();
+    await rm(cacheDir, { recursive: true, force: true });
+  }
   return { problems: sweep.problems, removed: sweep.removed };
 }

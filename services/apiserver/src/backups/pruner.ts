@@ -7,16 +7,14 @@ import {
   type Node,
   PERSISTENTVOLUMES,
   type Resource,
-  SECRETS,
-  type Secret,
   internalIpv4,
   isNodeReady,
 } from "@trireme/api";
-import { type Clock, type Cutoff, ignoring } from "@trireme/base";
+import { type Clock, type Cutoff, errorFrom, ignoring } from "@trireme/base";
 import { ELECTION_NAMESPACE, electionLeaseName } from "@trireme/controller";
 import {
-  BACKUP_SECRET,
   type ClusterSettings,
+  type OffSiteAccess,
   PRUNE_PROBLEM,
   SETTINGS_CONFIGMAP,
   SNAPSHOTS,
@@ -31,6 +29,7 @@ import type { Logger } from "@trireme/telemetry";
 import type { Agents } from "../egress/agents.ts";
 import { APISERVER } from "../request/user.ts";
 import type { ConsistentReads } from "../storage/consistent-reads.ts";
+import type { OffSiteGrants } from "./grants.ts";
 import type { pruneOffSite } from "./off-site.ts";
 import { type PasswordParts, namespacesIn, passwordOf, volumesIn } from "./passwords.ts";
 import { policyOf } from "./retention.ts";
@@ -47,7 +46,10 @@ const MAX_PROBLEM_LENGTH = 2000;
 interface PrunerOptions extends PasswordParts {
   /** The name of this server. */
   readonly name: string;
+  readonly address: string;
+  readonly pkiDir: string;
   readonly cacheDir: string;
+  readonly grants: OffSiteGrants;
   readonly offSite: typeof pruneOffSite;
   readonly agents: Agents;
   readonly reads: ConsistentReads;
@@ -119,7 +121,7 @@ export class Pruner {
   }
 
   private async sweep(): Promise<SweepResult[]> {
-    const { cache, cacheDir, cutoff, objects, offSite, settings } = this.options;
+    const { address, cache, cacheDir, cutoff, grants, offSite, pkiDir, settings } = this.options;
     const { "backup.keep-days": keepDays, "backup.peers": peers, "backup.repository": root } = settings();
     const { signal } = this.stopping;
     const namespace = namespacesIn(cache);
@@ -136,8 +138,13 @@ export class Pruner {
       }));
     }
     if (root === "") return [sweep];
-    const secret = objects.cached({ resource: SECRETS as Resource, ...BACKUP_SECRET })?.object as Secret | undefined;
-    return [sweep, await offSite({ ...policy, root, secret: secret?.data ?? {} }, cacheDir, signal)];
+    try {
+      const accesses: Record<string, OffSiteAccess> = {};
+      for (const { claim } of owners) accesses[claim] = await grants.open("pruner", claim);
+      return [sweep, await offSite({ ...policy, address, accesses }, { cacheDir, pkiDir }, signal)];
+    } catch (thrown) {
+      return [sweep, { problems: [errorFrom(thrown).message], removed: [] }];
+    }
   }
 
   private holders(): Holder[] {

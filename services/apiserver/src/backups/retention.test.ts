@@ -37,6 +37,11 @@ it("keeps the newest backup at any age, and no old draft", () => {
   expect(kept([all], 500 * DAY, -1)).toEqual([all.slice(0, 2)]);
 });
 
+it("keeps the newest backup and the last arrival of a copy, in which they have arrived in any order", () => {
+  const all = [0, 3, 2, 1].map((minute, order) => snapshot(minute * MINUTE, 5 * DAY + order));
+  expect(kept([all], 6 * DAY)).toEqual([[all[0], all[1], all[3]]]);
+});
+
 it("deletes and thins nothing after a start with the clock 40 days ahead", () => {
   const { cutoff } = new RetentionClock({ file: undefined, clock: new ManualClock(41 * DAY), log: silentLogger });
   const all = [snapshot(DAY), snapshot(DAY + MINUTE), snapshot(DAY + 2 * MINUTE), snapshot(DAY, DAY, ["draft"])];

@@ -54,6 +54,8 @@ export function expiredSnapshots<T extends Dated>(volumes: readonly (readonly T[
     // The state at the start of the period. Otherwise one false snapshot would expire the last good one.
     kept.add(snapshots.findLast(({ arrivedAt }) => isExpired(arrivedAt, policy))?.at);
     kept.add(current.at(-1)?.at);
+    // In a copy of a directory or bucket, the snapshots have arrived in any order.
+    kept.add(snapshots.reduce((newest, { at }) => Math.max(newest, at), -Infinity));
     for (const { at, tags } of current) if (!tags.includes(SNAPSHOT_TAGS.scheduled)) kept.add(at);
     for (const group of Map.groupBy(current, ({ at }) => intervalOf(at, policy)).values()) {
       kept.add(group[0]!.at);

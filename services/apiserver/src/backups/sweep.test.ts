@@ -1,4 +1,4 @@
-import type { Holder, Repository } from "@trireme/machine";
+import type { HeldSnapshot, Holder, OffSite, Repository } from "@trireme/machine";
 import { expect, it } from "vitest";
 import { policyOf } from "./retention.ts";
 import { Sweep, type SweepOptions } from "./sweep.ts";
@@ -34,37 +34,58 @@ it("removes only the repositories that have not been needed for the whole period
   expect(calls).toEqual(["remove former", "mark newest", "remove long deleted", "mark granted"]);
 });
 
-it("leaves the snapshots of other projects in a shared repository", async () => {
-  const removed: string[] = [];
-  const repository: Partial<Repository> = {
-    list: async () =>
-      ["old", "live", "live"].map((uid, at) => ({ id: "", fullId: `${at}`, at, tags: [`project=${uid}`] })),
-    async forget(ids) {
-      removed.push(...ids);
-    },
+const snapshot = (at: number, more: Partial<HeldSnapshot> = {}): HeldSnapshot => ({
+  id: "",
+  fullId: `${at}`,
+  at,
+  arrivedAt: at,
+  tags: [],
+  ...more,
+});
+
+function offSite(snapshots: HeldSnapshot[], forget: Repository["forget"] = async () => {}): OffSite {
+  const holder: Partial<Holder> = {
+    snapshots: async () => snapshots,
+    write: (_, work) => work({ forget } as Repository),
   };
-  await sweep().offSite(() => repository as Repository);
-  expect(removed).toEqual(["1"]);
+  return { holder: holder as Holder, held: { path: "volumes/shop/db", password: "", cacheDir: "" } };
+}
+
+async function removedOf(snapshots: HeldSnapshot[]): Promise<string[]> {
+  const removed: string[] = [];
+  await sweep().offSite(() => offSite(snapshots, async (ids) => void removed.push(...ids)));
+  return removed;
+}
+
+it("leaves the snapshots of other projects in a shared repository", async () => {
+  const snapshots = ["old", "live", "live"].map((uid, at) => snapshot(at, { tags: [`project=${uid}`] }));
+  expect(await removedOf(snapshots)).toEqual(["1"]);
+});
+
+it("a flood of snapshots with false times displaces no backup off site", async () => {
+  const scheduled = (at: number, more = {}) => snapshot(at, { tags: ["scheduled"], ...more });
+  const real = [80, 90].map((day) => scheduled(day * DAY + 1000));
+  const forged = [80 * DAY, 90 * DAY, 90 * DAY + 2000, 99 * DAY].map((at) => scheduled(at, { arrivedAt: 99 * DAY }));
+  const future = scheduled(99 * DAY + 1000, { claimedAt: 900 * DAY });
+  expect(await removedOf([...forged, future, ...real])).toEqual(forged.slice(0, 3).map(({ fullId }) => fullId));
+});
+
+it("keeps the backups on a file server whose clock was behind for their whole period", async () => {
+  expect(await removedOf([60, 65, 80, 90].map((day) => snapshot(day, { claimedAt: day * DAY })))).toEqual(["60"]);
 });
 
 it("removes a set from all its repositories at once, and reports its instant but not that of a draft", async () => {
   const owners = ["shop/db", "shop/files"].map((claim) => ({ claim, project: "live", since: 0, granted: undefined }));
-  const snapshots = [1, 2].map((at) => ({ id: "", fullId: "", at, tags: [] }));
-  const open = (path: string): Partial<Repository> => ({
-    list: async () => [...snapshots, ...(path.endsWith("db") ? [{ ...snapshots[1]!, tags: ["draft"] }] : [])],
-    forget: async () => {},
-  });
+  const draft = snapshot(2, { tags: ["draft"] });
   const pass = sweep({ owners, minExpired: 2 });
-  await pass.offSite((path) => open(path) as Repository);
+  await pass.offSite((claim) => offSite([snapshot(1), snapshot(2), ...(claim === "shop/db" ? [draft] : [])]));
   expect(pass.removed).toEqual(owners.map(({ claim }) => ({ path: `${claim}/live`, at: 1 })));
 });
 
 it("does not report a backup as removed if its removal has failed", async () => {
-  const repository: Partial<Repository> = {
-    list: async () => [1, 2].map((at) => ({ id: "", fullId: "", at, tags: [] })),
-    forget: async () => Promise.reject(new Error("read-only file system")),
-  };
   const pass = sweep();
-  await pass.offSite(() => repository as Repository);
+  await pass.offSite(() =>
+    offSite([snapshot(1), snapshot(2)], () => Promise.reject(new Error("read-only file system"))),
+  );
   expect([pass.removed, pass.problems]).toEqual([[], [expect.stringContaining("read-only file system")]]);
 });

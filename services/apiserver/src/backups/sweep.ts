@@ -7,7 +7,7 @@ import {
   ownsSnapshot,
   peerPathOf,
 } from "@trireme/extensions";
-import type { HeldOptions, HeldRepository, HeldSnapshot, Holder, Repository } from "@trireme/machine";
+import type { HeldOptions, HeldRepository, HeldSnapshot, Holder, OffSite } from "@trireme/machine";
 import { type Policy, expiredSnapshots, isDraft, isExpired, isNewestCopy } from "./retention.ts";
 
 /** A prune waits this often and this long for a gap between two backups. */
@@ -77,19 +77,17 @@ export class Sweep implements SweepResult {
   }
 
   /** Leaves the snapshots of all other projects, which may be the last copies of a lost cluster. */
-  async offSite(open: (path: string) => Repository): Promise<void> {
+  async offSite(open: (claim: string) => OffSite): Promise<void> {
     const all: Listed[] = [];
     for (const owner of this.options.owners) {
-      const place = `volumes/${owner.claim}`;
-      const listed = (await this.attempt(place, () => open(place).list())) ?? [];
-      const snapshots = listed.filter((one) => ownsSnapshot(owner, one)).map((one) => ({ ...one, arrivedAt: one.at }));
-      all.push({
-        path: peerPathOf(owner),
-        place,
-        project: owner.project,
-        snapshots,
-        remove: (ids) => open(place).forget(ids),
-      });
+      const { held, holder } = open(owner.claim);
+      const listed = (await this.attempt(held.path, () => holder.snapshots(held))) ?? [];
+      // A snapshot that is dated after its arrival is forged, or the clock of a file server was behind.
+      const snapshots = listed.filter(
+        (one) => ownsSnapshot(owner, one) && isExpired(one.claimedAt ?? -1, this.options),
+      );
+      const remove = (ids: readonly string[]) => holder.write(held, (repository) => repository.forget(ids));
+      all.push({ path: peerPathOf(owner), place: held.path, project: owner.project, snapshots, remove });
     }
     await this.thin(all);
   }

@@ -52,7 +52,7 @@ export async function withRepository<T>(
   }
 }
 
-/** For restores. Nodes can write snapshots, so root's restic sees only the folder, which excludes its cache. */
+/** For restores. A node may have written snapshots, so root's restic sees only the folder, which excludes its cache. */
 export function readRepository<T>(
   place: RepositoryPlace,
   work: (repository: Repository, folder: string) => Promise<T>,

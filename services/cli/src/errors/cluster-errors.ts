@@ -149,7 +149,7 @@ export const CLUSTER_ERRORS = {
     fix: "remove the cause, and run this command again; `tri backup status` shows the age of each backup",
     details:
       "Each node saves its own volumes with restic, and a server saves the cluster's state. A repository is a " +
-      "directory that all machines mount under the same path, or an S3 bucket. `tri backup enable` selects it.",
+      "directory that all servers mount under the same path, or an S3 bucket. `tri backup enable` selects it.",
   },
   "clone-failed": {
     code: "InternalError",

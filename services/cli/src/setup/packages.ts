@@ -35,6 +35,7 @@ export const PACKAGES = {
   mariadbd: "mariadb-server-core",
   "mkfs.ext4": "e2fsprogs",
   "mkfs.xfs": "xfsprogs",
+  moto_server: "python3-moto",
   mount: "mount",
   "nats-server": "nats-server",
   nft: "nftables",

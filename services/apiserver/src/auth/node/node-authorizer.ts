@@ -64,7 +64,8 @@ function refusalOf(references: NodeReferences, node: string, attributes: Attribu
       const is = (object: { namespace: string; name: string }): boolean =>
         namespace === object.namespace && name === object.name;
       if (kind === "configmaps" && FOR_AGENTS.some(is)) return undefined;
-      if (kind === "secrets" && is(BACKUP_SECRET) && references.hasVolume(node)) return undefined;
+      // Only agents of release 0.3.0 request it. A node reports its own release, so that cannot be an exception.
+      if (kind === "secrets" && is(BACKUP_SECRET)) return "only servers read it: run `tri upgrade` on this node";
       return references.isReferenced(node, kind, namespace, name) ? undefined : unrelated(node);
     }
     case "/persistentvolumes": {

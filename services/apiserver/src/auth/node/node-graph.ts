@@ -15,7 +15,7 @@ import {
   referenceKey,
   referencesOf,
 } from "@trireme/api";
-import { managedIngresses, parseIngressOptions, nodesOfVolume } from "@trireme/extensions";
+import { managedIngresses, parseIngressOptions } from "@trireme/extensions";
 import type { StoredObject } from "../../request/stored-object.ts";
 import type { WatchCache } from "../../storage/watch-cache.ts";
 
@@ -24,8 +24,6 @@ export interface NodeReferences {
   isReferenced(node: string, kind: ReferencedKind, namespace: string, name: string): boolean;
   /** Returns the claim that a volume is bound to. */
   claimOf(volume: string): { readonly namespace: string; readonly name: string } | undefined;
-  /** Whether the node has or receives a bound PersistentVolume, and therefore needs the backup credentials. */
-  hasVolume(node: string): boolean;
   nodeOfAttachment(name: string): string | undefined;
 }
 
@@ -63,13 +61,6 @@ export class NodeGraph implements NodeReferences {
     const found = this.cache.of(PERSISTENTVOLUMES).get(volume)?.object as PersistentVolume | undefined;
     const { namespace, name } = found?.spec?.claimRef ?? {};
     return namespace === undefined || name === undefined ? undefined : { namespace, name };
-  }
-
-  hasVolume(node: string): boolean {
-    return [...this.cache.of(PERSISTENTVOLUMES).range("")].some(({ object }) => {
-      const volume = object as PersistentVolume;
-      return nodesOfVolume(volume).includes(node) && volume.spec.claimRef?.uid !== undefined;
-    });
   }
 
   nodeOfAttachment(name: string): string | undefined {

@@ -49,7 +49,7 @@ node, now and every hour. With it, the volumes and the cluster's state are saved
 at 02:00 UTC. Run both for two copies on one schedule. Each machine needs restic, rclone and rsync.
 
 The password of REPOSITORY is that of RESTIC_PASSWORD, or the stored one, or a new one that is
-printed once. S3 needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.`;
+printed once. S3 needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. Only servers get these.`;
 
 interface ServersOptions {
   readonly cluster?: string;
@@ -136,7 +136,7 @@ export function scheduleCommands(): Command[] {
 function enableCommand(): Command {
   const command = new Command("enable")
     .description("back up the volumes and the cluster's state, now and on a schedule")
-    .argument("[repository]", "a directory that all machines mount, or s3:https://HOST/BUCKET (default: other nodes)")
+    .argument("[repository]", "a directory that all servers mount, or s3:https://HOST/BUCKET (default: other nodes)")
     .option("--schedule <cron>", 'when volumes are saved, in UTC, or "none"')
     .addOption(new Option("--every <interval>", "instead of --schedule: from 1m to 24h").conflicts("schedule"))
     .option("--keep-days <days>", "days after which backups are deleted, or -1 (default: 30)")
@@ -147,14 +147,15 @@ function enableCommand(): Command {
     const servers = serversOf(options, `run it on a server: ssh root@SERVER tri backup enable ${given ?? ""}`.trim());
     const pkiDirs = servers.hosts.map((host) => `${host.dir}/pki`);
     const progress = createProgress();
-    await installPrograms(["restic", "rsync", ...(given === undefined ? ["rclone" as const] : [])], progress);
+    await installPrograms(["restic", "rclone", "rsync"], progress);
     await inCluster(servers, options, async (client) => {
       if (repository === undefined) await configurePeers(client, options);
       else {
         await configureRepository(client, repository, options);
-        progress.note(
-          `warning: each node with a volume can read, replace and delete all volume backups in ${repository}`,
-        );
+        if (repository.startsWith("/") && servers.dataDir !== undefined)
+          progress.note(
+            `warning: mount ${repository} only on servers: a node that can mount it can delete all backups`,
+          );
         if ((await syncRecoveryKey(client, pkiDirs)) === undefined) await createSharedKey(client, pkiDirs);
         await backUpToRepository(client, servers);
       }

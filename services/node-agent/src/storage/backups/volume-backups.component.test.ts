@@ -7,8 +7,9 @@ import { TriremeError, systemClock } from "@trireme/base";
 import { BACKUP_FOLDER, activeNodes, clusterSettings } from "@trireme/extensions";
 import { Repository } from "@trireme/machine";
 import { silentLogger } from "@trireme/telemetry";
-import { afterEach, beforeEach, expect, it, vi } from "vitest";
-import { directoryStore } from "../../../testing/directory-store.ts";
+import { afterEach, beforeEach, expect, it, onTestFinished, vi } from "vitest";
+import { startHolder } from "../../../testing/holder.ts";
+import { createStore } from "../../../testing/snapshot-store.ts";
 import { PodPauses } from "../../runtime/pod-pauses.ts";
 import type { SaveOptions, SnapshotSource } from "../repositories/snapshot-store.ts";
 import { Copier } from "./copier.ts";
@@ -154,7 +155,10 @@ it("restic cannot reach the node's files through a link in a volume", async () =
     const swapped = args.map((arg) => (arg === "./rows" ? `${arg}/swapped/key` : arg));
     return start.call(this, swapped, access);
   });
-  expect(await world.run({ store: directoryStore(work) })).toEqual([
+  const { holder, state, stop } = await startHolder("holder", join(work, "held"));
+  onTestFinished(stop);
+  state.caller = [{ claim: "ns/rows", project: "project", since: 0, granted: undefined }];
+  expect(await world.run({ store: createStore(work, { holders: () => [holder] }) })).toEqual([
     expect.stringMatching(/swapped.key does not exist/s),
   ]);
 });

@@ -1,23 +1,26 @@
-import { createHash, randomUUID } from "node:crypto";
+import { randomUUID } from "node:crypto";
 import { createWriteStream, existsSync, linkSync, rmSync } from "node:fs";
 import { glob, mkdir, readdir, rm, stat, utimes } from "node:fs/promises";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { dirname, join } from "node:path";
 import { pipeline } from "node:stream/promises";
-import { statusOf } from "@trireme/api";
 import { type Clock, TriremeError } from "@trireme/base";
 import { type BackupOwner, REPOSITORIES_PATH, isPeerPath, mayRestoreFrom, peerPathOf } from "@trireme/extensions";
-import { type HeldRepository, UNTIL_HEADER, WRITER_HEADER, findProgram } from "@trireme/machine";
+import {
+  type HeldRepository,
+  REPOSITORY_FILE as FILE,
+  REPOSITORY_LISTING as LISTING,
+  Rclone,
+  UNTIL_HEADER,
+  WRITER_HEADER,
+  respondWith,
+  storedPathOf,
+  uploadOf,
+} from "@trireme/machine";
 import { syncDirectory } from "@trireme/system";
 import type { Logger, PathHandler } from "@trireme/telemetry";
-import { Rclone } from "./rclone.ts";
 
-/** The files and listings of restic's REST protocol. */
-const FILE = /^(?:config|(?:data|index|keys|locks|snapshots)\/[0-9a-f]{64})$/;
-const LISTING = /^(?:data|index|keys|locks|snapshots)\/$/;
 const UPLOADS = ".uploads";
-/** restic's largest pack has 128 MiB. */
-const MAX_FILE_BYTES = 160 * 1024 * 1024;
 /** Room above the eviction threshold that nodes leave to pods, and to the server that prunes. */
 const RESERVED_BYTES = 256 * 1024 * 1024;
 /** The silence after which a writer can be replaced. A running restic renews its lock every five minutes. */
@@ -51,7 +54,7 @@ export class HeldRepositories implements PathHandler {
 
   constructor(options: HeldRepositoriesOptions) {
     this.options = options;
-    this.rclone = new Rclone(options.root, options.log);
+    this.rclone = new Rclone(["--append-only", options.root], options.log);
   }
 
   start(): void {
@@ -62,15 +65,8 @@ export class HeldRepositories implements PathHandler {
     this.rclone.stop();
   }
 
-  async handle(url: string, request: IncomingMessage, response: ServerResponse): Promise<void> {
-    try {
-      const result = await (url === "" ? this.list(request) : this.route(url, request, response));
-      if (!response.headersSent) response.end(JSON.stringify(result ?? {}));
-    } catch (thrown) {
-      const status = statusOf(thrown);
-      if (response.headersSent) response.destroy();
-      else response.writeHead(status.code ?? 500).end(JSON.stringify(status));
-    }
+  handle(url: string, request: IncomingMessage, response: ServerResponse): Promise<void> {
+    return respondWith(response, () => (url === "" ? this.list(request) : this.route(url, request, response)));
   }
 
   private async route(url: string, request: IncomingMessage, response: ServerResponse): Promise<object | void> {
@@ -85,7 +81,7 @@ export class HeldRepositories implements PathHandler {
     const id = String(request.headers[WRITER_HEADER]);
     if (this.writers.get(path)?.id === id) this.writer(path, id);
     const action = `${request.method} ${FILE.test(file) ? "<file>" : encodeURI(file)}`;
-    if (action === "GET arrivals" || action === "POST writer") checkInstalled();
+    if (action === "GET arrivals" || action === "POST writer") Rclone.checkInstalled();
     const until = request.headers[UNTIL_HEADER];
     if (action === "GET index/" && until !== undefined) {
       // Version 1 of the protocol, in which a listing is an array of names.
@@ -93,7 +89,7 @@ export class HeldRepositories implements PathHandler {
         at <= Number(until) ? name : [],
       );
     }
-    if (isRead && (FILE.test(file) || LISTING.test(file))) return this.rclone.forward(url, request, response);
+    if (isRead && (FILE.test(file) || LISTING.test(file))) return this.forward(url, request, response);
     if (action === "GET arrivals") return arrivalsIn(join(dir, "snapshots"));
     if (action === "POST writer") return this.lease(path, id, isServer);
     if (isServer && action === "POST used") return this.markUsed(dir);
@@ -105,8 +101,15 @@ export class HeldRepositories implements PathHandler {
     if (action === "POST <file>") return this.append(path, file, writer, request);
     if (action !== "DELETE <file>") throw new TriremeError("Forbidden", "not a request of restic");
     // Synchronous, so that the lease cannot pass to another writer meanwhile.
-    if (isServer || file === writer.snapshot) return rmSync(placeOf(dir, file), { force: true });
-    return this.rclone.forward(url, request, response);
+    if (isServer || file === writer.snapshot) return rmSync(join(dir, storedPathOf(file)), { force: true });
+    return this.forward(url, request, response);
+  }
+
+  /** Forwards a request without its body. */
+  private async forward(url: string, request: IncomingMessage, response: ServerResponse): Promise<void> {
+    const { accept, range } = request.headers;
+    const { body, headers, status } = await this.rclone.request(request.method!, url, { accept, range });
+    await pipeline(body, response.writeHead(status, headers));
   }
 
   private async list(request: IncomingMessage): Promise<HeldRepository[]> {
@@ -155,9 +158,8 @@ export class HeldRepositories implements PathHandler {
    */
   private async append(path: string, file: string, writer: Writer, request: IncomingMessage): Promise<void> {
     const { hasRoom, root } = this.options;
-    const bytes = Number(request.headers["content-length"]);
-    if (!(bytes <= MAX_FILE_BYTES)) throw new TriremeError("BadRequest", "the file has no size, or is too large");
-    const [upload, target] = [join(root, UPLOADS, randomUUID()), placeOf(join(root, path), file)];
+    const { body, bytes } = uploadOf(file, request);
+    const [upload, target] = [join(root, UPLOADS, randomUUID()), join(root, path, storedPathOf(file))];
     this.pendingBytes += bytes;
     try {
       // A prune needs a lock and a new index before it can free anything.
@@ -169,12 +171,7 @@ export class HeldRepositories implements PathHandler {
         );
       }
       await makeDirectory(dirname(upload));
-      const digest = createHash("sha256");
-      request.on("data", (chunk: Buffer) => digest.update(chunk));
-      await pipeline(request, createWriteStream(upload, { mode: 0o600, flush: true }));
-      if (file !== "config" && !file.endsWith(digest.digest("hex"))) {
-        throw new TriremeError("BadRequest", "the name of the file is not its SHA-256");
-      }
+      await pipeline(body, createWriteStream(upload, { mode: 0o600, flush: true }));
       // The index that a prune writes replaces those of all earlier snapshots.
       if (writer.isServer && file.startsWith("index/")) await utimes(upload, 0, 0);
       await makeDirectory(dirname(target));
@@ -193,10 +190,6 @@ export class HeldRepositories implements PathHandler {
   }
 }
 
-function placeOf(dir: string, file: string): string {
-  return join(dir, file.replace(/^data\/(..)/, "data/$1/$1"));
-}
-
 async function arrivalsIn(dir: string): Promise<Record<string, number>> {
   const arrivals: Record<string, number> = {};
   for (const name of existsSync(dir) ? await readdir(dir) : []) {
@@ -213,13 +206,6 @@ async function makeDirectory(dir: string): Promise<void> {
   const first = await mkdir(dir, { recursive: true, mode: 0o700 });
   if (first === undefined) return;
   for (let made = dir; made.startsWith(first); made = dirname(made)) await syncDirectory(dirname(made));
-}
-
-function checkInstalled(): void {
-  if (findProgram("rclone") !== undefined) return;
-  throw new TriremeError("ServiceUnavailable", "rclone is not installed", {
-    fix: "run there: apt-get install restic rclone rsync",
-  });
 }
 
 function unrelated(): TriremeError {

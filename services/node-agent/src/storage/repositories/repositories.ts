@@ -1,25 +1,29 @@
 import { join } from "node:path";
 import type { TLSSocket } from "node:tls";
 import { type Node, PERSISTENTVOLUMECLAIMS, internalIpv4, isNodeReady } from "@trireme/api";
-import type { Clock } from "@trireme/base";
-import { errorFromResponse } from "@trireme/client";
+import { type Clock, TriremeError, VERSION, errorFrom } from "@trireme/base";
+import { createApiClient, errorFromResponse } from "@trireme/client";
 import {
   type ClusterSettings,
   type FindNamespace,
+  OFF_SITE_PATH,
+  type OffSiteAccess,
   REPOSITORY_PASSWORD_PATH,
   backupNodeOf,
   isSavedVolume,
   ownersOnNode,
 } from "@trireme/extensions";
-import { Holder } from "@trireme/machine";
+import { Holder, gatewayOf } from "@trireme/machine";
 import { checkAgent } from "@trireme/pki";
 import type { Logger, ServingTls } from "@trireme/telemetry";
 import type { ClusterConnection } from "../../cluster/cluster-connection.ts";
-import { ApiConfigSource } from "../../cluster/config-source.ts";
 import type { LiveConfig } from "../../cluster/live-config.ts";
 import { callerOf } from "../../cluster/peer-identity.ts";
 import { HeldRepositories } from "./held-repositories.ts";
-import { SnapshotStore } from "./snapshot-store.ts";
+import { type OpenOffSite, SnapshotStore } from "./snapshot-store.ts";
+
+/** A server may have to start its gateway first. */
+const ACCESS_MS = 20_000;
 
 interface RepositoriesOptions {
   readonly node: string;
@@ -56,7 +60,7 @@ export function createRepositories(options: RepositoriesOptions): Repositories {
     namespace,
     settings: () => options.settings.current,
     synced: () => Promise.all([options.settings.synced, informers.nodes.synced, informers.namespaces.synced]),
-    config: new ApiConfigSource(client),
+    gateways: gatewaysOf(options),
     cacheDir: join(options.dir, "restic"),
     holders: () =>
       informers.nodes.list().flatMap((node) => {
@@ -81,4 +85,31 @@ export function createRepositories(options: RepositoriesOptions): Repositories {
     },
   });
   return { held, store };
+}
+
+/** Returns the servers. The one that has failed last comes last, so that a dead one delays only one backup. */
+function gatewaysOf({ clock, cluster: { servers, tls } }: RepositoriesOptions): () => OpenOffSite[] {
+  const failedAt = new Map<string, number>();
+  const open =
+    (server: string): OpenOffSite =>
+    async (claim, options) => {
+      const { hostname } = new URL(`https://${server}`);
+      const client = createApiClient({ servers: [server], tls, userAgent: `node-agent/${VERSION}` });
+      try {
+        const { body, status } = await client.raw("POST", `${OFF_SITE_PATH}?claim=${claim}`, { timeoutMs: ACCESS_MS });
+        if (status !== 200) throw errorFromResponse(status, body);
+        return gatewayOf(hostname, tls, JSON.parse(body.toString()) as OffSiteAccess, options);
+      } catch (cause) {
+        failedAt.set(server, clock.monotonic());
+        const { code, message } = errorFrom(cause);
+        const advice = code === "Forbidden" ? " (a server of release 0.3.0 must be upgraded first)" : "";
+        throw new TriremeError(code, `server ${hostname}: ${message}${advice}`, {
+          cause,
+          reason: "RepositoryUnusable",
+        });
+      } finally {
+        client.close();
+      }
+    };
+  return () => servers.apiServers.toSorted((a, b) => (failedAt.get(a) ?? 0) - (failedAt.get(b) ?? 0)).map(open);
 }

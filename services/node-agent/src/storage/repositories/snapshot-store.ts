@@ -2,9 +2,8 @@ import { hash } from "node:crypto";
 import { existsSync } from "node:fs";
 import { rm } from "node:fs/promises";
 import type { PersistentVolume } from "@trireme/api";
-import { Semaphore, TriremeError, assert, errorFrom, hasCode, reasonOf, sleep } from "@trireme/base";
+import { type ErrorReason, Semaphore, TriremeError, assert, errorFrom, hasCode, reasonOf, sleep } from "@trireme/base";
 import {
-  BACKUP_SECRET,
   type BackupOwner,
   type ClusterSettings,
   type FindNamespace,
@@ -22,13 +21,13 @@ import {
   type HeldOptions,
   type HeldSnapshot,
   type Holder,
-  Repository,
+  type OffSite,
+  type Repository,
   type RestoreBase,
   STALE_LOCK_MS,
   type Snapshot,
   runTool,
 } from "@trireme/machine";
-import type { ConfigSource } from "../../cluster/config-source.ts";
 
 /** The number of nodes that a backup tries, and the number that a listing calls at once. */
 const MAX_HOLDERS = 3;
@@ -39,11 +38,16 @@ const CACHE_LAG_MS = 15_000;
 const PRUNE_WAIT_MS = { first: STALE_LOCK_MS + 60_000, second: 60_000 };
 /** How long scheduled backups skip a repository that has hung, so that it does not delay the copies between nodes. */
 const HUNG_MS = 10 * 60_000;
+/** The reasons of the failures that another server may not have. */
+const FAILS_OVER: readonly (ErrorReason | undefined)[] = ["HolderUnavailable", "RepositoryUnusable"];
+
+export type OpenOffSite = (claim: string, options: Omit<HeldOptions, "password" | "path">) => Promise<OffSite>;
 
 export interface SnapshotStoreOptions {
   readonly node: string;
   readonly settings: () => ClusterSettings;
-  readonly config: ConfigSource;
+  /** Returns the servers, each as a function that requests the access to the repository of a NAMESPACE/CLAIM. */
+  readonly gateways: () => readonly OpenOffSite[];
   readonly namespace: FindNamespace;
   /** Returns the ready nodes, including this one. */
   readonly holders: () => readonly Holder[];
@@ -96,7 +100,7 @@ export interface SavedSnapshot extends VolumeSnapshot {
 }
 
 /** A snapshot in one repository. */
-interface Copy extends Snapshot {
+interface Copy extends HeldSnapshot {
   readonly place: string;
   readonly holder?: string;
   readonly restore: (target: string, base?: RestoreBase) => Promise<void>;
@@ -147,9 +151,10 @@ export class SnapshotStore {
     if (root !== "") {
       if (onPeer === undefined || !isScheduled) this.hung = undefined;
       const waitMs = onPeer === undefined ? PRUNE_WAIT_MS.first : PRUNE_WAIT_MS.second;
-      const id = await failures.attempt(root, () => this.offSite(owner.claim, signal, upload), waitMs);
-      if (id !== undefined)
-        uploads.push({ id, place: root, reopen: (work) => this.offSite(owner.claim, undefined, work) });
+      const write = <T>(work: (repository: Repository) => Promise<T>, more: Partial<HeldOptions>): Promise<T> =>
+        this.offSite(owner.claim, more.signal, ({ held, holder }) => holder.write({ ...held, ...more }, work));
+      const id = await failures.attempt(root, () => write(upload, { signal }), waitMs);
+      if (id !== undefined) uploads.push({ id, place: root, reopen: (work) => write(work, { keepsSnapshots: true }) });
     }
     const saved = { ...failures.resultOf(uploads), id: uploads[0]!.id, at, bytes };
     if (isDraft && !options.mayBeIncomplete) this.drafts.set(saved, { uploads, tags, failures: failures.all });
@@ -190,7 +195,7 @@ export class SnapshotStore {
     }
     const snapshots = [...Map.groupBy(copies, idOf)].map(([id, all]) => {
       // The copy that `restore` takes. A node can append further ones with this id.
-      const first = all.findLast((one) => "arrivedAt" in one) ?? all.at(-1);
+      const first = all.findLast((one) => one.holder !== undefined) ?? all.at(-1);
       const bytes = Number(tagValue(first!.tags, TAGS.bytes));
       return { id, at: first!.at, ...(Number.isSafeInteger(bytes) && { bytes }), ...onlyHolder(all) };
     });
@@ -288,8 +293,8 @@ export class SnapshotStore {
       const message = `node ${node} is not ready, and may hold backups`;
       failures.all.push(new TriremeError("ServiceUnavailable", message, { reason: "HolderUnavailable" }));
     }
-    const find = async (holder: Holder, place: string): Promise<(Copy & HeldSnapshot)[]> => {
-      const copies: (Copy & HeldSnapshot)[][] = [];
+    const find = async (holder: Holder, place: string): Promise<Copy[]> => {
+      const copies: Copy[][] = [];
       const all = await Promise.all(claimsOf(owner).map((claim) => holder.repositories(claim)));
       for (const path of new Set(all.flat().map((held) => held.path))) {
         if (!mayRestoreFrom(owner, path)) continue;
@@ -310,21 +315,24 @@ export class SnapshotStore {
       const place = `node ${holder.node}`;
       return calls.run(() => failures.attempt(place, () => find(holder, place)));
     });
-    return (await Promise.all(found)).flatMap((copies) => copies ?? []).toSorted((a, b) => b.arrivedAt - a.arrivedAt);
+    return (await Promise.all(found)).flatMap((copies) => copies ?? []).toSorted(byLastArrival);
   }
 
   private async findOffSite({ owner, signal, failures }: Search): Promise<Copy[]> {
     const place = this.options.settings()["backup.repository"];
     const copies: Copy[] = [];
     for (const claim of place === "" ? [] : claimsOf(owner)) {
-      const snapshots = await failures.attempt(place, () => this.offSite(claim, signal, (from) => from.list()));
-      for (const snapshot of snapshots ?? []) {
+      const list = () => this.offSite(claim, signal, ({ held, holder }) => holder.snapshots(held));
+      for (const snapshot of (await failures.attempt(place, list)) ?? []) {
         const restore = (target: string, base?: RestoreBase) =>
-          this.offSite(claim, signal, (from) => from.restore(snapshot.fullId, target, base));
+          this.offSite(claim, signal, async ({ held, holder }, isRetry) => {
+            if (isRetry) await rm(target, { recursive: true, force: true });
+            await holder.restore(held, snapshot, target, base);
+          });
         if (claim === owner.granted || ownsSnapshot(owner, snapshot)) copies.push({ ...snapshot, place, restore });
       }
     }
-    return copies;
+    return copies.toSorted(byLastArrival);
   }
 
   private async held(path: string, signal: AbortSignal | undefined): Promise<HeldOptions> {
@@ -332,23 +340,31 @@ export class SnapshotStore {
     return { path, password: await passwordOf(path), cacheDir: `${cacheDir}/peers`, isConfined: true, signal };
   }
 
+  /** Runs `work` through a server, and again through the next one if that fails or lacks the directory or bucket. */
   private async offSite<T>(
     claim: string,
     signal: AbortSignal | undefined,
-    work: (repository: Repository) => Promise<T>,
+    work: (repository: OffSite, isRetry: boolean) => Promise<T>,
   ): Promise<T> {
-    const { cacheDir, config, settings } = this.options;
+    const { cacheDir, gateways, settings } = this.options;
     const root = settings()["backup.repository"];
     if (this.hung?.root === root && performance.now() < this.hung.until) throw this.hung.error;
-    const credentials = await config.get("Secret", BACKUP_SECRET.namespace, BACKUP_SECRET.name);
-    try {
-      return await work(
-        new Repository({ root, path: `volumes/${claim}`, credentials, cacheDir, isConfined: true, signal }),
+    const errors: unknown[] = [];
+    let attempts = 0;
+    for (const open of gateways()) {
+      const opened = await open(claim, { cacheDir, isConfined: true, signal }).catch(
+        (error) => void errors.push(error),
       );
-    } catch (error) {
-      if (hasCode(error, "Timeout")) this.hung = { root, until: performance.now() + HUNG_MS, error };
-      throw error;
+      if (opened === undefined) continue;
+      try {
+        return await work(opened, attempts++ > 0);
+      } catch (error) {
+        if (signal?.aborted || hasCode(error, "Conflict") || !FAILS_OVER.includes(reasonOf(error))) throw error;
+        errors.unshift(error);
+      }
     }
+    if (hasCode(errors[0], "Timeout")) this.hung = { root, until: performance.now() + HUNG_MS, error: errors[0] };
+    throw errors[0];
   }
 }
 
@@ -411,6 +427,10 @@ export function grantAdvice({ metadata, spec: { claimRef } }: PersistentVolume):
 function onlyHolder(copies: readonly { readonly holder?: string }[]): Pick<VolumeSnapshot, "holder"> {
   const { holder } = copies[0]!;
   return holder !== undefined && copies.every((one) => one.holder === holder) ? { holder } : {};
+}
+
+function byLastArrival(a: Copy, b: Copy): number {
+  return b.arrivedAt - a.arrivedAt;
 }
 
 function claimsOf({ claim, granted = claim }: BackupOwner): string[] {
