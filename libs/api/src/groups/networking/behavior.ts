@@ -6,7 +6,7 @@ import { when } from "../../behavior/warnings.ts";
 import { formatLabelSelector } from "../../objects/selectors.ts";
 import type { KubeObject } from "../../schema/resource.ts";
 import type { Problems } from "../../values/field-error.ts";
-import { INGRESS_CLASS_ANNOTATION } from "./annotations.ts";
+import { INGRESS_CLASS_ANNOTATION, IS_DEFAULT_INGRESS_CLASS } from "./annotations.ts";
 import {
   validateIngress,
   validateIngressClass,
@@ -87,7 +87,11 @@ const ingressPrinter = printer<Ingress>([
 ]);
 
 const ingressClassPrinter = printer<IngressClass>([
-  NAME,
+  {
+    ...NAME,
+    cell: ({ metadata: { name, annotations } }) =>
+      annotations?.[IS_DEFAULT_INGRESS_CLASS] === "true" ? `${name} (default)` : name,
+  },
   text("Controller", "Controller of the class.", ({ spec }: IngressClass) => spec?.controller ?? ""),
   text("Parameters", "Object with additional settings.", ({ spec }: IngressClass) => {
     const { apiGroup, kind, name } = spec?.parameters ?? { kind: "", name: "" };

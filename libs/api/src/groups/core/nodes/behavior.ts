@@ -86,11 +86,10 @@ const nodePrinter = printer<Node>([
     text("OS-Image", "Operating system of the node.", ({ status }: Node) => status?.nodeInfo?.osImage || "<unknown>"),
   ),
   wide(
-    text(
-      "Kernel-Version",
-      "Kernel version of the node.",
-      ({ status }: Node) => status?.nodeInfo?.kernelVersion || "<unknown>",
-    ),
+    text("Kernel-Version", "Kernel version and architecture of the node.", ({ status }: Node) => {
+      const { kernelVersion, architecture } = status?.nodeInfo ?? {};
+      return `${kernelVersion || "<unknown>"}${architecture ? ` (${architecture})` : ""}`;
+    }),
   ),
   wide(
     text("Container-Runtime", "Container runtime of the node.", ({ status }: Node) => {
