@@ -1,6 +1,7 @@
 import { readFileSync } from "node:fs";
 import { availableParallelism } from "node:os";
 import { join, relative } from "node:path";
+import { searchPath } from "@trireme/machine";
 import { type Plugin, defineConfig } from "vitest/config";
 import { BaseSequencer, type TestSpecification } from "vitest/node";
 import { PURGE, SIDE_BY_SIDE } from "./test/e2e/schedule.ts";
@@ -10,6 +11,8 @@ import { findObstacle } from "./test/runner/needs.ts";
 
 // No test sends a packet beyond this machine. Workers and the programs that they start inherit the variable.
 process.env.TRIREME_OFFLINE = "1";
+// Tests run containerd, ctr and nats-server by name.
+process.env.PATH = searchPath();
 process.env.NODE_COMPILE_CACHE ??= join(ROOT, ".build/compile-cache");
 
 /** Runs files in the order of their projects and names, since a worker is reused only within its project. */

@@ -59,7 +59,7 @@ export function needsOf(program: Buffer): string[] {
 
 /**
  * Makes a program import `strtol` in place of `__isoc23_strtol`, if it needs glibc 2.38 for nothing else. The headers of
- * that glibc substitute the latter, which differs only in accepting the prefix `0b`. Changes 12 bytes, and no code.
+ * that glibc substitute the latter, which differs only in accepting the prefix `0b`. Changes no code.
  */
 export function importClassicStrtol(program: Buffer): void {
   const versions = glibcVersions(program);

@@ -15,6 +15,8 @@ export interface PinnedPackage {
   readonly licenseFile?: string;
   /** The paths of the programs in the archive. If the source is a program, its name. */
   readonly files: readonly string[];
+  /** A change of the programs after the checksum is verified. See `importClassicStrtol`. */
+  readonly patch?: "classic-strtol";
   /** What the unpacked programs load, such as `GLIBC_2.34` and `libseccomp.so.2`. */
   readonly needs: readonly string[];
 }

@@ -2,6 +2,7 @@ import { spawn } from "node:child_process";
 import { existsSync, mkdirSync, openSync, readFileSync, readdirSync, rmSync, rmdirSync, writeFileSync } from "node:fs";
 import { createConnection } from "node:net";
 import { basename, join } from "node:path";
+import { systemPath } from "@trireme/machine";
 import { eventually, must, within } from "../e2e/process.ts";
 import { ROOT } from "../runner/files.ts";
 
@@ -84,6 +85,8 @@ exec unshare --net sh -ec 'ip link set lo up; ${setup}; exec dockerd --config-fi
   const child = spawn("setpriv", ["--pdeathsig", "KILL", ...own, "sh", "-c", boot], {
     stdio: ["ignore", log, log],
     detached: true,
+    // Docker runs the containerd of its own packages.
+    env: { ...process.env, PATH: systemPath() },
   });
   const failed = new Promise<never>((_, reject) => {
     child.once("error", reject).once("exit", (code) => {

@@ -49,7 +49,16 @@ responds() {
 repeat_up() {
   local started=$SECONDS
   up && [ $((SECONDS - started)) -le 60 ] && grep -q 'demo unchanged' /tmp/up.log &&
-    ! grep -E '^  (apt-get|downloading|installing|code from proto/|field descriptions|types of the gRPC client|bundles) ' /tmp/up.log
+    ! grep -E '^  (apt-get|download|downloading|installing|code from proto/|field descriptions|types of the gRPC client|bundles) ' /tmp/up.log
+}
+
+# Either the pinned runtime is in use and apt has installed no part of it, or one line names the system's.
+one_runtime() {
+  if command -v containerd runc nats-server >/dev/null || [ -e /usr/lib/cni ]; then
+    [ "$(grep -c "using the system's" /tmp/up.log)" = 1 ]
+  else
+    ls .tools/runtime-*/containerd >/dev/null
+  fi
 }
 
 # Uses a clone of its own, so that the tutorial still starts from nothing.
@@ -76,6 +85,7 @@ check "nothing is installed before" nothing_installed
 check "a user without root gets three servers with NATS" without_root
 check "nothing was installed for that user" nothing_installed
 check "${session[0]}" up
+check "apt installs the runtime only if the pinned one is unavailable" one_runtime
 check "the printed URL responds through the Service" responds
 check "a repeated ./tri up is fast and changes nothing" repeat_up
 for command in "${session[@]:1}"; do check "$command" bash -c "$command" </dev/null; done

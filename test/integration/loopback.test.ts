@@ -7,15 +7,18 @@ import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { containerObstacle } from "@trireme/cli";
 import { connect } from "@trireme/grpc-client";
-import { findProgram, processIdOf } from "@trireme/machine";
+import { findProgram, processIdOf, systemPath } from "@trireme/machine";
 import { afterAll, describe, expect, it } from "vitest";
 import { type ClusterStatus, ROOT } from "../e2e/cluster.ts";
 import { eventually, must, run } from "../e2e/process.ts";
 
 const DEMO = "deploy/examples/demo/compose.yaml";
 
+const SYSTEM_NATS = findProgram("nats-server", systemPath());
+
 /** In a user namespace of its own, a process has another id and no capabilities, but can still read the checkout. */
-const AS_USER = `mount --bind /dev/null ${findProgram("nats-server")}; exec unshare --user --map-user=1000 --map-group=1000 "$@"`;
+const AS_USER = `export TRIREME_RUNTIME=system; ${SYSTEM_NATS ? `mount --bind /dev/null ${SYSTEM_NATS}` : ":"}
+  exec unshare --user --map-user=1000 --map-group=1000 "$@"`;
 
 const obstacle = containerObstacle();
 const CALLERS = obstacle

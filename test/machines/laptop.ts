@@ -91,8 +91,8 @@ export class Laptop {
   async start(): Promise<void> {
     const dir = this.#dir;
     await writeServerFiles(dir);
-    // Installs the checkout's libraries, which the laptop cannot download.
-    await must(join(ROOT, "tri"), ["version", "--client"], { timeoutMs: COMMAND_MS });
+    // Installs the checkout's libraries and runtime, which the laptop cannot download.
+    await must(join(ROOT, "tri"), ["dev", "install", "containerd"], { timeoutMs: COMMAND_MS });
     const hold = "echo started; exec sleep infinity";
     const internet = await this.#spawn(["unshare", "--net", "sh", "-c", hold]);
     const laptop = await this.#spawn(["unshare", "--net", "--mount", "sh", "-ec", `${filesScript(dir)}\n${hold}`]);

@@ -12,6 +12,7 @@ const BROWSER: readonly Need[] = ["chromium", "/usr/share/fonts/truetype/dejavu/
 const LAB: readonly Need[] = [...E2E, "debootstrap", "git", "pebble", "rclone", "restic", "rsync", "ssh"];
 /** OpenSSH refuses to run without an account, as under `docker run --user`. */
 const SSH: readonly Need[] = ["account", "ssh"];
+const SYSTEM_RUNTIME: readonly Need[] = ["/usr/bin/containerd", "/usr/lib/cni/bridge", "/usr/sbin/nats-server"];
 const AIOSMTPD = "/usr/lib/python3/dist-packages/aiosmtpd";
 
 /**
@@ -21,6 +22,7 @@ const AIOSMTPD = "/usr/lib/python3/dist-packages/aiosmtpd";
 export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   "deploy/release/install.component.test.ts": [...SSH, "curl"],
   "deploy/release/workflow.component.test.ts": [...SSH, "shellcheck"],
+  "deploy/runtime/renew.component.test.ts": ["gpgv"],
   "services/cli/src/cluster/release.component.test.ts": [...SSH, "curl"],
   "libs/bus/src/bus.component.test.ts": ["nats-server"],
   "libs/bus/src/permissions.component.test.ts": ["nats-server"],
@@ -100,6 +102,7 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   "test/e2e/operations/private-mounts.test.ts": [...E2E, "mount", "slirp4netns"],
   "test/e2e/operations/failover.test.ts": [...E2E, ...CEPH_PROGRAMS],
   "test/e2e/operations/guides.test.ts": [...E2E, "mount", "rclone", "restic", "rsync"],
+  "test/e2e/operations/system-runtime.test.ts": [...E2E, ...SYSTEM_RUNTIME, "mount", "slirp4netns"],
   "test/e2e/operations/tutorial.test.ts": [...E2E, "mount", "slirp4netns"],
   "test/e2e/operations/readme-tour.test.ts": [...E2E, "mount", "prometheus"],
   "test/e2e/pods/images.test.ts": [...E2E, "docker-registry"],

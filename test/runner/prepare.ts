@@ -2,7 +2,7 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { join } from "node:path";
 import { errorFrom } from "@trireme/base";
-import { builderOf, canInstall, createProgress, ensureBuilt, installPrograms } from "@trireme/cli";
+import { RUNTIME_PROGRAMS, builderOf, canInstall, createProgress, ensureBuilt, installPrograms } from "@trireme/cli";
 import { baseImageBuilder } from "../containers/docker.ts";
 import { ROOT } from "./files.ts";
 import { declaredNeeds, findObstacle } from "./needs.ts";
@@ -18,6 +18,10 @@ const DOWNLOADS: Readonly<Record<string, () => readonly string[]>> = {
   "test/machines/virtual-machine": () => ["bash", "test/machines/debian-root.sh"],
 };
 
+/** Returns the programs of the runtime that an item needs, if it has its privileges. */
+const runtimeOf = (item: string) =>
+  RUNTIME_PROGRAMS.filter((one) => declaredNeeds(item).includes(one) && findObstacle(item)?.programs.length !== 0);
+
 const runsPods = (item: string): boolean => declaredNeeds(item).includes("runc");
 
 /**
@@ -26,7 +30,9 @@ const runsPods = (item: string): boolean => declaredNeeds(item).includes("runc")
  */
 export function prepare(items: readonly string[]): (item: string) => Promise<void> {
   const progress = createProgress();
-  const missing = new Map(items.map((item) => [item, canInstall() ? (findObstacle(item)?.programs ?? []) : []]));
+  const installable = (item: string) => (canInstall() ? (findObstacle(item)?.programs ?? []) : []);
+  // The pinned runtime is downloaded even if the system has such programs, and needs no root.
+  const missing = new Map(items.map((item) => [item, [...installable(item), ...runtimeOf(item)]]));
   const installed = installPrograms([...missing.values()].flat(), progress).catch((thrown: unknown) => {
     progress.note(`warning: failed to install programs, so their tests are left out: ${errorFrom(thrown).message}`);
   });

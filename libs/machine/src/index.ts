@@ -126,9 +126,10 @@ export {
   isOlder,
   runtimeReleases,
   searchPath,
+  systemPath,
   versionOf,
 } from "./required-programs.ts";
-export { pinnedRuntime } from "./pinned-runtime.ts";
+export { keepsSystemRuntime, pinnedRuntime, recordRuntime, runtimeFolders, runtimeSetting } from "./pinned-runtime.ts";
 export {
   type HeldOptions,
   type HeldRepository,

@@ -1,15 +1,37 @@
-/** Finds the runtime that deploy/runtime/lock.json pins: containerd, runc, the CNI plugins and nats-server. */
-import { existsSync } from "node:fs";
+/** Chooses between the system's containerd, runc, CNI plugins and nats-server, and those of deploy/runtime/lock.json. */
+import { existsSync, rmSync } from "node:fs";
+import { TriremeError } from "@trireme/base";
+import { writeChanged } from "@trireme/pki";
 
 /** Returns where a release has the pinned runtime, and where a checkout has it. */
 export function runtimeFolders(): [release: string, checkout: string] {
   const root =
     process.env["TRIREME_ROOT"] ?? import.meta.dirname.replace(/\/(\.build(\/cli)?|libs\/machine\/src)$/, "");
-  return [`${root}/runtime`, `${root}/.tools/runtime-${process.arch === "x64" ? "amd64" : process.arch}`];
+  return [`${root}/runtime`, `${root}/.tools/runtime-${process.arch.replace("x64", "amd64")}`];
+}
+
+/** Returns the value of TRIREME_RUNTIME. Throws BadRequest if it is invalid. */
+export function runtimeSetting(): "pinned" | "system" | undefined {
+  const value = process.env["TRIREME_RUNTIME"] || undefined;
+  if (value === undefined || value === "pinned" || value === "system") return value;
+  throw new TriremeError("BadRequest", `TRIREME_RUNTIME must be pinned or system, got "${value}"`);
 }
 
 /** Returns the folder of the pinned runtime, or undefined if the system's programs are in use. */
 export function pinnedRuntime(): string | undefined {
   if (process.env["TRIREME_RUNTIME"] === "system" || process.platform !== "linux") return undefined;
   return runtimeFolders().find((folder) => existsSync(`${folder}/pins.json`));
+}
+
+const markerOf = (dir: string): string => `${dir}/system-runtime`;
+
+/** Records TRIREME_RUNTIME in the directory of a machine or a local cluster, so that later commands need not set it. */
+export function recordRuntime(dir: string): void {
+  if (runtimeSetting() === "system") writeChanged(markerOf(dir), "");
+  else if (runtimeSetting() === "pinned") rmSync(markerOf(dir), { force: true });
+}
+
+/** Whether {@link recordRuntime} has recorded the system's runtime. */
+export function keepsSystemRuntime(dir: string): boolean {
+  return existsSync(markerOf(dir));
 }

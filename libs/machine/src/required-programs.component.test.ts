@@ -18,9 +18,24 @@ function install(path: string, script = "", mode = 0o755): void {
 
 describe("finding programs", () => {
   it("searches PATH first, then the sbin folders", () => {
+    vi.stubEnv("TRIREME_ROOT", dir);
     expect(searchPath("/home/a/bin::/usr/bin")).toBe(
       "/home/a/bin:/usr/bin:/usr/local/sbin:/usr/local/bin:/usr/sbin:/sbin:/bin",
     );
+  });
+
+  it("prefers a complete pinned runtime, unless the system's is chosen", () => {
+    vi.stubEnv("TRIREME_ROOT", dir).stubEnv("TRIREME_RUNTIME", undefined);
+    for (const name of ["runc", "bridge", "host-local", "loopback", "portmap"]) install(`runtime/${name}`);
+    install("bin/runc");
+    // As inherited from a parent that uses the pinned runtime.
+    vi.stubEnv("PATH", `${dir}/runtime:${dir}/bin`);
+    expect(findProgram("runc")).toBe(`${dir}/bin/runc`);
+    install("runtime/pins.json");
+    expect([findProgram("runc"), findCniFolder()]).toEqual([`${dir}/runtime/runc`, `${dir}/runtime`]);
+    vi.stubEnv("TRIREME_RUNTIME", "system");
+    expect(findProgram("runc")).toBe(`${dir}/bin/runc`);
+    expect(findCniFolder()).not.toBe(`${dir}/runtime`);
   });
 
   it("skips folders and files that are not executable", () => {

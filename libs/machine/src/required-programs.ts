@@ -56,13 +56,18 @@ export const REQUIRED_PROGRAMS: readonly RequiredProgram[] = [
   { name: "ip", debianPackage: "iproute2", version: since(5, 10, "-V") },
 ];
 
-/** Returns the folder of the pinned runtime if it is in use, the value of PATH, and the usual folders that it lacks. */
-export function searchPath(path = process.env["PATH"] ?? ""): string {
-  const inherited = path.split(":").filter((folder) => folder !== "" && !runtimeFolders().includes(folder));
-  return [...new Set([pinnedRuntime() ?? [], inherited, PROGRAM_FOLDERS].flat())].join(":");
+/** Returns the value of PATH without the pinned runtime, followed by the usual folders that it lacks. */
+export function systemPath(path = process.env["PATH"] ?? ""): string {
+  const skipped = ["", ...runtimeFolders()];
+  return [...new Set([...path.split(":").filter((folder) => !skipped.includes(folder)), ...PROGRAM_FOLDERS])].join(":");
 }
 
-/** Returns the path of a program on PATH or in the usual folders. */
+/** Returns {@link systemPath}, after the folder of the pinned runtime if that is in use. */
+export function searchPath(path?: string): string {
+  return [pinnedRuntime() ?? [], systemPath(path)].flat().join(":");
+}
+
+/** Returns the path of a program in the pinned runtime, on PATH or in the usual folders. */
 export function findProgram(name: string, path = searchPath()): string | undefined {
   return path
     .split(":")

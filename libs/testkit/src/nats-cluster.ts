@@ -12,14 +12,10 @@ import {
 import { type KeyPair, createCa, issue } from "@trireme/pki";
 import type { Logger } from "@trireme/telemetry";
 import { type ChildProcess, spawn } from "node:child_process";
-import { existsSync } from "node:fs";
 import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { connect } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-
-/** Prefer Debian's install path, since `/usr/sbin` may not be in the test process's PATH. */
-const BINARY = existsSync("/usr/sbin/nats-server") ? "/usr/sbin/nats-server" : "nats-server";
 
 /** A nats-server starts in about 10 ms; the margin is for a loaded machine. */
 const START_TIMEOUT_MS = 30_000;
@@ -99,7 +95,7 @@ export async function startNatsCluster(count: number, basePort: number): Promise
         logFile: join(dir, `nats-${index}.log`),
       }),
     );
-    const child = spawn(BINARY, ["-c", config], { stdio: "ignore" });
+    const child = spawn("nats-server", ["-c", config], { stdio: "ignore" });
     children[index] = child;
     await untilListening(basePort + index, child);
   }

@@ -8,4 +8,4 @@ export { createProgress } from "./progress.ts";
 /** `ensureBuilt("images")` builds the built-in images. */
 export { ensureBuilt } from "./setup/checkout.ts";
 export { canInstall, installPrograms, missingPrograms } from "./setup/install.ts";
-export { CEPH_PROGRAMS, CLUSTER_PROGRAMS, type ProgramName } from "./setup/packages.ts";
+export { CEPH_PROGRAMS, CLUSTER_PROGRAMS, type ProgramName, RUNTIME_PROGRAMS } from "./setup/packages.ts";

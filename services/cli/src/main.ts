@@ -3,6 +3,7 @@ import { CommanderError } from "commander";
 import { canonicalArguments, commandPath } from "./commands/conventions.ts";
 import { runInDocker } from "./commands/in-docker.ts";
 import { COMMAND_NAMES, createProgram } from "./commands/program.ts";
+import { recallRuntime } from "./commands/options/runtime.ts";
 import { EXIT } from "./errors/exit-codes.ts";
 import { reportFailure } from "./errors/report.ts";
 import { checkAvailable } from "./machine/release.ts";
@@ -25,6 +26,7 @@ try {
   program.hook("preAction", async (_, command) => {
     running = commandPath(command);
     checkAvailable(running, command.opts());
+    recallRuntime(command);
     // As typed, because the container may run a release that has only the old name.
     const code = await runInDocker(command, typed);
     if (code !== undefined) await exit(code);

@@ -9,6 +9,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { CONFIGMAPS, type ConfigMap, NODES, type Node, PODS, type Pod, SECRETS, type Secret } from "@trireme/api";
 import { isAgentRestarting } from "@trireme/extensions";
+import { systemPath } from "@trireme/machine";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { extractRelease, lastRelease } from "../../last-release.ts";
 import { CLUSTER, HELLO, ROOT } from "../cluster.ts";
@@ -44,7 +45,8 @@ interface Status {
 }
 
 async function tri(from: string, timeoutMs: number, ...args: string[]): Promise<string> {
-  return must(join(from, "tri"), [...args, "--cluster", NAME], { timeoutMs });
+  // The old release would find the pinned runtime of this checkout on PATH.
+  return must(join(from, "tri"), [...args, "--cluster", NAME], { timeoutMs, env: { PATH: systemPath() } });
 }
 
 const status = async (): Promise<Status> => JSON.parse(await tri(ROOT, 60_000, "status", "-o", "json")) as Status;

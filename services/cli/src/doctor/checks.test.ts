@@ -75,7 +75,7 @@ describe("checkFacts", () => {
     ],
     ["SELinux", { securityModules: { selinux: "enforcing" } }, "warn", "ausearch"],
     ["AppArmor without its parser", withAppArmor(false, false, "2.1.9"), "warn", "package apparmor"],
-    ["a runc with a known escape", { programs: [{ ...runc, release: "1.1.5+ds1-1+deb12u1" }] }, "warn", "1.2.8"],
+    ["a runc with a known escape", { programs: [{ ...runc, release: "1.1.5+ds1-1+deb12u1" }] }, "warn", "1.3.6"],
     ["a default range in use", { routes: [{ dst: "10.244.3.0/24", dev: "eth0" }] }, "fail", "--pod-cidr 10.42.0.0/16"],
     ["rules without a data directory", { hasRules: true }, "fail", "tri uninstall"],
     ["a port in use", { takenPorts: [{ port: 6443, purpose: "API" }] }, "fail", "sport = :6443"],

@@ -15,9 +15,12 @@ interface Escape {
 }
 
 /** When the table was last compared with the projects' advisories and Debian's changelogs. */
-const TABLE_DATE = "2026-12-30";
+const TABLE_DATE = "2027-01-01";
 
-/** CVE-2026-53488 of containerd is omitted, because nodes disable the plugin that it needs. */
+/**
+ * CVE-2026-53488 of containerd is omitted, because nodes disable the plugin that it needs. So are CVE-2026-53493 and
+ * CVE-2026-53495: they only exhaust containerd, and Debian's builds of 2.1.9 print the same version with their fixes.
+ */
 const ESCAPES: readonly Escape[] = [
   { program: "runc", ids: ["CVE-2024-21626"], fixed: ["1.1.12"], backports: ["1.1.5+ds1-1+deb12u1"] },
   {
@@ -27,10 +30,14 @@ const ESCAPES: readonly Escape[] = [
     backports: ["1.1.15+ds1-2+deb13u1"],
   },
   { program: "runc", ids: ["CVE-2025-52881"], fixed: ["1.2.8", "1.3.3"] },
+  { program: "runc", ids: ["CVE-2026-41579"], fixed: ["1.3.6", "1.4.3"] },
   { program: "containerd", ids: ["CVE-2025-47290"], since: "2.1.0", fixed: ["2.1.1"] },
+  // The advisory names no fix for 2.1, but 2.1.9 rejects such a user ID.
+  { program: "containerd", ids: ["CVE-2026-46680"], fixed: ["1.7.32", "2.0.9", "2.1.9", "2.2.4", "2.3.1"] },
+  { program: "containerd", ids: ["CVE-2026-47262"], fixed: ["1.7.33", "2.0.10", "2.1.9", "2.2.5", "2.3.2"] },
   {
     program: "containerd",
-    ids: ["CVE-2026-53489", "CVE-2026-53492"],
+    ids: ["CVE-2026-50195", "CVE-2026-53489", "CVE-2026-53492"],
     since: "2.1.0",
     fixed: ["2.1.9", "2.2.5", "2.3.2"],
   },

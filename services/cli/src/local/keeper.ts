@@ -9,6 +9,7 @@ import {
   isNode,
   readHostFile,
   readLivePid,
+  recordRuntime,
   signalProcess,
   stopProcesses,
   supervisorCommand,
@@ -72,6 +73,7 @@ export function prepareHosts(plan: ClusterPlan, programs: Programs): void {
     const supervisor = hostPid(host, "supervisor");
     if (writeRunFiles(host, file, available) && supervisor !== undefined) signalProcess(supervisor, "SIGHUP");
   }
+  recordRuntime(plan.dir);
   const keeper: SupervisorSpec = {
     name: "keeper",
     children: [

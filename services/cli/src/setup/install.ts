@@ -1,11 +1,11 @@
 import { existsSync } from "node:fs";
-import { findCniFolder, findProgram, searchPath } from "@trireme/machine";
+import { findCniFolder, findProgram } from "@trireme/machine";
 import { tryProgram } from "@trireme/system";
 import { cliError } from "../errors/problem.ts";
-import { repoRoot } from "../machine/programs.ts";
 import type { Progress } from "../progress.ts";
 import { maySetUp } from "./checkout.ts";
-import { type ProgramName, debianPackages } from "./packages.ts";
+import { type ProgramName, RUNTIME_PROGRAMS, debianPackages } from "./packages.ts";
+import { provideRuntime } from "./runtime.ts";
 import { runStep } from "./step.ts";
 
 /** The services of packages. They would take the cluster's ports, and nats-server has no authentication. */
@@ -60,15 +60,17 @@ export function canInstall(): boolean {
 }
 
 /**
- * Installs the packages of missing programs, and removes none. Throws if that is impossible or fails. Does nothing in a
- * release or a systemd unit, which only check their programs.
+ * Provides missing programs: those of the runtime by {@link provideRuntime} if possible, and the others by installing
+ * packages. Removes none. Throws if that is impossible or fails. Does nothing in a release or a systemd unit, which
+ * only check their programs.
  */
 export async function installPrograms(programs: readonly ProgramName[], progress: Progress): Promise<void> {
-  if (maySetUp() && programs.includes("nats-server") && process.env.TRIREME_RUNTIME !== "system") {
-    const { code } = await tryProgram([process.execPath, `${repoRoot()}/deploy/runtime/fetch.ts`]);
-    if (code !== 0) progress.note("failed to download the pinned runtime; using the system's");
-    process.env.PATH = searchPath();
-  }
+  const others = programs.filter((program) => !RUNTIME_PROGRAMS.includes(program));
+  if (others.length < programs.length) await Promise.all([provideRuntime(progress), installPackages(others, progress)]);
+  await installPackages(programs, progress);
+}
+
+async function installPackages(programs: readonly ProgramName[], progress: Progress): Promise<void> {
   const packages = maySetUp() ? debianPackages(missingPrograms(programs)) : [];
   if (packages.length === 0) return;
   const names = packages.join(" ");

@@ -3,8 +3,11 @@
  * which one suffices, or the path of a file.
  */
 export const PACKAGES = {
+  "/usr/bin/containerd": "containerd",
   "/usr/bin/python3": "python3",
+  "/usr/lib/cni/bridge": "containernetworking-plugins",
   "/usr/lib/python3/dist-packages/aiosmtpd": "python3-aiosmtpd",
+  "/usr/sbin/nats-server": "nats-server",
   "/usr/share/doc/qemu-block-extra": "qemu-block-extra",
   "/usr/share/fonts/truetype/dejavu/DejaVuSans.ttf": "fonts-dejavu-core",
   age: "age",
@@ -27,6 +30,7 @@ export const PACKAGES = {
   faketime: "faketime",
   "firefox-esr": "firefox-esr",
   git: "git",
+  gpgv: "gpgv",
   haproxy: "haproxy",
   "host-local": "containernetworking-plugins",
   ip: "iproute2",

@@ -92,6 +92,15 @@ function devCommand(): Command {
       }),
   );
   command.addCommand(
+    new Command("runtime")
+      .description("pin the newest containerd, runc, CNI plugins and nats-server in deploy/runtime/lock.json")
+      .option("--suite <name>", "the suite of Debian", "testing")
+      .action(async ({ suite }: { suite: string }) => {
+        await installPrograms(["gpgv"], createProgress());
+        runScript("deploy/runtime/renew.ts", [suite]);
+      }),
+  );
+  command.addCommand(
     new Command("check").description("proto lint, types, lint, format, unused code, and the tidy tests").action(() => {
       for (const suite of ["check", "tidy"]) runScript(RUNNER, [suite]);
     }),

@@ -1,7 +1,7 @@
 import { existsSync } from "node:fs";
 import { resolve } from "node:path";
 import { clusterOfContext, contextSettings, loadKubeconfig } from "@trireme/client";
-import { type Ranges, readHostFile } from "@trireme/machine";
+import { type Ranges, pinnedRuntime, readHostFile } from "@trireme/machine";
 import type { HostRole } from "@trireme/pki";
 import { Command, Option } from "commander";
 import { serverAccess } from "../../access/server-access.ts";
@@ -15,7 +15,7 @@ import { dataDirFlag } from "../../doctor/installation-checks.ts";
 import { checkMachines } from "../../doctor/monitor.ts";
 import { containerObstacle } from "../../doctor/privileges.ts";
 import { checkDamage, checkQuorum, isMember, probeMembers } from "../../doctor/quorum.ts";
-import { type CheckResult, fail, formatResult } from "../../doctor/result.ts";
+import { type CheckResult, fail, formatResult, ok } from "../../doctor/result.ts";
 import { checkRotation } from "../../doctor/rotation.ts";
 import { checkUsers } from "../../doctor/users.ts";
 import { checkWebhooks } from "../../doctor/webhooks.ts";
@@ -95,6 +95,8 @@ async function checkHost(dir: string, options: DoctorOptions): Promise<void> {
     // Without a default route, the fix has a placeholder.
     defaultAddress: () => defaultAddress().catch(() => undefined),
   });
+  const pinned = pinnedRuntime();
+  report([ok("runtime", pinned === undefined ? "the system's programs" : `pinned, in ${pinned}`)]);
   report([...checkFacts(facts), ...checkRotation([dir], dataDirFlag(dir)), ...checkUsers([dir], findPrograms())]);
   const own = facts.servers.find(({ name }) => name === facts.installation?.file.name);
   // A lost majority is already reported.

@@ -9,6 +9,7 @@ import {
   isNode,
   preloadKernelModules,
   readHostFile,
+  recordRuntime,
   stopProcesses,
   waitReady,
 } from "@trireme/machine";
@@ -149,6 +150,7 @@ export async function startMachine(options: MachineOptions, role: HostRole): Pro
   const server = role === "node" && options.token === undefined && readHostFile(host.dir) ? options.join : undefined;
   const join = server === undefined ? joinOptionsOf(options) : undefined;
   const file = await prepareMachine(host, { cluster, ranges: options, join, server, install }, progress);
+  recordRuntime(host.dir);
   if (isNode(host)) await preloadKernelModules();
   if (!options.install) execSupervisor(host, file, programs);
   await installService(host, progress);

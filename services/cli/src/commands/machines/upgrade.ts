@@ -4,6 +4,7 @@ import {
   isNode,
   readHostFile,
   readLivePid,
+  recordRuntime,
   runsCurrentSpecs,
   signalProcess,
   writeRunFiles,
@@ -26,6 +27,7 @@ import { createProgress } from "../../progress.ts";
 import { type ClusterOption, withCluster, dataDirOption } from "../options/cluster-option.ts";
 import { cgroupOption } from "./machine.ts";
 import { ensureBuilt } from "../../setup/checkout.ts";
+import { provideRuntime } from "../../setup/runtime.ts";
 
 const HELP = `
 With FILE, an archive or a .deb, that release is installed first. Processes that are older than the
@@ -58,6 +60,7 @@ export function upgradeCommand(): Command {
     rejectOldCluster(isMachine ? dataDir : `${STATE_ROOT}/${cluster}`);
     if (isMachine || file !== undefined || findCluster(cluster) === undefined) requireRootFor("an upgrade");
     else requireControl(cluster);
+    await provideRuntime(progress);
     if (isMachine ? isNode(readHostFile(dataDir)!) : findCluster(cluster)?.nodes.length) ensureBuilt("images");
     if (file !== undefined) {
       const tri = await progress.step(`install ${file}`, () => installRelease(file, progress.note));
@@ -97,6 +100,7 @@ async function upgradeMachine(dir: string, cgroup: string): Promise<readonly str
   }
   if (role === "server") await createServerIdentities(host, file);
   writeRunFiles(host, file, findPrograms());
+  recordRuntime(dir);
   signalProcess(supervisor.pid, "SIGHUP");
   return upgradeHost(host);
 }

@@ -8,6 +8,7 @@ import { listenError } from "../../doctor/ports.ts";
 import { repoRoot } from "../../machine/programs.ts";
 import type { Progress } from "../../progress.ts";
 import { maySetUp } from "../../setup/checkout.ts";
+import { provideRuntime } from "../../setup/runtime.ts";
 import { type ClusterShape, FIRST_SERVER } from "../cluster-plan.ts";
 
 /** Linux delivers all of 127.0.0.0/8 locally. */
@@ -33,8 +34,9 @@ export function hasNats(): boolean {
   return findProgram("nats-server") !== undefined;
 }
 
-/** Downloads nats-server into a checkout if it is missing. If that is impossible, the cluster runs without it. */
+/** Downloads the pinned nats-server into a checkout, or else Debian's. Without either, the cluster runs without NATS. */
 export async function provideNats(progress: Progress): Promise<void> {
+  await provideRuntime(progress);
   if (hasNats()) return;
   let reason = "nats-server is not installed";
   if (maySetUp() && existsSync("/etc/debian_version")) {

@@ -1,0 +1,44 @@
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { gzipSync } from "node:zlib";
+import { afterAll, expect, it } from "vitest";
+import { checkEscapes } from "../../services/cli/src/doctor/escapes.ts";
+import { sha256Of } from "./fetch.ts";
+import { needsOf } from "./glibc.ts";
+import { readLock } from "./lock.ts";
+import { readIndex, readRelease, renewed } from "./renew.ts";
+
+const dir = mkdtempSync(`${tmpdir()}/renew-`);
+afterAll(() => rmSync(dir, { recursive: true }));
+const work = (): string => mkdtempSync(`${dir}/work-`);
+
+it("pins no release with a known escape", () => {
+  const pins = Object.values(readLock()).flat();
+  expect(pins.flatMap(({ name, version }) => checkEscapes(name, version))).toEqual([]);
+});
+
+it("rejects an index without a signature, or with another checksum than the signed one", async () => {
+  const [suite, index] = [`file://${dir}`, gzipSync("Package: runc\n")];
+  mkdirSync(`${dir}/main/binary-amd64`, { recursive: true });
+  writeFileSync(`${dir}/main/binary-amd64/Packages.gz`, index);
+  const release = `SHA256:\n ${sha256Of(index)}  ${index.length} main/binary-amd64/Packages.gz\n`;
+  writeFileSync(`${dir}/InRelease`, release);
+  await expect(readRelease(suite, work())).rejects.toThrow("not signed");
+  expect(await readIndex(suite, release, "amd64", work())).toBe("Package: runc\n");
+  await expect(readIndex(suite, release.replace("amd64", "arm64"), "amd64", work())).rejects.toThrow("SHA-256");
+});
+
+it("takes the newest version, but no older one, and keeps a pin by URL", () => {
+  const pin = { ...readLock().amd64[0]!, name: "runc", version: "1.9-1", source: "debian:old" };
+  const index = (...versions: string[]): string =>
+    versions.map((one) => `Package: runc\nVersion: ${one}\nFilename: pool/${one}\nSHA256: ${one}\n`).join("\n");
+  expect(renewed(pin, index("1.10-1", "1.10~rc1-1"))).toMatchObject({ source: "debian:pool/1.10-1", sha256: "1.10-1" });
+  expect(renewed(pin, index("1.8-1"))).toBe(pin);
+  expect(renewed({ ...pin, source: "https://runc.example/runc" }, index("2-1")).version).toBe("1.9-1");
+  expect(() => renewed(pin, "Package: runc-dev\n")).toThrow("no package runc");
+});
+
+it("reads what a program loads", () => {
+  expect(needsOf(readFileSync("/bin/sh"))[0]).toMatch(/^GLIBC_2\.\d+/);
+  expect(needsOf(Buffer.from("#!/bin/sh\n"))).toEqual([]);
+});

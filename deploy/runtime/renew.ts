@@ -1,0 +1,91 @@
+/** `tri dev runtime`: pins the versions that a suite of Debian has now, and prints the changes. See README.md. */
+import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { basename } from "node:path";
+import { gunzipSync } from "node:zlib";
+import { errorFrom } from "@trireme/base";
+import { replaceFile, runProgram, tryProgramSync } from "@trireme/system";
+import { debianMirror, download } from "./download.ts";
+import { installPins, sha256Of } from "./fetch.ts";
+import { needsOf } from "./glibc.ts";
+import { LOCK_FILE, type PinnedPackage, readLock } from "./lock.ts";
+
+const KEYRING = "/usr/share/keyrings/debian-archive-keyring.gpg";
+
+/** RHEL 9 has glibc 2.34, and apt and systemd depend on libseccomp. */
+const AVAILABLE = /^(GLIBC_2\.([12]?\d|3[0-4])(\.\d+)?|lib(pthread|resolv|dl|seccomp)\.so\.\d)$/;
+
+/** Returns the text of a suite's InRelease. Throws unless a key of the keyring has signed it. */
+export async function readRelease(suiteUrl: string, work: string): Promise<string> {
+  await download(`${suiteUrl}/InRelease`, `${work}/InRelease`);
+  const command = ["gpgv", "--keyring", KEYRING, "--status-fd=1", "--output", `${work}/Release`, `${work}/InRelease`];
+  // The exit code is not 0 if a further signature is by a key that is newer than the keyring.
+  const { stdout, stderr } = tryProgramSync(command);
+  if (!/^\[GNUPG:\] GOODSIG /m.test(stdout)) throw new Error(`InRelease is not signed by ${KEYRING}: ${stderr.trim()}`);
+  return readFileSync(`${work}/Release`, "utf8");
+}
+
+/** Returns the index of an architecture's packages. Throws unless `release` has its checksum. */
+export async function readIndex(suiteUrl: string, release: string, arch: string, work: string): Promise<string> {
+  const path = `main/binary-${arch}/Packages.gz`;
+  const bytes = await download(`${suiteUrl}/${path}`, `${work}/${arch}.gz`);
+  const isListed = new RegExp(`^ ${sha256Of(bytes)} +\\d+ ${path}$`, "m").test(release);
+  if (!isListed) throw new Error(`${path} does not have the SHA-256 in InRelease`);
+  return gunzipSync(bytes).toString();
+}
+
+/** Returns a pin with the newest version of an index. A pin by URL stays, and so does a newer one. */
+export function renewed(pin: PinnedPackage, index: string): PinnedPackage {
+  if (!pin.source.startsWith("debian:")) return pin;
+  const entries = index.split("\n\n").filter((entry) => entry.startsWith(`Package: ${pin.name}\n`));
+  if (entries.length === 0) throw new Error(`the suite has no package ${pin.name}`);
+  return entries.reduce((newest, entry) => {
+    const field = (name: string): string => new RegExp(`^${name}: (.*)`, "m").exec(entry)![1]!;
+    const version = field("Version");
+    // An outdated or replayed index must not bring a fixed hole back.
+    if (tryProgramSync(["dpkg", "--compare-versions", version, "gt", newest.version]).code !== 0) return newest;
+    return { ...newest, version, source: `debian:${field("Filename")}`, sha256: field("SHA256") };
+  }, pin);
+}
+
+/** Returns a pin with what its unpacked programs load. Throws if a supported system lacks some of that. */
+function withNeeds(pin: PinnedPackage, folder: string): PinnedPackage {
+  const needs = [...new Set(pin.files.flatMap((file) => needsOf(readFileSync(`${folder}/${basename(file)}`))))];
+  const lacking = needs.filter((need) => !AVAILABLE.test(need)).join(", ");
+  if (lacking !== "") throw new Error(`${pin.name} ${pin.version} needs ${lacking}; pin another build of it by URL`);
+  return { ...pin, needs };
+}
+
+async function renew(suite: string, work: string): Promise<string[]> {
+  const suiteUrl = `${debianMirror()}dists/${suite}`;
+  const release = await readRelease(suiteUrl, work);
+  const validUntil = /^Valid-Until: (.*)/m.exec(release)?.[1] ?? "";
+  if (Date.parse(validUntil) < Date.now()) console.error(`warning: the mirror's index has expired: ${validUntil}`);
+  const lock: Record<string, PinnedPackage[]> = {};
+  const changes: string[] = [];
+  for (const [arch, before] of Object.entries(readLock())) {
+    const index = await readIndex(suiteUrl, release, arch, work);
+    const pins = before.map((pin) => renewed(pin, index));
+    await installPins(pins, `${work}/${arch}`);
+    lock[arch] = pins.map((pin) => withNeeds(pin, `${work}/${arch}`));
+    for (const [at, { name, version }] of pins.entries()) {
+      const old = before[at]!.version;
+      changes.push(`${arch} ${name} ${old === version ? `${old}: unchanged` : `${old} -> ${version}`}`);
+    }
+  }
+  await replaceFile(LOCK_FILE, JSON.stringify(lock, null, 2), { mode: 0o644 });
+  await runProgram([process.execPath, `${import.meta.dirname}/../../node_modules/oxfmt/bin/oxfmt`, LOCK_FILE]);
+  return changes;
+}
+
+if (import.meta.main) {
+  const work = mkdtempSync(`${tmpdir()}/trireme-runtime-`);
+  try {
+    console.log((await renew(process.argv[2]!, work)).join("\n"));
+  } catch (thrown) {
+    console.error(`error: ${errorFrom(thrown).message}`);
+    process.exitCode = 1;
+  } finally {
+    rmSync(work, { recursive: true });
+  }
+}
