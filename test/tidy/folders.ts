@@ -29,7 +29,7 @@ const FOLDER_LAYERS: Readonly<Record<string, readonly (readonly string[])[]>> = 
     ["files.ts"],
     ["processes"],
     ["host-file.ts"],
-    ["machine.ts", "tool.ts", "cgroups.ts", "required-programs.ts"],
+    ["machine.ts", "tool.ts", "cgroups.ts", "required-programs.ts", "pinned-runtime.ts"],
   ],
   // `tri server` and `tri agent` (machine) work without the local cluster (local).
   "services/cli": [
