@@ -9,6 +9,7 @@ import { repoRoot } from "../machine/programs.ts";
 import { installedRelease } from "../machine/release.ts";
 import type { Progress } from "../progress.ts";
 import { CLUSTER_PROGRAMS, RUNTIME_PROGRAMS, debianPackages } from "../setup/packages.ts";
+import { provideRuntime } from "../setup/runtime.ts";
 import { INSIDE, docker, proxyVariables } from "./container.ts";
 
 function packagesFor(hasRuntime: boolean): string[] {
@@ -44,6 +45,7 @@ function readContext(): [name: string, content: Buffer][] {
 export async function ensureImage(repository: string, progress: Progress): Promise<string> {
   const base = process.env.TRIREME_BASE_IMAGE;
   const files = readContext();
+  await provideRuntime(progress);
   const runtime = await findRuntime();
   const digest = createHash("sha256").update(base ?? "");
   if (runtime !== undefined) digest.update(readFileSync(`${runtime}/pins.json`));
