@@ -6,6 +6,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { createServer } from "node:http";
 import { type AddressInfo, connect } from "node:net";
 import { join } from "node:path";
+import { localCtrFlags } from "@trireme/machine";
 import { createCa, issue } from "@trireme/pki";
 import type { NodeHost } from "./node-host.ts";
 
@@ -71,7 +72,8 @@ export class PrivateRegistry {
   async push(ctr: (...args: string[]) => unknown, image: string, path: string): Promise<string> {
     const name = `${this.address}/${path}`;
     await ctr("images", "tag", "--force", image, name);
-    await ctr("images", "push", "--tlscacert", join(this.dir, "ca.crt"), "--user", `${USER}:${PASSWORD}`, name);
+    const access = ["--tlscacert", join(this.dir, "ca.crt"), "--user", `${USER}:${PASSWORD}`];
+    await ctr("images", "push", ...localCtrFlags(), ...access, name);
     await ctr("images", "rm", name);
     return name;
   }

@@ -93,13 +93,11 @@ export function createCri(options: { readonly socket: string; readonly observe?:
 function sandboxOperations(call: Call, method: Methods<RuntimeServiceClient>) {
   return {
     version: () => call("version", READ_TIMEOUT_MS, method("version"), { version: "v1" }),
+    /** `handlers` are the configured runtimes with their features. It is empty before containerd 2.0. */
     status: async () => {
       const response = await call("status", READ_TIMEOUT_MS, method("status"), { verbose: false });
-      return response.status ?? { conditions: [] };
+      return { conditions: response.status?.conditions ?? [], handlers: response.runtimeHandlers };
     },
-    /** Returns the configured runtimes with their features. Empty before containerd 2.0. */
-    runtimeHandlers: async () =>
-      (await call("status", READ_TIMEOUT_MS, method("status"), { verbose: false })).runtimeHandlers,
     /** `runtimeHandler`: the name of a configured runtime, or "" for the default. */
     runPodSandbox: async (config: DeepPartial<PodSandboxConfig>, runtimeHandler: string) => {
       const request = { config: PodSandboxConfig.fromPartial(config as object), runtimeHandler };

@@ -75,7 +75,13 @@ export {
   unmountKubeletDir,
 } from "./mounts/kubelet-dir.ts";
 export { mountPoints, mountsBelow, unmountBelow } from "./mounts/unmount.ts";
-export { CNI_RESULTS, blobFolderOf, containerdConfig, findRuntime } from "./processes/containerd-config.ts";
+export {
+  CNI_RESULTS,
+  blobFolderOf,
+  containerdConfig,
+  findRuntime,
+  localCtrFlags,
+} from "./processes/containerd-config.ts";
 export { restartOutdated, runsCurrentSpecs, stopProcesses } from "./processes/outdated.ts";
 export {
   commandOf,

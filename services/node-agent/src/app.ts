@@ -237,7 +237,7 @@ export class Agent {
     const logs = new PodLogs({ host, index, pods: informers.pods, clock });
     const streams = new PodStreams(cri, index, { cri, pods, podsRoot: join(dir, "volumes"), log });
     await this.run(new GrpcServer({ address, port, tls, logs, streams, pods: index, projectOf, log }));
-    const health = new HealthReader(cri, () => kubelet.health, clock);
+    const health = new HealthReader(cri, kubelet, clock);
     const { nodes } = informers;
     void this.run(
       new Registration({

@@ -41,7 +41,7 @@ import { PodSet } from "./pods/pod-set.ts";
 import { RuntimeIndex } from "./runtime/runtime-index.ts";
 import { RuntimeRepair } from "./runtime/runtime-repair.ts";
 import { sandboxSeccompFile } from "./runtime/sandbox-seccomp.ts";
-import { UserNamespaces } from "./runtime/user-namespaces.ts";
+import { UserNamespaces, findUserNamespaceObstacle } from "./runtime/user-namespaces.ts";
 import { Prober } from "./pods/probes/prober.ts";
 import { PodArchive } from "./pods/records/pod-archive.ts";
 import { ContainerRunner } from "./pods/runner/containers.ts";
@@ -130,6 +130,7 @@ export class Kubelet {
   readonly cgroups: PodCgroups;
   readonly archive: PodArchive;
   readonly pods: PodSet;
+  readonly users: UserNamespaces;
   private readonly options: KubeletOptions;
   private readonly pullRecords: PullRecords;
   private readonly collector: ImageCollector;
@@ -194,6 +195,7 @@ export class Kubelet {
     this.live = new LiveFiles({ watcher: api.watcher, volumes: this.volumes, host: this.host, clock, log });
     this.index = new RuntimeIndex(cri, this.volumes);
     this.repair = new RuntimeRepair({ ...options, ...config });
+    this.users = new UserNamespaces(cri, () => findUserNamespaceObstacle(dir));
     this.pauses = new PodPauses(cgroupParent);
     this.prober = new Prober({ cri, events, clock, pauses: this.pauses });
     const { host, settings } = this;
@@ -332,7 +334,7 @@ export class Kubelet {
     const volumes = new PodVolumes({ host, volumes: this.volumes, live, archive: this.archive });
     const hooks = new LifecycleHooks({ cri, index, events, clock, log });
     const links = new ServiceLinks(api.services, this.volumes);
-    const shared = { cri, index, host, volumes, parallel, clock, users: new UserNamespaces(cri) };
+    const shared = { cri, index, host, volumes, parallel, clock, users: this.users };
     return new PodRunner({
       sandboxes: new SandboxRunner({ ...shared, cgroups, runtimes: api.runtimes }),
       containers: new ContainerRunner({

@@ -34,6 +34,11 @@ const RUNTIME = {
   listImages: async () => [],
 } as unknown as Cri;
 
+const KUBELET = {
+  health: { pressures: new Set<never>(), isShuttingDown: false },
+  users: { problem: async () => "hollow" },
+};
+
 /** Real machines start at different times, so their periodic tasks do not coincide. */
 const MAX_UPTIME_MS = 60_000;
 
@@ -105,7 +110,7 @@ export async function startHollowNode(host: Machine, token: JoinOptions, log: Lo
   const registration = new Registration({
     ...shared,
     machine: await readMachine({ ...host, wireguardKey, allocatable: readAllocatable(false) }, RUNTIME),
-    health: new HealthReader(RUNTIME, () => ({ pressures: new Set(), isShuttingDown: false }), clock),
+    health: new HealthReader(RUNTIME, KUBELET, clock),
     images: new ImageReport(RUNTIME, clock, log),
     kernel: { problem: undefined },
     network: { onNode: () => {}, problem: undefined },

@@ -53,6 +53,14 @@ export function findRuntime(): Runtime {
 }
 
 /**
+ * Returns the flags with which `ctr` imports and pushes images itself. By default ctr 2 uses the transfer service, which
+ * the containerd 1.6 of a node that is being upgraded lacks.
+ */
+export function localCtrFlags(): string[] {
+  return isOlder(findRuntime().version, [2, 0]) ? [] : ["--local"];
+}
+
+/**
  * Renders a node's containerd configuration: version 2 for containerd 1.x, version 3 for later ones. All paths are per
  * node, because the machine may run other nodes and Docker. For the same reason it imports no files and disables NRI,
  * whose socket is machine-wide.

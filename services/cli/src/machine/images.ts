@@ -1,7 +1,7 @@
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { pollUntil } from "@trireme/base";
-import { type Machine, blobFolderOf, criSocketOf } from "@trireme/machine";
+import { type Machine, blobFolderOf, criSocketOf, localCtrFlags } from "@trireme/machine";
 import { runProgram, syncDirectory, tryProgram } from "@trireme/system";
 import { repoRoot } from "./programs.ts";
 
@@ -47,7 +47,8 @@ export async function loadImages(host: Machine, { archive, digests }: ImageArchi
 
 /** Loads an image archive (OCI or docker) onto a node. */
 export async function importImages(host: Pick<Machine, "dir">, archive: string, flags: string[] = []): Promise<void> {
-  await runProgram(["ctr", "-a", criSocketOf(host), "-n", NAMESPACE, "images", "import", ...flags, archive]);
+  const options = [...localCtrFlags(), ...flags];
+  await runProgram(["ctr", "-a", criSocketOf(host), "-n", NAMESPACE, "images", "import", ...options, archive]);
   await syncDirectory(blobFolderOf(host));
 }
 

@@ -5,6 +5,7 @@ import { type Clock, KUBERNETES_VERSION } from "@trireme/base";
 import { sleep } from "@trireme/base";
 import type { Cri } from "@trireme/cri";
 import { runtimeReleases } from "@trireme/machine";
+import type { UserNamespaces } from "../runtime/user-namespaces.ts";
 import type { MachineFacts, NodeHealth } from "./node-object.ts";
 
 /** Retry budget for reaching containerd, which may still be starting. */
@@ -65,27 +66,29 @@ const RUNTIME_GRACE_MS = 15_000;
 /** Interval between status calls to a healthy runtime, as in the kubelet. Counts toward the grace period. */
 const RUNTIME_CHECK_MS = 5000;
 
-/** The node health fields that the kubelet provides. */
-type KubeletHealth = Pick<NodeHealth, "pressures" | "isDiskFull" | "isShuttingDown">;
+/** The parts of the node's health that the kubelet provides. */
+interface KubeletHealth {
+  readonly health: Pick<NodeHealth, "pressures" | "isDiskFull" | "isShuttingDown">;
+  readonly users: Pick<UserNamespaces, "problem">;
+}
 
 /** Reads the node's health. Ignores short outages of the container runtime. */
 export class HealthReader {
   private readonly cri: Cri;
-  private readonly kubeletHealth: () => KubeletHealth;
+  private readonly kubelet: KubeletHealth;
   private readonly clock: Clock;
   private good: NodeHealth | undefined;
   private goodAt = 0;
 
-  constructor(cri: Cri, kubeletHealth: () => KubeletHealth, clock: Clock) {
+  constructor(cri: Cri, kubelet: KubeletHealth, clock: Clock) {
     this.cri = cri;
-    this.kubeletHealth = kubeletHealth;
+    this.kubelet = kubelet;
     this.clock = clock;
   }
 
   async read(): Promise<NodeHealth> {
     if (this.good !== undefined && this.clock.monotonic() - this.goodAt < RUNTIME_CHECK_MS) {
-      const { runtimeReady, runtimeMessage, networkReady } = this.good;
-      return { runtimeReady, runtimeMessage, networkReady, ...this.kubeletHealth() };
+      return { ...this.good, ...this.kubelet.health };
     }
     const health = await this.readNow();
     if (health.runtimeReady && health.networkReady) {
@@ -107,7 +110,10 @@ export class HealthReader {
       runtimeMessage:
         runtime instanceof Error ? `container runtime is down: ${runtime.message}` : "container runtime is not ready",
       networkReady: isTrue("NetworkReady"),
-      ...this.kubeletHealth(),
+      ...(!(runtime instanceof Error) && {
+        hasUserNamespaces: (await this.kubelet.users.problem(runtime.handlers)) === undefined,
+      }),
+      ...this.kubelet.health,
     };
   }
 }

@@ -40,6 +40,8 @@ export interface NodeHealth {
   /** Message for the Ready condition when the runtime is not ready. */
   readonly runtimeMessage: string;
   readonly networkReady: boolean;
+  /** Whether pods can have `hostUsers: false`. Undefined while the runtime is down. */
+  readonly hasUserNamespaces?: boolean;
   readonly isShuttingDown: boolean;
   /** Active pressure conditions, such as MemoryPressure. */
   readonly pressures: ReadonlySet<Pressure>;
@@ -115,6 +117,10 @@ export function nodeStatus(
       ...(machine.externalAddress === undefined ? [] : [{ type: "ExternalIP", address: machine.externalAddress }]),
       { type: "Hostname", address: machine.name },
     ],
+    // The handler without a name is that of pods without a RuntimeClass.
+    ...(health.hasUserNamespaces !== undefined && {
+      runtimeHandlers: [{ name: "", features: { userNamespaces: health.hasUserNamespaces } }],
+    }),
     features: { supplementalGroupsPolicy: true },
     daemonEndpoints: { kubeletEndpoint: { Port: AGENT_PORT } },
     nodeInfo: {

@@ -6,10 +6,10 @@ import { UserNamespaces } from "./user-namespaces.ts";
 
 const pod: Pod = { metadata: { name: "p", uid: "u" }, spec: { hostUsers: false, containers: [] } };
 
-function runtime(runtimeHandlers: object[]) {
+function runtime(handlers: object[], obstacle?: string) {
   const sandboxes: object[] = [{ runtimeHandler: "", annotations: {} }];
   const cri = {
-    runtimeHandlers: async () => runtimeHandlers,
+    status: async () => ({ handlers }),
     listPodSandbox: async () => [...sandboxes],
     podSandboxStatus: async (id: string) => sandboxes[Number(id)],
   } as unknown as Cri;
@@ -17,7 +17,7 @@ function runtime(runtimeHandlers: object[]) {
     sandboxes.push({ runtimeHandler: "", annotations: { [ROOT_ID]: String(rootId) } });
     return rootId!;
   };
-  return { startAgent: () => new UserNamespaces(cri), create };
+  return { startAgent: () => new UserNamespaces(cri, async () => obstacle), create };
 }
 
 it("assigns distinct ranges, also concurrently and after a restart", async () => {
@@ -47,3 +47,8 @@ it.each([[[]], [[{ name: "" }, { name: "other", features: { userNamespaces: true
     await expect(startAgent().withRange(pod, "", create)).rejects.toThrow("does not support user namespaces");
   },
 );
+
+it("refuses a pod on a machine that lacks support, whatever the runtime reports", async () => {
+  const { create, startAgent } = runtime([{ name: "", features: { userNamespaces: true } }], "an old kernel");
+  await expect(startAgent().withRange(pod, "", create)).rejects.toThrow("user namespaces: an old kernel");
+});

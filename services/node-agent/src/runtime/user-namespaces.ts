@@ -1,7 +1,11 @@
 /** The user namespaces of pods with `hostUsers: false`. */
+import { statfsSync } from "node:fs";
+import { release } from "node:os";
 import type { Pod } from "@trireme/api";
-import { Semaphore, TriremeError, fnv1a } from "@trireme/base";
+import { Semaphore, TriremeError, errorFrom, fnv1a } from "@trireme/base";
 import type { Cri } from "@trireme/cri";
+import { USERNS_HANDLER, isOlder, versionOf } from "@trireme/machine";
+import { runProgram } from "@trireme/system";
 import { ROOT_ID } from "../model/labels.ts";
 import { IDS_PER_POD } from "../model/spec/cri-config.ts";
 
@@ -9,22 +13,54 @@ import { IDS_PER_POD } from "../model/spec/cri-config.ts";
 const FIRST_ID = 0x7000_0000;
 const RANGES = 4000;
 
+/** The types that statfs(2) returns for ext4, XFS, Btrfs, F2FS and tmpfs, which have id-mapped mounts. */
+const ID_MAPPED = new Set([0xef53, 0x5846_5342, 0x9123_683e, 0xf2f5_2010, 0x0102_1994]);
+/** Each container mounts these. In a user namespace that fails if the node's own are masked, as in a container. */
+const PROBE = "mount -n -t proc proc /proc; mount -n -t sysfs -o ro sysfs /sys/kernel";
+const PROBE_TIMEOUT_MS = 60_000;
+
+/** Returns why the machine with this data directory cannot run pods in user namespaces, whatever its runtime. */
+export async function findUserNamespaceObstacle(dir: string): Promise<string | undefined> {
+  // Linux 6.3 has added id-mapped mounts of tmpfs, which holds each pod's token. Those of overlayfs are older.
+  if (isOlder(versionOf(release())!, [6, 3])) return "its kernel is older than Linux 6.3";
+  if (!ID_MAPPED.has(statfsSync(dir).type)) return `${dir} is not on ext4, XFS, Btrfs or F2FS`;
+  const unshare = ["unshare", "--map-root-user", "--mount", "--net", "--pid", "--fork", "sh", "-ec", PROBE];
+  return runProgram(unshare, { timeout: PROBE_TIMEOUT_MS }).then(
+    () => undefined,
+    (thrown: unknown) => errorFrom(thrown).message,
+  );
+}
+
 /**
  * Assigns each sandbox its own range of the node's user and group ids. The only record is an annotation of the sandbox,
  * so a range survives the agent and is released with the sandbox. Volumes are id-mapped, and do not depend on it.
  */
 export class UserNamespaces {
-  private readonly cri: Pick<Cri, "listPodSandbox" | "podSandboxStatus" | "runtimeHandlers">;
+  private readonly cri: Pick<Cri, "listPodSandbox" | "podSandboxStatus" | "status">;
+  private readonly findObstacle: () => Promise<string | undefined>;
+  private obstacle: Promise<string | undefined> | undefined;
   /** The ranges of sandboxes that are being created. */
   private readonly reserved = new Set<number>();
   /** A reservation must not end during a listing, which may lack its sandbox. */
   private readonly lock = new Semaphore(1);
 
-  constructor(cri: UserNamespaces["cri"]) {
+  constructor(cri: UserNamespaces["cri"], findObstacle: UserNamespaces["findObstacle"]) {
     this.cri = cri;
+    this.findObstacle = findObstacle;
   }
 
-  /** Calls `create` with the first id of a free range if the pod needs one. Throws if the runtime lacks support. */
+  /** Returns why a pod of this runtime handler cannot get a user namespace, given the handlers of the runtime. */
+  async problem(
+    handlers: Awaited<ReturnType<Cri["status"]>>["handlers"],
+    handler = USERNS_HANDLER,
+  ): Promise<string | undefined> {
+    // containerd 1.6 ignores the fields for a user namespace, and would run the pod without one.
+    if (!handlers.find(({ name }) => name === handler)?.features?.userNamespaces)
+      return "it needs containerd 2.0 and runc 1.2 or newer";
+    return (this.obstacle ??= this.findObstacle());
+  }
+
+  /** Calls `create` with the first id of a free range if the pod needs one. Throws if the node lacks support. */
   async withRange<T>(pod: Pod, handler: string, create: (rootId?: number) => Promise<T>): Promise<T> {
     if (pod.spec.hostUsers !== false) return create();
     await this.requireSupport(handler);
@@ -57,10 +93,10 @@ export class UserNamespaces {
     });
   }
 
-  /** containerd 1.6 ignores the fields for a user namespace, and would run the pod without one. */
   private async requireSupport(handler: string): Promise<void> {
-    if ((await this.cri.runtimeHandlers()).find(({ name }) => name === handler)?.features?.userNamespaces) return;
-    const fix = "install containerd 2.0 and runc 1.2 or newer, or remove hostUsers: false";
-    throw new TriremeError("Invalid", `the runtime of this node does not support user namespaces; ${fix}`);
+    const problem = await this.problem((await this.cri.status()).handlers, handler);
+    if (problem === undefined) return;
+    const fix = "use another node, or remove hostUsers: false";
+    throw new TriremeError("Invalid", `this node does not support user namespaces: ${problem}; ${fix}`);
   }
 }

@@ -128,7 +128,11 @@ export function sandboxConfig(pod: Pod, attempt: number, settings: SandboxSettin
     annotations: settings.rootId === undefined ? {} : { [ROOT_ID]: String(settings.rootId) },
     linux: {
       cgroupParent: settings.cgroupParent,
-      sysctls: sysctlsOf(pod),
+      // containerd omits its default in a user namespace, where that range does not exist.
+      sysctls: {
+        ...(settings.rootId !== undefined && { "net.ipv4.ping_group_range": `0 ${IDS_PER_POD - 1}` }),
+        ...sysctlsOf(pod),
+      },
       ...(overhead === undefined ? {} : { overhead }),
       securityContext: {
         namespaceOptions: namespaces(pod, settings.rootId),

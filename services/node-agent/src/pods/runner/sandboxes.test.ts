@@ -28,11 +28,11 @@ it.each<[string, (runner: SandboxRunner, namespace: string) => Promise<unknown>]
     stopPodSandbox: hang,
     removePodSandbox: hang,
     listPodSandbox: async () => [],
-    runtimeHandlers: async () => [{ name: USERNS_HANDLER, features: { userNamespaces: true } }],
+    status: async () => ({ handlers: [{ name: USERNS_HANDLER, features: { userNamespaces: true } }] }),
   } as unknown as Cri;
   const runner = new SandboxRunner({
     cri,
-    users: new UserNamespaces(cri),
+    users: new UserNamespaces(cri, async () => undefined),
     host: { seccompFile: `${dir}/seccomp`, sandboxConfig: ({ metadata }: Pod) => metadata.namespace },
     cgroups: { ensure() {} },
     parallel: { total: 3, perGroup: 2 },
