@@ -3,7 +3,7 @@
 import { existsSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { sleep } from "@trireme/base";
 import { PART_OF_LABEL, POD_FQDN } from "@trireme/extensions";
-import { inspectPrograms, isOlder, processIdOf, writePidFile, writeRunFiles } from "@trireme/machine";
+import { inspectPrograms, isOlder, processIdOf, writePidFile } from "@trireme/machine";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { Agent, podOf } from "./agent-process.ts";
 import { type NodeHost, busyboxImage, createNodeHost } from "./node-host.ts";
@@ -49,7 +49,7 @@ describe("a node's containerd", () => {
     const [image, program] = ["local.test/hostile:1", `${host.dir}/program`];
     writeFileSync(program, '#!/bin/sh\n: >"$0.ran"\n', { mode: 0o755 });
     const labels = { "containerd.io/restart.status": "running", "containerd.io/restart.loguri": `binary://${program}` };
-    writeFileSync(`${host.dir}/hostile.tar`, await busyboxImage(image, labels));
+    writeFileSync(`${host.dir}/hostile.tar`, await busyboxImage(image, { labels }));
     host.ctr("images", "import", `${host.dir}/hostile.tar`);
     agent = new Agent(host, POD_CIDR);
     agent.send({ op: "listed" });
@@ -118,14 +118,11 @@ describe("a node's containerd", () => {
   });
 
   it("is terminated for a restart if it has the configuration of an older release", async () => {
-    const { address, containerd, dir } = host;
-    const machine = { name: "n", role: "node", address, dir, cgroup: host.cgroupParent } as const;
-    const configure = (): unknown => writeRunFiles(machine, undefined, { node: "", bundles: "" });
+    const { containerd, dir } = host;
     const path = `${dir}/containerd/config.toml`;
-    configure();
     writeFileSync(path, readFileSync(path, "utf8").replace(/^disabled_plugins.*\n/m, ""));
     writePidFile(`${dir}/run/containerd.pid`, processIdOf(containerd.pid!)!);
-    configure();
+    host.configure();
     expect(readFileSync(path, "utf8")).toContain("disabled_plugins");
     await expect.poll(() => containerd.exitCode).toBe(0);
   });

@@ -1,10 +1,10 @@
 // A node for tests: a network namespace, containerd and two generated images.
 import { execFileSync, spawn } from "node:child_process";
 import type { ChildProcess } from "node:child_process";
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { createHash } from "node:crypto";
 import { join } from "node:path";
-import { containerdConfig, criSocketOf, findRuntime, writeUsernsRuntime } from "@trireme/machine";
+import { criSocketOf, findProgram, readSupervisorSpec, writeRunFiles } from "@trireme/machine";
 import { type TarEntry, packTar } from "../../deploy/images/tar.ts";
 
 const sh = (command: string, ...args: string[]): string =>
@@ -18,6 +18,10 @@ export interface NodeHost {
   readonly socket: string;
   readonly cgroupParent: string;
   readonly containerd: ChildProcess;
+  /** Configures containerd as `tri agent` does, with the programs that the environment now selects. */
+  configure(): void;
+  /** Starts containerd again once it has exited, as a supervisor does. */
+  restartContainerd(): void;
   /** Starts a program in the host's network namespace. */
   spawn(command: string, args: readonly string[], options?: { stderr?: "inherit" | "ignore" }): ChildProcess;
   run(command: string, ...args: string[]): string;
@@ -26,11 +30,17 @@ export interface NodeHost {
 }
 
 /** Builds a Docker image archive with a single layer. */
-async function image(name: string, files: readonly TarEntry[], config: object): Promise<Buffer> {
+async function image(name: string, files: readonly TarEntry[], config: object, more?: object): Promise<Buffer> {
   const layer = await packTar(files);
   const diff = `sha256:${createHash("sha256").update(layer).digest("hex")}`;
   const body = Buffer.from(
-    JSON.stringify({ architecture: "amd64", os: "linux", config, rootfs: { type: "layers", diff_ids: [diff] } }),
+    JSON.stringify({
+      architecture: "amd64",
+      os: "linux",
+      config,
+      rootfs: { type: "layers", diff_ids: [diff] },
+      ...more,
+    }),
   );
   const id = createHash("sha256").update(body).digest("hex");
   const manifest = [{ Config: `${id}.json`, RepoTags: [name], Layers: ["layer.tar"] }];
@@ -73,7 +83,11 @@ export function smallImage(name: string): Promise<Buffer> {
   return image(name, [{ type: "file", path: "name", content: Buffer.from(name) }], {});
 }
 
-export function busyboxImage(name = "local.test/busybox:1", labels?: object): Promise<Buffer> {
+/** `files` replace or extend those of busybox. `more` has further fields of the image's configuration. */
+export function busyboxImage(
+  name = "local.test/busybox:1",
+  { labels, files = [], more }: { labels?: object; files?: readonly TarEntry[]; more?: object } = {},
+): Promise<Buffer> {
   const names = sh("/bin/busybox", "--list").trim().split("\n");
   const layer: TarEntry[] = [
     { type: "directory", path: "bin/", mode: 0o755 },
@@ -90,7 +104,7 @@ export function busyboxImage(name = "local.test/busybox:1", labels?: object): Pr
       .filter((n) => n !== "busybox")
       .map((n) => ({ type: "symlink", path: `bin/${n}`, target: "busybox" }) as const),
   ];
-  return image(name, layer, { Cmd: ["sh"], Env: ["PATH=/bin"], Labels: labels });
+  return image(name, [...layer, ...files], { Cmd: ["sh"], Env: ["PATH=/bin"], Labels: labels }, more);
 }
 
 /** Creates a host with its own network `172.30.<octet>.0/24`, a running containerd and the two images. */
@@ -100,7 +114,7 @@ export async function createNodeHost(octet: number, podCidr?: string): Promise<N
   const gateway = `172.30.${octet}.254`;
   const address = `172.30.${octet}.1`;
   const dir = mkdtempSync("/tmp/nt-host-");
-  const cgroupParent = `/trireme-test/${netns}`;
+  const cgroup = `/trireme-test/${netns}`;
   sh("ip", "netns", "add", netns);
   sh("ip", "link", "add", link, "type", "veth", "peer", "name", "eth0", "netns", netns);
   sh("ip", "addr", "add", `${gateway}/24`, "dev", link);
@@ -109,19 +123,19 @@ export async function createNodeHost(octet: number, podCidr?: string): Promise<N
   sh("ip", "-n", netns, "link", "set", "eth0", "up");
   sh("ip", "-n", netns, "link", "set", "lo", "up");
   sh("ip", "-n", netns, "route", "add", "default", "via", gateway);
-  mkdirSync(join(dir, "cni"));
-  const machine = { name: netns, role: "node", address, dir, cgroup: cgroupParent } as const;
-  writeUsernsRuntime(dir);
-  writeFileSync(join(dir, "config.toml"), containerdConfig(machine, findRuntime()));
+  const machine = { name: netns, role: "node", address, dir, cgroup } as const;
+  const configure = (): void => void writeRunFiles(machine, undefined, { node: "", bundles: "" });
+  configure();
   if (podCidr !== undefined) writeFileSync(join(dir, "cni/10-pods.conflist"), testConflist(dir, podCidr));
   const enter = (command: string, args: readonly string[]): string[] => [`--net=/run/netns/${netns}`, command, ...args];
-  const log = await import("node:fs").then((fs) => fs.openSync(join(dir, "containerd.log"), "a"));
-  const containerd = spawn("nsenter", enter("containerd", ["-c", join(dir, "config.toml")]), {
-    stdio: ["ignore", log, log],
-    detached: true,
-  });
+  const log = openSync(join(dir, "containerd.log"), "a");
+  const start = (): ChildProcess => {
+    const [program, ...args] = readSupervisorSpec(machine).children[0]!.command;
+    return spawn("nsenter", enter(program!, args), { stdio: ["ignore", log, log], detached: true });
+  };
+  let containerd = start();
   const socket = criSocketOf(machine);
-  const ctr = (...args: string[]): string => sh("ctr", "-a", socket, "-n", "k8s.io", ...args);
+  const ctr = (...args: string[]): string => sh(findProgram("ctr")!, "-a", socket, "-n", "k8s.io", ...args);
   for (let attempt = 0; ; attempt++) {
     try {
       ctr("version");
@@ -143,13 +157,17 @@ export async function createNodeHost(octet: number, podCidr?: string): Promise<N
     netns,
     address,
     socket,
-    cgroupParent,
-    containerd,
+    cgroupParent: `${cgroup}/pods`,
+    get containerd() {
+      return containerd;
+    },
+    configure,
+    restartContainerd: () => void (containerd = start()),
     ctr,
     spawn: (command, args, options) =>
       spawn("nsenter", enter(command, args), { stdio: ["pipe", "pipe", options?.stderr ?? "inherit"] }),
     run: (command, ...args) => sh("nsenter", ...enter(command, args)),
-    destroy: () => destroy({ dir, netns, link, containerd, socket, cgroupParent }),
+    destroy: () => destroy({ dir, netns, link, containerd, socket, cgroupParent: cgroup }),
   };
 }
 

@@ -68,6 +68,7 @@ describe("pushed images", () => {
       list,
       clock,
       log,
+      quarantine: { run: (_namespace, _image, call) => call() },
       syncBlobs: async () => undefined,
       hasDiskPressure: () => false,
     });

@@ -17,7 +17,8 @@ beforeAll(async () => {
   host = await createNodeHost(211, "10.211.0.0/24");
   cri = createCri({ socket: host.socket });
   const log = { ...silentLogger, error: (...entry: unknown[]) => expect.soft(entry).toBeUndefined() };
-  repair = new RuntimeRepair({ dir: host.dir, criSocket: host.socket, cri, clock: new ManualClock(), log });
+  const clock = new ManualClock();
+  repair = new RuntimeRepair({ dir: host.dir, criSocket: host.socket, cri, kills: () => 0, clock, log });
 });
 afterAll(() => {
   repair?.stop();

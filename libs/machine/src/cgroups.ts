@@ -15,6 +15,12 @@ export function cgroupRoots(mounts = readFileSync("/proc/self/mounts", "utf8")):
   return roots;
 }
 
+/** Returns the mount point of the hierarchy with the memory controller, if there is one. */
+export function memoryRoot(roots = cgroupRoots()): string | undefined {
+  const has = (file: string) => (root: string) => existsSync(join(root, file));
+  return roots.find(has("memory.limit_in_bytes")) ?? roots.find(has("cgroup.controllers"));
+}
+
 /**
  * Combined CPU weight of all local clusters, as a multiple of one process's weight. By default a cgroup has the weight of a
  * single process, so a cluster of about thirty processes would miss heartbeats while a compiler runs. A higher weight
@@ -71,7 +77,8 @@ function partsOf(group: string): string[] {
   return group.split("/").filter((name) => name !== "");
 }
 
-function createWithParents(group: string, roots: readonly string[]): void {
+/** Creates `group` and its parents in these hierarchies. */
+export function createWithParents(group: string, roots: readonly string[]): void {
   for (const root of roots) {
     let path = root;
     for (const part of partsOf(group)) {

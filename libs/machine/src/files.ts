@@ -2,11 +2,13 @@ import { existsSync, mkdirSync, readFileSync, readdirSync } from "node:fs";
 import { STORE_DAMAGE_FILE, type StoreDamage, TriremeError, parseStoreDamage } from "@trireme/base";
 import { type ServerAddress, createSigningKey, mkdirPrivate, writePrivateFile } from "@trireme/pki";
 import { withUntrustedFile } from "@trireme/system";
-import { signalProcess } from "./cgroups.ts";
+import { processesIn, signalProcess } from "./cgroups.ts";
 import { type HostFile, hasHadStore } from "./host-file.ts";
 import { type Machine, isNode } from "./machine.ts";
 import { containerdConfig, findRuntime } from "./processes/containerd-config.ts";
 import { withDropIns } from "./processes/containerd-drop-ins.ts";
+import { prepareContainerd } from "./processes/containerd-launch.ts";
+import { isOutdated } from "./processes/outdated.ts";
 import { readLivePid } from "./processes/process-id.ts";
 import {
   type Programs,
@@ -18,7 +20,7 @@ import {
 } from "./processes/processes.ts";
 import { withUsableSandboxes } from "./processes/sandbox.ts";
 import type { SupervisorSpec } from "./processes/supervisor-spec.ts";
-import { writeUsernsRuntime } from "./processes/userns-runtime.ts";
+import { runtimeReleases } from "./required-programs.ts";
 
 /** Reads `host.json`; undefined if this machine has not joined a cluster. */
 export function readHostFile(dir: string): HostFile | undefined {
@@ -86,7 +88,8 @@ export function writeRunFiles(host: Machine, file: HostFile | undefined, program
       mkdirSync(`${host.dir}/${dir}`, { recursive: true });
     configureContainerd(host);
   }
-  const children = file === undefined ? childrenBeforeJoin(host) : childrenOf(file, host, programs);
+  const installed = { ...programs, ...(isNode(host) && { runtimeReleases: runtimeReleases() }) };
+  const children = file === undefined ? childrenBeforeJoin(host) : childrenOf(file, host, installed);
   const spec: SupervisorSpec = {
     name: host.name,
     children: withUsableSandboxes(children, programs),
@@ -95,13 +98,31 @@ export function writeRunFiles(host: Machine, file: HostFile | undefined, program
   return writeIfChanged(specFileOf(host), `${JSON.stringify(spec, null, 2)}\n`);
 }
 
-/** containerd reads its configuration only at start, so a change terminates it. Its containers keep running. */
+/**
+ * containerd reads its configuration only at start, so a change terminates it. Its containers keep running. If its
+ * program changes too, that is left to an upgrade: the supervisor would now start the old one with the new file.
+ */
 function configureContainerd(host: Machine): void {
-  writeUsernsRuntime(host.dir);
+  const path = `${host.dir}/containerd/config.toml`;
   const config = withDropIns(containerdConfig(host, findRuntime()), `${host.dir}/containerd/conf.d`);
-  if (!writeIfChanged(`${host.dir}/containerd/config.toml`, config)) return;
-  const running = readLivePid(`${host.dir}/run/containerd.pid`);
+  if (existsSync(path)) rejectDowngrade(host, readFileSync(path, "utf8"), config);
+  prepareContainerd(host);
+  const [child] = childrenBeforeJoin(host);
+  if (!writeIfChanged(path, config) || isOutdated(child!)) return;
+  const running = readLivePid(child!.pidFile);
   if (running !== undefined) signalProcess(running.pid, "SIGTERM");
+}
+
+/**
+ * containerd 1 opens the data of containerd 2, but cannot connect to its shims. The agent would start each container
+ * a second time, on the same volumes.
+ */
+function rejectDowngrade({ cgroup, name }: Machine, previous: string, config: string): void {
+  const isLegacy = (text: string): boolean => /^version = 2$/m.test(text);
+  if (isLegacy(previous) || !isLegacy(config) || processesIn(`${cgroup}/pods`).size === 0) return;
+  throw new TriremeError("Conflict", `containerd 1 cannot take over the pods that containerd 2 runs on "${name}"`, {
+    fix: "keep containerd 2, or stop all pods first: reboot the machine, or run `tri down` for a local cluster",
+  });
 }
 
 export function readSupervisorSpec(host: Machine): SupervisorSpec {

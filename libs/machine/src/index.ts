@@ -12,6 +12,7 @@ export {
   enterCgroup,
   excessWeight,
   killGroup,
+  memoryRoot,
   processesIn,
   removeCgroup,
   removeEmptyCgroup,
@@ -105,7 +106,8 @@ export {
   shutdownFileOf,
   supervisorCommand,
 } from "./processes/processes.ts";
-export { USERNS_HANDLER, writeUsernsRuntime } from "./processes/userns-runtime.ts";
+export { runtimeCgroupOf } from "./processes/containerd-launch.ts";
+export { USERNS_HANDLER } from "./processes/userns-runtime.ts";
 export { removedReason } from "./processes/removed.ts";
 export {
   type SandboxMount,
@@ -130,7 +132,6 @@ export {
   findProgram,
   inspectPrograms,
   isOlder,
-  runtimeReleases,
   searchPath,
   systemPath,
   versionOf,

@@ -34,6 +34,7 @@ import { ManifestStore } from "./pods/manifest-store.ts";
 import type { PodEvents } from "./model/lifecycle/messages.ts";
 import type { BridgePorts } from "./traffic/network/bridge-ports.ts";
 import type { PolicyGate } from "./traffic/policy/enforcer.ts";
+import { ImageQuarantine, runtimeKills } from "./runtime/image-quarantine.ts";
 import { PodCgroups } from "./runtime/pod-cgroups.ts";
 import { PodHost } from "./runtime/pod-host.ts";
 import { PodPauses } from "./runtime/pod-pauses.ts";
@@ -130,6 +131,7 @@ export class Kubelet {
   readonly cgroups: PodCgroups;
   readonly archive: PodArchive;
   readonly pods: PodSet;
+  readonly quarantine: ImageQuarantine;
   readonly users: UserNamespaces;
   private readonly options: KubeletOptions;
   private readonly pullRecords: PullRecords;
@@ -169,8 +171,11 @@ export class Kubelet {
     });
     this.cgroups = new PodCgroups(cgroupParent, () => this.settings.current["pods.pids-limit"]);
     this.pullRecords = new PullRecords(new StateFile(join(dir, "image-pulls.json")), clock, log);
+    const kills = runtimeKills(cgroupParent);
+    this.quarantine = new ImageQuarantine({ ...options, kills });
     this.puller = new ImagePuller({
       ...options,
+      quarantine: this.quarantine,
       secrets: api.secrets,
       nodeCredentials: (image) => nodeCredentials(join(dir, "docker-config.json"), image, log),
       records: this.pullRecords,
@@ -194,7 +199,7 @@ export class Kubelet {
     });
     this.live = new LiveFiles({ watcher: api.watcher, volumes: this.volumes, host: this.host, clock, log });
     this.index = new RuntimeIndex(cri, this.volumes);
-    this.repair = new RuntimeRepair({ ...options, ...config });
+    this.repair = new RuntimeRepair({ ...options, ...config, kills });
     this.users = new UserNamespaces(cri, () => findUserNamespaceObstacle(dir));
     this.pauses = new PodPauses(cgroupParent);
     this.prober = new Prober({ cri, events, clock, pauses: this.pauses });
@@ -278,7 +283,10 @@ export class Kubelet {
     this.unwatch = watchRuntimeEvents({
       socket: config.criSocket,
       onEvent: (event) => this.pods.onEvent(event),
-      onGap: () => this.pods.relist(),
+      onGap: () => {
+        void this.repair.afterDisconnect();
+        this.pods.relist();
+      },
     });
     await this.repair.start();
     await this.pods.start();
@@ -339,6 +347,7 @@ export class Kubelet {
       sandboxes: new SandboxRunner({ ...shared, cgroups, runtimes: api.runtimes }),
       containers: new ContainerRunner({
         ...shared,
+        quarantine: this.quarantine,
         hooks,
         links,
         logs: this.logFiles,

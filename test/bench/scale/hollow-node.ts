@@ -109,7 +109,10 @@ export async function startHollowNode(host: Machine, token: JoinOptions, log: Lo
   const wireguardKey = Buffer.alloc(32, name).toString("base64") as WireguardKey;
   const registration = new Registration({
     ...shared,
-    machine: await readMachine({ ...host, wireguardKey, allocatable: readAllocatable(false) }, RUNTIME),
+    machine: await readMachine(
+      { ...host, wireguardKey, runtimeReleases: "", allocatable: readAllocatable(false) },
+      RUNTIME,
+    ),
     health: new HealthReader(RUNTIME, KUBELET, clock),
     images: new ImageReport(RUNTIME, clock, log),
     kernel: { problem: undefined },

@@ -1,6 +1,6 @@
 import { runProgram } from "@trireme/system";
 import { expect, it } from "vitest";
-import { WITH_CONTAINER_LIMITS } from "./processes.ts";
+import { WITH_CONTAINER_LIMITS } from "./containerd-launch.ts";
 
 const SHOW = [...WITH_CONTAINER_LIMITS, "sh", "-c", "nice; cat /proc/self/limits"];
 

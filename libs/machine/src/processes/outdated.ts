@@ -1,5 +1,6 @@
 import { statSync } from "node:fs";
-import { pollUntil } from "@trireme/base";
+import { isAbsolute } from "node:path";
+import { ignoringSync, pollUntil } from "@trireme/base";
 import { signalProcess } from "../cgroups.ts";
 import { commandOf, isAlive, readLivePid } from "./process-id.ts";
 import { runsAsRoot } from "./sandbox.ts";
@@ -25,8 +26,17 @@ export function isOutdated(child: ChildSpec): boolean {
   const own = running.slice(running.lastIndexOf("--") + 1);
   if (own.join("\0") !== child.command.slice(-own.length).join("\0")) return true;
   if (child.sandbox !== undefined && runsAsRoot(pid!)) return true;
+  if (isReplaced(pid!, running[0]!)) return true;
   const startedAt = statSync(child.pidFile).mtimeMs;
   return child.command.some((part) => part.endsWith(".mjs") && statSync(part).mtimeMs > startedAt);
+}
+
+/** Whether the file that a process has executed is no longer the one at `path`. */
+function isReplaced(pid: number, path: string): boolean {
+  const inodeOf = (file: string) => ignoringSync(["ENOENT", "ESRCH", "EACCES"], () => statSync(file).ino);
+  const executed = isAbsolute(path) ? inodeOf(`/proc/${pid}/exe`) : undefined;
+  // A wrapper may have executed its command since the first read.
+  return executed !== undefined && executed !== inodeOf(path) && commandOf(pid)[0] === path;
 }
 
 /** Whether a running supervisor can run the specs of this release. */

@@ -5,6 +5,8 @@ import { natsMonitorHost } from "@trireme/bus";
 import { CLIENT_AUTHORITIES_FILE, type ServerAddress } from "@trireme/pki";
 import { type HostFile, hasHadStore, initialStore } from "../host-file.ts";
 import { type Machine, PORTS, isNode } from "../machine.ts";
+import { findProgram } from "../required-programs.ts";
+import { containerdCommand } from "./containerd-launch.ts";
 import { removedFileOf } from "./removed.ts";
 import { USERS } from "./sandbox.ts";
 import { type ChildSpec, SPEC_VERSION, type Sandbox, type SupervisorSpec } from "./supervisor-spec.ts";
@@ -17,6 +19,8 @@ export interface Programs {
   readonly bundles: string;
   /** Whether servers run without nats-server. Their components then watch the API. */
   readonly withoutNats?: boolean;
+  /** The versions that a node reports. As a flag of the agent, they make an upgrade of the runtime restart it. */
+  readonly runtimeReleases?: string;
 }
 
 /** High priority, so that other processes do not delay heartbeats. Ignored without CAP_SYS_NICE. */
@@ -194,7 +198,7 @@ function serverChildren(file: HostFile, host: Machine, programs: Programs): Chil
   // Until a join is complete, the command that runs it changes the members.
   const store = [...storeFlags(file, host), ...(hasHadStore(file) ? [`--host-dir=${host.dir}`] : [])];
   const nats = {
-    ...child(host, "nats", ["nats-server", "-c", `${host.dir}/nats/nats.conf`]),
+    ...child(host, "nats", [findProgram("nats-server") ?? "nats-server", "-c", `${host.dir}/nats/nats.conf`]),
     // Reload when the control plane renews the NATS certificate. Routes and clients stay connected.
     reloads: `${host.dir}/pki/nats.crt`,
     stopFile,
@@ -241,6 +245,7 @@ function nodeChildren(file: HostFile, host: Machine, programs: Programs): ChildS
       `--dir=${host.dir}`,
       `--cri-socket=${criSocketOf(host)}`,
       `--cgroup-parent=${host.cgroup}/pods`,
+      ...(programs.runtimeReleases === undefined ? [] : [`--runtime-releases=${programs.runtimeReleases}`]),
       `--cluster-name=${file.cluster}`,
       `--shutdown-file=${shutdownFileOf(host)}`,
       ...(host.role === "server" ? ["--with-server"] : []),
@@ -264,34 +269,8 @@ function haproxy(host: Machine, name: string): ChildSpec {
   };
 }
 
-/** `NAME=SOFT:HARD`, or one value for both: the defaults of the kernel and of Docker's systemd unit. */
-const CONTAINER_LIMITS = [
-  ...["as", "cpu", "data", "fsize", "locks", "nproc", "rss"].map((name) => `${name}=unlimited`),
-  ...["core=0:unlimited", "memlock=8388608", "nofile=1048576", "stack=8388608:unlimited"],
-];
-
-/**
- * A command prefix for containerd, whose limits and priority all containers inherit. They must not be those of the
- * shell that started the cluster. Without CAP_SYS_RESOURCE a hard limit stays, and only the soft one is set.
- * The image of a node has no `nice`, and may lack `renice`.
- */
-export const WITH_CONTAINER_LIMITS = [
-  "sh",
-  "-c",
-  `for limit in ${CONTAINER_LIMITS.join(" ")}; do
-  prlimit --pid $$ --$limit 2>/dev/null && continue
-  name=\${limit%=*} soft=\${limit#*=}
-  prlimit --pid $$ --$name=\${soft%:*}: 2>/dev/null ||
-    prlimit --pid $$ --$name=$(prlimit --pid $$ --$name --raw --noheadings --output HARD):
-done
-renice 0 -p $$ >/dev/null 2>&1
-exec "$@"`,
-  "sh",
-];
-
 function containerd(host: Machine): ChildSpec {
-  const command = [...WITH_CONTAINER_LIMITS, "containerd", "-c", `${host.dir}/containerd/config.toml`];
-  return child(host, "containerd", command);
+  return child(host, "containerd", containerdCommand(host));
 }
 
 /** Returns the path of the file in which a machine's processes store the current list of servers. */

@@ -52,8 +52,8 @@ export async function importImages(host: Pick<Machine, "dir">, archive: string, 
   await syncDirectory(blobFolderOf(host));
 }
 
-/** Returns the digests of the images on a node, by image name. */
-async function listImages(host: Machine): Promise<ReadonlyMap<string, string>> {
+/** Waits for a node's containerd, and returns the digests of its images by name. */
+export async function listImages(host: Machine): Promise<ReadonlyMap<string, string>> {
   const socket = criSocketOf(host);
   const list = async (): Promise<ReadonlyMap<string, string> | false> => {
     if (!existsSync(socket)) return false;

@@ -12,7 +12,7 @@ import {
   waitReady,
 } from "@trireme/machine";
 import { createAccess } from "../access/access.ts";
-import { builtinImages, hasBuiltinImages, loadImages } from "./images.ts";
+import { builtinImages, hasBuiltinImages, listImages, loadImages } from "./images.ts";
 
 /**
  * Restarts a host's outdated processes, waiting for readiness after each. The supervisor must already have the new
@@ -25,6 +25,7 @@ export async function upgradeHost(host: Machine): Promise<readonly string[]> {
   return restartOutdated(readSupervisorSpec(host), async (child, restart) => {
     if (child.name === "agent") await announceRestart(host);
     await restart();
+    if (child.name === "containerd") await listImages(host);
     await waitReady(host);
   });
 }

@@ -9,6 +9,7 @@ import {
   removeCgroup,
   removeEmptyCgroup,
   removeKubeletDir,
+  runtimeCgroupOf,
   signalProcess,
   stopProcesses,
   terminateGroups,
@@ -81,6 +82,7 @@ export async function stopMachine({ dir, cgroup }: Installation): Promise<void> 
   for (const { pid } of helpers) signalProcess(pid, "SIGKILL");
   if (!(await pollUntil(() => !helpers.some(isAlive), { intervalMs: POLL_MS, timeoutMs: EXIT_MS })))
     throw notExited(helpers.filter(isAlive).map(({ pid }) => pid));
+  await destroyCgroup(runtimeCgroupOf(cgroup));
   removeEmptyCgroup(cgroup);
   await removeDeadShimSockets(dir);
   await removeCniResults(dir);

@@ -4,7 +4,6 @@ import { join } from "node:path";
 import { type Clock, KUBERNETES_VERSION } from "@trireme/base";
 import { sleep } from "@trireme/base";
 import type { Cri } from "@trireme/cri";
-import { runtimeReleases } from "@trireme/machine";
 import type { UserNamespaces } from "../runtime/user-namespaces.ts";
 import type { MachineFacts, NodeHealth } from "./node-object.ts";
 
@@ -16,7 +15,9 @@ export async function readMachine(
   {
     dir,
     ...known
-  }: Pick<MachineFacts, "address" | "externalAddress" | "name" | "wireguardKey" | "allocatable"> & { dir: string },
+  }: Pick<MachineFacts, "address" | "externalAddress" | "name" | "wireguardKey" | "allocatable" | "runtimeReleases"> & {
+    dir: string;
+  },
   cri: Cri,
 ): Promise<MachineFacts> {
   const disk = await statfs(dir);
@@ -33,7 +34,6 @@ export async function readMachine(
     machineId: await textOf("/etc/machine-id"),
     bootId: await textOf("/proc/sys/kernel/random/boot_id"),
     runtimeVersion: `${runtime.runtimeName}://${runtime.runtimeVersion}`,
-    runtimeReleases: runtimeReleases(),
     agentVersion: KUBERNETES_VERSION,
   };
 }

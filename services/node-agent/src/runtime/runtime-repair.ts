@@ -2,9 +2,11 @@
  * containerd and the CNI plugins record what they have not synced: unpacked layers (containerd's issue 5854), the names
  * of blobs, and network results. They also keep the addresses of pods across a reboot. See DESIGN.md.
  */
-import { readdir, rm } from "node:fs/promises";
+import { createReadStream } from "node:fs";
+import { readdir, rm, stat } from "node:fs/promises";
 import { isIP } from "node:net";
 import { join } from "node:path";
+import { text } from "node:stream/consumers";
 import { type Clock, ignoring, repeat, retryUntil, untilNextPeriod } from "@trireme/base";
 import { ContentStore, type Cri, type PodSandbox, PodSandboxState, type Snapshot, SnapshotStore } from "@trireme/cri";
 import { CNI_RESULTS, blobFolderOf } from "@trireme/machine";
@@ -17,12 +19,17 @@ const CONFIRM_MS = 60_000;
 const RETRY_MS = 100;
 /** How long a failing repair delays all pods. */
 const REPAIR_MS = 60_000;
+/** Few manifests and configurations are larger. In containerd's memory, a hostile one takes a hundred times its size. */
+const LARGE_JSON_BYTES = 64 * 1024;
+const ALL_LARGE_JSON_BYTES = 1024 * 1024;
 
 export interface RuntimeRepairOptions {
   /** The node's data directory. */
   readonly dir: string;
   readonly cri: Pick<Cri, "imageFsInfo" | "listPodSandbox">;
   readonly criSocket: string;
+  /** Returns how often containerd has been killed at its memory limit. */
+  readonly kills: () => number;
   readonly clock: Clock;
   readonly log: Logger;
 }
@@ -48,6 +55,7 @@ export class RuntimeRepair {
   private readonly content: ContentStore;
   private readonly snapshots: SnapshotStore;
   private readonly stopping = new AbortController();
+  private kills = 0;
 
   constructor(options: RuntimeRepairOptions) {
     this.options = options;
@@ -78,6 +86,29 @@ export class RuntimeRepair {
     this.stopping.abort();
     this.content.close();
     this.snapshots.close();
+  }
+
+  /**
+   * Removes the images with the largest manifests and configurations if containerd has exceeded its memory limit since
+   * the last call. It parses them all at each start, so it might never start again. Never rejects.
+   */
+  async afterDisconnect(): Promise<void> {
+    const { dir, kills, log } = this.options;
+    const { signal } = this.stopping;
+    if (kills() === this.kills) return;
+    this.kills = kills();
+    log.error("containerd has exceeded its memory limit", { kills: this.kills });
+    try {
+      let bytes = 0;
+      const excess = (await largeJsonFiles(blobFolderOf({ dir }))).filter(
+        ({ size }) => (bytes += size) > ALL_LARGE_JSON_BYTES,
+      );
+      for (const { path } of excess) await rm(path, { force: true });
+      const retries = { intervalMs: RETRY_MS, timeoutMs: REPAIR_MS, retryIf: () => true, signal };
+      if (excess.length > 0) await retryUntil(() => this.removeLostBlobs(), retries);
+    } catch (err) {
+      if (!signal.aborted) log.error("failed to remove oversized images", { err });
+    }
   }
 
   /** Syncs and labels the layers that were unpacked since the last call. */
@@ -125,6 +156,17 @@ export class RuntimeRepair {
     }
     for (const { digest } of lost) await content.remove(digest);
   }
+}
+
+/** Returns the large blobs that are JSON, smallest first. The header of a tar file has null bytes. */
+async function largeJsonFiles(dir: string): Promise<{ path: string; size: number }[]> {
+  const found = [];
+  for (const path of await filesIn(dir, () => true)) {
+    const size = (await ignoring("ENOENT", stat(path)))?.size ?? 0;
+    const head = size > LARGE_JSON_BYTES && (await ignoring("ENOENT", text(createReadStream(path, { end: 511 }))));
+    if (head && /^[\s{]/.test(head) && !head.includes("\0")) found.push({ path, size });
+  }
+  return found.toSorted((a, b) => a.size - b.size);
 }
 
 async function filesIn(dir: string, selects: (name: string) => boolean): Promise<string[]> {

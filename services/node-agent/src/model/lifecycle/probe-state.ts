@@ -9,6 +9,8 @@ export interface CheckResult {
   readonly message: string;
   /** Message of an event that is emitted although the probe succeeded. */
   readonly warning?: string;
+  /** Set if the runtime is down. That is no failure of the container, and does not count. */
+  readonly isUnknown?: boolean;
 }
 
 /** State of one container probe. Times are monotonic milliseconds. */

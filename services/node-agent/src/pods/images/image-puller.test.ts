@@ -26,6 +26,7 @@ describe("ImagePuller", () => {
     pushed = new Map();
     const record = (_: unknown, reason: string, message: string): void => void events.push(`${reason}: ${message}`);
     puller = new ImagePuller({
+      quarantine: { run: (_namespace, _image, call) => call() },
       projectOf: (namespace) => namespace.replace(/-copy$/, ""),
       cri: {
         imageStatus: async (name) => {

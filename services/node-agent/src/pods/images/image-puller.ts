@@ -6,6 +6,7 @@ import { Shares } from "@trireme/overload";
 import type { ContainerFact, ImageFact } from "../../model/facts.ts";
 import type { PodEvents } from "../../model/lifecycle/messages.ts";
 import type { StepOf } from "../../model/step.ts";
+import type { ImageQuarantine } from "../../runtime/image-quarantine.ts";
 import type { Credentials, PullCredential } from "./keyring.ts";
 import { pullAction, pullAdvice } from "./pull-advice.ts";
 import { reportProgress } from "./pull-progress.ts";
@@ -61,6 +62,7 @@ export interface ImagePullerOptions {
   /** Returns the node's own credentials for an image. */
   readonly nodeCredentials: (image: string) => readonly Credentials[];
   readonly records: PullRecords;
+  readonly quarantine: Pick<ImageQuarantine, "run">;
   readonly pushed: Pick<PushedImages, "includes" | "provide">;
   readonly events: PodEvents;
   readonly clock: Clock;
@@ -237,7 +239,9 @@ export class ImagePuller {
     const key = [namespace, image, ...credentials.map(({ secret }) => `${secret.uid}/${secret.hash}`)].join(" ");
     if (!this.pulls.has(key)) {
       const abort = new AbortController();
-      const done = this.slots.run(namespace, () => this.pullNow(image, credentials, abort.signal), abort.signal);
+      const pull = () =>
+        this.options.quarantine.run(namespace, image, () => this.pullNow(image, credentials, abort.signal));
+      const done = this.slots.run(namespace, pull, abort.signal);
       this.pulls.set(key, { done, abort, waiters: 0 });
     }
     const pull = this.pulls.get(key)!;

@@ -11,7 +11,7 @@ import { ImageList, type ImageListOptions } from "./image-list.ts";
 import type { ImagePuller } from "./image-puller.ts";
 import { Peers } from "./peers.ts";
 import { ProjectUploads } from "./project-uploads.ts";
-import { PushedImages } from "./pushed-images.ts";
+import { PushedImages, type PushedImagesOptions } from "./pushed-images.ts";
 
 export interface ImageSharingOptions extends ImageListOptions {
   readonly node: string;
@@ -19,6 +19,7 @@ export interface ImageSharingOptions extends ImageListOptions {
   readonly dir: string;
   readonly criSocket: string;
   readonly cri: Pick<Cri, "imageStatus" | "listContainers" | "listDownloads">;
+  readonly quarantine: PushedImagesOptions["quarantine"];
   readonly resolve: ImagePuller["resolve"];
   readonly nodes: { get(namespace: string, name: string): Node | undefined; list(): readonly Node[] };
   readonly tls: ServingTls;

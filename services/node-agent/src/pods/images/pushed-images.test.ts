@@ -8,6 +8,7 @@ import type { ApiClient } from "@trireme/client";
 import { projectImageName } from "@trireme/extensions";
 import { silentLogger as log } from "@trireme/telemetry";
 import { expect, it, onTestFinished, vi } from "vitest";
+import { ImageQuarantine } from "../../runtime/image-quarantine.ts";
 import { ImageList } from "./image-list.ts";
 import { PushedImages, type PushedImagesOptions } from "./pushed-images.ts";
 
@@ -71,6 +72,7 @@ function setUp(names = ["docker.io/library/shop:1"]) {
     clock,
     log,
     list,
+    quarantine: new ImageQuarantine({ kills: () => 0, clock }),
     syncBlobs: async () => {},
     hasDiskPressure: () => false,
   };

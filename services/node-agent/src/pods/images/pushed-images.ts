@@ -3,6 +3,7 @@ import type { ContentStore, Cri } from "@trireme/cri";
 import { projectOfImage, referenceOf } from "@trireme/extensions";
 import { Shares } from "@trireme/overload";
 import type { Logger } from "@trireme/telemetry";
+import type { ImageQuarantine } from "../../runtime/image-quarantine.ts";
 import type { ImageList } from "./image-list.ts";
 import { MAX_JSON_BYTES, readManifest, referenceLabels } from "./manifest.ts";
 import type { Peers } from "./peers.ts";
@@ -36,6 +37,7 @@ const LISTED_NODES = 3;
 export interface PushedImagesOptions {
   readonly cri: Pick<Cri, "imageStatus" | "listContainers">;
   readonly store: ContentStore;
+  readonly quarantine: Pick<ImageQuarantine, "run">;
   readonly peers: Pick<Peers, "list" | "names" | "read">;
   /** Makes the names of all blobs durable. */
   readonly syncBlobs: () => Promise<void>;
@@ -112,7 +114,7 @@ export class PushedImages {
    * other node lacks it, and ServiceUnavailable if one may have it.
    */
   async provide(image: string): Promise<ProvidedImage> {
-    const { cri, store } = this.options;
+    const { cri, quarantine, store } = this.options;
     const name = referenceOf(image);
     const digest = this.list.current.get(name);
     if (digest === undefined) throw new TriremeError("NotFound", `image "${image}" was not pushed`);
@@ -121,9 +123,9 @@ export class PushedImages {
       if (found !== undefined) return { id: found.id, copied: false };
     }
     const key = `${name}@${digest}`;
-    const running =
-      this.copies.get(key) ??
-      this.turns.run(projectOfImage(name) ?? "", () => this.copy(name, digest)).finally(() => this.copies.delete(key));
+    const project = projectOfImage(name) ?? "";
+    const copy = () => quarantine.run(project, key, () => this.copy(name, digest));
+    const running = this.copies.get(key) ?? this.turns.run(project, copy).finally(() => this.copies.delete(key));
     this.copies.set(key, running);
     return { id: await running, copied: true };
   }

@@ -3,7 +3,7 @@ import { request as httpRequest } from "node:http";
 import { request as httpsRequest } from "node:https";
 import { connect } from "node:net";
 import { type Container, type HTTPGetAction, type Probe, parsePort } from "@trireme/api";
-import { KUBERNETES_MINOR, MAX_TIMEOUT_MS, TriremeError, errorFrom } from "@trireme/base";
+import { KUBERNETES_MINOR, MAX_TIMEOUT_MS, TriremeError, errorFrom, hasCode } from "@trireme/base";
 import type { Cri } from "@trireme/cri";
 import { grpcCheck } from "./grpc-check.ts";
 import type { CheckResult } from "../../model/lifecycle/probe-state.ts";
@@ -190,7 +190,8 @@ export async function check(
     }
     return { ok: false, message: "the probe has no handler" };
   } catch (error) {
-    return { ok: false, message: errorFrom(error).message };
+    const isUnknown = probe.exec !== undefined && hasCode(error, "ServiceUnavailable");
+    return { ok: false, message: errorFrom(error).message, ...(isUnknown && { isUnknown }) };
   }
 }
 

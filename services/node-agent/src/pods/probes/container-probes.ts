@@ -18,6 +18,8 @@ import {
 
 /** Number of failed probes that are kept for a container's post-mortem. */
 const KEPT_FAILURES = 5;
+/** Interval of an exec probe while the runtime is down. */
+const RUNTIME_RETRY_MS = 1000;
 
 /** Success and failure counts for one container probe. */
 export interface ProbeTally {
@@ -133,6 +135,7 @@ export class ContainerProbes {
       check(probe, { cri, container, containerId: running.id, ip, ports, signal }),
     );
     if (signal.aborted || (this.isTerminating && kind !== "readiness")) return;
+    if (result.isUnknown) return this.schedule(kind, probe, { ...state, nextAt: clock.monotonic() + RUNTIME_RETRY_MS });
     this.count(kind, result.ok);
     const name = `${kind[0]!.toUpperCase()}${kind.slice(1)} probe`;
     // A terminating container is expected to fail its probe.

@@ -3,7 +3,7 @@ import { createServer } from "node:http";
 import { createServer as createHttp2Server } from "node:http2";
 import type { AddressInfo, Server } from "node:net";
 import type { Pod } from "@trireme/api";
-import { ManualClock } from "@trireme/base";
+import { ManualClock, TriremeError } from "@trireme/base";
 import type { Cri } from "@trireme/cri";
 import { expect, it } from "vitest";
 import type { ContainerFact } from "../../model/facts.ts";
@@ -93,4 +93,18 @@ it.each<[string, () => Server]>([
   prober.remove("u");
   await once(response, "close");
   server.close();
+});
+
+it("does not count an exec probe while the runtime is down", async () => {
+  const clock = new ManualClock(0);
+  let calls = 0;
+  const execSync = () => Promise.reject(new TriremeError(++calls <= 10 ? "ServiceUnavailable" : "Timeout", "failed"));
+  const events = { normal: () => undefined, warning: () => undefined };
+  const prober = new Prober({ cri: { execSync } as unknown as Cri, events, clock, pauses: new PodPauses("/none", []) });
+  prober.sync(pod, [running], "", { send: () => true });
+  for (let second = 0; second < 12; second++) {
+    clock.advance(1000);
+    await new Promise(setImmediate);
+  }
+  expect([calls, prober.tallies()[0]?.failed]).toEqual([12, 2]);
 });

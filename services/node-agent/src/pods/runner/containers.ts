@@ -19,6 +19,7 @@ import type { PodHost } from "../../runtime/pod-host.ts";
 import { type ImageUser, nonRootError, parseImageUser, userIdError, userSettings } from "../../model/spec/run-as.ts";
 import type { BridgePorts } from "../../traffic/network/bridge-ports.ts";
 import type { PolicyGate } from "../../traffic/policy/enforcer.ts";
+import type { ImageQuarantine } from "../../runtime/image-quarantine.ts";
 import type { RuntimeIndex } from "../../runtime/runtime-index.ts";
 import type { StepOf } from "../../model/step.ts";
 import { grantedLimit, parseNodeLimits, withUlimits } from "../../runtime/ulimits.ts";
@@ -37,6 +38,7 @@ export interface ContainerRunnerOptions {
   readonly index: RuntimeIndex;
   readonly host: PodHost;
   readonly users: UserNamespaces;
+  readonly quarantine: ImageQuarantine;
   readonly volumes: PodVolumes;
   readonly hooks: LifecycleHooks;
   readonly config: ConfigSource;
@@ -119,7 +121,7 @@ export class ContainerRunner {
   }
 
   private async create(pod: Pod, facts: PodFacts, step: StepOf<"startContainer">): Promise<string> {
-    const { cri, events, host, settings, users, volumes } = this.options;
+    const { cri, events, host, quarantine, settings, users, volumes } = this.options;
     const { attempt, crashStep, imageRef, sandboxId } = step;
     const container = findContainer(pod, step.name)!;
     const podIP = facts.runtime.sandboxes[0]!.ip;
@@ -147,7 +149,9 @@ export class ContainerRunner {
       ...targetOf(container, facts),
     });
     const sandbox = host.sandboxConfig(pod, step.sandboxAttempt, rootId);
-    const id = await this.starts.run(facts.runtime.namespace, () => cri.createContainer(sandboxId, created, sandbox));
+    const { namespace } = facts.runtime;
+    const create = () => quarantine.run(namespace, imageRef, () => cri.createContainer(sandboxId, created, sandbox));
+    const id = await this.starts.run(namespace, create);
     events.normal(pod, "Created", `Created container: ${container.name}`);
     return id;
   }
