@@ -21,7 +21,7 @@ export interface NodeHost {
   /** Configures containerd as `tri agent` does, with the programs that the environment now selects. */
   configure(): void;
   /** Starts containerd again once it has exited, as a supervisor does. */
-  restartContainerd(): void;
+  restartContainerd(command?: readonly string[]): void;
   /** Starts a program in the host's network namespace. */
   spawn(command: string, args: readonly string[], options?: { stderr?: "inherit" | "ignore" }): ChildProcess;
   run(command: string, ...args: string[]): string;
@@ -129,10 +129,8 @@ export async function createNodeHost(octet: number, podCidr?: string): Promise<N
   if (podCidr !== undefined) writeFileSync(join(dir, "cni/10-pods.conflist"), testConflist(dir, podCidr));
   const enter = (command: string, args: readonly string[]): string[] => [`--net=/run/netns/${netns}`, command, ...args];
   const log = openSync(join(dir, "containerd.log"), "a");
-  const start = (): ChildProcess => {
-    const [program, ...args] = readSupervisorSpec(machine).children[0]!.command;
-    return spawn("nsenter", enter(program!, args), { stdio: ["ignore", log, log], detached: true });
-  };
+  const start = ([program, ...args] = readSupervisorSpec(machine).children[0]!.command): ChildProcess =>
+    spawn("nsenter", enter(program!, args), { stdio: ["ignore", log, log], detached: true });
   let containerd = start();
   const socket = criSocketOf(machine);
   const ctr = (...args: string[]): string => sh(findProgram("ctr")!, "-a", socket, "-n", "k8s.io", ...args);
@@ -162,7 +160,7 @@ export async function createNodeHost(octet: number, podCidr?: string): Promise<N
       return containerd;
     },
     configure,
-    restartContainerd: () => void (containerd = start()),
+    restartContainerd: (command) => void (containerd = start(command)),
     ctr,
     spawn: (command, args, options) =>
       spawn("nsenter", enter(command, args), { stdio: ["pipe", "pipe", options?.stderr ?? "inherit"] }),

@@ -29,7 +29,7 @@ export {
 export { SCALE_DOWN_DEFAULTS, SCALE_UP_DEFAULTS } from "./groups/autoscaling/defaults.ts";
 export * from "./groups/core/nodes/address.ts";
 export { podPrinter, summarizePod } from "./groups/core/pods/columns.ts";
-export { containersOf } from "./groups/core/pods/containers.ts";
+export { containersOf, podImages } from "./groups/core/pods/containers.ts";
 export { type KeyedSelector, mergeLabelKeys, withMergedLabelKeys } from "./groups/core/pods/label-keys.ts";
 export { isPodReady, isPodTerminal } from "./groups/core/pods/phase.ts";
 export { qosClassOf } from "./groups/core/pods/qos.ts";

@@ -57,6 +57,12 @@ function diagnosePull(subject: Subject): Diagnosis {
   const image = container.image ?? "";
   const failed = warningsOf(facts, pod).find(({ action }) => PULL_ACTIONS.has(action ?? ""));
   const message = failed?.message ?? status?.state?.waiting?.message ?? "";
+  // The status does not say which of the images has failed.
+  if (pod.spec.volumes?.some((one) => one.image && container.volumeMounts?.some(({ name }) => name === one.name)))
+    return problem(pod, `cannot pull the image of ${nameOf(subject)} or of its volume`, {
+      details: [message],
+      fixes: [],
+    });
   const fixes = [
     change(subject, "If the name of the image is wrong, correct it", "image", { image: "IMAGE" }),
     // A pinned name exists only in the cluster.

@@ -1,4 +1,4 @@
-import type { Node, Pod } from "@trireme/api";
+import { type Node, type Pod, podImages } from "@trireme/api";
 import { referenceOf } from "@trireme/extensions";
 import type { NodeSet } from "./node-set.ts";
 
@@ -18,8 +18,8 @@ export function imagesOf({ status }: Node): ReadonlyMap<string, number> | undefi
  * Scores each node from 0 to 100 by the size of the pod's images that it has. An image counts in proportion to the
  * nodes that have it, so that the first node to pull it does not attract all of its pods.
  */
-export function imageLocality(nodes: NodeSet, { spec }: Pod): Uint8Array {
-  const images = [...(spec.initContainers ?? []), ...spec.containers].map(({ image = "" }) => image);
+export function imageLocality(nodes: NodeSet, pod: Pod): Uint8Array {
+  const images = podImages(pod);
   return nodes.cached(["images", images], () => {
     const names = images.map(referenceOf);
     const shares = names.map((name) => nodes.all.filter((node) => node.images?.has(name)).length / nodes.all.length);

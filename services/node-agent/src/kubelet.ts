@@ -5,7 +5,7 @@ import type { ActorSystem } from "@trireme/actor";
 import type { Node, Pod, Service } from "@trireme/api";
 import type { Clock, Cutoff } from "@trireme/base";
 import type { Informer } from "@trireme/controller";
-import { type Cri, watchRuntimeEvents } from "@trireme/cri";
+import { ContentStore, type Cri, watchRuntimeEvents } from "@trireme/cri";
 import { type ClusterSettings, SETTINGS_CONFIGMAP, clusterSettings } from "@trireme/extensions";
 import type { Logger } from "@trireme/telemetry";
 import { findKubeletDir } from "@trireme/machine";
@@ -140,6 +140,7 @@ export class Kubelet {
   private readonly logFiles: LogFiles;
   private readonly rotation: LogRotation;
   private readonly shutdown: NodeShutdown;
+  private readonly content: ContentStore;
   private readonly repair: RuntimeRepair;
   private readonly logRoot: string;
   private unwatch: (() => void) | undefined;
@@ -200,6 +201,7 @@ export class Kubelet {
     this.live = new LiveFiles({ watcher: api.watcher, volumes: this.volumes, host: this.host, clock, log });
     this.index = new RuntimeIndex(cri, this.volumes);
     this.repair = new RuntimeRepair({ ...options, ...config, kills });
+    this.content = new ContentStore(config.criSocket);
     this.users = new UserNamespaces(cri, () => findUserNamespaceObstacle(dir));
     this.pauses = new PodPauses(cgroupParent);
     this.prober = new Prober({ cri, events, clock, pauses: this.pauses });
@@ -305,6 +307,7 @@ export class Kubelet {
   stop(): void {
     this.unwatch?.();
     this.repair.stop();
+    this.content.close();
     this.rotation.stop();
     this.archive.stop();
     this.collector.stop();
@@ -339,7 +342,7 @@ export class Kubelet {
     const perGroup = config.parallelStarts || Math.min(MAX_STARTS, STARTS_PER_CPU * availableParallelism());
     // The spare slot serves other namespaces while the runtime calls of one hang.
     const parallel = { perGroup, total: perGroup + 1, groupOf: this.options.projectOf };
-    const volumes = new PodVolumes({ host, volumes: this.volumes, live, archive: this.archive });
+    const volumes = new PodVolumes({ cri, host, volumes: this.volumes, live, archive: this.archive });
     const hooks = new LifecycleHooks({ cri, index, events, clock, log });
     const links = new ServiceLinks(api.services, this.volumes);
     const shared = { cri, index, host, volumes, parallel, clock, users: this.users };
@@ -347,6 +350,7 @@ export class Kubelet {
       sandboxes: new SandboxRunner({ ...shared, cgroups, runtimes: api.runtimes }),
       containers: new ContainerRunner({
         ...shared,
+        content: this.content,
         quarantine: this.quarantine,
         hooks,
         links,

@@ -17,6 +17,8 @@ export interface ContainerFact {
   /** The spec's image when this instance was created. */
   readonly image: string;
   readonly imageRef: string;
+  /** The IDs of the images of its volumes. */
+  readonly volumeImages?: readonly string[];
   /** CrashLoopBackOff step that this instance was started with. Stored in a container annotation. */
   readonly crashStep: number;
   /** Identity of the first process. Unset until the container has started. */

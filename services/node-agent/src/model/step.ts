@@ -12,6 +12,8 @@ export type Step =
       readonly attempt: number;
       readonly crashStep: number;
       readonly imageRef: string;
+      /** The IDs of the images that the container mounts, by the name of their volume. */
+      readonly volumeImages?: ReadonlyMap<string, string>;
       readonly sandboxId: string;
       readonly sandboxAttempt: number;
       /** ID of a container that was already created for this attempt but not started. */

@@ -2,8 +2,17 @@ import { hasCode } from "@trireme/base";
 import type { Container, ContainerStatus, Cri, PodSandbox } from "@trireme/cri";
 import { ContainerState, PodSandboxState } from "@trireme/cri";
 import { type PodFileReader, readTerminationMessage } from "./logs/termination-message.ts";
+import { volumeImagesOf } from "../model/containers.ts";
 import type { ContainerFact, RuntimePod, SandboxFact } from "../model/facts.ts";
-import { CRASH_STEP, IMAGE, POD_NAME, POD_NAMESPACE, POD_UID, TERMINATION_POLICY } from "../model/labels.ts";
+import {
+  CRASH_STEP,
+  IMAGE,
+  POD_NAME,
+  POD_NAMESPACE,
+  POD_UID,
+  TERMINATION_POLICY,
+  VOLUME_IMAGES,
+} from "../model/labels.ts";
 import { userIn } from "../model/spec/oci-spec.ts";
 
 const STATES = {
@@ -184,6 +193,7 @@ function factOf(status: ContainerStatus, sandboxId: string): ContainerFact {
     message: status.message,
     image: status.annotations[IMAGE] ?? "",
     imageRef: status.imageRef,
+    ...(VOLUME_IMAGES in status.annotations && { volumeImages: volumeImagesOf(status) }),
     crashStep: Number(status.annotations[CRASH_STEP] ?? "0"),
   };
 }

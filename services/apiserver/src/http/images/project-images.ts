@@ -10,6 +10,7 @@ import {
   type Secret,
   type ServiceAccount,
   isNodeReady,
+  podImages,
 } from "@trireme/api";
 import { type Clock, TriremeError, hasCode, within } from "@trireme/base";
 import { runtimeFailure } from "@trireme/diagnosis";
@@ -301,7 +302,7 @@ export class ProjectImages {
 
   private nodesRunning(namespace: string, image: string): Set<string | undefined> {
     const pods = [...this.parts.objects.cachedIn(PODS as Resource, namespace)] as Pod[];
-    const using = pods.filter(({ spec }) => spec.containers.some((container) => container.image === image));
+    const using = pods.filter((pod) => podImages(pod).includes(image));
     return new Set(using.map(({ spec }) => spec.nodeName));
   }
 

@@ -7,6 +7,7 @@ import {
   type ProjectProblem,
   type ReferencedKind,
   claimsOf,
+  podImages,
   podSpecOf,
   referenceKey,
   referencesOf,
@@ -132,6 +133,6 @@ function inventory(members: readonly KubeObject[]) {
   return {
     volumes: sorted(members.filter(isClaim).map(({ metadata }) => metadata.name)),
     hosts: sorted(members.flatMap(urlsOf).flatMap(({ host }) => host ?? [])),
-    images: sorted(members.flatMap((one) => podSpecOf(one)?.containers ?? []).flatMap(({ image }) => image ?? [])),
+    images: sorted(members.flatMap((one) => podImages({ spec: podSpecOf(one) }))),
   };
 }

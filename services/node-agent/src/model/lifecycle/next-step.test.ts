@@ -5,7 +5,8 @@ import { crashDelayMs, restartOf } from "./crash-delay.ts";
 import type { ContainerFact, PodFacts, SandboxFact } from "../facts.ts";
 import { emptyRuntimePod } from "../facts.ts";
 import type { Step } from "../step.ts";
-import { nextStep, pullPolicyOf } from "./next-step.ts";
+import { pullPolicyOf } from "../containers.ts";
+import { nextStep } from "./next-step.ts";
 
 const NOW = 1_000_000;
 const present = { state: "present", ref: "sha256:1" } as const;
@@ -498,7 +499,7 @@ describe("pullPolicyOf", () => {
     ["host:5000/nginx", "Always"],
     [`nginx@sha256:${"a".repeat(64)}`, "IfNotPresent"],
   ])("%s: %s", (image, policy) => {
-    expect(pullPolicyOf({ name: "c", image })).toBe(policy);
+    expect(pullPolicyOf({ image })).toBe(policy);
   });
 });
 

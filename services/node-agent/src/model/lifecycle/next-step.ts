@@ -3,6 +3,7 @@ import { ownValue } from "@trireme/base";
 import { probeFact } from "./probe-state.ts";
 import { reportedCompletion, staysEnded } from "./completion.ts";
 import { isOutdated, isReplaced, restartOf } from "./crash-delay.ts";
+import { type NeededImage, neededImages } from "../containers.ts";
 import type { ContainerFact, EndFact, PodFacts } from "../facts.ts";
 import { PULL_FAILURE_SHOWN_MS, hasHadInstance, newestOf } from "../facts.ts";
 import { hookOf } from "./hooks.ts";
@@ -215,15 +216,13 @@ function stepOf(pod: Pod, facts: PodFacts, container: Container, role: Role, now
   }
   const waiting = retry(facts, container.name, now);
   if (waiting !== undefined) return waiting;
-  const name = container.image ?? "";
-  const image = ownValue(facts.images, name);
-  if (image === undefined || (image.state === "failed" && image.retryAt <= now)) {
-    return { type: "pullImage", image: name, policy: pullPolicyOf(container), failures: image?.failures ?? 0 };
-  }
-  if (image.state === "pulling") return { type: "wait", until: NEVER };
-  if (image.state === "failed") {
-    const shown = image.failedAt + PULL_FAILURE_SHOWN_MS;
-    return { type: "wait", until: now < shown ? Math.min(shown, image.retryAt) : image.retryAt };
+  let imageRef = "";
+  const volumeImages = new Map<string, string>();
+  for (const needed of neededImages(pod, container)) {
+    const image = imageOrStep(facts, needed, now);
+    if (typeof image !== "string") return image;
+    if (needed.volume === undefined) imageRef = image;
+    else volumeImages.set(needed.volume, image);
   }
   const created = last?.state === "created" && last.sandboxId === sandbox.id ? last : undefined;
   return {
@@ -231,7 +230,8 @@ function stepOf(pod: Pod, facts: PodFacts, container: Container, role: Role, now
     name: container.name,
     attempt: created?.attempt ?? next.attempt,
     crashStep: created?.crashStep ?? next.crashStep,
-    imageRef: image.ref,
+    imageRef,
+    ...(volumeImages.size > 0 && { volumeImages }),
     sandboxId: sandbox.id,
     sandboxAttempt: sandbox.attempt,
     ...(created === undefined ? {} : { createdId: created.id }),
@@ -245,12 +245,15 @@ function firstAttempt({ status }: Pod, { name }: Container): number {
   return hasHadInstance(reported) ? (reported.restartCount ?? 0) + 1 : 0;
 }
 
-/** Returns a container's pull policy. Defaults to `Always` for `:latest` or untagged images, else `IfNotPresent`. */
-export function pullPolicyOf(container: Container): string {
-  if (container.imagePullPolicy !== undefined) return container.imagePullPolicy;
-  const image = container.image ?? "";
-  const tag = image.includes("@") ? "" : (/:([^:/]+)$/.exec(image)?.[1] ?? "latest");
-  return tag === "latest" ? "Always" : "IfNotPresent";
+/** Returns the ID of an image that is present, or else the step that pulls it or waits for it. */
+function imageOrStep(facts: PodFacts, { image: name, policy }: NeededImage, now: number): string | Step {
+  const image = ownValue(facts.images, name);
+  if (image === undefined || (image.state === "failed" && image.retryAt <= now))
+    return { type: "pullImage", image: name, policy, failures: image?.failures ?? 0 };
+  if (image.state === "present") return image.ref;
+  if (image.state === "pulling") return { type: "wait", until: NEVER };
+  const shown = image.failedAt + PULL_FAILURE_SHOWN_MS;
+  return { type: "wait", until: now < shown ? Math.min(shown, image.retryAt) : image.retryAt };
 }
 
 /** Returns the step for a running container: its postStart hook, or a kill if the hook or a probe has failed. */

@@ -5,14 +5,14 @@ import { onSuccessOf } from "@trireme/extensions";
 import { podStatus } from "./pod-status.ts";
 import { statusEvents } from "./status-events.ts";
 import { abnormalEnds } from "../abnormal-ends.ts";
-import { findContainer } from "../containers.ts";
+import { findContainer, neededImages, pullPolicyOf } from "../containers.ts";
 import { isReplaced } from "./crash-delay.ts";
 import type { ContainerFact, EndFact, NodeIdentity, PodFacts, RuntimePod } from "../facts.ts";
 import { emptyRuntimePod } from "../facts.ts";
 import { hookOf } from "./hooks.ts";
 import { graceOf, isRunning } from "./killing.ts";
 import type { PodEffect, PodMessage, StepResult } from "./messages.ts";
-import { nextStep, pullPolicyOf } from "./next-step.ts";
+import { nextStep } from "./next-step.ts";
 import { ALLOCATE_FAILURE, RESIZE_FAILURE, withAllocation, withApplied, withDesired } from "./resize.ts";
 import type { Step } from "../step.ts";
 
@@ -258,8 +258,9 @@ function failed(state: PodState, step: Step, reason: string, message: string, at
   const retryAt = at + backoffDelay(RETRY_BACKOFF, failures - 1);
   const failure = { reason, message, failures, retryAt };
   const images = { ...facts.images };
-  // The image may have been removed: check it again.
-  if (step.type === "startContainer") delete images[imageOf(facts, step.name)];
+  // The images may have been removed: check them again.
+  const container = step.type === "startContainer" && facts.pod && findContainer(facts.pod, step.name);
+  if (container) for (const { image } of neededImages(facts.pod!, container)) delete images[image];
   return {
     ...state,
     busy: state.busy === step ? undefined : state.busy,
@@ -274,10 +275,6 @@ function imagesAfter(step: Step, { images, pod }: PodFacts): PodFacts["images"] 
   if (container === undefined || pullPolicyOf(container) !== "Always") return images;
   const { [container.image ?? ""]: _, ...others } = images;
   return others;
-}
-
-function imageOf(facts: PodFacts, name: string): string {
-  return (facts.pod && findContainer(facts.pod, name)?.image) ?? "";
 }
 
 /** Computes the effects of a state change: steps to run (at most one exclusive), probe changes and a status update. */

@@ -22,6 +22,7 @@ import {
   newestOf,
   previousOf,
 } from "../facts.ts";
+import { neededImages } from "../containers.ts";
 import { reportedCompletion, staysEnded } from "./completion.ts";
 import { restartOf } from "./crash-delay.ts";
 import { hookOf } from "./hooks.ts";
@@ -221,11 +222,13 @@ function stateOf(
 function waitingOf(facts: PodFacts & { readonly pod: Pod }, container: Container, now: number) {
   const failure = ownValue(facts.failures, container.name) ?? facts.failures[""];
   if (failure !== undefined) return { reason: failure.reason, message: failure.message };
-  const image = ownValue(facts.images, container.image ?? "");
+  const names = neededImages(facts.pod, container).map(({ image }) => image);
+  const name = names.find((one) => ownValue(facts.images, one)?.state !== "present") ?? "";
+  const image = ownValue(facts.images, name);
   if (image?.state !== "failed") return usualWait(facts);
   const { reason, message } = image;
   if (reason !== "ErrImagePull" || now < image.failedAt + PULL_FAILURE_SHOWN_MS) return { reason, message };
-  return { reason: "ImagePullBackOff", message: `Back-off pulling image "${container.image}": ${reason}: ${message}` };
+  return { reason: "ImagePullBackOff", message: `Back-off pulling image "${name}": ${reason}: ${message}` };
 }
 
 function usualWait(facts: PodFacts & { readonly pod: Pod }): { reason: string } {

@@ -6,7 +6,7 @@ import { type ClusterSettings, POD_HOSTNAME } from "@trireme/extensions";
 import { type BlockDevice, mountsAndDevices } from "./devices.ts";
 import { ProgramSize, expand } from "./expand.ts";
 import { CONTAINER_NAME, CRASH_STEP, IMAGE, POD_NAME, POD_NAMESPACE, POD_UID, RESTART_COUNT } from "../labels.ts";
-import { ROOT_ID, TERMINATION_POLICY } from "../labels.ts";
+import { ROOT_ID, TERMINATION_POLICY, VOLUME_IMAGES } from "../labels.ts";
 import { limitsOf, overheadOf } from "../limits.ts";
 import { oomScoreOf } from "./oom-score.ts";
 import { portMappingsOf } from "./port-mappings.ts";
@@ -189,6 +189,7 @@ export function containerConfig(
   const limits = limitsOf(container);
   const ids = idMappings(settings.rootId);
   const mounts = settings.mounts.map((mount) => ({ ...mount, uidMappings: ids, gidMappings: ids }));
+  const volumeImages = mounts.flatMap(({ image }) => image?.image ?? []).join();
   const size = new ProgramSize();
   for (const [name, value] of settings.env) size.add(`environment variable ${name}`, `${name}=${value}`);
   const expanded = (word: string): string => {
@@ -210,6 +211,7 @@ export function containerConfig(
       [CRASH_STEP]: String(settings.crashStep),
       [IMAGE]: container.image ?? "",
       [TERMINATION_POLICY]: container.terminationMessagePolicy ?? "File",
+      ...(volumeImages !== "" && { [VOLUME_IMAGES]: volumeImages }),
     },
     logPath: settings.logPath,
     stdin: container.stdin ?? false,
@@ -270,17 +272,22 @@ export function subPathOf(mount: VolumeMount, env: ReadonlyMap<string, string>):
   return sub;
 }
 
-/** Returns a container's CRI mounts. `subPaths` holds the host paths of subPath mounts, keyed by volumeMount index. */
+/**
+ * Returns a container's CRI mounts. `subPaths` holds the host paths of subPath mounts, keyed by volumeMount index, and
+ * `images` the IDs of the images of volumes.
+ */
 export function mountsOf(
   container: Container,
   volumes: ReadonlyMap<string, { readonly path: string; readonly readOnly: boolean }>,
   subPaths: ReadonlyMap<number, string>,
   files: Readonly<Record<string, string>>,
   areFilesReadOnly = false,
+  images?: ReadonlyMap<string, string>,
 ): DeepPartial<Mount>[] {
   const out: DeepPartial<Mount>[] = [];
   for (const [index, mount] of (container.volumeMounts ?? []).entries()) {
-    const volume = volumes.get(mount.name);
+    const [volume, image] = [volumes.get(mount.name), images?.get(mount.name)];
+    if (image !== undefined) out.push({ containerPath: mount.mountPath, image: { image }, readonly: true });
     if (volume === undefined) continue;
     out.push({
       containerPath: mount.mountPath,

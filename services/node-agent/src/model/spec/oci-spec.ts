@@ -69,6 +69,19 @@ export function securityEdit(
   };
 }
 
+/**
+ * Returns a specification in which the mounts of image volumes have these sources, given by their paths in the
+ * container. An image is already id-mapped, but containerd 2.1 leaves the mappings on all but its first mount.
+ */
+export function withImageSources(json: string, sources: ReadonlyMap<string, string>): string {
+  const spec = parseSpec(json);
+  spec.mounts = spec.mounts.map((mount) => {
+    const source = sources.get(posix.resolve("/", mount.destination));
+    return source === undefined ? mount : { ...mount, source, uidMappings: undefined, gidMappings: undefined };
+  });
+  return JSON.stringify(spec);
+}
+
 function isRecursive(pod: Pod, { name, readOnly, recursiveReadOnly }: VolumeMount, kernel: string): boolean {
   // Since version 25, `:ro` of Docker includes the mounts below a folder.
   const mode = recursiveReadOnly ?? (isComposePod(pod) ? "IfPossible" : "Disabled");

@@ -1,6 +1,7 @@
-import { type Pod, containersOf } from "@trireme/api";
+import { type Pod, podImages } from "@trireme/api";
 import type { Container, Image } from "@trireme/cri";
 import { referenceOf, repositoryOf } from "@trireme/extensions";
+import { volumeImagesOf } from "../../model/containers.ts";
 import type { PullRecord } from "./pull-records.ts";
 
 /** Kubelet's image GC thresholds: collection starts when disk usage reaches HIGH and stops below LOW. */
@@ -36,12 +37,11 @@ export function collectableImages(state: {
   readonly recordOf: (id: string) => PullRecord | undefined;
   readonly now: number;
 }): readonly CollectableImage[] {
-  const needed = new Set(state.containers.flatMap(({ image, imageRef }) => [imageRef, image?.image ?? ""]));
+  const needed = new Set(
+    state.containers.flatMap((one) => [one.imageRef, one.image?.image ?? "", ...volumeImagesOf(one)]),
+  );
   for (const name of state.pushed) needed.add(name);
-  for (const { spec } of state.pods) {
-    const containers = containersOf({ spec });
-    for (const { image = "" } of containers) needed.add(referenceOf(image));
-  }
+  for (const image of state.pods.flatMap(podImages)) needed.add(referenceOf(image));
   const found: (CollectableImage & { readonly usedAt: number })[] = [];
   for (const { id, pinned, repoDigests, repoTags, size } of state.images) {
     if (!pinned && repoTags.length + repoDigests.length === 0 && !needed.has(id)) {

@@ -216,7 +216,9 @@ export class ImagePuller {
     const { id, repoDigests, repoTags } = found;
     // Skip the credential check for an image that the pod already used, so that its containers can restart during an
     // apiserver outage.
-    const isUsed = containers.some(({ imageRef }) => imageRef === id || repoDigests.includes(imageRef));
+    const isUsed = containers.some(
+      ({ imageRef, volumeImages }) => imageRef === id || repoDigests.includes(imageRef) || volumeImages?.includes(id),
+    );
     const names = [...repoTags, ...repoDigests];
     // The runtime also finds an image by its ID. That must not expose a namespace's image, even after its removal.
     if (!isUsed && names.every((name) => projectOfImage(name) !== undefined)) return undefined;

@@ -3,6 +3,7 @@ import type { ContentStore, Cri } from "@trireme/cri";
 import { projectOfImage, referenceOf } from "@trireme/extensions";
 import { Shares } from "@trireme/overload";
 import type { Logger } from "@trireme/telemetry";
+import { volumeImagesOf } from "../../model/containers.ts";
 import type { ImageQuarantine } from "../../runtime/image-quarantine.ts";
 import type { ImageList } from "./image-list.ts";
 import { MAX_JSON_BYTES, readManifest, referenceLabels } from "./manifest.ts";
@@ -174,7 +175,7 @@ export class PushedImages {
         if (this.list.current.has(name)) continue;
         const image = await cri.imageStatus(name);
         const containers = await cri.listContainers();
-        if (containers.some(({ imageRef }) => imageRef === image?.id)) continue;
+        if (containers.some((one) => image && [one.imageRef, ...volumeImagesOf(one)].includes(image.id))) continue;
         // The list lacks an image if its cache was lost.
         if (!(await this.list.confirmRemoval(name))) continue;
         await store.untag(name);

@@ -3,7 +3,7 @@ import { release } from "node:os";
 import { join } from "node:path";
 import { type Container, type EphemeralContainer, type Pod, ULIMITS, formatUlimits, parseUlimits } from "@trireme/api";
 import { type Clock, TriremeError } from "@trireme/base";
-import type { Cri } from "@trireme/cri";
+import type { ContentStore, Cri } from "@trireme/cri";
 import type { ClusterSettings } from "@trireme/extensions";
 import { USERS } from "@trireme/machine";
 import { type ShareBounds, Shares } from "@trireme/overload";
@@ -25,6 +25,7 @@ import type { StepOf } from "../../model/step.ts";
 import { grantedLimit, parseNodeLimits, withUlimits } from "../../runtime/ulimits.ts";
 import type { UserNamespaces } from "../../runtime/user-namespaces.ts";
 import type { ConfigSource } from "../../cluster/config-source.ts";
+import { rejectCheckpoint } from "../images/checkpoints.ts";
 import type { LifecycleHooks } from "./hooks.ts";
 import type { PodVolumes } from "./pod-volumes.ts";
 import type { ServiceLinks } from "./service-links.ts";
@@ -35,6 +36,7 @@ const AFTER_HOOK_SECONDS = 2;
 
 export interface ContainerRunnerOptions {
   readonly cri: Cri;
+  readonly content: ContentStore;
   readonly index: RuntimeIndex;
   readonly host: PodHost;
   readonly users: UserNamespaces;
@@ -66,17 +68,20 @@ export class ContainerRunner {
   }
 
   async start(pod: Pod, facts: PodFacts, step: StepOf<"startContainer">): Promise<ContainerFact> {
-    const { cri, events, index, logs, policies, ports } = this.options;
+    const { cri, events, index, logs, policies, ports, volumes } = this.options;
     if (hasPredecessor(pod, index.running()))
       throw new TriremeError("Conflict", "waiting until the deleted pod of this name has stopped using the volumes");
     const { sandboxId } = step;
-    const edit = securityEdit(pod, findContainer(pod, step.name)!, release(), sandboxId);
+    const container = findContainer(pod, step.name)!;
+    const edit = securityEdit(pod, container, release(), sandboxId);
     const id = step.createdId ?? (await this.create(pod, facts, step));
     // Index the container before it starts, since it may exit before the runtime first lists it.
     index.add(id, { uid: pod.metadata.uid ?? "", sandboxId });
     await this.setUlimits(pod, step, id);
     if (edit !== undefined) await cri.editSpec(id, edit);
     const sandbox = facts.runtime.sandboxes[0]!;
+    if (step.volumeImages !== undefined)
+      await volumes.bindImages(pod, container, id, await this.environmentOf(pod, container, sandbox.ip));
     if (pod.spec.hostNetwork !== true) await ports.bind(sandbox);
     await policies.enforced(pod, sandbox.ip);
     await this.options.permit?.(pod);
@@ -122,27 +127,22 @@ export class ContainerRunner {
 
   private async create(pod: Pod, facts: PodFacts, step: StepOf<"startContainer">): Promise<string> {
     const { cri, events, host, quarantine, settings, users, volumes } = this.options;
-    const { attempt, crashStep, imageRef, sandboxId } = step;
+    const { attempt, crashStep, imageRef, sandboxId, volumeImages } = step;
     const container = findContainer(pod, step.name)!;
     const podIP = facts.runtime.sandboxes[0]!.ip;
-    const config = await this.readConfig(pod, container);
+    await rejectCheckpoint(cri, this.options.content, imageRef);
     const imageUser = await this.imageUserOf(pod, container, imageRef);
-    const sources = host.environmentSources(pod, podIP);
-    const env = environmentOf(pod, container, {
-      ...sources,
-      services: await this.options.links.variablesFor(pod),
-      config: (kind, name) => config.get(`${kind}/${name}`),
-    });
+    const env = await this.environmentOf(pod, container, podIP);
     const rootId = await users.rootIdOf(pod, sandboxId);
     const created = containerConfig(pod, container, {
       attempt,
       crashStep,
       imageRef,
       env,
-      mounts: await volumes.mount(pod, container, { attempt, podIP, env }),
+      mounts: await volumes.mount(pod, container, { attempt, podIP, env, volumeImages }),
       devices: volumes.devices(pod, container),
       logPath: join(container.name, `${attempt}.log`),
-      memoryBytes: sources.allocatable.memoryBytes,
+      memoryBytes: host.environmentSources(pod, podIP).allocatable.memoryBytes,
       seccompDefault: settings.current["pods.seccomp-default"],
       imageUser,
       rootId,
@@ -173,13 +173,17 @@ export class ContainerRunner {
     await this.options.cri.editSpec(id, (json) => withUlimits(json, granted));
   }
 
-  /** Reads the ConfigMaps and Secrets that the container's environment references. */
-  private async readConfig(pod: Pod, container: Container): Promise<ReadonlyMap<string, KeyValues | undefined>> {
+  /** Returns the environment of a container. Reads the ConfigMaps and Secrets that it references. */
+  private async environmentOf(pod: Pod, container: Container, podIP: string): Promise<ReadonlyMap<string, string>> {
     const data = new Map<string, KeyValues | undefined>();
     for (const { kind, name } of environmentNeeds(container)) {
       data.set(`${kind}/${name}`, await this.options.config.get(kind, pod.metadata.namespace ?? "default", name));
     }
-    return data;
+    return environmentOf(pod, container, {
+      ...this.options.host.environmentSources(pod, podIP),
+      services: await this.options.links.variablesFor(pod),
+      config: (kind, name) => data.get(`${kind}/${name}`),
+    });
   }
 
   /** Looks up the image's user, unless `runAsUser` overrides it. Throws if the container may not run as its user. */

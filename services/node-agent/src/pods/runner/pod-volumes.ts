@@ -1,11 +1,13 @@
 import { chmod, chown, mkdir, rm } from "node:fs/promises";
-import { join } from "node:path";
+import { join, resolve } from "node:path";
 import { type Container, type Pod, containersOf, parseQuantity } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
-import type { DeepPartial, Mount } from "@trireme/cri";
+import type { Cri, DeepPartial, Mount } from "@trireme/cri";
 import { EMPTY_TMPFS } from "@trireme/extensions";
+import { isOlder, versionOf } from "@trireme/machine";
 import { mountTmpfs, unmountAll } from "../../storage/volumes/mounts.ts";
 import { mountsOf } from "../../model/spec/cri-config.ts";
+import { withImageSources } from "../../model/spec/oci-spec.ts";
 import { isComposePod } from "../../model/spec/run-as.ts";
 import { tmpfsOptions } from "../../model/spec/tmpfs.ts";
 import type { BlockDevice } from "../../model/spec/devices.ts";
@@ -18,10 +20,19 @@ import type { PreparedVolume } from "../../storage/volumes/plugin.ts";
 import type { Volumes } from "../../storage/volumes/volumes.ts";
 
 export interface PodVolumesOptions {
+  readonly cri: Pick<Cri, "containerStatus" | "editSpec" | "version">;
   readonly host: PodHost;
   readonly volumes: Volumes;
   readonly live: LiveFiles;
   readonly archive: Pick<PodArchive, "keepLogs">;
+}
+
+interface MountSettings {
+  readonly attempt: number;
+  readonly podIP: string;
+  readonly env: ReadonlyMap<string, string>;
+  /** The IDs of images by the name of their volume. */
+  readonly volumeImages: ReadonlyMap<string, string> | undefined;
 }
 
 /** Prepares, mounts and removes the volumes, files and log directories of pods. */
@@ -36,6 +47,7 @@ export class PodVolumes {
 
   async prepare(pod: Pod): Promise<void> {
     const { host, live, volumes } = this.options;
+    await this.requireImageVolumes(pod);
     this.prepared.set(pod.metadata.uid ?? "", await volumes.prepare(pod, host.environmentSources(pod, "")));
     live.follow(pod);
     await Promise.all(containersOf(pod).map((container) => this.makeLogDirectory(pod, container)));
@@ -51,7 +63,7 @@ export class PodVolumes {
   async mount(
     pod: Pod,
     container: Container,
-    { attempt, podIP, env }: { attempt: number; podIP: string; env: ReadonlyMap<string, string> },
+    { attempt, podIP, env, volumeImages }: MountSettings,
   ): Promise<DeepPartial<Mount>[]> {
     const { volumes } = this.options;
     const uid = pod.metadata.uid ?? "";
@@ -81,7 +93,26 @@ export class PodVolumes {
     await this.makeLogDirectory(pod, container);
     // As in Docker, a service with `read_only` can write no file that the node adds.
     const isReadOnly = isComposePod(pod) && container.securityContext?.readOnlyRootFilesystem === true;
-    return mountsOf(container, prepared, subPaths, files, isReadOnly);
+    return mountsOf(container, prepared, subPaths, files, isReadOnly, volumeImages);
+  }
+
+  /**
+   * Applies the subPaths of image volumes to a created container, since containerd 2.1 mounts the whole image.
+   * Idempotent.
+   */
+  async bindImages(pod: Pod, container: Container, id: string, env: MountSettings["env"]): Promise<void> {
+    const { cri, volumes } = this.options;
+    const { volumeMounts = [] } = container;
+    const images = new Map<string, PreparedVolume>();
+    for (const { containerPath, hostPath, image } of (await cri.containerStatus(id)).mounts) {
+      const mount = volumeMounts.find(({ mountPath }) => mountPath === containerPath);
+      if (image !== undefined && mount !== undefined) images.set(mount.name, { path: hostPath, readOnly: true });
+    }
+    const subPaths = await volumes.bindSubPaths(pod.metadata.uid ?? "", container, images, env);
+    const sources = volumeMounts.flatMap(({ mountPath, name }, index) =>
+      images.has(name) ? [[resolve("/", mountPath), subPaths.get(index) ?? images.get(name)!.path] as const] : [],
+    );
+    await cri.editSpec(id, (json) => withImageSources(json, new Map(sources)));
   }
 
   unmount({ uid }: RuntimePod): Promise<void> {
@@ -114,6 +145,16 @@ export class PodVolumes {
     await archive.keepLogs(uid);
     await rm(host.logDirectory(namespace, name, uid), { recursive: true, force: true });
     this.prepared.delete(uid);
+  }
+
+  /** An older containerd would ignore the image of a mount. */
+  private async requireImageVolumes({ spec }: Pod): Promise<void> {
+    const volume = spec.volumes?.find(({ image }) => image !== undefined);
+    if (volume === undefined) return;
+    const { runtimeVersion } = await this.options.cri.version();
+    if (!isOlder(versionOf(runtimeVersion) ?? [0, 0], [2, 1])) return;
+    const why = `image volumes need containerd 2.1 or newer, and this node has ${runtimeVersion}`;
+    throw new TriremeError("Invalid", `MountVolume.SetUp failed for volume "${volume.name}" : ${why}`);
   }
 
   /** Mounts a new tmpfs for each volume in memory that only this container has. */

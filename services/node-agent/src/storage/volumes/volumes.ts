@@ -184,7 +184,8 @@ export class Volumes {
       }
     };
     const out = new Map<string, PreparedVolume>();
-    for (const volume of pod.spec.volumes ?? []) {
+    // The runtime mounts images.
+    for (const volume of (pod.spec.volumes ?? []).filter(({ image }) => image === undefined)) {
       try {
         out.set(volume.name, await this.prepareOne(volume, pod, dir, writeFiles));
       } catch (thrown) {
@@ -265,7 +266,7 @@ export class Volumes {
     const kind = Object.keys(volume).find((key) => key !== "name") ?? "nothing";
     throw new TriremeError(
       "Invalid",
-      `volumes of kind ${kind} are not supported: use emptyDir, hostPath, configMap, secret, downwardAPI, projected, nfs, csi, ephemeral or persistentVolumeClaim`,
+      `volumes of kind ${kind} are not supported: use emptyDir, hostPath, configMap, secret, downwardAPI, projected, image, nfs, csi, ephemeral or persistentVolumeClaim`,
     );
   }
 
