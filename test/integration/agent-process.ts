@@ -61,7 +61,9 @@ export class Agent {
     return this.statuses.get(name)?.conditions?.find((c) => c.type === "Ready")?.status === "True";
   }
 
+  /** Idempotent. */
   async kill(): Promise<void> {
+    if (this.process.killed) return;
     const ended = new Promise((resolve) => this.process.once("exit", resolve));
     this.process.kill("SIGKILL");
     await ended;

@@ -77,7 +77,7 @@ it("stops at the limit for a huge /etc/group, and does not retry it at once", as
   const image = "local.test/groups:1";
   // containerd 2.1 reads at most 10 MiB, and older ones all.
   await load(image, {
-    files: [{ type: "file", path: "etc/group", content: Buffer.from(`g:x:1:${",".repeat(9 * MIB)}\n`) }],
+    files: [{ type: "file", path: "etc/group", content: Buffer.from(`g:x:1:root${",".repeat(60_000)}\n`.repeat(170)) }],
   });
   const [pod, before] = [podOf("groups", { image, command: ["true"] }), kills];
   agent.send({ op: "put", pod });

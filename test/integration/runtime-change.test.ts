@@ -95,14 +95,16 @@ describe.runIf(hasPinned && hasLegacy)("a node that changes its runtime", () => 
     await expect(changeTo("system")).rejects.toThrow("cannot take over the pods");
     await agent.kill();
     for (const { id } of await cri.listPodSandbox()) await cri.stopPodSandbox(id);
+    const ids = [idOf("new")];
     for (const runtime of ["system", ""]) {
+      await agent.kill();
       await changeTo(runtime);
       agent = new Agent(host, POD_CIDR);
       agent.send({ op: "put", pod: pods[1] });
       agent.send({ op: "listed" });
       await agent.podReady("new");
-      if (runtime !== "") await agent.kill();
+      ids.push(idOf("new"));
     }
-    expect(statusOf("new").restartCount).toBe(1);
+    expect([ids[0] === ids[1], ids[1] === ids[2]]).toEqual([false, true]);
   });
 });
