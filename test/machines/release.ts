@@ -1,7 +1,9 @@
-import { readdirSync } from "node:fs";
+import { existsSync, mkdtempSync, readdirSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { ROOT } from "../e2e/cluster.ts";
 import { must } from "../e2e/process.ts";
+import { lastRelease } from "../last-release.ts";
 import type { TestMachine } from "./lab.ts";
 
 const RELEASE_MS = 600_000;
@@ -26,6 +28,23 @@ export async function install(machine: TestMachine): Promise<void> {
   await machine.ok("apt-get update && DEBIAN_FRONTEND=noninteractive apt-get install -y /var/tmp/trireme.deb", {
     timeoutMs: RELEASE_MS,
   });
+}
+
+/** Builds the last release from its commit, unless an earlier run has. Returns its folder. */
+export async function lastReleaseDir(): Promise<string> {
+  const { commit } = lastRelease();
+  const dir = join(ROOT, ".tools/releases", commit);
+  if (existsSync(`${dir}/SHA256SUMS`)) return dir;
+  const clone = mkdtempSync(join(tmpdir(), "trireme-release-"));
+  try {
+    await must("git", ["clone", "--shared", "--no-checkout", ROOT, clone]);
+    await must("git", ["-C", clone, "checkout", commit]);
+    const arch = process.arch === "x64" ? "amd64" : process.arch;
+    await must(join(clone, "tri"), ["dev", "release", "--arch", arch, "--out", dir], { timeoutMs: RELEASE_MS });
+  } finally {
+    rmSync(clone, { recursive: true, force: true });
+  }
+  return dir;
 }
 
 /** Prints the state that Trireme must restore. */
