@@ -121,7 +121,7 @@ function rejectDowngrade({ cgroup, name }: Machine, previous: string, config: st
   const isLegacy = (text: string): boolean => /^version = 2$/m.test(text);
   if (isLegacy(previous) || !isLegacy(config) || processesIn(`${cgroup}/pods`).size === 0) return;
   throw new TriremeError("Conflict", `containerd 1 cannot take over the pods that containerd 2 runs on "${name}"`, {
-    fix: "keep containerd 2, or stop all pods first: reboot the machine, or run `tri down` for a local cluster",
+    fix: "keep containerd 2, or stop all pods first: reboot the machine, or run `tri local down` for a local cluster",
   });
 }
 

@@ -124,8 +124,7 @@ export class Agent {
     this.peerIdentity = tls;
     const file = join(dir, "pushed-images.json");
     const resolve: ImageSharingOptions["resolve"] = (...request) => this.kubelet.puller.resolve(...request);
-    const quarantine: ImageSharingOptions["quarantine"] = { run: (...call) => this.kubelet.quarantine.run(...call) };
-    const connections = { client, criSocket, cri, tls, watcher, quarantine };
+    const connections = { client, criSocket, cri, tls, watcher, quarantine: this.quarantine };
     this.images = new ImageSharing({ ...shared, ...informers, ...connections, node, dir, file, resolve });
     const { images } = this.images;
     const permit = (pod: Pod): Promise<void> =>
@@ -176,6 +175,10 @@ export class Agent {
   private readonly projectOf = (name: string): string =>
     projectOfNamespace(name, this.cluster.informers.namespaces.get("", name));
 
+  private readonly quarantine: ImageSharingOptions["quarantine"] = {
+    run: (...call) => this.kubelet.quarantine.run(...call),
+  };
+
   /** Records a Warning event on the Node. */
   private readonly warn = (reason: string, message: string): void => {
     const node = this.cluster.informers.nodes.get("", this.config.name);
@@ -185,7 +188,7 @@ export class Agent {
   /** Resolves once all servers are listening. Node registration continues in the background. */
   async start(): Promise<void> {
     const { cluster, config, cri, kubelet, log, metricsServer, network } = this;
-    const { address, cgroupParent, dir, externalAddress, grpcPort: port, name, runtimeReleases } = config;
+    const { address, cgroupParent, dir, grpcPort: port, name } = config;
     const { bus, client, events, informers, tls } = cluster;
     const { host, index, volumes } = kubelet;
     await mkdir(dir, { recursive: true });
@@ -198,15 +201,7 @@ export class Agent {
     this.run(new PacketFilter({ dir, address, informers, policies, ports, network, index, warn, clock, log }));
     await this.run(kernel);
     const machine = await readMachine(
-      {
-        name,
-        address,
-        externalAddress,
-        dir,
-        runtimeReleases,
-        allocatable: kubelet.allocatable,
-        wireguardKey: network.publicKey,
-      },
+      { ...config, allocatable: kubelet.allocatable, wireguardKey: network.publicKey },
       cri,
     );
     const localPathRoot = join(dir, "local-path");

@@ -174,14 +174,7 @@ export class Kubelet {
     this.pullRecords = new PullRecords(new StateFile(join(dir, "image-pulls.json")), clock, log);
     const kills = runtimeKills(cgroupParent);
     this.quarantine = new ImageQuarantine({ ...options, kills });
-    this.puller = new ImagePuller({
-      ...options,
-      quarantine: this.quarantine,
-      secrets: api.secrets,
-      nodeCredentials: (image) => nodeCredentials(join(dir, "docker-config.json"), image, log),
-      records: this.pullRecords,
-      pushed: options.images,
-    });
+    this.puller = this.createPuller();
     this.collector = new ImageCollector({
       ...options,
       records: this.pullRecords,
@@ -244,6 +237,18 @@ export class Kubelet {
       node: () => api.nodes.get("", config.name),
       end: (pod, end) => this.pods.end(pod, end),
     };
+  }
+
+  private createPuller(): ImagePuller {
+    const { api, config, images, log } = this.options;
+    return new ImagePuller({
+      ...this.options,
+      quarantine: this.quarantine,
+      secrets: api.secrets,
+      nodeCredentials: (image) => nodeCredentials(join(config.dir, "docker-config.json"), image, log),
+      records: this.pullRecords,
+      pushed: images,
+    });
   }
 
   private createEvictionManager(): EvictionManager {

@@ -42,3 +42,10 @@ it("names the file of a syntax error or of a changed value", () => {
   expect(() => merge(`[${CRI}.cni]\nbin_dir = "/x"`)).toThrow(`0.toml: ${CRI}.cni.bin_dir is set by Trireme`);
   expect(() => merge("plugins = 1")).toThrow("0.toml: plugins is set by Trireme");
 });
+
+it("refuses a drop-in for containerd 1 that containerd 2 would ignore", () => {
+  const current = containerdConfig(host, { version: [2, 1], cniFolder: "/cni" });
+  const mergeOne = (text: string) => () => mergeDropIns(current, [{ path: "old.toml", text }]);
+  expect(mergeOne(`[${CRI}.containerd.runtimes.runsc]`)).toThrow(`old.toml: containerd 2 ignores ${CRI}.containerd`);
+  expect(mergeOne(`[${CRI}]\nstream_idle_timeout = "1h"`)).not.toThrow();
+});

@@ -16,6 +16,7 @@ const CHECK_TIMEOUT_MS = 60_000;
 const PARSE_OPTIONS = { integersAsBigInt: true };
 
 const DISABLED = "disabled_plugins";
+const LEGACY_CRI = "io.containerd.grpc.v1.cri";
 
 type Table = Record<string, unknown>;
 
@@ -55,7 +56,9 @@ export function mergeDropIns(config: string, dropIns: readonly DropIn[]): string
   let merged: Table = own;
   for (const { path, text } of dropIns) {
     try {
-      merged = merge(merged, parse(text, PARSE_OPTIONS), own, []);
+      const added = parse(text, PARSE_OPTIONS);
+      if (own["version"] !== 2n) rejectMovedKeys(added);
+      merged = merge(merged, added, own, []);
     } catch (cause) {
       const { message, details } = errorFrom(cause);
       throw new TriremeError("Invalid", `${path}: ${message}`, { cause, details });
@@ -66,6 +69,16 @@ export function mergeDropIns(config: string, dropIns: readonly DropIn[]): string
   );
   merged[DISABLED] = (merged[DISABLED] as string[]).filter((id) => !selected.includes(id));
   return `${stringify(merged, { numbersAsFloat: true })}\n`;
+}
+
+/** containerd 2 has moved all settings of the CRI but those of its servers, and would ignore them. */
+function rejectMovedKeys({ plugins }: Table): void {
+  const cri = isTable(plugins) ? plugins[LEGACY_CRI] : undefined;
+  const moved = Object.keys(isTable(cri) ? cri : {}).find((key) => !/stream|tcp_service/.test(key));
+  if (moved === undefined) return;
+  throw new TriremeError("Invalid", `containerd 2 ignores plugins."${LEGACY_CRI}".${moved}`, {
+    fix: 'move it to plugins."io.containerd.cri.v1.runtime" or plugins."io.containerd.cri.v1.images"',
+  });
 }
 
 function merge(base: Table, added: Table, own: Table, parents: readonly string[]): Table {

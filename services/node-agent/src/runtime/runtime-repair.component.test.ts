@@ -13,7 +13,14 @@ it("releases no address while a sandbox runs", async () => {
   writeFileSync(`${dir}/ipam/10.0.0.2`, "");
   const sandboxes = [{ id: "running", state: PodSandboxState.SANDBOX_READY } as PodSandbox];
   const cri = { listPodSandbox: async () => sandboxes } as unknown as RuntimeRepairOptions["cri"];
-  const repair = new RuntimeRepair({ dir, cri, criSocket: `${dir}/none`, clock: new ManualClock(), log: silentLogger });
+  const repair = new RuntimeRepair({
+    dir,
+    cri,
+    kills: () => 0,
+    criSocket: `${dir}/none`,
+    clock: new ManualClock(),
+    log: silentLogger,
+  });
   onTestFinished(() => {
     repair.stop();
     rmSync(dir, { recursive: true });
