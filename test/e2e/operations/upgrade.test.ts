@@ -4,12 +4,21 @@
  * history and started by its own `tri`; 50 writes and 200 requests a second run through the upgrade.
  * `TRIREME_UPGRADE_FROM` names another commit to start from.
  */
-import { mkdtempSync, readFileSync, readdirSync, rmSync, utimesSync, writeFileSync } from "node:fs";
+import {
+  mkdtempSync,
+  readFileSync,
+  readdirSync,
+  readlinkSync,
+  realpathSync,
+  rmSync,
+  utimesSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { CONFIGMAPS, type ConfigMap, NODES, type Node, PODS, type Pod, SECRETS, type Secret } from "@trireme/api";
 import { isAgentRestarting } from "@trireme/extensions";
-import { systemPath } from "@trireme/machine";
+import { findProgram, systemPath } from "@trireme/machine";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { extractRelease, lastRelease } from "../../last-release.ts";
 import { CLUSTER, HELLO, ROOT } from "../cluster.ts";
@@ -124,6 +133,11 @@ it("upgrades a cluster of the last release without a lost write, a failed reques
   await secrets.create({ metadata: { name: "kept", namespace: "default" }, data } as Secret);
   await upgradeUnderLoad("first");
   expect((await secrets.get("kept")).data).toEqual(data);
+  const { servers, nodes } = await status();
+  const runtime = [servers[0]!.pids["nats"], nodes[0]!.pids["containerd"]].map((pid) =>
+    readlinkSync(`/proc/${pid}/exe`),
+  );
+  expect(runtime).toEqual(["nats-server", "containerd"].map((name) => realpathSync(findProgram(name)!)));
   const server = `/var/lib/trireme/${NAME}/hosts/server1`;
   expect(await expectLeastPrivilege((script) => must("sh", ["-c", script]), server)).toEqual([
     "control",
