@@ -71,6 +71,7 @@ Has a guard without a unit test:
   - services/ui/src/pages/resources/object.tsx # the confirmation
 
 Deletes nothing real:
+  - libs/api-machinery/src/rules/policy-validation.ts
   - services/apiserver/src/{pipeline/token-requests,web/web-interface}.ts
   - services/cli/src/{addresses/move,cluster/checks,local/joining}.ts
   - services/simulator/src/*.ts

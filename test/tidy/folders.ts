@@ -19,8 +19,9 @@ const FOLDER_LAYERS: Readonly<Record<string, readonly (readonly string[])[]>> = 
   "libs/api-machinery": [
     ["write", "discovery", "server-config"],
     ["custom-resources"],
-    ["custom-schema", "patch"],
-    ["apply", "openapi", "rules"],
+    ["custom-schema"],
+    ["patch", "rules"],
+    ["apply", "openapi"],
     ["protobuf"],
   ],
   "libs/machine": [
