@@ -4,6 +4,7 @@ Temporary files, locks and markers of its own:
   - libs/system/src/state-file.ts
   - libs/telemetry/src/profiling.ts
   - libs/testkit/src/*.ts
+  - services/cli/src/access/rotate-authorities.ts
   - services/cli/src/cluster/{actions,release,ssh}.ts
   - services/cli/src/{commands/deploy/run,doctor/facts,images/sources,watch/gate}.ts
   - services/cli/src/local/{faults/*,hosts,keeper,network/uplink,runtime-leftovers,shared-folders}.ts

@@ -26,6 +26,7 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   "services/cli/src/cluster/release.component.test.ts": [...SSH, "curl"],
   "libs/bus/src/bus.component.test.ts": ["nats-server"],
   "libs/bus/src/permissions.component.test.ts": ["nats-server"],
+  "libs/machine/src/identities/bus-identities.component.test.ts": ["nats-server"],
   "libs/cri/src/descriptor.component.test.ts": ["containerd"],
   "libs/machine/src/confinement.component.test.ts": ["containers", "mount"],
   "libs/machine/src/mounts/": ["containers", "mount"],

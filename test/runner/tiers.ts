@@ -43,6 +43,7 @@ const CAMPAIGNS = files(
   "operations/project-restore",
   "operations/readme-tour",
   "operations/rotation",
+  "operations/stolen-server",
   "operations/system-runtime",
   "operations/tutorial",
   "operations/upgrade",

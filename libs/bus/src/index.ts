@@ -10,6 +10,7 @@ export type { Bus, BusHandler, PermissionViolation, BusStatus, Subscription } fr
 export {
   type NatsCredentials,
   type NatsSigner,
+  accountWithServers,
   createAccount,
   createOperator,
   createUser,

@@ -1,6 +1,6 @@
 import { TriremeError } from "@trireme/base";
 import { createHash } from "node:crypto";
-import { createNatsKeys, publicKeyOfSeed, signWithSeed, toBase32 } from "./nkeys.ts";
+import { createNatsKeys, deriveSigningKey, publicKeyOfSeed, signWithSeed, toBase32 } from "./nkeys.ts";
 import type { BusPermissions } from "./permissions.ts";
 
 /** An operator or account: a key pair that signs JWTs, and its own JWT. The seed is secret. */
@@ -23,6 +23,8 @@ export interface NatsUserClaims extends BusPermissions {
   readonly name: string;
   /** Expiry in seconds since the epoch, after which the server disconnects the client. Default: no expiry. */
   readonly expires?: number;
+  /** The server whose signing key signs the user; see {@link accountWithServers}. Default: the account's own key. */
+  readonly server?: string;
 }
 
 /** "No limit" in NATS claims. */
@@ -72,6 +74,17 @@ export function createAccount(name: string, operator: NatsSigner, nowMs = Date.n
   return { ...keys, jwt: signClaims({ sub: keys.publicKey, name, nats }, operator.seed, nowMs) };
 }
 
+/** Returns the account with a signing key for each of `servers`, so that it rejects the users of all other servers. */
+export function accountWithServers(account: NatsSigner, operator: NatsSigner, servers: readonly string[]): NatsSigner {
+  const { sub, name, iat = 0, nats } = readClaims(account.jwt);
+  const keys = servers.map((server) => deriveSigningKey(account.seed, server).publicKey);
+  // With the original time, the same servers give the same JWT.
+  return {
+    ...account,
+    jwt: signClaims({ sub, name, nats: { ...nats, signing_keys: keys } }, operator.seed, iat * 1000),
+  };
+}
+
 /** Creates a user. An empty `pub` or `sub` list grants nothing. */
 export function createUser(claims: NatsUserClaims, account: NatsSigner, nowMs = Date.now()): NatsCredentials {
   const keys = createNatsKeys("user");
@@ -98,18 +111,21 @@ export function signUser(claims: NatsUserClaims, publicKey: string, account: Nat
     data: UNLIMITED,
     payload: UNLIMITED,
     allowed_connection_types: ["STANDARD"],
+    ...(claims.server !== undefined && { issuer_account: account.publicKey }),
   };
+  const { seed } = claims.server === undefined ? account : deriveSigningKey(account.seed, claims.server);
   const exp = claims.expires === undefined ? {} : { exp: claims.expires };
-  return signClaims({ sub: publicKey, name: claims.name, ...exp, nats }, account.seed, nowMs);
+  return signClaims({ sub: publicKey, name: claims.name, ...exp, nats }, seed, nowMs);
 }
 
 interface JwtClaims {
   readonly name: string;
   readonly sub: string;
+  readonly iss: string;
   readonly iat?: number;
   readonly exp?: number;
   /** Permissions and limits. */
-  readonly nats: unknown;
+  readonly nats: object;
 }
 
 /** Returns the claims of a JWT without verifying the signature. */

@@ -1,4 +1,4 @@
-import { type KeyObject, createPrivateKey, createPublicKey, generateKeyPairSync, sign } from "node:crypto";
+import { type KeyObject, createPrivateKey, createPublicKey, hkdfSync, randomBytes, sign } from "node:crypto";
 import { TriremeError, assert } from "@trireme/base";
 
 /**
@@ -21,15 +21,16 @@ const ALPHABET = "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567";
 /** PKCS #8 header of an Ed25519 private key. */
 const PKCS8_HEAD = Buffer.from("302e020100300506032b657004220420", "hex");
 
-export function createNatsKeys(role: NatsRole): NatsKeys {
-  const { privateKey } = generateKeyPairSync("ed25519");
-  const { d, x } = privateKey.export({ format: "jwk" });
-  assert(d !== undefined && x !== undefined, "an Ed25519 private key must contain its public key");
+export function createNatsKeys(role: NatsRole, secret: Uint8Array = randomBytes(KEY_BYTES)): NatsKeys {
   const roleByte = ROLE_BYTES[role];
-  return {
-    publicKey: encode([roleByte], Buffer.from(x, "base64url")),
-    seed: encode([SEED_BYTE | (roleByte >> 5), (roleByte & 31) << 3], Buffer.from(d, "base64url")),
-  };
+  const seed = encode([SEED_BYTE | (roleByte >> 5), (roleByte & 31) << 3], secret);
+  return { publicKey: publicKeyOfSeed(seed), seed };
+}
+
+/** Derives the signing key `name` of an account from its seed. The derivation must never change. */
+export function deriveSigningKey(accountSeed: string, name: string): NatsKeys {
+  const secret = hkdfSync("sha256", accountSeed, "", `trireme signing key ${name}`, KEY_BYTES);
+  return createNatsKeys("account", new Uint8Array(secret));
 }
 
 export function publicKeyOfSeed(seed: string): string {

@@ -7,6 +7,8 @@ export interface NatsTlsFiles {
   readonly certFile: string;
   readonly keyFile: string;
   readonly caFile: string;
+  /** SHA-256 (hex) of the only public keys (SPKI) that peers may have. Default: any key that the CA has certified. */
+  readonly pinnedKeys?: readonly string[] | undefined;
 }
 
 /** Settings of one nats-server. The inherited TLS files apply to the client port. */
@@ -67,13 +69,14 @@ export const NATS_MONITOR_PORT = 8222;
  */
 export function natsServerConfig(options: NatsServerOptions): string {
   const { monitorPort = NATS_MONITOR_PORT } = options;
-  const tls = (indent: string, { certFile, keyFile, caFile }: NatsTlsFiles): string =>
+  const tls = (indent: string, { certFile, keyFile, caFile, pinnedKeys }: NatsTlsFiles): string =>
     [
       "tls {",
       `  cert_file: ${quote(certFile)}`,
       `  key_file: ${quote(keyFile)}`,
       `  ca_file: ${quote(caFile)}`,
       "  verify: true",
+      ...(pinnedKeys === undefined ? [] : [`  pinned_certs: [${pinnedKeys.map(quote).join(", ")}]`]),
       `  timeout: ${HANDSHAKE_SECONDS}`,
       "}",
     ]

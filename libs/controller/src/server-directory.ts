@@ -2,8 +2,9 @@ import { existsSync, readFileSync } from "node:fs";
 import type { EndpointSlice } from "@trireme/api";
 import { type Clock, errorFrom, repeat, untilNextPeriod } from "@trireme/base";
 import { type ApiClient, type ServerSwitch, errorFromResponse } from "@trireme/client";
-import { writePrivateFile } from "@trireme/pki";
+import { ClientFilter, type TlsFiles, writePrivateFile } from "@trireme/pki";
 import type { Logger } from "@trireme/telemetry";
+import type { Informer } from "./informer-types.ts";
 
 /** EndpointSlice that lists the servers. The apiservers maintain it. */
 const SLICE = { namespace: "default", name: "kubernetes" } as const;
@@ -117,6 +118,19 @@ export class ServerDirectory {
     repeat(clock, stopping.signal, () => untilNextPeriod(clock, POLL_MS), refresh);
     return () => stopping.abort();
   }
+}
+
+/** Returns a filter for the listeners of a node that accepts only listed servers, once the list has names. */
+export function filterServers(
+  tls: Pick<TlsFiles, "ca" | "onChange">,
+  slices: Pick<Informer<EndpointSlice>, "get" | "onChange">,
+): ClientFilter {
+  const filter = new ClientFilter(tls, (name) => {
+    const endpoints = slices.get(SLICE.namespace, SLICE.name)?.endpoints ?? [];
+    return endpoints.length === 0 || endpoints.some(({ hostname = name }) => hostname === name);
+  });
+  slices.onChange(({ key }) => key === `${SLICE.namespace}/${SLICE.name}` && filter.recheck());
+  return filter;
 }
 
 /** Returns all servers in the slice, ready or not: an unready server may recover. */

@@ -38,7 +38,7 @@ export { type RulesetChange, RulesetMonitor, isDamaged } from "./firewall/rulese
 export { type HostFile, firstServerFile, isFounder, joinedFile } from "./host-file.ts";
 export { AUTHORITIES, type CaName, type CertificatePlan } from "./identities/certificates.ts";
 export { kubeconfigOf } from "./identities/kubeconfig.ts";
-export { createServerIdentities, ensureCertificate } from "./identities/server-identities.ts";
+export { createServerIdentities, ensureCertificate, loadBusIdentities } from "./identities/server-identities.ts";
 export { type JoinOptions, joinCluster, reconnectNode } from "./join/admission.ts";
 export { changeAddress } from "./join/change-address.ts";
 export { createCluster, initServer, storeFounder } from "./join/create-cluster.ts";

@@ -14,11 +14,25 @@ export interface AcceptedSocket extends Connection {
   once(event: "close", listener: () => void): unknown;
 }
 
+/** A client certificate, as `node:tls` returns it. `raw` is its DER encoding. */
+export interface ClientCertificate {
+  readonly subject?: { readonly CN?: unknown; readonly OU?: unknown };
+  readonly raw?: Uint8Array;
+}
+
+/** Decides whether a certificate that the handshake has verified still identifies its holder. */
+export interface CertificateFilter {
+  accepts(certificate: ClientCertificate): boolean;
+  /** Registers a listener that is called when a decision may have changed. */
+  onChange(listener: () => void): unknown;
+}
+
 /** A connection that has completed its TLS handshake. */
 export interface SecuredSocket extends Connection {
   /** Whether the client presented a certificate signed by a trusted CA. */
   readonly authorized: boolean;
-  getPeerCertificate(): { readonly subject?: { readonly CN?: unknown }; readonly raw?: Uint8Array };
+  getPeerCertificate(): ClientCertificate;
+  destroy(): unknown;
 }
 
 /** The server events that the guard listens to. Satisfied by `node:tls`, `node:https` and `node:http2` servers. */
@@ -53,10 +67,19 @@ export class ConnectionGuard {
   private readonly authenticated: FairSet<AcceptedSocket>;
   /** Accepted TCP sockets by connection key. The TLS socket is a different object but has the same key. */
   private readonly accepted = new Map<string, AcceptedSocket>();
-  private readonly secured = new WeakMap<AcceptedSocket, SecuredSocket>();
+  private readonly certificates = new WeakMap<AcceptedSocket, ClientCertificate>();
   private readonly refusals = new WeakMap<AcceptedSocket, number>();
+  private readonly filter: CertificateFilter | undefined;
 
-  constructor(bounds: ConnectionBounds) {
+  /** Closes each connection whose certificate `filter` rejects, after its handshake or later. */
+  constructor(bounds: ConnectionBounds, filter?: CertificateFilter) {
+    this.filter = filter;
+    filter?.onChange(() => {
+      for (const socket of this.accepted.values()) {
+        const certificate = this.certificates.get(socket);
+        if (certificate !== undefined && !filter.accepts(certificate)) socket.destroy();
+      }
+    });
     this.unauthenticated = new FairSet({ members: bounds.unauthenticated });
     this.authenticated = new FairSet({ members: bounds.authenticated, perGroup: bounds.perUser });
   }
@@ -65,10 +88,12 @@ export class ConnectionGuard {
   follow(server: TlsServer): void {
     server.on("connection", (socket) => this.accept(socket));
     server.on("secureConnection", (socket) => {
+      if (!socket.authorized) return this.touch(socket);
+      const certificate = socket.getPeerCertificate();
+      if (this.filter?.accepts(certificate) === false) return void socket.destroy();
       const accepted = this.accepted.get(connectionKey(socket));
-      if (accepted !== undefined) this.secured.set(accepted, socket);
-      if (socket.authorized) this.authenticate(socket, String(socket.getPeerCertificate().subject?.CN));
-      else this.touch(socket);
+      if (accepted !== undefined) this.certificates.set(accepted, certificate);
+      this.authenticate(socket, String(certificate.subject?.CN));
     });
   }
 
@@ -111,14 +136,9 @@ export class ConnectionGuard {
     if (refusals >= MAX_REFUSED_CREDENTIALS && !this.authenticated.has(socket)) socket.destroy();
   }
 
-  /** Closes the connections whose verified client certificate (DER) matches. */
-  closeByCertificate(matches: (certificate: Uint8Array) => boolean): void {
-    for (const socket of this.accepted.values()) {
-      const secured = this.secured.get(socket);
-      // Node returns null for a socket that is closing.
-      const raw = secured?.authorized === true ? secured.getPeerCertificate()?.raw : undefined;
-      if (raw !== undefined && matches(raw)) socket.destroy();
-    }
+  /** Closes all other connections. */
+  closeAllBut(connection: Connection): void {
+    for (const [key, socket] of this.accepted) if (key !== connectionKey(connection)) socket.destroy();
   }
 
   isAuthenticated(connection: Connection): boolean {

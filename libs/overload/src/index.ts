@@ -1,6 +1,6 @@
 /** Protection against overload: limits and fair queues for connections, handshakes, requests and CPU time. */
 export { type ConnectionRequest, Handshakes, LimitedAgent } from "./client-handshakes.ts";
-export { ConnectionGuard, connectionKey } from "./connection-guard.ts";
+export { type CertificateFilter, type ClientCertificate, ConnectionGuard, connectionKey } from "./connection-guard.ts";
 export { FairSet } from "./fair-set.ts";
 export type { Flow, PriorityLevel } from "./flow.ts";
 export { InFlightLimits, LEVELS, type Seat } from "./in-flight-limits.ts";

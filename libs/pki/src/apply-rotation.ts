@@ -2,13 +2,25 @@ import { X509Certificate, randomBytes } from "node:crypto";
 import { existsSync, readFileSync, readdirSync, rmSync, utimesSync } from "node:fs";
 import { join } from "node:path";
 import { createCa, rekey } from "./ca.ts";
-import { readCa, writeChanged, writeKeyPair } from "./files.ts";
+import { readCa, readKeyPair, writeChanged, writeKeyPair } from "./files.ts";
 import { deriveNodeAuthority, ensureNodeAuthority } from "./node-authority.ts";
 import { isAdministrator, rekeyKubeconfig } from "./renew.ts";
-import { AUTHORITY_FILES, type Rotation, bundleOf, readRotation, rotationFileOf } from "./rotation.ts";
+import {
+  AUTHORITY_FILES,
+  type Rotation,
+  SHARED_KEY_FILES,
+  bundleOf,
+  readRotation,
+  replacesKeysNow,
+  rotationFileOf,
+} from "./rotation.ts";
+import { ROUTE_CERTIFICATE } from "./server-identity.ts";
 import { sharedFolderOf } from "./shared-folder.ts";
 
 const AUTHORITY_DATA = /(?<=certificate-authority-data"?: ?"?)[A-Za-z0-9+/=]+/g;
+
+/** Retired and pending keys of tokens, which verify tokens beside `sa.key`. */
+const OTHER_TOKEN_KEY = /^sa-.+\.(?:key|pub)$/;
 
 /** Creates the CAs that replace those of a server. Writes nothing. */
 export async function createRotation(pkiDir: string): Promise<Rotation> {
@@ -34,6 +46,11 @@ export async function applyRotation(pkiDir: string): Promise<void> {
       writeChanged(join(sharedFolderOf(pkiDir), `${name}.crt`), rotation.next[name].cert);
     }
   }
+  if (replacesKeysNow(rotation)) {
+    const shared = sharedFolderOf(pkiDir);
+    for (const name of SHARED_KEY_FILES) writeChanged(join(shared, name), rotation.all.files[name]);
+    for (const name of readdirSync(shared)) if (OTHER_TOKEN_KEY.test(name)) rmSync(join(shared, name));
+  }
   await ensureNodeAuthority(pkiDir);
   await rotateFiles(pkiDir, join(pkiDir, "..", "admin.kubeconfig"), rotation);
   if (rotation.phase === "done") rmSync(rotationFileOf(pkiDir), { force: true });
@@ -44,10 +61,12 @@ export async function rotateFiles(dir: string, kubeconfig: string, rotation: Rot
   for (const name of AUTHORITY_FILES) writeChanged(join(dir, `${name}.crt`), bundleOf(rotation, name));
   const leaves = leavesIn(dir);
   for (const leaf of rotation.phase === "trust" ? [] : leaves) {
-    const cert = readFileSync(join(dir, `${leaf}.crt`), "utf8");
+    const { cert, key } = readKeyPair(dir, leaf);
     const parsed = new X509Certificate(cert);
     const issuer = AUTHORITY_FILES.find((name) => parsed.verify(new X509Certificate(rotation.old[name]).publicKey));
-    if (issuer !== undefined) writeKeyPair(dir, leaf, await rekey(cert, rotation.next[issuer]));
+    // The other servers have pinned the key of the NATS routes.
+    const kept = leaf === ROUTE_CERTIFICATE ? key : undefined;
+    if (issuer !== undefined) writeKeyPair(dir, leaf, await rekey(cert, rotation.next[issuer], kept));
   }
   // Processes reload their CAs when their certificate changes.
   const now = new Date();

@@ -120,12 +120,15 @@ export async function resign(cert: string, ca: Ca, days = LEAF_DAYS): Promise<st
   return signLeaf(ca, leafOf(await loadX509(), cert), days);
 }
 
-/** Creates a new key, and a certificate of `ca` with the subject and extensions of `cert`. The caller must verify `cert`. */
-export async function rekey(cert: string, ca: Ca): Promise<KeyPair> {
+/**
+ * Creates a certificate of `ca` with the subject and extensions of `cert`, for the key `kept` (PEM) or a new one. The
+ * caller must verify `cert`.
+ */
+export async function rekey(cert: string, ca: Ca, kept?: string): Promise<KeyPair> {
   const x509 = await loadX509();
-  const { publicKey, privateKey } = await generateKeys();
-  const leaf = { ...leafOf(x509, cert), publicKey: new x509.PublicKey(Uint8Array.from(publicKey)) };
-  return { cert: await signLeaf(ca, leaf, LEAF_DAYS), key: privateKey };
+  const key = kept ?? (await createSigningKey());
+  const leaf = { ...leafOf(x509, cert), publicKey: new x509.PublicKey(Uint8Array.from(publicKeyOf(key))) };
+  return { cert: await signLeaf(ca, leaf, LEAF_DAYS), key };
 }
 
 function leafOf(library: typeof x509, cert: string): Leaf {

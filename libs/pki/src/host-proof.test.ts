@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
 import { createSigningKey, publicKeyOf } from "./ca.ts";
-import { createHostProof, isSignedByHost } from "./host-proof.ts";
+import { createHostProof, decryptForHost, encryptForHost, isSignedByHost } from "./host-proof.ts";
 import { hostIdOf } from "./node-identities.ts";
 
 it("accepts only the message that the machine's own key has signed", async () => {
@@ -10,4 +10,14 @@ it("accepts only the message that the machine's own key has signed", async () =>
   expect(isAccepted(own)).toBe(true);
   const changes = [foreign, { message: "b" }, { signature: foreign.signature }, { signature: "!" }, { hostKey: "!" }];
   expect(changes.filter((change) => isAccepted({ ...own, ...change }))).toEqual([]);
+});
+
+it("encrypts a message for one host key, and only if that key has the expected id", async () => {
+  const [own, other] = [await createSigningKey(), await createSigningKey()];
+  const id = hostIdOf(publicKeyOf(own));
+  const envelope = encryptForHost("secret", publicKeyOf(own).toString("base64"), id);
+  expect(decryptForHost(envelope, own)).toBe("secret");
+  expect(() => decryptForHost(envelope, other)).toThrow("authenticate");
+  expect(() => decryptForHost({ ...envelope, data: btoa("public") }, own)).toThrow("authenticate");
+  expect(() => encryptForHost("secret", publicKeyOf(other).toString("base64"), id)).toThrow(`not ${id}`);
 });

@@ -48,22 +48,39 @@ export {
 } from "./sealing-ring.ts";
 export {
   AUTHORITY_FILES,
+  type HostIdentity,
   ROTATION_PATH,
   ROTATION_PHASES,
   type Rotation,
   type RotationPhase,
+  type RotationRequest,
+  type RotationStatus,
+  SHARED_KEY_FILES,
   acceptsRotation,
   bundleOf,
   certificatesIn,
+  includesHost,
+  readAdmittedHosts,
   readRotation,
   readTrusted,
+  replacesKeysNow,
   rotationFileOf,
 } from "./rotation.ts";
 export { applyRotation, createRotation, leavesIn, rotateFiles } from "./apply-rotation.ts";
 export { certifiesHost, servingPair } from "./serving-pair.ts";
 export { type Renewal, type Validity, decideRenewal } from "./decide-renewal.ts";
 export { needsRenewal, renewKubeconfig } from "./renew.ts";
-export { type HostProof, createHostProof, isSignedByHost } from "./host-proof.ts";
+export { ClientFilter } from "./client-filter.ts";
+export {
+  type HostEnvelope,
+  type HostProof,
+  createHostProof,
+  decryptForHost,
+  encryptForHost,
+  isSignedByHost,
+  readHostId,
+  readHostKey,
+} from "./host-proof.ts";
 export { LiveIdentity, type TlsFiles } from "./live-identity.ts";
 export {
   CONNECTION_BOUNDS,
@@ -87,6 +104,7 @@ export {
 export {
   APISERVER_NAME,
   NATS_ROUTES_GROUP,
+  ROUTE_CERTIFICATE,
   checkAgent,
   checkApiserver,
   checkApiserverName,

@@ -125,4 +125,6 @@ export interface HostData {
   readonly nodeAuthority?: "true";
   /** On a server: the newest format of stored objects that it reads. */
   readonly storageFormat?: string;
+  /** On a server: the SHA-256 (hex) of the public key of its NATS routes. */
+  readonly routeKey?: string;
 }

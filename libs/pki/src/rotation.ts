@@ -1,15 +1,36 @@
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
+import { isDeepStrictEqual } from "node:util";
 import { TriremeError } from "@trireme/base";
 import type { Ca } from "./ca.ts";
+import { readHostId } from "./host-proof.ts";
 import { sharedFolderOf } from "./shared-folder.ts";
 
-/** Endpoint that returns or advances a server's {@link Rotation}. Requires a server's client certificate. */
-export const ROTATION_PATH = "/trireme/v1/authorities/rotation";
+/**
+ * Endpoint of a server's rotation. GET returns a {@link RotationStatus}. POST takes a {@link RotationRequest} that is
+ * encrypted for the server's host key, and returns its `receipt`. Requires a server's client certificate.
+ */
+export const ROTATION_PATH = "/trireme/v1/rotation";
+
+/** Contains no secret, since a holder of the old CA's key can request it. */
+export interface RotationStatus {
+  /** The public host key: SPKI (DER), in base64. */
+  readonly hostKey: string;
+  readonly unfinished?: Pick<Rotation, "id" | "phase"> | undefined;
+}
+
+export interface RotationRequest {
+  readonly rotation: Rotation;
+  /** A random text. Only the holder of the host key can return it. */
+  readonly receipt: string;
+}
 
 /** Base names of the files of a cluster's CAs. */
 export const AUTHORITY_FILES = ["ca", "node-ca", "store-ca", "peer-ca"] as const;
 export type AuthorityFile = (typeof AUTHORITY_FILES)[number];
+
+/** The keys in the shared directory that sign tokens and NATS credentials. */
+export const SHARED_KEY_FILES = ["sa.key", "bus.json"] as const;
 
 /**
  * `trust` adds the new CAs, `issue` signs with them, `drop` removes the old ones, and `done` deletes the rotation.
@@ -25,6 +46,37 @@ export interface Rotation {
   /** The certificates (PEM) of the CAs that are replaced. */
   readonly old: Readonly<Record<AuthorityFile, string>>;
   readonly next: Readonly<Record<AuthorityFile, Ca>>;
+  /** Set if all keys are replaced, because the old ones may be stolen. */
+  readonly all?: {
+    readonly files: Readonly<Record<(typeof SHARED_KEY_FILES)[number], string>>;
+    /** The only machines that get keys or certificates. A thief can change the records in the store, but not this list. */
+    readonly hosts: readonly HostIdentity[];
+  };
+}
+
+export interface HostIdentity {
+  readonly name: string;
+  readonly role: string;
+  readonly hostId: string;
+}
+
+export function includesHost(hosts: readonly HostIdentity[], { name, role, hostId }: HostIdentity): boolean {
+  return hosts.some((host) => host.name === name && host.role === role && host.hostId === hostId);
+}
+
+/** The other keys change together with the drop of the old CAs. Earlier, a thief could request tokens of the new key. */
+export function replacesKeysNow(rotation: Rotation): rotation is Required<Rotation> {
+  return rotation.all !== undefined && (rotation.phase === "drop" || rotation.phase === "done");
+}
+
+/**
+ * Returns the only machines that this server may issue certificates to, or undefined if there is no such limit. A
+ * restored server has a new host key, and therefore no limit: its machines must join.
+ */
+export function readAdmittedHosts(pkiDir: string): readonly HostIdentity[] | undefined {
+  const hosts = readRotation(pkiDir)?.all?.hosts;
+  const own = hosts && readHostId(pkiDir);
+  return hosts?.some(({ hostId }) => hostId === own) ? hosts : undefined;
 }
 
 /** The file is in the shared directory, so backups and joining servers receive it. */
@@ -61,7 +113,7 @@ export function certificatesIn(bundle: string): string[] {
  * Throws Conflict if `received` differs from the stored rotation, or replaces another CA.
  */
 export function acceptsRotation(ca: string, stored: Rotation | undefined, received: Rotation): boolean {
-  if (stored?.id === received.id) {
+  if (stored !== undefined && isDeepStrictEqual({ ...stored, phase: received.phase }, received)) {
     return ROTATION_PHASES.indexOf(received.phase) >= ROTATION_PHASES.indexOf(stored.phase);
   }
   if (stored === undefined && ca === received.next.ca.cert) return false;

@@ -29,5 +29,8 @@ export function checkAgent(node: string, host: string, certificate: PeerCertific
   );
 }
 
+/** Base name of the key pair with which a server's NATS connects to the others. */
+export const ROUTE_CERTIFICATE = "nats-route";
+
 /** The organization of the certificates for NATS routes. They are of `peer-ca`, but identify no member of the store. */
 export const NATS_ROUTES_GROUP = "trireme:nats";

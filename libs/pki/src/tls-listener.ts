@@ -75,6 +75,8 @@ export class TlsListener {
     this.server.on("secureConnection", keepCertificate);
     connections.follow(this.server);
     this.server.on("secureConnection", (socket) => {
+      // The guard has rejected its certificate.
+      if (socket.destroyed) return;
       const peer = `${socket.remoteAddress}:${socket.remotePort}`;
       socket.on("error", (error) => onError("connection failed", error));
       if (this.sockets.has(peer)) {

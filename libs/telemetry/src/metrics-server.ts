@@ -4,7 +4,7 @@ import { type Server, createServer } from "node:https";
 import type { AddressInfo } from "node:net";
 import type { TLSSocket } from "node:tls";
 import { hasCode } from "@trireme/base";
-import { ConnectionGuard } from "@trireme/overload";
+import { type CertificateFilter, ConnectionGuard } from "@trireme/overload";
 import type { Logger } from "./log.ts";
 import type { Page } from "./pages.ts";
 
@@ -45,6 +45,7 @@ export interface ServingTls {
 
 export interface MetricsServerOptions {
   readonly tls: ServingTls;
+  readonly filter?: CertificateFilter;
   /** Pages by path, such as `/metrics`. */
   readonly pages: ReadonlyMap<string, Page>;
   /** Reasons why this process is not ready; empty if it is. Served without authentication. */
@@ -68,11 +69,12 @@ export interface PathHandler {
 export class MetricsServer {
   private readonly server: Server;
   private readonly options: MetricsServerOptions;
-  private readonly connections = new ConnectionGuard(CONNECTION_BOUNDS);
+  private readonly connections: ConnectionGuard;
   private readonly stopFollowing: (() => void) | undefined;
 
   constructor(options: MetricsServerOptions) {
     this.options = options;
+    this.connections = new ConnectionGuard(CONNECTION_BOUNDS, options.filter);
     // Client certificates are optional, since callers may send a bearer token instead.
     const context = () => {
       const { ca, cert, key } = options.tls;

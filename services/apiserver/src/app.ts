@@ -16,7 +16,7 @@ import { type Clock, sleep, systemClock } from "@trireme/base";
 import { type Bus, UsageCache } from "@trireme/bus";
 import { ELECTION_NAMESPACE, clockReadingOf, electionLeaseName } from "@trireme/controller";
 import { ConnectionGuard, InFlightLimits, RequestPacer } from "@trireme/overload";
-import { CONNECTION_BOUNDS, LiveIdentity, clientAuthoritiesOf, sharedFolderOf } from "@trireme/pki";
+import { CONNECTION_BOUNDS, ClientFilter, LiveIdentity, clientAuthoritiesOf, sharedFolderOf } from "@trireme/pki";
 import type { StoreClient } from "@trireme/store-client";
 import { RetentionClock } from "@trireme/system";
 import {
@@ -29,7 +29,7 @@ import {
 import { AuditLog } from "./audit/audit-log.ts";
 import { Authenticator } from "./auth/authenticator.ts";
 import { createMetricsAuthorizer } from "./auth/metrics-authorizer.ts";
-import { cachedHosts, revocationReason, subscribeHosts } from "./auth/node/host-records.ts";
+import { cachedHosts, isServer, revocationReason, subscribeHosts } from "./auth/node/host-records.ts";
 import { SigningKeyFiles } from "./auth/tokens/signing-keys.ts";
 import { applyRoute } from "./apply/route.ts";
 import { OffSiteGrants } from "./backups/grants.ts";
@@ -70,6 +70,7 @@ import { withAppliedOnce } from "./storage/applied-once.ts";
 import { withStoreErrors } from "./storage/store-errors.ts";
 import { auditRoutes } from "./trust/audit-routes.ts";
 import { AuthorityRotation } from "./trust/authority-rotation.ts";
+import { BusAccess } from "./trust/bus-access.ts";
 import { credentialRoutes } from "./trust/credential-routes.ts";
 import { JoinHandler } from "./trust/join/join-handler.ts";
 import { readOwnHost } from "./trust/join/record-host.ts";
@@ -159,6 +160,7 @@ interface Context {
   readonly encryption: Encryption;
   readonly tokenKeys: SigningKeyFiles;
   readonly authorities: AuthorityRotation;
+  readonly busAccess: BusAccess;
   readonly certificate: ProxyCertificate;
   readonly core: Core;
   readonly grants: OffSiteGrants;
@@ -195,7 +197,8 @@ export async function createApiserver(config: ApiserverConfig, deps: ApiserverDe
   const history = new History({ ...core, ...encryption, dir: config.historyDir, cutoff, registry, clock, log });
   const images = new ProjectImages({ ...core, list: new PushedList(core), post: createPostToAgent(core), clock, log });
   const grants = new OffSiteGrants({ ...core, startGateway: deps.startGateway, log });
-  const parts = { encryption, tokenKeys, authorities, core, grants, history, images, retention, readiness };
+  const busAccess = new BusAccess(config, cache, log);
+  const parts = { encryption, tokenKeys, authorities, busAccess, core, grants, history, images, retention, readiness };
   const context: Context = { config, deps, clock, log, registry, ...parts, ...aggregation };
   const usage = new UsageCache(clock);
   const servers = createServers(context, usage);
@@ -224,9 +227,8 @@ export async function createApiserver(config: ApiserverConfig, deps: ApiserverDe
       await history.start();
       await cache.start();
       const { serviceCidr, apiServers } = config;
-      const { rootCa } = authorities;
-      const self = readOwnHost(config);
-      await bootstrap({ pipeline, cache, reads, serviceCidr, apiServers, self, rootCa, log, signal: stopping.signal });
+      const own = { self: readOwnHost(config), rootCa: authorities.rootCa, routeKey: await busAccess.routeKey() };
+      await bootstrap({ pipeline, cache, reads, serviceCidr, apiServers, ...own, log, signal: stopping.signal });
       authorizer.begin();
       for (const task of tasks) await task.start();
       log.info("apiserver started", { address: config.address, revision: cache.revision });
@@ -275,7 +277,9 @@ function createServers(context: Context, usage: UsageCache) {
     (err) => log.error("failed to reload the server certificate, keeping the previous one", { err }),
   );
   const metrics = createApiMetrics(registry, cache, RESOURCES);
-  const connections = new ConnectionGuard(CONNECTION_BOUNDS);
+  const filter = new ClientFilter(tls, (name) => name === config.name || isServer(cache, name));
+  subscribeHosts(cache, () => filter.recheck());
+  const connections = new ConnectionGuard(CONNECTION_BOUNDS, filter);
   const authenticator = new Authenticator(tokens, metrics.certificate, connections, clock, log);
   const limits = new InFlightLimits(metrics.rejected);
   const audit = new AuditLog({
@@ -321,7 +325,7 @@ function createServers(context: Context, usage: UsageCache) {
   const metricsServers = [
     { port: config.metricsPort, pages: own },
     ...metricsEndpoints.map(({ port, page }) => ({ port, pages: new Map([["/metrics", page]]) })),
-  ].map(({ port, pages }) => ({ port, server: new MetricsServer({ tls, pages, problems, authorize, log }) }));
+  ].map(({ port, pages }) => ({ port, server: new MetricsServer({ tls, filter, pages, problems, authorize, log }) }));
   return {
     clusterStatus: web.clusterStatus,
     async start(): Promise<ListeningPorts> {
@@ -370,7 +374,7 @@ function createRoutes(
     ...openIdRoutes(authorize, tokenKeys),
     ...sealingRoutes(authorize, keys, rotator),
     ...tokenKeyRoutes(authorize, tokenKeys, new TokenKeyRotator(tokenKeys, tokenKeyPeers(servers), log)),
-    ...context.authorities.routes(core.pipeline, connections, context.certificate),
+    ...context.authorities.routes({ ...context, pipeline: core.pipeline, connections, tls }),
     ...auditRoutes(authorize, audit, servers),
     ...credentialRoutes(authorize, { ...core, peers: servers, clock }),
     ...historyRoutes(context.history, core),
@@ -388,7 +392,7 @@ function createRoutes(
 
 /** Creates the background tasks, in the order in which they start and stop. */
 function createTasks(
-  { config, deps, clock, log, core, grants, readiness, registry, retention, availability }: Context,
+  { config, deps, clock, log, core, grants, readiness, registry, retention, availability, busAccess }: Context,
   usage: UsageCache,
 ): Task[] {
   const { cache, pipeline, reads } = core;
@@ -400,6 +404,7 @@ function createTasks(
   };
   return [
     retention,
+    busAccess,
     new EventExpiry(pipeline, cache, clock, log),
     new DefinitionCleanup(pipeline, cache, clock, log),
     startable(() => new PushedList(core).maintain(clock, retention.cutoff, log)),

@@ -14,7 +14,13 @@ import {
 import { VERSION, errorFrom, systemClock as clock } from "@trireme/base";
 import { type Bus, type NatsCredentials, createNatsBus } from "@trireme/bus";
 import { type ApiClient, createApiClient, delegatedAuthorizer } from "@trireme/client";
-import { type Informer, type InformerFactory, ServerDirectory, createInformerFactory } from "@trireme/controller";
+import {
+  type Informer,
+  type InformerFactory,
+  ServerDirectory,
+  createInformerFactory,
+  filterServers,
+} from "@trireme/controller";
 import {
   DNS_NAMESPACE,
   DNS_SERVICE,
@@ -117,6 +123,7 @@ export class ClusterDns {
     });
     this.metricsServer = new MetricsServer({
       tls,
+      filter: filterServers(tls, this.slices),
       pages: new Map([["/metrics", registryPage(registry)]]),
       problems: () => (this.hasSynced ? [] : ["services not listed yet"]),
       authorize: delegatedAuthorizer(client, () => clock.monotonic()),

@@ -5,6 +5,7 @@ import { ActorSystem } from "@trireme/actor";
 import type { Pod } from "@trireme/api";
 import { errorFrom, systemClock as clock } from "@trireme/base";
 import { delegatedAuthorizer } from "@trireme/client";
+import { filterServers } from "@trireme/controller";
 import { type Cri, createCri } from "@trireme/cri";
 import { hasBackups, projectOfNamespace } from "@trireme/extensions";
 import { findKubeletDir, findVarLog, mountLogs } from "@trireme/machine";
@@ -240,7 +241,8 @@ export class Agent {
     this.run(kubelet).catch((err: unknown) => log.error("failed to start kubelet", { err }));
     const logs = new PodLogs({ host, index, pods: informers.pods, clock });
     const streams = new PodStreams(cri, index, { cri, pods, podsRoot: join(dir, "volumes"), log });
-    await this.run(new GrpcServer({ address, port, tls, logs, streams, pods: index, projectOf, log }));
+    const filter = filterServers(tls, informers.slices);
+    await this.run(new GrpcServer({ address, port, tls, filter, logs, streams, pods: index, projectOf, log }));
     const health = new HealthReader(cri, kubelet, clock);
     const { nodes } = informers;
     void this.run(
@@ -355,7 +357,7 @@ export class Agent {
       secrets: apiSecretReader(client),
       watcher: new ApiConfigWatcher(client, clock, log),
       claims: new ApiClaimSource(client, () => nodes.get("", this.config.name), informers.volumes),
-      tokens: new ApiTokenSource(client, clock, log),
+      tokens: new ApiTokenSource(client, clock, log, this.cluster.tls),
       runtimes: runtimeHandlers(client),
     };
   }
@@ -371,6 +373,7 @@ export class Agent {
     const records = new RecordsHandler({ archive: this.kubelet.archive, usage: this.usage, nodes: informers.nodes });
     return new MetricsServer({
       tls: this.peerIdentity,
+      filter: filterServers(this.peerIdentity, informers.slices),
       handlers: [...this.images.handlers, this.networkChecker, records, this.repositories.held],
       pages: agentPages({
         node: name,

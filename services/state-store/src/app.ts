@@ -3,6 +3,7 @@ import { once } from "node:events";
 import { Server } from "@grpc/grpc-js";
 import { type Clock, assert, createPrng, errorFrom, systemClock } from "@trireme/base";
 import { WatchHub } from "@trireme/mvcc";
+import { ClientFilter } from "@trireme/pki";
 import {
   AlarmRequest_AlarmAction,
   AlarmType,
@@ -33,6 +34,7 @@ import { LeaseKeeper } from "./leases/lease-keeper.ts";
 import { GrpcListener } from "./listener.ts";
 import { clearDamage, writeDamage } from "./membership/damage.ts";
 import { Membership } from "./membership/membership.ts";
+import { deletesRecord, isServer } from "./membership/servers.ts";
 import { type StoreMetrics, type StoreStats, createStoreMetrics } from "./metrics.ts";
 import { createOpsServer } from "./ops-server.ts";
 import { PeerTransport } from "./peers/transport.ts";
@@ -93,14 +95,15 @@ export class StoreApp {
     const onSync = (seconds: number): void => metrics.walFsync.observe(seconds);
     const state = await bootstrap({ config, tls, log, clock, onSync, onFatal });
     const member = createMember({ ...this.options, clock, metrics }, state);
-    const { replica, transport, leases, compactor, corruption, membership } = member;
+    const { replica, transport, leases, compactor, corruption, membership, filter } = member;
     this.member = member;
 
     const peerServer = new Server(SERVER_OPTIONS);
     transport.serve(peerServer);
-    const peers = new GrpcListener(peerServer, tls.peer, log);
-    const clients = new GrpcListener(createClientServer(member, metrics, config.electionMs), tls.client, log);
-    const ops = createOpsServer({ tls: tls.client, registry, isHealthy: () => replica.isHealthy });
+    // A removed member may still connect, so that the transport can report the removal to it.
+    const peers = new GrpcListener(peerServer, tls.peer, new ClientFilter(tls.peer, () => true), log);
+    const clients = new GrpcListener(createClientServer(member, metrics, config.electionMs), tls.client, filter, log);
+    const ops = createOpsServer({ tls: tls.client, filter, registry, isHealthy: () => replica.isHealthy });
     this.listeners = { peers, clients, ops };
     ops.listen(config.metricsPort, config.address);
     await once(ops, "listening");
@@ -181,6 +184,7 @@ function createMember(
     log.error("store is damaged, stopping", { cause });
     writeDamage(config.dataDir, { cause, isFinal: true, state: "Replacing" }).then(options.onDamaged, options.onFatal);
   };
+  const filter = new ClientFilter(tls.client, (name) => isServer(store, cluster, name));
   const leases = new LeaseKeeper({ store, self, electionMs, clock, log, request });
   const corruption = new CorruptionCheck({
     store,
@@ -203,12 +207,16 @@ function createMember(
       leases.applied(command, outcome);
       corruption.applied(command, outcome);
       compactor.applied();
+      if (deletesRecord(command)) filter.recheck();
     },
     onLeadership: (isLeader) => leases.setLeader(isLeader),
     onRemoved: () => options.onRemoved?.(),
   });
   const transport = new PeerTransport({
     ...{ cluster, tls: tls.peer, log, clock, metrics: metrics.peers, handler: replica, onDamaged },
+    // A member without a leader may lag behind by the join of that leader.
+    mayBeMember: (name) => replica.currentLeader === 0n || isServer(store, cluster, name),
+    onReconfigured: () => filter.recheck(),
     recovered: { term: initial.hardState.term, index: raft.lastIndex },
   });
   const clientUrl = `https://${config.address}:${config.clientPort}`;
@@ -217,7 +225,7 @@ function createMember(
   const { autoCompactMs: periodMs, autoCompactBytes: historyBytes } = config;
   const compactor = new Compactor({ replica, self, periodMs, historyBytes, quotaBytes, clock, log });
   const requests = new Requests(replica, cluster, quotaBytes, reserve);
-  return { replica, transport, leases, compactor, corruption, membership, requests, reserve };
+  return { replica, transport, leases, compactor, corruption, membership, requests, reserve, filter };
 }
 
 /** Creates the gRPC server for clients, with etcd's services and the session service. */

@@ -1,7 +1,7 @@
 import type { Http2Session } from "node:http2";
 import { type Server, ServerCredentials } from "@grpc/grpc-js";
-import { dropResetCalls, http2ServersOf } from "@trireme/overload";
-import { type TlsFiles, TlsListener } from "@trireme/pki";
+import { ConnectionGuard, dropResetCalls, http2ServersOf } from "@trireme/overload";
+import { CONNECTION_BOUNDS, type ClientFilter, type TlsFiles, TlsListener } from "@trireme/pki";
 import type { Logger } from "@trireme/telemetry";
 
 /** Grace period for in-flight calls on shutdown. */
@@ -20,7 +20,7 @@ export class GrpcListener {
   private readonly server: Server;
   private readonly tls: TlsListener;
 
-  constructor(server: Server, files: TlsFiles, log: Logger) {
+  constructor(server: Server, files: TlsFiles, filter: ClientFilter, log: Logger) {
     this.server = server;
     // The injected connections are already decrypted.
     const injector = server.createConnectionInjector(ServerCredentials.createInsecure());
@@ -28,6 +28,7 @@ export class GrpcListener {
     for (const one of http2ServersOf(server)) one.on("session", widenWindows);
     this.tls = new TlsListener({
       files,
+      connections: new ConnectionGuard(CONNECTION_BOUNDS, filter),
       rejectUnauthorized: true,
       onConnection: (socket) => injector.injectConnection(socket),
       onError: (message, err) => log.debug(message, { err }),

@@ -1,6 +1,6 @@
 import { type Server, createServer } from "node:https";
 import { ConnectionGuard } from "@trireme/overload";
-import { type TlsFiles, followTls } from "@trireme/pki";
+import { type ClientFilter, type TlsFiles, followTls } from "@trireme/pki";
 import type { Registry } from "@trireme/telemetry";
 
 /** Maximum number of open connections, as for other metrics endpoints. */
@@ -12,11 +12,12 @@ const HANDSHAKE_TIMEOUT_MS = 10_000;
 /** Serves metrics and health checks over HTTPS. Clients must present a certificate issued by the store CA. */
 export function createOpsServer(options: {
   readonly tls: TlsFiles;
+  readonly filter: ClientFilter;
   readonly registry: Registry;
   /** Whether clients should use this member: it has a leader and its disk responds. */
   readonly isHealthy: () => boolean;
 }): Server {
-  const { tls, registry, isHealthy } = options;
+  const { tls, filter, registry, isHealthy } = options;
   const credentials = { ca: tls.ca, cert: tls.cert, key: tls.key, requestCert: true, rejectUnauthorized: true };
   const server = createServer({ ...credentials, handshakeTimeout: HANDSHAKE_TIMEOUT_MS }, (request, response) => {
     const url = request.url?.split("?")[0];
@@ -45,6 +46,6 @@ export function createOpsServer(options: {
     }
   });
   followTls(server, tls);
-  new ConnectionGuard(CONNECTION_BOUNDS).follow(server);
+  new ConnectionGuard(CONNECTION_BOUNDS, filter).follow(server);
   return server;
 }

@@ -71,9 +71,10 @@ function repeat(request: (count: number) => Promise<void>): () => Promise<{ fail
   };
 }
 
-/** Returns the public keys of all certificates in the files that match a pattern. */
+/** Returns the public keys of all certificates in the files that match a pattern, except the pinned ones of NATS routes. */
 function publicKeys(pattern: string): string[] {
   return globSync(`${DIR}/${pattern}.crt`)
+    .filter((path) => !path.endsWith("/nats-route.crt"))
     .flatMap((path) => certificatesIn(read(path)))
     .map((cert) => new X509Certificate(cert).publicKey.export({ type: "spki", format: "pem" }).toString());
 }

@@ -351,14 +351,14 @@ describe("the trust relations:", () => {
   it("store, its peers and the NATS routes accept only servers", async () => {
     const { address, name } = server();
     const { cert, key } = stolen();
-    const peer = serverIdentity(CLUSTER, name, "peer");
+    const route = serverIdentity(CLUSTER, name, "nats-route");
     const api = serverIdentity(CLUSTER, name, "apiserver-client");
     for (const port of [2379, 2380, 6222]) {
       for (const other of [{}, { cert, key }, { cert: api.cert!, key: api.key! }]) {
         expect(await handshake(address, port, { ALPNProtocols: [], ...other }), `${port}`).toMatch(/^rejected/);
       }
     }
-    expect(await handshake(address, 6222, { ALPNProtocols: [], cert: peer.cert!, key: peer.key! })).toBe("accepted");
+    expect(await handshake(address, 6222, { ALPNProtocols: [], cert: route.cert!, key: route.key! })).toBe("accepted");
   });
 
   it("NATS accepts client certificates of both CAs", async () => {

@@ -1,4 +1,10 @@
-import { APISERVER_NAME, NATS_ROUTES_GROUP, NODE_AUTHORITY_FILE, nodeIdentities } from "@trireme/pki";
+import {
+  APISERVER_NAME,
+  NATS_ROUTES_GROUP,
+  NODE_AUTHORITY_FILE,
+  ROUTE_CERTIFICATE,
+  nodeIdentities,
+} from "@trireme/pki";
 import { type Machine, apiServiceAddress, isNode } from "../machine.ts";
 
 /** The cluster's root CAs. Store and peer certificates grant no access to the API, and vice versa. */
@@ -21,7 +27,7 @@ export interface CertificatePlan {
   readonly ca: CaName;
   readonly cn: string;
   readonly o?: string;
-  /** The host ID, in the certificates of a node. */
+  /** The host ID in the certificates of a node, or the name of a server if `cn` lacks it. */
   readonly ou?: string;
   readonly sans?: readonly string[];
   readonly server?: true;
@@ -80,7 +86,7 @@ export function certificatesOf(host: Machine, hostId: string, serviceCidr: strin
     cert("peer", { ca: "peer-ca", cn: host.name, sans: [host.address, host.name], server: true, client: true }),
     // With the server's address, clients of the API would accept it.
     cert("nats", { ca: "ca", cn: `nats:${host.name}`, sans: [NATS_NAME], server: true, client: true }),
-    cert("nats-route", {
+    cert(ROUTE_CERTIFICATE, {
       ca: "peer-ca",
       cn: `nats:${host.name}`,
       o: NATS_ROUTES_GROUP,
@@ -88,8 +94,8 @@ export function certificatesOf(host: Machine, hostId: string, serviceCidr: strin
       server: true,
       client: true,
     }),
-    cert("scheduler", { ca: "ca", cn: "system:kube-scheduler", client: true }),
-    cert("controllers", { ca: "ca", cn: "system:kube-controller-manager", client: true }),
+    cert("scheduler", { ca: "ca", cn: "system:kube-scheduler", ou: host.name, client: true }),
+    cert("controllers", { ca: "ca", cn: "system:kube-controller-manager", ou: host.name, client: true }),
     ...ofNode,
   ];
 }
@@ -100,7 +106,7 @@ export function authoritiesOf(host: Pick<Machine, "role">): RootCaName[] {
 }
 
 /** Returns the NATS credentials that a server issues for itself. */
-export function busIdentitiesOf(host: Machine): BusIdentityPlan[] {
+export function busIdentitiesOf(host: Omit<Machine, "cgroup">): BusIdentityPlan[] {
   const dir = `${host.dir}/pki`;
   const ofNode = isNode(host) ? (["node", "dns"] as const) : [];
   return [

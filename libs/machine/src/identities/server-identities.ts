@@ -1,5 +1,5 @@
 import { X509Certificate } from "node:crypto";
-import { existsSync, readFileSync, utimesSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
 import { isIP } from "node:net";
 import {
   type Ca,
@@ -25,15 +25,8 @@ import {
 import { ensureHostKey, knownServers, writeIfChanged } from "../files.ts";
 import type { HostFile } from "../host-file.ts";
 import { type Machine, PORTS } from "../machine.ts";
-import type { BusRoot } from "./bus-identities.ts";
-import {
-  AUTHORITIES,
-  type CaName,
-  type CertificatePlan,
-  authoritiesOf,
-  busIdentitiesOf,
-  certificatesOf,
-} from "./certificates.ts";
+import type * as BusIdentities from "./bus-identities.ts";
+import { AUTHORITIES, type CaName, type CertificatePlan, authoritiesOf, certificatesOf } from "./certificates.ts";
 import { kubeconfigOf } from "./kubeconfig.ts";
 
 /** Creates the keys that all servers share: CA, NATS signing, encryption and token keys. Idempotent. */
@@ -44,7 +37,7 @@ export async function createSharedKeys(host: Machine, cluster: string): Promise<
   }
   await ensureNodeAuthority(`${host.dir}/pki`);
   if (!existsSync(`${shared}/bus.json`)) {
-    const { createBusRoot } = await import("./bus-identities.ts");
+    const { createBusRoot } = await loadBusIdentities();
     writePrivateFile(`${shared}/bus.json`, JSON.stringify(createBusRoot(cluster)));
   }
   if (!existsSync(`${shared}/${SEALING_FILE}`)) writePrivateFile(`${shared}/${SEALING_FILE}`, createSealingRing());
@@ -64,18 +57,13 @@ export async function createServerIdentities(host: Machine, file: HostFile): Pro
   }
   await Promise.all(certificatesOf(host, hostId, file.serviceCidr).map((plan) => ensureCertificate(plan, authorities)));
   await ensureKubeconfig(host, file.cluster, readCa(shared, "ca"));
-  const { createBusCredentials, haveSamePermissions, natsConfigOf } = await import("./bus-identities.ts");
-  const root = JSON.parse(readFileSync(`${shared}/bus.json`, "utf8")) as BusRoot;
-  for (const identity of busIdentitiesOf(host)) {
-    const path = `${identity.dir}/nats-creds/${identity.file}.json`;
-    const wanted = createBusCredentials(identity, root);
-    // A new release may need permissions for additional NATS subjects.
-    if (!existsSync(path) || !haveSamePermissions(readFileSync(path, "utf8"), wanted)) writePrivateFile(path, wanted);
-  }
-  const config = natsConfigOf(host, file, knownServers(host.dir, file), root);
-  // Touch the certificate file to reload the configuration: the supervisor then sends SIGHUP to nats-server.
-  const now = new Date();
-  if (writeIfChanged(`${host.dir}/nats/nats.conf`, config)) utimesSync(`${pki}/nats.crt`, now, now);
+  const bus = await loadBusIdentities();
+  bus.writeBusFiles(host, file.cluster, bus.readBusServers(pki) ?? knownServers(host.dir, file));
+}
+
+/** Loads the code for NATS on demand, because it adds to the startup time of each command. */
+export function loadBusIdentities(): Promise<typeof BusIdentities> {
+  return import("./bus-identities.ts");
 }
 
 /**
@@ -92,8 +80,8 @@ async function ensureKubeconfig(host: Machine, cluster: string, ca: Ca): Promise
 }
 
 /**
- * Issues a certificate if it is missing, needs renewal, or its SANs differ from the plan. An existing certificate keeps
- * its key, so that a running process never reads a mismatched pair.
+ * Issues a certificate if it is missing, needs renewal, or its SANs or OU differ from the plan. An existing certificate
+ * keeps its key, so that a running process never reads a mismatched pair.
  */
 export async function ensureCertificate(plan: CertificatePlan, authorities: ReadonlyMap<CaName, Ca>): Promise<void> {
   const path = `${plan.dir}/${plan.file}`;
@@ -101,7 +89,9 @@ export async function ensureCertificate(plan: CertificatePlan, authorities: Read
   if (ca === undefined) return;
   if (!existsSync(`${path}.crt`)) return writeKeyPair(plan.dir, plan.file, await issue({ ...plan, ca }));
   const cert = readFileSync(`${path}.crt`, "utf8");
-  if (hasExactly(new X509Certificate(cert), plan.sans ?? []) && !needsRenewal(cert, ca, Date.now())) return;
+  const parsed = new X509Certificate(cert);
+  const isCurrent = hasExactly(parsed, plan.sans ?? []) && parsed.toLegacyObject().subject.OU === plan.ou;
+  if (isCurrent && !needsRenewal(cert, ca, Date.now())) return;
   writePrivateFile(`${path}.crt`, await sign({ ...plan, ca }, publicKeyOf(readFileSync(`${path}.key`, "utf8"))));
 }
 

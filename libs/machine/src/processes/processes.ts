@@ -106,7 +106,7 @@ const ACCESS: Partial<Record<keyof typeof USERS, Omit<Sandbox, "user" | "dir">>>
   },
   nats: {
     inputs: [
-      "nats/nats.conf",
+      "pki/nats.conf",
       `pki/${CLIENT_AUTHORITIES_FILE}.crt`,
       "pki/peer-ca.crt",
       ...pair("nats-route"),
@@ -193,13 +193,13 @@ function serverChildren(file: HostFile, host: Machine, programs: Programs): Chil
     `--host-dir=${host.dir}`,
     `--worker-dir=${programs.bundles}`,
   ];
-  // The certificates of a removed server stay valid, so its processes would still use the other servers' stores.
+  // The other servers reject the processes of a removed server, which would retry forever.
   const stopFile = removedFileOf(host);
   // Until a join is complete, the command that runs it changes the members.
   const store = [...storeFlags(file, host), ...(hasHadStore(file) ? [`--host-dir=${host.dir}`] : [])];
   const nats = {
-    ...child(host, "nats", [findProgram("nats-server") ?? "nats-server", "-c", `${host.dir}/nats/nats.conf`]),
-    // Reload when the control plane renews the NATS certificate. Routes and clients stay connected.
+    ...child(host, "nats", [findProgram("nats-server") ?? "nats-server", "-c", `${host.dir}/pki/nats.conf`]),
+    // The control plane touches this file when it renews a certificate or changes the configuration.
     reloads: `${host.dir}/pki/nats.crt`,
     stopFile,
   };

@@ -54,6 +54,8 @@ export interface BootstrapOptions {
   /** `host:port` of every server's REST API. */
   readonly apiServers: readonly string[];
   readonly self: OwnHost | undefined;
+  /** The key of this server's NATS routes, for its record. */
+  readonly routeKey?: string | undefined;
   /** The PEM-encoded cluster CA certificate. */
   readonly rootCa?: string;
   readonly log: Logger;
@@ -101,8 +103,9 @@ async function ensureAll(options: BootstrapOptions): Promise<void> {
     await updateHost(pipeline, own.name, { address: self.record.address });
   }
   const recorded = (await freshHosts(cache, reads)).find(({ hostId }) => hostId === self?.record.hostId);
-  if (recorded !== undefined && recorded.storageFormat !== STORAGE_FORMAT) {
-    await updateHost(pipeline, recorded.name, { storageFormat: String(STORAGE_FORMAT) });
+  const { routeKey = recorded?.routeKey } = options;
+  if (recorded !== undefined && (recorded.storageFormat !== STORAGE_FORMAT || recorded.routeKey !== routeKey)) {
+    await updateHost(pipeline, recorded.name, { storageFormat: String(STORAGE_FORMAT), ...(routeKey && { routeKey }) });
   }
   if (self !== undefined) {
     const object = { metadata: { name: NODE_CA_CONFIGMAP }, data: { "ca.crt": self.nodeCa } };

@@ -94,12 +94,15 @@ export class Agents {
   }
 
   private tls(): LiveIdentity {
+    if (this.identity !== undefined) return this.identity;
     // Also trust the cluster CA, which signed node certificates before the node CA existed. It signs other identities
     // too, so `checkAgent` verifies the node name.
     const ca = clientAuthoritiesOf(this.pkiDir);
-    this.identity ??= new LiveIdentity({ dir: this.pkiDir, name: "apiserver-client", ca }, (err) => {
+    this.identity = new LiveIdentity({ dir: this.pkiDir, name: "apiserver-client", ca }, (err) => {
       this.log.error("failed to reload the client certificate for agents, keeping the previous one", { err });
     });
+    // Agents close the connections of a dropped CA. The idle timeout closes these once their calls have ended.
+    this.identity.onChange(() => this.connections.clear());
     return this.identity;
   }
 

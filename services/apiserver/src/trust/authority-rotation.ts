@@ -1,4 +1,3 @@
-import { X509Certificate } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { CONFIGMAPS, type Resource } from "@trireme/api";
@@ -6,32 +5,53 @@ import { TriremeError, ignoring } from "@trireme/base";
 import type { ConnectionGuard } from "@trireme/overload";
 import {
   AUTHORITY_FILES,
+  type HostEnvelope,
+  type LiveIdentity,
   ROTATION_PATH,
   ROTATION_PHASES,
   type Rotation,
+  type RotationRequest,
+  type RotationStatus,
+  SHARED_KEY_FILES,
   acceptsRotation,
   applyRotation,
   caFromPem,
+  decryptForHost,
+  publicKeyOf,
   readCa,
+  readHostKey,
   readRotation,
   readTrusted,
+  replacesKeysNow,
   rotationFileOf,
   sharedFolderOf,
   writePrivateFile,
 } from "@trireme/pki";
 import type { Logger } from "@trireme/telemetry";
+import type { SigningKeyFiles } from "../auth/tokens/signing-keys.ts";
 import type { ProxyCertificate } from "../http/aggregation/proxy-certificate.ts";
 import { parseBody } from "../http/body.ts";
 import { sendJson } from "../http/exchange.ts";
 import { type Route, get, post } from "../http/routes.ts";
 import type { RequestPipeline } from "../pipeline/pipeline.ts";
 import { APISERVER } from "../request/user.ts";
+import type { BusAccess } from "./bus-access.ts";
 import { authorizeServer } from "./server-access.ts";
 
 /** ConfigMap in kube-public with the node CA, so that clients such as Prometheus can verify the agents' certificates. */
 export const NODE_CA_CONFIGMAP = "trireme-node-ca";
 /** ConfigMap in kube-system from which extension API servers read the CAs and client names to trust. */
 export const EXTENSION_CONFIGMAP = "extension-apiserver-authentication";
+
+/** The holders of keys and connections that a phase affects. */
+interface RotationParts {
+  readonly pipeline: RequestPipeline;
+  readonly connections: ConnectionGuard;
+  readonly tls: LiveIdentity;
+  readonly certificate: ProxyCertificate;
+  readonly tokenKeys: SigningKeyFiles;
+  readonly busAccess: BusAccess;
+}
 
 /** This server's part in a rotation of the CAs. `tri cluster certs rotate` sends each phase to all servers. */
 export class AuthorityRotation {
@@ -47,21 +67,29 @@ export class AuthorityRotation {
     this.rootCa = readFileSync(join(pkiDir, "ca.crt"), "utf8");
   }
 
-  /** Only servers may use these routes, which carry CA keys. */
-  routes(pipeline: RequestPipeline, connections: ConnectionGuard, proxy: ProxyCertificate): Route[] {
+  /** The caller's certificate proves nothing if the old CA is stolen, so no response contains a secret. */
+  routes({ pipeline, connections, tls, certificate, tokenKeys, busAccess }: RotationParts): Route[] {
+    const { pkiDir } = this;
     return [
-      get(ROTATION_PATH, authorizeServer, ({ response }) =>
-        sendJson(response, 200, { rotation: readRotation(this.pkiDir) }),
-      ),
-      post(ROTATION_PATH, authorizeServer, async ({ body, response }) => {
-        const rotation = parseRotation(parseBody(await body(), "application/json"));
+      get(ROTATION_PATH, authorizeServer, ({ response }) => {
+        const stored = readRotation(pkiDir);
+        const hostKey = publicKeyOf(readHostKey(pkiDir)).toString("base64");
+        const unfinished = stored && { id: stored.id, phase: stored.phase };
+        sendJson(response, 200, { hostKey, unfinished } satisfies RotationStatus);
+      }),
+      post(ROTATION_PATH, authorizeServer, async ({ body, request, response }) => {
+        const { rotation, receipt } = parseRequest(parseBody(await body(), "application/json"), pkiDir);
         await this.apply(rotation);
-        proxy.reset();
-        // A certificate is verified only in the handshake, so an open connection would outlive its CA.
-        if (rotation.phase === "done")
-          connections.closeByCertificate(isIssuedBy([rotation.old.ca, rotation.old["node-ca"]]));
+        tls.reload();
+        certificate.reset();
+        if (replacesKeysNow(rotation)) {
+          tokenKeys.reload();
+          // A stream outlives the key that has signed its token.
+          if (rotation.phase === "drop") connections.closeAllBut(request.socket);
+          await busAccess.update();
+        }
         await this.publish(pipeline);
-        sendJson(response, 200, {});
+        sendJson(response, 200, { receipt });
       }),
     ];
   }
@@ -94,25 +122,20 @@ export class AuthorityRotation {
   }
 }
 
-function isIssuedBy(authorities: readonly string[]): (certificate: Uint8Array) => boolean {
-  const keys = authorities.map((pem) => new X509Certificate(pem).publicKey);
-  return (certificate) => {
-    const parsed = new X509Certificate(certificate);
-    return keys.some((key) => parsed.verify(key));
-  };
-}
-
 /** Throws BadRequest unless the rotation can be applied: a stored one is applied at every start. */
-function parseRotation(body: unknown): Rotation {
-  const rotation = body as Rotation;
+function parseRequest(body: unknown, pkiDir: string): RotationRequest {
   try {
-    if (!ROTATION_PHASES.includes(rotation.phase)) throw new Error(`unknown phase ${rotation.phase}`);
+    const request = JSON.parse(decryptForHost(body as HostEnvelope, readHostKey(pkiDir))) as RotationRequest;
+    const { all, next, old, phase } = request.rotation;
+    if (!ROTATION_PHASES.includes(phase)) throw new Error(`unknown phase ${phase}`);
     for (const name of AUTHORITY_FILES) {
-      caFromPem(rotation.next[name].cert, rotation.next[name].key);
-      if (typeof rotation.old[name] !== "string") throw new Error(`old.${name} is missing`);
+      caFromPem(next[name].cert, next[name].key);
+      if (typeof old[name] !== "string") throw new Error(`old.${name} is missing`);
     }
+    const missing = all && SHARED_KEY_FILES.find((name) => typeof all.files[name] !== "string");
+    if (missing !== undefined) throw new Error(`${missing} is missing`);
+    return request;
   } catch (cause) {
     throw new TriremeError("BadRequest", `invalid rotation: ${String(cause)}`, { cause });
   }
-  return rotation;
 }

@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { type Clock, errorFrom } from "@trireme/base";
 import {
   type Ca,
+  ROUTE_CERTIFICATE,
   decideRenewal,
   leavesIn,
   needsRenewal,
@@ -18,8 +19,6 @@ import type { Logger } from "@trireme/telemetry";
 
 /** Delay before the first check, so that it does not slow down startup. */
 const FIRST_CHECK_MS = 5_000;
-
-const ROUTE_CERTIFICATE = "nats-route";
 
 /**
  * Renews the certificates of this server's components (store, peers, NATS, API) for the same keys and subjects, and

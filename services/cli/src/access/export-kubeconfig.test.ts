@@ -43,7 +43,7 @@ it("leaves the previous address in no file after a change", async () => {
   const certificates = ["apiserver", "store-server", "peer", "nats-route", "node", "dns"].map(
     (name) => new X509Certificate(read(`pki/${name}.crt`)).subjectAltName,
   );
-  const files = [read("nats/nats.conf"), read("admin.kubeconfig"), JSON.stringify(knownServers(dir, moved))];
+  const files = [read("pki/nats.conf"), read("admin.kubeconfig"), JSON.stringify(knownServers(dir, moved))];
   for (const text of [...certificates, ...files])
     expect(new Set(text?.match(/10\.0\.0\.\d/g))).toEqual(new Set(["10.0.0.2"]));
 });

@@ -1,9 +1,8 @@
 import { randomUUID } from "node:crypto";
-import { readFileSync } from "node:fs";
+import { existsSync, readFileSync, rmSync } from "node:fs";
 import {
   CONFIGMAPS,
   type ConfigMap,
-  HOST_LABEL,
   NAMESPACES,
   NODES,
   type Namespace,
@@ -12,20 +11,26 @@ import {
   REFRESH_REQUESTED,
 } from "@trireme/api";
 import { errorFrom, hasCode, pollUntil, sleep } from "@trireme/base";
-import { type ApiClient, errorFromResponse } from "@trireme/client";
+import type { ApiClient } from "@trireme/client";
 import { PORTS } from "@trireme/machine";
 import {
   ROTATION_PATH,
   ROTATION_PHASES,
   type Rotation,
   type RotationPhase,
+  type RotationRequest,
+  type RotationStatus,
   bundleOf,
   createRotation,
-  hostRecordName,
+  encryptForHost,
+  includesHost,
+  readRotation,
+  writePrivateFile,
 } from "@trireme/pki";
 import { cliError } from "../errors/problem.ts";
 import type { Progress } from "../progress.ts";
 import { type Access, createAccess } from "./access.ts";
+import { type Host, createAllKeys, endOldKeys, isExclusive, listHosts, requestJson } from "./rotate-all.ts";
 
 const POLL_MS = 1_000;
 /** Time for processes to reload their files, which they poll every second, and for agents to update pods' volumes. */
@@ -48,10 +53,11 @@ export interface RotationTarget {
   follow(rotation: Rotation): Promise<void>;
 }
 
-interface Host {
-  readonly name: string;
-  readonly role: string | undefined;
-  readonly address: string | undefined;
+/** A rotation that can be started or continued. */
+export interface RotationPlan {
+  readonly rotation: Rotation;
+  /** Set if all keys are replaced, and only these machines get the new ones. */
+  readonly hosts: readonly Host[] | undefined;
 }
 
 /** Rotates all CAs. A phase starts once every machine has confirmed the previous one. See the DESIGN.md of pki. */
@@ -68,30 +74,67 @@ export class AuthorityRotator {
     this.progress = progress;
   }
 
-  /** Returns the latest phase of an unfinished rotation. Otherwise checks that all machines can rotate. */
-  check(): Promise<Rotation | undefined> {
-    return this.progress.step("check machines", async () => {
-      const found = await this.callServers("GET");
+  /** Returns the unfinished rotation in its latest phase, if there is one. */
+  findUnfinished(): Promise<RotationPlan | undefined> {
+    return this.progress.step("check servers", async () => {
+      const found = await this.callServers(undefined, async (client, { name }) => ({
+        name,
+        ...(await statusOf(client)).unfinished,
+      }));
       const [latest] = ROTATION_PHASES.toReversed().flatMap((phase) => found.filter((one) => one.phase === phase));
-      if (latest === undefined) await this.refreshNodes();
-      return latest;
+      if (latest?.phase === undefined) return undefined;
+      const own = existsSync(this.ownFile) ? (JSON.parse(readFileSync(this.ownFile, "utf8")) as Rotation) : undefined;
+      const stored = [own, readRotation(this.target.pkiDir)].find((one) => one?.id === latest.id);
+      if (stored === undefined) {
+        throw cliError("conflict", `server "${latest.name}" has an unfinished rotation, whose keys this server lacks`, {
+          fix: `run this command on ${latest.name}`,
+        });
+      }
+      const hosts = await this.withClient(listHosts);
+      const listed = hosts.filter((host) => includesHost(stored.all?.hosts ?? [], host));
+      const rotation = { ...stored, phase: latest.phase };
+      return { rotation, hosts: stored === own && isExclusive(own, hosts) ? listed : undefined };
     });
   }
 
-  /** Repeats the phase of `unfinished`, or starts a rotation, and continues up to the phase `last`. */
-  async run(unfinished: Rotation | undefined, last: RotationPhase): Promise<void> {
-    const first = unfinished ?? (await createRotation(this.target.pkiDir));
-    for (const phase of ROTATION_PHASES.slice(
-      ROTATION_PHASES.indexOf(first.phase),
-      ROTATION_PHASES.indexOf(last) + 1,
-    )) {
-      this.state = `the rotation is paused at "${STEPS[phase]}", and the cluster keeps working`;
-      await this.progress.step(STEPS[phase], () => this.enter({ ...first, phase }));
-    }
+  /** Checks that all nodes can rotate, and creates the new keys. Writes nothing. */
+  create(replacesAll: boolean): Promise<RotationPlan> {
+    return this.progress.step("check nodes", async () => {
+      const { pkiDir } = this.target;
+      await this.refreshNodes();
+      const rotation = await createRotation(pkiDir);
+      if (!replacesAll) return { rotation, hosts: undefined };
+      const { all, hosts } = await this.withClient((client) => createAllKeys(client, pkiDir));
+      return { rotation: { ...rotation, all }, hosts };
+    });
   }
 
-  private async enter(rotation: Rotation): Promise<void> {
-    await this.callServers("POST", rotation);
+  /** Repeats or starts the phase of the plan, and continues up to the phase `last`. */
+  async run({ rotation, hosts }: RotationPlan, last: RotationPhase): Promise<void> {
+    if (hosts !== undefined || rotation.all === undefined) writePrivateFile(this.ownFile, JSON.stringify(rotation));
+    else rmSync(this.ownFile, { force: true });
+    const phases = ROTATION_PHASES.slice(ROTATION_PHASES.indexOf(rotation.phase), ROTATION_PHASES.indexOf(last) + 1);
+    for (const phase of phases) {
+      this.state = `the rotation is paused at "${STEPS[phase]}", and the cluster keeps working`;
+      await this.progress.step(STEPS[phase], () => this.enter({ ...rotation, phase }, hosts));
+      if (phase !== "drop" || hosts === undefined) continue;
+      await this.progress.step("end the other old keys", () => this.withClient((client) => endOldKeys(client, hosts)));
+    }
+    if (last === "done") rmSync(this.ownFile, { force: true });
+  }
+
+  /** The rotation that this command runs. Unlike the one in the shared directory, no request can write it. */
+  private get ownFile(): string {
+    return `${this.target.pkiDir}/own-rotation.json`;
+  }
+
+  private async enter(rotation: Rotation, hosts: RotationPlan["hosts"]): Promise<void> {
+    await this.callServers(hosts, async (client, { hostId }) => {
+      const request: RotationRequest = { rotation, receipt: randomUUID() };
+      const body = encryptForHost(JSON.stringify(request), (await statusOf(client)).hostKey, hostId);
+      const { receipt } = await requestJson<{ receipt?: string }>(client, "POST", ROTATION_PATH, { body });
+      if (receipt !== request.receipt) throw new Error("the response is from another machine");
+    });
     if (rotation.phase === "done") return;
     await this.target.follow(rotation);
     await this.awaitPublished(bundleOf(rotation, "ca"));
@@ -99,35 +142,31 @@ export class AuthorityRotator {
     await sleep(RELOAD_MS);
   }
 
-  /** Calls the servers in the order of their names, so that the first one decides between concurrent rotations. */
-  private async callServers(method: "GET" | "POST", body?: Rotation): Promise<Rotation[]> {
-    const found = new Map<string, Rotation | undefined>();
-    await this.until(async (client) => {
-      for (const host of await listHosts(client)) {
-        if (host.role !== "server" || found.has(host.name)) continue;
+  /**
+   * Calls the servers among `hosts`, or all recorded ones, in the order of their names, so that the first one decides
+   * between concurrent rotations.
+   */
+  private async callServers<T>(
+    hosts: RotationPlan["hosts"],
+    call: (client: ApiClient, server: Host) => Promise<T>,
+  ): Promise<T[]> {
+    const results = new Map<string, T>();
+    const read = (file: string): string => readFileSync(`${this.target.pkiDir}/${file}`, "utf8");
+    await this.until(async (admin) => {
+      for (const host of hosts ?? (await listHosts(admin))) {
+        if (host.role !== "server" || results.has(host.name)) continue;
         try {
-          found.set(host.name, await this.callServer(host, method, body));
+          const tls = { ca: read("ca.crt"), cert: read("apiserver-client.crt"), key: read("apiserver-client.key") };
+          const { client } = createAccess([`${host.address}:${PORTS.https}`], tls);
+          results.set(host.name, await call(client, host).finally(() => client.close()));
         } catch (thrown) {
           if (hasCode(thrown, "Conflict")) throw thrown;
           return [`server "${host.name}" has not confirmed: ${errorFrom(thrown).message}`];
         }
       }
       return [];
-    }, "start the server, or remove it with `tri server remove`");
-    return [...found.values()].flatMap((rotation) => rotation ?? []);
-  }
-
-  private async callServer({ address }: Host, method: string, body?: Rotation): Promise<Rotation | undefined> {
-    const read = (file: string): string => readFileSync(`${this.target.pkiDir}/${file}`, "utf8");
-    const tls = { ca: read("ca.crt"), cert: read("apiserver-client.crt"), key: read("apiserver-client.key") };
-    const { client } = createAccess([`${address}:${PORTS.https}`], tls);
-    try {
-      const response = await client.raw(method, ROTATION_PATH, { body });
-      if (response.status !== 200) throw errorFromResponse(response.status, response.body);
-      return (JSON.parse(response.body.toString()) as { rotation?: Rotation }).rotation;
-    } finally {
-      client.close();
-    }
+    }, "start the server, upgrade it to this release, or remove it with `tri server remove`");
+    return [...results.values()];
   }
 
   /** Waits until every namespace has the bundle that its pods read. */
@@ -168,23 +207,21 @@ export class AuthorityRotator {
 
   /** Repeats `attempt` until it returns no problems. Throws them after the timeout. */
   private async until(attempt: (client: ApiClient) => Promise<string[]>, fix: string): Promise<void> {
-    const { client } = await this.target.open();
     let problems: string[] = [];
-    const isDone = async (): Promise<boolean> => (problems = await attempt(client)).length === 0;
-    if (await pollUntil(isDone, { intervalMs: POLL_MS, timeoutMs: this.timeoutMs }).finally(() => client.close()))
-      return;
+    const isDone = async (client: ApiClient): Promise<boolean> => (problems = await attempt(client)).length === 0;
+    const timing = { intervalMs: POLL_MS, timeoutMs: this.timeoutMs };
+    if (await this.withClient((client) => pollUntil(() => isDone(client), timing))) return;
     throw cliError("unavailable", [...problems, this.state].join("\n"), {
       fix: `${fix}, then run this command again;\na machine that returns is still accepted, and continues where it stopped`,
     });
   }
+
+  private async withClient<T>(work: (client: ApiClient) => Promise<T>): Promise<T> {
+    const { client } = await this.target.open();
+    return work(client).finally(() => client.close());
+  }
 }
 
-/** Returns the machines that have joined, ordered by name. */
-async function listHosts(client: ApiClient): Promise<Host[]> {
-  const { items } = await client.resource<ConfigMap>(CONFIGMAPS, "kube-system").list({ labelSelector: HOST_LABEL });
-  return items.map(({ metadata, data }) => ({
-    name: metadata.name.slice(hostRecordName("").length),
-    role: data?.["role"],
-    address: data?.["address"],
-  }));
+function statusOf(client: ApiClient): Promise<RotationStatus> {
+  return requestJson(client, "GET", ROTATION_PATH);
 }

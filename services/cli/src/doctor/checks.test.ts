@@ -111,7 +111,7 @@ describe("checkFacts", () => {
 
 it.each([
   ["node /opt/.build/balancer.mjs --config=/var/lib/trireme/dev/balancer.json", "ok", 'local cluster "dev"'],
-  ["nats-server -c /data/nats/nats.conf", "ok", "Trireme's nats-server (pid 7)"],
+  ["nats-server -c /data/pki/nats.conf", "ok", "Trireme's nats-server (pid 7)"],
   ["node /opt/.build/control.mjs --pki-dir=/other/pki", "warn", "Trireme's control (pid 7)"],
   ["/usr/bin/etcd --data-dir /data/etcd", "fail", "systemctl disable --now etcd"],
   ["nginx: master process", "fail", "by nginx (pid 7)"],

@@ -112,27 +112,31 @@ export class CertificateRenewal {
   }
 
   private async renewDue(): Promise<void> {
-    const { log, pkiDir } = this.options;
     const due = this.decide();
     const renewsCertificates = due.certificates && !(await this.isClockBehind());
     if (!renewsCertificates && !due.bus) return;
+    this.writeCertificates(await this.renew(renewsCertificates, due.bus));
+    this.options.log.info("certificates renewed", { certificates: renewsCertificates, bus: due.bus });
+  }
+
+  /** Writes the renewed bus credentials, and returns the certificates. */
+  private async renew(renewsCertificates: boolean, renewsBus: boolean): Promise<SignedIdentities> {
     const { credentials } = this.readOwn();
     const certificates = renewsCertificates ? await this.createRequests() : {};
     const bus = Object.fromEntries(credentials.map(({ file, value }) => [file, publicKeyOfSeed(value.seed)]));
-    const signed = await this.request({ certificates, bus: due.bus ? bus : {} });
+    const signed = await this.request({ certificates, bus: renewsBus ? bus : {} });
     for (const { file, value } of credentials) {
       const jwt = signed.bus[file];
       if (jwt === undefined) continue;
-      writePrivateFile(join(pkiDir, "nats-creds", `${file}.json`), JSON.stringify({ ...value, jwt }));
+      writePrivateFile(join(this.options.pkiDir, "nats-creds", `${file}.json`), JSON.stringify({ ...value, jwt }));
     }
-    this.writeCertificates(signed);
-    log.info("certificates renewed", { certificates: renewsCertificates, bus: due.bus });
+    return signed;
   }
 
-  /** Replaces the trusted CAs with those of the servers, and renews the certificates. */
+  /** Replaces the trusted CAs with those of the servers, and renews the certificates and bus credentials. */
   async refresh(): Promise<void> {
     const { identity, log, pkiDir } = this.options;
-    const signed = await this.request({ certificates: await this.createRequests(), bus: {} });
+    const signed = await this.renew(true, true);
     // First, because processes reload the CAs when their certificate changes.
     if (signed.ca !== undefined) writePrivateFile(join(pkiDir, "ca.crt"), signed.ca);
     this.writeCertificates(signed);

@@ -16,7 +16,7 @@ const SYNC_MS = 1000;
 interface VolumeManagerOptions extends Pick<CsiOptions, "isOrphan" | "clock" | "log"> {
   readonly node: string;
   readonly dir: string;
-  readonly cluster: Pick<ClusterConnection, "client" | "events" | "informers">;
+  readonly cluster: Pick<ClusterConnection, "client" | "events" | "informers" | "tls">;
 }
 
 /** Creates the plugins for NFS and CSI, and runs their background work. */
@@ -48,7 +48,7 @@ export class VolumeManager {
         api,
         client,
         config: new ApiConfigSource(client),
-        tokens: new ApiTokenSource(client, clock, log),
+        tokens: new ApiTokenSource(client, clock, log, options.cluster.tls),
         cachedVolume: (name) => informers.volumes.get("", name),
       }),
     ];

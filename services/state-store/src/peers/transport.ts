@@ -84,6 +84,8 @@ export class PeerTransport {
   /** True until each peer has responded or failed once. */
   private isStarting = true;
   private readonly onDamaged: (cause: string) => void;
+  private readonly mayBeMember: (name: string) => boolean;
+  private readonly onReconfigured: () => void;
   private handleRequest: PeerRequestHandler = () => Promise.reject(serverError("stopped"));
 
   constructor(options: {
@@ -96,7 +98,12 @@ export class PeerTransport {
     recovered: DurablePoint;
     /** Called when a peer proves that this member's files are outdated. Must set {@link isSilent}. */
     onDamaged: (cause: string) => void;
+    /** Whether to accept a peer of this name whose ID the local state lacks. */
+    mayBeMember: (name: string) => boolean;
+    onReconfigured: () => void;
   }) {
+    this.onReconfigured = options.onReconfigured;
+    this.mayBeMember = options.mayBeMember;
     this.recovered = options.recovered;
     this.onDamaged = options.onDamaged;
     this.cluster = options.cluster;
@@ -130,6 +137,7 @@ export class PeerTransport {
       }
     }
     for (const peer of this.cluster.peers()) if (!this.peers.has(peer.id)) this.peers.set(peer.id, this.connect(peer));
+    this.onReconfigured();
   }
 
   private connect(member: MemberInfo): Peer {
@@ -344,6 +352,7 @@ export class PeerTransport {
       throw new Error(`certificate ${certificate?.subject.CN} is not valid for member ${hello.name}`);
     }
     if (known === undefined) {
+      if (!this.mayBeMember(peer.name)) throw new Error(`peer ${peer.name} is not a server of this cluster`);
       this.log.info("peer is not in the local member list yet", { peer: hello.name, id: hex(hello.memberId) });
       this.cluster.addRemote(peer);
       this.reconfigure();

@@ -16,6 +16,8 @@ export interface HostRecord {
   readonly hostId: string;
   /** For a server, the newest format of stored objects that it reads. */
   readonly storageFormat?: number;
+  /** For a server, the key of its NATS routes. */
+  readonly routeKey?: string;
 }
 
 const RESOURCE = CONFIGMAPS as Resource;
@@ -23,6 +25,13 @@ const RESOURCE = CONFIGMAPS as Resource;
 export function cachedHosts(cache: WatchCache): HostRecord[] {
   const prefix = `${JOIN_NAMESPACE}/${hostRecordName("")}`;
   return [...cache.of(RESOURCE).range(prefix)].flatMap(({ object }) => recordOf(object) ?? []);
+}
+
+/** Whether a server of this name has a record. False until the cache is filled, and true if no server has a record. */
+export function isServer(cache: WatchCache, name: string): boolean {
+  const record = cache.of(RESOURCE).get(`${JOIN_NAMESPACE}/${hostRecordName(name)}`);
+  if (record !== undefined) return recordOf(record.object)?.role === "server";
+  return cache.revision > 0 && cachedHosts(cache).every(({ role }) => role !== "server");
 }
 
 export function subscribeHosts(cache: WatchCache, listener: () => void): void {
@@ -44,7 +53,7 @@ export function recordOf(object: KubeObject): HostRecord | undefined {
   const name = object.metadata.name?.slice(hostRecordName("").length) ?? "";
   const data = (object as ConfigMap).data as Partial<HostData> | undefined;
   if (object.metadata.labels?.[HOST_LABEL] === undefined || name === "") return undefined;
-  const { role, address, hostId, storageFormat } = data ?? {};
+  const { role, address, hostId, storageFormat, routeKey } = data ?? {};
   if ((role !== "server" && role !== "node") || address === undefined || hostId === undefined) return undefined;
   return {
     name,
@@ -52,6 +61,7 @@ export function recordOf(object: KubeObject): HostRecord | undefined {
     address,
     hostId,
     ...(storageFormat === undefined ? {} : { storageFormat: Number(storageFormat) }),
+    ...(/^[0-9a-f]{64}$/.test(routeKey ?? "") && { routeKey: routeKey! }),
   };
 }
 

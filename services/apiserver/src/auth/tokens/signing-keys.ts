@@ -89,6 +89,11 @@ export class SigningKeyFiles implements SigningKeys {
     this.keys = this.load();
   }
 
+  /** Reads the files again, after a rotation of all keys has replaced them. */
+  reload(): void {
+    this.keys = this.load();
+  }
+
   private load(): SigningKeys {
     const files = this.files();
     if (!files.includes(SIGNING_KEY)) {

@@ -5,7 +5,7 @@ import {
   type Resource,
 } from "@trireme/api";
 import { type Clock, errorFrom, hasCode, ignoring, repeat } from "@trireme/base";
-import { parseRequest, readCa, sharedFolderOf, sign } from "@trireme/pki";
+import { parseRequest, readAdmittedHosts, readCa, sharedFolderOf, sign } from "@trireme/pki";
 import type { Logger } from "@trireme/telemetry";
 import { REQUEST_BACKDATE_MS } from "../../auth/client-certificate.ts";
 import { cachedHosts } from "../../auth/node/host-records.ts";
@@ -91,7 +91,10 @@ export class RequestSigner {
     const { pipeline, log } = this.options;
     const { name } = request.metadata;
     const parsed = await parseRequest(Buffer.from(request.spec.request, "base64").toString("latin1"), "any");
-    const signing = decideSigning(request, parsed, cachedHosts(this.options.cache));
+    const signing: Signing =
+      readAdmittedHosts(this.options.pkiDir) === undefined
+        ? decideSigning(request, parsed, cachedHosts(this.options.cache))
+        : { refusal: "no certificate is signed during a rotation of all keys; request it again afterwards" };
     const result = "refusal" in signing ? failure(signing.refusal) : await this.issue(signing, parsed.publicKey);
     const { conditions = [] } = request.status ?? {};
     const status = { ...result, conditions: [...conditions, ...(result.conditions ?? [])] };

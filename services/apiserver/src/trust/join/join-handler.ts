@@ -16,8 +16,10 @@ import {
   STORAGE_FORMAT,
   type SignedIdentities,
   hostIdOf,
+  includesHost,
   isSignedByHost,
   parseRequest,
+  readAdmittedHosts,
   readSharedFolder,
 } from "@trireme/pki";
 import type { Logger } from "@trireme/telemetry";
@@ -85,14 +87,18 @@ export class JoinHandler {
       throw new TriremeError("BadRequest", `the certificate request is for "${host.cn}", not "${name}"`);
     const joiner: Joiner = { role, name, address, source, replace, hostId: hostIdOf(host.publicKey) };
     const sign: Sign = async () => {
+      checkNoRotation(config.pkiDir);
       if (role === "node") return issueNode(config.pkiDir, joiner, request, clock.now());
       if ((request.storageFormat ?? 0) < STORAGE_FORMAT) throw olderRelease(name);
       return { certificates: {}, bus: {} };
     };
     const { grants, signed } = await this.admission.admit(request.token, joiner, sign, signal);
+    const facts = await this.facts();
+    // A rotation may have started in the meantime, and its keys are in the shared directory.
+    checkNoRotation(config.pkiDir);
     log.info("machine joined", { host: name, role, address, hostId: joiner.hostId });
     return {
-      ...(await this.facts()),
+      ...facts,
       ...signed,
       ...(grants.replace === undefined ? {} : { replace: grants.replace }),
       ...(role === "server" ? { shared: readSharedFolder(config.pkiDir) } : {}),
@@ -102,6 +108,9 @@ export class JoinHandler {
   /** Renews a node's certificates. The node authenticates with its current certificate; the join checks apply. */
   private async renew(user: User, parsed: unknown): Promise<SignedIdentities & ClusterFacts> {
     const { cache, clock, config, reads, reserved } = this.parts;
+    // The old CA may be stolen. Agents respond to this status with their host key.
+    if (readAdmittedHosts(config.pkiDir) !== undefined)
+      throw new TriremeError("Unauthorized", "during a rotation of all keys, a node must renew with its host key");
     const name = nodeOf(user);
     const hostId = user.extra?.[HOST_ID]?.[0];
     if (name === undefined || hostId === undefined) {
@@ -125,7 +134,7 @@ export class JoinHandler {
   private async renewHost(name: string, proof: HostProof): Promise<SignedIdentities> {
     const { cache, clock, config, log, reads, reserved } = this.parts;
     const hosts = await freshHosts(cache, reads);
-    const record = authenticateHost(hosts, name, proof);
+    const record = authenticateHost(config.pkiDir, hosts, name, proof);
     checkIdentity(record, hosts, reserved);
     const requests = parseRenewal(parseBody(Buffer.from(proof.message), "application/json"));
     const signed = await issueNode(config.pkiDir, record, requests, clock.now());
@@ -136,7 +145,7 @@ export class JoinHandler {
   /** Changes the address of a node that authenticates with the host key in its record, and issues its certificates. */
   private async move(name: string, proof: HostProof, source: string): Promise<JoinAnswer> {
     const { cache, clock, config, log, reads } = this.parts;
-    const record = authenticateHost(await freshHosts(cache, reads), name, proof);
+    const record = authenticateHost(config.pkiDir, await freshHosts(cache, reads), name, proof);
     const { address, ...requests } = parseMove(parseBody(Buffer.from(proof.message), "application/json"));
     const mover: Joiner = { ...record, address, source };
     const signed = await this.admission.move(mover, () => issueNode(config.pkiDir, mover, requests, clock.now()));
@@ -158,13 +167,21 @@ export class JoinHandler {
 }
 
 /** Returns the record of the machine that signed `proof`. Throws Unauthorized. */
-function authenticateHost(hosts: readonly HostRecord[], name: string, proof: HostProof): HostRecord {
+function authenticateHost(pkiDir: string, hosts: readonly HostRecord[], name: string, proof: HostProof): HostRecord {
   const record = hosts.find((host) => host.name === name);
-  if (record !== undefined && isSignedByHost(proof, record.hostId)) return record;
+  const isAdmitted = record !== undefined && includesHost(readAdmittedHosts(pkiDir) ?? hosts, record);
+  if (isAdmitted && isSignedByHost(proof, record.hostId)) return record;
   throw new TriremeError(
     "Unauthorized",
     "no machine of the cluster has this name and host key: a removed or replaced node has to join again",
   );
+}
+
+function checkNoRotation(pkiDir: string): void {
+  if (readAdmittedHosts(pkiDir) === undefined) return;
+  throw new TriremeError("Conflict", "no machine can join during a rotation of all keys", {
+    fix: "finish it with tri cluster certs rotate, then create a new token",
+  });
 }
 
 /** Serves a certificate without authentication. */

@@ -2,7 +2,7 @@ import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { CONFIGMAPS, type Resource } from "@trireme/api";
 import { ignoring } from "@trireme/base";
-import { type HostData, NODE_AUTHORITY_FILE, hostIdOf, hostRecordName, publicKeyOf } from "@trireme/pki";
+import { type HostData, NODE_AUTHORITY_FILE, hostRecordName, readHostId } from "@trireme/pki";
 import { type HostRecord, JOIN_NAMESPACE, hostObject } from "../../auth/node/host-records.ts";
 import type { ApiserverConfig } from "../../config.ts";
 import type { RequestPipeline } from "../../pipeline/pipeline.ts";
@@ -22,9 +22,8 @@ export interface OwnHost {
 
 /** Reads this server's host identity. Returns undefined if there is no host key, as in tests. */
 export function readOwnHost({ name, address, pkiDir }: ApiserverConfig): OwnHost | undefined {
-  const path = join(pkiDir, "host.key");
-  if (!existsSync(path)) return undefined;
-  const hostId = hostIdOf(publicKeyOf(readFileSync(path, "utf8")));
+  if (!existsSync(join(pkiDir, "host.key"))) return undefined;
+  const hostId = readHostId(pkiDir);
   const nodeCa = readFileSync(join(pkiDir, `${NODE_AUTHORITY_FILE}.crt`), "utf8");
   return { record: { name, role: "server", address, hostId }, nodeCa };
 }

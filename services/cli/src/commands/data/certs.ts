@@ -10,10 +10,10 @@ const ROTATE_WITHIN_MS = 60_000;
 const ROTATE_HELP = `
 The new key is distributed to all servers, which then sign with it one after the other. Tokens of
 the old key are accepted until they expire, for at most a year; /openid/v1/jwks lists both keys. An
-interrupted rotation is resumed by running the command again. If the old key was stolen, delete its
-pki/shared/sa-*.pub on every server and restart the control processes; running pods get new tokens
-when theirs are due for renewal. A token in a Secret does not expire by itself: remove data.token from
-the Secret to get one of the new key.`;
+interrupted rotation is resumed by running the command again. A token in a Secret does not expire
+by itself: remove data.token from the Secret to get one of the new key. If the old key was stolen, run
+tri cluster certs rotate --all instead.`;
+
 export function certsCommand(): Command {
   const rotate = new Command("rotate").description("replace the certificate authorities, or the key of tokens");
   rotate.addCommand(rotateAuthoritiesCommand(), { isDefault: true });

@@ -1,7 +1,7 @@
 import { resolve } from "node:path";
 import { rotateFiles } from "@trireme/pki";
 import { Command, Option } from "commander";
-import { AuthorityRotator, type RotationTarget } from "../../access/rotate-authorities.ts";
+import { AuthorityRotator, type RotationPlan, type RotationTarget } from "../../access/rotate-authorities.ts";
 import { serverAccess } from "../../access/server-access.ts";
 import { isMember } from "../../doctor/quorum.ts";
 import { requireReadableDataDir } from "../../doctor/root.ts";
@@ -10,7 +10,9 @@ import { adminAccess } from "../../local/api.ts";
 import { kubeconfigPath } from "../../local/cluster-plan.ts";
 import { hostPid } from "../../local/keeper.ts";
 import { findCluster, readCluster } from "../../local/state.ts";
+import { printable } from "../../objects/output.ts";
 import { createProgress } from "../../progress.ts";
+import { formatTable } from "../../table.ts";
 import { isServer } from "../options/access-options.ts";
 import { type DataDirOption, dataDirOption, hasCustomDataDir } from "../options/cluster-option.ts";
 import { confirm } from "../options/confirm.ts";
@@ -19,10 +21,17 @@ const HELP = `
 Run it on a server, or for a local cluster. All machines first trust the new CAs, then get certificates
 from them, and then drop the old ones. Each phase waits for every server and node. An interrupted
 rotation is resumed by running the command again. Kubeconfigs on other computers, join tokens, and pods
-that read ca.crt only at their start need the new CA: see docs/reference/recovery.md.`;
+that read ca.crt only at their start need the new CA: see docs/reference/recovery.md.
+
+--all is for a stolen disk of a server, or a stolen backup. It also replaces the keys of tokens, of
+NATS and of Secrets, and ends all tokens, sessions and join tokens. Only the machines that it lists
+get the new keys. Remove the stolen server first.`;
 
 const CONSEQUENCE =
   "Kubeconfigs, join tokens, and pods that read ca.crt only at their start lose access to the API, unless they date from after --prepare.";
+
+const CONSEQUENCE_OF_ALL =
+  "Check that these machines are yours: no others get the new keys. All tokens of users, sessions and join tokens end, and pods get new tokens within a minute.";
 
 const PREPARED = `All machines trust the old and the new CAs. Now restart the pods that read ca.crt only at their start,
 and replace the kubeconfigs on other computers. Then run this command without --prepare.
@@ -32,8 +41,13 @@ const ROTATED = `The CAs are replaced, and admin.kubeconfig is rewritten. Replac
 --export), and take a new backup: an older one restores the old CAs.
 `;
 
+const ROTATED_ALL = `All keys are replaced. The old ones opened the cluster until now, and still decrypt the Secrets on a stolen disk:
+continue with "A stolen server" in docs/reference/recovery.md.
+`;
+
 interface RotateOptions extends DataDirOption {
   readonly cluster?: string;
+  readonly all: boolean;
   readonly prepare: boolean;
   readonly timeout: string;
   readonly yes: boolean;
@@ -43,25 +57,45 @@ interface RotateOptions extends DataDirOption {
 export function rotateAuthoritiesCommand(): Command {
   return new Command("authorities")
     .description("replace all certificate authorities without downtime (default)")
+    .option("--all", "also replace all other keys that a server's disk contains", false)
     .option("--prepare", "stop once all machines trust the new CAs", false)
     .option("--timeout <seconds>", "how long each phase waits for a machine", "120")
     .option("-y, --yes", "do not ask for confirmation", false)
     .addOption(new Option("--cluster <name>", "name of a local cluster on this machine").env("TRIREME_CLUSTER"))
     .addOption(dataDirOption())
     .addHelpText("after", HELP)
-    .action(async (options: RotateOptions) => {
-      const { prepare, timeout, yes } = options;
-      if (!/^\d+$/.test(timeout)) throw cliError("usage", `--timeout ${timeout}: must be a number of seconds`);
-      const rotator = new AuthorityRotator(targetOf(options), Number(timeout) * 1000, createProgress());
-      const unfinished = await rotator.check();
-      const isPastTrust = unfinished !== undefined && unfinished.phase !== "trust";
-      if (prepare && isPastTrust) {
-        throw cliError("conflict", "the new CAs are already in use", { fix: "finish the rotation without --prepare" });
-      }
-      if (!prepare && !yes && !isPastTrust) await confirm(CONSEQUENCE);
-      await rotator.run(unfinished, prepare ? "trust" : "done");
-      process.stdout.write(prepare ? PREPARED : ROTATED);
-    });
+    .action(rotate);
+}
+
+async function rotate(options: RotateOptions): Promise<void> {
+  const { prepare, timeout, yes } = options;
+  if (!/^\d+$/.test(timeout)) throw cliError("usage", `--timeout ${timeout}: must be a number of seconds`);
+  const progress = createProgress();
+  const rotator = new AuthorityRotator(targetOf(options), Number(timeout) * 1000, progress);
+  const run = async (plan: RotationPlan): Promise<void> => {
+    const { hosts, rotation } = plan;
+    if (hosts !== undefined) {
+      const rows = hosts.map(({ name, role, address, hostId }) => [name, role, address, hostId].map(printable));
+      process.stdout.write(formatTable([["MACHINE", "ROLE", "ADDRESS", "HOST ID"], ...rows]));
+    }
+    const consequence = [...(prepare ? [] : [CONSEQUENCE]), ...(hosts === undefined ? [] : [CONSEQUENCE_OF_ALL])];
+    if (!yes && rotation.phase === "trust" && consequence.length > 0) await confirm(consequence.join(" "));
+    await rotator.run(plan, prepare ? "trust" : "done");
+  };
+  let plan = await rotator.findUnfinished();
+  const all = options.all || plan?.rotation.all !== undefined;
+  // A rotation that another server has started, or whose keys a removed server has, may be known to the thief.
+  const needsAnother = plan !== undefined && all && plan.hosts === undefined;
+  if (prepare && plan !== undefined && (needsAnother || plan.rotation.phase !== "trust")) {
+    throw cliError("conflict", "an earlier rotation is unfinished", { fix: "finish it without --prepare" });
+  }
+  if (needsAnother) {
+    progress.note("finishing an earlier rotation first; a second one then replaces all keys");
+    await run(plan!);
+    plan = undefined;
+  }
+  await run(plan ?? (await rotator.create(all)));
+  process.stdout.write(prepare ? PREPARED : ROTATED + (all ? ROTATED_ALL : ""));
 }
 
 function targetOf(options: RotateOptions): RotationTarget {

@@ -1,13 +1,9 @@
 import type { RotationReport, SealingReport } from "@trireme/extensions";
 import { Command } from "commander";
+import { rotateSealingKey } from "../../access/rotate-all.ts";
 import { cliError } from "../../errors/problem.ts";
 import { parseResponse } from "../../local/api.ts";
 import { type AccessOptions, withAccess, asAdministrator } from "../options/access-options.ts";
-
-const SEALING = "/trireme/v1/sealing";
-
-/** Rotation timeout, enough for about 10,000 Secrets on a busy cluster. An interrupted rotation can be resumed. */
-const ROTATE_WITHIN_MS = 600_000;
 
 const ROTATE_HELP = `
 The new key is distributed to all servers, which then encrypt with it. After that every Secret is
@@ -30,7 +26,7 @@ export function keysCommand(): Command {
         .description("encrypt all Secrets with a new key and drop the old one")
         .addHelpText("after", ROTATE_HELP),
     ).action(async (options: AccessOptions) => {
-      const rotated = await request<RotationReport>(options, "POST", `${SEALING}/rotate`);
+      const rotated = await asAdministrator(options, ({ client }) => rotateSealingKey(client));
       process.stdout.write(describeRotation(rotated));
       if (rotated.stillHeldBy.length > 0) process.exitCode = 1;
     }),
@@ -39,16 +35,11 @@ export function keysCommand(): Command {
     withAccess(
       new Command("status").description("show the keys of each server and the number of Secrets per key"),
     ).action(async (options: AccessOptions) => {
-      process.stdout.write(describeSealing(await request<SealingReport>(options, "GET", SEALING)));
+      const response = await asAdministrator(options, ({ client }) => client.raw("GET", "/trireme/v1/sealing"));
+      process.stdout.write(describeSealing(parseResponse<SealingReport>(response)));
     }),
   );
   return command;
-}
-
-function request<T>(options: AccessOptions, method: string, path: string): Promise<T> {
-  return asAdministrator(options, async ({ client }) =>
-    parseResponse<T>(await client.raw(method, path, { timeoutMs: ROTATE_WITHIN_MS })),
-  );
 }
 
 function describeRotation({ key, resumed, rewritten, dropped, stillHeldBy }: RotationReport): string {

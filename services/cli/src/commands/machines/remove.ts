@@ -32,7 +32,8 @@ export function removeServerCommand(): Command {
       removeServer(access, at, name, options.force, createProgress()),
     );
     process.stdout.write(
-      `server "${name}" is removed; if its machine still runs, stop its processes and delete its data directory\n`,
+      `server "${name}" is removed; if its machine still runs, stop its processes and delete its data directory\n` +
+        "its disk has the keys of the cluster; unless you erase that disk, run `tri cluster certs rotate --all`\n",
     );
   });
 }

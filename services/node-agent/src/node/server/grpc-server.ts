@@ -5,8 +5,8 @@ import type { ErrorCode } from "@trireme/base";
 import { TriremeError, errorFrom } from "@trireme/base";
 import type { LogsRequest, LogsResponse } from "@trireme/proto/trireme/node/v1/node";
 import { NodeServiceService } from "@trireme/proto/trireme/node/v1/node";
-import { Shares, dropResetCalls } from "@trireme/overload";
-import { type TlsFiles, TlsListener } from "@trireme/pki";
+import { type CertificateFilter, ConnectionGuard, Shares, dropResetCalls } from "@trireme/overload";
+import { CONNECTION_BOUNDS, type TlsFiles, TlsListener } from "@trireme/pki";
 import type { Logger } from "@trireme/telemetry";
 import type { PodLogs } from "../../runtime/logs/pod-logs.ts";
 import type { PodStreams } from "../streams/pod-streams.ts";
@@ -41,6 +41,7 @@ export interface GrpcServerOptions {
   readonly address: string;
   readonly port: number;
   readonly tls: TlsFiles;
+  readonly filter?: CertificateFilter;
   readonly logs: PodLogs;
   readonly streams: PodStreams;
   readonly pods: DialedPods;
@@ -69,6 +70,7 @@ export class GrpcServer {
     dropResetCalls(this.server);
     this.listener = new TlsListener({
       files: tls,
+      connections: new ConnectionGuard(CONNECTION_BOUNDS, options.filter),
       rejectUnauthorized: true,
       onConnection: (socket) => injector.injectConnection(socket),
       onError: (message, err) => log.debug(message, { err }),

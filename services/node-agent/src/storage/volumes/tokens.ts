@@ -1,6 +1,7 @@
 import { type Pod, SERVICEACCOUNTS, type ServiceAccountTokenProjection, type TokenRequest } from "@trireme/api";
 import { type Clock, TriremeError, isFuture } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
+import type { TlsFiles } from "@trireme/pki";
 import type { Logger } from "@trireme/telemetry";
 
 /** Issues service account tokens for pods. */
@@ -50,7 +51,9 @@ export class ApiTokenSource implements TokenSource {
   private readonly log: Logger;
   private readonly cache = new Map<string, CachedToken>();
 
-  constructor(client: ApiClient, clock: Clock, log: Logger) {
+  /** The cache is emptied when the node's `identity` changes, since a rotation may have replaced the key of tokens. */
+  constructor(client: ApiClient, clock: Clock, log: Logger, identity?: Pick<TlsFiles, "onChange">) {
+    identity?.onChange?.(() => this.cache.clear());
     this.client = client;
     this.clock = clock;
     this.log = log;
