@@ -3,7 +3,7 @@
 import { once } from "node:events";
 import { copyFileSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { type Cri, createCri } from "@trireme/cri";
-import { findProgram, findRuntime, pinnedRuntime } from "@trireme/machine";
+import { findProgram, findRuntime, pinnedRuntime, systemPath } from "@trireme/machine";
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
 import { Agent, podOf } from "./agent-process.ts";
 import { type NodeHost, createNodeHost } from "./node-host.ts";
@@ -45,7 +45,7 @@ describe.runIf(hasPinned && hasLegacy)("a node that changes its runtime", () => 
     await once(host.containerd, "exit");
     host.restartContainerd([
       "env",
-      `PATH=${installed}:${process.env["PATH"]}`,
+      `PATH=${installed}:${systemPath()}`,
       findProgram("containerd")!,
       "-c",
       `${host.dir}/containerd/config.toml`,

@@ -80,6 +80,7 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   "test/integration/repositories-bucket.test.ts": ["containers", "moto_server", "mount", "rclone", "restic"],
   "test/integration/repositories-links.test.ts": ["containers", "mount", "restic"],
   "test/integration/repositories-forged.test.ts": ["containers", "mount", "rclone", "restic"],
+  "test/integration/runtime-change.test.ts": [...CLUSTER, ...SYSTEM_RUNTIME],
   "test/integration/quotas.test.ts": ["containers", "mkfs.ext4", "mount"],
   "test/integration/state-repository.test.ts": ["containers", "mount", "restic"],
   "test/integration/store-": STORES,

@@ -107,7 +107,7 @@ export {
   supervisorCommand,
 } from "./processes/processes.ts";
 export { runtimeCgroupOf } from "./processes/containerd-launch.ts";
-export { USERNS_HANDLER } from "./processes/userns-runtime.ts";
+export { USERNS_BUNDLE, USERNS_HANDLER } from "./processes/userns-runtime.ts";
 export { removedReason } from "./processes/removed.ts";
 export {
   type SandboxMount,

@@ -1,6 +1,9 @@
 /** The runtime handler of pods with a user namespace. It exists only with containerd 2. */
 export const USERNS_HANDLER = "runc-userns";
 
+/** The open path of the bundles of such pods. All nodes of a machine share it, and it has only an empty folder. */
+export const USERNS_BUNDLE = "/run/trireme-bundle";
+
 export const usernsRuntimeOf = (dir: string): string => `${dir}/containerd/${USERNS_HANDLER}`;
 
 /**
@@ -9,7 +12,7 @@ export const usernsRuntimeOf = (dir: string): string => `${dir}/containerd/${USE
  * path to exist on the node too.
  */
 export const USERNS_SCRIPT = `#!/bin/sh -e
-open=/run/trireme-bundle bundle= previous=
+open=${USERNS_BUNDLE} bundle= previous=
 for arg; do
   if [ "$previous" = --bundle ]; then bundle=$arg arg=$open; fi
   previous=$arg

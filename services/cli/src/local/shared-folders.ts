@@ -1,12 +1,13 @@
 import { existsSync, readFileSync, readdirSync, rmSync, rmdirSync } from "node:fs";
 import { join } from "node:path";
 import { ignoringSync } from "@trireme/base";
+import { USERNS_BUNDLE } from "@trireme/machine";
 import { writePrivateFile } from "@trireme/pki";
 import { tryProgram } from "@trireme/system";
 import { STATE_ROOT, clusterNames } from "./state.ts";
 
 /** Machine-wide directories that external tools create on first use. */
-const SHARED = ["/run/netns", "/run/containerd/s", "/run/containerd", "/var/lib/cni"] as const;
+const SHARED = ["/run/netns", "/run/containerd/s", "/run/containerd", "/var/lib/cni", USERNS_BUNDLE] as const;
 const RECORD = join(STATE_ROOT, "shared-folders.json");
 
 /**

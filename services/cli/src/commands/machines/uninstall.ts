@@ -1,6 +1,6 @@
 import { existsSync } from "node:fs";
 import { resolve } from "node:path";
-import { processesIn } from "@trireme/machine";
+import { USERNS_BUNDLE, processesIn } from "@trireme/machine";
 import { Command, Option } from "commander";
 import { downInDocker, purgeInDocker } from "../../docker/driver.ts";
 import { requireRootFor } from "../../doctor/root.ts";
@@ -79,7 +79,7 @@ async function removeEverything(
   }
   // The settings are removed last, because a repeated command finds the data directory in them.
   await removeUnits(groups);
-  if (machines.length > 0) for (const dir of ["/run/containerd", "/var/lib/cni"]) await removeIfEmpty(dir);
+  if (machines.length > 0) for (const dir of ["/run/containerd", "/var/lib/cni", USERNS_BUNDLE]) await removeIfEmpty(dir);
   if (deletesData) await removeIfEmpty(STATE_ROOT);
 }
 
