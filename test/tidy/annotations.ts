@@ -9,7 +9,7 @@ const OTHER_NAMES = [
   /^trireme\.dev\/(?:server|servers|sessions)$/, // in audit events, kubeconfigs and tokens
   /^trireme\.dev\/volume-task(?:-done)?$|^backup\.trireme\.dev\/(?:failure|reason)$/, // left by 0.3.0
   /^trireme\.io\/(?:certificate-authority|client-certificate|host-id)$/, // extras of users
-  /^trireme\.io\/(?:crash-step|diff-id|image|project|pushed|synced|root-id)$/, // in containerd
+  /^trireme\.io\/(?:crash-step|diff-id|image|project|pushed|synced|root-id|volume-images)$/, // in containerd
 ];
 
 /** A name, or a prefix with its own subdomain, or a name that a template computes. */

@@ -79,7 +79,8 @@ async function removeEverything(
   }
   // The settings are removed last, because a repeated command finds the data directory in them.
   await removeUnits(groups);
-  if (machines.length > 0) for (const dir of ["/run/containerd", "/var/lib/cni", USERNS_BUNDLE]) await removeIfEmpty(dir);
+  if (machines.length > 0)
+    for (const dir of ["/run/containerd", "/var/lib/cni", USERNS_BUNDLE]) await removeIfEmpty(dir);
   if (deletesData) await removeIfEmpty(STATE_ROOT);
 }
 
