@@ -19,6 +19,7 @@ Temporary files, locks and markers of its own:
   - services/control/src/ephemeral/main.ts
 
 Configuration, caches and credentials that are generated again:
+  - libs/machine/src/processes/containerd-launch.ts
   - libs/machine/src/{firewall/firewalld,join/change-address}.ts
   - services/apiserver/src/backups/{off-site,pruner}.ts
   - services/supervisor/src/{jobs,view}.ts
