@@ -57,7 +57,7 @@ export function mergeDropIns(config: string, dropIns: readonly DropIn[]): string
   for (const { path, text } of dropIns) {
     try {
       const added = parse(text, PARSE_OPTIONS);
-      if (own["version"] !== 2n) rejectMovedKeys(added);
+      if (Number(own["version"]) > 2) rejectMovedKeys(added);
       merged = merge(merged, added, own, []);
     } catch (cause) {
       const { message, details } = errorFrom(cause);
