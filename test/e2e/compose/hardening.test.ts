@@ -136,7 +136,7 @@ describe("a hostile image", { timeout: 200_000 }, () => {
     skip(!features.includes('"userNamespaces":true'), "the nodes have no user namespaces");
     const { spec } = JSON.parse(await kubectl("-n", PROJECT, "get", "statefulset/user", "-o=json")).spec.template;
     const volumes = spec.volumes.map(({ name }: { name: string }) => ({ name, emptyDir: {} }));
-    await runPod("user", BUSYBOX_IMAGE, SERVE, { ...spec, volumes, hostUsers: false });
+    await runPod("user", BUSYBOX_IMAGE, SERVE, { ...spec, volumes, affinity: undefined, hostUsers: false });
     await kubectl("-n", NEIGHBOUR, "wait", "pod/user", "--for=condition=Ready", "--timeout=120s");
     expect(await kubectl("-n", NEIGHBOUR, "exec", "user", "-c", "user", "--", "sh", "-c", LIST)).toContain(
       FILLED.trim(),
