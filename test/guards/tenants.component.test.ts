@@ -16,7 +16,7 @@ import {
   type Service,
 } from "@trireme/api";
 import { projectStore } from "@trireme/client";
-import { GRANTS, LOOPBACK_PORTS, REVOCATIONS_PATH, loopbackPortsOf } from "@trireme/extensions";
+import { BUDGET_KEYS, GRANTS, LOOPBACK_PORTS, REVOCATIONS_PATH, loopbackPortsOf } from "@trireme/extensions";
 import { kubeconfigOf } from "@trireme/machine";
 import { issue, readCa, sharedFolderOf } from "@trireme/pki";
 import { writeSpec } from "@trireme/release";
@@ -118,6 +118,18 @@ it("counts pods without requests, and admits none with a system priority", async
   await expect(client.resource<KubeObject>(PODS, name).create(pod)).rejects.toThrow(
     "no grant for system-node-critical",
   );
+});
+
+it("sets a budget, keeps it for further users, and warns of a tenant without one", async () => {
+  expect(await run(`tri user add alice -p ${name} --memory 512m`)).toContain("memory 512Mi, CPUs 2, disk 20Gi");
+  await run(`tri user budget -p ${name} --cpus 0.5 --disk none`);
+  await addUser("bob");
+  expect(await run(`tri user budget -p ${name}`)).toMatch(/ 0 \/ 512Mi +0 \/ 0.5 +0 \/ unlimited$/m);
+  await expect(run(`tri user budget -p ${name} --memory 2`)).rejects.toThrow("at least 32Mi");
+
+  const annotations = Object.fromEntries(Object.values(BUDGET_KEYS).map((key) => [key, null]));
+  await client.resource(NAMESPACES).patch(name, { type: "merge", body: { metadata: { annotations } } });
+  expect(await addUser("carol")).toContain(`the users of ${name} have no budget`);
 });
 
 it("gives the same files another digest after down, and the same one before", async () => {

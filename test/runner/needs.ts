@@ -37,6 +37,7 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   "libs/machine/src/unchanged-files.component.test.ts": ["restic"],
   "services/node-agent/src/storage/replacement/phases.component.test.ts": ["containers", "mount"],
   "services/node-agent/src/storage/replacement/driver-volumes.component.test.ts": ["containers", "mount", "rsync"],
+  "services/node-agent/src/runtime/pod-cgroups.component.test.ts": ["containers", "mount"],
   "services/node-agent/src/runtime/pod-pauses.component.test.ts": ["containers"],
   "services/node-agent/src/runtime/usage/sampler.component.test.ts": ["containers"],
   "services/node-agent/src/storage/backups/copier.component.test.ts": [

@@ -47,6 +47,7 @@ const CAMPAIGNS = files(
   "operations/system-runtime",
   "operations/tutorial",
   "operations/upgrade",
+  "security/budget",
   "storage/backup-faults",
   "storage/clones",
   "storage/consistency",

@@ -364,6 +364,14 @@ export const INHERITED_LABEL = label("trireme.dev/inherited", "RoleBinding", "co
 export const GRANTS = annotation("trireme.dev/grants", "Namespace", ["user", "client"], "list", COPIED);
 /** The space that the objects of the namespace may use in the store, in place of the default. */
 export const STORE_BUDGET = annotation("trireme.dev/store-budget", "Namespace", "user", "quantity", COPIED);
+/** The memory that the pods of a project and its copies may use on each node, or `none`. */
+export const MEMORY_BUDGET = annotation("trireme.dev/memory-budget", "Namespace", ["user", "client"], "quantity");
+/** Likewise, the number of CPUs. */
+export const CPU_BUDGET = annotation("trireme.dev/cpu-budget", "Namespace", ["user", "client"], "quantity");
+/** Likewise, the disk space of their volumes, writable layers, emptyDirs and logs. */
+export const DISK_BUDGET = annotation("trireme.dev/disk-budget", "Namespace", ["user", "client"], "quantity");
+/** Gives each new pod of a project and its copies a user namespace if its node can, whatever `hostUsers` says. */
+export const USER_NAMESPACES = annotation("trireme.dev/user-namespaces", "Namespace", ["user", "client"], "boolean");
 /** The name of a user of `tri user add`. */
 export const USER_LABEL = label("trireme.dev/user", ["ServiceAccount", "RoleBinding"], "client", "name");
 /** The project of a user. */

@@ -97,7 +97,11 @@ export function diagnoseExit(subject: Subject, { reason, exitCode, message }: Te
     const fix = change(subject, "Give it more memory, and repeat if it is killed again", "deploy.resources", {
       resources: { [field]: { memory } },
     });
-    const exceeded = limit === undefined ? "the node's memory" : `its memory limit of ${formatAmount("memory", limit)}`;
+    // The node's message names a budget that has run out.
+    const exceeded =
+      limit === undefined
+        ? "the memory of its node or project"
+        : `its memory limit of ${formatAmount("memory", limit)}`;
     return explain(`was killed for exceeding ${exceeded}`, [fix]);
   }
   if (reason === "StartError")

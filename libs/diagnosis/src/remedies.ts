@@ -1,4 +1,5 @@
 import type { Container, NodeSelectorRequirement, Pod, Taint } from "@trireme/api";
+import { budgetCommand, formatBudget } from "@trireme/extensions";
 import { type Remedy, amountsOf } from "@trireme/scheduling";
 import { type Fix, formatAmount } from "./diagnosis.ts";
 import type { Facts } from "./facts.ts";
@@ -44,6 +45,11 @@ export function fixOf(facts: Facts, pod: Pod, node: string, remedy: Remedy): Fix
     }
     case "reduceRequest":
       return reduceRequest(facts, pod, remedy);
+    case "raiseBudget":
+      return {
+        description: `Request less ${remedy.resource}, or have an administrator raise the budget`,
+        command: budgetCommand(remedy.project, remedy.resource),
+      };
     case "releaseClaim":
       return deletePod(`Stop ${listOf(remedy.pods)}`, remedy.pods);
     case "reduceVolumes":
@@ -85,6 +91,10 @@ export function obstacleOf(node: string, remedy: Remedy): string {
         formatAmount(remedy.resource, Math.max(0, n)),
       );
       return `it requests ${requested} of ${remedy.resource}, and ${node} has ${free} free`;
+    }
+    case "raiseBudget": {
+      const [requested, free] = [remedy.requested, remedy.free].map((n) => formatBudget(remedy.resource, n));
+      return `it requests ${requested} of ${remedy.resource}, and its project's budget has ${free} left on ${node}`;
     }
     case "releaseClaim":
       return `${listOf(remedy.pods)} uses claim ${remedy.claim}, which allows only one pod or node`;

@@ -27,6 +27,7 @@ export * from "./copies/adapt.ts";
 export * from "./copies/confine.ts";
 export * from "./copies/verification.ts";
 export * from "./compose/converted.ts";
+export * from "./compose/budget.ts";
 export * from "./compose/copy-mark.ts";
 export * from "./compose/depends-on.ts";
 export * from "./compose/grants.ts";

@@ -201,7 +201,7 @@ export function thawGroup(group: string, roots = cgroupRoots()): void {
 function thaw(path: string, file: string, value: string): void {
   try {
     writeFileSync(join(path, file), value, { flag: "r+" });
-    if (/\/pods\/pod[^/]+$/.test(path)) return;
+    if (/\/pods\/(?:[^/]+\/)?pod[^/]+$/.test(path)) return;
     for (const entry of readdirSync(path, { withFileTypes: true }))
       if (entry.isDirectory()) thaw(join(path, entry.name), file, value);
   } catch (thrown) {

@@ -1,6 +1,7 @@
 import { existsSync } from "node:fs";
 import { basename, isAbsolute } from "node:path";
 import { TriremeError } from "@trireme/base";
+import { inCgroupsOfJob } from "./job-cgroups.ts";
 import { findProgram } from "./required-programs.ts";
 
 /** A file or directory of the machine that a confined program can access. */
@@ -64,22 +65,9 @@ export function confined(
     typeof descriptor === "number" ? `/proc/${process.pid}/fd/${descriptor}` : (descriptor ?? ""),
   ]);
   // A private copy of the mounts would keep the disks of storage drivers busy after they are unmounted.
-  return [
-    "unshare",
-    [
-      "--mount",
-      "--propagation=slave",
-      "sh",
-      "-ec",
-      SCRIPT,
-      "sh",
-      cwd,
-      ...words,
-      "--",
-      `/bin/${basename(program)}`,
-      ...args,
-    ],
-  ];
+  const unshare = ["unshare", "--mount", "--propagation=slave", "sh", "-ec", SCRIPT, "sh", cwd, ...words, "--"];
+  const [command, ...rest] = inCgroupsOfJob([...unshare, `/bin/${basename(program)}`, ...args]);
+  return [command!, rest];
 }
 
 function installed(name: string): string {

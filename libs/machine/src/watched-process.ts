@@ -1,6 +1,7 @@
 import type { ChildProcess } from "node:child_process";
 import { existsSync, readFileSync, readdirSync } from "node:fs";
 import { type ProgramResult, tryProgram } from "@trireme/system";
+import { inCgroupsOfJob } from "./job-cgroups.ts";
 
 const MAX_ERROR_BYTES = 4096;
 /** If a first backup takes longer, the next run reuses the data already uploaded. */
@@ -29,7 +30,7 @@ export function dependent(command: readonly string[]): readonly string[] {
   if (process.platform !== "linux") return command;
   // In a sandbox, /proc is read-only.
   const script = 'echo 1000 2>/dev/null >/proc/self/oom_score_adj; exec "$@"';
-  return ["setpriv", "--pdeathsig", "KILL", "sh", "-c", script, "sh", ...command];
+  return ["setpriv", "--pdeathsig", "KILL", "sh", "-c", script, "sh", ...inCgroupsOfJob(command)];
 }
 
 /** Runs a program that may be slow but must not hang. After an abort, throws its reason once the process has ended. */

@@ -194,7 +194,12 @@ export function jobFailure(job: Job, pods: readonly Pod[] = []): string {
     .flatMap(({ state, lastState }) => state?.terminated ?? lastState?.terminated ?? [])
     .findLast(({ exitCode }) => exitCode !== 0);
   if (exit === undefined) return "Failed in each attempt";
-  return `Exited with code ${exit.exitCode}${exit.reason === "OOMKilled" ? ": out of memory" : ""}`;
+  return `Exited with code ${exit.exitCode}${exit.reason === "OOMKilled" ? `: ${outOfMemory(exit.message)}` : ""}`;
+}
+
+/** The message of the node names a budget that has run out. */
+function outOfMemory(message = ""): string {
+  return message === "" ? "out of memory" : `out of memory; ${message}`;
 }
 
 /** Returns the pods of the latest template. Older pods are ignored, since the update may fix their failures. */
@@ -252,8 +257,12 @@ function diagnoseContainer(pod: Pod, { name, state, lastState }: ContainerStatus
   }
   const exit = (state?.terminated ?? lastState?.terminated)!;
   const exited = `Exited with code ${exit.exitCode}`;
-  if (reason === "Exited") return { phase: "failing", status: exited, failure: exit.exitCode === 0 ? ENDED : FAILED };
-  const cause = exit.reason === "OOMKilled" ? "out of memory" : withoutRuntimePrefix(exit.message ?? "");
+  const isOutOfMemory = exit.reason === "OOMKilled" && exit.exitCode !== 0;
+  const cause = isOutOfMemory ? outOfMemory(exit.message) : withoutRuntimePrefix(exit.message ?? "");
+  if (reason === "Exited") {
+    const failure = exit.exitCode === 0 ? ENDED : FAILED;
+    return { phase: "failing", status: isOutOfMemory ? `${exited}: ${cause}` : exited, failure };
+  }
   const failure = reason === "CrashLoop" ? PERSISTENT : undefined;
   return { phase: "failing", status: cause ? `${exited}: ${cause}` : exited, failure };
 }

@@ -1,6 +1,6 @@
 import type { ClusterState } from "./cluster-state.ts";
 import type { Filter, Rejection } from "./filter.ts";
-import { nodeFilters } from "./node-filters.ts";
+import { budgetFilter, nodeFilters } from "./node-filters.ts";
 import type { NodeSet } from "./node-set.ts";
 import type { NodeState } from "./node-state.ts";
 import { existingAntiAffinity, podAffinity, podAntiAffinity } from "./pod-affinity.ts";
@@ -25,6 +25,7 @@ export class FilterChain {
     this.volumes = volumeNeeds(pod.pod, cluster.view);
     this.cacheable = nodeFilters(pod);
     this.others = [
+      budgetFilter(cluster.view, pod),
       volumeRestrictions(cluster, pod, this.volumes),
       ...singleWriters(cluster, pod, this.volumes),
       nodeVolumeLimits(cluster.view, pod),

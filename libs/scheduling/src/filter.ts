@@ -1,8 +1,9 @@
 import type { NodeSelectorRequirement, Taint } from "@trireme/api";
+import type { BudgetResource } from "@trireme/extensions";
 import type { NodeState } from "./node-state.ts";
 import type { PodInfo } from "./pod-info.ts";
 
-/** Names of the Kubernetes plugins that the filters correspond to. */
+/** Names of the Kubernetes plugins that the filters correspond to. ProjectBudget is Trireme's own. */
 export type FilterName =
   | "NodeUnschedulable"
   | "NodeName"
@@ -10,6 +11,7 @@ export type FilterName =
   | "NodeAffinity"
   | "NodePorts"
   | "NodeResourcesFit"
+  | "ProjectBudget"
   | "VolumeRestrictions"
   | "NodeVolumeLimits"
   | "VolumeBinding"
@@ -56,6 +58,14 @@ export type Remedy =
       readonly requested: number;
       readonly free: number;
       readonly allocatable: number;
+    }
+  /** Reduce the request, or raise the budget of the project. Amounts are in bytes or millicores. */
+  | {
+      readonly type: "raiseBudget";
+      readonly project: string;
+      readonly resource: BudgetResource;
+      readonly requested: number;
+      readonly free: number;
     }
   /** Remove the pods that use a claim for one pod or one node. */
   | { readonly type: "releaseClaim"; readonly claim: string; readonly pods: readonly string[] }

@@ -36,3 +36,4 @@ export {
   volumeSuits,
   writableVolumesOf,
 } from "./volumes.ts";
+export { budgetShortages } from "./node-filters.ts";

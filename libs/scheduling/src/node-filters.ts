@@ -1,5 +1,7 @@
 /** The filters that read only one node and its pods, so that their results can be cached per node. */
 import type { Pod } from "@trireme/api";
+import { BUDGET_RESOURCES, type BudgetResource, type Tenancy, tenancyOf } from "@trireme/extensions";
+import type { ClusterView } from "./cluster-view.ts";
 import { type Filter, type Rejection, podKeys, resolvable, unresolvable } from "./filter.ts";
 import { hostPortsOf, isPortFree } from "./host-ports.ts";
 import { matchesNodeSelector, pinnedNodes, unmetRequirements } from "./node-affinity.ts";
@@ -128,4 +130,57 @@ function nodeResourcesFit({ requests }: PodInfo): Filter {
 
 function freeOn({ allocatable, requested }: NodeState, resource: string): number {
   return (allocatable[resource] ?? 0) - (requested[resource] ?? 0);
+}
+
+type Requester = Pick<PodInfo, "namespace" | "requests">;
+
+/** Amounts are in bytes or millicores. */
+export interface BudgetShortage {
+  readonly project: string;
+  readonly resource: BudgetResource;
+  readonly requested: number;
+  readonly free: number;
+}
+
+const requestOf = ({ requests }: Requester, resource: BudgetResource): number =>
+  requests[resource === "disk" ? "ephemeral-storage" : resource] ?? 0;
+
+/** Returns the requests of a pod that do not fit into its budget beside the `others` of a node. */
+export function budgetShortages(
+  pod: Requester,
+  others: readonly Requester[],
+  tenancyIn: (namespace: string) => Tenancy | undefined,
+): BudgetShortage[] {
+  const tenancy = tenancyIn(pod.namespace);
+  return BUDGET_RESOURCES.flatMap((resource) => {
+    const [limit, requested] = [tenancy?.budget[resource], requestOf(pod, resource)];
+    if (limit === undefined || requested === 0) return [];
+    const own = others.filter(({ namespace }) => tenancyIn(namespace)?.account === tenancy!.account);
+    const free = Math.max(0, limit - own.reduce((sum, one) => sum + requestOf(one, resource), 0));
+    return requested > free ? { project: tenancy!.project, resource, requested, free } : [];
+  });
+}
+
+/** Keeps the requests of a tenant's pods on a node within its budget. It reads Namespaces, so it is not cached. */
+export function budgetFilter(view: ClusterView, pod: PodInfo): Filter | undefined {
+  const known = new Map<string, Tenancy | undefined>();
+  const tenancyIn = (namespace: string): Tenancy | undefined => {
+    if (!known.has(namespace))
+      known.set(
+        namespace,
+        tenancyOf(namespace, (name) => view.namespace(name)),
+      );
+    return known.get(namespace);
+  };
+  if (tenancyIn(pod.namespace) === undefined) return undefined;
+  const shortages = ({ pods }: NodeState): BudgetShortage[] => budgetShortages(pod, pods, tenancyIn);
+  return {
+    reject(node) {
+      const reasons = shortages(node).map(
+        ({ resource }) => `node(s) had too little of the project's ${resource} budget`,
+      );
+      return reasons.length === 0 ? undefined : resolvable("ProjectBudget", ...reasons);
+    },
+    remedies: (node) => shortages(node).map((shortage) => ({ type: "raiseBudget", ...shortage })),
+  };
 }

@@ -21,6 +21,7 @@ const READ_PODS: readonly FilterName[] = [
   ...COUNT_PODS,
   "NodePorts",
   "NodeResourcesFit",
+  "ProjectBudget",
   "VolumeRestrictions",
   "NodeVolumeLimits",
 ];
@@ -57,7 +58,7 @@ export function mayBecomeSchedulable({ spec }: Pod, filters: ReadonlySet<FilterN
     case "nodeChanged":
       return true;
     case "namespaceChanged":
-      return failed(["InterPodAffinity"]);
+      return failed(["InterPodAffinity", "ProjectBudget"]);
     case "storageChanged":
       return failed(["VolumeBinding", "NodeVolumeLimits"]);
     default:

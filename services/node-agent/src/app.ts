@@ -12,8 +12,10 @@ import { findKubeletDir, findVarLog, mountLogs } from "@trireme/machine";
 import { RetentionClock } from "@trireme/system";
 import { type Logger, MetricsServer, type Registry, createRegistry } from "@trireme/telemetry";
 import { ClusterConnection } from "./cluster/cluster-connection.ts";
+import { Tenants } from "./cluster/tenants.ts";
 import type { AgentConfig } from "./config.ts";
 import { BackupHooks } from "./storage/backups/hooks.ts";
+import { DiskBudgets, deletePromptly } from "./node/eviction/disk-budgets.ts";
 import { diskThresholds, hasRoom } from "./node/eviction/signals.ts";
 import { Staging } from "./storage/backups/staging.ts";
 import { VolumeBackups } from "./storage/backups/volume-backups.ts";
@@ -77,6 +79,8 @@ export class Agent {
   private readonly drainer: Drainer;
   private readonly kubelet: Kubelet;
   private readonly volumeManager: VolumeManager;
+  private readonly tenants: Tenants;
+  private readonly diskBudgets: DiskBudgets;
   private readonly fencer: Fencer;
   private readonly network: Network;
   private readonly networkChecker: NetworkChecker;
@@ -118,7 +122,7 @@ export class Agent {
       log,
     });
     this.ports = new BridgePorts({ cri: this.cri, warn: this.warn });
-    const { cri, drainer, policies, ports } = this;
+    const { cri, drainer, policies, ports, projectOf } = this;
     const { watcher } = api;
     const { criSocket, dir, name: node } = config;
     const tls = new PeerIdentity({ identity: this.cluster.tls, client, clock, log });
@@ -126,10 +130,10 @@ export class Agent {
     const file = join(dir, "pushed-images.json");
     const resolve: ImageSharingOptions["resolve"] = (...request) => this.kubelet.puller.resolve(...request);
     const connections = { client, criSocket, cri, tls, watcher, quarantine: this.quarantine };
-    this.images = new ImageSharing({ ...shared, ...informers, ...connections, node, dir, file, resolve });
+    this.images = new ImageSharing({ ...shared, ...informers, ...connections, node, dir, file, resolve, projectOf });
     const { images } = this.images;
-    const permit = (pod: Pod): Promise<void> =>
-      this.kubelet.pauses.untilRunning(pod.metadata.uid ?? "").then(() => this.fencer.permit(pod));
+    this.tenants = new Tenants({ ...informers, file: join(dir, "tenants.json"), log });
+    this.diskBudgets = this.createDiskBudgets();
     this.staging = new Staging(join(dir, "staging"), () => diskThresholds(dir, this.kubelet.settings.current));
     this.varLog = findVarLog(dir);
     this.retention = new RetentionClock({ file: join(dir, "retention-clock.json"), clock, log });
@@ -139,8 +143,9 @@ export class Agent {
       ...shared,
       varLog: this.varLog,
       cutoff: this.retention.cutoff,
-      permit,
-      projectOf: this.projectOf,
+      permit: (pod) => this.permit(pod),
+      tenants: this.tenants,
+      projectOf,
       discardVolumes: (isEnough) => this.discardVolumes(isEnough),
       plugins: this.volumeManager.plugins,
       config,
@@ -161,15 +166,9 @@ export class Agent {
     this.network = new Network({ ...shared, ...own });
     this.networkChecker = new NetworkChecker({ ...informers, config, tls, log });
     this.usage = new UsageRecorder({ ...informers, file: join(dir, "records/usage"), node, clock, log });
-    this.repositories = createRepositories({
-      ...shared,
-      node,
-      dir,
-      tls,
-      cluster: this.cluster,
-      settings,
-      hasRoom: (bytes) => hasRoom(dir, settings.current, bytes),
-    });
+    const fits = (bytes: number): Promise<boolean> => hasRoom(dir, settings.current, bytes);
+    const { cluster } = this;
+    this.repositories = createRepositories({ ...shared, node, dir, tls, cluster, settings, hasRoom: fits });
     this.metricsServer = this.createMetricsServer(registry, proxyRegistry);
   }
 
@@ -180,6 +179,9 @@ export class Agent {
     run: (...call) => this.kubelet.quarantine.run(...call),
   };
 
+  private readonly runFor = <T>(namespace: string, job: () => Promise<T>): Promise<T> =>
+    this.kubelet.cgroups.runFor(this.tenants.of(namespace), job);
+
   /** Records a Warning event on the Node. */
   private readonly warn = (reason: string, message: string): void => {
     const node = this.cluster.informers.nodes.get("", this.config.name);
@@ -189,9 +191,9 @@ export class Agent {
   /** Resolves once all servers are listening. Node registration continues in the background. */
   async start(): Promise<void> {
     const { cluster, config, cri, kubelet, log, metricsServer, network } = this;
-    const { address, cgroupParent, dir, grpcPort: port, name } = config;
-    const { bus, client, events, informers, tls } = cluster;
-    const { host, index, volumes } = kubelet;
+    const { address, dir, grpcPort: port, name } = config;
+    const { bus, client, informers, tls } = cluster;
+    const { cgroups, host, index } = kubelet;
     await mkdir(dir, { recursive: true });
     this.run(this.retention);
     this.run(this.repositories.held);
@@ -205,7 +207,6 @@ export class Agent {
       { ...config, allocatable: kubelet.allocatable, wireguardKey: network.publicKey },
       cri,
     );
-    const localPathRoot = join(dir, "local-path");
     await this.run(this.usage);
     this.run(cluster);
     this.run(this.peerIdentity);
@@ -215,21 +216,7 @@ export class Agent {
     this.run(this.drainer);
     this.run(this.fencer);
     this.run(this.volumeManager);
-    const local = { client, informer: informers.volumes, volumes, node: name, localPathRoot, clock, log };
-    this.reclaimer = new Reclaimer(local);
-    this.run(this.reclaimer);
-    const { pods } = informers;
-    const evict = (pod: Pod, message: string): void => kubelet.evictions.end(pod, "emptydirfs.limit", message);
-    this.run(new SizeLimits({ ...local, pods, events, evict, podsRoot: join(dir, "volumes") }));
-    const { store } = this.repositories;
-    const drivers = new DriverMounts(findKubeletDir(dir), () => pods.list());
-    const [{ pauses }, { staging }, hooks] = [kubelet, this, new BackupHooks(cri, index)];
-    const settings = () => kubelet.settings.current;
-    const backups = new VolumeBackups({ ...local, drivers, pods, pauses, staging, hooks, settings, store, events });
-    this.run(backups);
-    kubelet.settings.onChange(() => backups.applySettings());
-    this.replacer = this.createReplacer(backups, drivers);
-    this.run(this.replacer);
+    this.startStorage();
     this.run(network).catch((err: unknown) => log.error("failed to start network", { err }));
     this.run(policies);
     void this.run(new ConntrackShares({ pods: () => policies.localPods(), projectOf, warn, clock, log }));
@@ -240,7 +227,7 @@ export class Agent {
     this.networkChecker.start();
     this.run(kubelet).catch((err: unknown) => log.error("failed to start kubelet", { err }));
     const logs = new PodLogs({ host, index, pods: informers.pods, clock });
-    const streams = new PodStreams(cri, index, { cri, pods, podsRoot: join(dir, "volumes"), log });
+    const streams = new PodStreams(cri, index, { cri, pods: informers.pods, podsRoot: join(dir, "volumes"), log });
     const filter = filterServers(tls, informers.slices);
     await this.run(new GrpcServer({ address, port, tls, filter, logs, streams, pods: index, projectOf, log }));
     const health = new HealthReader(cri, kubelet, clock);
@@ -260,7 +247,7 @@ export class Agent {
       }),
     ).then((node) => {
       this.run(new Heartbeat(bus, name, clock));
-      const sources = { cgroupParent, index, dir, traffic: network.traffic };
+      const sources = { cgroups, index, dir, traffic: network.traffic };
       this.run(new UsageSampler({ ...sources, bus, node: name, recorder: this.usage, clock, log }));
       this.isReady = true;
       log.info("agent ready", { podCidr: node.spec?.podCIDR });
@@ -289,6 +276,40 @@ export class Agent {
     return component.start();
   }
 
+  private startStorage(): void {
+    const { config, cri, kubelet, log } = this;
+    const [{ dir, name }, { index, volumes }] = [config, kubelet];
+    const { client, events, informers } = this.cluster;
+    const localPathRoot = join(dir, "local-path");
+    const local = { client, informer: informers.volumes, volumes, node: name, localPathRoot, clock, log };
+    this.reclaimer = new Reclaimer(local);
+    this.run(this.reclaimer);
+    const { pods } = informers;
+    const evict = (pod: Pod, message: string): void => kubelet.evictions.end(pod, "emptydirfs.limit", message);
+    this.run(new SizeLimits({ ...local, pods, events, evict, podsRoot: join(dir, "volumes") }));
+    this.run(this.diskBudgets);
+    const { store } = this.repositories;
+    const drivers = new DriverMounts(findKubeletDir(dir), () => pods.list());
+    const [{ pauses }, { runFor, staging }, hooks] = [kubelet, this, new BackupHooks(cri, index)];
+    const settings = () => kubelet.settings.current;
+    const backups = new VolumeBackups({
+      ...local,
+      drivers,
+      pods,
+      pauses,
+      staging,
+      hooks,
+      settings,
+      store,
+      events,
+      runFor,
+    });
+    this.run(backups);
+    kubelet.settings.onChange(() => backups.applySettings());
+    this.replacer = this.createReplacer(backups, drivers);
+    this.run(this.replacer);
+  }
+
   private async discardVolumes(isEnough: () => Promise<boolean>): Promise<void> {
     await this.staging.discard(isEnough);
     if (!(await isEnough())) await this.repositories.store.discardCaches();
@@ -304,6 +325,7 @@ export class Agent {
     };
     return new Replacer({
       projectOf: this.projectOf,
+      runFor: this.runFor,
       drivers,
       client: cluster.client,
       informer: cluster.informers.volumes,
@@ -326,6 +348,27 @@ export class Agent {
       },
       clock,
       log,
+    });
+  }
+
+  private async permit(pod: Pod): Promise<void> {
+    this.diskBudgets.permit(pod);
+    await this.kubelet.pauses.untilRunning(pod.metadata.uid ?? "");
+    await this.fencer.permit(pod);
+  }
+
+  private createDiskBudgets(): DiskBudgets {
+    const { pods, volumes } = this.cluster.informers;
+    return new DiskBudgets({
+      node: this.config.name,
+      tenancyOf: (namespace) => this.tenants.of(namespace),
+      pods: () => pods.list(),
+      volumes: () => volumes.list(),
+      measure: (some) => this.kubelet.usage.measureFiles(some),
+      evict: (pod, message) => this.kubelet.evictions.end(pod, "budget.disk", message),
+      remove: (pod) => deletePromptly(this.cluster.client, pod),
+      clock,
+      log: this.log,
     });
   }
 
@@ -364,9 +407,9 @@ export class Agent {
 
   private createMetricsServer(registry: Registry, proxy: Registry): MetricsServer {
     const { log } = this;
-    const { cgroupParent, name } = this.config;
+    const { name } = this.config;
     const { client, informers, tls } = this.cluster;
-    const { index, prober, volumes } = this.kubelet;
+    const { cgroups, index, prober, volumes } = this.kubelet;
     const machine = { cpus: availableParallelism(), memoryBytes: totalmem() };
     const { pods } = informers;
     registerGauges(registry, name, index, tls, clock);
@@ -385,7 +428,7 @@ export class Agent {
         volumes,
         traffic: this.network.traffic,
         machine,
-        cgroupParent,
+        cgroups,
         now: () => clock.now(),
       }),
       problems: () => (this.isReady ? [] : ["not ready yet"]),

@@ -8,7 +8,7 @@ import type { Informer } from "@trireme/controller";
 import { ContentStore, type Cri, watchRuntimeEvents } from "@trireme/cri";
 import { type ClusterSettings, SETTINGS_CONFIGMAP, clusterSettings } from "@trireme/extensions";
 import type { Logger } from "@trireme/telemetry";
-import { findKubeletDir } from "@trireme/machine";
+import { cgroupRoots, findKubeletDir } from "@trireme/machine";
 import { StateFile } from "@trireme/system";
 import type { AgentConfig } from "./config.ts";
 import type { Drainer } from "./traffic/drain/drainer.ts";
@@ -28,6 +28,7 @@ import { UsageReader } from "./node/metrics/measured.ts";
 import { type Compute, readAllocatable } from "./node/allocatable.ts";
 import type { NodeHealth } from "./node/node-object.ts";
 import { LiveConfig } from "./cluster/live-config.ts";
+import { NO_TENANTS, type TenantSource } from "./cluster/tenants.ts";
 import { PodAdmission } from "./pods/admission.ts";
 import { removeLeftovers } from "./pods/leftovers.ts";
 import { ManifestStore } from "./pods/manifest-store.ts";
@@ -71,6 +72,7 @@ import { Volumes } from "./storage/volumes/volumes.ts";
  */
 const STARTS_PER_CPU = 2;
 const MAX_STARTS = 8;
+const BUDGET_RETRY_MS = 60_000;
 
 /** The kubelet's API dependencies. Tests substitute fakes. */
 export interface KubeletApi {
@@ -91,6 +93,7 @@ export interface KubeletApi {
 export interface KubeletOptions {
   /** Returns the project in whose shares a namespace counts. */
   readonly projectOf?: (namespace: string) => string;
+  readonly tenants?: TenantSource;
   readonly config: Pick<
     AgentConfig,
     "name" | "address" | "dir" | "criSocket" | "cgroupParent" | "clusterDnsDomain" | "parallelStarts" | "shutdownFile"
@@ -107,7 +110,7 @@ export interface KubeletOptions {
   readonly ports: Pick<BridgePorts, "bind">;
   /** Removes the data of deleted claims until `isEnough` returns true. */
   readonly discardVolumes?: (isEnough: () => Promise<boolean>) => Promise<void>;
-  /** Throws if fencing forbids the start of the pod's containers. */
+  /** Throws if fencing or the disk budget forbids the start of the pod's containers. */
   readonly permit?: (pod: Pod) => Promise<void>;
   readonly actors: Pick<ActorSystem, "spawn">;
   readonly events: PodEvents;
@@ -129,11 +132,13 @@ export class Kubelet {
   readonly settings: LiveConfig<ClusterSettings>;
   readonly evictions: EvictionManager;
   readonly cgroups: PodCgroups;
+  readonly usage: PodUsage;
   readonly archive: PodArchive;
   readonly pods: PodSet;
   readonly quarantine: ImageQuarantine;
   readonly users: UserNamespaces;
   private readonly options: KubeletOptions;
+  private readonly tenants: TenantSource;
   private readonly pullRecords: PullRecords;
   private readonly collector: ImageCollector;
   private readonly live: LiveFiles;
@@ -143,6 +148,7 @@ export class Kubelet {
   private readonly content: ContentStore;
   private readonly repair: RuntimeRepair;
   private readonly logRoot: string;
+  private cancelRetry: (() => void) | undefined;
   private unwatch: (() => void) | undefined;
 
   constructor(options: KubeletOptions) {
@@ -152,17 +158,10 @@ export class Kubelet {
     this.options = options;
     this.logRoot = join(dir, "pods");
     this.allocatable = readAllocatable(config.withServer ?? false);
-    this.host = new PodHost({
-      node,
-      logRoot: this.logRoot,
-      cgroupParent,
-      seccompFile: sandboxSeccompFile(dir),
-      clusterDomain: config.clusterDnsDomain,
-      hostDns: parseResolvConf(readResolvConf()),
-      allocatable: this.allocatable,
-      nodes: api.nodes,
-      services: api.services,
-    });
+    this.tenants = options.tenants ?? NO_TENANTS;
+    const pidsLimit = (): number => this.settings.current["pods.pids-limit"];
+    this.cgroups = new PodCgroups(cgroupParent, pidsLimit, undefined, (project) => this.tenants.of(project)?.budget);
+    this.host = this.createHost(node);
     this.settings = new LiveConfig({
       watcher: api.watcher,
       configMap: SETTINGS_CONFIGMAP,
@@ -170,7 +169,6 @@ export class Kubelet {
       file: join(dir, "settings.json"),
       log,
     });
-    this.cgroups = new PodCgroups(cgroupParent, () => this.settings.current["pods.pids-limit"]);
     this.pullRecords = new PullRecords(new StateFile(join(dir, "image-pulls.json")), clock, log);
     const kills = runtimeKills(cgroupParent);
     this.quarantine = new ImageQuarantine({ ...options, kills });
@@ -192,11 +190,11 @@ export class Kubelet {
       kubeletDir: findKubeletDir(dir),
     });
     this.live = new LiveFiles({ watcher: api.watcher, volumes: this.volumes, host: this.host, clock, log });
-    this.index = new RuntimeIndex(cri, this.volumes);
+    this.index = new RuntimeIndex(cri, this.volumes, (uid) => this.cgroups.budgetMessage(uid));
     this.repair = new RuntimeRepair({ ...options, ...config, kills });
     this.content = new ContentStore(config.criSocket);
     this.users = new UserNamespaces(cri, () => findUserNamespaceObstacle(dir));
-    this.pauses = new PodPauses(cgroupParent);
+    this.pauses = new PodPauses(cgroupParent, cgroupRoots(), this.cgroups);
     this.prober = new Prober({ cri, events, clock, pauses: this.pauses });
     const { host, settings } = this;
     const archive = new PodArchive({ ...options, dir: join(dir, "records/pods"), node: name, host, settings });
@@ -214,6 +212,7 @@ export class Kubelet {
       archive,
       manifests: new ManifestStore(join(dir, "manifests"), clock, log),
     });
+    this.usage = this.createUsage();
     this.evictions = this.createEvictionManager();
     this.shutdown = new NodeShutdown({
       ...options,
@@ -251,18 +250,38 @@ export class Kubelet {
     });
   }
 
+  private createHost(node: PodHost["node"]): PodHost {
+    const { api, config } = this.options;
+    return new PodHost({
+      node,
+      logRoot: this.logRoot,
+      cgroups: this.cgroups,
+      seccompFile: sandboxSeccompFile(config.dir),
+      clusterDomain: config.clusterDnsDomain,
+      hostDns: parseResolvConf(readResolvConf()),
+      allocatable: this.allocatable,
+      nodes: api.nodes,
+      services: api.services,
+    });
+  }
+
+  private createUsage(): PodUsage {
+    const { api, config, cri, log } = this.options;
+    const { cgroups, host, index } = this;
+    const memory = new UsageReader({ cgroups, index, pods: api.pods });
+    return new PodUsage({ cri, index, memory, cgroups, host, volumeRoot: join(config.dir, "volumes"), log });
+  }
+
   private createEvictionManager(): EvictionManager {
-    const { api, config, cri } = this.options;
-    const { cgroups, collector, host, index, settings } = this;
-    const memory = new UsageReader({ cgroupParent: config.cgroupParent, index, pods: api.pods });
-    const volumeRoot = join(config.dir, "volumes");
+    const { config } = this.options;
+    const { collector, settings, usage } = this;
     return new EvictionManager({
       ...this.options,
       ...this.subjects(),
       settings,
       readSignals: () => readSignals(config.dir),
       freeLogs: (bytes) => this.archive.freeLogs(bytes),
-      usage: new PodUsage({ cri, index, memory, cgroups, host, volumeRoot, log: this.options.log }),
+      usage,
       collectImages: () => collector.collect(),
       discardVolumes: async (isEnough) => this.options.discardVolumes?.(isEnough),
     });
@@ -273,6 +292,8 @@ export class Kubelet {
     const { api, config, log } = this.options;
     mkdirSync(this.logRoot, { recursive: true });
     this.limitMemory();
+    this.applyBudgets();
+    this.tenants.onChange(() => this.applyBudgets());
     this.configureRegistries();
     this.settings.onChange(() => {
       this.cgroups.updateLimits();
@@ -311,6 +332,7 @@ export class Kubelet {
   /** Stops the kubelet and leaves pods running. */
   stop(): void {
     this.unwatch?.();
+    this.cancelRetry?.();
     this.repair.stop();
     this.content.close();
     this.rotation.stop();
@@ -332,6 +354,15 @@ export class Kubelet {
     }
   }
 
+  private applyBudgets(): void {
+    const { clock, log } = this.options;
+    this.cancelRetry?.();
+    const accounts = this.cgroups.updateBudgets();
+    if (accounts.length === 0) return;
+    log.warn("budget is below the usage or limits of running containers", { accounts });
+    this.cancelRetry = clock.after(BUDGET_RETRY_MS, () => this.applyBudgets());
+  }
+
   private configureRegistries(): void {
     const { config, log } = this.options;
     try {
@@ -343,16 +374,16 @@ export class Kubelet {
 
   private createRunner(): PodRunner {
     const { api, clock, config, cri, drainer, events, log, metrics, permit, policies, ports } = this.options;
-    const { cgroups, host, index, live, settings } = this;
+    const { cgroups, host, index, live, settings, tenants } = this;
     const perGroup = config.parallelStarts || Math.min(MAX_STARTS, STARTS_PER_CPU * availableParallelism());
     // The spare slot serves other namespaces while the runtime calls of one hang.
     const parallel = { perGroup, total: perGroup + 1, groupOf: this.options.projectOf };
     const volumes = new PodVolumes({ cri, host, volumes: this.volumes, live, archive: this.archive });
     const hooks = new LifecycleHooks({ cri, index, events, clock, log });
     const links = new ServiceLinks(api.services, this.volumes);
-    const shared = { cri, index, host, volumes, parallel, clock, users: this.users };
+    const shared = { cri, cgroups, index, host, volumes, parallel, clock, users: this.users };
     return new PodRunner({
-      sandboxes: new SandboxRunner({ ...shared, cgroups, runtimes: api.runtimes }),
+      sandboxes: new SandboxRunner({ ...shared, tenants, runtimes: api.runtimes }),
       containers: new ContainerRunner({
         ...shared,
         content: this.content,
@@ -378,12 +409,17 @@ export class Kubelet {
           node: api.nodes.get("", config.name),
           allowedSysctls: settings.current["pods.allowed-unsafe-sysctls"],
           isShuttingDown: this.shutdown.isActive,
+          tenancyOf: (namespace) => tenants.of(namespace),
         }),
         events,
         clock,
       }),
       // A pod with a slot occupies either a sandbox creation or a container start, which are limited separately.
-      starts: new StartQueue({ initial: Math.ceil(perGroup / STARTS_PER_CPU), max: 2 * perGroup }, clock),
+      starts: new StartQueue(
+        { initial: Math.ceil(perGroup / STARTS_PER_CPU), max: 2 * perGroup },
+        clock,
+        parallel.groupOf,
+      ),
       drainer,
       statuses: api.statuses,
       events,

@@ -120,7 +120,7 @@ export async function startHollowNode(host: Machine, token: JoinOptions, log: Lo
   });
   const heartbeat = new Heartbeat(bus, name, clock);
   const idle = { index: { running: () => [] }, traffic: { sample: () => ({}) } };
-  const sampler = new UsageSampler({ ...shared, ...idle, cgroupParent: host.cgroup, dir: host.dir });
+  const sampler = new UsageSampler({ ...shared, ...idle, cgroups: { pathOf: () => host.cgroup }, dir: host.dir });
 
   cluster.start();
   drainer.start();

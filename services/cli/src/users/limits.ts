@@ -1,20 +1,24 @@
 import {
   type KubeObject,
   NAMESPACES,
+  PODS,
+  type Pod,
   RESOURCEQUOTAS,
   RESOURCES,
   type ResourceQuota,
+  USER_NAMESPACES,
   groupResource,
   quotaUsage,
 } from "@trireme/api";
 import { ignoring } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
-import { GRANTS, grantsOf, neededGrants } from "@trireme/extensions";
+import { BUDGET_KEYS, GRANTS, grantsOf, hasBudget, neededGrants, unmappedIdOf } from "@trireme/extensions";
 import { printNote } from "../objects/output.ts";
+import { type BudgetChange, budgetAnnotations, defaultBudget, noBudgetWarning, readUsage } from "./budget.ts";
 
 const QUOTA_NAME = "tri.limits";
 
-/** Only counts: a quota of CPU or memory rejects containers without requests, which most compose services are. */
+/** Only counts: a quota of CPU or memory rejects containers without requests, which the budget does not. */
 const DEFAULT_QUOTA = {
   // Less than half of the pods of a node. `count/pods` includes finished ones.
   pods: 50,
@@ -37,12 +41,17 @@ const DEFAULT_QUOTA = {
 };
 
 /**
- * Gives a project a quota, and limits it to the grants that its objects need now. No-op for a project with
- * {@link GRANTS}, so that an administrator's changes to either stay.
+ * Gives a project a quota, a budget and user namespaces, and limits it to the grants that its objects need now. A
+ * project with {@link GRANTS} gets only `change`, so that an administrator's other changes stay.
  */
-export async function limitProject(client: ApiClient, project: string): Promise<void> {
-  const namespaces = client.resource<KubeObject>(NAMESPACES);
-  if (grantsOf(await namespaces.get(project)) !== undefined) return;
+export async function limitProject(client: ApiClient, project: string, change: BudgetChange): Promise<void> {
+  const namespace = await client.resource<KubeObject>(NAMESPACES).get(project);
+  const requested = budgetAnnotations(change);
+  if (grantsOf(namespace) !== undefined) {
+    if (Object.keys(requested).length > 0) await annotate(client, project, requested);
+    else if (!hasBudget(namespace)) printNote(noBudgetWarning([project]));
+    return;
+  }
   const grants = new Set<string>();
   const used = new Map<string, number>();
   for (const resource of RESOURCES.filter((one) => `count/${groupResource(one)}` in DEFAULT_QUOTA)) {
@@ -57,9 +66,35 @@ export async function limitProject(client: ApiClient, project: string): Promise<
   );
   const quota = { metadata: { name: QUOTA_NAME }, spec: { hard } };
   await ignoring("AlreadyExists", client.resource<ResourceQuota>(RESOURCEQUOTAS, project).create(quota));
-  const annotations = { [GRANTS]: [...grants].join() };
-  await namespaces.patch(project, { type: "merge", body: { metadata: { annotations } } });
+  const { items: pods } = await client.resource<Pod>(PODS, project).list();
+  const unmapped = pods.find(unmappedIdOf);
+  const defaults = {
+    ...budgetAnnotations(defaultBudget((await readUsage(client, project)).values())),
+    ...(unmapped === undefined && { [USER_NAMESPACES]: "true" }),
+  };
+  const missing = Object.entries(defaults).filter(([key]) => namespace.metadata.annotations?.[key] === undefined);
+  const limited = await annotate(client, project, {
+    ...Object.fromEntries(missing),
+    ...requested,
+    [GRANTS]: [...grants].join(),
+  });
+  const [memory, cpus, disk] = Object.values(BUDGET_KEYS).map((key) => limited.metadata.annotations?.[key]);
   printNote(`Project ${project} now has the quota ${QUOTA_NAME}, with ${hard["pods"]} pods.`);
+  printNote(`Its budget on each node: memory ${memory}, CPUs ${cpus}, disk ${disk}. \`tri user budget\` changes it.`);
+  if (pods.length > 0) printNote(olderPodsNote(project));
+  if (unmapped !== undefined)
+    printNote(
+      `warning: it gets no user namespaces, since pod ${unmapped.metadata.name} has the id ${unmappedIdOf(unmapped)}`,
+    );
   const kept = grants.size === 0 ? "" : `, except those that it has: ${[...grants].join(", ")}`;
   printNote(`It may use no fixed ports of the nodes, external addresses or system priorities${kept}.`);
+}
+
+/** A container cannot move to another cgroup. */
+export function olderPodsNote(project: string): string {
+  return `Pods that already run may stay outside the budget of memory and CPU until \`tri restart -p ${project}\`.`;
+}
+
+export function annotate(client: ApiClient, project: string, annotations: Record<string, string>): Promise<KubeObject> {
+  return client.resource<KubeObject>(NAMESPACES).patch(project, { type: "merge", body: { metadata: { annotations } } });
 }

@@ -1,8 +1,9 @@
 import { type Node, type Pod, qosClassOf } from "@trireme/api";
-import { DISK_IS_LOW } from "@trireme/extensions";
+import { DISK_IS_LOW, type Tenancy } from "@trireme/extensions";
 import {
   addTo,
   amountsOf,
+  budgetShortages,
   hostPortKeys,
   hostPortsOf,
   isPortFree,
@@ -23,6 +24,7 @@ export interface AdmittingNode {
   /** The `pods.allowed-unsafe-sysctls` setting. */
   readonly allowedSysctls: readonly string[];
   readonly isShuttingDown: boolean;
+  readonly tenancyOf?: (namespace: string) => Tenancy | undefined;
 }
 
 const PRESSURES = ["MemoryPressure", "DiskPressure", "PIDPressure"];
@@ -38,6 +40,7 @@ export function rejectionOf(pod: Pod, admitting: AdmittingNode): Rejection | und
     pressure(pod, node) ??
     unsupported(pod, admitting.allowedSysctls) ??
     shortage(pod, others, node) ??
+    overBudget(pod, admitting) ??
     (node !== undefined && !matchesNodeSelector(pod, node)
       ? predicate("NodeAffinity", "node(s) didn't match Pod's node affinity/selector")
       : undefined) ??
@@ -83,12 +86,26 @@ function shortage(pod: Pod, others: readonly Pod[], node: Node | undefined): Rej
   return undefined;
 }
 
+/** Repeats the scheduler's check, which `spec.nodeName` and a resize bypass. */
+function overBudget(
+  pod: Pod,
+  { others, tenancyOf }: Pick<AdmittingNode, "others" | "tenancyOf">,
+): Rejection | undefined {
+  if (tenancyOf?.(pod.metadata.namespace ?? "") === undefined) return undefined;
+  const requester = (one: Pod) => ({ namespace: one.metadata.namespace ?? "", requests: podRequests(one) });
+  const [short] = budgetShortages(requester(pod), others.map(requester), tenancyOf);
+  if (short === undefined) return undefined;
+  const amounts = `${short.resource}, requested: ${short.requested}, free: ${short.free}`;
+  return { reason: "OutOfBudget", message: `Project ${short.project} didn't have enough budget: ${amounts}` };
+}
+
 /** Returns why the requests of a resized pod cannot replace those of `allocated`. Checks only those that grow. */
 export function resizeRefusalOf(
   { metadata, spec }: Pod,
   allocated: Pod,
-  { node, others }: Pick<AdmittingNode, "node" | "others">,
+  admitting: Pick<AdmittingNode, "node" | "others" | "tenancyOf">,
 ): ResizeRefusal | undefined {
+  const { node, others } = admitting;
   const allocatable = amountsOf(node?.status?.allocatable);
   const before = podRequests({ metadata, spec: allocated.spec });
   const grown = Object.entries(podRequests({ metadata, spec })).filter(([name, now]) => now > (before[name] ?? 0));
@@ -105,7 +122,8 @@ export function resizeRefusalOf(
     const amounts = `requested: ${requested}, used: ${used}, capacity: ${capacity}`;
     deferred ??= { reason: "Deferred", message: `Node didn't have enough resource: ${name}, ${amounts}` };
   }
-  return deferred;
+  const over = grown.length === 0 ? undefined : overBudget({ metadata, spec }, admitting);
+  return deferred ?? (over && { reason: "Deferred", message: over.message });
 }
 
 function predicate(name: string, why: string): Rejection {

@@ -2,8 +2,10 @@ import { existsSync, mkdirSync, mkdtempSync, readFileSync, readdirSync, rmSync, 
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Pod } from "@trireme/api";
+import type { Budget } from "@trireme/extensions";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { PodCgroups, containerCgroup } from "./pod-cgroups.ts";
+import { limitsOf } from "../model/limits.ts";
+import { PodCgroups } from "./pod-cgroups.ts";
 
 let dir: string;
 beforeEach(() => {
@@ -75,8 +77,64 @@ describe("the cgroup of a pod", () => {
     cgroups.remove("u1");
     expect(readdirSync(join(dir, "t/pods"))).toEqual([]);
   });
+});
 
-  it("places a container's cgroup beneath that of its pod", () => {
-    expect(containerCgroup("/t/pods", "u1", "abc")).toBe("/t/pods/podu1/abc");
+describe("the cgroup of a tenant", () => {
+  const SHOP = "t/pods/project-shop";
+  let budget: Budget;
+  beforeEach(() => void (budget = { memory: 2 ** 26, cpu: 500 }));
+  const startAgent = (type = "cgroup2 rw") =>
+    new PodCgroups(
+      "/t/pods",
+      () => 100,
+      `cgroup ${dir} ${type} 0 0`,
+      () => budget,
+    );
+
+  it.each([
+    ["cgroup rw,memory,cpu", ["memory.limit_in_bytes", "cpu.cfs_quota_us"], ["67108864", "50000"], ["-1", "-1"]],
+    [
+      "cgroup2 rw",
+      ["memory.max", "cpu.max", "memory.swap.max"],
+      ["67108864", "50000 100000", "0"],
+      ["max", "max", "max"],
+    ],
+  ])("has the budget, which changes while its pods run: %s", (type, files, limited, lifted) => {
+    withFiles(SHOP, ...files);
+    const cgroups = startAgent(type);
+    cgroups.ensure(pod, "project-shop");
+    expect(files.map((file) => read(`${SHOP}/${file}`))).toEqual(limited);
+    budget = {};
+    expect(cgroups.updateBudgets()).toEqual([]);
+    expect(files.map((file) => read(`${SHOP}/${file}`))).toEqual(lifted);
+  });
+
+  it("is found by the next agent, does not move an older pod, and ends with its last pod", () => {
+    const old = { ...pod, metadata: { name: "old", uid: "old" } };
+    startAgent().ensure(old);
+    for (const one of [old, pod]) startAgent().ensure(one, "project-shop");
+    const cgroups = startAgent();
+    expect(cgroups.uids().map((uid) => cgroups.pathOf(uid))).toEqual(["/t/pods/podold", `/${SHOP}/podu1`]);
+    cgroups.remove("u1");
+    expect(readdirSync(join(dir, "t/pods"))).toEqual(["podold"]);
+  });
+
+  it("has the CPU shares of its pods, and lowers the quota of a container to its own in version 1", () => {
+    withFiles(SHOP, "cpu.shares", "cpu.cfs_quota_us");
+    withFiles(`${SHOP}/podu1`, "cpu.shares");
+    const cgroups = startAgent("cgroup rw,cpu");
+    cgroups.ensure(pod, "project-shop");
+    expect(read(`${SHOP}/cpu.shares`)).toBe("1536");
+    const quotaOf = (cpu: string) => cgroups.withinBudget("u1", limitsOf({ resources: { limits: { cpu } } })).cpuQuota;
+    expect(["4", "100m", "0"].map(quotaOf)).toEqual([50_000n, 10_000n, 0n]);
+  });
+
+  it("explains a kill only once it has run out of memory", () => {
+    const cgroups = startAgent();
+    cgroups.ensure(pod, "project-shop");
+    writeFileSync(join(dir, SHOP, "memory.events.local"), "max 9\noom 0\n");
+    expect(cgroups.budgetMessage("u1")).toBeUndefined();
+    writeFileSync(join(dir, SHOP, "memory.events.local"), "max 9\noom 1\n");
+    expect(cgroups.budgetMessage("u1")).toContain("project shop has reached its memory budget of 64Mi");
   });
 });

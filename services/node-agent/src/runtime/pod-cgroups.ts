@@ -2,19 +2,26 @@ import { existsSync, mkdirSync, readFileSync, readdirSync, rmdirSync, writeFileS
 import { join } from "node:path";
 import type { Pod } from "@trireme/api";
 import { ignoringSync } from "@trireme/base";
+import { type Budget, type Tenancy, formatBudget, workAccount } from "@trireme/extensions";
+import { inCgroups } from "@trireme/machine";
 import { type CgroupRoots, findCgroupRoots, readCounters } from "./usage/cgroup-files.ts";
-import { limitsOf, memoryLimitOf, overheadOf } from "../model/limits.ts";
+import { type LinuxLimits, limitsOf, memoryLimitOf, overheadOf } from "../model/limits.ts";
 
 const PREFIX = "pod";
 /** Memory for the sandbox and for the runtime while it starts a container, in addition to the containers' limits. */
 const SANDBOX_BYTES = 16 * 1024 * 1024;
 /** The file with the memory limit in cgroup v1 and v2. */
 const MEMORY_LIMITS = ["memory.limit_in_bytes", "memory.max"];
+/** Matches the cgroup of a {@link Tenancy.account}, and captures its project. */
+const ACCOUNT = /^(?:project|work)-(.+)/;
+/** The cgroup of the programs that the agent runs for a project, beside the pods of its verifications. */
+const PROGRAMS = "programs";
+/** The copiers and restic of a small backup need up to this much, whatever the budget of their project is. */
+const MIN_WORK_BYTES = 512 * 1024 * 1024;
+const SHARES_PER_CPU = 1024;
 
-/** Returns the path of a pod's cgroup. */
-export function podCgroup(parent: string, uid: string): string {
-  return `${parent}/${PREFIX}${uid}`;
-}
+/** Locates the cgroups of pods. That of a container lies beneath, and is named after its ID. */
+export type CgroupPaths = Pick<PodCgroups, "pathOf">;
 
 /** Returns the memory limit of a pod's cgroup in bytes, or undefined if it has none. */
 export function podMemoryLimit(pod: Pod): number | undefined {
@@ -22,47 +29,102 @@ export function podMemoryLimit(pod: Pod): number | undefined {
   return containers === undefined ? undefined : containers + SANDBOX_BYTES;
 }
 
-export function containerCgroup(parent: string, uid: string, id: string): string {
-  return `${podCgroup(parent, uid)}/${id}`;
-}
-
 /**
  * Manages a cgroup per pod, which enforces its PID and memory limits and CPU shares. The runtime creates container
- * cgroups beneath it. I/O is synchronous, since cgroupfs is in memory.
+ * cgroups beneath it. The pods of a tenant lie in the cgroup of their account, which enforces its budget. A pod stays
+ * where it was created, so the directories are the only record. I/O is synchronous, since cgroupfs is in memory.
  */
 export class PodCgroups {
   private readonly parent: string;
   private readonly pidsLimit: () => number;
   private readonly roots: readonly Root[];
   private readonly counters: CgroupRoots | undefined;
+  private readonly budgetOf: (project: string) => Budget | undefined;
+  /** The accounts of tenants' pods, by UID. */
+  private readonly accounts = new Map<string, string>();
+  /** The accounts of the running jobs. */
+  private readonly jobs: string[] = [];
 
   /** `pidsLimit` returns the maximum number of processes per pod, or -1 for no limit. */
-  constructor(parent: string, pidsLimit: () => number, mounts = readFileSync("/proc/self/mounts", "utf8")) {
+  constructor(
+    parent: string,
+    pidsLimit: () => number,
+    mounts = readFileSync("/proc/self/mounts", "utf8"),
+    budgetOf: PodCgroups["budgetOf"] = () => undefined,
+  ) {
+    this.budgetOf = budgetOf;
     this.parent = parent;
     this.pidsLimit = pidsLimit;
     this.roots = rootsOf(mounts);
     this.counters = findCgroupRoots(mounts);
+    for (const account of this.childrenOf(parent).filter((name) => ACCOUNT.test(name))) {
+      for (const uid of this.uidsIn(`${parent}/${account}`)) this.accounts.set(uid, account);
+    }
   }
 
-  /** Creates or updates the cgroup of a pod. */
-  ensure(pod: Pod): void {
-    const group = podCgroup(this.parent, pod.metadata.uid ?? "");
+  pathOf(uid: string): string {
+    return join(this.parent, this.accounts.get(uid) ?? "", PREFIX + uid);
+  }
+
+  /** Creates or updates the cgroup of a pod. A new one is created in `account`. */
+  ensure(pod: Pod, account?: string): void {
+    const { uid = "" } = pod.metadata;
+    if (account !== undefined && !this.uids().includes(uid)) this.accounts.set(uid, account);
+    const group = this.pathOf(uid);
     const memory = podMemoryLimit(pod);
-    const needed = ["pids", "cpu", ...(memory === undefined ? [] : ["memory"])];
-    for (const { path, controllers } of this.roots) {
-      if (controllers?.some((name) => needed.includes(name)) ?? true) createGroup(path, group);
-    }
+    this.create(group, ["pids", "cpu", ...(memory === undefined && !this.accounts.has(uid) ? [] : ["memory"])]);
     // Files in a tmpfs outlive the container that wrote them, and then count only here.
     if (memory !== undefined) for (const file of MEMORY_LIMITS) this.write(group, file, String(memory));
-    const shares = sharesOf(pod);
     this.write(group, "pids.max", this.limitText());
-    this.write(group, "cpu.shares", String(shares));
-    this.write(group, "cpu.weight", String(weightOf(shares)));
+    this.setShares(group, sharesOf(pod));
+    this.settle(this.accounts.get(uid));
+  }
+
+  /** Runs a job whose programs count in the work account of a tenant. Those of other projects count for the agent. */
+  async runFor<T>(tenancy: Tenancy | undefined, job: () => Promise<T>): Promise<T> {
+    if (tenancy === undefined) return job();
+    const account = workAccount(tenancy.project);
+    const group = join(this.parent, account, PROGRAMS);
+    this.jobs.push(account);
+    try {
+      const directories = this.create(group, ["pids", "cpu", "memory"]);
+      this.setShares(group, SHARES_PER_CPU);
+      this.settle(account);
+      return await inCgroups(directories, job);
+    } finally {
+      this.jobs.splice(this.jobs.indexOf(account), 1);
+      this.settle(account);
+    }
+  }
+
+  /** Applies the current budgets. Returns the accounts whose limits the kernel has rejected for now. */
+  updateBudgets(): string[] {
+    return this.childrenOf(this.parent).filter((name) => ACCOUNT.test(name) && !this.settle(name));
+  }
+
+  /** Lowers a container's CPU limit to that of its account. Only cgroup v1 rejects a higher one. */
+  withinBudget(uid: string, limits: LinuxLimits): LinuxLimits {
+    const account = this.accounts.get(uid);
+    const quota = BigInt((account && this.read(join(this.parent, account), "cpu.cfs_quota_us")) ?? -1);
+    return quota > 0n && limits.cpuQuota > quota ? { ...limits, cpuQuota: quota } : limits;
+  }
+
+  /** Returns the message for a container that was killed for memory, if the account of its pod has run out. */
+  budgetMessage(uid: string): string | undefined {
+    const account = this.accounts.get(uid);
+    const { memory } = account === undefined ? {} : this.limitsOf(account);
+    if (memory === undefined) return undefined;
+    const group = join(this.parent, account!);
+    const hits =
+      this.read(group, "memory.failcnt") ?? /^oom (\d+)/m.exec(this.read(group, "memory.events.local") ?? "")?.[1];
+    if (Number(hits) === 0) return undefined;
+    const budget = `its memory budget of ${formatBudget("memory", memory)}`;
+    return `project ${ACCOUNT.exec(account!)![1]} has reached ${budget} on this node; see \`tri user budget\``;
   }
 
   /** Raises the memory limit of a pod to the one that {@link ensure} sets, but never lowers it. */
   raiseMemory(pod: Pod): void {
-    const group = podCgroup(this.parent, pod.metadata.uid ?? "");
+    const group = this.pathOf(pod.metadata.uid ?? "");
     const bytes = podMemoryLimit(pod) ?? Infinity;
     for (const name of MEMORY_LIMITS) {
       const file = this.roots.map(({ path }) => join(path, group, name)).find((one) => existsSync(one));
@@ -75,46 +137,105 @@ export class PodCgroups {
 
   /** Returns the working set of a pod or of one of its containers in bytes, or 0 if it has no cgroup. */
   workingSetOf(uid: string, containerId?: string): number {
-    const { counters, parent } = this;
-    const group = containerId === undefined ? podCgroup(parent, uid) : containerCgroup(parent, uid, containerId);
-    return (counters && readCounters(counters, group)?.memoryBytes) ?? 0;
+    const { counters } = this;
+    return (counters && readCounters(counters, join(this.pathOf(uid), containerId ?? ""))?.memoryBytes) ?? 0;
   }
 
   /** Limits the memory of all pods together. At the limit, the kernel kills a container and no other process. */
   limitMemory(bytes: number): void {
-    for (const { path, controllers } of this.roots) {
-      if (controllers?.includes("memory") ?? true) createGroup(path, this.parent);
-    }
+    this.create(this.parent, ["memory"]);
     for (const file of MEMORY_LIMITS) this.write(this.parent, file, String(bytes));
   }
 
   /** Applies the current process limit to all pods. */
   updateLimits(): void {
-    for (const uid of this.uids()) this.write(podCgroup(this.parent, uid), "pids.max", this.limitText());
+    for (const uid of this.uids()) this.write(this.pathOf(uid), "pids.max", this.limitText());
   }
 
   /** UIDs of all pods that have a cgroup. */
   uids(): string[] {
-    const names = this.roots.flatMap(({ path }) => entriesOf(join(path, this.parent)));
-    return [...new Set(names.filter((name) => name.startsWith(PREFIX)))].map((name) => name.slice(PREFIX.length));
+    return [...this.uidsIn(this.parent), ...this.accounts.keys()];
   }
 
   /** Returns a pod's directories in the hierarchies that contain all of its processes. */
   directoriesOf(uid: string): string[] {
     const roots = this.roots.filter(({ controllers }) => controllers?.includes("pids") ?? true);
-    return roots.map(({ path }) => join(path, podCgroup(this.parent, uid)));
+    return roots.map(({ path }) => join(path, this.pathOf(uid)));
   }
 
   /** Returns the number of processes and threads in a pod. */
   processesOf(uid: string): number {
-    const files = this.roots.map(({ path }) => join(path, podCgroup(this.parent, uid), "pids.current"));
-    const file = files.find((one) => existsSync(one));
-    return file === undefined ? 0 : Number(readFileSync(file, "utf8"));
+    return Number(this.read(this.pathOf(uid), "pids.current") ?? 0);
   }
 
   /** Removes a pod's cgroup. Its containers must already be gone. */
   remove(uid: string): void {
-    for (const { path } of this.roots) removeGroup(join(path, podCgroup(this.parent, uid)));
+    const account = this.accounts.get(uid);
+    this.removeGroup(this.pathOf(uid));
+    this.accounts.delete(uid);
+    this.settle(account);
+  }
+
+  /** Removes an unused account, or sets its limits. Returns false if the kernel rejects one for now. */
+  private settle(account: string | undefined): boolean {
+    if (account === undefined) return true;
+    const group = join(this.parent, account);
+    if (!this.jobs.includes(account)) {
+      const hasPods = [...this.accounts.values()].includes(account);
+      this.removeGroup(hasPods ? join(group, PROGRAMS) : group);
+      if (!hasPods) return true;
+    }
+    // An account competes for the CPU as its members would without it.
+    const members = this.childrenOf(group).filter((name) => name.startsWith(PREFIX) || name === PROGRAMS);
+    for (const [file, min, max] of [
+      ["cpu.shares", 2, 262_144],
+      ["cpu.weight", 1, 10_000],
+    ] as const) {
+      const sum = members.reduce((total, name) => total + Number(this.read(join(group, name), file) ?? 0), 0);
+      this.write(group, file, String(Math.min(max, Math.max(min, sum))));
+    }
+    // Cgroup v1 rejects a memory limit below the usage, and a CPU limit below that of a container.
+    const written = Object.entries(budgetFiles(this.limitsOf(account))).map(([file, text]) =>
+      ignoringSync(["EBUSY", "EINVAL"], () => (this.write(group, file, text), true)),
+    );
+    return written.every(Boolean);
+  }
+
+  private limitsOf(account: string): Budget {
+    const project = ACCOUNT.exec(account)![1]!;
+    const budget = this.budgetOf(project) ?? {};
+    if (account !== workAccount(project) || budget.memory === undefined) return budget;
+    return { ...budget, memory: Math.max(budget.memory, MIN_WORK_BYTES) };
+  }
+
+  /** Creates a cgroup in the hierarchies of these controllers, and returns its directories. */
+  private create(group: string, needed: readonly string[]): string[] {
+    const roots = this.roots.filter(({ controllers }) => controllers?.some((name) => needed.includes(name)) ?? true);
+    for (const { path } of roots) createGroup(path, group);
+    return roots.map(({ path }) => join(path, group));
+  }
+
+  private removeGroup(group: string): void {
+    for (const { path } of this.roots) removeGroup(join(path, group));
+  }
+
+  private childrenOf(group: string): string[] {
+    return [...new Set(this.roots.flatMap(({ path }) => entriesOf(join(path, group))))];
+  }
+
+  private uidsIn(group: string): string[] {
+    return this.childrenOf(group).flatMap((name) => (name.startsWith(PREFIX) ? name.slice(PREFIX.length) : []));
+  }
+
+  private setShares(group: string, shares: number): void {
+    this.write(group, "cpu.shares", String(shares));
+    this.write(group, "cpu.weight", String(weightOf(shares)));
+  }
+
+  /** Reads a file in the first hierarchy that has it. */
+  private read(group: string, file: string): string | undefined {
+    const found = this.roots.map(({ path }) => join(path, group, file)).find((one) => existsSync(one));
+    return found && readFileSync(found, "utf8");
   }
 
   private limitText(): string {
@@ -129,6 +250,19 @@ export class PodCgroups {
       if (existsSync(target)) writeFileSync(target, text);
     }
   }
+}
+
+/** Returns the files that enforce a budget in cgroup v1 and v2. Swap would extend the memory. */
+function budgetFiles({ cpu = 0, memory }: Budget): Record<string, string> {
+  const { cpuPeriod, cpuQuota } = limitsOf({ resources: { limits: { cpu: `${cpu}m` } } });
+  return {
+    "memory.limit_in_bytes": String(memory ?? -1),
+    "memory.max": String(memory ?? "max"),
+    ...(memory !== undefined && { "memory.swappiness": "0" }),
+    "memory.swap.max": memory === undefined ? "max" : "0",
+    "cpu.cfs_quota_us": String(cpuQuota || -1),
+    "cpu.max": cpuQuota === 0n ? "max" : `${cpuQuota} ${cpuPeriod}`,
+  };
 }
 
 interface Root {

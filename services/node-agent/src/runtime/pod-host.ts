@@ -6,13 +6,13 @@ import { type DnsSettings, dnsServersFor, dnsSettings, hostsFile } from "./pod-f
 import { logDirectoryName, sandboxConfig } from "../model/spec/cri-config.ts";
 import type { EnvironmentSources } from "../model/spec/environment.ts";
 import type { NodeIdentity } from "../model/facts.ts";
-import { podCgroup } from "./pod-cgroups.ts";
+import type { CgroupPaths } from "./pod-cgroups.ts";
 
 export interface PodHostOptions {
   readonly node: NodeIdentity;
   /** Root directory for pod logs. */
   readonly logRoot: string;
-  readonly cgroupParent: string;
+  readonly cgroups: CgroupPaths;
   /** Path of the seccomp profile for sandboxes. */
   readonly seccompFile: string;
   readonly clusterDomain: string;
@@ -40,10 +40,10 @@ export class PodHost {
   }
 
   sandboxConfig(pod: Pod, attempt: number, rootId: number | undefined): DeepPartial<PodSandboxConfig> {
-    const { cgroupParent, clusterDomain, hostDns, nodes, seccompFile } = this.options;
+    const { cgroups, clusterDomain, hostDns, nodes, seccompFile } = this.options;
     const { namespace = "default", name, uid = "" } = pod.metadata;
     return sandboxConfig(pod, attempt, {
-      cgroupParent: podCgroup(cgroupParent, uid),
+      cgroupParent: cgroups.pathOf(uid),
       logDirectory: this.logDirectory(namespace, name, uid),
       seccompFile,
       rootId,

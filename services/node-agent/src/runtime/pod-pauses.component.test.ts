@@ -12,7 +12,7 @@ const roots = cgroupRoots().filter((root) => root.endsWith("/freezer") || exists
 
 describe.each(roots)("a pause in %s", (root) => {
   const group = `${root}${PARENT}/podu`;
-  const pauses = new PodPauses(PARENT, [root]);
+  const pauses = new PodPauses(PARENT, [root], { pathOf: (uid) => `${PARENT}/pod${uid}` });
   const pause = (work: (signal: AbortSignal) => unknown, limitMs = LONG_MS): Promise<void> =>
     pauses.during(
       ["u"],

@@ -2,9 +2,9 @@ import { once } from "node:events";
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { Semaphore, TriremeError, ignoringSync, sleep } from "@trireme/base";
-import { cgroupRoots, processesIn, thawGroup } from "@trireme/machine";
+import { processesIn, thawGroup } from "@trireme/machine";
 import { startProgram } from "@trireme/system";
-import { podCgroup } from "./pod-cgroups.ts";
+import type { CgroupPaths } from "./pod-cgroups.ts";
 
 const POLL_MS = 2;
 /** As many as one backup has pauses. Frequent backups must not hide a probe that hangs. */
@@ -33,11 +33,13 @@ interface Pause {
 export class PodPauses {
   private readonly parent: string;
   private readonly roots: string[];
+  private readonly cgroups: CgroupPaths;
   private readonly queue = new Semaphore(1);
   private readonly observers = new Set<(uids: readonly string[]) => void>();
   private current: Pause | undefined;
 
-  constructor(parent: string, roots = cgroupRoots()) {
+  constructor(parent: string, roots: string[], cgroups: CgroupPaths) {
+    this.cgroups = cgroups;
     this.parent = parent;
     this.roots = roots;
   }
@@ -48,7 +50,7 @@ export class PodPauses {
   }
 
   processesOf(uids: readonly string[]): ReadonlySet<number> {
-    return new Set(uids.flatMap((uid) => [...processesIn(podCgroup(this.parent, uid), this.roots)]));
+    return new Set(uids.flatMap((uid) => [...processesIn(this.cgroups.pathOf(uid), this.roots)]));
   }
 
   /** Ends a pod's pause, which must not use up its grace period. */
@@ -93,7 +95,7 @@ export class PodPauses {
       const ended = once(shell, "exit")
         .then(() => {
           // The shell may have been killed.
-          for (const uid of uids) thawGroup(podCgroup(this.parent, uid), this.roots);
+          for (const uid of uids) thawGroup(this.cgroups.pathOf(uid), this.roots);
           abort.abort(late);
         })
         .catch((error: unknown) => abort.abort(error))
@@ -121,7 +123,7 @@ export class PodPauses {
 
   /** Returns the directory that freezes a pod. Prefers cgroup v2, where SIGKILL ends a frozen process at once. */
   private freezerOf(uid: string): string | undefined {
-    const groups = this.roots.map((root) => join(root, podCgroup(this.parent, uid)));
+    const groups = this.roots.map((root) => join(root, this.cgroups.pathOf(uid)));
     const unified = groups.find((group) => /^populated 1\nfrozen/.test(read(group, "cgroup.events") ?? ""));
     return unified ?? groups.find((group) => existsSync(join(group, "freezer.state")));
   }

@@ -41,13 +41,16 @@ export interface RunningContainer {
 export class RuntimeIndex {
   private readonly cri: Cri;
   private readonly files: PodFileReader;
+  private readonly budgetMessage: (uid: string) => string | undefined;
   private pods = new Map<string, RuntimePod>();
   private readonly owners = new Map<string, Owner>();
   private readonly addresses = new Map<string, string>();
   private readonly exited = new Map<string, ContainerFact>();
   private readonly users = new Map<string, ContainerFact["user"]>();
 
-  constructor(cri: Cri, files: PodFileReader) {
+  /** `budgetMessage` explains a kill for memory in a pod whose project is at its budget. */
+  constructor(cri: Cri, files: PodFileReader, budgetMessage: RuntimeIndex["budgetMessage"] = () => undefined) {
+    this.budgetMessage = budgetMessage;
     this.cri = cri;
     this.files = files;
   }
@@ -86,7 +89,8 @@ export class RuntimeIndex {
     if (fact.state !== "exited") return fact;
     const usesLog = fact.exitCode !== 0 && status.annotations[TERMINATION_POLICY] === "FallbackToLogsOnError";
     const uid = status.labels[POD_UID] ?? "";
-    const message = await readTerminationMessage(this.files, uid, fact, usesLog ? status.logPath : "");
+    const ofBudget = fact.reason === "OOMKilled" && fact.exitCode !== 0 ? this.budgetMessage(uid) : undefined;
+    const message = ofBudget ?? (await readTerminationMessage(this.files, uid, fact, usesLog ? status.logPath : ""));
     const exited = message === "" ? fact : { ...fact, message };
     this.exited.set(id, exited);
     return exited;

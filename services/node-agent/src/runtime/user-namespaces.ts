@@ -4,10 +4,10 @@ import { release } from "node:os";
 import type { Pod } from "@trireme/api";
 import { Semaphore, TriremeError, errorFrom, fnv1a } from "@trireme/base";
 import type { Cri } from "@trireme/cri";
+import { IDS_PER_POD } from "@trireme/extensions";
 import { USERNS_HANDLER, isOlder, versionOf } from "@trireme/machine";
 import { runProgram } from "@trireme/system";
 import { ROOT_ID } from "../model/labels.ts";
-import { IDS_PER_POD } from "../model/spec/cri-config.ts";
 
 /** These ids lie above those of /etc/subuid and of systemd's containers, and below 2^31. */
 const FIRST_ID = 0x7000_0000;
@@ -69,10 +69,10 @@ export class UserNamespaces {
     return create(rootId).finally(() => this.lock.run(async () => this.reserved.delete(rootId)));
   }
 
-  /** Returns the node's id of root in a sandbox if the pod needs a user namespace. Throws if it would get none. */
+  /** Returns the node's id of root in a sandbox that has a user namespace. Throws if the pod needs one that it lacks. */
   async rootIdOf(pod: Pod, sandboxId: string): Promise<number | undefined> {
-    if (pod.spec.hostUsers !== false) return undefined;
     const { annotations, runtimeHandler } = await this.cri.podSandboxStatus(sandboxId);
+    if (pod.spec.hostUsers !== false && !(ROOT_ID in annotations)) return undefined;
     await this.requireSupport(runtimeHandler);
     if (ROOT_ID in annotations) return Number(annotations[ROOT_ID]);
     throw new TriremeError("Invalid", "the pod's sandbox has no user namespace", { fix: "delete the pod" });
@@ -91,6 +91,10 @@ export class UserNamespaces {
     throw new TriremeError("Conflict", `all ${RANGES} user namespaces of this node are in use`, {
       fix: "delete finished pods",
     });
+  }
+
+  async isSupported(): Promise<boolean> {
+    return (await this.problem((await this.cri.status()).handlers)) === undefined;
   }
 
   private async requireSupport(handler: string): Promise<void> {

@@ -19,6 +19,7 @@ import { findCluster, readCluster } from "../../local/state.ts";
 import { type ClusterStatus, statusOf } from "../../local/status.ts";
 import { type Machine, formatMachines, readProjects } from "./overview.ts";
 import { isRunning, localVerdict } from "./verdict.ts";
+import { budgetWarnings } from "../../users/budget.ts";
 import { printLine } from "../../objects/output.ts";
 import { ignoreForbidden } from "../../objects/scope.ts";
 import { isVerbose } from "../../progress.ts";
@@ -106,18 +107,19 @@ async function withDetails(
   verdict: Verdict,
   servers: Parameters<typeof readLosses>[1],
 ): Promise<Health> {
-  const [projects, nodes, backups, channels, verifications, losses = []] = await Promise.all([
+  const [projects, nodes, backups, channels, budgets, verifications, losses = []] = await Promise.all([
     // The states of the projects may be stale.
     verdict.state === "Unknown" ? "" : readProjects(client, undefined),
     client.resource<Node>(NODES).list(),
     hasBackupAlert(verdict) ? [] : backupWarnings(client),
     channelWarnings(client),
+    budgetWarnings(client),
     verificationLines(client),
     readLosses(client, servers),
   ]);
   const escapes = checkNodeEscapes(nodes.items).length > 0 ? [UNSAFE_RUNTIME] : [];
   const serious = losses.filter(({ cost }) => isVerbose() || (cost !== "a pause" && cost !== "nothing"));
-  const warnings = [...backups, ...channels, ...escapes, ...verifications];
+  const warnings = [...backups, ...channels, ...budgets, ...escapes, ...verifications];
   return { verdict, projects, notes: [formatLosses(serious), warnings.join("\n")] };
 }
 

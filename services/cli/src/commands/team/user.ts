@@ -1,5 +1,6 @@
+import { type KubeObject, NAMESPACES } from "@trireme/api";
 import { dnsLabel, isReservedName } from "@trireme/compose";
-import { PART_OF_LABEL } from "@trireme/extensions";
+import { PART_OF_LABEL, copyMarkOf, hasBudget } from "@trireme/extensions";
 import { readCopyMark } from "@trireme/release";
 import { Command, InvalidArgumentError, Option } from "commander";
 import type { Access } from "../../access/access.ts";
@@ -18,9 +19,18 @@ import {
   listUsers,
   removeUser,
 } from "../../users/accounts.ts";
+import {
+  type BudgetChange,
+  budgetAnnotations,
+  budgetRows,
+  listTenants,
+  parseCpus,
+  parseSize,
+  readUsage,
+} from "../../users/budget.ts";
 import { printCredentials, revokeCredentials, revokedAccounts } from "../../users/credentials.ts";
 import { readEndpoint, userKubeconfig } from "../../users/kubeconfig.ts";
-import { limitProject } from "../../users/limits.ts";
+import { annotate, limitProject, olderPodsNote } from "../../users/limits.ts";
 import { enforceBaseline } from "../../users/pod-security.ts";
 import { type AccessOptions, asAdministrator, isServer, withAccess } from "../options/access-options.ts";
 
@@ -28,7 +38,13 @@ interface UserOptions extends AccessOptions {
   readonly project?: string;
 }
 
-interface AddOptions extends UserOptions {
+interface BudgetOptions extends UserOptions {
+  readonly memory?: string;
+  readonly cpus?: string;
+  readonly disk?: string;
+}
+
+interface AddOptions extends BudgetOptions {
   readonly project: string;
   readonly role: string;
   /** In milliseconds. */
@@ -44,11 +60,27 @@ Roles:
   admin   also grants access to the project, with RoleBindings
 
 The kubeconfig is printed once and not stored. With edit and admin, the project's pods lose access to
-their nodes (Pod Security "baseline"). The project gets a quota, and no further fixed ports,
-external addresses or system priorities.
+their nodes (Pod Security "baseline"). The project gets a quota, user namespaces, and no further
+fixed ports, external addresses or system priorities. Its default budget on each node is 2Gi of
+memory, 2 CPUs and 20Gi of disk, or twice what it uses.
 
 Example:
   tri user add alice --project shop > alice.kubeconfig`;
+
+const BUDGET_HELP = `
+A budget applies on each node, to a project together with its clones. "none" lifts a limit.
+
+Example:
+  tri user budget --project shop --memory 4Gi --disk 100Gi`;
+
+const changeOf = ({ cpus, disk, memory }: BudgetOptions): BudgetChange => ({ memory, cpu: cpus, disk });
+
+function withBudget(command: Command): Command {
+  return command
+    .option("--memory <size>", "the project's memory on each node, e.g. 4Gi", parseSize)
+    .option("--cpus <number>", "the project's CPUs on each node, e.g. 0.5", parseCpus)
+    .option("--disk <size>", "the project's disk space on each node, e.g. 100Gi", parseSize);
+}
 
 export function userCommand(): Command {
   const project = (): Option => new Option("-p, --project <name>", "compose project").argParser(projectName);
@@ -65,6 +97,11 @@ export function userCommand(): Command {
     .action((name: string, options: AddOptions) =>
       asAdministrator(options, (access) => addUser(access, name, options)),
     );
+  const budget = new Command("budget")
+    .description("show what projects use of their budgets, or change the budget of one")
+    .addOption(project())
+    .addHelpText("after", BUDGET_HELP)
+    .action((options: BudgetOptions) => asAdministrator(options, (access) => runBudget(access, options)));
   const list = new Command("list")
     .alias("ls")
     .description("list the users of projects, and the certificates, sessions and OIDC users in use")
@@ -90,8 +127,8 @@ export function userCommand(): Command {
     .action((target: string, options: AccessOptions & { readonly force?: boolean }) =>
       asAdministrator(options, ({ client }) => revokeCredentials(client, target, options.force ?? false)),
     );
-  const command = new Command("user").description("add, list and remove users, and revoke credentials");
-  for (const one of [add, list, remove, revoke]) command.addCommand(withAccess(one));
+  const command = new Command("user").description("add, list and remove users, set budgets, and revoke credentials");
+  for (const one of [withBudget(add), list, withBudget(budget), remove, revoke]) command.addCommand(withAccess(one));
   return command;
 }
 
@@ -111,6 +148,10 @@ function projectName(text: string): string {
 async function addUser(access: Access, name: string, options: AddOptions): Promise<void> {
   const { client } = access;
   const { project, role, dataDir, server } = options;
+  if (role === "view" && Object.values(changeOf(options)).some(Boolean))
+    throw cliError("usage", "the role view sets no budget", {
+      fix: `run \`tri user budget -p ${project}\` with these options`,
+    });
   const copy = await readCopyMark(client, project);
   if (copy !== undefined)
     throw cliError("conflict", `${project} is a temporary copy of ${copy.source}`, {
@@ -130,7 +171,7 @@ async function addUser(access: Access, name: string, options: AddOptions): Promi
   if (await createNamespace(client, project, { [PART_OF_LABEL]: project })) printNote(`Created project ${project}.`);
   if (role !== "view") {
     await enforceBaseline(client, project, options.force ?? false);
-    await limitProject(client, project);
+    await limitProject(client, project, changeOf(options));
   }
   for (const expired of previous) await removeUser(client, expired);
   const { user, token } = await createUser(client, { name, project, role }, options.expires);
@@ -139,6 +180,26 @@ async function addUser(access: Access, name: string, options: AddOptions): Promi
   if (server === undefined && localClusterOf(access) !== undefined) {
     printNote("This is a local cluster, so the kubeconfig works only on this machine.");
   }
+}
+
+async function runBudget({ client }: Access, options: BudgetOptions): Promise<void> {
+  const annotations = budgetAnnotations(changeOf(options));
+  const isChange = Object.keys(annotations).length > 0;
+  if (isChange && options.project === undefined)
+    throw cliError("usage", "a budget belongs to one project", { fix: "add --project NAME" });
+  const namespaces = client.resource<KubeObject>(NAMESPACES);
+  let projects = options.project === undefined ? await listTenants(client) : [await namespaces.get(options.project)];
+  const source = copyMarkOf(projects[0])?.source;
+  if (source !== undefined) projects = [await namespaces.get(source)];
+  if (isChange) {
+    const { name } = projects[0]!.metadata;
+    if (!hasBudget(projects[0]!)) printNote(olderPodsNote(name));
+    projects = [await annotate(client, name, annotations)];
+  }
+  if (projects.length === 0) return printNote("No project has a budget; `tri user add` sets one.");
+  const rows = [["PROJECT", "NODE", "MEMORY", "CPUS", "DISK (VOLUMES)"]];
+  for (const one of projects) rows.push(...budgetRows(one, await readUsage(client, one.metadata.name)));
+  process.stdout.write(formatRows(rows));
 }
 
 async function printUsers({ client }: Access, { project }: UserOptions): Promise<void> {

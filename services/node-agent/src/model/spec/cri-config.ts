@@ -2,12 +2,12 @@ import { type Container, type Pod, type VolumeMount, containersOf } from "@trire
 import { TriremeError } from "@trireme/base";
 import type { ContainerConfig, Mount, DeepPartial, PodSandboxConfig } from "@trireme/cri";
 import { MountPropagation, NamespaceMode, SecurityProfile_ProfileType as ProfileType } from "@trireme/cri";
-import { type ClusterSettings, POD_HOSTNAME } from "@trireme/extensions";
+import { type ClusterSettings, IDS_PER_POD, POD_HOSTNAME } from "@trireme/extensions";
 import { type BlockDevice, mountsAndDevices } from "./devices.ts";
 import { ProgramSize, expand } from "./expand.ts";
 import { CONTAINER_NAME, CRASH_STEP, IMAGE, POD_NAME, POD_NAMESPACE, POD_UID, RESTART_COUNT } from "../labels.ts";
 import { ROOT_ID, TERMINATION_POLICY, VOLUME_IMAGES } from "../labels.ts";
-import { limitsOf, overheadOf } from "../limits.ts";
+import { type LinuxLimits, limitsOf, overheadOf } from "../limits.ts";
 import { oomScoreOf } from "./oom-score.ts";
 import { portMappingsOf } from "./port-mappings.ts";
 import { type ImageUser, runAs } from "./run-as.ts";
@@ -76,9 +76,6 @@ function podLabels(pod: Pod): Record<string, string> {
     [POD_UID]: pod.metadata.uid ?? "",
   };
 }
-
-/** The number of user and group ids in a user namespace, as in kubelet. */
-export const IDS_PER_POD = 65_536;
 
 const idMappings = (rootId: number | undefined) =>
   rootId === undefined ? [] : [{ hostId: rootId, containerId: 0, length: IDS_PER_POD }];
@@ -166,6 +163,8 @@ export interface InstanceSettings {
   readonly targetId?: string;
   /** The node's id of root in the pod's user namespace, if it has one. */
   readonly rootId?: number | undefined;
+  /** Default: those of the container. */
+  readonly limits?: LinuxLimits;
   readonly env: ReadonlyMap<string, string>;
   readonly mounts: readonly DeepPartial<Mount>[];
   readonly devices?: readonly BlockDevice[];
@@ -186,7 +185,7 @@ export function containerConfig(
   const own = container.securityContext;
   const privileged = own?.privileged ?? false;
   const bare = privileged || own?.procMount === "Unmasked";
-  const limits = limitsOf(container);
+  const { limits = limitsOf(container) } = settings;
   const ids = idMappings(settings.rootId);
   const mounts = settings.mounts.map((mount) => ({ ...mount, uidMappings: ids, gidMappings: ids }));
   const volumeImages = mounts.flatMap(({ image }) => image?.image ?? []).join();

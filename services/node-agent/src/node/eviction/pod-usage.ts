@@ -5,6 +5,7 @@ import { errorFrom } from "@trireme/base";
 import type { Cri } from "@trireme/cri";
 import type { EvictionSignal } from "@trireme/extensions";
 import type { Logger } from "@trireme/telemetry";
+import { POD_UID } from "../../model/labels.ts";
 import type { UsageReader } from "../metrics/measured.ts";
 import type { PodCgroups } from "../../runtime/pod-cgroups.ts";
 import type { PodHost } from "../../runtime/pod-host.ts";
@@ -33,7 +34,7 @@ export class PodUsage {
   }
 
   async measure(signal: EvictionSignal, pods: readonly Pod[]): Promise<PodUse[]> {
-    const { cgroups, index, log, memory } = this.options;
+    const { cgroups, index, memory } = this.options;
     // Relist first: a pod that has just started may be causing the pressure.
     await index.relist();
     const running = new Set(index.running().map(({ pod }) => pod.uid));
@@ -51,10 +52,20 @@ export class PodUsage {
       });
       return candidates.map((pod) => sumOf(pod, measured, 0));
     }
-    const isInodes = signal === "nodefs.inodesFree";
-    const layers = await this.writableLayers(isInodes);
+    const uids = new Map(index.running().map(({ container, pod }) => [container.id, pod.uid]));
+    return this.onDisk(candidates, signal === "nodefs.inodesFree", ({ id }) => uids.get(id));
+  }
+
+  /** Returns the bytes of pods on the disk. Unlike {@link measure}, it includes the pods and containers that have ended. */
+  measureFiles(pods: readonly Pod[]): Promise<PodUse[]> {
+    return this.onDisk(pods, false, ({ labels }) => labels[POD_UID]);
+  }
+
+  private async onDisk(pods: readonly Pod[], isInodes: boolean, podOf: PodOfContainer): Promise<PodUse[]> {
+    const { log } = this.options;
+    const layers = await this.writableLayers(isInodes, podOf);
     const uses: PodUse[] = [];
-    for (const pod of candidates) {
+    for (const pod of pods) {
       try {
         uses.push(sumOf(pod, layers, await this.filesOf(pod, isInodes)));
       } catch (thrown) {
@@ -66,10 +77,9 @@ export class PodUsage {
     return uses;
   }
 
-  private async writableLayers(isInodes: boolean): Promise<Sample[]> {
-    const uids = new Map(this.options.index.running().map(({ container, pod }) => [container.id, pod.uid]));
+  private async writableLayers(isInodes: boolean, podOf: PodOfContainer): Promise<Sample[]> {
     return (await this.options.cri.listContainerStats()).flatMap(({ attributes, writableLayer }): Sample[] => {
-      const uid = uids.get(attributes?.id ?? "");
+      const uid = attributes && podOf(attributes);
       const used = isInodes ? writableLayer?.inodesUsed : writableLayer?.usedBytes;
       return uid === undefined ? [] : [{ uid, name: attributes?.metadata?.name ?? "", used: Number(used?.value ?? 0) }];
     });
@@ -85,6 +95,9 @@ export class PodUsage {
     return sizeOf(paths, isInodes ? "inodes" : "bytes");
   }
 }
+
+/** Returns the UID of a container's pod, or undefined to omit the container. */
+type PodOfContainer = (container: { id: string; labels: Record<string, string> }) => string | undefined;
 
 interface Sample {
   readonly uid: string;

@@ -82,6 +82,8 @@ export class Fencer {
     if (uptime() >= this.deadline) {
       throw new TriremeError("ServiceUnavailable", "the pod is fenced until its node reaches the control plane");
     }
+    // After a reboot, the cgroup of a tenant's pod gets its path only now.
+    if (this.guarded?.includes(uid)) this.guard(this.guarded, this.periodMs);
     // The cache may be stale after an outage. Only a terminating pod is ever replaced.
     const { metadata } = await client.resource<Pod>(PODS, namespace).get(name);
     if (metadata.uid !== uid || metadata.deletionTimestamp !== undefined) {

@@ -1,7 +1,7 @@
 import { readFileSync } from "node:fs";
 import type { Pod } from "@trireme/api";
 import { hasCode } from "@trireme/base";
-import { containerCgroup } from "../../runtime/pod-cgroups.ts";
+import type { CgroupPaths } from "../../runtime/pod-cgroups.ts";
 import type { RunningContainer, RuntimeIndex } from "../../runtime/runtime-index.ts";
 import { type CgroupRoots, findCgroupRoots } from "../../runtime/usage/cgroup-files.ts";
 import { type ContainerStats, readContainerStats } from "../../runtime/usage/container-stats.ts";
@@ -16,7 +16,7 @@ export interface MeasuredContainer extends RunningContainer {
 }
 
 export interface UsageReaderOptions {
-  readonly cgroupParent: string;
+  readonly cgroups: CgroupPaths;
   readonly index: Pick<RuntimeIndex, "running">;
   readonly pods: { get(namespace: string, name: string): Pod | undefined };
 }
@@ -32,11 +32,11 @@ export class UsageReader {
   }
 
   read(): MeasuredContainer[] {
-    const { cgroupParent, index, pods } = this.options;
+    const { cgroups, index, pods } = this.options;
     const { roots } = this;
     if (roots === undefined) return [];
     return index.running().flatMap(({ pod, container }) => {
-      const group = containerCgroup(cgroupParent, pod.uid, container.id);
+      const group = `${cgroups.pathOf(pod.uid)}/${container.id}`;
       const stats = readContainerStats(roots, group);
       if (stats === undefined) return [];
       const { spec } = pods.get(pod.namespace, pod.name) ?? {};

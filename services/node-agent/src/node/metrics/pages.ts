@@ -2,6 +2,7 @@ import { readFileSync } from "node:fs";
 import { ACTORS_PATH, actorsPage } from "@trireme/actor";
 import type { Pod } from "@trireme/api";
 import type { Page, Registry } from "@trireme/telemetry";
+import type { CgroupPaths } from "../../runtime/pod-cgroups.ts";
 import type { RuntimeIndex } from "../../runtime/runtime-index.ts";
 import type { Prober } from "../../pods/probes/prober.ts";
 import { machineCounters } from "../../runtime/usage/cgroup-files.ts";
@@ -26,7 +27,7 @@ export interface PageSources {
   readonly volumes: Volumes;
   readonly traffic: Pick<TrafficReader, "totals">;
   readonly machine: MachineSize;
-  readonly cgroupParent: string;
+  readonly cgroups: CgroupPaths;
   /** Milliseconds since the epoch. */
   readonly now: () => number;
 }

@@ -22,6 +22,7 @@ export interface ImageSharingOptions extends ImageListOptions {
   readonly quarantine: PushedImagesOptions["quarantine"];
   readonly resolve: ImagePuller["resolve"];
   readonly nodes: { get(namespace: string, name: string): Node | undefined; list(): readonly Node[] };
+  readonly projectOf: (namespace: string) => string;
   readonly tls: ServingTls;
 }
 
@@ -43,7 +44,7 @@ export class ImageSharing {
     const [list, peers] = [new ImageList(options), new Peers(options)];
     this.images = new PushedImages({ ...options, store, syncBlobs, hasDiskPressure, list, peers });
     const { images, uploads } = this;
-    this.projects = new ProjectUploads({ store, images, clock });
+    this.projects = new ProjectUploads({ ...options, store, images });
     const inspector = new ImageInspector({ ...options, store, images });
     const handler = new ImageHandler({ store, uploads, projects: this.projects, inspector, images, nodes });
     this.handlers = [

@@ -38,7 +38,13 @@ beforeEach(() => {
   };
   listed = [];
   clock = new ManualClock();
-  uploads = new ProjectUploads({ store, images: { entries: () => listed }, clock } as unknown as ProjectUploadsOptions);
+  const projectOf = (namespace: string): string => namespace.replace(/-copy$/, "");
+  uploads = new ProjectUploads({
+    store,
+    images: { entries: () => listed },
+    projectOf,
+    clock,
+  } as unknown as ProjectUploadsOptions);
 });
 
 async function send(uid: string, ...contents: Buffer[]): Promise<void> {
@@ -118,11 +124,12 @@ it("resumes an upload, and accepts only announced bytes", async () => {
   expect(await uploads.begin("shop", "shop", "lease", [blobOf(layer)])).toEqual({});
 });
 
-it("counts unfinished pushes against the quota of their namespace for a day", async () => {
+it("counts unfinished pushes against the quota of their project for a day", async () => {
   const begin = (uid: string, content: Buffer) =>
-    uploads.begin("shop", uid, "lease", [{ digest: digestOf(content), size: 15 * 2 ** 30 }]);
+    uploads.begin(uid, uid, "lease", [{ digest: digestOf(content), size: 15 * 2 ** 30 }]);
   await begin("shop", config);
   await expect(begin("shop", layer)).rejects.toThrow("exceeded quota");
+  await expect(begin("shop-copy", layer)).rejects.toThrow("exceeded quota");
   await begin("other", layer);
   clock.advance(25 * 60 * 60 * 1000);
   await begin("shop", layer);

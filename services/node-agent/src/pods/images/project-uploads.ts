@@ -7,7 +7,7 @@ import { type Blob, readManifest } from "./manifest.ts";
 import { type PushedImages, SHARED } from "./pushed-images.ts";
 import { verifyImage } from "./verify-image.ts";
 
-/** Maximum size of the distinct blobs of a namespace's images and unfinished pushes, in GiB. */
+/** Maximum size of the distinct blobs of the images and unfinished pushes of a project and its copies, in GiB. */
 const MAX_GIB = 20;
 /** Maximum number of blobs in a namespace's unfinished pushes. */
 const MAX_PENDING = 2000;
@@ -26,6 +26,8 @@ interface Upload {
 }
 
 interface Project {
+  /** The project in whose limit the namespace counts. */
+  readonly owner: string;
   readonly uploads: BlobUploads;
   readonly pending: Map<string, Upload>;
   /** The expiry of each unfinished push, by lease. */
@@ -35,6 +37,8 @@ interface Project {
 export interface ProjectUploadsOptions {
   readonly store: ContentStore;
   readonly images: Pick<PushedImages, "entries">;
+  /** Returns the project in whose limit a namespace counts. */
+  readonly projectOf: (namespace: string) => string;
   readonly clock: Clock;
 }
 
@@ -54,24 +58,31 @@ export class ProjectUploads {
 
   /** Announces the blobs of an image. Returns the offset of each that must be sent. Throws Forbidden above the limits. */
   async begin(namespace: string, uid: string, lease: string, blobs: readonly Blob[]): Promise<Record<string, number>> {
-    const { clock, store } = this.options;
-    const stored = await this.storedBlobs(namespace);
+    const { clock, projectOf, store } = this.options;
+    const owner = projectOf(namespace);
+    const stored = await this.storedBlobs((one) => one === namespace);
+    const counted = await this.storedBlobs((one) => projectOf(one) === owner);
     // The namespace may have pushed its images to another node, or before its creation.
     for (const { digest } of blobs) if (stored.get(digest)) await store.label(digest, { [ownerLabel(uid)]: "true" });
     const missing: Blob[] = [];
     for (const blob of blobs) if (!(await this.owns(uid, blob.digest))) missing.push(blob);
-    const { leases, pending, uploads } = this.projectOf(uid);
+    const { leases, pending, uploads } = this.uploadsOf(uid, owner);
     if (!leases.has(lease) && leases.size >= MAX_LEASES) {
       const reason = `namespace "${namespace}" has left ${MAX_LEASES} pushes unfinished within a day`;
       throw new TriremeError("Forbidden", `exceeded quota: ${reason}`, { fix: "try again later" });
     }
     for (const digest of stored.keys()) pending.delete(digest);
     const added = missing.filter(({ digest, size }) => pending.get(digest)?.size !== size);
-    const sizes = [...stored.values(), ...[...pending.values(), ...added].map(({ size }) => size)];
+    const unfinished = [...this.projects.values()].flatMap((one) => (one.owner === owner ? [...one.pending] : []));
+    const sizes = [
+      ...counted.values(),
+      ...unfinished.flatMap(([digest, { size }]) => (counted.get(digest) === size ? [] : size)),
+      ...added.map(({ size }) => size),
+    ];
     if (sizes.reduce((sum, size) => sum + size, 0) > MAX_GIB * 2 ** 30 || pending.size + added.length > MAX_PENDING) {
       throw new TriremeError(
         "Forbidden",
-        `exceeded quota: the images of namespace "${namespace}" and its unfinished pushes of the last day are limited to ${MAX_GIB} GiB`,
+        `exceeded quota: the images of namespace "${owner}", its clones and their unfinished pushes of the last day are limited to ${MAX_GIB} GiB`,
         { fix: "remove images with `tri image rm`" },
       );
     }
@@ -158,12 +169,12 @@ export class ProjectUploads {
     return ownerLabel(uid) in labels;
   }
 
-  /** Returns the sizes of the blobs of the namespace's images on this node, by digest. */
-  private async storedBlobs(namespace: string): Promise<Map<string, number>> {
+  /** Returns the sizes of the blobs of these namespaces' images on this node, by digest. */
+  private async storedBlobs(isCounted: (namespace: string) => boolean): Promise<Map<string, number>> {
     const { images, store } = this.options;
     const sizes = new Map<string, number>();
     for (const [name, digest] of images.entries()) {
-      if (projectOfImage(name) !== namespace || sizes.has(digest) || !(await store.info(digest))) continue;
+      if (!isCounted(projectOfImage(name) ?? "") || sizes.has(digest) || !(await store.info(digest))) continue;
       const { manifest, size } = await readManifest(store, digest);
       sizes.set(digest, size);
       for (const blob of [manifest.config, ...manifest.layers]) {
@@ -175,7 +186,7 @@ export class ProjectUploads {
   }
 
   /** Returns the uploads of a namespace, after removing the expired ones of all. */
-  private projectOf(uid: string): Project {
+  private uploadsOf(uid: string, owner: string): Project {
     const { clock, store } = this.options;
     for (const [name, { leases, pending }] of this.projects) {
       for (const [digest, { expiresAt }] of pending) if (expiresAt < clock.monotonic()) pending.delete(digest);
@@ -183,6 +194,7 @@ export class ProjectUploads {
       if (pending.size + leases.size === 0) this.projects.delete(name);
     }
     const project = this.projects.get(uid) ?? {
+      owner,
       uploads: new BlobUploads(store, clock, `project-${uid}`),
       pending: new Map(),
       leases: new Map(),

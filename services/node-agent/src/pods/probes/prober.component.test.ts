@@ -24,7 +24,7 @@ it("reports changed results, and the current ones to a restarted actor", async (
   const cri = { execSync: async () => ({ exitCode, ...output }) } as unknown as Cri;
   const events: string[] = [];
   const recorder = { normal: () => undefined, warning: (_: object, reason: string) => void events.push(reason) };
-  const prober = new Prober({ cri, events: recorder, clock, pauses: new PodPauses("/none", []) });
+  const prober = new Prober({ cri, events: recorder, clock, pauses: new PodPauses("/none", [], { pathOf: String }) });
   const received: unknown[] = [];
   const actorOf = (name: string) => ({
     send: (message: PodMessage) => received.push([name, message.type === "probe" && message.fact.ready]) > 0,
@@ -62,7 +62,7 @@ it("runs only the readiness probe of a deleted pod, without events", async () =>
     cri: { execSync: async () => output } as unknown as Cri,
     events: recorder,
     clock,
-    pauses: new PodPauses("/none", []),
+    pauses: new PodPauses("/none", [], { pathOf: String }),
   });
   const container = pod.spec.containers[0]!;
   const spec = { containers: [{ ...container, livenessProbe: container.readinessProbe! }] };
@@ -84,7 +84,7 @@ it.each<[string, () => Server]>([
   const readinessProbe = { [handler]: { port: (server.address() as AddressInfo).port }, timeoutSeconds: 86_400 };
   const clock = new ManualClock(0);
   const events = { normal: () => undefined, warning: () => undefined };
-  const prober = new Prober({ cri: {} as Cri, events, clock, pauses: new PodPauses("/none", []) });
+  const prober = new Prober({ cri: {} as Cri, events, clock, pauses: new PodPauses("/none", [], { pathOf: String }) });
   prober.sync({ ...pod, spec: { containers: [{ name: "c", readinessProbe }] } }, [running], "127.0.0.1", {
     send: () => true,
   });
@@ -100,7 +100,12 @@ it("does not count an exec probe while the runtime is down", async () => {
   let calls = 0;
   const execSync = () => Promise.reject(new TriremeError(++calls <= 10 ? "ServiceUnavailable" : "Timeout", "failed"));
   const events = { normal: () => undefined, warning: () => undefined };
-  const prober = new Prober({ cri: { execSync } as unknown as Cri, events, clock, pauses: new PodPauses("/none", []) });
+  const prober = new Prober({
+    cri: { execSync } as unknown as Cri,
+    events,
+    clock,
+    pauses: new PodPauses("/none", [], { pathOf: String }),
+  });
   prober.sync(pod, [running], "", { send: () => true });
   for (let second = 0; second < 12; second++) {
     clock.advance(1000);

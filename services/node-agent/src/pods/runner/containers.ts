@@ -15,6 +15,8 @@ import { type ContainerFact, type PodFacts, newestOf } from "../../model/facts.t
 import { isRunning } from "../../model/lifecycle/killing.ts";
 import type { PodActor, PodEvents } from "../../model/lifecycle/messages.ts";
 import { securityEdit } from "../../model/spec/oci-spec.ts";
+import { limitsOf } from "../../model/limits.ts";
+import type { PodCgroups } from "../../runtime/pod-cgroups.ts";
 import type { PodHost } from "../../runtime/pod-host.ts";
 import { type ImageUser, nonRootError, parseImageUser, userIdError, userSettings } from "../../model/spec/run-as.ts";
 import type { BridgePorts } from "../../traffic/network/bridge-ports.ts";
@@ -41,6 +43,7 @@ export interface ContainerRunnerOptions {
   readonly host: PodHost;
   readonly users: UserNamespaces;
   readonly quarantine: ImageQuarantine;
+  readonly cgroups: Pick<PodCgroups, "withinBudget">;
   readonly volumes: PodVolumes;
   readonly hooks: LifecycleHooks;
   readonly config: ConfigSource;
@@ -48,7 +51,7 @@ export interface ContainerRunnerOptions {
   readonly logs: LogFiles;
   readonly policies: PolicyGate;
   readonly ports: Pick<BridgePorts, "bind">;
-  /** Throws if fencing forbids the start of the pod's containers. */
+  /** Throws if fencing or the disk budget forbids the start of the pod's containers. */
   readonly permit?: ((pod: Pod) => Promise<void>) | undefined;
   readonly settings: { readonly current: ClusterSettings };
   /** Maximum number of concurrent container starts. */
@@ -126,7 +129,7 @@ export class ContainerRunner {
   }
 
   private async create(pod: Pod, facts: PodFacts, step: StepOf<"startContainer">): Promise<string> {
-    const { cri, events, host, quarantine, settings, users, volumes } = this.options;
+    const { cgroups, cri, events, host, quarantine, settings, users, volumes } = this.options;
     const { attempt, crashStep, imageRef, sandboxId, volumeImages } = step;
     const container = findContainer(pod, step.name)!;
     const podIP = facts.runtime.sandboxes[0]!.ip;
@@ -144,6 +147,7 @@ export class ContainerRunner {
       logPath: join(container.name, `${attempt}.log`),
       memoryBytes: host.environmentSources(pod, podIP).allocatable.memoryBytes,
       seccompDefault: settings.current["pods.seccomp-default"],
+      limits: cgroups.withinBudget(facts.runtime.uid, limitsOf(container)),
       imageUser,
       rootId,
       ...targetOf(container, facts),

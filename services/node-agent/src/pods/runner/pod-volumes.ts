@@ -1,4 +1,4 @@
-import { chmod, chown, mkdir, rm } from "node:fs/promises";
+import { chmod, chown, mkdir, realpath, rm } from "node:fs/promises";
 import { join, resolve } from "node:path";
 import { type Container, type Pod, containersOf, parseQuantity } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
@@ -51,6 +51,12 @@ export class PodVolumes {
     this.prepared.set(pod.metadata.uid ?? "", await volumes.prepare(pod, host.environmentSources(pod, "")));
     live.follow(pod);
     await Promise.all(containersOf(pod).map((container) => this.makeLogDirectory(pod, container)));
+  }
+
+  /** Returns the real paths of a prepared pod's volumes. */
+  pathsOf({ metadata: { uid = "" } }: Pod): Promise<string[]> {
+    const volumes = [...(this.prepared.get(uid)?.values() ?? [])];
+    return Promise.all(volumes.map(async ({ path, remote }) => (remote ? path : realpath(path))));
   }
 
   /** Writes the pod's /etc/hosts and returns its path on the node. */

@@ -25,7 +25,7 @@ export class Resizer {
     const changes = containers.map((instance) => ({
       instance,
       from: limitsOf({ resources: actualResources(facts, instance) }),
-      to: limitsOf(findContainer(pod, instance.name) ?? {}),
+      to: cgroups.withinBudget(uid, limitsOf(findContainer(pod, instance.name) ?? {})),
     }));
     const lowered = changes.filter(({ from, to }) => to.memoryLimitInBytes < (from.memoryLimitInBytes || Infinity));
     for (const { instance, to } of lowered) {

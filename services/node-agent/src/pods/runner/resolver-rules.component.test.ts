@@ -16,6 +16,7 @@ it("loads the DNS rules of a compose pod in the pod's network namespace", async 
     users: { withRange: async () => "sandbox" },
     host: { seccompFile: `${dir}/seccomp`, node: { address: "192.0.2.1" } },
     cgroups: { ensure() {} },
+    tenants: { resolve: async () => undefined },
     index: { add() {} },
     volumes: { async writeHosts() {} },
     parallel: { total: 1, perGroup: 1 },

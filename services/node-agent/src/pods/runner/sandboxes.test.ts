@@ -35,6 +35,7 @@ it.each<[string, (runner: SandboxRunner, namespace: string) => Promise<unknown>]
     users: new UserNamespaces(cri, async () => undefined),
     host: { seccompFile: `${dir}/seccomp`, sandboxConfig: ({ metadata }: Pod) => metadata.namespace },
     cgroups: { ensure() {} },
+    tenants: { resolve: async () => undefined },
     parallel: { total: 3, perGroup: 2 },
   } as unknown as SandboxRunnerOptions);
   for (const namespace of ["flood", "flood", "flood", "other"]) void operation(runner, namespace);

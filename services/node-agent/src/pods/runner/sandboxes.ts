@@ -1,14 +1,17 @@
+import { readFile } from "node:fs/promises";
 import type { Pod } from "@trireme/api";
 import type { Clock } from "@trireme/base";
 import type { Cri } from "@trireme/cri";
 import { USERNS_HANDLER, runTool, writeIfChanged } from "@trireme/machine";
 import { type ShareBounds, Shares } from "@trireme/overload";
+import type { TenantSource } from "../../cluster/tenants.ts";
 import type { SandboxFact } from "../../model/facts.ts";
 import type { PodCgroups } from "../../runtime/pod-cgroups.ts";
 import type { PodHost } from "../../runtime/pod-host.ts";
 import type { RuntimeIndex } from "../../runtime/runtime-index.ts";
 import { SANDBOX_SECCOMP } from "../../runtime/sandbox-seccomp.ts";
 import type { UserNamespaces } from "../../runtime/user-namespaces.ts";
+import { fitsUserNamespace } from "./default-user-namespace.ts";
 import type { RuntimeHandlers } from "./runtime-handlers.ts";
 import type { PodVolumes } from "./pod-volumes.ts";
 import { dockerResolverRules } from "../../runtime/pod-files.ts";
@@ -19,6 +22,7 @@ export interface SandboxRunnerOptions {
   readonly host: PodHost;
   readonly users: UserNamespaces;
   readonly cgroups: PodCgroups;
+  readonly tenants: Pick<TenantSource, "resolve">;
   readonly volumes: PodVolumes;
   readonly runtimes: RuntimeHandlers;
   /** Concurrency limit, applied separately to sandbox creation and removal. */
@@ -38,13 +42,15 @@ export class SandboxRunner {
     this.removals = new Shares(options.parallel);
   }
 
-  async create(pod: Pod, attempt: number): Promise<SandboxFact> {
-    const { cgroups, clock, cri, host, index, runtimes, users, volumes } = this.options;
+  async create(desired: Pod, attempt: number): Promise<SandboxFact> {
+    const { cgroups, clock, cri, host, index, runtimes, tenants, users, volumes } = this.options;
+    const tenancy = await tenants.resolve(desired.metadata.namespace ?? "");
+    const pod = tenancy?.hasUserNamespaces ? await this.withUserNamespace(desired) : desired;
     const { runtimeClassName = "" } = pod.spec;
     const defaultHandler = pod.spec.hostUsers === false ? USERNS_HANDLER : "";
     const handler = runtimeClassName === "" ? defaultHandler : await runtimes(runtimeClassName);
     // Create the cgroup before the sandbox, so that its limits apply from the first process.
-    cgroups.ensure(pod);
+    cgroups.ensure(pod, tenancy?.account);
     writeIfChanged(host.seccompFile, SANDBOX_SECCOMP);
     const id = await users.withRange(pod, handler, (rootId) =>
       this.creations.run(pod.metadata.namespace ?? "", () =>
@@ -69,5 +75,13 @@ export class SandboxRunner {
 
   async remove(id: string, namespace: string): Promise<void> {
     await this.removals.run(namespace, () => this.options.cri.removePodSandbox(id));
+  }
+
+  /** Returns the pod with `hostUsers: false`, if this node can run it so. */
+  private async withUserNamespace(pod: Pod): Promise<Pod> {
+    const { users, volumes } = this.options;
+    if (!(await users.isSupported())) return pod;
+    const fits = fitsUserNamespace(pod, await volumes.pathsOf(pod), await readFile("/proc/self/mountinfo", "utf8"));
+    return fits ? { ...pod, spec: { ...pod.spec, hostUsers: false } } : pod;
   }
 }

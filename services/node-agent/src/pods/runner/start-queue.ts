@@ -12,13 +12,15 @@ const MAX_HOLD_MS = 1000;
 export class StartQueue {
   private readonly limits: { readonly initial: number; readonly max: number };
   private readonly clock: Clock;
+  private readonly groupOf: (namespace: string) => string;
   /** At most one entry for each pod of the node. */
   private readonly waiting = new FairSet<{ readonly uid: string; readonly resolve: () => void }>({ members: Infinity });
   /** Cancels the timeout of a slot, by pod UID. */
   private readonly holders = new Map<string, () => void>();
   private released = 0;
 
-  constructor(limits: StartQueue["limits"], clock: Clock) {
+  constructor(limits: StartQueue["limits"], clock: Clock, groupOf = (namespace: string) => namespace) {
+    this.groupOf = groupOf;
     this.limits = limits;
     this.clock = clock;
   }
@@ -26,7 +28,7 @@ export class StartQueue {
   /** Resolves once the pod has a slot. */
   acquire(uid: string, namespace: string): Promise<void> {
     return new Promise((resolve) => {
-      this.waiting.add({ uid, resolve }, namespace);
+      this.waiting.add({ uid, resolve }, this.groupOf(namespace));
       this.dispatch();
     });
   }

@@ -11,7 +11,7 @@ it("publishes the node's requests and disk", async () => {
   cache.subscribe(bus);
   const web = { windowMs: 30_000, requests: 2, errors: 1, latencyMs: 0.5 };
   const sources = {
-    cgroupParent: "/",
+    cgroups: { pathOf: () => "/" },
     dir,
     index: { running: () => [] },
     traffic: { sample: () => ({ "n/web": web }) },

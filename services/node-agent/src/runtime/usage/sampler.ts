@@ -11,7 +11,7 @@ import {
   sampleSubject,
 } from "@trireme/bus";
 import type { Logger } from "@trireme/telemetry";
-import { containerCgroup } from "../pod-cgroups.ts";
+import type { CgroupPaths } from "../pod-cgroups.ts";
 import { type CgroupRoots, type Counters, findCgroupRoots, machineCounters, readCounters } from "./cgroup-files.ts";
 import { type Rate, Rates } from "./rates.ts";
 
@@ -33,8 +33,7 @@ export interface UsageSamplerOptions {
   readonly bus: Bus;
   /** Name of this node. */
   readonly node: string;
-  /** Parent cgroup of all pods. */
-  readonly cgroupParent: string;
+  readonly cgroups: CgroupPaths;
   readonly index: { running(): readonly SampledContainer[] };
   /** The node's data directory. */
   readonly dir: string;
@@ -70,9 +69,8 @@ export class UsageSampler {
   }
 
   private sample(roots: CgroupRoots): void {
-    const { bus, cgroupParent, clock, index, node } = this.options;
-    const read = (id: string, uid: string): Counters | undefined =>
-      readCounters(roots, containerCgroup(cgroupParent, uid, id));
+    const { bus, cgroups, clock, index, node } = this.options;
+    const read = (id: string, uid: string): Counters | undefined => readCounters(roots, `${cgroups.pathOf(uid)}/${id}`);
     const at = { wallMs: clock.now(), monotonicMs: clock.monotonic() };
     const usage = takeSample(node, this.rates, index.running(), { read, readMachine }, at);
     const [traffic, { disk }] = [this.options.traffic.sample(), this];

@@ -1,10 +1,10 @@
-import { closeSync, existsSync, mkdtempSync, openSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { closeSync, existsSync, mkdtempSync, openSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, it, onTestFinished } from "vitest";
 import { PodPauses } from "../../runtime/pod-pauses.ts";
 import type { SaveOptions } from "../repositories/snapshot-store.ts";
-import { Instant } from "./instant.ts";
+import { Instant, type InstantOptions } from "./instant.ts";
 import { Staging } from "./staging.ts";
 
 function temporary(): string {
@@ -29,7 +29,7 @@ async function capture(onSave: (path: string, options: SaveOptions) => void): Pr
       publish: async () => expect.unreachable(),
     },
     staging: new Staging(temporary(), async () => ({ bytes: 2 ** 60, inodes: 0 })),
-    pauses: new PodPauses("/none", []),
+    pauses: new PodPauses("/none", [], { pathOf: String }),
     writers: () => [],
     unrelated: () => [],
     maxPauseMs: 1000,
@@ -65,3 +65,18 @@ it("a copy is not discarded while it is uploaded", async () => {
   await staging.discard(() => false);
   expect(existsSync(dir)).toBe(false);
 });
+
+it("keeps at most four copiers running, however many volumes wait for a tenant's hook", async () => {
+  const children = (): number => readFileSync(`/proc/self/task/${process.pid}/children`, "utf8").split(" ").length;
+  const before = children();
+  const instant = new Instant({
+    staging: new Staging(temporary(), async () => ({ bytes: 0, inodes: 0 })),
+    pauses: new PodPauses("/none", [], { pathOf: String }),
+    writers: () => [],
+  } as unknown as InstantOptions);
+  onTestFinished(() => instant.close());
+  for (const name of "abcde") await instant.add({ metadata: { name }, spec: {} }, { path: temporary() });
+  expect(children() - before).toBeLessThanOrEqual(4);
+  await instant.prepare(new AbortController().signal);
+  expect(children() - before).toBeLessThanOrEqual(4);
+}, 60_000);

@@ -98,7 +98,7 @@ class World {
       client: { resource: () => ({ updateStatus, get: async () => this.backup, patch: async () => ({}) }) },
       informer: { hasSynced: true, list: () => this.volumes },
       pods: { hasSynced: true, list: () => [] },
-      pauses: new PodPauses("/none", []),
+      pauses: new PodPauses("/none", [], { pathOf: String }),
       staging: new Staging(join(work, node, "staging"), async () => ({ bytes: 0, inodes: 0 })),
       hooks: { around: (_: unknown, run: () => Promise<void>) => run(), after: async () => this.log.push("after") },
       settings: () => clusterSettings({ "backup.repository": join(work, "repository") }),

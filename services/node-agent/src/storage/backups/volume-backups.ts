@@ -7,6 +7,8 @@ import { Participant } from "./participant.ts";
 
 interface VolumeBackupsOptions extends NodeBackupOptions {
   readonly client: ApiClient;
+  /** Runs a job whose programs count for the project of a namespace. */
+  readonly runFor: <T>(namespace: string, job: () => Promise<T>) => Promise<T>;
 }
 
 /** Runs this node's part of each ProjectBackup. The controller bounds their number. */
@@ -62,8 +64,8 @@ export class VolumeBackups {
   }
 
   private observe({ type, object: backup }: Change<ProjectBackup>): void {
-    const { log, node } = this.options;
-    const { name, namespace, uid = "" } = backup.metadata;
+    const { log, node, runFor } = this.options;
+    const { name, namespace = "", uid = "" } = backup.metadata;
     const part = this.parts.get(uid);
     if (type === "deleted") {
       part?.participant.leave();
@@ -76,7 +78,7 @@ export class VolumeBackups {
     // A deleted backup may still run a hook, or have a copier on the same staging copy.
     const earlier = [...this.parts.values()].filter((one) => one.participant.backup.metadata.namespace === namespace);
     const done = Promise.all(earlier.map((one) => one.done))
-      .then(() => work.run())
+      .then(() => runFor(namespace, () => work.run()))
       .catch((err: unknown) => log.warn("backup cancelled", { namespace, backup: name, err }))
       .finally(() => this.sweep());
     this.parts.set(uid, { participant, work, done });

@@ -32,6 +32,8 @@ const MAX_MESSAGE = 1000;
 export interface ReplacerOptions extends PhaseOptions {
   /** Returns the project in whose shares a namespace counts. */
   readonly projectOf?: (namespace: string) => string;
+  /** Runs a job whose programs count for the project of a namespace. */
+  readonly runFor?: <T>(namespace: string, job: () => Promise<T>) => Promise<T>;
   readonly client: ApiClient;
   readonly informer: Pick<Informer<PersistentVolume>, "get" | "hasSynced" | "list" | "onChange">;
   /** Whether a backup of the volume is running. */
@@ -133,7 +135,7 @@ export class Replacer {
     members: readonly PersistentVolume[],
     signal: AbortSignal,
   ): Promise<PhaseReport> {
-    const { clock, isSaving, log } = this.options;
+    const { clock, isSaving, log, runFor = (_, job) => job() } = this.options;
     const { id, phase, volumes } = replacement;
     while (volumes.some(isSaving) && !signal.aborted) await sleep(RETRY_MS);
     // By the kind of error, so that an early Forbidden does not use up the time for a later outage.
@@ -141,7 +143,7 @@ export class Replacer {
     const namespace = members[0]?.spec.claimRef?.namespace ?? "";
     const run = (): ReturnType<Phase["run"]> => {
       signal.throwIfAborted();
-      return new Phase(this.options, replacement, members, signal).run();
+      return runFor(namespace, () => new Phase(this.options, replacement, members, signal).run());
     };
     for (;;) {
       try {

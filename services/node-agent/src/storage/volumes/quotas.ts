@@ -4,20 +4,28 @@ import { confined, runTool } from "@trireme/machine";
 /** First quota project ID used for volumes. High enough to avoid the IDs that administrators usually choose. */
 const FIRST_PROJECT = 2 ** 31;
 
-/** Returns the mount point that contains `path`, if it enforces project quotas. See proc(5) for `mountinfo`. Pure. */
-export function quotaMountOf(mountinfo: string, path: string): string | undefined {
+/** Returns the mount that contains `path`. See proc(5) for `mountinfo`. Pure. */
+export function mountOf(
+  mountinfo: string,
+  path: string,
+): { point: string; type: string; options: string[] } | undefined {
   const mounts = mountinfo.split("\n").flatMap((line) => {
     const [mount = "", source = ""] = line.split(" - ");
     const point = (mount.split(" ")[4] ?? "").replaceAll(/\\(\d{3})/g, (_, octal: string) =>
       String.fromCharCode(parseInt(octal, 8)),
     );
     const isParent = point === "/" || path === point || path.startsWith(`${point}/`);
-    const options = source.split(" ")[2]?.split(",") ?? [];
-    return point !== "" && isParent ? [{ point, hasQuotas: options.includes("prjquota") }] : [];
+    const [type = "", , options = ""] = source.split(" ");
+    return point !== "" && isParent ? [{ point, type, options: options.split(",") }] : [];
   });
   // The longest mount point wins. Among mounts on the same directory, the last shadows the rest.
-  const found = mounts.toSorted((a, b) => a.point.length - b.point.length).at(-1);
-  return found?.hasQuotas === true ? found.point : undefined;
+  return mounts.toSorted((a, b) => a.point.length - b.point.length).at(-1);
+}
+
+/** Returns the mount point that contains `path`, if it enforces project quotas. Pure. */
+export function quotaMountOf(mountinfo: string, path: string): string | undefined {
+  const found = mountOf(mountinfo, path);
+  return found?.options.includes("prjquota") ? found.point : undefined;
 }
 
 /**
