@@ -1,7 +1,8 @@
 // Goal: containerd runs only the plugins that a node needs, so an image cannot reach the others. Method: the installed
 // containerd with a node's configuration, and an image whose labels address the restart monitor.
-import { existsSync, readFileSync, statSync, writeFileSync } from "node:fs";
+import { cpSync, existsSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { sleep } from "@trireme/base";
+import { COPY_FOLDER, COPY_TOOLS } from "@trireme/extensions";
 import { PART_OF_LABEL, POD_FQDN } from "@trireme/extensions";
 import { inspectPrograms, isOlder, processIdOf, writePidFile } from "@trireme/machine";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
@@ -75,6 +76,26 @@ describe("a node's containerd", () => {
     await expect.poll(() => agent.statuses.get("mapped")?.phase).toBe("Succeeded");
     expect(readFileSync(file, "utf8")).toMatch(/^ +0 +\d{10} +65536\n$/);
     expect(statSync(file).uid).toBe(0);
+  });
+
+  it.runIf(hasUserNamespaces)("copies from an image in a user namespace", async () => {
+    const tools = `${host.dir}/tools`;
+    cpSync("/bin/busybox", `${tools}/busybox`);
+    const script = `${COPY_TOOLS}/busybox cp -a "$1" ${COPY_FOLDER}/out/copied`;
+    const container = {
+      command: [`${COPY_TOOLS}/busybox`, "sh", "-c", script, "sh", "/bin"],
+      volumeMounts: [
+        { name: "tools", mountPath: COPY_TOOLS },
+        { name: "out", mountPath: `${COPY_FOLDER}/out` },
+      ],
+    };
+    const volumes = ["tools", "out"].map((name) => ({ name, hostPath: { path: `${host.dir}/${name}` } }));
+    agent.send({ op: "put", pod: podOf("copy", container, { hostUsers: false, restartPolicy: "Never", volumes }) });
+    await expect.poll(() => agent.statuses.get("copy")?.phase).toMatch(/Succeeded|Failed/);
+    expect(agent.statuses.get("copy")).toMatchObject({
+      containerStatuses: [{ state: { terminated: { exitCode: 0 } } }],
+    });
+    expect(statSync(`${host.dir}/out/copied`).uid).toBe(0);
   });
 
   it.each([

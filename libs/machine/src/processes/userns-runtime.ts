@@ -9,12 +9,15 @@ export const usernsRuntimeOf = (dir: string): string => `${dir}/containerd/${USE
 /**
  * The program of that handler. runc enters a container's root file system as the mapped user, to which the data
  * directory is closed. So it gets the bundle at an open path, in a mount namespace of its own. `runc exec` needs that
- * path to exist on the node too.
+ * path to exist on the node too. A container that copies its image has the root of its sandbox, and gets all bundles.
  */
 export const USERNS_SCRIPT = `#!/bin/sh -e
 open=${USERNS_BUNDLE} bundle= previous=
 for arg; do
-  if [ "$previous" = --bundle ]; then bundle=$arg arg=$open; fi
+  if [ "$previous" = --bundle ]; then
+    bundle=$arg arg=$open
+    if grep -qF '"path":"../' "$bundle/config.json"; then arg=$open/\${bundle##*/} bundle=\${bundle%/*}; fi
+  fi
   previous=$arg
   shift
   set -- "$@" "$arg"
