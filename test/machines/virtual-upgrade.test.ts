@@ -21,7 +21,7 @@ const MAPPED = JSON.stringify({
   apiVersion: "v1",
   kind: "Pod",
   metadata: { name: "mapped" },
-  spec: { hostUsers: false, containers: [{ name: "mapped", image: IMAGE, command: ["sleep", "86400"] }] },
+  spec: { hostUsers: false, containers: [{ name: "mapped", image: IMAGE }] },
 });
 
 /** Prints the memory limit of a process's cgroup, in version 1 or 2. */
@@ -87,8 +87,9 @@ describe.each(["container", "virtualMachine"] as const)("on a %s", (kind) => {
   });
 
   it("hostUsers: false acts", async () => {
-    await ok("tri apply --wait -f -", MAPPED);
-    expect(await ok("cat /proc/$(pgrep -fx 'sleep 86400')/uid_map")).toMatch(/^ +0 +\d{10} +65536\n$/);
+    await ok("tri apply -f -", MAPPED);
+    await ok("timeout 120 sh -c 'until [ $(pgrep -cx hello) = 2 ]; do sleep 1; done' || { tri why mapped; false; }");
+    expect(await ok("cat /proc/$(pgrep -nx hello)/uid_map")).toMatch(/^ +0 +\d{10} +65536\n$/);
   });
 
   it("containerd has a memory limit, and its shims have none", async () => {
