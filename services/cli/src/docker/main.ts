@@ -2,6 +2,7 @@
 import { once } from "node:events";
 import { existsSync, readFileSync } from "node:fs";
 import { createInterface } from "node:readline";
+import { searchPath } from "@trireme/machine";
 import { writePrivateFile } from "@trireme/pki";
 import { reportFailure } from "../errors/report.ts";
 import { choosePlan } from "../local/choose-plan.ts";
@@ -25,6 +26,8 @@ const ACTIONS: Readonly<Record<string, (argument: string) => Promise<unknown>>> 
   session: (request) => runSession(JSON.parse(request) as SessionRequest),
 
   async up(cluster) {
+    // The cluster's processes find the pinned runtime on this PATH.
+    process.env.PATH = searchPath();
     // `docker exec` forwards no signals, but the input ends if the caller is interrupted.
     const input = createInterface(process.stdin).on("close", () => process.exit(1));
     const [line] = (await once(input, "line")) as [string];
