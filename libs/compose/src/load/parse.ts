@@ -21,8 +21,13 @@ const MAX_DEPTH = 100;
 
 type Substitute = (text: string, place: Place) => string;
 
+interface Syntax {
+  readonly lineCounter: LineCounter;
+  readonly documents: Document[];
+}
+
 /** The syntax tree of the last text. A load parses a file twice, first for the name of the project. */
-export type SyntaxCache = Map<string, { readonly lineCounter: LineCounter; readonly documents: Document[] }>;
+export type SyntaxCache = Map<string, Syntax>;
 
 /** Parses the documents of a file. Expands aliases and merge keys, and passes each scalar through `substitute`. */
 export function parseFile(
@@ -32,8 +37,7 @@ export function parseFile(
   substitute: Substitute,
   cache?: SyntaxCache,
 ): Value[] {
-  const known = cache?.get(text);
-  const lineCounter = known?.lineCounter ?? new LineCounter();
+  const { lineCounter, documents: parsed } = syntaxOf(file, text, cache);
   const placeAt = (offset = 0): Place => {
     const { line, col } = lineCounter.linePos(offset);
     return { file, line, column: col };
@@ -88,21 +92,7 @@ export function parseFile(
     return fields;
   }
 
-  function parseDocuments(): Document[] {
-    try {
-      // The library's check for duplicate keys is quadratic.
-      return withoutStacks(() => parseAllDocuments(text, { lineCounter, prettyErrors: false, uniqueKeys: false }));
-    } catch (thrown) {
-      // The library has no limit for its recursion.
-      throw thrown instanceof RangeError ? tooDeep(placeAt()) : thrown;
-    }
-  }
-
-  const syntax = known ?? { lineCounter, documents: parseDocuments() };
-  // Only the last text is kept, since a syntax tree takes 70 times its size.
-  cache?.clear();
-  cache?.set(text, syntax);
-  const documents = syntax.documents.map((document) => {
+  const documents = parsed.map((document) => {
     const [error] = document.errors;
     anchored = undefined;
     if (error === undefined) return valueOf(document, document.contents, "", 0);
@@ -112,6 +102,23 @@ export function parseFile(
     throw new ComposeError("syntax", place, error.message, 'check the indentation, and quote text that contains ": "');
   });
   return documents.filter(({ type }) => type !== "null");
+}
+
+function syntaxOf(file: string, text: string, cache: SyntaxCache = new Map()): Syntax {
+  if (cache.has(text)) return cache.get(text)!;
+  // Only the last text is kept, since a syntax tree takes 70 times its size.
+  cache.clear();
+  const lineCounter = new LineCounter();
+  try {
+    // The library's check for duplicate keys is quadratic.
+    const options = { lineCounter, prettyErrors: false, uniqueKeys: false };
+    const syntax = { lineCounter, documents: withoutStacks(() => parseAllDocuments(text, options)) };
+    cache.set(text, syntax);
+    return syntax;
+  } catch (thrown) {
+    // The library has no limit for its recursion.
+    throw thrown instanceof RangeError ? tooDeep({ file, line: 1, column: 1 }) : thrown;
+  }
 }
 
 /** Maps each alias to its node in one pass. The library's `resolve` searches the whole document for each. */
