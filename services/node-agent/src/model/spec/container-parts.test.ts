@@ -205,10 +205,10 @@ describe("cri configuration", () => {
     expect(names).toEqual(["root", undefined, undefined]);
   });
 
-  it("does not let the pod's labels override kubelet's", () => {
+  it("gives the runtime none of the pod's labels", () => {
     const forged = {
       ...pod().metadata,
-      labels: { "io.kubernetes.pod.uid": "other", "io.kubernetes.container.name": "x" },
+      labels: { "io.kubernetes.pod.uid": "other", "io.kubernetes.container.name": "x", own: "y" },
     };
     const labels = sandboxConfig({ ...pod(), metadata: forged }, 0, around).labels;
     expect(labels).toMatchObject({ "io.kubernetes.pod.uid": "u" });
@@ -219,6 +219,7 @@ describe("cri configuration", () => {
       seccompDefault: "Unconfined",
     });
     expect(config.labels).toMatchObject({ "io.kubernetes.pod.uid": "u", "io.kubernetes.container.name": "c" });
+    expect({ ...labels, ...config.labels }).not.toHaveProperty("own");
   });
 
   it("rejects a subPath that escapes its volume", () => {

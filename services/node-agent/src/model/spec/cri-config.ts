@@ -68,9 +68,9 @@ function kernelHostname(pod: Pod, clusterDomain: string): string {
   );
 }
 
+/** Omits the pod's own labels. They have no bound, and the runtime fails a list of containers beyond 16 MiB. */
 function podLabels(pod: Pod): Record<string, string> {
   return {
-    ...pod.metadata.labels,
     [POD_NAME]: pod.metadata.name,
     [POD_NAMESPACE]: pod.metadata.namespace ?? "default",
     [POD_UID]: pod.metadata.uid ?? "",
@@ -188,7 +188,7 @@ export function containerConfig(
   const { limits = limitsOf(container) } = settings;
   const ids = idMappings(settings.rootId);
   const mounts = settings.mounts.map((mount) => ({ ...mount, uidMappings: ids, gidMappings: ids }));
-  const volumeImages = mounts.flatMap(({ image }) => image?.image ?? []).join();
+  const volumeImages = [...new Set(mounts.flatMap(({ image }) => image?.image ?? []))].join();
   const size = new ProgramSize();
   for (const [name, value] of settings.env) size.add(`environment variable ${name}`, `${name}=${value}`);
   const expanded = (word: string): string => {
