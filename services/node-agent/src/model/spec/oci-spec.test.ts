@@ -1,7 +1,7 @@
 import { type Container, PIDS_LIMIT, type Pod, type PodSpec, TMPFS_OPTIONS } from "@trireme/api";
 import { PART_OF_LABEL } from "@trireme/extensions";
 import { expect, it } from "vitest";
-import { securityEdit } from "./oci-spec.ts";
+import { securityEdit, withImageSources } from "./oci-spec.ts";
 
 const SPEC = JSON.stringify({
   process: { user: { gid: 5, additionalGids: [5, 50_000] } },
@@ -70,4 +70,13 @@ it("gives an image no part in the container that fills volumes, other than as re
       { source: "rootfs", options: expect.arrayContaining(["ro", "noexec"]) },
     ],
   });
+});
+
+it("does not put an image volume behind a writable mount of the same path", () => {
+  const mounts = [
+    { destination: "/data", source: "image", options: ["ro"] },
+    { destination: "/data/", source: "emptyDir", options: ["rw"] },
+  ];
+  const spec = JSON.parse(withImageSources(JSON.stringify({ mounts }), new Map([["/data", "part"]])));
+  expect(spec.mounts).toMatchObject([{ source: "part" }, { source: "emptyDir" }]);
 });

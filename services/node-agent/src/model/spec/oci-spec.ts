@@ -77,7 +77,9 @@ export function withImageSources(json: string, sources: ReadonlyMap<string, stri
   const spec = parseSpec(json);
   spec.mounts = spec.mounts.map((mount) => {
     const source = sources.get(posix.resolve("/", mount.destination));
-    return source === undefined ? mount : { ...mount, source, uidMappings: undefined, gidMappings: undefined };
+    // A writable volume can have the same path in another spelling. No budget counts what is written to an image.
+    if (source === undefined || !mount.options?.includes("ro")) return mount;
+    return { ...mount, source, uidMappings: undefined, gidMappings: undefined };
   });
   return JSON.stringify(spec);
 }
