@@ -7,7 +7,7 @@ import type { TLSSocket } from "node:tls";
 import { TriremeError } from "@trireme/base";
 import { respondWith } from "@trireme/machine";
 import { ConnectionGuard } from "@trireme/overload";
-import { LiveIdentity, clientAuthoritiesOf, followTls, serverContextOf } from "@trireme/pki";
+import { ClientFilter, LiveIdentity, clientAuthoritiesOf, followTls, serverContextOf } from "@trireme/pki";
 import type { Logger } from "@trireme/telemetry";
 import { Gateway, type Grant } from "./gateway.ts";
 
@@ -70,7 +70,8 @@ export async function runGateway(
     }).finally(() => count(-1));
   });
   followTls(server, tls);
-  new ConnectionGuard(CONNECTION_BOUNDS).follow(server);
+  // A token does not expire, so a rotation of the CAs must close the connections of the old ones.
+  new ConnectionGuard(CONNECTION_BOUNDS, new ClientFilter(tls, () => true)).follow(server);
   try {
     await once(server.listen(port, address), "listening");
     send((server.address() as AddressInfo).port);
