@@ -89,6 +89,17 @@ it("stops at the limit for a huge /etc/group, and does not retry it at once", as
   await expectHealthy("after-groups");
 });
 
+it("is not killed again by the output of probes", async () => {
+  const script = "head -c 17000000 /dev/zero; head -c 17000000 /dev/zero >&2; sleep 2";
+  const probe = { exec: { command: ["sh", "-c", script] }, periodSeconds: 1, timeoutSeconds: 60 };
+  const container = { command: ["sleep", "600"], readinessProbe: probe, livenessProbe: probe };
+  const [pod, before] = [podOf("loud", container), kills];
+  agent.send({ op: "put", pod });
+  await agent.podReady("loud");
+  expect(kills).toBe(before);
+  agent.send({ op: "remove", pod });
+});
+
 it("removes an image whose configuration kills each start", async () => {
   const before = kills;
   const history = Array.from({ length: 3 * MIB }, () => ({}));

@@ -277,7 +277,7 @@ export class Agent {
   }
 
   private startStorage(): void {
-    const { config, cri, kubelet, log } = this;
+    const { config, kubelet, log } = this;
     const [{ dir, name }, { index, volumes }] = [config, kubelet];
     const { client, events, informers } = this.cluster;
     const localPathRoot = join(dir, "local-path");
@@ -290,7 +290,7 @@ export class Agent {
     this.run(this.diskBudgets);
     const { store } = this.repositories;
     const drivers = new DriverMounts(findKubeletDir(dir), () => pods.list());
-    const [{ pauses }, { runFor, staging }, hooks] = [kubelet, this, new BackupHooks(cri, index)];
+    const [{ pauses }, { runFor, staging }, hooks] = [kubelet, this, new BackupHooks(kubelet.commands, index)];
     const settings = () => kubelet.settings.current;
     const backups = new VolumeBackups({
       ...local,

@@ -35,6 +35,7 @@ import { ManifestStore } from "./pods/manifest-store.ts";
 import type { PodEvents } from "./model/lifecycle/messages.ts";
 import type { BridgePorts } from "./traffic/network/bridge-ports.ts";
 import type { PolicyGate } from "./traffic/policy/enforcer.ts";
+import { guardedExec } from "./runtime/exec-output.ts";
 import { ImageQuarantine, runtimeKills } from "./runtime/image-quarantine.ts";
 import { PodCgroups } from "./runtime/pod-cgroups.ts";
 import { PodHost } from "./runtime/pod-host.ts";
@@ -137,6 +138,8 @@ export class Kubelet {
   readonly pods: PodSet;
   readonly quarantine: ImageQuarantine;
   readonly users: UserNamespaces;
+  /** The runtime for the commands of probes and hooks. */
+  readonly commands: Cri;
   private readonly options: KubeletOptions;
   private readonly tenants: TenantSource;
   private readonly pullRecords: PullRecords;
@@ -172,6 +175,7 @@ export class Kubelet {
     this.pullRecords = new PullRecords(new StateFile(join(dir, "image-pulls.json")), clock, log);
     const kills = runtimeKills(cgroupParent);
     this.quarantine = new ImageQuarantine({ ...options, kills });
+    this.commands = { ...cri, execSync: guardedExec(options, kills) };
     this.puller = this.createPuller();
     this.collector = new ImageCollector({
       ...options,
@@ -195,7 +199,7 @@ export class Kubelet {
     this.content = new ContentStore(config.criSocket);
     this.users = new UserNamespaces(cri, () => findUserNamespaceObstacle(dir));
     this.pauses = new PodPauses(cgroupParent, cgroupRoots(), this.cgroups);
-    this.prober = new Prober({ cri, events, clock, pauses: this.pauses });
+    this.prober = new Prober({ cri: this.commands, events, clock, pauses: this.pauses });
     const { host, settings } = this;
     const archive = new PodArchive({ ...options, dir: join(dir, "records/pods"), node: name, host, settings });
     this.archive = archive;
@@ -379,7 +383,7 @@ export class Kubelet {
     // The spare slot serves other namespaces while the runtime calls of one hang.
     const parallel = { perGroup, total: perGroup + 1, groupOf: this.options.projectOf };
     const volumes = new PodVolumes({ cri, host, volumes: this.volumes, live, archive: this.archive });
-    const hooks = new LifecycleHooks({ cri, index, events, clock, log });
+    const hooks = new LifecycleHooks({ cri: this.commands, index, events, clock, log });
     const links = new ServiceLinks(api.services, this.volumes);
     const shared = { cri, cgroups, index, host, volumes, parallel, clock, users: this.users };
     return new PodRunner({

@@ -1,4 +1,3 @@
-import { randomUUID } from "node:crypto";
 import type { Container, LifecycleHandler, Pod } from "@trireme/api";
 import { type Clock, KUBERNETES_MINOR, TriremeError, sleep } from "@trireme/base";
 import type { Cri } from "@trireme/cri";
@@ -7,6 +6,7 @@ import { findContainer } from "../../model/containers.ts";
 import type { ContainerFact } from "../../model/facts.ts";
 import type { PodEvents } from "../../model/lifecycle/messages.ts";
 import { hookCommandsOf } from "../../model/spec/run-as.ts";
+import { execSilently } from "../../runtime/exec-output.ts";
 import type { RuntimeIndex } from "../../runtime/runtime-index.ts";
 import { portOf, requestOnce, tcpCheck } from "../probes/checks.ts";
 import { processAs } from "./user-process.ts";
@@ -90,7 +90,8 @@ export class LifecycleHooks {
         if (seconds <= 0) throw new TriremeError("Timeout", `the hook did not end within ${timeoutSeconds} s`);
         const { exitCode, stdout, stderr } = await (user === ""
           ? cri.execSync(containerId, args, seconds)
-          : this.execAs(
+          : execSilently(
+              this.options,
               containerId,
               await processAs(pod, await cri.containerInfo(containerId), { user, args }),
               seconds,
@@ -115,22 +116,6 @@ export class LifecycleHooks {
       if (!ok) throw new TriremeError("InternalError", message);
     } else if (pause !== undefined) {
       await sleep(Math.min(Number(pause.seconds) * 1000, timeoutMs), signal);
-    }
-  }
-
-  /** Like `execSync`, which has no field for a user, but discards the output. `spec` is that of an OCI process. */
-  private async execAs(containerId: string, spec: string, timeoutSeconds: number) {
-    const { clock, cri, log } = this.options;
-    const failed = (err: unknown): void => log.debug("failed to control hook", { err });
-    const streams = { terminal: false, stdin: "", stdout: "", stderr: "" };
-    const child = await cri.addProcess({ containerId, execId: randomUUID(), ...streams }, spec);
-    const cancel = clock.after(timeoutSeconds * 1000, () => void child.kill().catch(failed));
-    try {
-      await child.start();
-      return { exitCode: await child.wait(), stdout: Buffer.alloc(0), stderr: Buffer.alloc(0) };
-    } finally {
-      cancel();
-      await child.remove().catch(failed);
     }
   }
 }
