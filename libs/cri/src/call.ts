@@ -41,7 +41,7 @@ export async function* readStream<A>(stream: ClientReadableStream<A>): AsyncGene
 /** Timeout for read-only calls (list, status). */
 export const READ_TIMEOUT_MS = 10_000;
 
-type Unary<Q, A> = (
+export type Unary<Q, A> = (
   request: Q,
   metadata: Metadata,
   options: Partial<CallOptions>,

@@ -1,5 +1,5 @@
 import { credentials } from "@grpc/grpc-js";
-import { ContainersClient } from "@trireme/proto/containerd/services/containers/v1/containers";
+import { ContainersClient, ContainersService } from "@trireme/proto/containerd/services/containers/v1/containers";
 import { ContentClient, type Status } from "@trireme/proto/containerd/services/content/v1/content";
 import {
   AttachRequest,
@@ -15,7 +15,15 @@ import {
 } from "@trireme/proto/runtime/v1/api";
 import type { ContainerConfig, ImageSpec } from "@trireme/proto/runtime/v1/api";
 import { TasksClient, type ExecProcessRequest } from "@trireme/proto/containerd/services/tasks/v1/tasks";
-import { type Call, type CallObserver, type Methods, READ_TIMEOUT_MS, createCall, methodsOf } from "./call.ts";
+import {
+  type Call,
+  type CallObserver,
+  type Methods,
+  READ_TIMEOUT_MS,
+  type Unary,
+  createCall,
+  methodsOf,
+} from "./call.ts";
 
 /** A message whose fields are all optional; the encoder adds proto3 defaults. */
 export type DeepPartial<T> = T extends Uint8Array | Date | bigint
@@ -36,6 +44,7 @@ export type Cri = ReturnType<typeof sandboxOperations> &
   ReturnType<typeof imageOperations> & {
     listDownloads(): Promise<readonly Download[]>;
     editSpec(id: string, edit: (json: string) => string): Promise<void>;
+    recordBytes(id: string): Promise<number>;
     close(): void;
   };
 
@@ -79,6 +88,16 @@ export function createCri(options: { readonly socket: string; readonly observe?:
       const spec = { typeUrl, value: Buffer.from(edit(value.toString())) };
       const request = { container: { id, spec }, updateMask: ["spec"] };
       await call("update_spec", OPERATION_TIMEOUT_MS, methodsOf(containers)("update"), request);
+    },
+    /** Returns the size of containerd's record of a container: its labels, configuration and specification. */
+    recordBytes: (id) => {
+      const { path, requestSerialize } = ContainersService.get;
+      const sizeOf = (bytes: Buffer): number => bytes.length;
+      const get: Unary<{ id: string }, number> = (request, metadata, limits, done) =>
+        containers.makeUnaryRequest(path, requestSerialize, sizeOf, request, metadata, limits, (error, bytes) =>
+          done(error, bytes ?? 0),
+        );
+      return call("get_spec", READ_TIMEOUT_MS, get, { id });
     },
     close: () => {
       containers.close();

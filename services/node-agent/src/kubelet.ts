@@ -41,6 +41,7 @@ import { PodCgroups } from "./runtime/pod-cgroups.ts";
 import { PodHost } from "./runtime/pod-host.ts";
 import { PodPauses } from "./runtime/pod-pauses.ts";
 import { PodSet } from "./pods/pod-set.ts";
+import { RecordShares } from "./runtime/record-shares.ts";
 import { RuntimeIndex } from "./runtime/runtime-index.ts";
 import { RuntimeRepair } from "./runtime/runtime-repair.ts";
 import { sandboxSeccompFile } from "./runtime/sandbox-seccomp.ts";
@@ -392,6 +393,7 @@ export class Kubelet {
         ...shared,
         content: this.content,
         quarantine: this.quarantine,
+        records: new RecordShares(cri, tenants),
         hooks,
         links,
         logs: this.logFiles,

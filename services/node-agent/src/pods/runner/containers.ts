@@ -22,6 +22,7 @@ import { type ImageUser, nonRootError, parseImageUser, userIdError, userSettings
 import type { BridgePorts } from "../../traffic/network/bridge-ports.ts";
 import type { PolicyGate } from "../../traffic/policy/enforcer.ts";
 import type { ImageQuarantine } from "../../runtime/image-quarantine.ts";
+import type { RecordShares } from "../../runtime/record-shares.ts";
 import type { RuntimeIndex } from "../../runtime/runtime-index.ts";
 import type { StepOf } from "../../model/step.ts";
 import { grantedLimit, parseNodeLimits, withUlimits } from "../../runtime/ulimits.ts";
@@ -43,6 +44,7 @@ export interface ContainerRunnerOptions {
   readonly host: PodHost;
   readonly users: UserNamespaces;
   readonly quarantine: ImageQuarantine;
+  readonly records: RecordShares;
   readonly cgroups: Pick<PodCgroups, "withinBudget">;
   readonly volumes: PodVolumes;
   readonly hooks: LifecycleHooks;
@@ -129,7 +131,7 @@ export class ContainerRunner {
   }
 
   private async create(pod: Pod, facts: PodFacts, step: StepOf<"startContainer">): Promise<string> {
-    const { cgroups, cri, events, host, quarantine, settings, users, volumes } = this.options;
+    const { cgroups, cri, events, host, quarantine, records, settings, users, volumes } = this.options;
     const { attempt, crashStep, imageRef, sandboxId, volumeImages } = step;
     const container = findContainer(pod, step.name)!;
     const podIP = facts.runtime.sandboxes[0]!.ip;
@@ -154,8 +156,11 @@ export class ContainerRunner {
     });
     const sandbox = host.sandboxConfig(pod, step.sandboxAttempt, rootId);
     const { namespace } = facts.runtime;
-    const create = () => quarantine.run(namespace, imageRef, () => cri.createContainer(sandboxId, created, sandbox));
-    const id = await this.starts.run(namespace, create);
+    const id = await this.starts.run(namespace, async () => {
+      const added = await quarantine.run(namespace, imageRef, () => cri.createContainer(sandboxId, created, sandbox));
+      await records.admit(namespace, added);
+      return added;
+    });
     events.normal(pod, "Created", `Created container: ${container.name}`);
     return id;
   }
