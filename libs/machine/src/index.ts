@@ -79,6 +79,7 @@ export { mountPoints, mountsBelow, unmountBelow } from "./mounts/unmount.ts";
 export {
   CNI_RESULTS,
   blobFolderOf,
+  criFolderOf,
   containerdConfig,
   findRuntime,
   localCtrFlags,

@@ -8,7 +8,7 @@ import type { Informer } from "@trireme/controller";
 import { ContentStore, type Cri, watchRuntimeEvents } from "@trireme/cri";
 import { type ClusterSettings, SETTINGS_CONFIGMAP, clusterSettings } from "@trireme/extensions";
 import type { Logger } from "@trireme/telemetry";
-import { cgroupRoots, findKubeletDir } from "@trireme/machine";
+import { cgroupRoots, criFolderOf, findKubeletDir } from "@trireme/machine";
 import { StateFile } from "@trireme/system";
 import type { AgentConfig } from "./config.ts";
 import type { Drainer } from "./traffic/drain/drainer.ts";
@@ -274,7 +274,8 @@ export class Kubelet {
     const { api, config, cri, log } = this.options;
     const { cgroups, host, index } = this;
     const memory = new UsageReader({ cgroups, index, pods: api.pods });
-    return new PodUsage({ cri, index, memory, cgroups, host, volumeRoot: join(config.dir, "volumes"), log });
+    const roots = { volumeRoot: join(config.dir, "volumes"), runtimeRoot: criFolderOf(config) };
+    return new PodUsage({ cri, index, memory, cgroups, host, ...roots, log });
   }
 
   private createEvictionManager(): EvictionManager {

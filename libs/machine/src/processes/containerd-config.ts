@@ -15,6 +15,11 @@ export function blobFolderOf({ dir }: Pick<Machine, "dir">): string {
   return `${dir}/containerd/root/io.containerd.content.v1.content/blobs/sha256`;
 }
 
+/** Returns the folder in which containerd keeps the mounted files of sandboxes and containers, in all its versions. */
+export function criFolderOf({ dir }: Pick<Machine, "dir">): string {
+  return `${dir}/containerd/root/io.containerd.grpc.v1.cri`;
+}
+
 /**
  * The plugins that a node does not use, under their ids in all versions; containerd ignores an id that it lacks. It has
  * no allow-list, so test/integration/containerd.test.ts compares the remaining plugins with one.

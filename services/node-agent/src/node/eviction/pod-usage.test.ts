@@ -14,7 +14,11 @@ it("a pod whose files cannot be measured is evicted first under pressure, but no
   const warn = vi.fn();
   const usage = new PodUsage({
     cri: { listContainerStats: () => [] },
-    index: { relist: vi.fn(), running: () => pods.map(({ metadata }) => ({ pod: metadata, container: {} })) },
+    index: {
+      get: vi.fn(),
+      relist: vi.fn(),
+      running: () => pods.map(({ metadata }) => ({ pod: metadata, container: {} })),
+    },
     host: { logDirectory: () => import.meta.dirname },
     volumeRoot: import.meta.dirname,
     sizeOf,
@@ -26,17 +30,20 @@ it("a pod whose files cannot be measured is evicted first under pressure, but no
   expect(warn).toHaveBeenCalledOnce();
 });
 
-it("counts the files that the agent mounts into a pod, such as /etc/hosts, which the pod can write", async () => {
+it("counts the files that the agent and the runtime mount into a pod, which the pod can write", async () => {
   const volumeRoot = mkdtempSync(join(tmpdir(), "usage-"));
   onTestFinished(() => rmSync(volumeRoot, { recursive: true }));
-  mkdirSync(join(volumeRoot, "a", "files"), { recursive: true });
+  const folders = ["a/files", "sandboxes/s", "containers/c"].map((folder) => join(volumeRoot, folder));
+  for (const folder of folders) mkdirSync(folder, { recursive: true });
+  const get = () => ({ sandboxes: [{ id: "s" }], containers: [{ id: "c" }] });
   const pod: Pod = { metadata: { name: "a", uid: "a" }, spec: { containers: [] } };
   const usage = new PodUsage({
     cri: { listContainerStats: () => [] },
-    index: { relist: vi.fn(), running: () => [{ pod: pod.metadata, container: {} }] },
+    index: { get, relist: vi.fn(), running: () => [{ pod: pod.metadata, container: {} }] },
     host: { logDirectory: () => join(volumeRoot, "logs") },
     volumeRoot,
-    sizeOf: (paths: string[]) => (paths.includes(join(volumeRoot, "a", "files")) ? 1000 : 0),
+    runtimeRoot: volumeRoot,
+    sizeOf: (paths: string[]) => 1000 * folders.filter((folder) => paths.includes(folder)).length,
   } as unknown as PodUsageOptions);
-  expect(await usage.measure("nodefs.available", [pod])).toMatchObject([{ used: 1000 }]);
+  expect(await usage.measure("nodefs.available", [pod])).toMatchObject([{ used: 3000 }]);
 });

@@ -15,12 +15,14 @@ import type { PodUse } from "./victim.ts";
 
 export interface PodUsageOptions {
   readonly cri: Pick<Cri, "listContainerStats">;
-  readonly index: Pick<RuntimeIndex, "relist" | "running">;
+  readonly index: Pick<RuntimeIndex, "get" | "relist" | "running">;
   readonly memory: Pick<UsageReader, "read">;
   readonly cgroups: Pick<PodCgroups, "processesOf">;
   readonly host: Pick<PodHost, "logDirectory">;
   /** Root directory for pod volumes. */
   readonly volumeRoot: string;
+  /** containerd's folder for the files of sandboxes and containers. */
+  readonly runtimeRoot: string;
   readonly log: Logger;
   readonly sizeOf?: typeof diskUsage;
 }
@@ -87,9 +89,12 @@ export class PodUsage {
 
   /** Returns the size of a pod's emptyDirs, logs and mounted files, such as /etc/hosts, on the node's disk. */
   private async filesOf({ metadata }: Pod, isInodes: boolean): Promise<number> {
-    const { host, sizeOf = diskUsage, volumeRoot } = this.options;
+    const { host, index, runtimeRoot, sizeOf = diskUsage, volumeRoot } = this.options;
     const { namespace = "default", name, uid = "" } = metadata;
     const folders = ["volumes", "files"].map((folder) => join(volumeRoot, uid, folder));
+    // The pod can write its /etc/hostname, its /etc/resolv.conf and the VOLUMEs of its images.
+    for (const kind of ["sandboxes", "containers"] as const)
+      for (const { id } of index.get(uid)?.[kind] ?? []) folders.push(join(runtimeRoot, kind, id));
     const paths = [...folders, host.logDirectory(namespace, name, uid)].filter(existsSync);
     if (paths.length === 0) return 0;
     return sizeOf(paths, isInodes ? "inodes" : "bytes");
