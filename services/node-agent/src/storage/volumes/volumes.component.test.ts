@@ -13,7 +13,7 @@ import {
 import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import type { PersistentVolume, Pod, Volume } from "@trireme/api";
+import { type PersistentVolume, type Pod, UPLOAD_FOR, type Volume } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import type { EnvironmentSources } from "../../model/spec/environment.ts";
@@ -297,4 +297,15 @@ it("shares no folder with a copy through which it would reach a process of the o
   volume.metadata.annotations = annotations;
   await prepare(claim);
   server.close();
+});
+
+it("refuses a folder as a device also in the pod of an import, which would then get no user namespace", async () => {
+  const pod: Pod = {
+    metadata: { name: "p", namespace: "ns", uid: "uid-1", annotations: { [UPLOAD_FOR]: "data" } },
+    spec: {
+      containers: [{ name: "c", volumeDevices: [{ name: "v", devicePath: "/dev/v" }] }],
+      volumes: [{ name: "v", persistentVolumeClaim: { claimName: "data" } }],
+    },
+  };
+  await expect(volumes.prepare(pod, sources)).rejects.toThrow("is specified in volumeDevices");
 });

@@ -282,9 +282,9 @@ export class Volumes {
       // The runtime would create a missing folder.
       return { path: await existingLocalPath(known), readOnly };
     }
+    checkVolumeMode(pod, claim, volume);
     if (pod.metadata.annotations?.[UPLOAD_FOR] === claim)
       return { path: await uploadPath(this.options.localPathRoot, volume, pod), readOnly };
-    checkVolumeMode(pod, claim, volume);
     return this.setUp({ ...request, persistent: volume });
   }
 
