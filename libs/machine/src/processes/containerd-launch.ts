@@ -92,6 +92,11 @@ export function containerdCommand({ dir, cgroup }: Machine): string[] {
 export function prepareContainerd({ dir, cgroup }: Machine): void {
   const roots = [memoryRoot() ?? []].flat();
   for (const name of ["containerd", "shims"]) createWithParents(`${runtimeCgroupOf(cgroup)}/${name}`, roots);
+  writeScripts(dir);
+}
+
+/** Writes the programs that containerd runs. Replaces those of an earlier release. */
+export function writeScripts(dir: string): void {
   const bin = `${dir}/containerd/bin`;
   mkdirSync(bin, { recursive: true });
   const scripts = {

@@ -8,9 +8,10 @@ import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { REPOSITORIES_PATH } from "@trireme/extensions";
 import { UNTIL_HEADER, WRITER_HEADER } from "@trireme/machine";
-import { afterAll, beforeEach, expect, it } from "vitest";
+import { silentLogger } from "@trireme/telemetry";
+import { afterAll, beforeEach, expect, it, vi } from "vitest";
 import { startGateway } from "../../../testing/gateway.ts";
-import { remoteOf } from "./bucket.ts";
+import { Bucket, remoteOf } from "./bucket.ts";
 
 const work = fs.mkdtempSync(join(tmpdir(), "trireme-gateway-"));
 const root = join(work, "root");
@@ -99,6 +100,14 @@ it("no link in the directory is followed", async () => {
 it("an empty mount point is neither read nor written", async () => {
   fs.rmdirSync(join(root, "cluster"));
   expect([await send("read", "GET", "arrivals"), await send("append", "POST", "writer")]).toEqual([503, 503]);
+});
+
+it("a bucket that cannot be read is not reported as empty", async () => {
+  fs.writeFileSync(join(work, "rclone"), "#!/bin/sh\necho AccessDenied >&2; exit 1", { mode: 0o755 });
+  vi.stubEnv("PATH", `${work}:${process.env["PATH"]}`);
+  const bucket = new Bucket("s3:http://127.0.0.1:1/a", {}, silentLogger);
+  vi.unstubAllEnvs();
+  await expect(bucket.read("volumes/shop/db/config")).rejects.toThrow("cannot read the bucket: AccessDenied");
 });
 
 it.each([

@@ -1,0 +1,37 @@
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { runProgram } from "@trireme/system";
+import { afterAll, expect, it } from "vitest";
+import type { Machine } from "../machine.ts";
+import { containerdCommand, writeScripts } from "./containerd-launch.ts";
+
+const dir = mkdtempSync(`${tmpdir()}/trireme-launch-`);
+afterAll(() => rmSync(dir, { recursive: true }));
+
+it("replaces the script that runs the runc of an earlier release", () => {
+  writeScripts(dir);
+  const [path, old] = [`${dir}/containerd/bin/runc`, '#!/bin/sh\nexec /removed/runc "$@"\n'];
+  writeFileSync(path, old);
+  writeScripts(dir);
+  expect(readFileSync(path, "utf8")).not.toBe(old);
+});
+
+it.runIf(process.platform === "linux")(
+  "empties only the records of a runc shim that an upgrade can remove",
+  async () => {
+    const shims = [
+      "/usr/bin/containerd-shim-runc-v2",
+      `${dir}/containerd/bin/containerd-shim-runc-v2`,
+      "/bin/runsc-shim",
+    ];
+    const files = shims.map((shim, id) => {
+      const bundle = `${dir}/containerd/state/io.containerd.runtime.v2.task/k8s.io/${id}`;
+      mkdirSync(bundle, { recursive: true });
+      writeFileSync(`${bundle}/shim-binary-path`, shim);
+      return `${bundle}/shim-binary-path`;
+    });
+    // `true` replaces containerd and its two arguments.
+    await runProgram([...containerdCommand({ dir, cgroup: "/nonexistent" } as Machine).slice(0, -3), "true"]);
+    expect(files.map((file) => readFileSync(file, "utf8"))).toEqual(["", shims[1], shims[2]]);
+  },
+);
