@@ -7,11 +7,11 @@ import { type FileEntry, below, fileEntry, packAr, packTarGz, withFolders } from
 import { GLIBC } from "./runtime.ts";
 import { rpmPackage } from "../../services/cli/src/doctor/programs.ts";
 import {
-  CLUSTER_PROGRAMS,
   PACKAGES,
   type ProgramName,
   RUNTIME_PROGRAMS,
   debianPackages,
+  distributionPrograms,
 } from "../../services/cli/src/setup/packages.ts";
 
 export const DESCRIPTION = "A container orchestrator with the Kubernetes API";
@@ -38,14 +38,9 @@ export interface Build {
   readonly hasRuntime: boolean;
 }
 
-/** Returns the programs that a machine gets from its distribution. */
-function requiredPrograms({ hasRuntime }: Build): ProgramName[] {
-  return CLUSTER_PROGRAMS.filter((name) => !(hasRuntime && RUNTIME_PROGRAMS.includes(name)));
-}
-
 /** Reads a shell script of this folder and fills in its placeholders. `checksums` has the format of SHA256SUMS. */
 export function renderScript(path: string, build: Build, checksums = ""): string {
-  const required = requiredPrograms(build);
+  const required = distributionPrograms(build.hasRuntime);
   const entry = (name: ProgramName): string =>
     `${PACKAGES[name]}:${rpmPackage(PACKAGES[name])}:${name === "busybox" ? "arping busybox" : name}`;
   return readText(`deploy/release/${path}`)
@@ -107,7 +102,7 @@ function renderControl(build: Build, arch: string, files: readonly FileEntry[]):
     Architecture: arch,
     Maintainer: "The Trireme authors <root@localhost>",
     "Installed-Size": Math.ceil(files.reduce((sum, { content }) => sum + content.length, 0) / 1024),
-    Depends: [...LIBRARIES, ...names(requiredPrograms(build))].join(", "),
+    Depends: [...LIBRARIES, ...names(distributionPrograms(build.hasRuntime))].join(", "),
     Recommends: names(RECOMMENDED).join(", "),
     // `apt autoremove` keeps suggested packages. The containers that 0.3.0 has started need them until they end.
     Suggests: debianPackages(RUNTIME_PROGRAMS).join(", "),

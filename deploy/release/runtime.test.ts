@@ -3,7 +3,7 @@ import { readLock } from "../runtime/lock.ts";
 import { GLIBC, readRuntime } from "./runtime.ts";
 
 it("refuses a runtime with a known escape", () => {
-  const runc = { name: "runc", version: "1.1.15+ds1-2", license: "", licenseText: "", purl: "", sha256: "", needs: [] };
+  const runc = { name: "runc", version: "1.1.15+ds1-2", license: "", licenseText: "", purl: "", sha256: "" };
   expect(() => readRuntime({ folder: "/missing", packages: [runc] })).toThrow(/runc 1.1.15.* known container escapes/);
 });
 

@@ -1,4 +1,5 @@
 // Goal: no mirror can make the download hang, or leave a folder half renewed. Method: a server with each fault.
+import { hash } from "node:crypto";
 import { once } from "node:events";
 import { mkdirSync, mkdtempSync, readFileSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { createServer } from "node:http";
@@ -6,7 +7,7 @@ import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { runProgram } from "@trireme/system";
 import { afterAll, expect, it } from "vitest";
-import { dataOfDeb, installPins, sha256Of } from "./fetch.ts";
+import { dataOfDeb, installPins } from "./fetch.ts";
 import type { PinnedPackage } from "./lock.ts";
 
 const dir = mkdtempSync(`${tmpdir()}/runtime-`);
@@ -31,7 +32,7 @@ afterAll(() => {
 function serve(path: string, bytes: Buffer, more: Partial<PinnedPackage> = {}): PinnedPackage {
   files.set(`/${path}`, bytes);
   const pin = { name: path, version: "1", license: "MIT", files: [path], needs: [] };
-  return { ...pin, source: `debian:${path}`, sha256: sha256Of(bytes), ...more };
+  return { ...pin, source: `debian:${path}`, sha256: hash("sha256", bytes), ...more };
 }
 
 const script = (text: string): Buffer => Buffer.from(`#!/bin/sh\n${text}\n`);
@@ -59,6 +60,7 @@ function debOf(data: Buffer): Buffer {
 it("takes the pinned files of a package, an archive and a program, and downloads them once", async () => {
   const [folder, data] = [`${dir}/formats/runtime`, await archive()];
   expect(dataOfDeb(debOf(data))).toEqual(data);
+  expect(() => dataOfDeb(Buffer.from("!<arch>\n"))).toThrow("no data.tar");
   const pins = [
     serve("a.deb", debOf(data), { name: "a", files: ["./bin/tool"], licenseFile: "./copyright" }),
     serve("b.tgz", data, { name: "b", files: ["bin/other"], source: `${mirror}b.tgz` }),

@@ -1,5 +1,5 @@
 /** Provides the pinned runtime in a folder. As a program, it does so for this machine, and prints why it has failed. */
-import { createHash } from "node:crypto";
+import { hash } from "node:crypto";
 // oxlint-disable-next-line no-restricted-imports -- moves synced files; `replaceFile` renames a file that is still open
 import { existsSync, mkdirSync, readFileSync, readdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { basename, dirname, resolve } from "node:path";
@@ -12,7 +12,7 @@ import { type Architecture, type PinnedPackage, readLock } from "./lock.ts";
 export interface FetchedRuntime {
   /** Has the programs, the text of each licence as `NAME.license`, and `pins.json`, which marks it as complete. */
   readonly folder: string;
-  readonly packages: readonly (Pick<PinnedPackage, "name" | "version" | "license" | "sha256" | "needs"> & {
+  readonly packages: readonly (Pick<PinnedPackage, "name" | "version" | "license" | "sha256"> & {
     readonly licenseText: string;
     readonly purl: string;
   })[];
@@ -39,13 +39,13 @@ export async function fetchRuntime(arch: Architecture): Promise<FetchedRuntime> 
   const folder = resolve(import.meta.dirname, `../../.tools/runtime-${arch}`);
   const pins = readLock()[arch];
   await installPins(pins, folder, { isNative: arch === NATIVE });
-  const packages = pins.map(({ name, version, license, sha256, needs, source }) => {
+  const packages = pins.map(({ name, version, license, sha256, source }) => {
     const licenseText = readFileSync(`${folder}/${name}.license`, "utf8");
     const release = `${name}@${encodeURIComponent(version)}`;
     const purl = source.startsWith("debian:")
       ? `pkg:deb/debian/${release}?arch=${arch}`
       : `pkg:generic/${release}?download_url=${encodeURIComponent(source)}`;
-    return { name, version, license, licenseText, purl, sha256, needs };
+    return { name, version, license, licenseText, purl, sha256 };
   });
   return { folder, packages };
 }
@@ -72,7 +72,8 @@ export async function installPins(
       const dir = `${work}/${pin.name}`;
       mkdirSync(dir);
       const bytes = await download(pin.source.replace(/^debian:/, mirror), `${dir}.download`, periodMs);
-      if (sha256Of(bytes) !== pin.sha256) throw new Error(`${basename(pin.source)} does not have the pinned SHA-256`);
+      if (hash("sha256", bytes) !== pin.sha256)
+        throw new Error(`${basename(pin.source)} does not have the pinned SHA-256`);
       const unpacked = stage(pin, bytes, dir, staged);
       unpacking.push(unpacked);
       unpacked.catch(() => undefined); // Awaited below.
@@ -91,10 +92,6 @@ export async function installPins(
     await Promise.allSettled(unpacking);
     rmSync(work, { recursive: true });
   }
-}
-
-export function sha256Of(bytes: Buffer): string {
-  return createHash("sha256").update(bytes).digest("hex");
 }
 
 /** Creates `FOLDER.PID`, and removes the work folders of processes that were killed. */

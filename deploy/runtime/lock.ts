@@ -1,4 +1,4 @@
-/** The format of lock.json, which pins the programs that Trireme brings along. See README.md. */
+/** The format of lock.json, which pins the programs that Trireme ships. See README.md. */
 import { readFileSync } from "node:fs";
 
 export type Architecture = "amd64" | "arm64";

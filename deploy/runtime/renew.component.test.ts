@@ -1,9 +1,9 @@
+import { hash } from "node:crypto";
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { gzipSync } from "node:zlib";
 import { afterAll, expect, it } from "vitest";
 import { checkEscapes } from "../../services/cli/src/doctor/escapes.ts";
-import { sha256Of } from "./fetch.ts";
 import { needsOf } from "./glibc.ts";
 import { readLock } from "./lock.ts";
 import { readIndex, readRelease, renewed } from "./renew.ts";
@@ -21,7 +21,7 @@ it("rejects an index without a signature, or with another checksum than the sign
   const [suite, index] = [`file://${dir}`, gzipSync("Package: runc\n")];
   mkdirSync(`${dir}/main/binary-amd64`, { recursive: true });
   writeFileSync(`${dir}/main/binary-amd64/Packages.gz`, index);
-  const release = `SHA256:\n ${sha256Of(index)}  ${index.length} main/binary-amd64/Packages.gz\n`;
+  const release = `SHA256:\n ${hash("sha256", index)}  ${index.length} main/binary-amd64/Packages.gz\n`;
   writeFileSync(`${dir}/InRelease`, release);
   await expect(readRelease(suite, work())).rejects.toThrow("not signed");
   expect(await readIndex(suite, release, "amd64", work())).toBe("Package: runc\n");

@@ -1,4 +1,5 @@
 /** `tri dev runtime`: pins the versions that a suite of Debian has now, and prints the changes. See README.md. */
+import { hash } from "node:crypto";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { basename } from "node:path";
@@ -6,7 +7,7 @@ import { gunzipSync } from "node:zlib";
 import { errorFrom } from "@trireme/base";
 import { replaceFile, runProgram, tryProgramSync } from "@trireme/system";
 import { debianMirror, download } from "./download.ts";
-import { installPins, sha256Of } from "./fetch.ts";
+import { installPins } from "./fetch.ts";
 import { needsOf } from "./glibc.ts";
 import { LOCK_FILE, type PinnedPackage, readLock } from "./lock.ts";
 
@@ -29,7 +30,7 @@ export async function readRelease(suiteUrl: string, work: string): Promise<strin
 export async function readIndex(suiteUrl: string, release: string, arch: string, work: string): Promise<string> {
   const path = `main/binary-${arch}/Packages.gz`;
   const bytes = await download(`${suiteUrl}/${path}`, `${work}/${arch}.gz`);
-  const isListed = new RegExp(`^ ${sha256Of(bytes)} +\\d+ ${path}$`, "m").test(release);
+  const isListed = new RegExp(`^ ${hash("sha256", bytes)} +\\d+ ${path}$`, "m").test(release);
   if (!isListed) throw new Error(`${path} does not have the SHA-256 in InRelease`);
   return gunzipSync(bytes).toString();
 }

@@ -8,12 +8,12 @@ import { cliError } from "../errors/problem.ts";
 import { repoRoot } from "../machine/programs.ts";
 import { installedRelease } from "../machine/release.ts";
 import type { Progress } from "../progress.ts";
-import { CLUSTER_PROGRAMS, RUNTIME_PROGRAMS, debianPackages } from "../setup/packages.ts";
+import { debianPackages, distributionPrograms } from "../setup/packages.ts";
 import { provideRuntime } from "../setup/runtime.ts";
 import { INSIDE, docker, proxyVariables } from "./container.ts";
 
 function packagesFor(hasRuntime: boolean): string[] {
-  const programs = CLUSTER_PROGRAMS.filter((name) => !(hasRuntime && RUNTIME_PROGRAMS.includes(name)));
+  const programs = distributionPrograms(hasRuntime);
   const others = debianPackages([...programs, "mount", "rclone", "restic", "rsync", "slirp4netns"]);
   return [...others, "kmod", "libseccomp2", "tini"];
 }

@@ -97,6 +97,11 @@ export const CLUSTER_PROGRAMS: readonly ProgramName[] = [
 /** Those of CLUSTER_PROGRAMS that the pinned runtime provides. */
 export const RUNTIME_PROGRAMS: readonly ProgramName[] = ["containerd", "runc", "host-local", "nats-server"];
 
+/** Returns the programs that a machine gets from its distribution, depending on whether it has the pinned runtime. */
+export function distributionPrograms(hasRuntime: boolean): ProgramName[] {
+  return CLUSTER_PROGRAMS.filter((name) => !(hasRuntime && RUNTIME_PROGRAMS.includes(name)));
+}
+
 /** The programs of the tests with Ceph. From Debian 13 on, qemu-storage-daemon is in the package of qemu-img. */
 export const CEPH_PROGRAMS: readonly ProgramName[] = [
   ...(["ceph-crash", "ceph-fuse", "ceph-mds", "ceph-mon", "ceph-osd", "mkfs.ext4", "mount"] as const),
