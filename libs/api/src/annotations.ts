@@ -366,9 +366,9 @@ export const GRANTS = annotation("trireme.dev/grants", "Namespace", ["user", "cl
 export const STORE_BUDGET = annotation("trireme.dev/store-budget", "Namespace", "user", "quantity", COPIED);
 /** The memory that the pods of a project and its copies may use on each node, or `none`. */
 export const MEMORY_BUDGET = annotation("trireme.dev/memory-budget", "Namespace", ["user", "client"], "quantity");
-/** Likewise, the number of CPUs. */
+/** The number of CPUs that the pods of a project and its copies may use on each node, or `none`. */
 export const CPU_BUDGET = annotation("trireme.dev/cpu-budget", "Namespace", ["user", "client"], "quantity");
-/** Likewise, the disk space of their volumes, writable layers, emptyDirs and logs. */
+/** The disk space that the volumes and pods of a project and its copies may use on each node, or `none`. */
 export const DISK_BUDGET = annotation("trireme.dev/disk-budget", "Namespace", ["user", "client"], "quantity");
 /** Gives each new pod of a project and its copies a user namespace if its node can, whatever `hostUsers` says. */
 export const USER_NAMESPACES = annotation("trireme.dev/user-namespaces", "Namespace", ["user", "client"], "boolean");

@@ -152,7 +152,7 @@ export class Holder {
   /**
    * Connects restic to the holder through a loopback port with a one-time password. restic reads the files of pods, so
    * it must not have the node's key. A failure ends it, since it would retry for up to 15 minutes, unless the
-   * holder expects the failure to pass.
+   * response marks the failure as transient.
    */
   private async relay<T>(
     options: HeldOptions,

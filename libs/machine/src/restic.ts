@@ -43,7 +43,7 @@ const NETWORK_FILES = [
 const DATA = "/.data";
 /**
  * Takes a root, a path below it and a command. Runs the command in that directory, unless a link has led there: a
- * node may have the root mounted. Unlike the shell's own `pwd`, the program returns the kernel's answer.
+ * node may have the root mounted. Unlike the shell's own `pwd`, the program returns the kernel's path.
  */
 const INSIDE = `
 cd -P "$1"; top=$(env pwd -P); cd -P "./$2"; here=$(env pwd -P); expected=\${top%/}/$2

@@ -41,7 +41,7 @@ interface BusRoot {
   readonly account: NatsSigner;
 }
 
-/** A server as NATS knows it. `routeKey` is its {@link routeKeyOf}, which release 0.3.0 does not publish. */
+/** A server in `nats.conf`. `routeKey` is its {@link routeKeyOf}, which release 0.3.0 does not publish. */
 interface BusServer extends ServerAddress {
   readonly routeKey?: string | undefined;
 }

@@ -65,7 +65,7 @@ export async function createAllKeys(
   return { all: { files, hosts }, hosts };
 }
 
-/** Ends what the old keys could still open. Runs once they cannot write to the cluster any more. Idempotent. */
+/** Revokes join tokens, and replaces the tokens in Secrets and the key of Secrets. Runs after `drop`. Idempotent. */
 export async function endOldKeys(client: ApiClient, admitted: readonly HostIdentity[]): Promise<void> {
   const stranger = (await listHosts(client)).find((host) => !includesHost(admitted, host));
   if (stranger !== undefined) {

@@ -118,7 +118,9 @@ export class AuthorityRotator {
       this.state = `the rotation is paused at "${STEPS[phase]}", and the cluster keeps working`;
       await this.progress.step(STEPS[phase], () => this.enter({ ...rotation, phase }, hosts));
       if (phase !== "drop" || hosts === undefined) continue;
-      await this.progress.step("end the other old keys", () => this.withClient((client) => endOldKeys(client, hosts)));
+      await this.progress.step("replace the remaining keys", () =>
+        this.withClient((client) => endOldKeys(client, hosts)),
+      );
     }
     if (last === "done") rmSync(this.ownFile, { force: true });
   }

@@ -61,7 +61,7 @@ export function claim<T extends KubeObject>(
       if (selected || !isOwnerActive) owned.push(candidate);
       else release.push(candidate);
     } else if (selected && isOwnerActive && candidate.metadata.deletionTimestamp === undefined) {
-      // A pod of `tri run` has the labels of its workload for the sake of NetworkPolicies.
+      // A pod of `tri run` has the labels of its workload only so that NetworkPolicies select it.
       if (candidate.metadata.labels?.[ONE_OFF] === undefined) adopt.push(candidate);
     }
   }

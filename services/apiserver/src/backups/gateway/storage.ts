@@ -12,7 +12,7 @@ export interface Content {
   readonly body: Readable;
 }
 
-/** The backup directory or bucket. Paths are relative to it. Errors with the code BadGateway may pass at once. */
+/** The backup directory or bucket. Paths are relative to it. Errors with the code BadGateway are transient. */
 export interface Storage {
   /** Throws with the reason RepositoryUnusable if this server lacks the mount or a program. */
   check(): Promise<void>;
