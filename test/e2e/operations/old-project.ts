@@ -1,6 +1,7 @@
 /** A project that the last release has applied. */
 import { cpSync, writeFileSync } from "node:fs";
 import { basename, join } from "node:path";
+import { systemPath } from "@trireme/machine";
 import { expect } from "vitest";
 import { busyboxImage, helloImages } from "../../../deploy/images/hello.ts";
 import { packImages } from "../../../deploy/images/image.ts";
@@ -18,7 +19,7 @@ export interface OldProject {
 /** Runs a script with the `tri` of a checkout. */
 export function sh({ cluster, folder }: OldProject, script: string, checkout = ROOT): Promise<string> {
   const env = {
-    PATH: `${checkout}:${process.env["PATH"]}`,
+    PATH: `${checkout}:${systemPath()}`,
     COMPOSE_PROJECT_NAME: basename(folder),
     KUBECONFIG: `/var/lib/trireme/${cluster}/admin.kubeconfig`,
     TRIREME_CLUSTER: cluster,
