@@ -135,6 +135,8 @@ describe("the cgroup of a tenant", () => {
     writeFileSync(join(dir, SHOP, "memory.events.local"), "max 9\noom 0\n");
     expect(cgroups.budgetMessage("u1")).toBeUndefined();
     writeFileSync(join(dir, SHOP, "memory.events.local"), "max 9\noom 1\n");
-    expect(cgroups.budgetMessage("u1")).toContain("project shop has reached its memory budget of 64Mi");
+    expect(cgroups.budgetMessage("u1")).toBe(
+      "project shop has reached its memory budget of 64Mi on this node; see `tri user budget -p shop`",
+    );
   });
 });

@@ -119,7 +119,8 @@ export class PodCgroups {
       this.read(group, "memory.failcnt") ?? /^oom (\d+)/m.exec(this.read(group, "memory.events.local") ?? "")?.[1];
     if (Number(hits) === 0) return undefined;
     const budget = `its memory budget of ${formatBudget("memory", memory)}`;
-    return `project ${ACCOUNT.exec(account!)![1]} has reached ${budget} on this node; see \`tri user budget\``;
+    const project = ACCOUNT.exec(account!)![1];
+    return `project ${project} has reached ${budget} on this node; see \`tri user budget -p ${project}\``;
   }
 
   /** Raises the memory limit of a pod to the one that {@link ensure} sets, but never lowers it. */
