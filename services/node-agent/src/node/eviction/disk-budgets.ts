@@ -91,7 +91,7 @@ export class DiskBudgets {
   /** Throws Invalid while the volumes alone exceed the budget of a pod. */
   permit(pod: Pod): void {
     if (this.hasBudget(pod) && roomOf(pod.metadata.namespace ?? "", this.factsWith([])) < 0)
-      throw new TriremeError("Invalid", this.messageFor(pod, "remove a volume"));
+      throw new TriremeError("Invalid", this.messageFor(pod));
   }
 
   async check(): Promise<void> {
@@ -100,7 +100,7 @@ export class DiskBudgets {
     if (limited.length === 0) return;
     for (const pod of overDiskBudget(this.factsWith(await measure(limited)))) {
       // An eviction neither frees the files of a finished pod nor shortens a grace period.
-      if (!isPodTerminal(pod) && !pod.metadata.deletionTimestamp) evict(pod, this.messageFor(pod, "write less"));
+      if (!isPodTerminal(pod) && !pod.metadata.deletionTimestamp) evict(pod, this.messageFor(pod));
       else {
         log.warn("deleting pod over the disk budget", { pod: keyOf(pod) });
         await remove(pod);
@@ -116,9 +116,9 @@ export class DiskBudgets {
     return { ...this.options, volumes: this.options.volumes(), uses };
   }
 
-  private messageFor({ metadata }: Pod, fix: string): string {
+  private messageFor({ metadata }: Pod): string {
     const { budget, project } = this.options.tenancyOf(metadata.namespace ?? "")!;
     const problem = `project ${project} exceeds its disk budget of ${formatBudget("disk", budget.disk!)} on this node`;
-    return `${problem}; ${fix}, or have an administrator run \`${budgetCommand(project, "disk")}\``;
+    return `${problem}; have an administrator run \`${budgetCommand(project, "disk")}\``;
   }
 }
