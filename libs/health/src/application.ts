@@ -9,6 +9,7 @@ import {
 } from "@trireme/api";
 import { sh } from "@trireme/diagnosis";
 import { DEPENDS_ON, isStopped, parseDependencies } from "@trireme/extensions";
+import { budgetFindings } from "./budget.ts";
 import type { Context, Explanation, Finding, Route } from "./facts.ts";
 import type { Application } from "./grouping.ts";
 import { MAINTENANCE_MS } from "./pod.ts";
@@ -47,7 +48,7 @@ export function assessApplication(context: ApplicationContext, application: Appl
   const { name } = application;
   const { now, previous } = context;
   const services = application.workloads.map((workload) => assessService(context, workload));
-  const assessed = withMachineFault(context, services, excused(context, name, services));
+  const assessed = withFullBudget(context, withMachineFault(context, services, excused(context, name, services)));
   const { state, service, symptom } = assessed;
   const since = previous?.state === state ? previous.since : formatTime(now);
   const { reason, fix } = withSuspect(context, name, assessed, since);
@@ -95,6 +96,13 @@ function alertDelayMs(cause: Service | undefined, services: readonly Service[]):
   if (services.some((one) => isStopped(one.workload.object) && isDatabase(one))) return MAINTENANCE_MS;
   // With healthy pods the problem comes from a route, whose symptoms have already been confirmed.
   return cause?.state === "Healthy" ? 0 : ALERT_DELAY_MS;
+}
+
+/** Neither a restart nor a rollback starts the pods of a project whose volumes exceed its budget. */
+function withFullBudget(context: Context, assessed: Assessment): Assessment {
+  if (!isProblem(assessed.state) || assessed.cause !== undefined) return assessed;
+  const full = budgetFindings(context).find(({ severity }) => severity === "Critical");
+  return full ? { ...assessed, reason: full.reason, fix: full.fix, cause: full.id } : assessed;
 }
 
 /** Pods stay ready on a stalled disk and behind a broken path, and restarting them would not help. */

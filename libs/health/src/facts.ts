@@ -34,6 +34,8 @@ export interface HealthFacts {
   readonly claims: readonly PersistentVolumeClaim[];
   /** The volumes that are bound to the claims. */
   readonly volumes: readonly PersistentVolume[];
+  /** The bytes that the project may use on each node, if it has a budget. */
+  readonly diskBudget?: number | undefined;
   /** Only warnings. */
   readonly events: readonly Event[];
   readonly project?: Project | undefined;

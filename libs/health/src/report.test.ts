@@ -7,7 +7,7 @@ import {
   type ProjectBackupVolume,
   type ProjectClone,
 } from "@trireme/api";
-import { CLUSTER_SAVED, LOCAL_PATH_PROVISIONER, SNAPSHOTS } from "@trireme/extensions";
+import { CLUSTER_SAVED, LOCAL_PATH_PROVISIONER, SNAPSHOTS, USED_BYTES } from "@trireme/extensions";
 import { describe, expect, it } from "vitest";
 import { START, World, at, node } from "../testing/world.ts";
 import type { ClusterFacts } from "./facts.ts";
@@ -212,4 +212,24 @@ it("a certificate is overdue after a failed order, or after ten minutes", () => 
   expect(empty().run(0, { certificates: [{ ...certificate, error: "refused" }] }).report.alerts).toMatchObject([
     { reason: '"refused"', fix: "tri why ingress/web -n blog" },
   ]);
+});
+
+it("volumes raise an alert before they exceed the disk budget, until that is raised", () => {
+  const using = (gib: number): PersistentVolume[] =>
+    ["data", "uploads"].map((claim) => {
+      const one = volume(claim, 0);
+      one.metadata.annotations![USED_BYTES] = String(gib * GIB);
+      return one;
+    });
+  const world = empty().run(0, { diskBudget: 20 * GIB, volumes: using(8) });
+  expect(world.report.alerts).toEqual([]);
+  expect(world.run(0, { volumes: using(9) }).report.alerts).toMatchObject([
+    { id: "budget/node1", severity: "Warning", fix: "tri user budget -p blog --disk SIZE" },
+  ]);
+  expect(world.run(0, { volumes: using(11) }).report.alerts).toMatchObject([{ severity: "Critical" }]);
+  expect(world.run(15, { diskBudget: undefined }).report.alerts).toEqual([]);
+
+  const stopped = new World().run(0).run(60, { diskBudget: GIB, volumes: using(1), pods: [] });
+  expect(stopped.begun).toEqual(["budget/node1", "application/blog<budget/node1"]);
+  expect(stopped.report.applications).toMatchObject([{ state: "Down", fix: "tri user budget -p blog --disk SIZE" }]);
 });

@@ -3,6 +3,7 @@ import { sh } from "@trireme/diagnosis";
 import { ONE_OFF } from "@trireme/extensions";
 import { assessApplication, urgencyOf } from "./application.ts";
 import { backupFindings, repositoryFindings, verificationFindings } from "./backups.ts";
+import { budgetFindings } from "./budget.ts";
 import type { Context, Finding, HealthFacts } from "./facts.ts";
 import { applicationsOf } from "./grouping.ts";
 import { jobFindings } from "./jobs.ts";
@@ -67,6 +68,7 @@ export function decideReport(facts: HealthFacts, previous: HealthReport | undefi
     ...applications.flatMap(({ workloads }) => workloads.flatMap((workload) => jobFindings(context, workload))),
     ...backupFindings(context),
     ...verificationFindings(context),
+    ...budgetFindings(context),
     ...certificateFindings(context),
   ]);
   return {

@@ -97,7 +97,7 @@ it("stops the project while its volumes exceed the disk budget, and keeps their 
   );
   expect(await asTenant("why", "app", "-p", NAME)).toContain(exceeded);
   expect(await asTenant("ps", "-p", NAME)).toContain(exceeded);
-  expect((await tri(["status"])).stdout).toContain(`the volumes of ${NAME} use`);
+  expect(await asTenant("status")).toContain(`the volumes of ${NAME} use`);
   await triOk("user", "budget", "-p", NAME, "--disk=1Gi");
   await within(90_000, "the restart", () => sh("test -s /data/large"));
 }, 300_000);

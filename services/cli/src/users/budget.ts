@@ -1,14 +1,11 @@
 /** Sets and shows the budgets of tenants' projects. The nodes enforce them. */
 import {
-  HOSTNAME_LABEL,
   type KubeObject,
   NAMESPACES,
   PERSISTENTVOLUMECLAIMS,
-  PERSISTENTVOLUMES,
   PODS,
   POD_METRICS,
   PROJECTCLONES,
-  type PersistentVolume,
   type Pod,
   type PodMetrics,
   type ProjectClone,
@@ -23,7 +20,6 @@ import {
   BUDGET_RESOURCES,
   type Budget,
   type BudgetResource,
-  budgetCommand,
   budgetOf,
   copyMarkOf,
   formatBudget,
@@ -38,8 +34,6 @@ const [MIB, GIB] = [2 ** 20, 2 ** 30];
 const DEFAULT_BUDGET: Required<Budget> = { memory: 2 * GIB, cpu: 2000, disk: 20 * GIB };
 /** Less would hardly start a container, and is probably a missing unit. */
 const MIN_BYTES = 32 * MIB;
-/** The part of a disk budget from which `tri status` warns. */
-const ALMOST_FULL = 0.9;
 
 /** The values of annotations: quantities or `none`. An undefined one stays as it is. */
 export type BudgetChange = Partial<Record<BudgetResource, string | undefined>>;
@@ -127,23 +121,9 @@ export function noBudgetWarning(projects: readonly string[]): string {
   return `warning: the users of ${projects.join(", ")} have no budget, and can fill a node; set one with \`${command}\``;
 }
 
-/** Returns warnings of tenants without a budget, and of volumes that will soon stop their project. */
+/** Returns a warning of the tenants without a budget. */
 export async function budgetWarnings(client: ApiClient): Promise<string[]> {
   const tenants = (await ignoring("Forbidden", listTenants(client))) ?? [];
   const unlimited = tenants.filter((one) => !hasBudget(one)).map(({ metadata }) => metadata.name);
-  const warnings = unlimited.length === 0 ? [] : [noBudgetWarning(unlimited)];
-  if (unlimited.length === tenants.length) return warnings;
-  const all = await ignoring("Forbidden", client.resource<PersistentVolume>(PERSISTENTVOLUMES).list());
-  const bound = all?.items.filter(({ status }) => status?.phase === "Bound") ?? [];
-  for (const tenant of tenants) {
-    const [{ name }, { disk = Infinity }] = [tenant.metadata, budgetOf(tenant)];
-    const own = bound.filter(({ spec }) => spec.claimRef?.namespace === name);
-    for (const [node, volumes] of Map.groupBy(own, ({ metadata }) => metadata.labels?.[HOSTNAME_LABEL])) {
-      const used = volumes.reduce((sum, one) => sum + (usedBytesOf(one) ?? 0), 0);
-      if (used < disk * ALMOST_FULL) continue;
-      const amounts = `${formatBudget("disk", used)} on ${node}, and its pods stop at ${formatBudget("disk", disk)}`;
-      warnings.push(`warning: the volumes of ${name} use ${amounts}; see \`${budgetCommand(name, "disk")}\``);
-    }
-  }
-  return warnings;
+  return unlimited.length === 0 ? [] : [noBudgetWarning(unlimited)];
 }

@@ -18,7 +18,7 @@ import {
 import { ignoring, untilNextPeriod } from "@trireme/base";
 import type { UsageCache } from "@trireme/bus";
 import type { Change, Informer } from "@trireme/controller";
-import { SETTINGS_CONFIGMAP, isSettingsConfigMap, copyMarkOf } from "@trireme/extensions";
+import { SETTINGS_CONFIGMAP, isSettingsConfigMap, budgetOf, copyMarkOf } from "@trireme/extensions";
 import {
   CLUSTER_NAMESPACE,
   type Certificate,
@@ -106,7 +106,10 @@ export class HealthController implements ReconcilerSpec {
       caches.volumes.onChange(({ object }) =>
         [object.spec.claimRef?.namespace, CLUSTER_NAMESPACE].forEach((one) => mark(one)),
       ),
-      caches.namespaces.onChange(({ object: { metadata } }) => metadata.deletionTimestamp && mark(metadata.name)),
+      caches.namespaces.onChange(({ object, old }) => {
+        if (object.metadata.deletionTimestamp || budgetOf(object).disk !== budgetOf(old).disk)
+          mark(object.metadata.name);
+      }),
       caches.nodes.onChange((change) => {
         if (!isRelevant(change)) return;
         this.nodes = undefined;
@@ -199,6 +202,7 @@ export class HealthController implements ReconcilerSpec {
         const volume = caches.volumes.get("", spec.volumeName ?? "");
         return volume !== undefined && volume.spec.claimRef?.uid === metadata.uid ? volume : [];
       }),
+      diskBudget: budgetOf(caches.namespaces.get("", namespace)).disk,
       events: caches.warnings.list(namespace),
       project: caches.projects.get(namespace, namespace),
       backups: caches.backups.list(namespace),
