@@ -55,6 +55,10 @@ it("resolves the user of an exec as Docker does", () => {
   for (const text of ["", "ada", "www:ada", "4294967296"]) expect(() => of(text)).toThrow("no user");
 });
 
+it("lets no image give a numeric user or group another ID", () => {
+  expect(resolveUser("7:8", "7:x:0:0::/:/bin/sh\n", "8:x:0:\n")).toEqual({ uid: 7, gid: 8, additionalGids: [8] });
+});
+
 it("lets an exec select its user only where that gives no access to the node", () => {
   const metadata = { name: "a", namespace: "shop", labels: { [PART_OF_LABEL]: "shop" } };
   const check =

@@ -118,10 +118,11 @@ export function resolveUser(text: string, passwd: string, groups: string) {
     if (/^\d{1,10}$/.test(value) && Number(value) < 2 ** 31) return Number(value);
     throw new TriremeError("BadRequest", `the container has no user or group "${text}"`, { fix: "use a number" });
   };
+  // A number is never a name, or an image could make it mean root.
+  const rowOf = (file: string, key: string) => rowsOf(file).find((row) => row[/^\d+$/.test(key) ? 2 : 0] === key);
   const [user = "", group] = text.split(":");
-  const [name, , uid = user === "root" ? "0" : user, primary = "0"] =
-    rowsOf(passwd).find((row) => row[0] === user || row[2] === user) ?? [];
-  const gid = idOf(group ? (rowsOf(groups).find((row) => row[0] === group)?.[2] ?? group) : primary);
+  const [name, , uid = user === "root" ? "0" : user, primary = "0"] = rowOf(passwd, user) ?? [];
+  const gid = idOf(group ? (rowOf(groups, group)?.[2] ?? group) : primary);
   const others = group || !name ? [] : rowsOf(groups).filter((row) => row[3]?.split(",").includes(name));
   return { uid: idOf(uid), gid, additionalGids: [gid, ...others.map((row) => idOf(row[2]))] };
 }
