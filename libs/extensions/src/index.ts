@@ -63,7 +63,13 @@ export { IMAGES_PATH, MAX_BLOB_PART } from "./images/pushed-images.ts";
 export * from "./ingress/class.ts";
 export * from "./ingress/hosts.ts";
 export * from "./ingress/htpasswd.ts";
-export { type IngressOptions, NGINX_PREFIX, parseIngressOptions, parseSourceRange } from "./ingress/options.ts";
+export {
+  type IngressOptions,
+  NGINX_PREFIX,
+  isRestriction,
+  parseIngressOptions,
+  parseSourceRange,
+} from "./ingress/options.ts";
 export * from "./ingress/plan.ts";
 export { MAX_REQUEST_PATH } from "./ingress/regex.ts";
 export {

@@ -14,6 +14,9 @@ import {
 export const ANY_ADDRESS = "0.0.0.0";
 export const LOOPBACK = "127.0.0.1";
 
+/** Legacy annotation for `loadBalancerSourceRanges`, used if the field is empty. */
+export const SOURCE_RANGES = "service.beta.kubernetes.io/load-balancer-source-ranges";
+
 export interface BoundPort {
   /** In lower case. */
   readonly protocol: string;

@@ -15,6 +15,7 @@ import {
   podSecurityViolations,
 } from "@trireme/api";
 import { type CopyMark, ISOLATION_POLICY } from "../compose/copy-mark.ts";
+import { SOURCE_RANGES } from "../compose/published-ports.ts";
 import { TLS_ACME } from "../ingress/class.ts";
 import { FALLBACK_LOCAL_PATH_CLASS, LOCAL_PATH_CLASS } from "../volumes/local-path.ts";
 
@@ -66,11 +67,16 @@ function dropKeys({ metadata }: KubeObject, kind: string | undefined, rule: OwnK
   }
 }
 
+/** Whether a Service publishes its ports on all addresses, and to all clients. */
+export function isPublicService({ metadata, spec }: Service): boolean {
+  const hasRanges = Boolean(spec.loadBalancerSourceRanges?.length || metadata.annotations?.[SOURCE_RANGES]?.trim());
+  return ["LoadBalancer", "NodePort"].includes(spec.type ?? "") && !hasRanges && !spec.loadBalancerClass;
+}
+
 /** A port on all addresses becomes an allocated node port. One with fewer clients is not published. */
 function confineService({ verify }: CopyMark, service: Service, old: Service | undefined): void {
   const { spec } = service;
-  const isPublic = ["LoadBalancer", "NodePort"].includes(spec.type ?? "") && !spec.loadBalancerSourceRanges?.length;
-  const isPublished = isPublic && !spec.loadBalancerClass && !verify;
+  const isPublished = isPublicService(service) && !verify;
   if (!isPublished) dropKeys(service, "Service", "keeps if published");
   if (spec.type === "ExternalName") return;
   spec.type = isPublished ? "NodePort" : "ClusterIP";

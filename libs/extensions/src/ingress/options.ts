@@ -308,6 +308,11 @@ export function isCanary(annotations: Readonly<Record<string, string>> = {}): bo
   return annotations[`${NGINX_PREFIX}canary`] === "true";
 }
 
+/** Whether an annotation of an Ingress restricts its clients. */
+export function isRestriction(key: string, text: string): boolean {
+  return CONTROLLERS.test(key) && (RESTRICTS.test(key.slice(key.indexOf("/") + 1)) || AUTH_DIRECTIVE.test(text));
+}
+
 /** Parses the annotations of ingress-nginx, and Trireme's own. */
 export function parseIngressOptions(annotations: Readonly<Record<string, string>> = {}): ParsedOptions {
   let options: IngressOptions = {};
@@ -316,7 +321,7 @@ export function parseIngressOptions(annotations: Readonly<Record<string, string>
   for (const [key, text] of Object.entries(annotations)) {
     const name = key.slice(key.indexOf("/") + 1);
     const parsers = key.startsWith(NGINX_PREFIX) ? PARSERS : key.startsWith(PROXY_PREFIX) ? PROXY_PARSERS : undefined;
-    const restricts = CONTROLLERS.test(key) && (RESTRICTS.test(name) || AUTH_DIRECTIVE.test(text));
+    const restricts = isRestriction(key, text);
     if (parsers === undefined && !restricts) continue;
     const parse = parsers && Object.hasOwn(parsers, name) ? parsers[name] : undefined;
     const found = parse?.(text.trim());

@@ -3,7 +3,7 @@ import * as api from "@trireme/api";
 import type { UsageCache } from "@trireme/bus";
 import { type ApiClient, projectStore, pushedImageKey } from "@trireme/client";
 import * as extensions from "@trireme/extensions";
-import { encodeVersion } from "@trireme/release";
+import { decodeVersion, encodeVersion } from "@trireme/release";
 import { once } from "node:events";
 import { type AddressInfo, connect } from "node:net";
 import { setImmediate } from "node:timers/promises";
@@ -44,7 +44,10 @@ function recording(resource: api.Resource, namespace?: string) {
   return {
     ...real,
     list: async () => ({
-      items: cluster.list(resource.resource).filter((one) => one.metadata.namespace === namespace),
+      items: cluster
+        .list(resource.resource)
+        .filter((one) => one.metadata.namespace === namespace)
+        .map((one) => ({ ...one, kind: resource.kind })),
     }),
     create: (object: api.KubeObject) => (record("create", object.metadata.name, object), real.create(object)),
     patch: async (name: string, { body }: { body: unknown }) => record("patch", name, body),
@@ -144,6 +147,48 @@ it("admits pods only once the copy has its isolation, policies and Secrets", asy
     "create Project copy/copy",
   ]);
   expect(bodies["patch Namespace /copy"]).toEqual({ metadata: { uid: "n", annotations: { [COPY_RESTORING]: null } } });
+});
+
+it("admits to a copy only the clients that its project admits now", async () => {
+  const [allowlist, auth, rewrite] = ["allowlist-source-range", "auth-secret", "rewrite-target"].map(
+    (name) => extensions.NGINX_PREFIX + name,
+  ) as [string, string, string];
+  const member = (resource: api.Resource, name: string, spec: object, annotations = {}) => ({
+    ...{ apiVersion: api.apiVersionOf(resource), kind: resource.kind, spec },
+    metadata: { name, namespace: "blog", annotations },
+  });
+  const published = { type: "LoadBalancer", ports: [{ port: 5432 }] };
+  const selector = (name: string) => ({
+    matchExpressions: [{ key: extensions.PART_OF_LABEL, operator: "In", values: [name] }],
+  });
+  const objects = [
+    ...["field", "annotated", "open"].map((name) => member(api.SERVICES, name, published)),
+    member(api.INGRESSES, "web", { rules: [{ host: "blog.example" }] }),
+    member(api.NETWORKPOLICIES, "db", {}, { [api.ADMITS_PUBLISHED]: "true" }),
+  ];
+  const store = (name: string) => projectStore(context.client, name);
+  const { source, secrets } = await encodeVersion(store("blog"), { name: "blog", objects, inactive: [], images: {} });
+  for (const secret of secrets) cluster.put(api.SECRETS, secret);
+  put(api.PROJECTS, "blog/blog", { status: { revisions: [{ ...source, revision: 1 }] } });
+  put(api.SERVICES, "blog/field", { spec: { ...published, loadBalancerSourceRanges: ["192.0.2.0/24"] } });
+  const ranges = { "service.beta.kubernetes.io/load-balancer-source-ranges": "192.0.2.0/24" };
+  put(api.SERVICES, "blog/annotated", { spec: published }, { annotations: ranges });
+  put(api.SERVICES, "blog/open", { spec: published });
+  const restrictions = { [allowlist]: "192.0.2.0/24", [auth]: "users" };
+  put(api.INGRESSES, "blog/web", { spec: {} }, { annotations: { ...restrictions, [rewrite]: "/new" } });
+  put(api.SECRETS, "blog/users");
+  put(api.NETWORKPOLICIES, "blog/db", { spec: { podSelector: selector("blog") } });
+  addClone({}, {});
+  const created = await step();
+  const stored = created.flatMap((line) => (line.includes("tri.revision.") ? (bodies[line] as api.Secret) : []));
+  const { spec } = bodies["create Project copy/copy"] as api.Project;
+  const copy = (await decodeVersion(store("copy"), stored, spec.source!)) as unknown as { objects: api.Service[] };
+  const [ingress, policy] = copy.objects.slice(3);
+  expect.soft(copy.objects.slice(0, 3).map((one) => one.spec.type)).toEqual(["ClusterIP", "ClusterIP", "NodePort"]);
+  expect.soft(ingress!.metadata.annotations).toEqual(restrictions);
+  expect.soft(created).toContain("create Secret copy/users");
+  expect.soft(policy!.metadata.annotations).toEqual({});
+  expect.soft(policy!.spec).toEqual({ podSelector: selector("copy") });
 });
 
 it("passes on the roles of the project while they last, and no others", async () => {

@@ -1,6 +1,7 @@
 import {
   CLONE_TIMEOUT_SECONDS,
   CONFIGMAPS,
+  INGRESSES,
   type KubeObject,
   LIMITRANGES,
   NAMESPACES,
@@ -18,6 +19,7 @@ import {
   type RoleBinding,
   SECRETS,
   SERVICEACCOUNTS,
+  SERVICES,
   formatTime,
   jsonEqual,
   podSecurityPolicy,
@@ -52,6 +54,7 @@ import {
   sharedFolderFor,
   versionFor,
   withPolicies,
+  withRestrictions,
 } from "./objects.ts";
 import { originOf, planCopy } from "./plan.ts";
 
@@ -132,13 +135,16 @@ export class Copier {
     const version = await this.read((await this.revisions()).find((one) => one.revision === clone.status?.revision));
     if (typeof version === "string") throw new TriremeError("Invalid", version);
     await this.isolate();
-    const { items: policies } = await client.resource<NetworkPolicy>(NETWORKPOLICIES, mark.source).list();
-    const guarded = withPolicies(version, policies);
+    const list = async (resource: ResourceRef) =>
+      (await client.resource<KubeObject>(resource, mark.source).list()).items;
+    const policies = (await list(NETWORKPOLICIES)) as NetworkPolicy[];
+    const live = [...policies, ...(await list(SERVICES)), ...(await list(INGRESSES))];
+    const guarded = withPolicies(withRestrictions(version, live), policies);
     for (const one of guarded.others) await this.create(NETWORKPOLICIES, moved(mark, one));
     for (const one of caches.limitRanges.list(mark.source)) await this.create(LIMITRANGES, moved(mark, one));
     for (const resource of [SECRETS, CONFIGMAPS]) {
-      const { items } = await client.resource<KubeObject>(resource, mark.source).list();
-      for (const one of neededBy(version, resource.kind, items)) await this.create(resource, moved(mark, one));
+      for (const one of neededBy(guarded.version, resource.kind, await list(resource)))
+        await this.create(resource, moved(mark, one));
     }
     const { imagePullSecrets } = caches.serviceAccounts.get(mark.source, "default") ?? {};
     if (imagePullSecrets !== undefined)

@@ -1,5 +1,7 @@
 /** The objects of a copy, derived from those of its project. Pure. */
 import {
+  ADMITS_NODES,
+  ADMITS_PUBLISHED,
   type KubeObject,
   type Namespace,
   type NetworkPolicy,
@@ -9,11 +11,12 @@ import {
   type PushedImageSpec,
   SELECTED_NODE,
   type Secret,
+  type Service,
   labelSelectorMatches,
   podSpecOf,
   podTemplateOf,
 } from "@trireme/api";
-import { parseJson } from "@trireme/base";
+import { isRecord, parseJson } from "@trireme/base";
 import type { ProjectVersion } from "@trireme/compose";
 import {
   COPY_MARK,
@@ -28,6 +31,8 @@ import {
   adaptedToCopy,
   confined,
   isPinnedImageName,
+  isPublicService,
+  isRestriction,
   ownAnnotations,
   projectOfImage,
   sharedFolderName,
@@ -92,9 +97,12 @@ export function moved<T extends KubeObject>(mark: CopyMark, object: T): T {
 
 /** Replaces the project's name in labels and selectors, and in the names of its pushed images. */
 function renamed<T>({ source, name }: CopyMark, value: T): T {
+  const namesProject = (label: unknown): boolean => label === PART_OF_LABEL || label === NAMESPACE_NAME;
   const json = JSON.stringify(value, (key, one: unknown) => {
+    if (isRecord(one) && namesProject(one["key"]) && Array.isArray(one["values"]))
+      return { ...one, values: one["values"].map((item: unknown) => (item === source ? name : item)) };
     if (typeof one !== "string") return one;
-    if ((key === PART_OF_LABEL || key === NAMESPACE_NAME) && one === source) return name;
+    if (namesProject(key) && one === source) return name;
     const isImage = (key === "image" || key === "reference") && projectOfImage(one) === source;
     return isImage ? name + one.slice(source.length) : one;
   });
@@ -154,6 +162,30 @@ export function withPolicies(
   // With the labels of a member, the copy's release would prune it.
   const unlabelled = [...others.values()].map((one) => ({ ...one, metadata: { ...one.metadata, labels: {} } }));
   return { version: { ...version, objects }, others: unlabelled };
+}
+
+/**
+ * Closes the Services, Ingresses and policies of a version as far as those among `live` are closed. The owner may have
+ * restricted them by hand, or in a later revision.
+ */
+export function withRestrictions(version: ProjectVersion, live: readonly KubeObject[]): ProjectVersion {
+  const byId = new Map(live.map((one) => [idOf(one), one]));
+  const objects = version.objects.map((object): KubeObject => {
+    const present = byId.get(idOf(object));
+    if (present === undefined) return object;
+    const { kind, metadata, spec } = object as Service;
+    if (kind === "Service") {
+      const closes = isPublicService(object as Service) && !isPublicService(present as Service);
+      return closes ? ({ ...object, spec: { ...spec, type: "ClusterIP" } } as Service) : object;
+    }
+    const now = present.metadata.annotations ?? {};
+    const annotations = {
+      ...pick(metadata.annotations, (key) => (key !== ADMITS_NODES && key !== ADMITS_PUBLISHED) || now[key] === "true"),
+      ...pick(now, (key) => isRestriction(key, now[key]!)),
+    };
+    return { ...object, metadata: { ...metadata, annotations } };
+  });
+  return { ...version, objects };
 }
 
 /** Returns an empty claim on `node`, or without one the claim for a shared folder. */

@@ -10,7 +10,7 @@ import {
   parseIpv4,
   parsePort,
 } from "@trireme/api";
-import { ALL_PORTS, HOST_IP, isAllocated, isShareablePort } from "@trireme/extensions";
+import { ALL_PORTS, HOST_IP, SOURCE_RANGES, isAllocated, isShareablePort } from "@trireme/extensions";
 import type { PodTarget, Target } from "./endpoints.ts";
 import { endpointsOf, podsOf, preferredTargets } from "./endpoints.ts";
 import type { Report } from "./fault.ts";
@@ -163,8 +163,6 @@ function loadBalancerAddresses({ spec, status }: Service, network: NodeNetwork, 
   return (isOnAllNodes && canServe && !isExcluded) || ips.includes(externalAddress ?? "") ? [...ips, address] : ips;
 }
 
-/** Legacy annotation for `loadBalancerSourceRanges`, used if the field is empty. */
-const SOURCE_RANGES = "service.beta.kubernetes.io/load-balancer-source-ranges";
 /** Maximum number of (range, port) pairs. The API does not enforce it for the annotation. Excess ranges are ignored. */
 const MAX_SOURCE_RULES = 5000;
 
