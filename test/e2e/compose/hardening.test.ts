@@ -88,10 +88,10 @@ const fetching = (address: string): string => `timeout 3 wget -qO /dev/null ${ad
 const neighbourReaches = async (address: string): Promise<boolean> =>
   (await tryKubectl(["-n", NEIGHBOUR, "exec", "pod", "--", "sh", "-c", fetching(address)])).code === 0;
 const addressOf = async (name: string): Promise<string> => (await exec(name, "hostname -i")).stdout.trim();
-const runPod = (name: string, image: string, script: string, spec = {}) =>
+const runPod = (name: string, image: string, script: string, spec = {}, namespace = NEIGHBOUR) =>
   kubectl(
     "-n",
-    NEIGHBOUR,
+    namespace,
     "run",
     name,
     `--image=${image}`,
@@ -136,9 +136,10 @@ describe("a hostile image", { timeout: 200_000 }, () => {
     skip(!features.includes('"userNamespaces":true'), "the nodes have no user namespaces");
     const { spec } = JSON.parse(await kubectl("-n", PROJECT, "get", "statefulset/user", "-o=json")).spec.template;
     const volumes = spec.volumes.map(({ name }: { name: string }) => ({ name, emptyDir: {} }));
-    await runPod("user", BUSYBOX_IMAGE, SERVE, { ...spec, volumes, affinity: undefined, hostUsers: false });
-    await kubectl("-n", NEIGHBOUR, "wait", "pod/user", "--for=condition=Ready", "--timeout=120s");
-    expect(await kubectl("-n", NEIGHBOUR, "exec", "user", "-c", "user", "--", "sh", "-c", LIST)).toContain(
+    // Only the project may use the images that its release has pinned.
+    await runPod("mapped", BUSYBOX_IMAGE, SERVE, { ...spec, volumes, affinity: undefined, hostUsers: false }, PROJECT);
+    await kubectl("-n", PROJECT, "wait", "pod/mapped", "--for=condition=Ready", "--timeout=120s");
+    expect(await kubectl("-n", PROJECT, "exec", "mapped", "-c", "user", "--", "sh", "-c", LIST)).toContain(
       FILLED.trim(),
     );
   });
