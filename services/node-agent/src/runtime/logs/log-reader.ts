@@ -44,12 +44,15 @@ async function* chunks(
 ): AsyncGenerator<Buffer> {
   const render = renderer(options);
   const old = await rotated(path);
-  const start = await startOf([...old, path], options.tailLines);
+  const { size } = await stat(path);
+  const start = await startOf([...old, path], size, options.tailLines);
   for (const [index, file] of [...old, path].entries()) {
     if (index < start.file) continue;
     const live = file === path;
     let handle: FileHandle | undefined = await open(file, "r");
     let position = index === start.file ? start.offset : 0;
+    // Without `follow`, later lines would exceed `tailLines`, and a fast writer would never let the request end.
+    const end = live && !options.follow ? size : Infinity;
     let lines = new LineSplitter();
     const buffer = Buffer.alloc(CHUNK_BYTES);
     try {
@@ -59,7 +62,7 @@ async function* chunks(
         const isLast = !follows || (await hasExited());
         const isRotated = follows && (await isReplaced(path, handle));
         for (;;) {
-          const { bytesRead } = await handle.read(buffer, 0, CHUNK_BYTES, position);
+          const { bytesRead } = await handle.read(buffer, 0, Math.min(CHUNK_BYTES, end - position), position);
           if (bytesRead === 0) break;
           position += bytesRead;
           const out = lines.push(Buffer.from(buffer.subarray(0, bytesRead))).flatMap(render);
@@ -109,14 +112,17 @@ async function rotated(path: string): Promise<string[]> {
     .map((name) => join(dirname(path), name));
 }
 
-/** Finds the start of the last `lines` lines. Reads backwards, so that the tail of a large log is fast. */
-async function startOf(files: readonly string[], lines: number | undefined): Promise<{ file: number; offset: number }> {
+/**
+ * Finds the start of the last `lines` lines, in at most `liveBytes` of the last file. Reads backwards, so that the tail
+ * of a large log is fast.
+ */
+async function startOf(files: readonly string[], liveBytes: number, lines: number | undefined) {
   if (lines === undefined) return { file: 0, offset: 0 };
   let wanted = lines;
   for (let index = files.length - 1; index >= 0; index--) {
     const handle = await open(files[index]!, "r");
     try {
-      const { size } = await handle.stat();
+      const size = Math.min((await handle.stat()).size, index === files.length - 1 ? liveBytes : Infinity);
       const buffer = Buffer.alloc(CHUNK_BYTES);
       for (let end = size; end > 0;) {
         const begin = Math.max(0, end - CHUNK_BYTES);
