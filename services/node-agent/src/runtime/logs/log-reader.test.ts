@@ -48,6 +48,15 @@ describe("readLog", () => {
     expect(tail.split("\n").map((text) => text.split(" ")[0])).toEqual(["198", "199", "new", ""]);
   });
 
+  it("omits the lines that are written during a request without follow", async () => {
+    await writeFile(path, line(1, "one") + line(2, "two"));
+    const options = { follow: false, timestamps: false, tailLines: 1 };
+    const seen: string[] = [];
+    for await (const piece of readLog(path, options, () => true, new AbortController().signal))
+      if (seen.push(piece.toString()) === 1) await appendFile(path, line(3, "three"));
+    expect(seen).toEqual(["two\n"]);
+  });
+
   it("follows through a rotation until the container exits", async () => {
     await writeFile(path, line(1, "one"));
     let ended = false;
