@@ -19,6 +19,16 @@
     - it: evicts nothing for a disk that others have filled
       code: "isOfDisk(shortage) ?"
       without: "false ?"
+- file: services/node-agent/src/node/eviction/disk-budgets.ts
+  destroys: the files of a tenant's pod outside of its claims
+  test: services/node-agent/src/node/eviction/disk-budgets.test.ts
+  guards:
+    - it: enforces the disk budget
+      code: "hasRunningContainer(pod) ?"
+      without: "true ?"
+    - it: enforces the disk budget
+      code: "namespace !== tenancy.project && "
+      without: ""
 - file: libs/compose/src/deployed/one-off.ts
   destroys: a database, by a second server in a one-off pod
   test: test/guards/commands.component.test.ts
