@@ -21,7 +21,6 @@ export const SIDE_BY_SIDE = [
   "compose/proxies",
   "compose/transfer",
   "compose/undo",
-  "compose/users",
   "compose/volumes",
   "network/conformance",
   "network/network-policy",
