@@ -1,4 +1,3 @@
-import { X509Certificate } from "node:crypto";
 import { Server, ServerCredentials, ServerInterceptingCall, status } from "@grpc/grpc-js";
 import type { ServerInterceptor, ServerWritableStream, ServiceError } from "@grpc/grpc-js";
 import type { ErrorCode } from "@trireme/base";
@@ -77,8 +76,9 @@ export class GrpcServer {
     });
   }
 
-  async start(): Promise<void> {
-    await this.listener.listen(this.options.port, this.options.address);
+  /** Returns the bound port. */
+  start(): Promise<number> {
+    return this.listener.listen(this.options.port, this.options.address);
   }
 
   stop(): void {
@@ -153,13 +153,7 @@ async function send(chunks: AsyncIterable<Buffer>, call: ByteStream, signal: Abo
 const onlyApiservers: ServerInterceptor = (_method, call) =>
   new ServerInterceptingCall(call, {
     start: (next) => {
-      const certificate = call.getAuthContext().sslPeerCertificate as { raw?: Buffer } | undefined;
-      if (organizationsOf(certificate?.raw).includes(CALLERS)) return next();
+      if (call.getAuthContext().sslPeerCertificate?.subject.O === CALLERS) return next();
       call.sendStatus({ code: status.PERMISSION_DENIED, details: `only ${CALLERS} may call a node's agent` });
     },
   });
-
-function organizationsOf(raw: Buffer | undefined): string[] {
-  if (raw === undefined) return [];
-  return [...new X509Certificate(raw).subject.matchAll(/^O=(.*)$/gm)].map((match) => match[1]!);
-}
