@@ -66,6 +66,10 @@ export class StreamPublisher {
     this.bookmark(subject, stream, revision);
   }
 
+  isOpen(subject: string): boolean {
+    return this.streams.has(subject);
+  }
+
   /** Closes a stream, e.g. that of a deleted node. */
   close(subject: string): void {
     this.firstSeq = Math.max(this.firstSeq, (this.streams.get(subject)?.seq ?? -1) + 1);

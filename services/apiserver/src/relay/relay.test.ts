@@ -139,6 +139,20 @@ describe("the relay", () => {
     expect(events(other)).toEqual([]);
   });
 
+  it("opens no stream for the node name of a pod until that node exists", async () => {
+    const [all, own] = [listen(eventSubject(PODS)), listen(podsOnNodeSubject("later"))];
+    await startRelay("server1");
+    await until(() => all.length > 0);
+    await fixture.create(podNamed("early", { nodeName: "later" }));
+    await until(() => events(all).length === 1);
+    expect(own).toEqual([]);
+    await fixture.create({ apiVersion: "v1", kind: "Node", metadata: { name: "later" } });
+    await fixture.create(podNamed("next", { nodeName: "later" }));
+    await until(() => events(own).length === 1);
+    // The agent reads the earlier pod from the API, since the stream starts after it.
+    expect(own[0]).toMatchObject({ kind: "bookmark", revision: events(all)[0]!.revision });
+  });
+
   it("publishes the addresses of all pods, without their other fields", async () => {
     const addresses = listen(podAddressesSubject());
     await startRelay("server1");

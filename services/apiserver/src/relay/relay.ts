@@ -219,9 +219,8 @@ export class Relay {
       publisher.event(podAddressesSubject(), { ...change, object: fieldsOf(view) });
     }
     const node = nodeOf(object);
-    if (node === "") return;
-    this.openNode(node, revision - 1);
-    publisher.event(podsOnNodeSubject(node), change);
+    // Only a Node opens a stream: a tenant can write any name into a pod, and each stream costs a bookmark per second.
+    if (node !== "" && publisher.isOpen(podsOnNodeSubject(node))) publisher.event(podsOnNodeSubject(node), change);
   }
 
   private followNode(publisher: StreamPublisher, event: StoredEvent, change: StreamChange): void {
