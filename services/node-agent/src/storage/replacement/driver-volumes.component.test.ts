@@ -84,6 +84,22 @@ it("restores a volume that arrives late, finishes an interrupted switch, and und
   expect([sh("ls -A disk"), dataOf("root/_replaced/disk/undo/old")]).toEqual(["before", "new"]);
 });
 
+it.each([
+  ["3777", "755"],
+  ["755", "3775"],
+])("restores the sticky and setgid bits exactly, with a root of mode %s and one of %s", async (before, after) => {
+  const modesIn = (path: string): string => sh("stat -c %a . plain sticky", join(dir, path));
+  const fill = (mode: string): string => `mkdir plain sticky; chmod 00755 plain; chmod 01777 sticky; chmod 00${mode} .`;
+  sh(fill(before), join(dir, "disk"));
+  // New folders inherit this bit.
+  sh("chmod g+s root");
+  content = `mkdir data; cd data; ${fill(after)}`;
+  mount();
+  await run([...BEFORE_SWITCH, "Switching"]);
+  expect.soft(modesIn("disk")).toBe(`${after}\n755\n1777`);
+  expect.soft(modesIn("root/_replaced/disk/r/old")).toBe(`${before}\n755\n1777`);
+});
+
 it.each<[string, string, () => unknown, Partial<Replacement>?]>([
   ["data that does not fit", "no room", () => (content += "; head -c 2M /dev/zero >data/large")],
   ["a single file", "not a folder", () => (content = "echo new >data")],

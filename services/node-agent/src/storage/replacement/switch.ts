@@ -21,6 +21,8 @@ export interface Switch {
 /** Entries of the workspace for a folder that is rewritten in place: the mark of that, and the copy of its data. */
 const IN_PLACE = "in-place";
 const COPY = "copy";
+/** cp does not clear the sticky or setgid bit of a folder, and new folders inherit the setgid bit. */
+const REWRITE = "find /live -xdev -mindepth 1 -delete; chmod a-st /live; cp -aT /other /live; sync -f /live";
 const PROJECT_FILE = /^(?:docker-)?compose\.ya?ml$/;
 
 async function using<T>(opening: Promise<FileHandle>, work: (handle: FileHandle) => Promise<T>): Promise<T> {
@@ -101,7 +103,7 @@ export async function prepareSwitch(one: Switch): Promise<void> {
   if ((await find(join(workspace, COPY))) !== undefined || !(await staysInPlace(one))) return;
   if (live instanceof VolumeFiles) await live.checkWritable();
   const scratch = await scratchIn(workspace);
-  await inFolder(live, scratch, workspace, "cp -aT /live /other/data");
+  await inFolder(live, scratch, workspace, "chmod a-st /other; cp -aT /live /other/data");
   await writeFile(join(workspace, IN_PLACE), "");
   await flush(workspace);
   await rename(join(scratch, "data"), join(workspace, COPY));
@@ -116,7 +118,7 @@ function inFolder(live: Switch["live"], other: string, lock: string, script: str
       { source: live.path, target: "/live", isWritable: true, descriptor: fd },
       { source: other, target: "/other", isWritable: true },
     ];
-    const programs = ["cp", "find", "sync"];
+    const programs = ["chmod", "cp", "find", "sync"];
     const command = confined("sh", ["-ec", `PATH=/bin; ${script}`], { mounts, programs });
     return runProgram(["flock", lock, ...command.flat()], { name: "sh" });
   });
@@ -147,7 +149,7 @@ export async function stepSwitch({ live, workspace, fresh }: Switch): Promise<bo
     });
   } else if (step === "keep") await rename(join(workspace, COPY), old);
   else if (step === "install") {
-    await inFolder(live, fresh, workspace, "find /live -xdev -mindepth 1 -delete; cp -aT /other /live; sync -f /live");
+    await inFolder(live, fresh, workspace, REWRITE);
     await rename(fresh, `${fresh}.used`);
   }
   await syncDirectory(workspace);

@@ -6,7 +6,7 @@ import { type ConfinedMount, confined } from "@trireme/machine";
 import { runProgram } from "@trireme/system";
 import { type DriverMounts, LIFETIME, unlessStuck } from "../volumes/driver-mounts.ts";
 
-const PROGRAMS = ["chown", "cp", "du", "find", "mktemp", "rmdir", "stat", "sync"];
+const PROGRAMS = ["chmod", "chown", "cp", "du", "find", "mktemp", "rmdir", "stat", "sync"];
 const FIRST_ENTRY = `find /live -mindepth 1 -maxdepth 1 ! -name lost+found ! -name ${IMPORT_STAGING} -print -quit`;
 /** du exits with 1 if a file vanishes. */
 const MEASURE = "stat -fc '%a %S' /live; du -sxB1 /live || :";
