@@ -124,5 +124,6 @@ it("does not restore a checkpoint, nor let its name block an image with the same
   await store.tag(image, { mediaType, digest, size: BigInt(manifest.length) }, {});
   await expect.poll(() => host.ctr("images", "ls", "-q", 'labels."io.cri-containerd.image"')).toContain(image);
   await expectHealthy("after-checkpoint");
-  expect(JSON.stringify(agent.messages)).toContain("is a checkpoint");
+  expect(JSON.stringify(agent.messages)).not.toContain("is a checkpoint");
+  expect(host.ctr("images", "ls", "-q")).not.toContain(image);
 });

@@ -135,7 +135,6 @@ export class ContainerRunner {
     const { attempt, crashStep, imageRef, sandboxId, volumeImages } = step;
     const container = findContainer(pod, step.name)!;
     const podIP = facts.runtime.sandboxes[0]!.ip;
-    await rejectCheckpoint(cri, this.options.content, imageRef);
     const imageUser = await this.imageUserOf(pod, container, imageRef);
     const env = await this.environmentOf(pod, container, podIP);
     const rootId = await users.rootIdOf(pod, sandboxId);
@@ -157,6 +156,8 @@ export class ContainerRunner {
     const sandbox = host.sandboxConfig(pod, step.sandboxAttempt, rootId);
     const { namespace } = facts.runtime;
     const id = await this.starts.run(namespace, async () => {
+      // Last, since any pull can add a name to the image.
+      await rejectCheckpoint(cri, this.options.content, imageRef);
       const added = await quarantine.run(namespace, imageRef, () => cri.createContainer(sandboxId, created, sandbox));
       await records.admit(namespace, added);
       return added;
