@@ -3,10 +3,10 @@
  * of blobs, and network results. They also keep the addresses of pods across a reboot. See DESIGN.md.
  */
 import { createReadStream } from "node:fs";
-import { readdir, rm, stat } from "node:fs/promises";
+import { readFile, readdir, rm, stat } from "node:fs/promises";
 import { isIP } from "node:net";
 import { join } from "node:path";
-import { text } from "node:stream/consumers";
+import { buffer } from "node:stream/consumers";
 import { type Clock, ignoring, repeat, retryUntil, untilNextPeriod } from "@trireme/base";
 import { ContentStore, type Cri, type PodSandbox, PodSandboxState, type Snapshot, SnapshotStore } from "@trireme/cri";
 import { CNI_RESULTS, blobFolderOf } from "@trireme/machine";
@@ -19,9 +19,11 @@ const CONFIRM_MS = 60_000;
 const RETRY_MS = 100;
 /** How long a failing repair delays all pods. */
 const REPAIR_MS = 60_000;
-/** Few manifests and configurations are larger. In containerd's memory, a hostile one takes a hundred times its size. */
-const LARGE_JSON_BYTES = 64 * 1024;
-const ALL_LARGE_JSON_BYTES = 1024 * 1024;
+/** The estimated bytes of containerd's memory for each byte of a manifest or configuration, and for each value. */
+const COST = { byte: 8, value: 300 };
+/** The cost up to which a blob is never removed, and the total of the costlier blobs that are kept. */
+const HARMLESS_COST = 6 * 2 ** 20;
+const MAX_TOTAL_COST = 100 * 2 ** 20;
 
 export interface RuntimeRepairOptions {
   /** The node's data directory. */
@@ -89,8 +91,8 @@ export class RuntimeRepair {
   }
 
   /**
-   * Removes the images with the largest manifests and configurations if containerd has exceeded its memory limit since
-   * the last call. It parses them all at each start, so it might never start again. Never rejects.
+   * Removes the images with the costliest manifests and configurations if containerd has exceeded its memory limit
+   * since the last call. It parses them all at each start, so it might never start again. Never rejects.
    */
   async afterDisconnect(): Promise<void> {
     const { dir, kills, log } = this.options;
@@ -100,8 +102,8 @@ export class RuntimeRepair {
     log.error("containerd has exceeded its memory limit", { kills: this.kills });
     try {
       let bytes = 0;
-      const excess = (await largeJsonFiles(blobFolderOf({ dir }))).filter(
-        ({ size }) => (bytes += size) > ALL_LARGE_JSON_BYTES,
+      const excess = (await costlyJsonFiles(blobFolderOf({ dir }))).filter(
+        ({ cost }) => (bytes += cost) > MAX_TOTAL_COST,
       );
       for (const { path } of excess) await rm(path, { force: true });
       const retries = { intervalMs: RETRY_MS, timeoutMs: REPAIR_MS, retryIf: () => true, signal };
@@ -158,15 +160,27 @@ export class RuntimeRepair {
   }
 }
 
-/** Returns the large blobs that are JSON, smallest first. The header of a tar file has null bytes. */
-async function largeJsonFiles(dir: string): Promise<{ path: string; size: number }[]> {
+/**
+ * Returns the JSON blobs that are not harmless, cheapest first. A real configuration can be large, but has few values.
+ * By size, one project could displace the image of another with many smaller ones.
+ */
+async function costlyJsonFiles(dir: string): Promise<{ path: string; cost: number }[]> {
   const found = [];
   for (const path of await filesIn(dir, () => true)) {
-    const size = (await ignoring("ENOENT", stat(path)))?.size ?? 0;
-    const head = size > LARGE_JSON_BYTES && (await ignoring("ENOENT", text(createReadStream(path, { end: 511 }))));
-    if (head && /^[\s{]/.test(head) && !head.includes("\0")) found.push({ path, size });
+    const cost = (await ignoring("ENOENT", costOf(path))) ?? 0;
+    if (cost > HARMLESS_COST) found.push({ path, cost });
   }
-  return found.toSorted((a, b) => a.size - b.size);
+  return found.toSorted((a, b) => a.cost - b.cost);
+}
+
+/** Returns 0 for a layer: the header of a tar file has null bytes. Each comma counts as a value. */
+async function costOf(path: string): Promise<number> {
+  const head = await buffer(createReadStream(path, { end: 511 }));
+  if (!/^[\s{]/.test(head.toString()) || head.includes(0)) return 0;
+  let cost = COST.byte * (await stat(path)).size;
+  if (cost > MAX_TOTAL_COST) return cost;
+  for (const byte of await readFile(path)) if (byte === 0x2c) cost += COST.value;
+  return cost;
 }
 
 async function filesIn(dir: string, selects: (name: string) => boolean): Promise<string[]> {
