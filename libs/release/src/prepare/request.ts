@@ -27,6 +27,7 @@ import { readDeployed, readMembers } from "../planner.ts";
 import { checksumKeyOf } from "../revisions.ts";
 import { withoutSkipped } from "../selection.ts";
 import type { ProjectStore } from "../store.ts";
+import { restrictedLike } from "./restrictions.ts";
 import { type FindMachine, mayCreate, readStorage, storageOfCopy } from "./storage.ts";
 
 /** The reads that need only the name of a project, so that they can run while its files are converted. */
@@ -92,7 +93,9 @@ export async function prepareRequest(
   const known = { images: new Map(images), classes, checksumKey };
   const converted = convert({ ...known, storage: copy ? storageOfCopy(storage) : storage });
   // Admission would change these objects only after the plan has reported conflicts with the original.
-  const { objects, notes } = copy ? adaptedToCopy(copy, converted.objects) : { ...converted, notes: [] };
+  const { objects, notes } = copy
+    ? adaptedToCopy(copy, await restrictedLike(api, copy.source, converted.objects, note))
+    : { ...converted, notes: [] };
   for (const text of notes) note(text);
   const whole = { ...converted, objects };
   const report = (await store.sha256(canonicalReport(whole))).slice(0, 16);
