@@ -1,4 +1,5 @@
 import { type IncomingHttpHeaders, type OutgoingHttpHeaders, type ClientHttp2Session, connect } from "node:http2";
+import { hostname } from "node:os";
 import { Duplex, PassThrough, type Readable } from "node:stream";
 import { pipeline } from "node:stream/promises";
 import { TriremeError } from "@trireme/base";
@@ -34,10 +35,9 @@ export class Rclone {
 
   static checkInstalled(): void {
     if (findProgram("rclone") !== undefined) return;
-    throw new TriremeError("ServiceUnavailable", "rclone is not installed", {
-      fix: "run there: apt-get install restic rclone rsync",
-      reason: "RepositoryUnusable",
-    });
+    // Only the message reaches the status of a backup.
+    const message = `rclone is not installed on the server ${hostname()}: run \`apt-get install rclone\` there`;
+    throw new TriremeError("ServiceUnavailable", message, { reason: "RepositoryUnusable" });
   }
 
   /** An error of `body` cancels the request. The caller must validate `path`: rclone before 1.75 follows "..". */

@@ -1,6 +1,6 @@
 import { DATA_DIR, DEFAULT_RANGES, firstServerFile } from "@trireme/machine";
 import { describe, expect, it } from "vitest";
-import { type Facts, checkFacts } from "./checks.ts";
+import { type Facts, checkBackupPrograms, checkFacts } from "./checks.ts";
 import type { Installation } from "./installation.ts";
 import { identify } from "./ports.ts";
 import { formatResult } from "./result.ts";
@@ -80,6 +80,12 @@ describe("checkFacts", () => {
     ["rules without a data directory", { hasRules: true }, "fail", "tri uninstall"],
     ["a port in use", { takenPorts: [{ port: 6443, purpose: "API" }] }, "fail", "sport = :6443"],
     ["a web server", { takenIngressPorts: [{ port: 80, purpose: "Ingress" }] }, "warn", "sport = :80"],
+    [
+      "a firewall before the backup gateway",
+      { servers: [{ ...healthy.servers[0]!, isGatewayBlocked: true }] },
+      "warn",
+      "allow TCP port 10253",
+    ],
     ["a slow disk", { fsyncMs: 40 }, "warn", "SSD"],
     ["a very slow disk", { fsyncMs: 900 }, "fail", "SSD"],
     ["a read-only data directory", { fsyncMs: undefined }, "fail", "--data-dir"],
@@ -198,4 +204,14 @@ describe("checkFacts on an installed machine", () => {
       { message: expect.stringContaining(message) },
     ]);
   });
+});
+
+it.each([
+  ["", []],
+  ["/mnt/backups", ["restic"]],
+  ["s3:https://host/bucket", ["restic", "rclone"]],
+])("names the missing programs of a server with the backup repository '%s'", (repository, missing) => {
+  const results = checkBackupPrograms(repository, healthy.system, () => undefined);
+  expect(results).toMatchObject(missing.map((name) => ({ level: "fail", command: expect.stringContaining(name) })));
+  expect(checkBackupPrograms(repository, healthy.system, (name) => `/usr/bin/${name}`)).toEqual([]);
 });

@@ -1,3 +1,4 @@
+import { BACKUP_GATEWAY_PORT } from "@trireme/api";
 import {
   type Firewall,
   type InstalledProgram,
@@ -19,7 +20,7 @@ import { type TakenPort, describeIngressPort, describePort } from "./ports.ts";
 import type { Obstacle } from "./privileges.ts";
 import { checkEscapes } from "./escapes.ts";
 import { type System, installAdvice, installCommand } from "./programs.ts";
-import { type CheckResult, fail, ok } from "./result.ts";
+import { type CheckResult, fail, ok, warn } from "./result.ts";
 import { type SecurityModules, checkSecurityModules } from "./security-modules.ts";
 
 /** A server of the cluster, as seen from this machine. */
@@ -32,6 +33,8 @@ export interface ServerFact {
   readonly problem?: string | undefined;
   /** The server's clock minus this machine's. */
   readonly clockSkewMs?: number | undefined;
+  /** Whether a connection from this node to the port of the backup gateway gets no response. */
+  readonly isGatewayBlocked?: boolean;
 }
 
 /** Observed state of a machine. */
@@ -119,6 +122,7 @@ export function checkFacts(facts: Facts): CheckResult[] {
     ...checkDamage(facts.damage),
     ...checkFencing(facts.fencedPods),
     ...servers.flatMap((server) => checkServer(server, installation, quorum.length === 0)),
+    ...servers.flatMap(checkGateway),
     ...quorum,
     ...facts.certificates.map(checkCertificate),
     ...checkTraffic(facts),
@@ -271,6 +275,26 @@ function checkServer(server: ServerFact, installation: Installation | undefined,
       ? ok(check, `${address} is ready`)
       : { level: "warn", check, message: `${address} is not ready`, remedy };
   return clockSkewMs === undefined ? [ready] : [ready, checkClock(name, clockSkewMs)];
+}
+
+function checkGateway({ address, isGatewayBlocked, name, readyStatus }: ServerFact): CheckResult[] {
+  if (!isGatewayBlocked || readyStatus === undefined) return [];
+  const message = `${address}:${BACKUP_GATEWAY_PORT} is blocked, which backups to a directory or bucket need`;
+  const remedy = `allow TCP port ${BACKUP_GATEWAY_PORT} from the nodes in the firewalls of the server and its provider`;
+  return [warn(`server ${name}`, message, remedy)];
+}
+
+/** Checks that a server has the programs for the setting `backup.repository`. `find` returns the path of one. */
+export function checkBackupPrograms(
+  repository: string,
+  system: System,
+  find: (name: string) => string | undefined,
+): CheckResult[] {
+  const needed = repository === "" ? [] : repository.startsWith("/") ? ["restic"] : ["restic", "rclone"];
+  const problem = "not found, so this server cannot reach the backup repository";
+  return needed
+    .filter((name) => find(name) === undefined)
+    .map((name) => checkProgram({ name, debianPackage: name, path: undefined, problem }, system));
 }
 
 function checkClock(name: string, skewMs: number): CheckResult {

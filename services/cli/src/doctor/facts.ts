@@ -13,6 +13,7 @@ import {
 import { request } from "node:https";
 import { release } from "node:os";
 import path from "node:path";
+import { BACKUP_GATEWAY_PORT } from "@trireme/api";
 import { errorFrom, pollUntil } from "@trireme/base";
 import {
   PORTS,
@@ -26,6 +27,7 @@ import {
   removedReason,
 } from "@trireme/machine";
 import type { HostRole, ServerAddress } from "@trireme/pki";
+import { probePort } from "@trireme/system";
 import { readRoutes } from "../addresses/ranges.ts";
 import { machineDamage } from "../addresses/store-damage.ts";
 import type { Facts, ServerFact } from "./checks.ts";
@@ -119,7 +121,14 @@ export async function collectFacts(dir: string, options: FactOptions): Promise<F
     fencedPods: isRoot && isRunning ? countFencedPods(dir) : 0,
     hasRules: await hasServiceRules(),
     firewalls: isRunning && has("nft") ? await findFirewalls(ranges.podCidr) : [],
-    servers: await Promise.all(servers.map((server) => probeServer(server, `${dir}/pki/ca.crt`))),
+    servers: await Promise.all(
+      servers.map(async (server) => {
+        // The gateway listens only during backups, so a refused connection shows that packets pass.
+        const gateway =
+          role === "server" ? undefined : probePort(server.address, BACKUP_GATEWAY_PORT, RESPONSE_TIMEOUT_MS);
+        return { ...(await probeServer(server, `${dir}/pki/ca.crt`)), isGatewayBlocked: (await gateway) === "silent" };
+      }),
+    ),
     members: isRunning && isMember(dir) && damage === undefined ? await probeMembers(servers, `${dir}/pki`) : undefined,
     certificates: readCertificates(`${dir}/pki`),
     removed,

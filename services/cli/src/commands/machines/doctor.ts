@@ -1,13 +1,14 @@
 import { existsSync } from "node:fs";
 import { resolve } from "node:path";
 import { clusterOfContext, contextSettings, loadKubeconfig } from "@trireme/client";
-import { type Ranges, pinnedRuntime, readHostFile } from "@trireme/machine";
+import { type Ranges, findProgram, pinnedRuntime, readHostFile } from "@trireme/machine";
 import type { HostRole } from "@trireme/pki";
+import { readSettings } from "@trireme/release";
 import { Command, Option } from "commander";
 import { serverAccess } from "../../access/server-access.ts";
 import { readVerdict } from "../../access/verdict.ts";
 import { newRanges } from "../../addresses/ranges.ts";
-import { checkFacts } from "../../doctor/checks.ts";
+import { checkBackupPrograms, checkFacts } from "../../doctor/checks.ts";
 import { checkContext, checkNodes } from "../../doctor/cluster.ts";
 import { checkControlPlane } from "../../doctor/control-plane.ts";
 import { collectFacts } from "../../doctor/facts.ts";
@@ -105,8 +106,10 @@ async function checkHost(dir: string, options: DoctorOptions): Promise<void> {
   try {
     const verdict = await readVerdict(client, undefined);
     report(checkControlPlane(verdict, { name: own.name, dir }));
-    if (own.readyStatus === 200 && facts.members.some(({ status }) => status?.hasLeader))
-      report(await checkWebhooks(client));
+    if (own.readyStatus !== 200 || !facts.members.some(({ status }) => status?.hasLeader)) return;
+    report(await checkWebhooks(client));
+    const repository = (await readSettings(client))?.["backup.repository"] ?? "";
+    report(checkBackupPrograms(repository, facts.system, findProgram));
   } finally {
     client.close();
   }

@@ -32,3 +32,13 @@ it("a restore through a second server keeps no file of the first attempt", async
   await store.restore(volume, "0123abcd", `${dir}/new`);
   expect(readdirSync(`${dir}/new`)).toEqual(["whole"]);
 });
+
+it("names the port of a server whose API responds, but whose gateway does not", async () => {
+  const silent = new TriremeError("Timeout", "its machine does not respond", { reason: "HolderUnavailable" });
+  const holder = { node: "10.0.0.11", snapshots: () => Promise.reject(silent) };
+  const store = createStore("/nonexistent", {
+    settings: () => clusterSettings({ "backup.repository": "/mnt/backups" }),
+    gateways: () => [async () => ({ holder }) as unknown as OffSite],
+  });
+  await expect(store.list(volume)).rejects.toThrow(/server 10\.0\.0\.11: .*allow TCP port 10253 from node node/);
+});

@@ -28,6 +28,7 @@ import {
   type Snapshot,
   runTool,
 } from "@trireme/machine";
+import { withPortAdvice } from "./port-advice.ts";
 
 /** The number of nodes that a backup tries, and the number that a listing calls at once. */
 const MAX_HOLDERS = 3;
@@ -346,7 +347,7 @@ export class SnapshotStore {
     signal: AbortSignal | undefined,
     work: (repository: OffSite, isRetry: boolean) => Promise<T>,
   ): Promise<T> {
-    const { cacheDir, gateways, settings } = this.options;
+    const { cacheDir, gateways, node, settings } = this.options;
     const root = settings()["backup.repository"];
     if (this.hung?.root === root && performance.now() < this.hung.until) throw this.hung.error;
     const errors: unknown[] = [];
@@ -360,7 +361,7 @@ export class SnapshotStore {
         return await work(opened, attempts++ > 0);
       } catch (error) {
         if (signal?.aborted || hasCode(error, "Conflict") || !FAILS_OVER.includes(reasonOf(error))) throw error;
-        errors.unshift(error);
+        errors.unshift(withPortAdvice(error, opened.holder.node, node));
       }
     }
     if (hasCode(errors[0], "Timeout")) this.hung = { root, until: performance.now() + HUNG_MS, error: errors[0] };
