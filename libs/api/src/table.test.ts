@@ -9,6 +9,7 @@ import {
   type PodStatus,
   type Resource,
   SERVICES,
+  summarizePod,
   tableFor,
 } from "./index.ts";
 import { humanDuration } from "./values/age.ts";
@@ -81,6 +82,16 @@ describe("pods", () => {
     const killed = state("a", { ready: false, state: { terminated: { exitCode: 137 } } });
     expect(line(PODS, pod({ phase: "Failed", containerStatuses: [killed] }))).toContain("ExitCode:137");
     expect(line(PODS, pod({ phase: "Failed", reason: "Evicted" }))).toContain("0/2 Evicted");
+  });
+
+  it("display an evicted pod as Kubernetes does, and Trireme's own views display the eviction", () => {
+    const done = state("a", { state: { terminated: { exitCode: 0, reason: "Completed" } } });
+    const evicted = pod({ phase: "Failed", reason: "Evicted", containerStatuses: [done] });
+    expect(summarizePod(evicted)).toMatchObject({ status: "Completed", outcome: "Evicted" });
+    expect(summarizePod(pod({ phase: "Failed", containerStatuses: [done] })).outcome).toBe("Failed");
+    expect(summarizePod(pod({ phase: "Succeeded", containerStatuses: [done] })).outcome).toBe("Completed");
+    const crashed = state("b", { state: { terminated: { exitCode: 1, reason: "Error" } } });
+    expect(line(PODS, pod({ phase: "Failed", containerStatuses: [done, crashed] }))).toContain("0/2 Error");
   });
 
   it("display the progress of initialization", () => {

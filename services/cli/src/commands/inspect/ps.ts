@@ -9,6 +9,7 @@ import {
   cellsAt,
   podPrinter,
   scheduleOf,
+  summarizePod,
 } from "@trireme/api";
 import { isStopped } from "@trireme/extensions";
 import { Command } from "commander";
@@ -119,7 +120,7 @@ function tableOf(
       metadata.namespace ?? "",
       metadata.name,
       serviceOf(pod),
-      ...state(cellsAt(podPrinter.cells(pod), Date.now())),
+      ...state(cellsAt(podPrinter.cells(pod), Date.now()).with(titles.indexOf("STATUS"), summarizePod(pod).outcome)),
       ...images,
       (isRunning(pod) && urlsOf(pod).join(", ")) || ports.join(", "),
     ];

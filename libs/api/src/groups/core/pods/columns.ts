@@ -11,6 +11,8 @@ export interface PodSummary {
   readonly total: number;
   /** The STATUS column: the phase, or a more specific reason. */
   readonly status: string;
+  /** As `status`, but the cause of a failed pod precedes the exits of its containers. For Trireme's own views. */
+  readonly outcome: string;
   readonly restarts: number;
   /** Time of the most recent container termination that led to a restart, in milliseconds since the epoch. */
   readonly lastRestart: number | undefined;
@@ -39,21 +41,22 @@ export function summarizePod(pod: Pod): PodSummary {
   if (init.reason === undefined || initialized) {
     restarts = init.sidecarRestarts;
     let running = false;
+    let failure: string | undefined;
     // Iterate in reverse so that the first container's reason takes precedence.
     for (const container of (status.containerStatuses ?? []).toReversed()) {
       addRestarts(restarts, container);
       const { waiting, terminated } = container.state ?? {};
       if (waiting?.reason) reason = waiting.reason;
-      else if (terminated) reason = terminationReason(terminated);
-      else if (container.ready && container.state?.running) {
+      else if (terminated) {
+        reason = terminationReason(terminated);
+        if (terminated.exitCode !== 0) failure = reason;
+      } else if (container.ready && container.state?.running) {
         running = true;
         ready += 1;
       }
     }
-    if (reason === "Completed" && running) {
-      const isReady = isConditionTrue(status, "Ready");
-      reason = isReady ? "Running" : "NotReady";
-    }
+    if (reason === "Completed")
+      reason = running && isConditionTrue(status, "Ready") ? "Running" : (failure ?? (running ? "NotReady" : reason));
   }
   if (pod.metadata.deletionTimestamp !== undefined) {
     const terminal = status.phase === "Succeeded" || status.phase === "Failed";
@@ -61,7 +64,8 @@ export function summarizePod(pod: Pod): PodSummary {
     else if (!terminal) reason = "Terminating";
   }
   const total = pod.spec.containers.length + sidecars.size;
-  return { ready, total, status: reason, restarts: restarts.count, lastRestart: restarts.last };
+  const outcome = status.phase === "Failed" ? status.reason || (reason === "Completed" ? "Failed" : reason) : reason;
+  return { ready, total, status: reason, outcome, restarts: restarts.count, lastRestart: restarts.last };
 }
 
 function summarizeInit(pod: Pod, sidecars: ReadonlySet<string>) {
