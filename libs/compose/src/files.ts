@@ -18,7 +18,7 @@ export interface Files {
   read(path: string): Uint8Array;
   /** Returns the names in a folder, in any order. */
   list(path: string): readonly string[];
-  /** Resolves the symbolic links in a path, which need not exist. Omitted if there are none. */
+  /** Resolves the symbolic links in a path, which need not exist, except those in /proc. Omitted if there are none. */
   realPath?(path: string): string;
 }
 

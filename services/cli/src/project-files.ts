@@ -48,7 +48,7 @@ export function confinedFiles(folders: readonly string[]): ProjectFiles {
   const contents = new Map<string, Buffer>();
   const files: ProjectFiles = {
     list: (path) => readdirSync(path),
-    realPath: (path) => follow(path, []).real,
+    realPath: (path) => follow(path, [], true).real,
     resolve(path) {
       const { real, refusal } = follow(path, confined);
       if (refusal !== undefined) throw refusal;
@@ -77,8 +77,15 @@ export function readInFolder(path: string): Buffer {
   return confinedFiles([dirname(path)]).read(path);
 }
 
-/** Resolves one link at a time, since a permitted link may lead to another. The path need not exist. */
-function follow(path: string, folders: readonly string[]): { real: string; refusal: Error | undefined } {
+/**
+ * Resolves one link at a time, since a permitted link may lead to another. The path need not exist. With `stopsAtProc`,
+ * the rest of a path in /proc stays as written: for a node's agent, /proc/self/cwd is not the project's folder.
+ */
+function follow(
+  path: string,
+  folders: readonly string[],
+  stopsAtProc = false,
+): { real: string; refusal: Error | undefined } {
   let refusal: Error | undefined;
   let links = 0;
   const walk = (from: string, text: string): string => {
@@ -87,6 +94,7 @@ function follow(path: string, folders: readonly string[]): { real: string; refus
     return names.reduce(step, resolve(from, root));
   };
   const step = (parent: string, name: string): string => {
+    if (stopsAtProc && `${parent}/`.startsWith("/proc/")) return `${parent}/${name}`;
     const own = join(parent, name);
     const text = linkText(own);
     if (text === undefined || ++links > MAX_LINKS) return own;

@@ -136,6 +136,15 @@ it.each(["env_file: ../blog/site/app/key", "volumes: [../blog/site/app:/c:ro]"])
   },
 );
 
+it.runIf(process.platform === "linux")("announces a path through /proc, which differs for the node", () => {
+  const path = `/proc/self/root${at("site")}`;
+  put({ data: `-> ${path}` });
+  expect(convert(`volumes: ["${path}:/a", ./data:/b]`, "", true).access.map(({ action }) => action)).toEqual([
+    `reads and writes ${path}`,
+    `reads and writes ${path} (through the link ./data)`,
+  ]);
+});
+
 it("does not read a device", () => {
   put({ "../device": "-> /dev/null" });
   expect(() => convert("env_file: ../device")).toThrow("is not a regular file");
