@@ -59,6 +59,11 @@ describe("host access", () => {
     expect(() => converted("sysctls: [vm.max_map_count=1]")).toThrow("would change the whole machine");
   });
 
+  it("is not given for a value that only starts with host", () => {
+    const { spec } = converted('pid: "host:a", ipc: "host:"').template;
+    expect([spec?.hostPID, spec?.hostIPC]).toEqual([undefined, undefined]);
+  });
+
   it("is listed with the paths outside the folder, also behind links", () => {
     const web = "image: app, privileged: true, cap_add: [NET_ADMIN], env_file: env, secrets: [key], build: ../src";
     const text = `services:\n  web: {${web}, volumes: [./own:/o, ./link:/l, /sys:/s:ro]}\nsecrets: {key: {file: key}}`;

@@ -71,7 +71,8 @@ function convertNamespaces({ services }: Context, service: Service): void {
     ["pid", "hostPID"],
     ["ipc", "hostIPC"],
   ] as const) {
-    const [mode, other] = source.given(key)?.text.split(":") ?? [];
+    const mode = source.given(key)?.text;
+    const other = mode?.split(":")[1];
     if (mode === "host" && hasHostAccess(service, key, `the ${key} namespace`)) pod.spec[field] = true;
     if (other === undefined) continue;
     if (services.get(other)?.pod !== pod) note(key, "ignored", `it also needs network_mode: service:${other}`);
