@@ -64,6 +64,11 @@ describe("host access", () => {
     expect([spec?.hostPID, spec?.hostIPC]).toEqual([undefined, undefined]);
   });
 
+  it.each(["net.//.kernel.core_pattern", "net....kernel.core_pattern"])("does not include the sysctl %s", (name) => {
+    expect(() => converted(`sysctls: [${name}=x]`)).toThrow("would change the whole machine");
+    expect(converted("sysctls: [net.ipv4.conf.eth0/100.forwarding=1, fs.mqueue.msg_max=9]").access).toHaveLength(1);
+  });
+
   it("is listed with the paths outside the folder, also behind links", () => {
     const web = "image: app, privileged: true, cap_add: [NET_ADMIN], env_file: env, secrets: [key], build: ../src";
     const text = `services:\n  web: {${web}, volumes: [./own:/o, ./link:/l, /sys:/s:ro]}\nsecrets: {key: {file: key}}`;

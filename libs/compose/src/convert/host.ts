@@ -8,9 +8,12 @@ import { addVolume } from "./stored-files.ts";
 
 /** The sysctls that nodes permit by default since Kubernetes 1.29. */
 export const SAFE_SYSCTLS = safeSysctls(29);
-/** The sysctls that apply only to the pod's own namespaces. Docker rejects all others. */
+/**
+ * The sysctls that apply only to the pod's own namespaces. Docker rejects all others. A name has no empty part, since
+ * busybox turns `net.//.kernel` into the path `net/../kernel`.
+ */
 const NAMESPACED =
-  /^(?:net\.|fs\.mqueue\.|kernel\.(?:msg(?:max|mnb|mni)|sem|shm(?:all|max|mni|_rmid_forced))$)[\w./-]*$/;
+  /^(?:(?:net|fs\.mqueue)\.[\w-]+(?:[./][\w-]+)*|kernel\.(?:msg(?:max|mnb|mni)|sem|shm(?:all|max|mni|_rmid_forced)))$/;
 
 /** Returns the mounts for the key `devices`. */
 export function deviceMounts({ isPortable }: Context, service: Service): VolumeMount[] {
