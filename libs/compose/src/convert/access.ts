@@ -6,7 +6,7 @@ import type { Value } from "../value.ts";
 import { boundPath, isNodePath } from "./storage/bind-sources.ts";
 import type { Context, Service } from "./context.ts";
 import { SAFE_SYSCTLS, ulimitsOf } from "./host.ts";
-import { buildContext } from "./images.ts";
+import { buildContext, locationOf } from "./images.ts";
 
 /** `read` are the files that the conversion has read, which includes the targets of links within mounted folders. */
 export function accessOf(context: Context, read: Iterable<string>): HostAccess[] {
@@ -52,11 +52,10 @@ export function accessOf(context: Context, read: Iterable<string>): HostAccess[]
 
 function buildPaths(source: Value): string[] {
   const context = buildContext(source);
-  const isLocal = ({ text }: Value): boolean => !/^[\w+.-]+[:@]/.test(text);
-  const others = [...source.entries("build.additional_contexts"), ...source.entries("build.ssh")]
-    .map(([, value]) => value)
-    .filter((value) => value.text !== "" && isLocal(value))
-    .map((value) => value.path());
+  const others = [
+    ...source.entries("build.additional_contexts").map(([, value]) => locationOf(value)),
+    ...source.entries("build.ssh").map(([, value]) => value.text && value.path()),
+  ].filter((location) => location.startsWith("/"));
   if (!context?.startsWith("/")) return others;
   const dockerfile = source.given("build.dockerfile")?.text;
   return [context, ...(dockerfile === undefined ? [] : [resolvePath(context, dockerfile)]), ...others];
@@ -66,6 +65,7 @@ function privilegesOf(source: Value): string[] {
   const each = (verb: string, names: readonly string[]): string[] =>
     names.length === 0 ? [] : [`${verb} ${names.join(", ")}`];
   const texts = (key: string): string[] => source.list(key).map(({ text }) => text);
+  const network = source.given("build.network")?.text ?? "default";
   const namespaces = Object.entries({ network_mode: "network", pid: "processes", ipc: "IPC" });
   return [
     ...(source.isTrue("privileged") ? ["is privileged, which equals root on its node"] : []),
@@ -90,7 +90,7 @@ function privilegesOf(source: Value): string[] {
       "raises the limits",
       ulimitsOf(source).flatMap((limit) => (raisesHardLimit(limit) ? formatUlimits([limit]) : [])),
     ),
-    ...(source.get("build.network")?.text === "host" ? ["builds on the network of this machine"] : []),
+    ...(["default", "none"].includes(network) ? [] : [`builds on the network ${network}`]),
     ...(source.entries("build.ssh").length > 0 ? ["builds with your SSH keys"] : []),
   ];
 }

@@ -69,6 +69,19 @@ describe("host access", () => {
     expect(converted("sysctls: [net.ipv4.conf.eth0/100.forwarding=1, fs.mqueue.msg_max=9]").access).toHaveLength(1);
   });
 
+  it.each([
+    ['build: {additional_contexts: {a: "a:/../../root"}}', "builds from /root"],
+    ['build: {additional_contexts: {a: "service:/../../root"}}', "builds from /root"],
+    ['build: "https://a/../../../root"', "builds from /root"],
+    ['build: {network: "ns:/proc/1/ns/net"}', "builds on the network ns:/proc/1/ns/net"],
+  ])("is listed for %s", (web, action) => {
+    expect(converted(web).access).toEqual([{ subject: "web", action }]);
+  });
+
+  it("is not hidden in the name of a build context", () => {
+    expect(() => converted('build: {additional_contexts: {"a=/tmp/link": "git@"}}')).toThrow('contains "="');
+  });
+
   it("is listed with the paths outside the folder, also behind links", () => {
     const web = "image: app, privileged: true, cap_add: [NET_ADMIN], env_file: env, secrets: [key], build: ../src";
     const text = `services:\n  web: {${web}, volumes: [./own:/o, ./link:/l, /sys:/s:ro]}\nsecrets: {key: {file: key}}`;

@@ -74,8 +74,11 @@ export function buildContext(source: Value): string | undefined {
   return context && locationOf(context);
 }
 
-const locationOf = (value: Value): string =>
-  /^(?:[a-z][\w-]*:\/\/|(?:service|target):|git@)/i.test(value.text) ? value.text : value.path();
+/** Returns a URL or an absolute path. Builders take a URL for a path if that exists, so one with `..` is a path. */
+export function locationOf(value: Value): string {
+  const isRemote = /^(?:[a-z][\w-]*:\/\/|(?:service|target):|git@)/i.test(value.text);
+  return isRemote && !value.text.split("/").includes("..") ? value.text : value.path();
+}
 
 export function buildOf({ isPortable, project }: Context, { name, note, source }: Service, image: string): Build[] {
   const [build, context] = [source.get("build"), buildContext(source)];
@@ -94,9 +97,10 @@ export function buildOf({ isPortable, project }: Context, { name, note, source }
     ...["no_cache", "pull"].flatMap((key) => (build.isTrue(key) ? `--${key.replace("_", "-")}` : [])),
     ...variablesOf(build, "args").map(([key, text]) => `--build-arg=${key}=${text}`),
     ...build.entries("labels").map(([key, { text }]) => `--label=${key}=${text}`),
-    ...build
-      .entries("additional_contexts")
-      .map(([key, value]) => `--build-context=${key}=${checked(locationOf(value))}`),
+    ...build.entries("additional_contexts").map(([key, value]) => {
+      if (key.includes("=")) value.fail('the name contains "="', "rename it", "key");
+      return `--build-context=${key}=${checked(locationOf(value))}`;
+    }),
     ...build.entries("ssh").map(([key, value]) => `--ssh=${key}${value.text && `=${checked(value.path())}`}`),
     ...build.list("extra_hosts").map(({ text }) => `--add-host=${text.replace("=", ":")}`),
     ...build.list("secrets").map((item) => {

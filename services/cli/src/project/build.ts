@@ -84,7 +84,7 @@ async function buildImage(
     const archive = join(dir, "image.tar");
     const dockerfile = build.dockerfileInline === undefined ? build.dockerfile : join(dir, "Dockerfile");
     if (build.dockerfileInline !== undefined) await writeFile(join(dir, "Dockerfile"), build.dockerfileInline);
-    await runBuilder(builder, { ...build, dockerfile }, progress);
+    await runBuilder(builder, { ...build, dockerfile }, dir, progress);
     const save =
       builder === "buildah" ? ["push", build.image, `docker-archive:${archive}`] : ["save", "-o", archive, build.image];
     await runProgram([builder, ...save]);
@@ -98,7 +98,8 @@ async function buildImage(
   }
 }
 
-async function runBuilder(builder: Builder, build: SharedBuild, progress: Progress): Promise<void> {
+/** `cwd` must not be the project's folder, where a link with the name of a URL would take the place of that URL. */
+async function runBuilder(builder: Builder, build: SharedBuild, cwd: string, progress: Progress): Promise<void> {
   const { service, images, dockerfile, flags, context, place } = build;
   // Buildah has no cache by default, so every build would produce another image.
   const cache = builder === "buildah" ? ["--layers"] : [];
@@ -109,7 +110,7 @@ async function runBuilder(builder: Builder, build: SharedBuild, progress: Progre
   const tags = images.map((image) => `--tag=${image}`);
   const args = ["build", ...cache, ...format, ...tags, ...file, ...flags, context];
   const onLine = (line: string): void => progress.note(`${service} | ${line}`);
-  const { code, stderr } = await tryProgram([builder, ...args], { onLine });
+  const { code, stderr } = await tryProgram([builder, ...args], { cwd, onLine });
   const lastError = stderr
     .trimEnd()
     .split(/[\r\n]/)

@@ -8,6 +8,7 @@ import { watchRulesOf } from "@trireme/compose";
 import { beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
 import { readProject } from "../compose/read.ts";
 import { type Destination, syncPaths } from "../watch/sync.ts";
+import { buildForProject } from "./build.ts";
 import { planFills } from "./fill.ts";
 import { readSource } from "./source.ts";
 
@@ -143,6 +144,16 @@ it.runIf(process.platform === "linux")("announces a path through /proc, which di
     `reads and writes ${path}`,
     `reads and writes ${path} (through the link ./data)`,
   ]);
+});
+
+it("runs the builder in an empty folder, where no link has the name of a URL", async () => {
+  put({ "../bin/docker": '#!/bin/sh\n[ "$1" = info ] || { echo "found [$(ls -A)]" >&2; exit 1; }' });
+  fs.chmodSync(at("../bin/docker"), 0o755);
+  vi.stubEnv("PATH", `${at("../bin")}:${process.env["PATH"]}`);
+  onTestFinished(() => void vi.unstubAllEnvs());
+  const progress = { step: (_: string, work: () => unknown) => work(), note() {} };
+  const { builds } = convert('build: "git@a"');
+  await expect(buildForProject({} as never, builds, [], progress as never)).rejects.toThrow("found []");
 });
 
 it("does not read a device", () => {
