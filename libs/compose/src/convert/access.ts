@@ -28,7 +28,13 @@ export function accessOf(context: Context, read: Iterable<string>): HostAccess[]
     for (const mount of source.list("volumes")) {
       const path = boundPath(context, mount)?.path();
       if (path === undefined) continue;
-      addPath(key, mount.isTrue("read_only") ? "reads" : "reads and writes", path);
+      // As in Docker, the image fills an empty named volume, even if its mount is read-only.
+      const mayFill = mount.get("type")?.text === "volume" && !mount.isTrue("volume.nocopy");
+      addPath(key, !mount.isTrue("read_only") ? "reads and writes" : mayFill ? "reads and may fill" : "reads", path);
+    }
+    for (const rule of source.list("develop.watch")) {
+      const path = rule.get("action")?.text.startsWith("sync") ? rule.given("path") : undefined;
+      if (path) addPath(key, "lets `tri watch` copy", path.path());
     }
     for (const path of buildPaths(source)) addPath(key, "builds from", path);
     const uses = (section: string): Value[] => [...source.list(section), ...source.list(`build.${section}`)];

@@ -74,8 +74,11 @@ describe("host access", () => {
     ['build: {additional_contexts: {a: "service:/../../root"}}', "builds from /root"],
     ['build: "https://a/../../../root"', "builds from /root"],
     ['build: {network: "ns:/proc/1/ns/net"}', "builds on the network ns:/proc/1/ns/net"],
+    ["develop: {watch: [{action: sync, path: /root, target: /a}]}", "lets `tri watch` copy /root"],
+    ["volumes: [a:/a:ro]", "reads and may fill /etc/a.d"],
   ])("is listed for %s", (web, action) => {
-    expect(converted(web).access).toEqual([{ subject: "web", action }]);
+    const { access } = converted(web, "volumes: {a: {driver_opts: {o: bind, device: /etc/a.d}}}");
+    expect(access).toEqual([{ subject: "web", action }]);
   });
 
   it("is not hidden in the name of a build context", () => {
