@@ -48,6 +48,13 @@ it("takes the project from COMPOSE_ENV_FILES, unless --env-file is given", () =>
   expect(readProject([], { envFile: [join(folder, "other.env")] }).name).toBe("shop");
 });
 
+it("accepts a namespace of the cluster only from the command line", () => {
+  const folder = folderWith({ "compose.yaml": "name: kube-system\nservices: {a: {}}" });
+  for (const options of [{}, { projectName: "" }])
+    expect(() => readProject([folder], options)).toThrow("of the cluster");
+  expect(readProject([folder], { projectName: "kube-system" }).name).toBe("kube-system");
+});
+
 it("does not quote an invalid .env file", () => {
   const folder = folderWith({ "compose.yaml": "services: {a: {}}", ".env": "PASSWORD=hunter2\nnot valid" });
   const problem = expect.objectContaining({ place: expect.objectContaining({ line: 2, text: "" }) });

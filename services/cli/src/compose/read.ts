@@ -82,7 +82,7 @@ export function readProject(given: readonly string[], options: ComposeOptions): 
       files: { ...confinedFiles(foldersOf(loadProject(first))), mounted: options.mounted },
     });
   });
-  if (!isReservedName(project.name) || options.projectName !== undefined) return project;
+  if (!isReservedName(project.name) || options.projectName) return project;
   throw cliError(
     "compose-invalid",
     `the project is named ${project.name}, which is a namespace of the cluster itself`,
