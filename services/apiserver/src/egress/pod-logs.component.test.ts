@@ -104,6 +104,11 @@ describe("pod logs", () => {
     expect(requests[0]!.podUid).toMatch(/^[0-9a-f-]{36}$/);
   });
 
+  it("end at their limit, even if the node ignores it", async () => {
+    expect(await logs("bound", "?limitBytes=2")).toEqual({ status: 200, text: "on" });
+    expect(await logs("bound", "?limitBytes=6&follow=true")).toEqual({ status: 200, text: "one\ntw" });
+  });
+
   it("are streamed until the client disconnects", async () => {
     const response = await open("GET", "/api/v1/namespaces/default/pods/bound/log?follow=True");
     let text = "";

@@ -34,7 +34,7 @@ export class PodLogs {
         throw fromAgent(nodeName, thrown as ServiceError, `read the log of container "${container}"`);
       })
       .finally(() => clearTimeout(timer));
-    return flow(first, pieces, signal);
+    return limited(flow(first, pieces, signal), Number(request.limitBytes ?? Infinity), () => call.cancel());
   }
 }
 
@@ -67,6 +67,20 @@ async function* flow(
     for (let piece = await first.piece; piece.done !== true; piece = await pieces.next()) yield piece.value.data;
   } catch (thrown) {
     if (!signal.aborted) throw thrown;
+  }
+}
+
+/** Enforces `limitBytes`. Servers and controllers buffer such a log, and a compromised node can ignore the limit. */
+async function* limited(chunks: AsyncIterable<Buffer>, limitBytes: number, cancel: () => void): AsyncGenerator<Buffer> {
+  let left = limitBytes;
+  for await (const chunk of chunks) {
+    if (chunk.length > left) {
+      cancel();
+      yield chunk.subarray(0, left);
+      return;
+    }
+    left -= chunk.length;
+    yield chunk;
   }
 }
 
