@@ -296,6 +296,19 @@ export const UPLOAD_FOR = annotation("trireme.dev/upload-for", "Pod", "client", 
 /** Marks the pods that copy a volume. The value is `import`, `export` or `mount`. */
 export const COPY_LABEL = label("trireme.dev/volume-copy", "Pod", ["client", "controller"], "text");
 
+// Standbys
+
+/** Makes the pods of a StatefulSet members of one database. Each mounts this claim's folder on its own node. */
+export const REPLICATED_CLAIM = annotation("trireme.dev/replicated-claim", "Pod", "client", "name");
+/** On a volume: the generation of its members, with their nodes. On a member: the id of its generation. */
+export const GENERATION = annotation("trireme.dev/generation", [PV, "Pod"], "controller", "text", UNRECORDED);
+/** Marks the member whose data starts a generation, until the generation has had a leader. */
+export const SEED = annotation("trireme.dev/seed", "Pod", "controller", "boolean", UNRECORDED);
+/** Patroni's scope, by which it lists the members of a generation and the Endpoints that hold its state. */
+export const SCOPE_LABEL = label("trireme.dev/scope", ["Pod", "Endpoints"], "controller", "name");
+/** The member that holds Patroni's lock, or that held it last. */
+export const LAST_HOLDER = annotation("trireme.dev/last-holder", "Endpoints", "apiserver", "name");
+
 // Backups
 
 /** Backups omit the claim. The controller copies it to the volume. */

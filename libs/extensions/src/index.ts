@@ -21,6 +21,7 @@ export * from "./nodes/disk-pressure.ts";
 export * from "./notifications/channels.ts";
 export * from "./notifications/destination.ts";
 export { proxyVariables } from "./settings/proxy-variables.ts";
+export * from "./volumes/standbys.ts";
 export * from "./volumes/used-bytes.ts";
 export * from "./volumes/writers.ts";
 export * from "./copies/adapt.ts";

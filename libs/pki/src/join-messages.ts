@@ -23,9 +23,9 @@ export const MOVE_PATH = "/trireme/v1/move";
 
 /**
  * The newest format of stored objects that this release reads: 4 in the apiserver's codec, 5 for PushedImages, 6 for
- * MutatingAdmissionPolicies.
+ * MutatingAdmissionPolicies, 7 for volumes with standbys or a `max_loss`.
  */
-export const STORAGE_FORMAT = 6;
+export const STORAGE_FORMAT = 7;
 
 export type HostRole = "server" | "node";
 

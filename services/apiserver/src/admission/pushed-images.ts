@@ -6,21 +6,24 @@ import { forbidden } from "../registry/errors.ts";
 import type { AdmissionPlugin } from "./plugin.ts";
 
 /** The first storage format of a server, and the first level of an agent, that read PushedImages. */
-const SERVER_FORMAT = 5;
-const AGENT_READS = 4;
+const READS_PUSHED_IMAGES = { server: 5, agent: 4 };
 
 export const isImageResource = ({ group, resource }: Resource): boolean =>
   group === "trireme.dev" && resource === "pushedimages";
 
-/** Returns the name of a server or node that reads only the ConfigMap of 0.3.0, whether it is running or not. */
+/**
+ * Returns the name of a server or node below these levels, whether it is running or not. By default, that is a machine
+ * that reads only the ConfigMap of 0.3.0.
+ */
 export function oldMemberIn(
   list: (resource: Resource, namespace?: string) => Iterable<KubeObject>,
+  levels = READS_PUSHED_IMAGES,
 ): string | undefined {
   // A Node without a level has no agent.
   const node = [...list(NODES as Resource)].find(
-    ({ metadata }) => Number(metadata.annotations?.[AGENT_LEVEL]) < AGENT_READS,
+    ({ metadata }) => Number(metadata.annotations?.[AGENT_LEVEL]) < levels.agent,
   );
-  return serverOlderThan(SERVER_FORMAT, list) ?? node?.metadata.name;
+  return serverOlderThan(levels.server, list) ?? node?.metadata.name;
 }
 
 /** Permits one object for each image, and no new one that a member of the cluster would overlook. */

@@ -85,7 +85,7 @@ export function annotationsOf({ localPathRoot, runtimeReleases, wireguardKey }: 
   return {
     [LOCAL_PATH_ROOT]: localPathRoot,
     [WIREGUARD_KEY]: wireguardKey,
-    [AGENT_LEVEL]: "4",
+    [AGENT_LEVEL]: "5",
     [RUNTIME_RELEASES]: runtimeReleases,
   };
 }

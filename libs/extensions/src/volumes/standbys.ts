@@ -1,0 +1,97 @@
+/**
+ * A database with standbys has one claim and one volume. Each member mounts the volume's folder on its own node, and
+ * only the folder of the volume's node, its home, counts. The controllers' DESIGN.md describes the mechanism.
+ */
+import {
+  type Endpoints,
+  GENERATION,
+  LAST_HOLDER,
+  type PersistentVolume,
+  type Pod,
+  REPLICATED_CLAIM,
+  SCOPE_LABEL,
+  type StatefulSet,
+} from "@trireme/api";
+import { tryParseJson } from "@trireme/base";
+
+/** The first storage format of a server, and the first level of an agent, that support standbys and `max_loss`. */
+export const FAILOVER_LEVELS = { server: 7, agent: 5 };
+export const MIN_STANDBYS = 2;
+export const MAX_STANDBYS = 4;
+
+/** The place of an ordinal. A folder with another token is never served to it. */
+export interface MemberPlace {
+  readonly node: string;
+  readonly token: string;
+}
+
+/** One life of Patroni on a volume. */
+export interface Generation {
+  /** Random, so that a restore of the cluster's state cannot repeat it. */
+  readonly id: string;
+  /** The StatefulSet, in the namespace of the volume's claim. */
+  readonly workload: string;
+  /** By ordinal. Null while the ordinal has no node. */
+  readonly members: readonly (MemberPlace | null)[];
+  /** `Starting` until the first leader. No member starts while it is `Ending`. */
+  readonly phase: "Starting" | "Running" | "Ending";
+}
+
+export function generationOf({ metadata }: PersistentVolume): Generation | undefined {
+  const text = metadata.annotations?.[GENERATION];
+  return text === undefined ? undefined : (tryParseJson(text) as Generation | undefined);
+}
+
+/** Returns the claim that the pods of a StatefulSet replicate, or undefined if it has no standbys. */
+export function replicatedClaimOf({ spec }: StatefulSet): string | undefined {
+  return spec.template.metadata?.annotations?.[REPLICATED_CLAIM];
+}
+
+/** Returns the ordinal in the name of a pod of this StatefulSet, or undefined for any other name. */
+export function ordinalOf(workload: string, pod: string | undefined): number | undefined {
+  const [, name, ordinal] = /^(.*)-(0|[1-9]\d*)$/.exec(pod ?? "") ?? [];
+  return name === workload ? Number(ordinal) : undefined;
+}
+
+export interface Membership {
+  readonly workload: string;
+  readonly ordinal: number;
+  readonly claim: string;
+}
+
+/** Returns undefined unless a StatefulSet controls the pod. A copy of its template, as of `tri run`, is no member. */
+export function membershipOf({ metadata }: Pick<Pod, "metadata">): Membership | undefined {
+  const claim = metadata.annotations?.[REPLICATED_CLAIM];
+  const owner = metadata.ownerReferences?.find(({ controller }) => controller);
+  if (claim === undefined || owner?.kind !== "StatefulSet") return undefined;
+  const ordinal = ordinalOf(owner.name, metadata.name);
+  return ordinal === undefined ? undefined : { workload: owner.name, ordinal, claim };
+}
+
+export const isMember = (pod: Pick<Pod, "metadata">): boolean => membershipOf(pod) !== undefined;
+
+/** Returns the name of the members' ServiceAccount, Role, RoleBinding and Secret. */
+export const standbysNameOf = (workload: string): string => `${workload}-standbys`;
+
+/** Returns Patroni's scope, which is also the name of the lock. It fits into a label's 63 characters. */
+export function scopeOf({ workload, id }: Pick<Generation, "workload" | "id">): string {
+  return `${workload.slice(0, 62 - id.length)}-${id}`;
+}
+
+/** Returns the names of the Endpoints that hold Patroni's state. The first is the lock. */
+export function stateNamesOf(scope: string): string[] {
+  return ["", "-config", "-sync", "-failover"].map((suffix) => scope + suffix);
+}
+
+/** Returns the labels of those Endpoints and of the members' pods. Patroni lists both by them. */
+export const scopeLabels = (scope: string): Record<string, string> => ({ [SCOPE_LABEL]: scope });
+
+/** Returns the name of the pod that holds the lock. Patroni erases it when it releases the lock. */
+export function holderOf(lock: Pick<Endpoints, "metadata"> | undefined): string | undefined {
+  return lock?.metadata.annotations?.["leader"] || undefined;
+}
+
+/** Returns the name of the pod that holds the lock or held it last, or undefined if there has been no leader. */
+export function lastHolderOf(lock: Pick<Endpoints, "metadata"> | undefined): string | undefined {
+  return holderOf(lock) ?? lock?.metadata.annotations?.[LAST_HOLDER];
+}
