@@ -32,12 +32,13 @@ const ACTIONS: Readonly<Record<string, (argument: string) => Promise<unknown>>> 
     const input = createInterface(process.stdin).on("close", () => process.exit(1));
     const [line] = (await once(input, "line")) as [string];
     const { shape, auths } = JSON.parse(line) as UpRequest;
-    const { servers, nodes, small, offline, httpsPort, grpcPort } = shape;
+    const { servers, nodes, small, combined = 1, offline, httpsPort, grpcPort } = shape;
     const options = {
       cluster,
       servers,
       nodes,
       small,
+      combined,
       offline,
       online: !offline || undefined,
       driver: "native",

@@ -22,8 +22,10 @@ export interface UpOptions {
   readonly driver?: Driver | undefined;
   readonly servers?: number;
   readonly nodes?: number;
-  /** Makes the first server of a new cluster its first node. Both counts then default to one. */
+  /** Makes the servers of a new cluster its first nodes. The default is then one server, and no other node. */
   readonly small?: true | undefined;
+  /** Limits `small` to this many servers. */
+  readonly combined?: number | undefined;
   /** Gives each host of a new cluster a disk of its own, of this many bytes. */
   readonly diskSize?: number | undefined;
   /** These two select the mode; see {@link isOffline}. */
@@ -106,8 +108,8 @@ export async function addHost(cluster: string, name: string): Promise<HostPlan> 
 async function createPlan(options: UpOptions): Promise<ClusterPlan> {
   const release = await waitForLock("allocation");
   try {
-    const hosts = options.small ? 1 : DEFAULT_HOSTS;
-    const { driver, servers = hosts, nodes = driver === "loopback" ? 0 : hosts, small } = options;
+    const { driver, small, servers = small ? 1 : DEFAULT_HOSTS } = options;
+    const { nodes = driver === "loopback" ? 0 : small ? servers : DEFAULT_HOSTS } = options;
     if ((driver ?? "native") === "native") recordSharedFolders();
     const offline = isOffline(options, process.env.TRIREME_OFFLINE) || undefined;
     const shape = await createShape(options.cluster, {
@@ -115,6 +117,7 @@ async function createPlan(options: UpOptions): Promise<ClusterPlan> {
       servers,
       nodes,
       small,
+      combined: small && (options.combined ?? Math.min(servers, nodes)),
       offline,
       diskBytes: options.diskSize,
     });

@@ -19,6 +19,13 @@ describe("planCluster", () => {
     ]);
   });
 
+  it("makes nodes only of the servers that a small cluster was created with", () => {
+    const nodesOf = (combined?: number): string[] =>
+      planCluster({ ...shape, nodes: 3, small: true, combined }, "/x").nodes.map(({ name }) => name);
+    expect(nodesOf()).toEqual(["server1", "node2", "node3"]);
+    expect(nodesOf(3)).toEqual(["server1", "server2", "server3"]);
+  });
+
   it("rejects invalid names and sizes", () => {
     for (const [wrong, message] of [
       [{ name: "Upper" }, 'cluster name "Upper" must be 1 to 20 lower-case'],

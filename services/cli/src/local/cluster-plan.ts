@@ -23,8 +23,10 @@ export interface ClusterShape {
   readonly prefix?: string;
   readonly servers: number;
   readonly nodes: number;
-  /** Whether the first server is also the first node (`tri up --small`). It counts as both. */
+  /** Whether the first servers are also the first nodes (`tri up --small`). Each counts as both. */
   readonly small?: true | undefined;
+  /** The number of these servers: those that a small cluster was created with. Default: one. */
+  readonly combined?: number | undefined;
   /** Whether the cluster has no route to the outside (`tri up --offline`). */
   readonly offline?: true | undefined;
   /** The size of the disk that each host has to itself (`tri up --disk-size`). Default: hosts share the machine's. */
@@ -58,7 +60,7 @@ export interface ClusterPlan {
   /** The ranges that the first server has stored, or the defaults before it exists. */
   readonly ranges: Ranges;
   readonly servers: readonly HostPlan[];
-  /** Includes the first server of a small cluster. */
+  /** Includes the first servers of a small cluster. */
   readonly nodes: readonly HostPlan[];
   /** Servers and nodes that `up` manages. */
   readonly managed: readonly HostPlan[];
@@ -131,13 +133,14 @@ export function planCluster(
     shape.diskBytes === undefined
       ? undefined
       : { image: `${dir}/disks/${name}.img`, bytes: shape.diskBytes, dir: `${dir}/hosts/${name}` };
+  const combined = shape.small ? (shape.combined ?? 1) : 0;
   const host = (role: HostPlan["role"], number: number, first: number): HostPlan => {
     const name = `${role}${number}`;
     const last = first + number - 1;
     return {
       name,
       role,
-      withNode: name === "server1" ? shape.small : undefined,
+      withNode: (role === "server" && number <= combined) || undefined,
       address: `${network}.${last}`,
       mac: `02:54:52:1e:${hex(shape.index)}:${hex(last)}`,
       netns: shape.driver === "loopback" ? "" : `tri-${shape.name}-${name}`,
@@ -148,7 +151,7 @@ export function planCluster(
   };
   const servers = Array.from({ length: shape.servers }, (_, i) => host("server", i + 1, FIRST_SERVER));
   const nodes = Array.from({ length: shape.nodes }, (_, i) =>
-    shape.small && i === 0 ? servers[0]! : host("node", i + 1, FIRST_NODE),
+    i < combined ? servers[i]! : host("node", i + 1, FIRST_NODE),
   );
   const managed = [...new Set([...servers, ...nodes])];
   // Until it has joined, a bare host counts as a node.

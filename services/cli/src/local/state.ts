@@ -81,7 +81,7 @@ export function writeShape(shape: ClusterShape): void {
 /** Chooses a free subnet and free ports for a new cluster. */
 export async function createShape(
   name: string,
-  size: Pick<ClusterShape, "driver" | "servers" | "nodes" | "small" | "offline" | "diskBytes">,
+  size: Pick<ClusterShape, "driver" | "servers" | "nodes" | "small" | "combined" | "offline" | "diskBytes">,
 ): Promise<ClusterShape> {
   const others = clusterNames().map(readShape);
   const taken = new Set(others.map(({ index }) => index));

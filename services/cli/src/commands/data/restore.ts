@@ -186,10 +186,15 @@ async function withUnpacked<T>(source: BackupFile, staging: string, use: (backup
   }
 }
 
-function shapeOf({ facts }: Manifest): Pick<ClusterShape, "servers" | "nodes" | "small"> {
+function shapeOf({ facts }: Manifest): Pick<ClusterShape, "servers" | "nodes" | "small" | "combined"> {
   const shape = facts["shape"] as Partial<ClusterShape> | undefined;
   const listed = Array.isArray(facts["servers"]) ? facts["servers"].length : 1;
-  return { servers: shape?.servers ?? listed, nodes: shape?.nodes ?? 0, small: shape?.small };
+  return {
+    servers: shape?.servers ?? listed,
+    nodes: shape?.nodes ?? 0,
+    small: shape?.small,
+    combined: shape?.combined ?? 1,
+  };
 }
 
 function sourceOf({ cluster, createdAt, revision }: Manifest): string {

@@ -73,7 +73,7 @@ function withShape(command: Command): Command {
   );
   return command
     .addOption(driver.choices(DRIVERS))
-    .option("--small", "create one host that is both server and node; more can be added later")
+    .option("--small", "make each server of a new cluster a node too (default: one server)")
     .option("--servers <n>", "number of servers in a new cluster (default 3)", count(1))
     .option("--nodes <n>", "number of nodes (default 3); more can be added later", count(0))
     .option("--disk-size <size>", "give each host of a new cluster its own disk, such as 8Gi, for tri local", diskSize)
