@@ -5,6 +5,9 @@ import { type TarEntry, packTar, tarChunks } from "./tar.ts";
 /** Default settings for containers started from an image. */
 export interface ImageConfig {
   readonly entrypoint: readonly string[];
+  /** The default arguments. */
+  readonly cmd?: readonly string[];
+  /** `NAME=VALUE`. PATH has Docker's default. */
   readonly env?: readonly string[];
   readonly workingDir?: string;
   readonly exposedPorts?: readonly string[];
@@ -117,15 +120,18 @@ function manifestOf(image: Image, config: Uint8Array): Buffer {
   );
 }
 
+const DEFAULT_PATH = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
+
 function configOf(image: Image, arch: string): Buffer {
-  const { entrypoint, env, workingDir, exposedPorts, user, stopSignal, volumes, healthcheck } = image.config;
+  const { entrypoint, cmd, env = [], workingDir, exposedPorts, user, stopSignal, volumes, healthcheck } = image.config;
   return Buffer.from(
     JSON.stringify({
       architecture: ARCHITECTURES[arch] ?? arch,
       os: "linux",
       config: {
         Entrypoint: entrypoint,
-        Env: ["PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", ...(env ?? [])],
+        Cmd: cmd,
+        Env: env.some((variable) => variable.startsWith("PATH=")) ? env : [DEFAULT_PATH, ...env],
         WorkingDir: workingDir ?? "/",
         ExposedPorts: Object.fromEntries((exposedPorts ?? []).map((port) => [port, {}])),
         ...(user === undefined ? {} : { User: user }),

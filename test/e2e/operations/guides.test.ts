@@ -2,18 +2,16 @@
  * Goal: the guides do what they say. Method: follow their pages in one folder on a closed machine, with the images of
  * shop/. The guides continue from the first one, so the tests depend on each other.
  */
-import { existsSync, mkdtempSync, rmSync } from "node:fs";
+import { mkdtempSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { builderOf } from "@trireme/cli";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { CLUSTER, ROOT } from "../cluster.ts";
 import { type Shell, followPage, outputOf } from "../page.ts";
-import { must, run, within } from "../process.ts";
+import { buildPostgresImages, hasPostgres17 } from "../postgres/build.ts";
+import { within } from "../process.ts";
 import { SHARED_MOUNTS, openMachine } from "./closed-machine.ts";
-import { POSTGRES_17 } from "./shop/images.ts";
 
 const LONG_MS = 900_000;
-const hasConda = existsSync(POSTGRES_17) || (await run("sh", ["-c", "command -v micromamba"])).code === 0;
 
 let machine: Awaited<ReturnType<typeof openMachine>>;
 let folder: string;
@@ -28,16 +26,10 @@ const shows = (version: number, orders: number, host?: string) => async () =>
   expect(await visit(host)).toBe(`version ${version}, orders: ${orders}\n`);
 
 beforeAll(async () => {
-  if (hasConda && !existsSync(POSTGRES_17)) {
-    const source = ["--override-channels", "-c", "conda-forge", "postgresql=17"];
-    await must("micromamba", ["create", "-qy", "-p", POSTGRES_17, ...source], { timeoutMs: LONG_MS });
-  }
-  process.env.TRIREME_ROOT = ROOT;
-  const [builder, ...args] = builderOf(join(import.meta.dirname, "shop"));
-  await must(builder!, args, { timeoutMs: LONG_MS });
+  const archive = await buildPostgresImages(join(import.meta.dirname, "shop"));
   folder = mkdtempSync("/var/tmp/trireme-guides-");
   machine = await openMachine(SHARED_MOUNTS, `${CLUSTER.slice(0, 14)}-guide`);
-  await sh(`tri local up --offline --servers 1 --nodes 3; tri image push ${args.at(-1)}/images.tar`);
+  await sh(`tri local up --offline --servers 1 --nodes 3; tri image push ${archive}`);
 }, LONG_MS);
 
 afterAll(async () => {
@@ -101,7 +93,7 @@ describe("the guides", { timeout: LONG_MS }, () => {
     });
   });
 
-  it.skipIf(!hasConda)("upgrade PostgreSQL with its rows, and go back", async () => {
+  it.skipIf(!hasPostgres17)("upgrade PostgreSQL with its rows, and go back", async () => {
     const runs = async (major: number): Promise<void> => {
       expect(await sql("show server_version")).toMatch(new RegExp(`^${major}\\.`));
       await shows(2, 1)();
@@ -135,7 +127,7 @@ describe("the guides", { timeout: LONG_MS }, () => {
       replace: {
         "ssh -t root@node2 tri node recover node1": `tri node recover ${node} --yes`,
         "curl -s https://shop.example.com": "curl -sk https://shop.localhost",
-        ...(hasConda && { "shop/data": "shop/data17" }),
+        ...(hasPostgres17 && { "shop/data": "shop/data17" }),
       },
     });
     await shows(2, 2)();
