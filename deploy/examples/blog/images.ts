@@ -56,6 +56,15 @@ const postgres: DebianLayer = {
   drop: ["usr/lib/postgresql/*/lib/bitcode/*", "usr/lib/postgresql/*/lib/llvmjit*"],
 };
 
+const ENTRYPOINT = "usr/local/bin/docker-entrypoint.sh";
+const POSTGRES_SETTINGS = [
+  "listen_addresses=*",
+  "unix_socket_directories=/run/postgresql",
+  "shared_buffers=32MB",
+  "max_connections=60",
+  "jit=off",
+];
+
 const node: DebianLayer = { from: "debian", packages: ["nodejs"], without: INSTALLERS };
 
 const program = (name: string): BundleLayer => ({
@@ -105,8 +114,16 @@ export const images: readonly ImageRecipe[] = [
       base,
       icu,
       postgres,
-      { from: "files", copy: { "usr/local/bin/start": "postgres/start.sh" }, executable: ["usr/local/bin/start"] },
+      { from: "files", copy: { [ENTRYPOINT]: "postgres/docker-entrypoint.sh" }, executable: [ENTRYPOINT] },
     ],
-    config: { entrypoint: ["/usr/local/bin/start"], exposedPorts: ["5432/tcp"], user: POSTGRES },
+    config: {
+      entrypoint: ["docker-entrypoint.sh"],
+      cmd: ["postgres", ...POSTGRES_SETTINGS.flatMap((setting) => ["-c", setting])],
+      env: ["PATH=/usr/local/bin:/usr/bin:/usr/lib/postgresql/15/bin", "PG_MAJOR=15"],
+      exposedPorts: ["5432/tcp"],
+      user: POSTGRES,
+      // PostgreSQL's fast shutdown: it closes connections and loses no committed data.
+      stopSignal: "SIGINT",
+    },
   },
 ];

@@ -4,6 +4,7 @@ import type { ImageRecipe } from "../../../../deploy/images/recipe.ts";
 /** The content of release.json, which orders.py describes. */
 const release = process.env["RELEASE"] ?? "{}";
 const postgres = blog.at(-1)!;
+const ENTRYPOINT = "usr/local/bin/docker-entrypoint.sh";
 
 export const images: readonly ImageRecipe[] = [
   {
@@ -11,8 +12,8 @@ export const images: readonly ImageRecipe[] = [
     name: "trireme.local/postgres:15",
     layers: postgres.layers.with(-1, {
       from: "files",
-      copy: { "usr/local/bin/start": "../../../../deploy/examples/blog/postgres/start.sh" },
-      executable: ["usr/local/bin/start"],
+      copy: { [ENTRYPOINT]: "../../../../deploy/examples/blog/postgres/docker-entrypoint.sh" },
+      executable: [ENTRYPOINT],
     }),
   },
   {

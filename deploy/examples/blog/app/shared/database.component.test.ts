@@ -1,14 +1,19 @@
 import { once } from "node:events";
-import { type AddressInfo, createServer } from "node:net";
+import { type AddressInfo, type Socket, createServer } from "node:net";
 import { expect, it, onTestFinished } from "vitest";
-import { openDatabase } from "./database.ts";
+import { type Database, openDatabase } from "./database.ts";
 
 /** PostgreSQL's messages AuthenticationOk and ReadyForQuery. */
 const READY = Buffer.from("5200000008000000005a0000000549", "hex");
+/** ErrorResponse with the code of a write on a standby, and ReadyForQuery. */
+const READ_ONLY = Buffer.from("E\0\0\0\x0cC25006\0\0Z\0\0\0\x05I", "latin1");
 
-it("a connection that breaks during a query fails the query, and not the process", async () => {
+/** Opens a database whose server accepts each login, and passes the socket to `onQuery` for each query. */
+async function open(onQuery: (socket: Socket) => unknown): Promise<Database> {
   const server = createServer((socket) => {
-    socket.once("data", () => socket.once("data", () => socket.resetAndDestroy()).write(READY));
+    socket.once("data", () =>
+      socket.on("data", (data) => data[0] === "Q".charCodeAt(0) && onQuery(socket)).write(READY),
+    );
   });
   await once(server.listen(0, "127.0.0.1"), "listening");
   Object.assign(process.env, {
@@ -20,5 +25,18 @@ it("a connection that breaks during a query fails the query, and not the process
   });
   const database = openDatabase();
   onTestFinished(() => database.close().finally(() => server.close()));
+  return database;
+}
+
+it("a connection that breaks during a query fails the query, and not the process", async () => {
+  const database = await open((socket) => socket.resetAndDestroy());
   await expect(database.query("select 1")).rejects.toThrow("ECONNRESET");
+});
+
+it("a connection that has reached a standby is not used again", async () => {
+  const used = new Set<Socket>();
+  const database = await open((socket) => used.add(socket) && socket.write(READ_ONLY));
+  for (let i = 0; i < 2; i++)
+    await expect(database.query("delete from mails")).rejects.toMatchObject({ code: "25006" });
+  expect(used.size).toBe(2);
 });

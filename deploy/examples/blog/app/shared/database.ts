@@ -19,6 +19,7 @@ const PASSWORD_POLL_MS = 1_000;
 /** Connections per pod. PostgreSQL's default limit is 100 in total. */
 const MAX_CONNECTIONS = 5;
 const CONNECT_MS = 3_000;
+/** A dead machine closes no connection. The driver sends no cancel request, which could make a commit seem safe. */
 const QUERY_MS = 5_000;
 /** How long to retry after an authentication failure. A rotated password may reach the database before this pod. */
 const NEW_PASSWORD_WITHIN_MS = 10_000;
@@ -82,8 +83,8 @@ export function openDatabase(): Database {
       client.release();
       return result;
     } catch (error) {
-      // An error reported by PostgreSQL leaves the connection usable. Discard it after any other error.
-      client.release(!(error instanceof pg.DatabaseError));
+      // Closing rolls a transaction back. After a failover, this connection may lead to a dead server or to a standby.
+      client.release(true);
       throw error;
     }
   }
@@ -93,14 +94,9 @@ export function openDatabase(): Database {
     transaction: (work) =>
       withClient(async (client) => {
         await client.query("begin");
-        try {
-          const result = await work(async (text, values) => (await client.query(text, [...(values ?? [])])).rows);
-          await client.query("commit");
-          return result;
-        } catch (error) {
-          await client.query("rollback");
-          throw error;
-        }
+        const result = await work(async (text, values) => (await client.query(text, [...(values ?? [])])).rows);
+        await client.query("commit");
+        return result;
       }),
     async close() {
       clearInterval(timer);

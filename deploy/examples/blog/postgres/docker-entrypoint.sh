@@ -1,9 +1,10 @@
 #!/bin/sh
-# Initializes the database if the volume is empty, starts PostgreSQL, and sets the password of the application's role from the mounted
-# Secret, now and whenever the file changes.
+# Like the entrypoint of the official image, this initializes an empty volume, and then replaces itself with its
+# arguments. Standbys depend on both. It also sets the password of the application's role from the mounted Secret, now
+# and whenever the file changes.
 set -eu
 
-PATH=$(echo /usr/lib/postgresql/*/bin):$PATH
+[ "$1" = postgres ] || exec "$@"
 password_file=/run/secrets/password
 
 if [ ! -e "$PGDATA/PG_VERSION" ]; then
@@ -14,15 +15,9 @@ if [ ! -e "$PGDATA/PG_VERSION" ]; then
   echo "host all all all scram-sha-256" >>"$PGDATA.new/pg_hba.conf"
   # Otherwise a failure of the machine in the next seconds loses that line, or the new name.
   sync "$PGDATA.new/pg_hba.conf"
-  mv "$PGDATA.new" "$PGDATA"
+  mv -T "$PGDATA.new" "$PGDATA"
   sync "${PGDATA%/*}"
 fi
-
-postgres -D "$PGDATA" -c listen_addresses='*' -c unix_socket_directories=/run/postgresql \
-  -c shared_buffers=32MB -c max_connections=60 -c jit=off &
-server=$!
-# SIGINT is PostgreSQL's fast shutdown: it closes connections and loses no committed data.
-trap 'kill -INT "$server"' TERM INT
 
 # psql reads the file itself, so that the password appears in no command line or log.
 set_password() {
@@ -41,15 +36,17 @@ create database blog owner blog;
 SQL
 }
 
+is_primary() {
+  [ ! -e "$PGDATA/standby.signal" ] && pg_isready --quiet --host=/run/postgresql
+}
+
 known=
-while kill -0 "$server" 2>/dev/null; do
+while sleep 1; do
   now=$(sha256sum <"$password_file")
-  if [ "$now" != "$known" ] && pg_isready --quiet --host=/run/postgresql && set_password; then
+  if [ "$now" != "$known" ] && is_primary && set_password; then
     known=$now
     echo "set password of role blog from $password_file"
   fi
-  # Unlike a plain sleep, `wait` is interrupted by signals.
-  sleep 1 &
-  wait $! || true
-done
-wait "$server"
+done &
+
+exec "$@"
