@@ -119,6 +119,7 @@ export * from "./volumes/deleted-volumes.ts";
 export * from "./volumes/driver-volumes.ts";
 export * from "./volumes/folders.ts";
 export * from "./volumes/local-path.ts";
+export * from "./volumes/patroni.ts";
 export * from "./volumes/project-backups.ts";
 export * from "./volumes/replacement.ts";
 export * from "./volumes/repositories.ts";
