@@ -34,11 +34,11 @@ const proxy = new ServiceProxy({
 const announcer = new Announcer({
   node: "n1",
   address: "192.0.2.21",
-  services: { list: () => objects.services },
+  services: { hasSynced: true, list: () => objects.services },
   clock: systemClock,
   log: silentLogger,
 });
-announcer.start();
+announcer.requestUpdate();
 print({ ready: true });
 createInterface({ input: process.stdin })
   .on("line", (line) => {

@@ -98,6 +98,13 @@ export {
   firstFree,
   isInPool,
 } from "./settings/load-balancer.ts";
+export {
+  ADDRESS_HOLDER,
+  ADDRESS_HOOK_FILE,
+  HOOK_FAILED,
+  electsHolder,
+  holderConditionOf,
+} from "./settings/virtual-ip.ts";
 export type { RegistrySetting } from "./settings/registries.ts";
 export {
   type ClusterSettings,

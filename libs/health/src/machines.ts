@@ -1,13 +1,21 @@
-import { type Node, findCondition, formatTime, isNodeReady } from "@trireme/api";
+import { EXCLUDED_FROM_LOAD_BALANCERS, type Node, findCondition, formatTime, isNodeReady } from "@trireme/api";
 import { sh } from "@trireme/diagnosis";
-import { DISK_IS_LOW, isShuttingDown, protectingSnapshots } from "@trireme/extensions";
+import {
+  DISK_IS_LOW,
+  HOOK_FAILED,
+  clusterSettings,
+  electsHolder,
+  holderConditionOf,
+  isShuttingDown,
+  protectingSnapshots,
+} from "@trireme/extensions";
 import { MACHINE_CAUSES, evidenceFindings, faultOf } from "./evidence.ts";
 import type { ClusterFacts, Context, Finding } from "./facts.ts";
 import { MAINTENANCE_MS, homeOf } from "./pod.ts";
 import { quoted } from "./text.ts";
 
 /** Counted from when a node is not ready, which is 5 s after it has died. */
-const DELAY_MS = { node: 10_000, disk: 10_000, joining: 180_000 };
+const DELAY_MS = { node: 10_000, disk: 10_000, joining: 180_000, hook: 10_000, holder: 30_000 };
 /** A disk raises an alert when its free space is below both limits. They exceed the default eviction thresholds. */
 const FREE = { share: 0.15, bytes: 8 * 2 ** 30 };
 /** The factor by which the free space must exceed the limits to end an alert. */
@@ -20,11 +28,43 @@ export function machineFindings(context: Context, cluster: ClusterFacts): Findin
   const faults = evidenceFindings(context, cluster);
   return [
     ...faults,
+    ...addressFindings(context, nodes.filter(isNodeReady)),
     ...nodes.flatMap((node) => {
       if (!isNodeReady(node)) return nodeFinding(context, cluster, faults, node);
       return faultOf(faults, node.metadata.name, ["DiskFailing"]) ? [] : diskFinding(context, cluster, node);
     }),
   ];
+}
+
+/** Reports a virtual IP without a holder, and each node whose hook fails. On the holder, visitors may be lost. */
+function addressFindings({ settings }: Context, ready: readonly Node[]): Finding[] {
+  if (ready.length === 0 || !electsHolder(clusterSettings(settings?.data))) return [];
+  const findings = ready.flatMap((node): Finding[] => {
+    const { name } = node.metadata;
+    const { message, reason, status } = holderConditionOf(node) ?? {};
+    if (reason !== HOOK_FAILED) return [];
+    return [
+      {
+        id: `address/${name}`,
+        type: "AddressHookFailed",
+        severity: status === "True" ? "Critical" : "Warning",
+        summary: `the address hook of ${name} ${status === "True" ? "has failed" : "cannot run"}`,
+        reason: quoted(message),
+        fix: `correct the file address-hook in the data directory of ${name}; log/agent.log there has its errors`,
+        delayMs: DELAY_MS.hook,
+      },
+    ];
+  });
+  if (ready.some((node) => holderConditionOf(node)?.status === "True")) return findings;
+  const vacancy: Finding = {
+    id: "address",
+    type: "AddressNotHeld",
+    severity: "Critical",
+    summary: "no ready node holds the cluster's address",
+    fix: `check that a node lacks the label ${EXCLUDED_FROM_LOAD_BALANCERS}, and read log/agent.log there`,
+    delayMs: DELAY_MS.holder,
+  };
+  return [...findings, vacancy];
 }
 
 function nodeFinding(context: Context, cluster: ClusterFacts, faults: readonly Finding[], node: Node): Finding {

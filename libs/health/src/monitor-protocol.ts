@@ -39,7 +39,12 @@ export interface MonitorResponse {
   readonly pongs?: readonly number[] | undefined;
 }
 
-export type MonitorMessage = MonitorQuery | MonitorResponse | { readonly type: "ping" | "pong"; readonly id: string };
+/** If a ping names an `address`, its pong reports whether the machine announces it. */
+type Ping =
+  | { readonly type: "ping"; readonly id: string; readonly address?: string }
+  | { readonly type: "pong"; readonly id: string; readonly holds?: boolean };
+
+export type MonitorMessage = MonitorQuery | MonitorResponse | Ping;
 
 const MAX_DATAGRAM = 1200;
 

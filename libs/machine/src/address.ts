@@ -8,6 +8,13 @@ import { readMachines } from "./firewall/firewall-sync.ts";
 /** A documentation address (RFC 5737), which matches only the default route. */
 const OUTSIDE = "203.0.113.1";
 
+/** The label of the addresses that a node announces, on its loopback interface. */
+export const ANNOUNCED_LABEL = "lo:lb";
+
+export function isAnnounced(address: string): boolean {
+  return networkInterfaces()[ANNOUNCED_LABEL]?.some((one) => one.address === address) ?? false;
+}
+
 /** Returns the source address of the default route, if there is one. Connecting a UDP socket sends no packet. */
 export async function defaultRouteAddress(): Promise<string | undefined> {
   const socket = createSocket("udp4");

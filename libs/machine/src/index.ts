@@ -159,6 +159,13 @@ export { runTool, tryTool } from "./tool.ts";
 export { listenersFingerprint, readListeners } from "./listeners.ts";
 export { UdpRelay } from "./udp-relay.ts";
 export { type ConfinedMount, confined } from "./confinement.ts";
-export { addressToFollow, defaultRouteAddress, isLocalAddress, replacementOf } from "./address.ts";
+export {
+  ANNOUNCED_LABEL,
+  addressToFollow,
+  defaultRouteAddress,
+  isAnnounced,
+  isLocalAddress,
+  replacementOf,
+} from "./address.ts";
 export { storeChannel } from "./join/store-channel.ts";
 export type { RestoreBase } from "./unchanged-files.ts";

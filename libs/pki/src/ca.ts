@@ -120,6 +120,18 @@ export async function resign(cert: string, ca: Ca, days = LEAF_DAYS): Promise<st
   return signLeaf(ca, leafOf(await loadX509(), cert), days);
 }
 
+/** Like {@link resign}, but adds an IP address to the SANs. The caller must verify `cert`. */
+export async function resignWithAddress(cert: string, ca: Ca, address: string): Promise<string> {
+  const x509 = await loadX509();
+  const leaf = leafOf(x509, cert);
+  const extensions = leaf.extensions.map((it) =>
+    it instanceof x509.SubjectAlternativeNameExtension
+      ? new x509.SubjectAlternativeNameExtension([...it.names.toJSON(), { type: "ip", value: address }])
+      : it,
+  );
+  return signLeaf(ca, { ...leaf, extensions }, LEAF_DAYS);
+}
+
 /**
  * Creates a certificate of `ca` with the subject and extensions of `cert`, for the key `kept` (PEM) or a new one. The
  * caller must verify `cert`.

@@ -30,6 +30,7 @@ export {
   parseRequest,
   publicKeyOf,
   resign,
+  resignWithAddress,
   sign,
   validityOf,
 } from "./ca.ts";
@@ -69,7 +70,7 @@ export {
 export { applyRotation, createRotation, leavesIn, rotateFiles } from "./apply-rotation.ts";
 export { certifiesHost, servingPair } from "./serving-pair.ts";
 export { type Renewal, type Validity, decideRenewal } from "./decide-renewal.ts";
-export { needsRenewal, renewKubeconfig } from "./renew.ts";
+export { VIRTUAL_IP_FILE, needsRenewal, readVirtualIp, renewKubeconfig } from "./renew.ts";
 export { ClientFilter } from "./client-filter.ts";
 export {
   type HostEnvelope,

@@ -1,8 +1,19 @@
 import { X509Certificate } from "node:crypto";
 import { existsSync, readFileSync } from "node:fs";
+import { isIPv4 } from "node:net";
+import { withUntrustedFile } from "@trireme/system";
 import { type Ca, rekey, validityOf } from "./ca.ts";
 import { decideRenewal } from "./decide-renewal.ts";
 import { writePrivateFile } from "./files.ts";
+
+/** The file in a server's `pki` in which its apiserver records the setting `network.virtual-ip`. */
+export const VIRTUAL_IP_FILE = "virtual-ip";
+
+/** Returns the cluster's virtual IP, for the certificate and the kubeconfigs that a server issues without the API. */
+export function readVirtualIp(pkiDir: string): string | undefined {
+  const text = withUntrustedFile(`${pkiDir}/${VIRTUAL_IP_FILE}`, (content) => content) ?? "";
+  return isIPv4(text) ? text : undefined;
+}
 
 /**
  * Whether `ca` should sign a certificate (PEM) again. False while the CA is not valid yet: the clock is then wrong, as

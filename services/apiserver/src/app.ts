@@ -79,7 +79,7 @@ import { ServerList, subscribeServers } from "./trust/join/server-list.ts";
 import { RequestSigner } from "./trust/certificates/request-signer.ts";
 import { type Encryption, encryptSecrets } from "./trust/sealing/encryption.ts";
 import { sealingRoutes } from "./trust/sealing/sealing-handler.ts";
-import { startCertificateRenewal } from "./trust/server-renewal.ts";
+import { followVirtualIp, startCertificateRenewal } from "./trust/server-renewal.ts";
 import { TokenKeyRotator } from "./trust/token-keys/key-rotator.ts";
 import { tokenKeyPeers, tokenKeyRoutes } from "./trust/token-keys/token-key-handler.ts";
 import type { ClusterStatusParts } from "./web/cluster-status.ts";
@@ -409,6 +409,7 @@ function createTasks(
     new DefinitionCleanup(pipeline, cache, clock, log),
     startable(() => new PushedList(core).maintain(clock, retention.cutoff, log)),
     startable(() => restoreDefaults({ pipeline, cache, serviceCidr: config.serviceCidr }, clock, log)),
+    startable(() => followVirtualIp(pkiDir, cache, clock, log)),
     availability,
     new Pruner({
       ...core,

@@ -95,6 +95,7 @@ export function createCore({ config, store, tokenKeys, rootCa, clock, log }: Cor
     const parts = { authorizer, catalog: () => kinds.current, audit };
     const plugins = createAdmission({
       ...parts,
+      ranges: [config.podCidr, config.serviceCidr].map(parseBlock),
       auditPodSecurity: (violation) => log.info("pod security audit violation", { ...violation }),
     });
     const admission = withWebhooks(plugins, { ...parts, call: createWebhookClient(webhooks) });

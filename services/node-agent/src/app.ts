@@ -201,7 +201,10 @@ export class Agent {
     await mountLogs(dir, this.varLog).catch((err: unknown) => log.warn("failed to mount container logs", { err }));
     const { policies, ports, projectOf, warn } = this;
     const kernel = new NodeKernel({ dir, warn, clock, log });
-    this.run(new PacketFilter({ dir, address, informers, policies, ports, network, index, warn, clock, log }));
+    const { settings } = kubelet;
+    this.run(
+      new PacketFilter({ dir, address, informers, settings, policies, ports, network, index, warn, clock, log }),
+    );
     await this.run(kernel);
     const machine = await readMachine(
       { ...config, allocatable: kubelet.allocatable, wireguardKey: network.publicKey },

@@ -1,4 +1,4 @@
-import { AGENT_LEVEL, type Node, WIREGUARD_KEY } from "@trireme/api";
+import { AGENT_LEVEL, EXCLUDED_FROM_LOAD_BALANCERS, type Node, WIREGUARD_KEY } from "@trireme/api";
 
 /** Returns the field selector for all other nodes. With it, a node receives only the {@link peerView} of each. */
 export function otherNodesSelector(node: string): string {
@@ -6,17 +6,28 @@ export function otherNodesSelector(node: string): string {
 }
 
 /**
- * Returns what agents read of other nodes: addresses, pod CIDR, WireGuard key, agent level, boot ID and readiness. Each
- * change of these fields is sent to all nodes, so add none that changes periodically.
+ * Returns what agents read of other nodes: addresses, pod CIDR, WireGuard key, agent level, boot ID, readiness and the
+ * exclusion from load balancers. Each change of these fields is sent to all nodes, so add none that changes
+ * periodically.
  */
 export function peerView({ metadata, spec, status }: Node): Node {
-  const { name, uid, resourceVersion, creationTimestamp, annotations = {} } = metadata;
+  const { name, uid, resourceVersion, creationTimestamp, annotations = {}, labels } = metadata;
+  const excluded = labels?.[EXCLUDED_FROM_LOAD_BALANCERS] !== undefined && {
+    labels: { [EXCLUDED_FROM_LOAD_BALANCERS]: "" },
+  };
   const shared = Object.entries(annotations).filter(([key]) => key === WIREGUARD_KEY || key === AGENT_LEVEL);
   const conditions = status?.conditions?.flatMap(({ type, status }) => (type === "Ready" ? { type, status } : []));
   return {
     apiVersion: "v1",
     kind: "Node",
-    metadata: { name, uid, resourceVersion, creationTimestamp, annotations: Object.fromEntries(shared) },
+    metadata: {
+      name,
+      uid,
+      resourceVersion,
+      creationTimestamp,
+      annotations: Object.fromEntries(shared),
+      ...excluded,
+    } as Node["metadata"],
     spec: { podCIDR: spec?.podCIDR },
     status: { addresses: status?.addresses, conditions, nodeInfo: { bootID: status?.nodeInfo?.bootID } },
   } as Node;

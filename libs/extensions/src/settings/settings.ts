@@ -22,6 +22,7 @@ import { LOAD_BALANCER_SETTING } from "./load-balancer.ts";
 import { registries } from "./registries.ts";
 import { type Setting, choice, integer, limit, names, pattern, seconds } from "./setting.ts";
 import { stubDomains } from "./stub-domains.ts";
+import { ADDRESS_HOOK_SETTING, VIRTUAL_IP_SETTING } from "./virtual-ip.ts";
 
 export const SETTINGS_CONFIGMAP = { namespace: "kube-system", name: "trireme-settings" } as const;
 
@@ -98,6 +99,8 @@ export const CLUSTER_SETTINGS = {
     "deny",
     "Whether pods may connect to the cloud's metadata service, which returns the credentials of their node.",
   ),
+  "network.virtual-ip": VIRTUAL_IP_SETTING,
+  "network.address-hook": ADDRESS_HOOK_SETTING,
   "pods.allowed-unsafe-sysctls": names(
     (name) => NAMESPACED_SYSCTL.test(name),
     "namespaced sysctls, or prefixes of them such as net.core.*",

@@ -16,6 +16,7 @@ import {
   publicKeyOf,
   readCa,
   readTrusted,
+  readVirtualIp,
   renewKubeconfig,
   sharedFolderOf,
   sign,
@@ -55,7 +56,10 @@ export async function createServerIdentities(host: Machine, file: HostFile): Pro
     authorities.set(name, readCa(shared, name));
     writeIfChanged(`${pki}/${name}.crt`, readTrusted(pki, name));
   }
-  await Promise.all(certificatesOf(host, hostId, file.serviceCidr).map((plan) => ensureCertificate(plan, authorities)));
+  const tlsSans = [...new Set([host.tlsSans ?? [], readVirtualIp(pki) ?? []].flat())];
+  await Promise.all(
+    certificatesOf({ ...host, tlsSans }, hostId, file.serviceCidr).map((plan) => ensureCertificate(plan, authorities)),
+  );
   await ensureKubeconfig(host, file.cluster, readCa(shared, "ca"));
   const bus = await loadBusIdentities();
   bus.writeBusFiles(host, file.cluster, bus.readBusServers(pki) ?? knownServers(host.dir, file));

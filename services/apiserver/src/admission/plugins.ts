@@ -41,10 +41,14 @@ import {
   storageObjectInUseProtection,
 } from "./plugins/storage.ts";
 import { unenforced } from "./plugins/unenforced.ts";
+import { virtualIp } from "./plugins/virtual-ip.ts";
+import type { Block } from "../registry/allocation/ipv4.ts";
 
 export interface AdmissionParts extends PolicyParts {
   /** Called when an object violates its namespace's Pod Security `audit` level. */
   readonly auditPodSecurity: (violation: AuditedViolation) => void;
+  /** The ranges of pods and Services. */
+  readonly ranges: readonly Block[];
 }
 
 /** Builds the admission chain. Plugins run in the order listed. */
@@ -91,6 +95,7 @@ export function createAdmission(parts: AdmissionParts): AdmissionChain {
     priority,
     appArmorAnnotations,
     settings,
+    virtualIp(parts.ranges),
     podSecurityLabels,
     runtimeClass,
     deviceAdminAccess,

@@ -1,24 +1,32 @@
 import { X509Certificate } from "node:crypto";
 import { existsSync, readFileSync, readdirSync, utimesSync } from "node:fs";
 import { join } from "node:path";
+import { CONFIGMAPS } from "@trireme/api";
 import { type Clock, errorFrom } from "@trireme/base";
+import { SETTINGS_CONFIGMAP } from "@trireme/extensions";
 import {
   type Ca,
   ROUTE_CERTIFICATE,
+  VIRTUAL_IP_FILE,
   decideRenewal,
   leavesIn,
   needsRenewal,
   readCa,
+  readVirtualIp,
   renewKubeconfig,
   resign,
+  resignWithAddress,
   sharedFolderOf,
   validityOf,
   writePrivateFile,
 } from "@trireme/pki";
 import type { Logger } from "@trireme/telemetry";
+import { virtualIpIn } from "../registry/allocation/external-addresses.ts";
+import type { WatchCache } from "../storage/watch-cache.ts";
 
 /** Delay before the first check, so that it does not slow down startup. */
 const FIRST_CHECK_MS = 5_000;
+const RETRY_MS = 10_000;
 
 /**
  * Renews the certificates of this server's components (store, peers, NATS, API) for the same keys and subjects, and
@@ -59,6 +67,40 @@ export function startCertificateRenewal(pkiDir: string, clock: Clock, log: Logge
     stopped = true;
     cancel?.();
   };
+}
+
+/** Keeps the virtual IP in the API's certificate. The cache must have synced. Returns a function that stops it. */
+export function followVirtualIp(pkiDir: string, cache: WatchCache, clock: Clock, log: Logger): () => void {
+  let stopped = false;
+  let cancel: (() => void) | undefined;
+  let running = Promise.resolve();
+  const update = (): void => {
+    cancel?.();
+    running = running
+      .then(() => (stopped ? undefined : certifyVirtualIp(pkiDir, virtualIpIn(cache))))
+      .catch((err: unknown) => {
+        log.warn("failed to add the virtual IP to the certificate", { err });
+        cancel = clock.after(RETRY_MS, update);
+      });
+  };
+  const key = `${SETTINGS_CONFIGMAP.namespace}/${SETTINGS_CONFIGMAP.name}`;
+  cache.subscribe(CONFIGMAPS, { onEvent: ({ path }) => path === key && update(), onReset: update });
+  update();
+  return () => void (stopped = true);
+}
+
+/** A previous address stays in the certificate until the server's next start, because it may also be a `--tls-san`. */
+export async function certifyVirtualIp(pkiDir: string, address: string | undefined): Promise<void> {
+  const path = join(pkiDir, "apiserver.crt");
+  const before = readFileSync(path, "utf8");
+  const parsed = new X509Certificate(before);
+  if (address !== undefined && parsed.checkIP(address) === undefined) {
+    const ca = authorityOf(sharedFolderOf(pkiDir), parsed);
+    const after = ca && (await resignWithAddress(before, ca, address));
+    if (after === undefined || readFileSync(path, "utf8") !== before) throw new Error("the CA is being rotated");
+    writePrivateFile(path, after);
+  }
+  if (readVirtualIp(pkiDir) !== address) writePrivateFile(join(pkiDir, VIRTUAL_IP_FILE), address ?? "");
 }
 
 /** Touches `nats.crt`, which makes the supervisor reload nats-server. */

@@ -1,8 +1,8 @@
 /** The cluster's context in the caller's kubeconfig. */
 import { createHash } from "node:crypto";
 import { existsSync } from "node:fs";
-import { errorFrom } from "@trireme/base";
-import { type Kubeconfig, SERVERS_EXTENSION, loadKubeconfig } from "@trireme/client";
+import { errorFrom, pollUntil } from "@trireme/base";
+import { type Kubeconfig, SERVERS_EXTENSION, clusterOfContext, loadKubeconfig } from "@trireme/client";
 import { PORTS, kubeconfigOf } from "@trireme/machine";
 import { parse } from "yaml";
 import { createAccess } from "../access/access.ts";
@@ -10,10 +10,13 @@ import { type ContextServer, SERVER_NAME, contextServers } from "../access/conte
 import { mergeIntoFiles } from "../access/merge-kubeconfig.ts";
 import type { Problem } from "../errors/problem.ts";
 import { OWN_CLUSTER } from "./actions.ts";
+import { readVirtualIpSetting } from "./inventory.ts";
 import { type Machine, type Member, destinationOf } from "./machines.ts";
 import type { Session } from "./session.ts";
 
 const PROBE_TIMEOUT_MS = 3_000;
+/** A new virtual IP needs an election, and perhaps its hook. */
+const VIRTUAL_IP_WAIT = { intervalMs: 500, timeoutMs: 20_000 };
 
 type Credentials = Readonly<Record<"ca" | "cert" | "key", Buffer>>;
 
@@ -62,12 +65,19 @@ export async function writeContext(
   );
   // Keep an address that the user has set, such as that of a load balancer.
   const old = String(config.cluster.get(name)?.fields["server"] ?? "");
-  const isCustom = previous.length > 0 && !previous.some(({ api }) => old === `https://${api}`);
-  const url = isCustom ? old : `https://${(routes.find(({ tunnel }) => !tunnel) ?? routes[0]!).api}`;
+  const written =
+    previous.length > 0
+      ? (clusterOfContext(config, name).extensions.get(SERVERS_EXTENSION) as { shared?: string })
+      : undefined;
+  const isCustom =
+    written !== undefined &&
+    ![written.shared, ...previous.map(({ api }) => api)].some((api) => old === `https://${api}`);
+  const shared = await sharedRoute(session, server, credentials);
+  const url = isCustom ? old : `https://${shared ?? (routes.find(({ tunnel }) => !tunnel) ?? routes[0]!).api}`;
   const generated = JSON.parse(kubeconfigOf(cluster, url, credentials)) as { clusters: [{ cluster: object }] };
-  const extensions = [{ name: SERVERS_EXTENSION, extension: { servers } }];
+  const extensions = [{ name: SERVERS_EXTENSION, extension: { servers, shared } }];
   Object.assign(generated.clusters[0].cluster, { "tls-server-name": SERVER_NAME, extensions });
-  if (!isOpen) {
+  if (!isOpen && shared === undefined) {
     const forward = `ssh -N -L 16443:${servers[0]!.api} ${servers[0]!.ssh}`;
     session.progress.note(`port ${PORTS.https} of the servers is not reachable from here, so tri connects through ssh`);
     session.progress.note(
@@ -86,6 +96,17 @@ async function exportCredentials({ connect }: Session, server: Machine): Promise
   const fields = { ...clusters?.[0]["cluster"], ...users?.[0]["user"] };
   const read = (field: string): Buffer => Buffer.from(fields[`${field}-data`] ?? "", "base64");
   return { ca: read("certificate-authority"), cert: read("client-certificate"), key: read("client-key") };
+}
+
+/** Returns `host:port` of the API at the cluster's virtual IP, if it responds to this computer. */
+async function sharedRoute(session: Session, server: Machine, credentials: Credentials): Promise<string | undefined> {
+  const address = await readVirtualIpSetting(session.connect(server.destination));
+  if (address === undefined) return undefined;
+  const api = `${address}:${PORTS.https}`;
+  if (await pollUntil(() => responds(api, credentials), VIRTUAL_IP_WAIT)) return api;
+  session.progress.note(`warning: the virtual IP does not respond at ${api}, so the context uses a server's address`);
+  session.progress.note("if your provider ignores ARP, the address needs --address-hook");
+  return undefined;
 }
 
 /** Finds an address at which the server responds to this computer. */

@@ -14,8 +14,9 @@ import { type Peer, checkReachability, joinRule, reachabilityScript } from "./re
 import { type Release, type ReleaseOptions, checkHasFile, checkTrust, fileFor, openRelease } from "./release.ts";
 import { INCOMPLETE, type Session, UNCHANGED, dialledAddress, failOn, forEach, inspect } from "./session.ts";
 import { quote } from "./ssh.ts";
+import { type AddressOptions, applyAddressSettings, checkVirtualIp, installHook } from "./virtual-ip.ts";
 
-export interface GrowOptions extends ServerOptions, ReleaseOptions {
+export interface GrowOptions extends AddressOptions, ServerOptions, ReleaseOptions {
   readonly network?: Ipv4Cidr | undefined;
 }
 
@@ -43,6 +44,12 @@ export async function grow(
   await execute(session, plan, (machine) => startOf(machine, machine === plan.server, options));
   const server = session.connect(plan.server.destination);
   await recordDestinations(server, plan.machines);
+  const { addressHook } = options;
+  if (addressHook !== undefined) {
+    const install = ({ destination }: Machine) => installHook(session.connect(destination), addressHook);
+    failOn((await forEach(plan.machines, install)).problems, INCOMPLETE);
+  }
+  await applyAddressSettings(server, options);
   const members = await readMembers(server);
   const cluster = plan.server.facts.host?.cluster ?? options.clusterName!;
   // The context is written first, because it helps to find out why a node is not Ready.
@@ -78,6 +85,7 @@ async function checkAll(
     ...checkIdentities(machines, cluster.members),
     ...(server === undefined ? [] : machines.flatMap((machine) => checkMembership(machine, cluster))),
     ...checkRanges(machines, server?.facts.host ?? newRanges(options), server?.facts.host === undefined),
+    ...checkVirtualIp(options, machines, server?.facts.host ?? newRanges(options)),
     ...(isCreation ? checkRepetition(server, machines, cluster, options) : []),
     ...(isCreation ? checkContext(session, server.facts.host?.cluster ?? options.clusterName!, machines) : []),
   ];

@@ -9,6 +9,7 @@ import {
   parseIpv4,
 } from "@trireme/api";
 import { hasCode, pollUntil } from "@trireme/base";
+import { SETTINGS_CONFIGMAP } from "@trireme/extensions";
 import { type HostData, hostRecordName } from "@trireme/pki";
 import { isSshDestination } from "../access/ssh-tunnel.ts";
 import { CliError, type Problem, cliError } from "../errors/problem.ts";
@@ -43,6 +44,12 @@ export async function readMembers(server: Remote): Promise<Member[]> {
     return { name, role, address, destination: isSshDestination(destination) ? destination : undefined };
   });
   return members.toSorted((a, b) => Number(a.role === "node") - Number(b.role === "node"));
+}
+
+export async function readVirtualIpSetting(server: Remote): Promise<string | undefined> {
+  const selector = `metadata.name=${SETTINGS_CONFIGMAP.name}`;
+  const [settings] = await list<ConfigMap>(server, "configmaps", "-n", NAMESPACE, "--field-selector", selector);
+  return parseIpv4(settings?.data?.["network.virtual-ip"]);
 }
 
 /** Records the destinations of machines, for later commands. */

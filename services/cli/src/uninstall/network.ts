@@ -1,5 +1,5 @@
 import { existsSync, rmSync } from "node:fs";
-import { POD_BRIDGE, ROUTE_PROTOCOL, findProgram, removeFirewallRules } from "@trireme/machine";
+import { ANNOUNCED_LABEL, POD_BRIDGE, ROUTE_PROTOCOL, findProgram, removeFirewallRules } from "@trireme/machine";
 import { runProgram } from "@trireme/system";
 import { hostPortRemoval } from "./host-ports.ts";
 
@@ -19,6 +19,7 @@ export async function removeNetwork(dir: string): Promise<void> {
   const own = tables.filter(([, name]) => name.startsWith(PREFIX));
   if (!existsSync(configuration) && own.length === 0) return;
   await runProgram(["ip", "route", "flush", "proto", ROUTE_PROTOCOL]);
+  await runProgram(["ip", "address", "flush", "dev", "lo", "label", ANNOUNCED_LABEL]);
   for (const { ifname } of JSON.parse(await runProgram(["ip", "-json", "link"])) as { ifname: string }[]) {
     if (ifname === POD_BRIDGE || ifname.startsWith(PREFIX)) await runProgram(["ip", "link", "delete", ifname]);
   }

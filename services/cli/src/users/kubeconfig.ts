@@ -1,6 +1,7 @@
 import { CONFIGMAPS, type ConfigMap, ENDPOINTSLICES, type EndpointSlice } from "@trireme/api";
 import { SERVERS_EXTENSION } from "@trireme/client";
 import { PORTS, readHostFile } from "@trireme/machine";
+import { readVirtualIp } from "@trireme/pki";
 import type { Access } from "../access/access.ts";
 import { SERVER_NAME } from "../access/context-servers.ts";
 import { isSshDestination } from "../access/ssh-tunnel.ts";
@@ -25,7 +26,8 @@ export async function readEndpoint(access: Access, dataDir: string | undefined):
   const { endpoints } = await client.resource<EndpointSlice>(ENDPOINTSLICES, "default").get("kubernetes");
   const internal = (endpoints ?? []).flatMap(({ addresses }) => addresses);
   const own = dataDir === undefined ? undefined : readHostFile(dataDir);
-  const external = own?.externalAddress !== undefined && internal.includes(own.address) ? [own.externalAddress] : [];
+  const isServer = own !== undefined && internal.includes(own.address);
+  const external = isServer ? [readVirtualIp(`${dataDir}/pki`) ?? [], own.externalAddress ?? []].flat() : [];
   const withPort = (host: string): string => `${host}:${PORTS.https}`;
   // The caller's loopback addresses are those of tunnels or of a load balancer on this machine.
   const remote = known.filter((address) => !/^(?:127\.|localhost:|\[?::1\]?:)/.test(address));

@@ -8,7 +8,14 @@ import {
   findCondition,
   formatTime,
 } from "@trireme/api";
-import { DISK_IS_LOW, AGENT_LEVEL, LOCAL_PATH_ROOT, NODE_SHUTTING_DOWN, RUNTIME_RELEASES } from "@trireme/extensions";
+import {
+  ADDRESS_HOLDER,
+  DISK_IS_LOW,
+  AGENT_LEVEL,
+  LOCAL_PATH_ROOT,
+  NODE_SHUTTING_DOWN,
+  RUNTIME_RELEASES,
+} from "@trireme/extensions";
 import type { Compute } from "./allocatable.ts";
 import type { Pressure } from "./eviction/pressure.ts";
 
@@ -51,6 +58,8 @@ export interface NodeHealth {
   readonly kernelProblem?: string | undefined;
   /** Why the pods of other nodes are unreachable. */
   readonly networkProblem?: string | undefined;
+  /** Undefined unless the node is a candidate for the virtual IP. */
+  readonly holderCondition?: NodeCondition | undefined;
   /** Undefined until the runtime has listed them. */
   readonly images?: NodeStatus["images"];
 }
@@ -147,20 +156,16 @@ function bytesText(bytes: number): string {
 }
 
 function conditionsOf(health: NodeHealth, last: NodeStatus | undefined, now: number): NodeCondition[] {
+  const withTimes = (condition: NodeCondition): NodeCondition => {
+    const old = findCondition(last, condition.type);
+    const since = old?.status === condition.status ? old.lastTransitionTime : undefined;
+    return { ...condition, lastHeartbeatTime: formatTime(now), lastTransitionTime: since ?? formatTime(now) };
+  };
   const make = (type: string, bad: boolean, good: [string, string], poor: [string, string]): NodeCondition => {
     const negative = type !== "Ready";
     const status = bad === negative ? "True" : "False";
-    const old = findCondition(last, type);
-    const since = old?.status === status ? old.lastTransitionTime : undefined;
     const [reason, message] = bad ? poor : good;
-    return {
-      type,
-      status,
-      reason,
-      message,
-      lastHeartbeatTime: formatTime(now),
-      lastTransitionTime: since ?? formatTime(now),
-    };
+    return withTimes({ type, status, reason, message });
   };
   const ready =
     health.runtimeReady && health.networkReady && !health.isShuttingDown && health.kernelProblem === undefined;
@@ -195,8 +200,9 @@ function conditionsOf(health: NodeHealth, last: NodeStatus | undefined, now: num
       ["PodNetworkReady", "pods of other nodes are reachable"],
       ["PodNetworkNotReady", networkProblem ?? ""],
     ),
+    ...(health.holderCondition ? [withTimes(health.holderCondition)] : []),
     make("Ready", !ready, ["KubeletReady", "kubelet is posting ready status"], ["KubeletNotReady", reason]),
   ];
-  const types = new Set(ours.map((condition) => condition.type));
+  const types = new Set([ADDRESS_HOLDER, ...ours.map((condition) => condition.type)]);
   return [...(last?.conditions ?? []).filter((condition) => !types.has(condition.type)), ...ours];
 }

@@ -1,4 +1,4 @@
-import { LEASES, type Lease, NODES, type Node, formatMicroTime, isNodeReady } from "@trireme/api";
+import { LEASES, type Lease, NODES, type Node, type NodeCondition, formatMicroTime, isNodeReady } from "@trireme/api";
 import { type Clock, backoffDelay, errorFrom, hasCode, sleepOn, untilNextPeriod } from "@trireme/base";
 import type { Bus } from "@trireme/bus";
 import type { ApiClient, ResourceClient } from "@trireme/client";
@@ -37,7 +37,11 @@ export interface RegistrationOptions {
   readonly bus: Pick<Bus, "status">;
   readonly nodes: Pick<Informer<Node>, "get" | "onChange">;
   /** The pod network. Notified of Node updates, and reports connectivity problems. */
-  readonly network: { onNode(node: Node): void; readonly problem: string | undefined };
+  readonly network: {
+    onNode(node: Node): void;
+    readonly problem: string | undefined;
+    readonly holderCondition?: NodeCondition | undefined;
+  };
   readonly kernel: { readonly problem: string | undefined };
   readonly clock: Clock;
   readonly log: Logger;
@@ -166,6 +170,7 @@ export class Registration {
       ...(await health.read()),
       kernelProblem: kernel.problem,
       networkProblem: network.problem,
+      holderCondition: network.holderCondition,
       images: images.read(),
     };
   }

@@ -5,6 +5,7 @@ import {
   type IngressClass,
   type Ipv4Cidr,
   type Node,
+  type NodeCondition,
   type WireguardKey,
   internalIpv4,
   isExcludedFromLoadBalancers,
@@ -22,9 +23,10 @@ import type { Drainer } from "./drain/drainer.ts";
 import { IngressProxy } from "./ingress/ingress-proxy.ts";
 import type { AgentMetrics } from "../metrics.ts";
 import type { LiveConfig } from "../cluster/live-config.ts";
-import type { NodeNetwork } from "./proxy/node-network.ts";
+import { type NodeNetwork, apiTargets } from "./proxy/node-network.ts";
 import { ServiceProxy } from "./proxy.ts";
 import type { ConfigWatcher } from "../cluster/config-watch.ts";
+import { VirtualIp } from "./address/virtual-ip.ts";
 import { Announcer } from "./network/announcer.ts";
 import { HostSocketsWatcher, freePorts } from "./network/host-sockets.ts";
 import { conflist, writeConflist } from "./network/pod-network.ts";
@@ -68,6 +70,7 @@ export class Network {
   private readonly routes: Routes;
   private readonly proxy: ServiceProxy;
   private readonly announcer: Announcer;
+  private readonly virtualIp: VirtualIp;
   private readonly sockets: HostSocketsWatcher;
   /** Public key of the node's WireGuard device. */
   readonly publicKey: WireguardKey;
@@ -100,9 +103,11 @@ export class Network {
       node: config.name,
       address: config.address,
       services: informers.services,
+      elected: () => this.virtualIp.elected,
       clock,
       log,
     });
+    this.virtualIp = this.createVirtualIp();
     this.sockets = new HostSocketsWatcher({
       node: config.name,
       address: config.address,
@@ -142,6 +147,25 @@ export class Network {
     });
   }
 
+  private createVirtualIp(): VirtualIp {
+    const { clock, config, informers, log, servers, settings } = this.options;
+    return new VirtualIp({
+      config,
+      settings,
+      nodes: informers.nodes,
+      servers: () => servers.servers.map(({ address }) => address),
+      isServing: () => this.proxy.isInstalled,
+      onRound: () => this.announcer.followElection(),
+      clock,
+      log,
+    });
+  }
+
+  /** The node's part in the election of the virtual IP's holder, if it has one. */
+  get holderCondition(): NodeCondition | undefined {
+    return this.virtualIp.condition;
+  }
+
   /** The requests that the node's ingress proxy has served. */
   get traffic(): IngressProxy["traffic"] {
     return this.ingress.traffic;
@@ -156,6 +180,9 @@ export class Network {
   async start(): Promise<void> {
     const { config, informers, settings } = this.options;
     const { nodes, services, slices } = informers;
+    // With the cached settings: a holder must renew its address even if the API is unavailable.
+    this.virtualIp.start();
+    settings.onChange(() => !this.stopped && this.virtualIp.start());
     await Promise.all([nodes.synced, services.synced, slices.synced, settings.synced, this.sockets.start()]);
     if (this.stopped) return;
     this.hasStarted = true;
@@ -176,7 +203,7 @@ export class Network {
       this.proxy.requestUpdate();
     });
     this.routes.start();
-    this.announcer.start();
+    this.announcer.requestUpdate();
     this.proxy.requestUpdate();
     void this.ingress.start();
     void this.relay.start();
@@ -187,6 +214,7 @@ export class Network {
     this.stopped = true;
     this.routes.stop();
     this.proxy.stop();
+    this.virtualIp.stop();
     this.announcer.stop();
     this.sockets.stop();
     this.ingress.stop();
@@ -253,7 +281,9 @@ export class Network {
     const zone = own?.metadata.labels?.["topology.kubernetes.io/zone"];
     const valid = <T>(values: readonly (T | undefined)[]): T[] =>
       [...new Set(values.filter((value) => value !== undefined))].toSorted();
+    const ip = parseIpv4(settings.current["network.virtual-ip"]);
     return {
+      ...(ip && { virtualIp: { ip, servers: apiTargets(informers.slices.get("default", "kubernetes"), address) } }),
       podCidrs: valid([...nodes.map((node) => parseIpv4Cidr(node.spec?.podCIDR)), podCidr]),
       allowsMetadata: settings.current["network.cloud-metadata"] === "allow",
       loadBalancer: settings.current["services.load-balancer"],

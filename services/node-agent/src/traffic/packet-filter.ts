@@ -1,15 +1,18 @@
 import { type NetworkPolicy, type Node, type Pod, type Service, internalIpv4, parseIpv4 } from "@trireme/api";
 import type { Clock } from "@trireme/base";
 import type { Informer } from "@trireme/controller";
+import type { ClusterSettings } from "@trireme/extensions";
 import {
   FirewallSync,
   type NodeTraffic,
+  PORTS,
   type RulesetChange,
   RulesetMonitor,
   isDamaged,
   runTool,
 } from "@trireme/machine";
 import type { Logger } from "@trireme/telemetry";
+import type { LiveConfig } from "../cluster/live-config.ts";
 import type { RuntimeIndex } from "../runtime/runtime-index.ts";
 import type { PolicyEnforcer } from "./policy/enforcer.ts";
 import { POLICY_TABLE } from "./policy/render.ts";
@@ -22,6 +25,8 @@ import { PORTMAP_TABLE, restoreHostPorts } from "./network/portmap.ts";
 import { publishedPorts } from "./network/published-ports.ts";
 import { TUNNEL_TABLE } from "./network/tunnel-filter.ts";
 
+const API_PORTS = [PORTS.https, PORTS.grpc].map((port) => ({ protocol: "tcp", port }) as const);
+
 export interface PacketFilterOptions {
   readonly dir: string;
   readonly address: string;
@@ -31,6 +36,7 @@ export interface PacketFilterOptions {
     readonly policies: Informer<NetworkPolicy>;
     readonly services: Informer<Service>;
   };
+  readonly settings: Pick<LiveConfig<ClusterSettings>, "current" | "onChange">;
   readonly policies: Pick<PolicyEnforcer, "repair">;
   readonly ports: Pick<BridgePorts, "repair">;
   readonly network: Pick<Network, "repairServices" | "repairTunnel">;
@@ -86,12 +92,13 @@ export class PacketFilter {
   }
 
   start(): void {
-    const { informers, log } = this.options;
+    const { informers, log, settings } = this.options;
     this.monitor.onChange((change) => {
       this.onChange(change).catch((err: unknown) => log.error("failed to check packet filter rules", { err }));
     });
     this.monitor.start();
     this.firewalls.start();
+    settings.onChange(() => this.firewalls.requestUpdate());
     // A warning needs the Node.
     void informers.nodes.synced.then(() => this.limitDns());
     for (const informer of [informers.nodes, informers.policies, informers.services]) {
@@ -117,7 +124,8 @@ export class PacketFilter {
     const ipv6 = ipv6Ports(services.list(), policies.list(), pods.list(), nodes.list());
     return {
       machines: nodes.list().flatMap((node) => internalIpv4(node) ?? []),
-      published,
+      // Only translated connections match, so this opens the API at the virtual IP and at no address of a machine.
+      published: [...published, ...(this.options.settings.current["network.virtual-ip"] ? API_PORTS : [])],
       listeners: [...listeners, ...ipv6.map((port) => ({ protocol: "tcp", port, family: "ipv6" }) as const)],
     };
   }

@@ -83,6 +83,11 @@ export class ServiceProxy {
     this.faults = new FaultEvents(options.events);
   }
 
+  /** Whether this agent has written the rules to the kernel. */
+  get isInstalled(): boolean {
+    return this.isApplied;
+  }
+
   /** Updates the rules after an object has changed. */
   requestUpdate(): void {
     if (this.stopped || this.isStale) return;

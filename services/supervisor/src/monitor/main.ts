@@ -6,7 +6,7 @@ import { MONITOR_PORT, ipv4Contains, parseIpv4, parseIpv4Cidr } from "@trireme/a
 import { assert, ignoringSync, systemClock as clock } from "@trireme/base";
 import { flag, parseConfigOrExit } from "@trireme/config";
 import { parseMonitorMessage } from "@trireme/health";
-import { POD_BRIDGE, isAlive, isWanted, knownServers, readHostFile, readPidFile } from "@trireme/machine";
+import { POD_BRIDGE, isAlive, isAnnounced, isWanted, knownServers, readHostFile, readPidFile } from "@trireme/machine";
 import { readSpec } from "../supervisor.ts";
 import { DiskProbe } from "./disks.ts";
 import { type ProcessHistory, failingProcesses, recordSamples } from "./processes.ts";
@@ -47,6 +47,7 @@ const responder = new Responder({
   status: () => ({ disk: disks.fault, ...failingProcesses(histories), hasPods: POD_BRIDGE in networkInterfaces() }),
   isServer: (from) => from === address || from.startsWith("127.") || servers.some((one) => one.address === from),
   isInPodNetwork: (peer) => ipv4Contains(podCidr, parseIpv4(peer)!),
+  isAnnounced,
   // A datagram that cannot be sent is lost, which is the evidence.
   send: (message, to, port = MONITOR_PORT) => socket.send(JSON.stringify(message), port, to, () => undefined),
   now: () => clock.now(),

@@ -23,6 +23,7 @@ it.each([
 function responder() {
   const sent: MonitorMessage[] = [];
   const one: Responder = new Responder({
+    isAnnounced: () => false,
     status: () => ({ down: [], restarting: [], hasPods: true }),
     isServer: (address) => address === "server",
     isInPodNetwork: (address) => address.startsWith("10."),

@@ -7,6 +7,7 @@ export interface ResponderOptions {
   readonly isServer: (address: string) => boolean;
   /** Whether an address may be pinged. */
   readonly isInPodNetwork: (address: string) => boolean;
+  readonly isAnnounced: (address: string) => boolean;
   /** Sends to the monitor at `address`, or to `port` there. */
   readonly send: (message: MonitorMessage, address: string, port?: number) => void;
   readonly now: () => number;
@@ -26,9 +27,12 @@ export class Responder {
   }
 
   receive(message: MonitorMessage, address: string, port: number): void {
-    const { isServer, now, send, status } = this.options;
+    const { isAnnounced, isServer, now, send, status } = this.options;
     const { id } = message;
-    if (message.type === "ping") send({ type: "pong", id }, address, port);
+    if (message.type === "ping") {
+      const report = message.address !== undefined && { holds: isAnnounced(message.address) };
+      send({ type: "pong", id, ...report }, address, port);
+    }
     if (message.type === "pong") {
       for (const { pongs } of this.rounds) if (pongs.has(id)) pongs.set(id, pongs.get(id)! + 1);
     }

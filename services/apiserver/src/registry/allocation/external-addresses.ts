@@ -1,4 +1,6 @@
 import {
+  CONFIGMAPS,
+  type ConfigMap,
   ENDPOINTSLICES,
   type EndpointSlice,
   type FieldError,
@@ -17,7 +19,7 @@ import {
   parsePort,
   publishedIpv4,
 } from "@trireme/api";
-import { HOST_IP, isShareablePort } from "@trireme/extensions";
+import { HOST_IP, SETTINGS_CONFIGMAP, isShareablePort } from "@trireme/extensions";
 import type { WatchCache } from "../../storage/watch-cache.ts";
 import { type Block, formatBlock } from "./ipv4.ts";
 
@@ -75,13 +77,20 @@ export function addsExternalPorts(next: Service, current: Service | undefined): 
   );
 }
 
-/** Returns the addresses of all servers and nodes. */
+/** Returns the setting `network.virtual-ip`, if it is set. */
+export function virtualIpIn(cache: WatchCache): Ipv4 | undefined {
+  const settings = cache.of(CONFIGMAPS).get(`${SETTINGS_CONFIGMAP.namespace}/${SETTINGS_CONFIGMAP.name}`);
+  return parseIpv4((settings?.object as ConfigMap | undefined)?.data?.["network.virtual-ip"]);
+}
+
+/** Returns the addresses of all servers and nodes, and the virtual IP. */
 export function machineAddresses(cache: WatchCache): ReadonlySet<string> {
   const servers = cache.of(ENDPOINTSLICES).get("default/kubernetes")?.object as EndpointSlice | undefined;
   const nodes = [...cache.of(NODES).range("")].map(({ object }) => object as Node);
   return new Set([
     ...(servers?.endpoints ?? []).flatMap(({ addresses }) => addresses ?? []),
     ...nodes.flatMap(({ status }) => (status?.addresses ?? []).map(({ address }) => address)),
+    ...[virtualIpIn(cache) ?? []].flat(),
   ]);
 }
 

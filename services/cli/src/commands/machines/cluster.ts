@@ -1,5 +1,5 @@
 import { readFileSync } from "node:fs";
-import { type Ipv4Cidr, ipv4RangeOf } from "@trireme/api";
+import { type Ipv4Cidr, ipv4RangeOf, isUnicastIpv4, parseIpv4 } from "@trireme/api";
 import { DEFAULT_RANGES } from "@trireme/machine";
 import { Command, InvalidArgumentError, Option } from "commander";
 import { newRanges } from "../../addresses/ranges.ts";
@@ -44,6 +44,7 @@ function createCommand(): Command {
     )
     .option("--acme-directory <url>", "the ACME issuer (default: Let's Encrypt)")
     .option("--acme-ca <file>", "CA certificates of a private issuer's URL")
+    .option("--virtual-ip <address>", "one address for sites and the API, which moves when its machine fails", unicast)
     .option("--backups", "copy each volume to another machine hourly (default: prompt on a terminal)")
     .option("--no-backups", "do not enable backups")
     .option("--pod-cidr <cidr>", `addresses of pods (default: ${DEFAULT_RANGES.podCidr})`)
@@ -119,6 +120,7 @@ function withMachineOptions(command: Command): Command {
       "the network that connects the machines (default: the one that ssh arrives at)",
       network,
     )
+    .option("--address-hook <file>", "a program that moves a floating IP or DNS record to the machine that runs it")
     .option("--tls-san <name>", "additional name or address in the certificate of the API; repeatable", collect)
     .addOption(kubeconfigOption())
     .addHelpText("after", MACHINE_HELP);
@@ -146,6 +148,11 @@ function kubeconfigOption(): Option {
 function targetsOf(servers: readonly string[], { node = [], ...options }: Options): Target[] {
   externalNamesOf(options);
   newRanges(options);
+  if (options.addressHook !== undefined && !readFileSync(options.addressHook, "latin1").match(/^(?:#!|.ELF)/))
+    throw cliError(
+      "usage",
+      `--address-hook ${options.addressHook}: must be a program, or a script that starts with #!`,
+    );
   return [...servers.map((text) => parseTarget(text, "server")), ...node.map((text) => parseTarget(text, "node"))];
 }
 
@@ -168,6 +175,13 @@ function describe({ members, context }: Grown): string {
 function clusterName(text: string): string {
   if (/^[a-z0-9][a-z0-9-]{0,62}$/.test(text)) return text;
   throw new InvalidArgumentError("must consist of lower-case letters, digits and dashes");
+}
+
+function unicast(text: string): string {
+  const address = parseIpv4(text);
+  if (address === undefined || !isUnicastIpv4(address))
+    throw new InvalidArgumentError("must be a unicast IPv4 address");
+  return address;
 }
 
 function network(text: string): Ipv4Cidr {

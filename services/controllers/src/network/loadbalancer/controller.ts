@@ -57,6 +57,7 @@ export class LoadBalancerController implements ReconcilerSpec {
       services: caches.services.list(),
       nodes: caches.nodes.list(),
       setting: settingsIn(caches)["services.load-balancer"],
+      virtualIp: settingsIn(caches)["network.virtual-ip"],
       endpointNodes: (service) => this.endpointNodes(service),
       hostPortOwner: ({ metadata }, port) => {
         hostPorts ??= podsByHostPort(caches.pods.list());

@@ -10,6 +10,7 @@ import {
 } from "@trireme/api";
 import {
   ANNOUNCED,
+  INGRESS_SERVICE,
   addressesOfNode,
   announcedBy,
   hostSocketsOf,
@@ -27,6 +28,8 @@ export interface LoadBalancerState {
   readonly nodes: readonly Node[];
   /** The `services.load-balancer` setting: `nodes`, `none` or an address pool. */
   readonly setting: string;
+  /** The `network.virtual-ip` setting. */
+  readonly virtualIp?: string;
   /** Returns the names of the nodes on which a Service has ready endpoints. */
   readonly endpointNodes: (service: Service) => ReadonlySet<string>;
   /** Returns the key of a pod in another namespace that has a port, such as `80/TCP`, as a hostPort. */
@@ -198,12 +201,16 @@ function readyNodes(service: Service, { endpointNodes, nodes }: LoadBalancerStat
   return serving.length > 0 ? serving : ready;
 }
 
-/** Returns one address per node. External addresses come first, because clients use the first. */
+/** Returns the virtual IP and one address per node. Clients use the first, so external addresses precede the others. */
 function nodeAddresses(service: Service, state: LoadBalancerState): readonly string[] {
   const limit = Math.max(1, Math.floor(MAX_ADDRESS_PORTS / Math.max(1, portsOf(service).length)));
   const nodes = readyNodes(service, state);
   const sorted = [externalIpv4, publishedIpv4].flatMap((of) => nodes.flatMap((node) => of(node) ?? []).toSorted());
-  return [...new Set(sorted)].slice(0, limit);
+  // The holder may lack the pods of a Service with the Local policy. The ingress proxy runs on every node.
+  const isOnEveryNode =
+    service.spec.externalTrafficPolicy !== "Local" || keyOf(service) === keyOf({ metadata: INGRESS_SERVICE });
+  const shared = state.virtualIp && isOnEveryNode && sorted.length > 0 ? [state.virtualIp] : [];
+  return [...new Set([...shared, ...sorted])].slice(0, limit);
 }
 
 const isEqual = (a: readonly string[], b: readonly string[]): boolean =>

@@ -1,29 +1,50 @@
-import { type Ipv4, type Service, parseIpv4 } from "@trireme/api";
+import { networkInterfaces } from "node:os";
+import { type Ipv4, type Service, ipv4Contains, ipv4RangeOf, parseIpv4 } from "@trireme/api";
 import type { Clock } from "@trireme/base";
 import type { Informer } from "@trireme/controller";
-import { announcedAddresses } from "@trireme/extensions";
-import { runTool, tryTool } from "@trireme/machine";
+import { announcedAddresses, isLoopback } from "@trireme/extensions";
+import { ANNOUNCED_LABEL, findProgram, runTool } from "@trireme/machine";
+import { runProgram } from "@trireme/system";
 import type { Logger } from "@trireme/telemetry";
 
-/** Label for announced addresses. They are added to loopback, but Linux answers ARP for them on all interfaces. */
-const LABEL = "lo:lb";
 /** Interval for checking whether another process has changed the addresses. */
 const REFRESH_MS = 30_000;
 const RETRY_MS = 1000;
+/** The kernel removes an address that expires unless the agent renews it. This outlasts a restart of the agent. */
+const LIFETIME_SECONDS = 20;
+const RENEW_MS = 5000;
+/** Gratuitous ARPs, one each second. A frozen holder's kernel responds to ARP until its address has expired. */
+const ARPS = { usual: 2, confirmed: LIFETIME_SECONDS };
+
+/** An address whose holder the agents elect. */
+export interface ElectedAddress {
+  readonly ip: Ipv4;
+  readonly isHeld: boolean;
+  /** Whether another node could take over, so that a dead agent should lose the address. */
+  readonly expires: boolean;
+  /** Set while no other node holds it. Neighbours are notified after each change. */
+  readonly confirmation: string | undefined;
+}
 
 export interface AnnouncerOptions {
   readonly node: string;
-  /** The node's address. Its interface must be on the load balancer subnet. */
+  /** The node's address. Its interface announces the addresses that are in no subnet of the machine. */
   readonly address: string;
-  readonly services: Pick<Informer<Service>, "list">;
+  readonly services: Pick<Informer<Service>, "hasSynced" | "list">;
+  readonly elected?: () => ElectedAddress | undefined;
   readonly clock: Clock;
   readonly log: Logger;
 }
 
-/** Announces the load balancer addresses that the controller has assigned to this node. */
+/** Announces the addresses of this node: those of the pool that the controller has assigned, and the virtual IP. */
 export class Announcer {
   private readonly options: AnnouncerOptions;
+  private assigned: readonly Ipv4[] | undefined;
   private applied = "";
+  /** The last notification for the elected address. */
+  private notified: { readonly key: string; readonly abort: AbortController } | undefined;
+  /** The notifications for the pool run one at a time. */
+  private queue = Promise.resolve();
   private isSyncing = false;
   private stopped = false;
   private cancel: (() => void) | undefined;
@@ -32,46 +53,53 @@ export class Announcer {
     this.options = options;
   }
 
-  /** Starts syncing the announced addresses, releasing any that have moved to another node. */
-  start(): void {
-    void this.sync();
+  /** Reads the Services, and triggers a sync if the addresses that are assigned to this node have changed. */
+  requestUpdate(): void {
+    const { node, services } = this.options;
+    const all = services.list().flatMap((service) => announcedAddresses(service, node));
+    if (services.hasSynced) this.assigned = [...new Set(all)].toSorted();
+    this.followElection();
   }
 
-  /** Triggers a sync if the set of addresses assigned to this node has changed. */
-  requestUpdate(): void {
-    if (!this.isSyncing && !this.stopped && this.wanted().join() !== this.applied) void this.sync();
+  /** Triggers a sync if the elected address has changed. */
+  followElection(): void {
+    if (!this.isSyncing && !this.stopped && this.wanted() !== this.applied) void this.sync();
   }
 
   /** Stops syncing. Leaves the addresses in place so that Services keep working while the agent is down. */
   stop(): void {
     this.stopped = true;
     this.cancel?.();
+    this.notified?.abort.abort();
   }
 
-  private wanted(): Ipv4[] {
-    const { node, services } = this.options;
-    return [...new Set(services.list().flatMap((service) => announcedAddresses(service, node)))].toSorted();
+  private wanted(): string {
+    return JSON.stringify([this.assigned, this.options.elected?.()]);
   }
 
   private async sync(): Promise<void> {
     const { clock, log } = this.options;
+    const [{ assigned }, elected, wanted] = [this, this.options.elected?.(), this.wanted()];
+    const held = elected?.isHeld ? elected : undefined;
     this.cancel?.();
     this.isSyncing = true;
-    let delay = REFRESH_MS;
+    let delay = held?.expires ? RENEW_MS : REFRESH_MS;
     try {
-      const wanted = this.wanted();
+      await this.hold(held);
       const present = await announced();
-      for (const ip of present.filter((one) => !wanted.includes(one))) {
+      // Until the Services have synced, the other addresses may still be assigned to this node.
+      const isStale = (ip: Ipv4): boolean => (ip === elected?.ip ? !elected.isHeld : assigned?.includes(ip) === false);
+      for (const ip of present.filter(isStale)) {
         await runTool("ip", ["address", "del", `${ip}/32`, "dev", "lo"]);
         log.info("load balancer address removed", { ip });
       }
-      for (const ip of wanted.filter((one) => !present.includes(one))) {
-        await runTool("ip", ["address", "add", `${ip}/32`, "dev", "lo", "label", LABEL]);
-        await this.notifyNeighbours(ip);
+      for (const ip of assigned?.filter((one) => !present.includes(one)) ?? []) {
+        await addAddress(ip, "forever");
+        this.queue = this.queue.then(() => (this.assigned?.includes(ip) ? this.notify(ip, ARPS.usual) : undefined));
         log.info("load balancer address announced", { ip });
       }
-      this.applied = wanted.join();
-      if (this.wanted().join() !== this.applied) delay = 0;
+      this.applied = wanted;
+      if (this.wanted() !== wanted) delay = 0;
     } catch (error) {
       log.error("failed to announce load balancer addresses", { err: error });
       delay = RETRY_MS;
@@ -81,18 +109,55 @@ export class Announcer {
     }
   }
 
-  /** Sends a gratuitous ARP. If arping is missing, neighbours switch over once their ARP cache entry expires. */
-  private async notifyNeighbours(ip: Ipv4): Promise<void> {
-    const links = await runTool("ip", ["-json", "address", "show", "to", this.options.address]);
-    const [link] = (JSON.parse(links) as { ifname?: string }[]).filter(({ ifname }) => ifname !== undefined);
-    if (link === undefined) return;
-    const args = ["-U", "-c", "2", "-w", "2", "-I", link.ifname!, ip];
-    if (!(await tryTool("arping", args))) await tryTool("busybox", ["arping", ...args]);
+  /** Adds or renews the elected address. An unconfirmed holder notifies briefly, so that a confirmed one prevails. */
+  private async hold(held: ElectedAddress | undefined): Promise<void> {
+    const key = JSON.stringify([held?.ip, held?.confirmation]);
+    if (key !== this.notified?.key) this.notified?.abort.abort();
+    if (held !== undefined) await addAddress(held.ip, held.expires ? String(LIFETIME_SECONDS) : "forever");
+    if (key === this.notified?.key || this.stopped) return;
+    this.notified = { key, abort: new AbortController() };
+    if (held === undefined || isLoopback(held.ip)) return;
+    void this.notify(
+      held.ip,
+      held.confirmation === undefined ? ARPS.usual : ARPS.confirmed,
+      this.notified.abort.signal,
+    );
+  }
+
+  /** Sends gratuitous ARPs. Without them, neighbours switch over once their ARP cache entry expires. */
+  private async notify(ip: Ipv4, count: number, signal?: AbortSignal): Promise<void> {
+    const { address, log } = this.options;
+    const program = findProgram("arping") === undefined ? ["busybox", "arping"] : ["arping"];
+    try {
+      const args = ["-U", "-c", String(count), "-w", String(count), "-I", linkOf(ip, address), ip];
+      await runProgram([...program, ...args], { endsWithParent: true, ...(signal && { signal }) });
+    } catch (err) {
+      if (!signal?.aborted) log.warn("failed to send gratuitous ARP", { ip, err });
+    }
   }
 }
 
+/** Returns the interface whose subnet contains `ip`, or else the one that has the node's address. */
+function linkOf(ip: Ipv4, own: string): string {
+  const all = Object.entries(networkInterfaces()).flatMap(([name, addresses = []]) =>
+    addresses.flatMap(({ address, cidr, internal }) =>
+      internal ? [] : { name, address, subnet: ipv4RangeOf(cidr ?? "") },
+    ),
+  );
+  const link =
+    all.find(({ subnet }) => subnet && ipv4Contains(subnet, ip)) ?? all.find(({ address }) => address === own);
+  // The name of an address may have a label after its interface.
+  return link?.name.split(":")[0] ?? "lo";
+}
+
+/** Linux answers ARP for the addresses of loopback on all interfaces. `lifetime` is in seconds, or "forever". */
+function addAddress(ip: Ipv4, lifetime: string): Promise<string> {
+  const lifetimes = ["valid_lft", lifetime, "preferred_lft", lifetime];
+  return runTool("ip", ["address", "replace", `${ip}/32`, "dev", "lo", "label", ANNOUNCED_LABEL, ...lifetimes]);
+}
+
 async function announced(): Promise<Ipv4[]> {
-  const output = await runTool("ip", ["-json", "address", "show", "dev", "lo", "label", LABEL]);
+  const output = await runTool("ip", ["-json", "address", "show", "dev", "lo", "label", ANNOUNCED_LABEL]);
   const links = JSON.parse(output || "[]") as { addr_info?: { local?: string }[] }[];
   return links.flatMap(({ addr_info: addresses = [] }) => addresses.flatMap(({ local }) => parseIpv4(local) ?? []));
 }

@@ -1,4 +1,5 @@
 import {
+  type EndpointSlice,
   type Ipv4,
   type Ipv4Cidr,
   type Port,
@@ -6,6 +7,7 @@ import {
   PRIVATE_SERVER_PORTS,
   includesPort,
   ipv4Contains,
+  parseIpv4,
 } from "@trireme/api";
 import { isInPool } from "@trireme/extensions";
 
@@ -25,6 +27,8 @@ export interface NodeNetwork {
   readonly allowsMetadata?: boolean;
   /** The setting `services.load-balancer`. */
   readonly loadBalancer?: string;
+  /** The setting `network.virtual-ip`, and the servers that receive its connections to the API. */
+  readonly virtualIp?: { readonly ip: Ipv4; readonly servers: readonly Ipv4[] };
   /** Whether this node is excluded from load balancers. */
   readonly isExcluded?: boolean;
   readonly servers: readonly Ipv4[];
@@ -39,9 +43,24 @@ export function isPodAddress({ podCidrs }: NodeNetwork, address: Ipv4): boolean 
   return podCidrs.some((cidr) => ipv4Contains(cidr, address));
 }
 
-/** Whether the address is in the load balancer pool. The address of a machine never counts as one. */
-export function isPoolAddress({ loadBalancer = "", nodes, servers }: NodeNetwork, address: Ipv4): boolean {
-  return isInPool(loadBalancer, address) && !nodes.includes(address) && !servers.includes(address);
+/**
+ * Returns the ready servers of the slice `default/kubernetes`, or all if none is ready. A ready server selects only
+ * itself, so its API does not wait until the slice has dropped a dead server.
+ */
+export function apiTargets(slice: EndpointSlice | undefined, own: Ipv4 | undefined): Ipv4[] {
+  const endpoints = slice?.endpoints ?? [];
+  const ready = endpoints.filter(({ conditions }) => conditions?.ready);
+  const all = (ready.length > 0 ? ready : endpoints).flatMap(({ addresses }) => parseIpv4(addresses?.[0]) ?? []);
+  return own !== undefined && all.includes(own) ? [own] : all;
+}
+
+/** Whether the address is in the load balancer pool, or the virtual IP. The address of a machine never counts as one. */
+export function isPoolAddress({ loadBalancer = "", nodes, servers, virtualIp }: NodeNetwork, address: Ipv4): boolean {
+  return (
+    (address === virtualIp?.ip || isInPool(loadBalancer, address)) &&
+    !nodes.includes(address) &&
+    !servers.includes(address)
+  );
 }
 
 /** Whether only the cluster's machines may connect to this port. */

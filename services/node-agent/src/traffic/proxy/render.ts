@@ -9,12 +9,13 @@ import {
   ipv4Bounds,
 } from "@trireme/api";
 import { MAX_WEIGHT, isShareablePort } from "@trireme/extensions";
+import { PORTS } from "@trireme/machine";
 import { PROXY_GID, proxySource } from "../network/ingress-identity.ts";
 import { BRIDGE, TUNNELS } from "../network/interfaces.ts";
 import { type NftChain, type NftSet, type NftTable, mergeTables } from "../network/nft-table.ts";
 import { clientChains, clientSets, hasClients, selectByClient } from "./affinity.ts";
 import type { PodTarget, Target } from "./endpoints.ts";
-import type { NodeNetwork } from "./node-network.ts";
+import { type NodeNetwork, isPoolAddress } from "./node-network.ts";
 import { type PortRule, allTargets } from "./service-rules.ts";
 
 /** The nftables table of the Service proxy. */
@@ -59,17 +60,19 @@ export function serviceTable(rules: readonly PortRule[]): NftTable {
  * are masqueraded after routing.
  */
 export function baseTable(network: NodeNetwork): NftTable {
+  const virtualIp = network.virtualIp && isPoolAddress(network, network.virtualIp.ip) ? network.virtualIp : undefined;
   const sets = [
     // nft rejects overlapping ranges without auto-merge.
     set("pod-cidrs", "ipv4_addr; flags interval; auto-merge", network.podCidrs),
     set("closed-metadata", "ipv4_addr", network.allowsMetadata === true ? [] : METADATA),
     ...serviceTable([]).sets,
+    set("pool-ips", "ipv4_addr", virtualIp ? [virtualIp.ip] : []),
     ...closedPorts(network),
   ];
   const chains = [
     chain("refuse", "meta l4proto tcp reject with tcp reset", "reject"),
     chain("mark-masquerade", `meta mark set meta mark or ${MARK}`),
-    ...filters(),
+    ...filters(virtualIp ? apiRules(virtualIp, network.address) : []),
     ...translations(network),
     ingressRestarts(),
   ];
@@ -187,8 +190,16 @@ function servicePorts(rules: readonly PortRule[]): [string, NftSet][] {
 const ADDRESS_KEY = "ip daddr . meta l4proto . th dport";
 const LOCAL = "fib daddr type local ip daddr != 127.0.0.0/8";
 
-/** Returns the chains that dispatch to Service ports and the chains that reject connections. */
-function filters(): [string, NftChain][] {
+/** Returns the rules that forward the API's ports of the virtual IP. Another server must reply through this node. */
+function apiRules({ ip, servers }: NonNullable<NodeNetwork["virtualIp"]>, own: Ipv4 | undefined): string[] {
+  if (servers.length === 0) return [];
+  const match = `ip daddr ${ip} tcp dport { ${PORTS.https}, ${PORTS.grpc} }`;
+  const masquerade = servers[0] === own ? [] : [`${match} jump mark-masquerade`];
+  return [...masquerade, `${match} dnat to ${atRandom(servers.map((server) => ({ ip: server })))}`];
+}
+
+/** Returns the chains that dispatch to the API and to Service ports, and the chains that reject connections. */
+function filters(toApi: readonly string[]): [string, NftChain][] {
   const rejected = [
     `ct state new ${ADDRESS_KEY} vmap @refused-addresses`,
     "ct state new ip daddr @cluster-ips goto refuse",
@@ -215,6 +226,7 @@ function filters(): [string, NftChain][] {
     ),
     chain(
       "services",
+      ...toApi,
       `ip daddr @pool-ips ${ADDRESS_KEY} vmap @service-addresses`,
       "ip daddr @pool-ips return",
       `${ADDRESS_KEY} @free-ports jump shared-ports`,

@@ -26,7 +26,9 @@ export function isNodeReady({ status }: Node): boolean {
   return isConditionTrue(status, "Ready");
 }
 
+export const EXCLUDED_FROM_LOAD_BALANCERS = "node.kubernetes.io/exclude-from-external-load-balancers";
+
 /** Whether a node's label excludes it from load balancers. */
 export function isExcludedFromLoadBalancers({ metadata }: Node): boolean {
-  return metadata.labels?.["node.kubernetes.io/exclude-from-external-load-balancers"] !== undefined;
+  return metadata.labels?.[EXCLUDED_FROM_LOAD_BALANCERS] !== undefined;
 }

@@ -1,0 +1,163 @@
+import { randomUUID } from "node:crypto";
+import { type Socket, createSocket } from "node:dgram";
+import { join } from "node:path";
+import { type Ipv4, MONITOR_PORT, type NodeCondition, externalIpv4, parseIpv4 } from "@trireme/api";
+import { type Clock, untilNextPeriod } from "@trireme/base";
+import {
+  ADDRESS_HOLDER,
+  ADDRESS_HOOK_FILE,
+  type ClusterSettings,
+  HOOK_FAILED,
+  electsHolder,
+  isShuttingDown,
+} from "@trireme/extensions";
+import { parseMonitorMessage } from "@trireme/health";
+import { isAnnounced } from "@trireme/machine";
+import type { Logger } from "@trireme/telemetry";
+import type { NodeCache } from "../../cluster/informers.ts";
+import type { ElectedAddress } from "../network/announcer.ts";
+import { ROUND_MS, SILENT_ROUNDS, candidatesOf, confirmationOf, newElection, nextElection } from "./election.ts";
+import { AddressHook, hookRunner, inspectHook } from "./hook.ts";
+
+/** Marks the holder of a cluster that has a hook but no virtual IP. */
+const PLACEHOLDER = parseIpv4("127.84.0.1")!;
+
+export interface VirtualIpOptions {
+  readonly config: { readonly name: string; readonly address: string; readonly dir: string };
+  readonly settings: { readonly current: ClusterSettings };
+  readonly nodes: Pick<NodeCache, "get" | "hasSynced" | "list">;
+  readonly servers: () => readonly string[];
+  /** Whether the node's rules forward the address. */
+  readonly isServing: () => boolean;
+  /** Called after each round. */
+  readonly onRound: () => void;
+  readonly clock: Clock;
+  readonly log: Logger;
+}
+
+/**
+ * Takes part in the election of the virtual IP's holder, and runs the hook there. Peers are judged by their monitors,
+ * which report the kernel's addresses, so a busy or restarting agent does not move the address.
+ */
+export class VirtualIp {
+  /** Undefined unless the nodes elect a holder. */
+  elected: ElectedAddress | undefined;
+  /** The Node's condition. Undefined unless the node is a candidate. */
+  condition: NodeCondition | undefined;
+  private readonly options: VirtualIpOptions;
+  private readonly hookPath: string;
+  private readonly hook: AddressHook;
+  private election = newElection(false);
+  /** The peers of recent pings by their random ids, which a forged response lacks. One map for each round. */
+  private pings: ReadonlyMap<string, string>[] = [];
+  private responses = new Map<string, boolean>();
+  private roundAt = 0;
+  private socket: Socket | undefined;
+  private cancel: (() => void) | undefined;
+
+  constructor(options: VirtualIpOptions) {
+    this.options = options;
+    this.hookPath = join(options.config.dir, ADDRESS_HOOK_FILE);
+    this.hook = new AddressHook(hookRunner(this.hookPath, options.log), options.clock);
+  }
+
+  /** Starts the rounds if the settings require them. Idempotent. */
+  start(): void {
+    if (this.cancel === undefined) this.round();
+  }
+
+  /** Leaves the address in place for the next agent. */
+  stop(): void {
+    this.cancel?.();
+    this.cancel = undefined;
+    this.hook.update(undefined);
+    this.socket?.close();
+    this.socket = undefined;
+  }
+
+  private round(): void {
+    const { clock, onRound, settings } = this.options;
+    if (electsHolder(settings.current)) {
+      this.cancel = clock.after(untilNextPeriod(clock, ROUND_MS), () => this.round());
+      this.elect(parseIpv4(settings.current["network.virtual-ip"]) ?? PLACEHOLDER);
+    } else {
+      this.stop();
+      [this.elected, this.condition] = [undefined, undefined];
+    }
+    onRound();
+  }
+
+  private elect(ip: Ipv4): void {
+    const { clock, config, isServing, log, nodes, servers } = this.options;
+    const [self, now] = [config.address, clock.monotonic()];
+    if (ip !== this.elected?.ip) {
+      [this.election, this.pings, this.roundAt] = [newElection(isAnnounced(ip)), [], now];
+      this.responses.clear();
+    }
+    // An agent that starts without the API has only the saved list of servers.
+    const candidates = nodes.hasSynced ? candidatesOf(nodes.list(), servers()) : [...new Set([...servers(), self])];
+    const own = nodes.get("", config.name);
+    const phase = own !== undefined && isShuttingDown(own) ? "leaving" : isServing() ? "serving" : "starting";
+    const isLate = now - this.roundAt >= SILENT_ROUNDS * ROUND_MS;
+    const [last, { responses }] = [this.election, this];
+    this.election = nextElection(last, { self, candidates, responses, phase, isLate });
+    [this.responses, this.roundAt] = [new Map(), now];
+    const { isHolder, responding, silent } = this.election;
+    if (isHolder !== last.isHolder) {
+      log.info(isHolder ? "became address holder" : "no longer address holder", { ip, silent: [...silent] });
+    }
+    const confirmation = confirmationOf(this.election);
+    this.elected = { ip, isHeld: isHolder, expires: responding.size > 0, confirmation };
+    const problem = this.runHook(confirmation);
+    this.condition = candidates.includes(self) ? conditionOf(isHolder, problem) : undefined;
+    this.ping([...responding.keys(), ...silent], ip);
+  }
+
+  /** Returns why the hook fails. Every candidate checks its file, so that a missing one is reported before a move. */
+  private runHook(confirmation: string | undefined): string | undefined {
+    const { config, nodes, settings } = this.options;
+    const { problem, version } = settings.current["network.address-hook"] === "on" ? inspectHook(this.hookPath) : {};
+    const own = nodes.get("", config.name);
+    const variables = {
+      VIRTUAL_IP: settings.current["network.virtual-ip"],
+      NODE_NAME: config.name,
+      NODE_ADDRESS: config.address,
+      NODE_PUBLIC_ADDRESS: (own && externalIpv4(own)) ?? config.address,
+      NODE_PROVIDER_ID: own?.spec?.providerID ?? "",
+    };
+    const isDue = confirmation !== undefined && version !== undefined && own !== undefined;
+    this.hook.update(isDue ? JSON.stringify([confirmation, version, variables]) : undefined, variables);
+    return problem ?? this.hook.problem;
+  }
+
+  private ping(peers: readonly string[], address: Ipv4): void {
+    const pings = new Map(peers.map((peer) => [randomUUID(), peer]));
+    this.pings = [...this.pings.slice(1 - SILENT_ROUNDS), pings];
+    this.socket ??= this.open();
+    // A datagram that cannot be sent is lost, which makes the peer silent.
+    for (const [id, peer] of pings)
+      this.socket.send(JSON.stringify({ type: "ping", id, address }), MONITOR_PORT, peer, () => undefined);
+  }
+
+  private open(): Socket {
+    const { config, log } = this.options;
+    const socket = createSocket("udp4", (data) => {
+      const message = parseMonitorMessage(data.toString());
+      if (message?.type !== "pong") return;
+      const peer = this.pings.find((round) => round.has(message.id))?.get(message.id);
+      if (peer !== undefined) this.responses.set(peer, message.holds === true);
+    });
+    socket.on("error", (err) => log.warn("failed to ping monitors", { err }));
+    // Firewalls admit the machine's own address, which may not be the source of its route.
+    return socket.bind(0, config.address).unref();
+  }
+}
+
+function conditionOf(isHolder: boolean, problem: string | undefined): NodeCondition {
+  return {
+    type: ADDRESS_HOLDER,
+    status: isHolder ? "True" : "False",
+    reason: problem === undefined ? (isHolder ? "Elected" : "Candidate") : HOOK_FAILED,
+    message: problem ?? `the node ${isHolder ? "holds" : "can take over"} the cluster's address`,
+  };
+}
