@@ -302,6 +302,8 @@ export const COPY_LABEL = label("trireme.dev/volume-copy", "Pod", ["client", "co
 export const REPLICATED_CLAIM = annotation("trireme.dev/replicated-claim", "Pod", "client", "name");
 /** On a volume: the generation of its members, with their nodes. On a member: the id of its generation. */
 export const GENERATION = annotation("trireme.dev/generation", [PV, "Pod"], "controller", "text", UNRECORDED);
+/** For each of the last generations, the stamp of the folder that counted at its end, as `GENERATION/TOKEN`. */
+export const ENDED_GENERATIONS = annotation("trireme.dev/ended-generations", PV, "controller", "list", UNRECORDED);
 /** Marks the member whose data starts a generation, until the generation has had a leader. */
 export const SEED = annotation("trireme.dev/seed", "Pod", "controller", "boolean", UNRECORDED);
 /** Patroni's scope, by which it lists the members of a generation and the Endpoints that hold its state. */

@@ -21,6 +21,8 @@ export * from "./nodes/disk-pressure.ts";
 export * from "./notifications/channels.ts";
 export * from "./notifications/destination.ts";
 export { proxyVariables } from "./settings/proxy-variables.ts";
+export * from "./restore-gap.ts";
+export * from "./volumes/generations.ts";
 export * from "./volumes/standbys.ts";
 export * from "./volumes/used-bytes.ts";
 export * from "./volumes/writers.ts";

@@ -80,6 +80,8 @@ interface SaveOptions {
   readonly at?: number;
   readonly tags?: readonly string[];
   readonly rereadsAll?: boolean;
+  /** The name of files to leave out, in any folder. */
+  readonly omits?: string | undefined;
   /** Accepts a snapshot without the files that have vanished or cannot be read. */
   readonly mayBeIncomplete?: boolean | undefined;
 }
@@ -163,6 +165,7 @@ export class Repository {
     const args = ["backup", "--quiet", "--json", "--host=trireme", ...tags.map((tag) => `--tag=${tag}`), `./${name}`];
     if (at !== undefined) args.push("--time", timeArgument(at));
     if (rereadsAll) args.push("--force");
+    if (options.omits) args.push(`--exclude=${options.omits}`);
     let outcome = await this.startUnlocked(args, access);
     if (outcome.code !== 0 && outcome.code !== PARTIAL && MISSING.test(outcome.stderr)) {
       await this.create();

@@ -14,7 +14,15 @@ import {
   isPodTerminal,
 } from "@trireme/api";
 import { createPrng } from "@trireme/base";
-import { claimKeyOf, isDriverVolume } from "@trireme/extensions";
+import {
+  GENERATION,
+  LOCAL_PATH_ROOT,
+  claimKeyOf,
+  generationOf,
+  isDriverVolume,
+  membershipOf,
+  standbyNodesOf,
+} from "@trireme/extensions";
 import { type ClusterObjects, claimNamesOf, clusterOf, schedule } from "@trireme/scheduling";
 import { problemError } from "./port.ts";
 import { describeMix, selectSet } from "./restore-plan.ts";
@@ -42,6 +50,12 @@ export const homeOf = ({ metadata }: PersistentVolume): string => metadata.label
 export const isTerminating = (name: string | undefined, { namespaces }: RecoveryFacts): boolean =>
   namespaces.some(({ metadata }) => metadata.name === name && metadata.deletionTimestamp !== undefined);
 
+/** Returns the nodes that have a volume's data or a standby's copy of it, except for a lost one. */
+export function copiesOf(volume: PersistentVolume, { nodes }: Pick<RecoveryFacts, "nodes">, lost: string): string[] {
+  const exists = (name: string): boolean => nodes.some(({ metadata }) => metadata.name === name);
+  return [homeOf(volume), ...standbyNodesOf(volume)].filter((name) => name !== lost && exists(name));
+}
+
 /** Returns the volumes whose data only this node has. Throws if it is ready, since a restore would drop newer data. */
 export function volumesLostWith(name: string, facts: RecoveryFacts): PersistentVolume[] {
   if (facts.nodes.some((node) => node.metadata.name === name && isNodeReady(node))) {
@@ -51,7 +65,8 @@ export function volumesLostWith(name: string, facts: RecoveryFacts): PersistentV
   }
   // The folders of a local cluster have no affinity: they are on the machine, and outlast a node.
   return facts.volumes
-    .filter((one) => homeOf(one) === name && one.status?.phase === "Bound" && one.spec.nodeAffinity)
+    .filter((one) => copiesOf(one, facts, name).length === 0 && [homeOf(one), ...standbyNodesOf(one)].includes(name))
+    .filter((one) => one.status?.phase === "Bound" && one.spec.nodeAffinity)
     .filter(({ spec }) => !isTerminating(spec.claimRef?.namespace, facts));
 }
 
@@ -64,7 +79,11 @@ export function volumesLostWithCluster(
     const [home, path] = [homeOf(volume), (volume.spec.local ?? volume.spec.hostPath)?.path];
     if (home === "" || path === undefined || volume.status?.phase !== "Bound") return false;
     const isGone = volume.spec.nodeAffinity !== undefined && !nodes.some(({ metadata }) => metadata.name === home);
-    return isGone || isMissing(home, path);
+    const isKept = (name: string): boolean => {
+      const root = nodes.find(({ metadata }) => metadata.name === name)?.metadata.annotations?.[LOCAL_PATH_ROOT];
+      return !isMissing(name, `${root}/${volume.metadata.name}`);
+    };
+    return (isGone || isMissing(home, path)) && !copiesOf(volume, { nodes }, home).some(isKept);
   });
 }
 
@@ -98,12 +117,16 @@ export function placeVolumes(volumes: readonly PersistentVolume[], facts: Recove
   const running = facts.pods.filter(({ spec }) => ready.includes(spec.nodeName ?? ""));
   const untied = facts.volumes.map((volume) => {
     const { nodeAffinity: _, ...spec } = volume.spec;
-    return ready.includes(homeOf(volume)) ? volume : { ...volume, spec };
+    const { [GENERATION]: __, ...annotations } = volume.metadata.annotations ?? {};
+    return ready.includes(homeOf(volume)) ? volume : { ...volume, metadata: { ...volume.metadata, annotations }, spec };
   });
   const clusterWith = (candidates: readonly Node[], pods: readonly Pod[]) =>
     clusterOf({ ...facts, nodes: candidates, volumes: untied, pods: [...running, ...pods] });
   return groupVolumes(volumes, facts).map((group) => {
-    const active = facts.pods.filter((pod) => uses(pod, group) && needsRoom(pod));
+    // Only the first member of a database starts on the volume's node, and here as a plain pod.
+    const active = facts.pods
+      .filter((pod) => uses(pod, group) && needsRoom(pod) && !membershipOf(pod)?.ordinal)
+      .map((pod) => (membershipOf(pod) ? { ...pod, metadata: { ...pod.metadata, ownerReferences: [] } } : pod));
     const users = active.length > 0 ? active : facts.templates.filter((pod) => uses(pod, group));
     const podsOn = (nodeName: string): Pod[] =>
       users.map(({ metadata, spec }) => ({ metadata, spec: { ...spec, nodeName } }));
@@ -148,7 +171,8 @@ export function planProjects(
   const placed = sets.flatMap(({ volumes, node }) => volumes.map((volume) => ({ volume, node })));
   const isReachable = ({ spec }: PersistentVolumeClaim): boolean => {
     const volume = facts.volumes.find(({ metadata }) => metadata.name === spec.volumeName);
-    if (volume === undefined) return false;
+    // Standbys exist so that the loss of a node costs no commit.
+    if (volume === undefined || generationOf(volume) !== undefined) return false;
     if (isDriverVolume(volume) || volume.spec.nodeAffinity === undefined) return true;
     return facts.nodes.some((node) => node.metadata.name === homeOf(volume) && isNodeReady(node));
   };
@@ -189,4 +213,14 @@ export function sharedFolderWarnings(volumes: readonly PersistentVolume[]): stri
     .map(
       (same) => `warning: ${same.map(claimKeyOf).join(", ")} share a folder; on another node, each gets its own copy`,
     );
+}
+
+/** Returns a warning for each database that loses the two members which may alone have its newest commits. */
+export function standbyWarnings(name: string, facts: RecoveryFacts): string[] {
+  return facts.volumes.flatMap((volume) => {
+    const [left, { members = [] } = {}] = [copiesOf(volume, facts, name), generationOf(volume)];
+    const isAtRisk = members.some((one) => one?.node === name) && !left.includes(homeOf(volume));
+    if (!isAtRisk || left.length === 0 || left.length > members.length - 2) return [];
+    return `warning: ${claimKeyOf(volume)} continues from its standby on ${left.join(" or ")}, which may lack the newest commits`;
+  });
 }

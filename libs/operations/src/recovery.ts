@@ -12,6 +12,7 @@ import {
   placeVolumes,
   planProjects,
   sharedFolderWarnings,
+  standbyWarnings,
   volumesLostWith,
 } from "./recovery-plan.ts";
 
@@ -69,7 +70,11 @@ export async function planRecovery(client: Api, wanted: api.NodeRecoverySpec): P
       ...plans.flatMap(({ rows }) => rows),
       ...unsaved.map((one) => [claimKeyOf(one), "none", "cannot be restored"]),
     ],
-    warnings: [...plans.flatMap(({ warnings }) => warnings), ...sharedFolderWarnings(saved)],
+    warnings: [
+      ...plans.flatMap(({ warnings }) => warnings),
+      ...sharedFolderWarnings(saved),
+      ...standbyWarnings(name, facts),
+    ],
     consequence:
       `This removes ${isServer ? "server" : "node"} ${name} from the cluster.` +
       (saved.length > 0 ? " What was written after these copies is lost." : "") +

@@ -29,7 +29,7 @@ export class FilterChain {
       volumeRestrictions(cluster, pod, this.volumes),
       ...singleWriters(cluster, pod, this.volumes),
       nodeVolumeLimits(cluster.view, pod),
-      volumeBinding(this.volumes),
+      volumeBinding(pod, this.volumes),
       ...topologySpread(cluster, pod),
       podAffinity(cluster, pod),
       podAntiAffinity(cluster, pod),

@@ -1,4 +1,4 @@
-import { isSingleWriter } from "@trireme/extensions";
+import { generationOf, isSingleWriter, mayHostMember, membershipIn } from "@trireme/extensions";
 import type { ClusterState } from "./cluster-state.ts";
 import type { ClusterView } from "./cluster-view.ts";
 import { type Filter, type Remedy, podKeys, resolvable, unresolvable } from "./filter.ts";
@@ -17,6 +17,7 @@ const CLAIM_ON_OTHER_NODE = unresolvable(
 const TOO_MANY_VOLUMES = resolvable("NodeVolumeLimits", "node(s) exceed max volume count");
 const VOLUME_MISSING = "node(s) unavailable due to one or more pvc(s) bound to non-existent pv(s)";
 const VOLUME_ELSEWHERE = "node(s) didn't match PersistentVolume's node affinity";
+const OTHER_MEMBER = "node(s) are not the node of this member of the database";
 const NO_CAPACITY = "node(s) did not have enough free storage";
 const NO_VOLUME = "node(s) didn't find available persistent volumes to bind";
 
@@ -93,15 +94,21 @@ function volumeIds(view: ClusterView, { namespace, claims }: PodInfo, driver: st
 }
 
 /** Requires that each claim has, or can get, a volume that the node can access. */
-export function volumeBinding({ error, bound, unbound }: VolumeNeeds): Filter | undefined {
+export function volumeBinding({ pod }: PodInfo, { error, bound, unbound }: VolumeNeeds): Filter | undefined {
   if (error === undefined && bound.size + unbound.length === 0) return undefined;
   const conflicts = ({ node }: NodeState): [reason: string, remedy: Remedy][] => {
     if (error !== undefined) return [[error.message, { type: "provideVolume", claim: error.claim }]];
     const found: [string, Remedy][] = [];
     for (const [claim, volume] of bound) {
+      const member = volume && membershipIn(volume, pod);
       if (volume === undefined) found.push([VOLUME_MISSING, { type: "provideVolume", claim }]);
-      else if (!nodeCanAccessVolume(volume, node)) {
-        found.push([VOLUME_ELSEWHERE, { type: "moveVolume", claim, volume: volume.metadata.name }]);
+      else if (
+        !(member ? mayHostMember(generationOf(volume)!, member.ordinal, node) : nodeCanAccessVolume(volume, node))
+      ) {
+        found.push([
+          member ? OTHER_MEMBER : VOLUME_ELSEWHERE,
+          { type: "moveVolume", claim, volume: volume.metadata.name },
+        ]);
       }
     }
     for (const one of unbound) {

@@ -20,6 +20,7 @@ import {
   LOCAL_PATH_ROOT,
   UPLOAD_FOR,
   fencedPodsOf,
+  generationProblem,
   isMountPod,
   isNodeLocal,
   isOnAllNodes,
@@ -126,7 +127,11 @@ export function volumeNeeds(pod: Pod, storage: ClusterView): VolumeNeeds {
     if (isBound(claim)) {
       const volume = storage.volume(claim.spec.volumeName ?? "");
       // The volume may be on another node afterwards.
-      const blocked = volume && !isUpload && !isMountPod(pod, volume) && volumeBlockedReason(volume);
+      const blocked =
+        volume &&
+        !isUpload &&
+        !isMountPod(pod, volume) &&
+        (volumeBlockedReason(volume) ?? generationProblem(volume, pod));
       if (blocked) return failed(`persistentvolumeclaim "${name}" is not ready: ${blocked}`);
       bound.set(name, volume);
       continue;

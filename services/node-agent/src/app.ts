@@ -93,6 +93,7 @@ export class Agent {
   private readonly staging: Staging;
   private readonly retention: RetentionClock;
   private reclaimer: Reclaimer | undefined;
+  private sizeLimits: SizeLimits | undefined;
   private replacer: Replacer | undefined;
   private isReady = false;
 
@@ -289,7 +290,8 @@ export class Agent {
     this.run(this.reclaimer);
     const { pods } = informers;
     const evict = (pod: Pod, message: string): void => kubelet.evictions.end(pod, "emptydirfs.limit", message);
-    this.run(new SizeLimits({ ...local, pods, events, evict, podsRoot: join(dir, "volumes") }));
+    this.sizeLimits = new SizeLimits({ ...local, pods, events, evict, podsRoot: join(dir, "volumes") });
+    this.run(this.sizeLimits);
     this.run(this.diskBudgets);
     const { store } = this.repositories;
     const drivers = new DriverMounts(findKubeletDir(dir), () => pods.list());
@@ -367,6 +369,7 @@ export class Agent {
       tenancyOf: (namespace) => this.tenants.of(namespace),
       pods: () => pods.list(),
       volumes: () => volumes.list(),
+      standbyBytes: (name) => this.sizeLimits?.standbyBytes.get(name),
       measure: (some) => this.kubelet.usage.measureFiles(some),
       evict: (pod, message) => this.kubelet.evictions.end(pod, "budget.disk", message),
       remove: (pod) => deletePromptly(this.cluster.client, pod),

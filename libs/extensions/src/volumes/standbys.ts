@@ -23,6 +23,8 @@ export const MAX_STANDBYS = 4;
 export interface MemberPlace {
   readonly node: string;
   readonly token: string;
+  /** Whether the member has led or streamed. */
+  readonly hasCopy?: true;
 }
 
 /** One life of Patroni on a volume. */

@@ -47,7 +47,7 @@ const WORK: Readonly<Record<ControllerAccount, readonly string[]>> = {
     "patch deployments.apps",
   ],
   "disruption-controller": ["update poddisruptionbudgets.policy/status"],
-  "endpoint-controller": ["create endpoints", "update endpoints"],
+  "endpoint-controller": ["create endpoints", "delete endpoints", "update endpoints"],
   "endpointslice-controller": [
     "create endpointslices.discovery.k8s.io",
     "update endpointslices.discovery.k8s.io",
@@ -109,7 +109,11 @@ const WORK: Readonly<Record<ControllerAccount, readonly string[]>> = {
     "update persistentvolumeclaims/status",
     "create pods",
     "list pods",
+    "patch pods",
     "delete pods",
+    "create endpoints",
+    "update endpoints",
+    "delete endpoints",
   ],
   "project-controller": [
     "create projectbackups.trireme.dev",

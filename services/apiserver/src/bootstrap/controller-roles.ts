@@ -135,7 +135,8 @@ const RULES: Readonly<Record<ClusterWide, readonly PolicyRule[]>> = {
     ruleFor("create delete get patch update", CORE, "persistentvolumes"),
     ruleFor("create delete get patch update", CORE, "persistentvolumeclaims"),
     ruleFor("update", CORE, "persistentvolumes/status", "persistentvolumeclaims/status"),
-    ruleFor("create delete get list", CORE, "pods"),
+    ruleFor("create delete get list patch", CORE, "pods"),
+    ruleFor("create delete update", CORE, "endpoints"),
   ],
   // The members of a project are written as its own user (auth/project-user.ts).
   "project-controller": [

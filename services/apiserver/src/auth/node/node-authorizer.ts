@@ -29,6 +29,8 @@ export const NODE_RULES: readonly PolicyRule[] = [
   ruleFor("create patch update", "", "nodes"),
   ruleFor("patch update", "", "nodes/status"),
   ruleFor("create patch update", "", "events"),
+  // A backup of a volume with standbys reads the lock. Kubernetes' nodes have this permission too.
+  ruleFor("get", "", "endpoints"),
   ruleFor("get", "", "persistentvolumeclaims"),
   ruleFor("get patch update", "", "persistentvolumeclaims/status"),
   ruleFor(`${READ_VERBS} patch`, "", "persistentvolumes"),

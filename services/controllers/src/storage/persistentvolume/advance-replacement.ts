@@ -2,7 +2,6 @@
 import { HOSTNAME_LABEL, type PersistentVolume, type Pod, VOLUME_REPLACEMENT, parseTime } from "@trireme/api";
 import { parseReason } from "@trireme/base";
 import {
-  LOCAL_PATH_ROOT,
   REPLACEMENT_PHASES,
   REPLACEMENT_REPORT,
   type ReplaceRequest,
@@ -10,16 +9,18 @@ import {
   type ReplacementPhase,
   VOLUME_HAS_DATA,
   activeReplacementOf,
+  generationOf,
   isInOutage,
   isKeptForUndo,
   isPinnedElsewhere,
+  isRestoredBetween,
   isSingleWriter,
   phaseReportOf,
   phaseRule,
   replacementOf,
 } from "@trireme/extensions";
 import { boundVolumesOf } from "@trireme/scheduling";
-import { type ClaimAction, type ClaimObserved, affinityTo, withAnnotations } from "./claim-decision.ts";
+import { type ClaimAction, type ClaimObserved, movedTo, withAnnotations } from "./claim-decision.ts";
 import {
   type Refusal,
   isAvailable,
@@ -31,7 +32,6 @@ import {
   usersOf,
 } from "./start-replacement.ts";
 import { rebind } from "./class-move.ts";
-import { isRestoredBetween } from "./restore-gap.ts";
 
 /** Limit for a phase, as for one run of restic. */
 const PHASE_TIMEOUT_MS = 12 * 3600_000;
@@ -80,7 +80,8 @@ export function advanceReplacement(
       ? failed(current, "one of the volumes was deleted, or is busy with another restore, import or move")
       : nextPhase(observed, members, current, request?.id === current.id ? request : undefined);
   if (next !== undefined) return [record(observed, volume, { ...next, since: observed.now ?? 0 })];
-  if (!phaseRule(current.phase).blocks) return [];
+  // A generation ends first, so that stopping its leader causes no failover.
+  if (!phaseRule(current.phase).blocks || members.some(generationOf)) return [];
   return podsToStop(observed, members, current)
     .filter(({ metadata }) => metadata.deletionTimestamp === undefined)
     .map((pod) => ({ type: "stopPod", pod }));
@@ -130,6 +131,8 @@ function nextPhase(
   if (!phaseRule(phase).blocks && [node, current.from ?? node].some(isAway)) return undefined;
   const problem = nodeProblem(observed, current) ?? podProblem(observed, members);
   if (problem !== undefined) return failed(current, problem);
+  if (source === "move" && members.some((one) => nodeOf(one) !== current.from))
+    return failed(current, "another member of the database has become its primary: try again");
   if ((observed.now ?? 0) - since > (phase === "Stopping" ? STOP_TIMEOUT_MS : PHASE_TIMEOUT_MS))
     return failed(current, `timed out while ${phaseRule(phase).text}`);
   if (phase === "Receiving") {
@@ -141,7 +144,7 @@ function nextPhase(
   if (phase !== "Stopping") return report && next;
   // A lost node never confirms that its pods have ended, and they have no access to the new folder.
   const isRunning = ({ spec }: Pod): boolean => isAvailable(observed, spec.nodeName ?? "");
-  return podsToStop(observed, members, current).some(isRunning) ? undefined : next;
+  return members.some(generationOf) || podsToStop(observed, members, current).some(isRunning) ? undefined : next;
 }
 
 /** Skips pods that were created after the volumes were blocked: they cannot mount them, and would be recreated. */
@@ -157,7 +160,10 @@ export function record(observed: ClaimObserved, volume: PersistentVolume, next: 
   const last = replacementOf(volume);
   const leaves = isPinnedElsewhere(volume, next.node);
   const hasSwitched = last?.phase === "Switching" && last.source !== "class" && (next.phase === "Done" || !leaves);
-  const kept = hasSwitched ? { id: next.id, node: next.from ?? next.node } : last?.kept;
+  // The home of a volume with standbys may have changed since the start.
+  const keeper =
+    leaves && (next.from !== undefined || isAvailable(observed, nodeOf(volume))) ? nodeOf(volume) : next.node;
+  const kept = hasSwitched ? { id: next.id, node: keeper } : last?.kept;
   const isTorn = hasSwitched ? next.phase === "Failed" || undefined : last?.isTorn;
   const movedAt = hasSwitched && leaves ? next.since : last?.movedAt;
   const written = withAnnotations(volume, {
@@ -168,11 +174,7 @@ export function record(observed: ClaimObserved, volume: PersistentVolume, next: 
   const hasLostSaver = nodeOf(volume) !== "" && !isAvailable(observed, nodeOf(volume));
   const target = hasSwitched && (leaves || hasLostSaver) ? observed.node(next.node) : undefined;
   if (target === undefined) return { type: "writeVolume", volume: written };
-  const { metadata, spec } = written;
-  // The path of a machine's folder may have other data on the new machine.
-  const path = `${target.metadata.annotations?.[LOCAL_PATH_ROOT]}/${metadata.name}`;
-  const place = { nodeAffinity: affinityTo(target), ...(spec.hostPath ? { hostPath: { path } } : { local: { path } }) };
-  const labels = { ...metadata.labels, [HOSTNAME_LABEL]: next.node };
-  const moved = { ...written, metadata: { ...metadata, labels }, spec: { ...spec, ...(leaves && place) } };
-  return { type: "writeVolume", volume: moved };
+  if (leaves) return { type: "writeVolume", volume: movedTo(written, target) };
+  const labels = { ...written.metadata.labels, [HOSTNAME_LABEL]: next.node };
+  return { type: "writeVolume", volume: { ...written, metadata: { ...written.metadata, labels } } };
 }

@@ -9,6 +9,7 @@ import {
   type Pod,
   type StorageClass,
 } from "@trireme/api";
+import { LOCAL_PATH_ROOT } from "@trireme/extensions";
 import { hostnameOf } from "@trireme/scheduling";
 import type { EventSpec } from "../../shared/context.ts";
 
@@ -81,4 +82,18 @@ export function ownedBy({ metadata }: PersistentVolumeClaim, name: string): Kube
 export function affinityTo(node: Node): NonNullable<PersistentVolume["spec"]["nodeAffinity"]> {
   const hostname = { key: HOSTNAME_LABEL, operator: "In", values: [hostnameOf(node)] };
   return { required: { nodeSelectorTerms: [{ matchExpressions: [hostname] }] } };
+}
+
+/** Returns a volume whose folder is on another node. The path of a machine's folder may have other data there. */
+export function movedTo({ metadata, spec, ...rest }: PersistentVolume, node: Node): PersistentVolume {
+  const path = `${node.metadata.annotations?.[LOCAL_PATH_ROOT]}/${metadata.name}`;
+  return {
+    ...rest,
+    metadata: { ...metadata, labels: { ...metadata.labels, [HOSTNAME_LABEL]: node.metadata.name } },
+    spec: {
+      ...spec,
+      nodeAffinity: affinityTo(node),
+      ...(spec.hostPath ? { hostPath: { path } } : { local: { path } }),
+    },
+  };
 }

@@ -19,6 +19,7 @@ import {
   VOLUME_REQUESTED,
   hasExternalDeleter,
   isDiscarded,
+  isRestoredBetween,
   keptPhaseOf,
   namespaceIdentity,
   progressOf,
@@ -27,7 +28,6 @@ import {
 import type { EventSpec } from "../../shared/context.ts";
 import { PROVISIONED_BY } from "./claim-decision.ts";
 import { BOUND_BY_CONTROLLER } from "./decide-claim.ts";
-import { isRestoredBetween } from "./restore-gap.ts";
 
 /** Finalizer that blocks deletion of a volume while it is bound. */
 export const VOLUME_PROTECTION = "kubernetes.io/pv-protection";

@@ -19,6 +19,7 @@ import {
   type Replacement,
   activeReplacementOf,
   backupNodeOf,
+  generationOf,
   isDriverVolume,
   isMountPod,
   isPinnedElsewhere,
@@ -155,6 +156,7 @@ function volumeProblem(observed: ClaimObserved, volume: PersistentVolume, next: 
     return `${subject} is busy with another restore, import or move`;
   const isMove = next.source === "move" || next.source === "class";
   if (isMove && replacementOf(volume)?.isTorn) return `${subject} is incomplete: restore it`;
+  if (next.source === "class" && generationOf(volume)) return `${subject} has standbys, which need its present class`;
   if (isDriverVolume(volume)) return driverProblem(observed, volume, next);
   const leaves = isPinnedElsewhere(volume, next.node);
   if (leaves && next.source === "upload") return `${subject} is not on the node of the pod that receives the data`;

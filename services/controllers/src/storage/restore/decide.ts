@@ -12,6 +12,7 @@ import {
 } from "@trireme/api";
 import {
   type ReplaceRequest,
+  isRestoredBetween,
   phaseReportOf,
   phaseRule,
   progressOf,
@@ -19,7 +20,6 @@ import {
   replacementOf,
 } from "@trireme/extensions";
 import { restoreGate } from "../../workloads/project/data.ts";
-import { isRestoredBetween } from "../persistentvolume/restore-gap.ts";
 import { isExpired, isFinished, statusWith } from "./requests.ts";
 import { type Failure, type Observed, isReady, startRestore, volumeOf } from "./start.ts";
 

@@ -8,6 +8,7 @@ import {
   jsonEqual,
 } from "@trireme/api";
 import { ProblemError, ignoring } from "@trireme/base";
+import { isRestoredBetween } from "@trireme/extensions";
 import {
   type Problem,
   markLost,
@@ -21,7 +22,6 @@ import {
 } from "@trireme/operations";
 import { REJECTIONS } from "@trireme/release";
 import { type ControllerContext, type ReconcilerSpec, combineSubscriptions } from "../../shared/context.ts";
-import { isRestoredBetween } from "../persistentvolume/restore-gap.ts";
 import { isExpired, isFinished, sortRequests, statusWith } from "./requests.ts";
 
 /** Bounds the size of the status. */

@@ -11,7 +11,7 @@ import {
   formatTime,
   isNodeReady,
 } from "@trireme/api";
-import { isDriverVolume, snapshotsOfClaim } from "@trireme/extensions";
+import { isDriverVolume, replacementOf, snapshotsOfClaim } from "@trireme/extensions";
 import { type RestoreFailure, homeOf, otherVolumes, selectSet } from "@trireme/operations";
 
 /** The state of a namespace. The restores, claims and the project are read from the API. */
@@ -103,12 +103,18 @@ function fromBackup(observed: Observed, { spec }: ProjectRestore): ProjectRestor
   });
 }
 
-function fromEarlier({ restores }: Observed, { spec }: ProjectRestore): ProjectRestoreVolume[] | Failure {
-  const earlier = restores.find(({ metadata }) => metadata.name === spec.undo);
+function fromEarlier(observed: Observed, { spec }: ProjectRestore): ProjectRestoreVolume[] | Failure {
+  const earlier = observed.restores.find(({ metadata }) => metadata.name === spec.undo);
   const kept = (earlier?.status?.volumes ?? []).filter(
     ({ name, undoable }) => undoable && (!spec.volumes?.length || spec.volumes.includes(name)),
   );
   if (kept.length === 0 || kept.length < new Set(spec.volumes).size)
     return { reason: "NoKeptData", message: `the data from before the restore "${spec.undo}" is not kept` };
-  return kept.map(({ name, part }) => ({ name, part, source: earlier!.metadata.uid!, undoable: true }));
+  return kept.map(({ name, part }) => {
+    const claim = observed.claims.find(({ metadata }) => metadata.name === name);
+    const volume = claim && volumeOf(observed, claim);
+    // The volumes of one part may have left different nodes.
+    const keeper = volume && replacementOf(volume)?.kept?.node;
+    return { name, part: `${part} ${keeper}`, source: earlier!.metadata.uid!, undoable: true };
+  });
 }

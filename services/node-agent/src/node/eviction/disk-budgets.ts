@@ -11,6 +11,8 @@ const CHECK_MS = 30_000;
 export interface DiskFacts {
   readonly node: string;
   readonly volumes: readonly PersistentVolume[];
+  /** Returns the size of a standby's folder of a volume. */
+  readonly standbyBytes?: (volume: string) => number | undefined;
   readonly uses: readonly PodUse[];
   readonly tenancyOf: (namespace: string) => Tenancy | undefined;
 }
@@ -19,15 +21,16 @@ export interface DiskFacts {
  * Returns the bytes that remain for the files of a namespace's pods: negative if none may run, Infinity without a
  * budget. A clone gets only what its project and the other clones leave, so that it never stops the project. Pure.
  */
-function roomOf(namespace: string, { node, tenancyOf, uses, volumes }: DiskFacts): number {
+function roomOf(namespace: string, { node, standbyBytes, tenancyOf, uses, volumes }: DiskFacts): number {
   const tenancy = tenancyOf(namespace);
   if (tenancy?.budget.disk === undefined) return Infinity;
   const counts = (other = ""): boolean =>
     other === namespace || (namespace !== tenancy.project && tenancyOf(other)?.account === tenancy.account);
   let room = tenancy.budget.disk;
   for (const volume of volumes) {
-    const isHere = volume.metadata.labels?.[HOSTNAME_LABEL] === node && volume.status?.phase === "Bound";
-    if (isHere && counts(volume.spec.claimRef?.namespace)) room -= usedBytesOf(volume) ?? 0;
+    const { labels, name } = volume.metadata;
+    const bytes = labels?.[HOSTNAME_LABEL] === node ? usedBytesOf(volume) : standbyBytes?.(name);
+    if (bytes && volume.status?.phase === "Bound" && counts(volume.spec.claimRef?.namespace)) room -= bytes;
   }
   for (const { pod, used } of uses)
     if (pod.metadata.namespace !== namespace && counts(pod.metadata.namespace)) room -= used;
@@ -57,7 +60,7 @@ export async function deletePromptly(
   await ignoring(["NotFound", "Conflict"], client.resource(PODS, namespace).delete(name, options));
 }
 
-export interface DiskBudgetsOptions extends Pick<DiskFacts, "node" | "tenancyOf"> {
+export interface DiskBudgetsOptions extends Pick<DiskFacts, "node" | "standbyBytes" | "tenancyOf"> {
   /** The pods that are bound to this node. */
   readonly pods: () => readonly Pod[];
   readonly volumes: () => readonly PersistentVolume[];

@@ -2,6 +2,7 @@ import { fstatSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import type { PersistentVolume } from "@trireme/api";
 import { TriremeError, hasCode, sleep } from "@trireme/base";
+import { STANDBY_SIGNAL, generationOf } from "@trireme/extensions";
 import type { PodPauses } from "../../runtime/pod-pauses.ts";
 import type { SaveOptions, SavedSnapshot, SnapshotSource, SnapshotStore } from "../repositories/snapshot-store.ts";
 import type { CopierRequest, PassResult } from "./copier/main.ts";
@@ -118,7 +119,7 @@ export class Instant {
     const member = this.members.find((one) => one.volume === volume)!;
     const { bytes, hasUnsettled } = member.result;
     if (member.draft === undefined)
-      return store.save(volume, sourceOf(member), { at: this.at, bytes, isScheduled, signal });
+      return store.save(volume, sourceOf(member), { at: this.at, bytes, isScheduled, signal, ...omitted(volume) });
     const snapshot = await store.publish(member.draft);
     staging.unstaged.set(volume.metadata.name, { bytes, settledIn: hasUnsettled ? [] : snapshot.places });
     return snapshot;
@@ -243,7 +244,10 @@ export class Instant {
     const { isScheduled, store } = this.options;
     const rereadsAll = trusted.length === 0;
     const options = { ...more, at: this.at, bytes: member.result.bytes, isDraft: true, isScheduled, rereadsAll };
-    const upload = unlessStuck(store.save(member.volume, sourceOf(member), options), more.signal);
+    const upload = unlessStuck(
+      store.save(member.volume, sourceOf(member), { ...options, ...omitted(member.volume) }),
+      more.signal,
+    );
     member.draft = await blaming(member.volume, upload);
     if (!rereadsAll && member.draft.places.some((place) => !trusted.includes(place)))
       await this.saveDraft(member, [], more);
@@ -279,3 +283,6 @@ function sourceOf({ descriptor, dir, path }: Member): SnapshotSource {
   const name = basename(path);
   return dir === undefined ? { parent: dirname(path), name, descriptor } : { parent: join(dir, "data"), name };
 }
+
+/** A plain PostgreSQL must start writable on each backup. */
+const omitted = (volume: PersistentVolume) => ({ omits: generationOf(volume) && STANDBY_SIGNAL });

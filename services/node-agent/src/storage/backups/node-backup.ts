@@ -1,6 +1,8 @@
 import type { FileHandle } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import {
+  ENDPOINTS,
+  type Endpoints,
   PERSISTENTVOLUMES,
   type PersistentVolume,
   type Pod,
@@ -8,7 +10,7 @@ import {
   type ProjectBackupStatus,
   parseTime,
 } from "@trireme/api";
-import { type Clock, TriremeError, errorFrom, hasCode, pollUntil, reasonOf, sleep } from "@trireme/base";
+import { type Clock, TriremeError, errorFrom, hasCode, ignoring, pollUntil, reasonOf, sleep } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import type { EventRecorder, Informer } from "@trireme/controller";
 import {
@@ -21,12 +23,16 @@ import {
   backupNodeOf,
   claimKeyOf,
   formatSnapshots,
+  generationOf,
   hasHadData,
   isDriverVolume,
   isSavedVolume,
+  leadingPlace,
   mayBackUp,
   savedFolderOf,
+  scopeOf,
   snapshotsOf,
+  stampOn,
 } from "@trireme/extensions";
 import { runTool } from "@trireme/machine";
 import type { Logger } from "@trireme/telemetry";
@@ -41,6 +47,7 @@ import { Instant } from "./instant.ts";
 import type { Participant } from "./participant.ts";
 import type { Staging } from "./staging.ts";
 import { VolumeError, blaming, claimOf } from "./volume-error.ts";
+import { readStamp } from "../volumes/stamps.ts";
 
 /** A node starts again without the volumes that have failed, or after the deletion of a pod has disturbed it. */
 const MAX_TRIES = 5;
@@ -210,11 +217,28 @@ export class NodeBackup {
       const [pause, at] = [participant.status.pause!, parseTime(participant.status.time!)!];
       const havePaused = (status: ProjectBackupStatus): boolean =>
         activeNodes(status).every((one) => one.pause === pause);
-      const barrier = async (thawed: AbortSignal): Promise<boolean> =>
-        activeNodes(participant.status).length === 1 ||
-        participant.exchange({ phase: "Paused", pause }, havePaused, BARRIER_MS, thawed);
+      const barrier = async (thawed: AbortSignal): Promise<boolean> => {
+        for (const volume of this.volumes) await blaming(volume, this.checkCounts(volume));
+        const isAlone = activeNodes(participant.status).length === 1;
+        return isAlone || participant.exchange({ phase: "Paused", pause }, havePaused, BARRIER_MS, thawed);
+      };
       state = { phase: (await instant.finish(at, barrier, signal)) ? "Captured" : "Prepared", pause };
     }
+  }
+
+  /**
+   * Throws unless the folder is plain, or its member holds the lock. The member is frozen, and it rewinds or empties its
+   * folder only while another one has the lock. The volume's node is no proof, since it follows the lock with a delay.
+   */
+  private async checkCounts(volume: PersistentVolume): Promise<void> {
+    const { client, localPathRoot, node } = this.options;
+    const [generation, stamp] = [generationOf(volume), await readStamp(localPathRoot, volume.metadata.name)];
+    if (stamp === undefined && generation === undefined) return;
+    if (generation !== undefined && stamp?.id === stampOn(generation, node)) {
+      const locks = client.resource<Endpoints>(ENDPOINTS, volume.spec.claimRef?.namespace);
+      if (leadingPlace(generation, await ignoring("NotFound", locks.get(scopeOf(generation))))?.node === node) return;
+    }
+    throw new TriremeError("ServiceUnavailable", "its database is changing its primary", { reason: "VolumeBusy" });
   }
 
   /** Opens the files that pods see, which may be behind an administrator's link. */

@@ -2,7 +2,7 @@
 // oxlint-disable-next-line no-restricted-imports -- renames the folders of volumes
 import { mkdir, rename, rmdir, stat } from "node:fs/promises";
 import { dirname, join } from "node:path";
-import { type PersistentVolume, formatTime } from "@trireme/api";
+import { type PersistentVolume, type Pod, formatTime } from "@trireme/api";
 import { type Cutoff, TriremeError } from "@trireme/base";
 import { isPinnedElsewhere, replacementOf } from "@trireme/extensions";
 import { ifAbsent } from "../volumes/claim-links.ts";
@@ -13,11 +13,15 @@ import { OLD, clean, entriesOf, find, workspaceOf } from "./workspace.ts";
 const KEEP_MS = 24 * 3600_000;
 /** Bounds the disk space that a tenant can take by repeated restores. */
 const MAX_KEPT = 3;
+/** The workspace with the folder of a former standby. No request has this id, so no undo returns to it. */
+export const STANDBY = "_standby";
 
 export interface NodeFolders {
   readonly node: string;
   readonly localPathRoot: string;
   readonly volumes: Pick<Volumes, "usersOf">;
+  /** The pods that are bound to this node. */
+  readonly pods: { list(): readonly Pod[] };
   /** Reports the new place of data that only an administrator deletes. */
   readonly onSetAside: (volume: PersistentVolume, path: string) => void;
 }
@@ -30,7 +34,9 @@ interface Kept {
 /** Returns the folders that stay. The oldest does: after several wrong restores, only it has data without a backup. */
 function retained(kept: readonly Kept[], cutoff: Cutoff): Kept[] {
   const young = kept.filter(({ at }) => at > cutoff(KEEP_MS)).toSorted((a, b) => a.at - b.at);
-  return young.filter((_, index) => index === 0 || index > young.length - MAX_KEPT);
+  const own = young.filter(({ id }) => id !== STANDBY);
+  const surplus = own.filter((_, index) => !(index === 0 || index > own.length - MAX_KEPT));
+  return young.filter((one) => !surplus.includes(one));
 }
 
 /** Returns the names of the volumes that have workspaces. */
@@ -73,8 +79,16 @@ export async function setAside(folders: NodeFolders, volume: PersistentVolume, n
   if ((await volumes.usersOf(path)).length > 0) throw new TriremeError("Conflict", `a pod still uses ${path}`);
   const kept = replacementOf(volume)?.kept;
   const old = kept?.node === node ? join(workspacePath(root, name, kept.id), OLD) : undefined;
-  const target = old && !(await find(old)) ? old : join(root, "_set-aside", `${name}-${formatTime(now)}`);
+  if (old === undefined || (await find(old))) return keepForGood(folders, volume, now);
+  await mkdir(dirname(old), { recursive: true, mode: 0o700 });
+  await rename(path, old);
+}
+
+/** Moves this node's folder of a volume to where only an administrator deletes it. */
+export async function keepForGood(folders: NodeFolders, volume: PersistentVolume, now: number): Promise<void> {
+  const [root, { name }] = [folders.localPathRoot, volume.metadata];
+  const target = join(root, "_set-aside", `${name}-${formatTime(now)}`);
   await mkdir(dirname(target), { recursive: true, mode: 0o700 });
-  await rename(path, target);
-  if (target !== old) folders.onSetAside(volume, target);
+  await rename(join(root, name), target);
+  folders.onSetAside(volume, target);
 }

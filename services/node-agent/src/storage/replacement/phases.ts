@@ -22,7 +22,8 @@ import { UPLOAD, makeLocalPath } from "../volumes/claims.ts";
 import { type Folder, isInside, resolveFolder } from "../volumes/folders.ts";
 import { removeTree } from "../volumes/mounts.ts";
 import { limitSize } from "../volumes/quotas.ts";
-import { type NodeFolders, setAside } from "./kept-folders.ts";
+import type { NodeFolders } from "./kept-folders.ts";
+import { settle } from "./member-folders.ts";
 import { selectSnapshots } from "./select-snapshots.ts";
 import { type Switch, checkSwitch, createWorkspace, prepareSwitch, stepSwitch } from "./switch.ts";
 import { NEW, OLD, accept, find, flush, scratchIn, sizeOf, workspaceOf } from "./workspace.ts";
@@ -31,8 +32,6 @@ import type { DriverMounts } from "../volumes/driver-mounts.ts";
 
 export interface PhaseOptions extends NodeFolders {
   readonly informer: Pick<Informer<PersistentVolume>, "list">;
-  /** The pods that are bound to this node. */
-  readonly pods: Pick<Informer<Pod>, "list">;
   readonly drivers: DriverMounts;
   readonly store: Pick<SnapshotStore, "list" | "restore" | "save">;
   /** Whether the file system of a path can take that many bytes without causing evictions. */
@@ -72,12 +71,14 @@ export class Phase {
 
   /** Throws Conflict while a pod that has to stop still uses a volume. */
   async run(): Promise<PhaseResult> {
-    const { id, phase } = this.replacement;
+    const [{ clock }, { id, phase }] = [this.options, this.replacement];
     const members = await this.members();
     if (this.replacement.source === "class") return this.copy(members[0]!, members[1]!);
     // A cluster that is restored from a backup can have an earlier phase of a finished request.
     for (const { workspace } of phase === "Switching" ? [] : members)
       if (await find(join(workspace, OLD))) throw invalid(`request ${id} has already been carried out`);
+    // After `Stopping`, a generation has ended, so neither a stamp nor a standby's folder is sent or kept for an undo.
+    for (const { volume } of phase === "Switching" ? [] : members) await settle(this.options, volume, clock.now());
     if (phase === "Checking") return this.check(members);
     if (phase === "Sending" || phase === "SendingChanges") return this.send(members, phase === "SendingChanges");
     for (const member of members) {
@@ -122,6 +123,7 @@ export class Phase {
   private async copy(from: Member, to: Member): Promise<PhaseResult> {
     const { phase, ref } = this.replacement;
     const [source, target] = [this.filesOf(from.volume), this.filesOf(to.volume)];
+    await settle(this.options, from.volume, this.options.clock.now());
     for (const member of [from, to]) {
       if (phase === "Confirming") await this.checkUnused(member);
       if (isFolder(member)) await checkPresent(member);
@@ -141,7 +143,6 @@ export class Phase {
     const { id, source } = this.replacement;
     for (const member of members) {
       const { live, volume } = member;
-      await setAside(this.options, volume, clock.now());
       const workspace = await createWorkspace(root, volume.metadata.name, id, live);
       if (source === "kept" && !(await find(member.fresh)))
         throw invalid(`node ${node} keeps no data of volume ${nameOf(volume)} from before that change`, "NoKeptData");

@@ -3,6 +3,7 @@ import { type Cutoff, type TriremeError, errorFrom, reasonOf, sleep } from "@tri
 import type { ApiClient } from "@trireme/client";
 import type { Informer } from "@trireme/controller";
 import {
+  ENDED_GENERATIONS,
   OUTAGE_MS,
   type PhaseReport,
   REPLACEMENT_REPORT,
@@ -17,9 +18,11 @@ import {
 import { Shares } from "@trireme/overload";
 import type { Logger } from "@trireme/telemetry";
 import { localPathOf } from "../volumes/claims.ts";
-import { expire, setAside, takesRoomIn, volumesWithWorkspaces } from "./kept-folders.ts";
+import { expire, takesRoomIn, volumesWithWorkspaces } from "./kept-folders.ts";
 import { Phase, type PhaseOptions } from "./phases.ts";
 import { entriesOf, find } from "./workspace.ts";
+import { settle } from "./member-folders.ts";
+import { stampPath } from "../volumes/stamps.ts";
 
 const SWEEP_MS = 5000;
 const RETRY_MS = 250;
@@ -35,7 +38,7 @@ export interface ReplacerOptions extends PhaseOptions {
   /** Runs a job whose programs count for the project of a namespace. */
   readonly runFor?: <T>(namespace: string, job: () => Promise<T>) => Promise<T>;
   readonly client: ApiClient;
-  readonly informer: Pick<Informer<PersistentVolume>, "get" | "hasSynced" | "list" | "onChange">;
+  readonly informer: Pick<Informer<PersistentVolume>, "get" | "hasSynced" | "list" | "onChange" | "revision">;
   /** Whether a backup of the volume is running. */
   readonly isSaving: (volume: string) => boolean;
   readonly hasBackups: () => boolean;
@@ -66,6 +69,8 @@ export function retryMsOf(phase: Replacement["phase"], error: TriremeError): num
 export class Replacer {
   private readonly options: ReplacerOptions;
   private readonly jobs = new Map<string, Job>();
+  /** The last state of deleted volumes, until their folders are settled. */
+  private readonly deleted = new Map<string, PersistentVolume>();
   private readonly transfers: Shares;
   private unsubscribe: (() => void) | undefined;
   private cancel: (() => void) | undefined;
@@ -77,7 +82,12 @@ export class Replacer {
   }
 
   start(): void {
-    this.unsubscribe = this.options.informer.onChange(({ object }) => this.check(object.metadata.name));
+    this.unsubscribe = this.options.informer.onChange(({ type, object, old = object }) => {
+      const { annotations, deletionTimestamp, name } = object.metadata;
+      if (type === "deleted" && deletionTimestamp) this.deleted.set(name, object);
+      this.check(name);
+      if (annotations?.[ENDED_GENERATIONS] !== old.metadata.annotations?.[ENDED_GENERATIONS]) void this.tidy(name);
+    });
     this.schedule();
   }
 
@@ -190,8 +200,8 @@ export class Replacer {
       const own = informer
         .list()
         .flatMap(({ metadata }) => (metadata.labels?.[HOSTNAME_LABEL] === node ? metadata.name : []));
-      for (const name of new Set([...own, ...(await entriesOf(root)), ...(await volumesWithWorkspaces(root))]))
-        await this.tidy(name);
+      const found = [await entriesOf(root), await volumesWithWorkspaces(root), await entriesOf(stampPath(root, ""))];
+      for (const name of new Set([...own, ...this.deleted.keys(), ...found.flat()])) await this.tidy(name);
     };
     if (this.stopped) return;
     this.cancel = clock.after(SWEEP_MS, () => {
@@ -204,13 +214,15 @@ export class Replacer {
   /** Cleans up the folders of a volume, and records that it has data. Returns false if they are still needed. */
   private async tidy(name: string, cutoff = this.options.cutoff): Promise<boolean> {
     const { clock, informer, localPathRoot: root, node } = this.options;
-    const volume = informer.get("", name);
+    const [volume, { revision }] = [informer.get("", name), informer];
     const isNeeded = volume && (activeReplacementOf(volume) ?? replacementOf(volume)?.isTorn);
     if (this.stopped || !informer.hasSynced || this.jobs.has(name) || isNeeded) return false;
     await this.own([name], "", async () => {
       await expire(root, name, cutoff);
+      const last = volume ?? this.deleted.get(name);
+      if (last !== undefined) await settle(this.options, last, clock.now(), revision);
+      this.deleted.delete(name);
       if (volume === undefined) return;
-      await setAside(this.options, volume, clock.now());
       // Without backups, deleting a folder of the machine is the usual way to start again, as with Docker.
       const isGuarded = volume.metadata.labels?.[HOSTNAME_LABEL] === node && this.options.hasBackups();
       const path = localPathOf(volume, root, node) ?? (isGuarded ? volume.spec.hostPath?.path : undefined);

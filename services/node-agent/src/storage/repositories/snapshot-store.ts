@@ -83,6 +83,7 @@ export interface SaveOptions {
   readonly rereadsAll?: boolean;
   /** Accepts that files vanish or cannot be read. */
   readonly mayBeIncomplete?: boolean;
+  readonly omits?: string | undefined;
   readonly signal?: AbortSignal;
 }
 

@@ -19,6 +19,7 @@ import {
   hasHadData,
   isMountPod,
   isPinnedElsewhere,
+  membershipIn,
   replacementOf,
   volumeBlockedReason,
 } from "@trireme/extensions";
@@ -75,7 +76,9 @@ export class ApiClaimSource implements ClaimSource {
     if (blocked !== undefined && pod.metadata.annotations?.[UPLOAD_FOR] !== name && !isMountPod(pod, volume))
       throw failed(blocked);
     const node = this.node();
-    if (node !== undefined && !nodeCanAccessVolume(volume, node)) {
+    // A member has a folder on its own node, which `mountProblem` checks.
+    const isMember = volume.spec.local !== undefined && membershipIn(volume, pod) !== undefined;
+    if (node !== undefined && !isMember && !nodeCanAccessVolume(volume, node)) {
       throw failed(`MountVolume.NodeAffinity check failed for volume "${volume.metadata.name}"`);
     }
     this.mounted = Math.max(this.mounted, Number(volume.metadata.resourceVersion));

@@ -1,7 +1,15 @@
-import { statfs } from "node:fs/promises";
+import { lstat, statfs } from "node:fs/promises";
 import { join } from "node:path";
-import { type PersistentVolume, parseQuantity } from "@trireme/api";
-import { copyMarkOf, isReadOnlyFolder } from "@trireme/extensions";
+import { HOSTNAME_LABEL, type PersistentVolume, type Pod, parseQuantity } from "@trireme/api";
+import { KeyedMutex, TriremeError, ignoring } from "@trireme/base";
+import {
+  SNAPSHOTS,
+  VOLUME_HAS_DATA,
+  copyMarkOf,
+  isPinnedElsewhere,
+  isReadOnlyFolder,
+  membershipIn,
+} from "@trireme/extensions";
 import { bindHostPath, bindIfNested, folderTarget } from "./bind.ts";
 import { CLAIMS, FOLDERS, readClaimLink, writeLink } from "./claim-links.ts";
 import {
@@ -17,6 +25,7 @@ import { setGroup } from "./ownership.ts";
 import { type PreparedVolume, type VolumePlugin, type VolumeRequest, type VolumeStats, statsOf } from "./plugin.ts";
 import { limitSize } from "./quotas.ts";
 import { checkHasOnlyFiles } from "./shared-folder.ts";
+import { mountProblem, readStamp, stillRunning, writeStamp } from "./stamps.ts";
 
 export interface LocalOptions {
   /** Root directory that contains the per-pod directories. */
@@ -26,14 +35,20 @@ export interface LocalOptions {
   readonly node: string;
   /** Parent directory of local-path volumes. */
   readonly localPathRoot: string;
+  /** The pods that are bound to this node. */
+  readonly pods?: { list(): readonly Pod[] };
 }
 
 /** PersistentVolumes that are folders of this node. A pod's use of them ends with the removal of its directory. */
 export class LocalPlugin implements VolumePlugin {
   private readonly options: LocalOptions;
+  private readonly usersOf: (path: string) => Promise<string[]>;
+  /** By volume, so that two pods cannot both find a folder unused. */
+  private readonly admissions = new KeyedMutex();
 
-  constructor(options: LocalOptions) {
+  constructor(options: LocalOptions, usersOf: (path: string) => Promise<string[]>) {
     this.options = options;
+    this.usersOf = usersOf;
   }
 
   supports({ persistent }: VolumeRequest): boolean {
@@ -43,9 +58,8 @@ export class LocalPlugin implements VolumePlugin {
   }
 
   async setUp({ persistent, pod, readOnly, volume: { name } }: VolumeRequest): Promise<PreparedVolume> {
-    const volume = persistent!;
     const dir = join(this.options.root, pod.metadata.uid ?? "");
-    await this.register(volume, dir, name);
+    const volume = await this.admissions.run(persistent!.metadata.name, () => this.admit(persistent!, pod, dir, name));
     const path = await this.persistentPath(volume, dir, name);
     if (volume.spec.hostPath !== undefined && copyMarkOf(volume)) await checkHasOnlyFiles(path);
     if (volume.spec.hostPath === undefined && !readOnly) await setGroup(pod, path);
@@ -56,6 +70,24 @@ export class LocalPlugin implements VolumePlugin {
   async stats(uid: string, volume: string): Promise<VolumeStats | undefined> {
     const path = await readClaimLink(join(this.options.root, uid), volume);
     return path === undefined ? undefined : statfs(path).then(statsOf, () => undefined);
+  }
+
+  /** Registers a pod that may have this node's folder, and stamps that of a member. Returns the volume with that folder. */
+  private async admit(volume: PersistentVolume, pod: Pod, dir: string, name: string): Promise<PersistentVolume> {
+    const { localPathRoot: root, node, pods } = this.options;
+    const path = join(root, volume.metadata.name);
+    const isMember = membershipIn(volume, pod) !== undefined;
+    // In this order, because a folder is moved away before its stamp is removed.
+    const stamp = (await readStamp(root, volume.metadata.name))?.id;
+    const exists = (await ignoring("ENOENT", lstat(path))) !== undefined;
+    const users = isMember ? stillRunning(await this.usersOf(path), pods?.list() ?? []) : [];
+    const isTaken = users.length > 0 && !users.includes(pod.metadata.uid ?? "");
+    const problem = mountProblem(volume, pod, { node, stamp, exists, isTaken });
+    if (problem) throw new TriremeError("Conflict", `claim ${volume.spec.claimRef?.name} is not ready: ${problem}`);
+    const own = isMember && isPinnedElsewhere(volume, node) ? standbyVolume(volume, node, path) : volume;
+    await this.register(own, dir, name);
+    if (isMember && stamp === undefined) await writeStamp(root, volume, node);
+    return own;
   }
 
   /** Makes the pod one of the users of a volume. A switch either finds the link, or the last check fails. */
@@ -84,4 +116,13 @@ export class LocalPlugin implements VolumePlugin {
     await limitSize(own, parseQuantity(volume.spec.capacity?.["storage"] ?? "0").value);
     return own;
   }
+}
+
+/** Returns the volume as if it were at `path` on this node. A standby copies the leader, so its folder may be missing. */
+function standbyVolume({ metadata, spec }: PersistentVolume, node: string, path: string): PersistentVolume {
+  const { [SNAPSHOTS]: _, [VOLUME_HAS_DATA]: __, ...annotations } = metadata.annotations ?? {};
+  return {
+    metadata: { ...metadata, annotations, labels: { [HOSTNAME_LABEL]: node } },
+    spec: { ...spec, local: { path } },
+  };
 }

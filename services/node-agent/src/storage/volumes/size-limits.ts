@@ -11,7 +11,7 @@ import {
 import { type Clock, errorFrom, ignoring } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import type { EventRecorder, Informer } from "@trireme/controller";
-import { USED_BYTES, savedFolderOf, usedBytesOf } from "@trireme/extensions";
+import { USED_BYTES, generationOf, placeOn, savedFolderOf, usedBytesOf } from "@trireme/extensions";
 import type { Logger } from "@trireme/telemetry";
 import { localPathOf } from "./claims.ts";
 import { diskUsage } from "./disk-usage.ts";
@@ -47,6 +47,8 @@ export interface SizeLimitsOptions {
  * exceeds its requested size only triggers a Warning event. Raises the quota of a mounted volume that is expanded.
  */
 export class SizeLimits {
+  /** The sizes of the standbys' folders on this node, by volume. Only the home reports its size to the API. */
+  readonly standbyBytes = new Map<string, number>();
   private readonly options: SizeLimitsOptions;
   /** Volume paths for which a VolumeSizeExceeded event was already emitted. */
   private readonly reported = new Set<string>();
@@ -76,13 +78,19 @@ export class SizeLimits {
   /** A volume that is not in use gets its quota when it is mounted. */
   private async applyQuota(volume: PersistentVolume): Promise<void> {
     const { localPathRoot, log, node, volumes } = this.options;
-    const path = localPathOf(volume, localPathRoot, node);
+    const path = localPathOf(volume, localPathRoot, node) ?? this.standbyPathOf(volume);
     try {
       if (path === undefined || !(await volumes.pathsInUse()).has(path)) return;
       await limitSize(path, parseQuantity(volume.spec.capacity?.["storage"] ?? "0").value);
     } catch (error) {
       log.warn("failed to set volume quota", { path, err: errorFrom(error) });
     }
+  }
+
+  private standbyPathOf(volume: PersistentVolume): string | undefined {
+    const { localPathRoot, node } = this.options;
+    const isStandby = placeOn(generationOf(volume), node) && volume.metadata.labels?.[HOSTNAME_LABEL] !== node;
+    return isStandby ? join(localPathRoot, volume.metadata.name) : undefined;
   }
 
   private schedule(pauseMs: number): void {
@@ -103,6 +111,9 @@ export class SizeLimits {
     for (const pod of pods.list())
       for (const { name, limit } of limitedEmptyDirs(pod))
         await this.checkEmptyDir(pod, name, limit).catch(warn(`${pod.metadata.uid}/${name}`));
+    for (const name of this.standbyBytes.keys())
+      if (!informer.list().some((one) => one.metadata.name === name && this.standbyPathOf(one)))
+        this.standbyBytes.delete(name);
     for (const volume of informer.list()) await this.checkVolume(volume).catch(warn(volume.metadata.name));
   }
 
@@ -117,6 +128,8 @@ export class SizeLimits {
     const { client, events, informer, localPathRoot, node } = this.options;
     const { metadata, spec } = volume;
     const { name = "", namespace = "", uid } = spec.claimRef ?? {};
+    const standby = this.standbyPathOf(volume);
+    if (standby !== undefined) this.standbyBytes.set(metadata.name, await diskUsage([standby], "bytes"));
     if (metadata.labels?.[HOSTNAME_LABEL] !== node || uid === undefined) return;
     const folder = savedFolderOf(volume);
     const path = folder

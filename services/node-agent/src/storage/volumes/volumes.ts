@@ -53,7 +53,7 @@ export class Volumes {
 
   constructor(options: VolumesOptions) {
     this.options = options;
-    this.plugins = [new LocalPlugin(options), ...(options.plugins ?? [])];
+    this.plugins = [new LocalPlugin(options, (path) => this.usersOf(path)), ...(options.plugins ?? [])];
   }
 
   /** Creates all volumes of a pod and returns them by name. Idempotent. */

@@ -1,4 +1,4 @@
-import { VOLUME_REPLACEMENT } from "../../../annotations.ts";
+import { GENERATION, VOLUME_REPLACEMENT } from "../../../annotations.ts";
 import { immutable, validateSelector } from "../../../behavior/metadata.ts";
 import type { Problems } from "../../../values/field-error.ts";
 import { jsonEqual } from "../../../values/json.ts";
@@ -55,7 +55,8 @@ export function validatePersistentVolumeUpdate(
 ): void {
   const replacement = before.annotations?.[VOLUME_REPLACEMENT];
   // One write moves a volume. Deleting and creating it would lose it in a crash between the two.
-  const mayMove = replacement !== undefined && replacement !== metadata.annotations?.[VOLUME_REPLACEMENT];
+  const advances = replacement !== undefined && replacement !== metadata.annotations?.[VOLUME_REPLACEMENT];
+  const mayMove = advances || before.annotations?.[GENERATION] !== undefined;
   const sourceOf = (of: PersistentVolume["spec"]): object =>
     Object.fromEntries(Object.entries(of ?? {}).filter(([key]) => SOURCES.includes(key)));
   if (!mayMove && !jsonEqual(sourceOf(spec), sourceOf(old))) {

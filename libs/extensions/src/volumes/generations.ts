@@ -1,0 +1,109 @@
+/** Which pod may use which folder of a volume with standbys. The scheduler, the agent and the controller share it. */
+import {
+  AGENT_LEVEL,
+  COPY_LABEL,
+  ENDED_GENERATIONS,
+  type Endpoints,
+  HOSTNAME_LABEL,
+  type Node,
+  type PersistentVolume,
+  type Pod,
+  UPLOAD_FOR,
+  containersOf,
+} from "@trireme/api";
+import {
+  FAILOVER_LEVELS,
+  type Generation,
+  type MemberPlace,
+  type Membership,
+  generationOf,
+  lastHolderOf,
+  membershipOf,
+  ordinalOf,
+} from "./standbys.ts";
+import { writtenVolumes } from "./writers.ts";
+
+/** The file that makes PostgreSQL start as a standby. A leader has it before its promotion and after its demotion. */
+export const STANDBY_SIGNAL = "standby.signal";
+
+/** Returns undefined also for a member that replicates another claim. */
+export function membershipIn({ spec }: PersistentVolume, pod: Pod): Membership | undefined {
+  const member = membershipOf(pod);
+  return member?.claim === spec.claimRef?.name ? member : undefined;
+}
+
+/** Whether the pod copies volumes for `tri volume`, and does not write this volume's folder. */
+export function isBystander({ spec: { claimRef } }: PersistentVolume, pod: Pod): boolean {
+  const { annotations, labels } = pod.metadata;
+  if (annotations?.[UPLOAD_FOR] === claimRef?.name) return true;
+  const written = (): string[] => writtenVolumes(pod.spec, containersOf(pod));
+  return labels?.[COPY_LABEL] !== undefined && !written().includes(claimRef?.name ?? "");
+}
+
+/** Returns why a pod cannot use the volume on any node, given the volume's generation or the lack of one. */
+export function generationProblem(volume: PersistentVolume, pod: Pod): string | undefined {
+  const [generation, member] = [generationOf(volume), membershipIn(volume, pod)];
+  if (generation === undefined) return member && "its standbys have not been set up yet";
+  if (member?.workload !== generation.workload)
+    return isBystander(volume, pod) ? undefined : `only the members of ${generation.workload} may use it`;
+  if (generation.phase === "Ending") return "its members are stopping";
+  return member.ordinal < generation.members.length ? undefined : `it has only ${generation.members.length} members`;
+}
+
+export function placeOn(generation: Generation | undefined, node: string): MemberPlace | undefined {
+  return generation?.members.find((place) => place?.node === node) ?? undefined;
+}
+
+/** Whether an ordinal may run on a node: only on its own, or else on one that no other ordinal has. */
+export function mayHostMember(generation: Generation, ordinal: number, { metadata }: Node): boolean {
+  const place = generation.members[ordinal];
+  if (place) return place.node === metadata.name;
+  return !placeOn(generation, metadata.name) && Number(metadata.annotations?.[AGENT_LEVEL]) >= FAILOVER_LEVELS.agent;
+}
+
+/**
+ * Returns the place whose folder counts: that of the lock's last holder, or of the seed before the first leader.
+ * Returns undefined if the lock is missing, or has had no holder since a restore of the cluster's state.
+ */
+export function leadingPlace(generation: Generation, lock: Endpoints | undefined): MemberPlace | undefined {
+  const holder = lastHolderOf(lock);
+  const seed = lock !== undefined && generation.phase === "Starting" ? 0 : undefined;
+  return generation.members[(holder ? ordinalOf(generation.workload, holder) : seed) ?? -1] ?? undefined;
+}
+
+/** Returns the nodes other than the home that have had a complete copy in the current generation. */
+export function standbyNodesOf(volume: PersistentVolume): string[] {
+  const home = volume.metadata.labels?.[HOSTNAME_LABEL];
+  return (generationOf(volume)?.members ?? []).flatMap((one) => (one?.hasCopy && one.node !== home ? one.node : []));
+}
+
+/** Returns the stamp of a member's folder on a node, `GENERATION/TOKEN`, or undefined if the node has no member. */
+export function stampOn(generation: Generation | undefined, node: string): string | undefined {
+  const place = placeOn(generation, node);
+  return place && `${generation!.id}/${place.token}`;
+}
+
+/** Returns the stamps of the folders that counted when the last generations ended, oldest first. */
+export function endedStampsOf({ metadata }: PersistentVolume): string[] {
+  return metadata.annotations?.[ENDED_GENERATIONS]?.split(",") ?? [];
+}
+
+/** What a node's folder of a volume is. */
+export type FolderKind =
+  /** It has no stamp. It counts if the node is the home. */
+  | "plain"
+  /** It belongs to a member of the current generation. */
+  | "member"
+  /** Its member led last in a generation that has ended. It becomes plain. */
+  | "leader"
+  /** Another member led last in its generation, so it has nothing that counts. */
+  | "standby"
+  /** The volume has no record of it, as after a restore of the cluster's state. It may have the newest data. */
+  | "unknown";
+
+export function folderKind(volume: PersistentVolume, node: string, stamp: string | undefined): FolderKind {
+  if (stamp === undefined) return "plain";
+  if (stamp === stampOn(generationOf(volume), node)) return "member";
+  const last = endedStampsOf(volume).find((one) => one.split("/")[0] === stamp.split("/")[0]);
+  return last === undefined ? "unknown" : last === stamp ? "leader" : "standby";
+}

@@ -1,0 +1,281 @@
+/** Decides whose data counts on a volume with standbys. Pure. DESIGN.md describes the mechanism. */
+import { posix } from "node:path";
+import {
+  type Endpoints,
+  HOSTNAME_LABEL,
+  type Node,
+  type PersistentVolume,
+  type Pod,
+  type StatefulSet,
+  isNodeReady,
+  isPodTerminal,
+} from "@trireme/api";
+import {
+  ENDED_GENERATIONS,
+  GENERATION,
+  type Generation,
+  LAST_HOLDER,
+  LOCAL_PATH_PROVISIONER,
+  LOCAL_PATH_ROOT,
+  MAX_STANDBYS,
+  MIN_STANDBYS,
+  type MemberPlace,
+  SCOPE_LABEL,
+  SEED,
+  endedStampsOf,
+  generationOf,
+  holdsVolumes,
+  isBystander,
+  isRestoredBetween,
+  lastHolderOf,
+  leadingPlace,
+  mayBackUp,
+  mayHostMember,
+  membershipIn,
+  replacementOf,
+  replicatedClaimOf,
+  scopeLabels,
+  scopeOf,
+  stampOn,
+  stateNamesOf,
+  volumeBlockedReason,
+} from "@trireme/extensions";
+import type { EventSpec } from "../../shared/context.ts";
+import { isReady } from "../../shared/ownership.ts";
+import { PROVISIONED_BY, movedTo, withAnnotations } from "../persistentvolume/claim-decision.ts";
+
+/** A node that has missed more generations keeps its folder until an administrator deletes it. */
+const MAX_ENDED = 20;
+
+/** Observed state of a volume. It reflects the controller's own writes, and may lack those of Patroni. */
+export interface Observed {
+  readonly volume: PersistentVolume;
+  readonly hasClaim: boolean;
+  /** The StatefulSets of the claim's namespace. */
+  readonly sets: readonly StatefulSet[];
+  /** The pods that name the claim, also those without a node. */
+  readonly pods: readonly Pod[];
+  readonly endpoints: (name: string) => Endpoints | undefined;
+  readonly node: (name: string) => Node | undefined;
+  /** Whether another project mounts the home's folder by its path. */
+  readonly isBorrowed: () => boolean;
+  /** The revision of the store. */
+  readonly revision: number;
+  /** Eight random characters of a DNS label, for a new id or token. */
+  readonly random: string;
+}
+
+/** Updates and the deletion of Endpoints have the observed resourceVersion as a precondition. */
+export type Action =
+  | { readonly type: "writeVolume"; readonly volume: PersistentVolume }
+  | { readonly type: "createState" | "writeState" | "deleteState"; readonly object: Endpoints }
+  | {
+      readonly type: "markPod";
+      readonly pod: Pod;
+      readonly id: string;
+      readonly scope: string;
+      readonly isSeed: boolean;
+    }
+  | { readonly type: "stopPod"; readonly pod: Pod; readonly isForced: boolean };
+
+/** The actions run in their order, and the first failure skips the rest. */
+export interface Decision {
+  readonly actions: readonly Action[];
+  readonly event?: EventSpec | undefined;
+}
+
+const homeOf = ({ metadata }: PersistentVolume): string => metadata.labels?.[HOSTNAME_LABEL] ?? "";
+const warning = (reason: string, message: string): EventSpec => ({ type: "Warning", reason, message });
+const sizeOf = ({ spec }: StatefulSet): number => spec.replicas ?? 1;
+
+function isAvailable({ node }: Observed, name: string): boolean {
+  const found = node(name);
+  return found !== undefined && isNodeReady(found);
+}
+
+function write(volume: PersistentVolume, generation: Generation): Action {
+  return { type: "writeVolume", volume: withAnnotations(volume, { [GENERATION]: JSON.stringify(generation) }) };
+}
+
+/** Returns the StatefulSets that need a generation on the volume. A stopped one does not. */
+function wantedBy({ hasClaim, sets, volume }: Observed): StatefulSet[] {
+  return sets
+    .filter((set) => hasClaim && replicatedClaimOf(set) === volume.spec.claimRef?.name)
+    .filter((set) => !set.metadata.deletionTimestamp && sizeOf(set) > MIN_STANDBYS && sizeOf(set) <= MAX_STANDBYS + 1);
+}
+
+export function decideGeneration(observed: Observed): Decision {
+  const generation = generationOf(observed.volume);
+  const { actions, event } = generation ? proceed(observed, generation) : start(observed);
+  return { actions: [...actions, ...stopPods(observed, generation)], event };
+}
+
+function start(observed: Observed): Decision {
+  const { pods, random, volume } = observed;
+  const [set] = wantedBy(observed);
+  if (set === undefined) return { actions: [] };
+  if (volume.metadata.annotations?.[PROVISIONED_BY] !== LOCAL_PATH_PROVISIONER || observed.isBorrowed()) {
+    const message = "standbys need a volume of the built-in class local-path that no other project mounts";
+    return { actions: [], event: warning("StandbysRefused", message) };
+  }
+  const isWriter = (pod: Pod): boolean =>
+    Boolean(pod.spec.nodeName) && holdsVolumes(pod) && !membershipIn(volume, pod) && !isBystander(volume, pod);
+  const node = homeOf(volume);
+  if (!mayBackUp(volume) || !isAvailable(observed, node) || pods.some(isWriter)) return { actions: [] };
+  const members = Array.from({ length: sizeOf(set) }, (_, i) => (i === 0 ? { node, token: random } : null));
+  return {
+    actions: [write(volume, { id: random, workload: set.metadata.name, members, phase: "Starting" })],
+    event: { type: "Normal", reason: "GenerationStarted", message: `the members start from the data on node ${node}` },
+  };
+}
+
+function proceed(observed: Observed, generation: Generation): Decision {
+  const { endpoints, pods, volume } = observed;
+  const names = stateNamesOf(scopeOf(generation));
+  const lock = endpoints(names[0]!);
+  // Nothing else happens before the home has followed, so the deletion of the lock cannot lose its last holder.
+  const leading = leadingPlace({ ...generation, phase: "Running" }, lock);
+  if (leading && leading.node !== homeOf(volume)) return { actions: [follow(observed, leading.node)] };
+  if (generation.phase === "Ending") return end(observed, generation);
+  const missing = names.filter((name) => endpoints(name) === undefined);
+  const isNew = generation.phase === "Starting" && !pods.some((pod) => idOf(pod) === generation.id);
+  if (missing.length > 0 && isNew) return { actions: missing.map((name) => createState(volume, generation, name)) };
+  const ending = { actions: [write(volume, { ...generation, phase: "Ending" })] };
+  const isBlocked = volumeBlockedReason(volume) !== undefined;
+  // Except for a move, a replacement brings its own data.
+  if (isBlocked && replacementOf(volume)?.source !== "move") return ending;
+  const election = missing.length === 0 ? reopenElection(observed, generation) : undefined;
+  if (election !== undefined) return election;
+  const isDue = isBlocked || missing.length > 0 || isSuperseded(observed, generation);
+  // The standbys' folders are deleted after the end, so the one that counts must be known and at hand.
+  if (isDue && isAvailable(observed, homeOf(volume)) && (!lock || leadingPlace(generation, lock))) return ending;
+  const next = { ...generation, members: placesOf(observed, generation, leading), ...(leading && RUNNING) };
+  const hasChanged = JSON.stringify(next) !== JSON.stringify(generation);
+  const message = `the newest data may not be on a ready node: start ${generation.workload} with its standbys first`;
+  return {
+    actions: hasChanged ? [write(volume, next)] : missing.length > 0 ? [] : markPods(observed, generation),
+    event: isDue ? warning("GenerationKept", message) : undefined,
+  };
+}
+
+const RUNNING = { phase: "Running" } as const;
+const idOf = ({ metadata }: Pod): string | undefined => metadata.annotations?.[GENERATION];
+
+/** Whether the volume is needed for something else. No other pod ends the generation of a running StatefulSet. */
+function isSuperseded(observed: Observed, { members, workload }: Generation): boolean {
+  const { hasClaim, pods, volume } = observed;
+  const own = wantedBy(observed).find(({ metadata }) => metadata.name === workload);
+  if (own !== undefined) return sizeOf(own) < members.length;
+  const isOther = (pod: Pod): boolean => membershipIn(volume, pod)?.workload !== workload && !isBystander(volume, pod);
+  return !hasClaim || pods.some((pod) => isOther(pod) && !isPodTerminal(pod) && !pod.metadata.deletionTimestamp);
+}
+
+function follow({ node, volume }: Observed, name: string): Action {
+  // The leader's node may have been removed since.
+  const annotations = { [LOCAL_PATH_ROOT]: posix.dirname(volume.spec.local!.path) };
+  return { type: "writeVolume", volume: movedTo(volume, node(name) ?? { metadata: { name, annotations } }) };
+}
+
+/** Deletes the lock, which no member can create. The precondition fails if another member has taken it. */
+function end({ endpoints, volume }: Observed, generation: Generation): Decision {
+  const state = stateNamesOf(scopeOf(generation)).flatMap((name) => endpoints(name) ?? []);
+  const home = homeOf(volume);
+  const ended = [...endedStampsOf(volume), stampOn(generation, home)].slice(-MAX_ENDED).join();
+  const plain = withAnnotations(volume, { [GENERATION]: undefined, [ENDED_GENERATIONS]: ended });
+  if (state.length > 0) return { actions: state.map((object) => ({ type: "deleteState", object })) };
+  return {
+    actions: [{ type: "writeVolume", volume: plain }],
+    event: { type: "Normal", reason: "GenerationEnded", message: `only the data on node ${home} counts` },
+  };
+}
+
+function createState({ metadata, spec }: PersistentVolume, generation: Generation, name: string): Action {
+  const ownerReferences = [{ apiVersion: "v1", kind: "PersistentVolume", name: metadata.name, uid: metadata.uid! }];
+  const own = { name, namespace: spec.claimRef!.namespace!, labels: scopeLabels(scopeOf(generation)), ownerReferences };
+  return { type: "createState", object: { apiVersion: "v1", kind: "Endpoints", metadata: own } };
+}
+
+/**
+ * Makes Patroni elect the member with the most WAL among all that remain, if its own record cannot be used: it is from
+ * before a restore of the cluster's state, or too many of its voters have been removed together with the home.
+ */
+function reopenElection(observed: Observed, generation: Generation): Decision | undefined {
+  const { endpoints, node, revision, volume } = observed;
+  const { members, workload } = generation;
+  const [lock, sync] = [endpoints(scopeOf(generation))!, endpoints(`${scopeOf(generation)}-sync`)!];
+  const left = members.flatMap((place, i) => (place && node(place.node) ? { ...place, name: `${workload}-${i}` } : []));
+  const copies = left.filter(({ hasCopy }) => hasCopy);
+  const { leader = "", quorum = "0", sync_standby: standbys = "" } = sync.metadata.annotations ?? {};
+  const voters = copies.filter(({ name }) => [leader, ...standbys.split(",")].includes(name));
+  const isStale = lastHolderOf(lock) && isRestoredBetween(Number(lock.metadata.resourceVersion), revision);
+  const isStuck = !node(homeOf(volume)) && copies.length > 0 && voters.length <= Number(quorum);
+  if (!isStale && !isStuck) return undefined;
+  const names = left.map(({ name }) => name);
+  const all = withAnnotations(sync, {
+    leader: names[0],
+    sync_standby: names.slice(1).join() || undefined,
+    // Each commit is on two members, so a candidate needs the votes of all others but one.
+    quorum: String(Math.max(0, Math.min(members.length - 2, copies.length - 1))),
+  });
+  const open = withAnnotations(lock, { leader: undefined, optime: undefined, [LAST_HOLDER]: undefined });
+  // Each order leaves the condition true after a crash between the two. Admission keeps members from a stale lock.
+  const actions = (isStale ? [all, open] : [open, all]).map((object): Action => ({ type: "writeState", object }));
+  const message = isStale
+    ? "the cluster's state was restored, so the members compare their data and elect a primary again"
+    : "the primary's node and a standby's were removed: another member takes over, and may lack the newest commits";
+  return { actions, event: warning("ElectionReopened", message) };
+}
+
+/** Ties each ordinal to the node of its first pod, and frees it when that node is removed. */
+function placesOf(observed: Observed, generation: Generation, leading: MemberPlace | undefined): Generation["members"] {
+  const { node, random, volume } = observed;
+  const own = wantedBy(observed).find(({ metadata }) => metadata.name === generation.workload);
+  const members = [...generation.members];
+  while (own && members.length < sizeOf(own)) members.push(null);
+  for (const [ordinal, place] of members.entries()) {
+    const pod = podOf(observed, generation, ordinal);
+    const host = node(pod?.spec.nodeName ?? "");
+    if (place === null) {
+      if (host && mayHostMember({ ...generation, members }, ordinal, host))
+        members[ordinal] = { node: host.metadata.name, token: random };
+    } else if (node(place.node) === undefined) {
+      // An empty folder must not take the name of a member that may be the only one with the newest commits.
+      if (leading && isAvailable(observed, homeOf(volume))) members[ordinal] = null;
+    } else if (place.node === leading?.node || (pod && idOf(pod) === generation.id && isReady(pod)))
+      members[ordinal] = { ...place, hasCopy: true };
+  }
+  return members;
+}
+
+function podOf({ pods }: Observed, { workload }: Generation, ordinal: number): Pod | undefined {
+  return pods.find(({ metadata }) => metadata.name === `${workload}-${ordinal}` && !metadata.deletionTimestamp);
+}
+
+/** The agent mounts the folder of a member only after this. */
+function markPods(observed: Observed, generation: Generation): Action[] {
+  const [{ id, members, phase }, scope] = [generation, scopeOf(generation)];
+  return members.flatMap((place, ordinal): Action[] => {
+    const pod = podOf(observed, generation, ordinal);
+    if (!pod || !place || pod.spec.nodeName !== place.node || (idOf(pod) ?? id) !== id) return [];
+    const [{ annotations = {}, labels }, isSeed] = [pod.metadata, ordinal === 0 && phase === "Starting"];
+    const isMarked = idOf(pod) === id && labels?.[SCOPE_LABEL] === scope && SEED in annotations === isSeed;
+    return isMarked || !membershipIn(observed.volume, pod) ? [] : [{ type: "markPod", pod, id, scope, isSeed }];
+  });
+}
+
+/**
+ * Stops the members of an ended generation, and those on a wrong node. A lost node never confirms the end of a member,
+ * whose name is needed again. The agent keeps two pods from one folder, and a deleted pod cannot take the lock.
+ */
+function stopPods(observed: Observed, generation: Generation | undefined): Action[] {
+  return observed.pods.flatMap((pod): Action[] => {
+    const [member, name] = [membershipIn(observed.volume, pod), pod.spec.nodeName];
+    if (member === undefined || !name) return [];
+    const host = observed.node(name);
+    const isMisplaced = generation && host && !mayHostMember(generation, member.ordinal, host);
+    const isStale = (idOf(pod) !== undefined && idOf(pod) !== generation?.id) || isMisplaced;
+    const isForced = !isAvailable(observed, name);
+    const isDue = pod.metadata.deletionTimestamp ? isForced && pod.metadata.deletionGracePeriodSeconds !== 0 : isStale;
+    return isDue ? [{ type: "stopPod", pod, isForced }] : [];
+  });
+}
