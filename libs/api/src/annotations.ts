@@ -308,6 +308,8 @@ export const ENDED_GENERATIONS = annotation("trireme.dev/ended-generations", PV,
 export const SEED = annotation("trireme.dev/seed", "Pod", "controller", "boolean", UNRECORDED);
 /** Patroni's scope, by which it lists the members of a generation and the Endpoints that hold its state. */
 export const SCOPE_LABEL = label("trireme.dev/scope", ["Pod", "Endpoints"], "controller", "name");
+/** The role that Patroni reports for a member. No Service selects it. */
+export const PATRONI_ROLE_LABEL = label("trireme.dev/patroni-role", "Pod", "client", "name");
 /** The member that holds Patroni's lock, or that held it last. */
 export const LAST_HOLDER = annotation("trireme.dev/last-holder", "Endpoints", "apiserver", "name");
 
@@ -391,8 +393,13 @@ export const USER_NAMESPACES = annotation("trireme.dev/user-namespaces", "Namesp
 export const USER_LABEL = label("trireme.dev/user", ["ServiceAccount", "RoleBinding"], "client", "name");
 /** The project of a user. */
 export const PROJECT_LABEL = label("trireme.dev/project", ["ServiceAccount", "RoleBinding"], "client", "name");
-/** The ClusterRole of a user. */
-export const ROLE_LABEL = label("trireme.dev/role", ["ServiceAccount", "RoleBinding"], "client", "name");
+/** The ClusterRole of a user. On a pod, `primary` marks the member that holds Patroni's lock. */
+export const ROLE_LABEL = label(
+  "trireme.dev/role",
+  ["ServiceAccount", "RoleBinding", "Pod"],
+  ["client", "apiserver"],
+  "name",
+);
 /** When the token of a user expires. */
 export const EXPIRES_ANNOTATION = annotation("trireme.dev/expires", "ServiceAccount", "client", "time");
 /** For `tri user list`: a copy of the token's claim of the same name, with the credentials that have requested it. */

@@ -19,6 +19,7 @@ export const CONTROLLER_ACCOUNTS = [
   "horizontal-pod-autoscaler",
   "ingress-controller",
   "job-controller",
+  "members-controller",
   "monitoring-controller",
   "namespace-controller",
   "node-controller",

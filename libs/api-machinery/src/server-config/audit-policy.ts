@@ -7,6 +7,7 @@ import {
   type AuditLevel,
   type AuditObjectRef,
   type AuditStage,
+  MEMBERS_GROUP,
 } from "@trireme/extensions";
 import { type Shape, checkChoice, checkShape } from "./shape.ts";
 
@@ -75,6 +76,8 @@ export const DEFAULT_AUDIT_POLICY: AuditPolicy = {
   rules: [
     { level: "None", userGroups: ["system:nodes"], resources: ROUTINE },
     { level: "None", users: ["system:kube-controller-manager", "system:kube-scheduler"], resources: ROUTINE },
+    // The heartbeats of Patroni. A change of the primary is logged under any policy.
+    { level: "None", userGroups: [MEMBERS_GROUP], resources: [{ group: "", resources: ["pods", "endpoints"] }] },
     // Reviews are sent as creates, but store nothing.
     { level: "None", resources: [{ group: "authorization.k8s.io" }, { group: "authentication.k8s.io" }] },
     { level: "Metadata", resources: [{ group: "", resources: ["secrets", ...CONNECTIONS] }] },

@@ -5,12 +5,15 @@
 import {
   type Endpoints,
   GENERATION,
+  type KubeObject,
   LAST_HOLDER,
   type PersistentVolume,
   type Pod,
   REPLICATED_CLAIM,
+  ROLE_LABEL,
   SCOPE_LABEL,
   type StatefulSet,
+  jsonEqual,
 } from "@trireme/api";
 import { tryParseJson } from "@trireme/base";
 
@@ -72,7 +75,7 @@ export function membershipOf({ metadata }: Pick<Pod, "metadata">): Membership | 
 
 export const isMember = (pod: Pick<Pod, "metadata">): boolean => membershipOf(pod) !== undefined;
 
-/** Returns the name of the members' ServiceAccount, Role, RoleBinding and Secret. */
+/** Returns the name of the members' ServiceAccount, Secret and PodDisruptionBudget. */
 export const standbysNameOf = (workload: string): string => `${workload}-standbys`;
 
 /** Returns Patroni's scope, which is also the name of the lock. It fits into a label's 63 characters. */
@@ -96,4 +99,31 @@ export function holderOf(lock: Pick<Endpoints, "metadata"> | undefined): string 
 /** Returns the name of the pod that holds the lock or held it last, or undefined if there has been no leader. */
 export function lastHolderOf(lock: Pick<Endpoints, "metadata"> | undefined): string | undefined {
   return holderOf(lock) ?? lock?.metadata.annotations?.[LAST_HOLDER];
+}
+
+/** Returns the scope of a member's pod, or of the Endpoints with Patroni's state. Undefined for other objects. */
+export const scopeLabelOf = (object: KubeObject | undefined): string | undefined =>
+  object?.metadata.labels?.[SCOPE_LABEL];
+
+/** The Service of a database selects these, besides the labels of its workload. */
+export const PRIMARY_LABELS = { [ROLE_LABEL]: "primary" } as const;
+
+export const isPrimary = ({ metadata }: KubeObject): boolean =>
+  metadata.labels?.[ROLE_LABEL] === PRIMARY_LABELS[ROLE_LABEL];
+
+/** The group of a member's token, for audit policies. It has no permissions. */
+export const MEMBERS_GROUP = "system:trireme:members";
+
+/** The annotation of its pod in which Patroni reports a member's state and its position in the WAL. */
+export const MEMBER_STATUS = "status";
+
+/** Whether an update of a pod has changed only {@link MEMBER_STATUS}, as each loop of Patroni does under load. */
+export function isMemberHeartbeat(object: KubeObject, old: KubeObject | undefined): boolean {
+  const reportOf = ({ metadata }: KubeObject): string | undefined => metadata.annotations?.[MEMBER_STATUS];
+  if (old === undefined || scopeLabelOf(old) === undefined || reportOf(old) === reportOf(object)) return false;
+  const rest = (pod: KubeObject): unknown => {
+    const annotations = { ...pod.metadata.annotations, [MEMBER_STATUS]: "" };
+    return { ...pod, metadata: { ...pod.metadata, annotations, managedFields: [], resourceVersion: "" } };
+  };
+  return jsonEqual(rest(old), rest(object));
 }

@@ -12,6 +12,7 @@ import { hostPorts } from "./plugins/host-ports.ts";
 import { limitRanger } from "./plugins/limit-ranger.ts";
 import { defaultIngressClass } from "./plugins/ingress-class.ts";
 import { ingressHosts, projectHosts } from "./plugins/ingress-hosts.ts";
+import { memberKeys, memberWrites } from "./members.ts";
 import { namespaceLifecycle } from "./plugins/namespace-lifecycle.ts";
 import { nodeRestriction } from "./plugins/node-restriction.ts";
 import { notificationChannels } from "./notifications.ts";
@@ -61,6 +62,8 @@ export function createAdmission(parts: AdmissionParts): AdmissionChain {
     customResources,
     schemaFields,
     nodeRestriction,
+    memberWrites,
+    memberKeys,
     rbacEscalation(authorizer),
     cloneAuthor(authorizer),
     copyMarks,

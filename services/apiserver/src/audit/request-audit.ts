@@ -2,8 +2,16 @@ import { randomUUID } from "node:crypto";
 import { HTTP_STATUS, type KubeObject, formatMicroTime } from "@trireme/api";
 import { type AuditPolicy, evaluateAuditPolicy } from "@trireme/api-machinery";
 import { type Clock, errorFrom } from "@trireme/base";
-import { type AuditEvent, type AuditObjectRef, type AuditStage, type AuditUser, isRefusal } from "@trireme/extensions";
+import {
+  type AuditEvent,
+  type AuditObjectRef,
+  type AuditStage,
+  type AuditUser,
+  holderOf,
+  isRefusal,
+} from "@trireme/extensions";
 import type { OperationAudit, Target } from "../request/request.ts";
+import type { StoredObject } from "../request/stored-object.ts";
 import { ANONYMOUS, type User } from "../request/user.ts";
 
 /** Larger or deeper bodies are left out of an event. */
@@ -58,6 +66,8 @@ export class RequestAudit implements OperationAudit {
   private objectRef: AuditObjectRef | undefined;
   private bodies: { request?: unknown; response?: unknown } = {};
   private isReceived = false;
+  /** The member that has taken the lock of its database with this request, or "" if it has released the lock. */
+  private primary: string | undefined;
 
   constructor(sink: AuditSink, origin: RequestOrigin, verb: string) {
     this.sink = sink;
@@ -90,8 +100,11 @@ export class RequestAudit implements OperationAudit {
     this.bodies.request = CONFIDENTIAL_KINDS.has(kind) ? { kind, metadata: { name: nameOf(body) } } : body;
   }
 
-  responseBody(body: unknown): void {
+  responseBody(body: unknown, previous?: StoredObject): void {
     this.bodies.response = body;
+    if (previous === undefined || this.objectRef?.name !== this.user.member?.scope) return;
+    const holder = holderOf(body as KubeObject);
+    if (holder !== holderOf(previous.object)) this.primary = holder ?? "";
   }
 
   /** Records the start of a long-running response, so that an open session is already in the log. */
@@ -117,9 +130,10 @@ export class RequestAudit implements OperationAudit {
     const path = origin.uri.split("?", 1)[0]!;
     const rule = evaluateAuditPolicy(this.policy, { user, verb, path, objectRef });
     const isWanted = rule.level !== "None" && !rule.omitStages.includes(stage);
-    if (!isWanted && !isRefusal(responseStatus?.code)) return;
+    if (!isWanted && !isRefusal(responseStatus?.code) && this.primary === undefined) return;
     const level = isWanted ? rule.level : "Metadata";
     const annotations: Record<string, string> = { "trireme.dev/server": sink.server };
+    if (this.primary !== undefined) annotations["trireme.dev/primary"] = this.primary;
     const bounded = (body: unknown): unknown => {
       const logged = rule.omitManagedFields ? withoutManagedFields(body) : body;
       if (logged === undefined || isLoggable(logged)) return logged;

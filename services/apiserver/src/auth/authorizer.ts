@@ -2,6 +2,7 @@ import type { PolicyRule } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
 import { projectOfUser } from "@trireme/extensions";
 import type { WatchCache } from "../storage/watch-cache.ts";
+import { isAllowedToMember } from "./members.ts";
 import { authorizeNode } from "./node/node-authorizer.ts";
 import { NodeGraph } from "./node/node-graph.ts";
 import type { Attributes, Decision } from "../request/policy.ts";
@@ -55,6 +56,7 @@ export class Authorizer {
     if (user.groups.includes(MASTERS)) return { allowed: true };
     const removed = revocationReason(this.cache, user);
     if (removed !== undefined) return this.refusal([removed]);
+    if (user.member && isAllowedToMember(user.member, attributes)) return { allowed: true };
     const node = nodeOf(user);
     const asNode = node === undefined ? undefined : authorizeNode(this.graph, node, attributes);
     if (asNode?.allowed === true) return asNode;
@@ -80,8 +82,12 @@ export class Authorizer {
     return { ...resolved, incomplete: "node authorizer does not support user rule resolution" };
   }
 
-  /** Bindings do not apply to the user of a project: it could otherwise exceed the author of a release. */
+  /**
+   * Bindings do not apply to the user of a project, which could otherwise exceed the author of a release, nor to a
+   * member, whose writes the history and the audit log omit.
+   */
   private grantedTo(user: User, namespace: string): Resolved {
+    if (user.member) return { rules: [], errors: [] };
     const project = projectOfUser(user.name);
     if (project === undefined) return this.policies.rulesOf(user, namespace);
     return { rules: namespace !== "" && namespace === project ? PROJECT_RULES : [], errors: [] };

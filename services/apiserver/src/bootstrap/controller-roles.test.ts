@@ -80,6 +80,7 @@ const WORK: Readonly<Record<ControllerAccount, readonly string[]>> = {
     "get secrets",
   ],
   "job-controller": ["create pods", "delete pods", "patch pods", "update jobs.batch/status", "delete jobs.batch"],
+  "members-controller": ["create secrets", "create serviceaccounts", "create poddisruptionbudgets.policy"],
   "monitoring-controller": ["create services @kube-system", "update endpointslices.discovery.k8s.io @kube-system"],
   "namespace-controller": [
     "delete pods",

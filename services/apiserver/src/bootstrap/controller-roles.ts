@@ -107,6 +107,10 @@ const RULES: Readonly<Record<ClusterWide, readonly PolicyRule[]>> = {
   ],
   "ingress-controller": [ruleFor("update", "networking.k8s.io", "ingresses/status"), ruleFor("get", CORE, "secrets")],
   "job-controller": [ruleFor("delete get", "batch", "jobs"), ruleFor("update", "batch", "jobs/status"), PODS_OF_OWNER],
+  "members-controller": [
+    ruleFor("create", CORE, "secrets", "serviceaccounts"),
+    ruleFor("create", "policy", "poddisruptionbudgets"),
+  ],
   "notification-controller": [
     ruleFor("update", "trireme.dev", "notificationchannels/status"),
     ruleFor("get", CORE, "secrets"),

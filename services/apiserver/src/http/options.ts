@@ -6,6 +6,10 @@ import { toDeletionOptions } from "../pipeline/deletion-options.ts";
 import { booleanOf, integerOf, isTrue } from "../request/query.ts";
 import type { DeletionOptions, ListOptions, PatchType, WatchOptions, WriteOptions } from "../request/request.ts";
 
+export function selectorsOf(query: URLSearchParams): Pick<ListOptions, "fieldSelector" | "labelSelector"> {
+  return { labelSelector: textOf(query, "labelSelector"), fieldSelector: textOf(query, "fieldSelector") };
+}
+
 export function listOptions(query: URLSearchParams): ListOptions {
   integerOf(query, "timeoutSeconds");
   const match = textOf(query, "resourceVersionMatch");
@@ -28,8 +32,7 @@ export function listOptions(query: URLSearchParams): ListOptions {
   }
   mustBeValid("ListOptions", problems);
   return {
-    labelSelector: textOf(query, "labelSelector"),
-    fieldSelector: textOf(query, "fieldSelector"),
+    ...selectorsOf(query),
     resourceVersion,
     resourceVersionMatch: match,
     continueToken,

@@ -14,7 +14,7 @@ import type { ResourceProxy } from "./proxy/resource-proxy.ts";
 import { isTrue } from "../request/query.ts";
 import type { ResourceMetrics } from "./resource-metrics.ts";
 import { type Format, formatOf, watchFormatOf } from "./negotiation.ts";
-import { deletionOptions, listOptions, watchOptions, writeOptions } from "./options.ts";
+import { deletionOptions, listOptions, selectorsOf, watchOptions, writeOptions } from "./options.ts";
 import { sendEncoded, sendList, sendObject, sendStored } from "./rendering.ts";
 import type { RequestInfo } from "./request-info.ts";
 import { servePodStream } from "./streams/pod-stream.ts";
@@ -108,7 +108,7 @@ export class ResourceHandler {
   async receive({ caller, query, method, body }: Exchange, info: RequestInfo, verb: string): Promise<void> {
     checkMethod(method, info);
     if (info.subresource === undefined && !info.resource.verbs.includes(verb)) throw methodNotAllowed(method, info);
-    await this.pipeline.access.authorize(caller, verb, targetOf(info), query.get("fieldSelector") ?? undefined);
+    await this.pipeline.access.authorize(caller, verb, targetOf(info), selectorsOf(query));
     if (hasBody(verb, info)) await body();
   }
 
@@ -147,8 +147,8 @@ export class ResourceHandler {
       case "deletecollection":
         return this.deleteCollection(exchange, target, format);
       default: {
-        const { created, object, stored, warnings } = await this.write(exchange, target, verb);
-        exchange.audit.responseBody(object);
+        const { created, object, previous, stored, warnings } = await this.write(exchange, target, verb);
+        exchange.audit.responseBody(object, previous);
         const code = created ? 201 : 200;
         if (stored === undefined) sendObject(exchange, code, target, object, format, this.now(), warnings);
         else sendStored(exchange, code, target, stored, format, this.now(), warnings);

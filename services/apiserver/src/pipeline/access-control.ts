@@ -9,6 +9,8 @@ import type { User } from "../request/user.ts";
 import type { ConsistentReads } from "../storage/consistent-reads.ts";
 import { isStreamKind } from "../egress/pod-streams.ts";
 
+export type Selectors = Pick<Attributes, "fieldSelector" | "labelSelector">;
+
 /**
  * Authorizes requests. A request is denied only after the cache has caught up, since another server may have just
  * written the role that allows it.
@@ -22,13 +24,13 @@ export class AccessControl {
     this.reads = reads;
   }
 
-  /** Throws Forbidden unless the request is authorized. A list may be allowed only because of its field selector. */
-  async authorize(caller: Caller, verb: string, target: Target, fieldSelector?: string): Promise<void> {
+  /** Throws Forbidden unless the request is authorized. A list may be allowed only because of its selectors. */
+  async authorize(caller: Caller, verb: string, target: Target, selectors?: Selectors): Promise<void> {
     checkFenceIdentity(caller.actor ?? caller.user, caller.fence);
     if (isCreateOnly(target.resource) && !target.resource.verbs.includes(verb)) {
       throw new TriremeError("MethodNotAllowed", "the server does not allow this method on the requested resource");
     }
-    await this.authorizeAttributes(caller, attributesOf(verb, target, fieldSelector));
+    await this.authorizeAttributes(caller, attributesOf(verb, target, selectors));
     // WebSocket clients open streams with GET. Also require `create`, so that read access does not grant exec.
     if (isStreamKind(target.subresource) && verb !== "create") await this.authorize(caller, "create", target);
   }
@@ -89,7 +91,7 @@ export function isCreateOnly(resource: Resource): boolean {
 function attributesOf(
   verb: string,
   { resource, served = resource, namespace, name, subresource }: Target,
-  fieldSelector?: string,
+  { fieldSelector, labelSelector }: Selectors = {},
 ): Attributes {
   const fields = selectedFields(fieldSelector);
   return {
@@ -104,6 +106,7 @@ function attributesOf(
     name: name ?? fields.get("metadata.name"),
     nodeName: fields.get("spec.nodeName"),
     fieldSelector,
+    labelSelector,
   };
 }
 

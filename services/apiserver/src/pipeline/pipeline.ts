@@ -18,14 +18,14 @@ import type { StoredObject } from "../request/stored-object.ts";
 import type { User } from "../request/user.ts";
 import type { Catalog, LiveCatalog } from "../storage/catalog.ts";
 import type { ConsistentReads } from "../storage/consistent-reads.ts";
-import { AccessControl } from "./access-control.ts";
+import { AccessControl, type Selectors } from "./access-control.ts";
 import { type OperationParts, ResourceOperations } from "./operations.ts";
 import type { StreamKind, Tunnel } from "../egress/pod-streams.ts";
 
 interface Operation {
   readonly verb: string;
   readonly target: Target;
-  readonly fieldSelector?: string | undefined;
+  readonly selectors?: Selectors;
   readonly body?: unknown;
   readonly query?: URLSearchParams | undefined;
 }
@@ -73,13 +73,13 @@ export class RequestPipeline {
   }
 
   list(caller: Caller, target: Target, options: ListOptions): Promise<ListResult> {
-    return this.run(caller, { verb: "list", target, fieldSelector: options.fieldSelector }, () =>
+    return this.run(caller, { verb: "list", target, selectors: options }, () =>
       this.operations.list(caller, target, options),
     );
   }
 
   watch(caller: Caller, target: Target, options: WatchOptions): Promise<WatchSession> {
-    return this.run(caller, { verb: "watch", target, fieldSelector: options.fieldSelector }, () =>
+    return this.run(caller, { verb: "watch", target, selectors: options }, () =>
       this.operations.watch(caller, target, options),
     );
   }
@@ -140,14 +140,14 @@ export class RequestPipeline {
 
   /** Authorizes, runs and audits an operation. A watch or stream is audited once, when it has been opened. */
   private async run<T extends object>(caller: Caller, operation: Operation, act: () => Promise<T>): Promise<T> {
-    const { verb, target, fieldSelector, body, query } = operation;
+    const { verb, target, selectors, body, query } = operation;
     const audit = caller.audit?.(verb, target, query);
     try {
-      await this.access.authorize(caller, verb, target, fieldSelector);
+      await this.access.authorize(caller, verb, target, selectors);
       audit?.requestBody(body);
       const result = await act();
-      const { object, created } = result as Partial<Written>;
-      if (verb !== "get") audit?.responseBody(object);
+      const { object, created, previous } = result as Partial<Written>;
+      if (verb !== "get") audit?.responseBody(object, previous);
       audit?.completed(created === true ? 201 : 200);
       return result;
     } catch (thrown) {

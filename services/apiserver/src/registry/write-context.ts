@@ -63,7 +63,8 @@ export function contextOf(
 /** Returns the guard of a write. Routine writes have no author, which saves every server a watch event. */
 export function guardOf({ caller, at, subresource, dryRun, nowMs, calls }: WriteContext): WriteGuard {
   const bySystem = isComponent(caller.actor ?? caller.user);
-  const isRoutine = (bySystem && subresource === "status") || UNRECORDED.has(resourceId(at.resource));
+  const isReport = (bySystem && subresource === "status") || caller.user.member !== undefined;
+  const isRoutine = isReport || UNRECORDED.has(resourceId(at.resource));
   const author = isRoutine ? undefined : { user: caller.user.name, bySystem, time: nowMs, command: caller.command };
   const isStatus = subresource === "status" && flowOf(caller.actor ?? caller.user).level !== "others";
   const isOverdue = (): boolean => calls.isOverdue();

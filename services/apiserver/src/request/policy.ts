@@ -13,8 +13,9 @@ export interface Attributes {
   readonly name?: string | undefined;
   /** The node name in a list's field selector. */
   readonly nodeName?: string | undefined;
-  /** The field selector of a list or watch. */
+  /** The selectors of a list or watch. */
   readonly fieldSelector?: string | undefined;
+  readonly labelSelector?: string | undefined;
 }
 
 /** An authorization decision. A denial's `reason` may be empty. */

@@ -32,7 +32,8 @@ export interface Caller {
 /** Records an operation in the audit log. */
 export interface OperationAudit {
   requestBody(body: unknown): void;
-  responseBody(body: unknown): void;
+  /** `previous` is the state that an update was applied to. */
+  responseBody(body: unknown, previous?: StoredObject): void;
   completed(code: number): void;
   failed(thrown: unknown): void;
 }

@@ -11,6 +11,17 @@ export interface User {
   readonly extra?: Readonly<Record<string, readonly string[]>>;
   /** Set for a ServiceAccount of a copy: the project in whose shares its requests count. */
   readonly project?: string;
+  /** Set for the token of a pod that is a member of a database with standbys. */
+  readonly member?: MemberIdentity;
+}
+
+export interface MemberIdentity {
+  readonly namespace: string;
+  readonly workload: string;
+  readonly pod: string;
+  readonly podUid: string;
+  /** Patroni's scope in the pod's generation, and the name of its lock. */
+  readonly scope: string;
 }
 
 /** A credential that has requested a token, as far as revocations refer to it. See `Credential` for the fields. */

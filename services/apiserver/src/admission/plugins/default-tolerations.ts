@@ -1,4 +1,5 @@
 import type { Pod, Toleration } from "@trireme/api";
+import { isMember } from "@trireme/extensions";
 import { type AdmissionPlugin, isCore } from "../plugin.ts";
 
 /** Much shorter than Kubernetes' 300 s, which leaves pods bound to a dead node for five minutes. */
@@ -20,7 +21,8 @@ export const defaultTolerationSeconds: AdmissionPlugin = {
       key,
       operator: "Exists",
       effect: "NoExecute",
-      tolerationSeconds: DEFAULT_TOLERATION_SECONDS,
+      // A member cannot leave its node, so an eviction would only stop a database that may still work.
+      ...(!isMember(pod) && { tolerationSeconds: DEFAULT_TOLERATION_SECONDS }),
     }));
     return { ...pod, spec: { ...pod.spec, tolerations: [...own, ...defaults] } };
   },

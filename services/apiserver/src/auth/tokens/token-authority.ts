@@ -7,6 +7,7 @@ import type { ObjectStore } from "../../registry/object-store.ts";
 import type { ConsistentReads } from "../../storage/consistent-reads.ts";
 import type { Requester, User } from "../../request/user.ts";
 import type { CredentialRecords } from "../credential-records.ts";
+import { withMember } from "../members.ts";
 import type { OidcAuthenticator } from "../oidc/oidc-authenticator.ts";
 import {
   type BoundKind,
@@ -111,10 +112,15 @@ export class TokenAuthority {
       (await this.missingReference(claims["kubernetes.io"], allowsStale)) ??
       (await this.revokedRequester(requestersIn(payload), allowsStale));
     if (ended !== undefined) return { user: undefined, reason: ended };
-    const at = { resource: NAMESPACES as Resource, namespace: undefined, name: claims["kubernetes.io"].namespace };
+    const { namespace, pod } = claims["kubernetes.io"];
+    const at = { resource: NAMESPACES as Resource, namespace: undefined, name: namespace };
     const project = copyMarkOf(this.objects.cached(at)?.object)?.source;
+    const bound = pod && this.objects.cached({ resource: PODS as Resource, namespace, name: pod.name })?.object;
     return {
-      user: { ...userOfClaims(claims), ...(project && { project }) },
+      user: {
+        ...withMember(userOfClaims(claims), bound?.metadata.uid === pod?.uid ? bound : undefined),
+        ...(project && { project }),
+      },
       audiences: claims.aud.filter((one) => audiences.includes(one)),
     };
   }
