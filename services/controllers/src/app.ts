@@ -42,6 +42,7 @@ import { IngressController } from "./network/ingress/controller.ts";
 import { JobController } from "./workloads/job/controller.ts";
 import { OrphanedJobPods } from "./workloads/job/orphans.ts";
 import { LoadBalancerController } from "./network/loadbalancer/controller.ts";
+import { MembersController } from "./workloads/members/controller.ts";
 import { MonitoringController } from "./cluster/monitoring/controller.ts";
 import { NamespaceController } from "./cluster/namespace/controller.ts";
 import { NodeController } from "./cluster/node/controller.ts";
@@ -217,6 +218,7 @@ function createReconcilers(
     new ReplicationManager(contextOf("replication-controller")),
     new DaemonSetController(contextOf("daemon-set-controller", "daemonset-controller")),
     new StatefulSetController(contextOf("statefulset-controller")),
+    new MembersController(contextOf("members-controller")),
     new JobController(contextOf("job-controller")),
     new OrphanedJobPods(contextOf("job-controller")),
     new CronJobController(contextOf("cronjob-controller")),

@@ -6,7 +6,7 @@ import type { Node, Pod, Service } from "@trireme/api";
 import type { Clock, Cutoff } from "@trireme/base";
 import type { Informer } from "@trireme/controller";
 import { ContentStore, type Cri, watchRuntimeEvents } from "@trireme/cri";
-import { type ClusterSettings, SETTINGS_CONFIGMAP, clusterSettings } from "@trireme/extensions";
+import { type ClusterSettings, SETTINGS_CONFIGMAP, clusterSettings, isMemberHeartbeat } from "@trireme/extensions";
 import type { Logger } from "@trireme/telemetry";
 import { cgroupRoots, criFolderOf, findKubeletDir } from "@trireme/machine";
 import { StateFile } from "@trireme/system";
@@ -308,8 +308,8 @@ export class Kubelet {
     });
     this.settings.start();
     this.archive.start();
-    api.pods.onChange(({ type, object }) => {
-      if (type === "modified") this.live.update(object);
+    api.pods.onChange(({ type, object, old }) => {
+      if (type === "modified" && !isMemberHeartbeat(object, old)) this.live.update(object);
       // The node may no longer read the ConfigMaps and Secrets of this pod, although its containers may still run.
       else if (type === "deleted") void this.live.drop(object.metadata.uid ?? "");
     });

@@ -9,7 +9,7 @@ import {
   finishedCondition,
   isPodTerminal,
 } from "@trireme/api";
-import { COMPOSE_MANAGER, VOLUME_NAMESPACE, isDiscarded } from "@trireme/extensions";
+import { COMPOSE_MANAGER, VOLUME_NAMESPACE, isDiscarded, standbysNameOf } from "@trireme/extensions";
 import { type Change, type ChangeObjects, type ObjectRef, qualifiedResource } from "../changes.ts";
 import { fieldAt, withField, without } from "./fields.ts";
 import { type Decision, nothingLeft, refusal } from "./revert.ts";
@@ -99,6 +99,8 @@ export function isReplacedByController(object: KubeObject): boolean {
   const controller = controllerOf(object);
   if (kind === "ConfigMap") return object.metadata.name === "kube-root-ca.crt";
   if (kind === "PersistentVolumeClaim") return controller?.kind === "Pod" && scaledSetOf(object) === undefined;
+  if (kind === "PodDisruptionBudget")
+    return controller?.kind === "StatefulSet" && object.metadata.name === standbysNameOf(controller.name);
   return controller !== undefined && REPLACEABLE.has(kind);
 }
 

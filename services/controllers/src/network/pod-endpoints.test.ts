@@ -1,5 +1,5 @@
 import type { Pod } from "@trireme/api";
-import { ONE_OFF } from "@trireme/extensions";
+import { ONE_OFF, PRIMARY_LABELS, scopeLabels } from "@trireme/extensions";
 import { expect, it } from "vitest";
 import { claim } from "../shared/ownership.ts";
 import { endpointGroups } from "./pod-endpoints.ts";
@@ -21,4 +21,26 @@ it.each([
 
 it("lets no workload adopt a pod of tri run", () => {
   expect(claim({ metadata: { name: "web" } }, { matchLabels: { app: "web" } }, [pod]).adopt).toEqual([]);
+});
+
+it.each([
+  ["serves before its probe passes", "True", "db-0", 5, true],
+  ["serves on a silent node while it renews the lock", "Unknown", "db-0", 11, true],
+  ["does not serve on a silent node without a renewal", "Unknown", "db-0", 9, false],
+  ["does not serve without the lock", "True", "db-1", 11, false],
+  ["does not serve once its generation has ended", "True", undefined, 11, false],
+])("the primary of a database %s", (_, status, leader, renewedAt, serving) => {
+  const labels = { ...PRIMARY_LABELS, ...scopeLabels("db-g1") };
+  const lock = { metadata: { name: "db-g1", resourceVersion: String(renewedAt), annotations: { leader: leader! } } };
+  const { groups } = endpointGroups({
+    service: { metadata: { name: "db" }, spec: { selector: PRIMARY_LABELS } },
+    pods: [{ ...pod, metadata: { name: "db-0", labels } }],
+    nodeOf: (name) => ({
+      metadata: { name, resourceVersion: "10" },
+      status: { conditions: [{ type: "Ready", status }] },
+    }),
+    lockOf: () => (leader === undefined ? undefined : lock),
+    now: 0,
+  });
+  expect(groups).toMatchObject([{ endpoints: [{ conditions: { ready: serving, serving } }] }]);
 });

@@ -1,6 +1,7 @@
 import {
   type Endpoint,
   type EndpointPort,
+  type Endpoints,
   type Node,
   type Pod,
   type Service,
@@ -9,10 +10,11 @@ import {
   parseIpv4,
   parsePort,
 } from "@trireme/api";
-import { ONE_OFF, TARGET_PORT } from "@trireme/extensions";
+import { ONE_OFF, TARGET_PORT, holderOf, isPrimary, scopeLabelOf } from "@trireme/extensions";
+import type { Informers } from "../shared/informers.ts";
 import { isLost } from "../shared/ownership.ts";
 import { decideTraffic } from "./release-traffic.ts";
-import type { EndpointGroup } from "./service-pods.ts";
+import { type EndpointGroup, podsOf } from "./service-pods.ts";
 
 /** Input to {@link endpointGroups}. */
 export interface EndpointSources {
@@ -21,7 +23,19 @@ export interface EndpointSources {
   readonly pods: readonly Pod[];
   /** Looks up a node in the cache. A node that is not cached yet is treated as ready. */
   readonly nodeOf: (name: string) => Node | undefined;
+  /** Looks up the lock of a database in the Service's namespace. */
+  readonly lockOf?: (scope: string) => Endpoints | undefined;
   readonly now: number;
+}
+
+export function sourcesOf(caches: Informers, service: Service, now: number): EndpointSources {
+  return {
+    service,
+    pods: podsOf(caches, service),
+    nodeOf: (name) => caches.nodes.get("", name),
+    lockOf: (scope) => caches.endpoints.get(service.metadata.namespace ?? "", scope),
+    now,
+  };
 }
 
 export interface ServiceEndpoints {
@@ -34,7 +48,8 @@ export interface ServiceEndpoints {
  * Returns a Service's endpoints grouped by resolved target ports. Returns a single empty group if there are no
  * endpoints.
  */
-export function endpointGroups({ service, pods, nodeOf, now }: EndpointSources): ServiceEndpoints {
+export function endpointGroups(sources: EndpointSources): ServiceEndpoints {
+  const { service, pods, nodeOf, now } = sources;
   // Readiness is unknown if the node's agent no longer reports: send traffic elsewhere.
   const reporting = pods.filter((pod) => !isLost(nodeOf(pod.spec.nodeName ?? "")));
   const { serving, changesInMs } = decideTraffic(reporting, now);
@@ -48,10 +63,28 @@ export function endpointGroups({ service, pods, nodeOf, now }: EndpointSources):
     if (ports.length === 0 && (service.spec.ports?.length ?? 0) > 0) continue;
     const key = JSON.stringify(ports);
     const group = groups.get(key) ?? { ports, endpoints: [] };
-    group.endpoints.push(endpointOf(service, pod, address, nodeOf(pod.spec.nodeName ?? ""), serving.has(pod)));
+    const isServing = servesByLock(sources, pod) ?? serving.has(pod);
+    group.endpoints.push(endpointOf(service, pod, address, nodeOf(pod.spec.nodeName ?? ""), isServing));
     groups.set(key, group);
   }
   return { groups: groups.size === 0 ? [{ ports: [], endpoints: [] }] : [...groups.values()], changesInMs };
+}
+
+/**
+ * Returns whether a member of a database serves, or undefined if that depends on its readiness. A new primary does not
+ * wait for its probe. A primary that renews its lock serves even if its node's agent is silent, since no standby
+ * replaces it.
+ */
+function servesByLock({ lockOf, nodeOf }: EndpointSources, pod: Pod): boolean | undefined {
+  const scope = scopeLabelOf(pod);
+  if (scope === undefined) return undefined;
+  const lock = lockOf?.(scope);
+  // Its generation has ended.
+  if (lock === undefined) return false;
+  if (!isPrimary(pod)) return undefined;
+  const node = nodeOf(pod.spec.nodeName ?? "");
+  const isAlive = !isLost(node) || Number(lock.metadata.resourceVersion) > Number(node!.metadata.resourceVersion);
+  return isAlive && holderOf(lock) === pod.metadata.name;
 }
 
 function portsOf(service: Service, pod: Pod): EndpointPort[] {

@@ -7,8 +7,10 @@ import {
   findCondition,
   keyOf,
 } from "@trireme/api";
+import { holderOf, scopeLabelOf } from "@trireme/extensions";
 import { BY_NODE, combineSubscriptions } from "../shared/context.ts";
 import type { Informers } from "../shared/informers.ts";
+import { isLost } from "../shared/ownership.ts";
 
 /** Endpoints with the same port numbers. */
 export interface EndpointGroup {
@@ -26,7 +28,7 @@ export function podsOf(caches: Informers, service: Service): Pod[] {
   return caches.pods.list(service.metadata.namespace).filter((pod) => selects(service, pod));
 }
 
-/** Enqueues a Service when it or a pod it selects changes, or when the readiness of such a pod's node changes. */
+/** Enqueues a Service when it or a pod it selects changes, or the readiness of such a pod's node, or its lock. */
 export function watchServices(caches: Informers, enqueue: (key: string) => void): () => void {
   const enqueueServicesOf = (pod: Pod): void => {
     for (const service of caches.services.list(pod.metadata.namespace)) {
@@ -43,6 +45,14 @@ export function watchServices(caches: Informers, enqueue: (key: string) => void)
     caches.nodes.onChange(({ type, object, old }) => {
       if (type === "modified" && readiness(old!) === readiness(object)) return;
       for (const pod of caches.pods.byIndex(BY_NODE, object.metadata.name)) enqueueServicesOf(pod);
+    }),
+    caches.endpoints.onChange(({ type, object: lock, old }) => {
+      const { name, namespace = "" } = lock.metadata;
+      if (scopeLabelOf(lock) !== name) return;
+      const node = caches.pods.get(namespace, holderOf(lock) ?? "")?.spec.nodeName ?? "";
+      // A renewal matters only as a sign of life from a lost node.
+      if (type === "modified" && holderOf(old) === holderOf(lock) && !isLost(caches.nodes.get("", node))) return;
+      for (const pod of caches.pods.list(namespace)) if (scopeLabelOf(pod) === name) enqueueServicesOf(pod);
     }),
   );
 }

@@ -10,6 +10,7 @@ import {
 } from "@trireme/api";
 import { type TriremeError, errorFrom, hasCode, ignoring } from "@trireme/base";
 import type { CachedResource, Informer } from "@trireme/controller";
+import { isMemberHeartbeat } from "@trireme/extensions";
 import { canonical } from "../shared/canonical.ts";
 import {
   BY_NODE,
@@ -189,6 +190,7 @@ export abstract class PodController<T extends PodOwner> implements ReconcilerSpe
     return combineSubscriptions(
       this.informer.onChange(({ key }) => enqueue(key)),
       caches.pods.onChange(({ object, old }) => {
+        if (isMemberHeartbeat(object, old)) return;
         for (const pod of old === undefined ? [object] : [object, old]) this.ownersOf(pod).forEach(enqueue);
       }),
       caches.nodes.onChange(({ object, old }) => {

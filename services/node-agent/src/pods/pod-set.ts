@@ -3,6 +3,7 @@ import type { Pod } from "@trireme/api";
 import { type Clock, sleepOn } from "@trireme/base";
 import type { Change, Informer } from "@trireme/controller";
 import type { RuntimeEvent } from "@trireme/cri";
+import { isMemberHeartbeat } from "@trireme/extensions";
 import type { Logger } from "@trireme/telemetry";
 import type { AgentMetrics } from "../metrics.ts";
 import type { Prober } from "./probes/prober.ts";
@@ -97,6 +98,7 @@ export class PodSet {
     if (this.stopped) return;
     const cached = await manifests.list();
     this.unsubscribe = source.onChange(({ type, object, old }) => {
+      if (isMemberHeartbeat(object, old)) return;
       // A relist reports a pod that was replaced under its name as modified.
       if (old !== undefined && old.metadata.uid !== object.metadata.uid) this.onPod("deleted", old);
       this.onPod(type, object);

@@ -18,7 +18,7 @@ import {
 import { ignoring, untilNextPeriod } from "@trireme/base";
 import type { UsageCache } from "@trireme/bus";
 import type { Change, Informer } from "@trireme/controller";
-import { SETTINGS_CONFIGMAP, isSettingsConfigMap, budgetOf, copyMarkOf } from "@trireme/extensions";
+import { SETTINGS_CONFIGMAP, budgetOf, copyMarkOf, isMemberHeartbeat, isSettingsConfigMap } from "@trireme/extensions";
 import {
   CLUSTER_NAMESPACE,
   type Certificate,
@@ -98,7 +98,7 @@ export class HealthController implements ReconcilerSpec {
     this.enqueue = enqueue;
     return combineSubscriptions(
       ...[...local, caches.services, caches.statefulSets, caches.warnings].map((informer: Informer<KubeObject>) =>
-        informer.onChange(({ object }) => mark(object.metadata.namespace)),
+        informer.onChange(({ object, old }) => isMemberHeartbeat(object, old) || mark(object.metadata.namespace)),
       ),
       caches.backups.onChange(({ object }) =>
         [object.metadata.namespace, CLUSTER_NAMESPACE].forEach((one) => mark(one)),

@@ -1,5 +1,6 @@
 import { ENDPOINTS, type Endpoints, type Service, keyOf, splitKey } from "@trireme/api";
 import { ignoring } from "@trireme/base";
+import { scopeLabelOf } from "@trireme/extensions";
 import {
   BY_SERVICE,
   type ControllerContext,
@@ -8,8 +9,8 @@ import {
   combineSubscriptions,
 } from "../../shared/context.ts";
 import { Expectations, STALE_CACHE_REQUEUE_MS } from "../../shared/expectations.ts";
-import { type ServiceEndpoints, endpointGroups } from "../pod-endpoints.ts";
-import { hasSelector, podsOf, watchServices } from "../service-pods.ts";
+import { type ServiceEndpoints, endpointGroups, sourcesOf } from "../pod-endpoints.ts";
+import { hasSelector, watchServices } from "../service-pods.ts";
 import { MANAGED_ENDPOINTS, decideEndpoints } from "./decide.ts";
 
 /** Keys of the built-in Services whose EndpointSlices the control plane maintains. */
@@ -35,7 +36,7 @@ export class EndpointsController implements ReconcilerSpec {
         if (type === "deleted") this.removed.add(key);
       }),
       watchServices(caches, enqueue),
-      this.context.caches.endpoints.onChange(({ key }) => enqueue(key)),
+      caches.endpoints.onChange(({ key, object }) => scopeLabelOf(object) === undefined && enqueue(key)),
       caches.endpointSlices.onChange(({ object }) => {
         const service = `${object.metadata.namespace}/${object.metadata.labels?.["kubernetes.io/service-name"]}`;
         if (OWN_SERVICES.has(service)) enqueue(service);
@@ -49,6 +50,8 @@ export class EndpointsController implements ReconcilerSpec {
     if (!this.expectations.met(key)) return { requeueAfterMs: STALE_CACHE_REQUEUE_MS };
     const service = caches.services.get(namespace, name);
     const present = this.context.caches.endpoints.get(namespace, name);
+    // A Service with the name of Patroni's lock must neither overwrite nor delete it.
+    if (scopeLabelOf(present) !== undefined) return void this.removed.delete(key);
     if (service === undefined) return this.remove(key, present);
     this.removed.delete(key);
     const { groups, changesInMs } = this.groupsOf(service) ?? {};
@@ -64,10 +67,7 @@ export class EndpointsController implements ReconcilerSpec {
   /** Returns the Service's endpoints grouped by ports, or undefined if they are user-managed. */
   private groupsOf(service: Service): ServiceEndpoints | undefined {
     const { caches, clock } = this.context;
-    if (hasSelector(service)) {
-      const nodeOf = (node: string) => caches.nodes.get("", node);
-      return endpointGroups({ service, pods: podsOf(caches, service), nodeOf, now: clock.now() });
-    }
+    if (hasSelector(service)) return endpointGroups(sourcesOf(caches, service, clock.now()));
     if (!OWN_SERVICES.has(keyOf(service))) return undefined;
     const groups = caches.endpointSlices
       .byIndex(BY_SERVICE, keyOf(service))

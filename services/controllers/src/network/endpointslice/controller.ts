@@ -11,8 +11,8 @@ import {
 } from "../../shared/context.ts";
 import { Expectations, STALE_CACHE_REQUEUE_MS } from "../../shared/expectations.ts";
 import { inParallel } from "../../shared/parallel.ts";
-import { type ServiceEndpoints, endpointGroups } from "../pod-endpoints.ts";
-import { hasSelector, podsOf, watchServices } from "../service-pods.ts";
+import { type ServiceEndpoints, endpointGroups, sourcesOf } from "../pod-endpoints.ts";
+import { hasSelector, watchServices } from "../service-pods.ts";
 import { type EndpointSliceObserved, decideEndpointSlices, serviceOwner } from "./decide.ts";
 import { isMirrored, mirrorOwner, mirroredGroups } from "./mirror.ts";
 import { decideWeights, withWeights } from "./weights.ts";
@@ -132,11 +132,7 @@ export class EndpointSliceController implements ReconcilerSpec {
 
   private fromPods(service: Service): Desired {
     const { caches, clock } = this.context;
-    const nodeOf = (node: string) => caches.nodes.get("", node);
-    return {
-      owner: serviceOwner(service),
-      ...endpointGroups({ service, pods: podsOf(caches, service), nodeOf, now: clock.now() }),
-    };
+    return { owner: serviceOwner(service), ...endpointGroups(sourcesOf(caches, service, clock.now())) };
   }
 
   /** Returns the desired state mirrored from user-managed Endpoints, or undefined if there are none. */

@@ -4,6 +4,7 @@ import {
   type EndpointAddress,
   type EndpointPort,
   type Endpoints,
+  SCOPE_LABEL,
   type Service,
   parseIpv4,
 } from "@trireme/api";
@@ -16,7 +17,8 @@ const SKIP_MIRROR = "endpointslice.kubernetes.io/skip-mirror";
 
 /** Whether the Endpoints are user-managed and must therefore be mirrored to EndpointSlices. */
 export function isMirrored({ metadata }: Endpoints): boolean {
-  return metadata.deletionTimestamp === undefined && !Object.hasOwn(metadata.labels ?? {}, MANAGED_ENDPOINTS);
+  const isOwn = [MANAGED_ENDPOINTS, SCOPE_LABEL].some((key) => Object.hasOwn(metadata.labels ?? {}, key));
+  return metadata.deletionTimestamp === undefined && !isOwn;
 }
 
 /** Returns the owner of the slices that mirror Endpoints. */

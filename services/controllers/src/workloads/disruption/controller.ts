@@ -13,6 +13,7 @@ import {
   splitKey,
 } from "@trireme/api";
 import { ignoring } from "@trireme/base";
+import { isMemberHeartbeat } from "@trireme/extensions";
 import { canonical } from "../../shared/canonical.ts";
 import {
   BY_NODE,
@@ -85,6 +86,7 @@ export class DisruptionController implements ReconcilerSpec {
     return combineSubscriptions(
       this.context.caches.budgets.onChange(({ key }) => enqueue(key)),
       this.context.caches.pods.onChange(({ object, old }) => {
+        if (isMemberHeartbeat(object, old)) return;
         for (const pod of old === undefined ? [object] : [object, old]) this.budgetsOf(pod).forEach(enqueue);
       }),
       this.context.caches.nodes.onChange(({ object, old }) => {

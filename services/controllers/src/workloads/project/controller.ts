@@ -12,7 +12,8 @@ import {
 } from "@trireme/api";
 import { hasCode, ignoring } from "@trireme/base";
 import { projectStore } from "@trireme/client";
-import { READ_ONLY_FOLDER, SERVES_GATE, projectFolders, projectUser } from "@trireme/extensions";
+import { type Change } from "@trireme/controller";
+import { READ_ONLY_FOLDER, SERVES_GATE, isMemberHeartbeat, projectFolders, projectUser } from "@trireme/extensions";
 import { type ControllerContext, type ReconcilerSpec, combineSubscriptions } from "../../shared/context.ts";
 import { type Effect, type Message, PROJECT_BEHAVIOUR } from "./behaviour.ts";
 import { isGated } from "./endpoints.ts";
@@ -45,13 +46,9 @@ export class ProjectController implements ReconcilerSpec {
 
   watch(enqueue: (key: string) => void): () => void {
     const { projects, pods, deployments, statefulSets, daemonSets, jobs, volumes } = this.context.caches;
-    const notify = ({
-      object: {
-        metadata: { namespace = "" },
-      },
-    }: {
-      readonly object: KubeObject;
-    }): void => {
+    const notify = ({ object, old }: Change<KubeObject>): void => {
+      if (isMemberHeartbeat(object, old)) return;
+      const { namespace = "" } = object.metadata;
       const isLeftOver = this.actors.has(namespace) && projects.get(namespace, namespace) === undefined;
       if (isLeftOver || this.hasWork(namespace)) enqueue(namespace);
     };

@@ -11,6 +11,7 @@ import {
   keyOf,
 } from "@trireme/api";
 import { errorFrom, ignoring } from "@trireme/base";
+import { replicatedClaimOf, standbysNameOf } from "@trireme/extensions";
 import { type ControllerContext, combineSubscriptions } from "../../shared/context.ts";
 import { controllerOf, controllerReference, withKind } from "../../shared/ownership.ts";
 import { inParallel } from "../../shared/parallel.ts";
@@ -41,6 +42,10 @@ export class StatefulSetController extends PodController<StatefulSet> {
   override watch(enqueue: (key: string) => void): () => void {
     return combineSubscriptions(
       super.watch(enqueue),
+      this.context.caches.serviceAccounts.onChange(({ object: { metadata } }) => {
+        for (const set of this.informer.list(metadata.namespace))
+          if (standbysNameOf(set.metadata.name) === metadata.name) enqueue(keyOf(set));
+      }),
       this.context.caches.claims.onChange(({ object }) => {
         for (const set of this.informer.list(object.metadata.namespace))
           if (isClaimOf(set, object)) enqueue(keyOf(set));
@@ -74,6 +79,9 @@ export class StatefulSetController extends PodController<StatefulSet> {
   }
 
   private async create(set: StatefulSet, ordinal: number, revision: string): Promise<void> {
+    const { name, namespace = "" } = set.metadata;
+    // The members controller creates the account, and reports why it cannot.
+    if (replicatedClaimOf(set) && !this.context.caches.serviceAccounts.get(namespace, standbysNameOf(name))) return;
     const claims = claimsOf(set, ordinal);
     const podName = `${set.metadata.name}-${ordinal}`;
     const condemned = claims

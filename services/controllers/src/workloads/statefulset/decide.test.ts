@@ -1,4 +1,5 @@
 import type { Pod, StatefulSet, StatefulSetSpec, StatefulSetStatus } from "@trireme/api";
+import { PRIMARY_LABELS, REPLICATED_CLAIM } from "@trireme/extensions";
 import { describe, expect, it } from "vitest";
 import { claimsOf, isCondemned, ownersOf, volumesOf } from "./claims.ts";
 import { REVISION_LABEL } from "../revisions.ts";
@@ -31,11 +32,11 @@ function pod(what: string): Pod {
       name: `db-${ordinal}`,
       namespace: "default",
       uid: `uid-${ordinal}`,
-      labels: { ...LABELS, [REVISION_LABEL]: has("old") ? "db-old" : "db-new" },
+      labels: { ...LABELS, [REVISION_LABEL]: has("old") ? "db-old" : "db-new", ...(has("primary") && PRIMARY_LABELS) },
       ownerReferences: [{ apiVersion: "apps/v1", kind: "StatefulSet", name: "db", uid: "sts-1", controller: true }],
       ...(has("ending") ? { deletionTimestamp: "2026-11-22T10:00:00Z" } : {}),
     },
-    spec: { containers: [], nodeName: "n1" },
+    spec: { containers: [], nodeName: has("lost") ? "lost" : "n1" },
     status: {
       phase: has("failed") ? "Failed" : "Running",
       conditions: [{ type: "Ready", status: ready ? "True" : "False", lastTransitionTime: "2026-11-22T09:59:57Z" }],
@@ -44,7 +45,7 @@ function pod(what: string): Pod {
 }
 
 const decide = (of: StatefulSet, pods: readonly string[]) =>
-  decideStatefulSet({ set: of, updateRevision: "db-new", pods: pods.map(pod), isLost: () => false }, NOW);
+  decideStatefulSet({ set: of, updateRevision: "db-new", pods: pods.map(pod), isLost: (node) => node === "lost" }, NOW);
 const actionsOf = (of: StatefulSet, ...pods: string[]): string[] =>
   decide(of, pods).actions.map((one) =>
     one.type === "create" ? `create ${one.ordinal} ${one.revision}` : `${one.type} ${one.pod.metadata.name}`,
@@ -210,5 +211,28 @@ describe("a StatefulSet's claims", () => {
     const owned = { ...claim, metadata: { ...claim.metadata, ownerReferences: [set1] } };
     // If the policy is changed back, the owner reference is removed.
     expect(ownersOf(withClaims(), pod("1"), false, owned)).toEqual([]);
+  });
+});
+
+describe("the update of a database with standbys", () => {
+  const template = {
+    metadata: { labels: LABELS, annotations: { [REPLICATED_CLAIM]: "data" } },
+    spec: { containers: [] },
+  };
+  const updateStrategy = { type: "RollingUpdate", rollingUpdate: { maxUnavailable: 3 } } as const;
+  const database = set(3, { podManagementPolicy: "Parallel", template, updateStrategy }, { currentRevision: "db-old" });
+
+  it.each([
+    ["begins with one standby", ["0 old", "1 old", "2 old primary"], [1]],
+    ["waits while a standby stops", ["0 old", "1 old ending", "2 old primary"], []],
+    ["waits until the new standby streams", ["0 old", "1 unready", "2 old primary"], []],
+    ["goes on with the other standby", ["0 old", "1", "2 old primary"], [0]],
+    ["keeps the primary until both stream", ["0 unready", "1", "2 old primary"], []],
+    ["ends with the primary", ["0", "1", "2 old primary"], [2]],
+    ["begins with a standby that does not stream", ["0 old unready", "1 old", "2 old primary"], [0]],
+    ["replaces a broken seed, for which a new standby waits", ["0 old unready", "1 old unready", "2 unready"], [1, 0]],
+    ["leaves a primary whose node is silent", ["0 old primary lost", "1 old", "2 old"], []],
+  ])("%s", (_, pods, replaced) => {
+    expect(actionsOf(database, ...pods)).toEqual(replaced.map((ordinal) => `delete db-${ordinal}`));
   });
 });

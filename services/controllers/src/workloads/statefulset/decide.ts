@@ -1,4 +1,5 @@
 import { type Pod, type StatefulSet, type StatefulSetStatus, isPodTerminal } from "@trireme/api";
+import { isPrimary, replicatedClaimOf } from "@trireme/extensions";
 import { resolveCount } from "../int-or-percent.ts";
 import { claim, controllerOf, isReady, msUntilAvailable } from "../../shared/ownership.ts";
 import { REVISION_LABEL } from "../revisions.ts";
@@ -33,6 +34,8 @@ interface Member {
   readonly pod: Pod;
   readonly isTerminating: boolean;
   readonly isReady: boolean;
+  /** Whether its node's agent has stopped reporting. */
+  readonly isLost: boolean;
   /** Milliseconds until it is available; undefined while it is not ready. */
   readonly availableInMs: number | undefined;
   readonly revision: string | undefined;
@@ -56,6 +59,7 @@ export function decideStatefulSet(observed: StatefulSetObserved, now: number): S
           ordinal,
           pod,
           isTerminating: pod.metadata.deletionTimestamp !== undefined,
+          isLost: isLost(pod.spec.nodeName ?? ""),
           isReady: isReporting && isReady(pod),
           availableInMs: isReporting ? msUntilAvailable(pod, set.spec.minReadySeconds ?? 0, now) : undefined,
           revision: pod.metadata.labels?.[REVISION_LABEL],
@@ -130,10 +134,12 @@ function rollingUpdate(
   const maxUnavailable = Math.max(1, resolveCount(limits?.maxUnavailable ?? 1, end - start, Math.ceil));
   const desired = members.filter(({ ordinal }) => ordinal >= start && ordinal < end);
   let unavailable = end - start - desired.filter(isHealthy).length;
+  const updatable = desired.filter(({ ordinal }) => ordinal >= start + partition).toReversed();
+  if (replicatedClaimOf(set) !== undefined) return databaseUpdate(updatable, updateRevision, unavailable);
   let updating = 0;
   let isInOrder = true;
   const replaced: Member[] = [];
-  for (const member of desired.filter(({ ordinal }) => ordinal >= start + partition).toReversed()) {
+  for (const member of updatable) {
     if (member.revision === updateRevision || member.isTerminating) {
       if (!isHealthy(member)) updating += 1;
       continue;
@@ -148,6 +154,18 @@ function rollingUpdate(
     if (isHealthy(member)) unavailable += 1;
   }
   return replaced;
+}
+
+/**
+ * Returns the outdated members of a database to replace now. A working member stops only while all others work, and the
+ * primary stops last, so an update takes one switchover. Unready members do not wait for each other: a new standby
+ * cannot become ready before a broken primary has been replaced.
+ */
+function databaseUpdate(members: readonly Member[], updateRevision: string, unavailable: number): Member[] {
+  // A member on a lost node may still be the primary, and cannot be replaced before its node returns.
+  const outdated = members.filter((one) => one.revision !== updateRevision && !one.isTerminating && !one.isLost);
+  if (unavailable > 0) return outdated.filter((one) => !one.isReady);
+  return outdated.toSorted((a, b) => Number(isPrimary(a.pod)) - Number(isPrimary(b.pod))).slice(0, 1);
 }
 
 /** Whether an outdated pod is unready and left over from an unfinished rollout. It must not block the next one. */
