@@ -300,6 +300,8 @@ export const COPY_LABEL = label("trireme.dev/volume-copy", "Pod", ["client", "co
 
 /** Makes the pods of a StatefulSet members of one database. Each mounts this claim's folder on its own node. */
 export const REPLICATED_CLAIM = annotation("trireme.dev/replicated-claim", "Pod", "client", "name");
+/** The number of standbys. It is in the StatefulSet's selector, so a release that changes it first stops all pods. */
+export const STANDBYS_LABEL = label("trireme.dev/standbys", "Pod", "client", "integer");
 /** On a volume: the generation of its members, with their nodes. On a member: the id of its generation. */
 export const GENERATION = annotation("trireme.dev/generation", [PV, "Pod"], "controller", "text", UNRECORDED);
 /** For each of the last generations, the stamp of the folder that counted at its end, as `GENERATION/TOKEN`. */

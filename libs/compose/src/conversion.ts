@@ -41,8 +41,18 @@ export interface ImageInfo {
   /** `USER`, or "" for root. */
   readonly user: string;
   readonly healthcheck: ImageHealthcheck | undefined;
+  /** Undefined unless the image sets PGDATA. */
+  readonly postgres?: PostgresImage | undefined;
   /** The architectures for which the image exists, such as `amd64`. */
   readonly architectures: readonly string[];
+}
+
+/** How an image starts PostgreSQL. */
+export interface PostgresImage {
+  readonly entrypoint: readonly string[];
+  readonly command: readonly string[];
+  /** PGDATA, and PG_MAJOR if it sets that. */
+  readonly variables: ReadonlyMap<string, string>;
 }
 
 /** `HEALTHCHECK`. A field is undefined if the image keeps Docker's default. */
@@ -163,6 +173,8 @@ export interface ServiceImage {
   readonly pull: "always" | "missing" | "never";
   /** The architecture of the key `platform`. */
   readonly architecture: string | undefined;
+  /** Set if the conversion needs {@link ImageInfo.postgres}. */
+  readonly hasStandbys?: true;
   readonly place: Place;
 }
 

@@ -7,6 +7,7 @@ import {
   type Place,
   type ProjectVersion,
   type ServiceImage,
+  imageInfoOf,
   pinsByImage,
   platformMismatch,
   pulledPins,
@@ -72,7 +73,9 @@ export async function pinImages(services: readonly ServiceImage[], options: PinO
   const work = async (): Promise<void> => {
     for (let users = queue.shift(); users !== undefined; users = queue.shift()) {
       const service = users.find(({ pull }) => pull === "always") ?? users[0]!;
-      results.set(service.image, platformProblem(service, architectures) ?? (await inspectImage(service, options)));
+      const result = platformProblem(service, architectures) ?? (await inspectImage(service, options));
+      const mayLackCommand = result && "reference" in result && users.some(({ hasStandbys }) => hasStandbys);
+      results.set(service.image, mayLackCommand ? await withCommand(result, service, options) : result);
     }
   };
   await Promise.all(Array.from({ length: PARALLEL }, work));
@@ -131,6 +134,14 @@ async function inspectImage(service: ServiceImage, options: PinOptions): Promise
   const login = { fix: `if the name is right, run \`tri login ${registryOf(image)} -u USER\`` };
   const message = `the image ${image} of ${key} is not available: ${result.message}`;
   return { id, message, place, ...(result.needsLogin && login) };
+}
+
+/** Reads the same version again if it was pinned by release 0.3.0, which has not recorded how it starts PostgreSQL. */
+async function withCommand(pin: Pin, service: ServiceImage, options: PinOptions): Promise<Pin | ImageProblem> {
+  if (imageInfoOf(pin).postgres !== undefined) return pin;
+  const again = { ...options, known: new Map(), pull: undefined, isPlan: true, isBuilt: undefined };
+  const result = (await inspectImage({ ...service, image: pin.reference }, again))!;
+  return "reference" in result ? { ...pin, config: result.config } : result;
 }
 
 function platformProblem(service: ServiceImage, nodes: readonly string[], found?: Pin): ImageProblem | undefined {

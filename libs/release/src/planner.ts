@@ -139,16 +139,27 @@ export async function planObject(api: Api, applied: Applied, before: KubeObject 
     // A claim is never replaced, since its data would be lost.
     const isReplaceable = applied.fieldManager === COMPOSE_MANAGER && !isClaim(object) && hasCode(thrown, "Invalid");
     const after = before && isReplaceable ? await planReplacement(api, applied, before) : undefined;
-    if (after !== undefined) return { object, before, after, result: "replaced" };
-    return { object, before, after: object, result: before ? "configured" : "created", rejection: errorFrom(thrown) };
+    if (after !== undefined && !(after instanceof TriremeError)) return { object, before, after, result: "replaced" };
+    const rejection = after ?? errorFrom(thrown);
+    return { object, before, after: object, result: before ? "configured" : "created", rejection };
   }
 }
 
-/** Returns the object as a creation would give it. If that is valid, the update was rejected for an immutable field. */
-async function planReplacement(api: Api, applied: Applied, { metadata }: KubeObject): Promise<KubeObject | undefined> {
+/**
+ * Returns the object as a creation would give it, or why admission would forbid that. If it is valid, the update was
+ * rejected for an immutable field.
+ */
+async function planReplacement(api: Api, applied: Applied, { metadata }: KubeObject) {
   const object = { ...applied.object, metadata: { ...applied.object.metadata, name: UNUSED_NAME } };
-  const created = await ignoring(REJECTIONS, applyObject(api, { ...applied, object }, { dryRun: true }));
-  if (created === undefined) return undefined;
+  let created: KubeObject;
+  try {
+    created = await applyObject(api, { ...applied, object }, { dryRun: true });
+  } catch (thrown) {
+    if (!hasCode(thrown, REJECTIONS)) throw thrown;
+    const { code, details, message } = errorFrom(thrown);
+    if (code !== "Forbidden") return undefined;
+    return new TriremeError(code, message.replaceAll(UNUSED_NAME, metadata.name), { details });
+  }
   // The server copies the name and the uid into a Job's labels and selector.
   const text = stringifyObject(created).replaceAll(UNUSED_NAME, metadata.name);
   return parseJson(text.replaceAll(created.metadata.uid ?? UNUSED_NAME, metadata.uid ?? "")) as KubeObject;

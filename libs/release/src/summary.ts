@@ -25,7 +25,10 @@ import {
   VOLUME_ANNOTATIONS,
   isDatabaseImage,
   isStopped,
+  postgresMajor,
   shownImageName,
+  standbyCountOf,
+  withoutMembers,
 } from "@trireme/extensions";
 import { startsFirst, usesNode, writtenBy } from "./deletions.ts";
 import { KEYS, subjectOf } from "./file-terms.ts";
@@ -116,7 +119,8 @@ type Line = Omit<Difference, "subject">;
 
 function stateOf(name: string, all: readonly KubeObject[]) {
   const own = all.filter(({ metadata }) => metadata.labels?.[NAME_LABEL] === name);
-  const workload = own.find(({ kind = "" }) => WORKLOADS.has(kind)) as Deployment | undefined;
+  const found = own.find(({ kind = "" }) => WORKLOADS.has(kind));
+  const workload = found && (withoutMembers(found) as Deployment);
   const pod = workload && podTemplateOf(workload)?.spec;
   if (workload === undefined || pod === undefined) return undefined;
   const ofKind = <T>(wanted: string): T[] => own.filter(({ kind }) => kind === wanted) as T[];
@@ -128,6 +132,8 @@ function stateOf(name: string, all: readonly KubeObject[]) {
   return {
     workload,
     pod,
+    standbys: standbyCountOf(found!),
+    template: podTemplateOf(found!),
     /** The names of the versions of stored secrets. */
     secrets: new Map(references.flatMap(({ key, name: version }) => (isOwn(version) ? [] : [[key, version]]))),
     replicas: autoscaler
@@ -151,7 +157,8 @@ function compareService(old: State | undefined, next: State | undefined, changes
   if (next === undefined) return [{ text: "to be removed" }];
   if (old === undefined) {
     const image = shownImageName(next.pod.containers[0]?.image ?? "").split("@")[0];
-    return [{ text: `new, image ${image}${next.ports.length > 0 ? `, ports ${next.ports.join(", ")}` : ""}` }];
+    const ports = next.ports.length > 0 ? `, ports ${next.ports.join(", ")}` : "";
+    return [{ text: `new, image ${image}${ports}${next.standbys > 0 ? `, ${next.standbys} standbys` : ""}` }];
   }
   const wasStopped = isStopped(old.workload);
   const arrow = (key: string, a: unknown, b: unknown): string[] =>
@@ -168,7 +175,8 @@ function compareService(old: State | undefined, next: State | undefined, changes
     ...list("ports"),
     ...list("hosts"),
     ...list("volumes"),
-    ...describeNetworkChange(old.policy, next.policy),
+    ...(old.standbys === next.standbys ? describeNetworkChange(old.policy, next.policy) : []),
+    ...arrow("standbys", old.standbys || "", next.standbys || ""),
     ...(wasStopped ? [] : arrow("replicas", old.replicas ?? 1, next.replicas ?? 1)),
     ...arrow("schedule", scheduleOf(old.workload) ?? "", scheduleOf(next.workload) ?? ""),
     ...arrow("kind", old.workload.kind, next.workload.kind),
@@ -185,7 +193,7 @@ function compareService(old: State | undefined, next: State | undefined, changes
   if (wasStopped) return [...lines, { topic: "restart", text: "is stopped, and starts" }];
   const isWatched = watchManagersOf(old.workload).length > 0;
   if (isWatched) lines.push({ text: "returns from the files of `tri watch` to those of its image" });
-  const restarts = isReplaced || isWatched || !jsonEqual(podTemplateOf(old.workload), podTemplateOf(next.workload));
+  const restarts = isReplaced || isWatched || !jsonEqual(old.template, next.template);
   if (lines.length === 0 && dropped.length > 0) lines.push({ text: "the file has the edits of the web interface" });
   if (lines.length === 0 && annotationsOf(old)[CONFIG_CHECKSUM] !== annotationsOf(next)[CONFIG_CHECKSUM]) {
     // Of mounted files and of dependencies with `restart: true`, the cluster stores only a checksum.
@@ -202,7 +210,17 @@ function compareService(old: State | undefined, next: State | undefined, changes
     const fields = changed.flatMap((change) => changedFields(change).map((it) => `${change.object.kind}${it}`));
     lines.push({ text: `settings changed (${[...new Set(fields)].join(", ")})` });
   }
-  return restarts ? [...lines, { topic: "restart", text: restartOf(next, changed) }] : lines;
+  return restarts
+    ? [...lines, { topic: "restart", text: restartOfMembers(old, next) ?? restartOf(next, changed) }]
+    : lines;
+}
+
+function restartOfMembers({ standbys: before }: State, { standbys, workload }: State): string | undefined {
+  if (before + standbys === 0 || workload.spec.replicas === 0) return undefined;
+  if (before === standbys) return "restarts its standbys, and then switches over; writes pause for some seconds";
+  const data = before === 0 ? "its data" : "the data of its primary";
+  if (standbys === 0) return `restarts as one database with ${data}; writes pause meanwhile`;
+  return `restarts with ${data}; writes pause meanwhile, and then ${standbys} standbys copy all data to other nodes`;
 }
 
 function restartOf({ workload, pod }: State, changes: readonly ObjectChange[]): string {
@@ -246,9 +264,6 @@ function unreadableData(old: State, next: State): string[] {
   ];
 }
 
-const postgresMajor = (image = ""): string | undefined =>
-  /(?:^|\/)(?:(?:postgres|postgresql|postgis):|(?:pgvector|timescaledb):[\w.-]*pg)(\d+)/.exec(image)?.[1];
-
 function changedKeys<T>(old: ReadonlyMap<string, T>, next: ReadonlyMap<string, T>): [string, string][] {
   return [...new Set([...old.keys(), ...next.keys()])]
     .filter((key) => !jsonEqual(old.get(key), next.get(key)))
@@ -258,6 +273,9 @@ function changedKeys<T>(old: ReadonlyMap<string, T>, next: ReadonlyMap<string, T
 const fieldsOf = (value: object = {}): Map<string, unknown> => new Map(Object.entries(value));
 
 const annotationsOf = ({ workload }: State) => podTemplateOf(workload)?.metadata?.annotations ?? {};
+
+/** The keys whose fields also change when a database gets or loses its standbys. */
+const SET_FOR_MEMBERS = ["entrypoint", "command", "healthcheck", "stop_grace_period", "placement"];
 
 function changedSettings(old: State, next: State): string[] {
   const differing = (a?: object, b?: object): string[] =>
@@ -269,7 +287,8 @@ function changedSettings(old: State, next: State): string[] {
       Object.hasOwn(KEYS, key) ? key : "annotations",
     ),
   ];
-  return [...new Set(fields.map((field) => KEYS[field] ?? field))];
+  const implied = Math.sign(old.standbys) === Math.sign(next.standbys) ? [] : SET_FOR_MEMBERS;
+  return [...new Set(fields.map((field) => KEYS[field] ?? field))].filter((key) => !implied.includes(key));
 }
 
 function changedFields({ before, after }: ObjectChange): string[] {

@@ -15,7 +15,7 @@ import {
 } from "@trireme/api";
 import { applyDefaults, validateBuiltIn } from "@trireme/api-machinery";
 import { assert, parseJson } from "@trireme/base";
-import { LOOPBACK, NAME_LABEL, PART_OF_LABEL } from "@trireme/extensions";
+import { LOOPBACK, NAME_LABEL, PART_OF_LABEL, PRIMARY_LABELS, type Standbys } from "@trireme/extensions";
 import type { ConvertOptions, ImageInfo, NodeFolder, ProjectVolume } from "../conversion.ts";
 import type { Project } from "../load/load.ts";
 import type { Value } from "../value.ts";
@@ -32,6 +32,8 @@ export interface Draft {
   readonly inputs: unknown[];
   /** The anonymous volumes of a service with replicas. Only a StatefulSet gives each replica its own. */
   readonly claimTemplates: PersistentVolumeClaim[];
+  /** Set if the pods are the members of a database. */
+  standbys?: Standbys;
 }
 
 /** A compose service. Services with `network_mode: service:NAME` share the pod of that service. */
@@ -147,6 +149,11 @@ export class Context {
 
   selector({ name }: Draft): Record<string, string> {
     return { [NAME_LABEL]: name, [PART_OF_LABEL]: this.project.name };
+  }
+
+  /** Selects the pods that receive a service's connections. */
+  trafficSelector(pod: Draft): Record<string, string> {
+    return { ...this.selector(pod), ...(pod.standbys && PRIMARY_LABELS) };
   }
 
   /** Adds an object without its undefined fields. No-op if the same source has added it. Throws if it is invalid. */

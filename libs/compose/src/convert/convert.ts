@@ -27,6 +27,7 @@ import { withStoredSecrets } from "./stored-secrets.ts";
 import { foldersOf } from "./storage/bind-sources.ts";
 import { convertVolumes, volumeIdentity } from "./storage/volumes.ts";
 import { addWorkload, convertRestart, kindOf, reportSharedPod, writesAlone } from "./workload.ts";
+import { convertStandbys } from "./storage/standbys.ts";
 
 /** Converts a project to valid objects. Equal projects give equal results. Throws a ComposeError. */
 export function convert(whole: Project, options: ConvertOptions): Conversion {
@@ -55,6 +56,7 @@ export function convert(whole: Project, options: ConvertOptions): Conversion {
     if (!owners.includes(service)) reportSharedPod(service);
   }
   addIngresses(context, leaveOut(context, whole, proxies));
+  if (!options.isRemoval) for (const service of services) convertStandbys(context, service);
   checkData(context);
   const volumes = addClaims(context);
   const kinds = new Map(owners.map((service) => [service.pod, kindOf(context, service)]));

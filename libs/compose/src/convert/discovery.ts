@@ -34,6 +34,7 @@ export function addServices(context: Context, service: Service, routed: readonly
     note(balancing.key, "ignored", "its name resolves to its pods, so clients choose one");
   const isPortless =
     balancing.key === undefined &&
+    pod.standbys === undefined &&
     declared.length === 0 &&
     service.image?.ports.length === 0 &&
     !source.get("x-trireme.ready_port") &&
@@ -45,7 +46,7 @@ export function addServices(context: Context, service: Service, routed: readonly
     clusterIP: isHeadless ? "None" : undefined,
     publishNotReadyAddresses: isHeadless || (context.isPortable && checksItself) || undefined,
     ...balancing.spec,
-    selector: context.selector(pod),
+    selector: context.trafficSelector(pod),
     ports: listed.length === 0 ? undefined : listed.map((port) => ({ name: portName(port), ...port })),
   };
   for (const [name, spellings] of Map.groupBy(names, ([host]) => serviceName(host))) {

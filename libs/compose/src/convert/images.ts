@@ -1,5 +1,5 @@
 import { ownValue } from "@trireme/base";
-import { DATABASES, isDatabaseImage, isImageName, repositoryOf } from "@trireme/extensions";
+import { DATABASES, MAX_STANDBYS, MIN_STANDBYS, isDatabaseImage, isImageName, repositoryOf } from "@trireme/extensions";
 import type { Build, ServiceImage } from "../conversion.ts";
 import { baseName, resolvePath } from "../files.ts";
 import { type Value, definitionOf } from "../value.ts";
@@ -17,7 +17,16 @@ const SERVERS: typeof DATABASES = {
 
 const programOf = (source: Value): string => baseName(repositoryOf(source.get("image")?.text ?? ""));
 
-export const isDatabase = (source: Value): boolean => isDatabaseImage(source.get("image")?.text);
+export const isDatabase = (source: Value): boolean =>
+  isDatabaseImage(source.get("image")?.text) || standbysOf(source) > 0;
+
+/** Returns the number of a service's standbys, which is 0 without the key. */
+export function standbysOf(source: Value): number {
+  const given = source.given("x-trireme.standbys");
+  const count = given?.integer(0, MAX_STANDBYS) ?? 0;
+  if (count === 0 || count >= MIN_STANDBYS) return count;
+  return given!.fail("the loss of the only standby would stop all commits", `use ${MIN_STANDBYS} to ${MAX_STANDBYS}`);
+}
 
 /** Returns the ports of a common server, unless the service may run another program or use another port. */
 export function wellKnownPorts(source: Value): readonly number[] {
@@ -47,6 +56,7 @@ export function imageOf({ project }: Context, { key, name, source }: Service): S
     image: image?.text ?? `${project.name}-${name}:latest`,
     pull: policy === "always" || policy === "never" ? policy : "missing",
     architecture: system === "linux" && architecture ? architectureOf(architecture) : undefined,
+    ...(standbysOf(source) > 0 && { hasStandbys: true as const }),
     place: image?.origin.keyPlace ?? source.origin.keyPlace,
   };
 }

@@ -6,7 +6,9 @@ import {
   DEPENDS_ON,
   ENFORCE_LABEL,
   NAME_LABEL,
+  PATRONI_PORT,
   REACHES_PROJECTS,
+  STANDBYS_LABEL,
   networkOwners,
 } from "@trireme/extensions";
 import { dnsLabel, serviceName } from "../names.ts";
@@ -18,6 +20,11 @@ import { isExternal } from "./stored-files.ts";
 
 const DNS_PORTS = [tcp(53), { port: 53, protocol: "UDP" }];
 const API_PORTS = [tcp(443), tcp(6443)];
+/** All ports but that of Patroni, which only the members of a database may reach. */
+const CLIENT_PORTS = [
+  { ...tcp(1), endPort: PATRONI_PORT - 1 },
+  { ...tcp(PATRONI_PORT + 1), endPort: 65_535 },
+];
 const NAMESPACE_NAME = "kubernetes.io/metadata.name";
 /** The namespaces whose pods may join another project's network with a label. Their users are root on the nodes. */
 const TRUSTED = { key: ENFORCE_LABEL, operator: "NotIn", values: ["baseline", "restricted"] };
@@ -57,12 +64,19 @@ export function addPolicy(
   // A list of exceptions stays valid for the services that a later or an earlier apply adds.
   const podSelector = values.length > 0 ? { matchExpressions: [{ key: NAME_LABEL, operator: "NotIn", values }] } : {};
   const peers = [{ podSelector }, ...otherProjects(context, service)];
-  const ingress: object[] = networks.length > 0 ? [{ from: [...peers, ...CLUSTER_CLIENTS] }] : [];
+  const ports = service.pod.standbys && CLIENT_PORTS;
+  const ingress: object[] = networks.length > 0 ? [{ from: [...peers, ...CLUSTER_CLIENTS], ports }] : [];
   const egress: object[] =
     networks.length > 0 ? [{ to: peers }, { ...(!context.isPortable && { to: [CLUSTER_DNS] }), ports: DNS_PORTS }] : [];
   if (publicPorts.length > 0) ingress.push({ ports: distinctPorts(publicPorts) });
   if (hasPrivatePorts && context.target === "local")
-    ingress.push({ from: [{ ipBlock: { cidr: context.machineRange } }] });
+    ingress.push({ from: [{ ipBlock: { cidr: context.machineRange } }], ports });
+  if (service.pod.standbys) {
+    ingress.push({ from: [{ podSelector: { matchLabels: memberSelector(context, service) } }] });
+    egress.push({ ports: [tcp(6443)] });
+    if (limitsEgress)
+      service.note("networks", "adapted", "the outgoing port 6443 stays open, because standbys need the API");
+  }
   if (limitsEgress && context.isPortable && DEPENDS_ON in service.pod.annotations) {
     egress.push({ ports: API_PORTS });
     service.note("networks", "adapted", "outgoing ports 443 and 6443 stay open, because depends_on needs the API");
@@ -82,6 +96,11 @@ export function addPolicy(
     },
   });
 }
+
+const memberSelector = (context: Context, { pod }: Service): Record<string, string> => ({
+  ...context.selector(pod),
+  [STANDBYS_LABEL]: String(pod.standbys!.count),
+});
 
 /** Returns the services that share no network with this one. A kept service loses no connection that it has now. */
 function separatedFrom(context: Context, service: Service): string[] {
@@ -133,5 +152,7 @@ function hasCustomPolicy(context: Context, service: Service): boolean {
   if (guards.length === 0 || guards.some((one) => isPolicyOf(service, one))) return false;
   const names = guards.map(({ metadata }) => metadata.name).join(", ");
   context.warnings.add(`${service.key} admits the clients of the NetworkPolicy ${names}, not those of its networks`);
+  if (service.pod.standbys)
+    context.warnings.add(`${names} must admit the members of ${service.key}, and only them to port ${PATRONI_PORT}`);
   return true;
 }

@@ -110,7 +110,7 @@ export function publishPorts(context: Context, service: Service, taken: readonly
   for (const [name, { address, ports, spec }] of objects) {
     context.add("Service", name, service, {
       annotations: { [HOST_IP]: address, ...balancing.annotations },
-      spec: { ...spec, ...balancing.spec, selector: context.selector(pod), ports: [...ports.values()] },
+      spec: { ...spec, ...balancing.spec, selector: context.trafficSelector(pod), ports: [...ports.values()] },
     });
   }
   return result;

@@ -67,7 +67,7 @@ function inheritsHealthcheck(context: Context, service: Service): boolean {
   return listens || awaitedConditions(context, service).has("healthy");
 }
 
-function allowForStart({ pod }: Service, seconds: number): void {
+export function allowForStart({ pod }: Service, seconds: number): void {
   if (seconds > Number(pod.annotations[START_SECONDS] ?? 0)) pod.annotations[START_SECONDS] = String(seconds);
 }
 

@@ -1,15 +1,17 @@
 import {
   CONFIG_CHECKSUM,
+  JOB_DEFINITION,
   ON_FAILURE,
   ON_SUCCESS,
   POD_HOSTNAME,
   REQUESTS_PER_SECOND,
   RESTARTS_WITH,
   WARM_UP_SECONDS,
-  JOB_DEFINITION,
   WRITERS,
+  withMembers,
   writtenVolumes,
 } from "@trireme/extensions";
+import { type StatefulSet } from "@trireme/api";
 import type { WorkloadKind } from "../conversion.ts";
 import { checksum } from "../names.ts";
 import type { Value } from "../value.ts";
@@ -62,6 +64,7 @@ function isServer(context: Context, service: Service): boolean {
 /** Chooses the kind of workload; `Job` includes scheduled ones. The volumes of all services must have been converted. */
 export function kindOf(context: Context, service: Service): WorkloadKind {
   const { pod, source } = service;
+  if (pod.standbys) return "StatefulSet";
   const isStateful = writesAlone(context, service) || (isDatabase(source) && !mayOverlap(service));
   // Use a Deployment if a host name is set, because a StatefulSet of Kubernetes would override it.
   return declaredKind(context, service) ?? (isStateful && !pod.spec.hostname ? "StatefulSet" : "Deployment");
@@ -177,7 +180,8 @@ export function addWorkload(context: Context, service: Service, kind: WorkloadKi
   if (pod.spec.initContainers || pod.spec.containers.length > 1)
     pod.annotations["kubectl.kubernetes.io/default-container"] = name;
   const metadata = { labels: { ...context.selector(pod), ...pod.labels }, annotations: unlessEmpty(pod.annotations) };
-  const whole = { ...spec, template: { metadata, spec: pod.spec } };
+  const plain = { ...spec, template: { metadata, spec: pod.spec } };
+  const whole = pod.standbys ? withMembers(name, plain as StatefulSet["spec"], pod.standbys) : plain;
   context.add(isScheduled(source) ? "CronJob" : kind, name, service, {
     annotations: {
       ...annotationsOf(service, "deploy.labels"),

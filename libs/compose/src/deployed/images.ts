@@ -72,12 +72,19 @@ export function imageInfoOf({ architectures, config, reference }: InspectedImage
     ports: Object.keys(fieldsOf(ExposedPorts)).flatMap(portOf),
     user: typeof User === "string" ? printable(User) : "",
     healthcheck: healthcheckOf(fieldsOf(Healthcheck)),
+    postgres: postgresOf(fieldsOf(config)),
     architectures: architectures.map(printable),
   };
 }
 
 function fieldsOf(value: unknown): Readonly<Record<string, unknown>> {
   return isRecord(value) ? { ...value } : {};
+}
+
+function postgresOf({ Cmd, Entrypoint, Env }: Readonly<Record<string, unknown>>): ImageInfo["postgres"] {
+  const wordsOf = (list: unknown): string[] => (Array.isArray(list) ? list.map((one) => printable(String(one))) : []);
+  const variables = new Map(wordsOf(Env).map((one) => one.split(/=(.*)/s, 2) as [string, string]));
+  return variables.has("PGDATA") ? { entrypoint: wordsOf(Entrypoint), command: wordsOf(Cmd), variables } : undefined;
 }
 
 function portOf(text: string): ImageInfo["ports"] {

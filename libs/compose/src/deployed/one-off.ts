@@ -12,6 +12,7 @@ import {
   isPodTerminal,
   labelSelectorRequirements,
   podSpecOf,
+  podTemplateOf,
 } from "@trireme/api";
 import {
   ADMITS_NODES,
@@ -19,12 +20,14 @@ import {
   HOST_IP,
   NAME_LABEL,
   ONE_OFF,
+  REPLICATED_CLAIM,
   SERVE_UNREADY,
   VOLUME_ANNOTATIONS,
   exclusiveVolumes,
   isDatabaseImage,
   isLoopback,
   startsDatabase,
+  withoutMembers,
   writtenVolumes,
 } from "@trireme/extensions";
 import type { ConvertOptions } from "../conversion.ts";
@@ -36,7 +39,7 @@ import { dnsLabel } from "../names.ts";
 /** Returns a pod that runs the main container of a workload once, with its environment and volumes. */
 export function oneOffPod(workload: KubeObject, main: string): Pod {
   const { name, namespace = "" } = workload.metadata;
-  const owner = ((workload as CronJob).spec?.jobTemplate ?? workload) as StatefulSet;
+  const owner = ((workload as CronJob).spec?.jobTemplate ?? withoutMembers(workload)) as StatefulSet;
   const { template, selector, volumeClaimTemplates = [], ordinals } = structuredClone(owner.spec);
   const { subdomain: _subdomain, ...spec } = template.spec;
   const container: Container = spec.containers.find((one) => one.name === main)!;
@@ -56,8 +59,12 @@ export function oneOffPod(workload: KubeObject, main: string): Pod {
       metadata.annotations?.[VOLUME_ANNOTATIONS.source] ? metadata.name : [],
     ),
   ];
+  // Only the members of a database may mount its folders.
+  const replicated = podTemplateOf(workload)?.metadata?.annotations?.[REPLICATED_CLAIM] ?? "";
   const volumes = [...(spec.volumes ?? []), ...claims].map((one) =>
-    anonymous.includes(one.name) ? { name: one.name, emptyDir: {} } : one,
+    anonymous.includes(one.name) || one.persistentVolumeClaim?.claimName === replicated
+      ? { name: one.name, emptyDir: {} }
+      : one,
   );
   const { [SERVE_UNREADY]: _serves, ...annotations } = template.metadata?.annotations ?? {};
   return {

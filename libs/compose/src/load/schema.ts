@@ -206,6 +206,7 @@ export const SERVICE = object({
     ...all("schedule timezone", honoured("CronJob")),
     balancing: honoured("how connections are distributed among the pods"),
     writers: honoured("one or many pods on its volumes"),
+    standbys: honoured("copies of PostgreSQL on other nodes, one of which takes over"),
     host: honoured("Ingress", texts),
     ...all("port https", honoured("Ingress")),
     restart_unhealthy: honoured("a failing healthcheck restarts the container"),

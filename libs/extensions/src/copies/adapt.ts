@@ -13,6 +13,7 @@ import {
 import type { CopyMark } from "../compose/copy-mark.ts";
 import { ingressHostsOf } from "../ingress/hosts.ts";
 import { confined, copyPodProblem, hostInCopy } from "./confine.ts";
+import { standbyCountOf, withoutMembers } from "../compose/standbys.ts";
 
 /** The variable with the first host name of a service. */
 export const HOST_VARIABLE = "TRI_HOST";
@@ -23,8 +24,13 @@ export function adaptedToCopy(
   originals: readonly KubeObject[],
 ): { objects: KubeObject[]; notes: string[] } {
   // A verification has no host names.
-  const objects = structuredClone(originals.filter(({ kind }) => !(mark.verify && kind === "Ingress")));
+  const objects = structuredClone(originals.filter(({ kind }) => !(mark.verify && kind === "Ingress"))).map(
+    withoutMembers,
+  );
   const hosts = new Set(ingressHostsOf(objects));
+  const single = originals
+    .filter(standbyCountOf)
+    .map(({ metadata }) => `service ${metadata.name} runs without standbys`);
   const notes = objects.flatMap((object) => {
     const { metadata, spec } = podTemplateOf(object) ?? {};
     if (spec === undefined) return [];
@@ -36,7 +42,7 @@ export function adaptedToCopy(
     const dropped = new Set([...dropFromPod(spec), ...dropAnnotations(metadata?.annotations ?? {})]);
     return dropped.size > 0 ? `service ${object.metadata.name} runs without ${[...dropped].join(", ")}` : [];
   });
-  return { objects: objects.map((one) => confined(mark, one.kind, one)), notes };
+  return { objects: objects.map((one) => confined(mark, one.kind, one)), notes: [...single, ...notes] };
 }
 
 const containersIn = ({ containers, initContainers = [] }: PodSpec): Container[] => [...initContainers, ...containers];

@@ -28,3 +28,7 @@ export const isDatabaseImage = (image = ""): boolean =>
 /** Whether the first argument for the image of a database starts its server. Entrypoints pass options on to it. */
 export const startsDatabase = (argument = "-"): boolean =>
   /^-|(?:^|\/)(?:postgres|mysqld|mariadbd|mongod|(?:\w+-)?server)$/.test(argument);
+
+/** Returns the major version of PostgreSQL that the tag of an image names, if it names one. */
+export const postgresMajor = (image = ""): string | undefined =>
+  /(?:^|\/)(?:(?:postgres|postgresql|postgis):|(?:pgvector|timescaledb):[\w.-]*pg)(\d+)/.exec(image)?.[1];

@@ -27,7 +27,10 @@ export interface InspectedImage {
   /** A name that always refers to this content. Built-in images keep their names. */
   readonly reference: string;
   readonly architectures: readonly string[];
-  /** `Volumes`, `ExposedPorts`, `User` and `Healthcheck`, as the image has them. Not validated. */
+  /**
+   * `Volumes`, `ExposedPorts`, `User` and `Healthcheck`, as the image has them. If it sets PGDATA, also `Entrypoint`,
+   * `Cmd` and a part of `Env`, which release 0.3.0 omits. Not validated.
+   */
   readonly config: unknown;
 }
 

@@ -68,6 +68,14 @@ it("builds a context once, for the architecture of the nodes", () => {
 });
 
 describe("resolveImages", () => {
+  it("reads the version that release 0.3.0 has pinned again, once its service has standbys", async () => {
+    const config = { Env: ["PGDATA=/data"], Cmd: ["postgres"] };
+    const inspect = ({ image }: InspectRequest): Inspection =>
+      image === PIN.reference ? { status: "found", image: { ...PIN, config } } : { status: "unchanged" };
+    const { db } = await resolve({ inspect, pins: { db: PIN } }, { hasStandbys: true });
+    expect(db).toMatchObject({ reference: PIN.reference, postgres: { command: ["postgres"] } });
+  });
+
   it("advises a login for a refused pull, before any build", async () => {
     const inspect = (): Inspection => ({ status: "missing", message: "401", needsLogin: true });
     await expect(resolve({ inspect }, { image: "ghcr.io/a/db" }, {}, [buildOf("web")])).rejects.toMatchObject({

@@ -137,3 +137,16 @@ it.each([
   const text = linesOf(file(from, "a"), file(to, volume)).join("\n");
   expect(text.includes("db: PostgreSQL 17 cannot start on the data of 15; dump")).toBe(warns);
 });
+
+it.each([
+  [0, 2, "standbys none -> 2", "restarts with its data; writes pause meanwhile, and then 2 standbys copy"],
+  [2, 3, "standbys 2 -> 3", "restarts with the data of its primary; writes pause meanwhile, and then 3"],
+  [2, 0, "standbys 2 -> none", "restarts as one database with the data of its primary; writes pause"],
+  [2, 2, "command changed", "restarts its standbys, and then switches over; writes pause"],
+])("says what happens from %d to %d standbys", (from, to, change, effect) => {
+  const file = (standbys: number, command = "postgres") => `services:
+  db: { image: postgres, command: ${command}, restart: always, volumes: [data:/var/lib/postgresql], x-trireme: { standbys: ${standbys} } }
+volumes: { data: {} }`;
+  const lines = linesOf(objectsOf(file(from)), objectsOf(file(to, from === to ? "-N 9" : "postgres")));
+  expect(lines).toEqual([`db: ${change}`, expect.stringContaining(effect)]);
+});

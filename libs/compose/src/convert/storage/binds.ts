@@ -8,7 +8,7 @@ import { claimFor, describeClaim, nameFor } from "./claims.ts";
 import { type Claim, type Context, type Service, hasHostAccess } from "../context.ts";
 import { isReplicated } from "../dependencies.ts";
 import { type ExistingClaim, isHere, isSameMount, liveMounts } from "../existing.ts";
-import { buildContext } from "../images.ts";
+import { buildContext, standbysOf } from "../images.ts";
 import type { Noted } from "../report.ts";
 import { SEED_FOLDER, type Seed, userOf } from "./populate.ts";
 import {
@@ -81,6 +81,9 @@ class BindMount {
     if (info?.refusal && mountedPaths(context.project).some((path) => isWithin(parentOf(bind.path), path)))
       throw info.refusal;
     const isData = this.isData(bind);
+    // The members of a database run on several nodes, so none can mount the files of one machine.
+    if (standbysOf(this.service.source) > 0 && !isData && content !== undefined)
+      return writers.length === 0 ? this.readOnlyCopy(content, hasNested) : this.writableCopy(content);
     const isCopy = existing === undefined && !isData && content !== undefined && !this.prefersImage(content);
     if (
       isFile &&
@@ -246,7 +249,8 @@ class BindMount {
     const { bind, context, service } = this;
     const file = bind.isFile ? baseName(bind.path) : undefined;
     const owner = this.ownerFor(content[0]!.owner);
-    if (isReplicated(service.source) || service.source.get("deploy.mode")?.text === "global") {
+    const { source } = service;
+    if (isReplicated(source) || standbysOf(source) > 0 || source.get("deploy.mode")?.text === "global") {
       const filesVolume = this.store(content, "each pod gets a copy", SEED_FOLDER);
       if (!this.mount.isTrue("read_only"))
         this.note("ignored", "writes are lost with the pod; use a named volume to keep them, or add :ro");

@@ -1,5 +1,12 @@
 import { DEPLOYMENTS, type KubeObject, REPLICASETS, type Resource, STATEFULSETS } from "@trireme/api";
-import { WARM_UP_SECONDS, WRITERS } from "@trireme/extensions";
+import {
+  AGENT_LEVEL,
+  FAILOVER_LEVELS,
+  REPLICATED_CLAIM,
+  STANDBYS_LABEL,
+  WARM_UP_SECONDS,
+  WRITERS,
+} from "@trireme/extensions";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { ADMIN, type Fixture, startPipeline } from "../../../testing/fixture.ts";
 
@@ -93,4 +100,29 @@ it("rejects a rolling update, a mistyped annotation and an autoscaler", async ()
     spec: { scaleTargetRef: { apiVersion: "apps/v1", kind: "Deployment", name }, maxReplicas: 2 },
   };
   await expect(fixture.create(autoscaler)).rejects.toThrow(REFUSAL);
+});
+
+it("admits the members of a database with enough nodes that support them, and only in their number", async () => {
+  const labels = { [STANDBYS_LABEL]: "2" };
+  const pod = { containers: [{ name: "c", image: "postgres" }] };
+  const template = { metadata: { labels, annotations: { [REPLICATED_CLAIM]: "data" } }, spec: pod };
+  const members = () => create(STATEFULSETS, { spec: { replicas: 3, selector: { matchLabels: labels }, template } });
+  const addNode = (name: string, key: string, level = FAILOVER_LEVELS.agent) =>
+    fixture.create({
+      apiVersion: "v1",
+      kind: "Node",
+      metadata: { name, annotations: { [AGENT_LEVEL]: String(level) } },
+      spec: { taints: [{ key, effect: "NoSchedule" }] },
+    } as KubeObject);
+  await addNode("reserved", "dedicated");
+  for (const name of ["a", "b"]) await addNode(name, "node.kubernetes.io/unreachable");
+  await expect(members()).rejects.toThrow("need 3 nodes, but only 2");
+  await addNode("c", "node.kubernetes.io/unschedulable");
+  const set = await members();
+  for (const count of [1, 4]) await expect(set.scale(count)).rejects.toThrow("cannot be scaled");
+  for (const count of [0, 3]) await set.scale(count);
+  const plain = { spec: { template: { metadata: { annotations: null } } } };
+  await expect(set.patch(plain)).rejects.toThrow("cannot change");
+  await addNode("old", "dedicated", FAILOVER_LEVELS.agent - 1);
+  await expect(members()).rejects.toThrow('machine "old" runs a release without standbys');
 });

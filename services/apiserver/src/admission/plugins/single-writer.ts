@@ -3,19 +3,37 @@ import {
   type Deployment,
   type HorizontalPodAutoscaler,
   type KubeObject,
+  NODES,
+  type Node,
+  type Pod,
   type Resource,
   STATEFULSETS,
+  type StatefulSet,
   controllerOf,
   groupResource,
 } from "@trireme/api";
-import { ANONYMOUS_VOLUMES, WARM_UP_SECONDS, WRITERS, exclusiveVolumes, isDatabaseImage } from "@trireme/extensions";
+import {
+  ANONYMOUS_VOLUMES,
+  FAILOVER_LEVELS,
+  MAX_STANDBYS,
+  MIN_STANDBYS,
+  REPLICATED_CLAIM,
+  STANDBYS_LABEL,
+  WARM_UP_SECONDS,
+  WRITERS,
+  exclusiveVolumes,
+  isDatabaseImage,
+  replicatedClaimOf,
+} from "@trireme/extensions";
+import { matchesNodeSelector, untoleratedTaint } from "@trireme/scheduling";
 import type { AdmissionRequest } from "../../registry/admission.ts";
 import { forbidden } from "../../registry/errors.ts";
 import type { AdmissionPlugin } from "../plugin.ts";
+import { oldMemberIn } from "../pushed-images.ts";
 
 const CHECKS = new Map<string, (request: AdmissionRequest) => readonly string[]>([
   ["deployments.apps", checkWorkload],
-  ["statefulsets.apps", checkWorkload],
+  ["statefulsets.apps", checkStatefulSet],
   ["replicasets.apps", checkReplicaSet],
   ["horizontalpodautoscalers.autoscaling", checkAutoscaler],
 ]);
@@ -52,6 +70,42 @@ function checkWorkload({ object, old, resource }: AdmissionRequest): readonly st
   return [problem.join("; ")];
 }
 
+/** The members of a database have a folder each. Their number is fixed, and each needs a node that supports them. */
+function checkStatefulSet(request: AdmissionRequest): readonly string[] {
+  const { cluster, object, old, resource } = request;
+  const [set, before] = [object as StatefulSet, old as StatefulSet | undefined];
+  const refuse = (message: string, fix: string) => forbidden(resource, set.metadata.name, message, { fix });
+  const claim = replicatedClaimOf(set);
+  if (before !== undefined && replicatedClaimOf(before) !== claim)
+    throw refuse(`the annotation ${REPLICATED_CLAIM} cannot change`, "delete the StatefulSet, and create it again");
+  if (claim === undefined) return checkWorkload(request);
+  const standbys = Number(set.spec.selector.matchLabels?.[STANDBYS_LABEL]);
+  if (!Number.isInteger(standbys) || standbys < MIN_STANDBYS || standbys > MAX_STANDBYS)
+    throw refuse(`its selector has no valid label ${STANDBYS_LABEL}`, `use ${MIN_STANDBYS} to ${MAX_STANDBYS}`);
+  if (![0, standbys + 1].includes(replicasOf(set)))
+    throw refuse(
+      `a database with ${standbys} standbys cannot be scaled`,
+      "change x-trireme.standbys, and run `tri up`",
+    );
+  if (before !== undefined) return [];
+  const older = oldMemberIn((...where) => cluster.list(...where), FAILOVER_LEVELS);
+  if (older !== undefined)
+    throw refuse(`machine "${older}" runs a release without standbys`, "run `tri upgrade` on it, or remove it");
+  const count = ([...cluster.list(NODES as Resource)] as Node[]).filter((node) => fits(set, node)).length;
+  if (count > standbys) return [];
+  throw refuse(
+    `a primary and ${standbys} standbys need ${standbys + 1} nodes, but only ${count} can run them`,
+    "add a node, widen deploy.placement, or remove x-trireme.standbys",
+  );
+}
+
+/** A node that is down or cordoned counts, so that a database can be deployed again while one of its nodes is. */
+function fits({ spec: { template } }: StatefulSet, node: Node): boolean {
+  const lasting = node.spec?.taints?.filter(({ key }) => !key.startsWith("node.kubernetes.io/"));
+  const taint = untoleratedTaint(lasting, template.spec.tolerations, ["NoSchedule", "NoExecute"]);
+  return taint === undefined && matchesNodeSelector(template as Pod, node);
+}
+
 /** A Deployment would scale its ReplicaSet down again, but only after the second pod has been created. */
 function checkReplicaSet(request: AdmissionRequest): readonly string[] {
   const { cluster, object } = request;
@@ -80,6 +134,7 @@ function describeSharing(workload: KubeObject): [message: string, fix?: string] 
   const annotations = template.metadata?.annotations ?? {};
   const anonymous = annotations[ANONYMOUS_VOLUMES];
   const scale = 'set "scale" in the compose file, which gives each its own';
+  if (REPLICATED_CLAIM in annotations) return ["a database with standbys cannot be scaled", "remove the autoscaler"];
   if (anonymous !== undefined) return [`the replicas would share the anonymous volume ${anonymous}`, scale];
   const fix =
     WARM_UP_SECONDS in annotations

@@ -37,12 +37,20 @@ export function verifyImage(name: string, pushed: string | undefined, sent: Node
   if ((pushed ?? name.split("@")[1] ?? root) !== root) return undefined;
   const { Volumes, ExposedPorts, User, Healthcheck } = all;
   // Built-in images differ between nodes, so no other node can confirm them. They have only ports.
-  const config = isBuiltInImage(name) ? { ExposedPorts } : { Volumes, ExposedPorts, User, Healthcheck };
+  const config = isBuiltInImage(name)
+    ? { ExposedPorts }
+    : { Volumes, ExposedPorts, User, Healthcheck, ...postgresFields(all) };
   if (JSON.stringify(config).length > MAX_CONFIG_BYTES) {
     throw new TriremeError("Invalid", `the volumes, ports and health check exceed ${MAX_CONFIG_BYTES} bytes`);
   }
   const reference = sent.isPulled && !name.includes("@") && !isBuiltInImage(name) ? `${name}@${root}` : name;
   return { status: "found", image: { reference, architectures, config }, manifest };
+}
+
+/** Returns how an image with PGDATA starts, which decides whether it can have standbys. Other variables may be secret. */
+function postgresFields({ Cmd, Entrypoint, Env }: Readonly<Record<string, unknown>>): object {
+  const kept = [Env].flat().filter((one) => typeof one === "string" && /^(?:PGDATA|PG_MAJOR)=/.test(one));
+  return kept.some((one) => String(one).startsWith("PGDATA=")) ? { Cmd, Entrypoint, Env: kept } : {};
 }
 
 /** Returns undefined if the blobs are malformed, or if one does not refer to the next. */

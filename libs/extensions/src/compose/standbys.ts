@@ -1,0 +1,60 @@
+/** The workload of a compose service with standbys, and the way back to one plain database. Pure. */
+import {
+  HOSTNAME_LABEL,
+  type KubeObject,
+  REPLICATED_CLAIM,
+  ROLE_LABEL,
+  STANDBYS_LABEL,
+  type Service,
+  type StatefulSet,
+} from "@trireme/api";
+import { isRecord, tryParseJson } from "@trireme/base";
+import { memberTemplate, plainTemplate } from "../volumes/patroni.ts";
+import { MEMBER_STATUS } from "../volumes/standbys.ts";
+
+export interface Standbys {
+  readonly count: number;
+  readonly claim: string;
+}
+
+/** Returns 0 for any object but the StatefulSet of a database with standbys. */
+export function standbyCountOf(object: KubeObject): number {
+  const { selector } = (object as Partial<StatefulSet>).spec ?? {};
+  return (object.kind === "StatefulSet" && Number(selector?.matchLabels?.[STANDBYS_LABEL])) || 0;
+}
+
+/** Returns the spec of the members, given that of one database. Its workload and its container are called `name`. */
+export function withMembers(name: string, plain: StatefulSet["spec"], { claim, count }: Standbys): StatefulSet["spec"] {
+  const label = { [STANDBYS_LABEL]: String(count) };
+  const selector = { matchLabels: { ...plain.selector.matchLabels, ...label } };
+  const { metadata, spec } = memberTemplate(plain.template, name, name);
+  const apart = [{ labelSelector: selector, topologyKey: HOSTNAME_LABEL }];
+  const affinity = { ...spec.affinity, podAntiAffinity: { requiredDuringSchedulingIgnoredDuringExecution: apart } };
+  const annotations = { ...metadata?.annotations, [REPLICATED_CLAIM]: claim };
+  const template = {
+    metadata: { labels: { ...metadata?.labels, ...label }, annotations },
+    spec: { ...spec, affinity },
+  };
+  return { ...plain, replicas: count + 1, selector, template };
+}
+
+/** Returns the StatefulSet or a Service of a database as it would be without standbys, and any other object as it is. */
+export function withoutMembers<T extends KubeObject>(object: T): T {
+  if (object.kind === "Service" && (object as KubeObject as Service).spec?.selector?.[ROLE_LABEL] !== undefined) {
+    const service = structuredClone(object as KubeObject as Service);
+    delete service.spec.selector![ROLE_LABEL];
+    return service as KubeObject as T;
+  }
+  if (standbyCountOf(object) === 0) return object;
+  const { spec } = structuredClone(object as KubeObject as StatefulSet);
+  delete spec.selector.matchLabels![STANDBYS_LABEL];
+  delete spec.template.metadata?.labels?.[STANDBYS_LABEL];
+  delete spec.template.spec.affinity?.podAntiAffinity;
+  return { ...object, spec: { ...spec, replicas: spec.replicas && 1, template: plainTemplate(spec.template) } };
+}
+
+/** Whether Patroni reports that a member takes a base backup of its primary. */
+export function isCopying({ metadata }: KubeObject): boolean {
+  const report = tryParseJson(metadata.annotations?.[MEMBER_STATUS] ?? "");
+  return isRecord(report) && report["state"] === "creating replica";
+}
