@@ -1,5 +1,6 @@
 import type { KubeObject } from "@trireme/api";
 import { describe, expect, it } from "vitest";
+import { PRIMARY_LABELS, STANDBYS_LABEL } from "@trireme/extensions";
 import { type Dependents, serviceState } from "./service-state.ts";
 
 describe("serviceState", () => {
@@ -105,5 +106,40 @@ describe("serviceState", () => {
     const job = { ...deployment, kind: "Job", status: { conditions: [{ type: "Failed", status: "True" }] } };
     const pod = container({ state: { terminated: { exitCode: 3 } } });
     expect(summary(pod, "web", job)).toBe("failing / Exited with code 3 / not-ready");
+  });
+});
+
+describe("a database with standbys", () => {
+  const ready = { phase: "Running", conditions: [{ type: "Ready", status: "True" }], containerStatuses: [] };
+  const probing = (more = {}) => ({
+    phase: "Running",
+    containerStatuses: [{ name: "c", state: { running: {} }, ...more }],
+  });
+  const annotations = { status: '{"state":"creating replica"}' };
+  const [primary, standby] = [{ labels: PRIMARY_LABELS, status: ready }, { status: ready }];
+  const failed = probing({ lastState: { terminated: { exitCode: 1 } } });
+
+  it.each<[string, { status: object }[], boolean?]>([
+    ["ready / Running", [primary, standby, standby]],
+    ["starting / Electing a primary", [standby, standby, standby]],
+    ["waiting / db-2 copies the primary", [primary, standby, { annotations, status: probing() } as never]],
+    ["starting / Started, not healthy yet", [primary, standby, { annotations, status: failed } as never]],
+    ["ready / Running, but a standby is missing", [primary, standby, { status: probing() }], true],
+    ["starting / Started, not healthy yet", [primary, { status: probing() }, { status: probing() }], true],
+  ])("is %s", (expected, members, isUnchanged = false) => {
+    const pods = members.map(({ status, ...metadata }, i) => ({
+      metadata: { name: `db-${i}`, ownerReferences: [{ uid: "db" }], ...metadata },
+      spec: {},
+      status,
+    }));
+    const count = members.filter(({ status }) => status === ready).length;
+    const set = {
+      kind: "StatefulSet",
+      metadata: { name: "db", uid: "db" },
+      spec: { replicas: 3, selector: { matchLabels: { [STANDBYS_LABEL]: "2" } }, template: {} },
+      status: { replicas: 3, updatedReplicas: 3, readyReplicas: count, availableReplicas: count },
+    };
+    const state = serviceState(set, { pods, replicaSets: [] } as unknown as Dependents, { isUnchanged });
+    expect(`${state.phase} / ${state.status}`).toBe(expected);
   });
 });

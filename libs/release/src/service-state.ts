@@ -21,7 +21,14 @@ import {
   schedulingFailure,
   withoutRuntimePrefix,
 } from "@trireme/diagnosis";
-import { START_SECONDS, WARM_UP_SECONDS, isPodCompleted } from "@trireme/extensions";
+import {
+  START_SECONDS,
+  WARM_UP_SECONDS,
+  isCopying,
+  isPodCompleted,
+  isPrimary,
+  standbyCountOf,
+} from "@trireme/extensions";
 import { startsFirst, writtenBy } from "./deletions.ts";
 
 /** A service is `waiting` while its dependencies are not up. */
@@ -38,6 +45,8 @@ interface Diagnosis {
   readonly fix?: string;
   /** Whether a container runs, but has not passed its probes. */
   readonly isProbing?: boolean;
+  /** Whether a standby copies its primary, which takes as long as the database is large. */
+  readonly isCopying?: boolean;
   /** The container that is not ready. */
   readonly container?: { readonly pod: string; readonly name: string; readonly hasLog: boolean };
 }
@@ -105,13 +114,15 @@ export interface Role {
   readonly isServer?: boolean;
   /** Whether another service waits for its completion. */
   readonly isAwaited?: boolean;
+  /** Whether the release leaves it as it is. A database may then lack a standby, as while a node is down. */
+  readonly isUnchanged?: boolean;
 }
 
 /** Summarizes a Deployment, StatefulSet, DaemonSet or Job. Pure. */
 export function serviceState(
   workload: KubeObject,
   dependents: Dependents,
-  { isServer, isAwaited = false }: Role = {},
+  { isServer, isAwaited = false, isUnchanged = false }: Role = {},
 ): ServiceState {
   const pods = currentPods(workload, dependents);
   const [worst] = pods
@@ -129,9 +140,15 @@ export function serviceState(
   if (wanted > 0 && pods.length === wanted && pods.every(isPodCompleted))
     return { ...counts, ready: wanted, phase: "ready", status: "Completed" };
   if ((workload as Deployment).spec.paused === true) return { ...counts, phase: "ready", status: "Paused" };
-  const isDone = rolloutState(kind, workload) === undefined;
-  if (isDone && worst === undefined)
-    return { ...counts, phase: "ready", status: counts.desired === 0 ? "Stopped" : RUNNING };
+  const isDone = rolloutState(kind, workload) === undefined && worst === undefined;
+  if (standbyCountOf(workload) > 0 && wanted > 0) {
+    const serving = pods.filter(isPodReady);
+    const hasPrimary = serving.some(isPrimary);
+    if (isDone && !hasPrimary) return { ...counts, phase: "starting", status: "Electing a primary", isProbing: true };
+    if (!isDone && hasPrimary && isUnchanged && serving.length > 1)
+      return { ...counts, phase: "ready", status: "Running, but a standby is missing" };
+  }
+  if (isDone) return { ...counts, phase: "ready", status: counts.desired === 0 ? "Stopped" : RUNNING };
   const rejected = findCondition((workload as Deployment).status, "ReplicaFailure", "True");
   if (rejected !== undefined) return { ...counts, ...diagnoseRejection(workload, rejected.message ?? "") };
   const replaces = ((workload as Deployment).status?.replicas ?? 0) > wanted;
@@ -159,9 +176,11 @@ function traitsOf(workload: KubeObject): Pick<ServiceState, "startMs" | "writesA
   const { metadata, spec } = (workload as Deployment).spec.template ?? {};
   const annotations = metadata?.annotations ?? {};
   const hasOwnClaims = ((workload as StatefulSet).spec.volumeClaimTemplates ?? []).length > 0;
+  const hasData = spec !== undefined && (hasOwnClaims || writtenBy(spec).length > 0);
   return {
     startMs: WARM_UP_SECONDS in annotations ? (Number(annotations[START_SECONDS]) || 0) * 1000 : undefined,
-    writesAlone: spec !== undefined && !startsFirst(workload) && (hasOwnClaims || writtenBy(spec).length > 0),
+    // Patroni logs all the time, so the log of a member shows no progress.
+    writesAlone: standbyCountOf(workload) === 0 && !startsFirst(workload) && hasData,
   };
 }
 
@@ -251,6 +270,9 @@ function diagnoseContainer(pod: Pod, { name, state, lastState }: ContainerStatus
   if (reason === "Initializing") return { phase: "starting", status: reason };
   if (reason === "Creating") return { phase: "starting", status: message === "" ? "Starting" : `Starting: ${message}` };
   if (reason === "Probing" || reason === "Unhealthy") {
+    // Patroni exits if a copy fails.
+    if (isCopying(pod) && lastState?.terminated === undefined)
+      return { phase: "waiting", status: `${pod.metadata.name} copies the primary`, isCopying: true };
     const port = pod.spec.containers?.find((one) => one.name === name)?.startupProbe?.tcpSocket?.port;
     const missing = port === undefined ? "healthy" : `listening on port ${port}`;
     return { phase: "starting", status: `Started, not ${missing} yet`, isProbing: true };

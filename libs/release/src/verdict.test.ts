@@ -100,3 +100,19 @@ it.each([
   ];
   expect(evaluate(services, 30_000, { elapsedMs: 30_000, timeoutMs: 300_000, settleMs: 0 }).verdict.type).toBe(type);
 });
+
+it.each([
+  [3_000, 3_300],
+  [Infinity, 6 * 3_600],
+])("starts the timeout again after a standby has copied for %d s", (copySeconds, expected) => {
+  let services: Watched[] = [{ workload } as Watched];
+  let second = 0;
+  for (; ; second += 100) {
+    const state = { phase: "waiting", status: "", ready: 1, desired: 3, isCopying: second <= copySeconds } as const;
+    const wait = { elapsedMs: second * 1000, timeoutMs: 300_000, settleMs: 0 };
+    const result = evaluate([{ ...services[0]!, state }], second * 1000, wait);
+    if (result.verdict.type === "failed") break;
+    ({ services } = result);
+  }
+  expect(second).toBe(expected + 100);
+});

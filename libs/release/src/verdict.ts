@@ -8,6 +8,8 @@ export const DEFAULT_TIMEOUT_MS = 300_000;
 const UPDATE_START_MS = 60_000;
 /** A first start may include the initialization of a database. */
 const FIRST_START_MS = 120_000;
+/** How long a release waits for the first copies of standbys. */
+const MAX_COPY_MS = 6 * 3_600_000;
 /** A service with a volume counts as busy for this long after its last new log line. */
 const BUSY_MS = 15_000;
 /** How long the pod of a Job must stay ready. Jobs lack `minReadySeconds`; this is its default for services. */
@@ -26,6 +28,8 @@ export interface Watched {
   unreadyAt?: number;
   failingSince?: number | undefined;
   probingSince?: number | undefined;
+  /** When a standby was last seen to copy its primary. */
+  copyingAt?: number;
   /** When new lines last appeared in the log. */
   loggedAt?: number;
   /** The last lines of the log. */
@@ -67,7 +71,9 @@ export function evaluate<T extends Watched>(
   const unready = services.filter(({ state }) => state.phase !== "ready");
   if (unready.length === 0 && services.every((one) => isSettled(one, now, settleMs)))
     return { services, verdict: { type: "ready" } };
-  const isLate = elapsedMs > timeoutOf(services, timeoutMs);
+  // The timeout starts again when a copy ends.
+  const sinceCopyMs = Math.min(...services.map(({ copyingAt = -Infinity }) => now - copyingAt));
+  const isLate = Math.min(elapsedMs, elapsedMs > MAX_COPY_MS ? Infinity : sinceCopyMs) > timeoutOf(services, timeoutMs);
   const busy = services.find((one) => isBusy(one, now) || (isLate && isRunningTask(one)));
   const failed = isLate ? unready : busy === undefined && !awaitsOthers(services, failing) ? failing : [];
   if (failed.length === 0) return { services, verdict: { type: "wait" } };
@@ -113,6 +119,7 @@ function awaitsOthers(services: readonly Watched[], failed: readonly Watched[]):
 export function failedServices<T extends Watched>(services: readonly T[], now: number): T[] {
   for (const service of services) {
     if (service.state.phase !== "ready") service.unreadyAt = now;
+    if (service.state.isCopying) service.copyingAt = now;
     service.probingSince = service.state.isProbing ? (service.probingSince ?? now) : undefined;
   }
   // A service may be unready or crash only because another is not up yet, so its time counts from then.

@@ -1,6 +1,6 @@
 import { type ContainerStatus, type Pod, type PodTemplateSpec, isPodReady } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
-import { ONE_OFF } from "@trireme/extensions";
+import { ONE_OFF, isMember, isPrimary } from "@trireme/extensions";
 import { cliError } from "../errors/problem.ts";
 import { printNote } from "../objects/output.ts";
 import { type Target, nameOf, podsOf } from "../objects/resolve.ts";
@@ -37,14 +37,22 @@ export function isRunning({ metadata, spec, status }: Pod): boolean {
   return status?.phase === "Running" && metadata.deletionTimestamp === undefined;
 }
 
-/** Returns a running pod of an object, preferably a ready one. The choice is stable while the pods do not change. */
+/**
+ * Returns a running pod of an object, preferably a ready one, and of a database with standbys its primary. The choice
+ * is stable while the pods do not change.
+ */
 export async function choosePod(client: ApiClient, target: Target, index?: number): Promise<Pod> {
   if (target.resource.kind === "Pod") return target.object as Pod;
   const running = (target.resource.namespaced ? await podsOf(client, target) : [])
     .filter(isRunning)
     .toSorted((a, b) => a.metadata.name.localeCompare(b.metadata.name, "en", { numeric: true }));
-  const pod = index === undefined ? (running.find(isPodReady) ?? running[0]) : running[index - 1];
+  const serving = running.filter((one) => !isMember(one) || isPrimary(one));
+  const pod = index === undefined ? (serving.find(isPodReady) ?? serving[0]) : running[index - 1];
   if (pod !== undefined) return pod;
+  if (index === undefined && running.length > 0) {
+    const fix = `try again in a minute, or name one of its pods, such as ${running[0]!.metadata.name}`;
+    throw cliError("not-ready", `${nameOf(target)} has no primary`, { fix });
+  }
   throw cliError(
     "not-ready",
     `${nameOf(target)} has no running pod${index === undefined ? "" : ` with index ${index}`}`,

@@ -2,6 +2,7 @@ import { once } from "node:events";
 import { type AddressInfo, type Socket, createServer } from "node:net";
 import { type Pod, type Service, containersOf } from "@trireme/api";
 import { TriremeError, errorFrom } from "@trireme/base";
+import { isMember } from "@trireme/extensions";
 import type { Access } from "../access/access.ts";
 import { cliError } from "../errors/problem.ts";
 import { printNote } from "../objects/output.ts";
@@ -58,6 +59,8 @@ export async function forwardPort(
   const openTo = (pod: Pod) =>
     openChannels(client, pod, "portforward", new URLSearchParams({ ports: `${portOf(pod, remote)}` }));
   const open = async (pod: Pod): Promise<Channels> => {
+    // After a switchover, the former primary still accepts connections.
+    if (isMember(pod)) return openTo(await choosePod(client, target));
     try {
       return await openTo(pod);
     } catch (thrown) {

@@ -14,7 +14,7 @@ import {
   referenceKey,
   referencesOf,
 } from "@trireme/api";
-import { COMPOSE_MANAGER, exclusiveVolumes, isDatabaseImage, isStopped } from "@trireme/extensions";
+import { COMPOSE_MANAGER, exclusiveVolumes, isDatabaseImage, isStopped, standbyCountOf } from "@trireme/extensions";
 import { HELM_RELEASE, applicationsOf } from "@trireme/health";
 import { qualifiedResource } from "@trireme/history";
 import { CRONJOBS, DAEMONSETS, DEPLOYMENTS, JOBS, type Kind, PODS, STATEFULSETS } from "./kinds.ts";
@@ -124,7 +124,7 @@ export const hasRollouts = (kind: Kind): boolean =>
 
 /** Whether to offer Scale. A second replica of a database would corrupt its volume, or have data of its own. */
 export function isScalable(kind: Kind, object: KubeObject): boolean {
-  if (!hasRollouts(kind) || kind.kind === "DaemonSet") return false;
+  if (!hasRollouts(kind) || kind.kind === "DaemonSet" || standbyCountOf(object) > 0) return false;
   const { replicas = 1, template } = (object as Deployment).spec;
   const isDatabase = isConverted(object) && template.spec?.containers.some(({ image }) => isDatabaseImage(image));
   // Any other number needs a way back to 1.

@@ -1,5 +1,6 @@
 import { PODS } from "@trireme/api";
 import { Command } from "commander";
+import { isMember } from "@trireme/extensions";
 import { ignoreNotFound } from "../../access/access.ts";
 import { cliError } from "../../errors/problem.ts";
 import { printNote } from "../../objects/output.ts";
@@ -13,7 +14,8 @@ import { type ScopeOptions, inScope, withScope } from "../options/scope-options.
 const HELP = `
 NAME is a service, a pod, KIND/NAME or NAMESPACE/POD. As with cp -r, an existing folder receives
 a copy under the source's name, and FOLDER/. copies only the contents. A copy to a service goes
-to all its running pods. Symbolic links are not copied out of a container. The image must contain tar.`;
+to all its running pods, or to its primary if it has standbys. Symbolic links are not copied out
+of a container. The image must contain tar.`;
 
 /** A local path with a colon must start with "." or "/". */
 const REMOTE = /^([^./:][^:]*):(.+)$/s;
@@ -36,7 +38,7 @@ export function cpCommand(): Command {
         const target = await resolveRemote(scope, name);
         const first = await chooseContainer(client, target, options);
         if (from !== null) return download(client, first, path, destination, options.followLink);
-        const isSingle = options.index !== undefined || target.resource === PODS;
+        const isSingle = options.index !== undefined || target.resource === PODS || isMember(first.pod);
         const pods = isSingle ? [first.pod] : (await podsOf(client, target)).filter(isRunning);
         for (const pod of pods) await upload(client, { ...first, pod }, source, path);
         if (pods.length > 1) printNote(`Copied to ${pods.length} pods.`);

@@ -11,7 +11,7 @@ import {
   scheduleOf,
   summarizePod,
 } from "@trireme/api";
-import { isStopped } from "@trireme/extensions";
+import { isCopying, isMember, isPrimary, isStopped } from "@trireme/extensions";
 import { Command } from "commander";
 import { readProblems } from "../../access/verdict.ts";
 import { painter } from "../../colour.ts";
@@ -120,7 +120,7 @@ function tableOf(
       metadata.namespace ?? "",
       metadata.name,
       serviceOf(pod),
-      ...state(cellsAt(podPrinter.cells(pod), Date.now()).with(titles.indexOf("STATUS"), summarizePod(pod).outcome)),
+      ...state(cellsAt(podPrinter.cells(pod), Date.now()).with(titles.indexOf("STATUS"), statusOf(pod))),
       ...images,
       (isRunning(pod) && urlsOf(pod).join(", ")) || ports.join(", "),
     ];
@@ -135,6 +135,12 @@ function tableOf(
   });
   const skipped = needsNamespaceColumn(scope, [...pods, ...idle]) ? 0 : 1;
   return [header, ...rows, ...others].map((row) => row.slice(skipped));
+}
+
+function statusOf(pod: Pod): string {
+  const { outcome } = summarizePod(pod);
+  if (!isMember(pod) || !isRunning(pod)) return outcome;
+  return `${outcome} (${isPrimary(pod) ? "primary" : isCopying(pod) ? "copying" : "standby"})`;
 }
 
 /** Returns the name of a pod's service, as other commands accept it. */

@@ -1,5 +1,5 @@
 import type { Pod } from "@trireme/api";
-import { DEPENDS_ON, NAME_LABEL, ON_FAILURE, STOPPED } from "@trireme/extensions";
+import { DEPENDS_ON, NAME_LABEL, ON_FAILURE, PRIMARY_LABELS, REPLICATED_CLAIM, STOPPED } from "@trireme/extensions";
 import { expect, it } from "vitest";
 import { type DependencyState, decideGate } from "./decide.ts";
 
@@ -8,6 +8,15 @@ const terminating = { ...metadata, deletionTimestamp: "2026-01-01T00:00:00Z" };
 const pending = { metadata, status: { phase: "Pending" } };
 const running = { metadata, status: { phase: "Running" } };
 const ready = { metadata, status: { phase: "Running", conditions: [{ type: "Ready", status: "True" }] } };
+const member = (labels: object) => ({
+  ...ready,
+  metadata: {
+    name: "db-1",
+    labels: { ...metadata.labels, ...labels },
+    annotations: { [REPLICATED_CLAIM]: "data" },
+    ownerReferences: [{ controller: true, kind: "StatefulSet", name: "db" }],
+  },
+});
 const job = (type: string) => ({ metadata, status: { conditions: [{ type, status: "True" }] } });
 const update = (observedGeneration: number, updatedReplicas: number, spec = {}) => ({
   pods: [ready],
@@ -26,6 +35,8 @@ it.each<[string, object, string[]]>([
   ["a pending pod", { pods: [pending] }, []],
   ["a running pod", { pods: [running] }, ["started"]],
   ["one ready pod of two", { pods: [pending, ready] }, ["started", "healthy"]],
+  ["a standby", { pods: [member({})] }, []],
+  ["a primary", { pods: [member(PRIMARY_LABELS)] }, ["started", "healthy"]],
   ["a terminating pod", { pods: [{ ...ready, metadata: terminating }] }, []],
   ["a complete Job", { jobs: [job("Complete")] }, ["started", "healthy", "completed"]],
   ["a failed Job", { jobs: [job("Failed")] }, []],

@@ -1,5 +1,5 @@
 import { type Deployment, type Job, type KubeObject, type Pod, type StatefulSet, isConditionTrue } from "@trireme/api";
-import { DEPENDS_ON, type Dependency, NAME_LABEL, parseDependencies } from "@trireme/extensions";
+import { DEPENDS_ON, type Dependency, NAME_LABEL, isMember, isPrimary, parseDependencies } from "@trireme/extensions";
 import { hasEnded } from "@trireme/release";
 import { isReady } from "../../shared/ownership.ts";
 
@@ -65,7 +65,8 @@ function isMet({ service, condition }: Dependency, state: DependencyState, repla
   // If the Job was cleaned up after its run, admit replacement pods, so that its dependents can recover.
   if (condition === "completed" && jobs.length === 0) return replaces;
   if (condition === "completed" || state.workloads.filter(belongs).some(isAboutToRestart)) return false;
-  return state.pods.filter(belongs).some(condition === "healthy" ? isReady : hasStarted);
+  const serving = state.pods.filter((pod) => belongs(pod) && (!isMember(pod) || isPrimary(pod)));
+  return serving.some(condition === "healthy" ? isReady : hasStarted);
 }
 
 /** Time within which a new StatefulSet creates its first pods. Its status does not show whether it was ever ready. */

@@ -92,7 +92,8 @@ export function trackedServices(verifying: Verifying): Tracked[] {
     const { name } = workload.metadata;
     // A rollback may return to a version in which the service was a task.
     const isServer = returnsTo === undefined && changed.includes(name) && baseline.running.includes(name);
-    const state = serviceState(workload, live, { isServer, isAwaited: isAwaited(workload, version.objects) });
+    const role = { isServer, isAwaited: isAwaited(workload, version.objects), isUnchanged: !changed.includes(name) };
+    const state = serviceState(workload, live, role);
     const isFront = skipped.includes(name) && state.phase === "ready" && servesAny(workload, sites);
     if (!isApplied(verifying, workload) && !isFront) return [];
     const wasBroken = fallback(verifying) !== undefined && baseline.unready.includes(name) && !changed.includes(name);
