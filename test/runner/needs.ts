@@ -122,6 +122,7 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
     "rsync",
     "sqlite3",
   ],
+  "test/e2e/storage/standbys.test.ts": [...E2E, "pg_ctlcluster", "rclone", "restic", "rsync"],
   "test/e2e/web/": [...E2E, ...BROWSER, "firefox-esr", "pebble", "rclone", "restic", "rsync"],
 
   "test/containers/": [...E2E, "dockerd"],

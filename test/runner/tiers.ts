@@ -52,6 +52,7 @@ const CAMPAIGNS = files(
   "storage/clones",
   "storage/consistency",
   "storage/replacement",
+  "storage/standbys",
   "web/data",
   "web/settings",
 );

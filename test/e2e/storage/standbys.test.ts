@@ -1,0 +1,269 @@
+/**
+ * Goal: whatever happens to a database with standbys, the data of its last primary counts, or the backup that a person
+ * has chosen. Method: a dedicated cluster with one project for each version of PostgreSQL, which take each step
+ * together. Clients outside the cluster insert rows all the time, and record those that were acknowledged.
+ */
+import { globSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { sleep } from "@trireme/base";
+import { afterAll, beforeAll, expect, it } from "vitest";
+import { CLUSTER, ROOT, kubectlPath } from "../cluster.ts";
+import { buildPostgresImages, hasPostgres17 } from "../postgres/build.ts";
+import { must, run, within } from "../process.ts";
+
+const NAME = `${CLUSTER.slice(0, 11)}-data`;
+const TIMEOUT = { timeout: 900_000 };
+const WAIT_MS = 240_000;
+const work = mkdtempSync(join(tmpdir(), `trireme-${NAME}-`));
+let kubectl = "";
+
+const sh = (script: string, cwd = work): Promise<string> =>
+  must("bash", ["-ec", `exec 2>&1; ${script}`], {
+    env: { TRIREME_CLUSTER: NAME, PATH: `${ROOT}:${process.env["PATH"]}` },
+    timeoutMs: TIMEOUT.timeout,
+    cwd,
+  });
+
+class Database {
+  readonly project: string;
+  /** The rows that the database must have. */
+  acknowledged: number[] = [];
+  private readonly major: number;
+  private readonly folder: string;
+  private lastRow = 0;
+  private writing: { readonly stop: AbortController; readonly ended: Promise<unknown> } | undefined;
+
+  constructor(major: number) {
+    this.major = major;
+    this.project = `pg${major}`;
+    this.folder = join(work, this.project);
+    mkdirSync(this.folder);
+    writeFileSync(join(this.folder, "init.sql"), "create table rows (id integer primary key);");
+  }
+
+  sh(script: string): Promise<string> {
+    return sh(script, this.folder);
+  }
+
+  /** Writes the compose file, and runs a command beside it. */
+  with(standbys: number, script = "tri up", others = {}): Promise<string> {
+    const db = {
+      image: `postgres:${this.major}`,
+      command: "postgres -c shared_buffers=16MB",
+      environment: { POSTGRES_USER: "app", POSTGRES_PASSWORD: "secret" },
+      ports: [`${15_400 + this.major}:5432`],
+      volumes: ["data:/var/lib/postgresql/data", "./init.sql:/docker-entrypoint-initdb.d/init.sql"],
+      ...(standbys > 0 && { "x-trireme": { standbys } }),
+    };
+    const file = { name: this.project, services: { db, ...others }, volumes: { data: {} } };
+    writeFileSync(join(this.folder, "compose.yaml"), JSON.stringify(file));
+    return this.sh(script);
+  }
+
+  /** Starts two writers unless they run, and waits until they have added rows. */
+  async write(): Promise<void> {
+    const stop = new AbortController();
+    this.writing ??= { stop, ended: Promise.all([this.insert(stop.signal), this.insert(stop.signal)]) };
+    const wanted = this.acknowledged.length + 10;
+    await within(WAIT_MS, "rows are written", () => expect(this.acknowledged.length).toBeGreaterThan(wanted));
+  }
+
+  async pause(): Promise<void> {
+    this.writing?.stop.abort();
+    await this.writing?.ended;
+    this.writing = undefined;
+  }
+
+  /** `where` is a service or a pod, with its project if that is another. */
+  async rows(where = "db"): Promise<number[]> {
+    const text = await this.sh(`tri exec ${where} -- psql -U app -Atc 'select id from rows order by id'`);
+    return text.split("\n").filter(Boolean).map(Number);
+  }
+
+  /** Expects that the database takes writes, and has every acknowledged row. */
+  async isWhole(): Promise<void> {
+    await this.write();
+    const expected = [...this.acknowledged];
+    const found = new Set(await this.rows());
+    expect(expected.filter((id) => !found.has(id))).toEqual([]);
+  }
+
+  /** Waits until all members are ready, and returns the primary. */
+  primary(standbys = 2): Promise<{ pod: string; node: string }> {
+    return within(WAIT_MS, `${this.project} has a primary and its standbys`, async () => {
+      const table = await this.sh("tri ps db -o wide");
+      expect(table.match(/1\/1 +Running \(standby\)/g), table).toHaveLength(standbys);
+      const [, pod = "", node = ""] = /(db-\d) .* 1\/1 +Running \(primary\).* (node\d)/.exec(table)!;
+      return { pod, node };
+    });
+  }
+
+  private async insert(signal: AbortSignal): Promise<void> {
+    const url = `postgres://app:secret@127.0.0.1:${15_400 + this.major}/app?connect_timeout=3&sslmode=disable`;
+    const psql = globSync("/usr/lib/postgresql/*/bin/psql")[0]!;
+    while (!signal.aborted) {
+      const id = ++this.lastRow;
+      // The client is killed, since a cancelled commit reports success.
+      const { code } = await run("timeout", ["-sKILL", "10", psql, url, "-c", `insert into rows values (${id})`]);
+      if (code === 0) this.acknowledged.push(id);
+      await sleep(500);
+    }
+  }
+}
+
+const databases = (hasPostgres17 ? [15, 17] : [15]).map((major) => new Database(major));
+
+/** Runs a step for all databases, and lets all end before it throws. */
+async function each<T>(step: (db: Database, index: number) => Promise<T>): Promise<T[]> {
+  const steps = databases.map(step);
+  await Promise.allSettled(steps);
+  return Promise.all(steps);
+}
+
+/** Takes the power from the machine of each primary until another member takes writes. */
+async function failOver(): Promise<void> {
+  const before = await each((db) => db.primary());
+  for (const node of new Set(before.map((one) => one.node))) {
+    await sh(`tri host kill ${node}`);
+    await each((db) => db.isWhole());
+    await sh(`tri host start ${node}`);
+    await each((db) => db.primary());
+  }
+}
+
+beforeAll(async () => {
+  await sh(`tri up --servers 1 --nodes 3; tri image load ${await buildPostgresImages()}`);
+  await sh("mkdir backups; tri backup enable ./backups --schedule none");
+  kubectl = `${await kubectlPath()} --kubeconfig $(tri kubeconfig)`;
+}, TIMEOUT.timeout);
+
+afterAll(async () => {
+  await each((db) => db.pause());
+  await sh("tri down --purge");
+  rmSync(work, { recursive: true });
+}, TIMEOUT.timeout);
+
+it("refuses standbys without nodes for them, and rolls back a release that fails with them", TIMEOUT, async () => {
+  await each(async (db) => {
+    await db.with(0);
+    await db.write();
+    await expect(db.with(3)).rejects.toThrow("need 4 nodes, but only 3");
+    const web = { image: "trireme.local/hello:1", entrypoint: "false", depends_on: ["db"] };
+    await expect(db.with(2, "tri up", { web })).rejects.toThrow("was rolled back");
+    await db.isWhole();
+  });
+});
+
+it("adopts a database with data, and sends commands to its primary", TIMEOUT, async () => {
+  await each(async (db) => {
+    expect(await db.with(2, "tri plan || true")).toMatch(/standbys none -> 2[^]*writes pause/);
+    await db.sh("tri up");
+    await db.primary();
+    await db.isWhole();
+    expect(await db.sh("tri up")).toContain("unchanged");
+    await expect(db.sh("tri scale db=1")).rejects.toThrow("cannot be scaled");
+    expect(await db.sh("tri logs db --tail 1")).toMatch(/^db-2 +\|/m);
+    expect(await db.sh("tri run --rm db ls /var/lib/postgresql/data")).not.toContain("PG_VERSION");
+  });
+});
+
+it("loses no row with the machine of the primary", TIMEOUT, async () => {
+  await failOver();
+  await each(async (db) => {
+    expect(await db.sh("tri exec db -- psql -U app -Atc 'select pg_is_in_recovery()'")).toBe("f\n");
+  });
+});
+
+it("keeps a restored backup on all members, until the restore is undone", TIMEOUT, async () => {
+  await each(async (db) => {
+    await db.pause();
+    const saved = await db.rows();
+    await db.sh("tri backup now");
+    await db.write();
+    await db.pause();
+    await db.sh("tri volume restore db --yes");
+    await db.primary();
+    for (const pod of ["db-0", "db-1", "db-2"]) expect(await db.rows(pod)).toEqual(saved);
+    await db.sh("tri stop db; tri start db");
+    expect(await db.rows()).toEqual(saved);
+    await db.sh(`tri undo -p ${db.project} --yes`);
+    await db.primary();
+    await db.isWhole();
+  });
+});
+
+it("continues without standbys on the data of the last primary", TIMEOUT, async () => {
+  await failOver();
+  await each(async (db) => {
+    await db.with(0);
+    await db.isWhole();
+    expect(await db.sh("tri exec db -- psql -U app -Atc 'table pg_replication_slots'")).toBe("");
+  });
+});
+
+it("lets no old standby lead while the member with the data is late", TIMEOUT, async () => {
+  const homes = await each(async (db) => /node\d/.exec(await db.sh("tri ps db -o wide"))![0]);
+  await sh(`${kubectl} cordon ${homes.join(" ")}`);
+  await each((db) => db.with(2, "tri up --detach --no-rollback"));
+  // Longer than Patroni's lock lasts.
+  await sleep(60_000);
+  expect(await sh(`${kubectl} get pods -A -l trireme.dev/role=primary -o name`)).toBe("");
+  await sh(`${kubectl} uncordon ${homes.join(" ")}`);
+  await each(async (db) => {
+    await db.primary();
+    await db.sh("tri up");
+    await db.isWhole();
+  });
+});
+
+it("gives a clone one database that takes writes", TIMEOUT, async () => {
+  await each(async (db) => {
+    const [copy, saved] = [`${db.project}-copy`, [...db.acknowledged]];
+    expect(await db.sh(`tri backup now; tri clone ${db.project} ${copy}`)).toContain("db runs without standbys");
+    expect(await db.rows(`-n ${copy} db`)).toEqual(expect.arrayContaining(saved));
+    await db.sh(`tri exec -n ${copy} db -- psql -h db 'user=app password=secret' -c 'delete from rows'`);
+    expect(await db.sh(`tri ps -q -n ${copy}`)).toBe("db-0\n");
+    await db.sh(`tri down -p ${copy}`);
+    await db.isWhole();
+  });
+});
+
+it("keeps the data through down, and up without the key", TIMEOUT, async () => {
+  await failOver();
+  await each(async (db) => {
+    await db.sh("tri down");
+    await db.with(0);
+    await db.isWhole();
+  });
+});
+
+it("rolls back across the key, with the data only on request", TIMEOUT, async () => {
+  await each(async (db) => {
+    await db.pause();
+    const saved = await db.rows();
+    await db.sh("tri backup now");
+    await db.with(2);
+    await db.isWhole();
+    await db.pause();
+    await db.sh(`tri rollback ${db.project} --data --yes`);
+    expect(await db.rows()).toEqual(saved);
+    db.acknowledged = saved;
+    await db.isWhole();
+    await db.sh(`tri rollback ${db.project}`);
+    await db.primary();
+    await db.isWhole();
+  });
+});
+
+it("changes the number of standbys, and leaves nothing after down --volumes", TIMEOUT, async () => {
+  await sh("tri up --nodes 4");
+  await each(async (db) => {
+    await db.with(3);
+    await db.primary(3);
+    await db.isWhole();
+    await db.pause();
+    await db.sh("tri down --volumes");
+    await expect(sh(`${kubectl} get namespace ${db.project}`)).rejects.toThrow("NotFound");
+  });
+});
