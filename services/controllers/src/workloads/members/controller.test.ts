@@ -1,4 +1,4 @@
-import { ENDPOINTS, PODDISRUPTIONBUDGETS, PODS, type Resource, SECRETS, STATEFULSETS } from "@trireme/api";
+import { ENDPOINTS, PERSISTENTVOLUMECLAIMS, PODDISRUPTIONBUDGETS, PODS, type Resource, SECRETS, STATEFULSETS } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
 import { LAST_HOLDER, REPLICATED_CLAIM, scopeLabels } from "@trireme/extensions";
 import { expect, it } from "vitest";
@@ -16,6 +16,7 @@ function start() {
   const put = (resource: unknown, name: string, metadata = {}, rest = {}) =>
     cluster.put(resource as Resource, { metadata: { name, namespace: "blog", ...metadata }, ...rest });
   put(STATEFULSETS, "db", {}, { spec: { selector, template: { metadata: { annotations } } } });
+  put(PERSISTENTVOLUMECLAIMS, "data", {}, { spec: {} });
   put(STATEFULSETS, "plain", {}, { spec: { selector, template: {} } });
   const settle = async (): Promise<string[]> => {
     cluster.deliver();
@@ -27,14 +28,14 @@ function start() {
   return { cluster, put, settle };
 }
 
-it("creates what is missing, and gives only the budget an owner", async () => {
+it("creates what is missing, and lets the password and the account last as long as the data", async () => {
   const { cluster, settle } = start();
   expect(await settle()).toEqual(["create secrets", "create serviceaccounts", "create poddisruptionbudgets"]);
   expect(cluster.list("poddisruptionbudgets")).toMatchObject([
     { metadata: { name: "db-standbys", ownerReferences: [{ name: "db" }] }, spec: { maxUnavailable: 1, selector } },
   ]);
   for (const kind of ["secrets", "serviceaccounts"])
-    expect(cluster.list(kind)[0]!.metadata.ownerReferences).toBeUndefined();
+    expect(cluster.list(kind)[0]!.metadata.ownerReferences).toMatchObject([{ name: "data" }]);
   cluster.remove(PODDISRUPTIONBUDGETS as Resource, "blog", "db-standbys");
   expect(await settle()).toEqual(["create poddisruptionbudgets"]);
 });

@@ -45,7 +45,7 @@ export class MembersController implements ReconcilerSpec {
   constructor(context: ControllerContext) {
     const { budgets, secrets, serviceAccounts } = context.caches;
     this.context = context;
-    // The Secret and the account have no owner. The password is also in the data, which outlives the StatefulSet,
+    // The claim owns the Secret and the account. The password is also in the data, which outlives the StatefulSet,
     // and members that are stopping need their tokens to release the lock.
     this.provided = [
       {
@@ -66,7 +66,7 @@ export class MembersController implements ReconcilerSpec {
   }
 
   watch(enqueue: (key: string) => void): () => void {
-    const { endpoints, statefulSets } = this.context.caches;
+    const { claims, endpoints, statefulSets } = this.context.caches;
     const onDeleted = ({ object: { metadata }, type }: Change<KubeObject>): void => {
       for (const set of type === "deleted" ? statefulSets.list(metadata.namespace) : [])
         if (standbysNameOf(set.metadata.name) === metadata.name) enqueue(keyOf(set));
@@ -74,6 +74,10 @@ export class MembersController implements ReconcilerSpec {
     return combineSubscriptions(
       statefulSets.onChange(({ key, object }) => replicatedClaimOf(object) !== undefined && enqueue(key)),
       ...this.provided.map(({ informer }) => informer.onChange(onDeleted)),
+      claims.onChange(({ object: { metadata }, old }) => {
+        for (const set of old === undefined ? statefulSets.list(metadata.namespace) : [])
+          if (replicatedClaimOf(set) === metadata.name) enqueue(keyOf(set));
+      }),
       endpoints.onChange((change) => this.reportPrimary(change)),
     );
   }
@@ -84,11 +88,14 @@ export class MembersController implements ReconcilerSpec {
     const set = caches.statefulSets.get(namespace, workload);
     if (set === undefined || replicatedClaimOf(set) === undefined || set.metadata.deletionTimestamp) return;
     if (caches.namespaces.get("", namespace)?.metadata.deletionTimestamp) return;
+    const claim = caches.claims.get(namespace, replicatedClaimOf(set)!)?.metadata;
+    if (claim === undefined) return;
+    const ownerReferences = [{ apiVersion: "v1", kind: "PersistentVolumeClaim", name: claim.name, uid: claim.uid! }];
     const name = standbysNameOf(workload);
     for (const { contentOf, informer, resource } of this.provided) {
       if (informer.get(namespace, name) !== undefined) continue;
       const content = contentOf(set);
-      const object = withKind(resource, { ...content, metadata: { ...content.metadata, name, namespace } });
+      const object = withKind(resource, { ...content, metadata: { ownerReferences, ...content.metadata, name, namespace } });
       try {
         await client.resource(resource, namespace).create(object);
       } catch (thrown) {
