@@ -179,7 +179,7 @@ function traitsOf(workload: KubeObject): Pick<ServiceState, "startMs" | "writesA
   const hasData = spec !== undefined && (hasOwnClaims || writtenBy(spec).length > 0);
   return {
     startMs: WARM_UP_SECONDS in annotations ? (Number(annotations[START_SECONDS]) || 0) * 1000 : undefined,
-    // Patroni logs all the time, so the log of a member shows no progress.
+    // A member that waits for a primary keeps logging, so its log shows no progress.
     writesAlone: standbyCountOf(workload) === 0 && !startsFirst(workload) && hasData,
   };
 }

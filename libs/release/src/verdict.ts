@@ -63,10 +63,13 @@ export function evaluate<T extends Watched>(
   // The log lines of a service are no progress while its database fails.
   const databases = observed.filter(({ state }) => state.writesAlone && state.failure !== undefined);
   const blocked = dependentsAmong(observed, databases);
-  const services = observed.map((one) => ({
-    ...one,
-    state: one.state.phase === "starting" && blocked.includes(one) ? { ...one.state, ...WAITING } : one.state,
-  }));
+  const stateOf = (one: T): ServiceState => {
+    const { isCopying, phase, status } = one.state;
+    // A client takes a status that stays the same for a stalled controller.
+    if (isCopying) return { ...one.state, status: `${status} (${Math.floor(elapsedMs / 60_000)} min)` };
+    return phase === "starting" && blocked.includes(one) ? { ...one.state, ...WAITING } : one.state;
+  };
+  const services = observed.map((one) => ({ ...one, state: stateOf(one) }));
   const failing = failedServices(services, now);
   const unready = services.filter(({ state }) => state.phase !== "ready");
   if (unready.length === 0 && services.every((one) => isSettled(one, now, settleMs)))
