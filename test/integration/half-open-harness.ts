@@ -5,6 +5,7 @@ import { createInterface } from "node:readline";
 import type { Ipv4Cidr } from "@trireme/api";
 import { probePort } from "@trireme/system";
 import {
+  type Front,
   type Peer,
   resetEarlierConnections,
   sweepConnections,
@@ -29,6 +30,7 @@ const commands = {
   state: () => ({ open: sockets.size, resets }),
   probe: (host: string, port: number) => probePort(host, port, 500),
   sweep: (peer: Peer) => sweepConnections([peer]),
+  move: (front: Front) => sweepConnections([], [front]),
   boot: (podCidr: Ipv4Cidr) => resetEarlierConnections(podCidr),
 };
 

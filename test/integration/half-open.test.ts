@@ -77,13 +77,29 @@ it("resets idle and retransmitting connections with the pods of a lost node, and
   ]);
 });
 
-it("resets the connections to an address that a rebooted node no longer has", async () => {
+it("resets the connections through a Service to its former primary, which is frozen, and no others", async () => {
   peer.run("nft delete table ip cut");
+  for (const host of [SERVICE, REMOTE_POD]) await pod.call("connect", host);
+  await client.call("connect", PUBLISHED);
+  const addresses = [{ ip: SERVICE }, { ip: PUBLISHED, port: 80 }];
+  peer.child.kill("SIGSTOP");
+  const kept = await node.call("move", { addresses, backends: [REMOTE_POD] });
+  await node.call("move", { addresses, backends: ["10.244.3.2"] });
+  peer.child.kill("SIGCONT");
+  expect(kept).toBe(0);
+  await expect.poll(states).toEqual([
+    { open: 1, resets: 2 },
+    { open: 1, resets: 4 },
+    { open: 0, resets: 2 },
+  ]);
+});
+
+it("resets the connections to an address that a rebooted node no longer has", async () => {
   await pod.call("connect", SERVICE);
   peer.run(`ip link set eth0 netns ${rebooted.child.pid}`);
   rebooted.run(`ip link set eth0 up; ip a add ${PEER.address}/24 dev eth0; ip r add default via 10.0.0.1
     ip link add cni0 up type bridge; ip a add 10.244.2.1/24 dev cni0; echo 1 >/proc/sys/net/ipv4/ip_forward`);
   await rebooted.call("boot", PEER.podCidr);
   await node.call("sweep", { ...PEER, isLost: false });
-  await expect.poll(() => pod.call("state")).toEqual({ open: 0, resets: 4 });
+  await expect.poll(() => pod.call("state")).toEqual({ open: 0, resets: 6 });
 });

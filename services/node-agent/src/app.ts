@@ -83,6 +83,7 @@ export class Agent {
   private readonly diskBudgets: DiskBudgets;
   private readonly fencer: Fencer;
   private readonly network: Network;
+  private readonly lostNodes: LostNodes;
   private readonly networkChecker: NetworkChecker;
   private readonly policies: PolicyEnforcer;
   private readonly ports: BridgePorts;
@@ -164,7 +165,8 @@ export class Agent {
     const { settings } = this.kubelet;
     settings.onChange(() => policies.requestUpdate());
     const own = { client, config, informers, servers, settings, drainer, watcher, tls, events: proxyEvents };
-    this.network = new Network({ ...shared, ...own });
+    this.lostNodes = new LostNodes({ node, nodes: informers.nodes, cri, warn: this.warn, clock, log });
+    this.network = new Network({ ...shared, ...own, lostNodes: this.lostNodes });
     this.networkChecker = new NetworkChecker({ ...informers, config, tls, log });
     this.usage = new UsageRecorder({ ...informers, file: join(dir, "records/usage"), node, clock, log });
     const fits = (bytes: number): Promise<boolean> => hasRoom(dir, settings.current, bytes);
@@ -224,8 +226,7 @@ export class Agent {
     this.run(network).catch((err: unknown) => log.error("failed to start network", { err }));
     this.run(policies);
     void this.run(new ConntrackShares({ pods: () => policies.localPods(), projectOf, warn, clock, log }));
-    const lostNodes = new LostNodes({ node: name, nodes: informers.nodes, cri, warn, clock, log });
-    this.run(lostNodes).catch((err: unknown) => log.error("failed to reset connections of earlier pods", { err }));
+    this.run(this.lostNodes).catch((err: unknown) => log.error("failed to reset connections of earlier pods", { err }));
     // The rules of running pods may have been removed while no agent ran.
     ports.repair().catch((err: unknown) => log.error("failed to bind ports of running pods", { err }));
     this.networkChecker.start();

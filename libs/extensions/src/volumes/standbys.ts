@@ -12,6 +12,7 @@ import {
   REPLICATED_CLAIM,
   ROLE_LABEL,
   SCOPE_LABEL,
+  type Service,
   type StatefulSet,
   jsonEqual,
 } from "@trireme/api";
@@ -49,7 +50,7 @@ export function generationOf({ metadata }: PersistentVolume): Generation | undef
 
 /** Returns the claim that the pods of a StatefulSet replicate, or undefined if it has no standbys. */
 export function replicatedClaimOf({ spec }: StatefulSet): string | undefined {
-  return spec.template.metadata?.annotations?.[REPLICATED_CLAIM];
+  return spec.template?.metadata?.annotations?.[REPLICATED_CLAIM];
 }
 
 /** Returns the ordinal in the name of a pod of this StatefulSet, or undefined for any other name. */
@@ -110,6 +111,9 @@ export const PRIMARY_LABELS = { [ROLE_LABEL]: "primary" } as const;
 
 export const isPrimary = ({ metadata }: KubeObject): boolean =>
   metadata.labels?.[ROLE_LABEL] === PRIMARY_LABELS[ROLE_LABEL];
+
+export const selectsPrimary = ({ spec }: Service): boolean =>
+  spec.selector?.[ROLE_LABEL] === PRIMARY_LABELS[ROLE_LABEL];
 
 /** The group of a member's token, for audit policies. It has no permissions. */
 export const MEMBERS_GROUP = "system:trireme:members";

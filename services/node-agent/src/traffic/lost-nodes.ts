@@ -4,7 +4,13 @@ import { type Cri, PodSandboxState } from "@trireme/cri";
 import { probePort } from "@trireme/system";
 import type { Logger } from "@trireme/telemetry";
 import type { NodeCache } from "../cluster/informers.ts";
-import { MAX_CONNECTIONS, type Peer, resetEarlierConnections, sweepConnections } from "./network/half-open.ts";
+import {
+  type Front,
+  MAX_CONNECTIONS,
+  type Peer,
+  resetEarlierConnections,
+  sweepConnections,
+} from "./network/half-open.ts";
 
 /** The ports of the agent and of DNS. One would not do: the backlog of a frozen process fills, and then drops SYNs. */
 const PORTS = [10_250, 53];
@@ -41,6 +47,8 @@ export class LostNodes {
   private readonly probed = new Set<string>();
   /** The peers of the next sweep, by name. */
   private readonly pending = new Map<string, Peer>();
+  /** The Services of the next sweep, by port. */
+  private readonly fronts = new Map<string, Front>();
   private isSweeping = false;
   private stopped = false;
 
@@ -63,6 +71,12 @@ export class LostNodes {
 
   stop(): void {
     this.stopped = true;
+  }
+
+  /** Resets the connections to former primaries. A frozen machine still acknowledges their packets. */
+  resetFormerPrimaries(fronts: ReadonlyMap<string, Front>): void {
+    for (const [key, front] of fronts) this.fronts.set(key, front);
+    if (!this.isSweeping) void this.sweep();
   }
 
   private onNode(node: Node, old: Node | undefined, isDeleted: boolean): void {
@@ -105,12 +119,14 @@ export class LostNodes {
   private async sweep(): Promise<void> {
     const { log, warn } = this.options;
     this.isSweeping = true;
-    while (this.pending.size > 0 && !this.stopped) {
+    while (this.pending.size + this.fronts.size > 0 && !this.stopped) {
       const [nodes, peers] = [[...this.pending.keys()], [...this.pending.values()]];
+      const fronts = [...this.fronts.values()];
       this.pending.clear();
+      this.fronts.clear();
       try {
-        const connections = await sweepConnections(peers);
-        const isLost = peers.some((peer) => peer.isLost);
+        const connections = await sweepConnections(peers, fronts);
+        const isLost = fronts.length > 0 || peers.some((peer) => peer.isLost);
         if (connections > 0) log.info("swept half-open connections", { nodes, connections, isLost });
         if (connections === MAX_CONNECTIONS) log.warn("too many half-open connections, skipping some", { nodes });
       } catch (err) {

@@ -23,6 +23,7 @@ import type { Drainer } from "./drain/drainer.ts";
 import { IngressProxy } from "./ingress/ingress-proxy.ts";
 import type { AgentMetrics } from "../metrics.ts";
 import type { LiveConfig } from "../cluster/live-config.ts";
+import type { LostNodes } from "./lost-nodes.ts";
 import { type NodeNetwork, apiTargets } from "./proxy/node-network.ts";
 import { ServiceProxy } from "./proxy.ts";
 import type { ConfigWatcher } from "../cluster/config-watch.ts";
@@ -54,6 +55,7 @@ export interface NetworkOptions {
   readonly settings: Pick<LiveConfig<ClusterSettings>, "current" | "onChange" | "synced">;
   readonly servers: { readonly servers: readonly { readonly address: string }[] };
   readonly drainer: Pick<Drainer, "applied">;
+  readonly lostNodes: Pick<LostNodes, "resetFormerPrimaries">;
   /** Watches Ingress TLS Secrets. */
   readonly watcher: ConfigWatcher;
   readonly tls: { readonly ca: Buffer };
@@ -140,6 +142,7 @@ export class Network {
       drainer,
       ingress: this.ingress,
       onHealth: (health) => this.relay.setHealth(health),
+      onPrimaries: (fronts) => options.lostNodes.resetFormerPrimaries(fronts),
       events,
       metrics,
       clock,

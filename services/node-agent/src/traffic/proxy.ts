@@ -6,6 +6,7 @@ import type { Logger } from "@trireme/telemetry";
 import type { Drainer } from "./drain/drainer.ts";
 import type { IngressProxy } from "./ingress/ingress-proxy.ts";
 import type { AgentMetrics } from "../metrics.ts";
+import type { Front } from "./network/half-open.ts";
 import { type NftTable, PartedTable, renderChanges, renderReplacement } from "./network/nft-table.ts";
 import { hasClients, keepClients } from "./proxy/affinity.ts";
 import { AcceptedRules, onlyRules } from "./proxy/accepted-rules.ts";
@@ -15,7 +16,7 @@ import type { NodeNetwork } from "./proxy/node-network.ts";
 import { TABLE, baseTable, proxyTable, serviceTable } from "./proxy/render.ts";
 import { RuleCache, type RuleGroups } from "./proxy/rule-cache.ts";
 import type { PortRule } from "./proxy/service-rules.ts";
-import { StaleFlowQueue } from "./proxy/stale-flows.ts";
+import { StaleFlowQueue, primaryFronts } from "./proxy/stale-flows.ts";
 
 /**
  * Minimum interval between updates: GAP_FACTOR times the last update's duration, clamped to these bounds. This batches
@@ -46,6 +47,8 @@ export interface ServiceProxyOptions {
   readonly ingress: Pick<IngressProxy, "applyEndpoints">;
   /** Receives the responses for health checks after each update of the rules. */
   readonly onHealth?: (health: HealthByPort) => void;
+  /** Receives the Services of databases whose rules have changed, once new connections reach their primaries. */
+  readonly onPrimaries?: (fronts: ReadonlyMap<string, Front>) => void;
   /** Notified once EndpointSlices have been applied to both nftables and the ingress proxy. */
   readonly drainer: Pick<Drainer, "applied">;
   /** Records Warning events for objects with invalid fields. */
@@ -158,6 +161,7 @@ export class ServiceProxy {
       changes !== undefined && (await this.update(changes)) ? groups : await this.replace(groups, network);
     const [removed, added] = [differentRules(this.groups, accepted), differentRules(accepted, this.groups)];
     this.groups = accepted;
+    this.options.onPrimaries?.(primaryFronts(added, network));
     const dropped = this.flows.add(removed, added);
     if (dropped > 0) log.warn("too many stale UDP flows, skipping some services", { services: dropped });
     const elapsed = clock.monotonic() - this.lastAt;

@@ -30,6 +30,13 @@ export interface Peer {
   readonly isLost: boolean;
 }
 
+/** A Service whose connections are reset unless they lead to one of its present backends. */
+export interface Front {
+  /** Without a port, an address stands for all its ports. */
+  readonly addresses: readonly { readonly ip: Ipv4; readonly port?: number }[];
+  readonly backends: readonly Ipv4[];
+}
+
 interface Socket {
   readonly ip: Ipv4;
   readonly port: number;
@@ -44,15 +51,20 @@ interface Connection {
 }
 
 /**
- * Returns the connection of a line of `conntrack -L`, if one end is a pod of a peer. The peer's own address counts only
- * behind a Service, because other connections between machines may be the user's. Pure.
+ * Returns the connection of a line of `conntrack -L`, if one end is a pod of a peer, or a former backend of a front.
+ * The peer's own address counts only behind a Service, because other connections between machines may be the user's.
+ * Pure.
  */
-function connectionIn(line: string, peers: readonly Peer[]): Connection | undefined {
+function connectionIn(line: string, peers: readonly Peer[], fronts: readonly Front[]): Connection | undefined {
   const [original, reply] = [...line.matchAll(/src=(\S+) dst=(\S+) sport=(\d+) dport=(\d+)/g)].map((match) => ({
     from: { ip: parseIpv4(match[1])!, port: Number(match[3]) },
     to: { ip: parseIpv4(match[2])!, port: Number(match[4]) },
   }));
   if (original === undefined || reply === undefined) return undefined;
+  const isFormer = ({ addresses, backends }: Front): boolean =>
+    addresses.some(({ ip, port = original.to.port }) => ip === original.to.ip && port === original.to.port) &&
+    ![original.to.ip, ...backends].includes(reply.from.ip);
+  if (fronts.some(isFormer)) return { near: original.from, dialed: original.to, isLost: true };
   for (const { address, isLost, podCidr } of peers) {
     const isBehindService = reply.from.ip === address && original.to.ip !== address;
     if (isBehindService || ipv4Contains(podCidr, reply.from.ip))
@@ -62,11 +74,11 @@ function connectionIn(line: string, peers: readonly Peer[]): Connection | undefi
   return undefined;
 }
 
-/** Sends a SYN to each connection with the pods of the peers, and returns their number. Calls must not overlap. */
-export async function sweepConnections(peers: readonly Peer[]): Promise<number> {
+/** Sends a SYN to each connection that {@link connectionIn} selects, and returns their number. Calls must not overlap. */
+export async function sweepConnections(peers: readonly Peer[], fronts: readonly Front[] = []): Promise<number> {
   const connections: Connection[] = [];
   const onLine = (line: string): void => {
-    const connection = connections.length < MAX_CONNECTIONS ? connectionIn(line, peers) : undefined;
+    const connection = connections.length < MAX_CONNECTIONS ? connectionIn(line, peers, fronts) : undefined;
     if (connection !== undefined) connections.push(connection);
   };
   const list = ["conntrack", "-L", "-f", "ipv4", "-p", "tcp", "--state", "ESTABLISHED"];

@@ -10,7 +10,7 @@ import {
   parseIpv4,
   parsePort,
 } from "@trireme/api";
-import { ALL_PORTS, HOST_IP, SOURCE_RANGES, isAllocated, isShareablePort } from "@trireme/extensions";
+import { ALL_PORTS, HOST_IP, SOURCE_RANGES, isAllocated, isShareablePort, selectsPrimary } from "@trireme/extensions";
 import type { PodTarget, Target } from "./endpoints.ts";
 import { endpointsOf, podsOf, preferredTargets } from "./endpoints.ts";
 import type { Report } from "./fault.ts";
@@ -43,6 +43,8 @@ export interface PortRule {
   readonly clusterTargets?: readonly Target[];
   /** Pods that receive cluster IP traffic to unlisted ports. Set on the first port; see {@link ALL_PORTS}. */
   readonly fallback?: readonly PodTarget[];
+  /** Set if the Service selects the primary of a database, whose predecessor must keep no connection. */
+  readonly hasPrimary?: true;
 }
 
 /** Returns all internal and external targets of a Service port. May contain duplicates. */
@@ -122,6 +124,7 @@ export function portRules(
           : { targets }),
         ...(preferred.length > 0 ? { localTargets: preferred } : {}),
         ...(service.spec.externalTrafficPolicy === "Local" ? { localTargets: local() } : {}),
+        ...(selectsPrimary(service) && { hasPrimary: true }),
         ...(port === fallbackPort ? { fallback: preferredTargets(podsOf(own, network), nodeName, network.zone) } : {}),
       });
     }

@@ -1,5 +1,7 @@
 import type { Ipv4, Port } from "@trireme/api";
+import type { Front } from "../network/half-open.ts";
 import type { Target } from "./endpoints.ts";
+import type { NodeNetwork } from "./node-network.ts";
 import { type PortRule, allTargets } from "./service-rules.ts";
 
 /** Maximum conntrack invocations per rule update. Each one scans the whole conntrack table. */
@@ -75,6 +77,24 @@ function untranslatedFlows(before: readonly PortRule[], after: readonly PortRule
   return [...destinationsOf(after)]
     .filter(([key]) => !earlier.has(key))
     .map(([, { filter, ip, port }]) => [...filter, ...(ip ? ["--reply-src", ip] : ["--reply-port-src", `${port}`])]);
+}
+
+/**
+ * Returns the addresses of the Services that lead to a primary, by Service port. A Service without a target has none,
+ * since its primary may still work. Pure.
+ */
+export function primaryFronts(rules: readonly PortRule[], network: NodeNetwork): Map<string, Front> {
+  const fronts = new Map<string, Front>();
+  for (const rule of rules.filter(({ hasPrimary, protocol }) => hasPrimary && protocol === "tcp")) {
+    const backends = allTargets(rule).map(({ ip }) => ip);
+    const addresses = [
+      { ip: rule.clusterIP },
+      ...[...rule.externalIPs, ...rule.loadBalancerIPs].map((ip) => ({ ip, port: rule.port })),
+      ...(rule.nodePort && network.address ? [{ ip: network.address, port: rule.nodePort }] : []),
+    ];
+    if (backends.length > 0) fronts.set(rule.key, { addresses, backends });
+  }
+  return fronts;
 }
 
 /** Returns filters for the replies of removed targets, with the port only if the address is still a target. */
