@@ -1,4 +1,5 @@
 /** Explains why an object does not work, and how to fix it. Callers read the facts with {@link gatherFacts}. */
+export { type Shortfall, hasStandbyAmong, shortfallOf } from "./database.ts";
 export { diagnose } from "./diagnose.ts";
 export type { Diagnosis, Fix } from "./diagnosis.ts";
 export { gatherFacts } from "./facts.ts";

@@ -1,5 +1,5 @@
 import { HOSTNAME_LABEL } from "@trireme/api";
-import { SNAPSHOTS, VOLUME_ANNOTATIONS } from "@trireme/extensions";
+import { PRIMARY_LABELS, REPLICATED_CLAIM, SNAPSHOTS, VOLUME_ANNOTATIONS } from "@trireme/extensions";
 import { expect, it } from "vitest";
 import { type LossFacts, describeLosses, lossesOf } from "./loss.ts";
 
@@ -97,3 +97,35 @@ it("reports no cost for a namespace that is being deleted", () => {
   const namespaces = [{ metadata: { name: "shop", deletionTimestamp: "2026-01-01T00:00:00Z" } }];
   expect(costOf({ ...database(LOCAL), namespaces })).toBeUndefined();
 });
+
+/** A database with a member on each of the first nodes. The first is the primary. */
+function withStandbys(...isReady: boolean[]) {
+  const plain = database(LOCAL);
+  const pods = isReady.map((ready, i) => {
+    const { metadata, spec, status } = plain.pods[0]!;
+    const own = { name: `db-${i}`, uid: `db-${i}`, labels: i === 0 ? PRIMARY_LABELS : {} };
+    const annotations = { [REPLICATED_CLAIM]: "data" };
+    return {
+      metadata: { ...metadata, ...own, annotations },
+      spec: { ...spec, nodeName: `n${i + 1}` },
+      status: ready ? status : {},
+    };
+  });
+  return { ...plain, pods };
+}
+const THREE = withStandbys(true, true, true);
+
+it.each([
+  ["a pause: db on n1", THREE, undefined],
+  ["nothing", THREE, ["n2"]],
+  ["an outage: db on n1 (too few members remain)", THREE, ["n1", "n2"]],
+  ["an outage: db on n2 (too few members remain)", withStandbys(true, true, false), ["n2"]],
+  [
+    "an outage: db on n1 (the last commits may be on these nodes only)",
+    withStandbys(true, true, true, true),
+    ["n1", "n2"],
+  ],
+  ["an outage: db on n2 (too few servers remain)", { ...THREE, servers: [{ name: "n2", ready: true }] }, ["n2"]],
+  ["all data: volume data on n1", withStandbys(true, false, false), undefined],
+  ["all data: volume data on n1", THREE, ["n1", "n2", "n3"]],
+])("with standbys, a loss costs %s", (cost, facts, lost) => expect(costOf(facts, lost)).toBe(cost));

@@ -57,7 +57,11 @@ export function lossesOf(facts: LossFacts, lost?: readonly string[]): Loss[] {
     ? [facts.nodes.filter(({ metadata }) => lost.includes(metadata.name))]
     : facts.nodes.map((node) => [node]);
   const found = [
-    ...cases.flat().flatMap((node) => dataLosses({ ...facts, pods, volumes }, node)),
+    ...cases.flatMap((nodes) => {
+      const copied = membersLeft(pods, nodes).flatMap((pod) => replicatedVolumeOf(pod, volumes));
+      const exposed = volumes.filter((volume) => !copied.includes(volume));
+      return nodes.flatMap((node) => dataLosses({ ...facts, pods, volumes: exposed }, node));
+    }),
     ...cases.flatMap((nodes) => interruptions(facts, cluster, workloads, nodes)),
     ...pods.map(({ metadata }): Loss => ({ namespace: metadata.namespace!, cost: "nothing", causes: [] })),
   ];
@@ -110,6 +114,26 @@ function dataVolumes({ claims, volumes }: LossFacts): PersistentVolume[] {
   );
 }
 
+/** Returns the members that work on other nodes than `lost`. */
+function membersLeft(pods: readonly Pod[], lost: readonly Node[]): Pod[] {
+  const isLeft = ({ spec }: Pod): boolean => !lost.some(({ metadata }) => metadata.name === spec.nodeName);
+  return pods.filter((pod) => extensions.isMember(pod) && api.isPodReady(pod) && isLeft(pod));
+}
+
+function replicatedVolumeOf(member: Pod, volumes: readonly PersistentVolume[]): PersistentVolume[] {
+  const { claim } = extensions.membershipOf(member)!;
+  return scheduling.boundVolumesOf(member, volumes).filter(({ spec }) => spec.claimRef?.name === claim);
+}
+
+/** Returns what keeps a database from writing without the nodes `lost`, or undefined. */
+function databaseObstacle(members: readonly Pod[], lost: readonly Node[]): string | undefined {
+  const left = membersLeft(members, lost);
+  if (left.length < 2) return "too few members remain";
+  // Each commit is on the primary and one standby, so Patroni elects only if at most one of them is missing.
+  const hasAllCommits = left.some(extensions.isPrimary) || members.filter(api.isPodReady).length - left.length < 2;
+  return hasAllCommits ? undefined : "the last commits may be on these nodes only";
+}
+
 function isStoredOn(volume: PersistentVolume, node: Node, pods: readonly Pod[]): boolean {
   const terms = volume.spec.nodeAffinity?.required?.nodeSelectorTerms;
   if (extensions.isNodeLocal(volume))
@@ -151,7 +175,10 @@ function dataLosses({ now, pods, volumes }: LossFacts, node: Node): Loss[] {
   return [...ofVolumes, ...ofPaths];
 }
 
-/** Schedules a replacement for each workload that has no ready pod left. Leaves `cluster` as it was. */
+/**
+ * Schedules a replacement for each workload that has no ready pod left. A database with standbys fails over instead.
+ * Leaves `cluster` as it was.
+ */
 function interruptions(
   facts: LossFacts,
   cluster: scheduling.ClusterState,
@@ -166,9 +193,13 @@ function interruptions(
   for (const pod of gone) cluster.removePod(api.keyOf(pod));
   for (const name of lost) cluster.removeNode(name);
   const losses = workloads.flatMap((pods): Loss[] => {
-    const pod = pods.find(isLost);
-    if (pod === undefined || pods.some((one) => !isLost(one) && api.isPodReady(one))) return [];
-    const obstacle = hasQuorum ? replace(facts, cluster, pod) : "too few servers remain";
+    const pod = pods.find((one) => isLost(one) && extensions.isPrimary(one)) ?? pods.find(isLost);
+    if (pod === undefined) return [];
+    const isDatabase = extensions.isMember(pod);
+    if (!isDatabase && pods.some((one) => !isLost(one) && api.isPodReady(one))) return [];
+    const withQuorum = () => (isDatabase ? databaseObstacle(pods, nodes) : replace(facts, cluster, pod));
+    const obstacle = hasQuorum ? withQuorum() : "too few servers remain";
+    if (isDatabase && !obstacle && membersLeft(pods, nodes).some(extensions.isPrimary)) return [];
     const cause = `${workloadName(pod)} on ${pod.spec.nodeName}${obstacle ? ` (${obstacle})` : ""}`;
     return [{ namespace: pod.metadata.namespace!, cost: obstacle ? "an outage" : "a pause", causes: [cause] }];
   });

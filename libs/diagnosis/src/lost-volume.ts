@@ -1,6 +1,7 @@
 import { HOSTNAME_LABEL, type PersistentVolumeClaim, type Pod, humanDuration, isNodeReady } from "@trireme/api";
 import { claimKeyOf, snapshotsOf } from "@trireme/extensions";
 import { claimNamesOf, hostnameOf } from "@trireme/scheduling";
+import { hasStandbyAmong } from "./database.ts";
 import { type Diagnosis, type Fix, problem } from "./diagnosis.ts";
 import { type Facts, named } from "./facts.ts";
 import { diagnoseNode, recoverNode } from "./node.ts";
@@ -14,6 +15,8 @@ export function diagnoseLostVolume(facts: Facts, claim: PersistentVolumeClaim): 
   if (volume.spec.hostPath !== undefined && volume.spec.nodeAffinity === undefined) return undefined;
   const node = facts.nodes.find((one) => hostnameOf(one) === home);
   if (node !== undefined && isNodeReady(node)) return undefined;
+  // A standby takes over, and the volume follows it.
+  if (hasStandbyAmong(volume, facts.nodes.filter(isNodeReady))) return undefined;
   const message = `is stuck on ${home}, which ${node === undefined ? "has been removed" : "is not ready"}`;
   const down = node && diagnoseNode(node);
   const others = (facts.volumes ?? [])

@@ -1,4 +1,5 @@
 import { type Pod, type Service, labelSelectorMatches } from "@trireme/api";
+import { PRIMARY_LABELS, selectsPrimary } from "@trireme/extensions";
 import { type Diagnosis, type Fix, formatLabels, healthy, problem, referenceTo } from "./diagnosis.ts";
 import { type Facts, lastWarning } from "./facts.ts";
 import { fixIn, sh } from "./fixes.ts";
@@ -35,6 +36,12 @@ export function diagnoseService(facts: Facts, service: Service): Diagnosis {
 function diagnoseSelector(facts: Facts, service: Service): Diagnosis {
   const { selector = {} } = service.spec;
   const message = `${NO_ENDPOINTS}: no pod has the labels ${formatLabels(selector)}`;
+  // Any other selector would send writes to the standbys.
+  if (selectsPrimary(service)) {
+    const members = facts.pods?.filter(({ metadata }) => selects(service, { ...metadata.labels, ...PRIMARY_LABELS }));
+    const causes = diagnosePods(facts, members ?? []);
+    return problem(service, `${NO_ENDPOINTS}: its database has no primary`, { causes });
+  }
   const deployment = facts.deployments?.find(({ spec }) => selects(service, spec.template.metadata?.labels));
   if (deployment?.spec.replicas === 0) {
     const fixes = [fixIn(service, "Start a replica", sh`tri scale ${referenceTo(deployment)} --replicas 1`)];

@@ -8,7 +8,8 @@ import {
   isConditionTrue,
   templatesEqual,
 } from "@trireme/api";
-import { isPodCompleted, isReleased } from "@trireme/extensions";
+import { isPodCompleted, isReleased, replicatedClaimOf } from "@trireme/extensions";
+import { diagnoseDatabase } from "./database.ts";
 import { type Diagnosis, healthy, problem, referenceTo } from "./diagnosis.ts";
 import { type Facts, lastWarning, ownedBy } from "./facts.ts";
 import { complete, fixIn, fixesForFailure, sh } from "./fixes.ts";
@@ -60,7 +61,10 @@ export function diagnoseStatefulSet(facts: Facts, set: StatefulSet): Diagnosis {
   );
   const current = updatedReplicas + leaving.length + (rollingUpdate?.partition ?? 0);
   const updated = type === "RollingUpdate" ? Math.min(total, current) : total;
-  return diagnoseReplicas(facts, set, set, { wanted: set.spec.replicas ?? 1, ready, updated, total });
+  const wanted = set.spec.replicas ?? 1;
+  const replicas = diagnoseReplicas(facts, set, set, { wanted, ready, updated, total });
+  const isDatabase = set.kind === "StatefulSet" && replicatedClaimOf(set) !== undefined && wanted > 0;
+  return isDatabase && facts.pods ? diagnoseDatabase(set, ownedBy(facts.pods, set), replicas) : replicas;
 }
 
 export function diagnoseDaemonSet(facts: Facts, set: DaemonSet): Diagnosis {

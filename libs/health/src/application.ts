@@ -94,6 +94,10 @@ function withSuspect(context: Context, name: string, assessed: Assessment, since
 function alertDelayMs(cause: Service | undefined, services: readonly Service[]): number {
   // The other services are expected to fail while a user has stopped their database.
   if (services.some((one) => isStopped(one.workload.object) && isDatabase(one))) return MAINTENANCE_MS;
+  // A standby may be restarting, or wait for its drained node.
+  const isPlanned = ({ culprit, shortfall }: Service): boolean => shortfall?.isDown === false && culprit === undefined;
+  if (cause && isPlanned(cause) && services.every((one) => isPlanned(one) || !isProblem(one.state)))
+    return MAINTENANCE_MS;
   // With healthy pods the problem comes from a route, whose symptoms have already been confirmed.
   return cause?.state === "Healthy" ? 0 : ALERT_DELAY_MS;
 }

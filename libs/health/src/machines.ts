@@ -1,5 +1,5 @@
 import { EXCLUDED_FROM_LOAD_BALANCERS, type Node, findCondition, formatTime, isNodeReady } from "@trireme/api";
-import { sh } from "@trireme/diagnosis";
+import { hasStandbyAmong, sh } from "@trireme/diagnosis";
 import {
   DISK_IS_LOW,
   HOOK_FAILED,
@@ -93,9 +93,12 @@ function nodeFinding(context: Context, cluster: ClusterFacts, faults: readonly F
 
 /** Returns a clause on the recovery of a node, if another can restore some of its volumes. A recovery is never a fix. */
 function recoveryOf({ evidence, nodes, now }: Context, { volumes }: ClusterFacts, name: string): string {
-  const own = volumes.filter((volume) => homeOf(volume) === name && volume.status?.phase === "Bound");
+  const ready = [...nodes.values()].filter(isNodeReady);
+  const own = volumes.filter(
+    (one) => homeOf(one) === name && one.status?.phase === "Bound" && !hasStandbyAmong(one, ready),
+  );
   const times = own.flatMap((volume) => protectingSnapshots(volume, now)[0]?.at ?? []);
-  if (times.length === 0 || evidence.get(name)?.status || ![...nodes.values()].some(isNodeReady)) return "";
+  if (times.length === 0 || evidence.get(name)?.status || ready.length === 0) return "";
   const recover = sh`tri node recover ${name}`;
   const unsaved = times.length < own.length ? ", and cannot restore the volumes that have no backup" : "";
   const cost = `discards the writes since ${formatTime(Math.min(...times))}${unsaved}`;

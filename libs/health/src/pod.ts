@@ -7,7 +7,7 @@ import {
   isNodeReady,
 } from "@trireme/api";
 import { type PodReason, type PodState, classifyPod } from "@trireme/diagnosis";
-import { activeReplacementOf } from "@trireme/extensions";
+import { activeReplacementOf, generationOf, membershipOf } from "@trireme/extensions";
 import { claimNamesOf } from "@trireme/scheduling";
 import type { Context } from "./facts.ts";
 
@@ -35,8 +35,14 @@ export function podState(context: Context, pod: Pod): PodState | "lost" | "unkno
 /** Returns the pod's node if it is down. For an unscheduled pod, checks the nodes of its volumes. */
 export function lostNodeOf(context: Context, pod: Pod): string | undefined {
   const { nodeName } = pod.spec;
-  const names = nodeName ? [nodeName] : volumesOf(context, pod).flatMap((volume) => homeOf(volume) ?? []);
+  const names = nodeName ? [nodeName] : volumesOf(context, pod).flatMap((volume) => nodeFor(pod, volume) ?? []);
   return names.find((name) => isLost(context, name));
+}
+
+/** Returns the node to which a volume ties a pod. Each member of a database has its own. */
+function nodeFor(pod: Pod, volume: PersistentVolume): string | undefined {
+  const [generation, member] = [generationOf(volume), membershipOf(pod)];
+  return generation && member ? generation.members[member.ordinal]?.node : homeOf(volume);
 }
 
 function mayStillServe({ evidence, nodes }: Context, { spec: { nodeName = "" }, status }: Pod): boolean {

@@ -5,11 +5,12 @@ import { isDatabaseImage } from "@trireme/extensions";
 import { faultOf } from "./evidence.ts";
 import type { Context, Explanation } from "./facts.ts";
 import { homeOf, podState, volumesOf } from "./pod.ts";
-import type { Service } from "./service.ts";
+import { type Service, hasStandbys } from "./service.ts";
 import { quoted } from "./text.ts";
 
 export function isDatabase({ name, workload }: Service): boolean {
   const containers = podSpecOf(workload.object)?.containers ?? [];
+  if (hasStandbys(workload.object)) return true;
   return /^(?:db|database)$/.test(name) || [name, ...containers.map(({ image }) => image)].some(isDatabaseImage);
 }
 
@@ -24,13 +25,22 @@ export function whyCommand({ kind = "", metadata }: KubeObject): string {
 }
 
 export function explain(context: Context, service: Service, subject: string): Explanation {
-  const { culprit, lostNode, workload } = service;
+  const { culprit, shortfall, workload } = service;
+  if (shortfall === undefined) return explainPods(context, service, subject);
+  const reason = `${subject} ${shortfall.message}`;
+  if (culprit === undefined) return { reason, fix: whyCommand(workload.object) };
+  const member = explainPods(context, service, "a member");
+  return { ...member, reason: `${reason}: ${member.reason}` };
+}
+
+function explainPods(context: Context, service: Service, subject: string): Explanation {
+  const { culprit, lostNode, shortfall, workload } = service;
   const why = whyCommand(workload.object);
   if (lostNode !== undefined) {
     const cause = `node/${lostNode}`;
     if (podState(context, culprit!) !== "unknown")
       return {
-        reason: `${subject} ${service.state === "Down" ? "was" : "had a replica"} on ${lostNode}`,
+        reason: `${subject} ${service.state === "Down" || shortfall ? "was" : "had a replica"} on ${lostNode}`,
         fix: why,
         cause,
       };

@@ -3,15 +3,17 @@ import {
   type Deployment,
   type HealthState,
   type Job,
+  type KubeObject,
   type Pod,
   type ServiceHealth,
+  type StatefulSet,
   countsOf,
   findCondition,
   finishedCondition,
 } from "@trireme/api";
 import { isFuture } from "@trireme/base";
-import { isVolumeFailing } from "@trireme/diagnosis";
-import { isStopped } from "@trireme/extensions";
+import { type Shortfall, isVolumeFailing, shortfallOf } from "@trireme/diagnosis";
+import { isStopped, replicatedClaimOf } from "@trireme/extensions";
 import type { Context } from "./facts.ts";
 import type { Workload } from "./grouping.ts";
 import { lostNodeOf, podState } from "./pod.ts";
@@ -22,6 +24,8 @@ export interface Service extends ServiceHealth {
   /** The pod that shows why it is down or degraded. */
   readonly culprit?: Pod | undefined;
   readonly lostNode?: string | undefined;
+  /** What a database with standbys lacks. */
+  readonly shortfall?: Shortfall | undefined;
 }
 
 /** How long a workload may lack pods: `ending` while an old pod terminates, `other` e.g. if a quota rejects them. */
@@ -69,11 +73,12 @@ function assessReplicas(context: Context, { object, pods }: Workload) {
   const byState = Object.groupBy(pods, (pod) => podState(context, pod));
   const { serving = [], unstable = [], completed = [], starting = [], failing = [], lost = [], unknown = [] } = byState;
   const ready = Math.min(desired, serving.length + unstable.length + completed.length);
+  const shortfall = hasStandbys(object) ? shortfallOf([...serving, ...unstable, ...unknown], desired) : undefined;
   const result = (state: HealthState, culprit?: Pod) => {
-    return { state, ready, desired, culprit, lostNode: culprit && lostNodeOf(context, culprit) };
+    return { state, ready, desired, culprit, shortfall, lostNode: culprit && lostNodeOf(context, culprit) };
   };
   if (desired === 0 || (completed.length >= desired && completed.length === pods.length)) return result("Stopped");
-  const impaired = ready + unknown.length === 0 ? "Down" : "Degraded";
+  const impaired = ready + unknown.length === 0 || shortfall?.isDown ? "Down" : "Degraded";
   // A pod stays on its lost node after it has been replaced.
   const culprit =
     (ready < desired ? (unknown[0] ?? lost[0]) : undefined) ?? failing[0] ?? unstable[0] ?? unmounted(context, serving);
@@ -88,8 +93,13 @@ function assessReplicas(context: Context, { object, pods }: Workload) {
     return result(impaired);
   if (findCondition((object as Deployment).status, "Progressing")?.reason === "ProgressDeadlineExceeded")
     return result(impaired);
+  // Members that are all ready and have no primary are not starting.
+  if (shortfall) return result(shortfall.isDown && ready < desired ? "Starting" : impaired);
   return result(ready === 0 ? "Starting" : "Healthy");
 }
+
+export const hasStandbys = (object: KubeObject): boolean =>
+  object.kind === "StatefulSet" && replicatedClaimOf(object as StatefulSet) !== undefined;
 
 /** Returns a ready pod whose mounted volume fails. */
 function unmounted({ events, now }: Context, pods: readonly Pod[]): Pod | undefined {

@@ -1,0 +1,58 @@
+import { type KubeObject, SERVICES, STATEFULSETS } from "@trireme/api";
+import { PRIMARY_LABELS, REPLICATED_CLAIM } from "@trireme/extensions";
+import { expect, it } from "vitest";
+import { diagnose } from "./diagnose.ts";
+import type { Facts } from "./facts.ts";
+
+const annotations = { [REPLICATED_CLAIM]: "data" };
+const ownerReferences = [{ kind: "StatefulSet", name: "db", uid: "s", controller: true }];
+
+function factsOf(roles: readonly string[]): Facts {
+  const pods = roles.map((role, i) => ({
+    kind: "Pod",
+    metadata: {
+      name: `db-${i}`,
+      ownerReferences,
+      labels: { app: "db", ...(role === "primary" && PRIMARY_LABELS) },
+      annotations: { ...annotations, status: JSON.stringify({ state: role }) },
+    },
+    spec: { nodeName: `n${i}`, containers: [] },
+    status: { conditions: [{ type: "Ready", status: /^(?:primary|standby)$/.test(role) ? "True" : "False" }] },
+  }));
+  return { now: 0, pods } as unknown as Facts;
+}
+
+function why(...roles: string[]) {
+  const spec = { replicas: 3, template: { metadata: { annotations } } };
+  const set = { metadata: { name: "db", uid: "s" }, spec, status: { replicas: 3, readyReplicas: 3 } };
+  return diagnose(factsOf(roles), STATEFULSETS, set as KubeObject);
+}
+
+it.each([
+  [["primary", "standby", "standby"], true, "has a primary and 2 streaming standbys"],
+  [["standby", "standby", "standby"], false, "has no primary"],
+  [["primary", "stopped", "stopped"], false, "has no streaming standby"],
+  [["standby", "primary", "stopped"], false, "lacks a standby"],
+])("judges the members %j as one database", (roles, healthy, message) => {
+  expect(why(...roles)).toMatchObject({ healthy, message });
+});
+
+it("lists the members, and names those that do not work as causes", () => {
+  expect(why("standby", "primary", "creating replica")).toMatchObject({
+    details: [
+      "db-0 on n0: standby",
+      "db-1 on n1: primary",
+      'db-2 on n2: not ready; its last report was "creating replica"',
+    ],
+    causes: [{ object: "pod/db-2" }],
+  });
+});
+
+it("proposes no other selector for the Service of a database without a primary", () => {
+  const service = { metadata: { name: "db" }, spec: { selector: { app: "db", ...PRIMARY_LABELS } } };
+  expect(diagnose(factsOf(["stopped", "standby"]), SERVICES, service)).toMatchObject({
+    message: "has no endpoints: its database has no primary",
+    causes: [{ object: "pod/db-0" }],
+    fixes: [],
+  });
+});

@@ -1,0 +1,45 @@
+/** The members of a StatefulSet with standbys, judged as one database. */
+import { type Node, type PersistentVolume, type Pod, type StatefulSet, isPodReady } from "@trireme/api";
+import { isRecord, tryParseJson } from "@trireme/base";
+import { MEMBER_STATUS, generationOf, isPrimary, standbyNodesOf } from "@trireme/extensions";
+import { type Diagnosis, problem } from "./diagnosis.ts";
+
+export interface Shortfall {
+  /** Whether the database accepts no write. A commit needs the primary and one standby. */
+  readonly isDown: boolean;
+  /** Continues a sentence about the database. It has no names or counts. */
+  readonly message: string;
+}
+
+/** Returns undefined if all `wanted` members work. A standby is ready only while it streams. */
+export function shortfallOf(working: readonly Pod[], wanted: number): Shortfall | undefined {
+  if (!working.some(isPrimary)) return { isDown: true, message: "has no primary" };
+  if (working.every(isPrimary)) return { isDown: true, message: "has no streaming standby" };
+  return working.length < wanted ? { isDown: false, message: "lacks a standby" } : undefined;
+}
+
+/** Whether one of the nodes has a member that can take over from the volume's node. */
+export function hasStandbyAmong(volume: PersistentVolume, nodes: readonly Node[]): boolean {
+  const names = generationOf(volume)?.phase === "Running" ? standbyNodesOf(volume) : [];
+  return nodes.some(({ metadata }) => names.includes(metadata.name));
+}
+
+/** Rewords the diagnosis of a set's replicas, and adds a line for each member. */
+export function diagnoseDatabase(set: StatefulSet, pods: readonly Pod[], replicas: Diagnosis): Diagnosis {
+  const working = pods.filter((pod) => isPodReady(pod) && pod.metadata.deletionTimestamp === undefined);
+  const shortfall = shortfallOf(working, set.spec.replicas ?? 1);
+  const details = pods
+    .map((pod) => `${pod.metadata.name} on ${pod.spec.nodeName || "no node"}: ${stateOf(pod, working.includes(pod))}`)
+    .toSorted();
+  if (shortfall !== undefined) return problem(set, shortfall.message, { causes: replicas.causes, details });
+  const message = replicas.healthy ? `has a primary and ${working.length - 1} streaming standbys` : replicas.message;
+  return { ...replicas, message, details };
+}
+
+function stateOf(pod: Pod, isWorking: boolean): string {
+  if (isWorking) return isPrimary(pod) ? "primary" : "standby";
+  const report = tryParseJson(pod.metadata.annotations?.[MEMBER_STATUS] ?? "");
+  const state = isRecord(report) ? report["state"] : undefined;
+  const reported = typeof state === "string" && /^[a-z ]{1,40}$/.test(state) ? `; its last report was "${state}"` : "";
+  return `${isPrimary(pod) ? "has the lock, but is not ready" : "not ready"}${reported}`;
+}
