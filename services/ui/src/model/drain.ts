@@ -1,5 +1,6 @@
 import { type Node, type Pod, controllerOf, isPodTerminal } from "@trireme/api";
 import { createPrng } from "@trireme/base";
+import { isMember, isPrimary } from "@trireme/extensions";
 import { type ClusterObjects, clusterOf, schedule } from "@trireme/scheduling";
 
 /** What a drain does to one pod. `to` is the node of its replacement; without one, `note` says what happens instead. */
@@ -21,6 +22,10 @@ export function previewDrain(objects: ClusterObjects, node: Node): Move[] {
     if (owner?.kind === "DaemonSet") return { pod, note: "Stays: it belongs to a DaemonSet.", isLost: false };
     cluster.removePod(`${pod.metadata.namespace}/${pod.metadata.name}`);
     if (owner === undefined) return { pod, note: "Is not replaced: it has no controller.", isLost: true };
+    if (isMember(pod)) {
+      const note = `${isPrimary(pod) ? "A standby takes over. " : ""}Waits for this node; its database lacks a standby.`;
+      return { pod, note, isLost: false };
+    }
     const { nodeName: _, ...spec } = pod.spec;
     const replacement: Pod = { metadata: pod.metadata, spec };
     const result = schedule(cluster, replacement, prng);

@@ -1,5 +1,6 @@
 import { type HealthState, type Node, type Pod, isNodeReady, summarizePod } from "@trireme/api";
 import { classifyPod, deadlinesAt } from "@trireme/diagnosis";
+import { isMember, isPrimary } from "@trireme/extensions";
 
 /** From the least to the most urgent. `failed` is only for what needs a person. */
 const TONES = ["idle", "ok", "ending", "busy", "warning", "failed"] as const;
@@ -20,6 +21,7 @@ export function podStatus(pod: Pod, now: number): Status {
   if (label === "Terminating") return { tone: "ending", label };
   const { state, reason } = classifyPod(pod, deadlinesAt(now));
   if (state === "completed") return { tone: "idle", label: "Completed" };
+  if (state === "serving" && isMember(pod)) return { tone: "ok", label: isPrimary(pod) ? "Primary" : "Standby" };
   if (state === "serving") return { tone: "ok", label };
   if (reason === "Unschedulable") return { tone: "warning", label: reason };
   const tone = state === "starting" ? "busy" : state === "unstable" ? "warning" : "failed";

@@ -2,6 +2,7 @@ import { NODES, type Node, keyOf } from "@trireme/api";
 import { errorFrom, hasCode, sleep } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import { type DrainEvent, type DrainOptions, drainNode, podsToDrain, setUnschedulable } from "@trireme/controller";
+import { isMember, isPrimary } from "@trireme/extensions";
 import { Command, InvalidArgumentError, Option } from "commander";
 import { parseDuration } from "../../access/duration.ts";
 import { CliError, cliError } from "../../errors/problem.ts";
@@ -143,11 +144,13 @@ function describe(event: DrainEvent): string {
   const { name } = event.pod.metadata;
   switch (event.type) {
     case "evicting":
-      return `evicting pod ${keyOf(event.pod)}`;
+      return `evicting pod ${keyOf(event.pod)}${isPrimary(event.pod) ? ", the primary: a standby takes over" : ""}`;
     case "blocked":
       return `cannot evict pod ${keyOf(event.pod)} yet, retrying: ${event.reason}`;
     case "replaced": {
       const { metadata, spec } = event.replacement;
+      if (isMember(event.pod) && !spec.nodeName)
+        return `pod/${name} waits for ${event.pod.spec.nodeName}; its database lacks a standby until that is uncordoned`;
       return `pod/${name} replaced by ${metadata.name}${spec.nodeName ? ` on ${spec.nodeName}` : ", which is pending"}`;
     }
     case "evicted":
