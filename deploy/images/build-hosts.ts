@@ -2,6 +2,7 @@ import { execFileSync } from "node:child_process";
 import { mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { basename, join } from "node:path";
 import { parseArgs } from "node:util";
+import { writeKit } from "../patroni/build.ts";
 import { fetchRuntime } from "../runtime/fetch.ts";
 import { dockerfileOf } from "./dockerfile.ts";
 
@@ -16,6 +17,7 @@ const { base, context } = parseArgs({ options: { base: { type: "string" }, conte
 await fetchRuntime(process.arch === "x64" ? "amd64" : "arm64").catch(({ message }: Error) => {
   process.stderr.write(`warning: the images get Debian's containerd, runc and nats-server: ${message}\n`);
 });
+await writeKit();
 // The recipes depend on the result.
 const { BASE, images } = await import("./hosts/images.ts");
 const root = join(import.meta.dirname, "../..");

@@ -6,7 +6,8 @@ import { parseArgs } from "node:util";
 import { gzipSync } from "node:zlib";
 import { builtinImages } from "../images/builtin.ts";
 import { findBusybox } from "../images/busybox.ts";
-import { ARCHITECTURES, imageDigest, packImages } from "../images/image.ts";
+import { ARCHITECTURES, type Image, imageDigest, packImages } from "../images/image.ts";
+import { KIT_FOLDER, buildKit } from "../patroni/build.ts";
 import { fetchRuntime } from "../runtime/fetch.ts";
 import type { Architecture } from "../runtime/lock.ts";
 import { INPUTS, ROOT, readBundle, readCommit, readNode, readText, runCli } from "./checkout.ts";
@@ -20,7 +21,7 @@ import {
   renderLicenses,
 } from "./materials.ts";
 import { type FileEntry, below, fileEntry, sha256, writeAtomically } from "./pack.ts";
-import { type Runtime, readRuntime } from "./runtime.ts";
+import { type Runtime, packageComponent, readRuntime } from "./runtime.ts";
 
 const options = { "no-npm": { type: "boolean" }, "optional-runtime": { type: "boolean" } } as const;
 const { values, positionals } = parseArgs({ options, allowPositionals: true });
@@ -30,13 +31,26 @@ if (out === undefined || version === undefined) throw new Error("usage: node bui
 /** Returns the runtime of all architectures or of none, because they share install.sh. */
 async function readRuntimes(): Promise<Map<string, Runtime>> {
   const fetching = architectures.map(async (arch) => [arch, await fetchRuntime(arch as Architecture)] as const);
-  const fetched = await Promise.all(fetching).catch((thrown: unknown) => {
+  const fallback = "the machines get their distribution's containerd, runc and nats-server";
+  const fetched = await optional(Promise.all(fetching), fallback);
+  return new Map(fetched?.map(([arch, runtime]) => [arch, readRuntime(runtime)]));
+}
+
+/** With --optional-runtime, a failed download only warns of its consequence. */
+function optional<T>(downloading: Promise<T>, consequence: string): Promise<T | undefined> {
+  return downloading.catch((thrown: unknown) => {
     if (values["optional-runtime"] !== true) throw thrown;
-    const [cause] = (thrown as Error).message.split("\n");
-    process.stderr.write(`warning: the machines get their distribution's containerd, runc and nats-server: ${cause}\n`);
-    return [];
+    process.stderr.write(`warning: ${consequence}: ${(thrown as Error).message.split("\n")[0]}\n`);
+    return undefined;
   });
-  return new Map(fetched.map(([arch, runtime]) => [arch, readRuntime(runtime)]));
+}
+
+async function imageFiles(folder: string, images: readonly Image[], nodeArch: string): Promise<FileEntry[]> {
+  const digests = images.map((image) => `${image.name} ${imageDigest(image, nodeArch)}\n`);
+  return [
+    fileEntry(`${folder}/images.tar`, await packImages(images, nodeArch)),
+    fileEntry(`${folder}/images.txt`, digests.join("")),
+  ];
 }
 
 const runtimes = await readRuntimes();
@@ -92,13 +106,17 @@ for (const arch of architectures) {
   const nodeArch = Object.keys(ARCHITECTURES).find((name) => ARCHITECTURES[name] === arch)!;
   const [node, busybox] = [readNode(nodeArch), findBusybox(nodeArch)];
   const runtime = runtimes.get(arch);
-  const programs = [nodeComponent(node), busyboxComponent(busybox, arch), ...(runtime?.components ?? [])];
-  const images = await builtinImages(nodeArch, busybox);
-  const digests = images.map((image) => `${image.name} ${imageDigest(image, nodeArch)}\n`);
+  const patroni = await optional(buildKit(arch as Architecture), "the machines cannot run standbys");
+  const programs = [
+    nodeComponent(node),
+    busyboxComponent(busybox, arch),
+    ...(runtime?.components ?? []),
+    ...(patroni?.packages.map(packageComponent) ?? []),
+  ];
   const own = [
     fileEntry("THIRD-PARTY-LICENSES", renderLicenses([...programs, ...libraries])),
-    fileEntry(".build/images/images.tar", await packImages(images, nodeArch)),
-    fileEntry(".build/images/images.txt", digests.join("")),
+    ...(await imageFiles(".build/images", await builtinImages(nodeArch, busybox), nodeArch)),
+    ...(patroni === undefined ? [] : await imageFiles(KIT_FOLDER, [patroni.image], nodeArch)),
     fileEntry("node", node.binary, 0o755),
     ...below("runtime", runtime?.files ?? []),
   ];

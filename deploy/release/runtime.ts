@@ -24,9 +24,9 @@ export function readRuntime({ folder, packages }: FetchedRuntime): Runtime {
       const path = `${folder}/${name}`;
       return fileEntry(name, readFileSync(path), statSync(path).mode & 0o100 ? 0o755 : 0o644);
     });
-  const components = packages.map(({ name, version, purl, license, licenseText, sha256 }): Component => {
-    const hash = { alg: "SHA-256", content: sha256 };
-    return { type: "application", name, version, purl, license, hash, notice: licenseText };
-  });
-  return { files, components };
+  return { files, components: packages.map(packageComponent) };
+}
+
+export function packageComponent({ licenseText, sha256, ...identity }: FetchedRuntime["packages"][number]): Component {
+  return { type: "application", ...identity, hash: { alg: "SHA-256", content: sha256 }, notice: licenseText };
 }

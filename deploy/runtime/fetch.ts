@@ -39,15 +39,18 @@ export async function fetchRuntime(arch: Architecture): Promise<FetchedRuntime> 
   const folder = resolve(import.meta.dirname, `../../.tools/runtime-${arch}`);
   const pins = readLock()[arch];
   await installPins(pins, folder, { isNative: arch === NATIVE });
-  const packages = pins.map(({ name, version, license, sha256, source }) => {
-    const licenseText = readFileSync(`${folder}/${name}.license`, "utf8");
-    const release = `${name}@${encodeURIComponent(version)}`;
-    const purl = source.startsWith("debian:")
-      ? `pkg:deb/debian/${release}?arch=${arch}`
-      : `pkg:generic/${release}?download_url=${encodeURIComponent(source)}`;
-    return { name, version, license, licenseText, purl, sha256 };
-  });
+  const packages = pins.map((pin) => describePin(pin, arch, readFileSync(`${folder}/${pin.name}.license`, "utf8")));
   return { folder, packages };
+}
+
+/** Returns the entry of a package in the bill of materials. */
+export function describePin(pin: PinnedPackage, arch: string, licenseText: string): FetchedRuntime["packages"][number] {
+  const { name, version, license, sha256, source } = pin;
+  const release = `${name}@${encodeURIComponent(version)}`;
+  const purl = source.startsWith("debian:")
+    ? `pkg:deb/debian/${release}?arch=${arch}`
+    : `pkg:generic/${release}?download_url=${encodeURIComponent(source)}`;
+  return { name, version, license, licenseText, purl, sha256 };
 }
 
 /**
@@ -122,7 +125,8 @@ async function stage(pin: PinnedPackage, bytes: Buffer, dir: string, staged: str
   await replaceFile(`${staged}/${pin.name}.license`, text + (pin.patch ? PATCH_NOTICE : ""), { mode: 0o644 });
 }
 
-async function unpack({ source, files }: PinnedPackage, bytes: Buffer, dir: string): Promise<void> {
+/** Unpacks `bytes`, which the file `DIR.download` also holds, into the existing folder `dir`. */
+export async function unpack({ source, files }: PinnedPackage, bytes: Buffer, dir: string): Promise<void> {
   const [archive, options] = [`${dir}.download`, { timeout: PROGRAM_TIMEOUT_MS }];
   if (!/\.(deb|tgz|tar\.\w+)$/.test(source)) return writeFileSync(`${dir}/${files[0]}`, bytes);
   if (source.endsWith(".deb")) {

@@ -1,11 +1,12 @@
 /** `tri dev runtime`: pins the versions that a suite of Debian has now, and prints the changes. See README.md. */
 import { hash } from "node:crypto";
-import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { mkdirSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { basename } from "node:path";
 import { gunzipSync } from "node:zlib";
 import { errorFrom } from "@trireme/base";
 import { replaceFile, runProgram, tryProgramSync } from "@trireme/system";
+import { PINS_FILE, SUITE, formatPin, readPins } from "../patroni/packages.ts";
 import { debianMirror, download } from "./download.ts";
 import { installPins } from "./fetch.ts";
 import { needsOf } from "./glibc.ts";
@@ -79,10 +80,28 @@ async function renew(suite: string, work: string): Promise<string[]> {
   return changes;
 }
 
+/** Pins the packages of Patroni's kit, which come from a stable suite. */
+export async function renewKit(work: string): Promise<string[]> {
+  mkdirSync(work);
+  const suiteUrl = `${debianMirror()}dists/${SUITE}`;
+  const release = await readRelease(suiteUrl, work);
+  const [lines, changes]: [string[], string[]] = [[], []];
+  for (const arch of ["amd64", "arm64"] as const) {
+    const index = await readIndex(suiteUrl, release, arch, work);
+    for (const old of readPins(arch)) {
+      const pin = renewed(old, index);
+      lines.push(formatPin(arch, pin));
+      if (pin !== old) changes.push(`${arch} ${pin.name} ${old.version} -> ${pin.version}`);
+    }
+  }
+  await replaceFile(PINS_FILE, lines.join(""), { mode: 0o644 });
+  return changes;
+}
+
 if (import.meta.main) {
   const work = mkdtempSync(`${tmpdir()}/trireme-runtime-`);
   try {
-    console.log((await renew(process.argv[2]!, work)).join("\n"));
+    console.log([...(await renew(process.argv[2]!, work)), ...(await renewKit(`${work}/kit`))].join("\n"));
   } catch (thrown) {
     console.error(`error: ${errorFrom(thrown).message}`);
     process.exitCode = 1;

@@ -135,7 +135,7 @@ it("finds a web server whose requests the Ingress receives", async () => {
 });
 
 it("loads an image archive", async () => {
-  const output = await machine.ok(`tri image load $(find /usr/lib/trireme -name images.tar)`);
+  const output = await machine.ok(`tri image load /usr/lib/trireme/.build/images/images.tar`);
   expect(output).toContain("trireme.local/hello:1: loaded onto a\n");
 });
 

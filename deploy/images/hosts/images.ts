@@ -165,6 +165,7 @@ const nodeFiles: FilesLayer = {
     "opt/trireme/.build/monitor.mjs": "../../../.build/monitor.mjs",
     "opt/trireme/.build/udp-relay.mjs": "../../../.build/udp-relay.mjs",
     "opt/trireme/.build/images": "../../../.build/images",
+    "opt/trireme/.build/patroni": "../../../.build/patroni",
   },
   executable: EXECUTABLE,
 };

@@ -15,6 +15,7 @@ import type { Drainer } from "./traffic/drain/drainer.ts";
 import { EvictionManager, type EvictionManagerOptions } from "./node/eviction/eviction-manager.ts";
 import { PodUsage } from "./node/eviction/pod-usage.ts";
 import { readSignals } from "./node/eviction/signals.ts";
+import { bundledImage } from "./pods/images/bundled-image.ts";
 import { ImageCollector } from "./pods/images/image-collector.ts";
 import { ImagePuller } from "./pods/images/image-puller.ts";
 import type { PushedImages } from "./pods/images/pushed-images.ts";
@@ -177,6 +178,7 @@ export class Kubelet {
     const kills = runtimeKills(cgroupParent);
     this.quarantine = new ImageQuarantine({ ...options, kills });
     this.commands = { ...cri, execSync: guardedExec(options, kills) };
+    this.content = new ContentStore(config.criSocket);
     this.puller = this.createPuller();
     this.collector = new ImageCollector({
       ...options,
@@ -197,7 +199,6 @@ export class Kubelet {
     this.live = new LiveFiles({ watcher: api.watcher, volumes: this.volumes, host: this.host, clock, log });
     this.index = new RuntimeIndex(cri, this.volumes, (uid) => this.cgroups.budgetMessage(uid));
     this.repair = new RuntimeRepair({ ...options, ...config, kills });
-    this.content = new ContentStore(config.criSocket);
     this.users = new UserNamespaces(cri, () => findUserNamespaceObstacle(dir));
     this.pauses = new PodPauses(cgroupParent, cgroupRoots(), this.cgroups);
     this.prober = new Prober({ cri: this.commands, events, clock, pauses: this.pauses });
@@ -252,6 +253,7 @@ export class Kubelet {
       nodeCredentials: (image) => nodeCredentials(join(config.dir, "docker-config.json"), image, log),
       records: this.pullRecords,
       pushed: images,
+      bundled: bundledImage({ ...this.options, store: this.content }),
     });
   }
 

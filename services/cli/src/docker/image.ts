@@ -31,7 +31,8 @@ const LOG_LINES = 15;
 
 /** Returns the files of the build context, by name. */
 function readContext(): [name: string, content: Buffer][] {
-  const bundles = globSync(["*.{js,mjs}", "cli/*.mjs", "ui/**/*.*"], { cwd: join(repoRoot(), ".build") }).toSorted();
+  const patterns = ["*.{js,mjs}", "cli/*.mjs", "ui/**/*.*", "patroni/images.{tar,txt}"];
+  const bundles = globSync(patterns, { cwd: join(repoRoot(), ".build") }).toSorted();
   const sources = {
     Dockerfile: "deploy/images/hosts/local.Dockerfile",
     "root/usr/local/bin/start-host": "deploy/images/hosts/start.sh",
@@ -49,7 +50,8 @@ export async function ensureImage(repository: string, progress: Progress): Promi
   const runtime = await findRuntime();
   const digest = createHash("sha256").update(base ?? "");
   if (runtime !== undefined) digest.update(readFileSync(`${runtime}/pins.json`));
-  for (const [name, content] of files) digest.update(name).update(content);
+  // images.txt has the digest of its archive.
+  for (const [name, content] of files) if (!name.endsWith(".tar")) digest.update(name).update(content);
   const image = `${repository}:${digest.digest("hex").slice(0, 12)}`;
   if ((await listImages(repository)).includes(image)) return image;
 

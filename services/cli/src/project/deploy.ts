@@ -3,6 +3,7 @@ import { chmodSync, statSync, writeFileSync } from "node:fs";
 import type { ProjectSpec } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
 import { isApplied } from "@trireme/compose";
+import { PATRONI_IMAGE } from "@trireme/extensions";
 import {
   DEFAULT_TIMEOUT_MS,
   type Plan,
@@ -34,6 +35,7 @@ import { type ResolvedManifest, resolveManifests } from "../manifests/resolve.ts
 import { publishedUrls, withAddresses } from "../manifests/urls.ts";
 import { printLine, printNote } from "../objects/output.ts";
 import { type Progress, progressMode } from "../progress.ts";
+import { ensureBuilt } from "../setup/checkout.ts";
 import { backupWarnings } from "../volumes/backup-notice.ts";
 import { type Fill, type FillOptions, fillVolumes, planFills, withPendingMark } from "./fill.ts";
 import { checkSharedMounts } from "./mounts.ts";
@@ -130,6 +132,7 @@ export async function deploy(access: Access, desired: DesiredState, options: Dep
   const { client } = access;
   const { progress, timeoutMs } = options;
   const { changes, plan } = await planDeploy(access, desired, options);
+  if (changes.some(({ manifest }) => JSON.stringify(manifest.object).includes(PATRONI_IMAGE))) ensureBuilt("patroni");
   const spec = plan && (await prepareRelease(client, plan, changes, options));
   if (plan !== undefined && options.export !== undefined) return exportRelease(client, plan, options.export, spec!);
   const others = changes.filter((one) => !isProjectChange(one));

@@ -51,6 +51,12 @@ export const TARGETS = {
     output: ".build/images",
     script: ["deploy/images/build.ts", ".build/images"],
   },
+  patroni: {
+    title: "Patroni for standbys",
+    sources: ["deploy/patroni"],
+    output: ".build/patroni",
+    script: ["deploy/patroni/build.ts"],
+  },
 } satisfies Record<string, Target>;
 
 export type TargetName = keyof typeof TARGETS;

@@ -27,6 +27,7 @@ describe("ImagePuller", () => {
     const record = (_: unknown, reason: string, message: string): void => void events.push(`${reason}: ${message}`);
     puller = new ImagePuller({
       quarantine: { run: (_namespace, _image, call) => call() },
+      bundled: async () => "sha256:kit",
       projectOf: (namespace) => namespace.replace(/-copy$/, ""),
       cri: {
         imageStatus: async (name) => {

@@ -1,7 +1,7 @@
 import type { Pod, Secret } from "@trireme/api";
 import { type Clock, type TriremeError, backoffDelay, errorFrom, hasCode, untilAborted } from "@trireme/base";
 import type { Cri } from "@trireme/cri";
-import { EVENT_ACTIONS, isImageName, projectImageName, projectOfImage } from "@trireme/extensions";
+import { EVENT_ACTIONS, PATRONI_IMAGE, isImageName, projectImageName, projectOfImage } from "@trireme/extensions";
 import { Shares } from "@trireme/overload";
 import type { ContainerFact, ImageFact } from "../../model/facts.ts";
 import type { PodEvents } from "../../model/lifecycle/messages.ts";
@@ -64,6 +64,8 @@ export interface ImagePullerOptions {
   readonly records: PullRecords;
   readonly quarantine: Pick<ImageQuarantine, "run">;
   readonly pushed: Pick<PushedImages, "includes" | "provide">;
+  /** Returns the ID of {@link PATRONI_IMAGE}, which comes with the release and never from a registry. */
+  readonly bundled: () => Promise<string>;
   readonly events: PodEvents;
   readonly clock: Clock;
 }
@@ -131,6 +133,9 @@ export class ImagePuller {
     if (!isImageName(image)) {
       const why = `couldn't parse image name "${image}": must be [HOST/]NAME[:TAG] in lower case`;
       return { reason: "InvalidImageName", message: `Failed to apply default image tag "${image}": ${why}` };
+    }
+    if (image === PATRONI_IMAGE) {
+      return this.options.bundled().catch((error) => ({ reason: "ErrImagePull", message: errorFrom(error).message }));
     }
     const { namespace = "default" } = pod.metadata;
     const owner = projectOfImage(image);

@@ -1,0 +1,3 @@
+import member
+
+member.main()

@@ -1,0 +1,65 @@
+"""Patroni's access to the API, changed so that the loss of one server, or of their majority, demotes no primary."""
+from patroni.dcs.kubernetes import K8sClient, Kubernetes, KubernetesError, ObjectCache, k8s_config
+from urllib3.exceptions import ReadTimeoutError
+
+from override import override
+
+# A frozen server keeps a watch open and silent. The lock changes in each cycle, whereas idle pods do not.
+LOCK_SILENCE_SECONDS = 7
+POD_SILENCE_SECONDS = 30
+
+
+def discover_servers(dcs):
+    """
+    Makes a request try each server in turn, as `bypass_api_service` does. That setting lists the servers inside
+    requests, which can double the time until a primary that is cut off demotes itself.
+    """
+    client = dcs._api._api_client
+    client._api_servers_cache = client._get_api_servers([*client.api_servers_cache, k8s_config.server])
+    if client._base_uri not in client._api_servers_cache:
+        client.set_base_uri(client._api_servers_cache[0])
+
+
+@override(K8sClient.ApiClient)
+def _refresh_api_servers_cache(_original, _self, _updating=False):
+    pass
+
+
+@override(ObjectCache)
+def _watch(_original, self, version):
+    timeouts = (self._retry.deadline / 3, LOCK_SILENCE_SECONDS if self._name else POD_SILENCE_SECONDS)
+    return self._func(_request_timeout=timeouts, _preload_content=False, watch=True, resource_version=version)
+
+
+@override(ObjectCache)
+def _do_watch(original, self, version):
+    try:
+        original(self, version)
+    except ReadTimeoutError:
+        pass  # The caller lists again, on another server if this one does not respond.
+
+
+def outage_unless_lost(dcs, is_written):
+    """
+    Patroni demotes a primary at once if a write of the lock is rejected, as when the retry of a write that timed out
+    conflicts with it. While the lock names this member, the failsafe check decides instead.
+    """
+    lock = dcs._kinds.get(dcs.leader_path)
+    if not is_written and lock and (lock.metadata.annotations or {}).get("leader") == dcs._name:
+        raise KubernetesError("failed to renew the lock")
+    return is_written
+
+
+@override(Kubernetes)
+def update_leader(original, self, *args):
+    return outage_unless_lost(self, original(self, *args))
+
+
+@override(Kubernetes)
+def attempt_to_acquire_leader(original, self):
+    return outage_unless_lost(self, original(self))
+
+
+@override(Kubernetes)
+def _create_config_service(_original, self):
+    self._should_create_config_service = False
