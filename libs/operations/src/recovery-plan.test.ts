@@ -1,11 +1,12 @@
 import { HOSTNAME_LABEL, type PersistentVolume, type Pod } from "@trireme/api";
-import { BACKED_UP_CONDITION, SNAPSHOTS } from "@trireme/extensions";
+import { BACKED_UP_CONDITION, GENERATION, REPLICATED_CLAIM, SNAPSHOTS } from "@trireme/extensions";
 import { BIND_COMPLETED } from "@trireme/scheduling";
-import { expect, it } from "vitest";
+import { describe, expect, it } from "vitest";
 import {
   type RecoveryFacts,
   placeVolumes,
   planProjects,
+  standbyWarnings,
   volumesLostWith,
   volumesLostWithCluster,
 } from "./recovery-plan.ts";
@@ -139,4 +140,41 @@ it("restores lost volumes without a common instant from the newest snapshot of e
     true,
     ["3h old", "120m old"],
   ]);
+});
+
+describe("a volume with standbys", () => {
+  const SAVED = { [SNAPSHOTS]: "s@2026-01-01T00:00:00Z" };
+  /** The first node is the home. A node in brackets has no complete copy. */
+  const replicated = (...nodes: string[]): PersistentVolume => {
+    const members = nodes.map((name) => ({ node: name.replaceAll(/[()]/g, ""), hasCopy: name[0] !== "(" }));
+    const generation = JSON.stringify({ id: "g", workload: "db", phase: "Running", members });
+    return volume("db", nodes[0], { ...SAVED, [GENERATION]: generation });
+  };
+
+  it.each([
+    ["lost small large", 0, 0],
+    ["small lost gone", 0, 0],
+    ["lost gone small", 0, 1],
+    ["gone lost small", 0, 1],
+    ["lost (small) (large)", 1, 0],
+    ["gone lost away", 1, 0],
+  ])("on %s is restored only if no other node has a copy", (nodes, lost, warnings) => {
+    const facts = factsOf([replicated(...nodes.split(" "))]);
+    expect([volumesLostWith("lost", facts).length, standbyWarnings("lost", facts).length]).toEqual([lost, warnings]);
+  });
+
+  it("does not return to the backup of a lost volume, or of a restored cluster", () => {
+    const facts = factsOf([volume("files", "lost", SAVED), replicated("small", "lost", "large")]);
+    const [plan] = planProjects([{ volumes: [facts.volumes[0]!], node: "small" }], facts, false, 0);
+    expect(plan!.restore.volumes).toEqual(["files"]);
+    expect(volumesLostWithCluster(facts, (name) => name === "small")).toEqual([]);
+    expect(names(volumesLostWithCluster(facts, () => true))).toEqual(["db", "files"]);
+  });
+
+  it("is restored on a node that fits its first member", () => {
+    const ownerReferences = [{ kind: "StatefulSet", name: "db", controller: true }];
+    const metadata = { namespace, ownerReferences, annotations: { [REPLICATED_CLAIM]: "db" } };
+    const pods = [0, 1, 2].map((i) => ({ ...pod("2", "db"), metadata: { ...metadata, name: `db-${i}` } }));
+    expect(placed(factsOf([replicated("lost", "gone", "away")], pods))).toEqual(["db on large"]);
+  });
 });

@@ -1,6 +1,7 @@
 import type { Node, PersistentVolume, PersistentVolumeClaim, Pod, StorageClass } from "@trireme/api";
 import { createPrng } from "@trireme/base";
 import { describe, expect, it } from "vitest";
+import { AGENT_LEVEL, COPY_LABEL, GENERATION, REPLICATED_CLAIM } from "@trireme/extensions";
 import { clusterOf, schedule } from "./index.ts";
 
 const node = (name: string, unschedulable = false): Node => ({
@@ -219,4 +220,29 @@ describe("a pod with a claim", () => {
       "n1",
     );
   });
+});
+
+it("ties the members of a database to their nodes, and keeps other pods from its volume", () => {
+  const nodes = ["n1", "n2", "n3"].map((name) => node(name));
+  for (const { metadata } of nodes) Object.assign(metadata.annotations!, { [AGENT_LEVEL]: "5" });
+  const ownerReferences = [{ apiVersion: "apps/v1", kind: "StatefulSet", name: "db", uid: "s", controller: true }];
+  const member = (ordinal: number) => ({
+    name: `db-${ordinal}`,
+    ownerReferences,
+    annotations: { [REPLICATED_CLAIM]: "data" },
+  });
+  const placed = (metadata: object, phase?: string): string => {
+    const members = [{ node: "n2" }, null, { node: "n1" }];
+    const annotations = phase ? { [GENERATION]: JSON.stringify({ id: "g", workload: "db", members, phase }) } : {};
+    const { spec } = volume("pv", "n1", "local-path");
+    const pv = { metadata: { name: "pv", annotations }, spec: { ...spec, claimRef: { name: "data" } } };
+    const pod = { ...user, metadata: { ...user.metadata, ...metadata } };
+    return place(claim({ volumeName: "pv" }, "Bound"), [pv], nodes, undefined, pod);
+  };
+  expect([0, 1, 2].map((ordinal) => placed(member(ordinal), "Running"))).toEqual(["n2", "n3", "n1"]);
+  expect(placed(member(0))).toContain("have not been set up");
+  expect(placed(member(0), "Ending")).toContain("are stopping");
+  expect(placed(member(3), "Running")).toContain("only 3 members");
+  expect(placed({ ...member(0), ownerReferences: [] }, "Running")).toContain("only the members of db");
+  expect(placed({ labels: { [COPY_LABEL]: "export" } }, "Running")).toBe("n1");
 });

@@ -123,3 +123,45 @@
     - it: a restore shows what is lost, and needs a confirmation
       code: if (!yes) await
       without: if (false) await
+- file: services/node-agent/src/storage/replacement/member-folders.ts
+  destroys: the folders of former standbys
+  test: services/node-agent/src/storage/replacement/member-folders.component.test.ts
+  guards:
+    - it: that the volume has no record of
+      code: kind === "standby") await
+      without: true) await
+    - it: that the volume has no record of
+      code: "|| Math.max(revision, Number(resourceVersion)) < stamp.revision"
+      without: ""
+    - it: serves the last leader's folder
+      code: pods.list()).length > 0
+      without: pods.list()).length < 0
+    - it: of a volume that is deleted
+      code: '&& volume.status?.phase === "Released"'
+      without: ""
+- file: services/controllers/src/storage/generation/decide.ts
+  destroys: the data of all members but one, by ending their generation
+  test: services/controllers/src/storage/generation/decide.test.ts
+  guards:
+    - it: a leader that the cache has missed
+      code: leading.node !== homeOf(volume))
+      without: "false)"
+    - it: a leader that the cache has missed
+      code: if (state.length > 0)
+      without: if (false)
+    - it: while the last leader's node is down
+      code: isDue && isAvailable(observed, homeOf(volume))
+      without: isDue
+    - it: after a restore of the cluster's state
+      code: "&& (!lock || leadingPlace(generation, lock))"
+      without: ""
+    - it: only once its own is removed
+      code: if (leading && isAvailable(observed, homeOf(volume)))
+      without: if (true)
+- file: services/controllers/src/storage/generation/controller.ts
+  destroys: the lock, which names the member whose data counts
+  test: services/controllers/src/storage/generation/controller.test.ts
+  guards:
+    - it: a lock that another member has taken
+      code: "{ preconditions: { resourceVersion } }"
+      without: "{}"

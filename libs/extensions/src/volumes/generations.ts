@@ -4,6 +4,7 @@ import {
   COPY_LABEL,
   ENDED_GENERATIONS,
   type Endpoints,
+  GENERATION,
   HOSTNAME_LABEL,
   type Node,
   type PersistentVolume,
@@ -11,6 +12,7 @@ import {
   UPLOAD_FOR,
   containersOf,
 } from "@trireme/api";
+import { isRestoredBetween } from "../restore-gap.ts";
 import {
   FAILOVER_LEVELS,
   type Generation,
@@ -71,6 +73,11 @@ export function leadingPlace(generation: Generation, lock: Endpoints | undefined
   return generation.members[(holder ? ordinalOf(generation.workload, holder) : seed) ?? -1] ?? undefined;
 }
 
+/** Whether the lock names a holder from before a restore of the cluster's state. Another member may have led since. */
+export function isStaleLock(lock: Pick<Endpoints, "metadata">, revision: number): boolean {
+  return lastHolderOf(lock) !== undefined && isRestoredBetween(Number(lock.metadata.resourceVersion), revision);
+}
+
 /** Returns the nodes other than the home that have had a complete copy in the current generation. */
 export function standbyNodesOf(volume: PersistentVolume): string[] {
   const home = volume.metadata.labels?.[HOSTNAME_LABEL];
@@ -89,7 +96,7 @@ export function endedStampsOf({ metadata }: PersistentVolume): string[] {
 }
 
 /** What a node's folder of a volume is. */
-export type FolderKind =
+type FolderKind =
   /** It has no stamp. It counts if the node is the home. */
   | "plain"
   /** It belongs to a member of the current generation. */
@@ -106,4 +113,31 @@ export function folderKind(volume: PersistentVolume, node: string, stamp: string
   if (stamp === stampOn(generationOf(volume), node)) return "member";
   const last = endedStampsOf(volume).find((one) => one.split("/")[0] === stamp.split("/")[0]);
   return last === undefined ? "unknown" : last === stamp ? "leader" : "standby";
+}
+
+/** A node's folder of a volume. */
+interface FolderState {
+  readonly node: string;
+  readonly stamp: string | undefined;
+  readonly exists: boolean;
+  /** Whether another pod had it before this one. */
+  readonly isTaken: boolean;
+}
+
+/** Returns why a pod cannot mount a node's folder of a volume now. */
+export function mountProblem(volume: PersistentVolume, pod: Pod, folder: FolderState): string | undefined {
+  const { exists, isTaken, node, stamp } = folder;
+  const [generation, member] = [generationOf(volume), membershipIn(volume, pod)];
+  const problem = generationProblem(volume, pod);
+  if (problem !== undefined) return problem;
+  const kind = folderKind(volume, node, stamp);
+  const unsettled = "its folder on this node still has the data of earlier members";
+  if (member === undefined)
+    return kind === "plain" || (kind === "member" && isBystander(volume, pod)) ? undefined : unsettled;
+  if (pod.metadata.annotations?.[GENERATION] !== generation!.id || generation!.members[member.ordinal]?.node !== node)
+    return "the pod is not a member on this node yet";
+  // Only the home brings data into a generation.
+  const mayAdopt = !exists || volume.metadata.labels?.[HOSTNAME_LABEL] === node;
+  if (kind !== "member" && !(kind === "plain" && mayAdopt)) return unsettled;
+  return isTaken ? "another pod still uses its folder" : undefined;
 }

@@ -24,9 +24,10 @@ import {
   lastHolderOf,
   scopeLabels,
 } from "@trireme/extensions";
-import { afterEach, beforeEach, expect, it } from "vitest";
+import { afterEach, beforeEach, expect, it, onTestFinished, vi } from "vitest";
 import { ADMIN, type Fixture, callerNamed, podNamed, startPipeline } from "../../testing/fixture.ts";
 import { RequestAudit, objectRefOf } from "../audit/request-audit.ts";
+import { ClusterReads } from "../registry/admission.ts";
 import type { Caller } from "../request/request.ts";
 import { guardOf } from "../registry/write-context.ts";
 
@@ -105,6 +106,17 @@ it("labels one pod if all members write the lock at once, and the successor of t
   await expect(lead(members[Number(holder.at(-1))]!, holder, { renewTime: "1" })).rejects.toThrow("no longer a member");
   await lead(successor, holder, { renewTime: "2" });
   expect(await primaries()).toEqual([holder]);
+});
+
+it("lets no member renew or take a lock from before a restore of the cluster's state", async () => {
+  await lead(members[0]!, "db-0");
+  const restored = vi.spyOn(ClusterReads.prototype, "revision", "get").mockReturnValue(2e9);
+  onTestFinished(() => restored.mockRestore());
+  for (const ordinal of [0, 1])
+    await expect(lead(members[ordinal]!, `db-${ordinal}`, { ttl: "1" })).rejects.toThrow("from before the restore");
+  await lead(CONTROLLER, null, { [LAST_HOLDER]: null });
+  await lead(members[1]!, "db-1");
+  expect(await primaries()).toEqual(["db-1"]);
 });
 
 it("lets a member take the lock only for itself, and answers a lost race with a conflict", async () => {

@@ -13,6 +13,7 @@ import {
   controllerUser,
   holderOf,
   isPrimary,
+  isStaleLock,
   lastHolderOf,
   scopeLabelOf,
 } from "@trireme/extensions";
@@ -54,12 +55,14 @@ export const memberWrites: AdmissionPlugin = {
 };
 
 /** Admits a write that takes, renews or releases the lock, and moves the primary's label in its transaction. */
-function admitLock({ cluster, object, resource }: AdmissionRequest, member: MemberIdentity): void {
+function admitLock({ cluster, object, old, resource }: AdmissionRequest, member: MemberIdentity): void {
   const { namespace, podUid, scope, workload } = member;
   const podNamed = (name: string): KubeObject | undefined => cluster.get(PODS as Resource, namespace, name);
   const own = podNamed(member.pod);
   if (own?.metadata.uid !== podUid || scopeLabelOf(own) !== scope)
     throw forbidden(resource, scope, `pod ${member.pod} is no longer a member of this generation`);
+  if (isStaleLock(old!, cluster.revision))
+    throw forbidden(resource, scope, "the lock is from before the restore of the cluster's state");
   if (lastHolderOf(object) !== member.pod)
     throw forbidden(resource, scope, `pod ${member.pod} can only take the lock for itself, and release its own`);
   const holder = holderOf(object);

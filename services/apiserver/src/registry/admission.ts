@@ -80,6 +80,11 @@ export class ClusterReads {
     this.observed = observed;
   }
 
+  /** The revision of the cache. */
+  get revision(): number {
+    return this.objects.revision;
+  }
+
   get(resource: Resource, namespace: string | undefined, name: string): KubeObject | undefined {
     const key = keyOfObject(resource, namespace, name);
     const { object, revision } = this.observed.has(key)

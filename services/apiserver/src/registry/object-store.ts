@@ -100,6 +100,11 @@ export class ObjectStore {
     this.budget = new StoreBudget(cache);
   }
 
+  /** The revision of the cache. */
+  get revision(): number {
+    return this.cache.revision;
+  }
+
   cached(at: Location): StoredObject | undefined {
     return this.cache.of(at.resource).get(pathOf(at.namespace, at.name));
   }

@@ -10,7 +10,7 @@ import {
   keyOf,
 } from "@trireme/api";
 import { ignoring } from "@trireme/base";
-import { GENERATION, SCOPE_LABEL, SEED, replicatedClaimOf } from "@trireme/extensions";
+import { GENERATION, SCOPE_LABEL, SEED, isMemberHeartbeat, lastHolderOf, replicatedClaimOf } from "@trireme/extensions";
 import { claimNamesOf } from "@trireme/scheduling";
 import {
   BY_CLAIM,
@@ -47,9 +47,14 @@ export class GenerationController implements ReconcilerSpec {
       statefulSets.onChange(({ object, old = object }) => {
         for (const set of [object, old]) ofClaim(set.metadata.namespace, replicatedClaimOf(set));
       }),
-      pods.onChange(({ object }) => claimNamesOf(object).forEach((name) => ofClaim(object.metadata.namespace, name))),
-      endpoints.onChange(({ object: { metadata } }) => {
-        if (metadata.labels?.[SCOPE_LABEL]) for (const { name } of metadata.ownerReferences ?? []) enqueue(name);
+      pods.onChange(({ type, object, old }) => {
+        if (type === "modified" && isMemberHeartbeat(object, old)) return;
+        for (const name of claimNamesOf(object)) ofClaim(object.metadata.namespace, name);
+      }),
+      endpoints.onChange(({ type, object, old }) => {
+        const { labels, ownerReferences = [] } = object.metadata;
+        const isRenewal = type === "modified" && lastHolderOf(object) === lastHolderOf(old);
+        if (labels?.[SCOPE_LABEL] && !isRenewal) for (const { name } of ownerReferences) enqueue(name);
       }),
       nodes.onChange(({ type, object, old }) => {
         if (type === "modified" && isNodeReady(object) === isNodeReady(old ?? object)) return;

@@ -26,8 +26,7 @@ import {
   generationOf,
   holdsVolumes,
   isBystander,
-  isRestoredBetween,
-  lastHolderOf,
+  isStaleLock,
   leadingPlace,
   mayBackUp,
   mayHostMember,
@@ -207,7 +206,7 @@ function reopenElection(observed: Observed, generation: Generation): Decision | 
   const copies = left.filter(({ hasCopy }) => hasCopy);
   const { leader = "", quorum = "0", sync_standby: standbys = "" } = sync.metadata.annotations ?? {};
   const voters = copies.filter(({ name }) => [leader, ...standbys.split(",")].includes(name));
-  const isStale = lastHolderOf(lock) && isRestoredBetween(Number(lock.metadata.resourceVersion), revision);
+  const isStale = isStaleLock(lock, revision);
   const isStuck = !node(homeOf(volume)) && copies.length > 0 && voters.length <= Number(quorum);
   if (!isStale && !isStuck) return undefined;
   const names = left.map(({ name }) => name);

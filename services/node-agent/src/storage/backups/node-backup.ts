@@ -233,7 +233,7 @@ export class NodeBackup {
   private async checkCounts(volume: PersistentVolume): Promise<void> {
     const { client, localPathRoot, node } = this.options;
     const [generation, stamp] = [generationOf(volume), await readStamp(localPathRoot, volume.metadata.name)];
-    if (stamp === undefined && generation === undefined) return;
+    if (stamp === undefined && generation?.phase !== "Running") return;
     if (generation !== undefined && stamp?.id === stampOn(generation, node)) {
       const locks = client.resource<Endpoints>(ENDPOINTS, volume.spec.claimRef?.namespace);
       if (leadingPlace(generation, await ignoring("NotFound", locks.get(scopeOf(generation))))?.node === node) return;

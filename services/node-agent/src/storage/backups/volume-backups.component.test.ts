@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { PersistentVolume, ProjectBackup, ProjectBackupStatus } from "@trireme/api";
 import { TriremeError, systemClock } from "@trireme/base";
-import { BACKUP_FOLDER, activeNodes, clusterSettings } from "@trireme/extensions";
+import { BACKUP_FOLDER, GENERATION, activeNodes, clusterSettings } from "@trireme/extensions";
 import { Repository } from "@trireme/machine";
 import { silentLogger } from "@trireme/telemetry";
 import { afterEach, beforeEach, expect, it, onTestFinished, vi } from "vitest";
@@ -16,6 +16,7 @@ import { Copier } from "./copier.ts";
 import { NodeBackup, type NodeBackupOptions } from "./node-backup.ts";
 import { Participant } from "./participant.ts";
 import { Staging } from "./staging.ts";
+import { writeStamp } from "../volumes/stamps.ts";
 
 /** Generous, because restic's first run benchmarks the CPU to calibrate its key derivation. */
 vi.setConfig({ testTimeout: 60_000 });
@@ -36,6 +37,8 @@ class World {
   readonly uploads: Record<string, string> = {};
   readonly log: string[] = [];
   backup: ProjectBackup;
+  /** The holder of Patroni's lock. */
+  leader = "";
   /** Runs before a node's report is stored. */
   onReport: (status: ProjectBackupStatus) => void = () => {};
   private readonly participants: Participant[] = [];
@@ -90,12 +93,19 @@ class World {
       this.store(status!);
       return this.backup;
     };
-    const save = async ({ metadata }: PersistentVolume, { parent, name }: SnapshotSource, { at }: SaveOptions) => {
+    const save = async (
+      { metadata }: PersistentVolume,
+      { parent, name }: SnapshotSource,
+      { at, omits }: SaveOptions,
+    ) => {
+      if (omits) this.log.push(`without ${omits}`);
       this.uploads[metadata.name] = `${readFileSync(join(parent, name, "f"), "utf8")} ${at}`;
       return { id: "saved", at };
     };
+    const get = async (name: string) =>
+      name === "db-g" ? { metadata: { name, annotations: { leader: this.leader } } } : this.backup;
     return {
-      client: { resource: () => ({ updateStatus, get: async () => this.backup, patch: async () => ({}) }) },
+      client: { resource: () => ({ updateStatus, get, patch: async () => ({}) }) },
       informer: { hasSynced: true, list: () => this.volumes },
       pods: { hasSynced: true, list: () => [] },
       pauses: new PodPauses("/none", [], { pathOf: String }),
@@ -161,4 +171,16 @@ it("restic cannot reach the node's files through a link in a volume", async () =
   expect(await world.run({ store: createStore(work, { holders: () => [holder] }) })).toEqual([
     expect.stringMatching(/swapped.key does not exist/s),
   ]);
+});
+
+it.each([
+  ["db-0", "saved"],
+  ["db-1", "its database is changing its primary"],
+])("saves the folder of db-0 only if that member leads in the pause, and %s does", async (leader, outcome) => {
+  const world = Object.assign(new World({ rows: "n1", files: "n1" }), { leader });
+  const generation = { id: "g", workload: "db", phase: "Running", members: [{ node: "n1" }, { node: "n2" }] };
+  Object.assign(world.volumes[1]!.metadata.annotations!, { [GENERATION]: JSON.stringify(generation) });
+  await writeStamp(join(work, "n1", "local-path"), world.volumes[1]!, "n1");
+  expect(await world.run()).toEqual([outcome, "saved"]);
+  expect(world.log.includes("without standby.signal")).toBe(outcome === "saved");
 });

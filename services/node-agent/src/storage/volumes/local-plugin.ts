@@ -9,6 +9,7 @@ import {
   isPinnedElsewhere,
   isReadOnlyFolder,
   membershipIn,
+  mountProblem,
 } from "@trireme/extensions";
 import { bindHostPath, bindIfNested, folderTarget } from "./bind.ts";
 import { CLAIMS, FOLDERS, readClaimLink, writeLink } from "./claim-links.ts";
@@ -25,7 +26,7 @@ import { setGroup } from "./ownership.ts";
 import { type PreparedVolume, type VolumePlugin, type VolumeRequest, type VolumeStats, statsOf } from "./plugin.ts";
 import { limitSize } from "./quotas.ts";
 import { checkHasOnlyFiles } from "./shared-folder.ts";
-import { mountProblem, readStamp, stillRunning, writeStamp } from "./stamps.ts";
+import { readStamp, stillRunning, writeStamp } from "./stamps.ts";
 
 export interface LocalOptions {
   /** Root directory that contains the per-pod directories. */

@@ -1,17 +1,9 @@
 /** A stamp names the member that a folder belongs to. It lies outside of the folder, where no pod can change it. */
 import { mkdir, readFile, rm } from "node:fs/promises";
 import { dirname, join } from "node:path";
-import { HOSTNAME_LABEL, type PersistentVolume, type Pod, isPodTerminal } from "@trireme/api";
+import { type PersistentVolume, type Pod, isPodTerminal } from "@trireme/api";
 import { ignoring } from "@trireme/base";
-import {
-  GENERATION,
-  folderKind,
-  generationOf,
-  generationProblem,
-  isBystander,
-  membershipIn,
-  stampOn,
-} from "@trireme/extensions";
+import { generationOf, stampOn } from "@trireme/extensions";
 import { replaceFile, syncDirectory } from "@trireme/system";
 
 export interface Stamp {
@@ -44,31 +36,4 @@ export async function removeStamp(root: string, volume: string): Promise<void> {
 /** Leaves out the pods that have ended. They keep their links until they are deleted. */
 export function stillRunning(uids: readonly string[], pods: readonly Pod[]): string[] {
   return uids.filter((uid) => !pods.some((pod) => pod.metadata.uid === uid && isPodTerminal(pod)));
-}
-
-/** This node's folder of a volume. */
-export interface FolderState {
-  readonly node: string;
-  readonly stamp: string | undefined;
-  readonly exists: boolean;
-  /** Whether another pod had it before this one. */
-  readonly isTaken: boolean;
-}
-
-/** Returns why a pod cannot mount this node's folder of a volume now. Pure. */
-export function mountProblem(volume: PersistentVolume, pod: Pod, folder: FolderState): string | undefined {
-  const { exists, isTaken, node, stamp } = folder;
-  const [generation, member] = [generationOf(volume), membershipIn(volume, pod)];
-  const problem = generationProblem(volume, pod);
-  if (problem !== undefined) return problem;
-  const kind = folderKind(volume, node, stamp);
-  const unsettled = "its folder on this node still has the data of earlier members";
-  if (member === undefined)
-    return kind === "plain" || (kind === "member" && isBystander(volume, pod)) ? undefined : unsettled;
-  if (pod.metadata.annotations?.[GENERATION] !== generation!.id || generation!.members[member.ordinal]?.node !== node)
-    return "the pod is not a member on this node yet";
-  // Only the home brings data into a generation.
-  const mayAdopt = !exists || volume.metadata.labels?.[HOSTNAME_LABEL] === node;
-  if (kind !== "member" && !(kind === "plain" && mayAdopt)) return unsettled;
-  return isTaken ? "another pod still uses its folder" : undefined;
 }

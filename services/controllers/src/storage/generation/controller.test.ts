@@ -1,0 +1,28 @@
+import { ENDPOINTS, HOSTNAME_LABEL, NODES, PERSISTENTVOLUMES, type PersistentVolume } from "@trireme/api";
+import { ENDED_GENERATIONS, GENERATION } from "@trireme/extensions";
+import { expect, it } from "vitest";
+import { FakeCluster } from "../../../testing/fake-api.ts";
+import { GenerationController } from "./controller.ts";
+
+it("does not delete a lock that another member has taken, and follows that member first", async () => {
+  const cluster = new FakeCluster();
+  const controller = new GenerationController(cluster.context);
+  const members = ["n0", "n1"].map((node) => ({ node, token: `of-${node}` }));
+  const annotations = { [GENERATION]: JSON.stringify({ id: "g", workload: "db", members, phase: "Ending" }) };
+  const metadata = { name: "pv", labels: { [HOSTNAME_LABEL]: "n0" }, annotations };
+  const spec = { claimRef: { namespace: "ns" }, local: { path: "/root/pv" } };
+  const lead = (leader: string) =>
+    cluster.put(ENDPOINTS, { metadata: { name: "db-g", namespace: "ns", annotations: { leader } } });
+  cluster.put(PERSISTENTVOLUMES, { metadata, spec } as PersistentVolume);
+  cluster.put(NODES, { metadata: { name: "n0" } });
+  lead("db-0");
+  cluster.deliver();
+  lead("db-1");
+  await expect(controller.reconcile("pv")).rejects.toMatchObject({ code: "Conflict" });
+  for (let step = 0; step < 3; step++) {
+    cluster.deliver();
+    await controller.reconcile("pv");
+  }
+  expect(cluster.list("endpoints")).toEqual([]);
+  expect(cluster.list("persistentvolumes")[0]!.metadata.annotations).toEqual({ [ENDED_GENERATIONS]: "g/of-n1" });
+});
