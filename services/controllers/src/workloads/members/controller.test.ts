@@ -1,4 +1,12 @@
-import { ENDPOINTS, PERSISTENTVOLUMECLAIMS, PODDISRUPTIONBUDGETS, PODS, type Resource, SECRETS, STATEFULSETS } from "@trireme/api";
+import {
+  ENDPOINTS,
+  PERSISTENTVOLUMECLAIMS,
+  PODDISRUPTIONBUDGETS,
+  PODS,
+  type Resource,
+  SECRETS,
+  STATEFULSETS,
+} from "@trireme/api";
 import { TriremeError } from "@trireme/base";
 import { LAST_HOLDER, REPLICATED_CLAIM, scopeLabels } from "@trireme/extensions";
 import { expect, it } from "vitest";

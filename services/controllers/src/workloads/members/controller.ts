@@ -95,7 +95,10 @@ export class MembersController implements ReconcilerSpec {
     for (const { contentOf, informer, resource } of this.provided) {
       if (informer.get(namespace, name) !== undefined) continue;
       const content = contentOf(set);
-      const object = withKind(resource, { ...content, metadata: { ownerReferences, ...content.metadata, name, namespace } });
+      const object = withKind(resource, {
+        ...content,
+        metadata: { ownerReferences, ...content.metadata, name, namespace },
+      });
       try {
         await client.resource(resource, namespace).create(object);
       } catch (thrown) {
