@@ -47,7 +47,7 @@ class Database {
   }
 
   /** Writes the compose file, and runs a command beside it. */
-  with(standbys: number, script = "tri up", others = {}): Promise<string> {
+  with(standbys: number, script = "tri apply", others = {}): Promise<string> {
     const db = {
       image: `postgres:${this.major}`,
       command: "postgres -c shared_buffers=16MB",
@@ -92,6 +92,7 @@ class Database {
   /** Waits until all members are ready, and returns the primary. */
   primary(standbys = 2): Promise<{ pod: string; node: string }> {
     return within(WAIT_MS, `${this.project} has a primary and its standbys`, async () => {
+      await sleep(2_000);
       const table = await this.sh("tri ps db -o wide");
       expect(table.match(/1\/1 +Running \(standby\)/g), table).toHaveLength(standbys);
       const [, pod = "", node = ""] = /(db-\d) .* 1\/1 +Running \(primary\).* (node\d)/.exec(table)!;
@@ -150,7 +151,7 @@ it("refuses standbys without nodes for them, and rolls back a release that fails
     await db.write();
     await expect(db.with(3)).rejects.toThrow("need 4 nodes, but only 3");
     const web = { image: "trireme.local/hello:1", entrypoint: "false", depends_on: ["db"] };
-    await expect(db.with(2, "tri up", { web })).rejects.toThrow("was rolled back");
+    await expect(db.with(2, "tri apply", { web })).rejects.toThrow("was rolled back");
     await db.isWhole();
   });
 });
@@ -158,10 +159,10 @@ it("refuses standbys without nodes for them, and rolls back a release that fails
 it("adopts a database with data, and sends commands to its primary", TIMEOUT, async () => {
   await each(async (db) => {
     expect(await db.with(2, "tri plan || true")).toMatch(/standbys none -> 2[^]*writes pause/);
-    await db.sh("tri up");
+    await db.sh("tri apply");
     await db.primary();
     await db.isWhole();
-    expect(await db.sh("tri up")).toContain("unchanged");
+    expect(await db.sh("tri apply")).toContain("unchanged");
     await expect(db.sh("tri scale db=1")).rejects.toThrow("cannot be scaled");
     expect(await db.sh("tri logs db --tail 1")).toMatch(/^db-2 +\|/m);
     expect(await db.sh("tri run --rm db ls /var/lib/postgresql/data")).not.toContain("PG_VERSION");
@@ -205,14 +206,14 @@ it("continues without standbys on the data of the last primary", TIMEOUT, async 
 it("lets no old standby lead while the member with the data is late", TIMEOUT, async () => {
   const homes = await each(async (db) => /node\d/.exec(await db.sh("tri ps db -o wide"))![0]);
   await sh(`${kubectl} cordon ${homes.join(" ")}`);
-  await each((db) => db.with(2, "tri up --detach --no-rollback"));
+  await each((db) => db.with(2, "tri apply --detach --no-rollback"));
   // Longer than Patroni's lock lasts.
   await sleep(60_000);
   expect(await sh(`${kubectl} get pods -A -l trireme.dev/role=primary -o name`)).toBe("");
   await sh(`${kubectl} uncordon ${homes.join(" ")}`);
   await each(async (db) => {
     await db.primary();
-    await db.sh("tri up");
+    await db.sh("tri apply");
     await db.isWhole();
   });
 });

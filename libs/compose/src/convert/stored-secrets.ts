@@ -1,6 +1,6 @@
 /** Connects the pods of a project to the Secrets that exist in its namespace. */
 import { type Container, type EnvVar, type KubeObject, type PodSpec, type Secret, podSpecOf } from "@trireme/api";
-import { PART_OF_LABEL, VERSION_OF, hookSteps } from "@trireme/extensions";
+import { PART_OF_LABEL, VERSION_OF, hookSteps, isMemberVariable } from "@trireme/extensions";
 import { ComposeError } from "../error.ts";
 import type { Project } from "../load/load.ts";
 import { MARKER, type StoredSecret, markedNames, markerOf } from "../load/stored-secrets.ts";
@@ -122,9 +122,11 @@ function secretVariable(name: string, key: string): EnvVar {
   return { name, valueFrom: { secretKeyRef: { name: dnsLabel(key), key } } };
 }
 
+/** Omits the password of the members of a database, which a controller provides. */
 export function referencesOf(spec: PodSpec): Reference[] {
   const variables = containersOf(spec)
-    .flatMap(({ env = [] }) => env.flatMap(({ valueFrom }) => valueFrom?.secretKeyRef ?? []))
+    .flatMap(({ env = [] }) => env.filter((one) => !isMemberVariable(one)))
+    .flatMap(({ valueFrom }) => valueFrom?.secretKeyRef ?? [])
     .map((ref): Reference => ({
       name: ref.name ?? "",
       key: ref.key,

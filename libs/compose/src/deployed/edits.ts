@@ -12,7 +12,14 @@ import {
   podTemplateOf,
 } from "@trireme/api";
 import { TriremeError, parseJson } from "@trireme/base";
-import { CONFIG_CHECKSUM, EDITED, HOST_VARIABLE, RESTARTS_WITH, VERSION_OF } from "@trireme/extensions";
+import {
+  CONFIG_CHECKSUM,
+  EDITED,
+  HOST_VARIABLE,
+  RESTARTS_WITH,
+  VERSION_OF,
+  isMemberVariable,
+} from "@trireme/extensions";
 import { environmentSecret, variableOf } from "../convert/environment.ts";
 import { TLS_ACME, ingressesOf, pathsOf, setHostVariables, tlsOf } from "../convert/ingress.ts";
 import { portName, tcp } from "../convert/ports.ts";
@@ -73,7 +80,8 @@ export function settingsOf(objects: readonly KubeObject[]): ServiceSettings[] {
   );
 }
 
-const isHelper = ({ name }: EnvVar): boolean => name.startsWith(SECRET_VARIABLE) || name === HOST_VARIABLE;
+const isHelper = ({ name }: EnvVar): boolean =>
+  name.startsWith(SECRET_VARIABLE) || name === HOST_VARIABLE || isMemberVariable({ name });
 
 function textOf({ value = "", valueFrom }: EnvVar, ownSecrets: readonly string[]): string | undefined {
   const { name = "", key } = valueFrom?.secretKeyRef ?? {};
@@ -160,7 +168,10 @@ function editVariable(
   const all = [...kept, ...added.env];
   // A variable can refer only to earlier ones.
   const sorted = sortedByKey(all.filter((one) => !isHelper(one)).map((one) => [one.name, one])).map(([, one]) => one);
-  const env = [...all.filter(isHelper), ...sorted];
+  const { first = [], last = [] } = Object.groupBy(all.filter(isHelper), (one) =>
+    isMemberVariable(one) ? "last" : "first",
+  );
+  const env = [...first, ...sorted, ...last];
   if (old === data[name] && jsonEqual(env, container.env ?? [])) reject(`${name} is unchanged`);
   container.env = env;
   if (env.length === 0) delete container.env;

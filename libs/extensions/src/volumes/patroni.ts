@@ -134,6 +134,8 @@ export function plainTemplate<T extends PodTemplateSpec>(template: T): T {
   };
 }
 
+export const isMemberVariable = ({ name }: { readonly name: string }): boolean => name.startsWith(VARIABLE);
+
 const isMemberContainer = ({ command }: Container): boolean => command?.[0] === ENTER;
 
 function plainContainer({ readinessProbe, startupProbe, ...container }: Container): Container {

@@ -7,6 +7,7 @@ import type { ConvertOptions } from "../../conversion.ts";
 import { imageInfoOf } from "../../deployed/images.ts";
 import { oneOffPod } from "../../deployed/one-off.ts";
 import { convert } from "../convert.ts";
+import { settingsOf, withEdit } from "../../deployed/edits.ts";
 
 const PGDATA = "/var/lib/postgresql/data";
 const DATA = `data:${PGDATA}`;
@@ -26,9 +27,13 @@ interface Case extends Partial<ConvertOptions> {
 
 function objectsOf({ config, db, others, top, ...options }: Case = {}): readonly KubeObject[] {
   const services = { db: { image: "postgres:17", volumes: [DATA], "x-trireme": { standbys: 2 }, ...db }, ...others };
-  const project = projectOf(JSON.stringify({ services, volumes: { data: {}, more: {} }, ...top }), {
-    "init/a.sql": ";",
-  });
+  const project = projectOf(
+    JSON.stringify({ services, volumes: { data: {}, more: {} }, ...top }),
+    {
+      "init/a.sql": ";",
+    },
+    { secrets: [] },
+  );
   const image = imageInfoOf({ reference: "postgres:17", architectures: [], config: { ...CONFIG, ...config } });
   return convert(project, { target: "trireme", images: new Map([["db", image]]), ...options }).objects;
 }
@@ -78,6 +83,13 @@ it("gives a clone and `tri run` the pod of a plain database", () => {
   const pod = oneOffPod(setOf(objects), "db");
   expect(claimsOf(pod.spec)).toEqual([]);
   expect(pod.spec.containers).toMatchObject([{ command: CONFIG.Entrypoint, args: CONFIG.Cmd, env: [{ name: "A" }] }]);
+});
+
+it("lets the web interface edit the variables of the file, and no others", () => {
+  const objects = objectsOf();
+  expect(settingsOf(objects)).toMatchObject([{ variables: [], secrets: [] }]);
+  const edited = withEdit({ objects }, { type: "variable", service: "db", name: "Z", value: "1" }, []);
+  expect(setOf(edited).spec).toEqual(setOf(objectsOf({ db: { environment: { Z: "1" } } })).spec);
 });
 
 const classes = [{ metadata: { name: "ceph" }, provisioner: "rbd.csi.ceph.com" }];
