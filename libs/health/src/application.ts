@@ -8,7 +8,7 @@ import {
   podTemplateOf,
 } from "@trireme/api";
 import { sh } from "@trireme/diagnosis";
-import { DEPENDS_ON, isStopped, parseDependencies } from "@trireme/extensions";
+import { DEPENDS_ON, isStopped, parseDependencies, selectableLabelsOf } from "@trireme/extensions";
 import { budgetFindings } from "./budget.ts";
 import type { Context, Explanation, Finding, Route } from "./facts.ts";
 import type { Application } from "./grouping.ts";
@@ -226,9 +226,9 @@ function templateOf({ workload: { object } }: Service) {
 }
 
 function serves(service: Service, { selector }: Route): boolean {
-  const labels = templateOf(service)?.metadata?.labels;
+  const labels = selectableLabelsOf(templateOf(service) ?? {});
   // This runs for each pair of a workload and a route, so it builds no matcher.
-  return service.desired > 0 && Object.keys(selector).every((key) => labels?.[key] === selector[key]);
+  return service.desired > 0 && Object.keys(selector).every((key) => labels[key] === selector[key]);
 }
 
 function dependenciesOf(service: Service, byName: ReadonlyMap<string, Service>): Service[] {

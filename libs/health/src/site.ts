@@ -8,7 +8,15 @@ import {
   type Service,
   isConditionTrue,
 } from "@trireme/api";
-import { NGINX_PREFIX, TARGET_PORT, isPlainPath, parseSiteCheck, schemeOf, urlsOf } from "@trireme/extensions";
+import {
+  NGINX_PREFIX,
+  TARGET_PORT,
+  isPlainPath,
+  parseSiteCheck,
+  schemeOf,
+  selectableLabelsOf,
+  urlsOf,
+} from "@trireme/extensions";
 
 /** An address that visitors open: a published port, or a host and path of an Ingress. */
 export interface Address {
@@ -92,10 +100,12 @@ function routedSites({ metadata: { annotations = {} }, spec }: Ingress): Site[] 
 }
 
 /** Returns the port of a pod, or of a template, that a site leads to. Undefined if the site does not lead there. */
-export function portOf({ backend, port }: Site, { metadata, spec }: PodTemplateSpec): number | undefined {
+export function portOf({ backend, port }: Site, template: PodTemplateSpec): number | undefined {
+  const { metadata, spec } = template;
   const { selector = {}, ports = [] } = backend?.spec ?? {};
   const keys = Object.keys(selector);
-  if (keys.length === 0 || keys.some((key) => metadata?.labels?.[key] !== selector[key])) return undefined;
+  const labels = selectableLabelsOf(template);
+  if (keys.length === 0 || keys.some((key) => labels[key] !== selector[key])) return undefined;
   const found = ports.find((one) => one.port === port || one.name === port);
   const target = Number(metadata?.annotations?.[TARGET_PORT + found?.name]) || found?.targetPort || found?.port;
   if (typeof target !== "string") return target;

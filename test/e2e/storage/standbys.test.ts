@@ -53,7 +53,7 @@ class Database {
       command: "postgres -c shared_buffers=16MB",
       environment: { POSTGRES_USER: "app", POSTGRES_PASSWORD: "secret" },
       ports: [`${15_400 + this.major}:5432`],
-      volumes: ["data:/var/lib/postgresql/data", "./init.sql:/docker-entrypoint-initdb.d/init.sql"],
+      volumes: ["data:/var/lib/postgresql/data", "./init.sql:/docker-entrypoint-initdb.d/init.sql:ro"],
       ...(standbys > 0 && { "x-trireme": { standbys } }),
     };
     const file = { name: this.project, services: { db, ...others }, volumes: { data: {} } };

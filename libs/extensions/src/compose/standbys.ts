@@ -2,6 +2,7 @@
 import {
   HOSTNAME_LABEL,
   type KubeObject,
+  type PodTemplateSpec,
   REPLICATED_CLAIM,
   ROLE_LABEL,
   STANDBYS_LABEL,
@@ -10,7 +11,7 @@ import {
 } from "@trireme/api";
 import { isRecord, tryParseJson } from "@trireme/base";
 import { memberTemplate, plainTemplate } from "../volumes/patroni.ts";
-import { MEMBER_STATUS } from "../volumes/standbys.ts";
+import { MEMBER_STATUS, PRIMARY_LABELS } from "../volumes/standbys.ts";
 
 export interface Standbys {
   readonly count: number;
@@ -57,4 +58,10 @@ export function withoutMembers<T extends KubeObject>(object: T): T {
 export function isCopying({ metadata }: KubeObject): boolean {
   const report = tryParseJson(metadata.annotations?.[MEMBER_STATUS] ?? "");
   return isRecord(report) && report["state"] === "creating replica";
+}
+
+/** Returns the labels by which Services select a pod, or some pod of a template. One member will be the primary. */
+export function selectableLabelsOf({ metadata }: Pick<PodTemplateSpec, "metadata">): Readonly<Record<string, string>> {
+  const { annotations, labels = {}, name } = metadata ?? {};
+  return name || annotations?.[REPLICATED_CLAIM] === undefined ? labels : { ...labels, ...PRIMARY_LABELS };
 }

@@ -15,7 +15,7 @@ import {
   publishedIpv4,
 } from "@trireme/api";
 import { ignoringSync, sleep } from "@trireme/base";
-import { NO_INGRESS_TEXT, type PublishedUrl, urlsOf } from "@trireme/extensions";
+import { NO_INGRESS_TEXT, type PublishedUrl, selectableLabelsOf, urlsOf } from "@trireme/extensions";
 import type { Access } from "../access/access.ts";
 import { describePort, listenError, takenPorts } from "../doctor/ports.ts";
 import { localClusterOf } from "../local/api.ts";
@@ -136,7 +136,7 @@ function partLeadingTo(workload: KubeObject, object: KubeObject, all: readonly T
         one.kind === "Service" && one.metadata.name === name && one.metadata.namespace === metadata.namespace,
     );
     const matchLabels = (service?.object as Service | undefined)?.spec.selector;
-    const labels = podTemplateOf(workload)?.metadata?.labels;
+    const labels = selectableLabelsOf(podTemplateOf(workload) ?? {});
     return (
       metadata.namespace === workload.metadata.namespace &&
       matchLabels !== undefined &&

@@ -1,5 +1,5 @@
 import { type Ingress, type Service, labelSelectorMatches } from "@trireme/api";
-import { urlsOf } from "@trireme/extensions";
+import { selectableLabelsOf, urlsOf } from "@trireme/extensions";
 import type { Workload } from "./projects.ts";
 
 export function selects({ metadata, spec }: Service, { object, template }: Workload): boolean {
@@ -7,7 +7,7 @@ export function selects({ metadata, spec }: Service, { object, template }: Workl
   return (
     metadata.namespace === object.metadata.namespace &&
     Object.keys(matchLabels).length > 0 &&
-    labelSelectorMatches({ matchLabels }, template.metadata?.labels ?? {})
+    labelSelectorMatches({ matchLabels }, selectableLabelsOf(template))
   );
 }
 

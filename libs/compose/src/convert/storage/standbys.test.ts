@@ -1,6 +1,12 @@
 /** Goal: the key gives members that only the primary's clients reach, or an error with its fix. Method: examples. */
 import { type KubeObject, type NetworkPolicy, type Service, type StatefulSet, claimsOf, podSpecOf } from "@trireme/api";
-import { PRIMARY_LABELS, REPLICATED_CLAIM, STANDBYS_LABEL, adaptedToCopy } from "@trireme/extensions";
+import {
+  PRIMARY_LABELS,
+  REPLICATED_CLAIM,
+  STANDBYS_LABEL,
+  adaptedToCopy,
+  selectableLabelsOf,
+} from "@trireme/extensions";
 import { expect, it } from "vitest";
 import { projectOf } from "../../../testing/project.ts";
 import type { ConvertOptions } from "../../conversion.ts";
@@ -48,7 +54,10 @@ it("keeps the claim and the names, and leads them to the primary", () => {
   expect(all(objects, "PersistentVolumeClaim")).toEqual(all(plain, "PersistentVolumeClaim"));
   const services = all<Service>(objects, "Service");
   expect(services.map(({ metadata }) => metadata.name)).toEqual(["db", "pg", "db-published"]);
-  for (const { spec } of services) expect(spec.selector).toMatchObject(PRIMARY_LABELS);
+  for (const { spec } of services) {
+    expect(spec.selector).toMatchObject(PRIMARY_LABELS);
+    expect(selectableLabelsOf(setOf(objects).spec.template)).toMatchObject(spec.selector!);
+  }
   expect(setOf(objects).spec).toMatchObject({
     replicas: 3,
     selector: { matchLabels: { [STANDBYS_LABEL]: "2" } },
