@@ -332,6 +332,13 @@ export const SNAPSHOTS = annotation(
   "list",
   UNRECORDED,
 );
+/**
+ * A time such as `2m`. The volume has a copy on another node, and continues from it if its node is lost, unless that
+ * would discard more than this time of writes. The controller copies it to the volume.
+ */
+export const MAX_LOSS = annotation("trireme.dev/max-loss", [PVC, PV], ["user", "client", "controller"], "text");
+/** The last copy of a volume with `trireme.dev/max-loss`, and whether its node guarantees that it is fresh. */
+export const FRESH_COPY = annotation("backup.trireme.dev/fresh-copy", PV, ["node", "controller"], "JSON", UNRECORDED);
 /** Why the last backup has reached only one of two destinations. */
 export const BACKUP_PROBLEM = annotation("backup.trireme.dev/problem", PV, "node", "text");
 /** With `true`, the node in the label of a hostPath volume backs it up. `false` excludes a driver volume. */
@@ -428,6 +435,8 @@ export const LOCAL_PATH_ROOT = annotation("trireme.dev/local-path-root", "Node",
  * the list after a downgrade to an agent that does not maintain it.
  */
 export const FENCED_PODS = annotation("trireme.dev/fenced-pods", "Node", "node", "text");
+/** The folders that the node has set aside after failovers of their volumes, each as `VOLUME_FROM_TO`. */
+export const SET_ASIDE = annotation("trireme.dev/set-aside", "Node", "node", "list");
 /** Set just before the agent restarts. The new agent removes it when it registers. */
 export const AGENT_RESTARTING = annotation("trireme.dev/agent-restarting", "Node", "client", "boolean");
 /** A new value makes the agent fetch the trusted CAs and renew its certificates. */

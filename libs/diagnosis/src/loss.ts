@@ -24,7 +24,7 @@ export interface LossFacts extends Required<Lists<typeof RESOURCES>> {
 }
 
 /** From the worst to the mildest. Unlike a pause, an outage does not end without an administrator. */
-const COSTS = ["all data", "data since the last backup", "an outage", "a pause", "nothing"] as const;
+const COSTS = ["all data", "data since the last backup", "an outage", "recent writes", "a pause", "nothing"] as const;
 
 export interface Loss {
   readonly namespace: string;
@@ -49,7 +49,11 @@ export async function gatherLossFacts(
 
 /** Returns the worst cost for each namespace if the nodes `lost` fail together, or by default if any one node fails. */
 export function lossesOf(facts: LossFacts, lost?: readonly string[]): Loss[] {
-  const cluster = scheduling.clusterOf(facts);
+  const untied = facts.volumes.map((volume) => {
+    const { nodeAffinity: _, ...spec } = volume.spec;
+    return continues(volume, facts) ? { ...volume, spec } : volume;
+  });
+  const cluster = scheduling.clusterOf({ ...facts, volumes: untied });
   const pods = facts.pods.filter(isService);
   const workloads = [...Map.groupBy(pods, (pod) => `${pod.metadata.namespace}/${workloadName(pod)}`).values()];
   const volumes = dataVolumes(facts);
@@ -60,7 +64,7 @@ export function lossesOf(facts: LossFacts, lost?: readonly string[]): Loss[] {
     ...cases.flatMap((nodes) => {
       const copied = membersLeft(pods, nodes).flatMap((pod) => replicatedVolumeOf(pod, volumes));
       const exposed = volumes.filter((volume) => !copied.includes(volume));
-      return nodes.flatMap((node) => dataLosses({ ...facts, pods, volumes: exposed }, node));
+      return nodes.flatMap((node) => dataLosses({ ...facts, pods, volumes: exposed }, node, nodes));
     }),
     ...cases.flatMap((nodes) => interruptions(facts, cluster, workloads, nodes)),
     ...pods.map(({ metadata }): Loss => ({ namespace: metadata.namespace!, cost: "nothing", causes: [] })),
@@ -149,13 +153,24 @@ function isStoredOn(volume: PersistentVolume, node: Node, pods: readonly Pod[]):
   );
 }
 
-function dataLosses({ now, pods, volumes }: LossFacts, node: Node): Loss[] {
+/** Whether a volume continues from its copy after the loss of these nodes. */
+function continues(volume: PersistentVolume, { nodes }: LossFacts, lost: readonly Node[] = []): boolean {
+  const holder = extensions.freshCopyOf(volume)?.holder;
+  return nodes.some((node) => node.metadata.name === holder && api.isNodeReady(node) && !lost.includes(node));
+}
+
+function dataLosses(facts: LossFacts, node: Node, lost: readonly Node[]): Loss[] {
+  const { now, pods, volumes } = facts;
   const { name } = node.metadata;
   const own = pods.filter(({ spec }) => spec.nodeName === name);
   const ofVolumes = volumes
     .filter((volume) => isStoredOn(volume, node, own))
     .map((volume): Loss => {
       const { name: claim, namespace = "" } = volume.spec.claimRef ?? {};
+      if (continues(volume, facts, lost)) {
+        const limit = extensions.formatMaxLoss(extensions.maxLossOf(volume)!);
+        return { namespace, cost: "recent writes", causes: [`volume ${claim} on ${name} (up to ${limit})`] };
+      }
       const [last] = extensions.protectingSnapshots(volume, now);
       const age = last ? ` (${api.humanDuration(Math.max(0, now - last.at))} ago)` : "";
       return {
@@ -220,6 +235,8 @@ function replace(facts: LossFacts, cluster: scheduling.ClusterState, pod: Pod): 
   if (result.kind === "unschedulable") return "fits on no other node";
   cluster.assume(pending, result.node);
   const volumes = scheduling.boundVolumesOf(pod, facts.volumes);
+  // The failover of a volume also deletes the pods of the lost node.
+  if (volumes.some((volume) => continues(volume, facts))) return undefined;
   const failover = scheduling.failoverOf(pod, { ...facts, volumes });
   return failover === "manual" || failover === "pinned" ? "until the node is tainted out-of-service" : undefined;
 }

@@ -89,7 +89,13 @@ export * from "./ingress/web-interface.ts";
 export * from "./nodes/fencing.ts";
 export { type FirewallChain, NETWORK_CHECK_PATH, type NetworkCheck, type PathResult } from "./nodes/network-check.ts";
 export { otherNodesSelector, peerView } from "./nodes/node-peers.ts";
-export { NODE_SHUTTING_DOWN, isAgentRestarting, isShuttingDown } from "./nodes/node-shutdown.ts";
+export {
+  NODE_SHUTTING_DOWN,
+  NODE_SHUT_DOWN,
+  isAgentRestarting,
+  isExpectedBack,
+  isShuttingDown,
+} from "./nodes/node-shutdown.ts";
 export { PODS_WITH_ADDRESS, addressView } from "./nodes/pod-addresses.ts";
 export { BACKUP_SECRET } from "./settings/backup.ts";
 export { type EvictionSignal, type EvictionThreshold, evictionThresholds } from "./settings/eviction.ts";
@@ -130,6 +136,7 @@ export * from "./volumes/driver-volumes.ts";
 export * from "./volumes/folders.ts";
 export * from "./volumes/local-path.ts";
 export * from "./volumes/patroni.ts";
+export * from "./volumes/max-loss.ts";
 export * from "./volumes/project-backups.ts";
 export * from "./volumes/replacement.ts";
 export * from "./volumes/repositories.ts";

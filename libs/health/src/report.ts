@@ -8,6 +8,7 @@ import type { Context, Finding, HealthFacts } from "./facts.ts";
 import { applicationsOf } from "./grouping.ts";
 import { jobFindings } from "./jobs.ts";
 import { machineFindings } from "./machines.ts";
+import { maxLossFindings } from "./max-loss.ts";
 import { releaseFindings } from "./release.ts";
 import { MIN_REQUESTS } from "./routes.ts";
 import { serverFindings } from "./servers.ts";
@@ -67,6 +68,7 @@ export function decideReport(facts: HealthFacts, previous: HealthReport | undefi
     ...assessed.flatMap(({ findings }) => findings),
     ...applications.flatMap(({ workloads }) => workloads.flatMap((workload) => jobFindings(context, workload))),
     ...backupFindings(context),
+    ...maxLossFindings(context),
     ...verificationFindings(context),
     ...budgetFindings(context),
     ...certificateFindings(context),

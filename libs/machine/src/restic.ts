@@ -82,6 +82,8 @@ interface SaveOptions {
   readonly rereadsAll?: boolean;
   /** The name of files to leave out, in any folder. */
   readonly omits?: string | undefined;
+  /** restic skips the files that are unchanged since the last snapshot of this series, so each source needs its own. */
+  readonly series?: string;
   /** Accepts a snapshot without the files that have vanished or cannot be read. */
   readonly mayBeIncomplete?: boolean | undefined;
 }
@@ -159,10 +161,10 @@ export class Repository {
 
   /** Backs up the file or directory `parent/name`, and returns the id. Creates the repository if it does not exist. */
   async save(parent: string, name: string, options: SaveOptions = {}): Promise<string> {
-    const { descriptor, at, tags = [], rereadsAll, mayBeIncomplete } = options;
+    const { descriptor, at, tags = [], rereadsAll, mayBeIncomplete, series = "trireme" } = options;
     const mount = { source: join(parent, name), target: join(DATA, name), descriptor };
     const access = { mount, cwd: parent };
-    const args = ["backup", "--quiet", "--json", "--host=trireme", ...tags.map((tag) => `--tag=${tag}`), `./${name}`];
+    const args = ["backup", "--quiet", "--json", `--host=${series}`, ...tags.map((tag) => `--tag=${tag}`), `./${name}`];
     if (at !== undefined) args.push("--time", timeArgument(at));
     if (rereadsAll) args.push("--force");
     if (options.omits) args.push(`--exclude=${options.omits}`);

@@ -23,7 +23,7 @@ import {
   membershipOf,
   standbyNodesOf,
 } from "@trireme/extensions";
-import { type ClusterObjects, claimNamesOf, clusterOf, schedule } from "@trireme/scheduling";
+import { type ClusterObjects, claimNamesOf, clusterOf, groupByPods, schedule } from "@trireme/scheduling";
 import { problemError } from "./port.ts";
 import { describeMix, selectSet } from "./restore-plan.ts";
 
@@ -97,12 +97,7 @@ const needsRoom = (pod: Pod): boolean =>
 
 /** Groups volumes that are connected through the pods that mount them. */
 export function groupVolumes(volumes: readonly PersistentVolume[], facts: RecoveryFacts): PersistentVolume[][] {
-  let groups = volumes.map((volume) => [volume]);
-  for (const pod of [...facts.pods, ...facts.templates]) {
-    const used = groups.filter((group) => uses(pod, group));
-    if (used.length > 1) groups = [...groups.filter((group) => !used.includes(group)), used.flat()];
-  }
-  return groups;
+  return groupByPods(volumes, [...facts.pods, ...facts.templates]);
 }
 
 /** Selects for each group a node that can run all its pods, unless `to` names one. Throws if there is none. */

@@ -19,6 +19,7 @@ export { type ClusterEvent, eventsBetween, mayBecomeSchedulable } from "./queuei
 export { addTo, amountsOf, podRequests } from "./resources.ts";
 export { type Placement, type ScheduleResult, type Unschedulable, schedule } from "./schedule.ts";
 export { tolerates, untoleratedTaint } from "./taints.ts";
+export { groupByPods } from "./volume-groups.ts";
 export {
   BIND_COMPLETED,
   boundVolumesOf,

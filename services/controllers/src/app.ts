@@ -49,6 +49,7 @@ import { NodeController } from "./cluster/node/controller.ts";
 import { NotificationController } from "./cluster/notification/controller.ts";
 import { TokenController } from "./cluster/serviceaccount/token-controller.ts";
 import { RestoreController } from "./storage/restore/controller.ts";
+import { FailoverController } from "./storage/restore/failover.ts";
 import { RecoveryController } from "./storage/restore/recovery.ts";
 import { createVolumeControllers } from "./storage/persistentvolume/controller.ts";
 import { type ActorHost, ProjectController } from "./workloads/project/controller.ts";
@@ -249,6 +250,7 @@ function createReconcilers(
     new BackupController(contextOf("backup-controller")),
     new RestoreController(contextOf("restore-controller")),
     new RecoveryController(contextOf("node-recovery-controller")),
+    new FailoverController(contextOf("node-recovery-controller"), (node) => nodes.msUntilAbandoned(node)),
     new AttachDetachController(contextOf("attachdetach-controller")),
     new EphemeralVolumeController(contextOf("ephemeral-volume-controller", "ephemeral_volume")),
     new ResourceQuotaController(contextOf("resourcequota-controller"), informers.collected, custom),

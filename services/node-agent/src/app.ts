@@ -1,5 +1,5 @@
 import { mkdir, statfs } from "node:fs/promises";
-import { availableParallelism, totalmem, uptime } from "node:os";
+import { availableParallelism, totalmem } from "node:os";
 import { join } from "node:path";
 import { ActorSystem } from "@trireme/actor";
 import type { Pod } from "@trireme/api";
@@ -17,13 +17,13 @@ import type { AgentConfig } from "./config.ts";
 import { BackupHooks } from "./storage/backups/hooks.ts";
 import { DiskBudgets, deletePromptly } from "./node/eviction/disk-budgets.ts";
 import { diskThresholds, hasRoom } from "./node/eviction/signals.ts";
+import { FreshCopies } from "./storage/backups/fresh-copies.ts";
 import { Staging } from "./storage/backups/staging.ts";
 import { VolumeBackups } from "./storage/backups/volume-backups.ts";
 import { type Repositories, createRepositories } from "./storage/repositories/repositories.ts";
 import { Drainer } from "./traffic/drain/drainer.ts";
 import { LeaseAcks } from "./traffic/drain/lease-acks.ts";
-import { Fencer } from "./node/fencing/fencer.ts";
-import { Watchdog } from "./node/fencing/watchdog.ts";
+import { type Fencing, createFencing } from "./node/fencing/fencing.ts";
 import { ImageSharing, type ImageSharingOptions } from "./pods/images/image-sharing.ts";
 import { apiSecretReader } from "./pods/images/pull-secrets.ts";
 import { Kubelet, type KubeletApi } from "./kubelet.ts";
@@ -81,7 +81,7 @@ export class Agent {
   private readonly volumeManager: VolumeManager;
   private readonly tenants: Tenants;
   private readonly diskBudgets: DiskBudgets;
-  private readonly fencer: Fencer;
+  private readonly fencing: Fencing;
   private readonly network: Network;
   private readonly lostNodes: LostNodes;
   private readonly networkChecker: NetworkChecker;
@@ -160,7 +160,8 @@ export class Agent {
       actors,
       events,
     });
-    this.fencer = this.createFencer();
+    const periodMs = (): number => this.kubelet.settings.current["nodes.fencing-seconds"] * 1000;
+    this.fencing = createFencing(dir, { node, client, informers, periodMs, cgroups: this.kubelet.cgroups, clock, log });
     const proxyEvents = events.withComponent("kube-proxy");
     const { settings } = this.kubelet;
     settings.onChange(() => policies.requestUpdate());
@@ -220,7 +221,8 @@ export class Agent {
     this.run(new CertificateRefresh({ name, nodes: informers.nodes, refresh, client, clock, log }));
     this.run(this.images);
     this.run(this.drainer);
-    this.run(this.fencer);
+    this.run(this.fencing.pods);
+    this.run(this.fencing.volumes);
     this.run(this.volumeManager);
     this.startStorage();
     this.run(network).catch((err: unknown) => log.error("failed to start network", { err }));
@@ -298,21 +300,14 @@ export class Agent {
     const drivers = new DriverMounts(findKubeletDir(dir), () => pods.list());
     const [{ pauses }, { runFor, staging }, hooks] = [kubelet, this, new BackupHooks(kubelet.commands, index)];
     const settings = () => kubelet.settings.current;
-    const backups = new VolumeBackups({
-      ...local,
-      drivers,
-      pods,
-      pauses,
-      staging,
-      hooks,
-      settings,
-      store,
-      events,
-      runFor,
-    });
+    const saving = { ...local, drivers, pods, pauses, staging, hooks, settings, store, events, runFor };
+    const { uptime, volumes: fences } = this.fencing;
+    const backups = new VolumeBackups(saving);
+    const copies = new FreshCopies({ ...saving, nodes: informers.nodes, fences, uptime });
     this.run(backups);
+    this.run(copies);
     kubelet.settings.onChange(() => backups.applySettings());
-    this.replacer = this.createReplacer(backups, drivers);
+    this.replacer = this.createReplacer((volume) => backups.isSaving(volume) || copies.isCopying(volume), drivers);
     this.run(this.replacer);
   }
 
@@ -323,7 +318,7 @@ export class Agent {
     await this.replacer?.discardKept(isEnough);
   }
 
-  private createReplacer(backups: VolumeBackups, drivers: DriverMounts): Replacer {
+  private createReplacer(isSaving: (volume: string) => boolean, drivers: DriverMounts): Replacer {
     const { cluster, config, kubelet, log } = this;
     const fits = async (path: string, bytes: number): Promise<boolean> => {
       const { bavail, bsize } = await statfs(path);
@@ -341,7 +336,8 @@ export class Agent {
       localPathRoot: join(config.dir, "local-path"),
       store: this.repositories.store,
       cutoff: this.retention.cutoff,
-      isSaving: (volume) => backups.isSaving(volume),
+      isSaving,
+      ownNode: () => cluster.informers.nodes.get("", config.name),
       hasBackups: () => hasBackups(kubelet.settings.current),
       hasRoom: async (path, bytes) => {
         await this.staging.discard(() => fits(path, bytes));
@@ -360,7 +356,8 @@ export class Agent {
   private async permit(pod: Pod): Promise<void> {
     this.diskBudgets.permit(pod);
     await this.kubelet.pauses.untilRunning(pod.metadata.uid ?? "");
-    await this.fencer.permit(pod);
+    await this.fencing.pods.permit(pod);
+    await this.fencing.volumes.permit(pod);
   }
 
   private createDiskBudgets(): DiskBudgets {
@@ -376,21 +373,6 @@ export class Agent {
       remove: (pod) => deletePromptly(this.cluster.client, pod),
       clock,
       log: this.log,
-    });
-  }
-
-  private createFencer(): Fencer {
-    const { config, cluster, log } = this;
-    return new Fencer({
-      node: config.name,
-      client: cluster.client,
-      informers: cluster.informers,
-      periodMs: () => this.kubelet.settings.current["nodes.fencing-seconds"] * 1000,
-      cgroups: this.kubelet.cgroups,
-      watchdog: new Watchdog(join(config.dir, "fence"), log),
-      uptime: () => uptime() * 1000,
-      clock,
-      log,
     });
   }
 

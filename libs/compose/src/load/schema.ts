@@ -252,6 +252,7 @@ const VOLUME = object({
   "x-trireme": object({
     ...all("size storage_class", honoured("PersistentVolumeClaim")),
     backup: honoured("false excludes the volume from backups"),
+    max_loss: honoured("the volume continues from a copy of at most this age if its node is lost"),
   }),
 });
 

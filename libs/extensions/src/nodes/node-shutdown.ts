@@ -8,6 +8,15 @@ export function isShuttingDown({ status }: Node): boolean {
   return ready?.status === "False" && ready.message === NODE_SHUTTING_DOWN;
 }
 
+/** The reason of the condition Ready of a node that has become unreachable during its shutdown. */
+export const NODE_SHUT_DOWN = "NodeShutDown";
+
+/** Whether an unreachable node was shut down, drained, or is restarting its agent. */
+export function isExpectedBack(node: Node): boolean {
+  const isShutDown = findCondition(node.status, "Ready")?.reason === NODE_SHUT_DOWN;
+  return isShutDown || node.spec?.unschedulable === true || isAgentRestarting(node);
+}
+
 export function isAgentRestarting({ metadata }: Node): boolean {
   return metadata.annotations?.[AGENT_RESTARTING] !== undefined;
 }

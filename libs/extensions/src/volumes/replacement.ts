@@ -40,6 +40,8 @@ export interface ReplaceRequest {
   /** Fails the request if a volume has data. */
   readonly ifEmpty?: boolean | undefined;
   readonly isUploaded?: boolean | undefined;
+  /** Fails the request unless the volumes' node stays lost, and their copies are within `max_loss`. */
+  readonly isFailover?: boolean | undefined;
   /** Set for a part of a ProjectRestore: it waits at the end of `Preparing` or `Confirming` for the other parts. */
   readonly upTo?: "Preparing" | "Confirming" | "Switching" | undefined;
 }
@@ -80,7 +82,8 @@ export interface PhaseRule {
 }
 
 /** The last replacement of a volume. That of the first volume is authoritative, and the others are copies. */
-export interface Replacement extends Pick<ReplaceRequest, "id" | "source" | "ref" | "ifEmpty">, PhaseResult {
+export interface Replacement
+  extends Pick<ReplaceRequest, "id" | "source" | "ref" | "ifEmpty" | "isFailover">, PhaseResult {
   readonly volumes: readonly string[];
   readonly node: string;
   /** The node that the volumes leave, unless it was lost. */
@@ -96,6 +99,17 @@ export interface Replacement extends Pick<ReplaceRequest, "id" | "source" | "ref
   readonly movedAt?: number | undefined;
   /** Whether an earlier switch was abandoned. The volume is blocked until another one completes. */
   readonly isTorn?: boolean | undefined;
+  /** Whether `snapshots` are the copies of volumes with `max_loss`, which no node needs to select. */
+  readonly isFromCopies?: boolean | undefined;
+  /** What failovers have left on other nodes, with the last one first. */
+  readonly lost?: readonly LostWrites[] | undefined;
+}
+
+/** The writes that only a lost node has. Times are milliseconds since the epoch, by the clock of that node. */
+export interface LostWrites {
+  readonly node: string;
+  readonly from: number;
+  readonly to: number;
 }
 
 export interface PhaseResult {

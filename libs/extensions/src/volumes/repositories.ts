@@ -26,6 +26,8 @@ export const SNAPSHOT_TAGS = {
   /** The id of the first upload of the same backup, by which it is listed. */
   copyOf: "copy-of=",
   draft: "draft",
+  /** A draft that is the copy of a volume with `max_loss`. */
+  fresh: "fresh",
   scheduled: "scheduled",
 } as const;
 

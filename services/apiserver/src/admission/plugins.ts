@@ -37,6 +37,7 @@ import { settings } from "./settings.ts";
 import {
   defaultStorageClass,
   deletedVolumeQuota,
+  maxLoss,
   namespaceIdentityAccess,
   persistentVolumeClaimResize,
   storageObjectInUseProtection,
@@ -89,6 +90,7 @@ export function createAdmission(parts: AdmissionParts): AdmissionChain {
     defaultStorageClass,
     persistentVolumeClaimResize,
     deletedVolumeQuota,
+    maxLoss,
     singleWriter,
     defaultIngressClass,
     ingressHosts(authorizer),

@@ -19,8 +19,10 @@ import {
   SETTINGS_CONFIGMAP,
   SNAPSHOTS,
   backupOwnerOf,
+  copyRecordOf,
   formatSnapshots,
   hasBackups,
+  maxLossOf,
   peerPathOf,
   snapshotsOf,
 } from "@trireme/extensions";
@@ -32,7 +34,7 @@ import type { ConsistentReads } from "../storage/consistent-reads.ts";
 import type { OffSiteGrants } from "./grants.ts";
 import type { pruneOffSite } from "./off-site.ts";
 import { type PasswordParts, namespacesIn, passwordOf, volumesIn } from "./passwords.ts";
-import { policyOf } from "./retention.ts";
+import { onlyFresh, policyOf } from "./retention.ts";
 import { Sweep, type SweepResult } from "./sweep.ts";
 
 /** The first sweep is early, since a local cluster may never run for an hour. */
@@ -65,6 +67,8 @@ export class Pruner {
   private readonly stopping = new AbortController();
   private cancel: (() => void) | undefined;
   private sweeps = 0;
+  /** Whether nodes may hold copies of volumes with `max_loss`, which do not depend on the settings. */
+  private hasFresh = false;
 
   constructor(options: PrunerOptions) {
     this.options = options;
@@ -90,7 +94,9 @@ export class Pruner {
     const lease = cache.of(LEASES).get(`${ELECTION_NAMESPACE}/${electionLeaseName("relay")}`)?.object as
       | Lease
       | undefined;
-    if (!hasBackups(settings()) || lease?.spec.holderIdentity !== name || !(await reads.fresh())) return;
+    this.hasFresh ||= volumesIn(cache).some(maxLossOf);
+    const hasWork = hasBackups(settings()) || this.hasFresh;
+    if (!hasWork || lease?.spec.holderIdentity !== name || !(await reads.fresh())) return;
     const results = await this.sweep().finally(() => rm(cacheDir, { recursive: true, force: true }));
     await this.unlist(results.flatMap(({ removed }) => removed));
     const problems = results.flatMap((result) => result.problems);
@@ -127,15 +133,17 @@ export class Pruner {
     const namespace = namespacesIn(cache);
     const owners = volumesIn(cache).flatMap((volume) => backupOwnerOf(volume, namespace) ?? []);
     const minExpired = this.sweeps++ % SWEEPS_PER_DAY === 0 ? 1 : MIN_EXPIRED;
-    const policy = { ...policyOf(keepDays, cutoff), owners, minExpired };
-    const sweep = new Sweep({ ...policy, namespace, signal });
-    if (peers === "on") {
+    const copies = volumesIn(cache).flatMap((volume) => (maxLossOf(volume) && copyRecordOf(volume).copy?.id) || []);
+    const policy = { ...policyOf(keepDays, cutoff, copies), owners, minExpired };
+    const sweep = new Sweep({ ...policy, ...(peers !== "on" && onlyFresh(policy)), namespace, signal });
+    if (peers === "on" || this.hasFresh) {
       await sweep.peers(this.holders(), async (path) => ({
         path,
         password: await passwordOf(this.options, path),
         cacheDir,
         signal,
       }));
+      this.hasFresh = sweep.hasSeenFresh;
     }
     if (root === "") return [sweep];
     try {

@@ -18,24 +18,37 @@ const TIERS = [
 /** A move needs its draft until the target has downloaded it, which may take this long. */
 const DRAFT_MS = 12 * HOUR;
 
-type Dated = Pick<HeldSnapshot, "at" | "arrivedAt" | "tags">;
+/** A copy of a volume with `max_loss` arrives before its volume names it. */
+const FRESH_MS = 5 * MINUTE;
+
+type Dated = Pick<HeldSnapshot, "at" | "arrivedAt" | "tags"> & { readonly id?: string };
 
 /** The cutoffs of all periods, in milliseconds since the epoch. */
 export interface Policy {
   readonly expiredBefore: number;
   readonly draftsBefore: number;
+  readonly freshBefore: number;
+  /** The ids of the copies that volumes with `max_loss` name. */
+  readonly freshCopies: readonly string[];
   /** The start of each of {@link TIERS}. */
   readonly tiersFrom: readonly number[];
 }
 
 /** `keepDays` is -1 for no limit. */
-export function policyOf(keepDays: number, cutoff: Cutoff): Policy {
+export function policyOf(keepDays: number, cutoff: Cutoff, freshCopies: readonly string[] = []): Policy {
   const before = (periodMs: number): number => Math.max(0, cutoff(periodMs));
   return {
     expiredBefore: keepDays === -1 ? 0 : before(keepDays * DAY),
     draftsBefore: before(DRAFT_MS),
+    freshBefore: before(FRESH_MS),
+    freshCopies,
     tiersFrom: TIERS.map(({ age }) => before(age)),
   };
+}
+
+/** Returns a policy that keeps all backups, for a destination that is turned off. */
+export function onlyFresh({ freshBefore, freshCopies }: Policy): Policy {
+  return { ...policyOf(-1, () => 0), freshBefore, freshCopies };
 }
 
 /**
@@ -63,9 +76,18 @@ export function expiredSnapshots<T extends Dated>(volumes: readonly (readonly T[
       kept.add(group.reduce(larger).at);
     }
   }
-  return volumes.map((all) =>
-    all.filter((one) => (isDraft(one) ? one.arrivedAt < policy.draftsBefore : !kept.has(one.at))),
-  );
+  const isOver = (one: T): boolean =>
+    one.arrivedAt < (isFresh(one) ? policy.freshBefore : policy.draftsBefore) && !isInUse(one, policy);
+  return volumes.map((all) => all.filter((one) => (isDraft(one) ? isOver(one) : !kept.has(one.at))));
+}
+
+/** Whether a volume would continue from this snapshot. */
+export function isInUse({ id = "" }: Dated, { freshCopies }: Policy): boolean {
+  return freshCopies.includes(id);
+}
+
+export function isFresh({ tags }: Dated): boolean {
+  return tags.includes(SNAPSHOT_TAGS.fresh);
 }
 
 /** Whether a repository has the newest snapshot among the copies of one volume on all nodes. */

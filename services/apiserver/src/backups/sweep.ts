@@ -8,7 +8,7 @@ import {
   peerPathOf,
 } from "@trireme/extensions";
 import type { HeldOptions, HeldRepository, HeldSnapshot, Holder, OffSite } from "@trireme/machine";
-import { type Policy, expiredSnapshots, isDraft, isExpired, isNewestCopy } from "./retention.ts";
+import { type Policy, expiredSnapshots, isDraft, isExpired, isFresh, isInUse, isNewestCopy } from "./retention.ts";
 
 /** A prune waits this often and this long for a gap between two backups. */
 const BUSY = { attempts: 20, delayMs: 7_000 };
@@ -40,6 +40,8 @@ interface Listed {
 export class Sweep implements SweepResult {
   readonly problems: string[] = [];
   readonly removed: SweepResult["removed"][number][] = [];
+  /** Whether a node has held the copy of a volume with `max_loss`. */
+  hasSeenFresh = false;
   private readonly options: SweepOptions;
 
   constructor(options: SweepOptions) {
@@ -58,16 +60,14 @@ export class Sweep implements SweepResult {
         if (snapshots !== undefined) all.push({ place, project, snapshots, remove, holder, path, usedAt });
       }
     }
+    this.hasSeenFresh = all.some(({ snapshots }) => snapshots.some(isFresh));
     const remaining: Listed[] = [];
     for (const copies of Map.groupBy(all, ({ path }) => path).values()) {
       for (const copy of copies) {
         const { holder, path, place, snapshots, usedAt } = copy;
-        const isNeeded =
-          this.hasOwner(path) &&
-          isNewestCopy(
-            snapshots,
-            copies.map((one) => one.snapshots),
-          );
+        const lists = copies.map((one) => one.snapshots);
+        const isWanted = isNewestCopy(snapshots, lists) || snapshots.some((one) => isInUse(one, this.options));
+        const isNeeded = this.hasOwner(path) && isWanted;
         if (isNeeded) await this.attempt(place, () => holder.markUsed(path));
         if (isNeeded || !isExpired(usedAt, this.options)) remaining.push(copy);
         else await this.attempt(place, () => holder.remove(path).then(() => this.record(path, snapshots)));

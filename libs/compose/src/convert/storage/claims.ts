@@ -8,6 +8,7 @@ import { type Claim, type Context, type Draft, quantityOf } from "../context.ts"
 import { type ExistingClaim, type MountPoint, formatMount, isReplacedBy } from "../existing.ts";
 import { isExternal, objectName } from "../stored-files.ts";
 import { accessModesOf, checkClass } from "./classes.ts";
+import { maxLossOf } from "./max-loss.ts";
 import { nfsVolumeSpec } from "./nfs.ts";
 
 const DEFAULT_SIZE = "10Gi";
@@ -107,6 +108,7 @@ export function addClaims(context: Context): ProjectVolume[] {
     const annotations = {
       ...claim.annotations,
       ...([context.project.root, definition].some(optsOut) && { [BACKUP_EXCLUDED]: "true" }),
+      ...maxLossOf(context, claim),
       [VOLUME_ANNOTATIONS.source]: (isSame ? existing!.sources : sources).join("\n"),
       ...(holdsData && { [VOLUME_ANNOTATIONS.mounts]: [...new Set(mounts.map(formatMount))].toSorted().join("\n") }),
       ...(folder && { [VOLUME_ANNOTATIONS.folder]: folder.path }),

@@ -16,7 +16,7 @@ export function classOf({ classes = [] }: Context, claim: Claim): StorageClass |
 export const hasDriver = (context: Context, claim: Claim): boolean =>
   isCsiProvisioner(claim.existing?.provisioner ?? classOf(context, claim)?.provisioner);
 
-function writersOf({ services }: Context, { name }: Claim): Service[] {
+export function writersOf({ services }: Context, { name }: Claim): Service[] {
   return [...services.values()].filter(({ container, pod }) => {
     const volume = pod.spec.volumes?.find((one) => one.persistentVolumeClaim?.claimName === name);
     return container.volumeMounts?.some((mount) => mount.name === volume?.name && !mount.readOnly);

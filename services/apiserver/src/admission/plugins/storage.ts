@@ -1,5 +1,6 @@
 import {
   type KubeObject,
+  NODES,
   PERSISTENTVOLUMES,
   type PersistentVolume,
   type PersistentVolumeClaim,
@@ -11,10 +12,21 @@ import {
   defaultClassOf,
   parseQuantity,
 } from "@trireme/api";
-import { RESTORED_FROM, VOLUME_REQUESTED, isDiscarded, isKeptForUndo } from "@trireme/extensions";
+import { TriremeError } from "@trireme/base";
+import {
+  FAILOVER_LEVELS,
+  MAX_LOSS,
+  MAX_LOSS_RANGE,
+  RESTORED_FROM,
+  VOLUME_REQUESTED,
+  isDiscarded,
+  isKeptForUndo,
+  parseMaxLoss,
+} from "@trireme/extensions";
 import type { Authorizer } from "../../auth/authorizer.ts";
 import { forbidden } from "../../registry/errors.ts";
 import { type AdmissionPlugin, isCore, isCreateOf } from "../plugin.ts";
+import { oldMemberIn } from "../pushed-images.ts";
 
 /** Adds the finalizers that block deletion of a PVC that is in use and of a PV that is bound. */
 export const storageObjectInUseProtection: AdmissionPlugin = {
@@ -38,6 +50,25 @@ export const defaultStorageClass: AdmissionPlugin = {
     const name = defaultClassOf(classes)?.metadata.name;
     if (name === undefined) return object;
     return { ...claim, spec: { ...claim.spec, storageClassName: name } } as KubeObject;
+  },
+};
+
+/** Rejects a malformed `max_loss` on a PVC, and a new one that a machine of the cluster would ignore. */
+export const maxLoss: AdmissionPlugin = {
+  name: "MaxLoss",
+  appliesTo: ({ resource, subresource }) => isCore(resource, "persistentvolumeclaims") && subresource === undefined,
+  validate({ cluster, object: { metadata }, old, resource }) {
+    const text = metadata.annotations?.[MAX_LOSS];
+    if (text === undefined || text === old?.metadata.annotations?.[MAX_LOSS]) return [];
+    if (parseMaxLoss(text) === undefined)
+      throw forbidden(resource, metadata.name, `${MAX_LOSS} must be a time such as 90s or 2m, ${MAX_LOSS_RANGE}`);
+    const member = oldMemberIn((...where) => cluster.list(...where), FAILOVER_LEVELS);
+    if (member !== undefined)
+      throw new TriremeError("Conflict", `machine "${member}" runs a release without max_loss`, {
+        fix: "run `tri upgrade` on it, or remove it",
+      });
+    const isAlone = [...cluster.list(NODES as Resource)].length < 2;
+    return isAlone ? [`the max_loss of ${metadata.name} has no effect until a second node can hold its copy`] : [];
   },
 };
 

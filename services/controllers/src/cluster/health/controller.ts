@@ -18,7 +18,14 @@ import {
 import { ignoring, untilNextPeriod } from "@trireme/base";
 import type { UsageCache } from "@trireme/bus";
 import type { Change, Informer } from "@trireme/controller";
-import { SETTINGS_CONFIGMAP, budgetOf, copyMarkOf, isMemberHeartbeat, isSettingsConfigMap } from "@trireme/extensions";
+import {
+  SETTINGS_CONFIGMAP,
+  SET_ASIDE,
+  budgetOf,
+  copyMarkOf,
+  isMemberHeartbeat,
+  isSettingsConfigMap,
+} from "@trireme/extensions";
 import {
   CLUSTER_NAMESPACE,
   type Certificate,
@@ -243,6 +250,7 @@ function isRelevant({ type, object, old }: Change<Node>): boolean {
   const outline = (node: Node): unknown => [
     isNodeReady(node),
     node.spec?.unschedulable ?? false,
+    node.metadata.annotations?.[SET_ASIDE] ?? "",
     node.status?.conditions?.map(({ status, reason }) => `${status} ${reason}`) ?? [],
   ];
   return type !== "modified" || !jsonEqual(outline(object), outline(old!));

@@ -10,7 +10,14 @@ import {
   isConditionTrue,
   isPodTerminal,
 } from "@trireme/api";
-import { DISK_IS_LOW, fencedPodsOf, holdsVolumes, isOutOfService, isShuttingDown } from "@trireme/extensions";
+import {
+  DISK_IS_LOW,
+  NODE_SHUT_DOWN,
+  fencedPodsOf,
+  holdsVolumes,
+  isOutOfService,
+  isShuttingDown,
+} from "@trireme/extensions";
 import type { VolumeFence } from "../../shared/failover.ts";
 import { NOT_READY, UNREACHABLE, tolerationSeconds } from "./eviction.ts";
 
@@ -142,10 +149,11 @@ function unknownConditions(node: Node, now: number): NodeCondition[] {
   const time = formatTime(now);
   return REPORTED.map((type): NodeCondition => {
     const before = findCondition(node.status, type);
+    const reason = type === "Ready" && isShuttingDown(node) ? NODE_SHUT_DOWN : "NodeStatusUnknown";
     return {
       type,
       status: "Unknown",
-      reason: before === undefined ? "NodeStatusNeverUpdated" : "NodeStatusUnknown",
+      reason: before === undefined ? "NodeStatusNeverUpdated" : reason,
       message: before === undefined ? "Kubelet never posted node status." : "Kubelet stopped posting node status.",
       ...(before?.lastHeartbeatTime === undefined ? {} : { lastHeartbeatTime: before.lastHeartbeatTime }),
       lastTransitionTime: before?.status === "Unknown" ? (before.lastTransitionTime ?? time) : time,

@@ -1,8 +1,10 @@
 import type { Node } from "@trireme/api";
-import { fencingPeriodOf, outageOf } from "@trireme/extensions";
+import { fencedPodsOf, fencingPeriodOf, isExpectedBack, outageOf } from "@trireme/extensions";
 
 /** Time for the node's watchdog, which wakes up every second at the highest priority, to kill the processes. */
 const MARGIN_MS = 3000;
+/** How long a node may take to return from a reboot, or from a power cut of most machines. */
+const REBOOT_MS = 300_000;
 
 /**
  * Tracks when unreachable nodes have killed their fenced pods. An agent extends its deadline only by a linearizable read
@@ -13,14 +15,27 @@ export class FenceTimers {
 
   /** Records the node's state. Returns the milliseconds until it is fenced, or Infinity. `now` is monotonic. */
   observe(name: string, node: Node | undefined, now: number): number {
+    const lastedMs = this.lastedMs(name, node, now);
+    return lastedMs === undefined ? Infinity : fencingPeriodOf(node!) + MARGIN_MS - lastedMs;
+  }
+
+  /**
+   * Returns the milliseconds until the node's volumes with `max_loss` continue elsewhere, or Infinity while it is
+   * reachable. The bound on the loss does not depend on this time, which only spares the data of a node that returns.
+   */
+  msUntilAbandoned(node: Node, periodMs: number, hasFailedAlone: boolean, now: number): number {
+    const lastedMs = this.lastedMs(node.metadata.name, node, now);
+    const patienceMs = hasFailedAlone && !isExpectedBack(node) ? periodMs : Math.max(periodMs, REBOOT_MS);
+    const fencedMs = fencedPodsOf(node).length > 0 ? fencingPeriodOf(node) + MARGIN_MS : 0;
+    return lastedMs === undefined ? Infinity : Math.max(patienceMs, fencedMs) - lastedMs;
+  }
+
+  private lastedMs(name: string, node: Node | undefined, now: number): number | undefined {
     const id = node && outageOf(node);
-    if (node === undefined || id === undefined) {
-      this.outages.delete(name);
-      return Infinity;
-    }
+    if (id === undefined) return void this.outages.delete(name);
     const known = this.outages.get(name);
     const since = known?.id === id ? known.since : now;
     this.outages.set(name, { id, since });
-    return since + fencingPeriodOf(node) + MARGIN_MS - now;
+    return now - since;
   }
 }

@@ -16,6 +16,8 @@ const BUS_SERVER_MIN_NODES = 10;
 interface NodeEntry {
   /** Time of the last heartbeat since the bus connected. While undefined, missed heartbeats are not counted. */
   beatMs: number | undefined;
+  /** Time of the last heartbeat, which no new grace period changes. */
+  heardMs?: number;
   /** Time of the last Lease or status update, or of the start of the grace period. */
   apiMs: number;
   renewTime: string | undefined;
@@ -40,6 +42,12 @@ export class NodeHealth {
     const entry = this.nodes.get(node);
     if (entry === undefined) return;
     entry.beatMs = now;
+    entry.heardMs = now;
+  }
+
+  /** Returns the time of the node's last heartbeat, or -Infinity if this process has received none. */
+  heardAt(node: string): number {
+    return this.nodes.get(node)?.heardMs ?? -Infinity;
   }
 
   /** Records a Lease renewal if `renewTime` has changed. */

@@ -2,6 +2,7 @@
 import { HOSTNAME_LABEL, type PersistentVolume, type Pod, VOLUME_REPLACEMENT, parseTime } from "@trireme/api";
 import { parseReason } from "@trireme/base";
 import {
+  FRESH_COPY,
   REPLACEMENT_PHASES,
   REPLACEMENT_REPORT,
   type ReplaceRequest,
@@ -32,6 +33,7 @@ import {
   usersOf,
 } from "./start-replacement.ts";
 import { rebind } from "./class-move.ts";
+import { failoverProblem, lostAfter } from "./failover-copy.ts";
 
 /** Limit for a phase, as for one run of restic. */
 const PHASE_TIMEOUT_MS = 12 * 3600_000;
@@ -125,6 +127,8 @@ function nextPhase(
   if (request === undefined) return failed(current, "the request was withdrawn");
   if (isRestoredBetween(current.revision, Number(members[0]!.metadata.resourceVersion)))
     return failed(current, "the request is from before the restore of the cluster");
+  const unsafe = failoverProblem(members, current, (name) => isAvailable(observed, name));
+  if (unsafe !== undefined) return failed(current, unsafe);
   // This is the vote of a two-phase commit. Other parts may be switching already, so only the restore can cancel.
   if (request.upTo && phase === "Confirming" && report) return request.upTo === "Switching" ? next : undefined;
   const isAway = (name: string): boolean => isInOutage(observed.node(name), observed.now ?? 0);
@@ -161,13 +165,16 @@ export function record(observed: ClaimObserved, volume: PersistentVolume, next: 
   const leaves = isPinnedElsewhere(volume, next.node);
   const hasSwitched = last?.phase === "Switching" && last.source !== "class" && (next.phase === "Done" || !leaves);
   // The home of a volume with standbys may have changed since the start.
-  const keeper =
-    leaves && (next.from !== undefined || isAvailable(observed, nodeOf(volume))) ? nodeOf(volume) : next.node;
+  const isKept = next.from !== undefined || (!next.isFailover && isAvailable(observed, nodeOf(volume)));
+  const keeper = leaves && isKept ? nodeOf(volume) : next.node;
   const kept = hasSwitched ? { id: next.id, node: keeper } : last?.kept;
   const isTorn = hasSwitched ? next.phase === "Failed" || undefined : last?.isTorn;
   const movedAt = hasSwitched && leaves ? next.since : last?.movedAt;
+  const lost = hasSwitched ? lostAfter(volume, next) : last?.lost;
   const written = withAnnotations(volume, {
-    [VOLUME_REPLACEMENT]: JSON.stringify({ ...next, kept, isTorn, movedAt }),
+    [VOLUME_REPLACEMENT]: JSON.stringify({ ...next, kept, isTorn, movedAt, lost }),
+    // The copy is of the earlier data, and its fence of the earlier node.
+    ...(hasSwitched && { [FRESH_COPY]: undefined }),
     [REPLACEMENT_REPORT]: undefined,
     ...(hasSwitched && volume.spec.local && { [VOLUME_HAS_DATA]: "true" }),
   });

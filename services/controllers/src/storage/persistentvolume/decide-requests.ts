@@ -8,9 +8,11 @@ import {
 import {
   BACKED_UP_CONDITION,
   BACKUP_EXCLUDED,
+  FRESH_COPY,
   IMPORT_FINGERPRINT,
   IMPORT_READ_ONLY,
   IMPORT_STATE,
+  MAX_LOSS,
   REPLACE_FAILED_CONDITION,
   REPLACE_REQUEST,
   type ReplaceRequest,
@@ -131,13 +133,15 @@ function copyUsage(claim: PersistentVolumeClaim, { metadata }: PersistentVolume)
   return used === claim.metadata.annotations?.[USED_BYTES] ? undefined : annotateClaim(claim, { [USED_BYTES]: used });
 }
 
-/** Copies the claim's exclusion from backups to the volume, and unlists the snapshots that only a removed node held. */
+/** Copies the claim's choices about backups to the volume, and unlists the snapshots that only a removed node held. */
 function syncBackups({ claim, node }: ClaimObserved, volume: PersistentVolume): Step {
   const listed = snapshotsOf(volume);
   const left = listed.filter(({ holder }) => holder === undefined || node(holder) !== undefined);
   const changes = {
     ...OBSOLETE,
     [BACKUP_EXCLUDED]: claim.metadata.annotations?.[BACKUP_EXCLUDED],
+    [MAX_LOSS]: claim.metadata.annotations?.[MAX_LOSS],
+    ...(claim.metadata.annotations?.[MAX_LOSS] === undefined && { [FRESH_COPY]: undefined }),
     ...(left.length < listed.length && { [SNAPSHOTS]: formatSnapshots(left), [VOLUME_HAS_DATA]: "true" }),
   };
   const isSame = Object.entries(changes).every(([key, value]) => volume.metadata.annotations?.[key] === value);

@@ -30,6 +30,7 @@ import {
 } from "@trireme/extensions";
 import { matchesNodeSelector, nodeCanAccessVolume, untoleratedTaint } from "@trireme/scheduling";
 import { type ClaimObserved, PROVISIONED_BY } from "./claim-decision.ts";
+import { copiesFor, failoverProblem } from "./failover-copy.ts";
 
 /** The first {@link AGENT_LEVEL} that runs replacements. Older agents would mount a volume during its switch. */
 const REQUIRED_LEVEL = 3;
@@ -87,8 +88,11 @@ export function startReplacement(
     return refusal(`the volumes are on different nodes, ${from} and ${second}: name one at a time`);
   // A move leaves out the volumes that the target already reaches.
   if (source === "move") members = members.filter((one) => isPinnedElsewhere(one, node));
+  const copies = source === "snapshot" ? copiesFor(members, ref) : undefined;
   const replacement: Replacement = {
     ...{ id, source, ref, node, from, ifEmpty: request.ifEmpty === true || undefined },
+    ...(copies && { snapshots: copies, isFromCopies: true }),
+    ...(request.isFailover === true && { isFailover: true }),
     volumes: members.map(({ metadata }) => metadata.name),
     phase: "Checking",
     revision: Number(observed.claim.metadata.resourceVersion ?? 0),
@@ -98,6 +102,7 @@ export function startReplacement(
   if (ofNode !== undefined) return ofNode;
   const problem =
     members.map((one) => volumeProblem(observed, one, replacement)).find(Boolean) ??
+    failoverProblem(members, replacement, (name) => isAvailable(observed, name)) ??
     podProblem(observed, members) ??
     placementProblem(observed, members, node);
   if (problem !== undefined) return refusal(problem);

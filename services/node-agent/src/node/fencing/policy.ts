@@ -1,5 +1,5 @@
 import { HOSTNAME_LABEL, type PersistentVolume, type Pod, isPodTerminal } from "@trireme/api";
-import { FENCING, isKeptForUndo, isNodeLocal, isOnAllNodes, isSingleWriter } from "@trireme/extensions";
+import { FENCING, isKeptForUndo, isNodeLocal, isOnAllNodes, isSingleWriter, maxLossOf } from "@trireme/extensions";
 import { claimNamesOf, tolerates } from "@trireme/scheduling";
 
 /** A pod with a longer toleration is meant to keep running on an unreachable node. */
@@ -34,5 +34,6 @@ export function needsFencing(pod: Pod, { nodes, volumes }: Surroundings): boolea
 
 /** An agent lacks the labels of other nodes, so the controllers decide whether a CSI volume moves (`failoverOf`). */
 function mayMove(volume: PersistentVolume): boolean {
+  if (maxLossOf(volume) !== undefined) return true;
   return volume.spec.csi !== undefined || isOnAllNodes(volume) || !(isNodeLocal(volume) || isSingleWriter(volume));
 }

@@ -55,6 +55,11 @@ export class Watchdog {
     this.revive();
   }
 
+  /** Returns the cgroups, which an earlier agent may have set. */
+  groups(): string[] {
+    return read(this.file).split("\n").filter(Boolean);
+  }
+
   disarm(): void {
     this.killIfExpired();
     const pid = this.pid();

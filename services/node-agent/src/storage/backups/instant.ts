@@ -27,6 +27,8 @@ const MAX_RESIDENT = 4;
 export interface InstantOptions {
   readonly store: Pick<SnapshotStore, "save" | "publish">;
   readonly staging: Staging;
+  /** Ends the names of the staging folders, which two instants of a volume must not share. */
+  readonly stagingSuffix?: string;
   readonly pauses: PodPauses;
   /** Returns the UIDs of the pods that can write the volumes now. */
   readonly writers: () => readonly string[];
@@ -59,9 +61,10 @@ interface Member extends Source {
 /** The capture of a node's volumes: `add` each, `prepare`, `finish`, `rest`, `upload` each, and `close`. See DESIGN.md. */
 export class Instant {
   pausedMs = 0;
+  /** The copies have all changes with a ctime before this time, and each later change gets a newer ctime. */
+  since = 0;
   private readonly options: InstantOptions;
   private readonly members: Member[] = [];
-  private since = 0;
   private at: number;
   private pauses = 0;
 
@@ -71,7 +74,7 @@ export class Instant {
   }
 
   async add(volume: PersistentVolume, source: Source): Promise<void> {
-    const dir = await this.options.staging.acquire(volume.metadata.name);
+    const dir = await this.options.staging.acquire(this.stagingOf(volume));
     this.members.push({ ...source, volume, dir, result: { bytes: 0 }, pausedMs: 0 });
   }
 
@@ -121,15 +124,19 @@ export class Instant {
     if (member.draft === undefined)
       return store.save(volume, sourceOf(member), { at: this.at, bytes, isScheduled, signal, ...omitted(volume) });
     const snapshot = await store.publish(member.draft);
-    staging.unstaged.set(volume.metadata.name, { bytes, settledIn: hasUnsettled ? [] : snapshot.places });
+    staging.unstaged.set(this.stagingOf(volume), { bytes, settledIn: hasUnsettled ? [] : snapshot.places });
     return snapshot;
   }
 
   async close(): Promise<void> {
     for (const { copier, volume } of this.members) {
       await copier?.close();
-      this.options.staging.release(volume.metadata.name);
+      this.options.staging.release(this.stagingOf(volume));
     }
+  }
+
+  private stagingOf({ metadata }: PersistentVolume): string {
+    return metadata.name + (this.options.stagingSuffix ?? "");
   }
 
   private get unstaged(): readonly Member[] {
@@ -169,7 +176,7 @@ export class Instant {
     const { staging } = this.options;
     const full = this.members.find(({ dir, isOutOfSpace }) => dir !== undefined && isOutOfSpace);
     if (full === undefined) throw error;
-    const { name } = full.volume.metadata;
+    const name = this.stagingOf(full.volume);
     staging.release(name);
     await staging.discard((other) => other !== name);
     [full.dir, full.copier] = [undefined, undefined];
@@ -191,7 +198,7 @@ export class Instant {
       lastMs = tookMs;
     }
     for (const member of this.unstaged) {
-      const [{ unstaged }, { name }] = [this.options.staging, member.volume.metadata];
+      const [{ unstaged }, name] = [this.options.staging, this.stagingOf(member.volume)];
       const settledIn = unstaged.get(name)?.settledIn ?? [];
       unstaged.set(name, { bytes: member.result.bytes, settledIn: [] });
       await this.saveDraft(member, settledIn, { mayBeIncomplete: true, signal });

@@ -43,7 +43,7 @@ import type { DriverMounts } from "../volumes/driver-mounts.ts";
 import { openFolder, resolveFolder } from "../volumes/folders.ts";
 import { mounts, unrelatedPods, writersOf } from "./groups.ts";
 import type { BackupHooks } from "./hooks.ts";
-import { Instant } from "./instant.ts";
+import { Instant, type InstantOptions } from "./instant.ts";
 import type { Participant } from "./participant.ts";
 import type { Staging } from "./staging.ts";
 import { VolumeError, blaming, claimOf } from "./volume-error.ts";
@@ -155,12 +155,11 @@ export class NodeBackup {
   }
 
   private async save(): Promise<void> {
-    const { drivers, informer, pods, settings } = this.options;
+    const { drivers, settings } = this.options;
     const [{ backup, signal, status }, { volumes }] = [this.participant, this];
     const instant = new Instant({
       ...this.options,
-      writers: () => writersOf(volumes, informer.list(), pods.list()).map(({ metadata }) => metadata.uid ?? ""),
-      unrelated: () => unrelatedPods(volumes, informer.list(), pods.list()).map(({ metadata }) => metadata.uid ?? ""),
+      ...podsOfInstant(this.options, volumes),
       maxPauseMs: settings()["backup.max-pause-seconds"] * 1000,
       isScheduled: backup.spec.cause === "Schedule",
       startedAt: parseTime(status.startTime!)!,
@@ -174,7 +173,7 @@ export class NodeBackup {
           instant.add(volume, { path }).then(() => mount(rest, mounted));
         return blaming(volume, drivers.use(volume, outer, add));
       }
-      const { path, handle } = await blaming(volume, this.open(volume));
+      const { path, handle } = await blaming(volume, openVolume(this.options, volume));
       handles.push(handle);
       await instant.add(volume, { path, descriptor: handle.fd });
       return mount(rest, outer);
@@ -241,28 +240,6 @@ export class NodeBackup {
     throw new TriremeError("ServiceUnavailable", "its database is changing its primary", { reason: "VolumeBusy" });
   }
 
-  /** Opens the files that pods see, which may be behind an administrator's link. */
-  private async open(volume: PersistentVolume): Promise<{ path: string; handle: FileHandle }> {
-    const { informer, localPathRoot, node, settings } = this.options;
-    const path = savedFolderOf(volume) ?? localPathOf(volume, localPathRoot, node);
-    if (path === undefined) throw new TriremeError("Invalid", "its folder is not a local-path volume of this node");
-    if (volume.spec.hostPath === undefined && !hasHadData(volume)) await makeLocalPath(path);
-    const folder = await resolveFolder(path, informer.list());
-    const own = { "the backup repository": settings()["backup.repository"], "the node's data": dirname(localPathRoot) };
-    for (const [what, dir] of Object.entries(own)) {
-      if (volume.spec.hostPath === undefined || !dir.startsWith("/")) continue;
-      // In a process, since a dead network file system blocks its caller. The upload reports that failure.
-      const real = await runTool("realpath", ["-m", dir]).catch(() => dir);
-      if (`${real.trimEnd()}/`.startsWith(join(folder.path, "/"))) {
-        throw new TriremeError("Invalid", `${path} contains ${what}; mount it with :ro`);
-      }
-    }
-    const handle = await openFolder(folder).catch((cause: unknown) => {
-      throw hasCode(cause, "NotFound") ? new TriremeError("NotFound", `${path} does not exist`, { cause }) : cause;
-    });
-    return { path: folder.path, handle };
-  }
-
   /** Uploads a volume, and lists the snapshot. */
   private async upload(instant: Instant, volume: PersistentVolume): Promise<void> {
     const { client, log, store } = this.options;
@@ -316,6 +293,42 @@ export class NodeBackup {
   private readonly warn = ({ message }: Error): void => {
     const backup = { ...this.participant.backup, apiVersion: "trireme.dev/v1", kind: "ProjectBackup" };
     this.options.events.warning(backup, "BackupHookFailed", message);
+  };
+}
+
+/** Opens the files that pods see, which may be behind an administrator's link. */
+export async function openVolume(
+  options: Omit<NodeBackupOptions, "store">,
+  volume: PersistentVolume,
+): Promise<{ path: string; handle: FileHandle }> {
+  const { informer, localPathRoot, node, settings } = options;
+  const path = savedFolderOf(volume) ?? localPathOf(volume, localPathRoot, node);
+  if (path === undefined) throw new TriremeError("Invalid", "its folder is not a local-path volume of this node");
+  if (volume.spec.hostPath === undefined && !hasHadData(volume)) await makeLocalPath(path);
+  const folder = await resolveFolder(path, informer.list());
+  const own = { "the backup repository": settings()["backup.repository"], "the node's data": dirname(localPathRoot) };
+  for (const [what, dir] of Object.entries(own)) {
+    if (volume.spec.hostPath === undefined || !dir.startsWith("/")) continue;
+    // In a process, since a dead network file system blocks its caller. The upload reports that failure.
+    const real = await runTool("realpath", ["-m", dir]).catch(() => dir);
+    if (`${real.trimEnd()}/`.startsWith(join(folder.path, "/"))) {
+      throw new TriremeError("Invalid", `${path} contains ${what}; mount it with :ro`);
+    }
+  }
+  const handle = await openFolder(folder).catch((cause: unknown) => {
+    throw hasCode(cause, "NotFound") ? new TriremeError("NotFound", `${path} does not exist`, { cause }) : cause;
+  });
+  return { path: folder.path, handle };
+}
+
+/** Returns the options of an instant that select its pods. */
+export function podsOfInstant(
+  { informer, pods }: Pick<NodeBackupOptions, "informer" | "pods">,
+  volumes: readonly PersistentVolume[],
+): Pick<InstantOptions, "unrelated" | "writers"> {
+  return {
+    writers: () => writersOf(volumes, informer.list(), pods.list()).map(({ metadata }) => metadata.uid ?? ""),
+    unrelated: () => unrelatedPods(volumes, informer.list(), pods.list()).map(({ metadata }) => metadata.uid ?? ""),
   };
 }
 

@@ -1,7 +1,8 @@
 import { PROJECTBACKUPS, type ProjectBackup } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
 import { type Change, type Informer, createInformer, listWatchOf } from "@trireme/controller";
-import { activeNodes, backupNodeOf, hasBackups, isSavedVolume } from "@trireme/extensions";
+import { activeNodes, backupNodeOf, hasBackups, isSavedVolume, maxLossOf } from "@trireme/extensions";
+import { FRESH_STAGING } from "./fresh-copies.ts";
 import { NodeBackup, type NodeBackupOptions } from "./node-backup.ts";
 import { Participant } from "./participant.ts";
 
@@ -90,8 +91,11 @@ export class VolumeBackups {
     if (this.isSweeping || !informer.hasSynced) return;
     this.isSweeping = true;
     const isWanted = (name: string): boolean =>
-      hasBackups(settings()) &&
-      informer.list().some((one) => one.metadata.name === name && isSavedVolume(one) && backupNodeOf(one) === node);
+      informer.list().some((one) => {
+        if (backupNodeOf(one) !== node) return false;
+        if (name === one.metadata.name + FRESH_STAGING) return maxLossOf(one) !== undefined;
+        return name === one.metadata.name && hasBackups(settings()) && isSavedVolume(one);
+      });
     void staging
       .discard(isWanted)
       .catch((err: unknown) => log.warn("failed to remove staging copy", { err }))

@@ -4,7 +4,13 @@ import { mkdir, rename, rmdir, stat } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { type PersistentVolume, type Pod, formatTime } from "@trireme/api";
 import { type Cutoff, TriremeError } from "@trireme/base";
-import { isPinnedElsewhere, replacementOf } from "@trireme/extensions";
+import {
+  SET_ASIDE_FOLDER,
+  isPinnedElsewhere,
+  parseSetAsideName,
+  replacementOf,
+  setAsideName,
+} from "@trireme/extensions";
 import { ifAbsent } from "../volumes/claim-links.ts";
 import { workspacePath } from "../volumes/claims.ts";
 import type { Volumes } from "../volumes/volumes.ts";
@@ -15,6 +21,8 @@ const KEEP_MS = 24 * 3600_000;
 const MAX_KEPT = 3;
 /** The workspace with the folder of a former standby. No request has this id, so no undo returns to it. */
 export const STANDBY = "_standby";
+/** Bounds the size of the Node. The others are reported once these are deleted. */
+const MAX_REPORTED = 50;
 
 export interface NodeFolders {
   readonly node: string;
@@ -41,6 +49,11 @@ function retained(kept: readonly Kept[], cutoff: Cutoff): Kept[] {
 
 /** Returns the names of the volumes that have workspaces. */
 export const volumesWithWorkspaces = (root: string): Promise<string[]> => entriesOf(workspacePath(root, "", ""));
+
+/** Returns the names of the folders that were set aside after failovers. */
+export async function leftByFailovers(root: string): Promise<string[]> {
+  return (await entriesOf(join(root, SET_ASIDE_FOLDER))).filter(parseSetAsideName).toSorted().slice(0, MAX_REPORTED);
+}
 
 /** Whether removing a volume's workspaces frees space on the disk of `root`. */
 export async function takesRoomIn(root: string, volume: string): Promise<boolean> {
@@ -87,7 +100,8 @@ export async function setAside(folders: NodeFolders, volume: PersistentVolume, n
 /** Moves this node's folder of a volume to where only an administrator deletes it. */
 export async function keepForGood(folders: NodeFolders, volume: PersistentVolume, now: number): Promise<void> {
   const [root, { name }] = [folders.localPathRoot, volume.metadata];
-  const target = join(root, "_set-aside", `${name}-${formatTime(now)}`);
+  const writes = replacementOf(volume)?.lost?.find(({ node }) => node === folders.node);
+  const target = join(root, SET_ASIDE_FOLDER, writes ? setAsideName(name, writes) : `${name}-${formatTime(now)}`);
   await mkdir(dirname(target), { recursive: true, mode: 0o700 });
   await rename(join(root, name), target);
   folders.onSetAside(volume, target);

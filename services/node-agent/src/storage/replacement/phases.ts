@@ -139,7 +139,7 @@ export class Phase {
   }
 
   private async check(members: readonly Member[]): Promise<PhaseResult> {
-    const { clock, localPathRoot: root, node, store } = this.options;
+    const { clock, localPathRoot: root, node } = this.options;
     const { id, source } = this.replacement;
     for (const member of members) {
       const { live, volume } = member;
@@ -154,12 +154,17 @@ export class Phase {
     }
     if (source === "kept") return { message: `returned to the earlier data on node ${node}` };
     if (source !== "snapshot") return { message: `${source === "move" ? "moved" : "imported"} to node ${node}` };
+    const snapshots = this.replacement.isFromCopies ? this.replacement.snapshots! : await this.select();
+    const ids = snapshots.map((one) => one.id).join(", ");
+    return { snapshots, message: `restored snapshot ${ids} of ${formatTime(snapshots[0]!.at!)} on node ${node}` };
+  }
+
+  private async select(): Promise<NonNullable<PhaseResult["snapshots"]>> {
+    const { clock, store } = this.options;
     const lists = [];
     const problems: TriremeError[] = [];
     for (const volume of this.volumes) lists.push(await store.list(volume, (error) => problems.push(error)));
-    const snapshots = selectSnapshots(this.volumes, lists, this.replacement, clock.now(), problems[0]);
-    const ids = snapshots.map((one) => one.id).join(", ");
-    return { snapshots, message: `restored snapshot ${ids} of ${formatTime(snapshots[0]!.at)} on node ${node}` };
+    return selectSnapshots(this.volumes, lists, this.replacement, clock.now(), problems[0]);
   }
 
   /** Throws if a switch would replace more than the request covers. */
@@ -258,7 +263,8 @@ export class Phase {
     if (await find(fresh)) return;
     const { id, draft } = this.replacement.snapshots![index]!;
     const folder = join(workspace, DRAFT);
-    const target = await this.download(member, draft && (await find(folder)) ? { base: { id: draft, folder } } : {});
+    const base = draft && (await find(folder)) ? { base: { id: draft, folder } } : {};
+    const target = await this.download(member, this.replacement.isFromCopies ? { isFresh: true } : base);
     const [entry, ...others] = await readdir(target);
     if (entry === undefined || others.length > 0) throw invalid(`snapshot "${id}" is not a volume backup`);
     await accept(workspace, await this.inShapeOf(member, join(target, entry)));

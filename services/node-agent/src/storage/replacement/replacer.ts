@@ -1,4 +1,4 @@
-import { HOSTNAME_LABEL, PERSISTENTVOLUMES, type PersistentVolume } from "@trireme/api";
+import { HOSTNAME_LABEL, NODES, type Node, PERSISTENTVOLUMES, type PersistentVolume } from "@trireme/api";
 import { type Cutoff, type TriremeError, errorFrom, reasonOf, sleep } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import type { Informer } from "@trireme/controller";
@@ -8,6 +8,7 @@ import {
   type PhaseReport,
   REPLACEMENT_REPORT,
   type Replacement,
+  SET_ASIDE,
   VOLUME_HAS_DATA,
   actingNode,
   activeReplacementOf,
@@ -18,7 +19,7 @@ import {
 import { Shares } from "@trireme/overload";
 import type { Logger } from "@trireme/telemetry";
 import { localPathOf } from "../volumes/claims.ts";
-import { expire, takesRoomIn, volumesWithWorkspaces } from "./kept-folders.ts";
+import { expire, leftByFailovers, takesRoomIn, volumesWithWorkspaces } from "./kept-folders.ts";
 import { Phase, type PhaseOptions } from "./phases.ts";
 import { entriesOf, find } from "./workspace.ts";
 import { settle } from "./member-folders.ts";
@@ -42,6 +43,7 @@ export interface ReplacerOptions extends PhaseOptions {
   /** Whether a backup of the volume is running. */
   readonly isSaving: (volume: string) => boolean;
   readonly hasBackups: () => boolean;
+  readonly ownNode?: () => Node | undefined;
   readonly cutoff: Cutoff;
   readonly log: Logger;
 }
@@ -202,6 +204,7 @@ export class Replacer {
         .flatMap(({ metadata }) => (metadata.labels?.[HOSTNAME_LABEL] === node ? metadata.name : []));
       const found = [await entriesOf(root), await volumesWithWorkspaces(root), await entriesOf(stampPath(root, ""))];
       for (const name of new Set([...own, ...this.deleted.keys(), ...found.flat()])) await this.tidy(name);
+      await this.reportSetAside();
     };
     if (this.stopped) return;
     this.cancel = clock.after(SWEEP_MS, () => {
@@ -209,6 +212,14 @@ export class Replacer {
         .catch((error: unknown) => log.warn("failed to list volume folders", { err: errorFrom(error) }))
         .then(() => this.schedule());
     });
+  }
+
+  private async reportSetAside(): Promise<void> {
+    const { client, localPathRoot, node, ownNode } = this.options;
+    const [own, value] = [ownNode?.(), (await leftByFailovers(localPathRoot)).join(",")];
+    if (own === undefined || value === (own.metadata.annotations?.[SET_ASIDE] ?? "")) return;
+    const body = { metadata: { annotations: { [SET_ASIDE]: value || null } } };
+    await client.resource(NODES).patch(node, { type: "merge", body });
   }
 
   /** Cleans up the folders of a volume, and records that it has data. Returns false if they are still needed. */

@@ -2,7 +2,7 @@ import { hash } from "node:crypto";
 import { existsSync } from "node:fs";
 import { rm } from "node:fs/promises";
 import type { PersistentVolume } from "@trireme/api";
-import { type ErrorReason, Semaphore, TriremeError, assert, errorFrom, hasCode, reasonOf, sleep } from "@trireme/base";
+import { type ErrorReason, KeyedMutex, Semaphore, TriremeError, assert, hasCode, reasonOf } from "@trireme/base";
 import {
   type BackupOwner,
   type ClusterSettings,
@@ -28,13 +28,12 @@ import {
   type Snapshot,
   runTool,
 } from "@trireme/machine";
+import { Failures } from "./failures.ts";
 import { withPortAdvice } from "./port-advice.ts";
 
 /** The number of nodes that a backup tries, and the number that a listing calls at once. */
 const MAX_HOLDERS = 3;
 const MAX_CALLS = 32;
-/** How long the cache of a holder or server may lack a new or moved volume. */
-const CACHE_LAG_MS = 15_000;
 /** How long a backup waits for a prune: longer than a stale lock lasts, unless another node already has the backup. */
 const PRUNE_WAIT_MS = { first: STALE_LOCK_MS + 60_000, second: 60_000 };
 /** How long scheduled backups skip a repository that has hung, so that it does not delay the copies between nodes. */
@@ -77,6 +76,8 @@ export interface SaveOptions {
   readonly bytes: number;
   /** A draft only shortens the next upload. It is never listed. */
   readonly isDraft?: boolean;
+  /** The copy of a volume with `max_loss`: a draft that goes only to another node, even while backups are off. */
+  readonly isFresh?: boolean;
   /** Retention thins only scheduled backups. */
   readonly isScheduled?: boolean;
   /** Reads all files, also those whose size and times have not changed. */
@@ -91,6 +92,8 @@ export interface SaveOptions {
 export interface RestoreOptions {
   /** Restores the draft with this very id. Its copy in another destination was read at another time. */
   readonly isDraft?: boolean;
+  /** As for {@link SaveOptions}. */
+  readonly isFresh?: boolean;
   readonly base?: RestoreBase;
 }
 
@@ -129,6 +132,8 @@ export class SnapshotStore {
     VolumeSnapshot,
     { uploads: Upload[]; tags: string[]; failures: TriremeError[] }
   >();
+  /** By repository. A holder lets the later of two writers end the earlier one. */
+  private readonly writers = new KeyedMutex();
   private hung: { readonly root: string; readonly until: number; readonly error: unknown } | undefined;
 
   constructor(options: SnapshotStoreOptions) {
@@ -137,20 +142,22 @@ export class SnapshotStore {
 
   /** Uploads to each destination. Throws if none has the snapshot. */
   async save(volume: PersistentVolume, source: SnapshotSource, options: SaveOptions): Promise<SavedSnapshot> {
-    const { at, bytes, isDraft, isScheduled, signal } = options;
+    const { at, bytes, isDraft, isFresh, isScheduled, signal } = options;
     await this.options.synced();
     const { "backup.peers": peers, "backup.repository": root } = this.options.settings();
-    const owner = this.ownerOf(volume);
+    const owner = this.ownerOf(volume, isFresh);
     const tags = [TAGS.project + owner.project, TAGS.bytes + bytes, ...(isScheduled ? [TAGS.scheduled] : [])];
     const uploads: Upload[] = [];
     const upload = (repository: Repository): Promise<string> => {
-      const all = [...(isDraft ? [TAGS.draft] : tags), ...uploads.map(({ id }) => TAGS.copyOf + id)];
-      return repository.save(source.parent, source.name, { ...options, descriptor: source.descriptor, tags: all });
+      const own = isFresh ? [TAGS.draft, TAGS.fresh] : isDraft ? [TAGS.draft] : tags;
+      const more = { descriptor: source.descriptor, tags: [...own, ...uploads.map(({ id }) => TAGS.copyOf + id)] };
+      return repository.save(source.parent, source.name, { ...options, ...more, ...(isFresh && { series: "fresh" }) });
     };
     const failures = new Failures(signal);
-    const onPeer = peers === "on" ? await this.saveToPeer(volume, { owner, signal, failures }, upload) : undefined;
+    const onPeer =
+      isFresh || peers === "on" ? await this.saveToPeer(volume, { owner, signal, failures }, upload) : undefined;
     if (onPeer !== undefined) uploads.push(onPeer);
-    if (root !== "") {
+    if (root !== "" && !isFresh) {
       if (onPeer === undefined || !isScheduled) this.hung = undefined;
       const waitMs = onPeer === undefined ? PRUNE_WAIT_MS.first : PRUNE_WAIT_MS.second;
       const write = <T>(work: (repository: Repository) => Promise<T>, more: Partial<HeldOptions>): Promise<T> =>
@@ -158,13 +165,13 @@ export class SnapshotStore {
       const id = await failures.attempt(root, () => write(upload, { signal }), waitMs);
       if (id !== undefined) uploads.push({ id, place: root, reopen: (work) => write(work, { keepsSnapshots: true }) });
     }
-    const saved = { ...failures.resultOf(uploads), id: uploads[0]!.id, at, bytes };
+    const saved = { ...resultOf(uploads, failures), id: uploads[0]!.id, at, bytes };
     if (isDraft && !options.mayBeIncomplete) this.drafts.set(saved, { uploads, tags, failures: failures.all });
     return saved;
   }
 
   /** Makes a complete draft, as `save` returned it, a listed snapshot with the same id and instant. */
-  async publish(draft: VolumeSnapshot): Promise<SavedSnapshot> {
+  async publish(draft: SavedSnapshot): Promise<SavedSnapshot> {
     const found = this.drafts.get(draft);
     assert(found !== undefined, "only a complete draft can be published");
     const failures = new Failures();
@@ -177,7 +184,7 @@ export class SnapshotStore {
       };
       await failures.attempt(upload.place, retag, PRUNE_WAIT_MS.second);
     }
-    return { ...draft, ...failures.resultOf(published) };
+    return { ...draft, ...resultOf(published, failures) };
   }
 
   /**
@@ -210,13 +217,13 @@ export class SnapshotStore {
     id: string,
     target: string,
     signal?: AbortSignal,
-    { base, isDraft }: RestoreOptions = {},
+    { base, isFresh, isDraft = isFresh }: RestoreOptions = {},
   ): Promise<void> {
     await this.options.synced();
     const failures = new Failures(signal);
-    const search = { owner: this.ownerOf(volume), signal, failures };
+    const search = { owner: this.ownerOf(volume, isFresh), signal, failures };
     this.hung = undefined;
-    for (const find of [() => this.findOnPeers(search), () => this.findOffSite(search)]) {
+    for (const find of [() => this.findOnPeers(search, isFresh), () => this.findOffSite(search)]) {
       // The oldest, since a node can append a snapshot whose id begins like that of another.
       const copy = (await find()).findLast((one) => (isDraft ? one.id === id : isComplete(one) && idOf(one) === id));
       if (copy === undefined) continue;
@@ -236,9 +243,21 @@ export class SnapshotStore {
     await runTool("find", [cacheDir, "-ignore_readdir_race", "-type", "f", "-mmin", "+10", "-delete"]);
   }
 
-  private ownerOf(volume: PersistentVolume): BackupOwner {
+  /**
+   * Returns the other ready nodes in the order in which backups try them. Rendezvous hashing of the project keeps that
+   * stable, and a set together. The project's own nodes come last: the loss of such a node would cost both a volume and
+   * a part of the set.
+   */
+  holdersOf(volume: PersistentVolume): Holder[] {
+    const [{ project }, homes] = [this.ownerOf(volume, true), this.options.homesOf(volume)];
+    const rank = ({ node }: Holder): string => Number(homes.includes(node)) + hash("sha256", `${project} ${node}`);
+    const others = this.options.holders().filter(({ node }) => node !== this.options.node);
+    return others.toSorted((a, b) => (rank(a) < rank(b) ? -1 : 1));
+  }
+
+  private ownerOf(volume: PersistentVolume, isFresh = false): BackupOwner {
     const { namespace, settings } = this.options;
-    if (!hasBackups(settings()))
+    if (!isFresh && !hasBackups(settings()))
       throw new TriremeError("Invalid", "the cluster setting backup.repository is not set", {
         reason: "BackupsDisabled",
       });
@@ -248,31 +267,21 @@ export class SnapshotStore {
     return owner;
   }
 
-  /**
-   * Selects the holder by rendezvous hashing of the project, so that the choice is stable and a set stays together.
-   * The project's own nodes come last: the loss of such a node would cost both a volume and a part of the set.
-   */
   private async saveToPeer(
     volume: PersistentVolume,
     { owner, signal, failures }: Search,
     upload: (repository: Repository) => Promise<string>,
   ): Promise<Upload | undefined> {
-    const homes = this.options.homesOf(volume);
-    const rank = ({ node }: Holder): string =>
-      Number(homes.includes(node)) + hash("sha256", `${owner.project} ${node}`);
-    const others = this.options.holders().filter(({ node }) => node !== this.options.node);
+    const others = this.holdersOf(volume);
     const refusals = new Failures(signal);
-    for (const holder of others.toSorted((a, b) => (rank(a) < rank(b) ? -1 : 1)).slice(0, MAX_HOLDERS)) {
+    for (const holder of others.slice(0, MAX_HOLDERS)) {
       const place = `node ${holder.node}`;
       const save = async (): Promise<Upload> => {
         const held = await this.held(peerPathOf(owner), undefined);
-        const id = await holder.write({ ...held, signal }, upload);
-        return {
-          id,
-          place,
-          holder: holder.node,
-          reopen: (work) => holder.write({ ...held, keepsSnapshots: true }, work),
-        };
+        const write = <T>(work: (repository: Repository) => Promise<T>, more: Partial<HeldOptions>): Promise<T> =>
+          this.writers.run(`${place} ${held.path}`, () => holder.write({ ...held, ...more }, work));
+        const id = await write(upload, { signal });
+        return { id, place, holder: holder.node, reopen: (work) => write(work, { keepsSnapshots: true }) };
       };
       const saved = await refusals.attempt(place, save, PRUNE_WAIT_MS.first);
       if (saved !== undefined) return saved;
@@ -288,8 +297,8 @@ export class SnapshotStore {
   }
 
   /** Searches all nodes, since any may have been the holder once. Returns the last arrival first. */
-  private async findOnPeers({ owner, signal, failures }: Search): Promise<Copy[]> {
-    if (this.options.settings()["backup.peers"] !== "on") return [];
+  private async findOnPeers({ owner, signal, failures }: Search, isFresh = false): Promise<Copy[]> {
+    if (!isFresh && this.options.settings()["backup.peers"] !== "on") return [];
     const calls = new Semaphore(MAX_CALLS);
     for (const node of this.options.unready()) {
       const message = `node ${node} is not ready, and may hold backups`;
@@ -370,60 +379,20 @@ export class SnapshotStore {
   }
 }
 
-/** Collects the errors of destinations, so that one does not stop the others. */
-class Failures {
-  readonly all: TriremeError[] = [];
-  private readonly signal: AbortSignal | undefined;
-
-  constructor(signal?: AbortSignal) {
-    this.signal = signal;
-  }
-
-  /** Returns undefined if `work` fails. Waits for a cache that lags (Forbidden) and for a prune (Conflict). */
-  async attempt<T>(place: string, work: () => Promise<T>, pruneWaitMs = 0): Promise<T | undefined> {
-    const start = performance.now();
-    for (let delayMs = 250; ; delayMs = Math.min(2 * delayMs, 10_000)) {
-      try {
-        return await work();
-      } catch (cause) {
-        this.signal?.throwIfAborted();
-        const { code, message } = errorFrom(cause);
-        if (
-          performance.now() - start >=
-          (code === "Forbidden" ? CACHE_LAG_MS : code === "Conflict" ? pruneWaitMs : 0)
-        ) {
-          this.all.push(new TriremeError(code, `${place}: ${message}`, { cause, reason: reasonOf(cause) }));
-          return undefined;
-        }
-      }
-      await sleep(delayMs, this.signal);
-    }
-  }
-
-  /** Throws if no destination has the snapshot. */
-  resultOf(uploads: readonly Upload[]): Pick<SavedSnapshot, "holder" | "places" | "problem"> {
-    if (uploads.length === 0) throw this.error();
-    return {
-      ...onlyHolder(uploads),
-      places: uploads.map(({ place }) => place),
-      problem: this.all.length > 0 ? this.error() : undefined,
-    };
-  }
-
-  /** The reason is HolderUnavailable only if no destination has another, since callers then wait. */
-  error(): TriremeError {
-    const reasons = this.all.flatMap((one) => reasonOf(one) ?? []);
-    return new TriremeError("ServiceUnavailable", this.all.map(({ message }) => message).join("; "), {
-      cause: this.all[0],
-      reason: reasons.find((one) => one !== "HolderUnavailable") ?? reasons[0],
-    });
-  }
-}
-
 /** Returns the sentence that completes an error about a missing snapshot. */
 export function grantAdvice({ metadata, spec: { claimRef } }: PersistentVolume): string {
   const grant = `kubectl annotate pv ${metadata.name} ${RESTORE_SOURCE}=${claimRef?.namespace}/${claimRef?.name}`;
   return `An administrator can grant the backups of an earlier project of this name: ${grant}`;
+}
+
+/** Throws if no destination has the snapshot. */
+function resultOf(
+  uploads: readonly Upload[],
+  failures: Failures,
+): Pick<SavedSnapshot, "holder" | "places" | "problem"> {
+  if (uploads.length === 0) throw failures.error();
+  const problem = failures.all.length > 0 ? failures.error() : undefined;
+  return { ...onlyHolder(uploads), places: uploads.map(({ place }) => place), problem };
 }
 
 function onlyHolder(copies: readonly { readonly holder?: string }[]): Pick<VolumeSnapshot, "holder"> {

@@ -1,0 +1,97 @@
+import { type PersistentVolume, findCondition, formatTime } from "@trireme/api";
+import { sh } from "@trireme/diagnosis";
+import {
+  LOCAL_PATH_ROOT,
+  type LostWrites,
+  MAX_LOSS,
+  SET_ASIDE_FOLDER,
+  copyRecordOf,
+  freshCopyOf,
+  maxLossOf,
+  replacementOf,
+  setAsideName,
+  setAsideOn,
+} from "@trireme/extensions";
+import type { Context, Finding } from "./facts.ts";
+import { homeOf, isLost } from "./pod.ts";
+import { quoted } from "./text.ts";
+
+/** A new volume, a restart of the agent and the loss of the holder each leave a short time without a fresh copy. */
+const DELAY_MS = { stale: 60_000, stuck: 10_000 };
+
+/** Returns the volumes whose `max_loss` does not hold, and the writes that failovers have left behind. */
+export function maxLossFindings(context: Context): Finding[] {
+  return context.volumes.flatMap((volume) => [...copyFinding(context, volume), ...lostFindings(context, volume)]);
+}
+
+function copyFinding(context: Context, volume: PersistentVolume): Finding[] {
+  if (volume.metadata.annotations?.[MAX_LOSS] === undefined) return [];
+  const { name: claim, namespace } = volume.spec.claimRef!;
+  const home = homeOf(volume) ?? "";
+  const { copy, problem } = copyRecordOf(volume);
+  const isHeld = copy !== undefined && !isLost(context, copy.holder);
+  const { isFailover, message, phase } = replacementOf(volume) ?? {};
+  const isFresh = isHeld && freshCopyOf(volume) !== undefined;
+  const finding = { id: `copy/${claim}`, type: "CopyStale" };
+  if (maxLossOf(volume) !== undefined && isLost(context, home)) {
+    if (isFresh && !(isFailover && phase === "Failed")) return [];
+    const state = copy ? `its copy of ${formatTime(copy.at)}` : "it has no copy";
+    const stale = copy ? `${state} ${isHeld ? "may lack more than max_loss" : `is on ${copy.holder}`}` : state;
+    const restore = sh`tri volume restore ${claim} -n ${namespace} --snapshot ${copy?.id} --node ${copy?.holder}`;
+    const otherwise = isHeld ? `. If it is lost, \`${restore}\` discards the writes since ${formatTime(copy.at)}` : "";
+    return [
+      {
+        ...finding,
+        severity: "Critical",
+        summary: `volume ${claim} waits for ${home}`,
+        reason: `${isFresh ? quoted(message) : stale}; start ${home} if you can${otherwise}`,
+        fix: sh`tri why ${`node/${home}`}`,
+        delayMs: DELAY_MS.stuck,
+      },
+    ];
+  }
+  if (isFresh) return [];
+  const pending = copy && !isHeld ? `its copy is on ${copy.holder}` : "its next copy has not finished";
+  const unsupported = "max_loss applies only to volumes of the class local-path without standbys";
+  return [
+    {
+      ...finding,
+      severity: "Warning",
+      summary: `volume ${claim} has no copy within its max_loss`,
+      reason: maxLossOf(volume) === undefined ? unsupported : problem ? quoted(problem) : pending,
+      fix: "tri volume ls",
+      cause: context.clusterAlerts.find(({ type }) => type === "NodeLost")?.id,
+      delayMs: DELAY_MS.stale,
+    },
+  ];
+}
+
+function lostFindings(context: Context, volume: PersistentVolume): Finding[] {
+  const { name } = volume.metadata;
+  const claim = volume.spec.claimRef?.name;
+  const findingOf = ({ from, node, to }: LostWrites, place: string, fix: string): Finding => ({
+    id: `writes/${claim}/${node}/${formatTime(from)}`,
+    type: "WritesSetAside",
+    severity: "Warning",
+    summary: `volume ${claim} continues from its copy`,
+    reason: `what was written from ${formatTime(from)} to ${formatTime(to)} is only on ${node}, ${place}`,
+    ...{ fix, delayMs: 0 },
+  });
+  const { lost = [], movedAt = 0 } = replacementOf(volume) ?? {};
+  // A node that has returned since then reports its folders itself.
+  const isAway = ({ node }: LostWrites): boolean => {
+    const { status, lastTransitionTime = "" } = findCondition(context.nodes.get(node)?.status, "Ready") ?? {};
+    return status === "Unknown" && Date.parse(lastTransitionTime) <= movedAt;
+  };
+  const away = lost.slice(0, 1).filter(isAway);
+  return [
+    ...away.map((one) => findingOf(one, "which is down", sh`tri why ${`node/${one.node}`}`)),
+    ...[...context.nodes.values()].flatMap((node) =>
+      setAsideOn(node, name).map((one) => {
+        const path = `${node.metadata.annotations?.[LOCAL_PATH_ROOT]}/${SET_ASIDE_FOLDER}/${setAsideName(name, one)}`;
+        const pack = sh`tar -czf ${`${claim}.tgz`} -C ${path} --newer ${formatTime(one.from)} .`;
+        return findingOf(one, "in a folder that stays until you delete it", `run \`${pack}\` on ${one.node}`);
+      }),
+    ),
+  ];
+}

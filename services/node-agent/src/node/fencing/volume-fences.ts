@@ -1,0 +1,247 @@
+import { existsSync, mkdirSync, readdirSync, rmSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { FRESH_COPY, PERSISTENTVOLUMES, type PersistentVolume, type Pod, VOLUME_REPLACEMENT } from "@trireme/api";
+import { type Clock, KeyedMutex, TriremeError, pollUntil, within } from "@trireme/base";
+import type { ApiClient } from "@trireme/client";
+import {
+  type CopyRecord,
+  type FreshCopy,
+  activeReplacementOf,
+  copyRecordOf,
+  isPinnedElsewhere,
+  isShuttingDown,
+  maxLossOf,
+} from "@trireme/extensions";
+import { boundVolumesOf, claimNamesOf } from "@trireme/scheduling";
+import { syncDirectory } from "@trireme/system";
+import type { Logger } from "@trireme/telemetry";
+import type { AgentInformers } from "../../cluster/informers.ts";
+import type { PodCgroups } from "../../runtime/pod-cgroups.ts";
+import { writersOf } from "../../storage/backups/groups.ts";
+import type { Watchdog } from "./watchdog.ts";
+
+const TICK_MS = 1000;
+/** The watchdog wakes up every second. */
+const KILL_MS = 2000;
+/** The part of `max_loss` before the deadline in which the node withdraws a fence that no copy has extended. */
+const WITHDRAW_SHARE = 1 / 6;
+/** How long a stopping agent, or the start of a container, waits for a withdrawal. */
+const WITHDRAW_MS = 3000;
+
+export interface VolumeFencesOptions {
+  readonly node: string;
+  /** Has a folder for each fence, which outlives the agent and a reboot. */
+  readonly root: string;
+  readonly client: Pick<ApiClient, "resource">;
+  readonly informers: Pick<AgentInformers, "pods" | "nodes" | "volumes">;
+  readonly cgroups: Pick<PodCgroups, "directoriesOf">;
+  readonly watchdog: (file: string) => Pick<Watchdog, "arm" | "disarm" | "groups" | "revive">;
+  /** Returns the milliseconds since boot. */
+  readonly uptime: () => number;
+  readonly clock: Clock;
+  readonly log: Logger;
+}
+
+interface Fence {
+  /** `VOLUME_NAMESPACE_CLAIM`. */
+  readonly folder: string;
+  readonly watchdog: ReturnType<VolumeFencesOptions["watchdog"]>;
+  /** In milliseconds since boot. Undefined for the fence of an earlier agent, which is only withdrawn. */
+  times?: { readonly deadline: number; readonly withdrawAt: number };
+  isWithdrawing?: boolean;
+}
+
+/**
+ * Writes the {@link CopyRecord} of the volumes with `max_loss`, and keeps its guarantee.
+ *
+ * Invariant: while a record with `fenceMs` is or may become stored, the volume has a fence, whose deadline is at most
+ * `fenceMs` after the instant of that record's copy. No writer runs after the deadline.
+ */
+export class VolumeFences {
+  private readonly options: VolumeFencesOptions;
+  /** By the name of the volume. */
+  private readonly fences = new Map<string, Fence>();
+  private readonly writes = new KeyedMutex();
+  private cancel: (() => void) | undefined;
+  private isStopping = false;
+
+  constructor(options: VolumeFencesOptions) {
+    this.options = options;
+  }
+
+  start(): void {
+    const { root } = this.options;
+    for (const folder of existsSync(root) ? readdirSync(root) : []) this.add(folder);
+  }
+
+  /** Withdraws the fences, so that the pods outlive a stopped agent. A node that shuts down has ended its pods. */
+  async stop(): Promise<void> {
+    const { clock, informers, node } = this.options;
+    this.isStopping = true;
+    this.cancel?.();
+    const own = informers.nodes.get("", node);
+    if (own !== undefined && isShuttingDown(own)) return;
+    await within(clock, WITHDRAW_MS, Promise.all([...this.fences].map((entry) => this.withdraw(...entry))));
+  }
+
+  /**
+   * Records a copy that has all writes before `takenAt`, in milliseconds since boot. Throws Conflict if `volume`, as it
+   * was before the copy, has been replaced since.
+   */
+  extend(volume: PersistentVolume, copy: FreshCopy, takenAt: number): Promise<void> {
+    const { name } = volume.metadata;
+    return this.writes.run(name, async () => {
+      const live = await this.read(name);
+      const [before, after] = [volume, live].map(({ metadata }) => metadata.annotations?.[VOLUME_REPLACEMENT]);
+      const fenceMs = maxLossOf(live);
+      if (before !== after || fenceMs === undefined || this.isStopping)
+        throw new TriremeError("Conflict", "the volume has changed during the copy");
+      const deadline = takenAt + fenceMs - KILL_MS;
+      const times = { deadline, withdrawAt: deadline - fenceMs * WITHDRAW_SHARE };
+      if (this.options.uptime() >= times.withdrawAt)
+        return this.writeUnfenced(live, { copy, problem: "a copy takes too long" });
+      const fence = this.fences.get(name) ?? (await this.create(live, times));
+      if (deadline < (fence.times?.deadline ?? -Infinity)) fence.times = times;
+      this.arm(fence, live);
+      await this.write(live, { copy, fenceMs });
+      fence.times = times;
+      this.arm(fence, live);
+    });
+  }
+
+  /** Records why a copy has failed, unless the previous one is still fresh. */
+  fail({ metadata: { name } }: PersistentVolume, problem: string): Promise<void> {
+    return this.writes.run(name, async () => {
+      const cached = this.options.informers.volumes.get("", name);
+      if (this.fences.has(name) || cached === undefined || copyRecordOf(cached).problem === problem) return;
+      const live = await this.read(name);
+      await this.write(live, { copy: copyRecordOf(live).copy, problem });
+    });
+  }
+
+  /** Throws if a container of the pod must not start, because its volume may have continued on another node. */
+  async permit(pod: Pod): Promise<void> {
+    const isFree = (): boolean => !this.isFenced(pod);
+    if (claimNamesOf(pod).length === 0 || (await pollUntil(isFree, { intervalMs: 100, timeoutMs: WITHDRAW_MS })))
+      return;
+    throw new TriremeError("ServiceUnavailable", "the pod's volume is fenced until its node reaches the control plane");
+  }
+
+  /** Adds the pod to the fences that let it start. */
+  private isFenced(pod: Pod): boolean {
+    const { informers, node, uptime } = this.options;
+    const all = informers.volumes.list();
+    if (boundVolumesOf(pod, all).some((one) => maxLossOf(one) && isPinnedElsewhere(one, node))) return true;
+    return [...this.fences].some(([name, fence]) => {
+      const volume = informers.volumes.get("", name);
+      // After a reboot, pods start from their cached manifests.
+      if (volume === undefined)
+        return claimNamesOf(pod).some((claim) => fence.folder === `${name}_${pod.metadata.namespace}_${claim}`);
+      if (writersOf([volume], all, [pod]).length === 0) return false;
+      this.arm(fence, volume, [pod]);
+      return uptime() >= (fence.times?.deadline ?? -Infinity);
+    });
+  }
+
+  private add(folder: string): Fence {
+    const { root, watchdog } = this.options;
+    const fence = { folder, watchdog: watchdog(join(root, folder, "fence")) };
+    this.fences.set(folder.split("_")[0]!, fence);
+    this.schedule();
+    return fence;
+  }
+
+  private async create({ metadata, spec }: PersistentVolume, times: NonNullable<Fence["times"]>): Promise<Fence> {
+    const { root } = this.options;
+    const folder = `${metadata.name}_${spec.claimRef?.namespace}_${spec.claimRef?.name}`;
+    mkdirSync(join(root, folder), { recursive: true });
+    for (const dir of [root, dirname(root)]) await syncDirectory(dir);
+    return Object.assign(this.add(folder), { times });
+  }
+
+  private remove(name: string): void {
+    const fence = this.fences.get(name);
+    if (fence === undefined) return;
+    fence.watchdog.disarm();
+    rmSync(join(this.options.root, fence.folder), { recursive: true, force: true });
+    this.fences.delete(name);
+  }
+
+  /** A pod that was deleted by force stays guarded until its cgroup is gone. */
+  private arm({ times, watchdog }: Fence, volume: PersistentVolume, starting: readonly Pod[] = []): void {
+    const { cgroups, informers, uptime } = this.options;
+    const pods = writersOf([volume], informers.volumes.list(), [...informers.pods.list(), ...starting]);
+    const known = watchdog.groups().filter((group) => existsSync(group));
+    const groups = new Set([...known, ...pods.flatMap(({ metadata }) => cgroups.directoriesOf(metadata.uid ?? ""))]);
+    if (times === undefined || uptime() >= times.deadline) watchdog.revive();
+    else watchdog.arm(times.deadline, [...groups].toSorted());
+  }
+
+  private schedule(): void {
+    if (this.isStopping || this.fences.size === 0) return;
+    this.cancel ??= this.options.clock.after(TICK_MS, () => {
+      this.cancel = undefined;
+      for (const [name, fence] of this.fences) {
+        try {
+          this.check(name, fence);
+        } catch (err) {
+          this.options.log.error("failed to maintain volume fence", { volume: name, err });
+        }
+      }
+      this.schedule();
+    });
+  }
+
+  private check(name: string, fence: Fence): void {
+    const { informers, node } = this.options;
+    if (!informers.volumes.hasSynced || !informers.pods.hasSynced) return fence.watchdog.revive();
+    const volume = informers.volumes.get("", name);
+    if (volume === undefined || isPinnedElsewhere(volume, node)) {
+      // The volume has left, so each further write would be lost.
+      fence.watchdog.arm(0, fence.watchdog.groups());
+      return this.remove(name);
+    }
+    this.arm(fence, volume);
+    if (this.isDue(fence) || maxLossOf(volume) === undefined) void this.withdraw(name, fence);
+  }
+
+  private isDue({ times }: Fence): boolean {
+    return this.isStopping || this.options.uptime() >= (times?.withdrawAt ?? -Infinity);
+  }
+
+  /** Does not throw. The next check repeats a failed attempt. */
+  private async withdraw(name: string, fence: Fence): Promise<void> {
+    if (fence.isWithdrawing) return;
+    fence.isWithdrawing = true;
+    const attempt = async (): Promise<void> => {
+      const live = await this.read(name);
+      // A copy may have extended the fence meanwhile.
+      if (this.isDue(fence) || maxLossOf(live) === undefined)
+        await this.writeUnfenced(live, { copy: copyRecordOf(live).copy });
+    };
+    await this.writes
+      .run(name, attempt)
+      .catch((err: unknown) => this.options.log.warn("failed to withdraw volume fence", { volume: name, err }));
+    fence.isWithdrawing = false;
+  }
+
+  /** Reads a volume whose record this node may change. A failover relies on the record until it has ended. */
+  private async read(name: string): Promise<PersistentVolume> {
+    const { client, node } = this.options;
+    const live = await client.resource<PersistentVolume>(PERSISTENTVOLUMES).get(name);
+    if (!isPinnedElsewhere(live, node) && !activeReplacementOf(live)?.isFailover) return live;
+    throw new TriremeError("Conflict", "the volume is continuing on another node");
+  }
+
+  private async writeUnfenced(live: PersistentVolume, record: CopyRecord): Promise<void> {
+    await this.write(live, record);
+    this.remove(live.metadata.name);
+  }
+
+  /** The revision makes each record differ from the stored one, so no earlier write can commit after this one. */
+  private async write({ metadata: { name, resourceVersion } }: PersistentVolume, record: CopyRecord): Promise<void> {
+    const annotations = { [FRESH_COPY]: JSON.stringify({ ...record, revision: Number(resourceVersion) }) };
+    const body = { metadata: { resourceVersion, annotations } };
+    await this.options.client.resource<PersistentVolume>(PERSISTENTVOLUMES).patch(name, { type: "merge", body });
+  }
+}
