@@ -51,6 +51,7 @@ const CAMPAIGNS = files(
   "storage/backup-faults",
   "storage/clones",
   "storage/consistency",
+  "storage/max-loss",
   "storage/replacement",
   "storage/standbys",
   "web/data",

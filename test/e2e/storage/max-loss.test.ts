@@ -1,0 +1,153 @@
+/**
+ * Goal: a service with `max_loss` continues without its machine, and lacks at most that time of writes. Method: three
+ * machines that are each server and node, and a service that writes a file per second. The folders are read from outside.
+ */
+import { existsSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import { HOSTNAME_LABEL, type PersistentVolume, isNodeReady } from "@trireme/api";
+import { freshCopyOf } from "@trireme/extensions";
+import { afterAll, beforeAll, expect, it } from "vitest";
+import { type Any, CLUSTER, HELLO, ownCluster } from "../cluster.ts";
+import { expectThat, must, within } from "../process.ts";
+
+const tri = ownCluster("loss");
+const HOSTS = `/var/lib/trireme/${CLUSTER.slice(0, 14)}-loss/hosts`;
+const MACHINES = ["server1", "server2", "server3"];
+const MAX_LOSS_SECONDS = 60;
+const SLOW_MS = 240_000;
+const LONG = { timeout: 900_000 };
+const project = mkdtempSync(join(tmpdir(), "trireme-max-loss-"));
+const COMPOSE = `
+name: shop
+services:
+  app:
+    image: trireme.local/hello:1
+    entrypoint: [busybox, sh, -c, "while busybox touch /data/$$(busybox date +%s); do busybox sleep 1; done"]
+    stop_grace_period: 0s
+    volumes: ["uploads:/data"]
+volumes:
+  uploads: { x-trireme: { max_loss: 1m } }
+`;
+
+const json = async (args: string): Promise<Any> => JSON.parse(await tri(`get ${args} -o json`));
+const volume = async (): Promise<PersistentVolume> => (await json("pv")).items[0];
+const homeOf = ({ metadata }: PersistentVolume): string => metadata.labels![HOSTNAME_LABEL]!;
+const secondsIn = (folder: string): number[] => readdirSync(folder).map(Number);
+const idleSecondsOf = (folder: string): number => Date.now() / 1000 - Math.max(...secondsIn(folder));
+
+/** Waits until the volume has a fresh copy, and all nodes are ready. */
+function protectedVolume(): Promise<PersistentVolume> {
+  return within(SLOW_MS, "the volume has a fresh copy", async () => {
+    const [found, nodes] = [await volume(), await json("nodes")];
+    expectThat(nodes.items.every(isNodeReady), "a node is not ready");
+    expectThat(freshCopyOf(found) !== undefined, JSON.stringify(found.metadata.annotations));
+    expect(idleSecondsOf(found.spec.local!.path)).toBeLessThan(3);
+    return found;
+  });
+}
+
+/** Waits until the service writes on another node, and returns its folder. */
+function continued(before: PersistentVolume): Promise<string> {
+  return within(SLOW_MS, "the service writes on another node", async () => {
+    const after = await volume();
+    expectThat(homeOf(after) !== homeOf(before), JSON.stringify(after.metadata.annotations));
+    expect(idleSecondsOf(after.spec.local!.path)).toBeLessThan(3);
+    return after.spec.local!.path;
+  });
+}
+
+/** Returns the command in backquotes that `tri status` shows. */
+function advised(program: string): Promise<string> {
+  return within(SLOW_MS, `the status advises ${program}`, async () => {
+    const text = await tri("status").catch((error: Error) => error.message);
+    const command = new RegExp(`\`(${program} [^\`]*)\``).exec(text)?.[1];
+    expectThat(command !== undefined, text);
+    return command;
+  });
+}
+
+beforeAll(async () => {
+  await tri(`up --small --servers 3 -f ${HELLO}`);
+  await tri("delete deployment hello");
+  writeFileSync(join(project, "compose.yaml"), COMPOSE);
+  await tri(`apply -f ${project}`);
+}, 600_000);
+
+afterAll(async () => {
+  await tri("down --purge");
+  rmSync(project, { recursive: true });
+}, 240_000);
+
+it.each([
+  ["kill", "start"],
+  ["freeze", "thaw"],
+  ["cut", "heal"],
+])("continues after `local %s`, and names the missing files after `local %s`", LONG, async (fault, repair) => {
+  const before = await protectedVolume();
+  const [home, old] = [homeOf(before), before.spec.local!.path];
+  await tri(`local ${fault} ${home}`);
+  const began = Date.now();
+  const folder = await continued(before);
+  console.log(`${fault}: writes again after ${Math.round((Date.now() - began) / 1000)} s`);
+  await within(SLOW_MS, "the old node stops writing", () => expect(idleSecondsOf(old)).toBeGreaterThan(5));
+  const missing = secondsIn(old).filter((second) => !existsSync(join(folder, String(second))));
+  expect(Math.max(...secondsIn(old)) - Math.min(...missing)).toBeLessThanOrEqual(MAX_LOSS_SECONDS);
+
+  await tri(`local ${repair} ${home}`);
+  const command = await advised("tar");
+  expect(existsSync(old)).toBe(false);
+  const packed = await must("sh", ["-ec", `${command}; tar -tzf uploads.tgz`], { cwd: project });
+  expect(packed.split("\n")).toEqual(expect.arrayContaining(missing.map((second) => `./${second}`)));
+  rmSync(join(HOSTS, home, "local-path/_set-aside"), { recursive: true });
+  await within(SLOW_MS, "the alert ends", async () => expect(await tri("status")).not.toContain("continues from its copy"));
+});
+
+it("adds nothing to the backups or the history, and states the cost", async () => {
+  await protectedVolume();
+  expect(await tri("status")).toMatch(/shop +recent writes: volume uploads on server\d \(up to 1m\)/);
+  expect((await json("projectbackups -n shop")).items).toEqual([]);
+  expect(await tri("history -A --system -o json")).not.toContain("fresh-copy");
+});
+
+it("stays on a node that restarts its agent, or reboots", LONG, async () => {
+  const home = homeOf(await protectedVolume());
+  for (const signal of ["SIGKILL", "SIGTERM"]) {
+    const copy = freshCopyOf(await volume());
+    const { nodes } = JSON.parse(await tri("status -o json"));
+    process.kill(nodes.find(({ name }: Any) => name === home).pids.agent, signal);
+    await sleep(5000);
+    await within(SLOW_MS, "a new copy", async () => expect(freshCopyOf(await protectedVolume())).not.toEqual(copy));
+  }
+  expect((await json("pod app-0 -n shop")).status.containerStatuses[0].restartCount).toBe(0);
+  writeFileSync(join(HOSTS, home, "run/shutdown"), "30\n");
+  await within(SLOW_MS, "the node shuts down", async () => expect(isNodeReady(await json(`node ${home}`))).toBe(false));
+  await tri(`local kill ${home}`);
+  await sleep(45_000);
+  rmSync(join(HOSTS, home, "run/shutdown"), { force: true });
+  await tri(`local start ${home}`);
+  expect(homeOf(await protectedVolume())).toBe(home);
+});
+
+it("keeps writing while copies fail, and then continues from an old copy only on request", LONG, async () => {
+  const before = await protectedVolume();
+  const blockers = MACHINES.map((name) => join(HOSTS, name, "repositories/.uploads"));
+  await must("sh", [
+    "-ec",
+    'for path; do rm -rf "$path"; mkdir -p "${path%/*}"; touch "$path"; done',
+    "sh",
+    ...blockers,
+  ]);
+  await within(SLOW_MS, "the copy is too old", async () => expect(freshCopyOf(await volume())).toBeUndefined());
+  await sleep(20_000);
+  expect(idleSecondsOf(before.spec.local!.path)).toBeLessThan(5);
+
+  await tri(`local kill ${homeOf(before)}`);
+  for (const path of blockers) rmSync(path);
+  const command = await advised("tri volume restore");
+  await sleep(20_000);
+  expect(homeOf(await volume())).toBe(homeOf(before));
+  await tri(`${command.slice("tri ".length)} --yes`);
+  await continued(before);
+});
