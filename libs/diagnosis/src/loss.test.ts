@@ -1,5 +1,13 @@
 import { HOSTNAME_LABEL } from "@trireme/api";
-import { PRIMARY_LABELS, REPLICATED_CLAIM, SNAPSHOTS, VOLUME_ANNOTATIONS } from "@trireme/extensions";
+import {
+  FRESH_COPY,
+  LOCAL_PATH_PROVISIONER,
+  MAX_LOSS,
+  PRIMARY_LABELS,
+  REPLICATED_CLAIM,
+  SNAPSHOTS,
+  VOLUME_ANNOTATIONS,
+} from "@trireme/extensions";
 import { expect, it } from "vitest";
 import { type LossFacts, describeLosses, lossesOf } from "./loss.ts";
 
@@ -129,3 +137,15 @@ it.each([
   ["all data: volume data on n1", withStandbys(true, false, false), undefined],
   ["all data: volume data on n1", THREE, ["n1", "n2", "n3"]],
 ])("with standbys, a loss costs %s", (cost, facts, lost) => expect(costOf(facts, lost)).toBe(cost));
+
+it("states the max_loss of a volume whose copy is fresh and survives", () => {
+  const withRecord = (more: object) =>
+    database(LOCAL, {
+      "pv.kubernetes.io/provisioned-by": LOCAL_PATH_PROVISIONER,
+      [MAX_LOSS]: "2m",
+      [FRESH_COPY]: JSON.stringify({ copy: { id: "0a", at: 0, bytes: 1, holder: "n2" }, revision: 1, ...more }),
+    });
+  expect(costOf(withRecord({ fenceMs: 120_000 }))).toBe("recent writes: volume data on n1 (up to 2m)");
+  expect(costOf(withRecord({ fenceMs: 120_000 }), ["n1", "n2"])).toBe("all data: volume data on n1");
+  expect(costOf(withRecord({}))).toBe("all data: volume data on n1");
+});

@@ -1,5 +1,5 @@
 import { HOSTNAME_LABEL, type PersistentVolumeClaim, type Pod, humanDuration, isNodeReady } from "@trireme/api";
-import { claimKeyOf, freshCopyOf, snapshotsOf } from "@trireme/extensions";
+import { claimKeyOf, copyRecordOf, copyRestoreCommand, freshCopyOf, snapshotsOf } from "@trireme/extensions";
 import { claimNamesOf, hostnameOf } from "@trireme/scheduling";
 import { hasStandbyAmong } from "./database.ts";
 import { type Diagnosis, type Fix, problem } from "./diagnosis.ts";
@@ -23,10 +23,17 @@ export function diagnoseLostVolume(facts: Facts, claim: PersistentVolumeClaim): 
     .filter((one) => one !== volume && one.metadata.labels?.[HOSTNAME_LABEL] === home && one.status?.phase === "Bound")
     .map(claimKeyOf);
   const alsoStuck = others.length === 0 ? [] : [`also on ${home}: ${others.join(", ")}`];
-  const copy = down && freshCopyOf(volume);
-  if (down && copy) {
-    const details = [`it has max_loss, so it continues from its copy on ${copy.holder} unless ${home} returns soon`];
-    return problem(claim, message, { details, causes: [down] });
+  const { copy } = copyRecordOf(volume);
+  if (copy !== undefined) {
+    const outcome = down && freshCopyOf(volume) ? "continues from it by itself" : "continues from it only on request";
+    const details = [
+      `its copy on ${copy.holder} is ${humanDuration(facts.now - copy.at)} old; it ${outcome}`,
+      ...alsoStuck,
+    ];
+    const fixes = [
+      { description: `If ${home} is lost, discard the later writes`, command: copyRestoreCommand(volume, copy) },
+    ];
+    return problem(claim, message, { details, causes: down ? [down] : [], fixes });
   }
   const last = snapshotsOf(volume).find(({ holder }) => holder !== home);
   if (last === undefined) {

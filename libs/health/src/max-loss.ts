@@ -6,6 +6,7 @@ import {
   MAX_LOSS,
   SET_ASIDE_FOLDER,
   copyRecordOf,
+  copyRestoreCommand,
   freshCopyOf,
   maxLossOf,
   replacementOf,
@@ -26,7 +27,7 @@ export function maxLossFindings(context: Context): Finding[] {
 
 function copyFinding(context: Context, volume: PersistentVolume): Finding[] {
   if (volume.metadata.annotations?.[MAX_LOSS] === undefined) return [];
-  const { name: claim, namespace } = volume.spec.claimRef!;
+  const claim = volume.spec.claimRef?.name;
   const home = homeOf(volume) ?? "";
   const { copy, problem } = copyRecordOf(volume);
   const isHeld = copy !== undefined && !isLost(context, copy.holder);
@@ -35,16 +36,17 @@ function copyFinding(context: Context, volume: PersistentVolume): Finding[] {
   const finding = { id: `copy/${claim}`, type: "CopyStale" };
   if (maxLossOf(volume) !== undefined && isLost(context, home)) {
     if (isFresh && !(isFailover && phase === "Failed")) return [];
-    const state = copy ? `its copy of ${formatTime(copy.at)}` : "it has no copy";
-    const stale = copy ? `${state} ${isHeld ? "may lack more than max_loss" : `is on ${copy.holder}`}` : state;
-    const restore = sh`tri volume restore ${claim} -n ${namespace} --snapshot ${copy?.id} --node ${copy?.holder}`;
-    const otherwise = isHeld ? `. If it is lost, \`${restore}\` discards the writes since ${formatTime(copy.at)}` : "";
+    const flaw = isFresh ? `was not restored: ${quoted(message)}` : isHeld ? "is too old" : `is on ${copy?.holder}`;
+    const state = copy ? `its copy of ${formatTime(copy.at)} ${flaw}` : "it has no copy";
+    const otherwise = isHeld
+      ? `. If it is lost, \`${copyRestoreCommand(volume, copy)}\` discards the later writes`
+      : "";
     return [
       {
         ...finding,
         severity: "Critical",
         summary: `volume ${claim} waits for ${home}`,
-        reason: `${isFresh ? quoted(message) : stale}; start ${home} if you can${otherwise}`,
+        reason: `${state}; start ${home} if you can${otherwise}`,
         fix: sh`tri why ${`node/${home}`}`,
         delayMs: DELAY_MS.stuck,
       },

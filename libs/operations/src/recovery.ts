@@ -1,6 +1,12 @@
 /** Plans and requests the recovery of a node, and has the steps that it shares with the recovery of a cluster. */
 import * as api from "@trireme/api";
-import { VOLUME_HAS_DATA, claimKeyOf, protectingSnapshots } from "@trireme/extensions";
+import {
+  VOLUME_HAS_DATA,
+  claimKeyOf,
+  copyRecordOf,
+  copyRestoreCommand,
+  protectingSnapshots,
+} from "@trireme/extensions";
 import { awaitFinished, requestName } from "./follow.ts";
 import { keepsServing, readMachineRecord } from "./machines.ts";
 import { type Api, type Print, type Problem, problemError, problemsError } from "./port.ts";
@@ -73,6 +79,7 @@ export async function planRecovery(client: Api, wanted: api.NodeRecoverySpec): P
     warnings: [
       ...plans.flatMap(({ warnings }) => warnings),
       ...sharedFolderWarnings(saved),
+      ...lost.flatMap(copyWarning),
       ...standbyWarnings(name, facts),
     ],
     consequence:
@@ -81,6 +88,15 @@ export async function planRecovery(client: Api, wanted: api.NodeRecoverySpec): P
       (survivors.length > 0 ? ` That includes the surviving ${survivors.join(", ")}, so that the data matches.` : "") +
       (unsaved.length > 0 ? ` The services of ${unsaved.map(claimKeyOf).join(", ")} stay down.` : ""),
   };
+}
+
+/** A recovery restores only backups, which are of one instant for the whole project. */
+function copyWarning(volume: api.PersistentVolume): string[] {
+  const { copy } = copyRecordOf(volume);
+  if (copy === undefined || copy.at <= (protectingSnapshots(volume, Infinity)[0]?.at ?? 0)) return [];
+  return [
+    `warning: ${claimKeyOf(volume)} has a newer copy; to use it, first run \`${copyRestoreCommand(volume, copy)}\``,
+  ];
 }
 
 /**

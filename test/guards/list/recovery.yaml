@@ -72,3 +72,43 @@
     - it: node remove keeps a pod
       code: isUnfenceable(one, drivers)
       without: "false"
+- file: services/controllers/src/storage/persistentvolume/failover-copy.ts
+  destroys: what was written to a volume with max_loss after its last copy
+  test: services/controllers/src/storage/persistentvolume/decide-requests.test.ts
+  guards:
+    - it: if the node returns before the switch
+      code: "returned !== undefined"
+      without: "false"
+    - it: unless a user names the copy
+      code: "return isFresh ?"
+      without: "return true ?"
+    - it: unless a user names the copy
+      code: "return isOutdated ?"
+      without: "return false ?"
+- file: services/controllers/src/storage/restore/failover.ts
+  destroys: what was written to a volume with max_loss after its last copy
+  test: services/controllers/src/storage/restore/failover.test.ts
+  guards:
+    - it: continues the volumes of a pod together
+      code: "group.every(mayContinue)"
+      without: "group.some(mayContinue)"
+- file: libs/extensions/src/volumes/max-loss.ts
+  destroys: what was written to a volume after its last copy
+  test: services/controllers/src/storage/restore/failover.test.ts
+  guards:
+    - it: continues from no copy
+      code: "fenceMs <= (maxLossOf(volume) ?? -1)"
+      without: "true"
+- file: services/node-agent/src/node/fencing/volume-fences.ts
+  destroys: the writes of a lost node beyond max_loss
+  test: services/node-agent/src/node/fencing/volume-fences.component.test.ts
+  guards:
+    - it: guarantees no copy
+      code: "before !== after ||"
+      without: ""
+    - it: changes no record during a failover
+      code: "&& !activeReplacementOf(live)?.isFailover"
+      without: ""
+    - it: starts no writer after a reboot
+      code: "readdirSync(root) : []"
+      without: "[] : []"

@@ -17,6 +17,9 @@
     - it: whole set
       code: "kept.add(group.reduce(larger).at);"
       without: ""
+    - it: keeps the copy that a volume with max_loss names
+      code: "&& !isInUse(one, policy)"
+      without: ""
     - it: requested backups
       code: "!tags.includes(SNAPSHOT_TAGS.scheduled)"
       without: "false"

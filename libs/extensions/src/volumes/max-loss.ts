@@ -86,6 +86,11 @@ export function freshCopyOf(volume: PersistentVolume): FreshCopy | undefined {
   return isElsewhere && fenceMs <= (maxLossOf(volume) ?? -1) ? copy : undefined;
 }
 
+/** Returns the command that continues from a copy of any age. */
+export function copyRestoreCommand({ spec: { claimRef } }: PersistentVolume, { holder, id }: FreshCopy): string {
+  return `tri volume restore ${claimRef?.name} -n ${claimRef?.namespace} --snapshot ${id} --node ${holder}`;
+}
+
 /** Returns the name of the folder in {@link SET_ASIDE_FOLDER} that has the writes which a failover has left behind. */
 export function setAsideName(volume: string, { from, to }: LostWrites): string {
   return [volume, formatTime(from), formatTime(to)].join("_");

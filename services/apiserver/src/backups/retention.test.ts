@@ -2,7 +2,7 @@ import { ManualClock } from "@trireme/base";
 import { RetentionClock } from "@trireme/system";
 import { silentLogger } from "@trireme/telemetry";
 import { expect, it } from "vitest";
-import { expiredSnapshots, isNewestCopy, policyOf } from "./retention.ts";
+import { expiredSnapshots, isNewestCopy, onlyFresh, policyOf } from "./retention.ts";
 
 const MINUTE = 60_000;
 const DAY = 1440 * MINUTE;
@@ -74,4 +74,16 @@ it("snapshots with false times displace no good one", () => {
 it("a draft on another node does not supersede a repository", () => {
   expect(isNewestCopy([snapshot(1)], [[snapshot(2, 2, ["draft"])], []])).toBe(true);
   expect(isNewestCopy([snapshot(1)], [[snapshot(2)]])).toBe(false);
+});
+
+it("keeps the copy that a volume with max_loss names, and lets no copy displace a backup", () => {
+  const copies = [1, 2, 59].map((minute) => ({
+    ...snapshot(minute * MINUTE),
+    tags: ["draft", "fresh"],
+    id: `${minute}`,
+  }));
+  const backups = [snapshot(3 * MINUTE), snapshot(4 * MINUTE), snapshot(5 * MINUTE)];
+  const policy = policyOf(30, (ms) => 60 * MINUTE - ms, ["1"]);
+  expect(expiredSnapshots([[...copies, ...backups]], policy)).toEqual([[copies[1], backups[1]]]);
+  expect(expiredSnapshots([[...copies, ...backups]], onlyFresh(policy))).toEqual([[copies[1]]]);
 });

@@ -98,7 +98,7 @@ const WORK: Readonly<Record<ControllerAccount, readonly string[]>> = {
   "node-controller": ["patch nodes", "patch nodes/status", "patch pods/status", "delete pods"],
   "node-recovery-controller": [
     ...["delete nodes", "delete pods", "list pods", "patch nodes", "patch persistentvolumes"],
-    ...["create projectrestores.trireme.dev", "list secrets @kube-system"],
+    ...["create projectrestores.trireme.dev", "patch persistentvolumeclaims", "list secrets @kube-system"],
   ],
   "notification-controller": ["update notificationchannels.trireme.dev/status", "get secrets"],
   "persistent-volume-binder": [

@@ -1,4 +1,5 @@
 import { type PersistentVolumeClaim, type StorageClass, podSpecOf } from "@trireme/api";
+import { MAX_LOSS } from "@trireme/extensions";
 import { describe, expect, it } from "vitest";
 import { projectOf } from "../../../testing/project.ts";
 import { type Conversion, type Storage, convert } from "../../index.ts";
@@ -138,4 +139,27 @@ it.each([
   const project = projectOf(`services: {${ONE}}\nvolumes: {a: {${ofVolume}}}\n${ofProject}`);
   const [claim] = claimsIn(convert(project, { target: "trireme" }));
   expect(claim!.metadata.annotations!["backup.trireme.dev/excluded"]).toBe(expected);
+});
+
+describe("max_loss", () => {
+  const limitIn = (conversion: Conversion) => claimsIn(conversion)[0]!.metadata.annotations?.[MAX_LOSS];
+
+  it("becomes an annotation of a local-path claim, and a warning for any other", () => {
+    expect(limitIn(applied(ONE, [LOCAL], "x-trireme: {max_loss: 1m30s}"))).toBe("90s");
+    const onDisk = applied(ONE, [DISK], "x-trireme: {max_loss: 2m}");
+    expect(limitIn(onDisk)).toBeUndefined();
+    expect(onDisk.warnings.join()).toContain("max_loss has no effect on the volume a");
+  });
+
+  it.each([
+    [ONE, "x-trireme: {max_loss: 10s}", "from 1m to 24h"],
+    [ONE, "x-trireme: {max_loss: soon}", "invalid value"],
+    [
+      "db: {image: postgres:17, volumes: [a:/var/lib/postgresql/data], x-trireme: {standbys: 2}}",
+      "x-trireme: {max_loss: 2m}",
+      "has standbys",
+    ],
+  ])("refuses {%s} with %s", (services, volume, message) => {
+    expect(() => applied(services, [LOCAL], volume)).toThrow(message);
+  });
 });

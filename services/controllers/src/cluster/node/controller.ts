@@ -33,8 +33,6 @@ import { HEARTBEAT_GRACE_MS, MASS_LOSS_SHARE, NodeHealth } from "./health.ts";
 const LEASE_NAMESPACE = "kube-node-lease";
 // Delay before deleting pods bound to a missing node, in case the informer has not observed the Node yet.
 const DELETE_STRANDED_AFTER_MS = 20_000;
-// A node that was silent for longer before a new leader started has failed together with the control plane.
-const ELECTION_MS = 30_000;
 
 export interface NodeControllerOptions {
   /** Source of node heartbeats. If undefined, health is based only on Leases and node status. */
@@ -59,8 +57,6 @@ export class NodeController implements ReconcilerSpec {
   private readonly strandedSince = new Map<string, number>();
   private termStart: number;
   private hadMassLoss = false;
-  /** Monotonic time of the last outage of most nodes, or of the control plane. */
-  private commonOutageAt = -Infinity;
   private hasWarned = false;
   private onRecovered: ((key: string) => void) | undefined;
 
@@ -320,7 +316,7 @@ export class NodeController implements ReconcilerSpec {
     if (this.hasWarned && !warns) log.info("enough nodes are reachable, resuming evictions", keys);
     this.hasWarned = warns;
     this.hadMassLoss = massLoss;
-    if (massLoss) this.commonOutageAt = this.context.clock.monotonic();
+    this.fences.observeMassLoss(massLoss, this.context.clock.monotonic());
     return massLoss;
   }
 
@@ -328,14 +324,18 @@ export class NodeController implements ReconcilerSpec {
   msUntilAbandoned(node: Node): number {
     const periodMs = settingsIn(this.context.caches)["nodes.fencing-seconds"] * 1000;
     if (this.isMassLoss()) return Infinity;
-    const hasFailedAlone = this.health.heardAt(node.metadata.name) > this.commonOutageAt;
-    return this.fences.msUntilAbandoned(node, periodMs, hasFailedAlone, this.context.clock.monotonic());
+    return this.fences.msUntilAbandoned(
+      node,
+      periodMs,
+      this.health.heardAt(node.metadata.name),
+      this.context.clock.monotonic(),
+    );
   }
 
   /** Restarts the grace periods. Must be called when the server becomes the leader. */
   startTerm(): void {
     this.termStart = this.context.clock.now();
-    this.commonOutageAt = Math.max(this.commonOutageAt, this.context.clock.monotonic() - ELECTION_MS);
+    this.fences.startTerm(this.context.clock.monotonic());
     this.health.restartGracePeriods(this.context.clock.monotonic());
   }
 }

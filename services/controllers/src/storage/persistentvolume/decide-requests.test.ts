@@ -291,3 +291,56 @@ describe("a replacement", () => {
     );
   });
 });
+
+describe("a failover", () => {
+  const FAILOVER = { ref: "0a", node: "n2", isFailover: true };
+  const recordOf = (name: string, more = {}): Changes => {
+    const copy = { id: `0${name}`, at: 1000, bytes: 1, holder: "n2" };
+    return { [x.FRESH_COPY]: JSON.stringify({ copy, fenceMs: 120_000, revision: 1, ...more }) };
+  };
+  function afterLoss(): World {
+    const world = new World();
+    for (const name of ["a", "b"]) {
+      const { metadata, spec } = world.volumes[name]!;
+      world.volumes[name] = { metadata: { ...metadata, resourceVersion: "2" }, spec, status: { phase: "Bound" } };
+      world.annotate({ [x.MAX_LOSS]: "2m" }, recordOf(name), name);
+    }
+    world.nodes.delete("n1");
+    return world.run();
+  }
+
+  it("switches to the copies, records what is left behind, and drops the guarantee", () => {
+    const world = afterLoss().request(FAILOVER).run();
+    expect(world.paths).toEqual(MOVED);
+    expect(x.replacementOf(world.volumes["b"]!)).toMatchObject({
+      snapshots: [{ id: "0a" }, { id: "0b" }],
+      lost: [{ node: "n1", from: 1000, to: 121_000 }],
+    });
+    expect(Object.values(world.volumes).map(x.copyRecordOf)).toEqual([{}, {}]);
+  });
+
+  it("discards nothing if the node returns before the switch", () => {
+    const world = afterLoss().request(FAILOVER).run("Confirming");
+    world.nodes.set("n1", nodeNamed("n1"));
+    expect([world.run().outcome(), world.paths]).toEqual(["Failed node n1 has returned with its data", AT_HOME]);
+  });
+
+  it.each([
+    ["the node has withdrawn its guarantee", { fenceMs: undefined }, "2"],
+    ["the record is from before a restore of the cluster", {}, "2000000000"],
+  ])("discards nothing if %s, unless a user names the copy", (_, more, resourceVersion) => {
+    const world = afterLoss().annotate({}, recordOf("b", more), "b");
+    world.volumes["b"] = { ...world.volumes["b"]!, metadata: { ...world.volumes["b"]!.metadata, resourceVersion } };
+    expect([world.request(FAILOVER).run().outcome(), world.paths]).toEqual([
+      expect.stringContaining("max_loss"),
+      AT_HOME,
+    ]);
+    expect(world.request({ ...FAILOVER, id: "s", isFailover: false }).run().paths).toEqual(MOVED);
+  });
+
+  it("cannot undo a restore in place", () => {
+    const world = afterLoss();
+    world.nodes.set("n1", nodeNamed("n1"));
+    expect(Object.values(world.request({}).run().volumes).map(x.freshCopyOf)).toEqual([undefined, undefined]);
+  });
+});

@@ -101,7 +101,8 @@ export class VolumeFences {
       if (this.options.uptime() >= times.withdrawAt)
         return this.writeUnfenced(live, { copy, problem: "a copy takes too long" });
       const fence = this.fences.get(name) ?? (await this.create(live, times));
-      if (deadline < (fence.times?.deadline ?? -Infinity)) fence.times = times;
+      if (fence.times === undefined) throw new TriremeError("Conflict", "the fence of an earlier agent still stands");
+      if (deadline < fence.times.deadline) fence.times = times;
       this.arm(fence, live);
       await this.write(live, { copy, fenceMs });
       fence.times = times;
@@ -122,8 +123,8 @@ export class VolumeFences {
   /** Throws if a container of the pod must not start, because its volume may have continued on another node. */
   async permit(pod: Pod): Promise<void> {
     const isFree = (): boolean => !this.isFenced(pod);
-    if (claimNamesOf(pod).length === 0 || (await pollUntil(isFree, { intervalMs: 100, timeoutMs: WITHDRAW_MS })))
-      return;
+    const patience = { intervalMs: 100, timeoutMs: WITHDRAW_MS, clock: this.options.clock };
+    if (claimNamesOf(pod).length === 0 || (await pollUntil(isFree, patience))) return;
     throw new TriremeError("ServiceUnavailable", "the pod's volume is fenced until its node reaches the control plane");
   }
 

@@ -135,7 +135,7 @@ export class FreshCopies {
     const periodMs = Math.min(...group.map((one) => maxLossOf(one)!)) * REFRESH_SHARE;
     const [abort, startedAt] = [new AbortController(), uptime()];
     try {
-      const running = { abort, holder: store.holdersOf(group[0]!)[0]?.node };
+      const running = { abort, holder: store.holdersOf(group[0]!, true)[0]?.node };
       for (const state of states) state.running = running;
       const obstacle = running.holder ? this.obstacleOf(group) : "no other node is ready to hold a copy";
       if (obstacle !== undefined) throw new TriremeError("Invalid", obstacle);

@@ -139,7 +139,7 @@ export class Phase {
   }
 
   private async check(members: readonly Member[]): Promise<PhaseResult> {
-    const { clock, localPathRoot: root, node } = this.options;
+    const { localPathRoot: root, node } = this.options;
     const { id, source } = this.replacement;
     for (const member of members) {
       const { live, volume } = member;

@@ -11,6 +11,7 @@ import {
   SNAPSHOT_TAGS as TAGS,
   type VolumeSnapshot,
   backupOwnerOf,
+  copyRecordOf,
   hasBackups,
   mayRestoreFrom,
   ownsSnapshot,
@@ -155,7 +156,9 @@ export class SnapshotStore {
     };
     const failures = new Failures(signal);
     const onPeer =
-      isFresh || peers === "on" ? await this.saveToPeer(volume, { owner, signal, failures }, upload) : undefined;
+      isFresh || peers === "on"
+        ? await this.saveToPeer(this.holdersOf(volume, isFresh), { owner, signal, failures }, upload)
+        : undefined;
     if (onPeer !== undefined) uploads.push(onPeer);
     if (root !== "" && !isFresh) {
       if (onPeer === undefined || !isScheduled) this.hung = undefined;
@@ -246,11 +249,13 @@ export class SnapshotStore {
   /**
    * Returns the other ready nodes in the order in which backups try them. Rendezvous hashing of the project keeps that
    * stable, and a set together. The project's own nodes come last: the loss of such a node would cost both a volume and
-   * a part of the set.
+   * a part of the set. A fresh copy stays with its holder, since a first upload may take longer than `max_loss`.
    */
-  holdersOf(volume: PersistentVolume): Holder[] {
+  holdersOf(volume: PersistentVolume, isFresh = false): Holder[] {
     const [{ project }, homes] = [this.ownerOf(volume, true), this.options.homesOf(volume)];
-    const rank = ({ node }: Holder): string => Number(homes.includes(node)) + hash("sha256", `${project} ${node}`);
+    const last = isFresh ? copyRecordOf(volume).copy?.holder : undefined;
+    const rank = ({ node }: Holder): string =>
+      node === last ? "" : Number(homes.includes(node)) + hash("sha256", `${project} ${node}`);
     const others = this.options.holders().filter(({ node }) => node !== this.options.node);
     return others.toSorted((a, b) => (rank(a) < rank(b) ? -1 : 1));
   }
@@ -268,11 +273,10 @@ export class SnapshotStore {
   }
 
   private async saveToPeer(
-    volume: PersistentVolume,
+    others: readonly Holder[],
     { owner, signal, failures }: Search,
     upload: (repository: Repository) => Promise<string>,
   ): Promise<Upload | undefined> {
-    const others = this.holdersOf(volume);
     const refusals = new Failures(signal);
     for (const holder of others.slice(0, MAX_HOLDERS)) {
       const place = `node ${holder.node}`;

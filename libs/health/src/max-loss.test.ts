@@ -1,0 +1,54 @@
+import { HOSTNAME_LABEL, type PersistentVolume } from "@trireme/api";
+import * as x from "@trireme/extensions";
+import { expect, it } from "vitest";
+import { START, World, at, node } from "../testing/world.ts";
+
+const copy = { id: "0a", at: START, bytes: 1, holder: "node2" };
+const FRESH = { copy, fenceMs: 120_000, revision: 1 };
+const LOST = new Map([node("node1", "Unknown"), node("node2")]);
+
+function volume(record: x.CopyRecord, annotations = {}, home = "node1"): PersistentVolume {
+  const own = { [x.MAX_LOSS]: "2m", [x.FRESH_COPY]: JSON.stringify(record), ...annotations };
+  return {
+    metadata: {
+      ...{ name: "pv", labels: { [HOSTNAME_LABEL]: home } },
+      annotations: { "pv.kubernetes.io/provisioned-by": x.LOCAL_PATH_PROVISIONER, ...own },
+    },
+    spec: { claimRef: { namespace: "blog", name: "uploads" }, nodeAffinity: {} },
+    status: { phase: "Bound" },
+  };
+}
+
+const alertsOf = (one: PersistentVolume, facts = {}, seconds = 60) =>
+  new World().run(seconds, { workloads: [], pods: [], routes: [], volumes: [one], ...facts }).report.alerts;
+
+it("warns of a max_loss that does not hold", () => {
+  expect(alertsOf(volume(FRESH))).toEqual([]);
+  expect(alertsOf(volume({ copy }), {}, 30)).toEqual([]);
+  expect(alertsOf(volume({ copy, problem: "no room" }))).toMatchObject([{ type: "CopyStale", reason: '"no room"' }]);
+  const nodes = new Map([node("node1"), node("node2", "Unknown")]);
+  expect(alertsOf(volume(FRESH), { nodes })).toMatchObject([{ reason: "its copy is on node2" }]);
+  const driver = volume({}, { "pv.kubernetes.io/provisioned-by": "ebs.csi.aws.com" });
+  expect(alertsOf(driver)![0]!.reason).toContain("only to volumes of the class local-path");
+});
+
+it("names the command that continues from a copy that is too old", () => {
+  expect(alertsOf(volume(FRESH), { nodes: LOST })).toEqual([]);
+  const [alert] = alertsOf(volume({ copy }), { nodes: LOST })!;
+  expect(alert).toMatchObject({ severity: "Critical", summary: "volume uploads waits for node1" });
+  expect(alert!.reason).toContain("`tri volume restore uploads -n blog --snapshot 0a --node node2` discards");
+});
+
+it("names the writes that a failover has left behind, until their folder is deleted", () => {
+  const writes = { node: "node1", from: START, to: START + 120_000 };
+  const replacement = JSON.stringify({ phase: "Done", lost: [writes], movedAt: START + 30_000 });
+  const moved = volume({}, { [x.VOLUME_REPLACEMENT]: replacement }, "node2");
+  const reason = expect.stringContaining(`from ${at(0)} to ${at(120)} is only on node1`);
+  expect(alertsOf(moved, { nodes: LOST }, 0)).toMatchObject([{ type: "WritesSetAside", reason }]);
+  const [, back] = node("node1");
+  const annotations = { [x.LOCAL_PATH_ROOT]: "/l", [x.SET_ASIDE]: `other_x,${x.setAsideName("pv", writes)}` };
+  const nodes = new Map([["node1", { ...back, metadata: { ...back.metadata, annotations } }], node("node2")]);
+  const fix = `run \`tar -czf uploads.tgz -C /l/_set-aside/pv_${at(0)}_${at(120)} --newer ${at(0)} .\` on node1`;
+  expect(alertsOf(moved, { nodes }, 0)).toMatchObject([{ reason, fix }]);
+  expect(alertsOf(moved, {}, 0)).toEqual([]);
+});
