@@ -44,7 +44,7 @@ export class Observer {
       const [picture, from] = [randomBytes(2048), performance.now()];
       const { url } = JSON.parse(String(await this.send("api/uploads", picture, WRITE_TIMEOUT_MS))) as { url: string };
       this.uploads.set(url, { from, to: performance.now(), picture });
-      await this.send("api/articles", JSON.stringify({ title: name, author: "Ada", body: url }), WRITE_TIMEOUT_MS);
+      await this.post(name, url);
     });
     void record(this.timeline.apiWrites, this.configMaps, name, async () => {
       const { server, ...identity } = await adminCredentials();
@@ -52,6 +52,10 @@ export class Observer {
       const { status, body } = await apiRequest(server, identity, request);
       expectThat(status === 201, `${status} ${body.message}`);
     });
+  }
+
+  post(title: string, body: string): Promise<Buffer> {
+    return this.send("api/articles", JSON.stringify({ title, author: "Ada", body }), WRITE_TIMEOUT_MS);
   }
 
   get(path: string): Promise<Buffer> {
@@ -129,7 +133,7 @@ export class Observer {
   }
 
   /** Returns the path of each article's upload, by its title. */
-  private async storedArticles(): Promise<Map<string, string>> {
+  async storedArticles(): Promise<Map<string, string>> {
     const stored = new Map<string, string>();
     for (let query = ""; ;) {
       const { articles, more } = JSON.parse(String(await this.get(`api/articles${query}`))) as Any;

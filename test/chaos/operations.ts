@@ -1,6 +1,6 @@
 /** What a user does while the faults occur. */
 import { join } from "node:path";
-import { cachedStatus, livePods, tri, triOk } from "../e2e/cluster.ts";
+import { cachedStatus, isReady, livePods, tri, triOk } from "../e2e/cluster.ts";
 import type { Machines } from "../e2e/machines.ts";
 import { expectThat } from "../e2e/process.ts";
 import type { Observer } from "./observer.ts";
@@ -11,6 +11,7 @@ export const BLOG = ["deploy/examples/blog/compose.yaml", "test/chaos/compose.ov
   "-f",
   file,
 ]);
+const STANDBYS = ["-f", "test/chaos/standbys.override.yaml"];
 const RELEASE = join(import.meta.dirname, "release");
 /** A command has this long, including the faults and the recovery from them. */
 const COMMAND_MS = 420_000;
@@ -53,11 +54,7 @@ const PREPARE: Readonly<Record<Operation, (context: Context) => Promise<Prepared
     };
   },
   backup: () => ({ run: () => command(["backup", "now", "blog"]) }),
-  async restore() {
-    const restoresFrom = performance.now();
-    await triOk("backup", "now", "blog");
-    return { restoresFrom, run: () => command(["backup", "restore", "--yes", "-n", "blog"]) };
-  },
+  restore,
   async move({ seed }) {
     const service = serviceOf(seed);
     const source = await nodeOf(service);
@@ -67,15 +64,11 @@ const PREPARE: Readonly<Record<Operation, (context: Context) => Promise<Prepared
       verify: async () => expectThat((await nodeOf(service)) === target, `${service} is not on ${target}`),
     };
   },
-  drain({ seed }) {
-    const node = NODES[seed % NODES.length]!;
-    return {
-      async run() {
-        await command(["drain", node, "--ignore-daemonsets", "--delete-emptydir-data"]);
-        await command(["uncordon", node]);
-      },
-    };
-  },
+  drain,
+  "enable standbys": () => ({ run: () => deploy(true), verify: () => expectStandbys(true) }),
+  "restore with standbys": restore,
+  "drain with standbys": drain,
+  "disable standbys": () => ({ run: () => deploy(false), verify: () => expectStandbys(false) }),
   async join({ seed, machines }) {
     const name = `extra${seed}`;
     await machines.add(name);
@@ -98,8 +91,47 @@ const PREPARE: Readonly<Record<Operation, (context: Context) => Promise<Prepared
   },
 };
 
+/** The operations that begin with standbys. All others begin without, whichever round came before. */
+const WITH_STANDBYS: readonly Operation[] = ["restore with standbys", "drain with standbys", "disable standbys"];
+
 export async function prepare(operation: Operation, context: Context): Promise<Prepared> {
+  const needsStandbys = WITH_STANDBYS.includes(operation);
+  const hasStandbys = (await databasePods()).length > 1;
+  if (hasStandbys !== needsStandbys) await deploy(needsStandbys);
   return PREPARE[operation](context);
+}
+
+async function restore({ seed, observer }: Context): Promise<Prepared> {
+  const restoresFrom = performance.now();
+  await triOk("backup", "now", "blog");
+  const title = `after the backup of seed ${seed}`;
+  await observer.post(title, "A standby that keeps its old data would bring this back.");
+  return {
+    restoresFrom,
+    run: () => command(["backup", "restore", "--yes", "-n", "blog"]),
+    verify: async () => expectThat(!(await observer.storedArticles()).has(title), "the restore was undone"),
+  };
+}
+
+function drain({ seed }: Context): Prepared {
+  const node = NODES[seed % NODES.length]!;
+  return {
+    async run() {
+      await command(["drain", node, "--ignore-daemonsets", "--delete-emptydir-data"]);
+      await command(["uncordon", node]);
+    },
+  };
+}
+
+function deploy(hasStandbys: boolean): Promise<void> {
+  return command(["apply", ...BLOG, ...(hasStandbys ? STANDBYS : []), "--no-build"]);
+}
+
+const databasePods = (): Promise<unknown[]> => livePods("app.kubernetes.io/name=postgres", "blog");
+
+async function expectStandbys(hasStandbys: boolean): Promise<void> {
+  const ready = (await databasePods()).filter(isReady).length;
+  expectThat(ready === (hasStandbys ? 3 : 1), `the database has ${ready} ready pods`);
 }
 
 /** Alternates between the services that have a volume. */

@@ -2,7 +2,7 @@
 import { type Prng, createPrng } from "@trireme/base";
 
 export const SERVERS = ["server1", "server2", "server3"];
-export const NODES = ["node1", "node2"];
+export const NODES = ["node1", "node2", "node3"];
 export const HOSTS = [...SERVERS, ...NODES];
 
 /** The faults that damage a store for good. A round has at most one, since Raft assumes that a majority keeps its log. */
@@ -38,6 +38,10 @@ export const OPERATIONS = [
   "move",
   "join",
   "release",
+  "enable standbys",
+  "restore with standbys",
+  "drain with standbys",
+  "disable standbys",
 ] as const;
 export type Operation = (typeof OPERATIONS)[number];
 

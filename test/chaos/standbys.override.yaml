@@ -1,0 +1,3 @@
+services:
+  postgres:
+    x-trireme: { standbys: 2 }
