@@ -45,6 +45,7 @@ const CAMPAIGNS = files(
   "operations/rotation",
   "operations/stolen-server",
   "operations/system-runtime",
+  "operations/three-machines",
   "operations/tutorial",
   "operations/upgrade",
   "security/budget",

@@ -33,8 +33,7 @@ const bothAcknowledged = ({ rows, uploads }: BlogWriter, time: number): Promise<
 
 /** Fails the database's node until the blog works again. Throws if data is lost, or if two nodes could write. */
 export async function runRound(fault: Fault, writer: BlogWriter): Promise<Times> {
-  const begunAt = Date.now();
-  await bothAcknowledged(writer, begunAt + 3_000);
+  await bothAcknowledged(writer, Date.now() + 3_000);
   const old = await database();
   const node: string = old.spec.nodeName;
   const volume: string = (await getJson("pvc", "data", "-n", "blog")).spec.volumeName;
@@ -58,7 +57,7 @@ export async function runRound(fault: Fault, writer: BlogWriter): Promise<Times>
   await triOk("host", FAULTS[fault], node);
   await expectRefused(movedAt);
   await until(`${node} has recovered`, () => expectRecovered(node, volume));
-  await writer.verify(begunAt);
+  await writer.verify();
   const seconds = (time: number): number => Math.round((time - failedAt) / 100) / 10;
   const times = {
     "volume attached": seconds(movedAt),

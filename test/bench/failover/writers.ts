@@ -1,9 +1,18 @@
 import { randomUUID } from "node:crypto";
 import { constants, open } from "node:fs/promises";
+import { basename } from "node:path";
 import { sleep } from "@trireme/base";
 import { kubectl } from "../../e2e/cluster.ts";
-import { fetchText, openLoop } from "../../e2e/http.ts";
+import { openLoop } from "../../e2e/http.ts";
 import { expectThat, within } from "../../e2e/process.ts";
+
+/** Connects as the superuser in a container of the blog's database, and prints only values. */
+export const PSQL = ["/usr/lib/postgresql/15/bin/psql", "-XAtq", "-h/run/postgresql", "-Upostgres", "-dblog"];
+
+/** Returns the lines that a command prints in a pod behind a Service of the blog. */
+async function inService(service: string, ...command: string[]): Promise<Set<string>> {
+  return new Set((await kubectl("exec", "-n", "blog", `service/${service}`, "--", ...command)).split("\n"));
+}
 
 /** A write that the blog has acknowledged. Times are in ms since the epoch. */
 export interface Write {
@@ -20,12 +29,13 @@ export class BlogWriter {
   readonly #url: string;
   readonly #loops: ReturnType<typeof openLoop>[];
 
-  constructor(url: string) {
+  /** Storage that hangs blocks a thread of the backend for each of the `openUploads`. */
+  constructor(url: string, openUploads = 1) {
     this.#url = url;
     const article = (title: string): string => JSON.stringify({ title, author: "bench", body: title });
     this.#loops = [
       openLoop(4, () => this.#post("articles", this.rows, article), 80),
-      openLoop(2, () => this.#post("uploads", this.uploads, String), 1),
+      openLoop(2, () => this.#post("uploads", this.uploads, String), openUploads),
     ];
   }
 
@@ -42,16 +52,28 @@ export class BlogWriter {
     writes.push({ text, url: JSON.parse(body).url, sentAt, doneAt: Date.now() });
   }
 
-  /** Throws if an acknowledged row, or an upload since that time, is lost. */
-  async verify(since = 0): Promise<void> {
-    const rows = [...this.rows];
-    const psql = ["/usr/lib/postgresql/15/bin/psql", "-h", "/run/postgresql", "-U", "postgres", "blog", "-Atc"];
-    const stored = await kubectl("exec", "-n", "blog", "postgres-0", "--", ...psql, "select title from articles");
-    const lost = rows.filter(({ text }) => !stored.includes(text));
-    for (const upload of this.uploads.filter(({ doneAt }) => doneAt >= since)) {
-      if ((await fetchText(new URL(upload.url, this.#url).href)) !== upload.text) lost.push(upload);
-    }
+  /**
+   * Throws if an acknowledged row is lost, or an upload that was not acknowledged within `mayLose`. Returns the other
+   * uploads that are lost, and no longer expects them.
+   */
+  async verify(mayLose = { from: 0, to: 0 }): Promise<Write[]> {
+    const [rows, uploads] = [[...this.rows], [...this.uploads]];
+    const titles = await inService("postgres", ...PSQL, "-c", "select title from articles");
+    // A file is named after the digest of its content.
+    const files = await inService("backend", "sh", "-c", "cd /uploads && sha256sum *");
+    const missing = uploads.filter(({ url }) => !files.has(`${basename(url)}  ${basename(url)}`));
+    const lost = [
+      ...rows.filter(({ text }) => !titles.has(text)),
+      ...missing.filter(({ doneAt }) => doneAt < mayLose.from || doneAt > mayLose.to),
+    ];
     expectThat(lost.length === 0, `${lost.length} writes are lost, first ${JSON.stringify(lost[0])}`);
+    for (const upload of missing) this.uploads.splice(this.uploads.indexOf(upload), 1);
+    return missing;
+  }
+
+  /** Returns when the requests were sent that have failed. */
+  failures(): number[] {
+    return this.#loops.flatMap(({ soFar }) => soFar.failedSentAt);
   }
 
   async stop(): Promise<void> {

@@ -41,7 +41,8 @@ function testCommand(): Command {
 const BENCH_PROGRAMS: Readonly<Record<string, readonly ProgramName[]>> = {
   backup: ["mkfs.ext4", "mkfs.xfs", "pg_ctlcluster", "restic", "rsync"],
   compose: ["dockerd"],
-  failover: CEPH_PROGRAMS,
+  failover: ["mkfs.ext4", "rclone", "restic", "rsync"],
+  "failover-ceph": CEPH_PROGRAMS,
   store: ["etcd", "etcdctl"],
   ui: ["chromium"],
 };
