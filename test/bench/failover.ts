@@ -17,7 +17,7 @@ import { median, printFigure } from "./report/figures.ts";
 
 // The helpers read the cluster's name when they are loaded.
 process.env.TRIREME_E2E_CLUSTER ??= "bench-failover";
-const { applyText, cachedStatus, livePods, tri, triOk } = await import("../e2e/cluster.ts");
+const { cachedStatus, livePods, tri, triOk } = await import("../e2e/cluster.ts");
 const { expectThat } = await import("../e2e/process.ts");
 const { FAULTS, MACHINES, ROLES, runRound, settle } = await import("./failover/machines.ts");
 const { MemberWriters, commitTimes, memoryOf } = await import("./failover/members.ts");
@@ -43,9 +43,7 @@ function targetsOf(fault: Fault): string[] {
 async function startBlog(): Promise<Site> {
   await triOk("up", "--small", "--servers=3", "--disk-size=8Gi");
   const address = (await cachedStatus()).servers[0]!.address.replace(/\d+$/, "100");
-  const metadata = { name: "trireme-settings", namespace: "kube-system" };
-  const data = { "network.virtual-ip": address };
-  await applyText(JSON.stringify({ apiVersion: "v1", kind: "ConfigMap", metadata, data }));
+  await triOk("cluster", "set", `network.virtual-ip=${address}`);
   await triOk("backup", "enable");
   const { code, stdout, stderr } = await tri(["up", ...FILES, "--run-images-ts"], { timeoutMs: 900_000 });
   expectThat(code === 0, `tri up: exit ${code}\n${stdout}\n${stderr}`);

@@ -2,6 +2,7 @@
 import { readFileSync } from "node:fs";
 import { loadavg } from "node:os";
 import { sleep } from "@trireme/base";
+import { freshCopyOf } from "@trireme/extensions";
 import { cachedStatus, getJson, isReady, livePods, status, triOk } from "../../e2e/cluster.ts";
 import { expectThat, within } from "../../e2e/process.ts";
 import type { MemberWriters } from "./members.ts";
@@ -95,7 +96,7 @@ function expectSteady(site: Site, since: number): void {
     expectThat(resumedAt(since, [...times, now]) < now - STEADY_MS, `no ${kind} is stored`);
 }
 
-/** Waits until the blog works, all its pods are ready, and Trireme reports no problem. */
+/** Waits until the blog works, all its pods are ready, and Trireme reports only uploads that it has set aside. */
 export async function settle(site: Site): Promise<void> {
   const since = Date.now();
   await until("the blog is whole", async () => {
@@ -106,7 +107,10 @@ export async function settle(site: Site): Promise<void> {
       expectThat(isSettled, `pod ${pod.metadata.name} is not ready`);
     }
     const { health } = JSON.parse(await triOk("status", "-o", "json"));
-    expectThat(health.state === "Healthy", JSON.stringify(health));
+    const isSetAside = ({ id }: { id: string }): boolean => id.includes("writes/uploads/");
+    expectThat(health.state !== "Unknown" && health.problems.every(isSetAside), JSON.stringify(health));
+    const volume = await getJson("pv", (await getJson("pvc", "uploads", "-n", "blog")).spec.volumeName);
+    expectThat(freshCopyOf(volume) !== undefined, "the uploads have no fresh copy");
   });
 }
 
