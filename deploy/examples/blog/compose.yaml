@@ -95,8 +95,6 @@ services:
     <<: *defaults
     image: trireme.local/blog-postgres:1
     user: "10002:10002"
-    environment:
-      PGDATA: /var/lib/postgresql/data/cluster
     secrets: [password]
     volumes:
       - data:/var/lib/postgresql/data

@@ -119,7 +119,11 @@ export const images: readonly ImageRecipe[] = [
     config: {
       entrypoint: ["docker-entrypoint.sh"],
       cmd: ["postgres", ...POSTGRES_SETTINGS.flatMap((setting) => ["-c", setting])],
-      env: ["PATH=/usr/local/bin:/usr/bin:/usr/lib/postgresql/15/bin", "PG_MAJOR=15"],
+      env: [
+        "PATH=/usr/local/bin:/usr/bin:/usr/lib/postgresql/15/bin",
+        "PG_MAJOR=15",
+        "PGDATA=/var/lib/postgresql/data/cluster",
+      ],
       exposedPorts: ["5432/tcp"],
       user: POSTGRES,
       // PostgreSQL's fast shutdown: it closes connections and loses no committed data.
