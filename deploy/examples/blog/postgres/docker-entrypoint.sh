@@ -18,6 +18,7 @@ if [ ! -e "$PGDATA/PG_VERSION" ]; then
   mv -T "$PGDATA.new" "$PGDATA"
   sync "${PGDATA%/*}"
 fi
+chmod 700 "$PGDATA"
 
 # psql reads the file itself, so that the password appears in no command line or log.
 set_password() {
