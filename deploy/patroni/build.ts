@@ -27,11 +27,19 @@ const LAYOUT: readonly [RegExp, string][] = [
   [/^usr\/lib\/[^/]+\/(libgcc_s\.so\.1)$/, "lib/$1"],
   [/^usr\/lib\/python3(?:\/dist-packages|\.13)\/(.*\.(?:py|yml|so))$/, "lib/python3.13/$1"],
 ];
-const UNUSED =
-  /bin\/tini$|\/(?:tests?|pydoc_data|_pyrepl|unittest)\/|\/(?:_(?:yaml|bz2|lzma|curses|dbm|sqlite3|uuid|test|codecs_)|readline|xx)[^/]*\.so$/;
+const UNUSED = [
+  /bin\/tini$|\/(?:tests?|pydoc_data|_pyrepl|unittest)\//,
+  /\/(?:_(?:yaml|bz2|lzma|curses|dbm|sqlite3|uuid|test|codecs_)|readline|xx)[^/]*\.so$/,
+];
 
 /** A member's init container runs it. The copy of an earlier start may be of another release, or incomplete. */
 const INSTALL = "/kit/busybox rm -rf /.trireme/kit/* && /kit/busybox cp -R /kit/. /.trireme/kit";
+
+/** These packages refer to the licence in another one. */
+const NOTICES: Readonly<Record<string, string>> = {
+  "libgcc-s1": "gcc-14-base",
+  "libpython3.13-stdlib": "libpython3.13-minimal",
+};
 
 export interface Kit {
   readonly image: Image;
@@ -46,7 +54,7 @@ export async function buildKit(arch: Architecture): Promise<Kit> {
   const available = new Map(folders.flatMap(filesIn));
   const sources = new Map(filesIn(join(import.meta.dirname, "kit")));
   for (const [path, source] of available) {
-    const rule = UNUSED.test(path) ? undefined : LAYOUT.find(([pattern]) => pattern.test(path));
+    const rule = UNUSED.some((one) => one.test(path)) ? undefined : LAYOUT.find(([pattern]) => pattern.test(path));
     if (rule !== undefined) sources.set(path.replace(...rule), source);
   }
   const libraries = new Map([...available].map(([path, source]) => [basename(path), source]));
@@ -71,12 +79,6 @@ export async function buildKit(arch: Architecture): Promise<Kit> {
   };
 }
 
-/** These packages refer to the licence in another one. */
-const NOTICES: Readonly<Record<string, string>> = {
-  "libgcc-s1": "gcc-14-base",
-  "libpython3.13-stdlib": "libpython3.13-minimal",
-};
-
 /** Returns the relative and the full path of each file below a folder, sorted. Follows links within the folder. */
 function filesIn(folder: string): [string, string][] {
   return globSync("**", { cwd: folder })
@@ -84,6 +86,8 @@ function filesIn(folder: string): [string, string][] {
     .map((path): [string, string] => [path, join(folder, path)])
     .filter(([, path]) => statSync(path, { throwIfNoEntry: false })?.isFile());
 }
+
+let mirror: string | undefined;
 
 /** Returns the folder with the files of a package. Concurrent calls are safe. */
 async function fetchPackage(pin: PinnedPackage): Promise<string> {
@@ -105,7 +109,6 @@ async function fetchPackage(pin: PinnedPackage): Promise<string> {
     rmSync(work, { recursive: true });
   }
 }
-let mirror: string | undefined;
 
 /** Writes the image for this machine to {@link KIT_FOLDER}, where the agent finds it. */
 export async function writeKit(): Promise<void> {

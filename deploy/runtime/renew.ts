@@ -81,7 +81,7 @@ async function renew(suite: string, work: string): Promise<string[]> {
 }
 
 /** Pins the packages of Patroni's kit, which come from a stable suite. */
-export async function renewKit(work: string): Promise<string[]> {
+async function renewKit(work: string): Promise<string[]> {
   mkdirSync(work);
   const suiteUrl = `${debianMirror()}dists/${SUITE}`;
   const release = await readRelease(suiteUrl, work);

@@ -20,6 +20,7 @@ const AIOSMTPD = "/usr/lib/python3/dist-packages/aiosmtpd";
  * suite that is one script. Only the longest matching key applies.
  */
 export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
+  "deploy/patroni/kit.component.test.ts": ["containers", "mount"],
   "deploy/release/install.component.test.ts": [...SSH, "curl"],
   "deploy/release/workflow.component.test.ts": [...SSH, "shellcheck"],
   "deploy/runtime/renew.component.test.ts": ["gpgv"],
@@ -106,6 +107,7 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   "test/e2e/operations/private-mounts.test.ts": [...E2E, "mount", "slirp4netns"],
   "test/e2e/operations/failover.test.ts": [...E2E, ...CEPH_PROGRAMS],
   "test/e2e/operations/guides.test.ts": [...E2E, "mount", "rclone", "restic", "rsync"],
+  "test/e2e/operations/patroni.test.ts": [...E2E, "pg_ctlcluster"],
   "test/e2e/operations/system-runtime.test.ts": [...E2E, ...SYSTEM_RUNTIME, "mount", "slirp4netns"],
   "test/e2e/operations/tutorial.test.ts": [...E2E, "mount", "slirp4netns"],
   "test/e2e/operations/readme-tour.test.ts": [...E2E, "mount", "prometheus"],

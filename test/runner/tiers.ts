@@ -40,6 +40,7 @@ const CAMPAIGNS = files(
   "operations/lost-data",
   "operations/lost-majority",
   "operations/machine",
+  "operations/patroni",
   "operations/project-restore",
   "operations/readme-tour",
   "operations/rotation",
@@ -64,6 +65,7 @@ const DECODING = files("integration", "kubectl-decodes");
 
 /** The component tests that take over ten seconds each, and that the short tier leaves to `full`. */
 const SLOW_COMPONENTS = [
+  "deploy/patroni/kit",
   "deploy/release/workflow",
   "libs/api-machinery/src/cost",
   "libs/client/src/client",

@@ -26,7 +26,7 @@ export function readRepo(root = ROOT): RepoFile[] {
       if (IGNORED.has(name)) continue;
       const path = join(dir, name);
       if (statSync(path, { throwIfNoEntry: false })?.isDirectory() === true) walk(path);
-      else if (/\.(tsx?|md|txt|sh|json|proto|yaml)$/.test(name)) {
+      else if (/\.(tsx?|md|txt|sh|json|proto|py|yaml)$/.test(name)) {
         files.push({ path: relative(root, path), text: readFileSync(path, "utf8") });
       }
     }

@@ -41,6 +41,8 @@ def mark_complete():
 
 def can_copy_from(postgresql, leader):
     """Whether the lock's holder runs as a primary and accepts a standby."""
+    if not leader or not leader.conn_url:
+        return False
     if not Rewind.check_leader_is_not_in_recovery(leader.conn_kwargs(postgresql.config.superuser)):
         return False
     try:
@@ -78,24 +80,29 @@ def pg_rewind(original, self, connection):
     succeeded = original(self, connection)
     if succeeded:
         mark_complete()
+        self._postgresql.configure_server_parameters()
     return succeeded
 
 
 @override(Bootstrap)
 def create_replica(original, self, leader):
-    return original(self, leader) if leader and leader.conn_url and can_copy_from(self._postgresql, leader) else 1
+    return original(self, leader) if can_copy_from(self._postgresql, leader) else 1
 
 
 @override(Bootstrap)
 def basebackup(_original, self, connection, environment, _options):
     mark_incomplete()
     for entry in set(PGDATA.iterdir()) - {MARKER, PGDATA / "lost+found"}:
-        shutil.rmtree(entry) if entry.is_dir() and not entry.is_symlink() else entry.unlink()
-    command = ["pg_basebackup", f"--pgdata={COPY}", "--wal-method=stream", "--checkpoint=fast", f"--dbname={connection}"]
+        if entry.is_dir() and not entry.is_symlink():
+            shutil.rmtree(entry)
+        else:
+            entry.unlink()
+    command = ["pg_basebackup", "-D", str(COPY), "--wal-method=stream", "--checkpoint=fast", "-d", connection]
     if self._postgresql.cancellable.call(command, env=environment) != 0:
         return 1
     for entry in COPY.iterdir():
         entry.rename(PGDATA / entry.name)
     COPY.rmdir()
+    PGDATA.chmod(0o700)
     mark_complete()
     return 0

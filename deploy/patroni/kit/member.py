@@ -20,7 +20,7 @@ import data
 import lock
 import settings
 from override import override
-from settings import KIT, ROLE, RUN, SHARED
+from settings import KIT, PGDATA, ROLE, RUN, SHARED
 
 log = logging.getLogger("trireme")
 
@@ -69,7 +69,7 @@ class Member(Patroni):
         if not self.has_led:
             self.postgresql.bootstrap.create_or_update_role(ROLE, MEMBER["PASSWORD"], [])
             self.has_led = True
-            # A standby must start with the former primary's limits, such as max_connections, if the user has lowered them.
+            # If the user has lowered a limit such as max_connections, a standby had to start with the old value.
             if self.postgresql.pending_restart_reason:
                 self.ha.restart({}, run_async=True)
         # From the first standby on, no commit succeeds without one. Until then, the first copy would block all writes.
@@ -87,7 +87,7 @@ class Member(Patroni):
                 previous, position = position, self.stalled_position()
                 checks = checks + 1 if position is not None and position == previous else 0
                 if position is not None and checks >= STUCK_CHECKS[position[0]]:
-                    log.warning("standby cannot stream, copying the primary again: %s", self.ha.reinitialize() or "started")
+                    log.warning("standby cannot stream, copying the primary: %s", self.ha.reinitialize() or "started")
                     checks = 0
             except Exception as error:
                 position = None
@@ -139,7 +139,7 @@ def get_server_parameters(original, self, config):
 
 @override(SyncHandler)
 def set_synchronous_standby_names(original, self, names, count=None):
-    """In spite of strict mode, Patroni 4.0 promotes a member without synchronous standbys if it was the last to stop."""
+    """Despite strict mode, Patroni 4.0 would let the last member that stopped lead without synchronous standbys."""
     original(self, names, max(count or 0, global_config.min_synchronous_nodes) or count)
 
 
@@ -161,6 +161,8 @@ def main():
     # The cache would stay in the volume, and carry strict mode into the next generation.
     Config._load_cache = Config.save_cache = lambda _self: None
     logging.getLogger("patroni.__main__").addFilter(without_repeats())
+    # It is of an earlier container, and may name a process of this one: a plain PostgreSQL has the ID 1.
+    (PGDATA / "postmaster.pid").unlink(missing_ok=True)
     config = settings.patroni_settings(MEMBER, GIVEN)
     # Crash recovery and a rewind read this file before Patroni first writes it.
     (RUN / "postgresql.conf").write_text(f"include '{config['postgresql']['custom_conf']}'\n")

@@ -15,6 +15,8 @@ SHARED = {
     "ttl": 25,
     "loop_wait": 2,
     "retry_timeout": 10,
+    # A shutdown waits for standbys, which a primary that is cut off cannot reach.
+    "primary_stop_timeout": 20,
     "synchronous_mode": "quorum",
     "failsafe_mode": True,
     # The quorum already excludes a standby that lacks a commit.
@@ -26,7 +28,7 @@ SHARED = {
     "postgresql": {"use_slots": False},
 }
 
-# Patroni passes these to the server with its own defaults, which would override the user's files.
+# Patroni or the kit set these parameters, which would override the user's files.
 FROM_FILES = """max_connections max_prepared_transactions max_locks_per_transaction max_worker_processes max_wal_senders
     max_replication_slots track_commit_timestamp wal_level wal_keep_size hba_file ident_file unix_socket_directories
     port""".split()
@@ -60,7 +62,7 @@ def port_of(given):
 def server_parameters(given):
     """Returns the values that a plain PostgreSQL would use, raised where replication needs more."""
     options = [f"--{name}={value}" for name, value in given.items()]
-    found = {name: subprocess.check_output(["postgres", "-C", name, *options], text=True).strip() for name in FROM_FILES}
+    found = {key: subprocess.check_output(["postgres", "-C", key, *options], text=True).strip() for key in FROM_FILES}
     if found["port"] != port_of(given):
         sys.exit("error: standbys: set the port with the variable PGPORT, not in postgresql.conf")
     # Members connect through the pod's own socket, and to each other with the password. `md5` also accepts SCRAM.

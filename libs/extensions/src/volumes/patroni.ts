@@ -26,7 +26,7 @@ export const PASSWORD_KEY = "password";
 const PREFIX = "trireme-patroni";
 const VARIABLE = "TRIREME_MEMBER_";
 const KIT = "/.trireme/kit";
-const ENTER = `${KIT}/enter`;
+const ENTER = `${KIT}/enter.sh`;
 const READY = `${KIT}/ready`;
 /** Time for a checkpoint and a switchover. */
 const MIN_GRACE_SECONDS = 60;

@@ -1,0 +1,105 @@
+/**
+ * Runs the kit as an unknown user, in a root that has a static shell, no Python, no loader, and junk in place of glibc.
+ * test/e2e/operations/patroni.test.ts runs it with PostgreSQL.
+ */
+import { execFileSync, spawnSync } from "node:child_process";
+import { chmodSync, mkdtempSync, readdirSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { afterAll, beforeAll, beforeEach, expect, it } from "vitest";
+import { ARCHITECTURES } from "../images/image.ts";
+import type { Architecture } from "../runtime/lock.ts";
+import { buildKit } from "./build.ts";
+
+const root = mkdtempSync(`${tmpdir()}/trireme-kit-`);
+const KIT = "/.trireme/kit";
+const MEMBER = ["NAME=db-1", "NAMESPACE=shop", "IP=10.0.0.1", "SCOPE=db-1a", "SEED=", "PASSWORD=secret"];
+
+/** Returns the output of a command in the root, with its errors. */
+function inside(command: readonly string[], variables: readonly string[] = []): string {
+  const script = `mount -t proc proc proc; mount --rbind /dev dev; exec chroot --userspec=4321:4321 . /bin/env -i "$@"`;
+  const member = [...MEMBER, ...variables].map((one) => `TRIREME_MEMBER_${one}`);
+  const env = ["PATH=/bin", "PGDATA=/data/pg", "LD_LIBRARY_PATH=/lib", "PYTHONPATH=/lib", "PYTHONHOME=/lib", ...member];
+  const args = ["--mount", "sh", "-ec", `exec 2>&1; ${script}`, "sh", ...env, ...command];
+  return spawnSync("unshare", args, { cwd: root, encoding: "utf8" }).stdout;
+}
+const sh = (script: string, ...variables: string[]): string => inside(["sh", "-ec", script], variables);
+const python = (code: string): string =>
+  inside([
+    `${KIT}/python`,
+    "-c",
+    `import sys; sys.path.append("${KIT}"); from types import SimpleNamespace as Fake\n${code}`,
+  ]);
+
+beforeAll(async () => {
+  const { image } = await buildKit(ARCHITECTURES[process.arch] as Architecture);
+  const script = `tar -x; mkdir -m 777 -p bin dev lib proc data .trireme/kit .trireme/run
+    for name in sh env; do cp kit/busybox bin/$name; done
+    for name in libc.so.6 libssl.so.3 libpq.so.5 libz.so.1 json.py; do echo junk >lib/$name; done
+    printf '#!/bin/sh\\necho "the server: $*"' >bin/postgres; chmod 755 bin/postgres .trireme`;
+  execFileSync("sh", ["-ec", script], { cwd: root, input: image.layers[0]!.read() });
+  chmodSync(root, 0o755);
+  expect(inside(image.config.entrypoint)).toBe("");
+}, 300_000);
+
+beforeEach(() => rmSync(`${root}/data/pg`, { recursive: true, force: true }));
+afterAll(() => rmSync(root, { recursive: true }));
+
+it("becomes Patroni in place of the server, and passes queries of settings on", () => {
+  expect(sh(`${KIT}/enter.sh postgres -x`)).toBe(
+    "error: standbys: option -x not recognized; write it as -c NAME=VALUE\n",
+  );
+  expect(sh(`${KIT}/enter.sh postgres -C port`)).toBe("the server: -C port\n");
+});
+
+it("loads only its own libraries", () => {
+  const maps = python("import member, psycopg2, ssl; print(open('/proc/self/maps').read())");
+  expect(maps).toContain(`${KIT}/lib/libpq.so.5`);
+  expect(maps.match(/ \/\S+$/gm)!.filter((path) => !path.startsWith(` ${KIT}/`))).toEqual([]);
+});
+
+it("turns the arguments of postgres into parameters", () => {
+  const words = ["-c", "Work_Mem=1MB", "--log-line-prefix=a=b c", "-N50", "-l", "-cport=1", "-p", "2"];
+  const code = `import json, settings; print(json.dumps(settings.parse_arguments(${JSON.stringify(words)})))`;
+  const expected = { work_mem: "1MB", log_line_prefix: "a=b c", max_connections: "50", ssl: "on", port: "2" };
+  expect(JSON.parse(python(code))).toEqual(expected);
+});
+
+it("lets the entrypoint run initdb only on a seed that has never copied", () => {
+  const enter = `${KIT}/enter.sh sh -c '[ -s $PGDATA/PG_VERSION ] || echo initdb'`;
+  expect(sh(enter, "SEED=true")).toBe("initdb\n");
+  expect(sh(enter)).toBe("");
+  expect(sh(`rm $PGDATA/PG_VERSION; ${enter}`, "SEED=true")).toBe("");
+});
+
+it("does not mark the data of a standby that restarts", () => {
+  expect(sh(`mkdir $PGDATA; echo 17 >$PGDATA/PG_VERSION; ${KIT}/enter.sh ls -A $PGDATA`)).toBe("PG_VERSION\n");
+});
+
+it("keeps discarded data out of use, and deletes it only for a primary that responds", () => {
+  sh("mkdir -p $PGDATA/global; touch $PGDATA/global/pg_control");
+  const output = python(`
+import data
+ignore = lambda *_: None
+config = Fake(superuser={}, replication={}, write_pgpass=ignore, format_dsn=ignore)
+postgresql = Fake(config=config, create_replica_methods=[], pg_control_exists=lambda: True, set_role=ignore,
+    set_state=ignore, schedule_sanity_checks_after_pause=ignore, replica_method_options=ignore,
+    cancellable=Fake(is_cancelled=False, call=lambda *_, env: 1))
+print(data.Postgresql.data_directory_empty(postgresql))
+data.Postgresql.remove_data_directory(postgresql)
+print(data.Postgresql.data_directory_empty(postgresql))
+print(data.Bootstrap(postgresql).create_replica(Fake(conn_url="x", conn_kwargs=lambda *_: {"host": "/nowhere"})))`);
+  expect(output.match(/^(True|False|1)$/gm)).toEqual(["False", "True", "1"]);
+  expect(readdirSync(`${root}/data/pg`)).toEqual([".incomplete", "global"]);
+});
+
+it("treats a rejected renewal as an outage, unless the lock is gone or names another member", () => {
+  const output = python(`
+import lock
+for holder in ("db-1", "db-2", None):
+    held = holder and Fake(metadata=Fake(annotations={"leader": holder}))
+    try:
+        print(lock.outage_unless_lost(Fake(_name="db-1", leader_path="lock", _kinds={"lock": held}), False))
+    except lock.KubernetesError:
+        print("outage")`);
+  expect(output).toBe("outage\nFalse\nFalse\n");
+});

@@ -1,0 +1,14 @@
+- file: deploy/patroni/kit/data.py
+  destroys: the data of a standby that copies the primary again
+  test: deploy/patroni/kit.component.test.ts
+  guards:
+    - it: deletes it only for a primary that responds
+      code: " if can_copy_from(self._postgresql, leader) else 1"
+      without: ""
+- file: deploy/patroni/kit/enter.sh
+  destroys: the PG_VERSION of a member, which then copies the primary
+  test: deploy/patroni/kit.component.test.ts
+  guards:
+    - it: does not mark the data of a standby that restarts
+      code: '[ ! -s "$PGDATA/PG_VERSION" ] && '
+      without: ""
