@@ -10,6 +10,7 @@ import { formatVerdict, isFailure, readOutage, readServers, readVerdict } from "
 import { painter } from "../../colour.ts";
 import { channelWarnings } from "../../access/failing-channels.ts";
 import { checkNodeEscapes } from "../../doctor/escapes.ts";
+import { readAddressLine } from "../../forecast/address.ts";
 import { formatLosses, readLosses } from "../../forecast/losses.ts";
 import { observeActors } from "../../local/actors.ts";
 import { adminAccess } from "../../local/api.ts";
@@ -89,7 +90,11 @@ export function statusCommand(): Command {
         const verdict = await readVerdict(client, undefined);
         if (isJson) return print({ verdict }, status, "");
         const machines = isVerbose() ? describeApiStatus(status) : await remoteMachines(client, status);
-        return print(await withDetails(client, verdict, status.servers), status, machines);
+        const [health, address] = await Promise.all([
+          withDetails(client, verdict, status.servers),
+          readAddressLine(client),
+        ]);
+        return print(health, status, `${machines.trimEnd()}\n${address}`);
       }
       // Throws for a user without access to the namespace.
       await client.resource(DEPLOYMENTS, namespace).list();
