@@ -107,6 +107,7 @@ export {
   firstFree,
   isInPool,
 } from "./settings/load-balancer.ts";
+export * from "./nodes/cloud-provider.ts";
 export {
   ADDRESS_HOLDER,
   ADDRESS_HOOK_FILE,

@@ -49,7 +49,7 @@ export function hasHadStore(file: HostFile): boolean {
 
 /** Returns the host file of a cluster's first server. */
 export function firstServerFile(host: Omit<Machine, "role" | "dir" | "cgroup">, cluster: string): HostFile {
-  const { name, address, withNode, externalAddress, tlsSans } = host;
+  const { name, address, withNode, externalAddress, tlsSans, cloud } = host;
   return {
     cluster,
     name,
@@ -58,6 +58,7 @@ export function firstServerFile(host: Omit<Machine, "role" | "dir" | "cgroup">, 
     address,
     externalAddress,
     tlsSans,
+    cloud,
     servers: [{ name, address }],
     ...DEFAULT_RANGES,
     phase: "joined",
@@ -70,7 +71,7 @@ export function firstServerFile(host: Omit<Machine, "role" | "dir" | "cgroup">, 
  * a store member.
  */
 export function admittedFile(host: Machine, facts: ClusterFacts, replace?: string): HostFile {
-  const { name, role, withNode, address, externalAddress, tlsSans } = host;
+  const { name, role, withNode, address, externalAddress, tlsSans, cloud } = host;
   const { cluster, serviceCidr, podCidr, nodePortRange } = facts;
   const others = facts.servers.filter((server) => server.name !== name && server.name !== replace);
   const shared = {
@@ -81,6 +82,7 @@ export function admittedFile(host: Machine, facts: ClusterFacts, replace?: strin
     address,
     externalAddress,
     tlsSans,
+    cloud,
     serviceCidr,
     podCidr,
     nodePortRange,

@@ -1,11 +1,13 @@
 import type { ClusterFacts, HostRole } from "@trireme/pki";
 
-/** How clients outside the cluster's network reach a machine. */
+/** How clients outside the cluster's network, and its cloud, identify a machine. */
 export interface ExternalNames {
   /** The public IPv4 address, which NAT translates to the machine's address. */
   readonly externalAddress?: string | undefined;
   /** Additional DNS names and IP addresses in a server's API certificate. */
   readonly tlsSans?: readonly string[] | undefined;
+  /** Set if an external cloud controller initializes the machine's Node. Without an ID, that controller finds it. */
+  readonly cloud?: { readonly providerId?: string | undefined } | undefined;
 }
 
 /** A cluster host: either a real machine or, in a local cluster, a network namespace. */

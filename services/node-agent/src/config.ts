@@ -5,6 +5,8 @@ export const agentFlags = {
   name: flag.string({ help: "Name of the node, unique in the cluster." }),
   address: flag.string({ help: "Address of the node, reachable from all other machines." }),
   externalAddress: flag.string({ help: "Public address that NAT translates to --address.", optional: true }),
+  externalCloudProvider: flag.boolean({ help: "Register for an external cloud controller.", default: false }),
+  providerId: flag.string({ help: "ID of the machine in its cloud.", optional: true }),
   withServer: flag.boolean({ help: "Reserve CPU and memory for a control plane on this machine.", default: false }),
   dir: flag.string({ help: "Directory of the agent's state." }),
   pkiDir: flag.string({ help: "Directory of ca.crt, node.crt, node.key and nats-creds/node.json." }),

@@ -250,6 +250,8 @@ function nodeChildren(file: HostFile, host: Machine, programs: Programs): ChildS
       `--shutdown-file=${shutdownFileOf(host)}`,
       ...(host.role === "server" ? ["--with-server"] : []),
       ...(file.externalAddress === undefined ? [] : [`--external-address=${file.externalAddress}`]),
+      ...(file.cloud === undefined ? [] : ["--external-cloud-provider"]),
+      ...(file.cloud?.providerId === undefined ? [] : [`--provider-id=${file.cloud.providerId}`]),
     ]),
     bundle(host, programs, "dns", "dns", common, SMALL_NODE_FLAGS),
     haproxy(host, "ingress"),

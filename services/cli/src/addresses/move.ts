@@ -22,12 +22,14 @@ export function moveCommands(place: Place, file: HostFile, servers: readonly Ser
 
 /** Returns the commands that join a server again with a new identity. The volumes of its node are kept. Pure. */
 export function rejoinCommands(place: Place, file: HostFile, via: ServerAddress | undefined, grant = ""): string {
-  const { name, withNode, externalAddress, tlsSans = [] } = file;
+  const { name, withNode, externalAddress, tlsSans = [], cloud } = file;
   const options = [
     `--name ${name}`,
     ...(withNode ? ["--with-node"] : []),
     ...(externalAddress === undefined ? [] : [`--external-address ${externalAddress}`]),
     ...tlsSans.map((san) => `--tls-san '${san}'`),
+    ...(cloud === undefined ? [] : ["--cloud-provider external"]),
+    ...(cloud?.providerId === undefined ? [] : [`--provider-id '${cloud.providerId}'`]),
     `--join https://${via?.address ?? "SERVER"}:${PORTS.https} --token TOKEN`,
   ];
   return [

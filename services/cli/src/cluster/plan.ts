@@ -2,12 +2,13 @@
 import { createHash } from "node:crypto";
 import type { Machine } from "./machines.ts";
 
-/** Options that are passed on to `tri server`. */
+/** Options that are passed on to `tri server`. `tri agent` gets only the cloud provider. */
 export interface ServerOptions {
   readonly clusterName?: string | undefined;
   readonly podCidr?: string;
   readonly serviceCidr?: string;
   readonly tlsSan?: readonly string[];
+  readonly cloudProvider?: "external" | "none" | undefined;
   readonly acmeEmail?: string | undefined;
   readonly acmeDirectory?: string | undefined;
   /** The certificates, not their path. */
@@ -37,7 +38,10 @@ export function needsRelease({ facts }: Machine, version: string): boolean {
 /** Returns the start that a machine needs, if any. The first machine of `create` receives the options of the cluster. */
 export function startOf(machine: Machine, isFirst: boolean, options: ServerOptions): Start | undefined {
   const { host, isRunning, startedWith } = machine.facts;
-  const args = argumentsOf(machine, isFirst ? options : { tlsSan: options.tlsSan ?? [] });
+  const args = argumentsOf(
+    machine,
+    isFirst ? options : { tlsSan: options.tlsSan ?? [], cloudProvider: options.cloudProvider },
+  );
   const input = (isFirst ? options.acmeCaPem : undefined) ?? "";
   const digest = createHash("sha256").update(JSON.stringify({ args, input })).digest("hex");
   const start = (kind: Start["kind"]): Start => ({ kind, args, input, digest });
@@ -49,7 +53,10 @@ export function startOf(machine: Machine, isFirst: boolean, options: ServerOptio
 function argumentsOf({ role, name, address, externalAddress }: Machine, options: ServerOptions): string[] {
   const flags = (values: Record<string, string | undefined>): string[] =>
     Object.entries(values).flatMap(([flag, value]) => (value === undefined ? [] : [`--${flag}=${value}`]));
-  const common = ["--install", ...flags({ name, address, "external-address": externalAddress })];
+  const common = [
+    "--install",
+    ...flags({ name, address, "external-address": externalAddress, "cloud-provider": options.cloudProvider }),
+  ];
   if (role === "node") return ["agent", ...common];
   return [
     ...["server", "--with-node", ...common],

@@ -21,3 +21,10 @@ it.each(["https://a.example", "a.example:6443", "a b", "-a", "10.0.0.256", "fe80
 it.each(["a.example", "127.0.0.1", "0.0.0.0", "2001:db8::1"])("rejects the external address %s", (externalAddress) => {
   expect(() => externalNamesOf({ externalAddress })).toThrow("unicast IPv4");
 });
+
+it("keeps the cloud provider until it is set to none", () => {
+  const external = externalNamesOf({ cloudProvider: "external", providerId: "aws:///eu-west-1a/i-0a" });
+  expect(externalNamesOf({}, external).cloud).toEqual({ providerId: "aws:///eu-west-1a/i-0a" });
+  expect(externalNamesOf({ cloudProvider: "none" }, external)).toEqual({});
+  expect(() => externalNamesOf({ providerId: "hcloud://1" })).toThrow("needs --cloud-provider");
+});

@@ -6,6 +6,8 @@ import { cliError } from "../errors/problem.ts";
 export interface ExternalNameOptions {
   readonly externalAddress?: string;
   readonly tlsSan?: readonly string[];
+  readonly cloudProvider?: "external" | "none" | undefined;
+  readonly providerId?: string;
 }
 
 const LABEL = "[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?";
@@ -26,5 +28,13 @@ export function externalNamesOf(options: ExternalNameOptions, before: ExternalNa
   if (invalid !== undefined) {
     throw cliError("usage", `--tls-san ${invalid}: must be a DNS name or an IP address, without a scheme or port`);
   }
-  return { externalAddress, tlsSans: names.length === 0 ? undefined : names };
+  return { externalAddress, tlsSans: names.length === 0 ? undefined : names, cloud: cloudOf(options, before) };
+}
+
+function cloudOf({ cloudProvider, providerId }: ExternalNameOptions, { cloud }: ExternalNames): ExternalNames["cloud"] {
+  const next = cloudProvider === undefined ? cloud : cloudProvider === "external" ? (cloud ?? {}) : undefined;
+  if (providerId === undefined) return next;
+  if (next === undefined) throw cliError("usage", "--provider-id needs --cloud-provider external");
+  if (/^[\w.+-]+:\/\/[\w./:@=+-]+$/.test(providerId)) return { providerId };
+  throw cliError("usage", `--provider-id ${providerId}: must be PROVIDER://ID, such as hcloud://1234`);
 }

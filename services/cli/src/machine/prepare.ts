@@ -1,4 +1,5 @@
 import { existsSync, rmSync } from "node:fs";
+import { jsonEqual } from "@trireme/api";
 import { TriremeError, errorFrom } from "@trireme/base";
 import {
   type HostFile,
@@ -74,12 +75,12 @@ export async function prepareMachine(host: Machine, request: StartRequest, progr
   if (damage !== undefined) progress.note(`warning: ${damageText(damage)}`);
   checkIdentity(host, found, request.cluster);
   checkUnchanged(request.ranges, found);
-  const { withNode, externalAddress, tlsSans } = host;
-  const file = { ...found, withNode, externalAddress, tlsSans };
+  const { withNode, externalAddress, tlsSans, cloud } = host;
+  const file = { ...found, withNode, externalAddress, tlsSans, cloud };
   if (host.address !== found.address) return move(host, file, request, progress);
   await checkAddress(host, found);
   if (request.server !== undefined) return reconnect(host, file, [request.server]);
-  if (externalAddress !== found.externalAddress) await stopAgent(host, progress);
+  if (externalAddress !== found.externalAddress || !jsonEqual(cloud, found.cloud)) await stopAgent(host, progress);
   // A newer release, another name, or a node that is added to the server may need new certificates.
   if (host.role === "server") await createServerIdentities(host, file);
   if (JSON.stringify(file) !== JSON.stringify(found)) writeHostFile(host.dir, file);

@@ -15,7 +15,17 @@ export async function readMachine(
   {
     dir,
     ...known
-  }: Pick<MachineFacts, "address" | "externalAddress" | "name" | "wireguardKey" | "allocatable" | "runtimeReleases"> & {
+  }: Pick<
+    MachineFacts,
+    | "address"
+    | "externalAddress"
+    | "externalCloudProvider"
+    | "providerId"
+    | "name"
+    | "wireguardKey"
+    | "allocatable"
+    | "runtimeReleases"
+  > & {
     dir: string;
   },
   cri: Cri,

@@ -14,7 +14,9 @@ import {
   AGENT_LEVEL,
   LOCAL_PATH_ROOT,
   NODE_SHUTTING_DOWN,
+  PROVIDED_NODE_IP,
   RUNTIME_RELEASES,
+  UNINITIALIZED_TAINT,
 } from "@trireme/extensions";
 import type { Compute } from "./allocatable.ts";
 import type { Pressure } from "./eviction/pressure.ts";
@@ -24,6 +26,8 @@ export interface MachineFacts {
   readonly name: string;
   readonly address: string;
   readonly externalAddress?: string | undefined;
+  readonly externalCloudProvider?: boolean;
+  readonly providerId?: string | undefined;
   /** Public key of the node's WireGuard device. */
   readonly wireguardKey: WireguardKey;
   /** Parent directory of local-path volumes. */
@@ -75,7 +79,10 @@ export function newNode(machine: MachineFacts, health: NodeHealth, now: number):
     apiVersion: "v1",
     kind: "Node",
     metadata: { name: machine.name, labels: labelsOf(machine), annotations: annotationsOf(machine) },
-    spec: {},
+    spec: {
+      ...(machine.externalCloudProvider && { taints: [UNINITIALIZED_TAINT] }),
+      ...(machine.providerId !== undefined && { providerID: machine.providerId }),
+    },
     status: nodeStatus(machine, health, undefined, now),
   };
 }
@@ -90,8 +97,10 @@ export function labelsOf(machine: MachineFacts): Record<string, string> {
   };
 }
 
-export function annotationsOf({ localPathRoot, runtimeReleases, wireguardKey }: MachineFacts): Record<string, string> {
+export function annotationsOf(machine: MachineFacts): Record<string, string> {
+  const { address, externalCloudProvider, localPathRoot, runtimeReleases, wireguardKey } = machine;
   return {
+    ...(externalCloudProvider && { [PROVIDED_NODE_IP]: address }),
     [LOCAL_PATH_ROOT]: localPathRoot,
     [WIREGUARD_KEY]: wireguardKey,
     [AGENT_LEVEL]: "5",
@@ -121,11 +130,7 @@ export function nodeStatus(
     capacity,
     allocatable: { ...capacity, cpu: Quantity.ofMilli(cpuMilli).toString(), memory: bytesText(memoryBytes) },
     conditions: conditionsOf(health, last, now),
-    addresses: [
-      { type: "InternalIP", address: machine.address },
-      ...(machine.externalAddress === undefined ? [] : [{ type: "ExternalIP", address: machine.externalAddress }]),
-      { type: "Hostname", address: machine.name },
-    ],
+    addresses: addressesOf(machine, last?.addresses ?? []),
     // The handler without a name is that of pods without a RuntimeClass.
     ...(health.hasUserNamespaces !== undefined && {
       runtimeHandlers: [{ name: "", features: { userNamespaces: health.hasUserNamespaces } }],
@@ -148,6 +153,17 @@ export function nodeStatus(
   // Omit an empty list, as the API does. Any difference from the stored status would cause a write.
   if (status.images?.length === 0) delete status.images;
   return status;
+}
+
+/** A cloud controller manages the addresses, as long as they include the one that the machine uses. */
+function addressesOf(machine: MachineFacts, last: NonNullable<NodeStatus["addresses"]>): typeof last {
+  const { address, externalAddress, externalCloudProvider, name } = machine;
+  if (externalCloudProvider && last.find(({ type }) => type === "InternalIP")?.address === address) return last;
+  return [
+    { type: "InternalIP", address },
+    ...(externalAddress === undefined ? [] : [{ type: "ExternalIP", address: externalAddress }]),
+    { type: "Hostname", address: name },
+  ];
 }
 
 /** Formats whole KiB in the canonical form. The API stores that form, so any other would be written again and again. */

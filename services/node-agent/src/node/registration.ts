@@ -3,7 +3,7 @@ import { type Clock, backoffDelay, errorFrom, hasCode, sleepOn, untilNextPeriod 
 import type { Bus } from "@trireme/bus";
 import type { ApiClient, ResourceClient } from "@trireme/client";
 import type { Informer } from "@trireme/controller";
-import { AGENT_RESTARTING, isAgentRestarting } from "@trireme/extensions";
+import { AGENT_RESTARTING, PROVIDED_NODE_IP, isAgentRestarting } from "@trireme/extensions";
 import type { Logger } from "@trireme/telemetry";
 import type { ImageReport } from "./image-report.ts";
 import type { HealthReader } from "./machine.ts";
@@ -134,11 +134,16 @@ export class Registration {
       // Admission precedes the check for an existing object, so a failing webhook hides AlreadyExists.
       const existing = await this.nodes.get(machine.name).catch(() => Promise.reject(error));
       const [labels, annotations] = [labelsOf(machine), annotationsOf(machine)];
+      // A provider ID is immutable.
+      const providerID = existing.spec?.providerID || machine.providerId;
       const isCurrent =
-        contains(existing.metadata.labels, labels) && contains(existing.metadata.annotations, annotations);
+        contains(existing.metadata.labels, labels) &&
+        contains(existing.metadata.annotations, annotations) &&
+        existing.metadata.annotations?.[PROVIDED_NODE_IP] === annotations[PROVIDED_NODE_IP] &&
+        existing.spec?.providerID === providerID;
       if (isCurrent && !isAgentRestarting(existing)) return existing;
-      const metadata = { labels, annotations: { ...annotations, [AGENT_RESTARTING]: null } };
-      return this.nodes.patch(machine.name, { type: "merge", body: { metadata } });
+      const metadata = { labels, annotations: { [PROVIDED_NODE_IP]: null, ...annotations, [AGENT_RESTARTING]: null } };
+      return this.nodes.patch(machine.name, { type: "merge", body: { metadata, spec: { providerID } } });
     }
   }
 

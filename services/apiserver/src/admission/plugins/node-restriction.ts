@@ -14,7 +14,14 @@ import {
   WIREGUARD_KEY,
   groupResource,
 } from "@trireme/api";
-import { LOCAL_PATH_FINALIZER, actingNode, activeNodes, backupNodeOf, ownAnnotations } from "@trireme/extensions";
+import {
+  LOCAL_PATH_FINALIZER,
+  actingNode,
+  activeNodes,
+  backupNodeOf,
+  ownAnnotations,
+  withProvidedAddress,
+} from "@trireme/extensions";
 import type { ClusterReads } from "../../registry/admission.ts";
 import { deepEqual } from "../../registry/equality.ts";
 import { forbidden } from "../../registry/errors.ts";
@@ -42,7 +49,7 @@ const RESTRICTED_DOMAIN = "node-restriction.kubernetes.io";
 
 /**
  * Restricts an agent to modifying its own Node, pods, volumes and Lease. Other users cannot change a node's WireGuard
- * key, which would let them read the traffic of its pods.
+ * key, which would let them read the traffic of its pods, and a cloud controller cannot remove its address.
  */
 export const nodeRestriction: AdmissionPlugin = {
   name: "NodeRestriction",
@@ -50,6 +57,8 @@ export const nodeRestriction: AdmissionPlugin = {
   checkAccess(user, resource, stored) {
     if (nodeOf(user) !== undefined && groupResource(resource) === "pods") restrictNode(user, resource, stored, stored);
   },
+  mutate: ({ object, subresource, user }) =>
+    nodeOf(user) === undefined && subresource === "status" ? withProvidedAddress(object as Node) : object,
   validate({ user, resource, object, old, cluster }) {
     restrictNode(user, resource, object, old);
     if (nodeOf(user) === undefined || groupResource(resource) !== "nodes") return [];

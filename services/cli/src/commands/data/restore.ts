@@ -160,8 +160,8 @@ async function restoreState({ root, ...source }: Source, server: Machine, force:
     // A store without a host file is not from this command, so a repetition must not delete it.
     if (root !== undefined && !existsSync(`${dir}/store`)) replaceFileSync(`${dir}/${UNFINISHED}`, "");
     const withNode = server.withNode ?? existing?.withNode ?? (backup.manifest.facts["withNode"] === true || undefined);
-    const { externalAddress, tlsSans } = existing ?? {};
-    const host = { ...server, externalAddress, tlsSans, withNode };
+    const { externalAddress, tlsSans, cloud } = existing ?? {};
+    const host = { ...server, externalAddress, tlsSans, cloud, withNode };
     await restoreServer(host, backup.manifest.cluster, backup, findPrograms());
     process.stdout.write(`server ${name} is restored to ${dir} ${sourceOf(backup.manifest)}\n`);
     process.stderr.write(REVIVED);

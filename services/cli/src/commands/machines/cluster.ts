@@ -19,6 +19,7 @@ import { createProgress } from "../../progress.ts";
 import { formatTable } from "../../table.ts";
 import { kubeconfigFiles } from "../options/access-options.ts";
 import { collect } from "../options/cluster-option.ts";
+import { cloudProviderOption } from "./machine.ts";
 import { prompt } from "../options/confirm.ts";
 
 type Options = GrowOptions & AcmeOptions & ClusterSelection & RemoveOptions & { node?: string[]; kubeconfig?: string };
@@ -121,6 +122,7 @@ function withMachineOptions(command: Command): Command {
       network,
     )
     .option("--address-hook <file>", "a program that moves a floating IP or DNS record to the machine that runs it")
+    .addOption(cloudProviderOption())
     .option("--tls-san <name>", "additional name or address in the certificate of the API; repeatable", collect)
     .addOption(kubeconfigOption())
     .addHelpText("after", MACHINE_HELP);

@@ -51,6 +51,11 @@ interface MachineOptions extends AcmeOptions, ExternalNameOptions, Partial<Range
   readonly replace?: string;
 }
 
+export function cloudProviderOption(): Option {
+  const help = "external: register new nodes with the taint that a cloud controller removes";
+  return new Option("--cloud-provider <name>", help).choices(["external", "none"]);
+}
+
 /** The option for the parent cgroup of a machine's pods. */
 export function cgroupOption(): Option {
   return new Option("--cgroup <path>", "parent cgroup of pods").env("TRIREME_CGROUP").default(CGROUP);
@@ -85,6 +90,8 @@ export function machineCommand(name: "server" | "agent", description: string): C
         "TRIREME_EXTERNAL_ADDRESS",
       ),
     )
+    .addOption(cloudProviderOption())
+    .option("--provider-id <id>", "the machine's ID in its cloud (default: the cloud controller sets it)")
     .addOption(dataDirOption())
     .addOption(cgroupOption())
     .addOption(new Option("--join <url>", "https://HOST:6443 of any server of the cluster").env("TRIREME_JOIN"))
