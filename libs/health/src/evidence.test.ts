@@ -37,6 +37,21 @@ describe("alerts", () => {
     expect(cluster().run(20, { ...silent, nodes: LOST }).begun).toEqual(["node/node1"]);
   });
 
+  it("report a failing address hook, and an address without a holder", () => {
+    const settings = { metadata: { name: "trireme-settings" }, data: { "network.address-hook": "on" } };
+    const alertsWith = (status: string, reason: string) => {
+      const [name, one] = node("node1");
+      const conditions = [...one.status!.conditions!, { type: "AddressHolder", status, reason, message: "exit 1" }];
+      const nodes = new Map([[name, { ...one, status: { conditions } }]]);
+      return cluster()
+        .run(30, { settings, nodes })
+        .report.alerts!.map(({ severity, type }) => `${severity} ${type}`);
+    };
+    expect(alertsWith("True", "Elected")).toEqual([]);
+    expect(alertsWith("True", "HookFailed")).toEqual(["Critical AddressHookFailed"]);
+    expect(alertsWith("False", "HookFailed")).toEqual(["Critical AddressNotHeld", "Warning AddressHookFailed"]);
+  });
+
   it("name both ends of a broken path, or the node that several have in common", () => {
     expect(summariesOf({ b: { brokenPaths: ["a"] }, a: { brokenPaths: ["b"] } })).toEqual([
       "the network between a and b is broken",

@@ -2,9 +2,9 @@ import { X509Certificate } from "node:crypto";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { createCa, issue, sharedFolderOf, writeKeyPair, writePrivateFile } from "@trireme/pki";
+import { createCa, issue, readCa, readVirtualIp, sharedFolderOf, writeKeyPair, writePrivateFile } from "@trireme/pki";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { renewCertificate } from "./server-renewal.ts";
+import { certifyVirtualIp, renewCertificate } from "./server-renewal.ts";
 
 const DAY_MS = 86_400_000;
 const dir = mkdtempSync(join(tmpdir(), "trireme-server-renewal-"));
@@ -37,6 +37,16 @@ describe("a server's own certificate", () => {
         true,
       );
     }
+  });
+
+  it("of the API gains the virtual IP, which is recorded for the next start", async () => {
+    const ca = readCa(sharedFolderOf(dir), "ca");
+    writeKeyPair(dir, "apiserver", await issue({ ca, cn: "api", sans: ["kubernetes", "10.0.0.1"], server: true }));
+    await certifyVirtualIp(dir, "10.0.0.100");
+    expect(read("apiserver").subjectAltName).toBe("DNS:kubernetes, IP Address:10.0.0.1, IP Address:10.0.0.100");
+    expect(readVirtualIp(dir)).toBe("10.0.0.100");
+    await certifyVirtualIp(dir, undefined);
+    expect(readVirtualIp(dir)).toBeUndefined();
   });
 
   it("of an unknown authority is not renewed", async () => {

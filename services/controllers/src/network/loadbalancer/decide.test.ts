@@ -221,3 +221,11 @@ it("lists external addresses first and once, instead of the internal ones", () =
 it.each(TABLE)("%s", (_, services, expected, more) => {
   expect(decide(services, more)).toEqual(expected);
 });
+
+it("lists the virtual IP first, unless its holder may lack the pods that a Service requires", () => {
+  const virtualIp = "192.0.2.100";
+  const ingress = { ...local, metadata: { name: "ingress", namespace: "kube-system" } };
+  expect(decide([service("a")], { virtualIp })).toEqual({ a: [virtualIp, ...both] });
+  expect(decide([ingress], { virtualIp })).toEqual({ ingress: [virtualIp, ...both] });
+  expect(decide([local], { virtualIp })).toEqual({ a: both });
+});
