@@ -43,7 +43,7 @@ import {
   storageObjectInUseProtection,
 } from "./plugins/storage.ts";
 import { unenforced } from "./plugins/unenforced.ts";
-import { virtualIp } from "./plugins/virtual-ip.ts";
+import { virtualIp } from "./virtual-ip.ts";
 import type { Block } from "../registry/allocation/ipv4.ts";
 
 export interface AdmissionParts extends PolicyParts {

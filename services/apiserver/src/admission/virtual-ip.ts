@@ -17,11 +17,11 @@ import {
   isInPool,
   isSettingsConfigMap,
 } from "@trireme/extensions";
-import type { ClusterReads } from "../../registry/admission.ts";
-import { type Block, formatBlock } from "../../registry/allocation/ipv4.ts";
-import { forbidden } from "../../registry/errors.ts";
-import { type AdmissionPlugin, isCore } from "../plugin.ts";
-import { oldMemberIn } from "../pushed-images.ts";
+import type { ClusterReads } from "../registry/admission.ts";
+import { type Block, formatBlock } from "../registry/allocation/ipv4.ts";
+import { forbidden } from "../registry/errors.ts";
+import { type AdmissionPlugin, isCore } from "./plugin.ts";
+import { oldMemberIn } from "./pushed-images.ts";
 
 /** Rejects a virtual IP whose holder would take the traffic of something else. `ranges` are those of pods and Services. */
 export function virtualIp(ranges: readonly Block[]): AdmissionPlugin {

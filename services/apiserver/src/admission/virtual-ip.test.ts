@@ -1,7 +1,7 @@
 import { AGENT_LEVEL, CONFIGMAPS, type KubeObject, NODES, type Node, type Resource } from "@trireme/api";
 import { PROVIDED_NODE_IP, SETTINGS_CONFIGMAP } from "@trireme/extensions";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { ADMIN, type Fixture, startPipeline } from "../../../testing/fixture.ts";
+import { ADMIN, type Fixture, startPipeline } from "../../testing/fixture.ts";
 
 const ADDRESS = "192.0.2.11";
 const INTERNAL = { type: "InternalIP", address: ADDRESS };
