@@ -7,7 +7,7 @@ import { errorFrom, systemClock as clock } from "@trireme/base";
 import { delegatedAuthorizer } from "@trireme/client";
 import { filterServers } from "@trireme/controller";
 import { type Cri, createCri } from "@trireme/cri";
-import { hasBackups, projectOfNamespace } from "@trireme/extensions";
+import { claimKeyOf, hasBackups, isPinnedElsewhere, projectOfNamespace } from "@trireme/extensions";
 import { findKubeletDir, findVarLog, mountLogs } from "@trireme/machine";
 import { RetentionClock } from "@trireme/system";
 import { type Logger, MetricsServer, type Registry, createRegistry } from "@trireme/telemetry";
@@ -343,9 +343,10 @@ export class Agent {
         await this.staging.discard(() => fits(path, bytes));
         return fits(path, bytes);
       },
-      onSetAside: ({ metadata, spec: { claimRef } }, path) => {
-        log.warn("volume data set aside", { volume: metadata.name, path });
-        const subject = `volume ${claimRef?.namespace}/${claimRef?.name} is on another node now`;
+      onSetAside: (volume, path) => {
+        log.warn("volume data set aside", { volume: volume.metadata.name, path });
+        const why = isPinnedElsewhere(volume, config.name) ? "is on another node now" : "has no record of its folder";
+        const subject = `volume ${claimKeyOf(volume)} ${why}`;
         this.warn("VolumeSetAside", `${subject}; its earlier data stays in ${path} until you delete it`);
       },
       clock,

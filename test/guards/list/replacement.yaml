@@ -156,7 +156,7 @@
       code: "&& (!lock || leadingPlace(generation, lock))"
       without: ""
     - it: only once its own is removed
-      code: if (leading && isAvailable(observed, homeOf(volume)))
+      code: if (leader !== undefined)
       without: if (true)
 - file: services/controllers/src/storage/generation/controller.ts
   destroys: the lock, which names the member whose data counts

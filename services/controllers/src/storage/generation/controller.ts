@@ -10,7 +10,15 @@ import {
   keyOf,
 } from "@trireme/api";
 import { ignoring } from "@trireme/base";
-import { GENERATION, SCOPE_LABEL, SEED, isMemberHeartbeat, lastHolderOf, replicatedClaimOf } from "@trireme/extensions";
+import {
+  GENERATION,
+  SCOPE_LABEL,
+  SEED,
+  holderOf,
+  isMemberHeartbeat,
+  lastHolderOf,
+  replicatedClaimOf,
+} from "@trireme/extensions";
 import { claimNamesOf } from "@trireme/scheduling";
 import {
   BY_CLAIM,
@@ -53,7 +61,7 @@ export class GenerationController implements ReconcilerSpec {
       }),
       endpoints.onChange(({ type, object, old }) => {
         const { labels, ownerReferences = [] } = object.metadata;
-        const isRenewal = type === "modified" && lastHolderOf(object) === lastHolderOf(old);
+        const isRenewal = type === "modified" && [holderOf, lastHolderOf].every((of) => of(object) === of(old));
         if (labels?.[SCOPE_LABEL] && !isRenewal) for (const { name } of ownerReferences) enqueue(name);
       }),
       nodes.onChange(({ type, object, old }) => {

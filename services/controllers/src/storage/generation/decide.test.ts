@@ -177,6 +177,16 @@ describe("an election is reopened", () => {
     expect(primaryOf(release(world, 3))).toBe("n2");
   });
 
+  it("if the standbys' nodes are removed while the database is stopped", () => {
+    const world = release(withVoters(enabled(), "db-1,db-2", "1"), 0);
+    world.store(withAnnotations(stateOf(world), { leader: undefined }));
+    for (const node of ["n2", "n3"]) {
+      world.remove(node);
+      world.converge();
+    }
+    expect([votersOf(world), x.lastHolderOf(stateOf(world))]).toEqual([{ leader: "db-0", quorum: "0" }, "db-0"]);
+  });
+
   it("once so many members are removed with the leader that the rest has no quorum", () => {
     const world = withVoters(enabled(), "db-1,db-2", "1");
     world.setUp("n2", false);

@@ -19,11 +19,11 @@ import {
   LOCAL_PATH_ROOT,
   MAX_STANDBYS,
   MIN_STANDBYS,
-  type MemberPlace,
   SCOPE_LABEL,
   SEED,
   endedStampsOf,
   generationOf,
+  holderOf,
   holdsVolumes,
   isBystander,
   isStaleLock,
@@ -148,7 +148,7 @@ function proceed(observed: Observed, generation: Generation): Decision {
   const isDue = isBlocked || missing.length > 0 || isSuperseded(observed, generation);
   // The standbys' folders are deleted after the end, so the one that counts must be known and at hand.
   if (isDue && isAvailable(observed, homeOf(volume)) && (!lock || leadingPlace(generation, lock))) return ending;
-  const next = { ...generation, members: placesOf(observed, generation, leading), ...(leading && RUNNING) };
+  const next = { ...generation, members: placesOf(observed, generation, lock), ...(leading && RUNNING) };
   const hasChanged = JSON.stringify(next) !== JSON.stringify(generation);
   const message = `the newest data may not be on a ready node: start ${generation.workload} with its standbys first`;
   return {
@@ -196,7 +196,7 @@ function createState({ metadata, spec }: PersistentVolume, generation: Generatio
 
 /**
  * Makes Patroni elect the member with the most WAL among all that remain, if its own record cannot be used: it is from
- * before a restore of the cluster's state, or too many of its voters have been removed together with the home.
+ * before a restore of the cluster's state, or too many of its voters have lost their nodes.
  */
 function reopenElection(observed: Observed, generation: Generation): Decision | undefined {
   const { endpoints, node, revision, volume } = observed;
@@ -207,7 +207,10 @@ function reopenElection(observed: Observed, generation: Generation): Decision | 
   const { leader = "", quorum = "0", sync_standby: standbys = "" } = sync.metadata.annotations ?? {};
   const voters = copies.filter(({ name }) => [leader, ...standbys.split(",")].includes(name));
   const isStale = isStaleLock(lock, revision);
-  const isStuck = !node(homeOf(volume)) && copies.length > 0 && voters.length <= Number(quorum);
+  // A leader replaces its voters by itself.
+  const isLeaderless = holderOf(lock) === undefined || node(homeOf(volume)) === undefined;
+  const hasShrunk = left.length < members.filter(Boolean).length;
+  const isStuck = isLeaderless && hasShrunk && copies.length > 0 && voters.length <= Number(quorum);
   if (!isStale && !isStuck) return undefined;
   const names = left.map(({ name }) => name);
   const all = withAnnotations(sync, {
@@ -216,18 +219,23 @@ function reopenElection(observed: Observed, generation: Generation): Decision | 
     // Each commit is on two members, so a candidate needs the votes of all others but one.
     quorum: String(Math.max(0, Math.min(members.length - 2, copies.length - 1))),
   });
-  const open = withAnnotations(lock, { leader: undefined, optime: undefined, [LAST_HOLDER]: undefined });
+  const open = withAnnotations(lock, {
+    leader: undefined,
+    optime: undefined,
+    ...(isStale && { [LAST_HOLDER]: undefined }),
+  });
   // Each order leaves the condition true after a crash between the two. Admission keeps members from a stale lock.
   const actions = (isStale ? [all, open] : [open, all]).map((object): Action => ({ type: "writeState", object }));
   const message = isStale
     ? "the cluster's state was restored, so the members compare their data and elect a primary again"
-    : "the primary's node and a standby's were removed: another member takes over, and may lack the newest commits";
+    : "the nodes of several members were removed, so the others elect a primary without the commits that only those had";
   return { actions, event: warning("ElectionReopened", message) };
 }
 
 /** Ties each ordinal to the node of its first pod, and frees it when that node is removed. */
-function placesOf(observed: Observed, generation: Generation, leading: MemberPlace | undefined): Generation["members"] {
+function placesOf(observed: Observed, generation: Generation, lock: Endpoints | undefined): Generation["members"] {
   const { node, random, volume } = observed;
+  const leader = holderOf(lock) && isAvailable(observed, homeOf(volume)) ? homeOf(volume) : undefined;
   const own = wantedBy(observed).find(({ metadata }) => metadata.name === generation.workload);
   const members = [...generation.members];
   while (own && members.length < sizeOf(own)) members.push(null);
@@ -239,8 +247,8 @@ function placesOf(observed: Observed, generation: Generation, leading: MemberPla
         members[ordinal] = { node: host.metadata.name, token: random };
     } else if (node(place.node) === undefined) {
       // An empty folder must not take the name of a member that may be the only one with the newest commits.
-      if (leading && isAvailable(observed, homeOf(volume))) members[ordinal] = null;
-    } else if (place.node === leading?.node || (pod && idOf(pod) === generation.id && isReady(pod)))
+      if (leader !== undefined) members[ordinal] = null;
+    } else if (place.node === leader || (pod && idOf(pod) === generation.id && isReady(pod)))
       members[ordinal] = { ...place, hasCopy: true };
   }
   return members;

@@ -35,6 +35,7 @@ async function enforce(volumeSizes: Record<string, number>, podSizes: Record<str
     tenancyOf: (namespace) => TENANTS[namespace],
     pods: () => pods,
     volumes: () => volumes,
+    standbyBytes: (name) => (name.endsWith("/leader") ? volumeSizes[name]! * MIB : undefined),
     measure: async (some) =>
       some.map((pod) => ({ pod, used: podSizes[pod.metadata.uid!]! * MIB, containers: new Map() })),
     evict: ({ metadata }) => actions.push(`evict ${metadata.uid}`),
@@ -70,4 +71,8 @@ it.each<[string, Record<string, number>, Record<string, number>, string[]]>([
   ["a verification", { "shop/here": 60, "verify/here": 60 }, { "shop/a": 1, "verify/a": 1 }, []],
 ])("enforces the disk budget for %s", async (_, volumes, pods, expected) => {
   expect(await enforce(volumes, pods)).toEqual(expected);
+});
+
+it("counts the folder of a standby, whose volume is on the leader's node", async () => {
+  expect(await enforce({ "shop/leader": 101 }, { "shop/db": 0 })).toEqual(["evict shop/db"]);
 });
