@@ -136,16 +136,17 @@ function proceed(observed: Observed, generation: Generation): Decision {
   const leading = leadingPlace({ ...generation, phase: "Running" }, lock);
   if (leading && leading.node !== homeOf(volume)) return { actions: [follow(observed, leading.node)] };
   if (generation.phase === "Ending") return end(observed, generation);
-  const missing = names.filter((name) => endpoints(name) === undefined);
-  const isNew = generation.phase === "Starting" && !pods.some((pod) => idOf(pod) === generation.id);
-  if (missing.length > 0 && isNew) return { actions: missing.map((name) => createState(volume, generation, name)) };
   const ending = { actions: [write(volume, { ...generation, phase: "Ending" })] };
   const isBlocked = volumeBlockedReason(volume) !== undefined;
   // Except for a move, a replacement brings its own data.
   if (isBlocked && replacementOf(volume)?.source !== "move") return ending;
+  const missing = names.filter((name) => endpoints(name) === undefined);
+  const isNeeded = isBlocked || isSuperseded(observed, generation);
+  const isNew = !isNeeded && generation.phase === "Starting" && !pods.some((pod) => idOf(pod) === generation.id);
+  if (missing.length > 0 && isNew) return { actions: missing.map((name) => createState(volume, generation, name)) };
   const election = missing.length === 0 ? reopenElection(observed, generation) : undefined;
   if (election !== undefined) return election;
-  const isDue = isBlocked || missing.length > 0 || isSuperseded(observed, generation);
+  const isDue = isNeeded || missing.length > 0;
   // The standbys' folders are deleted after the end, so the one that counts must be known and at hand.
   if (isDue && isAvailable(observed, homeOf(volume)) && (!lock || leadingPlace(generation, lock))) return ending;
   const next = { ...generation, members: placesOf(observed, generation, lock), ...(leading && RUNNING) };

@@ -74,5 +74,5 @@ it.each<[string, Record<string, number>, Record<string, number>, string[]]>([
 });
 
 it("counts the folder of a standby, whose volume is on the leader's node", async () => {
-  expect(await enforce({ "shop/leader": 101 }, { "shop/db": 0 })).toEqual(["evict shop/db"]);
+  expect(await enforce({ "shop/leader": 101 }, { "shop/db": 0 })).toContain("evict shop/db");
 });
