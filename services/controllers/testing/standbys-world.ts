@@ -2,7 +2,15 @@
  * A model of one volume with standbys. The controllers' decisions and the agent's rules are the real ones. Patroni is
  * as careless as it can be: it knows only the commits of its own generation, and any member with data may lead first.
  */
-import { type Endpoints, HOSTNAME_LABEL, type Node, type PersistentVolume, type Pod, isNodeReady } from "@trireme/api";
+import {
+  type Endpoints,
+  HOSTNAME_LABEL,
+  type Node,
+  type PersistentVolume,
+  type Pod,
+  type StatefulSet,
+  isNodeReady,
+} from "@trireme/api";
 import * as x from "@trireme/extensions";
 import { type Action, type Decision, decideGeneration } from "../src/storage/generation/decide.ts";
 import { advanceReplacement, record } from "../src/storage/persistentvolume/advance-replacement.ts";
@@ -96,11 +104,12 @@ export class World {
     }
   }
 
-  decide(sets = this.replicas > 1 ? ["db"] : []): Decision {
+  decide(): Decision {
     const template = { metadata: { annotations: { [x.REPLICATED_CLAIM]: "data" } } };
+    const set = { metadata: { name: "db" }, spec: { replicas: this.replicas, template } } as unknown as StatefulSet;
     return decideGeneration({
       ...{ volume: this.volume, pods: this.pods, revision: this.revision, hasClaim: true, isBorrowed: () => false },
-      sets: sets.map((name) => ({ metadata: { name }, spec: { replicas: this.replicas, selector: {}, template } })),
+      sets: this.replicas > 1 ? [set] : [],
       endpoints: (name) => this.cache.get(name),
       node: (name) => this.nodes.get(name),
       random: `r${this.revision++}`,
