@@ -11,7 +11,7 @@ Temporary files, locks and markers of its own:
   - services/cli/src/backup/{store-files,to-repository,unpack}.ts
   - services/cli/src/commands/data/{backup,restore}.ts
   - services/cli/src/{machine/install-release,machine/shutdown,recovery/save-state,project/build}.ts
-  - services/node-agent/src/storage/{mounted/nfs-plugin,repositories/snapshot-store,volumes/claim-links}.ts
+  - services/node-agent/src/storage/{mounted/nfs-plugin,repositories/snapshot-store,volumes/claim-links,volumes/stamps}.ts
   - services/node-agent/src/{node/fencing/watchdog,node/streams/user-exec,runtime/pod-pauses}.ts
   - services/state-store/src/wal/reserve.ts
   - libs/testcontainers/src/{control-plane,session,timeline}.ts

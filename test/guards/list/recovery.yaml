@@ -6,7 +6,13 @@
       code: "=== name && isNodeReady(node)"
       without: "=== name && false"
     - it: restores only the volumes that were lost with the node
-      code: "homeOf(one) === name &&"
+      code: "copiesOf(one, facts, name).length === 0 && [homeOf(one), ...standbyNodesOf(one)].includes(name)"
+      without: "true"
+    - it: is restored only if no other node has a copy
+      code: "copiesOf(one, facts, name).length === 0 &&"
+      without: ""
+    - it: does not return to the backup of a lost volume
+      code: "|| generationOf(volume) !== undefined"
       without: ""
     - it: restores only the volumes that were lost with the node
       code: "&& one.spec.nodeAffinity"

@@ -1,5 +1,4 @@
 /** Decides whose data counts on a volume with standbys. Pure. DESIGN.md describes the mechanism. */
-import { posix } from "node:path";
 import {
   type Endpoints,
   HOSTNAME_LABEL,
@@ -172,7 +171,7 @@ function isSuperseded(observed: Observed, { members, workload }: Generation): bo
 
 function follow({ node, volume }: Observed, name: string): Action {
   // The leader's node may have been removed since.
-  const annotations = { [LOCAL_PATH_ROOT]: posix.dirname(volume.spec.local!.path) };
+  const annotations = { [LOCAL_PATH_ROOT]: volume.spec.local!.path.replace(/\/[^/]*$/, "") };
   return { type: "writeVolume", volume: movedTo(volume, node(name) ?? { metadata: { name, annotations } }) };
 }
 
