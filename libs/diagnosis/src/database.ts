@@ -1,8 +1,9 @@
 /** The members of a StatefulSet with standbys, judged as one database. */
 import { type Node, type PersistentVolume, type Pod, type StatefulSet, isPodReady } from "@trireme/api";
 import { isRecord, tryParseJson } from "@trireme/base";
-import { MEMBER_STATUS, generationOf, isPrimary, standbyNodesOf } from "@trireme/extensions";
+import { MEMBER_STATUS, generationOf, isPrimary, replicatedClaimOf, standbyNodesOf } from "@trireme/extensions";
 import { type Diagnosis, problem } from "./diagnosis.ts";
+import { type Facts, named, ownedBy } from "./facts.ts";
 
 export interface Shortfall {
   /** Whether the database accepts no write. A commit needs the primary and one standby. */
@@ -25,7 +26,10 @@ export function hasStandbyAmong(volume: PersistentVolume, nodes: readonly Node[]
 }
 
 /** Rewords the diagnosis of a set's replicas, and adds a line for each member. */
-export function diagnoseDatabase(set: StatefulSet, pods: readonly Pod[], replicas: Diagnosis): Diagnosis {
+export function diagnoseDatabase(facts: Facts, set: StatefulSet, replicas: Diagnosis): Diagnosis {
+  const [claim, pods] = [replicatedClaimOf(set), ownedBy(facts.pods, set)];
+  // No member is created without it.
+  if (facts.claims && !named(facts.claims, claim)) return problem(set, `has no volume: claim ${claim} does not exist`);
   const working = pods.filter((pod) => isPodReady(pod) && pod.metadata.deletionTimestamp === undefined);
   const shortfall = shortfallOf(working, set.spec.replicas ?? 1);
   const details = pods

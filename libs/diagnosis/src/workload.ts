@@ -64,7 +64,7 @@ export function diagnoseStatefulSet(facts: Facts, set: StatefulSet): Diagnosis {
   const wanted = set.spec.replicas ?? 1;
   const replicas = diagnoseReplicas(facts, set, set, { wanted, ready, updated, total });
   const isDatabase = set.kind === "StatefulSet" && replicatedClaimOf(set) !== undefined && wanted > 0;
-  return isDatabase && facts.pods ? diagnoseDatabase(set, ownedBy(facts.pods, set), replicas) : replicas;
+  return isDatabase && facts.pods ? diagnoseDatabase(facts, set, replicas) : replicas;
 }
 
 export function diagnoseDaemonSet(facts: Facts, set: DaemonSet): Diagnosis {

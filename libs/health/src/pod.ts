@@ -7,11 +7,11 @@ import {
   isNodeReady,
 } from "@trireme/api";
 import { type PodReason, type PodState, classifyPod } from "@trireme/diagnosis";
-import { activeReplacementOf, generationOf, membershipOf } from "@trireme/extensions";
+import { activeReplacementOf, generationOf, isCopying, membershipOf } from "@trireme/extensions";
 import { claimNamesOf } from "@trireme/scheduling";
 import type { Context } from "./facts.ts";
 
-/** How long a pod may wait for a drained node, or for a volume that is restored or moved. */
+/** How long a pod may wait for a drained node, or for a volume that is restored, moved or copied from a primary. */
 export const MAINTENANCE_MS = 900_000;
 
 /**
@@ -21,7 +21,9 @@ export const MAINTENANCE_MS = 900_000;
 export function podState(context: Context, pod: Pod): PodState | "lost" | "unknown" {
   const { isDraining, timers } = context;
   const isPlanned = (reason: PodReason): boolean =>
-    (reason === "Unschedulable" && isDraining) || volumesOf(context, pod).some((one) => activeReplacementOf(one));
+    (reason === "Unschedulable" && isDraining) ||
+    isCopying(pod) ||
+    volumesOf(context, pod).some((one) => activeReplacementOf(one));
   const { state } = classifyPod(pod, {
     hasPassed: (since, ms) => timers.hasPassed(timers.timeOf(since) + ms),
     patienceMs: (reason) => (isPlanned(reason) ? MAINTENANCE_MS : undefined),
