@@ -7,7 +7,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { HOSTNAME_LABEL, type PersistentVolume, isNodeReady } from "@trireme/api";
-import { freshCopyOf } from "@trireme/extensions";
+import { type FreshCopy, freshCopyOf, snapshotsOf } from "@trireme/extensions";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { type Any, CLUSTER, HELLO, ownCluster } from "../cluster.ts";
 import { expectThat, must, within } from "../process.ts";
@@ -101,7 +101,9 @@ it.each([
   const packed = await must("sh", ["-ec", `${command}; tar -tzf uploads.tgz`], { cwd: project });
   expect(packed.split("\n")).toEqual(expect.arrayContaining(missing.map((second) => `./${second}`)));
   rmSync(join(HOSTS, home, "local-path/_set-aside"), { recursive: true });
-  await within(SLOW_MS, "the alert ends", async () => expect(await tri("status")).not.toContain("continues from its copy"));
+  await within(SLOW_MS, "the alert ends", async () =>
+    expect(await tri("status")).not.toContain("continues from its copy"),
+  );
 });
 
 it("adds nothing to the backups or the history, and states the cost", async () => {
@@ -109,6 +111,22 @@ it("adds nothing to the backups or the history, and states the cost", async () =
   expect(await tri("status")).toMatch(/shop +recent writes: volume uploads on server\d \(up to 1m\)/);
   expect((await json("projectbackups -n shop")).items).toEqual([]);
   expect(await tri("history -A --system -o json")).not.toContain("fresh-copy");
+});
+
+it("shares a repository with the backups, and uploads nothing while it is idle", LONG, async () => {
+  await protectedVolume();
+  await tri("backup enable --schedule none");
+  await tri("stop app -n shop");
+  let last: FreshCopy | undefined;
+  await within(SLOW_MS, "the same copy is recorded again", async () => {
+    const [before, now] = [last, freshCopyOf(await volume())];
+    last = now;
+    expectThat(before !== undefined && before.id === now?.id && before.at < now.at, JSON.stringify(now));
+  });
+  expect(snapshotsOf(await volume())).toHaveLength(1);
+  await tri("start app -n shop");
+  await within(SLOW_MS, "a new copy", async () => expect(freshCopyOf(await protectedVolume())!.id).not.toBe(last!.id));
+  await tri("backup disable");
 });
 
 it("stays on a node that restarts its agent, or reboots", LONG, async () => {

@@ -56,7 +56,7 @@ interface Progress {
   restsUntil: number;
   failures: number;
   /** The last copy. It has all entries with a ctime before `since`, which is on a wall clock that was `offsetMs` ahead. */
-  last?: { readonly copy: FreshCopy; readonly since: number; readonly offsetMs: number };
+  last?: { readonly copy: FreshCopy; readonly since: number; readonly offsetMs: number; readonly boot: string };
   running?: { readonly abort: AbortController; readonly holder: string | undefined } | undefined;
 }
 
@@ -128,6 +128,11 @@ export class FreshCopies {
     return node !== undefined && isNodeReady(node);
   }
 
+  private bootOf(name: string): string {
+    const { metadata, status } = this.options.nodes.get("", name) ?? {};
+    return `${metadata?.uid} ${status?.nodeInfo?.bootID}`;
+  }
+
   /** Does not throw. */
   private async refresh(group: readonly PersistentVolume[], states: readonly Progress[]): Promise<void> {
     const { fences, log, runFor, store, uptime } = this.options;
@@ -188,6 +193,8 @@ export class FreshCopies {
     const { last } = this.progressOf(volume);
     if (last === undefined || last.copy.id !== copyRecordOf(volume).copy?.id || !this.isReady(last.copy.holder))
       return false;
+    // A machine may return with an empty disk.
+    if (last.boot !== this.bootOf(last.copy.holder)) return false;
     if (Math.abs(clock.now() - uptime() - last.offsetMs) > DRIFT_MS) return false;
     const copier = new Copier(source, undefined, await staging.reserve());
     const pass = copier.request({ type: "check", since: last.since }, signal).finally(() => copier.close());
@@ -220,7 +227,12 @@ export class FreshCopies {
       for (const volume of group) {
         const { bytes = 0, holder, id } = await instant.upload(volume);
         const copy = { id, at, bytes, holder: holder! };
-        this.progressOf(volume).last = { copy, since: instant.since, offsetMs: at - takenAt };
+        this.progressOf(volume).last = {
+          copy,
+          since: instant.since,
+          offsetMs: at - takenAt,
+          boot: this.bootOf(copy.holder),
+        };
       }
       for (const volume of group) await fences.extend(volume, this.progressOf(volume).last!.copy, takenAt);
     } finally {
