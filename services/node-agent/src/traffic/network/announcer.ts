@@ -41,10 +41,10 @@ export class Announcer {
   private readonly options: AnnouncerOptions;
   private assigned: readonly Ipv4[] | undefined;
   private applied = "";
-  /** The last notification for the elected address. */
-  private notified: { readonly key: string; readonly abort: AbortController } | undefined;
-  /** The notifications for the pool run one at a time. */
-  private queue = Promise.resolve();
+  /** The confirmation with which the elected address was last announced. */
+  private notified = "";
+  /** The last notification of each address. One that outlasted its address would draw traffic from the next node. */
+  private readonly notifications = new Map<Ipv4, AbortController>();
   private isSyncing = false;
   private stopped = false;
   private cancel: (() => void) | undefined;
@@ -70,7 +70,7 @@ export class Announcer {
   stop(): void {
     this.stopped = true;
     this.cancel?.();
-    this.notified?.abort.abort();
+    for (const one of this.notifications.values()) one.abort();
   }
 
   private wanted(): string {
@@ -90,12 +90,14 @@ export class Announcer {
       // Until the Services have synced, the other addresses may still be assigned to this node.
       const isStale = (ip: Ipv4): boolean => (ip === elected?.ip ? !elected.isHeld : assigned?.includes(ip) === false);
       for (const ip of present.filter(isStale)) {
+        this.notifications.get(ip)?.abort();
+        this.notifications.delete(ip);
         await runTool("ip", ["address", "del", `${ip}/32`, "dev", "lo"]);
         log.info("load balancer address removed", { ip });
       }
       for (const ip of assigned?.filter((one) => !present.includes(one)) ?? []) {
         await addAddress(ip, "forever");
-        this.queue = this.queue.then(() => (this.assigned?.includes(ip) ? this.notify(ip, ARPS.usual) : undefined));
+        void this.notify(ip, ARPS.usual);
         log.info("load balancer address announced", { ip });
       }
       this.applied = wanted;
@@ -111,28 +113,25 @@ export class Announcer {
 
   /** Adds or renews the elected address. An unconfirmed holder notifies briefly, so that a confirmed one prevails. */
   private async hold(held: ElectedAddress | undefined): Promise<void> {
-    const key = JSON.stringify([held?.ip, held?.confirmation]);
-    if (key !== this.notified?.key) this.notified?.abort.abort();
     if (held !== undefined) await addAddress(held.ip, held.expires ? String(LIFETIME_SECONDS) : "forever");
-    if (key === this.notified?.key || this.stopped) return;
-    this.notified = { key, abort: new AbortController() };
-    if (held === undefined || isLoopback(held.ip)) return;
-    void this.notify(
-      held.ip,
-      held.confirmation === undefined ? ARPS.usual : ARPS.confirmed,
-      this.notified.abort.signal,
-    );
+    const key = JSON.stringify([held?.ip, held?.confirmation]);
+    if (held !== undefined && key !== this.notified)
+      void this.notify(held.ip, held.confirmation === undefined ? ARPS.usual : ARPS.confirmed);
+    this.notified = key;
   }
 
   /** Sends gratuitous ARPs. Without them, neighbours switch over once their ARP cache entry expires. */
-  private async notify(ip: Ipv4, count: number, signal?: AbortSignal): Promise<void> {
+  private async notify(ip: Ipv4, count: number): Promise<void> {
+    if (this.stopped || isLoopback(ip)) return;
     const { address, log } = this.options;
+    this.notifications.get(ip)?.abort();
+    const { signal } = this.notifications.set(ip, new AbortController()).get(ip)!;
     const program = findProgram("arping") === undefined ? ["busybox", "arping"] : ["arping"];
     try {
       const args = ["-U", "-c", String(count), "-w", String(count), "-I", linkOf(ip, address), ip];
-      await runProgram([...program, ...args], { endsWithParent: true, ...(signal && { signal }) });
+      await runProgram([...program, ...args], { endsWithParent: true, signal });
     } catch (err) {
-      if (!signal?.aborted) log.warn("failed to send gratuitous ARP", { ip, err });
+      if (!signal.aborted) log.warn("failed to send gratuitous ARP", { ip, err });
     }
   }
 }
