@@ -100,11 +100,10 @@ export function volumeBinding({ pod }: PodInfo, { error, bound, unbound }: Volum
     if (error !== undefined) return [[error.message, { type: "provideVolume", claim: error.claim }]];
     const found: [string, Remedy][] = [];
     for (const [claim, volume] of bound) {
-      const member = volume && membershipIn(volume, pod);
+      const generation = volume && generationOf(volume);
+      const member = generation && membershipIn(volume, pod);
       if (volume === undefined) found.push([VOLUME_MISSING, { type: "provideVolume", claim }]);
-      else if (
-        !(member ? mayHostMember(generationOf(volume)!, member.ordinal, node) : nodeCanAccessVolume(volume, node))
-      ) {
+      else if (!(member ? mayHostMember(generation, member.ordinal, node) : nodeCanAccessVolume(volume, node))) {
         found.push([
           member ? OTHER_MEMBER : VOLUME_ELSEWHERE,
           { type: "moveVolume", claim, volume: volume.metadata.name },

@@ -1,7 +1,7 @@
 import type { Node, PersistentVolume, PersistentVolumeClaim, Pod, StorageClass } from "@trireme/api";
 import { createPrng } from "@trireme/base";
 import { describe, expect, it } from "vitest";
-import { AGENT_LEVEL, COPY_LABEL, GENERATION, REPLICATED_CLAIM } from "@trireme/extensions";
+import { AGENT_LEVEL, COPY_LABEL, GENERATION, REPLICATED_CLAIM, UPLOAD_FOR } from "@trireme/extensions";
 import { clusterOf, schedule } from "./index.ts";
 
 const node = (name: string, unschedulable = false): Node => ({
@@ -245,4 +245,5 @@ it("ties the members of a database to their nodes, and keeps other pods from its
   expect(placed(member(3), "Running")).toContain("only 3 members");
   expect(placed({ ...member(0), ownerReferences: [] }, "Running")).toContain("only the members of db");
   expect(placed({ labels: { [COPY_LABEL]: "export" } }, "Running")).toBe("n1");
+  expect(placed({ ...member(0), annotations: { [REPLICATED_CLAIM]: "data", [UPLOAD_FOR]: "data" } })).toBe("n1");
 });
