@@ -40,6 +40,8 @@ describe("a node may write", () => {
     );
     const status = { addresses: [{ type: "InternalIP", address: "127.0.0.1" }] };
     await expect(create({ name: "n1" }, { status })).rejects.toMatchObject({ code: "Forbidden" });
+    const annotations = { "alpha.kubernetes.io/provided-node-ip": "169.254.169.254" };
+    await expect(create({ name: "n1", annotations })).rejects.toThrow("cannot use the address 169.254.169.254");
     await create({ name: "n1", labels: { "kubernetes.io/hostname": "n1" } });
   });
 

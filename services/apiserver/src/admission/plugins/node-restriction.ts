@@ -185,7 +185,8 @@ function nodeRefusal(node: string, next: Node | undefined, current: Node | undef
   if (next.status?.volumesAttached?.some((one) => !attached.has(one.name))) {
     return `node "${node}" is not allowed to add to status.volumesAttached`;
   }
-  const local = (next.status?.addresses ?? []).find((one) => one.type !== "Hostname" && isUnreachable(one.address));
+  const { addresses = [] } = withProvidedAddress(next).status ?? {};
+  const local = addresses.find((one) => one.type !== "Hostname" && isUnreachable(one.address));
   if (local !== undefined) return `node "${node}" cannot use the address ${local.address}: other nodes cannot reach it`;
   return undefined;
 }
