@@ -1,9 +1,15 @@
-import { type Node, PERSISTENTVOLUMECLAIMS, type PersistentVolume, REPLACE_REQUEST, isNodeReady } from "@trireme/api";
-import { ProblemError, backoffDelay } from "@trireme/base";
+import {
+  type KubeObject,
+  type Node,
+  PERSISTENTVOLUMECLAIMS,
+  type PersistentVolume,
+  REPLACE_REQUEST,
+  isNodeReady,
+} from "@trireme/api";
+import { ProblemError, backoffDelay, errorFrom } from "@trireme/base";
 import { type ReplaceRequest, activeReplacementOf, maxLossOf, outageOf } from "@trireme/extensions";
 import {
   type RecoveryFacts,
-  type VolumeSet,
   groupVolumes,
   homeOf,
   placeVolumes,
@@ -76,28 +82,31 @@ export class FailoverController implements ReconcilerSpec {
   }
 
   private async failOver(name: string): Promise<void> {
-    const { client, clock, events, log } = this.context;
+    const { client, events } = this.context;
     const facts = await readFacts(client);
     if (!facts.nodes.some((node) => node.metadata.name === name && outageOf(node) !== undefined)) return;
     for (const group of continuingVolumes(name, facts)) {
-      const claim = facts.claims.find(({ metadata }) => metadata.uid === group[0]!.spec.claimRef?.uid)!;
-      const { name: first, namespace, resourceVersion } = claim.metadata;
-      let set: VolumeSet;
-      try {
-        set = placeVolumes(group, facts)[0]!;
-      } catch (thrown) {
-        if (!(thrown instanceof ProblemError)) throw thrown;
-        events.warning(withKind(PERSISTENTVOLUMECLAIMS, claim), "VolumeRequestFailed", thrown.problems[0]!.message);
-        continue;
-      }
-      const request: ReplaceRequest = {
-        ...{ id: `failover-${clock.now()}`, source: "snapshot", ref: failoverCopyOf(group[0]!)!.id, isFailover: true },
-        node: set.node,
-        others: group.slice(1).map(({ spec }) => spec.claimRef!.name!),
-      };
-      const body = { metadata: { resourceVersion, annotations: { [REPLACE_REQUEST]: JSON.stringify(request) } } };
-      await client.resource(PERSISTENTVOLUMECLAIMS, namespace).patch(first, { type: "merge", body });
-      log.info("continuing volume from its copy", { claim: `${namespace}/${first}`, from: name, to: set.node });
+      const claim = facts.claims.find(({ metadata }) => metadata.uid === group[0]!.spec.claimRef?.uid);
+      if (claim === undefined) continue;
+      // A tenant can make the request for its claim fail, which must not hold up those of others.
+      await this.request(claim, group, facts).catch((thrown: unknown) => {
+        const { message } = thrown instanceof ProblemError ? thrown.problems[0]! : errorFrom(thrown);
+        events.warning(withKind(PERSISTENTVOLUMECLAIMS, claim), "VolumeRequestFailed", message);
+      });
     }
+  }
+
+  private async request(claim: KubeObject, group: readonly PersistentVolume[], facts: RecoveryFacts): Promise<void> {
+    const { client, clock, log } = this.context;
+    const { name, namespace, resourceVersion } = claim.metadata;
+    const { node } = placeVolumes(group, facts)[0]!;
+    const request: ReplaceRequest = {
+      ...{ id: `failover-${clock.now()}`, source: "snapshot", ref: failoverCopyOf(group[0]!)!.id, isFailover: true },
+      node,
+      others: group.slice(1).map(({ spec }) => spec.claimRef!.name!),
+    };
+    const body = { metadata: { resourceVersion, annotations: { [REPLACE_REQUEST]: JSON.stringify(request) } } };
+    await client.resource(PERSISTENTVOLUMECLAIMS, namespace).patch(name, { type: "merge", body });
+    log.info("continuing volume from its copy", { claim: `${namespace}/${name}`, from: homeOf(group[0]!), to: node });
   }
 }
