@@ -1,4 +1,4 @@
-import { type PersistentVolume, findCondition, formatTime } from "@trireme/api";
+import { type Node, type PersistentVolume, findCondition, formatTime } from "@trireme/api";
 import { sh } from "@trireme/diagnosis";
 import {
   LOCAL_PATH_ROOT,
@@ -90,10 +90,16 @@ function lostFindings(context: Context, volume: PersistentVolume): Finding[] {
     ...away.map((one) => findingOf(one, "which is down", sh`tri why ${`node/${one.node}`}`)),
     ...[...context.nodes.values()].flatMap((node) =>
       setAsideOn(node, name).map((one) => {
-        const path = `${node.metadata.annotations?.[LOCAL_PATH_ROOT]}/${SET_ASIDE_FOLDER}/${setAsideName(name, one)}`;
+        const path = `${rootOf(node)}/${SET_ASIDE_FOLDER}/${setAsideName(name, one)}`;
         const pack = sh`tar -czf ${`${claim}.tgz`} -C ${path} --newer ${formatTime(one.from)} .`;
         return findingOf(one, "in a folder that stays until you delete it", `run \`${pack}\` on ${one.node}`);
       }),
     ),
   ];
+}
+
+/** Any node can raise this alert for any volume, so its text must not read as another command. */
+function rootOf({ metadata }: Node): string {
+  const root = metadata.annotations?.[LOCAL_PATH_ROOT] ?? "";
+  return /^\/[\w./-]{1,200}$/.test(root) ? root : "DATA_DIR/local-path";
 }

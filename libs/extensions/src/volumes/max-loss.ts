@@ -23,6 +23,8 @@ const MAX_LOSS_MS = { min: 60_000, max: 24 * 3600_000 };
 export const MAX_LOSS_RANGE = "from 1m to 24h";
 /** The folder in a node's local-path root for the data of volumes that have left the node while it was lost. */
 export const SET_ASIDE_FOLDER = "_set-aside";
+/** The folders that a node reports. The others follow once these are deleted. */
+export const MAX_SET_ASIDE = 50;
 
 /** Parses a value such as `90s` or `2m` into milliseconds. Returns undefined if it is malformed or out of range. */
 export function parseMaxLoss(text = ""): number | undefined {
@@ -104,7 +106,7 @@ export function parseSetAsideName(name: string): ({ volume: string } & Omit<Lost
 
 /** Returns the writes to a volume that a node has set aside after failovers. */
 export function setAsideOn({ metadata }: Node, volume: string): LostWrites[] {
-  return (metadata.annotations?.[SET_ASIDE]?.split(",") ?? []).flatMap((name) => {
+  return (metadata.annotations?.[SET_ASIDE]?.split(",", MAX_SET_ASIDE) ?? []).flatMap((name) => {
     const found = parseSetAsideName(name);
     return found?.volume === volume ? { node: metadata.name, from: found.from, to: found.to } : [];
   });

@@ -5,6 +5,7 @@ import { dirname, join } from "node:path";
 import { type PersistentVolume, type Pod, formatTime } from "@trireme/api";
 import { type Cutoff, TriremeError } from "@trireme/base";
 import {
+  MAX_SET_ASIDE,
   SET_ASIDE_FOLDER,
   isPinnedElsewhere,
   parseSetAsideName,
@@ -21,8 +22,6 @@ const KEEP_MS = 24 * 3600_000;
 const MAX_KEPT = 3;
 /** The workspace with the folder of a former standby. No request has this id, so no undo returns to it. */
 export const STANDBY = "_standby";
-/** Bounds the size of the Node. The others are reported once these are deleted. */
-const MAX_REPORTED = 50;
 
 export interface NodeFolders {
   readonly node: string;
@@ -52,7 +51,7 @@ export const volumesWithWorkspaces = (root: string): Promise<string[]> => entrie
 
 /** Returns the names of the folders that were set aside after failovers. */
 export async function leftByFailovers(root: string): Promise<string[]> {
-  return (await entriesOf(join(root, SET_ASIDE_FOLDER))).filter(parseSetAsideName).toSorted().slice(0, MAX_REPORTED);
+  return (await entriesOf(join(root, SET_ASIDE_FOLDER))).filter(parseSetAsideName).toSorted().slice(0, MAX_SET_ASIDE);
 }
 
 /** Whether removing a volume's workspaces frees space on the disk of `root`. */
