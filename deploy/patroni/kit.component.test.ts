@@ -103,3 +103,12 @@ for holder in ("db-1", "db-2", None):
         print("outage")`);
   expect(output).toBe("outage\nFalse\nFalse\n");
 });
+
+it("keeps the superuser's password out of REST requests, which are not encrypted", () => {
+  const output = python(`
+import member
+config = member.settings.patroni_settings(member.MEMBER, {})
+sql, rest = config["postgresql"]["authentication"]["superuser"], config["restapi"]["authentication"]
+print(sql["password"], rest["password"])`);
+  expect(output).toMatch(/^secret [0-9a-f]{64}\n$/);
+});

@@ -1,5 +1,6 @@
 """The settings of Patroni, and those that PostgreSQL gets from the user's arguments and files."""
 import getopt
+import hashlib
 import os
 import subprocess
 import sys
@@ -88,12 +89,14 @@ def server_parameters(given):
 def patroni_settings(member, given):
     """Returns Patroni's local configuration. `member` has the pod's variables TRIREME_MEMBER_*."""
     login = {"username": ROLE, "password": member["PASSWORD"]}
+    # Each REST request has this in clear text, and may reach another pod at a member's earlier address.
+    rest_login = {**login, "password": hashlib.sha256(login["password"].encode()).hexdigest()}
     return {
         "name": member["NAME"],
         "scope": member["SCOPE"],
         "log": {"format": "%(asctime)s patroni %(levelname)s: %(message)s", "traceback_level": "DEBUG"},
         "watchdog": {"mode": "off"},
-        "restapi": {"listen": "0.0.0.0:8008", "connect_address": f"{member['IP']}:8008", "authentication": login},
+        "restapi": {"listen": "0.0.0.0:8008", "connect_address": f"{member['IP']}:8008", "authentication": rest_login},
         "kubernetes": {
             "namespace": member["NAMESPACE"],
             "labels": {},
