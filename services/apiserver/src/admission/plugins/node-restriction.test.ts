@@ -162,7 +162,7 @@ describe("a node may write", () => {
     // Spelled out, so that an edit of the table alone cannot give nodes a new right.
     const reported = new Set([
       ...["used-bytes", "has-data", "discarded"].map((name) => `trireme.dev/${name}`),
-      ...["snapshots", "problem"].map((name) => `backup.trireme.dev/${name}`),
+      ...["snapshots", "problem", "fresh-copy"].map((name) => `backup.trireme.dev/${name}`),
     ]);
     for (const { key } of OWN_KEYS) {
       if (reported.has(key)) expect(report(node, key), key).not.toThrow();
