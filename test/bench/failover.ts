@@ -44,7 +44,6 @@ async function startBlog(): Promise<Site> {
   await triOk("up", "--small", "--servers=3", "--disk-size=8Gi");
   const address = (await cachedStatus()).servers[0]!.address.replace(/\d+$/, "100");
   await triOk("cluster", "set", `network.virtual-ip=${address}`);
-  await triOk("backup", "enable");
   const { code, stdout, stderr } = await tri(["up", ...FILES, "--run-images-ts"], { timeoutMs: 900_000 });
   expectThat(code === 0, `tri up: exit ${code}\n${stdout}\n${stderr}`);
   const primary: string = (await livePods("trireme.dev/role=primary", "blog"))[0].spec.nodeName;

@@ -106,11 +106,11 @@ export async function settle(site: Site): Promise<void> {
       const isSettled = pod.status.phase === "Succeeded" || (isReady(pod) && !pod.metadata.deletionTimestamp);
       expectThat(isSettled, `pod ${pod.metadata.name} is not ready`);
     }
+    const volume = await getJson("pv", (await getJson("pvc", "uploads", "-n", "blog")).spec.volumeName);
+    expectThat(freshCopyOf(volume) !== undefined, "the uploads have no fresh copy");
     const { health } = JSON.parse(await triOk("status", "-o", "json"));
     const isSetAside = ({ id }: { id: string }): boolean => id.includes("writes/uploads/");
     expectThat(health.state !== "Unknown" && health.problems.every(isSetAside), JSON.stringify(health));
-    const volume = await getJson("pv", (await getJson("pvc", "uploads", "-n", "blog")).spec.volumeName);
-    expectThat(freshCopyOf(volume) !== undefined, "the uploads have no fresh copy");
   });
 }
 
@@ -139,21 +139,21 @@ export async function runRound(fault: Fault, target: string, site: Site): Promis
   for (const [kind, times] of Object.entries(acknowledgements(site, downAt)))
     record(`${kind} stored`, resumedAt(downAt, times) - failedAt);
 
+  site.members.verify();
+  // Without a majority, no command runs in a pod.
+  const lost = fault === "majority" ? [] : await site.visitors.verify({ from: failedAt - MAX_LOSS_MS, to: downAt });
+  record("uploads lost", Math.max(0, ...lost.map(({ doneAt }) => downAt - doneAt)));
+  console.error(`${fault} ${machine} (${roles.join(", ")}), load ${loadavg()[0]}: ${JSON.stringify(seconds)}`);
+
   const endedAt = Date.now();
   await end();
   await settle(site);
   record("whole after the return", Date.now() - endedAt);
   record("longest pause after the return", longestPause(endedAt, acknowledgements(site, endedAt).article));
   const failures = site.visitors.failures().filter((sentAt) => sentAt >= failedAt).length;
-  const title = `${fault} ${machine} (${roles.join(", ")})`;
-  console.error(`${title}, load ${loadavg()[0]}, ${failures} requests failed: ${JSON.stringify(seconds)}`);
-
+  console.error(`  whole after ${seconds["whole after the return"]} s; ${failures} requests have failed`);
   site.members.verify();
-  const lost = await site.visitors.verify(
-    fault === "majority" ? undefined : { from: failedAt - MAX_LOSS_MS, to: downAt },
-  );
-  record("uploads lost", Math.max(0, ...lost.map(({ doneAt }) => downAt - doneAt)));
-  console.error(`  no row is lost; the uploads of ${seconds["uploads lost"]} s are set aside`);
+  await site.visitors.verify();
   expectThat(fault !== "majority" || failures === 0, `${failures} requests have failed without a majority`);
   return { fault, machine, roles, seconds };
 }
