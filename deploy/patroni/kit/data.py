@@ -22,6 +22,17 @@ MARKER = PGDATA / ".incomplete"
 # pg_basebackup needs an empty folder, and PGDATA may be a mount point.
 COPY = PGDATA / ".copy"
 
+# An existing role may have members, so it is replaced. It cannot be dropped if a user has granted it a privilege.
+# Single-user mode reads one statement from each line.
+CREATE_ROLE = f"""SET search_path = pg_catalog
+DO $$ BEGIN IF EXISTS (SELECT FROM pg_shdepend WHERE refobjid = to_regrole('{ROLE}')) THEN \
+  ALTER ROLE {ROLE} NOSUPERUSER NOREPLICATION NOLOGIN; \
+  EXECUTE 'ALTER ROLE {ROLE} RENAME TO {ROLE}_' || txid_current(); \
+END IF; END $$
+DROP ROLE IF EXISTS {ROLE}
+CREATE ROLE {ROLE} SUPERUSER REPLICATION LOGIN
+"""
+
 
 def is_complete():
     return not MARKER.exists()
@@ -58,9 +69,8 @@ def prepare_seed(parameters):
     (PGDATA / "standby.signal").unlink(missing_ok=True)
     options = [f"--{name}={value}" for name, value in parameters.items()]
     overrides = ["--exit_on_error=on", "--synchronous_commit=local", "--default_transaction_read_only=off"]
-    sql = f"DROP ROLE IF EXISTS {ROLE}\nCREATE ROLE {ROLE} SUPERUSER REPLICATION LOGIN\n"
     command = [KIT / "server", "--single", *options, *overrides, "postgres"]
-    subprocess.run(command, input=sql, text=True, stdout=subprocess.DEVNULL, check=True)
+    subprocess.run(command, input=CREATE_ROLE, text=True, stdout=subprocess.DEVNULL, check=True)
 
 
 @override(Postgresql)

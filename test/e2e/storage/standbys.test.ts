@@ -180,6 +180,8 @@ it("keeps a restored backup on all members, until the restore is undone", TIMEOU
   await each(async (db) => {
     await db.pause();
     const saved = await db.rows();
+    // The seed replaces the members' role, which this privilege keeps from being dropped.
+    await db.sh("tri exec db -- psql -U app -c 'grant select on rows to trireme_standbys'");
     await db.sh("tri backup now");
     await db.write();
     await db.pause();
