@@ -6,6 +6,8 @@ libs/compose/src/convert/storage/claims.ts:
   tri delete pvc: test/guards/commands.component.test.ts
 libs/compose/src/convert/storage/classes.ts:
   tri volume move: null
+libs/compose/src/convert/storage/standbys.ts:
+  tri volume move: null
 libs/compose/src/convert/storage/volumes.ts:
   --switch-volumes: null
 libs/compose/src/convert/storage/data-checks.ts:

@@ -16,7 +16,7 @@ export {
 } from "./audit-event.ts";
 export { DNS_NAMESPACE, DNS_SERVICE, DNS_SLICE } from "./cluster-dns.ts";
 export * from "./event-actions.ts";
-export * from "./compose/standbys.ts";
+export * from "./volumes/member-workload.ts";
 export * from "./images/databases.ts";
 export * from "./nodes/disk-pressure.ts";
 export * from "./notifications/channels.ts";

@@ -19,7 +19,6 @@ export { type ClusterEvent, eventsBetween, mayBecomeSchedulable } from "./queuei
 export { addTo, amountsOf, podRequests } from "./resources.ts";
 export { type Placement, type ScheduleResult, type Unschedulable, schedule } from "./schedule.ts";
 export { tolerates, untoleratedTaint } from "./taints.ts";
-export { groupByPods } from "./volume-groups.ts";
 export {
   BIND_COMPLETED,
   boundVolumesOf,
@@ -35,6 +34,7 @@ export {
   nodeCanAccessVolume,
   volumeSatisfies,
   volumeSuits,
+  groupByPods,
   writableVolumesOf,
 } from "./volumes.ts";
 export { budgetShortages } from "./node-filters.ts";

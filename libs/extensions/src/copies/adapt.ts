@@ -13,7 +13,7 @@ import {
 import type { CopyMark } from "../compose/copy-mark.ts";
 import { ingressHostsOf } from "../ingress/hosts.ts";
 import { confined, copyPodProblem, hostInCopy } from "./confine.ts";
-import { standbyCountOf, withoutMembers } from "../compose/standbys.ts";
+import { standbyCountOf, withoutMembers } from "../volumes/member-workload.ts";
 
 /** The variable with the first host name of a service. */
 export const HOST_VARIABLE = "TRI_HOST";

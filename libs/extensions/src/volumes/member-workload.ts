@@ -10,8 +10,8 @@ import {
   type StatefulSet,
 } from "@trireme/api";
 import { isRecord, tryParseJson } from "@trireme/base";
-import { memberTemplate, plainTemplate } from "../volumes/patroni.ts";
-import { MEMBER_STATUS, PRIMARY_LABELS } from "../volumes/standbys.ts";
+import { memberTemplate, plainTemplate } from "./patroni.ts";
+import { MEMBER_STATUS, PRIMARY_LABELS } from "./standbys.ts";
 
 export interface Standbys {
   readonly count: number;
