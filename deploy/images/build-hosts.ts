@@ -17,7 +17,9 @@ const { base, context } = parseArgs({ options: { base: { type: "string" }, conte
 await fetchRuntime(process.arch === "x64" ? "amd64" : "arm64").catch(({ message }: Error) => {
   process.stderr.write(`warning: the images get Debian's containerd, runc and nats-server: ${message}\n`);
 });
-await writeKit();
+await writeKit().catch(({ message }: Error) => {
+  process.stderr.write(`warning: the images cannot run standbys: ${message}\n`);
+});
 // The recipes depend on the result.
 const { BASE, images } = await import("./hosts/images.ts");
 const root = join(import.meta.dirname, "../..");

@@ -112,8 +112,9 @@ async function fetchPackage(pin: PinnedPackage): Promise<string> {
 
 /** Writes the image for this machine to {@link KIT_FOLDER}, where the agent finds it. */
 export async function writeKit(): Promise<void> {
-  const { image } = await buildKit(ARCHITECTURES[process.arch] as Architecture);
+  // The images of machines copy the folder, also after a failed download.
   mkdirSync(join(ROOT, KIT_FOLDER), { recursive: true });
+  const { image } = await buildKit(ARCHITECTURES[process.arch] as Architecture);
   await writeImages(join(ROOT, KIT_FOLDER), [image], process.arch);
 }
 
