@@ -56,6 +56,8 @@ export class World {
   /** The rows that a restore has removed. */
   private undone: number[] = [];
   private backup: number[] = [];
+  /** Each stamp that a home has had, with that node. */
+  private readonly homes = new Set<string>();
   private readonly commits = new Map<string, number[]>();
 
   get home(): string {
@@ -124,6 +126,7 @@ export class World {
 
   /** Returns false if a precondition fails. */
   apply(action: Action): boolean {
+    this.homes.add(`${x.stampOn(this.generation, this.home)} ${this.home}`);
     if (action.type === "writeVolume") this.volume = action.volume;
     else if (action.type === "stopPod") this.stop(action.pod, action.isForced);
     else if (action.type === "markPod") {
@@ -172,6 +175,8 @@ export class World {
   private settle(node: string): void {
     const kind = x.folderKind(this.volume, node, this.stamps.get(node));
     if (kind === "member") return;
+    if (kind === "leader" && !this.homes.has(`${this.stamps.get(node)} ${node}`))
+      throw new Error(`the folder of a standby on ${node} passes for the last leader's`);
     if (kind === "standby" || kind === "unknown" || node !== this.home) this.folders.delete(node);
     this.stamps.delete(node);
   }

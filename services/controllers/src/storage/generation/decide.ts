@@ -244,7 +244,7 @@ function placesOf(observed: Observed, generation: Generation, lock: Endpoints | 
     const host = node(pod?.spec.nodeName ?? "");
     if (place === null) {
       if (host && mayHostMember({ ...generation, members }, ordinal, host))
-        members[ordinal] = { node: host.metadata.name, token: random };
+        members[ordinal] = { node: host.metadata.name, token: `${random}-${ordinal}` };
     } else if (node(place.node) === undefined) {
       // An empty folder must not take the name of a member that may be the only one with the newest commits.
       if (leader !== undefined) members[ordinal] = null;
