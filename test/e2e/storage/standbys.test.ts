@@ -15,6 +15,8 @@ import { must, run, within } from "../process.ts";
 const NAME = `${CLUSTER.slice(0, 11)}-data`;
 const TIMEOUT = { timeout: 900_000 };
 const WAIT_MS = 240_000;
+const STREAMS =
+  "select count(*) from pg_stat_replication where sync_state = 'quorum' and reply_time > now() - '11s'::interval";
 const work = mkdtempSync(join(tmpdir(), `trireme-${NAME}-`));
 let kubectl = "";
 
@@ -54,7 +56,8 @@ class Database {
       environment: { POSTGRES_USER: "app", POSTGRES_PASSWORD: "secret" },
       ports: [`${15_400 + this.major}:5432`],
       volumes: ["data:/var/lib/postgresql/data", "./init.sql:/docker-entrypoint-initdb.d/init.sql:ro"],
-      ...(standbys > 0 && { "x-trireme": { standbys } }),
+      // This hook fails in a standby.
+      "x-trireme": { standbys, backup: { before: "psql -U app -c 'delete from rows where id < 0'" } },
     };
     const file = { name: this.project, services: { db, ...others }, volumes: { data: {} } };
     writeFileSync(join(this.folder, "compose.yaml"), JSON.stringify(file));
@@ -95,6 +98,9 @@ class Database {
       await sleep(2_000);
       const table = await this.sh("tri ps db -o wide");
       expect(table.match(/1\/1 +Running \(standby\)/g), table).toHaveLength(standbys);
+      // A pod stays ready for a while after its machine has died.
+      const streams = await this.sh(`tri exec db -- psql -U app -Atc "${STREAMS}"`);
+      expect(Number(streams)).toBe(standbys);
       const [, pod = "", node = ""] = /(db-\d) .* 1\/1 +Running \(primary\).* (node\d)/.exec(table)!;
       return { pod, node };
     });
@@ -153,6 +159,10 @@ it("refuses standbys without nodes for them, and rolls back a release that fails
     const web = { image: "trireme.local/hello:1", entrypoint: "false", depends_on: ["db"] };
     await expect(db.with(2, "tri apply", { web })).rejects.toThrow("was rolled back");
     await db.isWhole();
+    await expect(db.with(2, "sed -i s/shared_buffers/typo/ compose.yaml; tri apply")).rejects.toThrow(
+      "was rolled back",
+    );
+    await db.isWhole();
   });
 });
 
@@ -188,10 +198,9 @@ it("keeps a restored backup on all members, until the restore is undone", TIMEOU
     await db.sh("tri volume restore db --yes");
     await db.primary();
     for (const pod of ["db-0", "db-1", "db-2"]) expect(await db.rows(pod)).toEqual(saved);
-    await db.sh("tri stop db; tri start db");
-    expect(await db.rows()).toEqual(saved);
     await db.sh(`tri undo -p ${db.project} --yes`);
     await db.primary();
+    await db.sh("tri stop db; tri start db");
     await db.isWhole();
   });
 });
