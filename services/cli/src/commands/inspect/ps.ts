@@ -7,6 +7,7 @@ import {
   POD_TEMPLATE_HASH,
   type Pod,
   cellsAt,
+  isPodReady,
   podPrinter,
   scheduleOf,
   summarizePod,
@@ -140,7 +141,8 @@ function tableOf(
 function statusOf(pod: Pod): string {
   const { outcome } = summarizePod(pod);
   if (!isMember(pod) || !isRunning(pod)) return outcome;
-  return `${outcome} (${isPrimary(pod) ? "primary" : isCopying(pod) ? "copying" : "standby"})`;
+  if (isPrimary(pod)) return `${outcome} (primary)`;
+  return isPodReady(pod) ? `${outcome} (standby)` : isCopying(pod) ? `${outcome} (copying)` : outcome;
 }
 
 /** Returns the name of a pod's service, as other commands accept it. */
