@@ -12,13 +12,13 @@
  * `max_loss`, if two primaries acknowledge, or if a request fails without a majority.
  */
 import { loadavg } from "node:os";
+import { expectThat } from "../e2e/process.ts";
 import type { Fault, Result, Site } from "./failover/machines.ts";
 import { median, printFigure } from "./report/figures.ts";
 
 // The helpers read the cluster's name when they are loaded.
 process.env.TRIREME_E2E_CLUSTER ??= "bench-failover";
 const { cachedStatus, livePods, tri, triOk } = await import("../e2e/cluster.ts");
-const { expectThat } = await import("../e2e/process.ts");
 const { FAULTS, MACHINES, ROLES, runRound, settle } = await import("./failover/machines.ts");
 const { MemberWriters, commitTimes, memoryOf } = await import("./failover/members.ts");
 const { BlogWriter } = await import("./failover/writers.ts");
