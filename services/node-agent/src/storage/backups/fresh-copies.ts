@@ -25,7 +25,7 @@ export const FRESH_STAGING = "_fresh";
 
 const TICK_MS = 1000;
 /** A copy starts when the previous one has this part of `max_loss`. The rest outlasts an outage of the control plane. */
-const REFRESH_SHARE = 1 / 4;
+const REFRESH_SHARE = 1 / 8;
 /** The time after a failure. It doubles up to the time between two copies. */
 const RETRY_MS = 2000;
 /** A copy is followed by this multiple of its pause, so that pods are paused for a tenth of the time at most. */
