@@ -112,3 +112,43 @@ sql, rest = config["postgresql"]["authentication"]["superuser"], config["restapi
 print(sql["password"], rest["password"])`);
   expect(output).toMatch(/^secret [0-9a-f]{64}\n$/);
 });
+
+/** Patroni's record of the voters, and the timeline and WAL position of each member that runs. */
+type Election = [sync: object, running: Record<string, [number | null, number]>];
+
+/** Returns who may take the lock in each of these, by Patroni's own code. */
+function winners(...elections: Election[]): string[] {
+  const output = python(`
+import json, member
+from patroni.dcs import Cluster, ClusterConfig, Member, Status, SyncState
+member.logging.disable()
+config = ClusterConfig.from_node(1, json.dumps(member.SHARED))
+def request(peer, **_):
+    timeline, position = running[peer.name]
+    return Fake(data=json.dumps({"timeline": timeline, "xlog": {"replayed_location": position}}).encode())
+def wins(name):
+    postgresql = Fake(name=name, cancellable=None, supports_multiple_sync=True, is_primary=lambda: False,
+        replica_cached_timeline=lambda _: running[name][0], last_operation=lambda: running[name][1])
+    ha = member.Ha(Fake(postgresql=postgresql, dcs=Fake(failsafe=None, ttl=25), watchdog=Fake(is_healthy=True),
+        request=request, nofailover=False, failover_priority=1))
+    members = [Member(1, one, None, {"api_url": one}) for one in running]
+    ha.cluster = Cluster("1", config, None, Status.empty(), members, None, SyncState.from_node(1, sync), None, None)
+    member.global_config.update(ha.cluster)
+    return ha.is_healthiest_node()
+for sync, running in json.loads('${JSON.stringify(elections)}'):
+    print(*filter(wins, running))`);
+  return output.split("\n").slice(0, -1);
+}
+
+it("elects no former primary whose WAL is longer, but of an earlier timeline", () => {
+  const sync = { leader: "db-1", sync_standby: "db-2", quorum: "0" };
+  const found = winners(
+    [sync, { "db-0": [1, 900], "db-2": [2, 500] }],
+    [sync, { "db-0": [1, 900], "db-2": [null, 500] }],
+    [
+      { ...sync, sync_standby: "db-0,db-2", quorum: "1" },
+      { "db-0": [1, 900], "db-2": [2, 500] },
+    ],
+  );
+  expect(found).toEqual(["db-2", "db-2", "db-2"]);
+});
