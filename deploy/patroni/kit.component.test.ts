@@ -152,3 +152,13 @@ it("elects no former primary whose WAL is longer, but of an earlier timeline", (
   );
   expect(found).toEqual(["db-2", "db-2", "db-2"]);
 });
+
+it("needs the votes of a reopened election, unless its record names the member as the leader", () => {
+  const sync = { leader: "none", sync_standby: "db-0,db-1,db-2", quorum: "1" };
+  const found = winners(
+    [{ ...sync, leader: "db-0" }, { "db-0": [1, 100] }],
+    [sync, { "db-0": [1, 100] }],
+    [sync, { "db-0": [1, 100], "db-1": [1, 200] }],
+  );
+  expect(found).toEqual(["db-0", "", "db-1"]);
+});

@@ -173,7 +173,7 @@ describe("an election is reopened", () => {
     world.control({ writes: 1 });
     expect(release(world, 1).generation?.phase).toBe("Running");
     expect(x.leadingPlace(world.generation!, stateOf(world))).toBeUndefined();
-    expect(votersOf(world)).toEqual({ leader: "db-0", sync_standby: "db-1,db-2", quorum: "1" });
+    expect(votersOf(world)).toEqual({ leader: "none", sync_standby: "db-0,db-1,db-2", quorum: "1" });
     expect(primaryOf(release(world, 3))).toBe("n2");
   });
 
@@ -184,7 +184,8 @@ describe("an election is reopened", () => {
       world.remove(node);
       world.converge();
     }
-    expect([votersOf(world), x.lastHolderOf(stateOf(world))]).toEqual([{ leader: "db-0", quorum: "0" }, "db-0"]);
+    expect(votersOf(world)).toEqual({ leader: "none", sync_standby: "db-0", quorum: "0" });
+    expect(x.lastHolderOf(stateOf(world))).toBe("db-0");
   });
 
   it("once so many members are removed with the leader that the rest has no quorum", () => {
@@ -196,7 +197,7 @@ describe("an election is reopened", () => {
     world.remove("n2");
     world.control({ writes: 1 });
     world.control();
-    expect(votersOf(world)).toEqual({ leader: "db-2", quorum: "0" });
+    expect(votersOf(world)).toEqual({ leader: "none", sync_standby: "db-2", quorum: "0" });
     expect(world.decide().actions).toEqual([]);
   });
 });

@@ -212,10 +212,10 @@ function reopenElection(observed: Observed, generation: Generation): Decision | 
   const hasShrunk = left.length < members.filter(Boolean).length;
   const isStuck = isLeaderless && hasShrunk && copies.length > 0 && voters.length <= Number(quorum);
   if (!isStale && !isStuck) return undefined;
-  const names = left.map(({ name }) => name);
   const all = withAnnotations(sync, {
-    leader: names[0],
-    sync_standby: names.slice(1).join() || undefined,
+    // Patroni lets the member that is named here lead without any vote, and ignores an empty record.
+    leader: "none",
+    sync_standby: left.map(({ name }) => name).join(),
     // Each commit is on two members, so a candidate needs the votes of all others but one.
     quorum: String(Math.max(0, Math.min(members.length - 2, copies.length - 1))),
   });
