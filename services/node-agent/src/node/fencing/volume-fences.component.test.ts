@@ -28,7 +28,7 @@ class World {
     spec: { claimRef: { namespace: "shop", name: "uploads" }, local: { path: "/pv" }, nodeAffinity: {} },
     status: { phase: "Bound" },
   };
-  failing: "" | "requests" | "responses" = "";
+  failing: "" | "requests" | "writes" | "responses" = "";
   hasSynced = true;
   armed: { deadline: number; groups: readonly string[] } | undefined;
   /** When the watchdog first killed the pod, in seconds. */
@@ -48,6 +48,7 @@ class World {
   startAgent(): VolumeFences {
     const get = async () => (this.failing === "requests" ? Promise.reject(new Error("unreachable")) : this.volume);
     const patch = async (_: string, { body: { metadata } }: { body: PersistentVolume }) => {
+      if (this.failing === "writes") throw new Error("no majority");
       if (metadata.resourceVersion !== this.volume.metadata.resourceVersion)
         throw new TriremeError("Conflict", "stale");
       this.change({ annotations: { ...this.volume.metadata.annotations, ...metadata.annotations } });
@@ -134,6 +135,14 @@ it("kills nothing if the control plane is away for a minute, or if copies fail",
   await world.fences.fail(world.volume, "no room");
   expect([world.killedAt, world.isFresh]).toEqual([undefined, false]);
   expect(x.copyRecordOf(world.volume)).toMatchObject({ copy: COPY, problem: "no room" });
+});
+
+it("keeps the fence while it can read its record, but not withdraw it", async () => {
+  const world = new World();
+  await world.copy();
+  world.failing = "writes";
+  await world.pass(130);
+  expect([world.isFresh, world.killedAt]).toEqual([true, 118]);
 });
 
 it("guards a record whose write has an unknown outcome", async () => {
