@@ -162,3 +162,16 @@ it("needs the votes of a reopened election, unless its record names the member a
   );
   expect(found).toEqual(["db-0", "", "db-1"]);
 });
+
+it("replaces the files with a copy, which counts only once it has succeeded", () => {
+  sh("mkdir -p $PGDATA/old");
+  const output = python(`
+import data
+for code in (1, 0):
+    def call(*_, env):
+        (data.COPY / "new").mkdir(parents=True)
+        return code
+    print(data.Bootstrap(Fake(cancellable=Fake(call=call))).basebackup("", {}, {}), data.is_complete())`);
+  expect(output).toBe("1 False\n0 True\n");
+  expect(readdirSync(`${root}/data/pg`)).toEqual(["new"]);
+});

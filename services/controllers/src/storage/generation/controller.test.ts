@@ -1,4 +1,4 @@
-import { ENDPOINTS, HOSTNAME_LABEL, NODES, PERSISTENTVOLUMES, type PersistentVolume } from "@trireme/api";
+import { ENDPOINTS, HOSTNAME_LABEL, NODES, type Node, PERSISTENTVOLUMES, type PersistentVolume } from "@trireme/api";
 import { ENDED_GENERATIONS, GENERATION } from "@trireme/extensions";
 import { expect, it } from "vitest";
 import { FakeCluster } from "../../../testing/fake-api.ts";
@@ -25,4 +25,19 @@ it("does not delete a lock that another member has taken, and follows that membe
   }
   expect(cluster.list("endpoints")).toEqual([]);
   expect(cluster.list("persistentvolumes")[0]!.metadata.annotations).toEqual({ [ENDED_GENERATIONS]: "g/of-n1" });
+});
+
+it("reconciles the volumes when a node becomes ready, and not for its other changes", () => {
+  const cluster = new FakeCluster();
+  const report = (status: string): void => {
+    cluster.put(NODES, { metadata: { name: "n0" }, status: { conditions: [{ type: "Ready", status }] } } as Node);
+    cluster.deliver();
+  };
+  cluster.put(PERSISTENTVOLUMES, { metadata: { name: "pv" } });
+  report("Unknown");
+  const keys: string[] = [];
+  new GenerationController(cluster.context).watch((key) => keys.push(key));
+  keys.length = 0;
+  for (const status of ["True", "True"]) report(status);
+  expect(keys).toEqual(["pv"]);
 });

@@ -115,6 +115,23 @@ it("keeps the data for an undo on the node that has led last, and fails a move t
   }
 });
 
+it("keeps the standbys' data if the leader's node fails while a move stops the members", () => {
+  const world = enabled();
+  world.replace("move", "n4");
+  while (!x.volumeBlockedReason(world.volume)) world.advance();
+  world.setUp("n1", false);
+  world.control();
+  expect(world.generation?.phase).toBe("Running");
+});
+
+it("starts a generation beside a member that the last one has placed, but not marked", () => {
+  const world = release(new World(), 0);
+  world.replicas = 3;
+  world.createPods();
+  Object.assign(world.pods[0]!.spec, { nodeName: "n1" });
+  expect(world.decide().event?.reason).toBe("GenerationStarted");
+});
+
 it("lets no other pod end the generation of a running database, or start beside a plain one", () => {
   const world = enabled();
   const other: Pod = { metadata: { name: "other" }, spec: { containers: [] } };
