@@ -147,8 +147,8 @@ def set_synchronous_standby_names(original, self, names, count=None):
 @override(Ha)
 def fetch_nodes_statuses(original, self, members):
     """
-    Patroni's election compares only positions in the WAL. That of a former primary can be the highest, although it lacks
-    the commits of its successor: its crash recovery alone skips up to 16 MB. So the later timeline is always ahead.
+    Patroni's election compares only positions in the WAL. That of a former primary can be the highest, although it
+    lacks the commits of its successor: its crash recovery alone skips up to 16 MB. So the later timeline is ahead.
     """
     statuses = original(self, members)
     if not self.cluster.is_unlocked():
