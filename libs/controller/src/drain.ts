@@ -13,7 +13,7 @@ import {
 } from "@trireme/api";
 import { TriremeError, errorFrom, ignoring } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
-import { plainTemplate } from "@trireme/extensions";
+import { isMember } from "@trireme/extensions";
 
 /** The flags of `kubectl drain` that select pods and control their eviction. */
 export interface DrainOptions {
@@ -71,9 +71,9 @@ export async function podsToDrain(
     const keys = items.filter((pod) => !isPodTerminal(pod) && matches(pod)).map(keyOf);
     return isAllowed || keys.length === 0 ? [] : [`cannot delete ${what}: ${keys.join(", ")}`];
   };
-  // The volumes that hold Patroni's programs have no data.
+  // A member of a database keeps its data in its claim, and only programs in these volumes.
   const hasLocalData = (pod: Pod): boolean =>
-    !isDaemon(pod) && (plainTemplate(pod).spec.volumes ?? []).some((one) => one.emptyDir);
+    !isDaemon(pod) && !isMember(pod) && (pod.spec.volumes ?? []).some((one) => one.emptyDir);
   return {
     pods: items
       .filter((pod) => !isDaemon(pod))
