@@ -138,6 +138,21 @@ it("stops no write during a minute without the majority of the servers", TIMEOUT
   await keepsWriting(primary!, 20_000);
 });
 
+it("elects no former primary that lacks the commits of its successor", TIMEOUT, async () => {
+  const [first, ...standbys] = await members();
+  await sh(`tri local kill ${first!.name}`);
+  const insert = "insert into rows default values returning id";
+  const id = await within(WAIT_MS, "a standby takes over", () => sql(standbys[0]!, insert));
+  const [, second] = /Running \(primary\).* (server\d)/.exec(await sh("tri ps db -o wide || true"))!;
+  const last = standbys.find(({ name }) => name !== second)!;
+  // The crash recovery of the first one moves its position to the next segment, beyond that commit.
+  await sh(`tri local kill ${second}; tri local start ${first!.name}`);
+  await within(WAIT_MS, "a primary runs", () => sql(last, "insert into rows default values"));
+  expect(await sql(last, `select count(*) from rows where id = ${id}`)).toBe("1");
+  expect(await sh("tri ps db -o wide || true")).toMatch(new RegExp(`Running \\(primary\\).* ${last.name}`));
+  await sh(`tri local start ${second}`);
+});
+
 it("copies the primary again after an interrupted copy, and when the WAL is gone", TIMEOUT, async () => {
   const [primary, interrupted, late] = await members();
   const folder = ({ name }: Server): string => `$(dirname $(find /var/lib/trireme/${NAME}/hosts/${name} -name pg_wal))`;
