@@ -56,6 +56,7 @@ const CAMPAIGNS = files(
   "storage/max-loss",
   "storage/replacement",
   "storage/standbys",
+  "workloads/members",
   "web/data",
   "web/settings",
 );
