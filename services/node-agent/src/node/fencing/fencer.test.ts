@@ -18,7 +18,7 @@ function pod(spec: Partial<Pod["spec"]> = {}, choice = "true", kind = "StatefulS
 describe("needsFencing", () => {
   const claim = pod({ volumes: [{ name: "data", persistentVolumeClaim: { claimName: "data" } }] });
   const volumes = (spec: object) => [
-    { spec: { claimRef: { namespace: "a", name: "data" }, ...spec } } as PersistentVolume,
+    { metadata: {}, spec: { claimRef: { namespace: "a", name: "data" }, ...spec } } as PersistentVolume,
   ];
 
   it.each([
