@@ -1,10 +1,11 @@
 import { type Node, type Pod, isPodTerminal, keyOf } from "@trireme/api";
-import { type Prng, unreachable } from "@trireme/base";
+import { type Prng, errorFrom, unreachable } from "@trireme/base";
 import {
   eventsBetween,
   ClusterState,
   type ClusterView,
   type Placement,
+  type ScheduleResult,
   type Unschedulable,
   claimNamesOf,
   schedule,
@@ -135,7 +136,7 @@ export class SchedulerCore {
     const key = keyOf(pod);
     // Drop any earlier assumption: a pod that waited for its volumes or for a binding result is still assumed.
     cluster.forget(key);
-    const result = schedule(cluster, pod, this.prng);
+    const result = scheduleOrReject(cluster, pod, this.prng);
     this.decisions += 1;
     if (result.kind === "unschedulable") {
       cluster.nominate(pod, result.preemption?.node);
@@ -189,6 +190,16 @@ export class SchedulerCore {
 
   private nextTurnAt(): number {
     return this.writes < MAX_WRITES ? this.queue.nextReadyAt() : Infinity;
+  }
+}
+
+/** A restart would meet the same pod again, so one tenant's pod that a filter cannot handle would stop all others. */
+function scheduleOrReject(cluster: ClusterState, pod: Pod, prng: Prng): ScheduleResult {
+  try {
+    return schedule(cluster, pod, prng);
+  } catch (thrown) {
+    const summary = `internal error of the scheduler: ${errorFrom(thrown).message}`;
+    return { kind: "unschedulable", message: summary, summary, filters: new Set(), preemption: undefined };
   }
 }
 

@@ -187,6 +187,17 @@ describe("the scheduler", () => {
     expect(fixture.bindings).toHaveLength(1);
   });
 
+  it("rejects a pod on which a filter fails, and schedules the others", async () => {
+    const fixture = new Fixture();
+    fixture.node("n1");
+    fixture.pod("a", { volumes: [null as never] });
+    fixture.pod("b");
+    fixture.scheduler.startLeading();
+    await fixture.settle();
+    expect(fixture.conditions).toEqual([expect.stringContaining("a: internal error of the scheduler: ")]);
+    expect(fixture.bindings).toEqual(["ns/b -> n1"]);
+  });
+
   it("selects a node for an unbound claim, keeps the pod's place, and binds once the volume exists", async () => {
     const fixture = new Fixture();
     fixture.scheduler.startLeading();
