@@ -56,9 +56,9 @@ const CAMPAIGNS = files(
   "storage/max-loss",
   "storage/replacement",
   "storage/standbys",
-  "workloads/members",
   "web/data",
   "web/settings",
+  "workloads/members",
 );
 
 /** Sends awkward values in all kinds through kubectl, for five minutes. */

@@ -1,5 +1,6 @@
 """Patroni's access to the API, changed so that the loss of one server, or of their majority, demotes no primary."""
 from patroni.dcs.kubernetes import K8sClient, Kubernetes, KubernetesError, ObjectCache, k8s_config
+from patroni.ha import Ha
 from urllib3.exceptions import ReadTimeoutError
 
 from override import override
@@ -58,6 +59,21 @@ def update_leader(original, self, *args):
 @override(Kubernetes)
 def attempt_to_acquire_leader(original, self):
     return outage_unless_lost(self, original(self))
+
+
+@override(Ha)
+def update_failsafe(original, self, leader):
+    """
+    A primary whose lock has expired and whose pod is gone or not ready gets no clients. If a standby reads that in the
+    API, the outage is the primary's own, and failsafe would keep it from being replaced.
+    """
+    cluster = self.dcs.cluster
+    if cluster and cluster.is_unlocked():
+        pod = self.dcs._pods.get(leader["name"])
+        conditions = pod and pod.status and pod.status.conditions or []
+        if not any((one.type, one.status) == ("Ready", "True") for one in conditions):
+            return "The lock has expired, and the pod is not ready"
+    return original(self, leader)
 
 
 @override(Kubernetes)

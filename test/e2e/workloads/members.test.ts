@@ -93,23 +93,35 @@ it("drains the node of the primary, and no second one", TIMEOUT, async () => {
   await becomes(/^Healthy/);
 });
 
+async function withoutAgent({ spec }: Pod, during: () => Promise<unknown>): Promise<void> {
+  const { nodes } = JSON.parse(await sh("tri status -o json")) as {
+    nodes: { name: string; pids: { agent: number; supervisor: number } }[];
+  };
+  const { agent, supervisor } = nodes.find(({ name }) => name === spec.nodeName)!.pids;
+  await sh(`kill -STOP ${supervisor} ${agent}`);
+  await becomes(/^Degraded/)
+    .then(during)
+    .finally(() => sh(`kill -CONT ${supervisor} ${agent}`));
+}
+
 it("keeps a primary whose agent has stopped, and its clients", TIMEOUT, async () => {
   const [primary, standby] = await members();
-  const { nodes } = JSON.parse(await sh("tri status -o json")) as { nodes: { name: string; pids: object }[] };
-  const { agent, supervisor } = nodes.find(({ name }) => name === primary.spec.nodeName)!.pids as Record<
-    string,
-    number
-  >;
-  await sh(`kill -STOP ${supervisor} ${agent}`);
-  try {
-    await becomes(/^Degraded/);
+  await withoutAgent(primary, async () => {
     // Longer than the toleration of other pods.
     await sleep(10_000);
     await query(standby, "insert into rows default values");
-  } finally {
-    await sh(`kill -CONT ${supervisor} ${agent}`);
-  }
+  });
   expect((await members())[0].metadata.uid).toBe(primary.metadata.uid);
+});
+
+it("replaces a primary that has lost the API alone, and still reaches its standbys", TIMEOUT, async () => {
+  const [primary, standby] = await members();
+  await withoutAgent(primary, async () => {
+    // Its server runs on, with a token that is no longer valid.
+    await sh(`tri delete pod ${primary.metadata.name} -n shop --force --grace-period 0`);
+    await within(WAIT_MS, "a write", () => query(standby, "insert into rows default values"));
+  });
+  expect((await members())[0].metadata.name).not.toBe(primary.metadata.name);
 });
 
 it("ends the connections to a frozen primary, which returns as a standby", TIMEOUT, async () => {
