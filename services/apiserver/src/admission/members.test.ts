@@ -5,6 +5,7 @@ import {
   PODS,
   type Pod,
   type Resource,
+  SECRETS,
   SERVICEACCOUNTS,
   type TokenRequest,
 } from "@trireme/api";
@@ -178,6 +179,18 @@ it.each([
   await expect(patch(ADMIN, PODS, "db-1", { metadata })).rejects.toThrow(refusal);
   const status = { ...at(PODS, "db-1"), subresource: "status" };
   await expect(fixture.pipeline.patch(ADMIN, status, { type: "merge", body: { metadata } })).rejects.toThrow(refusal);
+});
+
+it("keeps the members' Secret until all of them stop", async () => {
+  for (const name of ["db-standbys", "other-standbys"])
+    await fixture.create({ apiVersion: "v1", kind: "Secret", metadata: { name } });
+  const remove = (resource: unknown, name: string) => fixture.pipeline.delete(ADMIN, at(resource, name), {});
+  await remove(SECRETS, "other-standbys");
+  for (const ordinal of [0, 1, 2]) {
+    await expect(remove(SECRETS, "db-standbys")).rejects.toThrow("run `tri stop db` first");
+    await remove(PODS, `db-${ordinal}`);
+  }
+  await remove(SECRETS, "db-standbys");
 });
 
 it("audits changes of the primary, and keeps heartbeats out of the audit log and the history", async () => {

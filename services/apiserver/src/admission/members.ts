@@ -15,7 +15,9 @@ import {
   isPrimary,
   isStaleLock,
   lastHolderOf,
+  membershipOf,
   scopeLabelOf,
+  standbysNameOf,
 } from "@trireme/extensions";
 import type { AdmissionRequest } from "../registry/admission.ts";
 import { forbidden } from "../registry/errors.ts";
@@ -77,7 +79,10 @@ function admitLock({ cluster, object, old, resource }: AdmissionRequest, member:
   }
 }
 
-/** Rejects changes of the keys that decide which member's data counts, and which pod gets the database's traffic. */
+/**
+ * Rejects changes of the keys that decide which member's data counts and which pod gets the database's traffic, and the
+ * deletion of the members' password.
+ */
 export const memberKeys: AdmissionPlugin = {
   name: "MemberKeys",
   appliesTo: ({ resource, user }) =>
@@ -87,6 +92,17 @@ export const memberKeys: AdmissionPlugin = {
     const before = keysOf(old);
     const [key] = Object.entries(keysOf(object)).find(([one, value]) => value !== before[one]) ?? [];
     if (key !== undefined) throw forbidden(resource, object.metadata.name, `only the cluster can set or change ${key}`);
+    return [];
+  },
+  // A member that restarts with a new password could not stream, and commits stop once no standby does.
+  validateDeletion({ cluster, object: { metadata }, resource }) {
+    if (!isCore(resource, "secrets") || !metadata.name.endsWith(standbysNameOf(""))) return [];
+    for (const pod of cluster.list(PODS as Resource, metadata.namespace)) {
+      const { workload } = membershipOf(pod) ?? {};
+      if (workload === undefined || standbysNameOf(workload) !== metadata.name || pod.metadata.deletionTimestamp)
+        continue;
+      throw forbidden(resource, metadata.name, `the members of ${workload} use it: run \`tri stop ${workload}\` first`);
+    }
     return [];
   },
 };

@@ -51,7 +51,10 @@ export class MembersController implements ReconcilerSpec {
       {
         resource: SECRETS as Resource,
         informer: secrets,
-        contentOf: () => ({ stringData: { [PASSWORD_KEY]: randomBytes(PASSWORD_BYTES).toString("hex") } }),
+        contentOf: () => ({
+          immutable: true,
+          stringData: { [PASSWORD_KEY]: randomBytes(PASSWORD_BYTES).toString("hex") },
+        }),
       },
       { resource: SERVICEACCOUNTS as Resource, informer: serviceAccounts, contentOf: () => ({}) },
       {
