@@ -1,5 +1,6 @@
-import { type KubeObject, SERVICES, STATEFULSETS } from "@trireme/api";
-import { PRIMARY_LABELS, REPLICATED_CLAIM } from "@trireme/extensions";
+import { type KubeObject, PODS, SERVICES, STATEFULSETS } from "@trireme/api";
+import { GENERATION, PRIMARY_LABELS, REPLICATED_CLAIM } from "@trireme/extensions";
+import { type ClusterObjects, clusterOf } from "@trireme/scheduling";
 import { expect, it } from "vitest";
 import { diagnose } from "./diagnose.ts";
 import type { Facts } from "./facts.ts";
@@ -55,4 +56,35 @@ it("proposes no other selector for the Service of a database without a primary",
     causes: [{ object: "pod/db-0" }],
     fixes: [],
   });
+});
+
+it.each([
+  [null, "each member of its database needs a node of its own", ["tri cluster token create"]],
+  [{ node: "n2" }, "it can only run on n2; n2 is cordoned", ["tri node uncordon n2"]],
+])("explains why the member with the place %j has no node", (place, reason, commands) => {
+  const names = ["n0", "n1", ...(place ? [place.node] : [])];
+  const nodes = names.map((name) => ({
+    metadata: { name, labels: { host: name } },
+    spec: { unschedulable: name === "n2" },
+    status: { allocatable: { pods: "9" }, conditions: [{ type: "Ready", status: "True" }] },
+  }));
+  const apart = [{ labelSelector: { matchLabels: { app: "db" } }, topologyKey: "host" }];
+  const pods = factsOf(["primary", "standby", "stopped"]).pods!.map(({ metadata, spec }, i) => ({
+    kind: "Pod",
+    metadata: { ...metadata, namespace: "ns" },
+    spec: {
+      ...(i < 2 ? spec : { containers: [] }),
+      affinity: { podAntiAffinity: { requiredDuringSchedulingIgnoredDuringExecution: apart } },
+      volumes: [{ name: "data", persistentVolumeClaim: { claimName: "data" } }],
+    },
+  }));
+  const generation = { id: "g", workload: "db", phase: "Running", members: [{ node: "n0" }, { node: "n1" }, place] };
+  const metadata = { name: "pv", annotations: { [GENERATION]: JSON.stringify(generation) } };
+  const volumes = [{ metadata, spec: { claimRef: { name: "data" }, local: { path: "/pv" }, nodeAffinity: {} } }];
+  const claims = [
+    { metadata: { name: "data", namespace: "ns" }, spec: { volumeName: "pv" }, status: { phase: "Bound" } },
+  ];
+  const cluster = clusterOf({ nodes, pods, volumes, claims } as unknown as ClusterObjects);
+  const { message, fixes } = diagnose({ now: 0, nodes, pods, cluster } as unknown as Facts, PODS, pods[2]!);
+  expect([message, fixes.map(({ command }) => command)]).toEqual([`does not fit on any node: ${reason}`, commands]);
 });

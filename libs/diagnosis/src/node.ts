@@ -7,7 +7,7 @@ export function uncordon(node: string): Fix {
 }
 
 export function recoverNode(node: string): Fix {
-  const description = "Only if the machine is lost: continue without it, and lose the writes since its last backups";
+  const description = "Only if the machine is lost: continue without it. Data that only it has returns to a backup";
   return { description, command: sh`tri node recover ${node}` };
 }
 

@@ -53,6 +53,7 @@ export function fixOf(facts: Facts, pod: Pod, node: string, remedy: Remedy): Fix
     case "releaseClaim":
       return deletePod(`Stop ${listOf(remedy.pods)}`, remedy.pods);
     case "reduceVolumes":
+    case "useOwnNode":
       return ADD_NODE;
     case "provideVolume":
       return { description: `Create a volume for claim ${remedy.claim}`, command: "tri apply -f FILE" };
@@ -104,6 +105,8 @@ export function obstacleOf(node: string, remedy: Remedy): string {
       return `claim ${remedy.claim} has no volume on ${node}`;
     case "moveVolume":
       return `the volume of claim ${remedy.claim} is on another node`;
+    case "useOwnNode":
+      return remedy.own ? `its data is on ${remedy.own}` : "each member of its database needs a node of its own";
     case "raiseMaxSkew":
       return `its replicas would be spread too unevenly over ${remedy.topologyKey}`;
     case "colocate":

@@ -39,7 +39,7 @@ export function diagnoseUnscheduled(facts: Facts, pod: Pod): Diagnosis {
     return problem(pod, `is waiting for pods of lower priority to leave ${pod.status.nominatedNodeName}`);
   }
   const fixesOn = (one: NodeExplanation): Fix[] =>
-    remediesOf(one).flatMap((remedy) => (isNodeFault(remedy) ? [] : fixOf(facts, pod, one.node, remedy)));
+    remediesOf(one).flatMap((remedy) => (hasFix(remedy) ? fixOf(facts, pod, one.node, remedy) : []));
   const details = explanations.slice(0, MAX_NODES).map((one) => {
     const reasons = one.failures[0]?.reasons
       .join(", ")
@@ -98,13 +98,21 @@ function tooManyReplicas(facts: Facts, pod: Pod, best: NodeExplanation): Fix[] |
   return [fixIn(pod, description, sh`tri scale ${workload} --replicas ${running.length}`)];
 }
 
+/** No other change lets a member of a database run on the node of another. */
 function remediesOf({ failures }: NodeExplanation): Remedy[] {
-  return failures.flatMap(({ remedies }) => remedies);
+  const all = failures.flatMap(({ remedies }) => remedies);
+  const decisive = all.filter(({ type }) => type === "useOwnNode");
+  return decisive.length > 0 ? decisive : all;
 }
+
+const hasFix = (remedy: Remedy): boolean => (remedy.type === "useOwnNode" ? !remedy.own : !isNodeFault(remedy));
 
 /** Whether the node is ruled out because the pod is tied to other nodes by name, architecture or local volume. */
 function isExcluded(explanation: NodeExplanation): boolean {
-  return isUnwanted(explanation) || remediesOf(explanation).some(({ type }) => type === "moveVolume");
+  return (
+    isUnwanted(explanation) ||
+    remediesOf(explanation).some(({ type }) => type === "moveVolume" || type === "useOwnNode")
+  );
 }
 
 /** Whether the pod's own spec rules out the node. A volume follows the spec, not the reverse. */

@@ -160,7 +160,16 @@ describe("a volume with standbys", () => {
     ["gone lost away", 1, 0],
   ])("on %s is restored only if no other node has a copy", (nodes, lost, warnings) => {
     const facts = factsOf([replicated(...nodes.split(" "))]);
-    expect([volumesLostWith("lost", facts).length, standbyWarnings("lost", facts).length]).toEqual([lost, warnings]);
+    const risks = standbyWarnings("lost", facts).filter((line) => line.includes("newest commits"));
+    expect([volumesLostWith("lost", facts).length, risks.length]).toEqual([lost, warnings]);
+  });
+
+  it("lacks a standby if no node is free", () => {
+    const facts = factsOf([replicated("small", "lost", "large")]);
+    expect(standbyWarnings("lost", facts)).toEqual([
+      expect.stringContaining("db lacks a standby until you add a node"),
+    ]);
+    expect(standbyWarnings("lost", { ...facts, nodes: [...facts.nodes, node("free", "1")] })).toEqual([]);
   });
 
   it("does not return to the backup of a lost volume, or of a restored cluster", () => {

@@ -210,12 +210,19 @@ export function sharedFolderWarnings(volumes: readonly PersistentVolume[]): stri
     );
 }
 
-/** Returns a warning for each database that loses the two members which may alone have its newest commits. */
+/**
+ * Returns a warning for each database that loses the two members which may alone have its newest commits, and for each
+ * that has no node left for this member.
+ */
 export function standbyWarnings(name: string, facts: RecoveryFacts): string[] {
+  const others = facts.nodes.filter(({ metadata }) => metadata.name !== name);
   return facts.volumes.flatMap((volume) => {
     const [left, { members = [] } = {}] = [copiesOf(volume, facts, name), generationOf(volume)];
-    const isAtRisk = members.some((one) => one?.node === name) && !left.includes(homeOf(volume));
-    if (!isAtRisk || left.length === 0 || left.length > members.length - 2) return [];
-    return `warning: ${claimKeyOf(volume)} continues from its standby on ${left.join(" or ")}, which may lack the newest commits`;
+    if (!members.some((one) => one?.node === name)) return [];
+    const isAtRisk = !left.includes(homeOf(volume)) && left.length > 0 && left.length <= members.length - 2;
+    return [
+      ...(isAtRisk ? [`continues from its standby on ${left.join(" or ")}, which may lack the newest commits`] : []),
+      ...(others.length < members.length ? ["lacks a standby until you add a node"] : []),
+    ].map((text) => `warning: ${claimKeyOf(volume)} ${text}`);
   });
 }

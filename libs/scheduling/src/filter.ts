@@ -75,6 +75,8 @@ export type Remedy =
   | { readonly type: "provideVolume"; readonly claim: string }
   /** The claim is bound to a volume that the node cannot access. */
   | { readonly type: "moveVolume"; readonly claim: string; readonly volume: string }
+  /** The pod is a member of a database, and this is not its node. `own` is absent while any free node would do. */
+  | { readonly type: "useOwnNode"; readonly own: string | undefined }
   | { readonly type: "raiseMaxSkew"; readonly topologyKey: string; readonly from: number; readonly to: number }
   /** Run a pod that matches `selector` in the node's domain, or make the affinity preferred. */
   | { readonly type: "colocate"; readonly topologyKey: string; readonly selector: string }

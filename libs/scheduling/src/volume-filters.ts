@@ -103,12 +103,10 @@ export function volumeBinding({ pod }: PodInfo, { error, bound, unbound }: Volum
       const generation = volume && generationOf(volume);
       const member = generation && membershipIn(volume, pod);
       if (volume === undefined) found.push([VOLUME_MISSING, { type: "provideVolume", claim }]);
-      else if (!(member ? mayHostMember(generation, member.ordinal, node) : nodeCanAccessVolume(volume, node))) {
-        found.push([
-          member ? OTHER_MEMBER : VOLUME_ELSEWHERE,
-          { type: "moveVolume", claim, volume: volume.metadata.name },
-        ]);
-      }
+      else if (member && !mayHostMember(generation, member.ordinal, node))
+        found.push([OTHER_MEMBER, { type: "useOwnNode", own: generation.members[member.ordinal]?.node }]);
+      else if (!member && !nodeCanAccessVolume(volume, node))
+        found.push([VOLUME_ELSEWHERE, { type: "moveVolume", claim, volume: volume.metadata.name }]);
     }
     for (const one of unbound) {
       const remedy: Remedy = { type: "provideVolume", claim: one.claim.metadata.name };
