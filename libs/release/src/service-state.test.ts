@@ -118,6 +118,8 @@ describe("a database with standbys", () => {
   const annotations = { status: '{"state":"creating replica"}' };
   const [primary, standby] = [{ labels: PRIMARY_LABELS, status: ready }, { status: ready }];
   const failed = probing({ lastState: { terminated: { exitCode: 1 } } });
+  const conditions = [{ type: "PodScheduled", status: "False", reason: "Unschedulable", message: "no node" }];
+  const nodeless = { status: { phase: "Pending", conditions } };
 
   it.each<[string, { status: object }[], boolean?]>([
     ["ready / Running", [primary, standby, standby]],
@@ -125,6 +127,8 @@ describe("a database with standbys", () => {
     ["waiting / db-2 copies the primary", [primary, standby, { annotations, status: probing() } as never]],
     ["starting / Started, not healthy yet", [primary, standby, { annotations, status: failed } as never]],
     ["ready / Running, but a standby is missing", [primary, standby, { status: probing() }], true],
+    ["ready / Running, but a standby is missing", [primary, standby, nodeless]],
+    ["failing / Unschedulable: no node", [primary, nodeless, nodeless]],
     ["starting / Started, not healthy yet", [primary, { status: probing() }, { status: probing() }], true],
   ])("is %s", (expected, members, isUnchanged = false) => {
     const pods = members.map(({ status, ...metadata }, i) => ({

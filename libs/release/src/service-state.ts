@@ -145,7 +145,10 @@ export function serviceState(
     const serving = pods.filter(isPodReady);
     const hasPrimary = serving.some(isPrimary);
     if (isDone && !hasPrimary) return { ...counts, phase: "starting", status: "Electing a primary", isProbing: true };
-    if (!isDone && hasPrimary && isUnchanged && serving.length > 1)
+    // A member waits for its own node, which may be down, cordoned or removed.
+    const nodeless = pods.filter((pod) => classifyPod(pod).reason === "Unschedulable");
+    const lacksNodes = nodeless.length > 0 && serving.length + nodeless.length === wanted;
+    if (!isDone && hasPrimary && (isUnchanged || lacksNodes) && serving.length > 1)
       return { ...counts, phase: "ready", status: "Running, but a standby is missing" };
   }
   if (isDone) return { ...counts, phase: "ready", status: counts.desired === 0 ? "Stopped" : RUNNING };

@@ -145,3 +145,16 @@ it("has audited the changes of the primary, and recorded no heartbeat", TIMEOUT,
   expect(patches.length).toBeGreaterThanOrEqual(await primariesSoFar());
   expect(patches.filter((line) => !line.includes("trireme.dev/primary"))).toEqual([]);
 });
+
+it("starts without the node of a standby, and fills the node that replaces it", TIMEOUT, async () => {
+  const [, standby, { spec }] = await members();
+  const count = await query(standby, "select count(*) from rows");
+  await sh(`tri host kill ${spec.nodeName}`);
+  await becomes(/^Degraded/);
+  expect(await sh("tri down; tri apply")).toContain("a standby is missing");
+  expect(await sh(`tri node recover ${spec.nodeName} --yes`)).toContain("lacks a standby until you add a node");
+  await within(WAIT_MS, "the advice", async () => expect(await sh("tri why db || true")).toContain("Add a node"));
+  await sh("tri up --nodes 4");
+  const added = (await members()).find((pod) => pod.spec.nodeName === "node4")!;
+  expect(await sh(`tri exec ${added.metadata.name} -- psql -U app -Atc 'select count(*) from rows'`)).toBe(count);
+});

@@ -55,7 +55,7 @@ async function restart(client: ApiClient, targets: readonly Target[], options: W
   }
   for (const target of targets) printLine(`${nameOf(target)} ${await restartRollout(client, target)}`);
   const started = (await startStopped(client, targets, printLine)).map((one) => ({ ...one, place: nameOf(one) }));
-  const outcome = "the services were restarted, and nothing was rolled back";
+  const outcome = "nothing was rolled back, and the remaining pods restart when they can";
   if (timeoutMs !== undefined)
     await waitForServices(client, started, { timeoutMs, settleMs: 0, urlsOf: () => [], outcome });
 }
