@@ -40,14 +40,14 @@ export interface VirtualIpOptions {
  * which report the kernel's addresses, so a busy or restarting agent does not move the address.
  */
 export class VirtualIp {
-  /** Undefined unless the nodes elect a holder. */
-  elected: ElectedAddress | undefined;
   /** The Node's condition. Undefined unless the node is a candidate. */
   condition: NodeCondition | undefined;
   private readonly options: VirtualIpOptions;
   private readonly hookPath: string;
   private readonly hook: AddressHook;
   private election = newElection(false);
+  /** The result of the last round. */
+  private result: ElectedAddress | undefined;
   /** The peers of recent pings by their random ids, which a forged response lacks. One map for each round. */
   private pings: ReadonlyMap<string, string>[] = [];
   private responses = new Map<string, boolean>();
@@ -59,6 +59,12 @@ export class VirtualIp {
     this.options = options;
     this.hookPath = join(options.config.dir, ADDRESS_HOOK_FILE);
     this.hook = new AddressHook(hookRunner(this.hookPath, options.log), options.clock);
+  }
+
+  /** Undefined unless the nodes elect a holder. After a stall, the announcer may ask before the next round. */
+  get elected(): ElectedAddress | undefined {
+    const { result } = this;
+    return result && this.hasLapsed(result.ip) ? { ...result, isHeld: false, confirmation: undefined } : result;
   }
 
   /** Starts the rounds if the settings require them. Idempotent. */
@@ -82,35 +88,46 @@ export class VirtualIp {
       this.elect(parseIpv4(settings.current["network.virtual-ip"]) ?? PLACEHOLDER);
     } else {
       this.stop();
-      [this.elected, this.condition] = [undefined, undefined];
+      [this.result, this.condition] = [undefined, undefined];
     }
     onRound();
   }
 
   private elect(ip: Ipv4): void {
     const { clock, config, isServing, log, nodes, servers } = this.options;
-    const [self, now] = [config.address, clock.monotonic()];
-    if (ip !== this.elected?.ip) {
-      [this.election, this.pings, this.roundAt] = [newElection(isAnnounced(ip)), [], now];
+    const [self, isLate] = [config.address, this.result !== undefined && this.isLate()];
+    if (ip !== this.result?.ip || this.hasLapsed(ip)) {
+      [this.election, this.pings] = [newElection(isAnnounced(ip)), []];
       this.responses.clear();
     }
     // An agent that starts without the API has only the saved list of servers.
     const candidates = nodes.hasSynced ? candidatesOf(nodes.list(), servers()) : [...new Set([...servers(), self])];
     const own = nodes.get("", config.name);
     const phase = own !== undefined && isShuttingDown(own) ? "leaving" : isServing() ? "serving" : "starting";
-    const isLate = now - this.roundAt >= SILENT_ROUNDS * ROUND_MS;
     const [last, { responses }] = [this.election, this];
     this.election = nextElection(last, { self, candidates, responses, phase, isLate });
-    [this.responses, this.roundAt] = [new Map(), now];
+    [this.responses, this.roundAt] = [new Map(), clock.monotonic()];
     const { isHolder, responding, silent } = this.election;
     if (isHolder !== last.isHolder) {
       log.info(isHolder ? "became address holder" : "no longer address holder", { ip, silent: [...silent] });
     }
     const confirmation = confirmationOf(this.election);
-    this.elected = { ip, isHeld: isHolder, expires: responding.size > 0, confirmation };
+    this.result = { ip, isHeld: isHolder, expires: responding.size > 0, confirmation };
     const problem = this.runHook(confirmation);
     this.condition = candidates.includes(self) ? conditionOf(isHolder, problem) : undefined;
     this.ping([...responding.keys(), ...silent], ip);
+  }
+
+  private isLate(): boolean {
+    return this.options.clock.monotonic() - this.roundAt >= SILENT_ROUNDS * ROUND_MS;
+  }
+
+  /**
+   * Whether the node has stalled and lacks the address, which may have expired meanwhile. What it knows of its peers is
+   * then outdated. Taking the address back would send visitors to pods that the cluster has replaced.
+   */
+  private hasLapsed(ip: Ipv4): boolean {
+    return this.isLate() && !isAnnounced(ip);
   }
 
   /** Returns why the hook fails. Every candidate checks its file, so that a missing one is reported before a move. */
