@@ -26,8 +26,9 @@ const sh = (script: string): Promise<string> =>
   });
 const list = async <T>(kind: string): Promise<T[]> =>
   (JSON.parse(await sh(`tri get ${kind} -n shop -o json`)) as { items: T[] }).items;
+// In a member, the name without its project is that member.
 const query = ({ metadata }: Pod, sql: string): Promise<string> =>
-  sh(`tri exec ${metadata.name} -- psql 'host=db user=app password=secret connect_timeout=5' -Atc '${sql}'`);
+  sh(`tri exec ${metadata.name} -- psql 'host=db.shop user=app password=secret connect_timeout=5' -Atc '${sql}'`);
 const primariesSoFar = async (): Promise<number> => (await sh("tri events")).split("NewPrimary").length - 1;
 
 /** Waits until all members are ready. Returns them, the primary first. */
