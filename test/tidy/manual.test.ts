@@ -9,7 +9,7 @@ import { ALIASES, canonicalArguments } from "../../services/cli/src/commands/con
 import { createProgram } from "../../services/cli/src/commands/program.ts";
 import { checkAnchors, checkMarks, checkWidth, triCommandsOf } from "./documents.ts";
 import { checkLayers } from "./layers.ts";
-import { renderPlot } from "./plot.ts";
+import { renderLosses, renderPlot } from "./plot.ts";
 import { type Command, renderReference } from "./reference.ts";
 import { ROOT, type RepoFile, readRepo } from "./repo.ts";
 
@@ -86,6 +86,14 @@ describe("the manual", () => {
     if (process.env.UPDATE === "1") writeFileSync(path, plot);
     expect(plot).toContain("create Pod");
     expect(plot).toContain("30 ready pods");
+    expect(readFileSync(path, "utf8")).toBe(plot);
+  });
+
+  it("has a plot of the losses of a machine; UPDATE=1 rewrites it", () => {
+    const path = join(ROOT, "docs/images/beside-swarm.svg");
+    const plot = renderLosses(readFileSync(join(ROOT, "docs/data/swarm.jsonl"), "utf8"));
+    if (process.env.UPDATE === "1") writeFileSync(path, plot);
+    expect(plot.match(/(?:leader|follower) lost/g)).toHaveLength(6);
     expect(readFileSync(path, "utf8")).toBe(plot);
   });
 

@@ -1,4 +1,6 @@
-/** Draws the output of `tri bench kubernetes save` in docs/data. `UPDATE=1 ./tri test tidy` writes the plot. */
+/** Draws the output of `tri bench kubernetes` and `swarm` in docs/data. `UPDATE=1 ./tri test tidy` writes the plots. */
+import { median } from "../bench/report/figures.ts";
+import type { Loss } from "../bench/swarm.ts";
 
 const WIDTH = 690;
 const ROW = 22;
@@ -20,11 +22,14 @@ interface Row {
   readonly factor?: number;
 }
 
-function rowsOf(title: string, text: string, unit: "1/s" | "s"): Row[] {
-  const lines = text
+const parseLines = <T>(text: string): T[] =>
+  text
     .trim()
     .split("\n")
-    .map((line) => JSON.parse(line) as Line);
+    .map((line) => JSON.parse(line) as T);
+
+function rowsOf(title: string, text: string, unit: "1/s" | "s"): Row[] {
+  const lines = parseLines<Line>(text);
   const { kubernetes, servers, isSmall } = lines[0]!.setup!;
   const size = `${servers} server${servers === 1 ? "" : "s"}${isSmall ? ", small run" : ""}`;
   return [
@@ -37,6 +42,17 @@ function rowsOf(title: string, text: string, unit: "1/s" | "s"): Row[] {
 
 const label = (x: number, y: number, anchor: string, text: string): string =>
   `<text x="${x}" y="${y}" text-anchor="${anchor}">${text}</text>`;
+
+const heading = (y: number, text: string): string => `<text x="8" y="${y}" font-weight="bold">${text}</text>`;
+
+/** The background is opaque, so that the image is also readable on a dark page. */
+const image = (height: number, elements: readonly string[]): string =>
+  [
+    `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 ${WIDTH} ${height}" font-family="sans-serif" font-size="12">`,
+    `<rect width="100%" height="100%" fill="#fff"/>`,
+    ...elements,
+    "</svg>\n",
+  ].join("\n");
 
 function bar(factor: number, y: number, xOf: (factor: number) => number): string[] {
   const isAhead = factor >= 1;
@@ -63,16 +79,58 @@ export function renderPlot(api: string, pods: string): string {
   ]);
   const bars = rows.flatMap(({ text, factor }, row) => {
     const y = TOP + row * ROW;
-    if (factor === undefined) return [`<text x="8" y="${y + 11}" font-weight="bold">${text}</text>`];
+    if (factor === undefined) return [heading(y + 11, text)];
     return [label(LEFT - 40, y + 11, "end", text), ...bar(factor, y, xOf)];
   });
-  return [
-    `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 ${WIDTH} ${bottom + 28}" font-family="sans-serif" font-size="12">`,
-    `<rect width="100%" height="100%" fill="#fff"/>`,
+  return image(bottom + 28, [
     label(xOf(1) - 10, 24, "end", "← Kubernetes is faster"),
     label(xOf(1) + 10, 24, "start", "Trireme is faster →"),
     ...axis,
     ...bars,
-    "</svg>\n",
-  ].join("\n");
+  ]);
+}
+
+/** Returns an SVG image with a timeline for each loss of a machine. A failed request is two pixels high. */
+export function renderLosses(text: string): string {
+  const losses = parseLines<Loss>(text).filter((line) => "system" in line);
+  const [left, row] = [170, 28];
+  const end = 10 * Math.ceil(Math.max(...losses.flatMap((loss) => [loss.replaced, loss.lastFailure + 1])) / 10);
+  const xOf = (seconds: number): number => Math.round(left + ((RIGHT - left) * seconds) / end);
+  const failures = (x: number, y: number, count: number): string =>
+    `<path d="M${x} ${y}v${-2 * count}h${xOf(1) - left - 1}V${y}" fill="${COLORS.behind}"/>`;
+  const dot = (x: number, y: number): string => `<circle cx="${x}" cy="${y}" r="5" fill="${COLORS.ahead}"/>`;
+  const elements = [
+    heading(20, "One of three machines loses power, while a client sends 20 requests per second"),
+    failures(left, 44, 6),
+    label(left + 16, 43, "start", "failed requests in each second"),
+    dot(left + 235, 39),
+    label(left + 246, 43, "start", "all three replicas respond again"),
+  ];
+  let y = 44;
+  for (const [name, rounds] of Map.groupBy(losses, ({ system, version }) => `${system} ${version.split("+")[0]}`)) {
+    const [last, replaced] = (["lastFailure", "replaced"] as const).map((key) => median(rounds.map((it) => it[key])));
+    elements.push(
+      heading((y += row), `${name}: requests fail for ${last} s, all replicas respond after ${replaced} s (medians)`),
+    );
+    for (const loss of rounds) {
+      y += row;
+      const total = loss.failed.reduce((sum, count) => sum + count, 0);
+      elements.push(
+        label(8, y, "start", `${loss.killed} lost`),
+        label(left - 12, y, "end", `${total} failed`),
+        `<path d="M${left} ${y}H${RIGHT}" stroke="#bbb"/>`,
+        ...loss.failed.map((count, second) => failures(xOf(second), y, count)),
+        dot(xOf(loss.replaced), y),
+        label(xOf(loss.replaced) + 11, y - 4, "start", `${loss.replaced} s`),
+      );
+    }
+  }
+  for (let tick = 0; tick <= end; tick += 10) elements.push(label(xOf(tick), y + 22, "middle", `${tick} s`));
+  const limit =
+    "Replicas are found through DNS. Virtual IPs were not measured: Swarm's need IPVS, which this kernel lacks.";
+  return image(y + 58, [
+    ...elements,
+    label(left - 24, y + 22, "end", "time since the loss"),
+    label(8, y + 48, "start", limit),
+  ]);
 }

@@ -44,6 +44,7 @@ const BENCH_PROGRAMS: Readonly<Record<string, readonly ProgramName[]>> = {
   failover: ["mkfs.ext4", "rclone", "restic", "rsync"],
   "failover-ceph": CEPH_PROGRAMS,
   store: ["etcd", "etcdctl"],
+  swarm: ["dockerd"],
   ui: ["chromium"],
 };
 
