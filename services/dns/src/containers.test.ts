@@ -3,7 +3,7 @@ import { expect, it } from "vitest";
 import { buildZone, resolve } from "./zone.ts";
 
 const PORTLESS = { [ALL_PORTS]: "true", [POD_ADDRESSES]: "true" };
-/** The cluster IP ends in the position, and the address of a pod in its number. */
+/** The cluster IP ends in the position, and the address of a pod in its number. Pods from 20 on are not ready. */
 const SERVICES = [
   ["shop", "proxy", { [ALL_PORTS]: "true" }, [10]],
   ["shop", "my-db", PORTLESS, [11]],
@@ -11,6 +11,8 @@ const SERVICES = [
   ["shop", "manifest", {}, [14]],
   ["blog", "web", PORTLESS, [15, 16]],
   ["shop", "ended", PORTLESS, [16]],
+  ["shop", "lossy", PORTLESS, [17, 20]],
+  ["shop", "starting", PORTLESS, [21, 22]],
 ] as const;
 
 const zone = buildZone(
@@ -22,7 +24,11 @@ const zone = buildZone(
   SERVICES.map(([namespace, name, , pods]) => ({
     metadata: { namespace, name, labels: { "kubernetes.io/service-name": name } },
     addressType: "IPv4",
-    endpoints: pods.map((n) => ({ addresses: [`10.0.0.${n}`], targetRef: { name: `${name}-x${n}` } })),
+    endpoints: pods.map((n) => ({
+      addresses: [`10.0.0.${n}`],
+      targetRef: { name: `${name}-x${n}` },
+      conditions: { ready: n < 20 },
+    })),
   })),
   1,
 );
@@ -32,6 +38,8 @@ it.each([
   [11, "proxy", [0]],
   [10, "api", [2]],
   [10, "tasks.api", [12, 13]],
+  [10, "tasks.lossy", [17]],
+  [10, "tasks.starting", [21, 22]],
   [10, "api-x13", [13]],
   [10, "shop-api-1", [12]],
   [10, "shop_api_2", [13]],

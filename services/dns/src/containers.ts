@@ -46,13 +46,12 @@ export function indexContainers(entries: Iterable<{ service: Service; backends: 
     const replicas = pods
       .filter(({ pod, terminating }) => !terminating && !pod.startsWith(`${name}-run-`))
       .toSorted((a, b) => compare(a.pod, b.pod));
-    if (replicas.length > 0)
-      add(
-        `tasks.${name}`,
-        replicas.map(({ ip }) => ip),
-      );
+    const working = replicas.filter(({ ready }) => ready);
+    // Replicas may need to find each other before any is ready.
+    const tasks = (working.length > 0 ? working : replicas).map(({ ip }) => ip);
+    if (tasks.length > 0) add(`tasks.${name}`, tasks);
     // The name of the only container is an alias of the Service, so that it outlasts an update.
-    const isAlone = replicas.length === 1 || replicas.filter(({ ready }) => ready).length === 1;
+    const isAlone = replicas.length === 1 || working.length === 1;
     for (const [i, { ip }] of replicas.entries()) if (i > 0 || !isAlone) add(`${namespace}-${name}-${i + 1}`, [ip]);
   }
   // A new pod can have the address of one that a slice still lists. It must not get the names of that namespace.

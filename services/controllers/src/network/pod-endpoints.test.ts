@@ -1,5 +1,5 @@
 import type { Pod } from "@trireme/api";
-import { ONE_OFF, PRIMARY_LABELS, scopeLabels } from "@trireme/extensions";
+import { COMPOSE_MANAGER, ONE_OFF, PRIMARY_LABELS, scopeLabels } from "@trireme/extensions";
 import { expect, it } from "vitest";
 import { claim } from "../shared/ownership.ts";
 import { endpointGroups } from "./pod-endpoints.ts";
@@ -16,6 +16,17 @@ it.each([
 ])("publishes a pod of tri run only in its own Service: %j", (selector, ready) => {
   const service = { metadata: { name: "web" }, spec: { selector, publishNotReadyAddresses: true } };
   const { groups } = endpointGroups({ service, pods: [pod], nodeOf: () => undefined, now: 0 });
+  expect(groups).toMatchObject([{ endpoints: [{ conditions: { ready } }] }]);
+});
+
+it.each([
+  ["kubectl", true],
+  [COMPOSE_MANAGER, false],
+])("publishes the pod of a lost node in a Service of %s: %s", (manager, ready) => {
+  const service = { metadata: { name: "web", managedFields: [{ manager }] }, spec: { publishNotReadyAddresses: true } };
+  const lost = { metadata: { name: "n" }, status: { conditions: [{ type: "Ready", status: "Unknown" }] } };
+  const pods = [{ ...pod, metadata: { name: "web-0" } }];
+  const { groups } = endpointGroups({ service, pods, nodeOf: () => lost, now: 0 });
   expect(groups).toMatchObject([{ endpoints: [{ conditions: { ready } }] }]);
 });
 

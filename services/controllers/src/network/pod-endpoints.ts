@@ -10,7 +10,7 @@ import {
   parseIpv4,
   parsePort,
 } from "@trireme/api";
-import { ONE_OFF, TARGET_PORT, holderOf, isPrimary, scopeLabelOf } from "@trireme/extensions";
+import { ONE_OFF, TARGET_PORT, holderOf, isPrimary, isReleased, scopeLabelOf } from "@trireme/extensions";
 import type { Informers } from "../shared/informers.ts";
 import { isLost } from "../shared/ownership.ts";
 import { decideTraffic } from "./release-traffic.ts";
@@ -122,7 +122,9 @@ function endpointOf(service: Service, pod: Pod, address: string, node: Node | un
   const terminating = pod.metadata.deletionTimestamp !== undefined;
   // A pod of `tri run` is published only by its own Services.
   const isGuest = pod.metadata.labels?.[ONE_OFF] !== undefined && service.spec.selector?.[ONE_OFF] === undefined;
-  const ready = (service.spec.publishNotReadyAddresses === true && !isGuest) || (serving && !terminating);
+  // Docker's DNS has the containers that are starting, but not those of a lost machine.
+  const isGone = isLost(node) && isReleased(service);
+  const ready = (service.spec.publishNotReadyAddresses === true && !isGuest && !isGone) || (serving && !terminating);
   const zone = node?.metadata.labels?.["topology.kubernetes.io/zone"];
   return {
     addresses: [address],
