@@ -17,6 +17,7 @@ import { isStopped, replicatedClaimOf } from "@trireme/extensions";
 import type { Context } from "./facts.ts";
 import type { Workload } from "./grouping.ts";
 import { lostNodeOf, podState } from "./pod.ts";
+import { isReleasing } from "./release.ts";
 
 /** The health of a workload. */
 export interface Service extends ServiceHealth {
@@ -34,7 +35,11 @@ const LACKING_MS = { ending: 300_000, other: 30_000 };
 export function assessService(context: Context, workload: Workload): Service {
   const { object, pods, jobs } = workload;
   const base = { name: object.metadata.name, kind: object.kind!, workload, ready: 0, desired: 0 };
-  if (object.metadata.deletionTimestamp !== undefined || isStopped(object)) return { ...base, state: "Stopped" };
+  const isDeleted = object.metadata.deletionTimestamp !== undefined;
+  // A release that changes the standbys of a database deletes its workload, and then creates it again.
+  if (isDeleted && object.kind === "StatefulSet" && isReleasing(context, context.namespace))
+    return { ...base, state: "Starting" };
+  if (isDeleted || isStopped(object)) return { ...base, state: "Stopped" };
   if (object.kind === "CronJob") {
     const isIdle = (object as CronJob).spec.suspend;
     return {

@@ -1,7 +1,7 @@
 import type { KubeObject, PersistentVolume, Pod } from "@trireme/api";
 import { GENERATION, PRIMARY_LABELS, REPLICATED_CLAIM } from "@trireme/extensions";
 import { expect, it } from "vitest";
-import { BACKING_OFF, CREATING, World, at, deployment, node, pod } from "../testing/world.ts";
+import { BACKING_OFF, CREATING, World, at, deployment, node, pod, project } from "../testing/world.ts";
 
 const annotations = { [REPLICATED_CLAIM]: "data" };
 const spec = { replicas: 3, template: { metadata: { annotations }, spec: { containers: [] } } };
@@ -44,6 +44,12 @@ it.each([
   ["standby primary crashing", LOST, "Down: its database has no streaming standby: a member was on n0"],
 ])("judges the members %s as one database", (roles, first, state) => {
   expect(new World().run(1, facts(roles, first)).state).toBe(state);
+});
+
+it("is not healthy while a release stops the members to change their number", () => {
+  const deleted = { ...DATABASE, metadata: { ...DATABASE.metadata, deletionTimestamp: at(0) } };
+  const stopping = { ...facts("standby"), workloads: [deployment("web"), deleted], project: project("Applying") };
+  expect(new World().run(1, stopping).state).toBe("Starting");
 });
 
 it("raises an alert for a failed standby at once, and for a drained one after the time of a maintenance", () => {
