@@ -24,6 +24,12 @@ const FOLDER_LAYERS: Readonly<Record<string, readonly (readonly string[])[]>> = 
     ["apply", "openapi"],
     ["protobuf"],
   ],
+  "libs/extensions": [
+    ["copies"],
+    ["volumes"],
+    ["images", "settings"],
+    ["compose", "ingress", "nodes", "notifications", "restore-gap.ts"],
+  ],
   "libs/machine": [
     ["join"],
     ["identities", "firewall", "kernel.ts"],

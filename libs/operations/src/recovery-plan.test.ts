@@ -169,7 +169,9 @@ describe("a volume with standbys", () => {
     expect(standbyWarnings("lost", facts)).toEqual([
       expect.stringContaining("db lacks a standby until you add a node"),
     ]);
-    expect(standbyWarnings("lost", { ...facts, nodes: [...facts.nodes, node("free", "1")] })).toEqual([]);
+    expect(standbyWarnings("lost", { ...facts, nodes: [...facts.nodes, node("free", "1")] } as RecoveryFacts)).toEqual(
+      [],
+    );
   });
 
   it("does not return to the backup of a lost volume, or of a restored cluster", () => {
