@@ -25,6 +25,7 @@ import { CLUSTER, HELLO, ROOT } from "../cluster.ts";
 import { type FollowingClient, followingClient } from "../following-client.ts";
 import { fetchText } from "../http.ts";
 import { type Load, startLoad, startSteadyWriter, sumOf } from "../load.ts";
+import { applyOldDatabase, expectFailover, expectRefusedKeys } from "./old-database.ts";
 import { expectMigratedImages, pushOldImages } from "./old-images.ts";
 import { type OldProject, adoptOldProject, applyOldProject } from "./old-project.ts";
 import { eventually, must } from "../process.ts";
@@ -37,6 +38,7 @@ const MAX_INTERRUPTED = 6 * 10;
 
 let checkout = "";
 let project: OldProject;
+let database: OldProject;
 /**
  * A kubeconfig that points directly at the first server, so that the client can discover the other servers. Their port
  * differs from the load balancer's.
@@ -79,6 +81,8 @@ beforeAll(async () => {
   await tri(checkout, 600_000, "up", "--servers", "3", "--nodes", "2", "-f", HELLO);
   project = { cluster: NAME, folder: join(checkout, "applied") };
   await applyOldProject(project, checkout);
+  database = { cluster: NAME, folder: join(checkout, "database") };
+  await applyOldDatabase(database, checkout);
   kubeconfig = join(checkout, "server1.kubeconfig");
   const admin = readFileSync(`/var/lib/trireme/${NAME}/admin.kubeconfig`, "utf8");
   const { servers } = await status();
@@ -127,6 +131,8 @@ async function upgradeUnderLoad(round: string): Promise<void> {
   expect(nodes.items.filter(isAgentRestarting)).toEqual([]);
 }
 
+it("refuses standbys, max_loss and a virtual IP before the upgrade", () => expectRefusedKeys(database), 120_000);
+
 it("upgrades a cluster of the last release without a lost write, a failed request or a restarted container", async () => {
   const secrets = following!.client.resource<Secret>(SECRETS, "default");
   const data = { password: "c2VjcmV0" };
@@ -170,3 +176,5 @@ it("upgrades to a newer build in the same way", async () => {
   for (const file of bundles) utimesSync(join(ROOT, ".build", file), now, now);
   await upgradeUnderLoad("second");
 }, 600_000);
+
+it("gives the volumes of the last release standbys and max_loss", () => expectFailover(database), 900_000);

@@ -37,6 +37,7 @@ import { printLine, printNote } from "../objects/output.ts";
 import { type Progress, progressMode } from "../progress.ts";
 import { ensureBuilt } from "../setup/checkout.ts";
 import { backupWarnings } from "../volumes/backup-notice.ts";
+import { requireFailoverSupport } from "./failover-support.ts";
 import { type Fill, type FillOptions, fillVolumes, planFills, withPendingMark } from "./fill.ts";
 import { checkSharedMounts } from "./mounts.ts";
 import { type Planned, isProjectChange, printChanges, printUrls } from "./plan-output.ts";
@@ -103,6 +104,7 @@ export async function planDeploy(
     ...one,
     manifest: { ...asApplied(one.object), ...placeInFiles(one.object, plan!) },
   }));
+  await requireFailoverSupport(client, [...own.map(({ object }) => object), ...scope.manifests]);
   // Unlike the server's rejection, this check names the holder of a port.
   if (own.some(({ object, rejection }) => rejection && object.kind === "Service")) await checkPorts(access, own, true);
   const changes = await planChanges(client, resolved, own);
