@@ -51,7 +51,8 @@ export interface FreshCopiesOptions extends Omit<NodeBackupOptions, "store"> {
 
 /** The state of one volume. Times are milliseconds since boot. */
 interface Progress {
-  dueAt: number;
+  /** When the last successful copy began. */
+  copiedAt: number;
   /** No copy starts before, even if it is due. */
   restsUntil: number;
   failures: number;
@@ -59,6 +60,9 @@ interface Progress {
   last?: { readonly copy: FreshCopy; readonly since: number; readonly offsetMs: number; readonly boot: string };
   running?: { readonly abort: AbortController; readonly holder: string | undefined } | undefined;
 }
+
+const periodOf = (group: readonly PersistentVolume[]): number =>
+  Math.min(...group.map((one) => maxLossOf(one)!)) * REFRESH_SHARE;
 
 /** Keeps the copies of this node's volumes with `max_loss`. Volumes that pods mount together share an instant. */
 export class FreshCopies {
@@ -112,14 +116,15 @@ export class FreshCopies {
     if (!informer.hasSynced || !nodes.hasSynced || !pods.hasSynced) return;
     for (const group of groupByPods(own, pods.list())) {
       const states = group.map((volume) => this.progressOf(volume));
-      const isDue = ({ dueAt, last }: Progress): boolean => uptime() >= dueAt || !this.isReady(last?.copy.holder);
+      const isDue = ({ copiedAt, last }: Progress): boolean =>
+        uptime() >= copiedAt + periodOf(group) || !this.isReady(last?.copy.holder);
       if (states.some(isDue) && states.every((one) => one.running === undefined && uptime() >= one.restsUntil))
         void this.refresh(group, states);
     }
   }
 
   private progressOf({ metadata: { name } }: PersistentVolume): Progress {
-    if (!this.progress.has(name)) this.progress.set(name, { dueAt: 0, restsUntil: 0, failures: 0 });
+    if (!this.progress.has(name)) this.progress.set(name, { copiedAt: -Infinity, restsUntil: 0, failures: 0 });
     return this.progress.get(name)!;
   }
 
@@ -137,7 +142,7 @@ export class FreshCopies {
   private async refresh(group: readonly PersistentVolume[], states: readonly Progress[]): Promise<void> {
     const { fences, log, runFor, store, uptime } = this.options;
     const namespace = group[0]!.spec.claimRef!.namespace!;
-    const periodMs = Math.min(...group.map((one) => maxLossOf(one)!)) * REFRESH_SHARE;
+    const periodMs = periodOf(group);
     const [abort, startedAt] = [new AbortController(), uptime()];
     try {
       const running = { abort, holder: store.holdersOf(group[0]!, true)[0]?.node };
@@ -145,7 +150,7 @@ export class FreshCopies {
       const obstacle = running.holder ? this.obstacleOf(group) : "no other node is ready to hold a copy";
       if (obstacle !== undefined) throw new TriremeError("Invalid", obstacle);
       await this.shares.run(namespace, () => runFor(namespace, () => this.copy(group, abort.signal)), abort.signal);
-      for (const state of states) Object.assign(state, { dueAt: startedAt + periodMs, failures: 0 });
+      for (const state of states) Object.assign(state, { copiedAt: startedAt, failures: 0 });
     } catch (err) {
       for (const state of states)
         state.restsUntil = Math.max(state.restsUntil, uptime() + Math.min(periodMs, RETRY_MS * 2 ** state.failures++));
