@@ -20,6 +20,7 @@ import { describeNetworkChange, editsOf, isVersion } from "@trireme/compose";
 import {
   CONFIG_CHECKSUM,
   DEPENDS_ON,
+  MAX_LOSS,
   NAME_LABEL,
   ON_FAILURE,
   VOLUME_ANNOTATIONS,
@@ -58,6 +59,7 @@ const WORKLOADS = new Set(["Deployment", "StatefulSet", "DaemonSet", "Job", "Cro
 const RESULTS = { created: "new", configured: "changed", replaced: "replaced", deleted: "removed", unchanged: "" };
 
 const folderOf = ({ metadata }: KubeObject): string | undefined => metadata.annotations?.[VOLUME_ANNOTATIONS.folder];
+const maxLossOf = ({ metadata }: KubeObject): string => metadata.annotations?.[MAX_LOSS] ?? "none";
 
 /** Fields that have a line of their own, or follow from such fields. */
 const DESCRIBED = /^(?:name|image|env|volumeMounts|volumes|containers|initContainers)$|^kubectl\./;
@@ -82,7 +84,7 @@ export function summarize(changes: readonly ObjectChange[], replaced: readonly K
     const { kind = "", metadata } = object;
     if (result === "unchanged" || mounted.some((it) => it.kind === kind && it.name === metadata.name)) return [];
     if (kind === "Namespace" || isVersion(change) || isBookkeeping(change)) return [];
-    const detail = kind === "PersistentVolumeClaim" ? volumeDetail(object, result) : "";
+    const detail = kind === "PersistentVolumeClaim" ? volumeDetail(change) : "";
     return [{ subject: subjectOf(kind, metadata.name), text: RESULTS[result] + detail }];
   });
   return [...services, ...others];
@@ -94,14 +96,16 @@ function isBookkeeping({ before, after, object }: ObjectChange): boolean {
   const visible = (claim: KubeObject): unknown[] => [
     (claim as PersistentVolumeClaim).spec,
     claim.metadata.labels,
+    maxLossOf(claim),
     folderOf(claim) ?? claim.metadata.annotations?.[VOLUME_ANNOTATIONS.checksum],
   ];
   return jsonEqual(visible(before), visible(after));
 }
 
-function volumeDetail(claim: KubeObject, result: ObjectChange["result"]): string {
-  const path = folderOf(claim);
+function volumeDetail({ object, result, before = object, after = before }: ObjectChange): string {
+  const path = folderOf(object);
   if (result === "deleted") return path === undefined ? ", with its data" : `; ${path} stays as it is`;
+  if (maxLossOf(before) !== maxLossOf(after)) return `, max_loss ${maxLossOf(before)} -> ${maxLossOf(after)}`;
   return result === "created" && path !== undefined ? `, mounts ${path}` : "";
 }
 

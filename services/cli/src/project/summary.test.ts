@@ -98,6 +98,17 @@ it("does not describe a folder of the machine as empty, changed or deleted", () 
   expect(linesOf([claim], [{ ...claim, metadata: { ...metadata, annotations } }])).toEqual([]);
 });
 
+it("describes a change of max_loss", () => {
+  const [none, short, long] = ["", "max_loss: 2m", "max_loss: 1h"].map((key) =>
+    objectsOf(`services: {web: {image: web, volumes: [data:/d]}}\nvolumes: {data: {x-trireme: {${key}}}}`),
+  );
+  expect([linesOf(none!, short!), linesOf(short!, long!), linesOf(long!, none!)].flat()).toEqual([
+    "volume data: changed, max_loss none -> 2m",
+    "volume data: changed, max_loss 2m -> 1h",
+    "volume data: changed, max_loss 1h -> none",
+  ]);
+});
+
 const workload = (name: string, replicas: number, availableReplicas: number, annotations = {}) =>
   ({
     kind: "Deployment",
