@@ -100,7 +100,9 @@ export async function setAside(folders: NodeFolders, volume: PersistentVolume, n
 export async function keepForGood(folders: NodeFolders, volume: PersistentVolume, now: number): Promise<void> {
   const [root, { name }] = [folders.localPathRoot, volume.metadata];
   const writes = replacementOf(volume)?.lost?.find(({ node }) => node === folders.node);
-  const target = join(root, SET_ASIDE_FOLDER, writes ? setAsideName(name, writes) : `${name}-${formatTime(now)}`);
+  const own = writes && join(root, SET_ASIDE_FOLDER, setAsideName(name, writes));
+  // A restore of the cluster's state can bring back the record of a failover whose folder is there already.
+  const target = own && !(await find(own)) ? own : join(root, SET_ASIDE_FOLDER, `${name}-${formatTime(now)}`);
   await mkdir(dirname(target), { recursive: true, mode: 0o700 });
   await rename(join(root, name), target);
   folders.onSetAside(volume, target);

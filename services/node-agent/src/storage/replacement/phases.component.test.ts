@@ -231,6 +231,16 @@ it.each([
   expect(dataOf("root || :")).toBe(afterDays);
 });
 
+it("sets aside a second folder after a restore of the cluster has brought back the record of a failover", async () => {
+  const moved = volumeAt("root/pv", "pv", "n2");
+  const annotations = { [VOLUME_REPLACEMENT]: JSON.stringify({ lost: [{ node: "n1", from: 0, to: 1000 }] }) };
+  const restored = { ...moved, metadata: { ...moved.metadata, annotations } };
+  await setAside(options, restored, 0);
+  sh("mkdir root/pv; touch root/pv/newer");
+  await setAside(options, restored, 0);
+  expect(readdirSync(join(dir, "root/_set-aside"))).toHaveLength(2);
+});
+
 it.each([
   [{ phase: "Switching" }, true],
   [{ phase: "Failed", isTorn: true }, true],
