@@ -30,7 +30,8 @@ export function diagnoseContainer(subject: Subject): Diagnosis {
   const probe = status?.started === false ? "startupProbe" : "readinessProbe";
   const failingProbe = running === undefined ? undefined : diagnoseProbe(subject, probe, "is not ready");
   const exit = terminated ?? status?.lastState?.terminated;
-  const isBlocked = waiting?.reason?.startsWith("CreateContainer") === true;
+  const isBlocked =
+    waiting?.reason?.startsWith("CreateContainer") || (waiting?.reason === "ContainerCreating" && waiting.message);
   if (failingProbe !== undefined) return failingProbe;
   if (exit !== undefined && !isBlocked) return diagnoseExit(subject, exit);
   if (running !== undefined) {

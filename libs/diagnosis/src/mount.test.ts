@@ -49,6 +49,12 @@ it.each([
   ["is being created", { attachments: [], drivers: [{ metadata: { name: "disk" }, spec: { attachRequired: false } }] }],
 ])("reports of a waiting pod: %s", (text, facts) => expect(explain(facts)).toContain(text));
 
+it("blames a mount that fails, and not the container's earlier exit", () => {
+  const waiting = { reason: "ContainerCreating", message: "the folder is missing" };
+  const containerStatuses = [{ name: "c", state: { waiting }, lastState: { terminated: { exitCode: 0 } } }];
+  expect(explain({}, { containerStatuses })).toMatch(/^cannot start .*: the folder is missing/);
+});
+
 it("names the dead server of a ready pod while its node reports it", () => {
   const facts = { ...NFS, ...warned("VolumeConditionAbnormal", "Volume v: no response") };
   expect(explain(facts, READY)).toContain("cannot use volume v: n1 cannot access /x on the NFS server nas");
