@@ -10,7 +10,7 @@ const APP = "10001:10001";
 const POSTGRES = "10002:10002";
 
 const APPLETS =
-  "sh cat chmod cp date env false grep head id kill ls mkdir mv ps rm sed sha256sum sleep sync tail test true wget";
+  "sh cat chmod cp date env false grep head id kill ls mkdir mv ps rm sed sha256sum sleep sync tail tar test true wget";
 
 /** Base filesystem: merged-/usr layout, user accounts, and a shell with the tools that scripts need. */
 const layout: FilesLayer = {
