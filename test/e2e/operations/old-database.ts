@@ -34,7 +34,9 @@ export async function applyOldDatabase(project: OldProject, checkout: string): P
 export async function expectRefusedKeys(project: OldProject): Promise<void> {
   for (const [name, key] of Object.entries(KEYS)) {
     writeFile(project, { [name]: key });
-    await expect(sh(project, "tri apply")).rejects.toThrow(/release 0\.3 does not support[^]*nothing was applied/);
+    await expect(sh(project, "tri apply")).rejects.toThrow(
+      /release 0\.3, which does not support[^]*nothing was applied/,
+    );
   }
   await expect(sh(project, "tri cluster set network.virtual-ip=192.0.2.100")).rejects.toThrow("network.virtual-ip");
 }

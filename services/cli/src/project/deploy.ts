@@ -3,7 +3,7 @@ import { chmodSync, statSync, writeFileSync } from "node:fs";
 import type { ProjectSpec } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
 import { isApplied } from "@trireme/compose";
-import { PATRONI_IMAGE } from "@trireme/extensions";
+import { MAX_LOSS, PATRONI_IMAGE } from "@trireme/extensions";
 import {
   DEFAULT_TIMEOUT_MS,
   type Plan,
@@ -104,7 +104,8 @@ export async function planDeploy(
     ...one,
     manifest: { ...asApplied(one.object), ...placeInFiles(one.object, plan!) },
   }));
-  await requireFailoverSupport(client, [...own.map(({ object }) => object), ...scope.manifests]);
+  if ([...own, ...resolved].some(({ object }) => object.metadata.annotations?.[MAX_LOSS]))
+    await requireFailoverSupport(client, "max_loss");
   // Unlike the server's rejection, this check names the holder of a port.
   if (own.some(({ object, rejection }) => rejection && object.kind === "Service")) await checkPorts(access, own, true);
   const changes = await planChanges(client, resolved, own);

@@ -28,7 +28,8 @@ interface Cluster {
 }
 
 function clientOf({ architectures = ["amd64"], inspect }: Cluster): ApiClient {
-  const raw = async (_: string, path: string, { body }: { body: string }) => {
+  const raw = async (_: string, path: string, { body = "" } = {}) => {
+    if (path === "/version") return { status: 200, body: Buffer.from('{"gitVersion":"v1.36.0+trireme-0.4.0"}') };
     const result = path.includes("/list?")
       ? { images: [{ name: "shop.trireme.local/nginx:1" }], architectures }
       : inspect(JSON.parse(body));
