@@ -165,9 +165,10 @@ export function record(observed: ClaimObserved, volume: PersistentVolume, next: 
   const leaves = isPinnedElsewhere(volume, next.node);
   const hasSwitched = last?.phase === "Switching" && last.source !== "class" && (next.phase === "Done" || !leaves);
   // The home of a volume with standbys may have changed since the start.
-  const isKept = next.from !== undefined || (!next.isFailover && isAvailable(observed, nodeOf(volume)));
+  const isKept = next.from !== undefined || isAvailable(observed, nodeOf(volume));
   const keeper = leaves && isKept ? nodeOf(volume) : next.node;
-  const kept = hasSwitched ? { id: next.id, node: keeper } : last?.kept;
+  // A failover keeps nothing for an undo, so the previous switch can still be undone.
+  const kept = hasSwitched && !next.isFailover ? { id: next.id, node: keeper } : last?.kept;
   const isTorn = hasSwitched ? next.phase === "Failed" || undefined : last?.isTorn;
   const movedAt = hasSwitched && leaves ? next.since : last?.movedAt;
   const lost = hasSwitched ? lostAfter(volume, next) : last?.lost;
