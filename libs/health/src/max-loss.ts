@@ -72,11 +72,14 @@ function lostFindings(context: Context, volume: PersistentVolume): Finding[] {
   const { name } = volume.metadata;
   const claim = volume.spec.claimRef?.name;
   const findingOf = ({ from, node, to }: LostWrites, place: string, fix: string): Finding => ({
-    id: `writes/${claim}/${node}/${formatTime(from)}`,
+    id: `writes/${claim}/${node}/${formatTime(from || to)}`,
     type: "WritesSetAside",
     severity: "Warning",
-    summary: `volume ${claim} continues from its copy`,
-    reason: `what was written from ${formatTime(from)} to ${formatTime(to)} is only on ${node}, ${place}`,
+    summary: `volume ${claim} ${from === 0 ? "may lack its newest data" : "continues from its copy"}`,
+    reason:
+      from === 0
+        ? `${node} had another version of it until ${formatTime(to)}, which is ${place}`
+        : `what was written from ${formatTime(from)} to ${formatTime(to)} is only on ${node}, ${place}`,
     ...{ fix, delayMs: 0 },
   });
   const { lost = [], movedAt = 0 } = replacementOf(volume) ?? {};
@@ -91,7 +94,8 @@ function lostFindings(context: Context, volume: PersistentVolume): Finding[] {
     ...[...context.nodes.values()].flatMap((node) =>
       setAsideOn(node, name).map((one) => {
         const path = `${rootOf(node)}/${SET_ASIDE_FOLDER}/${setAsideName(name, one)}`;
-        const pack = sh`tar -czf ${`${claim}.tgz`} -C ${path} --newer ${formatTime(one.from)} .`;
+        const newer = one.from === 0 ? "" : ` --newer ${formatTime(one.from)}`;
+        const pack = `${sh`tar -czf ${`${claim}.tgz`} -C ${path}`}${newer} .`;
         return findingOf(one, "in a folder that stays until you delete it", `run \`${pack}\` on ${one.node}`);
       }),
     ),

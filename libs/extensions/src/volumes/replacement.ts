@@ -108,6 +108,7 @@ export interface Replacement
 /** The writes that only a lost node has. Times are milliseconds since the epoch, by the clock of that node. */
 export interface LostWrites {
   readonly node: string;
+  /** 0 if it is unknown, as after a restore of the cluster's state. */
   readonly from: number;
   readonly to: number;
 }

@@ -5,9 +5,12 @@ import { dirname, join } from "node:path";
 import { type PersistentVolume, type Pod, formatTime } from "@trireme/api";
 import { type Cutoff, TriremeError } from "@trireme/base";
 import {
+  MAX_LOSS,
   MAX_SET_ASIDE,
+  type Replacement,
   SET_ASIDE_FOLDER,
   isPinnedElsewhere,
+  isRestoredBetween,
   parseSetAsideName,
   replacementOf,
   setAsideName,
@@ -31,6 +34,12 @@ export interface NodeFolders {
   readonly pods: { list(): readonly Pod[] };
   /** Reports the new place of data that only an administrator deletes. */
   readonly onSetAside: (volume: PersistentVolume, path: string) => void;
+}
+
+/** When a volume was read: the milliseconds since the epoch, and the revision of the cache. */
+export interface Seen {
+  readonly now: number;
+  readonly revision: number;
 }
 
 interface Kept {
@@ -83,27 +92,34 @@ export async function expire(root: string, volume: string, cutoff: Cutoff): Prom
  * Moves away this node's folder of a volume that is on another node. If this node took part in that change, the folder
  * is kept as after a switch. Otherwise it may have writes that no backup has, and is never deleted.
  */
-export async function setAside(folders: NodeFolders, volume: PersistentVolume, now: number): Promise<void> {
+export async function setAside(folders: NodeFolders, volume: PersistentVolume, seen: Seen): Promise<void> {
   const { localPathRoot: root, node, volumes } = folders;
   const { name } = volume.metadata;
   const path = join(root, name);
   if (!isPinnedElsewhere(volume, node) || (await find(path)) === undefined) return;
   if ((await volumes.usersOf(path)).length > 0) throw new TriremeError("Conflict", `a pod still uses ${path}`);
-  const kept = replacementOf(volume)?.kept;
-  const old = kept?.node === node ? join(workspacePath(root, name, kept.id), OLD) : undefined;
-  if (old === undefined || (await find(old))) return keepForGood(folders, volume, now);
+  const { kept, lost } = currentRecordOf(volume, seen) ?? {};
+  const tookPart = kept?.node === node && !lost?.some((one) => one.node === node);
+  const old = tookPart ? join(workspacePath(root, name, kept.id), OLD) : undefined;
+  if (old === undefined || (await find(old))) return keepForGood(folders, volume, seen);
   await mkdir(dirname(old), { recursive: true, mode: 0o700 });
   await rename(path, old);
 }
 
 /** Moves this node's folder of a volume to where only an administrator deletes it. */
-export async function keepForGood(folders: NodeFolders, volume: PersistentVolume, now: number): Promise<void> {
-  const [root, { name }] = [folders.localPathRoot, volume.metadata];
-  const writes = replacementOf(volume)?.lost?.find(({ node }) => node === folders.node);
-  const own = writes && join(root, SET_ASIDE_FOLDER, setAsideName(name, writes));
-  // A restore of the cluster's state can bring back the record of a failover whose folder is there already.
-  const target = own && !(await find(own)) ? own : join(root, SET_ASIDE_FOLDER, `${name}-${formatTime(now)}`);
+export async function keepForGood(folders: NodeFolders, volume: PersistentVolume, seen: Seen): Promise<void> {
+  const [{ localPathRoot: root, node }, { annotations, name }] = [folders, volume.metadata];
+  // Such a volume moves unasked, so its owner must hear of the folder even if no record explains it.
+  const unexplained = annotations?.[MAX_LOSS] === undefined ? undefined : { node, from: 0, to: seen.now };
+  const writes = currentRecordOf(volume, seen)?.lost?.find((one) => one.node === node) ?? unexplained;
+  const target = join(root, SET_ASIDE_FOLDER, writes ? setAsideName(name, writes) : `${name}-${formatTime(seen.now)}`);
   await mkdir(dirname(target), { recursive: true, mode: 0o700 });
   await rename(join(root, name), target);
   folders.onSetAside(volume, target);
+}
+
+/** A record from before a restore of the cluster's state is about an earlier folder. */
+function currentRecordOf(volume: PersistentVolume, { revision }: Seen): Replacement | undefined {
+  const record = replacementOf(volume);
+  return record && isRestoredBetween(record.revision, revision) ? undefined : record;
 }

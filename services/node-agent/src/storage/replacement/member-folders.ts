@@ -19,7 +19,7 @@ export async function settle(folders: NodeFolders, volume: PersistentVolume, now
   const { localPathRoot: root, node, pods, volumes } = folders;
   const { name, resourceVersion } = volume.metadata;
   const [path, stamp] = [join(root, name), await readStamp(root, name)];
-  if (stamp === undefined) return setAside(folders, volume, now);
+  if (stamp === undefined) return setAside(folders, volume, { now, revision });
   const found = folderKind(volume, node, stamp.id);
   // A volume can be deleted before its generation has ended.
   const isDeleted = volume.metadata.deletionTimestamp !== undefined && volume.status?.phase === "Released";
@@ -30,11 +30,11 @@ export async function settle(folders: NodeFolders, volume: PersistentVolume, now
   if (await find(path)) {
     if (kind === "leader") await runProgram(["find", path, "-xdev", "-type", "f", "-name", STANDBY_SIGNAL, "-delete"]);
     else if (kind === "standby") await retire(root, name);
-    else await keepForGood(folders, volume, now);
+    else await keepForGood(folders, volume, { now, revision });
     await flush(root);
   }
   await removeStamp(root, name);
-  await setAside(folders, volume, now);
+  await setAside(folders, volume, { now, revision });
 }
 
 /** Keeps a standby's folder as long as one from before a switch. It replaces an earlier one, which bounds the space. */

@@ -5,7 +5,13 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { HOSTNAME_LABEL, type PersistentVolume, type Pod, RESTORE_SOURCE, VOLUME_REPLACEMENT } from "@trireme/api";
 import { systemClock } from "@trireme/base";
-import type { Replacement, ReplacementPhase, VolumeSnapshot } from "@trireme/extensions";
+import {
+  MAX_LOSS,
+  type Replacement,
+  type ReplacementPhase,
+  type VolumeSnapshot,
+  parseSetAsideName,
+} from "@trireme/extensions";
 import { silentLogger } from "@trireme/telemetry";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { removeTree } from "../volumes/mounts.ts";
@@ -19,6 +25,8 @@ import { DriverMounts } from "../volumes/driver-mounts.ts";
 const DAY_MS = 24 * 3600_000;
 const BEFORE_SWITCH = ["Checking", "Preparing", "Confirming"] as const;
 const ALL = [...BEFORE_SWITCH, "Switching"] as const;
+
+const SEEN = { now: 0, revision: 1 };
 
 let dir = "";
 let options: PhaseOptions;
@@ -219,26 +227,30 @@ it.each([
   ["was lost", "n2", "old"],
   ["has sent it", "n1", ""],
 ])("sets aside the data of a volume that is elsewhere now, if this node %s", async (_, keeper, afterDays) => {
-  await setAside(options, volumes[0]!, 0);
+  await setAside(options, volumes[0]!, SEEN);
   const moved = volumeAt("root/pv", "pv", "n2");
   const annotations = { [VOLUME_REPLACEMENT]: JSON.stringify({ kept: { id: "r", node: keeper } }) };
   users.push(podWith("pv"));
-  await expect(setAside(options, moved, 0)).rejects.toThrow("still uses");
+  await expect(setAside(options, moved, SEEN)).rejects.toThrow("still uses");
   users = [];
-  await setAside(options, { ...moved, metadata: { ...moved.metadata, annotations } }, 0);
+  await setAside(options, { ...moved, metadata: { ...moved.metadata, annotations } }, SEEN);
   expect([existsSync(join(dir, "root/pv")), dataOf("root")]).toEqual([false, "old"]);
   await expire(options.localPathRoot, "pv", () => Infinity);
   expect(dataOf("root || :")).toBe(afterDays);
 });
 
-it("sets aside a second folder after a restore of the cluster has brought back the record of a failover", async () => {
+it("keeps the folder of a failover for good, and names it as unexplained after a restore of the cluster", async () => {
   const moved = volumeAt("root/pv", "pv", "n2");
-  const annotations = { [VOLUME_REPLACEMENT]: JSON.stringify({ lost: [{ node: "n1", from: 0, to: 1000 }] }) };
-  const restored = { ...moved, metadata: { ...moved.metadata, annotations } };
-  await setAside(options, restored, 0);
-  sh("mkdir root/pv; touch root/pv/newer");
-  await setAside(options, restored, 0);
-  expect(readdirSync(join(dir, "root/_set-aside"))).toHaveLength(2);
+  const record = { revision: 1, kept: { id: "earlier", node: "n1" }, lost: [{ node: "n1", from: 1000, to: 2000 }] };
+  const annotations = { [VOLUME_REPLACEMENT]: JSON.stringify(record), [MAX_LOSS]: "2m" };
+  const volume = { ...moved, metadata: { ...moved.metadata, annotations } };
+  await setAside(options, volume, SEEN);
+  sh("mkdir root/pv");
+  await setAside(options, volume, { now: 3000, revision: 2e9 });
+  expect(readdirSync(join(dir, "root/_set-aside")).map(parseSetAsideName)).toMatchObject([
+    { from: 0, to: 3000 },
+    { from: 1000, to: 2000 },
+  ]);
 });
 
 it.each([
