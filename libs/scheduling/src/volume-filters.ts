@@ -17,7 +17,7 @@ const CLAIM_ON_OTHER_NODE = unresolvable(
 const TOO_MANY_VOLUMES = resolvable("NodeVolumeLimits", "node(s) exceed max volume count");
 const VOLUME_MISSING = "node(s) unavailable due to one or more pvc(s) bound to non-existent pv(s)";
 const VOLUME_ELSEWHERE = "node(s) didn't match PersistentVolume's node affinity";
-const OTHER_MEMBER = "node(s) are not the node of this member of the database";
+const OTHER_MEMBER = "node(s) were not the node of this member of the database";
 const NO_CAPACITY = "node(s) did not have enough free storage";
 const NO_VOLUME = "node(s) didn't find available persistent volumes to bind";
 
