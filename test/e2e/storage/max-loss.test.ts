@@ -148,6 +148,24 @@ it("stays on a node that restarts its agent, or reboots", LONG, async () => {
   expect(homeOf(await protectedVolume())).toBe(home);
 });
 
+it("leads to the newest data after the cluster's state has returned to before a failover", LONG, async () => {
+  const before = await protectedVolume();
+  const backup = join(project, "state.backup");
+  const [key] = /AGE-SECRET-KEY-\w+/.exec(await tri("cluster backup recovery-key --new"))!;
+  await tri(`cluster backup ${backup}`);
+  await tri(`local kill ${homeOf(before)}`);
+  const newest = Math.max(...secondsIn(await continued(before)));
+  await tri(`local start ${homeOf(before)}`);
+  await advised("tar");
+  rmSync(join(HOSTS, homeOf(before), "local-path/_set-aside"), { recursive: true });
+
+  await tri(`cluster restore ${backup} --recovery-key-file - --force`, key);
+  await must("sh", ["-ec", await advised("tar")], { cwd: project });
+  await tri(`volume import uploads ${join(project, "uploads.tgz")} -n shop --replace`);
+  expect(secondsIn((await protectedVolume()).spec.local!.path)).toContain(newest);
+  for (const name of MACHINES) rmSync(join(HOSTS, name, "local-path/_set-aside"), { recursive: true, force: true });
+});
+
 it("keeps writing while copies fail, and then continues from an old copy only on request", LONG, async () => {
   const before = await protectedVolume();
   const blockers = MACHINES.map((name) => join(HOSTS, name, "repositories/.uploads"));
