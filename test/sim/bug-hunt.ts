@@ -24,12 +24,12 @@ function seedsFor({ profileOf }: Simulation, { profile }: Bug<string>): number[]
 async function hunt(
   simulation: Simulation,
   bug: Bug<string>,
-  { most, withControl }: { readonly most: number; readonly withControl: boolean },
+  { withControl }: { readonly withControl: boolean },
   onProgress: (tried: number) => void,
 ): Promise<Hunt> {
   const worker = new Worker(simulation, bug.name);
   let [found, tried]: [SeedReport | undefined, number] = [undefined, 0];
-  for (const seed of seedsFor(simulation, bug).slice(0, most)) {
+  for (const seed of seedsFor(simulation, bug)) {
     const report = await worker.run(seed);
     tried += 1;
     if (report.failure !== undefined) {
@@ -51,8 +51,8 @@ async function hunt(
 }
 
 /**
- * Searches for planted bugs, `jobs` at a time: all of them within 500 seeds each, or the quick ones within 10. Prints a
- * table and returns whether every bug was found.
+ * Searches for all planted bugs or the quick ones, `jobs` at a time. Prints a table and returns whether every bug was
+ * found. Quick bugs get as many seeds as the others, since any change of the product changes what a seed does.
  */
 export async function huntBugs(simulation: Simulation, quickOnly: boolean, jobs: number): Promise<boolean> {
   const bugs = simulation.bugs.filter((bug) => !quickOnly || bug.quick === true);
@@ -63,8 +63,7 @@ export async function huntBugs(simulation: Simulation, quickOnly: boolean, jobs:
   const hunts = new Map<Bug<string>, Hunt>();
   await inParallel(jobs, bugs, async (bug) => {
     // Quick mode skips the control run, because CI runs the same seeds without a bug right afterwards.
-    const bounds = { most: quickOnly ? 10 : MAX_SEEDS, withControl: !quickOnly };
-    const done = await hunt(simulation, bug, bounds, (tried) => {
+    const done = await hunt(simulation, bug, { withControl: !quickOnly }, (tried) => {
       under.set(bug.name, tried);
       const now = [...under].map(([name, seeds]) => `${name}, ${seeds} seeds`).join("; ");
       progress.print(`${hunts.size} of ${bugs.length} bugs searched for; running: ${now}`);

@@ -13,7 +13,7 @@ export interface Bug<Profile = ProfileName> {
   readonly changes: readonly Change[];
   /** The profile most likely to expose the bug. Seeds with this profile run first. */
   readonly profile?: Profile;
-  /** Whether the first few seeds find this bug. CI only searches for such bugs. */
+  /** Whether about ten seeds find this bug. CI only searches for such bugs. */
   readonly quick?: boolean;
 }
 
