@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { readLock } from "../runtime/lock.ts";
+import { installedPath, readLock } from "../runtime/lock.ts";
 import { GLIBC, readRuntime } from "./runtime.ts";
 
 it("refuses a runtime with a known escape", () => {
@@ -14,4 +14,12 @@ it("pins only programs that start with the libraries that a release requires", (
       ? need.localeCompare(`GLIBC_${GLIBC}`, "en", { numeric: true }) <= 0
       : need === "libseccomp.so.2";
   expect(needs.filter((need) => !isMet(need))).toEqual([]);
+});
+
+it("puts only the runtime's own commands on PATH, where they hide the system's", () => {
+  for (const pins of Object.values(readLock())) {
+    const paths = pins.flatMap((pin) => pin.files.map((file) => installedPath(pin, file)));
+    const commands = paths.filter((path) => !path.includes("/")).toSorted();
+    expect(commands).toEqual(["containerd", "containerd-shim-runc-v2", "ctr", "nats-server", "runc"]);
+  }
 });

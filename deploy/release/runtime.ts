@@ -1,5 +1,6 @@
 // The pinned runtime as a part of a release.
-import { readFileSync, readdirSync, statSync } from "node:fs";
+import { readFileSync, statSync } from "node:fs";
+import { runtimeFiles } from "@trireme/machine";
 import { checkEscapes } from "../../services/cli/src/doctor/escapes.ts";
 import type { FetchedRuntime } from "../runtime/fetch.ts";
 import type { Component } from "./materials.ts";
@@ -9,7 +10,7 @@ import { type FileEntry, fileEntry } from "./pack.ts";
 export const GLIBC = "2.34";
 
 export interface Runtime {
-  /** Their paths have no folder. */
+  /** Their paths are relative to the runtime's folder. */
   readonly files: readonly FileEntry[];
   readonly components: readonly Component[];
 }
@@ -18,12 +19,10 @@ export interface Runtime {
 export function readRuntime({ folder, packages }: FetchedRuntime): Runtime {
   const escapes = packages.flatMap(({ name, version }) => checkEscapes(name, version)).map(({ message }) => message);
   if (escapes.length > 0) throw new Error(`${escapes.join("\n")}\nfix: pin a newer version with ./tri dev runtime`);
-  const files = readdirSync(folder)
-    .toSorted()
-    .map((name) => {
-      const path = `${folder}/${name}`;
-      return fileEntry(name, readFileSync(path), statSync(path).mode & 0o100 ? 0o755 : 0o644);
-    });
+  const files = runtimeFiles(folder).map((name) => {
+    const path = `${folder}/${name}`;
+    return fileEntry(name, readFileSync(path), statSync(path).mode & 0o100 ? 0o755 : 0o644);
+  });
   return { files, components: packages.map(packageComponent) };
 }
 

@@ -5,6 +5,7 @@ import { mkdirSync, mkdtempSync, readFileSync, readdirSync, rmSync, writeFileSyn
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
+import { runtimeFiles } from "@trireme/machine";
 import { runProgram } from "@trireme/system";
 import { afterAll, expect, it } from "vitest";
 import { dataOfDeb, installPins } from "./fetch.ts";
@@ -63,11 +64,11 @@ it("takes the pinned files of a package, an archive and a program, and downloads
   expect(() => dataOfDeb(Buffer.from("!<arch>\n"))).toThrow("no data.tar");
   const pins = [
     serve("a.deb", debOf(data), { name: "a", files: ["./bin/tool"], licenseFile: "./copyright" }),
-    serve("b.tgz", data, { name: "b", files: ["bin/other"], source: `${mirror}b.tgz` }),
+    serve("b.tgz", data, { name: "b", files: ["bin/other"], subfolder: "sub", source: `${mirror}b.tgz` }),
     good,
   ];
   await installPins(pins, folder, { mirror, isNative: true });
-  expect(readdirSync(folder).join(" ")).toBe("a.license b.license good good.license other pins.json tool");
+  expect(runtimeFiles(folder).join(" ")).toBe("a.license b.license good good.license pins.json sub/other tool");
   expect(await runProgram([`${folder}/tool`])).toBe("bin/tool\n");
   expect(readFileSync(`${folder}/a.license`, "utf8")).toContain("copyright");
   const count = requests.length;
@@ -79,7 +80,7 @@ it("takes the pinned files of a package, an archive and a program, and downloads
   await installPins([serve("tool", script("echo renewed"))], folder, { mirror });
   expect(await runProgram([`${folder}/tool`])).toBe("renewed\n");
   expect(readdirSync(`${dir}/formats`, { recursive: true }).toSorted().join(" ")).toBe(
-    "runtime runtime/pins.json runtime/tool runtime/tool.license",
+    "runtime runtime/pins.json runtime/sub runtime/tool runtime/tool.license",
   );
 });
 

@@ -4,10 +4,11 @@ import { hash } from "node:crypto";
 import { existsSync, mkdirSync, readFileSync, readdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { basename, dirname, resolve } from "node:path";
 import { errorFrom } from "@trireme/base";
+import { runtimeFiles } from "@trireme/machine";
 import { replaceFile, runProgram, syncDirectory, tryProgramSync } from "@trireme/system";
 import { debianMirror, download } from "./download.ts";
 import { importClassicStrtol } from "./glibc.ts";
-import { type Architecture, type PinnedPackage, readLock } from "./lock.ts";
+import { type Architecture, type PinnedPackage, installedPath, readLock } from "./lock.ts";
 
 export interface FetchedRuntime {
   /** Has the programs, the text of each licence as `NAME.license`, and `pins.json`, which marks it as complete. */
@@ -82,14 +83,15 @@ export async function installPins(
       unpacked.catch(() => undefined); // Awaited below.
     }
     await Promise.all(unpacking);
-    if (isNative) for (const { files } of pins) checkRuns(`${staged}/${basename(files[0]!)}`);
-    const names = readdirSync(staged);
-    mkdirSync(folder, { recursive: true });
+    if (isNative) for (const pin of pins) checkRuns(`${staged}/${installedPath(pin, pin.files[0]!)}`);
+    const names = runtimeFiles(staged);
+    const folders = new Set(names.map((name) => dirname(`${folder}/${name}`)));
+    for (const path of folders) mkdirSync(path, { recursive: true });
     for (const name of names) renameSync(`${staged}/${name}`, `${folder}/${name}`);
     // A name with a leading dot is a temporary file of a concurrent call.
-    const obsolete = readdirSync(folder).filter((name) => ![...names, PINS].includes(name) && !name.startsWith("."));
+    const obsolete = runtimeFiles(folder).filter((name) => ![...names, PINS].includes(name) && !name.startsWith("."));
     for (const name of obsolete) rmSync(`${folder}/${name}`, { force: true });
-    await syncDirectory(folder);
+    for (const path of folders) await syncDirectory(path);
     await replaceFile(`${folder}/${PINS}`, stamp, { mode: 0o644 });
   } finally {
     await Promise.allSettled(unpacking);
@@ -113,10 +115,11 @@ function createWorkFolder(folder: string): string {
 /** Unpacks a download in `dir`, and writes its programs and its licence to `staged`. */
 async function stage(pin: PinnedPackage, bytes: Buffer, dir: string, staged: string): Promise<void> {
   await unpack(pin, bytes, dir);
+  mkdirSync(`${staged}/${pin.subfolder ?? ""}`, { recursive: true });
   for (const file of pin.files) {
     const program = readFileSync(`${dir}/${file}`);
     if (pin.patch === "classic-strtol") importClassicStrtol(program);
-    await replaceFile(`${staged}/${basename(file)}`, program, { mode: 0o755, sync: "file" });
+    await replaceFile(`${staged}/${installedPath(pin, file)}`, program, { mode: 0o755, sync: "file" });
   }
   const text =
     pin.licenseFile === undefined

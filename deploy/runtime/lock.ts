@@ -1,5 +1,6 @@
 /** The format of lock.json, which pins the programs that Trireme ships. See README.md. */
 import { readFileSync } from "node:fs";
+import { basename, join } from "node:path";
 
 export type Architecture = "amd64" | "arm64";
 
@@ -15,6 +16,8 @@ export interface PinnedPackage {
   readonly licenseFile?: string;
   /** The paths of the programs in the archive. If the source is a program, its name. */
   readonly files: readonly string[];
+  /** Keeps programs off PATH. The CNI plugin `bridge` would hide the command of iproute2. */
+  readonly subfolder?: string;
   /** A change of the programs after the checksum is verified. See `importClassicStrtol`. */
   readonly patch?: "classic-strtol";
   /** What the unpacked programs load, such as `GLIBC_2.34` and `libseccomp.so.2`. */
@@ -22,6 +25,10 @@ export interface PinnedPackage {
 }
 
 export type Lock = Readonly<Record<Architecture, readonly PinnedPackage[]>>;
+
+/** Returns the path of one of a pin's `files` in the folder of the runtime. */
+export const installedPath = ({ subfolder = "" }: PinnedPackage, file: string): string =>
+  join(subfolder, basename(file));
 
 export const LOCK_FILE = `${import.meta.dirname}/lock.json`;
 

@@ -2,7 +2,6 @@
 import { hash } from "node:crypto";
 import { mkdirSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { basename } from "node:path";
 import { gunzipSync } from "node:zlib";
 import { errorFrom } from "@trireme/base";
 import { replaceFile, runProgram, tryProgramSync } from "@trireme/system";
@@ -10,7 +9,7 @@ import { PINS_FILE, SUITE, formatPin, readPins } from "../patroni/packages.ts";
 import { debianMirror, download } from "./download.ts";
 import { installPins } from "./fetch.ts";
 import { needsOf } from "./glibc.ts";
-import { LOCK_FILE, type PinnedPackage, readLock } from "./lock.ts";
+import { LOCK_FILE, type PinnedPackage, installedPath, readLock } from "./lock.ts";
 
 const KEYRING = "/usr/share/keyrings/debian-archive-keyring.gpg";
 
@@ -52,7 +51,9 @@ export function renewed(pin: PinnedPackage, index: string): PinnedPackage {
 
 /** Returns a pin with what its unpacked programs load. Throws if a supported system lacks some of that. */
 function withNeeds(pin: PinnedPackage, folder: string): PinnedPackage {
-  const needs = [...new Set(pin.files.flatMap((file) => needsOf(readFileSync(`${folder}/${basename(file)}`))))];
+  const needs = [
+    ...new Set(pin.files.flatMap((file) => needsOf(readFileSync(`${folder}/${installedPath(pin, file)}`)))),
+  ];
   const lacking = needs.filter((need) => !AVAILABLE.test(need)).join(", ");
   if (lacking !== "") throw new Error(`${pin.name} ${pin.version} needs ${lacking}; pin another build of it by URL`);
   return { ...pin, needs };

@@ -1,6 +1,5 @@
-import { readdirSync } from "node:fs";
 import { relative } from "node:path";
-import { pinnedRuntime } from "@trireme/machine";
+import { pinnedRuntime, runtimeFiles } from "@trireme/machine";
 import type { DebianLayer, FilesLayer, ImageRecipe, LayerRecipe } from "../recipe.ts";
 
 /**
@@ -102,9 +101,9 @@ const runtimePackages: DebianLayer = {
 function runtimeLayer(isWanted: (name: string) => boolean, fallback: DebianLayer): LayerRecipe {
   const folder = pinnedRuntime();
   if (folder === undefined) return fallback;
-  const names = readdirSync(folder).filter((name) => name === "pins.json" || isWanted(name));
+  const names = runtimeFiles(folder).filter((name) => name === "pins.json" || isWanted(name));
   const from = relative(import.meta.dirname, folder);
-  const copy = Object.fromEntries(names.toSorted().map((name) => [`opt/trireme/runtime/${name}`, `${from}/${name}`]));
+  const copy = Object.fromEntries(names.map((name) => [`opt/trireme/runtime/${name}`, `${from}/${name}`]));
   return { from: "files", copy, executable: Object.keys(copy).filter((path) => !path.includes(".")) };
 }
 

@@ -137,7 +137,14 @@ export {
   systemPath,
   versionOf,
 } from "./required-programs.ts";
-export { keepsSystemRuntime, pinnedRuntime, recordRuntime, runtimeFolders, runtimeSetting } from "./pinned-runtime.ts";
+export {
+  keepsSystemRuntime,
+  pinnedRuntime,
+  recordRuntime,
+  runtimeFiles,
+  runtimeFolders,
+  runtimeSetting,
+} from "./pinned-runtime.ts";
 export {
   type HeldOptions,
   type HeldRepository,

@@ -1,5 +1,6 @@
 /** Chooses between the system's containerd, runc, CNI plugins and nats-server, and those of deploy/runtime/lock.json. */
-import { existsSync, rmSync } from "node:fs";
+import { existsSync, readdirSync, rmSync } from "node:fs";
+import { join, relative } from "node:path";
 import { TriremeError } from "@trireme/base";
 import { writeChanged } from "@trireme/pki";
 
@@ -21,6 +22,14 @@ export function runtimeSetting(): "pinned" | "system" | undefined {
 export function pinnedRuntime(): string | undefined {
   if (process.env["TRIREME_RUNTIME"] === "system" || process.platform !== "linux") return undefined;
   return runtimeFolders().find((folder) => existsSync(`${folder}/pins.json`));
+}
+
+/** Returns the relative paths of the files in a runtime's folder, sorted. */
+export function runtimeFiles(folder: string): string[] {
+  return readdirSync(folder, { recursive: true, withFileTypes: true })
+    .filter((entry) => entry.isFile())
+    .map(({ parentPath, name }) => relative(folder, join(parentPath, name)))
+    .toSorted();
 }
 
 const markerOf = (dir: string): string => `${dir}/system-runtime`;

@@ -26,16 +26,17 @@ describe("finding programs", () => {
 
   it("prefers a complete pinned runtime, unless the system's is chosen", () => {
     vi.stubEnv("TRIREME_ROOT", dir).stubEnv("TRIREME_RUNTIME", undefined);
-    for (const name of ["runc", "bridge", "host-local", "loopback", "portmap"]) install(`runtime/${name}`);
+    for (const name of ["bridge", "host-local", "loopback", "portmap"]) install(`runtime/cni/${name}`);
+    install("runtime/runc");
     install("bin/runc");
     // As inherited from a parent that uses the pinned runtime.
     vi.stubEnv("PATH", `${dir}/runtime:${dir}/bin`);
     expect(findProgram("runc")).toBe(`${dir}/bin/runc`);
     install("runtime/pins.json");
-    expect([findProgram("runc"), findCniFolder()]).toEqual([`${dir}/runtime/runc`, `${dir}/runtime`]);
+    expect([findProgram("runc"), findCniFolder()]).toEqual([`${dir}/runtime/runc`, `${dir}/runtime/cni`]);
     vi.stubEnv("TRIREME_RUNTIME", "system");
     expect(findProgram("runc")).toBe(`${dir}/bin/runc`);
-    expect(findCniFolder()).not.toBe(`${dir}/runtime`);
+    expect(findCniFolder()).not.toBe(`${dir}/runtime/cni`);
   });
 
   it("skips folders and files that are not executable", () => {

@@ -76,7 +76,9 @@ export function findProgram(name: string, path = searchPath()): string | undefin
 }
 
 /** Returns the first folder that has all CNI plugins of the pod network. containerd 1.x accepts only one folder. */
-export function findCniFolder(folders = [pinnedRuntime() ?? [], CNI_FOLDERS].flat()): string | undefined {
+export function findCniFolder(
+  folders = [pinnedRuntime()?.concat("/cni") ?? [], CNI_FOLDERS].flat(),
+): string | undefined {
   return folders.find((folder) => CNI_PLUGINS.every((plugin) => isExecutable(`${folder}/${plugin}`)));
 }
 

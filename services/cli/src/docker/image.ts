@@ -1,7 +1,8 @@
 import { createHash } from "node:crypto";
-import { existsSync, globSync, readFileSync, readdirSync } from "node:fs";
+import { existsSync, globSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { Readable } from "node:stream";
+import { runtimeFiles } from "@trireme/machine";
 import { tryProgram } from "@trireme/system";
 import { pack } from "tar-stream";
 import { cliError } from "../errors/problem.ts";
@@ -55,7 +56,7 @@ export async function ensureImage(repository: string, progress: Progress): Promi
   const image = `${repository}:${digest.digest("hex").slice(0, 12)}`;
   if ((await listImages(repository)).includes(image)) return image;
 
-  for (const name of runtime === undefined ? [] : readdirSync(runtime))
+  for (const name of runtime === undefined ? [] : runtimeFiles(runtime))
     files.push([`root${INSIDE.runtime}/${name}`, readFileSync(`${runtime}/${name}`)]);
   const context = pack();
   for (const [name, content] of files) context.entry({ name, mode: 0o755 }, content);
