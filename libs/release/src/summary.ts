@@ -18,6 +18,7 @@ import {
 } from "@trireme/api";
 import { describeNetworkChange, editsOf, isVersion } from "@trireme/compose";
 import {
+  BACKUP_EXCLUDED,
   CONFIG_CHECKSUM,
   DEPENDS_ON,
   MAX_LOSS,
@@ -59,7 +60,12 @@ const WORKLOADS = new Set(["Deployment", "StatefulSet", "DaemonSet", "Job", "Cro
 const RESULTS = { created: "new", configured: "changed", replaced: "replaced", deleted: "removed", unchanged: "" };
 
 const folderOf = ({ metadata }: KubeObject): string | undefined => metadata.annotations?.[VOLUME_ANNOTATIONS.folder];
-const maxLossOf = ({ metadata }: KubeObject): string => metadata.annotations?.[MAX_LOSS] ?? "none";
+
+/** Returns the keys of `x-trireme` that decide how much of a volume can be lost. */
+const protectionOf = ({ metadata: { annotations } }: KubeObject): Record<string, string> => ({
+  backup: annotations?.[BACKUP_EXCLUDED] === "true" ? "off" : "on",
+  max_loss: annotations?.[MAX_LOSS] ?? "none",
+});
 
 /** Fields that have a line of their own, or follow from such fields. */
 const DESCRIBED = /^(?:name|image|env|volumeMounts|volumes|containers|initContainers)$|^kubectl\./;
@@ -96,7 +102,7 @@ function isBookkeeping({ before, after, object }: ObjectChange): boolean {
   const visible = (claim: KubeObject): unknown[] => [
     (claim as PersistentVolumeClaim).spec,
     claim.metadata.labels,
-    maxLossOf(claim),
+    protectionOf(claim),
     folderOf(claim) ?? claim.metadata.annotations?.[VOLUME_ANNOTATIONS.checksum],
   ];
   return jsonEqual(visible(before), visible(after));
@@ -105,8 +111,11 @@ function isBookkeeping({ before, after, object }: ObjectChange): boolean {
 function volumeDetail({ object, result, before = object, after = before }: ObjectChange): string {
   const path = folderOf(object);
   if (result === "deleted") return path === undefined ? ", with its data" : `; ${path} stays as it is`;
-  if (maxLossOf(before) !== maxLossOf(after)) return `, max_loss ${maxLossOf(before)} -> ${maxLossOf(after)}`;
-  return result === "created" && path !== undefined ? `, mounts ${path}` : "";
+  if (result === "created") return path === undefined ? "" : `, mounts ${path}`;
+  const old = protectionOf(before);
+  return Object.entries(protectionOf(after))
+    .map(([key, value]) => (old[key] === value ? "" : `, ${key} ${old[key]} -> ${value}`))
+    .join("");
 }
 
 /** Returns the lines for `spec.changes`, within its bounds. Omits a restart that follows a line of the same service. */

@@ -98,8 +98,8 @@ it("does not describe a folder of the machine as empty, changed or deleted", () 
   expect(linesOf([claim], [{ ...claim, metadata: { ...metadata, annotations } }])).toEqual([]);
 });
 
-it("describes a change of max_loss", () => {
-  const [none, short, long] = ["", "max_loss: 2m", "max_loss: 1h"].map((key) =>
+it("describes a change of max_loss or backup", () => {
+  const [none, short, long, off] = ["", "max_loss: 2m", "max_loss: 1h", "backup: false"].map((key) =>
     objectsOf(`services: {web: {image: web, volumes: [data:/d]}}\nvolumes: {data: {x-trireme: {${key}}}}`),
   );
   expect([linesOf(none!, short!), linesOf(short!, long!), linesOf(long!, none!)].flat()).toEqual([
@@ -107,6 +107,7 @@ it("describes a change of max_loss", () => {
     "volume data: changed, max_loss 2m -> 1h",
     "volume data: changed, max_loss 1h -> none",
   ]);
+  expect(linesOf(none!, off!)).toEqual(["volume data: changed, backup on -> off"]);
 });
 
 const workload = (name: string, replicas: number, availableReplicas: number, annotations = {}) =>
