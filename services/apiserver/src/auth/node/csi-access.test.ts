@@ -53,6 +53,13 @@ it.each([
   expect(await fixture.pipeline.access.decide(caller(node).user, attributes)).toMatchObject({ allowed });
 });
 
+it("a node gets a volume that none of its pods mounts, since it may list all", async () => {
+  for (const wanted of [{ verb: "list" }, { verb: "get", name: "pv" }]) {
+    const attributes = { group: "", resource: "persistentvolumes", ...wanted };
+    expect(await fixture.pipeline.access.decide(caller("n2").user, attributes)).toMatchObject({ allowed: true });
+  }
+});
+
 function patchStatus(by: typeof ADMIN, resource: Resource, body: object): Promise<unknown> {
   const namespace = resource.namespaced ? "default" : undefined;
   return fixture.pipeline.patch(

@@ -33,6 +33,7 @@ export const NODE_RULES: readonly PolicyRule[] = [
   ruleFor("get", "", "endpoints"),
   ruleFor("get", "", "persistentvolumeclaims"),
   ruleFor("get patch update", "", "persistentvolumeclaims/status"),
+  // A node also works on volumes without a pod. The NodeRestriction plugin checks the content of a patch.
   ruleFor(`${READ_VERBS} patch`, "", "persistentvolumes"),
   ruleFor(READ_VERBS, "trireme.dev", "projectbackups"),
   ruleFor("update", "trireme.dev", "projectbackups/status"),
@@ -69,15 +70,6 @@ function refusalOf(references: NodeReferences, node: string, attributes: Attribu
       // Only agents of release 0.3.0 request it. A node reports its own release, so that cannot be an exception.
       if (kind === "secrets" && is(BACKUP_SECRET)) return "only servers read it: run `tri upgrade` on this node";
       return references.isReferenced(node, kind, namespace, name) ? undefined : unrelated(node);
-    }
-    case "/persistentvolumes": {
-      // The content of a patch is checked by the NodeRestriction plugin.
-      if (name === "" || verb === "patch") return undefined;
-      const claim = references.claimOf(name);
-      if (claim === undefined) return undefined;
-      return references.isReferenced(node, "persistentvolumeclaims", claim.namespace, claim.name)
-        ? undefined
-        : unrelated(node);
     }
     case "/serviceaccounts":
       return references.isReferenced(node, "serviceaccounts", namespace, name) ? undefined : unrelated(node);

@@ -22,8 +22,6 @@ import type { WatchCache } from "../../storage/watch-cache.ts";
 /** Objects referenced by a node's pods and its ingress proxy. */
 export interface NodeReferences {
   isReferenced(node: string, kind: ReferencedKind, namespace: string, name: string): boolean;
-  /** Returns the claim that a volume is bound to. */
-  claimOf(volume: string): { readonly namespace: string; readonly name: string } | undefined;
   nodeOfAttachment(name: string): string | undefined;
 }
 
@@ -55,12 +53,6 @@ export class NodeGraph implements NodeReferences {
     return (
       isOfPod || (kind === "secrets" && (this.isOfIngress(namespace, name) || this.isOfVolume(node, namespace, name)))
     );
-  }
-
-  claimOf(volume: string): { readonly namespace: string; readonly name: string } | undefined {
-    const found = this.cache.of(PERSISTENTVOLUMES).get(volume)?.object as PersistentVolume | undefined;
-    const { namespace, name } = found?.spec?.claimRef ?? {};
-    return namespace === undefined || name === undefined ? undefined : { namespace, name };
   }
 
   nodeOfAttachment(name: string): string | undefined {

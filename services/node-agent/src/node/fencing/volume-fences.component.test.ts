@@ -190,14 +190,3 @@ it("lets the pods outlive a stopped agent", async () => {
   await world.fences.stop();
   expect([world.isFresh, world.armed]).toEqual([false, undefined]);
 });
-
-it("leaves the record of a released volume alone, and withdraws it once an undo has bound the volume again", async () => {
-  const world = new World();
-  await world.copy();
-  world.volume = { ...world.volume, status: { phase: "Released" } };
-  const { resourceVersion } = world.volume.metadata;
-  await world.pass(200);
-  expect([world.armed, world.volume.metadata.resourceVersion]).toEqual([undefined, resourceVersion]);
-  world.volume = { ...world.volume, status: { phase: "Bound" } };
-  expect([await world.mayStart(), world.isFresh]).toEqual([true, false]);
-});

@@ -202,8 +202,6 @@ export class VolumeFences {
       fence.watchdog.arm(0, fence.watchdog.groups());
       return this.remove(name);
     }
-    // Without a claim it has no pods, and this node cannot change its record. An undo may bind it again.
-    if (volume.status?.phase !== "Bound") return fence.watchdog.disarm();
     this.arm(fence, volume);
     if (this.isDue(fence) || maxLossOf(volume) === undefined) void this.withdraw(name, fence);
   }
