@@ -175,7 +175,16 @@ describe("the checkout and the archive", () => {
     expect(await packagesOf(machine)).toEqual(before.packages);
   });
 
+  it("install the missing programs beside Docker's, and start no service", async () => {
+    const command = `sh ${installer} ${await upload(machine, current, ".tar.gz")}`;
+    await machine.ok(`${command} && ${command}`);
+    expect(await packagesOf(machine)).toEqual(expect.arrayContaining([...before.packages, "haproxy"]));
+    const services = await machine.run("systemctl is-enabled haproxy; pgrep haproxy");
+    expect(services.stdout).toBe("disabled\n");
+  });
+
   it("fail if apt would remove a package", async () => {
+    const packages = await packagesOf(machine);
     await machine.ok("mv /usr/bin/runc /var/tmp/runc");
     const script = await machine.run(`TRIREME_RUNTIME=system ${checkout} agent`);
     // As in a release without the pinned runtime.
@@ -183,15 +192,7 @@ describe("the checkout and the archive", () => {
     await machine.ok("mv /var/tmp/runc /usr/bin/runc");
     expect([script.code, script.stderr]).toEqual([1, expect.stringContaining("error[packages-conflict]")]);
     expect([release.code, release.stderr]).toEqual([1, expect.stringContaining("apt would remove docker-ce")]);
-    expect(await packagesOf(machine)).toEqual(before.packages);
-  });
-
-  it("install the missing programs beside Docker's, and start no service", async () => {
-    const command = `sh ${installer} ${await upload(machine, current, ".tar.gz")}`;
-    await machine.ok(`${command} && ${command}`);
-    expect(await packagesOf(machine)).toEqual(expect.arrayContaining([...before.packages, "haproxy"]));
-    const services = await machine.run("systemctl is-enabled haproxy; pgrep haproxy");
-    expect(services.stdout).toBe("disabled\n");
+    expect(await packagesOf(machine)).toEqual(packages);
   });
 
   it("keep the programs that a previous .deb has left marked as automatic", async () => {

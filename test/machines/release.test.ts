@@ -61,7 +61,7 @@ it("depends on the distribution's runtime only if the pinned one is optional and
     stderr: expect.stringMatching(/^warning: .*\n$/),
   });
   expect(await sh("dpkg-deb --field without/*.deb Depends")).toContain("nats-server");
-  expect(await sh("cat without/install.sh")).toMatch(/^SERVICES=.*nats-server[^]*^runc:/m);
+  expect(await sh("cat without/install.sh")).toMatch(/^runc:[^]*^SERVICES=.*nats-server/m);
   expect(await sh("dpkg-deb --field release/*_amd64.deb Depends")).not.toMatch(/containerd|runc|nats/);
 });
 
@@ -89,7 +89,7 @@ it("has programs and images for arm64 that start under emulation", async () => {
   await sh(`mkdir kit; cd kit; tar -xf ../${root}/.build/patroni/images.tar
     for blob in blobs/sha256/*; do [ $(head -c 1 $blob) = { ] || tar -xf $blob; done`);
   const python = "qemu-aarch64 kit/kit/lib/ld.so --library-path kit/kit/lib kit/kit/bin/python3";
-  await sh(`${python} -ESc 'import psycopg2, patroni.ha'`);
+  await sh(`${python} -ESc 'import psycopg2, patroni.postgresql, patroni.ha'`);
   expect(await sh(`grep -rhoE '"architecture":"\\w+"' images/blobs | sort -u`)).toBe('"architecture":"arm64"\n');
 });
 
