@@ -22,7 +22,7 @@ import {
   kubectl,
   triOk,
 } from "../cluster.ts";
-import { eventually, must } from "../process.ts";
+import { eventually, must, run } from "../process.ts";
 import { watchPhases } from "./phases.ts";
 
 const NS = "replacement";
@@ -75,18 +75,19 @@ function readyPod(): Promise<{ uid: string; node: string }> {
   });
 }
 
-const childOf = (parent: number, pattern: string): Promise<number> =>
-  eventually(`${pattern} runs`, async () =>
-    Number.parseInt(await must("pgrep", ["-P", String(parent), "-f", pattern]), 10),
+const agentOf = ({ pids }: NodeStatus): Promise<number> =>
+  eventually("the agent runs", async () =>
+    Number.parseInt(await must("pgrep", ["-P", String(pids.supervisor), "-f", "agent"]), 10),
   );
-const agentOf = ({ pids }: NodeStatus): Promise<number> => childOf(pids.supervisor, "agent");
 
 const FAULTS = {
   client: (_: NodeStatus, client: ChildProcess) => client.kill("SIGKILL"),
   agent: async (node: NodeStatus) => process.kill(await agentOf(node), "SIGKILL"),
-  async restic(node: NodeStatus, _: ChildProcess, phase: string) {
+  /** Kills each attempt, since a failed read is repeated. */
+  async restic(node: NodeStatus, client: ChildProcess, phase: string) {
     const pattern = `bin/restic (${phase === "Checking" ? "snapshots" : "backup|restore"})`;
-    process.kill(await childOf(await agentOf(node), pattern), "SIGKILL");
+    const args = ["-KILL", "-P", String(await agentOf(node)), "-f", pattern];
+    while (client.exitCode === null) await run("pkill", args);
   },
   disk: () => Promise.all(nodes.map((node) => onNode(node, '! cat /dev/zero >"$0/filler"'))),
 };
