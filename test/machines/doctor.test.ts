@@ -198,9 +198,7 @@ it("finds a name that the API certificate lacks", async () => {
 
 it("finds the leftovers of a stopped installation", async () => {
   await machine.ok("systemctl stop trireme-server");
-  await cure(
-    /^fail +processes +server "a" is stopped; still running: containerd, agent, dns, ingress, relay, monitor, pods$/m,
-  );
+  await cure(/^fail +processes +server "a" is stopped; still running: containerd, agent, dns, ingress, relay, pods$/m);
 });
 
 it("finds a flushed ruleset and a changed sysctl while the agent is stopped", async () => {
