@@ -224,6 +224,7 @@ describe("delete", () => {
     await apply("/data");
     const before = [(await claims().list()).items, await names(SECRETS)];
     for (const flag of ["", " --volumes"]) await run(`tri delete -f . --dry-run=client${flag}`);
+    await run(`tri delete pvc --all -n ${project} --dry-run=client`);
     expect([(await claims().list()).items, await names(SECRETS)]).toEqual(before);
   });
 

@@ -164,7 +164,7 @@
     - it: keeps a push that arrives during the migration
       code: OLD_LIST, { resourceVersion }
       without: OLD_LIST, {}
-    - it: receives all writes until each server and node is upgraded
+    - it: stays until each of its images has an object
       code: unmoved.length === 0
       without: "true"
     - it: passes on the images that are kept for an undo

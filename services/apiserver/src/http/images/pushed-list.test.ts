@@ -1,7 +1,7 @@
 /** Goal: no image is lost in a migration, and none passes to another user. Method: two servers over one store. */
 import { CONFIGMAPS, type ConfigMap, NAMESPACES, NODES, PUSHEDIMAGES, type PushedImage } from "@trireme/api";
 import type { KubeObject, Resource } from "@trireme/api";
-import { ManualClock } from "@trireme/base";
+import { ManualClock, TriremeError } from "@trireme/base";
 import { OLD_IMAGE_LIST, oldImagesIn, pushedImageKey } from "@trireme/client";
 import { AGENT_LEVEL, COPY_MARK, RESTORED_FROM, controllerUser } from "@trireme/extensions";
 import { silentLogger as log } from "@trireme/telemetry";
@@ -97,6 +97,16 @@ describe("the list of 0.3.0", () => {
     await pushed.promise;
     await expect.poll(oldList, POLL).toBeUndefined();
     expect(objects()).toEqual([{ image: WEB, digest: TWO }]);
+  });
+
+  it("stays until each of its images has an object", async () => {
+    await create("ConfigMap", { metadata: OLD_IMAGE_LIST, data: { [pushedImageKey(WEB)]: `${WEB}@${ONE}` } });
+    const lostRace = new TriremeError("Conflict", "changed");
+    // Once for each server.
+    vi.spyOn(fixture.pipeline, "create").mockRejectedValueOnce(lostRace).mockRejectedValueOnce(lostRace);
+    clock.advance(60_000);
+    await expect.poll(oldList, POLL).toBeUndefined();
+    expect(objects()).toEqual([{ image: WEB, digest: ONE }]);
   });
 
   it("passes on the images that are kept for an undo", async () => {
