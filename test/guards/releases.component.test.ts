@@ -209,12 +209,14 @@ it("releases a version of several Secrets, but none that leaves its project", as
 
 it("the controller replaces no claim, and deletes no later object of the same name", async () => {
   const spec = { accessModes: ["ReadWriteOnce"], resources: { requests: { storage: "1Gi" } } };
-  const claim = { apiVersion: "v1", kind: "PersistentVolumeClaim", metadata: { name: "data" }, spec };
+  const claim = { apiVersion: "v1", kind: "PersistentVolumeClaim", metadata: { name: "data", namespace: name }, spec };
   const changed = { ...claim, spec: { ...spec, storageClassName: "fast" } };
   await createNamespace();
   await claims().create(claim);
   const members = new Members(client, name, new AbortController().signal);
-  expect(await members.apply([changed], { dryRun: true })).toMatchObject([{ result: "rejected" }]);
+  expect(await members.apply([changed], { dryRun: true })).toMatchObject([
+    { result: "rejected", message: expect.stringContaining("immutable") },
+  ]);
   await expect(members.delete({ ...claim, metadata: { name: "data", uid: "earlier" } })).rejects.toThrow(
     "Precondition",
   );
