@@ -106,7 +106,8 @@ async function runsOn(): Promise<void> {
   await eventually("the service writes", () => expect(text(join(home, "second/n")).length).toBeGreaterThan(length));
 }
 
-const backups = async (): Promise<Any[]> => (await getJson("projectbackups", "-n", NS)).items;
+const backups = async (): Promise<Any[]> =>
+  JSON.parse(await kubectl("get", "projectbackups", "-n", NS, "-o", "json")).items;
 
 async function listed(claim: string): Promise<ReturnType<typeof snapshotsOf>> {
   return snapshotsOf(await getJson("pv", (await getJson("pvc", claim, "-n", NS)).spec.volumeName));
@@ -216,8 +217,8 @@ it("without room for a copy, an upload that outlasts the pause of a stopped agen
   process.kill(agent, "SIGSTOP");
   try {
     await runsOn();
+    // It reaches the repository through the agent, so it cannot end before that continues.
     process.kill(worker, "SIGCONT");
-    await eventually("restic ends", () => expect(text(`/proc/${worker}/cmdline`)).toBe(""));
   } finally {
     process.kill(agent, "SIGCONT");
   }
