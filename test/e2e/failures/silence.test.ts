@@ -90,8 +90,11 @@ it("resets the connections to a pod when its machine reboots at once", async () 
   const victim = cluster.nodes[0]!;
   const states = await connectTo(victim);
   await triOk("host", "kill", victim.name);
+  // Local hosts share the kernel's boot ID. Without a new one, only a reboot that outlasts the node's grace is noticed.
+  const earlierBoot = JSON.stringify({ status: { nodeInfo: { bootID: "earlier" } } });
+  await kubectl("patch", "node", victim.name, "--subresource=status", "-p", earlierBoot);
   await triOk("host", "start", victim.name);
-  await expect.poll(() => new Set(states), { timeout: 60_000 }).toEqual(new Set(["ECONNRESET"]));
+  await expect.poll(() => states, { timeout: 60_000 }).toEqual(states.map(() => "ECONNRESET"));
   // The servers had connections to the agent, too.
   await applyText(pod("later", victim.name));
   await kubectl("wait", "pod", "later", "-n", NS, "--for=condition=Ready", "--timeout=120s");
@@ -109,7 +112,7 @@ it("resets them when its machine dies, and not when its agent freezes", async ()
   expect(new Set(states)).toEqual(new Set(["open"]));
 
   await triOk("host", "kill", victim.name);
-  await expect.poll(() => new Set(states), { timeout: 60_000 }).toEqual(new Set(["ECONNRESET"]));
+  await expect.poll(() => states, { timeout: 60_000 }).toEqual(states.map(() => "ECONNRESET"));
 });
 
 it("removes a dead server from the Service kubernetes, and adds it again", async () => {
