@@ -33,8 +33,13 @@ describe("alerts", () => {
 
   it("report a monitor that has stopped responding, unless its machine is down", () => {
     const silent = machines({ node1: { status: undefined, isSilent: true, arePodsReachable: false } });
-    expect(cluster().run(20, silent).begun).toEqual(["monitor/node1"]);
-    expect(cluster().run(20, { ...silent, nodes: LOST }).begun).toEqual(["node/node1"]);
+    expect(cluster().run(40, silent).begun).toEqual(["monitor/node1"]);
+    expect(cluster().run(40, { ...silent, nodes: LOST }).begun).toEqual(["node/node1"]);
+  });
+
+  it("do not say that a dead machine runs while its node has the grace of a Lease", () => {
+    const silent = machines({ node1: { status: undefined, isSilent: true, arePodsReachable: false } });
+    expect(cluster().run(39, silent).begun).toEqual([]);
   });
 
   it("report a failing address hook, and an address without a holder", () => {

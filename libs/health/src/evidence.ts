@@ -8,8 +8,11 @@ import { listed } from "./text.ts";
 /** The types of these alerts. A machine's faults are in this order, so that a cause precedes its effects. */
 export const EVIDENCE_TYPES = ["DiskFailing", "ClockWrong", "ProcessFailing", "NetworkBroken", "MachineUnchecked"];
 
-/** A path must be broken for three rounds of pings. The monitor has already waited for a stalled disk. */
-const DELAY_MS = { clock: 10_000, process: 10_000, path: 12_000, silence: 20_000 };
+/**
+ * A path must be broken for three rounds of pings. The monitor has already waited for a stalled disk. A dead node can
+ * count as ready for 40 s, for example if it is the only one.
+ */
+const DELAY_MS = { clock: 10_000, process: 10_000, path: 12_000, silence: 40_000 };
 
 /** From 30 s, machines reject the events on the bus. Certificates are backdated by 10 minutes. */
 const SKEWS = [
