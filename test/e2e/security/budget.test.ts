@@ -96,8 +96,8 @@ it("stops the project while its volumes exceed the disk budget, and keeps their 
     expect(JSON.stringify(await getJson("pod", "app-0", "-n", NAME))).toContain("CreateContainerConfigError"),
   );
   expect(await asTenant("why", "app", "-p", NAME)).toContain(exceeded);
-  expect(await asTenant("ps", "-p", NAME)).toContain(exceeded);
-  expect(await asTenant("status")).toContain(`the volumes of ${NAME} use`);
+  for (const args of [["ps", "-p", NAME], ["status"]])
+    expect(await asTenant(...args)).toContain(`the volumes of ${NAME} use`);
   await triOk("user", "budget", "-p", NAME, "--disk=1Gi");
   await within(90_000, "the restart", () => sh("test -s /data/large"));
 }, 300_000);
