@@ -189,9 +189,9 @@ describe("a hostile image", { timeout: 200_000 }, () => {
   });
 
   it("resolves its own services on an internal network, and stays there in tri run", async () => {
-    const script = `nslookup -type=a inner.${PROJECT}.svc.cluster.local >/dev/null && echo resolved; ${fetching(`${neighbour}:8080`)} || echo failed`;
+    const script = `exec 2>/dev/null; nslookup -type=a inner.${PROJECT}.svc.cluster.local >/dev/null && echo resolved; ${fetching(`${neighbour}:8080`)} || echo failed`;
     const { stdout } = await tri(["run", "-f", FILE, "--rm", "-T", "inner", "sh", "-c", script]);
-    expect(stdout).toMatch(/^resolved\n.*failed\n$/s);
+    expect(stdout).toBe("resolved\nfailed\n");
   });
 });
 

@@ -49,6 +49,9 @@ import { conversionTarget } from "../../local/api.ts";
 import { checkPorts } from "../../project/ports.ts";
 
 const HELP = `
+Without a terminal, the output is the container's log, which includes its standard error. For a
+dump or other exact data, use \`tri exec -T\`.
+
 Examples:
   tri run --rm api npm run migrate           as in compose: a service as its file has it now
   tri run test --rm -it --image busybox sh   as in kubectl: a pod with this name and image`;
