@@ -1,7 +1,7 @@
 /**
  * Goal: an upgrade from the last release changes the runtime, fails no request and restarts no container. Afterwards
  * `hostUsers: false` acts, and containerd has a memory limit. Method: that release on Debian's runtime, and a visitor
- * from outside. Both kinds of machine run the same steps; `-t container` and `-t virtualMachine` select one.
+ * from outside. Both kinds of machine run the same steps.
  */
 import { spawn } from "node:child_process";
 import { readdirSync } from "node:fs";
