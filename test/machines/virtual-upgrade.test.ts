@@ -48,9 +48,8 @@ describe.each(["container", "virtualMachine"] as const)("on a %s", (kind) => {
     const [last, current] = [await lastReleaseDir(), await releaseDir()];
     lab = await openLab("upgrade");
     machine = await lab[kind]("one");
-    // A user namespace can mount /proc and /sys only if the machine has one of each that nothing masks.
-    if (kind === "container")
-      for (const type of ["proc", "sysfs"]) await ok(`mkdir -m 700 /run/${type} && mount -t ${type} none /run/${type}`);
+    // A user namespace can mount /proc only if the machine has one that nothing masks.
+    if (kind === "container") await ok("mkdir -m 700 /run/proc && mount -t proc proc /run/proc");
     await upload(last, "/var/tmp/last.deb");
     await upload(current, "/var/tmp/current.deb");
     await ok(

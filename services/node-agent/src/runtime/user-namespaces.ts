@@ -15,8 +15,11 @@ const RANGES = 4000;
 
 /** The types that statfs(2) returns for ext4, XFS, Btrfs, F2FS and tmpfs, which have id-mapped mounts. */
 const ID_MAPPED = new Set([0xef53, 0x5846_5342, 0x9123_683e, 0xf2f5_2010, 0x0102_1994]);
-/** Each container mounts these. In a user namespace that fails if the node's own are masked, as in a container. */
-const PROBE = "mount -n -t proc proc /proc; mount -n -t sysfs -o ro sysfs /sys/kernel";
+/**
+ * Each container mounts these. In a user namespace that fails if the node's own are masked, as in a container. Like
+ * runc, the probe calls mount(2): fsmount(2) also fails if the node's sysfs is read-only.
+ */
+const PROBE = "mount -n -t proc proc /proc; LIBMOUNT_FORCE_MOUNT2=always mount -n -t sysfs -o ro sysfs /sys/kernel";
 const PROBE_TIMEOUT_MS = 60_000;
 
 /** Returns why the machine with this data directory cannot run pods in user namespaces, whatever its runtime. */
