@@ -1,7 +1,7 @@
 /** Plural names of the resources that tests read, by API path prefix. */
 const GROUPS: Readonly<Record<string, readonly string[]>> = {
   "/api/v1": ["configmaps", "events", "pods", "secrets", "serviceaccounts", "services", "persistentvolumeclaims"],
-  "/apis/trireme.dev/v1": ["projects"],
+  "/apis/trireme.dev/v1": ["projectbackups", "projects"],
   "/apis/apps/v1": ["deployments", "replicasets", "statefulsets"],
   "/apis/autoscaling/v2": ["horizontalpodautoscalers"],
   "/apis/batch/v1": ["cronjobs", "jobs"],

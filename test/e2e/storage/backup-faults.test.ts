@@ -106,8 +106,7 @@ async function runsOn(): Promise<void> {
   await eventually("the service writes", () => expect(text(join(home, "second/n")).length).toBeGreaterThan(length));
 }
 
-const backups = async (): Promise<Any[]> =>
-  JSON.parse(await kubectl("get", "projectbackups", "-n", NS, "-o", "json")).items;
+const backups = async (): Promise<Any[]> => (await getJson("projectbackups", "-n", NS)).items;
 
 async function listed(claim: string): Promise<ReturnType<typeof snapshotsOf>> {
   return snapshotsOf(await getJson("pv", (await getJson("pvc", claim, "-n", NS)).spec.volumeName));
