@@ -77,6 +77,32 @@ describe("readLog", () => {
     expect(seen.join("")).toBe("one\ntwo\nthree\n");
   });
 
+  /** Follows the log of an ended container, and runs `meanwhile` after the first lines. */
+  async function followSlowly(meanwhile: () => Promise<void>): Promise<string> {
+    const seen: string[] = [];
+    const pieces = readLog(path, { follow: true, timestamps: false }, () => seen.length > 0, AbortSignal.any([]));
+    for await (const piece of pieces) if (seen.push(piece.toString()) === 1) await meanwhile();
+    return seen.join("");
+  }
+
+  async function rotate(second: number, text: string): Promise<void> {
+    await rename(path, `${path}.20260101-00000${second}`);
+    await writeFile(path, line(second, text));
+  }
+
+  it.each([0, 1])("skips no file for a slow follower that starts with %i rotated files", async (count) => {
+    await writeFile(path, line(1, "one"));
+    if (count === 1) await rotate(2, "two");
+    const text = await followSlowly(() => rotate(3, "three").then(() => rotate(4, "four")));
+    expect(text).toBe(`one\n${"two\n".repeat(count)}three\nfour\n`);
+  });
+
+  it("fails if rotation has removed the file of a slow follower", async () => {
+    await writeFile(path, line(1, "one"));
+    const text = followSlowly(() => rotate(2, "two").then(() => rm(`${path}.20260101-000002`)));
+    await expect(text).rejects.toThrow("faster than it was read");
+  });
+
   it("returns the last lines if the log is rotated just before the container exits", async () => {
     await writeFile(path, line(1, "one"));
     let rotation: Promise<void> | undefined;

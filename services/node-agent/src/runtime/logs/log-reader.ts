@@ -1,7 +1,7 @@
 import type { FileHandle } from "node:fs/promises";
 import { open, readdir, stat } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";
-import { sleep } from "@trireme/base";
+import { TriremeError, sleep } from "@trireme/base";
 import { LineSplitter, parseLogLine } from "./cri-log.ts";
 
 /** Parameters of `kubectl logs`. */
@@ -19,7 +19,7 @@ const POLL_MS = 100;
 
 /**
  * Streams a container's log, including rotated files. With `follow`, keeps streaming until `hasExited` returns true or
- * `signal` aborts.
+ * `signal` aborts, and throws Gone if rotation removes a file that it has not finished.
  */
 export async function* readLog(
   path: string,
@@ -48,19 +48,20 @@ async function* chunks(
   const start = await startOf([...old, path], size, options.tailLines);
   for (const [index, file] of [...old, path].entries()) {
     if (index < start.file) continue;
-    const live = file === path;
     let handle: FileHandle | undefined = await open(file, "r");
     let position = index === start.file ? start.offset : 0;
     // Without `follow`, later lines would exceed `tailLines`, and a fast writer would never let the request end.
-    const end = live && !options.follow ? size : Infinity;
+    const end = file === path && !options.follow ? size : Infinity;
     let lines = new LineSplitter();
     const buffer = Buffer.alloc(CHUNK_BYTES);
     try {
       for (;;) {
         // Check for exit and rotation before reading, so that the final lines of the file are not missed.
-        const follows = live && options.follow && !signal.aborted;
+        const follows = options.follow && !signal.aborted;
         const isLast = !follows || (await hasExited());
         const isRotated = follows && (await isReplaced(path, handle));
+        // The runtime creates the new file before it has flushed the old one.
+        if (isRotated) await sleep(POLL_MS);
         for (;;) {
           const { bytesRead } = await handle.read(buffer, 0, Math.min(CHUNK_BYTES, end - position), position);
           if (bytesRead === 0) break;
@@ -69,8 +70,9 @@ async function* chunks(
           if (out.length > 0) yield Buffer.concat(out);
         }
         if (isRotated) {
+          const next = await successorOf(path, handle);
           await handle.close();
-          handle = await open(path, "r");
+          handle = await open(next, "r");
           position = 0;
           lines = new LineSplitter();
           continue;
@@ -82,7 +84,18 @@ async function* chunks(
     } finally {
       await handle.close();
     }
+    // A follower has read the later files as successors.
+    if (options.follow) return;
   }
+}
+
+/** Returns the file that continues an open, rotated one. A slow reader may be several files behind. */
+async function successorOf(path: string, handle: FileHandle): Promise<string> {
+  const files = await rotated(path);
+  for (const [index, file] of files.entries()) {
+    if ((await stat(file).catch(() => undefined))?.ino === (await handle.stat()).ino) return files[index + 1] ?? path;
+  }
+  throw new TriremeError("Gone", "the log was written faster than it was read, and its older lines were removed");
 }
 
 /** Whether `path` names another file than the open one. */
