@@ -53,6 +53,15 @@ describe.concurrent("as under docker compose", { timeout: 400_000 }, () => {
     expect(await sh("tri run --rm -u 1000 -v .:/mnt tool")).toBe("1000\nWORD=two\n");
   });
 
+  it("run fails if it may have damaged binary output, and exec returns it unchanged", async () => {
+    const { sh } = project("like-binary", { db: service(SERVE) });
+    await sh("head -c 3000000 /dev/urandom >notes/dump");
+    await expect(sh("tri run --rm db cat /notes/dump >copy")).rejects.toThrow("error[binary-output]");
+    await sh("tri run -d --name dump --entrypoint sleep db 3600");
+    await kubectl("wait", "-n", "like-binary", "--for=condition=ContainersReady", "--timeout=2m", "pod/dump");
+    await sh("tri exec -T pod/dump sh -c 'echo warning >&2; cat /notes/dump' >copy; cmp copy notes/dump");
+  });
+
   it("a stopped service keeps its log", async () => {
     const { sh } = project("like-logs", { web: service(`echo serving; ${SERVE}`) });
     await sh("tri apply; tri stop");

@@ -59,7 +59,10 @@ export function addMount(
   return isPath ? resolve(source) : undefined;
 }
 
-/** Waits until a new pod has started, connects it to the standard streams, and returns its exit code. */
+/**
+ * Waits until a new pod has started, connects it to the standard streams, and returns its exit code. Throws after a
+ * success with binary output, since the runtime's log turns CR LF into LF.
+ */
 export async function attachToNew(
   client: Access["client"],
   target: Target<Pod>,
@@ -78,8 +81,12 @@ export async function attachToNew(
     if (hasCode(failure, "Forbidden")) throw failure;
     await exited().catch(() => Promise.reject(failure as Error));
   };
+  let isBinary = false;
   const printLog = async (follow: boolean): Promise<void> => {
-    for await (const data of client.stream(logPath(ref, { follow }))) await write(process.stdout, data);
+    for await (const data of client.stream(logPath(ref, { follow }))) {
+      isBinary ||= data.includes(0);
+      await write(process.stdout, data);
+    }
   };
   const streams = standardStreams(interaction);
   const needsInput = interaction.stdin && exitCodeOf(ref) === undefined;
@@ -94,7 +101,9 @@ export async function attachToNew(
     const input = channels && relay(channels, { ...streams, stdout() {}, stderr() {} }).catch(unlessExited);
     await Promise.race([output, Promise.all([output, input])]);
   }
-  return exited();
+  const code = await exited();
+  if (code !== 0 || !isBinary || process.stdout.isTTY) return code;
+  throw cliError("binary-output", "the command has succeeded, but `tri run` reads its output from a log of lines");
 }
 
 /** Throws if the container cannot start. */

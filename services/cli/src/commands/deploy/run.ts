@@ -49,8 +49,8 @@ import { conversionTarget } from "../../local/api.ts";
 import { checkPorts } from "../../project/ports.ts";
 
 const HELP = `
-Without a terminal, the output is the container's log, which includes its standard error. For a
-dump or other exact data, use \`tri exec -T\`.
+Without a terminal, the output is the container's log, which includes its standard error.
+Binary output is an error. For a dump or other exact data, use \`tri exec -T\`.
 
 Examples:
   tri run --rm api npm run migrate           as in compose: a service as its file has it now
