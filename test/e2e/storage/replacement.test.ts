@@ -87,7 +87,7 @@ const FAULTS = {
   async restic(node: NodeStatus, client: ChildProcess, phase: string) {
     const pattern = `bin/restic (${phase === "Checking" ? "snapshots" : "backup|restore"})`;
     const args = ["-KILL", "-P", String(await agentOf(node)), "-f", pattern];
-    while (client.exitCode === null) await run("pkill", args);
+    while (client.exitCode === null && client.signalCode === null) await run("pkill", args);
   },
   disk: () => Promise.all(nodes.map((node) => onNode(node, '! cat /dev/zero >"$0/filler"'))),
 };
