@@ -1,5 +1,5 @@
 /** The findings from the monitors of all machines: disks, clocks, processes, and the paths between nodes. */
-import type { Alert } from "@trireme/api";
+import { type Alert, NODE_LEASE_MS } from "@trireme/api";
 import type { ClusterFacts, Context, Evidence, Finding } from "./facts.ts";
 import type { DiskFault, MachineStatus } from "./monitor-protocol.ts";
 import { isLost } from "./pod.ts";
@@ -10,9 +10,9 @@ export const EVIDENCE_TYPES = ["DiskFailing", "ClockWrong", "ProcessFailing", "N
 
 /**
  * A path must be broken for three rounds of pings. The monitor has already waited for a stalled disk. A dead node can
- * count as ready for 40 s, for example if it is the only one.
+ * count as ready until its Lease expires, for example if it is the only one.
  */
-const DELAY_MS = { clock: 10_000, process: 10_000, path: 12_000, silence: 40_000 };
+const DELAY_MS = { clock: 10_000, process: 10_000, path: 12_000, silence: NODE_LEASE_MS };
 
 /** From 30 s, machines reject the events on the bus. Certificates are backdated by 10 minutes. */
 const SKEWS = [

@@ -1,4 +1,13 @@
-import { LEASES, type Lease, NODES, type Node, type NodeCondition, formatMicroTime, isNodeReady } from "@trireme/api";
+import {
+  LEASES,
+  type Lease,
+  NODES,
+  NODE_LEASE_MS,
+  type Node,
+  type NodeCondition,
+  formatMicroTime,
+  isNodeReady,
+} from "@trireme/api";
 import { type Clock, backoffDelay, errorFrom, hasCode, sleepOn, untilNextPeriod } from "@trireme/base";
 import type { Bus } from "@trireme/bus";
 import type { ApiClient, ResourceClient } from "@trireme/client";
@@ -12,7 +21,6 @@ import { annotationsOf, labelsOf, newNode, nodeStatus } from "./node-object.ts";
 import { withoutHeartbeats } from "../model/heartbeats.ts";
 
 const LEASE_NAMESPACE = "kube-node-lease";
-const LEASE_SECONDS = 40;
 /**
  * Interval between Lease renewals. The node lifecycle controller reads the Lease only while the node's bus is
  * disconnected.
@@ -186,7 +194,7 @@ export class Registration {
     // Skip the renewal unless the next check would fall outside the renewal interval.
     if (this.node === undefined || clock.monotonic() + STATUS_CHECK_MS - this.renewedAt <= interval) return;
     const renewTime = formatMicroTime(clock.now());
-    const spec = { holderIdentity: machine.name, leaseDurationSeconds: LEASE_SECONDS, renewTime };
+    const spec = { holderIdentity: machine.name, leaseDurationSeconds: NODE_LEASE_MS / 1000, renewTime };
     for (let attempt = 1; ; attempt++) {
       try {
         this.lease = await (this.lease === undefined

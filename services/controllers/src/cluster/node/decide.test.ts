@@ -1,9 +1,9 @@
-import type { Node, Pod, Taint, Toleration } from "@trireme/api";
+import { NODE_LEASE_MS, type Node, type Pod, type Taint, type Toleration } from "@trireme/api";
 import { FENCED_PODS } from "@trireme/extensions";
 import { inLinearTime } from "@trireme/testkit";
 import { describe, expect, it } from "vitest";
 import { type NodeAction, type NodeObserved, decideNode, decideStranded } from "./decide.ts";
-import { HEARTBEAT_GRACE_MS, LEASE_GRACE_MS, NodeHealth } from "./health.ts";
+import { HEARTBEAT_GRACE_MS, NodeHealth } from "./health.ts";
 
 const NOW = Date.parse("2026-11-22T10:00:00Z");
 const unreachable = (effect: string): Taint => ({ key: "node.kubernetes.io/unreachable", effect });
@@ -254,9 +254,9 @@ describe("NodeHealth", () => {
   it("uses Leases if most nodes stop sending heartbeats at once", () => {
     const health = three();
     health.heartbeat("a", 6000);
-    expect(health.msUntilLost("b", 6000)).toBe(LEASE_GRACE_MS - 6000);
+    expect(health.msUntilLost("b", 6000)).toBe(NODE_LEASE_MS - 6000);
     health.lease("b", "t1", 10_000);
-    expect(health.msUntilLost("b", 10_000)).toBe(LEASE_GRACE_MS);
+    expect(health.msUntilLost("b", 10_000)).toBe(NODE_LEASE_MS);
     health.lease("b", "t1", 20_000);
     expect(health.msUntilLost("b", 50_000)).toBe(0);
   });
@@ -268,7 +268,7 @@ describe("NodeHealth", () => {
       health.add(name, 0);
       health.heartbeat(name, i < 20 ? 50 * i : 5000);
     }
-    expect(health.msUntilLost("node0", 5000)).toBe(LEASE_GRACE_MS - 5000);
+    expect(health.msUntilLost("node0", 5000)).toBe(NODE_LEASE_MS - 5000);
     for (const name of names.slice(20)) health.heartbeat(name, name === "node59" ? 45_000 : 50_000);
     expect([...health.silentNodes(50_000)]).toEqual([...names.slice(0, 20), "node59"]);
   });
@@ -276,7 +276,7 @@ describe("NodeHealth", () => {
   it("does not count missing heartbeats while the bus is disconnected", () => {
     const health = three();
     health.busDisconnected();
-    expect(health.msUntilLost("a", 6000)).toBe(LEASE_GRACE_MS - 6000);
+    expect(health.msUntilLost("a", 6000)).toBe(NODE_LEASE_MS - 6000);
     for (const name of ["a", "b", "c"]) health.heartbeat(name, 7000);
     expect(health.msUntilLost("a", 7000)).toBe(HEARTBEAT_GRACE_MS);
   });
@@ -285,7 +285,7 @@ describe("NodeHealth", () => {
     const health = three();
     for (let t = 1000; t <= 9000; t += 1000) for (const name of ["a", "b"]) health.heartbeat(name, t);
     health.lease("c", "t1", 4000);
-    expect(health.msUntilLost("c", 9000)).toBe(LEASE_GRACE_MS - 5000);
+    expect(health.msUntilLost("c", 9000)).toBe(NODE_LEASE_MS - 5000);
   });
 
   it("restarts the grace periods when a term begins", () => {
@@ -298,7 +298,7 @@ describe("NodeHealth", () => {
     const health = three();
     health.restarting("c", true, 0);
     for (const name of ["a", "b"]) health.heartbeat(name, 12_000);
-    expect(health.msUntilLost("c", 12_000)).toBe(LEASE_GRACE_MS - 12_000);
+    expect(health.msUntilLost("c", 12_000)).toBe(NODE_LEASE_MS - 12_000);
     health.restarting("c", false, 12_000);
     health.heartbeat("c", 12_000);
     expect(health.msUntilLost("c", 12_000)).toBe(HEARTBEAT_GRACE_MS);
@@ -308,7 +308,7 @@ describe("NodeHealth", () => {
     const health = new NodeHealth();
     health.status("a", "2001-01-01T00:00:00Z", 0);
     health.status("a", "2001-01-01T00:00:10Z", 30_000);
-    expect(health.msUntilLost("a", 30_000)).toBe(LEASE_GRACE_MS);
+    expect(health.msUntilLost("a", 30_000)).toBe(NODE_LEASE_MS);
     health.status("a", "2001-01-01T00:00:10Z", 60_000);
     expect(health.msUntilLost("a", 60_000)).toBe(10_000);
   });

@@ -1,7 +1,7 @@
+import { NODE_LEASE_MS } from "@trireme/api";
+
 /** Grace period for nodes that send heartbeats over the bus: five heartbeats. */
 export const HEARTBEAT_GRACE_MS = 5_000;
-/** Grace period for nodes without bus heartbeats, which rely on Lease renewals (every 10 s) and status updates. */
-export const LEASE_GRACE_MS = 40_000;
 /** Fraction of unreachable nodes at which evictions stop, since the fault is probably elsewhere. */
 export const MASS_LOSS_SHARE = 0.55;
 
@@ -97,14 +97,14 @@ export class NodeHealth {
   /** Returns the milliseconds until the node is considered unreachable. Zero or negative if it already is. */
   msUntilLost(node: string, now: number, isBusFaulty?: boolean): number {
     const entry = this.nodes.get(node);
-    if (entry === undefined) return LEASE_GRACE_MS;
+    if (entry === undefined) return NODE_LEASE_MS;
     const { beatMs, apiMs } = entry;
     const last = Math.max(apiMs, beatMs ?? 0);
     // A node that still reaches the API after its last heartbeat has only lost the bus.
     const byBus = beatMs !== undefined && apiMs <= beatMs + BUS_SILENCE_MS && !entry.isRestarting;
     const leftMs = last + HEARTBEAT_GRACE_MS - now;
     // This runs for every heartbeat, so only a silent node may cause a visit of all nodes.
-    return byBus && (leftMs > 0 || !(isBusFaulty ?? this.isBusFaulty(now))) ? leftMs : last + LEASE_GRACE_MS - now;
+    return byBus && (leftMs > 0 || !(isBusFaulty ?? this.isBusFaulty(now))) ? leftMs : last + NODE_LEASE_MS - now;
   }
 
   /**
@@ -124,7 +124,7 @@ export class NodeHealth {
     const silent = heartbeats.filter((beatMs) => now - beatMs >= HEARTBEAT_GRACE_MS);
     if (silent.length > 0 && silent.length / heartbeats.length >= MASS_LOSS_SHARE) return true;
     // The last heartbeats were up to a second apart, so count the nodes before their grace period ends.
-    const recent = heartbeats.filter((beatMs) => now - beatMs >= BUS_SILENCE_MS && now - beatMs < LEASE_GRACE_MS);
+    const recent = heartbeats.filter((beatMs) => now - beatMs >= BUS_SILENCE_MS && now - beatMs < NODE_LEASE_MS);
     return recent.length >= Math.max(BUS_SERVER_MIN_NODES, BUS_SERVER_SHARE * heartbeats.length);
   }
 

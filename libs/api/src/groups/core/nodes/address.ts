@@ -22,6 +22,9 @@ function addressOf(node: Node, type: string): Ipv4 | undefined {
   return address !== undefined && isUnicastIpv4(address) ? address : undefined;
 }
 
+/** How long a node counts as ready after the last renewal of its Lease, which is due every 10 s. */
+export const NODE_LEASE_MS = 40_000;
+
 export function isNodeReady({ status }: Node): boolean {
   return isConditionTrue(status, "Ready");
 }
