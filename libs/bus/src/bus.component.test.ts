@@ -1,5 +1,5 @@
 import { type NatsCluster, startNatsCluster } from "@trireme/testkit";
-import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
 import { type Bus, type BusPermissions, type MemoryHub, createMemoryHub, createNatsBus } from "./index.ts";
 
 const ALL_PERMITTED: BusPermissions = { pub: ["t.>"], sub: ["t.>"] };
@@ -204,5 +204,26 @@ describe("nats: reconnect", () => {
     expect(statuses).toEqual(["connected", "disconnected", "connected"]);
     await bus.close();
     await lone.stop();
+  });
+});
+
+describe("nats: routes", () => {
+  it("deliver after a reload and a restart, and none is rejected", async ({ onTestFinished }) => {
+    const pair = await startNatsCluster(2, BASE_PORT + 20);
+    await pair.kill(1);
+    pair.signal(0, "SIGHUP");
+    await vi.waitFor(async () => expect(await pair.logOf(0)).toContain("Reloaded server"), 30_000);
+    await pair.start(1);
+    const [a, b] = pair.servers.map((server) => pair.connect(ALL_PERMITTED, { servers: [server] }));
+    onTestFinished(() => Promise.all([a!.close(), b!.close()]).then(() => pair.stop()));
+    // A server repeats a rejected route within a second.
+    const end = Date.now() + 2000;
+    let isDelivered = false;
+    b!.subscribe("t.x", () => (isDelivered = true));
+    await until(() => {
+      a!.publish("t.x", bytes("1"));
+      return isDelivered && Date.now() > end;
+    });
+    expect((await pair.logOf(0)) + (await pair.logOf(1))).not.toMatch(/Route Error|Missing Account/);
   });
 });

@@ -108,6 +108,8 @@ export function natsServerConfig(options: NatsServerOptions): string {
     "  ]",
     "}",
     `operator: ${quote(options.operator.jwt)}`,
+    // A reload removes the default account $SYS. The other servers would then retry its route forever.
+    "no_sys_acc: true",
     "resolver: MEMORY",
     "resolver_preload: {",
     `  ${options.account.publicKey}: ${quote(options.account.jwt)}`,

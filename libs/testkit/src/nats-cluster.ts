@@ -33,7 +33,7 @@ export interface NatsCluster {
   connect(permissions: BusPermissions, options?: { servers?: readonly string[]; log?: Logger }): Bus;
   kill(index: number): Promise<void>;
   start(index: number): Promise<void>;
-  signal(index: number, signal: "SIGSTOP" | "SIGCONT"): void;
+  signal(index: number, signal: "SIGSTOP" | "SIGCONT" | "SIGHUP"): void;
   logOf(index: number): Promise<string>;
   stop(): Promise<void>;
 }

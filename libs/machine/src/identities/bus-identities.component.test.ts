@@ -27,7 +27,7 @@ async function start() {
       hosts.map((host) => ({ ...host, routeKey: routeKeyOf(`${host.dir}/pki`) })),
     );
   write(own, other);
-  const server = spawn(findProgram("nats-server")!, ["-c", `${own.dir}/pki/nats.conf`], { stdio: "ignore" });
+  const server = spawn(findProgram("nats-server")!, ["--config", `${own.dir}/pki/nats.conf`], { stdio: "ignore" });
   onTestFinished(() => void server.kill("SIGKILL"));
   const read = (host: typeof own, file: string): string => readFileSync(`${host.dir}/pki/${file}`, "utf8");
   /** Connects with the present credentials of a server, again and again. */

@@ -198,7 +198,7 @@ function serverChildren(file: HostFile, host: Machine, programs: Programs): Chil
   // Until a join is complete, the command that runs it changes the members.
   const store = [...storeFlags(file, host), ...(hasHadStore(file) ? [`--host-dir=${host.dir}`] : [])];
   const nats = {
-    ...child(host, "nats", [findProgram("nats-server") ?? "nats-server", "-c", `${host.dir}/pki/nats.conf`]),
+    ...child(host, "nats", [findProgram("nats-server") ?? "nats-server", "--config", `${host.dir}/pki/nats.conf`]),
     // The control plane touches this file when it renews a certificate or changes the configuration.
     reloads: `${host.dir}/pki/nats.crt`,
     stopFile,
