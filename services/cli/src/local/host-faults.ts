@@ -2,7 +2,7 @@
 import { existsSync, readdirSync, realpathSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { TriremeError } from "@trireme/base";
-import { signalGroup, stopProcesses } from "@trireme/machine";
+import { signalGroup, signalProcess, stopProcesses } from "@trireme/machine";
 import { runProgram } from "@trireme/system";
 import { cliError } from "../errors/problem.ts";
 import { findPrograms } from "../machine/programs.ts";
@@ -13,7 +13,7 @@ import { setClock } from "./faults/clock.ts";
 import { type Disk, dropUnsynced, fillDisk, flipBit, freeDisk, resumeDisk, stallDisk } from "./faults/disk.ts";
 import { STOP_DROPPING, dropScript } from "./faults/packets.ts";
 import { killHost } from "./hosts.ts";
-import { keeperPid, startProcesses } from "./keeper.ts";
+import { keeperPid, writeKeeperSpec } from "./keeper.ts";
 import { linkScript } from "./network/fabric-script.ts";
 import { existingNetwork } from "./network/network.ts";
 import { clockFileOf, holdFileOf } from "./processes.ts";
@@ -135,8 +135,10 @@ export async function skewClock(plan: ClusterPlan, host: HostPlan, offsetMs: num
   const isFirst = !existsSync(clockFileOf(host));
   writeFileSync(markOf(plan, host), "");
   setClock(clockFileOf(host), offsetMs);
-  if (!isFirst || keeperPid(plan) === undefined) return;
-  await startProcesses(plan, findPrograms());
+  const keeper = keeperPid(plan);
+  if (!isFirst || keeper === undefined) return;
+  writeKeeperSpec(plan, findPrograms());
+  signalProcess(keeper.pid, "SIGHUP");
   if (existsSync(holdFileOf(host))) return;
   await stopProcesses(host.dir, NODE_PROCESSES);
 }

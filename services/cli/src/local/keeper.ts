@@ -63,21 +63,24 @@ export function prepareHosts(plan: ClusterPlan, programs: Programs): void {
   const available = { ...programs, withoutNats: plan.shape.driver === "loopback" && !hasNats() };
   createCgroup(localCgroup(plan), roots);
   for (const dir of ["run", "log"]) mkdirPrivate(`${plan.dir}/${dir}`);
-  const running: HostPlan[] = [];
   for (const host of plan.managed) {
     createCgroup(`${host.cgroup}/system`, roots);
     createCgroup(`${host.cgroup}/pods`, roots);
     const file = readHostFile(host.dir);
     if (!hasProcesses(host)) continue;
-    running.push(host);
     const supervisor = hostPid(host, "supervisor");
     if (writeRunFiles(host, file, available) && supervisor !== undefined) signalProcess(supervisor, "SIGHUP");
   }
   recordRuntime(plan.dir);
+  writeKeeperSpec(plan, programs);
+}
+
+/** Writes to no host's disk, so it returns even if one is stalled. */
+export function writeKeeperSpec(plan: ClusterPlan, programs: Programs): void {
   const keeper: SupervisorSpec = {
     name: "keeper",
     children: [
-      ...running.map((host) => supervisorChild(host, programs, roots)),
+      ...plan.managed.filter(hasProcesses).map((host) => supervisorChild(host, programs, hierarchies(plan))),
       ...withUsableSandboxes([balancerChild(plan, programs)], programs),
       ...(readUplink(plan) === undefined ? [] : [uplinkChild(plan)]),
     ],
