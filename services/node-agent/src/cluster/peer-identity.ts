@@ -26,9 +26,13 @@ export class PeerIdentity implements ServingTls {
   private nodeAuthority: Buffer = Buffer.alloc(0);
   private cancel: (() => void) | undefined;
   private stopped = false;
+  /** Resolves once other nodes are trusted. */
+  readonly synced: Promise<void>;
+  private onSynced: () => void = () => undefined;
 
   constructor(options: PeerIdentityOptions) {
     this.options = options;
+    this.synced = new Promise((resolve) => (this.onSynced = resolve));
   }
 
   get ca(): Buffer {
@@ -67,6 +71,7 @@ export class PeerIdentity implements ServingTls {
     if (status !== 200) throw errorFromResponse(status, body);
     this.nodeAuthority = body;
     for (const listener of this.listeners) listener();
+    this.onSynced();
   }
 
   private async load(): Promise<void> {

@@ -15,10 +15,10 @@ import {
 } from "@trireme/extensions";
 import { Holder, gatewayOf } from "@trireme/machine";
 import { checkAgent } from "@trireme/pki";
-import type { Logger, ServingTls } from "@trireme/telemetry";
+import type { Logger } from "@trireme/telemetry";
 import type { ClusterConnection } from "../../cluster/cluster-connection.ts";
 import type { LiveConfig } from "../../cluster/live-config.ts";
-import { callerOf } from "../../cluster/peer-identity.ts";
+import { type PeerIdentity, callerOf } from "../../cluster/peer-identity.ts";
 import { HeldRepositories } from "./held-repositories.ts";
 import { type OpenOffSite, SnapshotStore } from "./snapshot-store.ts";
 
@@ -29,7 +29,7 @@ interface RepositoriesOptions {
   readonly node: string;
   readonly dir: string;
   readonly cluster: ClusterConnection;
-  readonly tls: ServingTls;
+  readonly tls: PeerIdentity;
   readonly settings: Pick<LiveConfig<ClusterSettings>, "current" | "synced">;
   readonly hasRoom: (bytes: number) => Promise<boolean>;
   readonly clock: Clock;
@@ -59,7 +59,8 @@ export function createRepositories(options: RepositoriesOptions): Repositories {
     ...options,
     namespace,
     settings: () => options.settings.current,
-    synced: () => Promise.all([options.settings.synced, informers.nodes.synced, informers.namespaces.synced]),
+    synced: () =>
+      Promise.all([options.settings, options.tls, informers.nodes, informers.namespaces].map(({ synced }) => synced)),
     gateways: gatewaysOf(options),
     cacheDir: join(options.dir, "restic"),
     holders: () =>

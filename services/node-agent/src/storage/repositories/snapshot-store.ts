@@ -56,7 +56,7 @@ export interface SnapshotStoreOptions {
   readonly unready: () => readonly string[];
   /** Returns the nodes that have a volume of the same namespace. */
   readonly homesOf: (volume: PersistentVolume) => readonly string[];
-  /** Resolves once the settings and the nodes have been read. Before that, no destination would have a snapshot. */
+  /** Resolves once the destinations are known and trusted. Before that, none would have a snapshot. */
   readonly synced: () => Promise<unknown>;
   readonly passwordOf: (path: string) => Promise<string>;
   /** Reports a repository that cannot be read, while another one can. */
