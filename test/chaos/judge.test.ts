@@ -49,6 +49,14 @@ describe("the observer", () => {
     expect(judgeVerdicts(timeline)).toEqual([]);
   });
 
+  it("accepts Healthy between two outages, as in seed 32", () => {
+    const timeline = emptyTimeline(0);
+    for (let from = 0; from < 130_000; from += 1000)
+      timeline.visits.push({ from, to: from + 10, error: from < 112_000 || from > 118_000 ? "502" : undefined });
+    timeline.verdicts.push({ from: 113_000, to: 115_000, ...HEALTHY });
+    expect(judgeVerdicts(timeline)).toEqual([]);
+  });
+
   it("rejects a verdict that names the wrong machine", () => {
     expect(judge(blaming("node2"), stall)).toEqual([
       "the verdict omits the stalled disk of node1",

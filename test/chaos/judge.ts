@@ -2,8 +2,8 @@
 import { type Fault, HOSTS, MINUTE_MS, NODES, describeFault, hostsOf, isDamage } from "./plan.ts";
 import { type Attempt, type Span, type Timeline, type Verdict, textOf } from "./timeline.ts";
 
-/** Visitors fail for a minute if a visit fails in each of its parts of this length. */
-const SLICE_MS = 6_000;
+/** An outage has ended once no visit fails for this long. */
+const RECOVERY_MS = 6_000;
 
 /** Once the faults end, the API may return the report from before them until a new leader has written one. */
 const BOOT_MS = 30_000;
@@ -36,7 +36,7 @@ function* wrongClaims({ faults, visits, verdicts }: Timeline, verdict: Span & Ve
     for (const { fault } of unnamed) yield `the verdict omits the ${describeFault(fault)}`;
   if (verdict.state === "Healthy" && lasting.length > 0) yield "redundancy is lost for a minute";
   const isBooting = faults.some(({ to }) => to < verdict.to && verdict.from < to + BOOT_MS);
-  if (verdict.state === "Healthy" && !isBooting && failsThroughout(visits, minute.from, verdict.to + SLICE_MS))
+  if (verdict.state === "Healthy" && !isBooting && failsThroughout(visits, minute.from, verdict.to + RECOVERY_MS))
     yield "visitors fail for a minute";
 
   const said = verdicts.filter(isInMinute);
@@ -59,11 +59,9 @@ function isCostly(fault: Fault, all: readonly Fault[]): boolean {
 
 /** The time ends after the verdict, which may be the first after a recovery. */
 function failsThroughout(visits: readonly Attempt[], from: number, to: number): boolean {
-  for (let end = to; end > from; end -= SLICE_MS) {
-    if (!visits.some((visit) => visit.error !== undefined && visit.from > end - SLICE_MS && visit.from <= end))
-      return false;
-  }
-  return true;
+  const failures = visits.filter((visit) => visit.error !== undefined && visit.from > from && visit.from < to);
+  const times = [from, ...failures.map((visit) => visit.from).toSorted((a, b) => a - b), to];
+  return times.slice(1).every((time, i) => time - times[i]! <= RECOVERY_MS);
 }
 
 /** Returns the acknowledged writes that are not stored, other than those that a restore was asked to discard. */
