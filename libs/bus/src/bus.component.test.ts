@@ -210,12 +210,13 @@ describe("nats: reconnect", () => {
 describe("nats: routes", () => {
   it("deliver after a reload and a restart, and none is rejected", async ({ onTestFinished }) => {
     const pair = await startNatsCluster(2, BASE_PORT + 20);
+    onTestFinished(() => pair.stop());
     await pair.kill(1);
     pair.signal(0, "SIGHUP");
     await vi.waitFor(async () => expect(await pair.logOf(0)).toContain("Reloaded server"), 30_000);
     await pair.start(1);
     const [a, b] = pair.servers.map((server) => pair.connect(ALL_PERMITTED, { servers: [server] }));
-    onTestFinished(() => Promise.all([a!.close(), b!.close()]).then(() => pair.stop()));
+    onTestFinished(async () => void (await Promise.all([a!.close(), b!.close()])));
     // A server repeats a rejected route within a second.
     const end = Date.now() + 2000;
     let isDelivered = false;
