@@ -139,7 +139,7 @@ export const CLUSTER_ERRORS = {
     title: "the output is binary, and may be damaged",
     fix: "discard it, and run the command with `tri exec -T`",
     details:
-      "The log drops each carriage return before a newline, and includes the standard error. If no pod of the service runs, start one with `tri run -d --name NAME --entrypoint sleep SERVICE 3600`, and use `tri exec -T pod/NAME`.",
+      "The log drops each carriage return before a newline, and includes the standard error. If no pod of the service runs, start one with `tri run -d --name NAME --entrypoint sleep SERVICE 3600`, wait until it runs, and use `tri exec -T pod/NAME`.",
   },
   "copy-failed": {
     code: "BadRequest",
