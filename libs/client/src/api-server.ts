@@ -82,6 +82,8 @@ export class ApiServer {
   private readonly active = new Set<(reason: Error) => void>();
   private lastActivity = 0;
   private failedProbes = 0;
+  /** Set if a probe has rejected the server's certificate since the last activity. */
+  private certificateError: Error | undefined;
   private backoffMs = 0;
   private cancelTimer: (() => void) | undefined;
   private isProbing = false;
@@ -275,7 +277,10 @@ export class ApiServer {
         resolve(req.reusedSocket && this.clock.monotonic() - startedAt < this.timing.probeMs ? "stale" : "failed");
       };
       const startedAt = this.clock.monotonic();
-      req.on("error", failed);
+      req.on("error", (error) => {
+        if ((req.socket as TLSSocket | null)?.authorizationError) this.certificateError = error;
+        failed();
+      });
       req.once("close", failed);
       req.end();
     });
@@ -348,6 +353,7 @@ export class ApiServer {
   private onActivity(): void {
     this.lastActivity = this.clock.monotonic();
     this.failedProbes = 0;
+    this.certificateError = undefined;
     this.backoffMs = 0;
   }
 
@@ -388,7 +394,7 @@ export class ApiServer {
     const old = this.pooled;
     this.pooled = this.createAgent(true);
     this.onDead();
-    for (const abort of [...this.active]) abort(new Error("server is not responding"));
+    for (const abort of [...this.active]) abort(this.certificateError ?? new Error("server is not responding"));
     old.destroy();
     this.multiplexer?.close();
   }

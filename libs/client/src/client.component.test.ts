@@ -508,6 +508,24 @@ describe.each([{}, { http2: true }] as const)("failover with %j", (protocol) => 
     expect(server.seen).toEqual([]);
   });
 
+  it("names an untrusted certificate if only the probes have seen it", async () => {
+    const server = await startServer();
+    let accepted = 0;
+    const busy = createTcpServer((socket) => {
+      socket.on("error", () => undefined);
+      // Each attempt is followed by two probes.
+      if (accepted++ % 3 === 0) return;
+      const upstream = connect(Number(server.address.split(":")[1]), "127.0.0.1").on("error", () => undefined);
+      socket.pipe(upstream).pipe(socket);
+    });
+    await once(busy.listen(0, "127.0.0.1"), "listening");
+    cleanups.push(() => busy.close());
+    const timing = { ...TIMING, connectMs: 10_000, probeMs: 10_000, requestMs: 20_000 };
+    const { cert: ca } = await createCa("other");
+    const client = clientOf([`127.0.0.1:${(busy.address() as AddressInfo).port}`], { ca, timing });
+    await expect(client.resource(PODS, "ns").get("x")).rejects.toThrow(/self-signed cert|unable to verify/);
+  });
+
   it("rejects a node's certificate, even if the API's CA signed it", async () => {
     const server = await startServer(undefined, tls.node);
     const pods = clientOf([server.address]).resource(PODS, "ns");
