@@ -26,6 +26,15 @@ function judge(
   return judgeVerdicts(timeline).map((text) => /, ([^:]*):/.exec(text)![1]);
 }
 
+/** Judges one verdict Healthy, given in seconds, beside a visit in each second. */
+function judgeHealthy(from: number, to: number, fails: (second: number) => boolean): string[] {
+  const timeline = emptyTimeline(0);
+  for (let second = 0; second < 160; second++)
+    timeline.visits.push({ from: second * 1000, to: second * 1000 + 10, error: fails(second) ? "502" : undefined });
+  timeline.verdicts.push({ from: from * 1000, to: to * 1000, ...HEALTHY });
+  return judgeVerdicts(timeline);
+}
+
 describe("the observer", () => {
   const stall = [fault("stalled disk", "node1")];
 
@@ -42,19 +51,17 @@ describe("the observer", () => {
   });
 
   it("accepts Healthy as soon as the visitors are served again", () => {
-    const timeline = emptyTimeline(0);
-    for (let from = 0; from < 80_000; from += 1000)
-      timeline.visits.push({ from, to: from + 10, error: from < 70_000 ? "502" : undefined });
-    timeline.verdicts.push({ from: 70_000, to: 70_500, ...HEALTHY });
-    expect(judgeVerdicts(timeline)).toEqual([]);
+    expect(judgeHealthy(70, 70.5, (second) => second < 70)).toEqual([]);
   });
 
-  it("accepts Healthy between two outages, as in seed 32", () => {
-    const timeline = emptyTimeline(0);
-    for (let from = 0; from < 130_000; from += 1000)
-      timeline.visits.push({ from, to: from + 10, error: from < 112_000 || from > 118_000 ? "502" : undefined });
-    timeline.verdicts.push({ from: 113_000, to: 115_000, ...HEALTHY });
-    expect(judgeVerdicts(timeline)).toEqual([]);
+  it("accepts Healthy between two outages, as in both runs of seed 32", () => {
+    expect(judgeHealthy(113, 115, (second) => second < 112 || second > 118)).toEqual([]);
+    expect(judgeHealthy(123, 126, (second) => second < 122 || second > 125)).toEqual([]);
+  });
+
+  it("rejects Healthy while every third visit fails, or long after a brief service", () => {
+    expect(judgeHealthy(100, 101, (second) => second % 3 === 0)).toHaveLength(1);
+    expect(judgeHealthy(140, 141, (second) => second < 122 || second > 125)).toHaveLength(1);
   });
 
   it("rejects a verdict that names the wrong machine", () => {

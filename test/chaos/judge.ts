@@ -5,6 +5,9 @@ import { type Attempt, type Span, type Timeline, type Verdict, textOf } from "./
 /** An outage has ended once no visit fails for this long. */
 const RECOVERY_MS = 6_000;
 
+/** A pause between two failures that holds three visits. The site has then served, even if it stops again. */
+const SERVICE_MS = 3_500;
+
 /** Once the faults end, the API may return the report from before them until a new leader has written one. */
 const BOOT_MS = 30_000;
 
@@ -36,7 +39,10 @@ function* wrongClaims({ faults, visits, verdicts }: Timeline, verdict: Span & Ve
     for (const { fault } of unnamed) yield `the verdict omits the ${describeFault(fault)}`;
   if (verdict.state === "Healthy" && lasting.length > 0) yield "redundancy is lost for a minute";
   const isBooting = faults.some(({ to }) => to < verdict.to && verdict.from < to + BOOT_MS);
-  if (verdict.state === "Healthy" && !isBooting && failsThroughout(visits, minute.from, verdict.to + RECOVERY_MS))
+  // A verdict can be ahead of the visits, or behind them.
+  const near = { from: verdict.from - RECOVERY_MS, to: verdict.to + RECOVERY_MS };
+  const isOutage = longestPause(visits, { from: minute.from, to: near.to }) <= RECOVERY_MS;
+  if (verdict.state === "Healthy" && !isBooting && isOutage && longestPause(visits, near) <= SERVICE_MS)
     yield "visitors fail for a minute";
 
   const said = verdicts.filter(isInMinute);
@@ -57,11 +63,11 @@ function isCostly(fault: Fault, all: readonly Fault[]): boolean {
   return isPeerWell && NODES.includes(fault.host) === NODES.includes(fault.peer);
 }
 
-/** The time ends after the verdict, which may be the first after a recovery. */
-function failsThroughout(visits: readonly Attempt[], from: number, to: number): boolean {
+/** Returns the longest time in the span in which no failed visit began, in milliseconds. */
+function longestPause(visits: readonly Attempt[], { from, to }: Span): number {
   const failures = visits.filter((visit) => visit.error !== undefined && visit.from > from && visit.from < to);
   const times = [from, ...failures.map((visit) => visit.from).toSorted((a, b) => a - b), to];
-  return times.slice(1).every((time, i) => time - times[i]! <= RECOVERY_MS);
+  return Math.max(...times.slice(1).map((time, i) => time - times[i]!));
 }
 
 /** Returns the acknowledged writes that are not stored, other than those that a restore was asked to discard. */
