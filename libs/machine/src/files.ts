@@ -26,8 +26,9 @@ import { runtimeReleases } from "./required-programs.ts";
 export function readHostFile(dir: string): HostFile | undefined {
   const path = `${dir}/host.json`;
   if (!existsSync(path)) return undefined;
+  const text = readFileSync(path, "utf8");
   try {
-    return JSON.parse(readFileSync(path, "utf8")) as HostFile;
+    return JSON.parse(text) as HostFile;
   } catch (cause) {
     throw new TriremeError("Invalid", `${path} is not valid JSON: ${String(cause)}`, { cause });
   }
