@@ -79,7 +79,7 @@ export class PeerIdentity implements ServingTls {
     try {
       await this.refresh();
     } catch (thrown) {
-      log.debug("failed to fetch node CA certificate", { err: errorFrom(thrown) });
+      log.warn("failed to fetch node CA certificate; backups and moves wait for it", { err: errorFrom(thrown) });
       if (!this.stopped) this.cancel = clock.after(RETRY_MS, () => void this.load());
     }
   }
