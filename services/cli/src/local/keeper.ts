@@ -77,10 +77,11 @@ export function prepareHosts(plan: ClusterPlan, programs: Programs): void {
 
 /** Writes to no host's disk, so it returns even if one is stalled. */
 export function writeKeeperSpec(plan: ClusterPlan, programs: Programs): void {
+  const roots = hierarchies(plan);
   const keeper: SupervisorSpec = {
     name: "keeper",
     children: [
-      ...plan.managed.filter(hasProcesses).map((host) => supervisorChild(host, programs, hierarchies(plan))),
+      ...plan.managed.filter(hasProcesses).map((host) => supervisorChild(host, programs, roots)),
       ...withUsableSandboxes([balancerChild(plan, programs)], programs),
       ...(readUplink(plan) === undefined ? [] : [uplinkChild(plan)]),
     ],
