@@ -11,14 +11,15 @@ ARCH=$(dpkg --print-architecture)
 # What a provider's image contains.
 INSTALLED=(systemd systemd-sysv systemd-resolved udev dbus kmod apparmor ca-certificates openssh-server sudo iproute2 procps curl)
 # What Trireme installs, with dependencies.
-AVAILABLE=(nftables iptables conntrack haproxy busybox-static slirp4netns rclone restic rsync)
+AVAILABLE=(nftables iptables conntrack haproxy busybox-static slirp4netns rclone restic rsync wireguard-tools)
 # Only the tests of the installation use another suite.
 if [ "$SUITE" = trixie ]; then
   INSTALLED+=("linux-image-cloud-$ARCH" tiny-initramfs)
-  # The first line is for the upgrade from 0.3.0, and for TRIREME_RUNTIME=system.
+  # The first line is for TRIREME_RUNTIME=system.
   AVAILABLE+=(
     containerd runc containernetworking-plugins nats-server
     docker.io docker-cli docker-buildx docker-compose buildah ufw firewalld pebble openssl man-db nfs-kernel-server
+    tcpdump wireguard-go
   )
 fi
 
