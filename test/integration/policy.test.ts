@@ -10,7 +10,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { INGRESS_PORTS, type NetworkPolicy } from "@trireme/api";
 import { PROXY_GID } from "@trireme/node-agent";
-import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from "vitest";
+import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
 import { BROADCAST, type Sender, arp, ethernet, sendFrames, udp } from "./frames.ts";
 import { type TestPod, allows, policyOf } from "./policy-notation.ts";
 
@@ -85,7 +85,10 @@ beforeAll(async () => {
     inside("link", "add", "cni0", "type", "bridge");
     inside("addr", "add", `10.244.${node}.1/24`, "dev", "cni0");
     for (const link of ["lo", "eth0", "cni0"]) inside("link", "set", link, "up");
-    inside("route", "add", `10.244.${3 - node}.0/24`, "via", `192.0.2.${3 - node}`);
+    const [local, remote] = [`192.0.2.${node}`, `192.0.2.${3 - node}`];
+    inside(...`link add trireme-vxlan up type vxlan id 84 local ${local} remote ${remote} dstport 4789`.split(" "));
+    inside("addr", "add", `10.244.${node}.0/32`, "dev", "trireme-vxlan");
+    inside("route", "add", `10.244.${3 - node}.0/24`, "via", remote, "dev", "trireme-vxlan", "onlink");
     ip("netns", "exec", `${PREFIX}n${node}`, "sysctl", "-qw", "net.ipv4.ip_forward=1");
     processes.set(`rules${node}`, new Process(`n${node}`, AGENT, mkdtempSync(join(dir, "node-")), `${node}`));
     processes.set(`proxy${node}`, new Process(`n${node}`, POD, `${PROXY_GID}`, `${INGRESS_PORTS.http}`));
@@ -288,22 +291,7 @@ describe("the ingress proxy", () => {
   const [xa, ya] = ["xa", "ya"].map((id) => `tcp:${find(id).address}:80`) as [string, string];
   const PROXIES = ["proxy1", "proxy2"];
 
-  /** Routes the other node's pods through a tunnel until the end of the test, as the agent does between subnets. */
-  function useTunnel(): void {
-    for (const node of [1, 2]) {
-      const inside = (command: string): string => ip("-n", `${PREFIX}n${node}`, ...command.split(" "));
-      const route = `route replace 10.244.${3 - node}.0/24 via 192.0.2.${3 - node}`;
-      inside(
-        `link add trireme-vxlan up type vxlan id 84 local 192.0.2.${node} remote 192.0.2.${3 - node} dstport 4789`,
-      );
-      inside(`addr add 10.244.${node}.0/32 dev trireme-vxlan`);
-      inside(`${route} dev trireme-vxlan onlink`);
-      onTestFinished(() => void [inside("link del trireme-vxlan"), inside(route)]);
-    }
-  }
-
-  it.each(["direct", "VXLAN"])("is admitted by a policy, unlike clients of another node's port: %s", async (path) => {
-    if (path === "VXLAN") useTunnel();
+  it("is admitted by a policy, unlike clients of another node's port", async () => {
     const nodePort = "tcp:192.0.2.2:30080";
     const service = published(find("xa").address, 80);
     await apply([], service);

@@ -1,5 +1,5 @@
-// Goal: a reconnected node reaches the pods of other nodes at once. Method: run the agent's route sync in a network
-// namespace whose only interface is removed and added again.
+// Goal: a node restores its routes to the pods of other nodes at once. Method: run the agent's route sync in a network
+// namespace, and remove its tunnel and its routes.
 import { type ChildProcess, execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";
@@ -13,7 +13,7 @@ import { afterAll, beforeAll, expect, it, vi } from "vitest";
 const HARNESS = fileURLToPath(new URL("routes-harness.ts", import.meta.url));
 const NETNS = `trireme-routes-${process.pid}`;
 const DIR = mkdtempSync(join(tmpdir(), "trireme-routes-"));
-const WANTED = "10.244.202.0/24 via 192.0.2.2 dev eth0";
+const WANTED = "10.244.202.0/24 via 192.0.2.2 dev trireme-vxlan onlink";
 /** Shorter than the five-second periodic resync. */
 const AT_ONCE_MS = 3_000;
 const clock = startTickingClock();
@@ -59,27 +59,26 @@ it("changes no routes before the nodes are listed", async () => {
   await once(child.stdout!, "data");
   inside("route", "add", "10.244.202.0/24", "via", "192.0.2.2", "proto", "84");
   await sleep(500);
-  expect(route(), "the route of an earlier agent").toBe(WANTED);
+  expect(route(), "the route of an earlier agent").toBe("10.244.202.0/24 via 192.0.2.2 dev eth0");
+  const own = { metadata: { name: "n1" }, spec: { podCIDR: "10.244.201.0/24" } };
   const other = {
     metadata: { name: "n2" },
     spec: { podCIDR: "10.244.202.0/24" },
     status: { addresses: [{ type: "InternalIP", address: "192.0.2.2" }] },
   };
-  child.stdin!.write(`${JSON.stringify({ nodes: [other] })}\n`);
+  child.stdin!.write(`${JSON.stringify({ nodes: [own, other] })}\n`);
   // Wait for the monitor: a NETLINK_ROUTE socket with multicast groups.
   await expect.poll(() => ip("netns", "exec", NETNS, "cat", "/proc/net/netlink")).toMatch(/^\S+ +0 +\d+ +0*[1-9a-f]/m);
 });
 
-it("restores the routes once the interface is up", async () => {
-  await timeToRoute();
-  for (const round of [1, 2, 3]) {
-    inside("link", "del", "eth0");
-    expect(route(), `round ${round}: the kernel removed the routes`).toBe("");
-    plugIn();
+it.each(["link del trireme-vxlan", "link set trireme-vxlan down"])(
+  "restores the routes after `ip %s`",
+  async (command) => {
+    await timeToRoute();
+    inside(...command.split(" "));
     expect(await timeToRoute()).toBeLessThan(AT_ONCE_MS);
-    await sleep(100);
-  }
-});
+  },
+);
 
 it("restores a removed route", async () => {
   await timeToRoute();

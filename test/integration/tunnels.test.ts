@@ -1,6 +1,6 @@
-// Goal: pods on nodes in different subnets reach each other, and no other machine can inject or read pod traffic.
-// Method: run the agent's route sync in two network namespaces, joined by a router that has no routes to pods. Pods are
-// simulated by addresses on a bridge. WireGuard runs in user space, since not all kernels support it.
+// Goal: pods of different nodes reach each other, and no other machine can inject or read pod traffic. Method: run the
+// agent's route sync in two network namespaces, joined by a switch that drops foreign source addresses, as clouds do.
+// Pods are simulated by addresses on a bridge. WireGuard runs in user space, since not all kernels support it.
 import { type ChildProcess, execFileSync, spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";
@@ -15,11 +15,12 @@ import { afterAll, beforeAll, expect, it } from "vitest";
 const HARNESS = fileURLToPath(new URL("routes-harness.ts", import.meta.url));
 const DIR = mkdtempSync(join(tmpdir(), "trireme-tunnels-"));
 const ROUTER = `trireme-router-${process.pid}`;
+const GATEWAY = "192.0.2.254";
 const NODES = [1, 2];
 /** Generous, since only a failing test waits this long. */
 const WAIT_MS = 90_000;
 const netnsOf = (node: number): string => `trireme-node${node}-${process.pid}`;
-const addressOf = (node: number): string => `192.0.${node}.2`;
+const addressOf = (node: number): string => `192.0.2.${node}`;
 const podOf = (node: number): string => `10.244.${node}.7`;
 
 const ip = (...args: string[]): string => execFileSync("ip", args, { encoding: "utf8" });
@@ -50,8 +51,8 @@ async function stopAgents(): Promise<void> {
   }
 }
 
-function update(isEncrypted: boolean): void {
-  const nodes = NODES.map((node): Node => ({
+function update(isEncrypted: boolean, members = NODES): void {
+  const nodes = members.map((node): Node => ({
     metadata: { name: `n${node}`, annotations: { [WIREGUARD_KEY]: keys.get(node)! } },
     spec: { podCIDR: `10.244.${node}.0/24` },
     status: { addresses: [{ type: "InternalIP", address: addressOf(node) }] },
@@ -69,16 +70,19 @@ function ping(from: number, source: string, size = 1300): boolean {
 beforeAll(async () => {
   ip("netns", "add", ROUTER);
   ip("-n", ROUTER, "link", "set", "lo", "up");
+  ip("-n", ROUTER, "link", "add", "switch", "up", "type", "bridge");
+  ip("-n", ROUTER, "addr", "add", `${GATEWAY}/24`, "dev", "switch");
   execFileSync("ip", ["netns", "exec", ROUTER, "sh", "-c", "echo 1 >/proc/sys/net/ipv4/ip_forward"]);
   for (const node of NODES) {
     ip("netns", "add", netnsOf(node));
     ip("-n", ROUTER, "link", "add", `n${node}`, "type", "veth", "peer", "name", "eth0", "netns", netnsOf(node));
-    ip("-n", ROUTER, "addr", "add", `192.0.${node}.1/24`, "dev", `n${node}`);
-    ip("-n", ROUTER, "link", "set", `n${node}`, "up");
+    ip("-n", ROUTER, "link", "set", `n${node}`, "master", "switch", "up");
+    const check = `type filter hook ingress device n${node} priority 0; ip saddr != ${addressOf(node)} drop;`;
+    ip("netns", "exec", ROUTER, "nft", `table netdev sources { chain n${node} { ${check} }; }`);
     inside(node, "link", "set", "lo", "up");
     inside(node, "addr", "add", `${addressOf(node)}/24`, "dev", "eth0");
     inside(node, "link", "set", "eth0", "up");
-    inside(node, "route", "add", "default", "via", `192.0.${node}.1`);
+    inside(node, "route", "add", "default", "via", GATEWAY);
     inside(node, "link", "add", "cni0", "type", "bridge");
     inside(node, "addr", "add", `${podOf(node)}/24`, "dev", "cni0");
     inside(node, "link", "set", "cni0", "up");
@@ -100,13 +104,13 @@ it("connects pods by VXLAN, and the nodes themselves to pods", async () => {
   update(false);
   await expect.poll(() => ping(1, podOf(1)) && ping(2, podOf(2)), { timeout: WAIT_MS }).toBe(true);
   expect(ping(1, "")).toBe(true);
-  expect(ping(1, podOf(1), 1422), "1450 bytes").toBe(true);
+  expect(ping(1, podOf(1), 1412), "1440 bytes").toBe(true);
 });
 
 it("accepts VXLAN packets from nodes alone", async () => {
   // An agent would restore the filter that this test deletes.
   await stopAgents();
-  const device = ["type", "vxlan", "id", "84", "dstport", "4789", "remote", addressOf(2), "local", "192.0.2.1"];
+  const device = ["type", "vxlan", "id", "84", "dstport", "4789", "remote", addressOf(2), "local", GATEWAY];
   ip("-n", ROUTER, "link", "add", "intruder", ...device);
   ip("-n", ROUTER, "addr", "add", "10.244.1.0/32", "dev", "intruder");
   ip("-n", ROUTER, "link", "set", "intruder", "up");
@@ -140,13 +144,14 @@ it("adopts the tunnel of an earlier agent, and removes it once it is unused", as
   await sleep(1000);
   expect(ping(1, podOf(1))).toBe(true);
   expect(inside(1, "-o", "link", "show", "trireme-vxlan").split(":")[0]).toBe(device);
-  inside(1, "addr", "add", "192.0.2.9/16", "dev", "eth0");
+  update(false, [1]);
   await expect.poll(() => inside(1, "-o", "link", "show"), { timeout: WAIT_MS }).not.toContain("trireme-vxlan");
-  inside(1, "addr", "del", "192.0.2.9/16", "dev", "eth0");
+  update(false);
   await expect.poll(() => ping(1, podOf(1)), { timeout: WAIT_MS }).toBe(true);
 });
 
 it("never sends packets of pods in clear text if encryption is required", async () => {
+  ip("netns", "exec", ROUTER, "nft", "delete table netdev sources");
   // In this first phase wireguard-go is not running, so WireGuard is available only if the kernel supports it.
   ip("-n", ROUTER, "route", "replace", "10.244.2.0/24", "via", addressOf(2));
   ip("-n", ROUTER, "route", "replace", "10.244.1.0/24", "via", addressOf(1));

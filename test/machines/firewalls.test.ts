@@ -223,17 +223,8 @@ describe("ufw", () => {
     await a.ok(`ufw delete ${rules[0]} && ufw route delete deny from ${lab.address}`);
   });
 
-  it("passes them after a reload, and through VXLAN", async () => {
+  it("passes them after a reload", async () => {
     await onEach([a, b, c], "ufw default reject incoming && ufw reload");
-    // Without a common subnet, the nodes use the tunnel.
-    for (const node of [a, c]) {
-      await node.ok(`set -e
-        systemctl mask --now systemd-networkd.socket systemd-networkd
-        ip address add ${node.address}/32 dev eth0 && ip address del ${node.address}/24 dev eth0
-        ip route replace ${lab.address.replace(/\d+$/, "0/24")} dev eth0
-        ip route replace default via ${lab.address}`);
-    }
-    await within(WAIT_MS, "the routes use the tunnel", () => onEach([a, c], "ip route | grep trireme-vxlan"));
     await expectTraffic();
     await onEach([a, b, c], "ufw disable");
   });

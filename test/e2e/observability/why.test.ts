@@ -110,7 +110,7 @@ it("explains a node that the pods of other nodes cannot reach, and doctor prints
   const { netns } = (await status()).nodes[0]!;
   const chain = "add chain ip strict early { type filter hook forward priority -200; }";
   onTestFinished(async () => void (await inHost(netns, "nft", ["delete table ip strict"])));
-  await inHost(netns, "nft", [`add table ip strict; ${chain}; add rule ip strict early iifname eth0 drop`]);
+  await inHost(netns, "nft", [`add table ip strict; ${chain}; add rule ip strict early iifname trireme-vxlan drop`]);
   expect(await triOk("why", "node/node1")).toMatch(/network does not work[^]*pod to pod on node2: .*timed out/);
   const { code, stdout } = await tri(["doctor"]);
   expect(stdout).toMatch(/^ok +node1: pod to pod  [^]*^skip +node1: pod to outside +offline/m);

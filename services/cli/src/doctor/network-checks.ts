@@ -72,9 +72,7 @@ function causesOf(chains: readonly FirewallChain[], failed: readonly string[], c
   }
   const message = "no firewall of this node drops the packets";
   if (failed.every((path) => path.startsWith("pod to pod on "))) {
-    const remedy =
-      "run tri doctor on the other node; the network between them must carry UDP 4789 and 51871 and,\n" +
-      "within a subnet, packets with the addresses of pods (disable the provider's source check)";
+    const remedy = "run tri doctor on the other node; the network between them must carry UDP 4789 and 51871";
     return [fail("network", message, remedy)];
   }
   return [

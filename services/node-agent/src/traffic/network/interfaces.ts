@@ -1,8 +1,8 @@
 export { POD_BRIDGE as BRIDGE } from "@trireme/machine";
 
-/** Tunnel device for reaching nodes in other subnets. */
+/** Tunnel device for reaching the other nodes. */
 export const VXLAN = "trireme-vxlan";
-/** Tunnel device for reaching all other nodes when the pod network is encrypted. */
+/** Tunnel device that replaces it when the pod network is encrypted. */
 export const WIREGUARD = "trireme-wg";
 
 export type Tunnel = typeof VXLAN | typeof WIREGUARD;

@@ -4,13 +4,11 @@ import {
   formatIpv4,
   internalIpv4,
   ipv4Bounds,
-  ipv4Contains,
-  ipv4RangeOf,
   parseIpv4,
   parseIpv4Cidr,
   parseWireguardKey,
 } from "@trireme/api";
-import { BRIDGE, TUNNELS, type Tunnel, VXLAN, WIREGUARD } from "./interfaces.ts";
+import { type Tunnel, VXLAN, WIREGUARD } from "./interfaces.ts";
 
 /** Another node and its pod CIDR. */
 export interface Peer {
@@ -27,8 +25,6 @@ export interface Link {
   readonly mtu: number;
   readonly isUp: boolean;
   readonly addresses: readonly Ipv4[];
-  /** On-link subnets, whose hosts can be next hops. Empty for links without neighbours, such as VPNs. */
-  readonly subnets: readonly Ipv4Cidr[];
 }
 
 export interface TunnelPlan {
@@ -41,15 +37,16 @@ export interface TunnelPlan {
 
 /** How this node reaches the pods of other nodes. */
 export interface Paths {
-  /** Peers in a directly connected subnet. */
-  readonly direct: readonly Peer[];
+  /** Absent on a cluster's only node, which therefore needs no tunnel support in its kernel. */
   readonly tunnel?: TunnelPlan;
-  /** MTU for new pods: the smallest MTU of any path. */
   readonly podMtu: number;
 }
 
-/** Encapsulation overhead in bytes: the IPv4, UDP and tunnel headers, plus the inner Ethernet header for VXLAN. */
-const OVERHEAD: Readonly<Record<Tunnel, number>> = { [VXLAN]: 50, [WIREGUARD]: 60 };
+/**
+ * WireGuard adds 60 bytes to a packet, and VXLAN 50. A running pod keeps its MTU, so all pods leave room for the larger
+ * overhead: a second node or encryption can come later.
+ */
+const OVERHEAD_BYTES = 60;
 
 const DEFAULT_MTU = 1500;
 
@@ -85,23 +82,15 @@ export interface PathOptions {
   readonly isEncrypted: boolean;
 }
 
-/** Decides whether each other node is reached directly or through a tunnel. Pure. */
+/** Decides the tunnel to the other nodes. Nodes of one subnet use it too: clouds drop foreign source addresses. Pure. */
 export function decidePaths(nodes: readonly Node[], { address, isEncrypted, links, self }: PathOptions): Paths {
   const mtu = links.find((link) => link.addresses.some((own) => own === address))?.mtu ?? DEFAULT_MTU;
-  const subnets = links
-    .filter(({ name }) => name !== "lo" && name !== BRIDGE && !TUNNELS.some((tunnel) => tunnel === name))
-    .flatMap((link) => link.subnets);
+  const podMtu = mtu - OVERHEAD_BYTES;
   const peers = peersOf(nodes, self);
-  const isDirect = (peer: Peer): boolean =>
-    !isEncrypted && subnets.some((subnet) => ipv4Contains(subnet, peer.address));
-  const direct = peers.filter(isDirect);
-  const tunneled = peers.filter((peer) => !isDirect(peer));
-  if (tunneled.length === 0 && !isEncrypted) return { direct, podMtu: mtu };
-  const device = isEncrypted ? WIREGUARD : VXLAN;
-  const podMtu = mtu - OVERHEAD[device];
   const own = parseIpv4Cidr(nodes.find(({ metadata }) => metadata.name === self)?.spec?.podCIDR);
-  if (own === undefined) return { direct, podMtu };
-  return { direct, tunnel: { device, peers: tunneled, mtu: podMtu, source: tunnelSource(own) }, podMtu };
+  if (own === undefined || peers.length === 0) return { podMtu };
+  const device = isEncrypted ? WIREGUARD : VXLAN;
+  return { tunnel: { device, peers, mtu: podMtu, source: tunnelSource(own) }, podMtu };
 }
 
 /** Returns the source IP for tunneled host traffic: the pod CIDR's network address, which no pod is assigned. */
@@ -116,16 +105,12 @@ export function parseLinks(json: string): Link[] {
     readonly address?: string;
     readonly mtu?: number;
     readonly flags?: readonly string[];
-    readonly addr_info?: readonly { readonly local?: string; readonly prefixlen?: number }[];
+    readonly addr_info?: readonly { readonly local?: string }[];
   }
   return (JSON.parse(json) as Shown[]).flatMap((link) => {
     const { address: mac = "", addr_info: shown = [], flags = [], ifname: name, mtu = DEFAULT_MTU } = link;
     if (name === undefined) return [];
     const addresses = shown.flatMap(({ local }) => parseIpv4(local) ?? []);
-    const hasNeighbours = !flags.includes("NOARP") && !flags.includes("POINTOPOINT");
-    const subnets = (hasNeighbours ? shown : []).flatMap(
-      ({ local, prefixlen }) => ipv4RangeOf(`${local}/${prefixlen}`) ?? [],
-    );
-    return [{ name, mac, mtu, isUp: flags.includes("UP"), addresses, subnets }];
+    return [{ name, mac, mtu, isUp: flags.includes("UP"), addresses }];
   });
 }

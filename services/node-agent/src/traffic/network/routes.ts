@@ -4,13 +4,12 @@ import { parseIpv4, parseIpv4Cidr } from "@trireme/api";
 import { type Clock, errorFrom } from "@trireme/base";
 import { ROUTE_PROTOCOL, runTool } from "@trireme/machine";
 import type { Logger } from "@trireme/telemetry";
-import { TUNNELS, type Tunnel } from "./interfaces.ts";
 import { KernelNetworkMonitor } from "./kernel-events.ts";
 import { type Link, type Paths, decidePaths, parseLinks } from "./paths.ts";
 import type { Tunnels } from "./tunnels.ts";
 
 /** A line of `ip monitor` for a route of the agent: destination, gateway and device. */
-const ROUTE_ADDED = new RegExp(`^(\\S+) via (\\S+) dev (\\S+) proto (?:${ROUTE_PROTOCOL}|ovn)(?: onlink)? ?$`);
+const ROUTE_ADDED = new RegExp(`^(\\S+) via (\\S+) dev (\\S+) proto (?:${ROUTE_PROTOCOL}|ovn) onlink ?$`);
 /** Resync interval after an update that failed or changed routes, and after one that found nothing to do. */
 const RETRY_MS = 5000;
 const REFRESH_MS = 30_000;
@@ -24,22 +23,18 @@ const SETTLE_MS = 20;
 export interface Route {
   readonly cidr: Ipv4Cidr;
   readonly via: Ipv4;
-  /** Absent if the node is in a directly connected subnet. */
-  readonly tunnel?: Tunnel;
+  readonly device: string;
 }
 
 /** Returns the routes to all peers. Pure. */
-export function wantedRoutes({ direct, tunnel }: Paths): Route[] {
-  return [
-    ...direct.map(({ address: via, cidr }) => ({ cidr, via })),
-    ...(tunnel?.peers ?? []).map(({ address: via, cidr }) => ({ cidr, via, tunnel: tunnel!.device })),
-  ];
+export function wantedRoutes({ tunnel }: Paths): Route[] {
+  return tunnel?.peers.map(({ address: via, cidr }) => ({ cidr, via, device: tunnel.device })) ?? [];
 }
 
 /** Returns the `ip -batch` commands that turn the `present` routes into the `wanted` ones. Pure. */
 export function routeCommands(wanted: readonly Route[], present: readonly Route[]): string[] {
-  const textOf = ({ cidr, tunnel, via }: Route): string =>
-    `${cidr} via ${via}${tunnel === undefined ? "" : ` dev ${tunnel} onlink`} proto ${ROUTE_PROTOCOL}`;
+  const textOf = ({ cidr, device, via }: Route): string =>
+    `${cidr} via ${via} dev ${device} onlink proto ${ROUTE_PROTOCOL}`;
   const have = new Set(present.map(textOf));
   const want = new Set(wanted.map((route) => route.cidr));
   return [
@@ -52,18 +47,16 @@ export function routeCommands(wanted: readonly Route[], present: readonly Route[
 
 /** Parses the output of `ip -j route show`. Skips routes without a CIDR or a gateway. */
 export function parseRoutes(json: string): Route[] {
-  return (JSON.parse(json) as { dst?: string; gateway?: string; dev?: string }[]).flatMap(({ dev, dst, gateway }) => {
+  return (JSON.parse(json) as { dst?: string; gateway?: string; dev: string }[]).flatMap(({ dev, dst, gateway }) => {
     const [cidr, via] = [parseIpv4Cidr(dst), parseIpv4(gateway)];
-    const tunnel = TUNNELS.find((device) => device === dev);
-    return cidr === undefined || via === undefined ? [] : [{ cidr, via, ...(tunnel === undefined ? {} : { tunnel }) }];
+    return cidr === undefined || via === undefined ? [] : [{ cidr, via, device: dev }];
   });
 }
 
 /** Whether a line of `ip monitor` reports that one of the agent's `routes` was added, which needs no update. */
 export function addsRoute(line: string, routes: readonly Route[]): boolean {
   const [, cidr, via, dev] = ROUTE_ADDED.exec(line) ?? [];
-  const tunnel = TUNNELS.find((device) => device === dev);
-  return routes.some((route) => route.cidr === cidr && route.via === via && route.tunnel === tunnel);
+  return routes.some((route) => route.cidr === cidr && route.via === via && route.device === dev);
 }
 
 export interface RoutesOptions {
@@ -162,7 +155,7 @@ export class Routes {
     onPaths?.(paths);
     const hasTunnel = await this.updateTunnel(paths, links);
     const present = parseRoutes(await runTool("ip", ["-j", "route", "show", "proto", ROUTE_PROTOCOL]));
-    this.wanted = wantedRoutes(paths).filter(({ tunnel }) => hasTunnel || tunnel === undefined);
+    this.wanted = hasTunnel ? wantedRoutes(paths) : [];
     const commands = routeCommands(this.wanted, present);
     if (commands.length > 0) await this.apply(commands);
     await tunnels.remove(paths, links);

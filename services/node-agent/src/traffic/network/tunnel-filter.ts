@@ -1,7 +1,7 @@
 import { type Ipv4, VXLAN_PORT } from "@trireme/api";
 import { VXLAN, WIREGUARD } from "./interfaces.ts";
 import { type NftChain, renderReplacement } from "./nft-table.ts";
-import type { Paths } from "./paths.ts";
+import type { TunnelPlan } from "./paths.ts";
 
 /** The nftables table that filters tunnel traffic. */
 export const TUNNEL_TABLE = "trireme-tunnel";
@@ -10,14 +10,13 @@ export const TUNNEL_TABLE = "trireme-tunnel";
  * Renders the commands that replace the table. VXLAN packets are accepted only from nodes. With encryption, cross-node
  * pod traffic may only enter and leave through the WireGuard device. Pure.
  */
-export function renderTunnelFilter({ direct, tunnel }: Paths, address: Ipv4): string {
-  const peers = [...direct, ...(tunnel?.peers ?? [])];
+export function renderTunnelFilter({ device, peers }: TunnelPlan, address: Ipv4): string {
   const chain = (hook: string, ...rules: string[]): [string, NftChain] => [
     hook,
     { hook: `type filter hook ${hook} priority filter`, rules },
   ];
   const chains =
-    tunnel?.device === VXLAN
+    device === VXLAN
       ? [
           chain(
             "input",

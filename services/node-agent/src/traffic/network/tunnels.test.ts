@@ -17,7 +17,6 @@ const present: Link = {
   mtu: 1450,
   isUp: true,
   addresses: [ip("10.244.1.0")],
-  subnets: [],
 };
 
 describe("the device of a tunnel", () => {

@@ -31,7 +31,7 @@ export class Tunnels {
     const { tunnel } = paths;
     if (tunnel === undefined || address === undefined) return;
     // Install the filter before creating the device, so that the device is never unprotected.
-    await this.updateFilter(renderTunnelFilter(paths, address));
+    await this.updateFilter(renderTunnelFilter(tunnel, address));
     const present = links.find(({ name }) => name === tunnel.device);
     const commands = deviceCommands(tunnel, address, present);
     if (commands.length > 0) await createDevice(tunnel, commands);

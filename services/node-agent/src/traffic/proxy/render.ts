@@ -265,7 +265,8 @@ function translations({ podCidr }: NodeNetwork): [string, NftChain][] {
       "nat-postrouting",
       "nat hook postrouting priority srcnat",
       ...(podCidr === undefined ? [] : [`meta skgid ${PROXY_GID} ip daddr @pod-cidrs snat to ${proxySource(podCidr)}`]),
-      `meta mark & ${MARK} == ${MARK} masquerade fully-random`,
+      // A tunnel's outer packet inherits the mark, and must not be masqueraded too (kubernetes/kubernetes#92035).
+      `meta mark & ${MARK} == ${MARK} meta mark set meta mark ^ ${MARK} masquerade fully-random`,
       "ct status dnat ip saddr . ip daddr @hairpins masquerade fully-random",
       ...(podCidr === undefined ? [] : [toOutside]),
       // Host processes pick a source IP before DNAT, so it is not the tunnel's address and must be masqueraded.
