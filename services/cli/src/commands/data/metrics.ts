@@ -2,14 +2,16 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { ENDPOINTSLICES, type EndpointSlice, NODES, type Node, PODS, type Pod } from "@trireme/api";
 import { Command, Option } from "commander";
+import type { Access } from "../../access/access.ts";
 import { readProxyUrl } from "../../docker/forwarder.ts";
-import { withAdminClient } from "../../local/api.ts";
-import { apiAddressOf } from "../../local/cluster-plan.ts";
-import { readCluster } from "../../local/state.ts";
+import { cliError } from "../../errors/problem.ts";
+import { localClusterOf } from "../../local/api.ts";
 import { outsideConfig } from "../../monitoring/prometheus-config.ts";
-import { type ClusterOption, withCluster } from "../options/cluster-option.ts";
+import type { Discovered } from "../../monitoring/targets.ts";
+import { readEndpoint } from "../../users/kubeconfig.ts";
+import { type AccessOptions, withAccess, withClient } from "../options/access-options.ts";
 
-interface ConfigOptions extends ClusterOption {
+interface ConfigOptions extends AccessOptions {
   readonly caFile?: string;
   readonly nodeCaFile?: string;
   readonly tokenFile: string;
@@ -21,37 +23,50 @@ interface ConfigOptions extends ClusterOption {
 export function metricsCommand(): Command {
   const config = new Command("prometheus-config")
     .description("print a configuration for a Prometheus server outside the cluster")
-    .option("--ca-file <file>", "path of the cluster's CA on the Prometheus server (default: the local cluster's file)")
+    .option(
+      "--ca-file <file>",
+      "path of the cluster's CA on the Prometheus server (default: ca.crt, or a local cluster's file)",
+    )
     .option("--node-ca-file <file>", "path of the CA of the nodes' certificates on the Prometheus server")
     .option("--token-file <file>", "a token of ServiceAccount monitoring/prometheus; see deploy/prometheus", "token")
-    .addOption(new Option("--admin", "use the administrator's certificate instead, for a trial").conflicts("tokenFile"))
+    .addOption(new Option("--admin", "use a local cluster's administrator instead, for a trial").conflicts("tokenFile"))
     .option(
       "--static",
       "list the current targets, for Prometheus builds without Kubernetes discovery such as Debian's",
     );
   const command = new Command("metrics").description("connect a Prometheus server outside the cluster");
-  command.addCommand(
-    withCluster(config).action(async (options: ConfigOptions) => {
-      const plan = readCluster(options.cluster);
-      const inside = readFileSync(join(process.env["TRIREME_ROOT"] ?? ".", "deploy/prometheus/prometheus.yml"), "utf8");
-      const { tokenFile, caFile = `${plan.dir}/pki/ca.crt`, nodeCaFile = `${plan.dir}/pki/node-ca.crt` } = options;
-      const identity = options.admin && `${plan.dir}/pki/admin`;
-      const proxyUrl = plan.shape.driver === "docker" ? readProxyUrl(plan) : undefined;
-      const common = { apiServer: apiAddressOf(plan), caFile, nodeCaFile, tokenFile, identity, proxyUrl };
-      if (options.static !== true) {
-        process.stdout.write(outsideConfig(inside, common));
-        return;
-      }
-      const [nodes, slices, pods] = await withAdminClient(plan, (client) =>
-        Promise.all([
-          client.resource<Node>(NODES).list(),
-          client.resource<EndpointSlice>(ENDPOINTSLICES).list(),
-          client.resource<Pod>(PODS).list(),
-        ]),
-      );
-      const found = { nodes: nodes.items, slices: slices.items, pods: pods.items };
-      process.stdout.write(outsideConfig(inside, { ...common, found }));
-    }),
-  );
-  return command;
+  withAccess(config).action((options: ConfigOptions) => withClient(options, (access) => printConfig(access, options)));
+  return command.addCommand(config);
+}
+
+async function printConfig(access: Access, options: ConfigOptions): Promise<void> {
+  const plan = localClusterOf(access);
+  if (options.admin && plan === undefined) {
+    throw cliError("usage", "--admin needs a local cluster", { fix: "use --token-file" });
+  }
+  const inside = readFileSync(join(process.env["TRIREME_ROOT"] ?? ".", "deploy/prometheus/prometheus.yml"), "utf8");
+  const pki = plan === undefined ? "" : `${plan.dir}/pki/`;
+  const { tokenFile, caFile = `${pki}ca.crt`, nodeCaFile = `${pki}node-ca.crt` } = options;
+  const { servers } = await readEndpoint(access, undefined);
+  const config = outsideConfig(inside, {
+    apiServer: `https://${servers[0]}`,
+    caFile,
+    nodeCaFile,
+    tokenFile,
+    identity: options.admin && `${pki}admin`,
+    proxyUrl: plan?.shape.driver === "docker" ? readProxyUrl(plan) : undefined,
+    ...(options.static === true && { found: await discover(access) }),
+  });
+  process.stdout.write(config);
+  if (plan !== undefined) return;
+  process.stderr.write("The machines admit Prometheus after: tri cluster set network.metrics-clients=ITS_ADDRESS\n");
+}
+
+async function discover({ client }: Access): Promise<Discovered> {
+  const [nodes, slices, pods] = await Promise.all([
+    client.resource<Node>(NODES).list(),
+    client.resource<EndpointSlice>(ENDPOINTSLICES).list(),
+    client.resource<Pod>(PODS).list(),
+  ]);
+  return { nodes: nodes.items, slices: slices.items, pods: pods.items };
 }
