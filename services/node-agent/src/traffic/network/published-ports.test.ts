@@ -25,3 +25,9 @@ it("publishes only the allocated ports of a load balancer", () => {
   ]);
   expect(published).toEqual([{ protocol: "tcp", port: 81 }]);
 });
+
+it.each([false, true])("opens the health check of the ingress proxies only with their node ports: %s", (allocates) => {
+  const spec = { type: "LoadBalancer", healthCheckNodePort: 32_000, allocateLoadBalancerNodePorts: allocates };
+  const { listeners } = publishedPorts([{ metadata: { namespace: "kube-system", name: "ingress" }, spec } as Service]);
+  expect(listeners).toHaveLength(allocates ? 1 : 0);
+});

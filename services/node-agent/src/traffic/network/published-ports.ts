@@ -1,5 +1,5 @@
 import { type ProtocolPort, type Service, isClusterPort, parsePort } from "@trireme/api";
-import { isAllocated } from "@trireme/extensions";
+import { INGRESS_SERVICE, isAllocated } from "@trireme/extensions";
 import type { NodeTraffic } from "@trireme/machine";
 
 /** Returns the ports through which clients outside the cluster reach the Services. Pure. */
@@ -9,12 +9,21 @@ export function publishedPorts(services: readonly Service[]): Pick<NodeTraffic, 
     const { externalIPs = [], ports = [] } = service.spec;
     return ports.filter((port) => externalIPs.length > 0 || isAllocated(service, port));
   });
-  const healthChecks = balancers.map(({ spec }) => ({ port: spec.healthCheckNodePort }));
+  const healthChecks = balancers.map((service) => ({ port: healthCheckPort(service) }));
   const nodePorts = services.flatMap(({ spec }) => spec.ports ?? []).map((one) => ({ ...one, port: one.nodePort }));
   return {
     published: distinct([...external, ...nodePorts]),
     listeners: distinct(healthChecks).map((port) => ({ ...port, family: "ipv4" })),
   };
+}
+
+/**
+ * Returns the port at which a node responds to the health checks of a Service's load balancer. The cluster's own Service
+ * opens it only together with its node ports, which it has behind a cloud's load balancer. Pure.
+ */
+export function healthCheckPort({ metadata, spec }: Service): number | undefined {
+  const isOwn = metadata.namespace === INGRESS_SERVICE.namespace && metadata.name === INGRESS_SERVICE.name;
+  return isOwn && spec.allocateLoadBalancerNodePorts === false ? undefined : spec.healthCheckNodePort;
 }
 
 /** Returns the valid TCP and UDP ports, sorted. A Service cannot open a port of the cluster's own processes. */

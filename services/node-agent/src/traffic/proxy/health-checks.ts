@@ -1,4 +1,5 @@
 import { type Port, type Service, isClusterPort, keyOf, parsePort } from "@trireme/api";
+import { healthCheckPort } from "../network/published-ports.ts";
 import type { PortRule } from "./service-rules.ts";
 
 /** Health of a Service on this node, for external load balancers. */
@@ -21,8 +22,8 @@ export function serviceHealth(services: readonly Service[], rules: readonly Port
   }
   const out = new Map<Port, Health>();
   for (const service of services) {
-    const { externalTrafficPolicy, healthCheckNodePort, type } = service.spec;
-    const port = parsePort(healthCheckNodePort);
+    const { externalTrafficPolicy, type } = service.spec;
+    const port = parsePort(healthCheckPort(service));
     if (type !== "LoadBalancer" || externalTrafficPolicy !== "Local" || port === undefined) continue;
     if (isClusterPort("tcp", port) || out.has(port)) continue;
     const { name, namespace = "" } = service.metadata;
