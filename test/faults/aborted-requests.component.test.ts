@@ -264,7 +264,15 @@ it("DNS over TCP", async () => {
   const zone = buildZone("cluster.local", [], [], 1);
   const metrics = new DnsMetrics(createRegistry({ processMetrics: false }), "dns://test", "cluster.local");
   const forwarder = new Forwarder([], () => performance.now());
-  const server = new DnsServer({ address: HOST, port, zone: () => zone, forwarder, metrics, log });
+  const server = new DnsServer({
+    address: HOST,
+    port,
+    isClient: () => true,
+    zone: () => zone,
+    forwarder,
+    metrics,
+    log,
+  });
   await server.start();
   onTestFinished(() => server.stop());
   const names = [...Array<string>(20).fill("a.cluster.local"), "last.example"];

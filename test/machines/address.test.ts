@@ -64,6 +64,7 @@ it("warns that a site depends on one machine, until the cluster has a virtual IP
   await withContext("up -p web");
   expect(await withContext("status")).toContain("depends on one machine");
 
+  await a.ok("tri cluster set network.virtual-ip-api=published");
   await a.ok(`${create} --virtual-ip ${ADDRESS} --address-hook hook`);
   expect(await a.ok("cat .kube/config")).toContain(`https://${ADDRESS}:6443`);
   expect(await b.ok("tri cluster kubeconfig --export")).toContain(`https://${ADDRESS}:6443`);

@@ -87,7 +87,7 @@ function probes(connect: string, open: readonly string[], closed: readonly strin
 const HTTP = "curl -gks --noproxy '*' -m 3 'TARGET'";
 const TCP = "timeout 3 bash -c 'echo >/dev/tcp/TARGET'";
 
-/** Returns the connections with an unexpected outcome. Without `isFiltered`, only NetworkPolicies close anything. */
+/** Returns the connections with an unexpected outcome. Without `isFiltered`, only Trireme closes anything. */
 async function surprises(isFiltered: boolean): Promise<string[]> {
   const filtered = (...targets: string[]): string[] => (isFiltered ? targets : []);
   const published = [80, 8081, 30_080].flatMap((port) => [`${a.address}:${port}`, `[${IPV6.a}]:${port}`]);
@@ -111,17 +111,18 @@ async function surprises(isFiltered: boolean): Promise<string[]> {
       probes(
         HTTP,
         [...published, `${a.address}:8091`, `${c.address}:8081`, `https://${c.address}`],
-        [`${a.address}:30081`, ...filtered(`${ips["near"]}:8080`, `${ips["service"]}:8081`)],
+        [`${a.address}:30081`, `${ips["near"]}:8080`, `${ips["service"]}:8081`],
       ),
     ),
     lab.ok(
       probes(
         TCP,
         [],
-        filtered(
-          ...[6443, 2379, 10_250, 10_880, 53, OWN_PORT].map((port) => `${a.address}/${port}`),
-          `${IPV6.a}/${OWN_PORT}`,
-        ),
+        [
+          ...[2379, 10_250, 10_880, 53].map((port) => `${a.address}/${port}`),
+          `${b.address}/4222`,
+          ...filtered(`${a.address}/6443`, `${a.address}/${OWN_PORT}`, `${IPV6.a}/${OWN_PORT}`),
+        ],
       ),
     ),
     b.ok(
@@ -257,6 +258,7 @@ describe("Docker", () => {
     expect(await within(WAIT_MS, "the container responds", page)).toBe("docker\n");
     await expectTraffic(false);
     expect(await page()).toBe("docker\n");
+    await a.ok(`docker run --rm web /busybox nc -w 5 ${lab.address} 8000 -e /busybox true`);
     await a.ok("docker rm -f $(docker ps -q) && systemctl stop docker.socket docker");
   });
 

@@ -30,6 +30,7 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   "libs/machine/src/identities/bus-identities.component.test.ts": ["nats-server"],
   "libs/cri/src/descriptor.component.test.ts": ["containerd"],
   "libs/machine/src/confinement.component.test.ts": ["containers", "mount"],
+  "libs/machine/src/firewall/perimeter.component.test.ts": ["containers", "ip", "nft"],
   "libs/machine/src/mounts/": ["containers", "mount"],
   "libs/pki/src/request.component.test.ts": ["openssl"],
   "services/cli/src/local/host-faults.component.test.ts": ["containers", "mkfs.ext4", "mount"],
@@ -137,6 +138,7 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   "test/machines/laptop.test.ts": [...LAB, "dnsmasq", "slirp4netns"],
   "test/machines/npm.test.ts": ["git"],
   "test/machines/release.test.ts": [...LAB, "qemu-aarch64"],
+  "test/machines/three-machines.test.ts": [...LAB, "nmap", "prometheus"],
   "test/machines/virtual-": [...LAB, "mkfs.ext4", "qemu-system-x86_64"],
 
   bounds: ["etcdctl"],

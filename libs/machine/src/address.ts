@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { BlockList } from "node:net";
 import { type NetworkInterfaceInfo, networkInterfaces } from "node:os";
 import { knownServers, readHostFile } from "./files.ts";
-import { readMachines } from "./firewall/firewall-sync.ts";
+import { readServerList } from "./firewall/members.ts";
 
 /** A documentation address (RFC 5737), which matches only the default route. */
 const OUTSIDE = "203.0.113.1";
@@ -63,6 +63,6 @@ export function replacementOf(
 export async function addressToFollow(dir: string): Promise<string | undefined> {
   const file = readHostFile(dir);
   if (file?.role !== "server" || file.phase !== "joined" || (await isLocalAddress(file.address))) return undefined;
-  if (knownServers(dir, file).length > 1 || readMachines(dir).length > 1) return undefined;
+  if (knownServers(dir, file).length > 1 || readServerList(dir).machines.length > 1) return undefined;
   return replacementOf(file.address) ?? (file.isOnDefaultRoute ? defaultRouteAddress() : undefined);
 }

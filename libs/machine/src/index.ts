@@ -32,7 +32,17 @@ export {
   writeIfChanged,
   writeRunFiles,
 } from "./files.ts";
-export { FirewallSync, type NodeTraffic, openFirewallsOnce, writeMachines } from "./firewall/firewall-sync.ts";
+export { FirewallSync, type NodeTraffic, closeMachine, openFirewallsOnce } from "./firewall/firewall-sync.ts";
+export {
+  type MemberList,
+  isMemberSource,
+  memberList,
+  readMembers,
+  readTrustedSources,
+  watchMembers,
+  writeServerList,
+} from "./firewall/members.ts";
+export { NOT_A_MEMBER, PERIMETER_TABLE } from "./firewall/perimeter.ts";
 export { type Firewall, findFirewalls, removeFirewallRules } from "./firewall/firewalls.ts";
 export { type RulesetChange, RulesetMonitor, isDamaged } from "./firewall/ruleset-monitor.ts";
 export { type HostFile, firstServerFile, isFounder, joinedFile } from "./host-file.ts";
@@ -58,7 +68,9 @@ export {
   DEFAULT_RANGES,
   type ExternalNames,
   type Machine,
+  MEMBER_FILES,
   POD_BRIDGE,
+  POD_TUNNELS,
   PORTS,
   ROUTE_PROTOCOL,
   type Ranges,

@@ -33,6 +33,22 @@ export const DATA_DIR = "/var/lib/trireme/host";
 
 /** Bridge device that the pods of a node attach to. */
 export const POD_BRIDGE = "cni0";
+/** Tunnel devices for pod traffic between nodes. */
+export const POD_TUNNELS = { vxlan: "trireme-vxlan", wireguard: "trireme-wg" } as const;
+/** The only interfaces on which packets have the addresses of pods. */
+export const POD_INTERFACES: readonly string[] = [POD_BRIDGE, ...Object.values(POD_TUNNELS)];
+
+/** The files of the data directory that define which sources the machine admits. */
+export const MEMBER_FILES = {
+  host: "host.json",
+  knownServers: "servers.json",
+  /** Written by the control process. */
+  server: "machines.json",
+  /** Written by the agent. */
+  node: "nodes.json",
+  /** Written by the machine's owner: IPv4 addresses and CIDRs. */
+  trusted: "trusted-sources",
+} as const;
 
 /**
  * Protocol number that marks the agent's routes (`ip route ... proto`). Other routes are left alone.

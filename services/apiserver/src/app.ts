@@ -29,7 +29,13 @@ import {
 import { AuditLog } from "./audit/audit-log.ts";
 import { Authenticator } from "./auth/authenticator.ts";
 import { createMetricsAuthorizer } from "./auth/metrics-authorizer.ts";
-import { cachedHosts, isServer, revocationReason, subscribeHosts } from "./auth/node/host-records.ts";
+import {
+  type MachinesListener,
+  isServer,
+  revocationReason,
+  subscribeHosts,
+  subscribeMachines,
+} from "./auth/node/host-records.ts";
 import { SigningKeyFiles } from "./auth/tokens/signing-keys.ts";
 import { applyRoute } from "./apply/route.ts";
 import { OffSiteGrants } from "./backups/grants.ts";
@@ -139,8 +145,8 @@ export interface Apiserver {
   /** Returns the cached objects whose `NAMESPACE/NAME` begins with `prefix`. Reading `object` may decode it. */
   cached(resource: Resource, prefix: string): { readonly revision: number; readonly object: KubeObject }[];
   readonly clusterStatus: WebInterface["clusterStatus"];
-  /** Calls `listener` with the addresses of all servers and nodes whenever a host record changes. */
-  onMachines(listener: (addresses: readonly string[]) => void): void;
+  /** Calls `listener` with all servers and nodes, and the cluster's settings, whenever one of them changes. */
+  onMachines(listener: MachinesListener): void;
   /** Starts listening. Resolves when the cache has synced and the default objects exist. */
   start(): Promise<ListeningPorts>;
   /** Fails `/readyz`, drains in-flight requests, and closes everything except the store and bus connections. */
@@ -217,7 +223,7 @@ export async function createApiserver(config: ApiserverConfig, deps: ApiserverDe
     },
     cached: (resource, prefix) => [...cache.of(resource).range(prefix)],
     clusterStatus: servers.clusterStatus,
-    onMachines: (listener) => subscribeHosts(cache, () => listener(cachedHosts(cache).map(({ address }) => address))),
+    onMachines: (listener) => subscribeMachines(cache, listener),
     async start() {
       const ports = await servers.start();
       readiness.start();

@@ -8,7 +8,7 @@ import {
   connectApiserver,
 } from "@trireme/apiserver";
 import { sleep, systemClock } from "@trireme/base";
-import { writeMachines } from "@trireme/machine";
+import { memberList, writeServerList } from "@trireme/machine";
 import { deliver } from "@trireme/notify";
 import type { Logger } from "@trireme/telemetry";
 import { runBackupJob, startBackupJob } from "./backup-job/client.ts";
@@ -64,9 +64,11 @@ export async function createControl(
       pruneOffSite: (prune, _, signal) => runBackupJob(hostDir, { type: "prune", ...prune }, signal),
     }),
   });
-  apiserver.onMachines((addresses) => {
+  apiserver.onMachines((hosts, settings) => {
+    const machines = hosts.map(({ address }) => address);
+    const servers = hosts.filter(({ role }) => role === "server").map(({ address }) => address);
     try {
-      if (hostDir !== undefined) writeMachines(hostDir, addresses);
+      if (hostDir !== undefined) writeServerList(hostDir, memberList(machines, settings), servers);
     } catch (err) {
       log.warn("failed to write the list of machines", { err });
     }

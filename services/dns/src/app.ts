@@ -34,7 +34,7 @@ import { type Logger, MetricsServer, type Registry, registryPage } from "@trirem
 import type { DnsConfig } from "./config.ts";
 import { Forwarder, nameserversOf } from "./forwarder.ts";
 import { DnsMetrics } from "./metrics.ts";
-import { DnsServer } from "./server.ts";
+import { DnsServer, type DnsServerOptions } from "./server.ts";
 import { type Zone, buildZone } from "./zone.ts";
 
 const RESOLV_CONF = "/etc/resolv.conf";
@@ -43,7 +43,7 @@ const RESOLV_CONF_POLL_MS = 5_000;
 
 /** The cluster DNS server that runs on each node. */
 export class ClusterDns {
-  private readonly config: DnsConfig;
+  private readonly config: Omit<DnsConfig, "hostDir">;
   private readonly log: Logger;
   private readonly tls: LiveIdentity;
   private readonly client: ApiClient;
@@ -59,7 +59,12 @@ export class ClusterDns {
   /** Cleared on every change and rebuilt lazily by the next query, so that a burst of changes causes one rebuild. */
   private zone: Zone | undefined;
 
-  constructor(config: DnsConfig, log: Logger, registry: Registry) {
+  constructor(
+    config: Omit<DnsConfig, "hostDir">,
+    isClient: DnsServerOptions["isClient"],
+    log: Logger,
+    registry: Registry,
+  ) {
     const { address, apiServers, clusterDnsDomain, natsUrls, pkiDir, port, serversFile: file } = config;
     this.config = config;
     this.log = log;
@@ -132,6 +137,7 @@ export class ClusterDns {
     this.server = new DnsServer({
       address,
       port,
+      isClient,
       zone: () => this.currentZone(),
       forwarder,
       metrics: new DnsMetrics(registry, `dns://${address}:${port}`, clusterDnsDomain),

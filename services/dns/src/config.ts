@@ -4,6 +4,7 @@ import type { ConfigOf } from "@trireme/config";
 export const dnsFlags = {
   name: flag.string({ help: "Name of the node." }),
   address: flag.string({ help: "Address to listen on." }),
+  hostDir: flag.string({ help: "Data directory of the machine, whose files list the permitted clients." }),
   pkiDir: flag.string({ help: "Directory of ca.crt, dns.crt, dns.key and nats-creds/dns.json." }),
   apiServers: flag.hostPorts({ help: "Addresses of all apiservers." }),
   natsUrls: flag.hostPorts({ help: "Addresses of all NATS servers.", default: [] }),

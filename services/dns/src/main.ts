@@ -1,5 +1,6 @@
 import { collectWhenIdle, systemClock } from "@trireme/base";
 import { parseConfigOrExit } from "@trireme/config";
+import { isMemberSource, readMembers, watchMembers } from "@trireme/machine";
 import { createLogger, createRegistry, serveProfiles } from "@trireme/telemetry";
 import { ClusterDns } from "./app.ts";
 import { dnsFlags } from "./config.ts";
@@ -9,7 +10,15 @@ const STOP_MS = 2000;
 
 const config = parseConfigOrExit("dns", dnsFlags);
 const log = createLogger("dns", { keys: { node: config.name } });
-const dns = new ClusterDns(config, log, createRegistry());
+let members = readMembers(config.hostDir);
+watchMembers(config.hostDir, () => {
+  try {
+    members = readMembers(config.hostDir);
+  } catch (err) {
+    log.warn("failed to read the list of members, keeping the previous one", { err });
+  }
+}).unref();
+const dns = new ClusterDns(config, (source) => isMemberSource(members, source), log, createRegistry());
 await dns.start();
 collectWhenIdle(systemClock);
 serveProfiles("dns", log);

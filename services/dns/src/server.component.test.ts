@@ -19,6 +19,7 @@ import { buildZone } from "./zone.ts";
 // as the upstream server.
 
 const HOST = "127.0.0.1";
+const STRANGER = "127.0.0.66";
 const registry = createRegistry({ processMetrics: false });
 const service: Service = { metadata: { name: "web", namespace: "default" }, spec: { clusterIP: "10.96.0.9" } };
 let zone: Zone | undefined;
@@ -83,6 +84,7 @@ beforeAll(async () => {
   await new Promise<void>((resolve) => upstream.bind(0, HOST, resolve));
   port = await freePort();
   server = new DnsServer({
+    isClient: (address) => address !== STRANGER,
     address: HOST,
     port,
     zone: () => zone,
@@ -228,4 +230,19 @@ describe("Forwarder", () => {
     upstream.close();
     silent.close();
   });
+});
+
+it("sends nothing to a stranger, over UDP or TCP", async () => {
+  const query = queryFor("stranger.example");
+  const received: Buffer[] = [];
+  await using udp = createSocket("udp4", (bytes) => received.push(bytes));
+  await once(udp.bind(0, STRANGER), "listening");
+  await new Promise((resolve) => udp.send(query, port, HOST, resolve));
+  const tcp = connect({ port, host: HOST, localAddress: STRANGER });
+  tcp.on("data", (bytes: Buffer) => received.push(bytes) && tcp.destroy()).write(withLength(query));
+  await new Promise((resolve) => tcp.on("error", resolve).on("close", resolve));
+  // Queries are served in turn, so a response to the stranger would precede this one.
+  await queryUdp(queryFor("member.example"));
+  expect(received).toEqual([]);
+  expect(forwarded).not.toContain("stranger.example");
 });

@@ -35,6 +35,8 @@ const MAX_TCP_BYTES = 65_535;
 export interface DnsServerOptions {
   readonly address: string;
   readonly port: number;
+  /** Whether an address may send queries. Others get no response, since the source of a datagram may be forged. */
+  readonly isClient: (address: string) => boolean;
   /** Returns undefined until the informers have synced. Queries then get SERVFAIL, so clients try the next server. */
   readonly zone: () => Zone | undefined;
   readonly forwarder: Forwarder;
@@ -55,7 +57,7 @@ export class DnsServer {
   constructor(options: DnsServerOptions) {
     this.options = options;
     this.udp.on("message", (bytes, { port, address }) => {
-      if (bytes.length > EDNS_BYTES) return;
+      if (bytes.length > EDNS_BYTES || !options.isClient(address)) return;
       this.enqueue(address, (hasTurn) => {
         const query = hasTurn ? parseQuery(bytes) : undefined;
         if (query === undefined) return;
@@ -120,6 +122,7 @@ export class DnsServer {
   private onConnection(socket: Socket): void {
     const received = new ReadBuffer();
     const source = socket.remoteAddress ?? "";
+    if (!this.options.isClient(source)) return void socket.destroy();
     this.clients.add(socket, source)?.destroy();
     socket.once("close", () => this.clients.delete(socket));
     socket.setTimeout(TCP_IDLE_MS, () => socket.destroy());

@@ -2,11 +2,11 @@ import { errorFrom, systemClock as clock } from "@trireme/base";
 import { FirewallSync, RulesetMonitor, findProgram } from "@trireme/machine";
 import type { Log } from "./supervisor.ts";
 
-/** Keeps the firewalls of a server open for the cluster's machines. Returns a function that stops it. */
-export function openFirewalls(dir: string, write: Log): () => void {
+/** Keeps a server closed to non-members, and its firewalls open for members. Returns a function that stops it. */
+export function syncFirewalls(dir: string, write: Log): () => void {
   // A server needs neither root nor nft for anything else, and in a container it has no firewall.
   if (process.getuid?.() !== 0 || findProgram("nft") === undefined) {
-    write("not opening firewalls, which needs root and nft", {});
+    write("not filtering packets, which needs root and nft", {});
     return () => undefined;
   }
   const line = (message: string, { err, ...keys }: Readonly<Record<string, unknown>> = {}): void =>

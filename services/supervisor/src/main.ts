@@ -3,7 +3,7 @@ import { dirname } from "node:path";
 import { flag, parseConfigOrExit } from "@trireme/config";
 import { SPEC_VERSION, type SupervisorSpec, processIdOf } from "@trireme/machine";
 import { startProgram } from "@trireme/system";
-import { openFirewalls } from "./firewalls.ts";
+import { syncFirewalls } from "./firewalls.ts";
 import { serveJobs } from "./jobs.ts";
 import { watchMachine } from "./machine-watch.ts";
 import { type Log, Supervisor, readSpec } from "./supervisor.ts";
@@ -48,7 +48,7 @@ const apply = (spec: SupervisorSpec): void => {
   supervisor.apply(spec);
   stopDuties();
   const { job, firewallsOf } = spec;
-  duties = [job && serveJobs(job, log), firewallsOf === undefined ? undefined : openFirewalls(firewallsOf, log)];
+  duties = [job && serveJobs(job, log), firewallsOf === undefined ? undefined : syncFirewalls(firewallsOf, log)];
 };
 process.on("SIGHUP", () => apply(readSpec(config.spec)));
 for (const signal of ["SIGTERM", "SIGINT"] as const) {

@@ -354,7 +354,12 @@ export function isRestricted({ isUnsafe, options }: ParsedOptions): boolean {
 
 /** Parses an IPv4 or IPv6 address or CIDR. */
 export function parseSourceRange(text: string): Ipv4Cidr | Ipv6Cidr | undefined {
-  return ipv4RangeOf(text.includes("/") ? text : `${text}/32`) ?? ipv6RangeOf(text);
+  return parseIpv4Range(text) ?? ipv6RangeOf(text);
+}
+
+/** Parses an IPv4 address or CIDR. */
+export function parseIpv4Range(text: string): Ipv4Cidr | undefined {
+  return ipv4RangeOf(text.includes("/") ? text : `${text}/32`);
 }
 
 function parseUnlimitedSources(text: string): IngressOptions | undefined {

@@ -15,7 +15,7 @@ import {
   isPodSecurityVersion,
 } from "@trireme/api";
 import { ownValue } from "@trireme/base";
-import { parseSourceRange } from "../ingress/options.ts";
+import { parseIpv4Range, parseSourceRange } from "../ingress/options.ts";
 import { BACKUP_KEEP_DAYS, BACKUP_PEERS, BACKUP_REPOSITORY, BACKUP_SCHEDULE } from "./backup.ts";
 import { EVICTION_SETTING } from "./eviction.ts";
 import { LOAD_BALANCER_SETTING } from "./load-balancer.ts";
@@ -48,6 +48,9 @@ const isVersion = (help: string): Setting<string> =>
 /** Defines a setting that holds a YAML file. The apiserver validates it on its event loop, so it must be small. */
 const yamlFile = (help: string): Setting<string> =>
   pattern((text) => text.length <= 32 * 1024, "a YAML file of at most 32 KiB", "", help);
+
+const ipv4Ranges = (help: string): Setting<readonly string[]> =>
+  names((text) => parseIpv4Range(text) !== undefined, "IPv4 addresses or CIDRs", help);
 
 export const CLUSTER_SETTINGS = {
   "pod-security.enforce": choice(
@@ -99,7 +102,18 @@ export const CLUSTER_SETTINGS = {
     "deny",
     "Whether pods may connect to the cloud's metadata service, which returns the credentials of their node.",
   ),
+  "network.metrics-clients": ipv4Ranges(
+    "Clients outside the cluster, such as Prometheus, that may connect to the metrics ports. They still need a token.",
+  ),
+  "network.routed-networks": ipv4Ranges(
+    "Networks from and to which the nodes forward packets for anyone. For a node that is also a router.",
+  ),
   "network.virtual-ip": VIRTUAL_IP_SETTING,
+  "network.virtual-ip-api": choice(
+    ["holder", "published"],
+    "holder",
+    "The API at network.virtual-ip: that of the holder, behind its firewall, or that of any server, open to everyone.",
+  ),
   "network.address-hook": ADDRESS_HOOK_SETTING,
   "pods.allowed-unsafe-sysctls": names(
     (name) => NAMESPACED_SYSCTL.test(name),

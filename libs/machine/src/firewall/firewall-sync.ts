@@ -1,13 +1,18 @@
-import { type FSWatcher, existsSync, readFileSync, watch } from "node:fs";
+import { type FSWatcher, readFileSync } from "node:fs";
+import { networkInterfaces } from "node:os";
 import { parseIpv4, parseIpv4Cidr } from "@trireme/api";
 import { type Clock, backoffDelay, errorFrom } from "@trireme/base";
 import type { Logger } from "@trireme/telemetry";
-import { knownServers, readHostFile, writeIfChanged } from "../files.ts";
+import { readHostFile } from "../files.ts";
+import type { HostFile } from "../host-file.ts";
+import { PORTS, isNode } from "../machine.ts";
 import { runTool } from "../tool.ts";
 import { filtersOf } from "./chains.ts";
-import { FIREWALLD_TABLE, openFirewalld } from "./firewalld.ts";
+import { FIREWALLD_TABLE, openFirewalld, usesFirewalld } from "./firewalld.ts";
 import { isForeignTable, legacyTools, listIptables, openTables, readRuleset } from "./firewalls.ts";
 import { type ClusterTraffic, MARK_TABLE, renderMarks } from "./marks.ts";
+import { type MemberList, type Members, readMembers, watchMembers } from "./members.ts";
+import { PERIMETER_TABLE, type Perimeter, renderPerimeter } from "./perimeter.ts";
 import { type RulesetChange, type RulesetMonitor, isDamaged } from "./ruleset-monitor.ts";
 
 /** Debounce delay. Firewalls load their rules in several transactions. */
@@ -15,36 +20,28 @@ const SETTLE_MS = 50;
 const RETRY_BACKOFF = { baseMs: 250, maxMs: 30_000 };
 /** Legacy iptables has no events. While it is unused, a check reads two files in /proc and starts no process. */
 const LEGACY_POLL_MS = 2000;
-/** The addresses of all machines, as the apiserver of this machine last reported them. Only servers have this file. */
-const MACHINES_FILE = "machines.json";
-
-/** Records the addresses of the cluster's machines for the {@link FirewallSync} of a server. */
-export function writeMachines(dir: string, addresses: readonly string[]): void {
-  writeIfChanged(`${dir}/${MACHINES_FILE}`, `${JSON.stringify(addresses.toSorted())}\n`);
-}
-
-export function readMachines(dir: string): string[] {
-  const path = `${dir}/${MACHINES_FILE}`;
-  return existsSync(path) ? (JSON.parse(readFileSync(path, "utf8")) as string[]) : [];
-}
 
 /** What a node knows in addition to the files in its data directory. */
-export type NodeTraffic = Pick<ClusterTraffic, "machines" | "published" | "listeners">;
+export type NodeTraffic = Pick<ClusterTraffic, "published" | "listeners">;
 
-/** The input with which the table of marks and firewalld were last updated. */
+/** The input with which the two tables and firewalld were last updated. */
 interface Applied {
+  perimeter?: string;
   marks?: string;
   firewalld?: string;
 }
 
-const NO_NODE: NodeTraffic = { machines: [], published: [], listeners: [] };
+const NO_NODE: NodeTraffic = { published: [], listeners: [] };
 
 export interface FirewallSyncOptions {
-  /** The machine's data directory. Nothing is opened unless it has a host file. */
+  /** The machine's data directory. Nothing is changed unless it has a host file. */
   readonly dir: string;
   readonly monitor: Pick<RulesetMonitor, "onChange">;
-  /** Set on a node. Returns undefined until its informers have synced. */
-  readonly node?: () => NodeTraffic | undefined;
+  /** Set on a node. Both functions return undefined until its informers have synced. */
+  readonly node?: {
+    readonly members: () => MemberList | undefined;
+    readonly traffic: () => NodeTraffic | undefined;
+  };
   /** Called when an update fails for a second time in a row. */
   readonly onFailed?: (message: string) => void;
   readonly clock: Clock;
@@ -52,8 +49,8 @@ export interface FirewallSyncOptions {
 }
 
 /**
- * Keeps the other firewalls of a machine open for the cluster's traffic. Changes nothing on a machine without one. One
- * process per machine runs it: the agent, or the supervisor of a server that is not a node.
+ * Keeps a machine closed to non-members, and its other firewalls open for the cluster's traffic. One process per machine
+ * runs it: the agent, or the supervisor of a server that is not a node.
  */
 export class FirewallSync {
   private readonly options: FirewallSyncOptions;
@@ -78,10 +75,7 @@ export class FirewallSync {
     const { dir, log, monitor } = this.options;
     if (readHostFile(dir) === undefined) return;
     monitor.onChange((change) => this.onRulesetChange(change));
-    this.watcher = watch(
-      dir,
-      (_, name) => [MACHINES_FILE, "servers.json"].includes(name ?? "") && this.requestUpdate(),
-    );
+    this.watcher = watchMembers(dir, () => this.requestUpdate());
     this.watcher.on("error", (err) => log.warn("failed to watch the list of machines", { err }));
     this.schedule(0);
     void this.pollLegacy();
@@ -97,13 +91,19 @@ export class FirewallSync {
 
   /** Updates the rules if the cluster's machines or published ports have changed. */
   requestUpdate(): void {
-    if (this.watcher !== undefined && this.last?.hasFirewall !== false) this.schedule(SETTLE_MS);
+    if (this.watcher !== undefined) this.schedule(SETTLE_MS);
   }
 
   private onRulesetChange(change: RulesetChange | undefined): void {
     const lostMarks = change === undefined || isDamaged(change, MARK_TABLE);
     if (lostMarks) delete this.applied.marks;
-    if (lostMarks || [...change.tables].some((table) => isForeignTable(table) || table === FIREWALLD_TABLE)) {
+    const lostPerimeter = change === undefined || isDamaged(change, PERIMETER_TABLE);
+    if (lostPerimeter) delete this.applied.perimeter;
+    if (
+      lostMarks ||
+      lostPerimeter ||
+      [...change.tables].some((table) => isForeignTable(table) || table === FIREWALLD_TABLE)
+    ) {
       this.invalidate();
     }
   }
@@ -146,7 +146,7 @@ export class FirewallSync {
     } catch (error) {
       // A single failure is usually a race with a firewall that is loading its rules.
       if (++this.failures === 2) {
-        log.error("failed to open firewall", { err: error });
+        log.error("failed to update firewall", { err: error });
         onFailed?.(errorFrom(error).message);
       }
       if (this.isScheduled || this.stopped) return;
@@ -156,10 +156,30 @@ export class FirewallSync {
   }
 
   private async update(): Promise<void> {
-    const { dir, log, node = () => NO_NODE } = this.options;
+    const { dir, node } = this.options;
+    const file = readHostFile(dir)!;
+    const members = readMembers(dir, node?.members());
+    await this.close(file, members);
+    if (this.last?.hasFirewall !== false) await this.open(file, members);
+  }
+
+  private async close(file: HostFile, members: Members): Promise<void> {
     const { changes } = this;
-    const known = node();
-    const traffic = trafficOf(dir, known ?? NO_NODE);
+    const publishesApi = () => this.options.node?.traffic()?.published.some(({ port }) => port === PORTS.https);
+    // firewalld accepts all translated connections, so it would not apply its zones to the API at the virtual IP.
+    const commands = renderPerimeter(perimeterOf(file, members, usesFirewalld() && publishesApi() !== true));
+    if (commands === this.applied.perimeter) return;
+    delete this.applied.perimeter;
+    await runTool("nft", ["-f", "-"], commands);
+    // A flush during the command may have removed the new table.
+    if (changes === this.changes) this.applied.perimeter = commands;
+  }
+
+  private async open(file: HostFile, members: Members): Promise<void> {
+    const { log, node } = this.options;
+    const { changes } = this;
+    const known = node === undefined ? NO_NODE : node.traffic();
+    const traffic = trafficOf(file, members, known ?? NO_NODE);
     const input = JSON.stringify([traffic, known === undefined]);
     if (input === this.last?.input) return;
     this.last = undefined;
@@ -169,9 +189,14 @@ export class FirewallSync {
   }
 }
 
+/** Loads the perimeter for `file`. A machine does this before any of its processes listens. Needs root and nft. */
+export async function closeMachine(dir: string, file: HostFile): Promise<void> {
+  await runTool("nft", ["-f", "-"], renderPerimeter(perimeterOf(file, readMembers(dir), usesFirewalld())));
+}
+
 /** Opens the firewalls once, for a server whose store must be reachable before its control plane starts. */
 export async function openFirewallsOnce(dir: string): Promise<void> {
-  await openFirewalls(trafficOf(dir, NO_NODE), true, {});
+  await openFirewalls(trafficOf(readHostFile(dir)!, readMembers(dir), NO_NODE), true, {});
 }
 
 /**
@@ -200,16 +225,27 @@ async function openFirewalls(
   return isFirst ? [...opened, "firewalld"] : opened;
 }
 
-function trafficOf(dir: string, node: NodeTraffic): ClusterTraffic {
-  const file = readHostFile(dir)!;
-  const recorded = readMachines(dir);
-  const servers = knownServers(dir, file).map(({ address }) => address);
-  const machines = [file.address, ...servers, ...recorded, ...node.machines].flatMap((one) => parseIpv4(one) ?? []);
+function trafficOf(file: HostFile, { machines, podCidr }: Members, node: NodeTraffic): ClusterTraffic {
+  return { podCidr, serviceCidr: parseIpv4Cidr(file.serviceCidr)!, machines, ...node };
+}
+
+function perimeterOf(file: HostFile, members: Members, closesTranslatedApi: boolean): Perimeter {
   return {
-    podCidr: parseIpv4Cidr(file.podCidr)!,
+    address: parseIpv4(file.address)!,
+    isServer: file.role === "server",
+    isNode: isNode(file),
     serviceCidr: parseIpv4Cidr(file.serviceCidr)!,
-    machines: [...new Set(machines)].toSorted(),
-    published: node.published,
-    listeners: node.listeners,
+    members,
+    uplinks: readUplinks(file.address),
+    closesTranslatedApi,
   };
+}
+
+/** Returns the interfaces that have `address` or a default route. */
+function readUplinks(address: string): string[] {
+  const withRoute = readFileSync("/proc/self/net/route", "utf8").match(/^[\w.-]+(?=\t00000000\t)/gm) ?? [];
+  const withAddress = Object.entries(networkInterfaces())
+    .filter(([, all = []]) => all.some((one) => one.address === address))
+    .map(([label]) => label.split(":")[0]!);
+  return [...new Set([...withRoute, ...withAddress])].toSorted();
 }

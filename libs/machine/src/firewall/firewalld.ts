@@ -39,7 +39,7 @@ function richRules({ listeners, machines, podCidr }: ClusterTraffic): Record<key
         elements: [`port port="${port}" protocol="${protocol}"`],
       })),
     ],
-    ANY: [from(podCidr), ...machines.map((address) => from(address, `destination address="${podCidr}"`))],
+    ANY: [from(podCidr)],
   };
 }
 
@@ -96,6 +96,11 @@ async function updatePolicy(name: string, rules: readonly RichRule[]): Promise<v
     present.filter((text) => !wanted.includes(text)).map((text) => `--remove-rich-rule=${text}`),
   ];
   for (const options of changes) if (options.length > 0) await runTool("firewall-cmd", [policy, ...options]);
+}
+
+/** Whether firewalld has run on this machine since Trireme was installed. */
+export function usesFirewalld(): boolean {
+  return existsSync(SERVICE_FILE);
 }
 
 /** Whether the running firewalld has loaded Trireme's policies. */

@@ -5,6 +5,7 @@ import { runTool, tryTool } from "../tool.ts";
 import { type Filter, type Table, filtersOf, parseIptables, parseNft, renderOpening, renderRemoval } from "./chains.ts";
 import { FIREWALLD_TABLE, hasPolicies, removeFromFirewalld } from "./firewalld.ts";
 import { MARK_TABLE } from "./marks.ts";
+import { PERIMETER_TABLE } from "./perimeter.ts";
 
 const NFT_LIST = ["--handle", "--numeric-priority", "--stateless", "--terse", "list"];
 /** The tables that iptables-nft manages. They must be changed with it, or it could no longer parse them. */
@@ -80,14 +81,15 @@ export async function openTables(tables: readonly Table[]): Promise<string[]> {
   return [...new Set((await change(tables, renderOpening)).map(nameOf))];
 }
 
-/** Removes everything that Trireme added to other firewalls. Its processes must be stopped first. */
+/** Removes the perimeter, and all that Trireme added to other firewalls. Its processes must be stopped first. */
 export async function removeFirewallRules(): Promise<void> {
   await removeFromFirewalld();
   // Without nft, nothing was added.
   if (!(await tryTool("nft", ["--version"]))) return;
-  const { hasMarks, tables } = await readRuleset();
+  const { tables } = await readRuleset();
   await change(tables, renderRemoval);
-  if (hasMarks) await runTool("nft", [`delete table ${MARK_TABLE}`]);
+  for (const table of [MARK_TABLE, PERIMETER_TABLE])
+    await runTool("nft", [`add table ${table}; delete table ${table}`]);
 }
 
 /** A firewall that denies traffic by default. */

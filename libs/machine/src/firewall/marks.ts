@@ -4,6 +4,7 @@
  */
 import { CLUSTER_PORTS, type Ipv4, type Ipv4Cidr, MONITOR_PORT, type ProtocolPort } from "@trireme/api";
 import { POD_BRIDGE } from "../machine.ts";
+import { portSet, renderSet, renderTable } from "./nft.ts";
 
 export const MARK_TABLE = "inet trireme-firewall";
 
@@ -42,10 +43,6 @@ export function renderMarks({ listeners, machines, podCidr, published, serviceCi
   const [internal, external] = [MARKS.internal, MARKS.external].map(
     (mark) => `meta mark set meta mark | ${mark} accept`,
   );
-  const set = (name: string, type: string, elements: readonly string[]): string =>
-    `set ${name} { type ${type}; ${elements.length === 0 ? "" : `elements = { ${elements.join(", ")} };`} }`;
-  const ports = (name: string, list: readonly ProtocolPort[]): string =>
-    set(name, "inet_proto . inet_service", [...new Set(list.map(({ port, protocol }) => `${protocol} . ${port}`))]);
   const hooked = (hook: string, ...rules: string[]): string[] => [
     `chain mark-${hook} { type filter hook ${hook} priority ${MARK_PRIORITY.set};`,
     ...rules,
@@ -61,15 +58,12 @@ export function renderMarks({ listeners, machines, podCidr, published, serviceCi
   const translated = `ct status dnat ct original ip daddr != ${serviceCidr}`;
   const toPublished = `${translated} meta l4proto { tcp, udp } meta l4proto . ct original proto-dst @published`;
   const families = ["ipv4", "ipv6"] as const;
-  const lines = [
-    `table ${MARK_TABLE} {}`,
-    `delete table ${MARK_TABLE}`,
-    `table ${MARK_TABLE} {`,
-    set("machines", "ipv4_addr", machines),
-    ports("ports", OPEN_PORTS),
-    ports("published", published),
+  return renderTable(MARK_TABLE, [
+    renderSet("machines", "ipv4_addr", machines),
+    portSet("ports", OPEN_PORTS),
+    portSet("published", published),
     ...families.map((name) =>
-      ports(
+      portSet(
         `listeners-${name}`,
         listeners.filter(({ family }) => family === name),
       ),
@@ -91,7 +85,6 @@ export function renderMarks({ listeners, machines, podCidr, published, serviceCi
       `${fromPod} ip daddr ${podCidr} ${internal}`,
       `${fromPod} ip daddr @machines ${internal}`,
       `${toPod} ip saddr ${podCidr} ${internal}`,
-      `${toPod} ip saddr @machines ${internal}`,
       `ct direction reply ip saddr ${podCidr} ${internal}`,
       `ct direction reply ip daddr ${podCidr} ${internal}`,
       `${fromPod} ${external}`,
@@ -104,7 +97,5 @@ export function renderMarks({ listeners, machines, podCidr, published, serviceCi
       `ip daddr @machines ${toOpenPort} ${internal}`,
       `ct direction reply ip daddr @machines ${fromOpenPort} ${internal}`,
     ),
-    "}",
-  ];
-  return `${lines.join("\n")}\n`;
+  ]);
 }

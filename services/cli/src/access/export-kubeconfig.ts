@@ -25,7 +25,9 @@ export async function exportKubeconfig(dir: string, server: string | undefined):
   if (file?.role !== "server") {
     throw cliError("usage", `${dir} is not the data directory of a server`, { fix: "run this command on a server" });
   }
-  const { host, url } = parseServer(server ?? readVirtualIp(`${dir}/pki`) ?? file.externalAddress ?? file.address);
+  // By default, the virtual IP serves the API only on a server that is a node.
+  const virtualIp = file.withNode && readVirtualIp(`${dir}/pki`);
+  const { host, url } = parseServer(server ?? virtualIp ?? file.externalAddress ?? file.address);
   const serving = new X509Certificate(readFileSync(`${dir}/pki/apiserver.crt`));
   if ((isIP(host) ? serving.checkIP(host) : serving.checkHost(host)) === undefined) {
     throw cliError("usage", `the API certificate of server "${file.name}" is not valid for ${host}`, {

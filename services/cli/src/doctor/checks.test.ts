@@ -77,6 +77,8 @@ describe("checkFacts", () => {
     ["AppArmor without its parser", withAppArmor(false, false, "2.1.9"), "warn", "package apparmor"],
     ["a runc with a known escape", { programs: [{ ...runc, release: "1.1.5+ds1-1+deb12u1" }] }, "warn", "1.3.6"],
     ["a default range in use", { routes: [{ dst: "10.244.3.0/24", dev: "eth0" }] }, "fail", "--pod-cidr 10.42.0.0/16"],
+    ["a missing perimeter", { perimeter: { isLoaded: false, trusted: [] } }, "warn", "as root with nft"],
+    ["an invalid trusted source", { perimeter: { isLoaded: true, trusted: ["laptop"] } }, "warn", "IPv4 addresses"],
     ["rules without a data directory", { hasRules: true }, "fail", "tri uninstall"],
     ["a port in use", { takenPorts: [{ port: 6443, purpose: "API" }] }, "fail", "sport = :6443"],
     ["a web server", { takenIngressPorts: [{ port: 80, purpose: "Ingress" }] }, "warn", "sport = :80"],

@@ -20,6 +20,7 @@ import { type TakenPort, describeIngressPort, describePort } from "./ports.ts";
 import type { Obstacle } from "./privileges.ts";
 import { checkEscapes } from "./escapes.ts";
 import { type System, installAdvice, installCommand } from "./programs.ts";
+import { type PerimeterFact, checkPerimeter } from "./perimeter.ts";
 import { type CheckResult, fail, ok, warn } from "./result.ts";
 import { type SecurityModules, checkSecurityModules } from "./security-modules.ts";
 
@@ -72,6 +73,8 @@ export interface Facts {
   /** Whether the Service proxy's rules are in the kernel. */
   readonly hasRules: boolean;
   readonly firewalls: readonly Firewall[];
+  /** Set on a running machine. */
+  readonly perimeter?: PerimeterFact | undefined;
   /** Undefined until the machine has joined a cluster. */
   readonly installation?: Installation | undefined;
   /** Set on a running node. */
@@ -119,6 +122,7 @@ export function checkFacts(facts: Facts): CheckResult[] {
     checkSpace(facts),
     ...(facts.routes === undefined ? [] : checkRanges(facts.ranges, facts.routes, installation === undefined)),
     ...checkState(facts),
+    ...checkPerimeter(facts.perimeter),
     ...checkDamage(facts.damage),
     ...checkFencing(facts.fencedPods),
     ...servers.flatMap((server) => checkServer(server, installation, quorum.length === 0)),

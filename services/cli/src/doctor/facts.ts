@@ -37,6 +37,7 @@ import { isMember, probeMembers } from "./quorum.ts";
 import { type Installation, hasServiceRules, readInstallation } from "./installation.ts";
 import { type NetworkFact, mayConverge } from "./network-checks.ts";
 import { checkOwnNetwork } from "./network.ts";
+import { readPerimeter } from "./perimeter.ts";
 import { type RequiredPort, takenIngressPorts, takenPorts } from "./ports.ts";
 import { containerObstacle } from "./privileges.ts";
 import { readSystem } from "./programs.ts";
@@ -121,6 +122,7 @@ export async function collectFacts(dir: string, options: FactOptions): Promise<F
     fencedPods: isRoot && isRunning ? countFencedPods(dir) : 0,
     hasRules: await hasServiceRules(),
     firewalls: isRunning && has("nft") ? await findFirewalls(ranges.podCidr) : [],
+    perimeter: isRunning ? await readPerimeter(dir) : undefined,
     servers: await Promise.all(
       servers.map(async (server) => {
         // The gateway listens only during backups, so a refused connection shows that packets pass.

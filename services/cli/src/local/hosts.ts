@@ -3,6 +3,7 @@ import { STORE_DAMAGE_FILE, TriremeError, ignoringSync, pollUntil } from "@trire
 import {
   criSocketOf,
   killGroup,
+  PERIMETER_TABLE,
   PORTS,
   removedReason,
   signalProcess,
@@ -54,6 +55,8 @@ export async function killHost(host: HostPlan): Promise<void> {
   if (left.length > 0) throw new TriremeError("Timeout", `${host.name}: failed to kill processes ${left.join(", ")}`);
   // The machine's kernel would keep writing to the host's volumes.
   await unmountKubeletDir(host.dir);
+  // It would also keep responding for the host's agent. The command fails if there is no table.
+  await tryProgram(["nsenter", `--net=/run/netns/${host.netns}`, "nft", `delete table ${PERIMETER_TABLE}`]);
 }
 
 /** Starts a killed host as after a reboot: only its files remain. */

@@ -1,6 +1,7 @@
 import { closeSync, openSync, rmSync } from "node:fs";
 import { pollUntil, sleep } from "@trireme/base";
 import {
+  MEMBER_FILES,
   type ProcessId,
   type Programs,
   type SupervisorSpec,
@@ -19,7 +20,7 @@ import {
 } from "@trireme/machine";
 import { mkdirPrivate } from "@trireme/pki";
 import { startProgram } from "@trireme/system";
-import type { ClusterPlan, HostPlan } from "./cluster-plan.ts";
+import { type ClusterPlan, type HostPlan, isIsolated } from "./cluster-plan.ts";
 import { hasNats } from "./drivers/loopback.ts";
 import { balancerChild, balancerConfigOf, enterCommand, supervisorChild } from "./processes.ts";
 import { hasStaleProxies, readUplink, uplinkChild } from "./network/uplink.ts";
@@ -68,11 +69,17 @@ export function prepareHosts(plan: ClusterPlan, programs: Programs): void {
     createCgroup(`${host.cgroup}/pods`, roots);
     const file = readHostFile(host.dir);
     if (!hasProcesses(host)) continue;
+    admitThisMachine(plan, host);
     const supervisor = hostPid(host, "supervisor");
     if (writeRunFiles(host, file, available) && supervisor !== undefined) signalProcess(supervisor, "SIGHUP");
   }
   recordRuntime(plan.dir);
   writeKeeperSpec(plan, programs);
+}
+
+/** Lets `tri`, etcdctl and Prometheus on this machine connect to all ports of a host. */
+export function admitThisMachine({ fabric }: ClusterPlan, host: HostPlan): void {
+  if (isIsolated(host)) writeIfChanged(`${host.dir}/${MEMBER_FILES.trusted}`, `${fabric.rootAddress}\n`);
 }
 
 /** Writes to no host's disk, so it returns even if one is stalled. */

@@ -37,6 +37,7 @@ import { checkNewNode, defaultAddress } from "./defaults.ts";
 import { installedUnit, stopSupervisor } from "./install.ts";
 import { findPrograms } from "./programs.ts";
 import { recordMove } from "./record-move.ts";
+import { closePorts } from "./run.ts";
 import { announceRestart } from "./upgrade-host.ts";
 
 /** The usual grace period of a pod. */
@@ -206,6 +207,8 @@ async function move(host: Machine, file: HostFile, request: StartRequest, progre
     return moved;
   }
   const others = servers.filter((server) => server.name !== name);
+  // The perimeter would still give the connections to the other stores the lost address.
+  if (!(await isLocalAddress(file.address))) await closePorts(dir, { ...file, address }, progress);
   if (others.length > 0) await recordMove(host, others);
   await stopForNewAddresses(host);
   const moved = await changeAddress(host, await withRoute(file, address));

@@ -6,6 +6,7 @@ import {
   PORTS,
   type Programs,
   becomeMember,
+  closeMachine,
   createPodsCgroup,
   isNode,
   joinedFile,
@@ -33,6 +34,15 @@ export function checkNotRunning({ dir, name, role }: Machine): void {
   // After a reboot, this process can have the pid and start time of the previous supervisor.
   if (running === undefined || running.pid === process.pid) return;
   throw new TriremeError("Conflict", `${role} "${name}" is already running with pid ${running.pid}; stop it first`);
+}
+
+/** Closes the machine to non-members. Only warns if it cannot, since a server also runs without privileges. */
+export async function closePorts(dir: string, file: HostFile, progress: Progress): Promise<void> {
+  if (file.address.startsWith("127.")) return;
+  await closeMachine(dir, file).catch((thrown: unknown) => {
+    const cause = errorFrom(thrown).message.split("\n")[0];
+    progress.note(`warning: the cluster's ports are open to the network; closing them needs root and nft: ${cause}`);
+  });
 }
 
 /**

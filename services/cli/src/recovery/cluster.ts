@@ -6,7 +6,7 @@ import { errorFrom, reasonOf } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import { isPullFailure } from "@trireme/diagnosis";
 import { claimKeyOf, isBackedUpKind, snapshotsOf } from "@trireme/extensions";
-import { type Machine, PORTS, waitReady } from "@trireme/machine";
+import { type Machine, NOT_A_MEMBER, PORTS, waitReady } from "@trireme/machine";
 import {
   type Problem,
   type ProjectPlan,
@@ -124,13 +124,14 @@ async function retireIfLost(access: Access, node: Node, server: Machine, progres
   } else await progress.step(`remove ${name}`, () => removeLostMachine(access.client, name, progress.note));
 }
 
-/** Whether the node's agent responds. A forged response could only keep the node's volumes from being restored. */
+/** Whether the node's agent or perimeter responds. A forged response could only keep its volumes from being restored. */
 function isAlive(node: Node): Promise<boolean> {
   const host = internalIpv4(node) ?? "";
   const socket = connect({ host, port: PORTS.agentHttps, rejectUnauthorized: false, timeout: PROBE_MS });
   return new Promise<boolean>((resolve) => {
     socket.on("secureConnect", () => resolve(!checkAgent(node.metadata.name, host, socket.getPeerCertificate())));
-    socket.on("error", () => resolve(false)).on("timeout", () => resolve(false));
+    socket.on("error", ({ code }: NodeJS.ErrnoException) => resolve(code === NOT_A_MEMBER));
+    socket.on("timeout", () => resolve(false));
   }).finally(() => socket.destroy());
 }
 

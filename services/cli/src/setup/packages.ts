@@ -43,6 +43,7 @@ export const PACKAGES = {
   mount: "mount",
   "nats-server": "nats-server",
   nft: "nftables",
+  nmap: "nmap",
   nsenter: "util-linux",
   openssl: "openssl",
   pebble: "pebble",

@@ -27,7 +27,8 @@ export async function readEndpoint(access: Access, dataDir: string | undefined):
   const internal = (endpoints ?? []).flatMap(({ addresses }) => addresses);
   const own = dataDir === undefined ? undefined : readHostFile(dataDir);
   const isServer = own !== undefined && internal.includes(own.address);
-  const external = isServer ? [readVirtualIp(`${dataDir}/pki`) ?? [], own.externalAddress ?? []].flat() : [];
+  const virtualIp = own?.withNode && readVirtualIp(`${dataDir}/pki`);
+  const external = isServer ? [virtualIp ?? [], own.externalAddress ?? []].flat() : [];
   const withPort = (host: string): string => `${host}:${PORTS.https}`;
   // The caller's loopback addresses are those of tunnels or of a load balancer on this machine.
   const remote = known.filter((address) => !/^(?:127\.|localhost:|\[?::1\]?:)/.test(address));

@@ -285,8 +285,9 @@ export class Network {
     const valid = <T>(values: readonly (T | undefined)[]): T[] =>
       [...new Set(values.filter((value) => value !== undefined))].toSorted();
     const ip = parseIpv4(settings.current["network.virtual-ip"]);
+    const slice = informers.slices.get("default", "kubernetes");
     return {
-      ...(ip && { virtualIp: { ip, servers: apiTargets(informers.slices.get("default", "kubernetes"), address) } }),
+      ...(ip && { virtualIp: { ip, servers: apiTargets(slice, address, settings.current["network.virtual-ip-api"]) } }),
       podCidrs: valid([...nodes.map((node) => parseIpv4Cidr(node.spec?.podCIDR)), podCidr]),
       allowsMetadata: settings.current["network.cloud-metadata"] === "allow",
       loadBalancer: settings.current["services.load-balancer"],

@@ -4,13 +4,17 @@ import type { Informer } from "@trireme/controller";
 import type { ClusterSettings } from "@trireme/extensions";
 import {
   FirewallSync,
+  MEMBER_FILES,
+  type MemberList,
   type NodeTraffic,
   PORTS,
   type RulesetChange,
   RulesetMonitor,
   isDamaged,
+  memberList,
   runTool,
 } from "@trireme/machine";
+import { StateFile } from "@trireme/system";
 import type { Logger } from "@trireme/telemetry";
 import type { LiveConfig } from "../cluster/live-config.ts";
 import type { RuntimeIndex } from "../runtime/runtime-index.ts";
@@ -63,17 +67,20 @@ export class PacketFilter {
   /** In the order of their repair. Policies come first, so that no Service leads to an unprotected pod. */
   private readonly rules: readonly Rules[];
   private readonly damaged = new Set<Rules>();
+  private readonly memberFile: StateFile;
+  private savedMembers = "";
   private isRepairing = false;
 
   constructor(options: PacketFilterOptions) {
     const { clock, dir, index, informers, log, network, policies, ports, warn } = options;
     this.options = options;
+    this.memberFile = new StateFile(`${dir}/${MEMBER_FILES.node}`);
     this.monitor = new RulesetMonitor(clock, log);
     this.firewalls = new FirewallSync({
       dir,
       monitor: this.monitor,
-      node: () => this.traffic(),
-      onFailed: (message) => warn("FirewallNotOpened", `${message}; run \`tri doctor\` on the node`),
+      node: { members: () => this.members(), traffic: () => this.traffic() },
+      onFailed: (message) => warn("FirewallNotUpdated", `${message}; run \`tri doctor\` on the node`),
       clock,
       log,
     });
@@ -117,15 +124,31 @@ export class PacketFilter {
     return address !== undefined && limitDnsQueries(address, this.options.warn);
   }
 
+  /** Returns the current list, and saves it for the DNS server, the monitor and the next boot. */
+  private members(): MemberList | undefined {
+    const { informers, log, settings } = this.options;
+    if (!informers.nodes.hasSynced) return undefined;
+    const addresses = informers.nodes.list().flatMap((node) => internalIpv4(node) ?? []);
+    const list = memberList(addresses, settings.current);
+    const text = JSON.stringify(list);
+    if (text === this.savedMembers) return list;
+    this.savedMembers = text;
+    this.memberFile.save(text).catch((err: unknown) => {
+      this.savedMembers = "";
+      log.warn("failed to save the list of nodes", { err });
+    });
+    return list;
+  }
+
   private traffic(): NodeTraffic | undefined {
     const { nodes, pods, policies, services } = this.options.informers;
     if (!nodes.hasSynced || !services.hasSynced) return undefined;
     const { listeners, published } = publishedPorts(services.list());
     const ipv6 = ipv6Ports(services.list(), policies.list(), pods.list(), nodes.list());
+    const publishesApi = this.options.settings.current["network.virtual-ip-api"] === "published";
     return {
-      machines: nodes.list().flatMap((node) => internalIpv4(node) ?? []),
       // Only translated connections match, so this opens the API at the virtual IP and at no address of a machine.
-      published: [...published, ...(this.options.settings.current["network.virtual-ip"] ? API_PORTS : [])],
+      published: [...published, ...(publishesApi ? API_PORTS : [])],
       listeners: [...listeners, ...ipv6.map((port) => ({ protocol: "tcp", port, family: "ipv6" }) as const)],
     };
   }

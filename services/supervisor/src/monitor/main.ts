@@ -6,7 +6,18 @@ import { MONITOR_PORT, ipv4Contains, parseIpv4, parseIpv4Cidr } from "@trireme/a
 import { assert, ignoringSync, systemClock as clock } from "@trireme/base";
 import { flag, parseConfigOrExit } from "@trireme/config";
 import { parseMonitorMessage } from "@trireme/health";
-import { POD_BRIDGE, isAlive, isAnnounced, isWanted, knownServers, readHostFile, readPidFile } from "@trireme/machine";
+import {
+  POD_BRIDGE,
+  isAlive,
+  isAnnounced,
+  isMemberSource,
+  isWanted,
+  knownServers,
+  readHostFile,
+  readMembers,
+  readPidFile,
+  watchMembers,
+} from "@trireme/machine";
 import { readSpec } from "../supervisor.ts";
 import { DiskProbe } from "./disks.ts";
 import { type ProcessHistory, failingProcesses, recordSamples } from "./processes.ts";
@@ -28,6 +39,9 @@ assert(file !== undefined && podCidr !== undefined, "the machine has joined a cl
 const disks = new DiskProbe(dir, clock);
 let histories: ProcessHistory[] = [];
 let servers = file.servers;
+let members = readMembers(dir);
+// A new candidate for the virtual IP takes the address if the holder ignores its pings for a few seconds.
+watchMembers(dir, () => ignoringSync("EIO", () => (members = readMembers(dir))));
 
 function sample(): void {
   // A read from a stalled disk would block this thread, unless the file is cached.
@@ -53,6 +67,8 @@ const responder = new Responder({
   now: () => clock.now(),
 });
 socket.on("message", (data, from) => {
+  // The perimeter drops these datagrams too, but another program can flush it.
+  if (!isMemberSource(members, from.address)) return;
   const message = parseMonitorMessage(data.toString());
   if (message !== undefined && from.port !== 0) responder.receive(message, from.address, from.port);
 });

@@ -1,5 +1,6 @@
 import { CONFIGMAPS, type ConfigMap, HOST_LABEL, type KubeObject, type Resource } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
+import { type ClusterSettings, SETTINGS_CONFIGMAP, clusterSettings } from "@trireme/extensions";
 import { type HostData, type HostRole, NODE_AUTHORITY, hostRecordName } from "@trireme/pki";
 import { AUTHORITY, HOST_ID, type User } from "../../request/user.ts";
 import type { ConsistentReads } from "../../storage/consistent-reads.ts";
@@ -37,6 +38,19 @@ export function isServer(cache: WatchCache, name: string): boolean {
 export function subscribeHosts(cache: WatchCache, listener: () => void): void {
   const prefix = `${JOIN_NAMESPACE}/${hostRecordName("")}`;
   cache.subscribe(RESOURCE, { onEvent: ({ path }) => path.startsWith(prefix) && listener(), onReset: listener });
+}
+
+export type MachinesListener = (hosts: readonly HostRecord[], settings: ClusterSettings) => void;
+
+/** Calls `listener` whenever a host record or the cluster's settings change. */
+export function subscribeMachines(cache: WatchCache, listener: MachinesListener): void {
+  const key = `${SETTINGS_CONFIGMAP.namespace}/${SETTINGS_CONFIGMAP.name}`;
+  const notify = (): void => {
+    const settings = cache.of(RESOURCE).get(key)?.object as ConfigMap | undefined;
+    listener(cachedHosts(cache), clusterSettings(settings?.data));
+  };
+  subscribeHosts(cache, notify);
+  cache.subscribe(RESOURCE, { onEvent: ({ path }) => path === key && notify(), onReset: () => undefined });
 }
 
 /** Returns all host records once the cache is up to date. Throws ServiceUnavailable if the cache lags. */

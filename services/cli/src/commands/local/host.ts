@@ -150,6 +150,7 @@ function execCommand(): Command {
     .addHelpText("after", EXEC_HELP);
   return withCluster(sub).action(async (name: string, words: string[], options: ClusterOption) => {
     requireNamespaces(options.cluster);
-    process.exitCode = await execOn(hostOf(readCluster(options.cluster), name), words);
+    const plan = readCluster(options.cluster);
+    process.exitCode = await execOn(plan, hostOf(plan, name), words);
   });
 }

@@ -25,7 +25,7 @@ import { installService, runningUnit } from "../../machine/install.ts";
 import { DEFAULT_CLUSTER, prepareMachine } from "../../machine/prepare.ts";
 import { rejectOldCluster } from "../../machine/old-cluster.ts";
 import { findPrograms } from "../../machine/programs.ts";
-import { checkNotRunning, describeStarted, execSupervisor, finishStart } from "../../machine/run.ts";
+import { checkNotRunning, closePorts, describeStarted, execSupervisor, finishStart } from "../../machine/run.ts";
 import { type AcmeOptions, acmeSettings, applySettings } from "../../machine/settings.ts";
 import { SHUTDOWN_SECONDS, shutDownPods } from "../../machine/shutdown.ts";
 import { type Progress, createProgress } from "../../progress.ts";
@@ -159,6 +159,7 @@ export async function startMachine(options: MachineOptions, role: HostRole): Pro
   const file = await prepareMachine(host, { cluster, ranges: options, join, server, install }, progress);
   recordRuntime(host.dir);
   if (isNode(host)) await preloadKernelModules();
+  await closePorts(host.dir, file, progress);
   if (!options.install) execSupervisor(host, file, programs);
   await installService(host, progress);
   await progress.step(`${host.name} ready`, () => waitReady(host));

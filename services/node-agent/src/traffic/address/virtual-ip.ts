@@ -1,7 +1,7 @@
 import { randomUUID } from "node:crypto";
 import { type Socket, createSocket } from "node:dgram";
 import { join } from "node:path";
-import { type Ipv4, MONITOR_PORT, type NodeCondition, externalIpv4, parseIpv4 } from "@trireme/api";
+import { ELECTION_PORT, type Ipv4, MONITOR_PORT, type NodeCondition, externalIpv4, parseIpv4 } from "@trireme/api";
 import { type Clock, untilNextPeriod } from "@trireme/base";
 import {
   ADDRESS_HOLDER,
@@ -165,8 +165,9 @@ export class VirtualIp {
       if (peer !== undefined) this.responses.set(peer, message.holds === true);
     });
     socket.on("error", (err) => log.warn("failed to ping monitors", { err }));
-    // Firewalls admit the machine's own address, which may not be the source of its route.
-    return socket.bind(0, config.address).unref();
+    // Firewalls admit the machine's own address, which may not be the source of its route. They can
+    // close only a fixed port, at which a flood would otherwise crowd out the responses.
+    return socket.bind(ELECTION_PORT, config.address).unref();
   }
 }
 

@@ -45,13 +45,19 @@ export function isPodAddress({ podCidrs }: NodeNetwork, address: Ipv4): boolean 
 
 /**
  * Returns the ready servers of the slice `default/kubernetes`, or all if none is ready. A ready server selects only
- * itself, so its API does not wait until the slice has dropped a dead server.
+ * itself, so its API does not wait until the slice has dropped a dead server. Unless the API is published, no other
+ * server is a target: its firewall would take a forwarded connection for that of a member.
  */
-export function apiTargets(slice: EndpointSlice | undefined, own: Ipv4 | undefined): Ipv4[] {
+export function apiTargets(
+  slice: EndpointSlice | undefined,
+  own: Ipv4 | undefined,
+  mode: "holder" | "published",
+): Ipv4[] {
   const endpoints = slice?.endpoints ?? [];
   const ready = endpoints.filter(({ conditions }) => conditions?.ready);
   const all = (ready.length > 0 ? ready : endpoints).flatMap(({ addresses }) => parseIpv4(addresses?.[0]) ?? []);
-  return own !== undefined && all.includes(own) ? [own] : all;
+  if (own !== undefined && all.includes(own)) return [own];
+  return mode === "published" ? all : [];
 }
 
 /** Whether the address is in the load balancer pool, or the virtual IP. The address of a machine never counts as one. */

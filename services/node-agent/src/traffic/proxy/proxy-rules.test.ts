@@ -39,17 +39,18 @@ it("closes the private ports of other nodes at their addresses in the pod networ
   expect([...elements]).toEqual(expect.arrayContaining(["10.244.2.0 . udp . 10252", "10.244.2.1 . udp . 10252"]));
 });
 
-it("forwards the API at the virtual IP to its own server if that is ready, and else to the ready ones", () => {
+it("forwards the API at the virtual IP to its own server if that is ready, and to others only if it is published", () => {
   const [ip, own] = [machines("172.30.0.100")[0]!, network.address!];
-  const rulesWith = (ready: boolean): readonly string[] => {
-    const servers = apiTargets(slice("kubernetes", [at(own, "", { ready }), at("172.30.0.11", "")]), own);
+  const rulesWith = (ready: boolean, mode: "holder" | "published" = "holder"): readonly string[] => {
+    const servers = apiTargets(slice("kubernetes", [at(own, "", { ready }), at("172.30.0.11", "")]), own, mode);
     const table = proxyTable([], { ...network, virtualIp: { ip, servers } });
     // The machine's own ports are closed there.
     expect([...table.sets.get("pool-ips")!.elements]).toEqual([ip]);
     return table.chains.get("services")!.rules.filter((rule) => rule.includes(ip));
   };
   expect(rulesWith(true)).toEqual([expect.stringMatching(/6443, 6444.* dnat .*172.30.0.21 }$/)]);
-  expect(rulesWith(false).join()).toMatch(/masquerade.* dnat .*{ 0 : 172.30.0.11 }$/);
+  expect(rulesWith(false)).toEqual([]);
+  expect(rulesWith(false, "published").join()).toMatch(/masquerade.* dnat .*{ 0 : 172.30.0.11 }$/);
 });
 
 it("targets get connections by the weights in the slice", () => {

@@ -1,0 +1,129 @@
+/** The table that closes Trireme's own ports, its ranges and a node's forwarding to all but members. Pure. */
+import {
+  INGRESS_PORTS,
+  type Ipv4,
+  type Ipv4Cidr,
+  METRICS_PORTS,
+  MONITOR_PORT,
+  PRIVATE_NODE_PORTS,
+  type ProtocolPort,
+  MEMBER_PORTS,
+} from "@trireme/api";
+import { POD_INTERFACES, PORTS } from "../machine.ts";
+import type { Members } from "./members.ts";
+import { portSet, renderSet, renderTable } from "./nft.ts";
+
+export const PERIMETER_TABLE = "ip trireme-perimeter";
+
+/**
+ * The error of a connection from a non-member to a node's agent. Unlike silence or a reset, it shows a server that was
+ * restored at a new address that the node still runs, so that the node's volumes are not replaced by backups.
+ */
+export const NOT_A_MEMBER = "ENOPROTOOPT";
+
+export interface Perimeter {
+  readonly address: Ipv4;
+  readonly isServer: boolean;
+  readonly isNode: boolean;
+  readonly serviceCidr: Ipv4Cidr;
+  readonly members: Members;
+  /** The interfaces that have the machine's address or a default route. */
+  readonly uplinks: readonly string[];
+  /** Whether connections that were translated to the API must come from members. */
+  readonly closesTranslatedApi: boolean;
+}
+
+const DESTINATION = "meta l4proto . th dport";
+
+/** Pods are recognized by their interface, since a neighbour can forge their addresses. */
+const INSIDE = `{ ${["lo", ...POD_INTERFACES].map((name) => `"${name}"`).join(", ")} }`;
+const FROM_INSIDE = [`iifname ${INSIDE} accept`, "ip saddr @trusted accept"];
+const FROM_METRICS_CLIENT = `ip saddr @metrics-clients ${DESTINATION} @metrics-ports accept`;
+
+/** Renders the transaction that replaces the table. Its `accept` leaves the verdict to the machine's other tables. */
+export function renderPerimeter(perimeter: Perimeter): string {
+  const { isNode, isServer, members } = perimeter;
+  const ranges = "ipv4_addr; flags interval; auto-merge";
+  const own: ProtocolPort[] = [...(isServer ? MEMBER_PORTS.server : []), ...(isNode ? MEMBER_PORTS.node : [])];
+  return renderTable(PERIMETER_TABLE, [
+    renderSet("machines", "ipv4_addr", members.machines),
+    renderSet("store-peers", "ipv4_addr", members.storePeers),
+    renderSet("trusted", ranges, members.trusted),
+    renderSet("metrics-clients", ranges, members.metricsClients),
+    renderSet("routed", ranges, members.routedNetworks),
+    portSet("own-ports", own),
+    portSet("member-ports", [...MEMBER_PORTS.server, ...MEMBER_PORTS.node]),
+    portSet("metrics-ports", METRICS_PORTS),
+    ...input(perimeter),
+    ...ownSource(perimeter),
+    ...(isNode ? [...prerouting(perimeter), ...forward(perimeter)] : []),
+  ]);
+}
+
+function chain(type: string, hook: string, priority: string, rules: readonly string[]): string[] {
+  return [`chain ${hook} { type ${type} hook ${hook} priority ${priority};`, ...rules, "}"];
+}
+
+/** The owner may use the same ports at other addresses, such as 53 on the bridge of virtual machines. */
+function input({ address, closesTranslatedApi, isNode }: Perimeter): string[] {
+  const onAllAddresses = PRIVATE_NODE_PORTS.filter(({ protocol }) => protocol === "udp").map(({ port }) => port);
+  const ofNode = [
+    `ct status dnat tcp dport { ${Object.values(INGRESS_PORTS).join(", ")} } accept`,
+    `udp dport { ${onAllAddresses.join(", ")} } counter drop`,
+    `ip daddr ${address} tcp dport ${PORTS.agentHttps} counter reject with icmp type prot-unreachable`,
+  ];
+  return chain("filter", "input", "filter - 1", [
+    ...FROM_INSIDE,
+    "ip saddr @machines accept",
+    // The port of WireGuard is in the range of ephemeral ports.
+    "meta l4proto udp ct direction reply accept",
+    `ip saddr @store-peers tcp dport { ${PORTS.storeClient}, ${PORTS.storePeer} } accept`,
+    FROM_METRICS_CLIENT,
+    ...(isNode ? ofNode : []),
+    ...(closesTranslatedApi ? [`ct status dnat tcp dport { ${PORTS.https}, ${PORTS.grpc} } counter drop`] : []),
+    `ip daddr ${address} ${DESTINATION} @own-ports counter drop`,
+  ]);
+}
+
+/** Peers admit only the machine's address, which on a machine with several may not be the source of its route. */
+function ownSource({ address, members }: Perimeter): string[] {
+  return chain("nat", "postrouting", "srcnat - 1", [
+    `oifname ${INSIDE} accept`,
+    `ip saddr ${address} accept`,
+    "ip daddr != @machines accept",
+    `ip saddr ${members.podCidr} snat to ${address} fully-random`,
+    "fib saddr type != local accept",
+    `${DESTINATION} @member-ports snat to ${address} fully-random`,
+    `udp sport ${MONITOR_PORT} snat to ${address}`,
+  ]);
+}
+
+/** Runs before DNAT. Pod traffic between machines uses a tunnel, so the ranges occur on no other interface. */
+function prerouting({ members, serviceCidr }: Perimeter): string[] {
+  return chain("filter", "prerouting", "raw", [
+    ...FROM_INSIDE,
+    `ip saddr ${members.podCidr} counter drop`,
+    `ip daddr { ${members.podCidr}, ${serviceCidr} } counter drop`,
+  ]);
+}
+
+/** A node turns forwarding on for all interfaces. The owner's containers, virtual machines and VPNs keep using it. */
+function forward({ uplinks }: Perimeter): string[] {
+  return chain("filter", "forward", "filter - 1", [
+    ...FROM_INSIDE,
+    "ct direction reply accept",
+    "ct state related accept",
+    // A host port on 127.0.0.1 is translated before the kernel would discard that destination.
+    "ct status dnat ct original ip daddr != 127.0.0.0/8 accept",
+    `ip daddr @machines ${FROM_METRICS_CLIENT}`,
+    // Docker would masquerade these connections to the address of a member.
+    `ip saddr != @machines ip daddr @machines ${DESTINATION} @member-ports counter drop`,
+    "ip saddr @routed accept",
+    "ip daddr @routed accept",
+    'meta iifkind { "tun", "wireguard" } accept',
+    // With br_netfilter, frames between the ports of one bridge also pass this chain.
+    ...uplinks.map((name) => `iifname "${name}" oifname != "${name}" counter drop`),
+    'meta iifkind "bridge" accept',
+    "counter drop",
+  ]);
+}
