@@ -1,9 +1,10 @@
 // Programs a node's routes to pods on other nodes: `node routes-harness.ts NAME ADDRESS DIR`, in its network namespace.
 // Each line of standard input is `{nodes, isEncrypted}`. Writes the public key of the node. Exits at the end of the
-// input.
+// input, once the routes are set.
 import { createInterface } from "node:readline";
 import type { Node } from "@trireme/api";
 import { systemClock } from "@trireme/base";
+import { DEFAULT_RANGES } from "@trireme/machine";
 import { Routes, Tunnels, wireguardKey } from "@trireme/node-agent";
 import { silentLogger } from "@trireme/telemetry";
 
@@ -13,8 +14,9 @@ const keyFile = `${dir}/wireguard.key`;
 const routes = new Routes({
   self,
   address,
+  ranges: DEFAULT_RANGES,
   nodes: { list: () => state?.nodes ?? [] },
-  tunnels: new Tunnels(address, keyFile, systemClock),
+  tunnels: new Tunnels(address, DEFAULT_RANGES, keyFile, systemClock),
   isEncrypted: () => state?.isEncrypted === true,
   clock: systemClock,
   log: silentLogger,
@@ -26,5 +28,5 @@ createInterface({ input: process.stdin })
     if (isFirst) routes.start();
     else routes.requestUpdate();
   })
-  .on("close", () => process.exit(0));
+  .on("close", () => routes.stop());
 console.log(wireguardKey(keyFile));

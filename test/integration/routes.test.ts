@@ -20,7 +20,7 @@ const clock = startTickingClock();
 
 const ip = (...args: string[]): string => execFileSync("ip", args, { encoding: "utf8" });
 const inside = (...args: string[]): string => ip("-n", NETNS, ...args);
-const route = (): string => inside("route", "show", "proto", "84").trim();
+const route = (): string => inside("route", "show", "10.244.202.0/24", "proto", "84").trim();
 
 function plugIn(): void {
   inside("link", "add", "eth0", "type", "veth", "peer", "name", "cable");

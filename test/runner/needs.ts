@@ -91,7 +91,8 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   "test/integration/systemd.test.ts": ["systemd-analyze"],
   "test/integration/test-control-plane.test.ts": [],
   "test/integration/testcontainers.test.ts": [...E2E, "dockerd", "prometheus"],
-  "test/integration/tunnels.test.ts": [...CLUSTER, "wg", "wireguard-go"],
+  "test/integration/tunnels.test.ts": [...CLUSTER, "wireguard-go"],
+  "test/integration/encryption.test.ts": [...CLUSTER, "tcpdump", "wireguard-go"],
 
   "test/e2e/": E2E,
   "test/e2e/clients/client-libraries.test.ts": [...E2E, "/usr/bin/python3"],

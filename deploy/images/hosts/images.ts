@@ -78,7 +78,7 @@ const serverPackages: DebianLayer = { from: "debian", packages: ["nats-server"],
 
 const nodePackages: DebianLayer = {
   from: "debian",
-  packages: ["nftables", "iptables", "conntrack", "kmod", "haproxy", "libseccomp2"],
+  packages: ["nftables", "iptables", "conntrack", "kmod", "haproxy", "wireguard-tools", "libseccomp2"],
   without: INSTALLERS,
 };
 

@@ -76,6 +76,7 @@ export {
   type Ranges,
   isNode,
 } from "./machine.ts";
+export { SINK, routeToSink } from "./sink.ts";
 export type { BalancerConfig } from "./processes/balancer-config.ts";
 export { findVarLog, mapLogPath, mountLogs, unmountLogs } from "./mounts/log-mounts.ts";
 export {

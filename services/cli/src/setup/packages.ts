@@ -66,6 +66,7 @@ export const PACKAGES = {
   ssh: "openssh-client",
   strace: "strace",
   "systemd-analyze": "systemd",
+  tcpdump: "tcpdump",
   unzip: "unzip",
   "update-ca-certificates update-ca-trust": "ca-certificates",
   wg: "wireguard-tools",
@@ -92,6 +93,7 @@ export const CLUSTER_PROGRAMS: readonly ProgramName[] = [
   "haproxy",
   "busybox",
   "nsenter",
+  "wg",
   ...SERVER_PROGRAMS,
 ];
 

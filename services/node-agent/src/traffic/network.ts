@@ -16,6 +16,7 @@ import type { Clock } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import type { EventRecorder, Informer } from "@trireme/controller";
 import type { ClusterSettings } from "@trireme/extensions";
+import { DEFAULT_RANGES, readHostFile } from "@trireme/machine";
 import type { Logger } from "@trireme/telemetry";
 import type { NodeCache } from "../cluster/informers.ts";
 import { isHeartbeat } from "../model/heartbeats.ts";
@@ -88,12 +89,14 @@ export class Network {
   constructor(options: NetworkOptions) {
     const { clock, config, drainer, events, informers, log, metrics, settings, watcher } = options;
     const keyFile = join(config.dir, "wireguard.key");
+    const ranges = readHostFile(config.dir) ?? DEFAULT_RANGES;
     this.options = options;
     this.publicKey = wireguardKey(keyFile);
-    this.tunnels = new Tunnels(config.address, keyFile, clock);
+    this.tunnels = new Tunnels(config.address, ranges, keyFile, clock);
     this.routes = new Routes({
       self: config.name,
       address: config.address,
+      ranges,
       nodes: informers.nodes,
       tunnels: this.tunnels,
       isEncrypted: () => settings.current["network.encryption"] === "wireguard",

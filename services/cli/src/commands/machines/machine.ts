@@ -1,5 +1,5 @@
 import { resolve } from "node:path";
-import { TriremeError } from "@trireme/base";
+import { TriremeError, errorFrom } from "@trireme/base";
 import {
   DEFAULT_RANGES,
   type JoinOptions,
@@ -10,6 +10,7 @@ import {
   preloadKernelModules,
   readHostFile,
   recordRuntime,
+  routeToSink,
   stopProcesses,
   waitReady,
 } from "@trireme/machine";
@@ -160,6 +161,12 @@ export async function startMachine(options: MachineOptions, role: HostRole): Pro
   recordRuntime(host.dir);
   if (isNode(host)) await preloadKernelModules();
   await closePorts(host.dir, file, progress);
+  if (isNode(host) && !options.install) {
+    // Pods and proxies start before the agent has reached the API. The agent retries a failure.
+    await routeToSink(file, host.address).catch((thrown: unknown) => {
+      progress.note(`warning: failed to route the ranges of pods and Services: ${errorFrom(thrown).message}`);
+    });
+  }
   if (!options.install) execSupervisor(host, file, programs);
   await installService(host, progress);
   await progress.step(`${host.name} ready`, () => waitReady(host));

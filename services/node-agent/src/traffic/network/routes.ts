@@ -2,7 +2,7 @@ import { isDeepStrictEqual } from "node:util";
 import type { Ipv4, Ipv4Cidr, Node } from "@trireme/api";
 import { parseIpv4, parseIpv4Cidr } from "@trireme/api";
 import { type Clock, errorFrom } from "@trireme/base";
-import { ROUTE_PROTOCOL, runTool } from "@trireme/machine";
+import { ROUTE_PROTOCOL, type Ranges, SINK, routeToSink, runTool } from "@trireme/machine";
 import type { Logger } from "@trireme/telemetry";
 import { KernelNetworkMonitor } from "./kernel-events.ts";
 import { type Link, type Paths, decidePaths, parseLinks } from "./paths.ts";
@@ -39,7 +39,7 @@ export function routeCommands(wanted: readonly Route[], present: readonly Route[
   const want = new Set(wanted.map((route) => route.cidr));
   return [
     ...present
-      .filter((route) => !want.has(route.cidr))
+      .filter((route) => route.device !== SINK && !want.has(route.cidr))
       .map((route) => `route del ${route.cidr} proto ${ROUTE_PROTOCOL}`),
     ...wanted.filter((route) => !have.has(textOf(route))).map((route) => `route replace ${textOf(route)}`),
   ];
@@ -63,6 +63,7 @@ export interface RoutesOptions {
   /** Name of this node. */
   readonly self: string;
   readonly address: string;
+  readonly ranges: Ranges;
   readonly nodes: { list(): readonly Node[] };
   readonly tunnels: Pick<Tunnels, "remove" | "update">;
   /** Whether `network.encryption` is enabled. */
@@ -148,17 +149,19 @@ export class Routes {
 
   /** Returns whether the routes were already up to date and the tunnel works. */
   private async update(): Promise<boolean> {
-    const { onPaths, tunnels } = this.options;
+    const { address, onPaths, ranges, tunnels } = this.options;
     const links = await readLinks();
     const paths = this.paths(links);
     this.latest = { links, paths };
     onPaths?.(paths);
+    await tunnels.remove(paths, links);
     const hasTunnel = await this.updateTunnel(paths, links);
     const present = parseRoutes(await runTool("ip", ["-j", "route", "show", "proto", ROUTE_PROTOCOL]));
     this.wanted = hasTunnel ? wantedRoutes(paths) : [];
     const commands = routeCommands(this.wanted, present);
     if (commands.length > 0) await this.apply(commands);
-    await tunnels.remove(paths, links);
+    const hasSink = (range: string): boolean => present.some(({ cidr, device }) => cidr === range && device === SINK);
+    if (!hasSink(ranges.podCidr) || !hasSink(ranges.serviceCidr)) await routeToSink(ranges, address);
     return hasTunnel && commands.length === 0;
   }
 

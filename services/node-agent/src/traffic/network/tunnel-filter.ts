@@ -1,5 +1,6 @@
 import { type Ipv4, VXLAN_PORT } from "@trireme/api";
-import { VXLAN, WIREGUARD } from "./interfaces.ts";
+import type { Ranges } from "@trireme/machine";
+import { BRIDGE, VXLAN, WIREGUARD } from "./interfaces.ts";
 import { type NftChain, renderReplacement } from "./nft-table.ts";
 import type { TunnelPlan } from "./paths.ts";
 
@@ -10,10 +11,15 @@ export const TUNNEL_TABLE = "trireme-tunnel";
  * Renders the commands that replace the table. VXLAN packets are accepted only from nodes. With encryption, cross-node
  * pod traffic may only enter and leave through the WireGuard device. Pure.
  */
-export function renderTunnelFilter({ device, peers }: TunnelPlan, address: Ipv4): string {
+export function renderTunnelFilter(
+  { device, peers }: TunnelPlan,
+  address: Ipv4,
+  { podCidr, serviceCidr }: Ranges,
+): string {
+  // At this priority, replies and connections to published ports still have the address of the node.
   const chain = (hook: string, ...rules: string[]): [string, NftChain] => [
     hook,
-    { hook: `type filter hook ${hook} priority filter`, rules },
+    { hook: `type filter hook ${hook} priority raw`, rules },
   ];
   const chains =
     device === VXLAN
@@ -26,7 +32,11 @@ export function renderTunnelFilter({ device, peers }: TunnelPlan, address: Ipv4)
           ),
         ]
       : [
-          chain("prerouting", `iifname != "${WIREGUARD}" ip saddr @pods drop`),
+          chain(
+            "prerouting",
+            `iifname != "${WIREGUARD}" ip saddr @pods drop`,
+            `iifname != { "${WIREGUARD}", "${BRIDGE}", "lo" } ip daddr { ${podCidr}, ${serviceCidr} } drop`,
+          ),
           chain("postrouting", `oifname != "${WIREGUARD}" ip daddr @pods drop`),
         ];
   const set = (type: string, elements: readonly string[]) =>

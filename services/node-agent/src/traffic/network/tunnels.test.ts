@@ -26,7 +26,7 @@ describe("the device of a tunnel", () => {
       tunnel,
       undefined,
       [
-        "link add trireme-vxlan address 02:54:0a:00:00:01 type vxlan id 84 local 10.0.0.1 dstport 4789 nolearning",
+        "link add trireme-vxlan address 02:54:0a:00:00:01 type vxlan id 84 local 10.0.0.1 srcport 61000 61064 dstport 4789 nolearning",
         "address add 10.244.1.0/32 dev trireme-vxlan",
         "link set trireme-vxlan mtu 1450 up",
       ],
@@ -46,7 +46,7 @@ describe("the device of a tunnel", () => {
       { ...present, mac: macOf(ip("10.0.0.9")) },
       [
         "link del trireme-vxlan",
-        "link add trireme-vxlan address 02:54:0a:00:00:01 type vxlan id 84 local 10.0.0.1 dstport 4789 nolearning",
+        "link add trireme-vxlan address 02:54:0a:00:00:01 type vxlan id 84 local 10.0.0.1 srcport 61000 61064 dstport 4789 nolearning",
         "address add 10.244.1.0/32 dev trireme-vxlan",
         "link set trireme-vxlan mtu 1450 up",
       ],

@@ -1,6 +1,7 @@
+import { readFile } from "node:fs/promises";
 import { type Ipv4, parseIpv4 } from "@trireme/api";
 import { type Clock, TriremeError } from "@trireme/base";
-import { runTool, tryTool } from "@trireme/machine";
+import { type Ranges, runTool, tryTool } from "@trireme/machine";
 import { TUNNELS, VXLAN, WIREGUARD } from "./interfaces.ts";
 import type { Link, Paths, TunnelPlan } from "./paths.ts";
 import { TUNNEL_TABLE, renderTunnelFilter } from "./tunnel-filter.ts";
@@ -13,14 +14,16 @@ const FILTER_REFRESH_MS = 30_000;
 /** Maintains the inter-node tunnel device, its peers and its packet filter. */
 export class Tunnels {
   private readonly address: Ipv4 | undefined;
+  private readonly ranges: Ranges;
   private readonly keyFile: string;
   private readonly clock: Clock;
   private filter = "";
   private filteredAt = 0;
 
   /** `address` is the node's address. `keyFile` is the private key file created by {@link wireguardKey}. */
-  constructor(address: string, keyFile: string, clock: Clock) {
+  constructor(address: string, ranges: Ranges, keyFile: string, clock: Clock) {
     this.address = parseIpv4(address);
+    this.ranges = ranges;
     this.keyFile = keyFile;
     this.clock = clock;
   }
@@ -31,14 +34,14 @@ export class Tunnels {
     const { tunnel } = paths;
     if (tunnel === undefined || address === undefined) return;
     // Install the filter before creating the device, so that the device is never unprotected.
-    await this.updateFilter(renderTunnelFilter(tunnel, address));
+    await this.updateFilter(renderTunnelFilter(tunnel, address, this.ranges));
     const present = links.find(({ name }) => name === tunnel.device);
     const commands = deviceCommands(tunnel, address, present);
     if (commands.length > 0) await createDevice(tunnel, commands);
     await (tunnel.device === VXLAN ? updateVxlan(tunnel) : this.updateWireguard(tunnel));
   }
 
-  /** Removes tunnel devices that are no longer needed. Call after updating the routes. */
+  /** Removes tunnel devices that are no longer needed. Call before `update`, which replaces their packet filter. */
   async remove({ tunnel }: Paths, links: readonly Link[]): Promise<void> {
     const unused = links.filter(({ name }) => TUNNELS.some((device) => device === name) && name !== tunnel?.device);
     for (const { name } of unused) await runTool("ip", ["link", "del", name]);
@@ -63,8 +66,10 @@ export class Tunnels {
 
   private async updateWireguard({ peers }: TunnelPlan): Promise<void> {
     const present = parsePeers(await runTool("wg", ["show", WIREGUARD, "dump"]));
-    const args = wireguardArguments(peers, present, this.keyFile);
-    if (args.length > 0) await runTool("wg", args);
+    const args = wireguardArguments(peers, present, "/dev/stdin");
+    if (args.length === 0) return;
+    // Ubuntu's AppArmor profile lets wg open pipes, but no files outside /etc/wireguard. Node's own input is a socket.
+    await runTool("sh", ["-c", 'cat | wg "$@"', "sh", ...args], await readFile(this.keyFile, "utf8"));
   }
 }
 

@@ -3,6 +3,8 @@ import { VXLAN } from "./interfaces.ts";
 
 /** VXLAN network identifier. */
 const VNI = 84;
+/** Each source port takes a conntrack entry for each peer. By default, nearly every connection of a pod gets its own. */
+const SOURCE_PORTS = "61000 61064";
 
 /** Derives a node's VXLAN MAC address from its IP, so that nodes need not exchange MAC addresses. Pure. */
 export function macOf(address: Ipv4): string {
@@ -12,7 +14,7 @@ export function macOf(address: Ipv4): string {
 
 /** Returns the `ip -batch` command that creates the VXLAN device. `address` is this node's IP. Pure. */
 export function vxlanDevice(address: Ipv4): string {
-  const tunnel = `type vxlan id ${VNI} local ${address} dstport ${VXLAN_PORT} nolearning`;
+  const tunnel = `type vxlan id ${VNI} local ${address} srcport ${SOURCE_PORTS} dstport ${VXLAN_PORT} nolearning`;
   return `link add ${VXLAN} address ${macOf(address)} ${tunnel}`;
 }
 
