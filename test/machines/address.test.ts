@@ -4,7 +4,7 @@ import { writeFileSync } from "node:fs";
 import type { Node } from "@trireme/api";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { eventually } from "../e2e/process.ts";
-import { type Lab, type TestMachine, openLab } from "./lab.ts";
+import { type Lab, type TestMachine, openLab, provideWireguard } from "./lab.ts";
 import { install } from "./release.ts";
 
 const [ADDRESS, NEXT] = ["192.0.2.100", "192.0.2.101"];
@@ -47,6 +47,7 @@ beforeAll(async () => {
   lab = await openLab("address");
   [a, b, c, d] = await Promise.all([lab.container("a"), lab.container("b"), lab.container("c"), lab.container("d")]);
   await Promise.all([a, b, c, d].map(install));
+  await Promise.all([a, b, c, d].map(provideWireguard));
   await Promise.all([b, d].map((one) => one.ok("apt-get install -y ufw && ufw allow 22/tcp && ufw --force enable")));
   await a.put(lab.sshKey, ".ssh/id_ed25519");
   await a.ok(
@@ -171,6 +172,7 @@ it("changes the address, and drops it while the hook goes on", async () => {
 
 it("registers a node for a cloud controller", async () => {
   const [e, token] = await Promise.all([lab.container("e"), a.ok("tri token create")]);
+  await provideWireguard(e);
   await install(e);
   const cloud = "--cloud-provider external --provider-id lab://e";
   await e.ok(`tri agent --join https://${a.address}:6443 --token ${token.trim()} ${cloud} --install`);

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { ROOT } from "../e2e/cluster.ts";
 import { type Finished, eventually, expectThat, must } from "../e2e/process.ts";
-import { type Lab, type TestMachine, openLab } from "./lab.ts";
+import { type Lab, type TestMachine, openLab, provideWireguard } from "./lab.ts";
 import { releaseDir } from "./release.ts";
 
 const COMMAND_MS = 800_000;
@@ -79,6 +79,7 @@ beforeAll(async () => {
   lab = await openLab("cluster");
   const machines = await Promise.all(["a", "b", "c", "d", "laptop"].map((name) => lab.container(name)));
   [a, b, c, d, laptop] = machines as [TestMachine, TestMachine, TestMachine, TestMachine, TestMachine];
+  await Promise.all([a, b, c, d].map(provideWireguard));
   const firewall = "apt-get update && apt-get install -y ufw && ufw allow 22,80,443/tcp && ufw --force enable";
   await Promise.all([prepareLaptop(), ...[a, b, c].map((machine) => machine.ok(firewall))]);
   acme = await startIssuer();

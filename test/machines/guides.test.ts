@@ -11,7 +11,7 @@ import { afterAll, beforeAll, expect, it } from "vitest";
 import { ROOT } from "../e2e/cluster.ts";
 import { type Shell, followPage, outputOf } from "../e2e/page.ts";
 import { must, within } from "../e2e/process.ts";
-import { type Lab, type TestMachine, openLab } from "./lab.ts";
+import { type Lab, type TestMachine, openLab, provideWireguard } from "./lab.ts";
 import { install } from "./release.ts";
 
 const LONG_MS = 800_000;
@@ -35,6 +35,7 @@ beforeAll(async () => {
   archive = `${args.at(-1)}/images.tar`;
   lab = await openLab("guides");
   machines = await Promise.all(NAMES.map((name) => lab.container(name)));
+  await Promise.all(machines.map(provideWireguard));
   laptop = await lab.container("laptop");
   await install(laptop);
   await laptop.ok("umask 077; cat >.ssh/id_ed25519", { input: readFileSync(lab.sshKey, "utf8") });

@@ -199,3 +199,9 @@ export class TestMachine extends Shell {
     return ["ssh", "-F", "none", "-i", this.#lab.sshKey, ...options.map((one) => `-o${one}`), `root@${this.address}`];
   }
 }
+
+/** Gives a container WireGuard, which this machine's kernel may lack. `tri cluster` requires it at a lab's addresses. */
+export async function provideWireguard(machine: TestMachine): Promise<void> {
+  await machine.put(join(import.meta.dirname, "userspace-wireguard/ip"), "/usr/local/sbin/ip");
+  await machine.ok("chmod +x /usr/local/sbin/ip && dpkg --install /srv/packages/wireguard-go.deb");
+}

@@ -6,7 +6,7 @@ import { CLUSTER_SAVED } from "@trireme/extensions";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { ROOT } from "../e2e/cluster.ts";
 import { must, within } from "../e2e/process.ts";
-import { type Lab, type TestMachine, openLab } from "./lab.ts";
+import { type Lab, type TestMachine, openLab, provideWireguard } from "./lab.ts";
 import { install, releaseDir } from "./release.ts";
 
 const BLOG = `${ROOT}/deploy/examples/blog`;
@@ -55,6 +55,7 @@ beforeAll(async () => {
   const archive = `${args.at(-1)}/images.tar`;
   lab = await openLab("lost");
   [a, b, c] = await Promise.all([lab.container("a"), lab.container("b"), lab.container("c")]);
+  await Promise.all([a, b, c].map(provideWireguard));
   await Promise.all([a, b, c].map(install));
   await a.ok("umask 077; cat >.ssh/id_ed25519", { input: readFileSync(lab.sshKey, "utf8") });
   await a.ok(`ssh-keyscan -t ed25519 ${a.address} ${b.address} ${c.address} >.ssh/known_hosts`);
@@ -118,6 +119,7 @@ it("brings the blog back on a new machine, from the repository and the recovery 
   const newest = await newestArticle(b);
   await Promise.all([b.kill(), c.kill()]);
   const [d, e] = await Promise.all([lab.container("d"), lab.container("e")]);
+  await Promise.all([d, e].map(provideWireguard));
   await Promise.all([d, e].map(install));
   await d.ok(`apt-get install -y restic rclone rsync; echo ${key} >key`);
   await shown(d, `tri restore ${REPOSITORY} --recovery-key-file key`);

@@ -122,6 +122,7 @@ export {
   ipv4Number,
   ipv4RangeOf,
   ipv6RangeOf,
+  isPublicIpv4,
   isUnicastIpv4,
   parseIpv4,
   parseIpv4Cidr,

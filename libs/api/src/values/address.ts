@@ -96,4 +96,12 @@ export function isUnicastIpv4(address: Ipv4): boolean {
   return !SPECIAL.some((range) => ipv4Contains(range, address));
 }
 
+/** The ranges of RFC 1918, and the shared range of RFC 6598, which carriers and Tailscale use. */
+const PRIVATE = ["10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16", "100.64.0.0/10"] as Ipv4Cidr[];
+
+/** Returns whether the address is a global unicast address outside the private ranges. */
+export function isPublicIpv4(address: Ipv4): boolean {
+  return isUnicastIpv4(address) && !PRIVATE.some((range) => ipv4Contains(range, address));
+}
+
 export const HTTPS_PORT = 443;

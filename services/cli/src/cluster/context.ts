@@ -1,6 +1,7 @@
 /** The cluster's context in the caller's kubeconfig. */
 import { createHash } from "node:crypto";
 import { existsSync } from "node:fs";
+import { parseIpv4 } from "@trireme/api";
 import { errorFrom, pollUntil } from "@trireme/base";
 import { type Kubeconfig, SERVERS_EXTENSION, clusterOfContext, loadKubeconfig } from "@trireme/client";
 import { PORTS, kubeconfigOf } from "@trireme/machine";
@@ -10,7 +11,7 @@ import { type ContextServer, SERVER_NAME, contextServers } from "../access/conte
 import { mergeIntoFiles } from "../access/merge-kubeconfig.ts";
 import type { Problem } from "../errors/problem.ts";
 import { OWN_CLUSTER } from "./actions.ts";
-import { readVirtualIpSetting } from "./inventory.ts";
+import { readSettings } from "./inventory.ts";
 import { type Machine, type Member, destinationOf } from "./machines.ts";
 import type { Session } from "./session.ts";
 
@@ -100,7 +101,7 @@ async function exportCredentials({ connect }: Session, server: Machine): Promise
 
 /** Returns `host:port` of the API at the cluster's virtual IP, if it responds to this computer. */
 async function sharedRoute(session: Session, server: Machine, credentials: Credentials): Promise<string | undefined> {
-  const address = await readVirtualIpSetting(session.connect(server.destination));
+  const address = parseIpv4((await readSettings(session.connect(server.destination)))["network.virtual-ip"]);
   if (address === undefined) return undefined;
   const api = `${address}:${PORTS.https}`;
   if (await pollUntil(() => responds(api, credentials), VIRTUAL_IP_WAIT)) return api;

@@ -7,6 +7,7 @@ import { installedRelease } from "../machine/release.ts";
 import { copyRelease, createJoinToken, installRelease, startMachine } from "./actions.ts";
 import { type Cluster, checkIdentities, checkMembership, checkRanges, checkRepetition, checkSystem } from "./checks.ts";
 import { checkContext, writeContext } from "./context.ts";
+import { type EncryptionOptions, applyEncryption, checkEncryption } from "./encryption.ts";
 import { type OpenCluster, readMembers, recordDestinations, waitForNodes } from "./inventory.ts";
 import { type Machine, type Member, type Target, identify } from "./machines.ts";
 import { type ServerOptions, type Start, needsRelease, startOf } from "./plan.ts";
@@ -16,7 +17,7 @@ import { INCOMPLETE, type Session, UNCHANGED, dialledAddress, failOn, forEach, i
 import { quote } from "./ssh.ts";
 import { type AddressOptions, applyAddressSettings, checkVirtualIp, installHook } from "./virtual-ip.ts";
 
-export interface GrowOptions extends AddressOptions, ServerOptions, ReleaseOptions {
+export interface GrowOptions extends AddressOptions, EncryptionOptions, ServerOptions, ReleaseOptions {
   readonly network?: Ipv4Cidr | undefined;
 }
 
@@ -41,7 +42,7 @@ export async function grow(
   existing?: OpenCluster,
 ): Promise<Grown> {
   const plan = await checkAll(session, targets, options, existing);
-  await execute(session, plan, (machine) => startOf(machine, machine === plan.server, options));
+  await execute(session, plan, options);
   const server = session.connect(plan.server.destination);
   await recordDestinations(server, plan.machines);
   const { addressHook } = options;
@@ -91,6 +92,8 @@ async function checkAll(
   ];
   const usable = machines.filter((one) => one.address !== "" && one.facts.missingPrograms.length === 0);
   problems.push(...(await checkNetwork(session, usable, server, cluster.members ?? [])));
+  if (server !== undefined)
+    problems.push(...(await checkEncryption(session, server, usable, cluster.members, options)));
   // A given release is checked together with the machines. Building one takes too long for that.
   if (options.release === undefined) failOn(problems, UNCHANGED);
   const { results, problems: ofRelease } = await forEach([usable], () => releaseFor(session, usable, server, options));
@@ -164,9 +167,10 @@ async function checkRelease(
   return [...lacking.flatMap((machine) => checkHasFile(release, machine)), ...problems];
 }
 
-async function execute(session: Session, plan: Plan, planned: (machine: Machine) => Start | undefined): Promise<void> {
+async function execute(session: Session, plan: Plan, options: GrowOptions): Promise<void> {
   const { connect, progress } = session;
   const { machines, release, server } = plan;
+  const planned = (machine: Machine): Start | undefined => startOf(machine, machine === server, options);
   const inParallel = async (list: readonly Machine[], work: (machine: Machine) => Promise<void>): Promise<void> =>
     failOn((await forEach(list, work)).problems, INCOMPLETE);
   const starting = (...kinds: Start["kind"][]): Machine[] =>
@@ -183,6 +187,7 @@ async function execute(session: Session, plan: Plan, planned: (machine: Machine)
   });
   await inParallel(starting("create", "resume"), start);
   for (const machine of starting("reconfigure")) await inParallel([machine], start);
+  await inParallel([server], () => applyEncryption(session, server, machines, options));
   await withJoinRules(session, server, machines, starting("join"), () =>
     inParallel(starting("join"), (machine) =>
       progress.step(`${machine.name}: join as ${machine.role}`, async () => {

@@ -18,8 +18,12 @@ import type { Machine, Member } from "./machines.ts";
 import { type Remote, quote } from "./ssh.ts";
 
 const NAMESPACE = "kube-system";
-const READY_TIMEOUT_MS = 120_000;
-const POLL_MS = 500;
+const WAIT = {
+  intervalMs: 500,
+  timeoutMs: 120_000,
+  // A server that has just joined or restarted may cause an election.
+  retryIf: (error: unknown): boolean => hasCode(error, "ServiceUnavailable"),
+};
 
 /** An existing cluster, and the server through which it is managed. */
 export interface OpenCluster {
@@ -46,10 +50,12 @@ export async function readMembers(server: Remote): Promise<Member[]> {
   return members.toSorted((a, b) => Number(a.role === "node") - Number(b.role === "node"));
 }
 
-export async function readVirtualIpSetting(server: Remote): Promise<string | undefined> {
+/** Returns the settings that are set. Waits for them, since a new cluster creates them shortly after it is ready. */
+export async function readSettings(server: Remote): Promise<NonNullable<ConfigMap["data"]>> {
   const selector = `metadata.name=${SETTINGS_CONFIGMAP.name}`;
-  const [settings] = await list<ConfigMap>(server, "configmaps", "-n", NAMESPACE, "--field-selector", selector);
-  return parseIpv4(settings?.data?.["network.virtual-ip"]);
+  const read = async () =>
+    (await list<ConfigMap>(server, "configmaps", "-n", NAMESPACE, "--field-selector", selector))[0];
+  return (await pollUntil(read, { ...WAIT, message: "the cluster has not created its settings" })).data ?? {};
 }
 
 /** Records the destinations of machines, for later commands. */
@@ -80,8 +86,5 @@ export async function waitForNodes(server: Remote, machines: readonly Member[]):
     });
     return problems.length === 0;
   };
-  // A server that has just joined or restarted may cause an election.
-  const retryIf = (error: unknown): boolean => hasCode(error, "ServiceUnavailable");
-  if (!(await pollUntil(areReady, { intervalMs: POLL_MS, timeoutMs: READY_TIMEOUT_MS, retryIf })))
-    throw new CliError(problems);
+  if (!(await pollUntil(areReady, WAIT))) throw new CliError(problems);
 }

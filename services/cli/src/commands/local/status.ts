@@ -5,6 +5,7 @@ import { type Verdict, hasBackupAlert, unknownVerdict } from "@trireme/health";
 import { Command } from "commander";
 import type { Access } from "../../access/access.ts";
 import { type ApiStatus, describeApiStatus, readApiStatus } from "../../access/api-status.ts";
+import { readEncryptionWarnings } from "../../addresses/encryption.ts";
 import { damageText, machineDamage } from "../../addresses/store-damage.ts";
 import { formatVerdict, isFailure, readOutage, readServers, readVerdict } from "../../access/verdict.ts";
 import { painter } from "../../colour.ts";
@@ -90,11 +91,13 @@ export function statusCommand(): Command {
         const verdict = await readVerdict(client, undefined);
         if (isJson) return print({ verdict }, status, "");
         const machines = isVerbose() ? describeApiStatus(status) : await remoteMachines(client, status);
-        const [health, address] = await Promise.all([
+        const [health, address, encryption] = await Promise.all([
           withDetails(client, verdict, status.servers),
           readAddressLine(client),
+          readEncryptionWarnings(client),
         ]);
-        return print(health, status, `${machines.trimEnd()}\n${address}`);
+        const notes = [...(health.notes ?? []), ...encryption];
+        return print({ ...health, notes }, status, `${machines.trimEnd()}\n${address}`);
       }
       // Throws for a user without access to the namespace.
       await client.resource(DEPLOYMENTS, namespace).list();

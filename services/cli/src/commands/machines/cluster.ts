@@ -121,6 +121,7 @@ function withMachineOptions(command: Command): Command {
       "the network that connects the machines (default: the one that ssh arrives at)",
       network,
     )
+    .addOption(encryptionOption())
     .option("--address-hook <file>", "a program that moves a floating IP or DNS record to the machine that runs it")
     .addOption(cloudProviderOption())
     .option("--tls-san <name>", "additional name or address in the certificate of the API; repeatable", collect)
@@ -132,6 +133,11 @@ function withSelection(command: Command): Command {
   return command
     .option("--context <name>", "context of the cluster (default: the current one)")
     .addOption(new Option("--via <machine>", "a server of the cluster, if you have no context").conflicts("context"));
+}
+
+function encryptionOption(): Option {
+  const help = "encryption of the traffic between pods; by default wireguard on public addresses";
+  return new Option("--encryption <kind>", help).choices(["wireguard", "none"]);
 }
 
 function releaseOption(): Option {
