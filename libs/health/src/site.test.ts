@@ -20,7 +20,9 @@ const pod = (name: string, annotations = {}): Pod => ({
 
 const SITES = sitesOf([
   ingress("shop.test", "/", "web"),
-  ingress("shop.test", "/api(/|$)(.*)", "api", { [`${NGINX_PREFIX}rewrite-target`]: "/v1/$2" }),
+  ingress("shop.test", "/api", "api"),
+  ingress("admin.test", "/", "api"),
+  ingress("shop.test", "/old(/|$)(.*)", "web", { [`${NGINX_PREFIX}rewrite-target`]: "/v1/$2" }),
   service("web"),
   service("api"),
 ]);
@@ -30,20 +32,22 @@ async function follow(location: string): Promise<[string, number]> {
   const requests: string[] = [];
   const send: Send = async ({ path, pod: { metadata } }) =>
     requests.push(metadata.name + path) === 1 ? { status: 302, location } : { status: 500 };
-  const { grade } = await visit(probesOf(pod("web"), SITES)[0]!, SITES, [pod("api"), pod("other")], send);
+  const { grade } = await visit(probesOf(pod("web"), SITES)[0]!, SITES, send);
   return [requests.join(" "), grade];
 }
 
 it.each([
   ["login?next=/", "web/login?next=/"],
   ["https://shop.test/apis", "web/apis"],
-  ["//shop.test/api/users", "api/v1/users"],
+  ["//shop.test/old/users", "web/v1/users"],
   ["/%2e%2e/%2e%2e/exec", "web/exec"],
 ])("follows a redirect to %s", async (location, request) => {
   expect(await follow(location)).toEqual([`web/ ${request}`, GRADE.error]);
 });
 
 it.each([
+  "http://admin.test/jobs/run?command=marker",
+  "/api/users",
   "http://169.254.169.254/",
   "http://shop.test@other.test/",
   "http://shop.test:6443/",
@@ -55,7 +59,7 @@ it.each([
 });
 
 it("does not take endless redirects for an answer", async () => {
-  const looping = visit(probesOf(pod("web"), SITES)[0]!, SITES, [], async () => ({ status: 301, location: "/" }));
+  const looping = visit(probesOf(pod("web"), SITES)[0]!, SITES, async () => ({ status: 301, location: "/" }));
   expect((await looping).grade).toBe(GRADE.refusal);
 });
 

@@ -138,31 +138,29 @@ export function probesOf(pod: Pod, sites: readonly Site[]): Probe[] {
 }
 
 /**
- * Opens a site as a browser does. It follows a redirect only to one of `sites`, and sends it to one of `pods`, so that
- * a response cannot aim a request at anything else. Any other redirect is an answer.
+ * Opens a site as a browser does. It follows a redirect only to those of `sites` that lead to the same pod, since its
+ * requests bypass NetworkPolicies and the restrictions of Ingresses. Any other redirect is an answer.
  */
-export async function visit(first: Probe, sites: readonly Site[], pods: readonly Pod[], send: Send): Promise<Visit> {
+export async function visit(first: Probe, sites: readonly Site[], send: Send): Promise<Visit> {
   let probe = first;
   for (let redirects = 0; ; redirects++) {
     const { status, location } = await send(probe);
     const isRedirect = location !== undefined && status >= 300 && status < 400 && status !== first.expected;
-    const next = isRedirect ? redirected(probe, location, sites, pods) : undefined;
+    const next = isRedirect ? redirected(probe, location, sites) : undefined;
     if (next === undefined) return { ...first, status, grade: gradeOf(status, first.expected) };
     if (redirects === MAX_REDIRECTS) return { ...first, status, grade: GRADE.refusal };
     probe = next;
   }
 }
 
-function redirected(from: Probe, location: string, sites: readonly Site[], pods: readonly Pod[]): Probe | undefined {
+function redirected(from: Probe, location: string, sites: readonly Site[]): Probe | undefined {
   const url = URL.parse(location, `http://${from.site.host}${from.site.rewrite ? from.site.path : from.path}`);
   if (url === null || !/^https?:$/.test(url.protocol)) return undefined;
   const [site] = sites
     .filter(({ host }) => URL.parse(`${url.protocol}//${host}`)?.host === url.host)
     .filter(({ path }) => `${url.pathname}/`.startsWith(path.replace(/\/?$/, "/")))
     .toSorted((a, b) => b.path.length - a.path.length);
-  const [next] = site
-    ? [from.pod, ...pods].flatMap((pod) => (isUp(pod) && probeOf(site, pod, url.pathname)) || [])
-    : [];
+  const next = site && probeOf(site, from.pod, url.pathname);
   return next && { ...next, path: next.path + url.search };
 }
 

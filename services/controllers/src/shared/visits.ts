@@ -19,9 +19,9 @@ export function sender(client: ApiClient, timeoutMs: number): Send {
   };
 }
 
-export function visitAll(probes: readonly Probe[], sites: readonly Site[], pods: readonly Pod[], send: Send) {
+export function visitAll(probes: readonly Probe[], sites: readonly Site[], send: Send) {
   const slots = new Semaphore(PARALLEL);
-  return Promise.all(probes.map((probe): Promise<Visit> => slots.run(() => visit(probe, sites, pods, send))));
+  return Promise.all(probes.map((probe): Promise<Visit> => slots.run(() => visit(probe, sites, send))));
 }
 
 /** Returns for each site the probes of up to `count` pods that are up, the oldest first. */

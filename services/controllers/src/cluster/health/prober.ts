@@ -82,7 +82,7 @@ export class Prober {
       const visits: Pick<Visit, "status" | "grade">[] = [];
       for (const probe of group) {
         if (visits.some(({ grade }) => grade >= Math.max(GRADE.refusal, current()?.required ?? 0)) || !current()) break;
-        const { status, grade } = await visit(probe, all.sites, all.pods, send);
+        const { status, grade } = await visit(probe, all.sites, send);
         visits.push({ status, grade });
       }
       const target = current();

@@ -91,7 +91,7 @@ export async function checkSites(
       host: prefix + one.host,
     }));
     const pods = ((await list(PODS, namespace)) as Pod[]).filter(isPodReady);
-    return visitAll(oldestProbes(sites, pods), sites, pods, sender(client, REQUEST_MS));
+    return visitAll(oldestProbes(sites, pods), sites, sender(client, REQUEST_MS));
   };
   const working = (await visitIn(project)).filter(({ grade }) => grade > GRADE.error);
   const keyOf = ({ site }: Visit): string => [site.service, site.port, site.path].join();

@@ -87,7 +87,7 @@ export class Observer {
     const gated = pods.filter(awaitsAdmission);
     const sites = gated.length === 0 ? [] : sitesOf(await members.list([INGRESSES, SERVICES]));
     const probes = [...gated.flatMap((pod) => probesOf(pod, sites)), ...oldestProbes(sites, pods.filter(isPodReady))];
-    return { type: "Done", project, pods, visits: await members.visit(probes, sites, pods) };
+    return { type: "Done", project, pods, visits: await members.visit(probes, sites) };
   }
 
   private async request(moment: Moment): Promise<Observation> {
@@ -139,12 +139,9 @@ export class Observer {
   /** A site without a response is not checked in the release, so it gets a second request. */
   private async visitAll({ members, pods }: Live): Promise<Visit[]> {
     const sites = sitesOf(members);
-    const first = await this.members.visit(oldestProbes(sites, pods.filter(isPodReady)), sites, pods);
+    const first = await this.members.visit(oldestProbes(sites, pods.filter(isPodReady)), sites);
     const isSilent = ({ grade }: Visit): boolean => grade === GRADE.silent;
-    return [
-      ...first.filter((one) => !isSilent(one)),
-      ...(await this.members.visit(first.filter(isSilent), sites, pods)),
-    ];
+    return [...first.filter((one) => !isSilent(one)), ...(await this.members.visit(first.filter(isSilent), sites))];
   }
 
   private async progress(moment: Moment, release: Release, tracked: readonly Tracked[]): Promise<Observation> {
@@ -211,7 +208,7 @@ export class Observer {
   private async verify(state: InRelease, tracked: readonly Tracked[]): Promise<Observation> {
     const verifying = { ...state, tracked, live: await this.members.live(VERIFIED_KINDS) };
     const sites = sitesOf(state.version.objects);
-    const visits = await this.members.visit(dueProbes(verifying), sites, verifying.live.pods);
+    const visits = await this.members.visit(dueProbes(verifying), sites);
     const logs = trackedServices(verifying).map(async (one) => {
       const path = dueLogPath(withVisits(one, { ...verifying, visits }), state.stepMs);
       return [idOf(one.workload), path && (await this.members.read(path))] as const;
