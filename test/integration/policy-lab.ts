@@ -19,7 +19,7 @@ const BLOCKED_MS = 100;
 const dir = mkdtempSync(join(tmpdir(), "policy-"));
 export const ip = (...args: string[]): string => execFileSync("ip", args, { encoding: "utf8" });
 const AGENT = fileURLToPath(new URL("policy-harness.ts", import.meta.url));
-export const POD = fileURLToPath(new URL("policy-pod.ts", import.meta.url));
+const POD = fileURLToPath(new URL("policy-pod.ts", import.meta.url));
 
 interface Message {
   readonly round?: number;
@@ -28,7 +28,7 @@ interface Message {
 }
 
 /** A process in a network namespace that reads and writes lines of JSON. */
-export class Process {
+class Process {
   readonly messages: Message[] = [];
   private readonly child: ChildProcess;
 
@@ -62,7 +62,7 @@ export const PODS: readonly Pod[] = ["x", "y", "z"].flatMap((namespace, row) =>
   }),
 );
 export const find = (id: string): Pod => PODS.find((pod) => pod.id === id)!;
-export const processes = new Map<string, Process>();
+const processes = new Map<string, Process>();
 let round = 0;
 
 export function addPod({ address, id, node }: { address: string; id: string; node: number }): void {
@@ -72,6 +72,12 @@ export function addPod({ address, id, node }: { address: string; id: string; nod
   ip("-n", PREFIX + id, "addr", "add", `${address}/24`, "dev", "eth0");
   for (const link of ["lo", "eth0"]) ip("-n", PREFIX + id, "link", "set", link, "up");
   ip("-n", PREFIX + id, "route", "add", "default", "via", `10.244.${node}.1`);
+}
+
+/** Starts a further client and server in a network namespace. `args` are those of policy-pod.ts. */
+export async function start(id: string, netns: string, ...args: string[]): Promise<void> {
+  processes.set(id, new Process(netns, POD, ...args));
+  await vi.waitFor(() => expect(processes.get(id)!.messages.length).toBe(1), { timeout: 60_000 });
 }
 
 export async function startLab(): Promise<void> {

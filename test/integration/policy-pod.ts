@@ -1,6 +1,6 @@
 // Test pod for NetworkPolicies. Serves TCP and UDP on ports 80 and 81. On reading `{round, targets}` from stdin, it
 // dials each `protocol:address:port` target until the next line arrives, and prints `{round, reached}` for each
-// response. With the arguments `GID PORT` it plays the ingress proxy: it has this group and serves this port.
+// response. With the arguments `GID PORT` it plays a process of a node: it has this group and serves this port.
 import { createSocket } from "node:dgram";
 import { connect, createServer } from "node:net";
 import { createInterface } from "node:readline";
@@ -31,6 +31,7 @@ function reach(target: string, print: (event: string) => void): () => void {
     return () => socket.destroy();
   }
   const socket = createSocket("udp4").on("error", () => undefined);
+  socket.bind(() => socket.setBroadcast(true));
   const send = (): void => socket.send(".", Number(port), address, () => undefined);
   const timer = setInterval(send, RESEND_MS);
   socket.once("message", () => print("reached"));

@@ -1,13 +1,11 @@
 // Goal: exactly the connections that NetworkPolicies allow are possible. Method: nine pods in three namespaces on two
 // nodes, each in a network namespace with real connections, and the agent's rules for each node.
-import { INGRESS_PORTS, type NetworkPolicy } from "@trireme/api";
+import { INGRESS_PORTS, MONITOR_PORT, type NetworkPolicy } from "@trireme/api";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { BROADCAST, type Sender, arp, ethernet, sendFrames, udp } from "./frames.ts";
 import {
-  POD,
   PODS,
   PREFIX,
-  Process,
   TARGETS,
   addPod,
   addressesOf,
@@ -18,8 +16,8 @@ import {
   ip,
   messagesOf,
   objectOf,
-  processes,
   published,
+  start,
   startLab,
   stopLab,
   update,
@@ -119,8 +117,7 @@ describe("NetworkPolicies", () => {
     ip(...netns, `${capture}; add rule ip seen c ip saddr ${pod.address} counter`);
     // The agent takes the pod IP from the sandbox, before it is reported to the API.
     await update(1, { start: objectOf(pod) });
-    processes.set(pod.id, new Process(pod.id, POD));
-    await expect.poll(() => processes.get(pod.id)!.messages.length, { timeout: 20_000 }).toBe(1);
+    await start(pod.id, pod.id);
     await expectReached(connect([pod.id], addressesOf([find("xa"), find("xc")])), []);
     expect(ip(...netns, "list table ip seen")).toContain("counter packets 0");
   });
@@ -179,14 +176,31 @@ describe("the ingress proxy", () => {
   });
 });
 
-it("the cloud's metadata service is closed to pods, unless a setting allows it", async () => {
-  ip("-n", `${PREFIX}n2`, "addr", "add", "169.254.169.254/32", "dev", "lo");
-  ip("-n", `${PREFIX}n1`, "route", "add", "169.254.169.254", "via", "192.0.2.2");
-  const target = "tcp:169.254.169.254:80";
+it("link-local addresses are closed to pods except for DNS, and a setting opens only the metadata service", async () => {
+  for (const address of ["169.254.169.254", "169.254.2.2"])
+    ip("-n", `${PREFIX}n2`, "addr", "add", address, "dev", "lo");
+  ip("-n", `${PREFIX}n1`, "route", "add", "169.254.0.0/16", "via", "192.0.2.2");
+  await start("resolver", "n2", "0", "53");
+  const [metadata, disk, dns] = ["tcp:169.254.169.254:80", "tcp:169.254.2.2:80", "tcp:169.254.2.2:53"];
+  const all = [metadata, disk, dns];
+  // The node of xc has the addresses itself.
+  const always = [`xa ${dns}`, `xc ${dns}`, ...all.map((target) => `n1 ${target}`)];
   await apply([]);
-  await expectReached(connect(["xa", "n1"], [target]), [`n1 ${target}`]);
+  await expectReached(connect(["xa", "xc", "n1"], all), always);
   await apply([], { allowsMetadata: true });
-  await expectReached(connect(["xa"], [target]), [`xa ${target}`]);
+  await expectReached(connect(["xa", "xc", "n1"], all), [...always, `xa ${metadata}`, `xc ${metadata}`]);
+});
+
+it("the closed ports of nodes are closed to broadcast and multicast", async () => {
+  for (const node of ["n1", "n2"]) await start(`monitor-${node}`, node, "0", `${MONITOR_PORT}`);
+  // Otherwise pods would respond on the open port.
+  await apply(["x/* < none"]);
+  const at = (port: number): string[] =>
+    ["255.255.255.255", "224.0.0.1", "10.244.1.255", "10.244.2.255"].map((address) => `udp:${address}:${port}`);
+  await expectReached(
+    connect(["ya"], [...at(MONITOR_PORT), ...at(80)]),
+    at(80).map((target) => `ya ${target}`),
+  );
 });
 
 describe("a port of the bridge", () => {

@@ -1,5 +1,6 @@
 import {
   type Ipv4,
+  type Ipv4Cidr,
   CLUSTER_PORTS,
   INGRESS_PORTS,
   PRIVATE_NODE_PORTS,
@@ -13,6 +14,7 @@ import { PORTS } from "@trireme/machine";
 import { PROXY_GID, proxySource } from "../network/ingress-identity.ts";
 import { BRIDGE, TUNNELS } from "../network/interfaces.ts";
 import { type NftChain, type NftSet, type NftTable, mergeTables } from "../network/nft-table.ts";
+import { tunnelSource } from "../network/paths.ts";
 import { clientChains, clientSets, hasClients, selectByClient } from "./affinity.ts";
 import type { PodTarget, Target } from "./endpoints.ts";
 import { type NodeNetwork, isPoolAddress } from "./node-network.ts";
@@ -24,6 +26,8 @@ export const TABLE = "trireme-proxy";
 const MARK = "0x4000";
 /** Addresses of metadata services: that of most clouds, and those of Tencent, Scaleway and Alibaba. */
 const METADATA = ["169.254.169.254", "169.254.0.23", "169.254.42.42", "100.100.100.200"];
+/** Clouds also serve a machine's disks and agents at link-local addresses, and trust every client on the machine. */
+const CLOUD_SERVICES = ["169.254.0.0/16", ...METADATA];
 
 /**
  * Returns the sets and chains for the given Service ports. Their names do not depend on other Services, so an update
@@ -64,7 +68,8 @@ export function baseTable(network: NodeNetwork): NftTable {
   const sets = [
     // nft rejects overlapping ranges without auto-merge.
     set("pod-cidrs", "ipv4_addr; flags interval; auto-merge", network.podCidrs),
-    set("closed-metadata", "ipv4_addr", network.allowsMetadata === true ? [] : METADATA),
+    set("cloud-services", "ipv4_addr; flags interval; auto-merge", CLOUD_SERVICES),
+    set("open-metadata", "ipv4_addr", network.allowsMetadata === true ? METADATA : []),
     ...serviceTable([]).sets,
     set("pool-ips", "ipv4_addr", virtualIp ? [virtualIp.ip] : []),
     ...closedPorts(network),
@@ -207,16 +212,21 @@ function filters(toApi: readonly string[]): [string, NftChain][] {
   const rejectedLocal = `ct state new ${LOCAL} meta l4proto . th dport vmap @refused-node-ports`;
   const fromPod = `iifname "${BRIDGE}" ct direction original`;
   const toPrivate = `${ADDRESS_KEY} @private-ports goto refuse`;
-  const toOwn = "fib daddr type local meta l4proto . th dport @own-private-ports goto refuse";
+  // At any address, including those of broadcast and multicast.
+  const toOwn = "meta l4proto . th dport @own-private-ports goto refuse";
   // Also block private ports reached through DNAT, whether by other tables or by stale Service rules.
   const translated = `ct status dnat ct direction original ${toPrivate}`;
-  const closed = [`${fromPod} ${toPrivate}`, translated];
-  // Google Cloud serves DNS on the same address.
-  const toMetadata = `${fromPod} ip daddr @closed-metadata th dport != 53 goto refuse`;
+  const closed = [`${fromPod} ${toPrivate}`, translated, `${fromPod} ip daddr @cloud-services jump to-cloud`];
   // The node's own programs, such as sshd, must not answer at an address that the node only announces.
   const toPool = "ct state new ip daddr @pool-ips meta l4proto != icmp goto refuse";
   const input = [...closed, `${fromPod} ${toOwn}`, `${fromPod} ip daddr 127.0.0.0/8 drop`, rejectedLocal, toPool];
   return [
+    chain(
+      "to-cloud",
+      // Several clouds serve DNS at a link-local address.
+      "meta l4proto { tcp, udp } th dport 53 return",
+      "ip daddr != @open-metadata goto refuse",
+    ),
     chain(
       "shared-ports",
       // Within the cluster, ports 53 and 8443 of a machine remain those of the cluster's DNS and metrics.
@@ -237,7 +247,7 @@ function filters(toApi: readonly string[]): [string, NftChain][] {
       `${LOCAL} meta l4proto . th dport vmap @service-node-ports`,
     ),
     baseChain("filter-input", "filter hook input priority filter", ...input),
-    baseChain("filter-forward", "filter hook forward priority filter", ...closed, toMetadata, ...rejected),
+    baseChain("filter-forward", "filter hook forward priority filter", ...closed, ...rejected),
     baseChain("filter-output", "filter hook output priority filter", translated, ...rejected, rejectedLocal),
   ];
 }
@@ -282,8 +292,13 @@ function closedPorts({ address, freePorts = [], podCidrs, servers, nodes }: Node
   const isServer = address !== undefined && servers.includes(address);
   const textOf = ({ protocol, port }: ProtocolPort): string => `${protocol} . ${port}`;
   const [serverPorts, nodePorts] = [PRIVATE_SERVER_PORTS.map(textOf), PRIVATE_NODE_PORTS.map(textOf)];
-  // A node also has the first two addresses of its pod CIDR: those of its tunnel and its bridge.
-  const ofNodes = [...nodes, ...podCidrs.flatMap((cidr) => [formatIpv4(ipv4Bounds(cidr).first), proxySource(cidr)])];
+  // In its pod CIDR, a node receives at the addresses of its tunnel and its bridge, and at the broadcast address.
+  const inPodCidr = (cidr: Ipv4Cidr): Ipv4[] => [
+    tunnelSource(cidr),
+    proxySource(cidr),
+    formatIpv4(ipv4Bounds(cidr).last),
+  ];
+  const ofNodes = [...nodes, ...podCidrs.flatMap(inPodCidr)];
   return [
     set("cluster-ports", BY_PORT, CLUSTER_PORTS.map(textOf)),
     set("free-ports", BY_ADDRESS, freePorts),
