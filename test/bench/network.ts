@@ -93,8 +93,9 @@ async function createNetwork(): Promise<void> {
   for (const address of [CLIENTS.isolated, CLIENTS.crowded]) {
     ip("-n", netnsOf("client"), "addr", "add", `${address}/24`, "dev", "eth0");
   }
-  connect("server", "192.0.2.22/24", NODE, "eth0");
-  ip("-n", node, "addr", "add", `${NODE}/24`, "dev", "eth0");
+  // The rules accept the packets of other nodes' pods only from a device with the name of a tunnel.
+  connect("server", "192.0.2.22/24", NODE, "trireme-vxlan");
+  ip("-n", node, "addr", "add", `${NODE}/24`, "dev", "trireme-vxlan");
   ip("-n", node, "route", "add", "10.244.2.0/24", "via", "192.0.2.22");
   ip("-n", netnsOf("server"), "addr", "add", `${SERVER}/32`, "dev", "lo");
   // The client cycles through its ephemeral ports in seconds, so TIME_WAIT entries would delay new connections.

@@ -22,6 +22,7 @@ interface Objects {
   readonly services?: Service[];
   readonly slices?: EndpointSlice[];
   readonly allowsMetadata?: boolean;
+  readonly virtualIp?: Ipv4;
 }
 
 const addressOf = (node: number): Ipv4 => `192.0.2.${node}` as Ipv4;
@@ -79,6 +80,7 @@ const proxy = new ServiceProxy({
     podCidr: cidrOf(self),
     podCidrs: NODES.map(cidrOf),
     allowsMetadata: objects.allowsMetadata ?? false,
+    ...(objects.virtualIp && { virtualIp: { ip: objects.virtualIp, servers: [] } }),
     servers: [],
     nodes: NODES.map(addressOf),
   }),

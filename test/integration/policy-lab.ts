@@ -24,6 +24,8 @@ const POD = fileURLToPath(new URL("policy-pod.ts", import.meta.url));
 interface Message {
   readonly round?: number;
   readonly reached?: string;
+  /** The client's address, as the server has seen it. */
+  readonly source?: string;
   readonly ended?: string;
 }
 
@@ -130,7 +132,9 @@ export async function update(node: number, message: object): Promise<void> {
 }
 
 export async function apply(policies: readonly (string | NetworkPolicy)[], more: object = {}): Promise<void> {
-  const namespaces = ["x", "y", "z", "kube-system"].map((name) => ({ metadata: { name, labels: { ns: name } } }));
+  const namespaces = ["x", "y", "z", "kube-system"].map((name) => ({
+    metadata: { name, labels: { ns: name, "kubernetes.io/metadata.name": name } },
+  }));
   const list = policies.map((one) => (typeof one === "string" ? policyOf(one) : one));
   const objects = { policies: list, namespaces, pods: PODS.map(objectOf), ...more };
   const localOf = (node: number): string[] => PODS.filter((pod) => pod.node === node).map(({ id }) => id);
@@ -173,12 +177,19 @@ export async function expectReached(reached: () => string[], expected: readonly 
   ).toEqual([]);
 }
 
-/** Returns a Service with a node port and one endpoint. */
-export const published = (address: string, port: number): object => ({
+const PROTOCOLS = ["TCP", "UDP"].map((protocol) => ({ name: protocol.toLowerCase(), protocol }));
+
+/** Returns a Service with a node port and one endpoint, for TCP and UDP. */
+export const published = (address: string, port: number, ...balanced: string[]): object => ({
   services: [
     {
       metadata: { name: "s", namespace: "x", uid: "s" },
-      spec: { type: "NodePort", clusterIP: "10.96.0.9", ports: [{ port: 80, nodePort: 30_080, protocol: "TCP" }] },
+      spec: {
+        type: "LoadBalancer",
+        clusterIP: "10.96.0.9",
+        ports: PROTOCOLS.map((one) => ({ ...one, port: 80, nodePort: 30_080 })),
+      },
+      status: { loadBalancer: { ingress: balanced.map((one) => ({ ip: one })) } },
     },
   ],
   slices: [
@@ -186,7 +197,7 @@ export const published = (address: string, port: number): object => ({
       metadata: { name: "s", namespace: "x", labels: { "kubernetes.io/service-name": "s" } },
       addressType: "IPv4",
       endpoints: [{ addresses: [address] }],
-      ports: [{ port, protocol: "TCP" }],
+      ports: PROTOCOLS.map((one) => ({ ...one, port })),
     },
   ],
 });

@@ -194,8 +194,6 @@ export const NETWORK_LABEL = label("network.trireme.dev/", ["Pod", "Namespace"],
 });
 /** The pods of the namespace reach the services of all projects. */
 export const REACHES_PROJECTS = label("trireme.dev/reaches-projects", "Namespace", "user", "boolean");
-/** The policy also admits the nodes, and so all pods with `hostNetwork`. */
-export const ADMITS_NODES = annotation("trireme.dev/admits-nodes", "NetworkPolicy", "client", "boolean");
 /**
  * The policy also admits all clients to the ports in a pod's annotations `target-port.trireme.dev/`, so that old pods
  * keep serving while a release changes a published port.

@@ -8,7 +8,7 @@ export { BlobUploads } from "./pods/images/blob-uploads.ts";
 export { ImageCollector } from "./pods/images/image-collector.ts";
 export { PullRecords } from "./pods/images/pull-records.ts";
 export { PushedImages } from "./pods/images/pushed-images.ts";
-export { PROXY_GID } from "./traffic/network/ingress-identity.ts";
+export { PROXY_GID } from "./traffic/network/sources.ts";
 export { IngressProxy, type IngressProxyOptions } from "./traffic/ingress/ingress-proxy.ts";
 export { Kubelet, type KubeletApi } from "./kubelet.ts";
 export { AgentMetrics } from "./metrics.ts";

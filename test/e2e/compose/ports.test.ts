@@ -73,7 +73,17 @@ it("shows a pod the address of its client, and serves at all nodes", async () =>
   const [pod] = await livePods("app.kubernetes.io/name=web", MAIN);
   const own = /src (\S+)/.exec(await must("ip", ["route", "get", pod.status.hostIP]))![1];
   expect(await eventually("a response", () => clientOf(`${pod.status.hostIP}:8496`))).toBe(own);
-  for (const { address } of nodes) await eventually("a response", () => clientOf(`${address}:8496`));
+  const other = nodes.find(({ address }) => address !== pod.status.hostIP)!;
+  expect(await eventually("a response", () => clientOf(`${other.address}:8496`))).toMatch(/^240\./);
+  await expect.poll(() => clientFrom(other, "127.0.0.1:8496"), { timeout: 30_000 }).toMatch(/^10\..*\.254$/);
+  for (const node of nodes)
+    await expect.poll(() => clientFrom(node, "[::1]:8496"), { timeout: 30_000 }).toMatch(/^240\./);
+});
+
+it("serves a port on 127.0.0.1 to this machine through all nodes", async () => {
+  const done = await apply(PEER, `services:\n  web: {${SERVER}, ports: ["127.0.0.1:8495:8080"]}`);
+  expect(done).toMatchObject({ code: 0 });
+  for (const { address } of nodes) await eventually("a response", () => clientOf(`${address}:8495`));
 });
 
 it("resolves the services of another project on an external network", async () => {

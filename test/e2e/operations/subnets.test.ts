@@ -121,19 +121,22 @@ describe("between nodes of different subnets", () => {
     );
   });
 
-  it("policies see the addresses of pods and nodes", async () => {
+  it("policies see the addresses of pods and nodes, and take no outsider for a node", async () => {
     const near = await kubectl("get", "pod", "near", "-o", "jsonpath={.status.podIP}");
     const node = machines.addresses.get("node1")!;
+    const far = await kubectl("get", "service", "far", "-o", "jsonpath={.spec.clusterIP}");
+    const fromNode = ["netns", "exec", `tri-${NAME}-node1`, "curl", "-sm3", `http://${far}`];
     const results = async (): Promise<boolean[]> => [
       (await get("near", "http://far.default.svc.cluster.local")) === "far",
+      (await run("ip", fromNode)).code === 0,
       await fetchText(`http://${node}:30082`, 3000).then(
         () => true,
         () => false,
       ),
     ];
     await apply(policy(near));
-    await eventually("access from the pod alone", async () => expect(await results()).toEqual([true, false]));
+    await eventually("access from the pod alone", async () => expect(await results()).toEqual([true, false, false]));
     await apply(policy(node));
-    await eventually("access from the node alone", async () => expect(await results()).toEqual([false, true]));
+    await eventually("access from the node alone", async () => expect(await results()).toEqual([false, true, false]));
   });
 });

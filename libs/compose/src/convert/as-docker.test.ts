@@ -72,13 +72,25 @@ describe("a container", () => {
   });
 });
 
-describe("a port on 127.0.0.1", () => {
-  const MACHINE = [{ ipBlock: { cidr: "172.30.0.254/32" } }];
+it.each([
+  ["network_mode: host", true],
+  ["ports: [127.0.0.1:82:2]", false],
+])("a service admits the host network if another has %s: %s", (other, isAdmitted) => {
+  const policies = converted("", `other: {image: app, ${other}}`).all<NetworkPolicy>("NetworkPolicy");
+  expect(JSON.stringify(policies).includes('"host-network"')).toBe(isAdmitted);
+});
 
-  it("admits the nodes, and is not opened to all", () => {
+describe("a port on 127.0.0.1", () => {
+  const MACHINE = [{ ipBlock: { cidr: "172.30.0.254/32" } }, { ipBlock: { cidr: "240.0.0.0/8" } }];
+  const RELAY = {
+    from: [expect.objectContaining({ podSelector: { matchLabels: { [x.NAME_LABEL]: "loopback-relay" } } })],
+    ports: [{ port: 2, protocol: "TCP" }],
+  };
+
+  it("admits the relay, and is not opened to all", () => {
     const { metadata, spec } = converted("ports: [81:1, 127.0.0.1:82:2]").policy;
-    expect(metadata.annotations).toEqual({ [x.ADMITS_NODES]: "true" });
-    expect(spec.ingress!.slice(1)).toEqual([{ ports: [{ port: 1, protocol: "TCP" }] }]);
+    expect(metadata.annotations?.[x.ADMITS_PUBLISHED]).toBeUndefined();
+    expect(spec.ingress!.slice(1)).toEqual([{ ports: [{ port: 1, protocol: "TCP" }] }, RELAY]);
   });
 
   it("is named in the plan that closes it", () => {
@@ -90,14 +102,14 @@ describe("a port on 127.0.0.1", () => {
   it("of a local cluster admits the machine, with the pods that a public port has", () => {
     const { all, policy, template } = converted("ports: [127.0.0.1:82:2]", "", LOCAL);
     expect(all<Service>("Service")[1]!.spec.loadBalancerSourceRanges).toEqual(["172.30.0.254/32"]);
-    expect(policy.metadata.annotations).not.toHaveProperty([x.ADMITS_PUBLISHED]);
-    expect(policy.spec.ingress!.slice(1)).toEqual([{ from: MACHINE }]);
+    expect(policy.metadata.annotations?.[x.ADMITS_PUBLISHED]).toBeUndefined();
+    expect(policy.spec.ingress!.slice(1)).toEqual([RELAY, { from: MACHINE }]);
     expect(template).toEqual(converted("ports: [82:2]", "", LOCAL).template);
   });
 
   it.each([
     [LOCAL, [{ from: MACHINE, ports: [{ port: 2, protocol: "TCP" }] }]],
-    [{ target: "trireme" } as const, []],
+    [{ target: "trireme" } as const, [RELAY]],
   ])("of a one-off pod is not opened to all: %j", (options, ingress) => {
     const objects = publishedFor("1", "shop", "web", convertPorts("web", ["127.0.0.1:82:2"], options));
     expect((objects.at(-1) as NetworkPolicy).spec.ingress).toEqual(ingress);

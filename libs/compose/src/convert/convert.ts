@@ -153,8 +153,10 @@ function convertNetworking(context: Context, kinds: ReadonlyMap<Draft, WorkloadK
     convertRestart(context, service, routed);
   }
   for (const service of context.owners) {
-    const hasPrivatePorts = published.some((one) => one.service === service.name && one.isPrivate);
-    addPolicy(context, service, open.get(service.pod)!, hasPrivatePorts);
+    const privatePorts = published
+      .filter((one) => one.service === service.name && one.isPrivate)
+      .map(({ protocol, target }) => ({ port: target, protocol }));
+    addPolicy(context, service, open.get(service.pod)!, privatePorts);
   }
   checkIngressPorts(context, published);
   return published.map(({ bound: _bound, isPrivate: _isPrivate, item: _item, ...port }) => port);

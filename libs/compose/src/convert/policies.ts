@@ -1,11 +1,12 @@
 /** The NetworkPolicies that close a project to others, and separate its own networks. */
 import { type NetworkPolicy, labelSelectorMatches } from "@trireme/api";
 import {
-  ADMITS_NODES,
   ADMITS_PUBLISHED,
   DEPENDS_ON,
   ENFORCE_LABEL,
   NAME_LABEL,
+  type NodeClient,
+  OUTSIDER_RANGE,
   PATRONI_PORT,
   REACHES_PROJECTS,
   STANDBYS_LABEL,
@@ -33,24 +34,27 @@ const CLUSTER_DNS = {
   namespaceSelector: { matchLabels: { [NAMESPACE_NAME]: "kube-system" } },
   podSelector: { matchLabels: { "k8s-app": "kube-dns" } },
 };
+
+/** Returns the peer for a client that runs on the nodes. */
+export const nodePeer = (name: NodeClient) => ({
+  namespaceSelector: { matchLabels: { [NAMESPACE_NAME]: "kube-system" } },
+  podSelector: { matchLabels: { [NAME_LABEL]: name } },
+});
+/** Returns the peers for a load balancer's source ranges. A node checks the ranges before it forwards a client. */
+export const rangePeers = (ranges: readonly string[]) =>
+  [...ranges, OUTSIDER_RANGE].map((cidr) => ({ ipBlock: { cidr } }));
 /** The ingress proxy, which follows only the Ingresses of the project, and clients such as Prometheus. */
-const CLUSTER_CLIENTS = [
-  {
-    namespaceSelector: { matchLabels: { [NAMESPACE_NAME]: "kube-system" } },
-    podSelector: { matchLabels: { [NAME_LABEL]: "ingress" } },
-  },
-  { namespaceSelector: { matchLabels: { [REACHES_PROJECTS]: "true" } } },
-];
+const CLUSTER_CLIENTS = [nodePeer("ingress"), { namespaceSelector: { matchLabels: { [REACHES_PROJECTS]: "true" } } }];
 
 /**
- * Adds the service's policy. Other clusters have unknown clients, and get one only if the file's networks need it. A
- * service with ports on loopback admits the machines, which relay them.
+ * Adds the service's policy. Other clusters have unknown clients, and get one only if the file's networks need it.
+ * `privatePorts` are the container's ports that are published on loopback.
  */
 export function addPolicy(
   context: Context,
   service: Service,
   publicPorts: readonly Port[],
-  hasPrivatePorts: boolean,
+  privatePorts: readonly Port[],
 ): void {
   const networks = [...networksOf(context, service).values()];
   for (const name of sharedNetworks(context, service)) service.pod.labels[networkLabel(name)] = "true";
@@ -65,12 +69,16 @@ export function addPolicy(
   const podSelector = values.length > 0 ? { matchExpressions: [{ key: NAME_LABEL, operator: "NotIn", values }] } : {};
   const peers = [{ podSelector }, ...otherProjects(context, service)];
   const ports = service.pod.standbys && CLIENT_PORTS;
-  const ingress: object[] = networks.length > 0 ? [{ from: [...peers, ...CLUSTER_CLIENTS], ports }] : [];
+  const hasHostPeer = context.owners.some(({ name, pod }) => pod.spec.hostNetwork && !values.includes(name));
+  const clients = [...peers, ...CLUSTER_CLIENTS, ...(hasHostPeer ? [nodePeer("host-network")] : [])];
+  const ingress: object[] = networks.length > 0 ? [{ from: clients, ports }] : [];
   const egress: object[] =
     networks.length > 0 ? [{ to: peers }, { ...(!context.isPortable && { to: [CLUSTER_DNS] }), ports: DNS_PORTS }] : [];
   if (publicPorts.length > 0) ingress.push({ ports: distinctPorts(publicPorts) });
-  if (hasPrivatePorts && context.target === "local")
-    ingress.push({ from: [{ ipBlock: { cidr: context.machineRange } }], ports });
+  if (privatePorts.length > 0) {
+    ingress.push({ from: [nodePeer("loopback-relay")], ports: distinctPorts(privatePorts) });
+    if (context.target === "local") ingress.push({ from: rangePeers([context.machineRange]), ports });
+  }
   if (service.pod.standbys) {
     ingress.push({ from: [{ podSelector: { matchLabels: memberSelector(context, service) } }] });
     egress.push({ ports: [tcp(6443)] });
@@ -81,13 +89,9 @@ export function addPolicy(
     egress.push({ ports: API_PORTS });
     service.note("networks", "adapted", "outgoing ports 443 and 6443 stay open, because depends_on needs the API");
   }
-  const hasHostPeer = context.owners.some(({ name, pod }) => pod.spec.hostNetwork && !values.includes(name));
   context.add("NetworkPolicy", service.name, service, {
-    annotations: {
-      // The pods of a local cluster list their private ports among the published ones.
-      ...(!hasPrivatePorts && { [ADMITS_PUBLISHED]: "true" }),
-      ...((hasHostPeer || hasPrivatePorts) && { [ADMITS_NODES]: "true" }),
-    },
+    // The pods of a local cluster list their private ports among the published ones.
+    annotations: privatePorts.length > 0 ? {} : { [ADMITS_PUBLISHED]: "true" },
     spec: {
       podSelector: { matchLabels: context.selector(service.pod) },
       policyTypes: [...(limitsIngress ? ["Ingress"] : []), ...(limitsEgress ? ["Egress"] : [])],

@@ -15,7 +15,6 @@ import {
   podTemplateOf,
 } from "@trireme/api";
 import {
-  ADMITS_NODES,
   ANONYMOUS_VOLUMES,
   HOST_IP,
   NAME_LABEL,
@@ -32,6 +31,7 @@ import {
 } from "@trireme/extensions";
 import type { ConvertOptions } from "../conversion.ts";
 import { convert } from "../convert/convert.ts";
+import { nodePeer, rangePeers } from "../convert/policies.ts";
 import { type Files, isWithin } from "../files.ts";
 import { loadProject } from "../load/load.ts";
 import { dnsLabel } from "../names.ts";
@@ -148,18 +148,16 @@ export function publishedFor(
       metadata: { name: `run-${id}-${i}`, namespace, annotations },
       spec: { ...spec, selector, publishNotReadyAddresses: true },
     }));
-  // The nodes relay the ports on loopback.
-  const ingress = services
-    .filter(({ metadata }) => !isLoopback(metadata.annotations[HOST_IP]!))
-    .map(({ spec: { loadBalancerSourceRanges, ports = [] } }) => ({
-      ...(loadBalancerSourceRanges && { from: loadBalancerSourceRanges.map((cidr) => ({ ipBlock: { cidr } })) }),
-      ports: ports.map(({ protocol, targetPort }) => ({ protocol, port: targetPort })),
-    }));
+  const ingress = services.map(({ metadata, spec: { loadBalancerSourceRanges, ports = [] } }) => ({
+    ...(isLoopback(metadata.annotations[HOST_IP]!) && { from: [nodePeer("loopback-relay")] }),
+    ...(loadBalancerSourceRanges && { from: rangePeers(loadBalancerSourceRanges) }),
+    ports: ports.map(({ protocol, targetPort }) => ({ protocol, port: targetPort })),
+  }));
   const spec = { podSelector: { matchLabels: selector }, ingress };
   const policy = {
     apiVersion: "networking.k8s.io/v1",
     kind: "NetworkPolicy",
-    metadata: { name: `run-${id}`, namespace, annotations: { [ADMITS_NODES]: "true" } },
+    metadata: { name: `run-${id}`, namespace },
     spec,
   };
   return services.length === 0 ? [] : [...services, policy];

@@ -1,4 +1,11 @@
 /** The borders between projects. */
+import type { Ipv4Cidr } from "@trireme/api";
+
+/** Pods see an outsider at an address of this reserved range (RFC 1112) if a node cannot preserve its real address. */
+export const OUTSIDER_RANGE = "240.0.0.0/8" as Ipv4Cidr;
+
+/** The clients on nodes that NetworkPolicies select like pods of `kube-system`, by `app.kubernetes.io/name`. */
+export type NodeClient = "ingress" | "loopback-relay" | "host-network";
 
 /** Namespace label with its Pod Security level. NetworkPolicies see the cluster's default in a namespace without it. */
 export const ENFORCE_LABEL = "pod-security.kubernetes.io/enforce";

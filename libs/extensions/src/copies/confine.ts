@@ -1,6 +1,5 @@
 /** The form that objects have in a copy. Admission enforces it, and clients use it to show true plans. Pure. */
 import {
-  ADMITS_NODES,
   ADMITS_PUBLISHED,
   type CronJob,
   type Ingress,
@@ -95,7 +94,7 @@ function confinePolicy({ allow, verify }: CopyMark, { metadata, spec }: NetworkP
   if (!allow.includes("egress")) delete spec.egress;
   if (!verify) return;
   delete spec.ingress;
-  for (const key of [ADMITS_NODES, ADMITS_PUBLISHED]) delete metadata.annotations?.[key];
+  delete metadata.annotations?.[ADMITS_PUBLISHED];
 }
 
 /** `blog.example.com` becomes `NAME.blog.example.com`, and a rule for all hosts one for `NAME.localhost`. */

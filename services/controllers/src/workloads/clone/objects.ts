@@ -1,6 +1,5 @@
 /** The objects of a copy, derived from those of its project. Pure. */
 import {
-  ADMITS_NODES,
   ADMITS_PUBLISHED,
   type KubeObject,
   type Namespace,
@@ -180,7 +179,7 @@ export function withRestrictions(version: ProjectVersion, live: readonly KubeObj
     }
     const now = present.metadata.annotations ?? {};
     const annotations = {
-      ...pick(metadata.annotations, (key) => (key !== ADMITS_NODES && key !== ADMITS_PUBLISHED) || now[key] === "true"),
+      ...pick(metadata.annotations, (key) => key !== ADMITS_PUBLISHED || now[key] === "true"),
       ...pick(now, (key) => isRestriction(key, now[key]!)),
     };
     return { ...object, metadata: { ...metadata, annotations } };

@@ -10,8 +10,8 @@ export function byVersion(lines: readonly string[], older: readonly string[] = [
   return [".if version_atleast(2.6)", ...lines, ".else", ...older, ".endif"];
 }
 
-/** The ID of the user `nobody` and of its group. */
-export const WORKER_ID = 65_534;
+/** The ID of the user `nobody`. */
+const WORKER_ID = 65_534;
 
 /** Renders the start of the global section. If haproxy starts as root, without a sandbox, its workers get `gid`. */
 export function processSettings(dir: string, structure: string, gid: number): string[] {

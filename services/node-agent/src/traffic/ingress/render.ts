@@ -13,7 +13,7 @@ import { APR1_FILE, APR1_SCRIPT, type UserList, authentication, needsScript, use
 import { CLIENTS_SECTION, SCHEME, type TrustSettings, clientConditions, clientRules, removeAliases } from "./client.ts";
 import { WORKER_SETTING, countingRules } from "./counters.ts";
 import { AUTH_FILE, AUTH_SCRIPT, externalAuthentication } from "./external-auth.ts";
-import { PROXY_GID } from "../network/ingress-identity.ts";
+import { PROXY_GID } from "../network/sources.ts";
 import { byVersion, digestOf, keepAlive, processSettings, textOf } from "./process.ts";
 import { limitSections, rateLimits } from "./rate-limits.ts";
 import { AMBIGUOUS, NORMALIZED_PATH, SITE, UNAMBIGUOUS_HOST, UNAMBIGUOUS_PATH, lookup, routeMaps } from "./routing.ts";

@@ -3,6 +3,7 @@ import { join } from "node:path";
 import type { Ipv4Cidr } from "@trireme/api";
 import { replaceFile } from "@trireme/system";
 import { BRIDGE } from "./interfaces.ts";
+import { lastPodAddress } from "./sources.ts";
 
 export const CNI_NETWORK = { cniVersion: "0.4.0", name: "trireme" } as const;
 /** Configuration of the plugin that forwards host ports. */
@@ -14,7 +15,7 @@ export function conflist(podCidr: Ipv4Cidr, mtu: number, ipamDir: string): strin
   const ipam = {
     type: "host-local",
     dataDir: ipamDir,
-    ranges: [[{ subnet: podCidr }]],
+    ranges: [[{ subnet: podCidr, rangeEnd: lastPodAddress(podCidr) }]],
     routes: [{ dst: "0.0.0.0/0" }],
   };
   const bridge = { type: "bridge", bridge: BRIDGE, isGateway: true, ipMasq: false, hairpinMode: true, mtu, ipam };

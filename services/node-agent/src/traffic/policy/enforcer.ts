@@ -6,10 +6,9 @@ import type { Change, Informer } from "@trireme/controller";
 import type { ClusterSettings } from "@trireme/extensions";
 import { BRIDGE_SYSCTLS, runTool, setSysctls, tryTool } from "@trireme/machine";
 import type { Logger } from "@trireme/telemetry";
-import { proxySource } from "../network/ingress-identity.ts";
-import { tunnelSource } from "../network/paths.ts";
+import { forwardedSource, outsiderSource } from "../network/sources.ts";
 import { LocalPods, byAddress, podAddress } from "./local-pods.ts";
-import { withEnforcedLevels } from "./peers.ts";
+import { NODE_CLIENTS, withEnforcedLevels } from "./peers.ts";
 import { LOCAL_PODS, NO_RULES, type PolicyRules, type PolicyState, policyRules, selects } from "./policy-rules.ts";
 import { POLICY_TABLE, renderBase, renderIpv6, renderChanges } from "./render.ts";
 import { SavedPolicies } from "./saved-policies.ts";
@@ -249,7 +248,7 @@ export class PolicyEnforcer implements PolicyGate {
       namespaces: withEnforcedLevels(namespaces.list(), this.options.settings()),
       nodes: nodes.list().flatMap((node) => internalIpv4(node) ?? []),
       aliases: nodes.list().flatMap(aliasesOf),
-      proxies: nodes.list().flatMap(proxiesOf),
+      podCidrs: nodes.list().flatMap(({ spec }) => parseIpv4Cidr(spec?.podCIDR) ?? []),
     };
     // Local state overrides the API for this node's pods, because it is newer.
     const peers = new Map([...byAddress(this.peers?.list() ?? []), ...this.local.running(pods.list())]);
@@ -273,17 +272,12 @@ export class PolicyEnforcer implements PolicyGate {
 
 const hasTable = (): Promise<boolean> => tryTool("nft", ["list", "chain", "ip", POLICY_TABLE, "deny"]);
 
-/** Pairs the node's internal IP with the source IPs of its tunnel and its ingress proxy. */
+/** Pairs the node's internal IP with the sources of its processes, and the two sources of its forwarded outsiders. */
 function aliasesOf(node: Node): [Ipv4, Ipv4][] {
   const [address, cidr] = [internalIpv4(node), parseIpv4Cidr(node.spec?.podCIDR)];
   if (address === undefined || cidr === undefined) return [];
-  return [tunnelSource(cidr), proxySource(cidr)].map((alias) => [address, alias]);
-}
-
-/** Returns the source IPs of the node's ingress proxy. */
-function proxiesOf(node: Node): Ipv4[] {
-  const cidr = parseIpv4Cidr(node.spec?.podCIDR);
-  return cidr === undefined ? [] : [proxySource(cidr)];
+  const own = NODE_CLIENTS.map(({ source }): [Ipv4, Ipv4] => [address, source(cidr)]);
+  return [...own, [outsiderSource(cidr), forwardedSource(cidr)]];
 }
 
 function isMoved(before: Node, after: Node): boolean {

@@ -1,6 +1,8 @@
-import type { Ipv4, Namespace, NetworkPolicyPeer, Pod, Port } from "@trireme/api";
+import type { Ipv4, Ipv4Cidr, Namespace, NetworkPolicyPeer, Pod, Port } from "@trireme/api";
 import { INGRESS_PORTS, type Labels, labelSelectorMatches, parsePort, podSecurityPolicy } from "@trireme/api";
-import { type ClusterSettings, ENFORCE_LABEL, defaultPodSecurity } from "@trireme/extensions";
+import { type ClusterSettings, ENFORCE_LABEL, type NodeClient, defaultPodSecurity } from "@trireme/extensions";
+import { tunnelSource } from "../network/paths.ts";
+import { proxySource, relaySource } from "../network/sources.ts";
 
 /** A process on every node that policies select like a pod. */
 export interface NodeProcess {
@@ -33,6 +35,13 @@ export const INGRESS: NodeProcess = {
     { protocol: "TCP", name: "https", number: 443, target: INGRESS_PORTS.https },
   ],
 };
+
+/** The clients on nodes, each with the address in its node's pod CIDR from which it connects to other nodes. */
+export const NODE_CLIENTS: readonly { readonly name: NodeClient; readonly source: (podCidr: Ipv4Cidr) => Ipv4 }[] = [
+  { name: "ingress", source: proxySource },
+  { name: "loopback-relay", source: relaySource },
+  { name: "host-network", source: tunnelSource },
+];
 
 /** Labels the namespaces that Pod Security limits with their level, which may be the cluster's default. */
 export function withEnforcedLevels(namespaces: readonly Namespace[], settings: ClusterSettings): Namespace[] {

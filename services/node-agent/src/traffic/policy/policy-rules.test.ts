@@ -2,8 +2,8 @@
  * Goal: a node's rules are derived from policies, pods and namespaces, and the cost of an update is independent of the
  * number of policies. test/integration/policy.test.ts checks what the rules do in the kernel.
  */
-import type { Ipv4, Namespace, NetworkPolicy, Pod } from "@trireme/api";
-import { ADMITS_NODES, ADMITS_PUBLISHED, ENFORCE_LABEL, TARGET_PORT, clusterSettings } from "@trireme/extensions";
+import type { Ipv4, Ipv4Cidr, Namespace, NetworkPolicy, Pod } from "@trireme/api";
+import { ADMITS_PUBLISHED, ENFORCE_LABEL, TARGET_PORT, clusterSettings } from "@trireme/extensions";
 import { describe, expect, it } from "vitest";
 import { withEnforcedLevels } from "./peers.ts";
 import { type PolicyRules, type PolicyState, policyRules } from "./policy-rules.ts";
@@ -33,7 +33,7 @@ const state = (...policies: readonly NetworkPolicy[]): PolicyState => ({
   ]),
   local: new Map([[LOCAL, web]]),
   nodes: ["192.0.2.21" as Ipv4],
-  proxies: ["10.244.1.1", "10.244.2.1"] as Ipv4[],
+  podCidrs: ["10.244.1.0/24", "10.244.2.0/24"] as Ipv4Cidr[],
   aliases: [
     ["192.0.2.21" as Ipv4, "10.244.1.0" as Ipv4],
     ["192.0.2.22" as Ipv4, "10.244.2.0" as Ipv4],
@@ -196,7 +196,6 @@ describe("the policies of projects", () => {
   it.each([
     ["other", []],
     [ADMITS_PUBLISHED, [`meta l4proto tcp ${PORT} { 81 } accept`]],
-    [ADMITS_NODES, [`${CLIENT} (10.244.1.0 192.0.2.21) accept`]],
   ])("with the annotation %s", (key, lines) => {
     const annotations = { [`${TARGET_PORT}tcp-80`]: "81", [`${TARGET_PORT}tcp-90`]: "1 } accept" };
     const local = new Map([[LOCAL, { ...web, metadata: { ...web.metadata, annotations } }]]);

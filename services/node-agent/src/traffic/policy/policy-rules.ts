@@ -1,8 +1,8 @@
 import { createHash } from "node:crypto";
-import type { Ipv4, Namespace, NetworkPolicy, NetworkPolicyPeer, NetworkPolicyPort, Pod } from "@trireme/api";
+import type { Ipv4, Ipv4Cidr, Namespace, NetworkPolicy, NetworkPolicyPeer, NetworkPolicyPort, Pod } from "@trireme/api";
 import { labelSelectorMatches, parsePort } from "@trireme/api";
-import { ADMITS_NODES, ADMITS_PUBLISHED, TARGET_PORT } from "@trireme/extensions";
-import { DNS, INGRESS, type NodeProcess, Peers, groupOf } from "./peers.ts";
+import { ADMITS_PUBLISHED, NAME_LABEL, TARGET_PORT } from "@trireme/extensions";
+import { DNS, INGRESS, NODE_CLIENTS, type NodeProcess, Peers, groupOf } from "./peers.ts";
 import { type Range, addressRange, coversAll, mergeRanges, portRange, rangesOf, withAliases } from "./ranges.ts";
 
 /** Inputs to a node's policy rules. `peers` and `local` exclude host-network pods. */
@@ -15,10 +15,9 @@ export interface PolicyState {
   readonly local: ReadonlyMap<Ipv4, Pod>;
   /** Addresses of the nodes, which run the cluster DNS and the ingress proxies. */
   readonly nodes: readonly Ipv4[];
-  /** Pairs of a node's IP and a source IP in its pod CIDR that the node itself uses. */
+  /** Pairs of an address and a source IP in a pod CIDR that represents it in the tunnel. */
   readonly aliases: readonly (readonly [Ipv4, Ipv4])[];
-  /** Source IPs of the ingress proxies. */
-  readonly proxies: readonly Ipv4[];
+  readonly podCidrs: readonly Ipv4Cidr[];
 }
 
 export interface AddressSet {
@@ -146,14 +145,12 @@ class Builder {
       direction === "ingress"
         ? (spec.ingress ?? []).map(({ from, ports }) => ({ peers: from ?? [], ports: ports ?? [] }))
         : (spec.egress ?? []).map(({ to, ports }) => ({ peers: to ?? [], ports: ports ?? [] }));
-    if (direction === "ingress" && metadata.annotations?.[ADMITS_NODES] === "true" && this.state.nodes.length > 0)
-      rules.push({ peers: this.state.nodes.map((address) => ({ ipBlock: { cidr: `${address}/32` } })), ports: [] });
     const lines = rules.flatMap(({ peers, ports }) => {
       const matches = this.peerMatches(peers, namespace, direction === "ingress" ? CLIENT : SERVER);
       const served = this.portMatches(ports);
       const servers = direction === "egress" ? [DNS, INGRESS] : [];
       const onNodes = servers.flatMap((server) => this.processMatches(server, peers, ports, namespace));
-      if (direction === "ingress") matches.push(...this.proxyMatches(peers, namespace));
+      if (direction === "ingress") matches.push(...this.nodeClientMatches(peers, namespace));
       return [...matches.flatMap((peer) => served.map((port) => [...port, ...peer])), ...onNodes];
     });
     return [...new Set(lines.map((parts) => [...parts, "accept"].join(" ")))];
@@ -214,11 +211,14 @@ class Builder {
     });
   }
 
-  private proxyMatches(peers: readonly NetworkPolicyPeer[], namespace: string): string[][] {
+  private nodeClientMatches(peers: readonly NetworkPolicyPeer[], namespace: string): string[][] {
     const pods = peers.filter(({ ipBlock }) => ipBlock === undefined);
-    if (!this.peers.isSelected(pods, namespace, INGRESS)) return [];
-    this.addresses("proxies", this.state.proxies);
-    return [[`${CLIENT} @proxies`]];
+    return NODE_CLIENTS.flatMap(({ name, source }) => {
+      const client = { namespace: "kube-system", labels: { [NAME_LABEL]: name } };
+      if (!this.peers.isSelected(pods, namespace, client)) return [];
+      this.addresses(`from-${name}`, this.state.podCidrs.map(source));
+      return [[`${CLIENT} @from-${name}`]];
+    });
   }
 
   /** Returns the matches for the ports of a node's process that an egress rule allows. */

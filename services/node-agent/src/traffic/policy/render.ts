@@ -1,4 +1,4 @@
-import { PROXY_GID } from "../network/ingress-identity.ts";
+import { PROXY_GID } from "../network/sources.ts";
 import { BRIDGE } from "../network/interfaces.ts";
 import { type AddressSet, LOCAL_PODS, type PolicyRules } from "./policy-rules.ts";
 

@@ -351,7 +351,6 @@ describe("proxyTable", () => {
     const changes = renderChanges(TABLE, tableOf(), tableOf(slice("s7", [at("10.244.2.2", "n2")])));
     expect(changes.trimEnd().split("\n")).toEqual([
       "flush chain ip trireme-proxy svc/10.96.1.7/tcp/80",
-      "add rule ip trireme-proxy svc/10.96.1.7/tcp/80 ip saddr != @pod-cidrs fib saddr type != local jump mark-masquerade",
       "add rule ip trireme-proxy svc/10.96.1.7/tcp/80 meta l4proto tcp dnat to numgen random mod 2 map { 0 : 10.244.1.9 . 8080, 1 : 10.244.2.2 . 8080 }",
       "add element ip trireme-proxy hairpins { 10.244.2.2 . 10.244.2.2 }",
     ]);

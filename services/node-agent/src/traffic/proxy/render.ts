@@ -11,10 +11,17 @@ import {
 } from "@trireme/api";
 import { MAX_WEIGHT, isShareablePort } from "@trireme/extensions";
 import { PORTS } from "@trireme/machine";
-import { PROXY_GID, proxySource } from "../network/ingress-identity.ts";
 import { BRIDGE, TUNNELS } from "../network/interfaces.ts";
 import { type NftChain, type NftSet, type NftTable, mergeTables } from "../network/nft-table.ts";
 import { tunnelSource } from "../network/paths.ts";
+import {
+  PROXY_GID,
+  RELAY_GIDS,
+  forwardedSource,
+  outsiderSource,
+  proxySource,
+  relaySource,
+} from "../network/sources.ts";
 import { clientChains, clientSets, hasClients, selectByClient } from "./affinity.ts";
 import type { PodTarget, Target } from "./endpoints.ts";
 import { type NodeNetwork, isPoolAddress } from "./node-network.ts";
@@ -22,7 +29,7 @@ import { type PortRule, allTargets } from "./service-rules.ts";
 
 /** The nftables table of the Service proxy. */
 export const TABLE = "trireme-proxy";
-/** Packet mark that requests masquerading, so that replies return through this node. */
+/** Packet mark that requests masquerading if the target is not a pod, so that replies return through this node. */
 const MARK = "0x4000";
 /** Addresses of metadata services: that of most clouds, and those of Tencent, Scaleway and Alibaba. */
 const METADATA = ["169.254.169.254", "169.254.0.23", "169.254.42.42", "100.100.100.200"];
@@ -73,6 +80,7 @@ export function baseTable(network: NodeNetwork): NftTable {
     ...serviceTable([]).sets,
     set("pool-ips", "ipv4_addr", virtualIp ? [virtualIp.ip] : []),
     ...closedPorts(network),
+    outsiders(network),
   ];
   const chains = [
     chain("refuse", "meta l4proto tcp reject with tcp reset", "reject"),
@@ -138,10 +146,7 @@ function serviceChains(rule: PortRule): [string, NftChain][] {
   const { externalIPs, loadBalancerIPs, nodePort, sourceRanges, targets } = rule;
   const { balanced, external, internal } = chainsOf(rule);
   const chains = clientChains(rule);
-  if (targets.length > 0) {
-    // Masquerade requests from other machines. Otherwise the replies would bypass this node.
-    chains.push(chain(internal, `${FROM_OUTSIDE} jump mark-masquerade`, ...selectTarget(rule, targets)));
-  }
+  if (targets.length > 0) chains.push(chain(internal, ...selectTarget(rule, targets)));
   if (clusterTargets(rule).length > 0 && (nodePort !== undefined || externalIPs.length + loadBalancerIPs.length > 0)) {
     chains.push(chain(external, ...externalRules(rule)));
     if (sourceRanges !== undefined) {
@@ -150,7 +155,7 @@ function serviceChains(rule: PortRule): [string, NftChain][] {
   }
   if (rule.fallback?.length) {
     const select = `dnat to ${atRandom(rule.fallback)}`;
-    chains.push(chain(`all/${rule.clusterIP}`, `${FROM_OUTSIDE} jump mark-masquerade`, select));
+    chains.push(chain(`all/${rule.clusterIP}`, select));
   }
   return chains;
 }
@@ -262,27 +267,66 @@ function ingressRestarts(): [string, NftChain] {
   return baseChain("ingress-restarts", "filter hook output priority raw", rule);
 }
 
-/** Returns the chains that drop spoofed packets and translate addresses. */
+/** Returns the chains that translate addresses. */
 function translations({ podCidr }: NodeNetwork): [string, NftChain][] {
-  const toOutside = `ip saddr ${podCidr} ip daddr != @pod-cidrs ip daddr != 224.0.0.0/4 masquerade fully-random`;
-  const spoofed = `iifname "${BRIDGE}" ip saddr != ${podCidr} drop`;
+  const toOutside = `ip saddr ${podCidr} ip daddr != 224.0.0.0/4 masquerade fully-random`;
+  // A neighbour can route packets for cluster IPs to this node.
+  const fromOutsider = `iifname != "${BRIDGE}" ip daddr @cluster-ips drop`;
   return [
-    ...(podCidr === undefined ? [] : [baseChain("sources", "filter hook prerouting priority raw", spoofed)]),
+    ...(podCidr === undefined ? [] : sourceChains(podCidr)),
     // Runs before the CNI plugin's host port rules (-100).
-    baseChain("nat-prerouting", "nat hook prerouting priority -101", "jump services"),
+    baseChain("nat-prerouting", "nat hook prerouting priority -101", fromOutsider, "jump services"),
     baseChain("nat-output", "nat hook output priority -101", "jump services"),
     baseChain(
       "nat-postrouting",
       "nat hook postrouting priority srcnat",
-      ...(podCidr === undefined ? [] : [`meta skgid ${PROXY_GID} ip daddr @pod-cidrs snat to ${proxySource(podCidr)}`]),
-      // A tunnel's outer packet inherits the mark, and must not be masqueraded too (kubernetes/kubernetes#92035).
-      `meta mark & ${MARK} == ${MARK} meta mark set meta mark ^ ${MARK} masquerade fully-random`,
       "ct status dnat ip saddr . ip daddr @hairpins masquerade fully-random",
-      ...(podCidr === undefined ? [] : [toOutside]),
-      // Host processes pick a source IP before DNAT, so it is not the tunnel's address and must be masqueraded.
-      `oifname { ${TUNNELS.map((name) => `"${name}"`).join(", ")} } ip saddr != @pod-cidrs masquerade fully-random`,
+      ...(podCidr === undefined ? [] : ["ip daddr @pod-cidrs goto to-pods", toOutside]),
+      `meta mark & ${MARK} == ${MARK} masquerade fully-random`,
     ),
   ];
+}
+
+/** Returns the chains that drop spoofed packets, and select the source address of a connection to a pod. */
+function sourceChains(podCidr: Ipv4Cidr): [string, NftChain][] {
+  const devices = ["lo", BRIDGE, ...TUNNELS].map((name) => `"${name}"`).join(", ");
+  // The relay connects to a cluster IP for a client on loopback, and to the node's address for an IPv6 client.
+  const fromRelay = `meta skgid { ${RELAY_GIDS.join(", ")} }`;
+  const fromIpv6 = `${fromRelay} ct original ip daddr != @cluster-ips`;
+  const asForwarded = `snat to ${forwardedSource(podCidr)} fully-random`;
+  return [
+    baseChain(
+      "sources",
+      "filter hook prerouting priority raw",
+      `iifname "${BRIDGE}" ip saddr != ${podCidr} drop`,
+      `iifname != { ${devices} } ip saddr @pod-cidrs drop`,
+    ),
+    // The replies of its own pods pass this node anyway, so other clients keep their address.
+    chain("to-own-pods", `${fromIpv6} snat to ${outsiderSource(podCidr)}`, "snat to ip saddr map @outsiders"),
+    // Replies return through the tunnel only to an address in this node's pod CIDR.
+    chain(
+      "to-other-pods",
+      `${fromIpv6} ${asForwarded}`,
+      `${fromRelay} snat to ${relaySource(podCidr)}`,
+      `ip saddr ${podCidr} accept`,
+      "fib saddr type local masquerade fully-random",
+      asForwarded,
+    ),
+    chain(
+      "to-pods",
+      // A tunnel's outer packet inherits the mark, and must not be masqueraded (kubernetes/kubernetes#92035).
+      `meta mark & ${MARK} == ${MARK} meta mark set meta mark ^ ${MARK}`,
+      `meta skgid ${PROXY_GID} snat to ${proxySource(podCidr)}`,
+      `ip daddr ${podCidr} goto to-own-pods`,
+      "goto to-other-pods",
+    ),
+  ];
+}
+
+/** Returns the map from the source of forwarded outsiders within the tunnel to the source that pods see. */
+function outsiders({ podCidrs }: NodeNetwork): [string, NftSet] {
+  const elements = new Set(podCidrs.map((cidr) => `${forwardedSource(cidr)} : ${outsiderSource(cidr)}`));
+  return ["outsiders", { kind: "map", definition: "type ipv4_addr : ipv4_addr;", elements }];
 }
 
 /** Returns the sets of ports that Services cannot take over, and that are closed to pods. */

@@ -1,7 +1,8 @@
 /** Renders the configuration of the port relay's haproxy. Pure. */
 import { type BoundPort, formatBoundPort } from "@trireme/extensions";
+import { USERS } from "@trireme/machine";
 import { bindAddress } from "../ingress/haproxy.ts";
-import { WORKER_ID, digestOf, keepAlive, processSettings, textOf } from "../ingress/process.ts";
+import { digestOf, keepAlive, processSettings, textOf } from "../ingress/process.ts";
 import { CONFIG_FILE, type ProxyFiles } from "../ingress/render.ts";
 import { shareRules } from "../ingress/shares.ts";
 import type { HealthByPort } from "../proxy/health-checks.ts";
@@ -44,7 +45,8 @@ export function relayFiles(dir: string, ports: readonly RelayPort[], health: Hea
     ...SERVICES_BACKEND,
     ...HEALTH_BACKEND,
   ];
-  const configOf = (structure: string): string => textOf([...processSettings(dir, structure, WORKER_ID), ...sections]);
+  const configOf = (structure: string): string =>
+    textOf([...processSettings(dir, structure, USERS.relay), ...sections]);
   const structure = digestOf(configOf(""));
   const expiry = Math.floor((now + HEALTH_TTL_MS) / 1000);
   const entries = [...health].map(
