@@ -14,6 +14,7 @@ const LAB: readonly Need[] = [...E2E, "debootstrap", "git", "pebble", "rclone", 
 const SSH: readonly Need[] = ["account", "ssh"];
 const SYSTEM_RUNTIME: readonly Need[] = ["/usr/bin/containerd", "/usr/lib/cni/bridge", "/usr/sbin/nats-server"];
 const AIOSMTPD = "/usr/lib/python3/dist-packages/aiosmtpd";
+const PYOPENSSL = "/usr/lib/python3/dist-packages/OpenSSL";
 
 /**
  * The needs of tests, other than Node and Debian's essential programs. A key is the start of a path, or the name of a
@@ -33,6 +34,8 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   "libs/machine/src/firewall/perimeter.component.test.ts": ["containers", "ip", "nft"],
   "libs/machine/src/mounts/": ["containers", "mount"],
   "libs/pki/src/request.component.test.ts": ["openssl"],
+  "services/apiserver/src/auth/client-certificate.component.test.ts": ["/usr/bin/python3", PYOPENSSL],
+  "services/node-agent/src/cluster/peer-identity.component.test.ts": ["/usr/bin/python3", PYOPENSSL],
   "services/cli/src/local/host-faults.component.test.ts": ["containers", "mkfs.ext4", "mount"],
   "services/cli/src/backup/backup.component.test.ts": ["age"],
   "services/controllers/src/network/acme/client.component.test.ts": ["pebble"],

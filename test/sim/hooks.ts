@@ -14,7 +14,7 @@ const REPLACEMENTS: ReadonlyMap<string, string> = new Map([
 
 /** The modules whose imports are replaced: the store, the apiserver's storage, the gRPC stubs, and the listeners. */
 const UNDER_TEST =
-  /\/(services\/(state-store\/src|apiserver\/src\/storage)\/|libs\/proto\/src\/gen\/|libs\/(pki\/src\/tls-listener|overload\/src\/index)\.ts)/;
+  /\/(services\/(state-store\/src|apiserver\/src\/storage)\/|libs\/proto\/src\/gen\/|libs\/(pki\/src\/tls-server|overload\/src\/index)\.ts)/;
 
 /** Replaces the store's dependencies with simulated ones in all later imports. */
 export function simulateModules(): void {

@@ -1,6 +1,7 @@
 import type { TLSSocket } from "node:tls";
 import { isDeepStrictEqual } from "node:util";
 import { TriremeError, hasCode } from "@trireme/base";
+import { fakeTlsSocket } from "@trireme/testkit";
 import { beforeEach, describe, expect, it } from "vitest";
 import { delegatedAuthorizer } from "./delegated-authorizer.ts";
 import type { ApiClient } from "./types.ts";
@@ -10,14 +11,8 @@ const SCRAPER = { CN: "prometheus", O: "scrapers" };
 
 /** Returns a fake socket. It presents a client certificate only if `subject` is given. */
 function socketOf(subject?: object, authorized = true, remoteAddress = "10.0.0.1"): TLSSocket {
-  const certificate = subject === undefined ? {} : { subject, raw: Buffer.from("DER") };
-  const socket = {
-    remoteAddress,
-    getPeerCertificate: () => certificate,
-    authorized,
-    authorizationError: "CERT_HAS_EXPIRED",
-  };
-  return socket as unknown as TLSSocket;
+  const certificate = subject && { subject, raw: Buffer.from("DER") };
+  return Object.assign(fakeTlsSocket(certificate, authorized ? undefined : "CERT_HAS_EXPIRED"), { remoteAddress });
 }
 
 /** Review requests sent to the fake API. */

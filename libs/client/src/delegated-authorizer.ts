@@ -1,6 +1,7 @@
 import { createHash } from "node:crypto";
 import type { TLSSocket } from "node:tls";
 import { BoundedMap, TriremeError } from "@trireme/base";
+import { tlsPeerOf } from "@trireme/pki";
 import type { MetricsAuthorizer } from "@trireme/telemetry";
 import type { ApiClient } from "./types.ts";
 
@@ -129,12 +130,11 @@ async function isAllowed(client: ApiClient, spec: object): Promise<boolean> {
 
 /** Identifies the caller: returns the user from a verified client certificate, or else the bearer token. */
 function callerOf(socket: TLSSocket, authorization: string | undefined): User | string {
-  const certificate = socket.getPeerCertificate();
-  if (Object.keys(certificate ?? {}).length > 0) {
-    if (!socket.authorized) {
-      const why = String(socket.authorizationError ?? "unknown reason");
-      throw new TriremeError("Unauthorized", `Unauthorized: invalid client certificate (${why})`);
-    }
+  const { certificate, problem } = tlsPeerOf(socket);
+  if (problem !== undefined) {
+    throw new TriremeError("Unauthorized", `Unauthorized: invalid client certificate (${problem})`);
+  }
+  if (certificate !== undefined) {
     // Repeated attributes are arrays, although the type declaration says otherwise.
     const { CN, O } = certificate.subject as { CN?: string | string[]; O?: string | string[] };
     const username = [CN].flat()[0];

@@ -27,20 +27,6 @@ export interface CertificateFilter {
   onChange(listener: () => void): unknown;
 }
 
-/** A connection that has completed its TLS handshake. */
-export interface SecuredSocket extends Connection {
-  /** Whether the client presented a certificate signed by a trusted CA. */
-  readonly authorized: boolean;
-  getPeerCertificate(): ClientCertificate;
-  destroy(): unknown;
-}
-
-/** The server events that the guard listens to. Satisfied by `node:tls`, `node:https` and `node:http2` servers. */
-export interface TlsServer {
-  on(event: "connection", listener: (socket: AcceptedSocket) => void): unknown;
-  on(event: "secureConnection", listener: (socket: SecuredSocket) => void): unknown;
-}
-
 /** Per-process limits on open connections. */
 export interface ConnectionBounds {
   /** Maximum number of unauthenticated connections, including those still in the TLS handshake. */
@@ -84,19 +70,6 @@ export class ConnectionGuard {
     this.authenticated = new FairSet({ members: bounds.authenticated, perGroup: bounds.perUser });
   }
 
-  /** Starts tracking a server's connections. A valid client certificate marks a connection as authenticated. */
-  follow(server: TlsServer): void {
-    server.on("connection", (socket) => this.accept(socket));
-    server.on("secureConnection", (socket) => {
-      if (!socket.authorized) return this.touch(socket);
-      const certificate = socket.getPeerCertificate();
-      if (this.filter?.accepts(certificate) === false) return void socket.destroy();
-      const accepted = this.accepted.get(connectionKey(socket));
-      if (accepted !== undefined) this.certificates.set(accepted, certificate);
-      this.authenticate(socket, String(certificate.subject?.CN));
-    });
-  }
-
   /** Starts tracking a newly accepted connection, before its TLS handshake. */
   accept(socket: AcceptedSocket): void {
     const key = connectionKey(socket);
@@ -107,6 +80,15 @@ export class ConnectionGuard {
       if (this.accepted.get(key) === socket) this.accepted.delete(key);
     });
     this.unauthenticated.add(socket, socket.remoteAddress ?? "")?.destroy();
+  }
+
+  /** Records the end of a TLS handshake. A verified client certificate marks the connection as authenticated. */
+  secure(socket: AcceptedSocket, certificate: ClientCertificate | undefined): void {
+    if (certificate === undefined) return this.touch(socket);
+    if (this.filter?.accepts(certificate) === false) return void socket.destroy();
+    const accepted = this.accepted.get(connectionKey(socket));
+    if (accepted !== undefined) this.certificates.set(accepted, certificate);
+    this.authenticate(socket, String(certificate.subject?.CN));
   }
 
   /** Marks a connection as authenticated by `user` and as recently used. */

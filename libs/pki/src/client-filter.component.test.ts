@@ -10,7 +10,7 @@ async function listen() {
   const listeners: (() => void)[] = [];
   const files = {
     ...{ ca: Buffer.from(old.cert + next.cert), cert: Buffer.from(cert), key: Buffer.from(key) },
-    onChange: (listener: () => void) => listeners.push(listener),
+    onChange: (listener: () => void) => void listeners.push(listener),
   };
   const members = new Set(["s1", "s2"]);
   const filter = new ClientFilter(files, (name) => members.has(name));

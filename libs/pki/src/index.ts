@@ -83,15 +83,9 @@ export {
   readHostKey,
 } from "./host-proof.ts";
 export { LiveIdentity, type TlsFiles } from "./live-identity.ts";
-export {
-  CONNECTION_BOUNDS,
-  MIN_TLS_VERSION,
-  TlsListener,
-  type TlsListenerOptions,
-  followTls,
-  keepCertificate,
-  serverContextOf,
-} from "./tls-listener.ts";
+export { CONNECTION_BOUNDS, TlsListener, type TlsListenerOptions } from "./tls-listener.ts";
+export { type TlsCall, certificateOfCall, tlsPeerOf } from "./tls-peer.ts";
+export { HANDSHAKE_TIMEOUT_MS, type ServingTls, createTlsServer, serveHostName } from "./tls-server.ts";
 export { BUS_CLAIMS_SECONDS, type NodeIdentity, hostIdOf, nodeIdentities } from "./node-identities.ts";
 export {
   CLIENT_AUTHORITIES_FILE,

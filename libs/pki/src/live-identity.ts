@@ -2,17 +2,16 @@ import { X509Certificate, createPrivateKey } from "node:crypto";
 import { readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { TriremeError, errorFrom, systemClock, untilNextPeriod } from "@trireme/base";
+import type { ServingTls } from "./tls-server.ts";
 
 /** How often the certificate file is polled for changes. */
 const CHECK_EVERY_MS = 1_000;
 
 /** PEM-encoded certificate, private key, and CA for verifying peers. */
-export interface TlsFiles {
+export interface TlsFiles extends ServingTls {
   readonly ca: Buffer;
   readonly cert: Buffer;
   readonly key: Buffer;
-  /** Registers a listener for changes, if the files can change. */
-  onChange?(listener: () => void): unknown;
 }
 
 /** Location of an identity: `<dir>/<name>.crt`, `<dir>/<name>.key`, and the CA `<dir>/<ca>.crt`. */

@@ -3,7 +3,7 @@ import { connect as connectPlain } from "node:net";
 import { type TLSSocket, connect } from "node:tls";
 import { afterEach, describe, expect, it } from "vitest";
 import { type Ca, type TlsFiles, TlsListener, type TlsListenerOptions, createCa, issue } from "./index.ts";
-import { serverContextOf } from "./tls-listener.ts";
+import { serverContextOf } from "./tls-server.ts";
 
 /** A client address and port that no other process uses. The port is outside of the ephemeral range. */
 const CALLER = { localAddress: "127.77.0.1", localPort: 20_077 };

@@ -1,11 +1,6 @@
-import { X509Certificate } from "node:crypto";
-import { type PeerCertificate, type SecureContextOptions, type Server, type TLSSocket, createServer } from "node:tls";
-import { BoundedMap } from "@trireme/base";
+import type { Server, TLSSocket } from "node:tls";
 import { ConnectionGuard, type Port, PortListener } from "@trireme/overload";
-import type { TlsFiles } from "./live-identity.ts";
-import { certificatesIn } from "./rotation.ts";
-
-const HANDSHAKE_TIMEOUT_MS = 10_000;
+import { HANDSHAKE_TIMEOUT_MS, type TlsServerOptions, createTlsServer } from "./tls-server.ts";
 
 /**
  * Default connection limits per process. A client typically opens 1 to 100 connections, each of which costs a file
@@ -13,34 +8,7 @@ const HANDSHAKE_TIMEOUT_MS = 10_000;
  */
 export const CONNECTION_BOUNDS = { unauthenticated: 1024, authenticated: 8192, perUser: 1024 } as const;
 
-export const MIN_TLS_VERSION = "TLSv1.2";
-
-/** Verified client certificates by fingerprint, about 4 KB each. */
-const parsed = new BoundedMap<string, PeerCertificate>(256);
-
-/**
- * Returns the TLS options of a server. The certificate is followed by its issuer, since OpenSSL otherwise builds and
- * verifies this chain in each handshake.
- */
-export function serverContextOf({ ca, cert, key }: TlsFiles): SecureContextOptions {
-  const chain = certificatesIn(String(cert));
-  const leaf = chain.length === 1 ? new X509Certificate(cert) : undefined;
-  const issuer = leaf && certificatesIn(String(ca)).find((one) => leaf.verify(new X509Certificate(one).publicKey));
-  return { ca, cert: issuer === undefined ? cert : `${String(cert)}\n${issuer}`, key, minVersion: MIN_TLS_VERSION };
-}
-
-/** Reloads a server's certificate when its files change. Existing connections are unaffected. */
-export function followTls(server: Pick<Server, "setSecureContext">, files: TlsFiles): void {
-  files.onChange?.(() => server.setSecureContext(serverContextOf(files)));
-}
-
-export interface TlsListenerOptions {
-  readonly files: TlsFiles;
-  /**
-   * Whether the handshake fails for clients without a trusted certificate. If false, they connect with
-   * `socket.authorized` set to false, so that the server can respond with an error.
-   */
-  readonly rejectUnauthorized: boolean;
+export interface TlsListenerOptions extends Pick<TlsServerOptions, "files" | "rejectUnauthorized"> {
   /** Called with each connection once its handshake completes. */
   readonly onConnection: (socket: TLSSocket) => void;
   /** Reports failed connections and handshakes, which are normal, e.g. when a client resets a connection. */
@@ -65,17 +33,16 @@ export class TlsListener {
   constructor(options: TlsListenerOptions) {
     const { files, rejectUnauthorized, onConnection, onError } = options;
     const { connections = new ConnectionGuard(CONNECTION_BOUNDS), handshakeTimeoutMs = HANDSHAKE_TIMEOUT_MS } = options;
-    this.server = createServer({
-      ...serverContextOf(files),
-      ...{ requestCert: true, rejectUnauthorized, ALPNProtocols: ["h2"] },
+    this.server = createTlsServer("tls", {
+      files,
+      connections,
+      rejectUnauthorized,
+      ALPNProtocols: ["h2"],
       handshakeTimeout: handshakeTimeoutMs,
     });
     this.listener = new PortListener(this.server, handshakeTimeoutMs);
-    followTls(this.server, files);
-    this.server.on("secureConnection", keepCertificate);
-    connections.follow(this.server);
     this.server.on("secureConnection", (socket) => {
-      // The guard has rejected its certificate.
+      // Its certificate was rejected.
       if (socket.destroyed) return;
       const peer = `${socket.remoteAddress}:${socket.remotePort}`;
       socket.on("error", (error) => onError("connection failed", error));
@@ -90,11 +57,7 @@ export class TlsListener {
       socket.on("close", () => this.sockets.delete(peer));
       onConnection(socket);
     });
-    this.server.on("tlsClientError", (error, socket) => {
-      onError("tls handshake failed", error);
-      // Node reports a handshake timeout but does not close the connection.
-      socket.destroy();
-    });
+    this.server.on("tlsClientError", (error) => onError("tls handshake failed", error));
   }
 
   /** Returns the open connection of a peer (`address:port`), if any. */
@@ -116,15 +79,4 @@ export class TlsListener {
   destroyConnections(): void {
     for (const socket of this.sockets.values()) socket.destroy();
   }
-}
-
-/**
- * Caches the client's certificate, which cannot change: TLS 1.3 has no renegotiation, and Node does not verify a client
- * twice. Connections with the same verified certificate share the parsed object, so callers must not change it.
- */
-export function keepCertificate(socket: TLSSocket): void {
-  const id = socket.authorized ? socket.getPeerX509Certificate()?.fingerprint256 : undefined;
-  const certificate = (id === undefined ? undefined : parsed.get(id)) ?? socket.getPeerCertificate();
-  if (id !== undefined) parsed.set(id, certificate);
-  socket.getPeerCertificate = (() => certificate) as TLSSocket["getPeerCertificate"];
 }

@@ -9,7 +9,7 @@
  *   whose values come from bounded sets.
  */
 export { Exposition, type Family, type SampleLabels } from "./exposition.ts";
-export { MetricsServer, type MetricsAuthorizer, type PathHandler, type ServingTls } from "./metrics-server.ts";
+export { MetricsServer, type MetricsAuthorizer, type PathHandler } from "./metrics-server.ts";
 export { type Page, registerPage, registryPage } from "./pages.ts";
 export { collectProfiles, serveProfiles } from "./profiling.ts";
 export { type LogKeys, type Logger, createLogger, silentLogger } from "./log.ts";

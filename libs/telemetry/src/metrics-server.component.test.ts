@@ -3,9 +3,9 @@ import { Agent, request } from "node:https";
 import { connect as connectTcp } from "node:net";
 import { type TLSSocket, connect } from "node:tls";
 import { TriremeError } from "@trireme/base";
-import { type Ca, createCa, issue } from "@trireme/pki";
+import { type Ca, type ServingTls, createCa, issue } from "@trireme/pki";
 import { afterEach, beforeAll, describe, expect, it } from "vitest";
-import { MetricsServer, type MetricsServerOptions, type ServingTls } from "./metrics-server.ts";
+import { MetricsServer, type MetricsServerOptions } from "./metrics-server.ts";
 import { silentLogger } from "./log.ts";
 
 const ADDRESS = "127.0.0.1";

@@ -1,10 +1,11 @@
 import { once } from "node:events";
 import type { IncomingMessage, ServerResponse } from "node:http";
-import { type Server, createServer } from "node:https";
+import type { Server } from "node:https";
 import type { AddressInfo } from "node:net";
 import type { TLSSocket } from "node:tls";
 import { hasCode } from "@trireme/base";
 import { type CertificateFilter, ConnectionGuard } from "@trireme/overload";
+import { type ServingTls, createTlsServer } from "@trireme/pki";
 import type { Logger } from "./log.ts";
 import type { Page } from "./pages.ts";
 
@@ -15,8 +16,6 @@ const UPLOAD_TIMEOUT_MS = 600_000;
 
 /** Connection limits: enough for several Prometheus servers, the balancer and a few clients. */
 const CONNECTION_BOUNDS = { unauthenticated: 64, authenticated: 192, perUser: 64 };
-
-const HANDSHAKE_TIMEOUT_MS = 10_000;
 
 /** Content type of the Prometheus text format. Used unless the page starts with `{`, which indicates JSON. */
 const METRICS_TYPE = "text/plain; version=0.0.4; charset=utf-8";
@@ -33,15 +32,6 @@ export interface PageRequest {
  * as 503.
  */
 export type MetricsAuthorizer = (request: PageRequest) => Promise<void>;
-
-/** PEM-encoded server certificate, private key, and CA for verifying clients. */
-export interface ServingTls {
-  readonly ca: string | Buffer;
-  readonly cert: string | Buffer;
-  readonly key: string | Buffer;
-  /** Registers a listener for renewed certificates. Returns a function that removes it. */
-  onChange?(listener: () => void): () => void;
-}
 
 export interface MetricsServerOptions {
   readonly tls: ServingTls;
@@ -70,24 +60,18 @@ export class MetricsServer {
   private readonly server: Server;
   private readonly options: MetricsServerOptions;
   private readonly connections: ConnectionGuard;
-  private readonly stopFollowing: (() => void) | undefined;
 
   constructor(options: MetricsServerOptions) {
     this.options = options;
     this.connections = new ConnectionGuard(CONNECTION_BOUNDS, options.filter);
-    // Client certificates are optional, since callers may send a bearer token instead.
-    const context = () => {
-      const { ca, cert, key } = options.tls;
-      return { ca, cert, key, minVersion: "TLSv1.2" } as const;
-    };
-    const tls = {
-      ...context(),
-      requestCert: true,
+    this.server = createTlsServer("https", {
+      files: options.tls,
+      connections: this.connections,
+      // Client certificates are optional, since callers may send a bearer token instead.
       rejectUnauthorized: false,
-      handshakeTimeout: HANDSHAKE_TIMEOUT_MS,
-    };
-    const requestTimeout = options.handlers === undefined ? REQUEST_TIMEOUT_MS : UPLOAD_TIMEOUT_MS;
-    this.server = createServer({ ...tls, requestTimeout }, (request, response) => {
+      requestTimeout: options.handlers === undefined ? REQUEST_TIMEOUT_MS : UPLOAD_TIMEOUT_MS,
+    });
+    this.server.on("request", (request, response) => {
       // A write after the end emits an error, which would end the process.
       response.on("error", (error) => options.log.debug("response failed", { err: error }));
       this.handle(request, response).catch((thrown: unknown) => {
@@ -96,9 +80,6 @@ export class MetricsServer {
         response.end("failed to render metrics; see the log of this process\n");
       });
     });
-    // Established connections keep their certificate.
-    this.stopFollowing = options.tls.onChange?.(() => this.server.setSecureContext(context()));
-    this.connections.follow(this.server);
     this.server.headersTimeout = REQUEST_TIMEOUT_MS;
     this.server.on("tlsClientError", (error) => options.log.debug("tls handshake failed", { err: error }));
   }
@@ -113,7 +94,6 @@ export class MetricsServer {
   }
 
   async close(): Promise<void> {
-    this.stopFollowing?.();
     const closed = once(this.server, "close");
     this.server.close();
     this.server.closeAllConnections();

@@ -11,7 +11,9 @@ export {
   attackWithStreams,
 } from "./attackers.ts";
 export { type ScriptCommand, type ScriptOutcome, rewriteScript, runScript } from "./datadriven.ts";
+export { fakeTlsSocket } from "./fake-socket.ts";
 export { inLinearTime } from "./linear-time.ts";
 export { type NatsCluster, startNatsCluster } from "./nats-cluster.ts";
 export { type Pebble, startPebble } from "./pebble.ts";
+export { getAfterRenegotiation } from "./renegotiation.ts";
 export { memoryTmpdir, startTickingClock } from "./stalls.ts";

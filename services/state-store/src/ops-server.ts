@@ -1,13 +1,10 @@
-import { type Server, createServer } from "node:https";
+import type { Server } from "node:https";
 import { ConnectionGuard } from "@trireme/overload";
-import { type ClientFilter, type TlsFiles, followTls } from "@trireme/pki";
+import { type ClientFilter, type TlsFiles, createTlsServer } from "@trireme/pki";
 import type { Registry } from "@trireme/telemetry";
 
 /** Maximum number of open connections, as for other metrics endpoints. */
 const CONNECTION_BOUNDS = { unauthenticated: 64, authenticated: 192, perUser: 64 };
-
-/** Connections that do not complete the TLS handshake within this time are closed. */
-const HANDSHAKE_TIMEOUT_MS = 10_000;
 
 /** Serves metrics and health checks over HTTPS. Clients must present a certificate issued by the store CA. */
 export function createOpsServer(options: {
@@ -18,8 +15,9 @@ export function createOpsServer(options: {
   readonly isHealthy: () => boolean;
 }): Server {
   const { tls, filter, registry, isHealthy } = options;
-  const credentials = { ca: tls.ca, cert: tls.cert, key: tls.key, requestCert: true, rejectUnauthorized: true };
-  const server = createServer({ ...credentials, handshakeTimeout: HANDSHAKE_TIMEOUT_MS }, (request, response) => {
+  const connections = new ConnectionGuard(CONNECTION_BOUNDS, filter);
+  const server = createTlsServer("https", { files: tls, connections, rejectUnauthorized: true });
+  server.on("request", (request, response) => {
     const url = request.url?.split("?")[0];
     const answer = (status: number, type: string, body: string): void => {
       response.writeHead(status, { "content-type": type }).end(body);
@@ -45,7 +43,5 @@ export function createOpsServer(options: {
         answer(404, "text/plain", "not found; available paths: /metrics, /health, /livez, /readyz");
     }
   });
-  followTls(server, tls);
-  new ConnectionGuard(CONNECTION_BOUNDS, filter).follow(server);
   return server;
 }

@@ -8,10 +8,15 @@ export { checkServerIdentity } from "node:tls";
 /** The connection that a server emits to publish its listening address. */
 export class ListenerSocket extends EventEmitter {
   readonly address: string;
+  readonly authorized = true;
 
   constructor(address: string) {
     super();
     this.address = address;
+  }
+
+  getPeerX509Certificate(): object {
+    return { fingerprint256: "" };
   }
 
   getPeerCertificate(): object {

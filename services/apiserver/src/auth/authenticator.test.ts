@@ -1,8 +1,8 @@
-import type { TLSSocket } from "node:tls";
 import { ManualClock } from "@trireme/base";
 import { projectUser } from "@trireme/extensions";
 import { ConnectionGuard } from "@trireme/overload";
 import { silentLogger } from "@trireme/telemetry";
+import { fakeTlsSocket } from "@trireme/testkit";
 import { expect, it } from "vitest";
 import { Authenticator } from "./authenticator.ts";
 import type { TokenAuthority } from "./tokens/token-authority.ts";
@@ -23,10 +23,7 @@ it("limits the connections of all ServiceAccounts of a namespace together", asyn
     const address = { remoteAddress: "10.0.0.1", remotePort: port++, localAddress: "10.0.0.2", localPort: 1 };
     guard.accept({ ...address, once: () => {}, destroy: () => open.delete(user) });
     open.add(user);
-    await authenticator.userOf(
-      { ...address, getPeerCertificate: () => ({}) } as unknown as TLSSocket,
-      `Bearer ${user}`,
-    );
+    await authenticator.userOf(Object.assign(fakeTlsSocket(), address), `Bearer ${user}`);
   };
   for (let i = 0; i < 5; i++) await connect(`system:serviceaccount:team:robot${i}`);
   await connect("alice");
@@ -35,7 +32,7 @@ it("limits the connections of all ServiceAccounts of a namespace together", asyn
 });
 
 it.each([
-  ["token", {}],
+  ["token", undefined],
   ["certificate", { subject: { CN: projectUser("shop") } }],
 ])("rejects a %s for the user of a project", async (_, certificate) => {
   const guard = new ConnectionGuard({ unauthenticated: 1, authenticated: 1, perUser: 1 });
@@ -47,6 +44,6 @@ it.each([
     new ManualClock(),
     silentLogger,
   );
-  const socket = { authorized: true, getPeerCertificate: () => certificate } as unknown as TLSSocket;
+  const socket = fakeTlsSocket(certificate);
   await expect(authenticator.userOf(socket, `Bearer ${projectUser("shop")}`)).rejects.toThrow("is reserved");
 });

@@ -2,13 +2,10 @@ import { X509Certificate, hash } from "node:crypto";
 import type { PeerCertificate, TLSSocket } from "node:tls";
 import { TriremeError } from "@trireme/base";
 import { ROOT_GROUP } from "@trireme/extensions";
-import { BACKDATE_MS, NODE_AUTHORITY, isOfNodeAuthority } from "@trireme/pki";
+import { BACKDATE_MS, NODE_AUTHORITY, isOfNodeAuthority, tlsPeerOf } from "@trireme/pki";
 import { AUTHENTICATED, AUTHORITY, HOST_ID, type User, isComponent } from "../request/user.ts";
 import { MASTERS } from "./authorizer.ts";
 import type { Credential } from "./tokens/claims.ts";
-
-/** Per-connection cache. A connection's client certificate never changes, so it is parsed only once. */
-const credentials = new WeakMap<TLSSocket, Credential | undefined>();
 
 /** The listeners share one object among connections with the same certificate. Revocation is checked per request. */
 const described = new WeakMap<PeerCertificate, Credential>();
@@ -21,19 +18,13 @@ export const REQUEST_BACKDATE_MS = 5 * 60_000;
  * instead of ignoring it, so that a misconfigured kubeconfig produces a clear error.
  */
 export function certificateOf(socket: TLSSocket): Credential | undefined {
-  if (!credentials.has(socket)) credentials.set(socket, readCertificate(socket));
-  return credentials.get(socket);
-}
-
-function readCertificate(socket: TLSSocket): Credential | undefined {
-  const certificate = socket.getPeerCertificate();
-  if (Object.keys(certificate ?? {}).length === 0) return undefined;
-  if (!socket.authorized) {
-    const problem = String(socket.authorizationError ?? "unknown reason");
+  const { certificate, problem } = tlsPeerOf(socket);
+  if (problem !== undefined) {
     throw new TriremeError("Unauthorized", `Unauthorized: invalid client certificate (${problem})`, {
       fix: "use one that is signed by this cluster's CA",
     });
   }
+  if (certificate === undefined) return undefined;
   if (!described.has(certificate)) described.set(certificate, credentialOfCertificate(certificate));
   return described.get(certificate);
 }

@@ -140,8 +140,10 @@ function certificateProblemAt(node: string, host: string, ca: Buffer): Promise<s
     socket.once("error", () => done());
     socket.once("secureConnect", () => {
       // Ignore a SAN mismatch here, because `checkAgent` verifies the address.
+      // oxlint-disable-next-line no-restricted-properties -- a client that sends nothing
       const known = socket.authorized || String(socket.authorizationError) === "ERR_TLS_CERT_ALTNAME_INVALID";
       if (!known) return done(`its certificate is not valid in this cluster (${String(socket.authorizationError)})`);
+      // oxlint-disable-next-line no-restricted-properties -- a client that sends nothing
       done(checkAgent(node, host, socket.getPeerCertificate())?.message);
     });
   });

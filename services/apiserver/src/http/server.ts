@@ -1,15 +1,13 @@
 import { type IncomingMessage, STATUS_CODES, ServerResponse } from "node:http";
-import { type Http2SecureServer, type ServerHttp2Stream, createSecureServer } from "node:http2";
+import type { Http2SecureServer, ServerHttp2Stream } from "node:http2";
 import type { TLSSocket } from "node:tls";
 import { systemClock } from "@trireme/base";
 import { type ConnectionGuard, type Port, PortListener, dropResetStreams } from "@trireme/overload";
-import { MIN_TLS_VERSION, type TlsFiles, followTls, keepCertificate, serverContextOf } from "@trireme/pki";
+import { HANDSHAKE_TIMEOUT_MS, type TlsFiles, createTlsServer, serveHostName } from "@trireme/pki";
 import type { Logger } from "@trireme/telemetry";
 import type { Request, Response, Upgrade } from "./exchange.ts";
 import { resetHalfClosed } from "./half-closed.ts";
 import { OpenConnections } from "./open-connections.ts";
-
-const HANDSHAKE_TIMEOUT_MS = 10_000;
 
 const HEADERS_TIMEOUT_MS = 15_000;
 const TIMEOUT_CHECK_MS = 5000;
@@ -65,12 +63,11 @@ export class HttpsServer {
 
   constructor(tls: TlsFiles, guard: ConnectionGuard, handle: Handler, log: Logger) {
     const options = {
-      ...serverContextOf(tls),
+      files: tls,
+      connections: guard,
       allowHTTP1: true,
-      requestCert: true,
       // Client certificates are optional. The handler rejects invalid ones with a descriptive error.
       rejectUnauthorized: false,
-      handshakeTimeout: HANDSHAKE_TIMEOUT_MS,
       settings: { maxConcurrentStreams: MAX_STREAMS_PER_CONNECTION },
       // HTTP/1.1 options. Some are missing from the type declarations.
       headersTimeout: HEADERS_TIMEOUT_MS,
@@ -78,7 +75,7 @@ export class HttpsServer {
       connectionsCheckingInterval: TIMEOUT_CHECK_MS,
       // Unlike the other HTTP/1.1 options, Node.js reads these from `http1Options`.
       http1Options: { keepAliveTimeout: KEEP_ALIVE_MS, maxHeaderSize: MAX_HEADER_BYTES },
-    } as Parameters<typeof createSecureServer>[0];
+    };
     const answer = (request: Request, response: Response, upgrade?: Upgrade): void => {
       // A write after the end emits an error, which would end the process.
       response.on("error", (error) => log.debug("response failed", { err: error }));
@@ -88,7 +85,8 @@ export class HttpsServer {
       });
     };
     this.connections = new OpenConnections(guard, KEEP_ALIVE_MS, systemClock);
-    this.server = createSecureServer(options, (request, response) => {
+    this.server = createTlsServer("http2", options);
+    this.server.on("request", (request, response) => {
       if (this.isClosing && "shouldKeepAlive" in response) response.shouldKeepAlive = false;
       if (request.httpVersionMajor === 1) {
         const socket = request.socket as TLSSocket;
@@ -114,18 +112,15 @@ export class HttpsServer {
     });
     this.listener = new PortListener(this.server, HANDSHAKE_TIMEOUT_MS);
     this.tls = tls;
-    followTls(this.server, tls);
     tls.onChange?.(() => this.named.forEach((pair, host) => this.presentFor(host, pair)));
     dropResetStreams(this.server);
-    this.server.prependListener("secureConnection", keepCertificate);
-    guard.follow(this.server);
     this.follow(log);
   }
 
   /** Presents another certificate to clients that request `host` by SNI. It replaces an earlier one for this name. */
   presentFor(host: string, pair: KeyPair): void {
     // The context also verifies client certificates, so it must have the current authorities.
-    this.server.addContext(host, { ...pair, ca: this.tls.ca, minVersion: MIN_TLS_VERSION });
+    serveHostName(this.server, host, { ...pair, ca: this.tls.ca });
     this.named.set(host, pair);
   }
 
@@ -169,11 +164,7 @@ export class HttpsServer {
       if (stream.session !== undefined) this.connections.use(stream.session.socket as TLSSocket, stream);
       stream.once("finish", () => resetHalfClosed(stream));
     });
-    this.server.on("tlsClientError", (error, socket) => {
-      log.debug("tls handshake failed", { err: error });
-      // Node.js reports a handshake timeout but leaves the connection open.
-      socket.destroy();
-    });
+    this.server.on("tlsClientError", (error) => log.debug("tls handshake failed", { err: error }));
     this.server.on("clientError", rejectMalformed);
     this.server.on("sessionError", (error) => log.debug("http/2 session failed", { err: error }));
   }

@@ -2,7 +2,6 @@ import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import type { IncomingMessage } from "node:http";
 import { get } from "node:https";
-import type { TLSSocket } from "node:tls";
 import { X509Certificate } from "node:crypto";
 import { Metadata, credentials } from "@grpc/grpc-js";
 import { createApiClient, delegatedAuthorizer } from "@trireme/client";
@@ -10,6 +9,7 @@ import * as paths from "@trireme/extensions";
 import { HISTORY_PATH } from "@trireme/history";
 import { issue, readCa, readKeyPair, resign, sharedFolderOf, writeKeyPair } from "@trireme/pki";
 import { ManifestServiceClient, WatchRequest } from "@trireme/proto/trireme/api/v1/manifest";
+import { fakeTlsSocket } from "@trireme/testkit";
 import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
 import { type SendOptions, type ServerFixture, sendTo, startServer } from "../../testing/server-fixture.ts";
 
@@ -91,10 +91,7 @@ it("ends a certificate at all ports, with its streams, its sessions and its rene
   const tls = { ca: ca().cert, ...readKeyPair(server.dir, "node") };
   const agent = createApiClient({ servers: [`127.0.0.1:${server.ports.rest}`], tls, userAgent: "test" });
   onTestFinished(() => agent.close());
-  const socket = {
-    authorized: true,
-    getPeerCertificate: () => new X509Certificate(cert).toLegacyObject(),
-  } as TLSSocket;
+  const socket = fakeTlsSocket(new X509Certificate(cert).toLegacyObject());
   const atAgent = () => delegatedAuthorizer(agent, () => 0)({ socket, authorization: undefined, path: "/pods" });
   await atAgent();
 

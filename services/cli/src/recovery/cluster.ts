@@ -129,6 +129,7 @@ function isAlive(node: Node): Promise<boolean> {
   const host = internalIpv4(node) ?? "";
   const socket = connect({ host, port: PORTS.agentHttps, rejectUnauthorized: false, timeout: PROBE_MS });
   return new Promise<boolean>((resolve) => {
+    // oxlint-disable-next-line no-restricted-properties -- a client that sends nothing
     socket.on("secureConnect", () => resolve(!checkAgent(node.metadata.name, host, socket.getPeerCertificate())));
     socket.on("error", ({ code }: NodeJS.ErrnoException) => resolve(code === NOT_A_MEMBER));
     socket.on("timeout", () => resolve(false));

@@ -6,6 +6,7 @@ export const PACKAGES = {
   "/usr/bin/containerd": "containerd",
   "/usr/bin/python3": "python3",
   "/usr/lib/cni/bridge": "containernetworking-plugins",
+  "/usr/lib/python3/dist-packages/OpenSSL": "python3-openssl",
   "/usr/lib/python3/dist-packages/aiosmtpd": "python3-aiosmtpd",
   "/usr/sbin/nats-server": "nats-server",
   "/usr/share/doc/qemu-block-extra": "qemu-block-extra",

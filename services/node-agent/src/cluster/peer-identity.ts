@@ -2,8 +2,8 @@ import type { TLSSocket } from "node:tls";
 import type { Node } from "@trireme/api";
 import { type Clock, TriremeError, errorFrom } from "@trireme/base";
 import { type ApiClient, errorFromResponse } from "@trireme/client";
-import { type LiveIdentity, NODE_CA_PATH, isOfNodeAuthority } from "@trireme/pki";
-import type { Logger, MetricsAuthorizer, ServingTls } from "@trireme/telemetry";
+import { type LiveIdentity, NODE_CA_PATH, type ServingTls, isOfNodeAuthority, tlsPeerOf } from "@trireme/pki";
+import type { Logger, MetricsAuthorizer } from "@trireme/telemetry";
 
 /** Interval between attempts to fetch the node CA. */
 const RETRY_MS = 5_000;
@@ -88,7 +88,7 @@ export class PeerIdentity implements ServingTls {
 /** Rejects client certificates issued by the node CA, which grant access only to pushed images and network checks. */
 export function rejectPeers(authorize: MetricsAuthorizer): MetricsAuthorizer {
   return async (request) => {
-    if (isOfNodeAuthority(request.socket.getPeerCertificate())) {
+    if (isOfNodeAuthority(tlsPeerOf(request.socket).certificate ?? {})) {
       throw new TriremeError(
         "Unauthorized",
         "Unauthorized: certificates of nodes are only accepted for pushed images and network checks",
@@ -106,11 +106,11 @@ export function callerOf(
   socket: TLSSocket,
   nodes: { get(namespace: string, name: string): Node | undefined },
 ): { readonly node?: string } {
-  const certificate = socket.getPeerCertificate();
-  const { CN = "", O = "" } = (certificate.subject ?? {}) as { CN?: string; O?: string };
-  if (socket.authorized && O === "system:apiservers" && !isOfNodeAuthority(certificate)) return {};
+  const { certificate } = tlsPeerOf(socket);
+  const { CN = "", O = "" } = (certificate?.subject ?? {}) as { CN?: string; O?: string };
+  if (certificate !== undefined && O === "system:apiservers" && !isOfNodeAuthority(certificate)) return {};
   const node = /^system:node:(.+)$/.exec(CN)?.[1];
-  const isNode = socket.authorized && O === "system:nodes" && node !== undefined;
+  const isNode = O === "system:nodes" && node !== undefined;
   if (isNode && nodes.get("", node) !== undefined) return { node };
   throw new TriremeError("Forbidden", "only apiservers and nodes of the cluster may use this path");
 }

@@ -1,5 +1,5 @@
-import type { AuthContext } from "@grpc/grpc-js/build/src/auth-context.js";
 import { inRange } from "@trireme/mvcc";
+import { type TlsCall, certificateOfCall } from "@trireme/pki";
 import type * as rpc from "@trireme/proto/etcdserverpb/rpc";
 import { API_KEYS, type Request, toKey } from "../apply/convert.ts";
 import { serverError } from "../errors.ts";
@@ -14,8 +14,8 @@ const ROLES: ReadonlyMap<string, Role> = new Map([
 ]);
 
 /** Returns the caller's role; throws "permission denied" if its certificate has none. */
-export function roleOf(call: { getAuthContext(): AuthContext | null }): Role {
-  const organisations: unknown = call.getAuthContext()?.sslPeerCertificate?.subject.O;
+export function roleOf(call: TlsCall): Role {
+  const organisations: unknown = certificateOfCall(call)?.subject.O;
   for (const organisation of Array.isArray(organisations) ? organisations : [organisations]) {
     const role = ROLES.get(organisation as string);
     if (role !== undefined) return role;

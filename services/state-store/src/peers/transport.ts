@@ -21,7 +21,7 @@ import {
   type SendSnapshotResponse,
 } from "@trireme/proto/trireme/raft/v1/raft";
 import type { Message, SnapMessage } from "@trireme/raft";
-import { NATS_ROUTES_GROUP } from "@trireme/pki";
+import { NATS_ROUTES_GROUP, certificateOfCall } from "@trireme/pki";
 import type { Logger } from "@trireme/telemetry";
 import { serverError } from "../errors.ts";
 import type { PeerMetrics } from "../metrics.ts";
@@ -343,7 +343,7 @@ export class PeerTransport {
     }
     if (hello.clusterId !== this.cluster.id) throw new Error(`peer ${hello.name} belongs to another cluster`);
     if (hello.memberId === this.cluster.self) throw new Error(`peer ${hello.name} has the ID of this member`);
-    const certificate = stream.getAuthContext()?.sslPeerCertificate;
+    const certificate = certificateOfCall(stream);
     const known = this.cluster.peer(hello.memberId);
     const peer = known ?? remoteOf(hello);
     const valid = certificate !== undefined && peer !== undefined && matchesMember(certificate, peer);
@@ -399,7 +399,7 @@ function matchesMember(certificate: PeerCertificate, member: MemberInfo): boolea
 
 /** Throws Forbidden unless the caller's certificate is valid for this name and address. */
 function requireOwnCertificate(call: Caller, { name, peerUrl }: ReplaceMember): void {
-  const certificate = call.getAuthContext()?.sslPeerCertificate;
+  const certificate = certificateOfCall(call);
   const member = { id: 0n, name, peerUrls: [peerUrl], clientUrls: [] };
   if (name === "" || !certificate || !matchesMember(certificate, member) || !matchesAddress(certificate, member)) {
     throw serverError("permissionDenied");

@@ -1,13 +1,12 @@
 /** The process of the gateway. It holds no permissions of its own: its apiserver resolves each token. */
 import { once } from "node:events";
 import type { IncomingMessage } from "node:http";
-import { createServer } from "node:https";
 import type { AddressInfo } from "node:net";
 import type { TLSSocket } from "node:tls";
 import { TriremeError } from "@trireme/base";
 import { respondWith } from "@trireme/machine";
 import { ConnectionGuard } from "@trireme/overload";
-import { ClientFilter, LiveIdentity, clientAuthoritiesOf, followTls, serverContextOf } from "@trireme/pki";
+import { ClientFilter, LiveIdentity, clientAuthoritiesOf, createTlsServer, tlsPeerOf } from "@trireme/pki";
 import type { Logger } from "@trireme/telemetry";
 import { Gateway, type Grant } from "./gateway.ts";
 
@@ -17,7 +16,7 @@ const CONNECTION_BOUNDS = { unauthenticated: 256, authenticated: 2048, perUser: 
 /** For how long the apiserver's decision is reused. */
 const GRANT_MS = 1000;
 /** An upload may use a slow link. */
-const TIMEOUTS = { handshakeTimeout: 10_000, requestTimeout: 600_000, keepAliveTimeout: 600_000 };
+const TIMEOUTS = { requestTimeout: 600_000, keepAliveTimeout: 600_000 };
 
 export interface GatewayOptions {
   readonly address: string;
@@ -58,9 +57,11 @@ export async function runGateway(
   const tls = new LiveIdentity({ dir: pkiDir, name: "apiserver", ca: clientAuthoritiesOf(pkiDir) }, (err) =>
     log.error("failed to reload the server certificate, keeping the previous one", { err }),
   );
-  const options = { ...serverContextOf(tls), ...TIMEOUTS, requestCert: true, rejectUnauthorized: true };
-  const server = createServer(options, (request, response) => {
-    const caller = String((request.socket as TLSSocket).getPeerCertificate()?.subject?.CN);
+  // A token does not expire, so a rotation of the CAs must close the connections of the old ones.
+  const connections = new ConnectionGuard(CONNECTION_BOUNDS, new ClientFilter(tls, () => true));
+  const server = createTlsServer("https", { files: tls, connections, rejectUnauthorized: true, ...TIMEOUTS });
+  server.on("request", (request, response) => {
+    const caller = String(tlsPeerOf(request.socket as TLSSocket).certificate?.subject.CN);
     const count = (step: number): number => inFlight.set(caller, (inFlight.get(caller) ?? 0) + step).get(caller)!;
     // A write after the end emits an error, which would end the process.
     response.on("error", (err) => log.debug("response failed", { err }));
@@ -69,9 +70,6 @@ export async function runGateway(
       return gateway.serve(await grantOf(request), request, response);
     }).finally(() => count(-1));
   });
-  followTls(server, tls);
-  // A token does not expire, so a rotation of the CAs must close the connections of the old ones.
-  new ConnectionGuard(CONNECTION_BOUNDS, new ClientFilter(tls, () => true)).follow(server);
   try {
     await once(server.listen(port, address), "listening");
     send((server.address() as AddressInfo).port);

@@ -26,7 +26,8 @@ import {
   type PathResult,
 } from "@trireme/extensions";
 import { runTool, tryTool } from "@trireme/machine";
-import type { Logger, PathHandler, ServingTls } from "@trireme/telemetry";
+import type { ServingTls } from "@trireme/pki";
+import type { Logger, PathHandler } from "@trireme/telemetry";
 import type { AgentConfig } from "../../config.ts";
 import { Peers } from "../../pods/images/peers.ts";
 import { callerOf } from "../../cluster/peer-identity.ts";

@@ -5,7 +5,7 @@ import { TriremeError, errorFrom } from "@trireme/base";
 import type { LogsRequest, LogsResponse } from "@trireme/proto/trireme/node/v1/node";
 import { NodeServiceService } from "@trireme/proto/trireme/node/v1/node";
 import { type CertificateFilter, ConnectionGuard, Shares, dropResetCalls } from "@trireme/overload";
-import { CONNECTION_BOUNDS, type TlsFiles, TlsListener } from "@trireme/pki";
+import { CONNECTION_BOUNDS, type TlsFiles, TlsListener, certificateOfCall } from "@trireme/pki";
 import type { Logger } from "@trireme/telemetry";
 import type { PodLogs } from "../../runtime/logs/pod-logs.ts";
 import type { PodStreams } from "../streams/pod-streams.ts";
@@ -153,7 +153,7 @@ async function send(chunks: AsyncIterable<Buffer>, call: ByteStream, signal: Abo
 const onlyApiservers: ServerInterceptor = (_method, call) =>
   new ServerInterceptingCall(call, {
     start: (next) => {
-      if (call.getAuthContext().sslPeerCertificate?.subject.O === CALLERS) return next();
+      if (certificateOfCall(call)?.subject.O === CALLERS) return next();
       call.sendStatus({ code: status.PERMISSION_DENIED, details: `only ${CALLERS} may call a node's agent` });
     },
   });

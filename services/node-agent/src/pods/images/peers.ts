@@ -3,8 +3,7 @@ import { request } from "node:https";
 import { type Node, internalIpv4, isNodeReady } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
 import { IMAGES_PATH } from "@trireme/extensions";
-import { checkAgent } from "@trireme/pki";
-import type { ServingTls } from "@trireme/telemetry";
+import { type ServingTls, checkAgent } from "@trireme/pki";
 
 /** Port of the agents' HTTPS server. */
 const AGENT_PORT = 10_250;
