@@ -229,7 +229,7 @@ class NatsBus implements Bus {
     const { ca, cert, key } = this.options.tls();
     const pem = { ca: String(ca), cert: String(cert), key: String(key) };
     // The library passes these options to node:tls; its type lacks `servername`.
-    const tls = { ...pem, servername: NATS_TLS_NAME, minVersion: "TLSv1.2" };
+    const tls = { ...pem, servername: NATS_TLS_NAME, minVersion: "TLSv1.3" };
     return connect({
       servers: [server],
       name: this.options.name,

@@ -35,6 +35,9 @@ export interface NatsServerOptions extends NatsTlsFiles {
   readonly logFile?: string;
 }
 
+/** Leaves TLS 1.2 without a cipher suite. nats-server 2.9 does not start with the option `min_version`. */
+const TLS_13_SUITES = ["TLS_AES_128_GCM_SHA256", "TLS_AES_256_GCM_SHA384", "TLS_CHACHA20_POLY1305_SHA256"];
+
 /** A client is disconnected if a write to it blocks for longer than this. It then resyncs from the API. */
 const WRITE_DEADLINE = "2s";
 
@@ -76,6 +79,7 @@ export function natsServerConfig(options: NatsServerOptions): string {
       `  key_file: ${quote(keyFile)}`,
       `  ca_file: ${quote(caFile)}`,
       "  verify: true",
+      `  cipher_suites: [${TLS_13_SUITES.map(quote).join(", ")}]`,
       ...(pinnedKeys === undefined ? [] : [`  pinned_certs: [${pinnedKeys.map(quote).join(", ")}]`]),
       `  timeout: ${HANDSHAKE_SECONDS}`,
       "}",

@@ -1,5 +1,7 @@
 import { spawn } from "node:child_process";
+import { once } from "node:events";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { connect as connectTcp } from "node:net";
 import { tmpdir } from "node:os";
 import { connect } from "node:tls";
 import { type NatsCredentials, createNatsBus } from "@trireme/bus";
@@ -82,4 +84,21 @@ it("replaces the account without a restart", async () => {
   reload();
   const clients = [old, clientOf(own)];
   await expect.poll(() => clients.map((client) => client.status()), WAIT).toEqual(["disconnected", "connected"]);
+});
+
+it("refuses TLS 1.2 to clients and routes", async () => {
+  const { own, clientOf } = await start();
+  const client = clientOf(own);
+  await expect.poll(() => client.status(), WAIT).toBe("connected");
+  const handshake = (identity: string, target: object): Promise<unknown> => {
+    const pair = readKeyPair(`${own.dir}/pki`, identity);
+    return once(connect({ ...target, ...pair, rejectUnauthorized: false, maxVersion: "TLSv1.2" }), "secureConnect");
+  };
+  await expect(handshake("nats-route", { host: own.address, port: PORTS.natsRoutes })).rejects.toThrow(
+    "handshake failure",
+  );
+  // The server sends its INFO to a client before the handshake.
+  const socket = connectTcp(PORTS.natsClient, own.address);
+  await once(socket, "data");
+  await expect(handshake("nats", { socket })).rejects.toThrow("handshake failure");
 });
