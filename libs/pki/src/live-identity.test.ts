@@ -50,6 +50,18 @@ describe("LiveIdentity", () => {
     expect(subjectOf(live.cert)).toBe("CN=second");
   });
 
+  it("retries a failed reload, although the certificate file has not changed again", async () => {
+    const { ca, live, problems } = await setUp("e");
+    const { cert, key } = await issue({ ca, cn: "second", server: true });
+    rmSync(join(dir, "e.key"));
+    writePrivateFile(join(dir, "e.crt"), cert);
+    await expect.poll(() => problems, { timeout: 5000 }).toEqual([expect.stringContaining("ENOENT")]);
+    live.reload();
+    writePrivateFile(join(dir, "e.key"), key);
+    await expect.poll(() => subjectOf(live.cert), { timeout: 5000 }).toBe("CN=second");
+    expect(problems).toHaveLength(1);
+  });
+
   it("keeps the last valid identity and reports errors of the new one", async () => {
     const { ca, live, problems } = await setUp("c");
     const other = await issue({ ca, cn: "of another key", server: true });

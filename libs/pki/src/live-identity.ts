@@ -43,6 +43,8 @@ export class LiveIdentity implements TlsFiles {
   private readonly identityListeners = new Set<(update: IdentityUpdate) => void>();
   private cancelCheck: () => void;
   private now: TlsFiles;
+  /** Why the last reload has failed, if it has. Each check then retries it, and reports only a different error. */
+  private failure: string | undefined;
 
   /** Throws if the files are missing or do not match. Later errors are passed to `onError`. */
   constructor(files: IdentityFiles, onError: (error: TriremeError) => void) {
@@ -77,9 +79,12 @@ export class LiveIdentity implements TlsFiles {
     try {
       found = readIdentity(this.files);
     } catch (thrown) {
-      this.onError(errorFrom(thrown));
+      const error = errorFrom(thrown);
+      if (error.message !== this.failure) this.onError(error);
+      this.failure = error.message;
       return;
     }
+    this.failure = undefined;
     const { ca, cert, key } = this.now;
     if (found.ca.equals(ca) && found.cert.equals(cert) && found.key.equals(key)) return;
     this.now = found;
@@ -117,7 +122,7 @@ export class LiveIdentity implements TlsFiles {
     return systemClock.after(untilNextPeriod(systemClock, CHECK_EVERY_MS), () => {
       const version = this.version();
       this.cancelCheck = this.checkLater(version);
-      if (version !== known) this.reload();
+      if (version !== known || this.failure !== undefined) this.reload();
     });
   }
 
