@@ -1,9 +1,10 @@
 import { APPLY_PATH, type AppliedObject, type KubeObject, MAX_MANIFEST_BYTES, statusOf } from "@trireme/api";
 import type { InFlightLimits } from "@trireme/overload";
 import { objectRefOf } from "../audit/request-audit.ts";
-import { type Exchange, sendJson } from "../http/exchange.ts";
+import { requireManifestType } from "../http/body.ts";
+import { type Exchange, headerOf, sendJson } from "../http/exchange.ts";
 import { writeOptions } from "../http/options.ts";
-import { type Route, anyUser, post } from "../http/routes.ts";
+import { type Authorize, type Route, post } from "../http/routes.ts";
 import type { RequestPipeline } from "../pipeline/pipeline.ts";
 import { isTrue } from "../request/query.ts";
 import type { Caller } from "../request/request.ts";
@@ -13,11 +14,13 @@ import { type ManifestCall, ManifestError, type ManifestOptions, type ObjectChan
 
 /** Applies a manifest for the command line and the web interface. Each object is authorized and audited by itself. */
 export function applyRoute(pipeline: RequestPipeline, limits: InFlightLimits): Route {
-  const route = post(APPLY_PATH, anyUser, async (exchange) => {
-    const { caller, query, response, signal } = exchange;
+  const authorize: Authorize = ({ caller }) => pipeline.access.authorizeAnyWrite(caller.user);
+  return post(APPLY_PATH, authorize, async (exchange) => {
+    const { caller, query, request, response, signal } = exchange;
+    requireManifestType(headerOf(request, "content-type"));
     const { dryRun, fieldManager } = writeOptions(query, "PatchOptions", "apply");
     const [force, namespace] = [isTrue(query, "force"), query.get("namespace") ?? undefined];
-    const objects = await readManifest(await exchange.body(), caller.user);
+    const objects = await readManifest(await exchange.body(MAX_MANIFEST_BYTES), caller.user);
     const flow = flowOf(caller.actor ?? caller.user);
     const held = [limits.admit(flow, "mutating")];
     const buffer = (bytes: number): void => void held.push(limits.admit(flow, "bufferedBytes", bytes));
@@ -31,7 +34,6 @@ export function applyRoute(pipeline: RequestPipeline, limits: InFlightLimits): R
       else signal.addEventListener("abort", release, { once: true });
     }
   });
-  return { ...route, maxBodyBytes: MAX_MANIFEST_BYTES };
 }
 
 /** Applies objects, and returns the outcome of each instead of throwing {@link ManifestError}. */

@@ -10,7 +10,7 @@ import { PROJECT_RULES } from "./project-user.ts";
 import { CachedPolicies } from "./rbac/cached-policies.ts";
 import type { PolicySource, Resolved } from "./rbac/policies.ts";
 import { revocationReason } from "./node/host-records.ts";
-import { ALL, ruleAllows, ruleAllowsPath } from "./rbac/rules.ts";
+import { ALL, ruleAllows, ruleAllowsChanges, ruleAllowsPath } from "./rbac/rules.ts";
 import { type User, nodeOf } from "../request/user.ts";
 
 /** Superuser group. It bypasses RBAC, so that administrators cannot lock themselves out. */
@@ -73,6 +73,13 @@ export class Authorizer {
     const { rules, errors } = this.grantedTo(user, "");
     if (rules.some((rule) => ruleAllowsPath(rule, verb, path))) return { allowed: true };
     return this.refusal(rbacReason(errors));
+  }
+
+  /** Decides whether a user's rules allow changes of some resource in some namespace. */
+  authorizeAnyWrite(user: User): Decision {
+    const writesIn = (namespace: string): boolean => this.rulesOf(user, namespace).rules.some(ruleAllowsChanges);
+    const allowed = writesIn(projectOfUser(user.name) ?? "") || this.policies.boundNamespaces(user).some(writesIn);
+    return allowed ? { allowed } : this.refusal([]);
   }
 
   rulesOf(user: User, namespace: string): RulesOfUser {

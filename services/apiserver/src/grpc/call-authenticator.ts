@@ -3,6 +3,8 @@ import type { Metadata } from "@grpc/grpc-js";
 import { TriremeError } from "@trireme/base";
 import type { TlsFiles, TlsListener } from "@trireme/pki";
 import { commandIn } from "@trireme/extensions";
+import { DeployServiceService } from "@trireme/proto/trireme/api/v1/deploy";
+import { ManifestServiceService } from "@trireme/proto/trireme/api/v1/manifest";
 import { RequestAudit, objectRefOf } from "../audit/request-audit.ts";
 import type { RequestHandlerParts } from "../http/request-handler.ts";
 import { parseFence } from "../registry/fence.ts";
@@ -13,6 +15,13 @@ import { ANONYMOUS, flowOf } from "../request/user.ts";
 import type { Readiness } from "../http/health.ts";
 import type { ProjectImages } from "../http/images/project-images.ts";
 import type { Caller } from "../request/request.ts";
+
+/** The methods that parse a text in their message before they authorize its objects. */
+const PARSING_METHODS: readonly string[] = [
+  ManifestServiceService.apply.path,
+  ManifestServiceService.patch.path,
+  DeployServiceService.deploy.path,
+];
 
 /** Dependencies of the gRPC server. */
 export interface GrpcParts extends Omit<RequestHandlerParts, "resources" | "routes" | "aggregated"> {
@@ -44,7 +53,7 @@ export class CallAuthenticator {
 
   /**
    * Throws Unauthorized for missing or invalid credentials, and Forbidden if the caller is not allowed to impersonate
-   * the user. Calls `shed` if the user has too many requests waiting.
+   * the user or to use the method. Calls `shed` if the user has too many requests waiting.
    */
   async authenticate(call: CallMetadata, shed: () => void): Promise<Caller> {
     const text = (key: string): string | undefined => call.metadata.get(key)[0]?.toString();
@@ -72,7 +81,10 @@ export class CallAuthenticator {
       const names = Object.keys(call.metadata.getMap());
       const impersonated = requestedUser((name) => call.metadata.get(name).map(String), names);
       refusal.impersonated = impersonated;
-      return impersonated === undefined ? caller : await this.parts.pipeline.access.impersonate(caller, impersonated);
+      const { access } = this.parts.pipeline;
+      const effective = impersonated === undefined ? caller : await access.impersonate(caller, impersonated);
+      if (PARSING_METHODS.includes(call.path)) await access.authorizeAnyWrite(effective.user);
+      return effective;
     } catch (thrown) {
       refusal.failed(thrown);
       throw thrown;

@@ -4,15 +4,22 @@ import { decodeProtobuf } from "@trireme/api-machinery";
 import { TriremeError, parseJson, systemClock, tryParseJson } from "@trireme/base";
 import { TimeSlice } from "@trireme/overload";
 import { type User, flowOf } from "../request/user.ts";
+import { repeatedJsonKeys } from "../yaml/json-keys.ts";
 import type { YamlDocument } from "../yaml/read-documents.ts";
+import { readJson } from "../yaml/read-json.ts";
 import { parseYaml } from "../yaml/yaml-process.ts";
-import { repeatedJsonKeys } from "./json-keys.ts";
 
 /** Bodies above this size are parsed in one time slice and decoded in another. */
 const LARGE_BODY_BYTES = 32 * 1024;
 
 /** Maximum request body size, as in Kubernetes. */
 export const MAX_BODY_BYTES = 3 * 1024 * 1024;
+
+/** Maximum body size of a request that needs no role. A join request with its CSRs is about 4 KiB. */
+export const MAX_UNPRIVILEGED_BODY_BYTES = 64 * 1024;
+
+/** A larger JSON manifest is parsed in the child process, which limits the number of its values. */
+const MAX_INLINE_MANIFEST_BYTES = 1024 * 1024;
 
 /** Timeout for reading a body: enough for 3 MiB over a slow link. */
 const BODY_TIMEOUT_MS = 30_000;
@@ -124,11 +131,16 @@ export async function parseDocuments(body: Buffer, user: User): Promise<YamlDocu
   const slice = body.length > LARGE_BODY_BYTES ? new TimeSlice(systemClock, flowOf(user)) : undefined;
   await slice?.next();
   const text = body.toString();
-  const json = text.trimStart().startsWith("{") ? jsonIn(text) : undefined;
-  if (json === undefined) return parseYaml(text, user);
+  const documents = body.length > MAX_INLINE_MANIFEST_BYTES ? undefined : readJson(text);
+  if (documents === undefined) return parseYaml(text, user);
   await slice?.next();
-  const repeated = Array.from(json.repeated?.fields ?? [], (path) => `duplicate field "${path}"`);
-  return [{ value: json.value, repeated }];
+  return documents;
+}
+
+/** Throws UnsupportedMediaType unless a body is declared as JSON or YAML, which a browser does only after a preflight. */
+export function requireManifestType(contentType = ""): void {
+  const type = contentType.split(";")[0]!.trim().toLowerCase();
+  if (type !== JSON_TYPE && type !== YAML_TYPE) throw unsupported(type, [JSON_TYPE, YAML_TYPE]);
 }
 
 /** Parses a JSON or protobuf body. Returns undefined if the body is empty. */

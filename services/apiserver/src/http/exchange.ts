@@ -40,8 +40,11 @@ export interface Exchange {
   /** Describes the certificate or token of an authenticated caller. */
   readonly credential: () => Credential;
   readonly audit: RequestAudit;
-  /** Reads the request body within the caller's limits. The result is cached. Call it after authorization. */
-  readonly body: () => Promise<Buffer>;
+  /**
+   * Reads the request body within the caller's limits. Call it after authorization. The result is cached, so only the
+   * first call can replace the default size limit.
+   */
+  readonly body: (maxBytes?: number) => Promise<Buffer>;
   /** Aborted when the client disconnects. */
   readonly signal: AbortSignal;
   /** Set if the client requests a protocol upgrade. */

@@ -2,7 +2,7 @@ import { CONTROLLERREVISIONS, decodeStrict } from "@trireme/api";
 import { inLinearTime } from "@trireme/testkit";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { type Answer, type ServerFixture, sendTo, startServer } from "../../testing/server-fixture.ts";
-import { repeatedJsonKeys } from "./json-keys.ts";
+import { repeatedJsonKeys } from "../yaml/json-keys.ts";
 
 const PATH = "/apis/apps/v1/namespaces/default/deployments";
 

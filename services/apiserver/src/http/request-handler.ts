@@ -15,7 +15,7 @@ import type { Caller } from "../request/request.ts";
 import { ANONYMOUS, type User, flowOf } from "../request/user.ts";
 import type { AggregatedApi, AggregatedApis } from "./aggregation/aggregated-apis.ts";
 import { auditedPath } from "./audited-path.ts";
-import { MAX_BODY_BYTES, readBody } from "./body.ts";
+import { MAX_BODY_BYTES, MAX_UNPRIVILEGED_BODY_BYTES, readBody } from "./body.ts";
 import { createBatch, isBatch } from "./create-batch.ts";
 import {
   type Exchange,
@@ -41,9 +41,6 @@ export const REQUEST_TIMEOUT_MS = 60_000;
 
 /** Timeout for unauthenticated requests. These are mostly health probes, which take milliseconds. */
 const UNAUTHENTICATED_TIMEOUT_MS = 10_000;
-
-/** Maximum body size of an unauthenticated request. A join request with its CSRs is about 4 KiB. */
-const MAX_UNAUTHENTICATED_BODY_BYTES = 64 * 1024;
 
 /**
  * Maximum number of unauthenticated request bodies read concurrently. At the limit, the oldest request from the busiest
@@ -166,24 +163,20 @@ export class RequestHandler {
     const userAgent = headerOf(request, "user-agent");
     const caller: Caller = { user, fence, command, userAgent, requesters, permissions: [] };
     let received: Promise<Buffer> | undefined;
-    const receive = async (): Promise<Buffer> => {
+    const receive = async (maxBytes: number): Promise<Buffer> => {
       // A request that was closed during authorization emits no `close` again, and its body may be incomplete.
       signal.throwIfAborted();
       return user === ANONYMOUS
         ? this.receiveUnauthenticated(request, response, resources)
-        : this.receive(request, user, resources, route?.maxBodyBytes);
+        : this.receive(request, user, resources, maxBytes);
     };
-    const body = (): Promise<Buffer> => (received ??= receive());
+    const defaultBytes = route?.authorize === "public" ? MAX_UNPRIVILEGED_BODY_BYTES : MAX_BODY_BYTES;
+    const body = (maxBytes = defaultBytes): Promise<Buffer> => (received ??= receive(maxBytes));
     return { request, response, method, ...target, caller, credential, audit, body, signal, upgrade };
   }
 
   /** Reads a body. Its memory counts against the user's limits until the response is complete. */
-  private async receive(
-    request: Request,
-    user: User,
-    resources: RequestResources,
-    maxBytes = MAX_BODY_BYTES,
-  ): Promise<Buffer> {
+  private async receive(request: Request, user: User, resources: RequestResources, maxBytes: number): Promise<Buffer> {
     const { limits } = this.parts;
     const arrived = limits.admit(flowOf(user), "receiving");
     try {
@@ -203,7 +196,7 @@ export class RequestHandler {
   ): Promise<Buffer> {
     this.arriving.add(response, socketOf(request).remoteAddress ?? "")?.destroy();
     try {
-      const limits = { maxBytes: MAX_UNAUTHENTICATED_BODY_BYTES };
+      const limits = { maxBytes: MAX_UNPRIVILEGED_BODY_BYTES };
       const body = await readBody(request, headerOf(request, "content-length"), limits);
       // Extend the timeout: a join request waits for the store and may have to sign certificates.
       resources.limitTime(REQUEST_TIMEOUT_MS);

@@ -1,6 +1,6 @@
 import type { IncomingMessage } from "node:http";
 import { TriremeError, ownValue } from "@trireme/base";
-import { groupResource } from "@trireme/api";
+import { REVIEW_RESOURCES, groupResource } from "@trireme/api";
 import type { ApiMetrics } from "./metrics.ts";
 import { isCreateOnly } from "../pipeline/access-control.ts";
 import type { ResourceOperations } from "../pipeline/operations.ts";
@@ -8,7 +8,7 @@ import type { RequestPipeline } from "../pipeline/pipeline.ts";
 import { type NamedTarget, type PatchOptions, type Target, type Written, versionsOf } from "../request/request.ts";
 import { isLongRunningSubresource, isStreamKind } from "../egress/pod-streams.ts";
 import { PATCH_MEDIA_TYPES } from "../registry/patching.ts";
-import { parseAnyBody, type ParsedBody } from "./body.ts";
+import { MAX_UNPRIVILEGED_BODY_BYTES, parseAnyBody, type ParsedBody } from "./body.ts";
 import { STREAM_STALL_TIMEOUT_MS, flushHead, headerOf, type Exchange, warningHeaders, write } from "./exchange.ts";
 import type { ResourceProxy } from "./proxy/resource-proxy.ts";
 import { isTrue } from "../request/query.ts";
@@ -109,7 +109,8 @@ export class ResourceHandler {
     checkMethod(method, info);
     if (info.subresource === undefined && !info.resource.verbs.includes(verb)) throw methodNotAllowed(method, info);
     await this.pipeline.access.authorize(caller, verb, targetOf(info), selectorsOf(query));
-    if (hasBody(verb, info)) await body();
+    const maxBytes = REVIEW_RESOURCES.includes(info.resource) ? MAX_UNPRIVILEGED_BODY_BYTES : undefined;
+    if (hasBody(verb, info)) await body(maxBytes);
   }
 
   /** Serves a request after {@link receive}. */

@@ -11,8 +11,6 @@ export interface Route {
   readonly handle: (exchange: Exchange) => Promise<void> | void;
   /** Replaces the default timeout of the request. With `Infinity` it is long-running, like a watch. */
   readonly timeoutMs?: number;
-  /** Replaces the default limit on the size of the body. */
-  readonly maxBodyBytes?: number;
   /** Whether tokens are checked against the cache as it is, so that the route works without a quorum. */
   readonly allowsStale?: boolean;
 }

@@ -58,6 +58,14 @@ export class AccessControl {
     if (!(await this.decidePath(user, verb, path)).allowed) throw forbiddenPath(user, verb, path);
   }
 
+  /** Throws Forbidden if the user may change nothing. Call it before reading a body that names its own targets. */
+  async authorizeAnyWrite(user: User): Promise<void> {
+    if ((await this.onFreshState(() => this.authorizer.authorizeAnyWrite(user))).allowed) return;
+    throw new TriremeError("Forbidden", `User "${user.name}" cannot patch or update any resource`, {
+      fix: "ask an administrator for a role that can write, such as edit",
+    });
+  }
+
   decide(user: User, attributes: Attributes): Promise<Decision> {
     return this.onFreshState(() => this.authorizer.authorize(user, attributes));
   }

@@ -1,6 +1,7 @@
-/** Child process that parses YAML, started by `yaml-process.ts`. */
+/** Child process that parses YAML and large JSON, started by `yaml-process.ts`. */
 import { errorFrom } from "@trireme/base";
 import { readDocuments } from "./read-documents.ts";
+import { readJson } from "./read-json.ts";
 import { serveJobs } from "./serve-jobs.ts";
 
 /**
@@ -11,11 +12,17 @@ const MAX_GROWTH = 4 * 1024 * 1024;
 
 serveJobs((text: string) => {
   try {
-    const json = JSON.stringify(readDocuments(text));
+    const documents = readJson(text) ?? readDocuments(text);
+    const json = JSON.stringify(documents);
     if (json.length > text.length + MAX_GROWTH)
       throw new Error("its aliases make it too large; write the object without them");
-    return { json };
+    return { json, values: countValues(documents) };
   } catch (thrown) {
     return { problem: errorFrom(thrown).message };
   }
 });
+
+function countValues(value: unknown): number {
+  if (typeof value !== "object" || value === null) return 1;
+  return Object.values(value).reduce((sum: number, inner) => sum + countValues(inner), 1);
+}

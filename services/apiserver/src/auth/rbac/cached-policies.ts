@@ -10,7 +10,7 @@ import {
 } from "@trireme/api";
 import type { WatchCache } from "../../storage/watch-cache.ts";
 import type { User } from "../../request/user.ts";
-import { type PolicySource, type Resolved, rulesOf } from "./policies.ts";
+import { type PolicySource, type Resolved, isSubject, rulesOf } from "./policies.ts";
 
 /** Maximum number of cached (user, namespace) entries. The cache is cleared when it is full. */
 const MAX_RESOLVED = 2048;
@@ -37,6 +37,15 @@ export class CachedPolicies implements PolicySource {
     if (this.resolved.size >= MAX_RESOLVED) this.resolved.clear();
     this.resolved.set(key, resolved);
     return resolved;
+  }
+
+  /** Returns the namespace of each RoleBinding that applies to a user. */
+  boundNamespaces(user: User): string[] {
+    return [...this.cache.of(ROLEBINDINGS).range("")].flatMap(({ object }) => {
+      const { metadata, subjects = [] } = object as RoleBinding;
+      const namespace = metadata.namespace!;
+      return subjects.some((subject) => isSubject(subject, user, namespace)) ? [namespace] : [];
+    });
   }
 
   role(namespace: string, name: string): Role | undefined {

@@ -53,7 +53,7 @@ export function roleName(ref: RoleRef): string {
   return `${ref.kind.toLowerCase()}.rbac.authorization.k8s.io`;
 }
 
-function isSubject(subject: Subject, user: User, namespace: string): boolean {
+export function isSubject(subject: Subject, user: User, namespace: string): boolean {
   switch (subject.kind) {
     case "User":
       return subject.name === user.name;

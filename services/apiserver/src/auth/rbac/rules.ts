@@ -25,6 +25,11 @@ export function ruleAllowsPath(rule: PolicyRule, verb: string, path: string): bo
   return holds(rule.verbs, verb) && (rule.nonResourceURLs ?? []).some((pattern) => pathMatches(pattern, path));
 }
 
+/** `create` does not count, since every user may create reviews. */
+export function ruleAllowsChanges({ resources = [], verbs }: PolicyRule): boolean {
+  return resources.length > 0 && (holds(verbs, "patch") || holds(verbs, "update"));
+}
+
 function holds(values: readonly string[], wanted: string): boolean {
   return values.includes(ALL) || values.includes(wanted);
 }
