@@ -144,7 +144,7 @@ it("has audited the changes of the primary, and recorded no heartbeat", TIMEOUT,
   const audit = await sh("tri cluster audit --user system:serviceaccount:shop:db-standbys -o json");
   const patches = audit.split("\n").filter((line) => line.includes('"verb":"patch"'));
   expect(patches.length).toBeGreaterThanOrEqual(await primariesSoFar());
-  expect(patches.filter((line) => !line.includes("trireme.dev/primary"))).toEqual([]);
+  expect(patches.filter((line) => !/trireme\.dev\/(primary|changed)/.test(line))).toEqual([]);
 });
 
 it("starts without the node of a standby, and copies to the node that joins in its place", TIMEOUT, async () => {

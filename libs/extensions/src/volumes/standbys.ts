@@ -89,7 +89,10 @@ export function stateNamesOf(scope: string): string[] {
   return ["", "-config", "-sync", "-failover"].map((suffix) => scope + suffix);
 }
 
-/** Returns the labels of those Endpoints and of the members' pods. Patroni lists both by them. */
+/** Returns the names of the Endpoints that instruct the members: the shared settings, and a request for a failover. */
+export const instructionNamesOf = (scope: string): string[] => [`${scope}-config`, `${scope}-failover`];
+
+/** Returns the labels of all these Endpoints and of the members' pods. Patroni lists both by them. */
 export const scopeLabels = (scope: string): Record<string, string> => ({ [SCOPE_LABEL]: scope });
 
 /** Returns the name of the pod that holds the lock. Patroni erases it when it releases the lock. */

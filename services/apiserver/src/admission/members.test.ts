@@ -2,6 +2,7 @@
 import {
   ENDPOINTS,
   type KubeObject,
+  type Node,
   PODS,
   type Pod,
   type Resource,
@@ -28,6 +29,7 @@ import {
 import { afterEach, beforeEach, expect, it, onTestFinished, vi } from "vitest";
 import { ADMIN, type Fixture, callerNamed, podNamed, startPipeline } from "../../testing/fixture.ts";
 import { RequestAudit, objectRefOf } from "../audit/request-audit.ts";
+import { checkMemberSource, withMember } from "../auth/members.ts";
 import { ClusterReads } from "../registry/admission.ts";
 import type { Caller } from "../request/request.ts";
 import { guardOf } from "../registry/write-context.ts";
@@ -203,6 +205,21 @@ it("audits changes of the primary, and keeps heartbeats out of the audit log and
   expect(audited.map(({ annotations }) => annotations?.["trireme.dev/primary"])).toEqual(["db-0", "", "db-2"]);
   // The history omits the writes to an owned pod that have no author.
   expect(guardOf({ caller: members[0], at: at(PODS, "db-0") } as never).author).toBeUndefined();
+});
+
+it.each(["db-g1-config", "db-g1-failover"])("audits the keys that a member changes in %s", async (name) => {
+  const metadata = { name, labels: scopeLabels(LOCK) };
+  await fixture.create({ apiVersion: "v1", kind: "Endpoints", metadata }, CONTROLLER);
+  for (const annotations of [{ config: "{}", history: "[]" }, { config: "{}" }, { config: null }])
+    await patch(members[0]!, ENDPOINTS, name, { metadata: { annotations } });
+  expect(audited.map(({ annotations }) => annotations?.["trireme.dev/changed"])).toEqual(["config,history", "config"]);
+});
+
+it("accepts a member's token from the pod range of its node only", async () => {
+  const node = { metadata: { name: "node" }, spec: { podCIDR: "10.244.1.0/24" } } as Node;
+  const { member } = withMember(members[0]!.user, await read(PODS, "db-0"), () => node);
+  expect(() => checkMemberSource(member!, "10.244.1.7", undefined)).not.toThrow();
+  expect(() => checkMemberSource(member!, "10.244.2.7", undefined)).toThrow("only from its node, not from 10.244.2.7");
 });
 
 it("does not evict a member from a node that is not ready", async () => {

@@ -8,6 +8,7 @@ import {
   type AuditStage,
   type AuditUser,
   holderOf,
+  instructionNamesOf,
   isRefusal,
 } from "@trireme/extensions";
 import type { OperationAudit, Target } from "../request/request.ts";
@@ -66,8 +67,8 @@ export class RequestAudit implements OperationAudit {
   private objectRef: AuditObjectRef | undefined;
   private bodies: { request?: unknown; response?: unknown } = {};
   private isReceived = false;
-  /** The member that has taken the lock of its database with this request, or "" if it has released the lock. */
-  private primary: string | undefined;
+  /** Annotations that describe a member's write. If set, the request is logged under any policy. */
+  private memberWrite: Record<string, string> | undefined;
 
   constructor(sink: AuditSink, origin: RequestOrigin, verb: string) {
     this.sink = sink;
@@ -102,9 +103,8 @@ export class RequestAudit implements OperationAudit {
 
   responseBody(body: unknown, previous?: StoredObject): void {
     this.bodies.response = body;
-    if (previous === undefined || this.objectRef?.name !== this.user.member?.scope) return;
-    const holder = holderOf(body as KubeObject);
-    if (holder !== holderOf(previous.object)) this.primary = holder ?? "";
+    const { member } = this.user;
+    if (member && previous) this.memberWrite = describeMemberWrite(member.scope, body as KubeObject, previous.object);
   }
 
   /** Records the start of a long-running response, so that an open session is already in the log. */
@@ -130,10 +130,9 @@ export class RequestAudit implements OperationAudit {
     const path = origin.uri.split("?", 1)[0]!;
     const rule = evaluateAuditPolicy(this.policy, { user, verb, path, objectRef });
     const isWanted = rule.level !== "None" && !rule.omitStages.includes(stage);
-    if (!isWanted && !isRefusal(responseStatus?.code) && this.primary === undefined) return;
+    if (!isWanted && !isRefusal(responseStatus?.code) && this.memberWrite === undefined) return;
     const level = isWanted ? rule.level : "Metadata";
-    const annotations: Record<string, string> = { "trireme.dev/server": sink.server };
-    if (this.primary !== undefined) annotations["trireme.dev/primary"] = this.primary;
+    const annotations: Record<string, string> = { "trireme.dev/server": sink.server, ...this.memberWrite };
     const bounded = (body: unknown): unknown => {
       const logged = rule.omitManagedFields ? withoutManagedFields(body) : body;
       if (logged === undefined || isLoggable(logged)) return logged;
@@ -180,6 +179,16 @@ export class RequestAudit implements OperationAudit {
 export function objectRefOf({ resource, served = resource, namespace, name, subresource }: Target): AuditObjectRef {
   const apiGroup = served.group === "" ? undefined : served.group;
   return { resource: resource.resource, namespace, name, apiGroup, apiVersion: served.version, subresource };
+}
+
+/** Describes a change of the lock's holder or of the members' instructions. Returns undefined for a heartbeat. */
+function describeMemberWrite(scope: string, object: KubeObject, old: KubeObject): Record<string, string> | undefined {
+  const { name, annotations: after = {} } = object.metadata;
+  if (name === scope && holderOf(object) !== holderOf(old)) return { "trireme.dev/primary": holderOf(object) ?? "" };
+  if (!instructionNamesOf(scope).includes(name)) return undefined;
+  const before = old.metadata.annotations ?? {};
+  const changed = Object.keys({ ...before, ...after }).filter((key) => before[key] !== after[key]);
+  return changed.length === 0 ? undefined : { "trireme.dev/changed": clip(changed.join())! };
 }
 
 function userInfo({ name, uid, groups, extra }: User): AuditUser {

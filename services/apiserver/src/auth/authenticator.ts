@@ -6,11 +6,19 @@ import type { Logger } from "@trireme/telemetry";
 import type { Caller } from "../request/request.ts";
 import { ANONYMOUS, type User, flowOf, isComponent } from "../request/user.ts";
 import { certificateOf } from "./client-certificate.ts";
+import { checkMemberSource } from "./members.ts";
 import type { Credential } from "./tokens/claims.ts";
 import type { TokenAuthority } from "./tokens/token-authority.ts";
 
 /** Interval at which long-running requests are authenticated and authorized again. */
 const RECHECK_MS = 1000;
+
+interface RequestOptions {
+  /** Whether the cache suffices, so that the store is not read. */
+  readonly allowsStale?: boolean;
+  /** The header `X-Forwarded-For`. */
+  readonly forwardedFor?: string | undefined;
+}
 
 /** Authenticates requests by the connection's client certificate or, without one, by a bearer token. */
 export class Authenticator {
@@ -37,14 +45,16 @@ export class Authenticator {
 
   /**
    * Returns the authenticated user, or {@link ANONYMOUS} if the request carries no credentials. Throws Unauthorized for
-   * invalid credentials, and closes the connection after repeated failures. With `allowsStale`, the store is not read.
+   * invalid credentials, and closes the connection after repeated failures.
    */
-  async userOf(socket: TLSSocket, authorization: string | undefined, allowsStale = false): Promise<User> {
+  async userOf(socket: TLSSocket, authorization: string | undefined, options: RequestOptions = {}): Promise<User> {
+    const { allowsStale = false, forwardedFor } = options;
     try {
       const user = await this.authenticate(socket, authorization, allowsStale);
       if (projectOfUser(user.name) !== undefined) {
         throw new TriremeError("Unauthorized", `Unauthorized: "${user.name}" is reserved for the project controller`);
       }
+      if (user.member) checkMemberSource(user.member, socket.remoteAddress, forwardedFor);
       if (user === ANONYMOUS) this.connections.touch(socket);
       else this.connections.authenticate(socket, flowOf(user).key);
       return user;

@@ -69,7 +69,8 @@ export class CallAuthenticator {
       return operation;
     };
     try {
-      const user = await this.parts.authenticator.userOf(socket, text("authorization"));
+      const forwardedFor = text("x-forwarded-for");
+      const user = await this.parts.authenticator.userOf(socket, text("authorization"), { forwardedFor });
       refusal.user = user;
       await this.parts.pacer.start(flowOf(user), shed);
       if (user === ANONYMOUS) throw unauthenticated();

@@ -153,7 +153,10 @@ export class RequestHandler {
     const authorization = headerOf(request, "authorization") ?? (upgrade && authorizationIn(request.headers));
     const { authenticator, routes } = this.parts;
     const route = routes.find(method, target.path);
-    const user = await authenticator.userOf(socket, authorization, route?.allowsStale ?? route?.authorize === "public");
+    const user = await authenticator.userOf(socket, authorization, {
+      allowsStale: route?.allowsStale ?? route?.authorize === "public",
+      forwardedFor: headerOf(request, "x-forwarded-for"),
+    });
     audit.user = user;
     if (user !== ANONYMOUS) resources.limitTime(REQUEST_TIMEOUT_MS);
     const fence = parseFence(headerOf(request, "trireme-fence"));

@@ -1,3 +1,4 @@
+import type { Ipv4Cidr } from "@trireme/api";
 import { USERS_NAMESPACE } from "@trireme/extensions";
 import type { Flow, PriorityLevel } from "@trireme/overload";
 
@@ -22,6 +23,8 @@ export interface MemberIdentity {
   readonly podUid: string;
   /** Patroni's scope in the pod's generation, and the name of its lock. */
   readonly scope: string;
+  /** The addresses and the pod range of its node, from which alone its token is accepted. */
+  readonly sources: readonly Ipv4Cidr[];
 }
 
 /** A credential that has requested a token, as far as revocations refer to it. See `Credential` for the fields. */

@@ -120,7 +120,7 @@ function authorizeLogin({ caller: { user, actor } }: Exchange): void {
   if (actor !== undefined)
     throw new TriremeError("Forbidden", "an impersonated user cannot log in to the web interface");
   const isComponent = user.name.startsWith("system:") && accountNamespace(user.name) === undefined;
-  if (isComponent || user.groups.some((group) => MACHINE_GROUPS.has(group))) {
+  if (isComponent || user.member !== undefined || user.groups.some((group) => MACHINE_GROUPS.has(group))) {
     throw new TriremeError(
       "Forbidden",
       `User "${user.name}" is part of the cluster and cannot log in to the web interface`,

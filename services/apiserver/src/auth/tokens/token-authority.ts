@@ -1,5 +1,14 @@
 import { randomBytes, randomUUID } from "node:crypto";
-import { type KubeObject, NAMESPACES, NODES, PODS, type Resource, SECRETS, SERVICEACCOUNTS } from "@trireme/api";
+import {
+  type KubeObject,
+  NAMESPACES,
+  NODES,
+  type Node,
+  PODS,
+  type Resource,
+  SECRETS,
+  SERVICEACCOUNTS,
+} from "@trireme/api";
 import type { Clock } from "@trireme/base";
 import { REQUESTERS, USERS_NAMESPACE, copyMarkOf } from "@trireme/extensions";
 import { decodeJwt } from "jose";
@@ -116,9 +125,11 @@ export class TokenAuthority {
     const at = { resource: NAMESPACES as Resource, namespace: undefined, name: namespace };
     const project = copyMarkOf(this.objects.cached(at)?.object)?.source;
     const bound = pod && this.objects.cached({ resource: PODS as Resource, namespace, name: pod.name })?.object;
+    const findNode = (name: string) =>
+      this.objects.cached({ resource: NODES as Resource, namespace: undefined, name })?.object as Node | undefined;
     return {
       user: {
-        ...withMember(userOfClaims(claims), bound?.metadata.uid === pod?.uid ? bound : undefined),
+        ...withMember(userOfClaims(claims), bound?.metadata.uid === pod?.uid ? bound : undefined, findNode),
         ...(project && { project }),
       },
       audiences: claims.aud.filter((one) => audiences.includes(one)),
