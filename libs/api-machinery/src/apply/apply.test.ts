@@ -4,6 +4,8 @@ import {
   DEPLOYMENTS,
   type Deployment,
   type KubeObject,
+  PERSISTENTVOLUMES,
+  type PersistentVolume,
   decodeStrict,
   statusOf,
 } from "@trireme/api";
@@ -264,4 +266,13 @@ describe("field trees", () => {
     expect(union(tree, tree)).toEqual(tree);
     expect(sameTree(tree, { ...tree, "f:c": leaf })).toBe(false);
   });
+});
+
+it("applies a reserved volume again after it was bound, although other references are atomic", () => {
+  const claimRef = { namespace: "ns", name: "data" };
+  const applied = { apiVersion: "v1", kind: "PersistentVolume", metadata: { name: "a" }, spec: { claimRef } };
+  const apply = (live?: PersistentVolume): PersistentVolume =>
+    serverSideApply({ resource: PERSISTENTVOLUMES, live, applied, manager: "user", force: false, now: T1 });
+  const bound = { ...apply(), spec: { claimRef: { ...claimRef, uid: "1" } } };
+  expect(apply(bound).spec).toEqual(bound.spec);
 });

@@ -45,8 +45,8 @@ export function objectShape(message: Message): Shape {
   return { type: "object", child, isMap: false, omits };
 }
 
-function fieldShape({ definition: { shape, of, rule, atomic } }: Field<unknown, Presence>): Shape {
-  const inner = typeof of === "string" ? LEAF_SHAPE : messageShape(of);
+function fieldShape({ definition: { shape, of, rule, atomic, granular } }: Field<unknown, Presence>): Shape {
+  const inner = typeof of === "string" ? LEAF_SHAPE : granular ? objectShape(of) : messageShape(of);
   if (shape === "one") return atomic ? LEAF_SHAPE : inner;
   if (shape === "map") return atomic ? LEAF_SHAPE : { type: "object", child: () => inner, isMap: true };
   if (rule.type === "set") return { type: "set" };

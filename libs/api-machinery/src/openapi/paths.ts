@@ -26,7 +26,8 @@ const inPath = (name: string): OpenApiObject => ({
   schema: { type: "string", uniqueItems: true },
 });
 
-const WRITE_PARAMETERS = [query("dryRun"), query("fieldManager"), query("fieldValidation")];
+export const WRITE_OPTIONS = ["dryRun", "fieldManager", "fieldValidation"];
+const WRITE_PARAMETERS = WRITE_OPTIONS.map((name) => query(name));
 const LIST_PARAMETERS = [
   query("allowWatchBookmarks", "boolean"),
   query("continue"),
@@ -51,11 +52,14 @@ export function rootPath(of: { readonly group: string; readonly version: string 
   return `${of.group === "" ? "/api" : "/apis"}/${apiVersionOf(of)}`;
 }
 
+export function collectionPath(resource: Resource): string {
+  return `${rootPath(resource)}${resource.namespaced ? "/namespaces/{namespace}" : ""}/${resource.resource}`;
+}
+
 /** Returns the OpenAPI paths for a resource and its subresources. */
 export function pathsOf(resource: Resource, context: PathContext): OpenApiObject {
   const root = rootPath(resource);
-  const scope = resource.namespaced ? "/namespaces/{namespace}" : "";
-  const collection = `${root}${scope}/${resource.resource}`;
+  const collection = collectionPath(resource);
   const parameters = resource.namespaced ? [inPath("namespace")] : [];
   const own = operations(resource, resource.schema, context, resource.custom !== undefined, context.listOf(resource));
   const ofMany = allowed(own.collection, resource.verbs, { get: "list", post: "create", delete: "deletecollection" });

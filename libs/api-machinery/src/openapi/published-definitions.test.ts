@@ -69,7 +69,7 @@ function encodingOf([name, { definition }]: [string, Field<unknown, Presence>]):
     ...(rule.type === "atomic" ? [] : [rule.type]),
     ...(rule.keys.length === 0 ? [] : [`keys:${rule.keys.join("+")}`]),
     ...(rule.patchKey === undefined ? [] : [`patch:${rule.patchKey}`]),
-    ...(["retainKeys", "replace", "atomic"] as const).filter((flag) => definition[flag]),
+    ...(["retainKeys", "replace", "atomic", "granular"] as const).filter((flag) => definition[flag]),
   ].join();
 }
 

@@ -29,7 +29,7 @@ export function schemasOf(roots: readonly Message[]): OpenApiObject {
 }
 
 /** Scalars with a named schema, which `kubectl explain` displays. */
-const NAMED: Readonly<Record<"quantity" | "intOrString", [name: string, schema: OpenApiObject]>> = {
+export const NAMED: Readonly<Record<"quantity" | "intOrString", [name: string, schema: OpenApiObject]>> = {
   quantity: [
     "io.k8s.apimachinery.pkg.api.resource.Quantity",
     { description: "Resource quantity, such as 500m, 2 or 1.5Gi.", oneOf: [{ type: "string" }, { type: "number" }] },
@@ -60,17 +60,17 @@ function schemaOf(message: Message): OpenApiObject {
 }
 
 function propertyOf(message: Message, name: string, field: Field<unknown, Presence>): OpenApiObject {
-  const { shape, of, rule, atomic, retainKeys, replace, values } = field.definition;
+  const { shape, of, rule, retainKeys, replace, values } = field.definition;
   const description = describeField(message, name);
   const about = description === undefined ? {} : { description };
   const item = typeof of === "string" ? scalarSchema(of) : schemaRef(of);
   if (shape === "map") {
-    return { ...about, type: "object", additionalProperties: item, ...mapType(atomic) };
+    return { ...about, type: "object", additionalProperties: item, ...mapType(field) };
   }
   if (shape === "one") {
     const strategy = retainKeys || replace ? { "x-kubernetes-patch-strategy": replace ? "replace" : "retainKeys" } : {};
     // OpenAPI 3.0 ignores siblings of `$ref`, so wrap the reference in `allOf`.
-    if (typeof of !== "string") return { ...about, allOf: [item], default: {}, ...mapType(atomic), ...strategy };
+    if (typeof of !== "string") return { ...about, allOf: [item], default: {}, ...mapType(field), ...strategy };
     if (Object.hasOwn(NAMED, of)) return { ...about, allOf: [item] };
     // Clients that merge a list of ports need the default of its key.
     const key = name === "protocol" && /^(?:Container|Service)Port$/.test(message.name) ? { default: "TCP" } : {};
@@ -89,7 +89,8 @@ function propertyOf(message: Message, name: string, field: Field<unknown, Presen
   };
 }
 
-function mapType(atomic: boolean): OpenApiObject {
+function mapType({ definition: { atomic, granular } }: Field<unknown, Presence>): OpenApiObject {
+  if (granular) return { "x-kubernetes-map-type": "granular" };
   return atomic ? { "x-kubernetes-map-type": "atomic" } : {};
 }
 

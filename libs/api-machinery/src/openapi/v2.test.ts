@@ -4,6 +4,7 @@ import { customResourcesOf } from "../custom-resources/resources.ts";
 import { withDefinitionStatus } from "../custom-resources/status.ts";
 import { openApiV2, openApiV2Protobuf } from "../index.ts";
 import { readFields } from "../protobuf/reader.ts";
+import type { Schema } from "./v2.ts";
 
 const OPEN = { "x-kubernetes-preserve-unknown-fields": true };
 const KINDS = { "x-kubernetes-group-version-kind": [{ group: "example.com", version: "v1", kind: "A" }] };
@@ -11,6 +12,10 @@ const KINDS = { "x-kubernetes-group-version-kind": [{ group: "example.com", vers
 type Definitions = Record<string, { properties: Record<string, unknown> }>;
 const definitionsOf = (catalog: ResourceCatalog): Definitions =>
   (JSON.parse([...openApiV2(catalog)].join("")) as { definitions: Definitions }).definitions;
+
+const all = (bytes: Uint8Array, number: number): Uint8Array[] =>
+  [...readFields(bytes)].filter((field) => field.number === number).map(({ value }) => value as Uint8Array);
+const text = (bytes: Uint8Array, number: number): string => new TextDecoder().decode(all(bytes, number)[0]);
 
 function customDefinition(schema: object): Definitions[string] {
   const names = { plural: "as", singular: "a", kind: "A", listKind: "AList" };
@@ -51,9 +56,6 @@ it("removes the constraints that v2 cannot express", () => {
 });
 
 it("has the same definitions, fields and references in protobuf", () => {
-  const all = (bytes: Uint8Array, number: number): Uint8Array[] =>
-    [...readFields(bytes)].filter((field) => field.number === number).map(({ value }) => value as Uint8Array);
-  const text = (bytes: Uint8Array, number: number): string => new TextDecoder().decode(all(bytes, number)[0]);
   const named = (parts: Uint8Array[]): Map<string, Uint8Array> =>
     new Map(parts.flatMap((part) => all(part, 1)).map((one) => [text(one, 1), all(one, 2)[0]!]));
 
@@ -63,4 +65,34 @@ it("has the same definitions, fields and references in protobuf", () => {
   const fields = named(all(definitions.get("io.k8s.api.core.v1.Pod")!, 25));
   expect([...fields.keys()]).toEqual(Object.keys(expected["io.k8s.api.core.v1.Pod"]!.properties));
   expect(text(fields.get("spec")!, 1)).toBe("#/definitions/io.k8s.api.core.v1.PodSpec");
+});
+
+it("gives each built-in value a type, or a reference to a definition", () => {
+  const definitions = definitionsOf(BUILT_IN);
+  const untyped = ([path, schema]: [string, unknown]): string[] => {
+    const { $ref = "", type, items, additionalProperties, properties } = schema as Schema;
+    if (type === undefined) return $ref.replace("#/definitions/", "") in definitions ? [] : [path];
+    const children = Object.entries({ "[]": items ?? additionalProperties, ...properties });
+    return children.flatMap(([name, child]) => (child ? untyped([`${path}.${name}`, child]) : []));
+  };
+  expect(Object.entries(definitions).flatMap(untyped)).toEqual([]);
+  for (const name of ["api.resource.Quantity", "util.intstr.IntOrString"])
+    expect(definitions[`io.k8s.apimachinery.pkg.${name}`]).toHaveProperty("type", "string");
+});
+
+it("shows in both encodings that a kind supports dry runs and field validation", () => {
+  const path = "/apis/apps/v1/namespaces/{namespace}/deployments/{name}";
+  const names = ["dryRun", "fieldManager", "fieldValidation"];
+  const { paths } = JSON.parse([...openApiV2(BUILT_IN)].join("")) as { paths: Record<string, { patch: object }> };
+  expect(paths[path]?.patch).toMatchObject({
+    parameters: names.map((name) => ({ name, in: "query" })),
+    "x-kubernetes-group-version-kind": { group: "apps", version: "v1", kind: "Deployment" },
+  });
+
+  const below = (parts: Uint8Array[], ...numbers: number[]): Uint8Array[] =>
+    numbers.reduce((found, number) => found.flatMap((part) => all(part, number)), parts);
+  const items = below([...openApiV2Protobuf(BUILT_IN)], 8, 2).filter((item) => text(item, 1) === path);
+  const patch = below(items, 2, 8);
+  expect(below(patch, 8, 1, 2, 3).map((parameter) => text(parameter, 4))).toEqual(names);
+  expect(text(below(patch, 13, 2)[0]!, 2)).toContain('"kind":"Deployment"');
 });

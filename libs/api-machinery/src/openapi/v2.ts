@@ -1,13 +1,15 @@
 /**
- * `/openapi/v2`, which has the definitions of the v3 documents and no paths. Go clients such as helm and Argo CD request
- * it in protobuf.
+ * `/openapi/v2`, which has the definitions of the v3 documents. Go clients such as helm and Argo CD request it in
+ * protobuf. Its only operation is the PATCH of each kind, where clients look up whether dry runs are supported.
  */
-import type { ResourceCatalog } from "@trireme/api";
+import type { Resource, ResourceCatalog } from "@trireme/api";
 import { FieldWriter } from "../protobuf/writer.ts";
 import { allSchemas } from "./openapi.ts";
+import { WRITE_OPTIONS, collectionPath } from "./paths.ts";
+import { NAMED } from "./schema.ts";
 
 /** The keywords that determine the structure of a value. Others are passed through in JSON. */
-interface Schema {
+export interface Schema {
   readonly $ref?: string;
   readonly type?: string;
   readonly format?: string;
@@ -26,7 +28,8 @@ const PRESERVES_UNKNOWN = "x-kubernetes-preserve-unknown-fields";
 
 /** Streams the document as JSON. */
 export function* openApiV2(catalog: ResourceCatalog): Generator<string> {
-  let before = `{"swagger":"2.0","info":${JSON.stringify(INFO)},"paths":{},"definitions":{`;
+  const paths = Object.fromEntries(patchPaths(catalog).map(([path, resource]) => [path, pathItemOf(resource)]));
+  let before = `{"swagger":"2.0","info":${JSON.stringify(INFO)},"paths":${JSON.stringify(paths)},"definitions":{`;
   for (const some of definitionsOf(catalog)) {
     yield before + JSON.stringify(Object.fromEntries(some)).slice(1, -1);
     before = ",";
@@ -42,6 +45,7 @@ export function* openApiV2Protobuf(catalog: ResourceCatalog): Generator<Uint8Arr
     head.bytesField(1, INFO.title);
     head.bytesField(2, INFO.version);
   });
+  head.nested(8, () => writeNamed(head, 2, patchPaths(catalog), writePathItem));
   yield head.finish();
   for (const some of definitionsOf(catalog)) {
     const writer = new FieldWriter();
@@ -50,11 +54,44 @@ export function* openApiV2Protobuf(catalog: ResourceCatalog): Generator<Uint8Arr
   }
 }
 
-function* definitionsOf(catalog: ResourceCatalog): Generator<[string, Schema][]> {
-  for (const some of allSchemas(catalog)) yield some.map(([name, schema]) => [name, definitionOf(schema as Schema)]);
+function patchPaths(catalog: ResourceCatalog): [string, Resource][] {
+  const served = [...catalog.groups.values()].flat().flatMap(({ resources }) => resources);
+  return served.filter(({ verbs }) => verbs.includes("patch")).map((one) => [`${collectionPath(one)}/{name}`, one]);
 }
 
-function definitionOf(schema: Schema): Schema {
+function pathItemOf({ group, version, kind, namespaced }: Resource): object {
+  const placeholders = namespaced ? ["name", "namespace"] : ["name"];
+  return {
+    parameters: placeholders.map((name) => ({ name, in: "path", required: true, type: "string" })),
+    patch: {
+      parameters: WRITE_OPTIONS.map((name) => ({ name, in: "query", type: "string" })),
+      responses: { 200: { description: "OK" } },
+      [KINDS]: { group, version, kind },
+    },
+  };
+}
+
+/** Writes the parts of a `PathItem` that Kubernetes' clients read. */
+function writePathItem(writer: FieldWriter, { group, version, kind }: Resource): void {
+  writer.nested(8, () => {
+    for (const name of WRITE_OPTIONS) writer.nested(8, () => writeQueryParameter(writer, name));
+    writeNamed(writer, 13, [[KINDS, { group, version, kind }]], writeAny);
+  });
+}
+
+/** Writes a `ParametersItem`, which wraps a query parameter in three messages. */
+function writeQueryParameter(writer: FieldWriter, name: string): void {
+  writer.nested(1, () => writer.nested(2, () => writer.nested(3, () => writer.bytesField(4, name))));
+}
+
+function* definitionsOf(catalog: ResourceCatalog): Generator<[string, Schema][]> {
+  for (const some of allSchemas(catalog))
+    yield some.map(([name, schema]) => [name, definitionOf(name, schema as Schema)]);
+}
+
+function definitionOf(name: string, schema: Schema): Schema {
+  // Quantity and IntOrString are strings in Kubernetes' v2. OpenTofu's provider crashes if they have no type.
+  if (Object.values(NAMED).some(([scalar]) => scalar === name)) return { ...converted(schema), type: "string" };
   return schema[PRESERVES_UNKNOWN] === true ? { type: "object", [KINDS]: schema[KINDS] } : converted(schema);
 }
 

@@ -69,6 +69,7 @@ interface FieldDefinition {
   readonly of: Scalar | Message;
   readonly rule: ListRule;
   readonly atomic: boolean;
+  readonly granular: boolean;
   readonly retainKeys: boolean;
   readonly replace: boolean;
   readonly values: readonly string[] | undefined;
@@ -149,6 +150,11 @@ export class Field<T, N extends Presence = "optional"> {
   /** Marks a map or message as atomic: server-side apply replaces it as a whole. */
   atomic(): Field<T, N> {
     return this.with({ atomic: true });
+  }
+
+  /** Makes server-side apply merge an atomic message by field in this place. */
+  granular(): Field<T, N> {
+    return this.with({ granular: true });
   }
 
   /** Allows the `$retainKeys` directive, which strategic merge patches use to clear the other members of a union. */
@@ -245,6 +251,7 @@ function field<T>(number: number, shape: FieldDefinition["shape"], of: Scalar | 
       of,
       rule: ATOMIC,
       atomic: false,
+      granular: false,
       retainKeys: false,
       replace: false,
       values: undefined,

@@ -232,7 +232,7 @@ describe("discovery", () => {
   });
 
   it("serves OpenAPI v2 as JSON and as protobuf", async () => {
-    expect((await send("/openapi/v2")).json).toMatchObject({ swagger: "2.0", paths: {} });
+    expect((await send("/openapi/v2")).json).toMatchObject({ swagger: "2.0" });
     const accept = "application/com.github.proto-openapi.spec.v2@v1.0+protobuf";
     const { text } = await send("/openapi/v2", { headers: { accept } });
     // The document starts with field 1, the string "2.0".

@@ -193,7 +193,7 @@ export const PersistentVolumeSpec = core("PersistentVolumeSpec", {
   ...inline(2, PersistentVolumeSource),
   capacity: map(1, "quantity"),
   accessModes: list(3, "string"),
-  claimRef: ref(4, ObjectReference),
+  claimRef: ref(4, ObjectReference).granular(),
   persistentVolumeReclaimPolicy: str(5).oneOf("Retain", "Recycle", "Delete"),
   storageClassName: str(6),
   mountOptions: list(7, "string"),
