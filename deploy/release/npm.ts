@@ -67,6 +67,7 @@ async function bundle(entry: string, format: "esm" | "cjs") {
     target: "node24",
     format,
     external: EXTERNAL,
+    dropLabels: ["ONLY_IN_PROGRAMS"],
     define: format === "cjs" ? { "import.meta.dirname": "__dirname" } : {},
     logOverride: { "empty-import-meta": "error" },
     write: false,

@@ -29,6 +29,18 @@ beforeAll(async () => {
 });
 afterAll(() => Promise.all([plane?.stop(), other?.stop()]));
 
+it("sends a bigint as an exact number, although the application writes its own as strings", async () => {
+  const toJSON = vi.spyOn(BigInt.prototype as Any, "toJSON").mockReturnValue("an ID");
+  onTestFinished(() => toJSON.mockRestore());
+  const client = plane.getClient();
+  const resource: Resource<Any> = { group: "apps", version: "v1", resource: "controllerrevisions", namespaced: true };
+  const revision = 2n ** 63n - 1n;
+  const object = { apiVersion: "apps/v1", kind: "ControllerRevision", metadata: { name: "a" }, data: { revision } };
+  await client.apply(object, { namespace: "default" });
+  const patched = await client.resource(resource, "default").patch("a", { type: "merge", patch: { revision } });
+  expect(patched).toMatchObject({ revision, data: { revision } });
+});
+
 it("runs an operator, creates the pods of its Deployment, and deletes them with their owner", async () => {
   const client = plane.getClient();
   await client.apply([namespace("websites"), namespace("sites")]);

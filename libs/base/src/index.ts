@@ -48,7 +48,7 @@ export {
 } from "./store-state.ts";
 export { fnv1a } from "./fnv1a.ts";
 export { collectAfter, collectWhenIdle } from "./collection.ts";
-export { type Int64, exactNumber, isNumeric, parseJson, toInt64, tryParseJson } from "./json/json.ts";
+export { type Int64, exactNumber, isNumeric, parseJson, stringifyJson, toInt64, tryParseJson } from "./json/json.ts";
 export { Keepalive } from "./keepalive.ts";
 export { ManualClock } from "./manual-clock.ts";
 export { cloneJson, isRecord, ownValue } from "./json/own-value.ts";

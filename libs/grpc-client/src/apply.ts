@@ -1,4 +1,4 @@
-import { parseJson } from "@trireme/base";
+import { parseJson, stringifyJson } from "@trireme/base";
 import { ApplyRequest, type ApplyResponse, ApplyResult_Outcome } from "@trireme/proto/trireme/api/v1/manifest";
 import { objectNameOf, outdatedServer } from "./status-error.ts";
 import type { Transport } from "./transport.ts";
@@ -14,7 +14,7 @@ const OUTCOMES: Readonly<Record<number, Applied["outcome"]>> = {
 
 export function manifestText(manifest: Manifest): string {
   if (typeof manifest === "string" || manifest instanceof Uint8Array) return Buffer.from(manifest).toString();
-  return JSON.stringify(Array.isArray(manifest) ? { apiVersion: "v1", kind: "List", items: manifest } : manifest);
+  return stringifyJson(Array.isArray(manifest) ? { apiVersion: "v1", kind: "List", items: manifest } : manifest);
 }
 
 export async function apply(

@@ -1,4 +1,4 @@
-import { parseJson } from "@trireme/base";
+import { parseJson, stringifyJson } from "@trireme/base";
 import {
   DeleteRequest,
   type DeleteResponse,
@@ -73,7 +73,7 @@ function resourceClient<T extends KubeObject>(transport: Transport, collection: 
       const request = PatchRequest.fromPartial({
         object: { ...collection, name },
         type: PatchType[type.toUpperCase() as Uppercase<typeof type>],
-        patch: Buffer.from(typeof patch === "string" ? patch : JSON.stringify(patch)),
+        patch: Buffer.from(typeof patch === "string" ? patch : stringifyJson(patch)),
         subresource,
         fieldManager,
         force,

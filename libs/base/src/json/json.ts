@@ -9,13 +9,22 @@ export type Int64 = number | bigint;
 const { rawJSON = Number } = JSON as { rawJSON?: (text: string) => unknown };
 
 // Makes every `JSON.stringify` write the digits of a bigint instead of throwing. Browsers without `rawJSON` round.
-// oxlint-disable-next-line no-extend-native
-Object.defineProperty(BigInt.prototype, "toJSON", {
+// The build of the npm libraries drops this statement, since they run in the user's process.
+// oxlint-disable-next-line no-extend-native, no-unused-labels
+ONLY_IN_PROGRAMS: Object.defineProperty(BigInt.prototype, "toJSON", {
   configurable: true,
   value(this: bigint): unknown {
     return rawJSON(String(this));
   },
 });
+
+/** Writes each bigint as a number, whatever `BigInt.prototype.toJSON` is. The npm libraries must use it for objects. */
+export function stringifyJson(value: unknown): string {
+  return JSON.stringify(value, function (this: Container, key, converted: unknown) {
+    const original = this[key];
+    return typeof original === "bigint" ? rawJSON(String(original)) : converted;
+  });
+}
 
 export function isNumeric(value: unknown): value is number | bigint {
   return typeof value === "number" || typeof value === "bigint";
