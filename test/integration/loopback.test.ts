@@ -74,15 +74,22 @@ describe.each(CALLERS)("where $cause", ({ cause, prefix, hasNats }) => {
     rmSync(home, { recursive: true });
   });
 
-  it("refuses a project before it creates anything, and names the three ways", async () => {
-    const output = await failure(`./tri up -f ${DEMO}`);
+  it.each(["--wait", "--nodes 1"])("refuses %s before it creates anything, and names the three ways", async (flag) => {
+    const output = await failure(`./tri up -f ${DEMO} ${flag}`);
     expect(output).toContain(cause);
     expect(output).toMatch(/root on Linux.*\n.*Docker engine.*\n.*--nodes 0/);
     await failure("./tri kubeconfig");
   });
 
-  it("starts three servers, and says why there are no nodes", async () => {
-    const output = await sh("./tri up");
+  it("starts only the servers for the README's first command, and says how to run containers", async () => {
+    const output = await sh(`./tri up -f ${DEMO}`);
+    const repeated = await sh(`./tri up -f ${DEMO}`);
+    for (const text of [output, repeated]) {
+      expect(text).toContain(`nothing was deployed, and no container runs: ${cause}`);
+      expect(text).toMatch(/is ready at.*down --purge.*root on Linux.*Docker engine/s);
+      expect(text).not.toContain("deploying");
+    }
+    expect(await sh("./tri get namespaces")).not.toContain("demo");
     expect(output).toContain(`driver loopback: servers only, no containers (${cause};`);
     expect(output.includes("running without NATS")).toBe(!hasNats);
     expect(alive((await status()).servers.map(({ pids }) => pids.nats))).toHaveLength(hasNats ? 3 : 0);

@@ -53,9 +53,10 @@ export function upCommand(): Command {
     const { name, local, access } = needsLocal
       ? localTarget(given.cluster ?? "local", given.dataDir)
       : selectTarget(given);
-    if (file !== undefined) createProgress().note(`deploying ${source.projectName ?? file.join(", ")} to ${name}`);
-    if (local === undefined) return applyFiles(given, source, true);
-    await run(source, { ...given, cluster: local }, file && access);
+    const note = `deploying ${source.projectName ?? file?.join(", ")} to ${name}`;
+    if (local !== undefined) return run(source, { ...given, cluster: local }, file && { access, note });
+    createProgress().note(note);
+    await applyFiles(given, source, true);
   });
 }
 
@@ -92,43 +93,54 @@ function diskSize(text: string): number {
   return bytes;
 }
 
-/** Starts the local cluster. With `selection`, it then deploys the files with those credentials. */
-async function run(source: Source, options: UpOptions & ApplyOptions, selection?: AccessOptions): Promise<void> {
+/** The credentials with which files are deployed, and the line that announces it. */
+interface Destination {
+  readonly access: AccessOptions;
+  readonly note: string;
+}
+
+/** Starts the local cluster. With `destination`, it then deploys the files, if this machine can run their containers. */
+async function run(source: Source, options: UpOptions & ApplyOptions, destination?: Destination): Promise<void> {
   checkAvailable("tri local up");
   const progress = createProgress();
   const conversion = source.convert("local");
   if (options.strict && conversion?.report.some(({ outcome }) => outcome === "ignored"))
     printReport(conversion, options);
   const found = findCluster(options.cluster);
-  const { driver, line } = chooseDriver(
+  const { driver, line, omission } = chooseDriver(
     {
       cluster: options.cluster,
       requested: options.driver,
       existing: found && (found.shape.driver ?? "native"),
       needsContainers: needsContainers(options, source),
+      // These options explicitly request nodes or running services.
+      mayOmitContainers: !options.nodes && !options.small && !options.wait,
     },
     PROBES,
   );
   if (options.diskSize !== undefined && driver !== "native") {
     throw cliError("usage", `--disk-size needs the driver native, not ${driver}`, { fix: "run this command as root" });
   }
+  const deploys = destination !== undefined && omission === undefined;
+  if (deploys) progress.note(destination.note);
   if (isVerbose() || (found === undefined && driver !== "native")) progress.note(line);
   const archives = await withClusterLock(options.cluster, async () => {
-    const folders = permittedFolders(source.imageFolders, options, progress);
+    const folders = deploys ? permittedFolders(source.imageFolders, options, progress) : [];
     const started =
       driver === "docker"
         ? upInDocker({ ...options, driver }, expectedMounts(source), progress)
         : up({ ...options, driver }, progress);
     const [plan, built] = await Promise.all([started, buildImages(folders, progress)]);
     if (driver !== "docker") await loadEverywhere(plan, built, progress);
-    if (found !== undefined && source.projectName !== undefined && !isVerbose()) return built;
+    if (deploys && found !== undefined && source.projectName !== undefined && !isVerbose()) return built;
     process.stdout.write(`cluster ${plan.name} is ready at ${apiAddressOf(plan)}\n`);
     const path = kubeconfigPath(plan);
     process.stdout.write(`export KUBECONFIG=${/^[\w./-]+$/.test(path) ? path : quote(path)}\n`);
     return built;
   });
-  if (selection === undefined) return;
-  await withClient(selection, async (access) => {
+  if (omission !== undefined) progress.note(`warning: ${omission}`);
+  if (!deploys) return;
+  await withClient(destination.access, async (access) => {
     // Native nodes already have the images. Push anyway, to register them for nodes that join later.
     await pushArchives(access, archives, progress);
     await deployFiles(access, source, { ...options, progress, waitsForManifests: true });

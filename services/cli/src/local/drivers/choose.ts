@@ -11,6 +11,16 @@ export interface DriverRequest {
   readonly existing: Driver | undefined;
   /** The part of the request that needs containers, such as "the project". */
   readonly needsContainers: string | undefined;
+  /** Whether to omit that part, instead of failing, on a machine that can run only the servers. */
+  readonly mayOmitContainers?: boolean;
+}
+
+interface DriverChoice {
+  readonly driver: Driver;
+  /** Explains the choice. */
+  readonly line: string;
+  /** Set if the part that needs containers must be omitted. Says why, and how to run it. */
+  readonly omission?: string;
 }
 
 /** Each function returns why a driver cannot be used. It is called only if the choice depends on it. */
@@ -23,11 +33,11 @@ const SUMMARIES: Readonly<Record<Driver, string>> = {
 };
 
 /**
- * Returns the driver of a local cluster, and one line that explains it. A new cluster gets the first that the machine
- * allows. Throws if none can serve the request.
+ * Returns the driver of a local cluster. A new cluster gets the first that the machine allows.
+ * Throws if none can serve the request.
  */
-export function chooseDriver(request: DriverRequest, probes: DriverProbes): { driver: Driver; line: string } {
-  const { cluster, existing, needsContainers, requested } = request;
+export function chooseDriver(request: DriverRequest, probes: DriverProbes): DriverChoice {
+  const { cluster, existing, mayOmitContainers, needsContainers, requested } = request;
   const replace = `choose another name with --cluster, or delete it with its data: ./tri down --purge --cluster ${cluster}`;
   if (existing !== undefined && requested !== undefined && requested !== existing) {
     throw cliError("usage", `cluster "${cluster}" exists with the driver ${existing}`, { fix: replace });
@@ -51,7 +61,18 @@ export function chooseDriver(request: DriverRequest, probes: DriverProbes): { dr
       fix: existing === undefined ? "omit --driver" : replace,
     });
   }
-  if (needsContainers === undefined && probes.loopback() === undefined) return chosen("loopback", native, docker);
+  const ways = [`- root on Linux: ${native.fix}`, `- a Docker engine: ${docker.fix}`];
+  if (probes.loopback() === undefined) {
+    const choice = chosen("loopback", native, docker);
+    if (needsContainers === undefined) return choice;
+    const omission = [
+      `nothing was deployed, and no container runs: ${native.cause}, and ${docker.cause}`,
+      `To run ${needsContainers}, delete this cluster and its data: ./tri down --purge --cluster ${cluster}`,
+      "Then repeat this command with one of these:",
+      ...ways,
+    ].join("\n  ");
+    if (mayOmitContainers) return { ...choice, omission };
+  }
   throw cliError(
     "no-containers",
     `${needsContainers ?? "the cluster"} needs containers, but ${native.cause}, and ${docker.cause}`,
@@ -59,8 +80,7 @@ export function chooseDriver(request: DriverRequest, probes: DriverProbes): { dr
       place: "this machine",
       fix: [
         "there are three ways:",
-        `- root on Linux: ${native.fix}`,
-        `- a Docker engine: ${docker.fix}`,
+        ...ways,
         "- only the servers, on Linux, for kubectl, gRPC and Prometheus: ./tri up --nodes 0",
       ].join("\n"),
     },
