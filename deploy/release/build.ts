@@ -84,7 +84,11 @@ const clientBundles = bundles.filter((path) => /^\.build\/(?:cli|simulate)\b/.te
 const libraries = librariesIn(bundles);
 const common = ["LICENSE", "CHANGELOG.md", "deploy/prometheus/prometheus.yml"].map(copy);
 /** The programs, and what the driver docker needs to build its image from them. */
-const programFiles = [...filesIn("deploy/images/hosts", /\.(?:sh|Dockerfile)$/).map(copy), ...bundles.map(readBundle)];
+const programFiles = [
+  copy("deploy/runtime/lock.json"),
+  ...filesIn("deploy/images/hosts", /\.(?:sh|Dockerfile)$/).map(copy),
+  ...bundles.map(readBundle),
+];
 const portable = [
   fileEntry("tri", readText("deploy/release/files/tri.sh"), 0o755),
   fileEntry("install.sh", renderScript("files/install.sh", build), 0o755),

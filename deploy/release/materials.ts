@@ -2,7 +2,7 @@
 import { readFileSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import type { Busybox } from "../images/busybox.ts";
-import { INPUTS, NODE_VERSION, type NodePackage, ROOT, readText } from "./checkout.ts";
+import { INPUTS, type NodePackage, ROOT, readText } from "./checkout.ts";
 import { sha256 } from "./pack.ts";
 
 export interface Component {
@@ -41,8 +41,8 @@ export function librariesIn(bundles: readonly string[], sources: readonly string
   return distinct(components);
 }
 
-export function nodeComponent({ name, sha512, license }: NodePackage): Component {
-  const identity = { name, version: NODE_VERSION, purl: `pkg:npm/${name}@${NODE_VERSION}` };
+export function nodeComponent({ name, version, sha512, license }: NodePackage): Component {
+  const identity = { name, version, purl: `pkg:npm/${name}@${version}` };
   return {
     type: "application",
     ...identity,

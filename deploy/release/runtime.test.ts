@@ -2,13 +2,15 @@ import { expect, it } from "vitest";
 import { installedPath, readLock } from "../runtime/lock.ts";
 import { GLIBC, readRuntime } from "./runtime.ts";
 
+const { amd64, arm64 } = readLock();
+
 it("refuses a runtime with a known escape", () => {
   const runc = { name: "runc", version: "1.1.15+ds1-2", license: "", licenseText: "", purl: "", sha256: "" };
-  expect(() => readRuntime({ folder: "/missing", packages: [runc] })).toThrow(/runc 1.1.15.* known container escapes/);
+  expect(() => readRuntime({ folder: "/missing", packages: [runc] })).toThrow(/runc 1.1.15.* known security holes/);
 });
 
 it("pins only programs that start with the libraries that a release requires", () => {
-  const needs = Object.values(readLock()).flatMap((pins) => pins.flatMap((pin) => pin.needs));
+  const needs = [...amd64, ...arm64].flatMap((pin) => pin.needs);
   const isMet = (need: string): boolean =>
     need.startsWith("GLIBC_")
       ? need.localeCompare(`GLIBC_${GLIBC}`, "en", { numeric: true }) <= 0
@@ -17,7 +19,7 @@ it("pins only programs that start with the libraries that a release requires", (
 });
 
 it("puts only the runtime's own commands on PATH, where they hide the system's", () => {
-  for (const pins of Object.values(readLock())) {
+  for (const pins of [amd64, arm64]) {
     const paths = pins.flatMap((pin) => pin.files.map((file) => installedPath(pin, file)));
     const commands = paths.filter((path) => !path.includes("/")).toSorted();
     expect(commands).toEqual(["containerd", "containerd-shim-runc-v2", "ctr", "nats-server", "runc"]);

@@ -24,7 +24,17 @@ export interface PinnedPackage {
   readonly needs: readonly string[];
 }
 
-export type Lock = Readonly<Record<Architecture, readonly PinnedPackage[]>>;
+/** A package of the npm registry. The script `tri` reads the fields with sed, one per line and in this order. */
+export interface NpmPin {
+  readonly name: string;
+  readonly version: string;
+  readonly sha512: string;
+}
+
+export interface Lock extends Readonly<Record<Architecture, readonly PinnedPackage[]>> {
+  /** Node for each output of `uname -sm`, and `npm`. */
+  readonly npmPackages: Readonly<Record<string, NpmPin>>;
+}
 
 /** Returns the path of one of a pin's `files` in the folder of the runtime. */
 export const installedPath = ({ subfolder = "" }: PinnedPackage, file: string): string =>

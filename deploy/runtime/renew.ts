@@ -1,4 +1,4 @@
-/** `tri dev runtime`: pins the versions that a suite of Debian has now, and prints the changes. See README.md. */
+/** `tri dev runtime`: pins the versions that Debian and npm have now, and prints the changes. See README.md. */
 import { hash } from "node:crypto";
 import { mkdirSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -9,7 +9,7 @@ import { PINS_FILE, SUITE, formatPin, readPins } from "../patroni/packages.ts";
 import { debianMirror, download } from "./download.ts";
 import { installPins } from "./fetch.ts";
 import { needsOf } from "./glibc.ts";
-import { LOCK_FILE, type PinnedPackage, installedPath, readLock } from "./lock.ts";
+import { LOCK_FILE, type NpmPin, type PinnedPackage, installedPath, readLock } from "./lock.ts";
 
 const KEYRING = "/usr/share/keyrings/debian-archive-keyring.gpg";
 
@@ -49,6 +49,21 @@ export function renewed(pin: PinnedPackage, index: string): PinnedPackage {
   }, pin);
 }
 
+/** Returns a pin with the registry's newest release of the same major version. */
+export async function renewedFromNpm(pin: NpmPin): Promise<NpmPin> {
+  const text = await runProgram(["npm", "view", "--json", `${pin.name}@^${pin.version}`, "version", "dist.integrity"]);
+  // npm prints a single match without an array.
+  const releases = [JSON.parse(text)].flat() as { version: string; "dist.integrity": string }[];
+  return releases.reduce((newest, { version, "dist.integrity": integrity }) => {
+    if (version.localeCompare(newest.version, "en", { numeric: true }) <= 0) return newest;
+    return { ...newest, version, sha512: Buffer.from(integrity.replace("sha512-", ""), "base64").toString("hex") };
+  }, pin);
+}
+
+function describeChange(name: string, old: string, version: string): string {
+  return `${name} ${old === version ? `${old}: unchanged` : `${old} -> ${version}`}`;
+}
+
 /** Returns a pin with what its unpacked programs load. Throws if a supported system lacks some of that. */
 function withNeeds(pin: PinnedPackage, folder: string): PinnedPackage {
   const needs = [
@@ -66,17 +81,22 @@ async function renew(suite: string, work: string): Promise<string[]> {
   if (Date.parse(validUntil) < Date.now()) console.error(`warning: the mirror's index has expired: ${validUntil}`);
   const lock: Record<string, PinnedPackage[]> = {};
   const changes: string[] = [];
-  for (const [arch, before] of Object.entries(readLock())) {
+  const { npmPackages: oldPackages, ...runtimes } = readLock();
+  const npmPackages: Record<string, NpmPin> = {};
+  for (const [key, old] of Object.entries(oldPackages)) {
+    npmPackages[key] = await renewedFromNpm(old);
+    changes.push(describeChange(old.name, old.version, npmPackages[key].version));
+  }
+  for (const [arch, before] of Object.entries(runtimes)) {
     const index = await readIndex(suiteUrl, release, arch, work);
     const pins = before.map((pin) => renewed(pin, index));
     await installPins(pins, `${work}/${arch}`);
     lock[arch] = pins.map((pin) => withNeeds(pin, `${work}/${arch}`));
     for (const [at, { name, version }] of pins.entries()) {
-      const old = before[at]!.version;
-      changes.push(`${arch} ${name} ${old === version ? `${old}: unchanged` : `${old} -> ${version}`}`);
+      changes.push(describeChange(`${arch} ${name}`, before[at]!.version, version));
     }
   }
-  await replaceFile(LOCK_FILE, JSON.stringify(lock, null, 2), { mode: 0o644 });
+  await replaceFile(LOCK_FILE, JSON.stringify({ npmPackages, ...lock }, null, 2), { mode: 0o644 });
   await runProgram([process.execPath, `${import.meta.dirname}/../../node_modules/oxfmt/bin/oxfmt`, LOCK_FILE]);
   return changes;
 }

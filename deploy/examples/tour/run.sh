@@ -15,6 +15,6 @@ trap 'exit 130' HUP INT TERM
 KUBECONFIG=$(./tri cluster kubeconfig)
 export KUBECONFIG
 
-# If this machine has no Node 24, ./tri has downloaded it.
-for bin in "$PWD"/.tools/node-*/node_modules/*/bin; do PATH=$bin:$PATH; done
+# If this machine lacks the pinned Node, ./tri has linked it there.
+PATH=$PWD/node_modules/.bin:$PATH
 node deploy/examples/tour/main.ts "$folder"

@@ -1,6 +1,6 @@
 # The machine of a local cluster with the driver docker. `tri up` builds it; see services/cli/src/docker/image.ts.
 # BASE is Debian 12 or newer with Node 24.
-ARG BASE=node:24-bookworm-slim
+ARG BASE
 FROM ${BASE}
 ARG PACKAGES
 RUN missing=$(for name in $PACKAGES; do dpkg -s "$name" 2>/dev/null | grep -q 'ok installed' || echo "$name"; done) && \

@@ -136,10 +136,11 @@ export function releaseOf(text: string): string | undefined {
   return second?.startsWith(`${first}-`) ? second : first;
 }
 
-/** Returns the releases of containerd and runc, as `NAME=RELEASE,...`. */
+/** Returns the releases of containerd, runc and Node, as `NAME=RELEASE,...`. */
 export function runtimeReleases(): string {
   const programs = REQUIRED_PROGRAMS.filter(({ name }) => name === "containerd" || name === "runc");
-  return programs.map((program) => `${program.name}=${inspectProgram(program).release ?? ""}`).join();
+  const releases = programs.map((program) => `${program.name}=${inspectProgram(program).release ?? ""}`);
+  return [...releases, `node=${process.versions.node}`].join();
 }
 
 export function isOlder(a: Version, b: Version): boolean {

@@ -17,7 +17,7 @@ export const agentFlags = {
     optional: true,
   }),
   criSocket: flag.string({ help: "Socket of the container runtime." }),
-  runtimeReleases: flag.string({ help: "Versions of containerd and runc, as NAME=RELEASE,...", default: "" }),
+  runtimeReleases: flag.string({ help: "Versions of containerd, runc and Node, as NAME=RELEASE,...", default: "" }),
   clusterDnsDomain: flag.string({ help: "DNS domain of the cluster.", default: "cluster.local" }),
   cgroupParent: flag.string({ help: "Parent cgroup of all pods.", default: "/trireme/pods" }),
   clusterName: flag.string({ help: "Name of the cluster, for logs.", default: "local" }),

@@ -10,7 +10,7 @@ import { repoRoot } from "../machine/programs.ts";
 import { installedRelease } from "../machine/release.ts";
 import type { Progress } from "../progress.ts";
 import { debianPackages, distributionPrograms } from "../setup/packages.ts";
-import { provideRuntime } from "../setup/runtime.ts";
+import { pinnedNodeVersion, provideRuntime } from "../setup/runtime.ts";
 import { INSIDE, docker, proxyVariables } from "./container.ts";
 
 function packagesFor(hasRuntime: boolean): string[] {
@@ -45,11 +45,11 @@ function readContext(): [name: string, content: Buffer][] {
 
 /** Builds the container's image unless it exists, and returns its name. The tag is a digest of the inputs. */
 export async function ensureImage(repository: string, progress: Progress): Promise<string> {
-  const base = process.env.TRIREME_BASE_IMAGE;
+  const base = process.env.TRIREME_BASE_IMAGE || `node:${pinnedNodeVersion()}-bookworm-slim`;
   const files = readContext();
   await provideRuntime(progress);
   const runtime = await findRuntime();
-  const digest = createHash("sha256").update(base ?? "");
+  const digest = createHash("sha256").update(base);
   if (runtime !== undefined) digest.update(readFileSync(`${runtime}/pins.json`));
   // images.txt has the digest of its archive.
   for (const [name, content] of files) if (!name.endsWith(".tar")) digest.update(name).update(content);
@@ -62,7 +62,7 @@ export async function ensureImage(repository: string, progress: Progress): Promi
   for (const [name, content] of files) context.entry({ name, mode: 0o755 }, content);
   context.finalize();
   const packages = packagesFor(runtime !== undefined).join(" ");
-  const args = [`PACKAGES=${packages}`, ...(base ? [`BASE=${base}`] : []), ...proxyVariables().usable];
+  const args = [`PACKAGES=${packages}`, `BASE=${base}`, ...proxyVariables().usable];
   const command = ["docker", "build", "--force-rm", `--tag=${image}`, ...args.map((one) => `--build-arg=${one}`), "-"];
   await progress.step("docker build", async () => {
     const { code, stdout, stderr } = await tryProgram(command, { input: Readable.from(context) });

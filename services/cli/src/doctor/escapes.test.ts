@@ -34,3 +34,15 @@ it("warns once for the nodes with the same release, and skips older agents", () 
     },
   ]);
 });
+
+it.each([
+  ["24.21.0", "24.24.0"],
+  ["24.23.0", "24.24.0"],
+  ["24.24.0", undefined],
+  ["25.9.0", "26.15.0"],
+  ["26.15.1", undefined],
+])("advises an agent on Node %s to install %s", (release, fix) => {
+  const annotations = { [RUNTIME_RELEASES]: `containerd=2.1.9,runc=1.3.6,node=${release}` };
+  const [warning] = checkNodeEscapes([{ metadata: { name: "a", annotations } }]);
+  expect(warning?.remedy?.match(/install node (\S+)/)?.[1]).toBe(fix);
+});

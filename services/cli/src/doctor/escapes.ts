@@ -1,4 +1,4 @@
-/** Known ways from a pod or an image to its node, in containerd and runc. Pure. */
+/** Known security holes: ways from a pod or an image to its node in containerd and runc, and holes of Node. Pure. */
 import type { Node } from "@trireme/api";
 import { RUNTIME_RELEASES } from "@trireme/extensions";
 import { type CheckResult, warn } from "./result.ts";
@@ -41,16 +41,23 @@ const ESCAPES: readonly Escape[] = [
     since: "2.1.0",
     fixed: ["2.1.9", "2.2.5", "2.3.2"],
   },
+  // Each security release of Node fixes many holes. A row names the one that matters most to a cluster.
+  { program: "node", ids: ["CVE-2026-126051"], fixed: ["24.22.3", "26.13.1"] },
+  { program: "node", ids: ["CVE-2026-143942"], fixed: ["24.24.0", "26.15.0"] },
 ];
 
 const isBefore = (a: string, b: string): boolean => a.localeCompare(b, "en", { numeric: true }) < 0;
-const withoutLastNumber = (version: string): string => version.replace(/\d+$/, "");
+
+/** Returns the prefix that the versions of a branch share. A branch of Node is a major version. */
+function branchOf(program: string, version: string): string {
+  return version.replace(program === "node" ? /\d+\.\d+$/ : /\d+$/, "");
+}
 
 /** Returns the next version with the fix, or undefined if the release is not affected. */
-function fixFor(release: string, { since = "0", fixed, backports = [] }: Escape): string | undefined {
+function fixFor(release: string, { program, since = "0", fixed, backports = [] }: Escape): string | undefined {
   const version = /^\d+\.\d+\.\d+/.exec(release)?.[0];
   if (version === undefined || isBefore(version, since)) return undefined;
-  const includes = (fix: string): boolean => release.startsWith(withoutLastNumber(fix)) && !isBefore(release, fix);
+  const includes = (fix: string): boolean => release.startsWith(branchOf(program, fix)) && !isBefore(release, fix);
   return [...fixed, ...backports].some(includes) ? undefined : fixed.find((fix) => isBefore(version, fix));
 }
 
@@ -60,15 +67,15 @@ export function checkEscapes(program: string, release = "", nodes: readonly stri
   if (open.length === 0) return [];
   const place = nodes.length === 0 ? "" : ` on ${nodes.length > 3 ? `${nodes.length} nodes` : nodes.join(", ")}`;
   const ids = open.flatMap((one) => one.ids).join(", ");
-  const message = `${program} ${release}${place} has known container escapes (${ids}; as of ${TABLE_DATE})`;
-  const remedy = `before you run untrusted images or users, install ${program} ${fixFor(release, open.at(-1)!)} or newer and restart Trireme`;
+  const message = `${program} ${release}${place} has known security holes (${ids}; as of ${TABLE_DATE})`;
+  const remedy = `install ${program} ${fixFor(release, open.at(-1)!)} or newer and restart Trireme`;
   return [warn(program, message, remedy)];
 }
 
 /** Checks the releases that the agents found at their start. */
 export function checkNodeEscapes(nodes: readonly Node[]): CheckResult[] {
   const reports = nodes.flatMap(({ metadata: { annotations, name } }) =>
-    (annotations?.[RUNTIME_RELEASES]?.split(",", 2) ?? []).map((text) => ({ name, text })),
+    (annotations?.[RUNTIME_RELEASES]?.split(",", 3) ?? []).map((text) => ({ name, text })),
   );
   return [...Map.groupBy(reports, ({ text }) => text)].flatMap(([text, same]) => {
     const [program = "", release] = text.split("=");

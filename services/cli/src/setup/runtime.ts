@@ -13,6 +13,20 @@ const RETRY_AFTER_MS = 24 * 3_600_000;
 
 const USING_SYSTEM = "using the system's containerd, runc, CNI plugins and nats-server";
 
+interface Lock {
+  readonly npmPackages: { readonly "Linux x86_64": { readonly version: string } };
+  readonly [architecture: string]: unknown;
+}
+
+function readLock(): Lock {
+  return JSON.parse(readFileSync(`${repoRoot()}/deploy/runtime/lock.json`, "utf8")) as Lock;
+}
+
+/** Returns the version of Node that is pinned for Linux. */
+export function pinnedNodeVersion(): string {
+  return readLock().npmPackages["Linux x86_64"].version;
+}
+
 /** Makes this process and its children use the system's runtime. */
 export function useSystemRuntime(): void {
   process.env.TRIREME_RUNTIME = "system";
@@ -45,8 +59,7 @@ export async function provideRuntime(progress: Progress): Promise<void> {
 /** Returns why the checkout does not have the programs that its lock file pins. */
 async function download(progress: Progress): Promise<string | undefined> {
   const [, folder] = runtimeFolders();
-  const lock = JSON.parse(readFileSync(`${repoRoot()}/deploy/runtime/lock.json`, "utf8")) as Record<string, unknown>;
-  const pins = JSON.stringify(lock[process.arch.replace("x64", "amd64")]) as string | undefined;
+  const pins = JSON.stringify(readLock()[process.arch.replace("x64", "amd64")]) as string | undefined;
   if (pins === undefined) return `none are pinned for ${process.arch}`;
   const read = (path: string): string => (existsSync(path) ? readFileSync(path, "utf8") : "");
   if (read(`${folder}/pins.json`) === pins) return undefined;

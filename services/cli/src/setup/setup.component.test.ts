@@ -21,6 +21,8 @@ function write(path: string, text = ""): void {
 }
 
 describe("the script tri", () => {
+  const LOCK = "deploy/runtime/lock.json";
+  const lockText = readFileSync(new URL(`../../../../${LOCK}`, import.meta.url), "utf8");
   const envOf = () => ({ PATH: `${root}/bin:${dirname(process.execPath)}:${process.env.PATH}` });
   const tri = (env: object = {}, args: string[] = []) =>
     spawnSync("sh", [join(root, "tri"), "a b", ...args], {
@@ -30,6 +32,7 @@ describe("the script tri", () => {
 
   beforeEach(() => {
     write("tri", readFileSync(new URL("../../../../tri", import.meta.url), "utf8"));
+    write(LOCK, lockText);
     write("package-lock.json", "1");
     write("node_modules/.bin/tsc");
     write("services/cli/src/setup/main.ts", "console.log(process.argv[2]);");
@@ -95,6 +98,37 @@ describe("the script tri", () => {
     write("bin/node", "#!/bin/sh\necho v20.0.0");
     expect(tri({ TRIREME_NO_BUILD: "1" }).stderr).toContain("this checkout is not built");
     expect(existsSync(join(root, "node_modules/.tri-stamp"))).toBe(false);
+  });
+
+  describe("with Node 24.30.2 in the lock file", () => {
+    const OWN = `.tools/node-24.30.2/node_modules/node-linux-${process.arch}/bin/node`;
+    const nodeOf = (version: string, origin: string): string =>
+      `#!/bin/sh\nif [ "$1" = --version ]; then echo v${version}; else echo ${origin}; fi`;
+
+    beforeEach(() => {
+      write(LOCK, lockText.replaceAll(/"24\.\d+\.\d+"/g, '"24.30.2"'));
+      write(OWN, nodeOf("24.30.2", "pinned"));
+    });
+
+    it.each([
+      ["24.4.9", "pinned"],
+      ["24.30.1", "pinned"],
+      ["25.31.0", "pinned"],
+      ["24.30.2", "installed"],
+      ["24.30.10", "installed"],
+      ["24.31.0", "installed"],
+    ])("and %s on PATH, runs the %s Node", (version, origin) => {
+      write("bin/node", nodeOf(version, "installed"));
+      expect(tri().stdout).toBe(`${origin}\n`);
+    });
+
+    it("replaces the Node that npx got from an earlier pin", () => {
+      write("bin/node", nodeOf("20.0.0", "installed"));
+      write("node_modules/.tri-stamp", spawnSync("cksum", { input: "1", encoding: "utf8" }).stdout);
+      write("node_modules/.bin/node", nodeOf("24.30.1", "earlier"));
+      tri();
+      expect(spawnSync(join(root, "node_modules/.bin/node"), { encoding: "utf8" }).stdout).toBe("pinned\n");
+    });
   });
 
   it("rejects a Node that lacks the pinned checksum", () => {

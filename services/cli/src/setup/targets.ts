@@ -40,7 +40,14 @@ export const TARGETS = {
   },
   bundles: {
     title: "bundles",
-    sources: ["deploy/bundles", "tsconfig.json", "package-lock.json", "node_modules/.tri-stamp"],
+    // The code caches are valid for one version of Node, which lock.json pins.
+    sources: [
+      "deploy/bundles",
+      "deploy/runtime/lock.json",
+      "tsconfig.json",
+      "package-lock.json",
+      "node_modules/.tri-stamp",
+    ],
     sourceList: ".build/sources.txt",
     output: ".build/cli.mjs",
     script: ["deploy/bundles/build.ts", ".build"],

@@ -31,7 +31,7 @@ import { prefersOtherContext } from "../options/target.ts";
 import { withVerbose } from "../options/verbose.ts";
 import { backupWarnings, verificationLines } from "../../volumes/backup-notice.ts";
 
-const UNSAFE_RUNTIME = "warning: the container runtime has known security holes; see `tri doctor`";
+const UNSAFE_RUNTIME = "warning: containerd, runc or Node has known security holes; see `tri doctor`";
 
 /** The verdict, and what the text form adds to it if the cluster responds. */
 interface Health {

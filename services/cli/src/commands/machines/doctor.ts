@@ -11,6 +11,7 @@ import { newRanges } from "../../addresses/ranges.ts";
 import { checkBackupPrograms, checkFacts } from "../../doctor/checks.ts";
 import { checkContext, checkNodes } from "../../doctor/cluster.ts";
 import { checkControlPlane } from "../../doctor/control-plane.ts";
+import { checkEscapes } from "../../doctor/escapes.ts";
 import { collectFacts } from "../../doctor/facts.ts";
 import { dataDirFlag } from "../../doctor/installation-checks.ts";
 import { checkMachines } from "../../doctor/monitor.ts";
@@ -76,6 +77,7 @@ async function checkMachine(options: DoctorOptions): Promise<void> {
   const dir = resolve(options.dataDir);
   const cluster = options.cluster ?? "local";
   const local = readHostFile(dir) === undefined && options.role === undefined ? findCluster(cluster) : undefined;
+  report(checkEscapes("node", process.versions.node));
   const obstacle = containerObstacle();
   if (isDataDirDenied(dir) && local === undefined) {
     // The other checks would report the machine's own ports and routes as conflicts.
