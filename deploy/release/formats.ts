@@ -9,7 +9,6 @@ import { rpmPackage } from "../../services/cli/src/doctor/programs.ts";
 import {
   PACKAGES,
   type ProgramName,
-  RUNTIME_PROGRAMS,
   debianPackages,
   distributionPrograms,
 } from "../../services/cli/src/setup/packages.ts";
@@ -104,8 +103,6 @@ function renderControl(build: Build, arch: string, files: readonly FileEntry[]):
     "Installed-Size": Math.ceil(files.reduce((sum, { content }) => sum + content.length, 0) / 1024),
     Depends: [...LIBRARIES, ...names(distributionPrograms(build.hasRuntime))].join(", "),
     Recommends: names(RECOMMENDED).join(", "),
-    // `apt autoremove` keeps suggested packages. The containers that 0.3.0 has started need them until they end.
-    Suggests: debianPackages(RUNTIME_PROGRAMS).join(", "),
     Section: "admin",
     Priority: "optional",
     Description: `${DESCRIPTION}\n The command tri runs servers, nodes and a local cluster, and deploys compose files\n and Kubernetes manifests. The installation starts nothing.`,

@@ -29,7 +29,7 @@ interface Figure {
 }
 
 function pidsByProgram({ servers, nodes, balancer }: ClusterStatus): [string, Set<number>][] {
-  // The status omits the monitors, and release 0.3.0 has none.
+  // The status omits the monitors.
   const monitors = [...servers, ...nodes].flatMap(({ name }) => {
     const id = readLivePid(`/var/lib/trireme/${CLUSTER}/hosts/${name}/run/monitor.pid`);
     return id === undefined ? [] : [{ pids: { monitor: id.pid } }];

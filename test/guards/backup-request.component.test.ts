@@ -1,6 +1,6 @@
 /** Goal: commands report a backup that cannot be made. Method: the controller runs, and no agent. */
 import * as api from "@trireme/api";
-import { AGENT_LEVEL, BACKUP_FOLDER, SETTINGS_CONFIGMAP } from "@trireme/extensions";
+import { BACKUP_FOLDER, SETTINGS_CONFIGMAP } from "@trireme/extensions";
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
 import { run, startCluster } from "./cluster.ts";
 
@@ -25,7 +25,6 @@ beforeAll(async () => {
   await volumes.create({ metadata, spec: { accessModes, capacity: size, hostPath: { path: "/data" } } });
   const spec = { accessModes, resources: { requests: size }, storageClassName: "", volumeName: "data" };
   await client.resource<api.PersistentVolumeClaim>(api.PERSISTENTVOLUMECLAIMS, "default").create({ metadata, spec });
-  await nodes.patch("node1", merge({ metadata: { annotations: { [AGENT_LEVEL]: "4" } } }));
   await setReady("True");
   await vi.waitUntil(async () => (await volumes.get("data")).status?.phase === "Bound", 60_000);
 }, 120_000);

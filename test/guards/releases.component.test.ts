@@ -198,7 +198,7 @@ it("releases a version of several Secrets, but none that leaves its project", as
     metadata: { name: key, namespace },
     data: { text: randomBytes(bytes).toString("base64") },
   });
-  const version = { name, objects: [map("a", name, 550_000), map("b", name, 550_000)], inactive: [], images: {} };
+  const version = { name, objects: [map("a", name, 550_000), map("b", name, 550_000)], inactive: [] };
   await createNamespace();
   await submit(version);
   expect([await settled(), (await listVersionSecrets(store())).length]).toEqual(["Succeeded; good; ", 2]);
@@ -285,7 +285,7 @@ it("fails with --detach if the controller cannot apply an object", async () => {
     metadata: { name: key, namespace: name },
     spec: { clusterIP: "10.96.0.99", ports: [{ port: 80 }] },
   }));
-  await submit({ name, objects: services, inactive: [], images: {} });
+  await submit({ name, objects: services, inactive: [] });
   await settled();
   await client.resource(SERVICES, name).delete("a");
   await expect(run(`tri rollback ${name} --to-revision 1 --detach`)).rejects.toThrow("the release stays in place");

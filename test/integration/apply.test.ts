@@ -1,10 +1,11 @@
 /**
- * Goal: the command line and the plan of a project use the server's apply, and still work with a server of 0.3.0.
- * Method: their functions against an apiserver in this process. The old server is one that lacks the path.
+ * Goal: the command line and the plan of a project use the server's apply, and send the objects one by one if it
+ * rejects a manifest, as for an aggregated API. Method: their functions against an apiserver in this process.
  */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { APPLY_PATH, CONFIGMAPS, type KubeObject } from "@trireme/api";
+import { TriremeError } from "@trireme/base";
 import { type ApiClient, createApiClient } from "@trireme/client";
 import { readKeyPair } from "@trireme/pki";
 import { type ReleaseRequest, asApplied, planRelease, readDeployed } from "@trireme/release";
@@ -23,17 +24,24 @@ import { resolveManifests } from "../../services/cli/src/manifests/resolve.ts";
 
 let server: ServerFixture;
 let current: ApiClient;
-let old: ApiClient;
+let oneByOne: ApiClient;
 beforeAll(async () => {
   server = await startServer();
   const tls = { ca: readFileSync(join(server.dir, "ca.crt")), ...readKeyPair(server.dir, "admin") };
   current = createApiClient({ servers: [`127.0.0.1:${server.ports.rest}`], tls, userAgent: "test" });
-  old = { ...current, raw: (method, path, options) => current.raw(method, path.replace(APPLY_PATH, "/none"), options) };
+  oneByOne = rejectingManifests(current);
 });
 afterAll(async () => {
   current.close();
   await server.stop();
 });
+
+function rejectingManifests(client: ApiClient): ApiClient {
+  const rejection = new TriremeError("MethodNotAllowed", "the manifest has an object of an aggregated API");
+  const raw: ApiClient["raw"] = (method, path, options) =>
+    path.startsWith(APPLY_PATH) ? Promise.reject(rejection) : client.raw(method, path, options);
+  return { ...client, raw };
+}
 
 /** Contents come before their namespace and definition. The size is on line 4. */
 const manifestOf = (name: string, size: unknown, text = "") => `apiVersion: ${name}.io/v1
@@ -71,8 +79,8 @@ const failureOf = (work: Promise<unknown>): Promise<CliError> =>
 
 const INVALID = { outcome: "nothing was applied", problems: [{ place: { file: "app.yaml", line: 4 } }] };
 
-describe.each(["current", "old"])("with the %s server", (name) => {
-  const client = (): ApiClient => (name === "old" ? old : current);
+describe.each(["at-once", "one-by-one"])("%s", (name) => {
+  const client = (): ApiClient => (name === "at-once" ? current : oneByOne);
 
   it("applies documents in any order, and locates an error", async () => {
     const text = manifestOf(name, 1, "x".repeat(500_000));
@@ -83,12 +91,10 @@ describe.each(["current", "old"])("with the %s server", (name) => {
     expect(await failureOf(plan(client(), manifestOf(name, 10), name))).toMatchObject(INVALID);
   });
 
-  it("falls back for a user without rights on the path, and reports the refusal of the object", async () => {
-    const user = current.as("nobody");
-    const raw: ApiClient["raw"] = (method, path, options) =>
-      user.raw(method, name === "old" ? path.replace(APPLY_PATH, "/none") : path, options);
+  it("reports the refusal of an object", async () => {
+    const user = name === "at-once" ? current.as("nobody") : rejectingManifests(current.as("nobody"));
     const text = "{ apiVersion: v1, kind: ConfigMap, metadata: { name: c } }";
-    const { problems } = await failureOf(plan({ ...user, raw }, text, "default"));
+    const { problems } = await failureOf(plan(user, text, "default"));
     expect(problems).toMatchObject([{ id: "forbidden", message: expect.stringContaining('"configmaps"') }]);
   });
 });
@@ -127,7 +133,7 @@ it("checks the objects of a new project, and the manifests beside it", async () 
     return planRelease(portOf(client), { deployed, version, spec: {}, problems: [] } as unknown as ReleaseRequest);
   };
   expect((await planOf(current, 80_000)).obstacles).toEqual([expect.stringContaining("spec.ports[0].port")]);
-  for (const client of [current, old]) {
+  for (const client of [current, oneByOne]) {
     const { changes, obstacles } = await planOf(client, 80);
     expect([changes.map(({ result }) => result), obstacles]).toEqual([["created", "created"], []]);
     const own = changes.map((one) => ({ ...one, manifest: { ...asApplied(one.object), place: "compose.yaml" } }));

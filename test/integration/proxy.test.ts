@@ -1,5 +1,5 @@
 // Goal: an invalid object does not affect the rules of others. Method: the Service proxy runs in a network namespace
-// with invalid Services and EndpointSlices, as stored by older releases that did not validate them. The test reads the
+// with invalid Services and EndpointSlices, which the API would have rejected. The test reads the
 // kernel's tables. Goal: an update changes only the Services that have changed. Method: a client connects to a Service
 // with session affinity while others are created and deleted.
 import { type ChildProcess, execFileSync, spawn } from "node:child_process";

@@ -37,7 +37,7 @@ const store = createStore(work, {
   gateways: () => [first, second].map((one) => async (claim, options) => one.open("append", claim, options)),
 });
 const credentials = new Map(Object.entries(secret).map(([key, value]) => [key, Buffer.from(value)]));
-/** restic with the owner's password and keys, as agents of release 0.3.0 run it. */
+/** restic with the owner's password and keys. */
 const plain = new Repository({ root, path: `volumes/${CLAIM}`, credentials, cacheDir: join(work, "plain") });
 const ids = { old: "", last: "" };
 
@@ -60,7 +60,7 @@ afterAll(async () => {
   fs.rmSync(work, { recursive: true });
 });
 
-it("a backup of release 0.3.0 is listed and restored", async () => {
+it("a backup of plain restic is listed and restored", async () => {
   fs.writeFileSync(join(work, "files/rows"), "old");
   ids.old = await plain.save(work, "files", { at: NOW - 9000, tags: ["project=uid"] });
   expect(await store.list(volume)).toEqual([{ id: ids.old, at: NOW - 9000 }]);

@@ -40,7 +40,7 @@ describe.runIf(hasPinned && hasLegacy)("a node that changes its runtime", () => 
     copyFileSync(findProgram(SHIM)!, `${installed}/${SHIM}`);
     host = await createNodeHost(215, POD_CIDR);
     cri = createCri({ socket: host.socket });
-    // As 0.3.0 starts it, so that each bundle records the installed shim.
+    // Started directly, so that each bundle records the installed shim.
     host.containerd.kill();
     await once(host.containerd, "exit");
     host.restartContainerd([

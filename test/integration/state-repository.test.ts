@@ -25,18 +25,3 @@ it("opens the newest state with the newest recovery key alone, and keeps the use
   await expect(checkKeyInUse(place, old)).rejects.toThrow("not for this server");
   expect(readdirSync(join(root, "cluster/snapshots"))).toHaveLength(2);
 }, 600_000);
-
-it("refuses a repository of a release before 0.3.0, and keeps its backups", async () => {
-  const root = mkdtempSync(join(tmpdir(), "trireme-state-"));
-  onTestFinished(() => rmSync(root, { recursive: true }));
-  const place = { root, credentials: new Map([[PASSWORD, Buffer.from("password")]]) };
-  await withRepository(place, async (repository, folder) => {
-    await repository.create();
-    await writeFile(join(folder, "cluster.backup"), "TRIBACKP");
-    await repository.save(folder, "cluster.backup", { rereadsAll: true });
-  });
-  const before = readdirSync(root, { recursive: true });
-  const { public: key } = createRecoveryKey();
-  await expect(saveStateFile(place, key, 1, (file) => writeFile(file, key.id))).rejects.toThrow("before 0.3.0");
-  expect(readdirSync(root, { recursive: true })).toEqual(before);
-}, 600_000);

@@ -7,22 +7,11 @@ import { VERSION } from "@trireme/base";
 import { expect, it, onTestFinished } from "vitest";
 import { eventually } from "../e2e/process.ts";
 import { openLab } from "./lab.ts";
-import { install, releaseDir } from "./release.ts";
+import { releaseDir } from "./release.ts";
 
 const ARCHIVE = `trireme-${VERSION}-linux-${process.arch === "x64" ? "amd64" : process.arch}.tar.gz`;
 const ROOT = "/usr/local/lib/trireme";
 const SERVER = `http.createServer(({ url }, response) => fs.createReadStream("." + url).pipe(response)).listen(80)`;
-
-it("keeps the runtime of 0.3.0, which its running containers need, through apt autoremove", async () => {
-  const lab = await openLab("bare");
-  onTestFinished(() => lab.close());
-  const machine = await lab.container("a");
-  const packages = "containerd runc containernetworking-plugins nats-server";
-  await machine.ok(`apt-get update && apt-get install -y --no-install-recommends --mark-auto ${packages}`);
-  expect(await machine.ok("apt-get autoremove --simulate")).toContain("Remv runc");
-  await install(machine);
-  expect(await machine.ok("apt-get autoremove --simulate")).not.toContain("Remv");
-});
 
 it.for(["bookworm", "trixie"] as const)("serves the demo on a bare Debian %s", async (suite, { annotate }) => {
   const [lab, cwd] = await Promise.all([openLab("bare", suite), releaseDir()]);

@@ -7,7 +7,6 @@ const OTHER_NAMES = [
   /^(?:external\.)?trireme\.dev\/(?:v1(?:\/images)?|projects|projectbackups|healthreports)$/, // API groups and resources
   /^trireme\.dev\/(?:ingress|local-path|revision\.v1|serves)$|^trireme\.io\/Announced$/, // values of fields
   /^trireme\.dev\/(?:changed|primary|server|servers|sessions)$/, // in audit events, kubeconfigs and tokens
-  /^trireme\.dev\/volume-task(?:-done)?$|^backup\.trireme\.dev\/(?:failure|reason)$/, // left by 0.3.0
   /^trireme\.io\/(?:certificate-authority|client-certificate|host-id)$/, // extras of users
   /^trireme\.io\/(?:crash-step|diff-id|image|project|pushed|synced|root-id|volume-images)$/, // in containerd
 ];

@@ -420,8 +420,6 @@ export const HOST_LABEL = label("trireme.io/host", "ConfigMap", "apiserver", "te
 export const SSH_ANNOTATION = annotation("trireme.dev/ssh", "ConfigMap", "client", "text");
 /** The node's WireGuard public key. Only the node itself can set it. */
 export const WIREGUARD_KEY = annotation("trireme.dev/wireguard-public-key", "Node", "node", "text");
-/** The level of the agent. Release 0.3.0 reads it, also in the view of the other nodes. */
-export const AGENT_LEVEL = annotation("trireme.dev/agent-level", "Node", "node", "integer");
 /** The programs that the agent found at its start, such as `containerd=2.1.9,runc=1.3.6+ds1-1`. */
 export const RUNTIME_RELEASES = annotation("trireme.dev/runtime-releases", "Node", "node", "list");
 /** The addresses of the machine, and the sockets on which other programs listen. */

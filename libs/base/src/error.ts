@@ -46,7 +46,6 @@ const ERROR_REASONS = [
   // Child processes.
   "ProgramFailed",
   // Backups.
-  "AgentOutdated",
   "AgentRestarted",
   "BackupsDisabled",
   "HookFailed",

@@ -1,6 +1,6 @@
 /**
  * Authenticates stream messages. The messages of a batch are the leaves of a Merkle tree, and the relay signs its root
- * and the time. Each payload gets a last field `proof`, which older consumers ignore:
+ * and the time. Each payload gets a last field `proof`:
  *
  *     sibling hashes (32 bytes each) | time (6) | signature (64) | number of sibling hashes (1)
  *

@@ -30,12 +30,9 @@ export { collectionPath, objectPath, queryString } from "./paths.ts";
 export { projectStore } from "./project-store.ts";
 export {
   type ImageListClient,
-  OLD_IMAGE_LIST,
   addPushedImage,
   isPushedImage,
   listPushedImages,
-  oldEntriesOf,
-  oldImagesIn,
   pushedImageKey,
   removePushedImage,
 } from "./pushed-images.ts";

@@ -173,8 +173,6 @@ export interface ServiceImage {
   readonly pull: "always" | "missing" | "never";
   /** The architecture of the key `platform`. */
   readonly architecture: string | undefined;
-  /** Set if the conversion needs {@link ImageInfo.postgres}. */
-  readonly hasStandbys?: true;
   readonly place: Place;
 }
 

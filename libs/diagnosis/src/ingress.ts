@@ -84,8 +84,7 @@ function lastFailure(facts: Facts, { metadata }: Ingress, secret: string): Event
       ({ involvedObject, reason = "", related }) =>
         involvedObject.uid === metadata.uid &&
         /^Certificate(?:Failed|Issued)$/.test(reason) &&
-        // The events of release 0.3.0 name no Secret.
-        (related?.name ?? secret) === secret,
+        related?.name === secret,
     )
     .toSorted((a, b) => timeOf(a).localeCompare(timeOf(b)))
     .at(-1);

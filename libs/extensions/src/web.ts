@@ -97,7 +97,7 @@ export interface ClusterStatus {
   /** The server that responded. */
   readonly server: string;
   readonly servers: readonly ServerStatus[];
-  /** The largest users of the store, the largest first. Absent in release 0.3.0. */
+  /** The largest users of the store, the largest first. */
   readonly largest?: readonly StoreUser[] | undefined;
 }
 
@@ -134,14 +134,13 @@ export interface ServerStatus {
         readonly revision: number;
         /** Of all keys with their history. */
         readonly sizeBytes: number;
-        // The following fields are absent in release 0.3.0.
-        readonly memberId?: string;
+        readonly memberId: string;
         /** Of the live keys, which the quota limits. */
-        readonly liveBytes?: number;
+        readonly liveBytes: number;
         /** 0 if unknown. */
-        readonly quotaBytes?: number;
+        readonly quotaBytes: number;
         /** The alarms of all members, as far as this one has applied them. */
-        readonly alarms?: readonly { readonly memberId: string; readonly type: "NOSPACE" | "CORRUPT" }[];
+        readonly alarms: readonly { readonly memberId: string; readonly type: "NOSPACE" | "CORRUPT" }[];
         readonly uptimeSeconds?: number | undefined;
         readonly diskHangs?: boolean | undefined;
         /** Whether the member rejects new keys because its disk is full. */

@@ -1,6 +1,6 @@
 import { parseJson, stringifyJson } from "@trireme/base";
 import { ApplyRequest, type ApplyResponse, ApplyResult_Outcome } from "@trireme/proto/trireme/api/v1/manifest";
-import { objectNameOf, outdatedServer } from "./status-error.ts";
+import { objectNameOf } from "./status-error.ts";
 import type { Transport } from "./transport.ts";
 import type { Applied, ApplyOptions, KubeObject, Manifest } from "./types.ts";
 
@@ -30,9 +30,6 @@ export async function apply(
     to.manifests.apply(request, ...rest),
   );
   return results.map(({ object, outcome, json, diff, warnings }) => {
-    // A server of 0.3.0 reports failed objects in fields that no longer exist.
-    if (outcome === ApplyResult_Outcome.UNSPECIFIED)
-      throw outdatedServer("apply was sent, but its result is unreadable");
     const parsed = json.length === 0 ? undefined : (parseJson(json.toString()) as KubeObject);
     return { ...objectNameOf(object), outcome: OUTCOMES[outcome] ?? "configured", object: parsed, diff, warnings };
   });

@@ -19,6 +19,7 @@ import {
   ListResponse,
   type ManifestServiceServer,
   ManifestServiceService,
+  PropagationPolicy,
   WatchResponse,
 } from "@trireme/proto/trireme/api/v1/manifest";
 import { describe, expect, it, type TestContext } from "vitest";
@@ -106,6 +107,20 @@ describe.concurrent("calls", () => {
     const { client } = await cluster(test, 1, { get });
     await client.resource(PODS, "shop").get("web");
     expect(new Set(peers).size).toBe(2);
+  });
+
+  it("sends the propagation policy of a deletion, and rejects a misspelled one", async (test) => {
+    const sent: PropagationPolicy[] = [];
+    const { client } = await cluster(test, 1, {
+      delete(call, done) {
+        sent.push(call.request.propagation);
+        done(null, { gone: true, json: json("web") });
+      },
+    });
+    const pods = client.resource(PODS, "shop");
+    await pods.delete("web", { propagationPolicy: "Orphan" });
+    await expect(pods.delete("web", { propagationPolicy: "orphan" as never })).rejects.toThrow("must be Background");
+    expect(sent).toEqual([PropagationPolicy.ORPHAN]);
   });
 
   it("does not repeat a write whose server was lost", async (test) => {

@@ -1,3 +1,4 @@
+import { status } from "@grpc/grpc-js";
 import { parseJson, stringifyJson } from "@trireme/base";
 import {
   DeleteRequest,
@@ -8,17 +9,32 @@ import {
   PatchRequest,
   type PatchResponse,
   PatchType,
+  PropagationPolicy,
   ScaleRequest,
   type ScaleResponse,
   type WhyResponse,
 } from "@trireme/proto/trireme/api/v1/manifest";
 import { apply } from "./apply.ts";
+import { StatusError } from "./errors.ts";
 import { exec } from "./exec.ts";
 import { logs, toBigInt } from "./logs.ts";
 import { deploy, wait } from "./rollout.ts";
 import type { Transport } from "./transport.ts";
 import type { GrpcClient, KubeObject, Resource, ResourceClient } from "./types.ts";
 import { type Collection, list, pages, watch } from "./watch.ts";
+
+const PROPAGATION = {
+  Background: PropagationPolicy.BACKGROUND,
+  Foreground: PropagationPolicy.FOREGROUND,
+  Orphan: PropagationPolicy.ORPHAN,
+};
+
+/** Throws BadRequest for a misspelled policy, since the default would delete the dependents. */
+function propagationOf(policy: keyof typeof PROPAGATION): PropagationPolicy {
+  if (Object.hasOwn(PROPAGATION, policy)) return PROPAGATION[policy];
+  const message = `propagationPolicy must be Background, Foreground or Orphan, got "${policy}"`;
+  throw new StatusError("BadRequest", message, { grpcCode: status.INVALID_ARGUMENT });
+}
 
 /** `namespace` is the default of the calls that take one as an option. */
 export function createClient(transport: Transport, namespace: string): GrpcClient {
@@ -84,12 +100,11 @@ function resourceClient<T extends KubeObject>(transport: Transport, collection: 
       );
       return parse(json);
     },
-    async delete(name, { gracePeriodSeconds, propagationPolicy = "", uid, dryRun = false, ...options } = {}) {
+    async delete(name, { gracePeriodSeconds, propagationPolicy = "Background", uid, dryRun = false, ...options } = {}) {
       const request = DeleteRequest.fromPartial({
         object: { ...collection, name },
         gracePeriodSeconds: toBigInt(gracePeriodSeconds),
-        // A server of 0.3.0 would ignore the enum, and delete the dependents.
-        propagationPolicy,
+        propagation: propagationOf(propagationPolicy),
         uid,
         dryRun,
       });

@@ -65,12 +65,6 @@ export function objectNameOf(ref: ObjectRef | undefined): ObjectName {
   return { resource: group === "" ? resource : `${resource}.${group}`, namespace: namespace || undefined, name };
 }
 
-/** The error for a response of 0.3.0, which lacks fields that the client needs. */
-export function outdatedServer(what: string): StatusError {
-  const message = `${what}: the server is older than this client; upgrade the cluster`;
-  return new StatusError("MethodNotAllowed", message, { grpcCode: status.UNIMPLEMENTED, fromServer: true });
-}
-
 /** Whether the caller has aborted the call, or closed the client. */
 export function isCancelled(thrown: unknown): boolean {
   return thrown instanceof StatusError && thrown.code === "Cancelled" && !thrown.fromServer;

@@ -1,6 +1,6 @@
 import { parseJson } from "@trireme/base";
 import { EventType, ListRequest, type ListResponse, WatchRequest } from "@trireme/proto/trireme/api/v1/manifest";
-import { isCancelled, outdatedServer } from "./status-error.ts";
+import { isCancelled } from "./status-error.ts";
 import type { Transport } from "./transport.ts";
 import type { KubeObject, ListOptions, ObjectList, Resource, WatchEvent, WatchOptions } from "./types.ts";
 
@@ -64,7 +64,6 @@ export async function* watch<T extends KubeObject>(
       ({ manifests }, ...rest) => manifests.watch(request(), ...rest),
     );
     for await (const message of messages) {
-      if (message.eventType === EventType.UNSPECIFIED) throw outdatedServer(what);
       resourceVersion = message.resourceVersion || resourceVersion;
       const type = EVENT_TYPES[message.eventType];
       if (type !== undefined) yield { type, object: parseJson(message.json.toString()) as T, resourceVersion };

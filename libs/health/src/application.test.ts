@@ -107,7 +107,7 @@ describe("pods", () => {
     expect(world.run(5, { restartedAt: START }).state).toBe("Starting");
     expect(world.run(5, evidence(booted)).state).toBe("Starting");
     expect(world.run(1, evidence(running)).state).toBe("Healthy");
-    // A node of release 0.3.0 has no monitor.
+    // A firewall may block all monitors.
     expect(new World().run(60, { restartedAt: START }).state).toBe("Healthy");
   });
 
@@ -125,15 +125,6 @@ describe("responses", () => {
     world.changeLeader().run(20, { routes: [route([])] });
     expect(world.run(20, { routes: [route([500])] }).report).toEqual(report);
     expect(world.run(10, { routes: [route([200], traffic(100, 90))] }).report.alerts).toEqual([]);
-  });
-
-  it.each([0, 500])("an outage with status %i lasts if release 0.3.0 has reported it, without a symptom", (status) => {
-    const world = new World().run(15, { workloads: [deployment("web")], routes: [route([status])] });
-    const report = structuredClone(world.report);
-    delete world.report.applications![0]!.symptom;
-    const fresh = (statuses: number[]) => [route(statuses, undefined, { required: GRADE.silent })];
-    world.changeLeader().run(5, { routes: fresh([]) });
-    expect(world.run(60, { routes: fresh([status]) }).report).toEqual(report);
   });
 
   it("a port with another protocol does not prolong an outage of the pods", () => {

@@ -140,8 +140,7 @@ function isUnconfirmed({ evidence, restartedAt = -Infinity, timers }: Context, s
 }
 
 function kept({ previous, raised }: ApplicationContext, name: string): Assessment {
-  const { state, reason, fix } = previous!;
-  const symptom = knownSymptom(previous);
+  const { state, reason, fix, symptom } = previous!;
   const alert = raised.get(`application/${name}`);
   const isQuiet = state === "Degraded" && alert === undefined;
   return { state, reason, fix, symptom, cause: alert?.cause, isQuiet, isKept: true };
@@ -204,15 +203,10 @@ function failedRun({ name, workload }: Service): Explanation {
   return { reason: `the last run of ${name} has failed`, fix };
 }
 
-/** Release 0.3.0 stored no symptom. A service that is down with ready pods had one, and its name matches any id. */
-const knownSymptom = (previous: ApplicationHealth | undefined): string | undefined =>
-  previous?.symptom ?? previous?.services?.find(({ state, ready }) => state === "Down" && ready > 0)?.name;
-
 function worstSymptom(context: ApplicationContext, fronts: readonly { route: Route; service: Service }[]) {
-  const known = knownSymptom(context.previous);
+  const isKnown = (id: string): boolean => context.previous?.symptom === id;
   const symptoms = fronts.flatMap(({ route, service }) => {
     const usualMs = context.usualMs.get(route.service);
-    const isKnown = (id: string): boolean => known === id || (known === service.name && !id.startsWith("refusal/"));
     const symptom = symptomOf({ ...context, isKnown, usualMs }, route);
     return symptom ? { ...symptom, service } : [];
   });

@@ -26,7 +26,7 @@ describe("alerts", () => {
     expect(world.run(10, machines({ server3: {} })).report.alerts).toEqual([]);
   });
 
-  it("ignore a restart, a short loss of pings, and a machine of release 0.3.0", () => {
+  it("ignore a restart, a short loss of pings, and a machine whose monitor never responds", () => {
     const world = cluster().run(9, machines({ node1: { status: { ...WELL, down: ["dns"] }, brokenPaths: ["node2"] } }));
     expect(world.run(600, machines({ node1: {}, node2: { status: undefined } })).begun).toEqual([]);
   });

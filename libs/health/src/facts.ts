@@ -63,7 +63,7 @@ export interface ClusterFacts {
 
 /** What the monitors have recently reported about one machine. */
 export interface Evidence {
-  /** Undefined unless its monitor responds. Release 0.3.0 has none. */
+  /** Undefined unless its monitor responds. */
   readonly status?: MachineStatus | undefined;
   /** Whether its monitor has responded to this leader, and no longer does. */
   readonly isSilent: boolean;

@@ -74,11 +74,7 @@ describe("a server", () => {
     ]);
   });
 
-  it("of release 0.3.0 is well, and one that is not checked is not", () => {
-    const old = {
-      raft: { uptimeSeconds: undefined, quotaBytes: undefined, liveBytes: undefined },
-    } as unknown as Change;
-    expect(alertsAfter(60, statusOf({}, {}, old))).toEqual([]);
+  it("that is not checked is not well", () => {
     expect(new World().run(150, factsOf({ problem: "Forbidden" })).begun).toEqual(["cluster/status"]);
   });
 });

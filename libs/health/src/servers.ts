@@ -116,7 +116,7 @@ function quotaFinding({ raised }: Context, status: ClusterStatus): Finding[] {
   const id = "store/quota";
   const percent = Math.max(
     0,
-    ...status.servers.map(({ raft }) => (raft?.quotaBytes ? (100 * raft.liveBytes!) / raft.quotaBytes : 0)),
+    ...status.servers.map(({ raft }) => (raft?.quotaBytes ? (100 * raft.liveBytes) / raft.quotaBytes : 0)),
   );
   if (percent < QUOTA_PERCENT.warning - (raised.has(id) ? 1 : 0)) return [];
   // Rejected writes leave the store just below their limit.

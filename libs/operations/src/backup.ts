@@ -6,7 +6,6 @@ import { type Api, type Print, problemError } from "./port.ts";
 
 /** The fixes that do not depend on the details of a failure, by its reason. */
 const FIXES: Readonly<Record<string, string>> = {
-  AgentOutdated: "upgrade that node",
   HolderUnavailable: "start the node that `tri status` shows as down, which is to hold the copy",
   NoPeer: "add a second node, or keep the backups elsewhere with `tri backup enable REPOSITORY`",
   NoVolumes: "see `tri volume ls`; a volume is saved once a pod has used it, unless it is excluded",

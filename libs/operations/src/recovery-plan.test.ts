@@ -124,7 +124,7 @@ it("returns the surviving volumes to the instant of the lost ones, and shows tha
 
 it.each([
   ["they are kept on request", recover({ db: [2], uploads: [2] }, true)],
-  ["the backups are of 0.3.0", recover({ db: [2], uploads: [3] })],
+  ["the backups have no common instant", recover({ db: [2], uploads: [3] })],
   ["only the lost node held their copies", recover({ db: [2], uploads: [2] }, false, "small", "lost")],
   ["the set lacks one", recover({ db: [2], uploads: [] })],
   ["their node is gone as well", recover({ db: [2], uploads: [2] }, false, "gone")],

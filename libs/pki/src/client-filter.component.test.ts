@@ -48,7 +48,6 @@ it.each([
   { cn: "system:kube-controller-manager", ou: "s2" },
 ])("accepts $cn only while its server is a member", async (subject) => {
   const { members, filter, open } = await listen();
-  // Release 0.3.0 names no server in the certificate of a scheduler.
   const all = [await open(subject), await open({ cn: "apiserver:s1" }), await open({ cn: "system:kube-scheduler" })];
   const respond = () => Promise.all(all.map((responds) => responds()));
   expect(await respond()).toEqual([true, true, true]);

@@ -4,7 +4,7 @@ import type { TlsFiles } from "./live-identity.ts";
 import { certificatesIn } from "./rotation.ts";
 
 const NAMES_SERVER = /^(?:system:apiserver|apiserver|nats):(.+)$/;
-/** Kubernetes fixes these names, so the server is in the OU. Release 0.3.0 omitted it. */
+/** Kubernetes fixes these names, so the server is in the OU. */
 const SERVER_IN_OU: readonly unknown[] = ["system:kube-scheduler", "system:kube-controller-manager"];
 
 /** Returns the name of the server whose component a client certificate identifies, if any. */

@@ -45,8 +45,6 @@ export interface JoinRequest extends IdentityRequests {
   readonly host: string;
   /** Name of the machine to replace. The join is rejected unless the token names the same machine. */
   readonly replace?: string;
-  /** Release 0.3.0 rejects a server without it. */
-  readonly nodeAuthority?: true;
   /** The {@link STORAGE_FORMAT} of its release. */
   readonly storageFormat?: number;
 }
@@ -121,8 +119,6 @@ export interface HostData {
   /** Host id; see {@link hostIdOf}. */
   readonly hostId: string;
   readonly joined: string;
-  /** Without it, release 0.3.0 signs and accepts node certificates of the cluster CA. */
-  readonly nodeAuthority?: "true";
   /** On a server: the newest format of stored objects that it reads. */
   readonly storageFormat?: string;
   /** On a server: the SHA-256 (hex) of the public key of its NATS routes. */

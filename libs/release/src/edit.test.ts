@@ -185,7 +185,6 @@ function deployed(outcome = "good", finished = "True"): Deployed {
     name: "shop",
     objects,
     inactive: [],
-    images: {},
     checksumKey: "k",
     declared: ["web", "db", "other"],
   };

@@ -7,7 +7,6 @@ import {
   type Place,
   type ProjectVersion,
   type ServiceImage,
-  imageInfoOf,
   pinsByImage,
   platformMismatch,
   pulledPins,
@@ -74,8 +73,7 @@ export async function pinImages(services: readonly ServiceImage[], options: PinO
     for (let users = queue.shift(); users !== undefined; users = queue.shift()) {
       const service = users.find(({ pull }) => pull === "always") ?? users[0]!;
       const result = platformProblem(service, architectures) ?? (await inspectImage(service, options));
-      const mayLackCommand = result && "reference" in result && users.some(({ hasStandbys }) => hasStandbys);
-      results.set(service.image, mayLackCommand ? await withCommand(result, service, options) : result);
+      results.set(service.image, result);
     }
   };
   await Promise.all(Array.from({ length: PARALLEL }, work));
@@ -134,14 +132,6 @@ async function inspectImage(service: ServiceImage, options: PinOptions): Promise
   const login = { fix: `if the name is right, run \`tri login ${registryOf(image)} -u USER\`` };
   const message = `the image ${image} of ${key} is not available: ${result.message}`;
   return { id, message, place, ...(result.needsLogin && login) };
-}
-
-/** Reads the same version again if it was pinned by release 0.3.0, which has not recorded how it starts PostgreSQL. */
-async function withCommand(pin: Pin, service: ServiceImage, options: PinOptions): Promise<Pin | ImageProblem> {
-  if (imageInfoOf(pin).postgres !== undefined) return pin;
-  const again = { ...options, known: new Map(), pull: undefined, isPlan: true, isBuilt: undefined };
-  const result = (await inspectImage({ ...service, image: pin.reference }, again))!;
-  return "reference" in result ? { ...pin, config: result.config } : result;
 }
 
 function platformProblem(service: ServiceImage, nodes: readonly string[], found?: Pin): ImageProblem | undefined {

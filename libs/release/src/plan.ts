@@ -90,7 +90,6 @@ export function fileRequest(
     Object.fromEntries(Object.entries(values).filter(([service]) => conversion.inactive.includes(service)));
   const version = {
     ...versionOf(whole, skipped, latest),
-    images: {},
     pins: { ...ofInactive(latest?.pins), ...Object.fromEntries([...pins].map(([{ service }, pin]) => [service, pin])) },
     ...recorded,
   };

@@ -170,19 +170,14 @@ export interface ObjectOutcome extends Omit<AppliedObject, "error"> {
   readonly error?: TriremeError;
 }
 
-/** How a server of 0.3.0 rejects the path, and a later one the objects of an aggregated API. */
-const UNSUPPORTED: readonly ErrorCode[] = ["NotFound", "Forbidden", "MethodNotAllowed"];
-
-/** A server of 0.3.0 may reset the connection instead of rejecting a larger body. */
-const UNREAD_BYTES = 16 * 1024;
-
 /**
  * Has the server apply objects of one field manager, and take their fields from other managers. Returns an outcome for
  * each. Idempotent.
  */
 export async function applyManifest(api: Api, all: readonly Applied[], dryRun: boolean): Promise<ObjectOutcome[]> {
   if (all.length === 0) return [];
-  const items = await ignoring(UNSUPPORTED, applyAtOnce(api, all, dryRun));
+  // The server rejects a manifest that has objects of an aggregated API.
+  const items = await ignoring("MethodNotAllowed", applyAtOnce(api, all, dryRun));
   if (items === undefined) return applyEach(api, all, dryRun);
   return items.map(({ error, ...item }) => {
     if (error === undefined) return item;
@@ -196,7 +191,6 @@ async function applyAtOnce(api: Api, all: readonly Applied[], dryRun: boolean) {
   const list = { apiVersion: "v1", kind: "List", items: all.map(({ object }) => object) };
   const bytes = new TextEncoder().encode(JSON.stringify(list)).length;
   if (api.applyManifest === undefined || bytes > MAX_MANIFEST_BYTES || all.length > MAX_MANIFEST_OBJECTS) return;
-  if (bytes > UNREAD_BYTES) await ignoring("BadRequest", api.applyManifest({ ...list, items: [] }, query));
   return (await api.applyManifest(list, query)).items;
 }
 

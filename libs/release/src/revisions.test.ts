@@ -9,7 +9,7 @@ function history(...entries: string[]): Revision[] {
       outcome,
       author,
       digest: web,
-      version: { objects: [], images: { web } },
+      version: { objects: [], pins: { web } },
     } as unknown as Revision;
   });
 }

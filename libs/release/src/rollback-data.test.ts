@@ -21,7 +21,7 @@ const claim = (name: string, annotations = {}): KubeObject => ({
 /** A revision without inspected images, as of a Project with inline objects. */
 const uninspected = (...objects: KubeObject[]) => ({
   revision: 1,
-  version: { name: "app", objects, inactive: [], images: {} },
+  version: { name: "app", objects, inactive: [] },
 });
 const inspected = (...objects: KubeObject[]) => ({
   revision: 1,

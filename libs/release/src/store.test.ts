@@ -13,7 +13,7 @@ const store = {
 } as ProjectStore;
 const metadata = { name: "x", namespace: "app" };
 const SECRET = { apiVersion: "v1", kind: "Secret", metadata };
-const VERSION = { name: "app", objects: [SECRET], inactive: [], images: {} };
+const VERSION = { name: "app", objects: [SECRET], inactive: [] };
 const ENTRY = { time: "2026-01-01T00:00:00Z", cause: "apply" };
 
 const parse = (change: object) => checkedVersion("app", { ...VERSION, ...change });
@@ -29,16 +29,13 @@ test.each([
   expect(parse({ objects: [{ apiVersion: "v1", metadata, ...object }] })).toContain(problem);
 });
 
-test.each([
-  { name: "other" },
-  { objects: {} },
-  { objects: [SECRET, SECRET] },
-  { inactive: "web" },
-  { images: { web: 1 } },
-])("rejects a version with %j", (change) => expect(parse(change)).toBeTypeOf("string"));
+test.each([{ name: "other" }, { objects: {} }, { objects: [SECRET, SECRET] }, { inactive: "web" }])(
+  "rejects a version with %j",
+  (change) => expect(parse(change)).toBeTypeOf("string"),
+);
 
 test("reads a version of several Secrets only if it is whole", async () => {
-  const version = { ...VERSION, images: { web: randomBytes(1_100_000).toString("base64") } };
+  const version = { ...VERSION, report: randomBytes(1_100_000).toString("base64") };
   const { secrets, source } = await encodeVersion(store, version);
   expect(await decodeVersion(store, secrets.toReversed(), source)).toEqual(version);
   expect(await decodeVersion(store, secrets.slice(0, 1), source)).toBe(`the Secret ${source.secretName}.1 is missing`);
@@ -77,11 +74,4 @@ test("adopts the annotated revisions that are stored, without their author", () 
   expect(adopt({ ...entry, author: "forged" }, { ...entry, secretName: "gone" })).toEqual([entry]);
   for (const malformed of [null, { ...entry, cause: {} }, { ...entry, time: "" }]) expect(adopt(malformed)).toEqual([]);
   expect(skipped).toHaveLength(3);
-});
-
-test("names the revisions of a release before 0.3.0, and adopts none", () => {
-  const skipped: string[] = [];
-  const secrets = ["tri.revision.7", "tri.revision.1234567890123456"].map((name) => ({ metadata: { name } }));
-  expect(historyEntries(undefined, secrets, (...words) => skipped.push(words.join()))).toEqual([]);
-  expect(skipped).toEqual([expect.stringContaining("tri.revision.7,a release before 0.3.0")]);
 });

@@ -55,9 +55,6 @@ export function isPartOf({ metadata: { name } }: KubeObject, { secretName }: Ver
   return name === secretName || name.startsWith(`${secretName}.`);
 }
 
-/** Whether a release before 0.3.0 wrote a Secret. Its name has the number of the revision instead of 16 digits of a hash. */
-export const isOldRevision = ({ metadata }: KubeObject): boolean => /^tri\.revision\.\d{1,15}$/.test(metadata.name);
-
 export async function listVersionSecrets(store: ProjectStore): Promise<readonly Secret[]> {
   return (await store.secrets.list({ fieldSelector: `type=${TYPE}` })).items;
 }
@@ -144,9 +141,9 @@ export async function decodeVersion(
 /** Returns a version if it is well-formed and stays inside its project, or else the reason. */
 export function checkedVersion(project: string, version: ProjectVersion): ProjectVersion | string {
   try {
-    const { name, objects, inactive, declared = [], images } = version;
+    const { name, objects, inactive, declared = [] } = version;
     if (name !== project) return "it belongs to another project";
-    const lists: unknown[] = [inactive, declared, Object.values(images)];
+    const lists: unknown[] = [inactive, declared];
     if (!lists.every((list) => Array.isArray(list) && list.every((one) => typeof one === "string")))
       return "it is malformed";
     if (objects.length > MAX_OBJECTS) return `it has more than ${MAX_OBJECTS} objects`;
@@ -181,8 +178,6 @@ export function historyEntries(
   onSkipped: OnSkipped,
 ): readonly ProjectRevision[] {
   if (project?.status?.revisions?.length) return project.status.revisions;
-  for (const { metadata } of secrets.filter(isOldRevision))
-    onSkipped(metadata.name, "a release before 0.3.0 wrote it, and only release 0.3.0 adopts it");
   try {
     const annotated = JSON.parse(project?.metadata.annotations?.[ADOPTED_REVISIONS] ?? "[]") as ProjectRevision[];
     const entries = annotated.slice(-2 * MAX_REVISIONS).map(adoptedEntry);

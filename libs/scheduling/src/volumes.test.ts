@@ -1,7 +1,7 @@
 import type { Node, PersistentVolume, PersistentVolumeClaim, Pod, StorageClass } from "@trireme/api";
 import { createPrng } from "@trireme/base";
 import { describe, expect, it } from "vitest";
-import { AGENT_LEVEL, COPY_LABEL, GENERATION, REPLICATED_CLAIM, UPLOAD_FOR } from "@trireme/extensions";
+import { COPY_LABEL, GENERATION, REPLICATED_CLAIM, UPLOAD_FOR } from "@trireme/extensions";
 import { clusterOf, schedule } from "./index.ts";
 
 const node = (name: string, unschedulable = false): Node => ({
@@ -224,7 +224,6 @@ describe("a pod with a claim", () => {
 
 it("ties the members of a database to their nodes, and keeps other pods from its volume", () => {
   const nodes = ["n1", "n2", "n3"].map((name) => node(name));
-  for (const { metadata } of nodes) Object.assign(metadata.annotations!, { [AGENT_LEVEL]: "5" });
   const ownerReferences = [{ apiVersion: "apps/v1", kind: "StatefulSet", name: "db", uid: "s", controller: true }];
   const member = (ordinal: number) => ({
     name: `db-${ordinal}`,

@@ -86,7 +86,7 @@ export interface TxnRequest {
   readonly failure?: readonly TxnOp[];
   /**
    * Fails with the reason `StoreFull` if the live keys and the values in `success` would exceed this percentage of the
-   * quota. The memory store and members of release 0.3.0 ignore it.
+   * quota. The memory store ignores it.
    */
   readonly quotaPercent?: number | undefined;
 }
@@ -178,7 +178,6 @@ export interface StoreStatus {
   /** In bytes. 0 if the member reports none. */
   readonly dbSizeQuota: number;
   readonly alarms: readonly StoreAlarm[];
-  /** Undefined for a member of release 0.3.0. */
   readonly uptimeSeconds?: number | undefined;
   readonly diskHangs?: boolean;
   /** Whether the member rejects new keys because its disk is full. */

@@ -58,3 +58,7 @@ export class GrpcFixture {
 export function ref<R>(resource: R, name: string, namespace = "default") {
   return { resource, namespace, name };
 }
+
+export function eventTypeName(type: proto.EventType): string {
+  return Object.entries(proto.EventType).find(([, value]) => value === type)![0];
+}

@@ -19,8 +19,6 @@ const CHECK_MS = 30_000;
 const MAX_AGE_MS = 3600_000;
 /** The delay after a failure, and of the other servers behind the leader, which may lack restic or the mount. */
 const RETRY_MS = 300_000;
-/** The path of the ConfigMap that lists the pushed images while a member runs 0.3.0. */
-const OLD_IMAGE_LIST = "kube-system/trireme-images";
 
 export interface SavedState {
   /** In milliseconds since the epoch. */
@@ -37,8 +35,7 @@ export function dueAt({ savedAt, changedAt }: SavedState, isLeader: boolean): nu
 /** Returns a text that changes with each volume, pushed image and Secret. Each release of a project is a Secret. */
 function outlineOf(source: ConnectedApiserver): string {
   const volumes = source.cached(PERSISTENTVOLUMES, "").map(({ object }) => object as PersistentVolume);
-  const images = [...source.cached(PUSHEDIMAGES, ""), ...source.cached(CONFIGMAPS, OLD_IMAGE_LIST)];
-  const others = [...images, ...source.cached(SECRETS, "")];
+  const others = [...source.cached(PUSHEDIMAGES, ""), ...source.cached(SECRETS, "")];
   return JSON.stringify([
     volumes.map((volume) => [volume.spec, extensions.hasHadData(volume)]),
     others.map(({ revision }) => revision),

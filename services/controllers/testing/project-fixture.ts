@@ -76,7 +76,7 @@ export function entry(revision: number, outcome?: "good" | "failed"): ProjectRev
   return { ...source(revision), revision, time: "", cause: "apply", ...(outcome && { outcome }) };
 }
 
-export const version = (...objects: KubeObject[]) => ({ name: "shop", objects, inactive: [], images: {}, pins: {} });
+export const version = (...objects: KubeObject[]) => ({ name: "shop", objects, inactive: [], pins: {} });
 
 /** Returns the release of revision 2, which changes `web`. Revision 1 is good. */
 export function releasing(objects: KubeObject[], change: Partial<Release> = {}, spec: ProjectSpec = {}): InRelease {

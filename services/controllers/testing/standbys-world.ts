@@ -29,7 +29,7 @@ interface Process {
 }
 
 function nodeNamed(name: string, status = "True"): Node {
-  const annotations = { [x.LOCAL_PATH_ROOT]: `/${name}`, [x.AGENT_LEVEL]: "5" };
+  const annotations = { [x.LOCAL_PATH_ROOT]: `/${name}` };
   return { metadata: { name, annotations }, status: { conditions: [{ type: "Ready", status }] } };
 }
 

@@ -131,7 +131,7 @@ export class Agent {
     this.peerIdentity = tls;
     const file = join(dir, "pushed-images.json");
     const resolve: ImageSharingOptions["resolve"] = (...request) => this.kubelet.puller.resolve(...request);
-    const connections = { client, criSocket, cri, tls, watcher, quarantine: this.quarantine };
+    const connections = { client, criSocket, cri, tls, quarantine: this.quarantine };
     this.images = new ImageSharing({ ...shared, ...informers, ...connections, node, dir, file, resolve, projectOf });
     const { images } = this.images;
     this.tenants = new Tenants({ ...informers, file: join(dir, "tenants.json"), log });

@@ -125,7 +125,7 @@ export async function startHollowNode(host: Machine, token: JoinOptions, log: Lo
   cluster.start();
   drainer.start();
   const settings = watcher.watch({ kind: "ConfigMap", ...SETTINGS_CONFIGMAP }, SETTINGS_CONFIGMAP.namespace, () => {});
-  const images = new ImageList({ client, watcher, file: join(dir, "pushed-images.json"), clock, log });
+  const images = new ImageList({ client, file: join(dir, "pushed-images.json"), clock, log });
   images.start(() => {});
   await Promise.all([dns.start(), registration.start().then((node) => pods.start(node)), informers.slices.synced]);
   heartbeat.start();

@@ -6,6 +6,7 @@ import { Metadata, type ServiceError, credentials } from "@grpc/grpc-js";
 import {
   type ApplyResponse,
   ApplyResult_Outcome as Outcome,
+  EventType,
   ManifestServiceClient,
   type WatchResponse,
 } from "@trireme/proto/trireme/api/v1/manifest";
@@ -78,11 +79,10 @@ describe("the API in gRPC", () => {
       labelSelector: "",
       fieldSelector: "",
       resourceVersion: "",
-      allowBookmarks: false,
       readable: false,
     });
     watch.on("data", (event: WatchResponse) => {
-      if (event.json.length > 0) seen.push({ type: event.type, object: JSON.parse(event.json.toString()) });
+      if (event.json.length > 0) seen.push({ type: event.eventType, object: JSON.parse(event.json.toString()) });
     });
     const broken: string[] = [];
     watch.on("error", (error: ServiceError) => {
@@ -92,7 +92,7 @@ describe("the API in gRPC", () => {
     await eventually("the watch shows two available", () => {
       expectThat(seen.at(-1)?.object.status?.availableReplicas === 2, JSON.stringify(seen.at(-1)));
     });
-    expect(seen[0].type).toBe("ADDED");
+    expect(seen[0].type).toBe(EventType.ADDED);
     expect((await apply(MANIFEST)).results.map((result) => result.outcome)).toEqual([
       Outcome.UNCHANGED,
       Outcome.UNCHANGED,
@@ -117,11 +117,12 @@ describe("the API in gRPC", () => {
     expect(list.json).toHaveLength(1);
     await call(client, "delete", {
       object,
-      propagationPolicy: "",
       propagation: 0,
       dryRun: false,
     });
-    await eventually("the watch shows it gone", () => expectThat(seen.at(-1)?.type === "DELETED", seen.at(-1)?.type));
+    await eventually("the watch shows it gone", () =>
+      expectThat(seen.at(-1)?.type === EventType.DELETED, "no deletion"),
+    );
     watch.cancel();
     expect(broken).toEqual([]);
   });

@@ -228,7 +228,7 @@ it("applies a forged history with no more than the project's permissions", async
     spec: { rules: [{ host: "users-shop.example" }] },
   });
   await applyText(JSON.stringify(ingress(SHOP)));
-  const application = { name: OTHER, objects: [ingress(OTHER)], inactive: [], images: {} };
+  const application = { name: OTHER, objects: [ingress(OTHER)], inactive: [] };
   const json = JSON.stringify({ application });
   const post = async (path: string, body: object) =>
     expect(await request(kubeconfigs.get("rival")!, "POST", path, body)).toBe(201);

@@ -158,15 +158,9 @@
       without: ""
 
 - file: services/apiserver/src/http/images/pushed-list.ts
-  destroys: the list of pushed images of 0.3.0, and the images of deleted namespaces
+  destroys: the images of deleted namespaces
   test: services/apiserver/src/http/images/pushed-list.test.ts
   guards:
-    - it: keeps a push that arrives during the migration
-      code: OLD_LIST, { resourceVersion }
-      without: OLD_LIST, {}
-    - it: stays until each of its images has an object
-      code: unmoved.length === 0
-      without: "true"
-    - it: passes on the images that are kept for an undo
+    - it: returns to the restored namespace
       code: Date.parse(kept.since) > expiredUntil
       without: "false"

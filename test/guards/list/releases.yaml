@@ -78,9 +78,6 @@
       code: "isOld(secret) && "
       without: ""
     - it: only the Secrets of expired
-      code: "!isOldRevision(secret) && "
-      without: ""
-    - it: only the Secrets of expired
       code: "!used.some((one) => isPartOf(secret, one))"
       without: "true"
 

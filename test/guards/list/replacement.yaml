@@ -79,9 +79,6 @@
     - it: claim b has no volume
       code: "|| volume.spec.claimRef?.uid !== claim?.metadata.uid"
       without: ""
-    - it: older release
-      code: if (hasOldAgent(observed, name))
-      without: if (false)
 - file: services/controllers/src/storage/persistentvolume/advance-replacement.ts
   destroys: the writes of running pods
   test: services/controllers/src/storage/persistentvolume/decide-requests.test.ts

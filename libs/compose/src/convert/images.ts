@@ -56,7 +56,6 @@ export function imageOf({ project }: Context, { key, name, source }: Service): S
     image: image?.text ?? `${project.name}-${name}:latest`,
     pull: policy === "always" || policy === "never" ? policy : "missing",
     architecture: system === "linux" && architecture ? architectureOf(architecture) : undefined,
-    ...(standbysOf(source) > 0 && { hasStandbys: true as const }),
     place: image?.origin.keyPlace ?? source.origin.keyPlace,
   };
 }

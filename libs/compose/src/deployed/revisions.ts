@@ -13,8 +13,6 @@ export interface ProjectVersion {
   readonly inactive: readonly string[];
   /** All services that the files name, including those without objects of their own. */
   readonly declared?: readonly string[] | undefined;
-  /** Always empty. Release 0.3.0 rejects a version without it. */
-  readonly images: Readonly<Record<string, string>>;
   /** A random key that each version inherits. It conceals the checksums in the objects, and salts the digest. */
   readonly checksumKey?: string | undefined;
   /** The digest of the report of its keys. */

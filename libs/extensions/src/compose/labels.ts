@@ -2,7 +2,7 @@
 
 /**
  * Prefix of an optional first word of an exec's command, followed by `USER[:GROUP]`. Unlike a parameter, it appears in
- * the audit log and in admission, and an older server or node cannot ignore it.
+ * the audit log and in admission.
  */
 export const EXEC_USER = "--user=";
 
@@ -16,7 +16,7 @@ const RUN_STEPS = 'for step; do /bin/sh -c "$step" || exit; done';
 
 /**
  * Returns the command of a hook whose steps have users. The users are in the spec, because the annotations of a running
- * pod can be changed. Other clusters and older nodes run all steps as the container's user.
+ * pod can be changed. Other clusters run all steps as the container's user.
  */
 export function commandWithUsers(steps: readonly HookStep[]): string[] {
   return [

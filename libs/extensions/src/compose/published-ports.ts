@@ -84,7 +84,7 @@ export function boundPortsOf({ metadata, spec }: Service): (BoundPort & { readon
 
 /**
  * Whether a load balancer may serve a port. The controller lists the ports that it has allocated on the nodes in the
- * status. A status from a pool, another controller or release 0.3.0 lists none, and covers all ports of the spec.
+ * status. A status from a pool or another controller lists none, and covers all ports of the spec.
  */
 export function isAllocated({ spec, status }: Service, { port, protocol = "TCP" }: ServicePort): boolean {
   const ingress = status?.loadBalancer?.ingress?.[0];

@@ -29,7 +29,7 @@ export interface InspectedImage {
   readonly architectures: readonly string[];
   /**
    * `Volumes`, `ExposedPorts`, `User` and `Healthcheck`, as the image has them. If it sets PGDATA, also `Entrypoint`,
-   * `Cmd` and a part of `Env`, which release 0.3.0 omits. Not validated.
+   * `Cmd` and a part of `Env`. Not validated.
    */
   readonly config: unknown;
 }
@@ -43,7 +43,7 @@ export type Inspection =
 interface Unresolved {
   readonly status: "pending" | "missing";
   readonly message: string;
-  /** Whether the registry has refused the pull. Agents of release 0.3.0 do not report it. */
+  /** Whether the registry has refused the pull. */
   readonly needsLogin?: boolean;
 }
 

@@ -1,4 +1,4 @@
-import { AGENT_LEVEL, EXCLUDED_FROM_LOAD_BALANCERS, type Node, WIREGUARD_KEY } from "@trireme/api";
+import { EXCLUDED_FROM_LOAD_BALANCERS, type Node, WIREGUARD_KEY } from "@trireme/api";
 
 /** Returns the field selector for all other nodes. With it, a node receives only the {@link peerView} of each. */
 export function otherNodesSelector(node: string): string {
@@ -6,7 +6,7 @@ export function otherNodesSelector(node: string): string {
 }
 
 /**
- * Returns what agents read of other nodes: addresses, pod CIDR, WireGuard key, agent level, boot ID, readiness and the
+ * Returns what agents read of other nodes: addresses, pod CIDR, WireGuard key, boot ID, readiness and the
  * exclusion from load balancers. Each change of these fields is sent to all nodes, so add none that changes
  * periodically.
  */
@@ -15,7 +15,7 @@ export function peerView({ metadata, spec, status }: Node): Node {
   const excluded = labels?.[EXCLUDED_FROM_LOAD_BALANCERS] !== undefined && {
     labels: { [EXCLUDED_FROM_LOAD_BALANCERS]: "" },
   };
-  const shared = Object.entries(annotations).filter(([key]) => key === WIREGUARD_KEY || key === AGENT_LEVEL);
+  const shared = Object.entries(annotations).filter(([key]) => key === WIREGUARD_KEY);
   const conditions = status?.conditions?.flatMap(({ type, status }) => (type === "Ready" ? { type, status } : []));
   return {
     apiVersion: "v1",

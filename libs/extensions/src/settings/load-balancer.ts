@@ -53,7 +53,7 @@ export const LOAD_BALANCER_SETTING = pattern(
 /** Condition set on Services with a pool-allocated address. The message names the node that announces the address. */
 export const ANNOUNCED = "trireme.io/Announced";
 
-/** The text is part of the protocol: agents, also of earlier releases, compare it to find their addresses. */
+/** The text is part of the protocol: agents compare it to find their addresses. */
 export function announcedBy(node: string): string {
   return `node ${node} announces the address`;
 }

@@ -1,6 +1,5 @@
 /** Which pod may use which folder of a volume with standbys. The scheduler, the agent and the controller share it. */
 import {
-  AGENT_LEVEL,
   COPY_LABEL,
   ENDED_GENERATIONS,
   type Endpoints,
@@ -14,7 +13,6 @@ import {
 } from "@trireme/api";
 import { isRestoredBetween } from "../restore-gap.ts";
 import {
-  FAILOVER_LEVELS,
   type Generation,
   type MemberPlace,
   type Membership,
@@ -60,7 +58,7 @@ export function placeOn(generation: Generation | undefined, node: string): Membe
 export function mayHostMember(generation: Generation, ordinal: number, { metadata }: Node): boolean {
   const place = generation.members[ordinal];
   if (place) return place.node === metadata.name;
-  return !placeOn(generation, metadata.name) && Number(metadata.annotations?.[AGENT_LEVEL]) >= FAILOVER_LEVELS.agent;
+  return !placeOn(generation, metadata.name);
 }
 
 /**

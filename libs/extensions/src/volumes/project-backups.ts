@@ -6,7 +6,7 @@ import type { ErrorReason } from "@trireme/base";
 export const BACKUP_TIMEOUT_MS = 24 * 3600_000;
 
 /** The reasons of a volume that no node could attempt. They end without a repair of the backups. */
-const NOT_ATTEMPTED: ReadonlySet<unknown> = new Set<ErrorReason>(["AgentOutdated", "NodeUnavailable", "VolumeBusy"]);
+const NOT_ATTEMPTED: ReadonlySet<unknown> = new Set<ErrorReason>(["NodeUnavailable", "VolumeBusy"]);
 
 /** Returns a ProjectBackup to create. `now`, in milliseconds since the epoch, makes the names sort by time. */
 export function newBackup(namespace: string, cause: string, now: number): ProjectBackup {

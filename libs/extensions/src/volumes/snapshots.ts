@@ -20,7 +20,7 @@ export interface VolumeSnapshot {
   /** The instant of the data, in milliseconds since the epoch. Always a whole second. */
   readonly at: number;
   readonly bytes?: number;
-  /** The node that holds the only copy. Absent if a directory or bucket has one, and in the lists of release 0.3.0. */
+  /** The node that holds the only copy. Absent if a directory or bucket has one. */
   readonly holder?: string;
 }
 

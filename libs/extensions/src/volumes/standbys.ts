@@ -18,8 +18,6 @@ import {
 } from "@trireme/api";
 import { tryParseJson } from "@trireme/base";
 
-/** The first storage format of a server, and the first level of an agent, that support standbys and `max_loss`. */
-export const FAILOVER_LEVELS = { server: 7, agent: 5 };
 export const MIN_STANDBYS = 2;
 export const MAX_STANDBYS = 4;
 

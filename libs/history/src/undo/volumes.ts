@@ -1,4 +1,4 @@
-/** Decides the undo of an import, or of a restore by 0.3.0, which changed the data of volumes and not their objects. */
+/** Decides the undo of an import, which changed the data of volumes and not their objects. */
 import type { KubeObject } from "@trireme/api";
 import { REPLACE_REQUEST, type ReplaceRequest, replaceRequestOf } from "@trireme/extensions";
 import type { ChangeObjects } from "../changes.ts";

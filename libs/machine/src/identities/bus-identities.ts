@@ -41,7 +41,7 @@ interface BusRoot {
   readonly account: NatsSigner;
 }
 
-/** A server in `nats.conf`. `routeKey` is its {@link routeKeyOf}, which release 0.3.0 does not publish. */
+/** A server in `nats.conf`. `routeKey` is its {@link routeKeyOf}, once it has published that. */
 interface BusServer extends ServerAddress {
   readonly routeKey?: string | undefined;
 }

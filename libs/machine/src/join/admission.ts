@@ -61,7 +61,6 @@ export async function joinCluster(
     address,
     host: await createRequest({ cn: name }, hostKey),
     ...(replace === undefined ? {} : { replace }),
-    nodeAuthority: true,
     storageFormat: STORAGE_FORMAT,
     ...requests,
   };

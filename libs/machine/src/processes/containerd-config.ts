@@ -59,7 +59,7 @@ export function findRuntime(): Runtime {
 
 /**
  * Returns the flags with which `ctr` imports and pushes images itself. By default ctr 2 uses the transfer service, which
- * the containerd 1.6 of a node that is being upgraded lacks.
+ * the containerd 1.6 of a node that is leaving the system's runtime lacks.
  */
 export function localCtrFlags(): string[] {
   return isOlder(findRuntime().version, [2, 0]) ? [] : ["--local"];

@@ -9,7 +9,6 @@ import {
   boundPortsOf,
   formatBoundPort,
   isLoopback,
-  isShareablePort,
   listenerOn,
   overlaps,
 } from "@trireme/extensions";
@@ -20,7 +19,7 @@ export interface Machine {
   readonly name: string;
   /** The addresses that a port on 0.0.0.0 occupies besides 127.0.0.1. */
   readonly published: readonly string[];
-  /** All its addresses. Undefined for a node whose agent does not report its sockets. */
+  /** All its addresses. Undefined for a node whose agent has not reported its sockets yet. */
   readonly addresses: readonly string[] | undefined;
   readonly listeners: readonly Listener[];
 }
@@ -59,7 +58,7 @@ export function portConflicts(state: PortState): PortConflict[] {
       const isNew = !state.current.some((one) => overlaps(one, port));
       const found =
         objectConflict(object, port, [...state.others, ...wanted.slice(0, i)]) ??
-        (object.metadata.annotations?.[HOST_IP] ? unsupported(port, state.machines) : undefined) ??
+        (object.metadata.annotations?.[HOST_IP] ? unknownAddress(port, state.machines) : undefined) ??
         (isNew ? programConflict(object, port, state.machines) : undefined);
       return found === undefined ? [] : { object, index: port.index, ...found };
     }),
@@ -121,16 +120,8 @@ function programConflict({ kind }: KubeObject, port: BoundPort, machines: readon
   return undefined;
 }
 
-function unsupported(port: BoundPort, machines: readonly Machine[]): Finding | undefined {
-  const { address, protocol } = port;
-  const outdated = machines.find(({ addresses }) => addresses === undefined);
-  if (outdated && (isLoopback(address) || isShareablePort(protocol, port.port))) {
-    return {
-      message: `${outdated.name} runs a release that cannot publish port ${formatBoundPort(port)}`,
-      fix: "upgrade the cluster, or remove this port",
-      isReported: true,
-    };
-  }
+function unknownAddress(port: BoundPort, machines: readonly Machine[]): Finding | undefined {
+  const { address } = port;
   const known = machines.flatMap(({ addresses = [], published }) => [...published, ...addresses]);
   if (address === ANY_ADDRESS || isLoopback(address) || known.length === 0 || known.includes(address)) return undefined;
   return {

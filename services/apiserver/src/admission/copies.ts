@@ -16,7 +16,6 @@ import {
   type StorageClass,
   type PushedImage,
 } from "@trireme/api";
-import { OLD_IMAGE_LIST } from "@trireme/client";
 import {
   COPY_CONFIRMED,
   COPY_MARK,
@@ -256,7 +255,6 @@ export const copies: AdmissionPlugin = {
 function checkController({ cluster, object, resource, user }: AdmissionRequest | DeletionRequest): void {
   if (user.name !== CONTROLLER || isClone(resource)) return;
   const { name, namespace } = object.metadata;
-  if (isCore(resource, "configmaps") && deepEqual({ name, namespace }, OLD_IMAGE_LIST)) return;
   if (isImageResource(resource) && copyNamed(cluster, projectOfImage((object as PushedImage).spec.image))) return;
   if (resource.namespaced ? copyNamed(cluster, namespace) : copyMarkOf(object)) return;
   throw forbidden(resource, name, "the clone controller changes only copies");

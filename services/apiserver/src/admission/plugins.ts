@@ -20,7 +20,6 @@ import { type AdmissionChain, admissionChain } from "./plugin.ts";
 import type { PolicyParts } from "./policies/applications.ts";
 import { paramPermissions } from "./policies/param-permissions.ts";
 import { validatingPolicies } from "./policies/validating-policies.ts";
-import { mutatingPolicySupport } from "./policies/support.ts";
 import { podSecurityLabels } from "./plugins/pod-security-labels.ts";
 import { type AuditedViolation, podSecurity } from "./plugins/pod-security.ts";
 import { portConflicts } from "./plugins/port-conflicts.ts";
@@ -76,7 +75,6 @@ export function createAdmission(parts: AdmissionParts): AdmissionChain {
     projectRequests,
     healthReportWriter(authorizer),
     pushedImages,
-    mutatingPolicySupport,
     paramPermissions(authorizer, parts.catalog),
     notificationChannels(authorizer),
     certificateApproval(authorizer),

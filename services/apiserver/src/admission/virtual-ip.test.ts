@@ -1,4 +1,4 @@
-import { AGENT_LEVEL, CONFIGMAPS, type KubeObject, NODES, type Node, type Resource } from "@trireme/api";
+import { CONFIGMAPS, type KubeObject, NODES, type Node, type Resource } from "@trireme/api";
 import { PROVIDED_NODE_IP, SETTINGS_CONFIGMAP } from "@trireme/extensions";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { ADMIN, type Fixture, startPipeline } from "../../testing/fixture.ts";
@@ -9,7 +9,7 @@ const INTERNAL = { type: "InternalIP", address: ADDRESS };
 let fixture: Fixture;
 beforeAll(async () => {
   fixture = await startPipeline();
-  const metadata = { name: "a", annotations: { [AGENT_LEVEL]: "4", [PROVIDED_NODE_IP]: ADDRESS } };
+  const metadata = { name: "a", annotations: { [PROVIDED_NODE_IP]: ADDRESS } };
   await fixture.create({ apiVersion: "v1", kind: "Node", metadata, status: { addresses: [INTERNAL] } } as KubeObject);
 });
 afterAll(() => fixture.stop());
@@ -19,9 +19,7 @@ const patch = (resource: object, at: { name: string; subresource?: string }, bod
 const set = (address: string, more = {}) =>
   patch(CONFIGMAPS, SETTINGS_CONFIGMAP, { data: { "network.virtual-ip": address, ...more } });
 
-it("accepts a free address once all machines can elect its holder", async () => {
-  await expect(set("192.0.2.100")).rejects.toThrow("a is too old");
-  await patch(NODES, { name: "a" }, { metadata: { annotations: { [AGENT_LEVEL]: "5" } } });
+it("accepts only a free address", async () => {
   await expect(set(ADDRESS)).rejects.toThrow("is the address of a server or node");
   await expect(set("10.96.0.9")).rejects.toThrow("is in the cluster's range");
   await expect(set("127.0.0.2")).rejects.toThrow("must be an IPv4 address");

@@ -9,19 +9,10 @@ import {
   ipv4Number,
   parseIpv4,
 } from "@trireme/api";
-import {
-  FAILOVER_LEVELS,
-  addressesOfNode,
-  clusterSettings,
-  electsHolder,
-  isInPool,
-  isSettingsConfigMap,
-} from "@trireme/extensions";
+import { addressesOfNode, clusterSettings, isInPool, isSettingsConfigMap } from "@trireme/extensions";
 import type { ClusterReads } from "../registry/admission.ts";
 import { type Block, formatBlock } from "../registry/allocation/ipv4.ts";
-import { forbidden } from "../registry/errors.ts";
 import { type AdmissionPlugin, isCore } from "./plugin.ts";
-import { oldMemberIn } from "./pushed-images.ts";
 
 /** Rejects a virtual IP whose holder would take the traffic of something else. `ranges` are those of pods and Services. */
 export function virtualIp(ranges: readonly Block[]): AdmissionPlugin {
@@ -34,14 +25,6 @@ export function virtualIp(ranges: readonly Block[]): AdmissionPlugin {
         clusterSettings((object as ConfigMap).data),
         clusterSettings((old as ConfigMap | undefined)?.data),
       ];
-      const outdated =
-        electsHolder(next) && !electsHolder(before) && oldMemberIn((...of) => cluster.list(...of), FAILOVER_LEVELS);
-      if (outdated)
-        throw forbidden(
-          resource,
-          name,
-          `${outdated} is too old to elect the holder of an address; upgrade all machines first`,
-        );
       const address = next["network.virtual-ip"];
       const problem = isInPool(next["services.load-balancer"], address)
         ? "is in the pool of services.load-balancer"

@@ -48,7 +48,7 @@ it("deletes and thins nothing after a start with the clock 40 days ahead", () =>
   expect(expiredSnapshots([all], policyOf(30, cutoff))).toEqual([[]]);
 });
 
-it("does not thin requested backups, or those of older releases", () => {
+it("does not thin requested backups", () => {
   const all = [0, 1, 2].map((n) => snapshot(n * MINUTE, n * MINUTE, []));
   expect(kept([all], 29 * DAY)).toEqual([all]);
 });

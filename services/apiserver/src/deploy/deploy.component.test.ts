@@ -18,8 +18,6 @@ import { afterAll, describe, expect, it } from "vitest";
 import { ADMIN, type Fixture, startPipeline } from "../../testing/fixture.ts";
 import { apiAs } from "../pipeline/caller-api.ts";
 import { requestsOf, specRequestId } from "../registry/kinds/projects.ts";
-import { decodeObject, encodeObject } from "../storage/codec.ts";
-import { keyOfObject } from "../storage/keys.ts";
 import { execute } from "./deploy.ts";
 import type { DeployCall } from "./follow.ts";
 import { readRequest } from "./request.ts";
@@ -212,15 +210,13 @@ describe.concurrent("a manifest", () => {
     await expect(thaw()).rejects.toMatchObject({ code: "AlreadyExists" });
   });
 
-  it("is not executed again if its record is damaged", async () => {
+  it("is not executed again if a user has replaced its record", async () => {
     await send(second, "damaged", manifest("damaged", "1"));
-    const leases = apiAs(second.pipeline, { ...ADMIN, isRecorder: true }).resource<Lease>(LEASES, "damaged");
-    const { name, annotations } = (await leases.list()).items[0]!.metadata;
-    for (const damage of [{ workloads: [1] }, { step: "ended", outcome: { problems: [null] } }]) {
-      const forged = JSON.stringify({ ...JSON.parse(annotations![REQUESTS]!), ...damage });
-      await leases.patch(name, { type: "merge", body: { metadata: { annotations: { [REQUESTS]: forged } } } });
-      await expect(send(second, "damaged", manifest("damaged", "1"))).rejects.toThrow("is malformed");
-    }
+    const leases = api.resource<Lease>(LEASES, "damaged");
+    const { name, annotations = {} } = (await leases.list()).items[0]!.metadata;
+    await leases.delete(name);
+    await leases.create({ metadata: { name, annotations }, spec: {} });
+    await expect(send(second, "damaged", manifest("damaged", "1"))).rejects.toThrow("is malformed");
   });
 });
 
@@ -238,19 +234,6 @@ describe.concurrent("a compose file", () => {
     const message = expect.stringContaining("superseded this one: stop by admin");
     expect(await (await thaw()).follow()).toMatchObject({ type: "Superseded", message });
     expect(await projects(name).get(name)).toMatchObject({ metadata: { generation: 2 }, spec: { suspend: true } });
-  });
-
-  it("is not submitted again after a server of release 0.3.0 has replaced the spec", async () => {
-    await send(second, "mixed", compose);
-    const key = keyOfObject(PROJECTS, "mixed", "mixed");
-    const { metadata, ...rest } = decodeObject((await store.range({ key })).kvs[0]!.value, 0);
-    await store.put({
-      key,
-      value: encodeObject({ ...rest, metadata: { ...metadata, generation: 2 }, spec: {} } as Project),
-    });
-    await writeSpec(storeOf(api, "mixed"), { cause: "third" });
-    const message = expect.stringContaining("not recorded");
-    expect(await (await send(second, "mixed", compose)).follow()).toMatchObject({ type: "Superseded", message });
   });
 
   it("is among the 20 requests of its Project, which no user can change", async () => {

@@ -1,12 +1,12 @@
 /** A request with a manifest is recorded in a Lease of its namespace, with the caller's rights. */
 import { type Api, LEASES, type Lease, REQUESTS, type Resource, type ResourceApi } from "@trireme/api";
-import { TriremeError, ignoring, isRecord, tryParseJson } from "@trireme/base";
+import { TriremeError, ignoring, tryParseJson } from "@trireme/base";
 import type { Outcome } from "@trireme/release";
 import { RECORDED_REQUESTS } from "../registry/kinds/projects.ts";
 import type { Fence } from "../request/request.ts";
 import { keyOfObject } from "../storage/keys.ts";
 import type { Request } from "./request.ts";
-import { WORKLOADS, type WorkloadRef } from "./workloads.ts";
+import type { WorkloadRef } from "./workloads.ts";
 
 const PREFIX = "tri-deploy-";
 
@@ -53,7 +53,7 @@ export class Records {
     return { election: this.name, key: this.storeKey, revision: Number(record?.lease.metadata.resourceVersion ?? 0) };
   }
 
-  /** Throws NotFound, or Invalid if a user has damaged the record. */
+  /** Throws NotFound, or Invalid if a user has created the Lease. */
   async read(): Promise<RequestRecord> {
     const lease = await this.leases.get(this.name);
     const state = stateOf(lease);
@@ -84,25 +84,7 @@ export class Records {
   }
 }
 
-/** A server of release 0.3.0 lets users write the annotation. */
+/** Returns undefined for a Lease that a user has created, since users cannot write the annotation. */
 function stateOf({ metadata }: Lease): State | undefined {
-  const state = tryParseJson(metadata.annotations?.[REQUESTS] ?? "");
-  if (!isRecord(state)) return undefined;
-  const { step, before, workloads, outcome, startedAt, timeoutMs } = state;
-  const isWorkload = (one: unknown): boolean =>
-    isRecord(one) && WORKLOADS.some(({ kind }) => kind === one["kind"]) && typeof one["namespace"] === "string";
-  const isWellFormed =
-    (step === "writing" && Array.isArray(before)) ||
-    (step === "rolling out" && Array.isArray(workloads) && workloads.every(isWorkload)) ||
-    (step === "ended" && isOutcome(outcome));
-  return isWellFormed && Number.isFinite(startedAt) && Number.isFinite(timeoutMs)
-    ? (state as unknown as State)
-    : undefined;
-}
-
-function isOutcome(value: unknown): boolean {
-  const { problems, ...rest } = isRecord(value) ? value : {};
-  const hasOnlyTexts = (one: unknown): boolean =>
-    isRecord(one) && Object.values(one).every((text) => typeof text === "string");
-  return Array.isArray(problems) && [rest, ...problems].every(hasOnlyTexts);
+  return tryParseJson(metadata.annotations?.[REQUESTS] ?? "") as State | undefined;
 }

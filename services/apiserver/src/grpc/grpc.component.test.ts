@@ -16,6 +16,7 @@ import {
   type WhyResponse,
 } from "@trireme/proto/trireme/api/v1/manifest";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { eventTypeName } from "../../testing/grpc-fixture.ts";
 import { type ServerFixture, startServer } from "../../testing/server-fixture.ts";
 
 let server: ServerFixture;
@@ -86,11 +87,11 @@ describe("ManifestService", () => {
       labelSelector: "",
       fieldSelector: "",
       resourceVersion: "",
-      allowBookmarks: false,
       readable: false,
     });
-    watch.on("data", ({ type, json }: WatchResponse) => {
-      if (type !== "BOOKMARK") events.push(`${type} ${JSON.parse(json.toString()).spec.replicas}`);
+    watch.on("data", ({ eventType, json }: WatchResponse) => {
+      const type = eventTypeName(eventType);
+      if (type !== "HEARTBEAT") events.push(`${type} ${JSON.parse(json.toString()).spec.replicas}`);
     });
     watch.on("error", () => events.push("end"));
     expect(outcomes(await apply(WEB, { dryRun: true }))).toEqual([Outcome.CREATED]);
@@ -141,7 +142,7 @@ describe("ManifestService", () => {
     const stale = call<ScaleResponse>((done) => client.scale({ object: web, replicas: 6, currentReplicas: 4 }, done));
     await expect(stale).rejects.toMatchObject({ code: status.ABORTED });
     const deleted = await call<DeleteResponse>((done) =>
-      client.delete({ object: web, propagation: 0, propagationPolicy: "", dryRun: false, readable: false }, done),
+      client.delete({ object: web, propagation: 0, dryRun: false, readable: false }, done),
     );
     expect(deleted.gone).toBe(true);
     await expect.poll(() => events).toEqual(["ADDED 2", "MODIFIED 3", "MODIFIED 4", "MODIFIED 5", "DELETED 5"]);

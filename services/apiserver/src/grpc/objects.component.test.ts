@@ -151,7 +151,6 @@ describe("Patch", () => {
   });
 
   it.each([
-    // The type of a 0.3.0 client is in a reserved field, so it arrives like this.
     ["type: Required value", PatchType.UNSPECIFIED, {}, {}],
     ["type: Unsupported value", 99 as PatchType, {}, {}],
     ["patch: Required value", PatchType.MERGE, "", {}],
@@ -189,8 +188,6 @@ describe("Delete", () => {
     [{ propagation: PropagationPolicy.BACKGROUND }, undefined],
     [{ propagation: PropagationPolicy.FOREGROUND }, ["foregroundDeletion"]],
     [{ propagation: PropagationPolicy.ORPHAN }, ["orphan"]],
-    [{ propagationPolicy: "Orphan" }, ["orphan"]],
-    [{ propagationPolicy: "Orphan", propagation: PropagationPolicy.ORPHAN }, ["orphan"]],
   ])("with %j leaves the finalizers %j to the garbage collector", async (request, finalizers) => {
     const response = await tryDelete(request);
     expect([response.gone, parse(response).metadata.finalizers]).toEqual([finalizers === undefined, finalizers]);
@@ -198,8 +195,6 @@ describe("Delete", () => {
   });
 
   it.each([
-    ["INVALID_ARGUMENT", { propagationPolicy: "Orphan", propagation: PropagationPolicy.BACKGROUND }],
-    ["INVALID_ARGUMENT", { propagationPolicy: "orphan" }],
     ["INVALID_ARGUMENT", { propagation: 99 as PropagationPolicy }],
     ["INVALID_ARGUMENT", { gracePeriodSeconds: -1n }],
     ["INVALID_ARGUMENT", { uid: "" }],

@@ -79,12 +79,8 @@ export function deletionOptionsOf(request: DeleteRequest): DeletionOptions {
   return { gracePeriodSeconds, propagationPolicy: propagationOf(request), uid, resourceVersion, dryRun };
 }
 
-function propagationOf({ propagation, propagationPolicy: text }: DeleteRequest): string {
-  // Ignoring the text of a 0.3.0 client would delete the dependents that it wants to keep.
-  if (propagation === PropagationPolicy.UNSPECIFIED) return text || "Background";
-  const policy = known("propagation", POLICIES, propagation);
-  if (text === "" || text === policy) return policy;
-  throw new TriremeError("BadRequest", `propagation_policy: Invalid value: "${text}": propagation is ${policy}`);
+function propagationOf({ propagation }: DeleteRequest): string {
+  return propagation === PropagationPolicy.UNSPECIFIED ? "Background" : known("propagation", POLICIES, propagation);
 }
 
 /** Looks up the value of an enum, which a newer client may have extended. */

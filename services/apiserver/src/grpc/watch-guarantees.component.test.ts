@@ -16,6 +16,7 @@ import {
   type WatchResponse,
 } from "@trireme/proto/trireme/api/v1/manifest";
 import { afterAll, beforeAll, expect, it } from "vitest";
+import { eventTypeName } from "../../testing/grpc-fixture.ts";
 import { type ServerFixture, startServer } from "../../testing/server-fixture.ts";
 
 const BURSTS = 4;
@@ -73,8 +74,9 @@ function openWatches(from: number): Watch[] {
   });
   const received: unknown[] = [];
   const call = grpc.watch(WatchRequest.fromPartial({ resource: CONFIGMAPS, namespace: "default", ...options }));
-  call.on("data", ({ type, eventType, json }: WatchResponse) => {
-    if (eventType !== EventType.HEARTBEAT) received.push(changeOf(type, JSON.parse(json.toString())));
+  call.on("data", ({ eventType, json }: WatchResponse) => {
+    if (eventType !== EventType.HEARTBEAT)
+      received.push(changeOf(eventTypeName(eventType), JSON.parse(json.toString())));
   });
   call.on("error", (error) => received.push(error));
   stopped.signal.addEventListener("abort", () => call.cancel());

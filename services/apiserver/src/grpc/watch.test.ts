@@ -1,11 +1,12 @@
 /** Goal: Watch keeps the promises of manifest.proto. Method: a pipeline and its readiness, on a manual clock. */
 import { setImmediate } from "node:timers/promises";
-import { CONFIGMAPS, type KubeObject, type Resource } from "@trireme/api";
+import { CONFIGMAPS, type Resource } from "@trireme/api";
 import { ManualClock, errorFrom } from "@trireme/base";
 import { EventType, WatchRequest, type WatchResponse } from "@trireme/proto/trireme/api/v1/manifest";
 import { createMemoryStore } from "@trireme/store-client";
 import { silentLogger } from "@trireme/telemetry";
 import { afterEach, beforeEach, expect, it } from "vitest";
+import { eventTypeName } from "../../testing/grpc-fixture.ts";
 import { ADMIN, type Fixture, startPipeline } from "../../testing/fixture.ts";
 import { Readiness } from "../http/health.ts";
 import { watchMessages } from "./watch.ts";
@@ -69,8 +70,8 @@ async function watch(request: Partial<WatchRequest> = {}): Promise<Watch> {
 function eventsOf({ messages }: Watch): string[] {
   return messages
     .filter(({ eventType }) => eventType !== EventType.HEARTBEAT)
-    .map(({ type, eventType, json, resourceVersion }) => {
-      expect(eventType).toBe(EventType[type as keyof typeof EventType]);
+    .map(({ eventType, json, resourceVersion }) => {
+      const type = eventTypeName(eventType);
       return `${type} ${JSON.parse(json.toString()).metadata.name} ${resourceVersion}`.trim();
     });
 }
@@ -123,12 +124,6 @@ it("sends the newest version at once and within every 2 s, although no object ma
     await pass(1900);
     expect(watched.messages.at(-1)).toMatchObject({ eventType: EventType.HEARTBEAT, resourceVersion });
   }
-});
-
-it("sends heartbeats as bookmarks to a client of 0.3.0", async () => {
-  const [first] = (await watch({ allowBookmarks: true })).messages;
-  const bookmark = JSON.parse(first!.json.toString()) as KubeObject;
-  expect([first!.type, bookmark.metadata]).toEqual(["BOOKMARK", { resourceVersion: first!.resourceVersion }]);
 });
 
 it("ends as unavailable, and sends no more heartbeats, once the server has lost the majority", async () => {

@@ -1,10 +1,8 @@
 import { TriremeError, untilNextPeriod } from "@trireme/base";
-import { apiVersionOf } from "@trireme/api";
 import { EventType, type WatchRequest, type WatchResponse } from "@trireme/proto/trireme/api/v1/manifest";
-import type { Target } from "../request/request.ts";
 import type { GrpcParts } from "./call-authenticator.ts";
 import type { CallContext } from "./call-handler.ts";
-import { encode, encodeStored } from "./rendering.ts";
+import { encodeStored } from "./rendering.ts";
 import { targetOf } from "./targets.ts";
 
 /** Half of the longest silence that the API allows. */
@@ -40,11 +38,11 @@ export async function* watchMessages(
         if (item.type === "ERROR") throw item.error;
         if (item.type === "BOOKMARK") {
           isInitial = false;
-          yield heartbeat(of, String(item.revision), request);
+          yield { eventType: EventType.HEARTBEAT, resourceVersion: String(item.revision), json: Buffer.alloc(0) };
         } else {
           const { type, state } = item;
           const version = isInitial ? "" : String(state.revision);
-          yield { type, eventType: EventType[type], resourceVersion: version, ...encodeStored(of, state, readable) };
+          yield { eventType: EventType[type], resourceVersion: version, ...encodeStored(of, state, readable) };
         }
       }
     }
@@ -54,14 +52,6 @@ export async function* watchMessages(
     cancel?.();
     close();
   }
-}
-
-function heartbeat(of: Target, resourceVersion: string, { allowBookmarks, readable }: WatchRequest): WatchResponse {
-  const message = { type: "BOOKMARK", eventType: EventType.HEARTBEAT, resourceVersion, json: Buffer.alloc(0) };
-  if (!allowBookmarks) return message;
-  const served = of.served ?? of.resource;
-  const bookmark = { kind: served.kind, apiVersion: apiVersionOf(served), metadata: { resourceVersion } };
-  return { ...message, ...encode(bookmark, readable) };
 }
 
 function unavailable(message: string): TriremeError {

@@ -1,6 +1,6 @@
 /** Goal: nodes receive only the fields of other nodes and their pods that routes and NetworkPolicies need. */
 import { type KubeObject, NODES, PODS, type Resource, WIREGUARD_KEY } from "@trireme/api";
-import { AGENT_LEVEL, PODS_WITH_ADDRESS, otherNodesSelector } from "@trireme/extensions";
+import { PODS_WITH_ADDRESS, otherNodesSelector } from "@trireme/extensions";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { ADMIN, type Fixture, callerNamed, podNamed, startPipeline } from "../../testing/fixture.ts";
 
@@ -78,7 +78,7 @@ it("a get returns the whole pod only to its own node", async () => {
 
 it("a node receives other nodes reduced and without their status reports, if it selects them", async () => {
   const nodes = { resource: NODES as Resource, namespace: undefined };
-  const annotations = { [WIREGUARD_KEY]: Buffer.alloc(32).toString("base64"), [AGENT_LEVEL]: "2" };
+  const annotations = { [WIREGUARD_KEY]: Buffer.alloc(32).toString("base64") };
   const status = { addresses: [{ type: "InternalIP", address: "192.0.2.2" }] };
   const metadata = { name: "n2", annotations: { ...annotations, other: "unread" } };
   await fixture.create(

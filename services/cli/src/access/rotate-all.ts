@@ -1,6 +1,6 @@
 /** The parts of `certs rotate --all` beside the CAs. See the DESIGN.md of pki. */
-import { CONFIGMAPS, type ConfigMap, HOST_LABEL, NODES, type Node, SECRETS, type Secret } from "@trireme/api";
-import { KUBERNETES_VERSION, ignoring } from "@trireme/base";
+import { CONFIGMAPS, type ConfigMap, HOST_LABEL, SECRETS, type Secret } from "@trireme/api";
+import { ignoring } from "@trireme/base";
 import { type ApiClient, errorFromResponse } from "@trireme/client";
 import type { RotationReport } from "@trireme/extensions";
 import { loadBusIdentities } from "@trireme/machine";
@@ -48,14 +48,6 @@ export async function createAllKeys(
   if (!hosts.some(({ role, hostId }) => role === "server" && hostId === own)) {
     throw cliError("conflict", `no server of the cluster has this machine's host id ${own}`, {
       fix: "run this command on another server",
-    });
-  }
-  // The agent of release 0.3.0 would keep the old NATS credentials and tokens of its pods.
-  const { items } = await client.resource<Node>(NODES).list();
-  const older = items.find(({ status }) => status?.nodeInfo?.kubeletVersion !== KUBERNETES_VERSION)?.metadata.name;
-  if (older !== undefined) {
-    throw cliError("conflict", `node "${older}" runs another release; nothing was changed`, {
-      fix: "upgrade it, or remove it with `tri node remove`",
     });
   }
   const files = {

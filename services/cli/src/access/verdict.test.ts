@@ -3,17 +3,14 @@ import type { ApiClient } from "@trireme/client";
 import { expect, it } from "vitest";
 import { isFailure, readVerdict } from "./verdict.ts";
 
-it.each([
-  ["ServiceUnavailable", true],
-  ["NotFound", false],
-] as const)("after the error %s, that the health is unknown is a failure: %s", async (code, expected) => {
-  const reject = () => Promise.reject(new TriremeError(code, "no reports"));
+it("counts an unknown health as a failure", async () => {
+  const reject = () => Promise.reject(new TriremeError("ServiceUnavailable", "no reports"));
   const client = {
     resource: () => ({ list: reject, get: reject }),
     raw: async () => ({ status: 403 }),
   } as unknown as ApiClient;
   const verdict = await readVerdict(client, undefined);
-  expect([verdict.state, isFailure(verdict)]).toEqual(["Unknown", expected]);
+  expect([verdict.state, isFailure(verdict)]).toEqual(["Unknown", true]);
 });
 
 const LOST = [{ name: "s1", version: "1", raft: { role: "candidate" } }, { name: "s2" }, { name: "s3" }];

@@ -1,5 +1,5 @@
 import { COMPONENTSTATUSES, type ComponentStatus, HEALTHREPORTS, type HealthReport } from "@trireme/api";
-import { errorFrom, hasCode, ignoring, parseJson } from "@trireme/base";
+import { errorFrom, ignoring, parseJson } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import { CLUSTER_PATH, type ClusterStatus } from "@trireme/extensions";
 import {
@@ -17,7 +17,6 @@ import {
 import { type Paint, plainLine } from "../colour.ts";
 
 const MAX_PROBLEMS = 20;
-const TOO_OLD = "this cluster is too old to report its health; `tri why -A` checks its services";
 
 /** Returns the cluster's verdict on one namespace, or on all. If the reports may be stale, it names the cause. */
 export async function readVerdict(client: ApiClient, namespace: string | undefined): Promise<Verdict> {
@@ -57,13 +56,13 @@ async function verdictFrom(client: ApiClient, reports: Promise<readonly HealthRe
     ]);
     return controllers?.conditions?.[0]?.status === "False" ? unknownVerdict(NO_LEADER) : verdictOf(items);
   } catch (thrown) {
-    return unknownVerdict(hasCode(thrown, "NotFound") ? TOO_OLD : errorFrom(thrown).message);
+    return unknownVerdict(errorFrom(thrown).message);
   }
 }
 
 /** Whether an application is down, or the cluster has failed to report its health. */
-export function isFailure({ state, summary }: Verdict): boolean {
-  return state === "Down" || (state === "Unknown" && summary !== TOO_OLD);
+export function isFailure({ state }: Verdict): boolean {
+  return state === "Down" || state === "Unknown";
 }
 
 /** Returns the problems with their fixes, or else one line on the whole. */

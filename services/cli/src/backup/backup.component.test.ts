@@ -325,17 +325,9 @@ describe("a backup file", () => {
   });
 });
 
-describe("a release before 0.3.0", async () => {
-  it.each([
-    ["its format", Buffer.from("TRIBACKP\0\x01".padEnd(100))],
-    ["its cluster", await archived([first, entry("shared/ca.crt", OLD_CA), proof, entry("store/000000")])],
-  ])("is named for a backup of %s, which is neither unpacked nor changed", async (_, old) => {
-    await expect(unpacked(old)).rejects.toThrow("a release before 0.3.0");
-    expect(readFileSync(join(dir, "input"))).toEqual(old);
-    expect(statSync(join(dir, "staging/store.snapshot")).size).toBe(0);
-  });
-
-  it("is named for its recovery key", () => {
-    expect(() => parseSecret("TRIREC-P3K5-KK11")).toThrow("a release before 0.3.0");
-  });
+it("refuses a backup of a cluster that a release before 0.3.0 created, and neither unpacks nor changes it", async () => {
+  const old = await archived([first, entry("shared/ca.crt", OLD_CA), proof, entry("store/000000")]);
+  await expect(unpacked(old)).rejects.toThrow("a release before 0.3.0");
+  expect(readFileSync(join(dir, "input"))).toEqual(old);
+  expect(statSync(join(dir, "staging/store.snapshot")).size).toBe(0);
 });

@@ -68,7 +68,7 @@ async function fromSource(
       const keys = { ...shared, ...source.pending };
       // A restore would reject the backup.
       if (!hasProofFor(to, keys)) {
-        const message = `recovery key ${to.id} has no proof, like the keys of releases before 0.3.0`;
+        const message = `this server has no proof for the recovery key ${to.id}`;
         throw cliError("wrong-recovery-key", message, { fix: "run `tri cluster backup recovery-key --new`" });
       }
       const written = await source.withSnapshot(async ({ revision, pieces }) => {

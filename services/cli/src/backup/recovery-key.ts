@@ -62,10 +62,6 @@ export function hasProofFor({ id }: RecoveryPublic, files: SharedFiles): boolean
 /** Parses a typed private key: ignores case, spaces, dashes and comment lines, and accepts similar letters. */
 export function parseSecret(typed: string): RecoveryPrivate {
   const text = typed.toUpperCase().replaceAll(/^#.*|[\s-]/gm, "");
-  if (text.startsWith("TRIREC")) {
-    const fix = "restore its backups with release 0.3.0";
-    throw new TriremeError("BadRequest", `a key that begins with TRIREC is of a release before 0.3.0: ${fix}`);
-  }
   const prefix = `${AGE_PREFIX.replaceAll("-", "")}1`;
   if (!text.startsWith(prefix)) throw notAKey(`it does not begin with ${AGE_PREFIX}1`);
   const digits = text.slice(prefix.length).replaceAll("O", "0").replaceAll(/[1I]/g, "L");

@@ -80,11 +80,6 @@ export function saveStateFile(
     const keys = JSON.parse(await repository.run(["key", "list", "--json"])) as { id: string; userName: string }[];
     const user = DERIVED + key.id;
     if (!keys.some(({ userName }) => userName === user)) {
-      const isOld = !keys.some(({ userName }) => userName.startsWith(DERIVED)) && (await repository.list()).length > 0;
-      if (isOld) {
-        const fix = "run `tri backup enable` with a new repository";
-        throw cliError("backup-failed", "a release before 0.3.0 wrote the repository", { place: place.root, fix });
-      }
       const source = join(folder, "password");
       await writeFile(source, passwordOf(key));
       await repository.run(["key", "add", `--user=${user}`, `--new-password-file=${source}`], { mount: { source } });
@@ -111,7 +106,7 @@ export function withStateFile<T>(root: string, key: RecoveryPublic, work: (file:
       if (reasonOf(cause) !== "WrongPassword") throw cause;
       throw cliError("wrong-recovery-key", `recovery key ${key.id} does not open the repository`, {
         place: root,
-        fix: "use the cluster's newest key; the repository of a release before 0.3.0 needs release 0.3.0",
+        fix: "use the cluster's newest key",
       });
     });
     return work(join(folder, FILE));

@@ -16,9 +16,6 @@ import {
 import { AGE_MAGIC, decrypt } from "./cipher.ts";
 import { PROOF_FILE, type RecoveryPrivate } from "./recovery-key.ts";
 
-/** The first bytes of the backups that releases before 0.3.0 wrote. */
-const OLD_MAGIC = "TRIBACKP";
-
 /** Size limit for shared files. These are keys and certificates, normally a few kilobytes each. */
 const MAX_SHARED_BYTES = 1024 * 1024;
 
@@ -95,7 +92,6 @@ function oldBackup(): Error {
 
 async function readFiles(input: FileHandle, secret: RecoveryPrivate): Promise<AsyncIterable<ArchiveFile>> {
   const start = (await input.read({ buffer: Buffer.alloc(AGE_MAGIC.length), position: 0 })).buffer.toString("latin1");
-  if (start.startsWith(OLD_MAGIC)) throw oldBackup();
   if (start !== AGE_MAGIC) throw notABackup();
   const { size } = await input.stat();
   return unpackFiles(decrypt(input.createReadStream({ autoClose: false }), size, secret));

@@ -23,9 +23,9 @@ it.each([
   expect(checkEscapes(program, release)[0]?.message.match(/\d{5}/g)?.join(" ")).toBe(ids);
 });
 
-it("warns once for the nodes with the same release, and skips older agents", () => {
+it("warns once for the nodes with the same release, and skips nodes without a report", () => {
   const annotations = { [RUNTIME_RELEASES]: "containerd=2.1.9,runc=1.3.0" };
-  const nodes = [{ name: "a", annotations }, { name: "b", annotations }, { name: "old" }];
+  const nodes = [{ name: "a", annotations }, { name: "b", annotations }, { name: "new" }];
   expect(checkNodeEscapes(nodes.map((metadata) => ({ metadata })))).toMatchObject([
     {
       level: "warn",

@@ -3,7 +3,7 @@ import { chmodSync, statSync, writeFileSync } from "node:fs";
 import type { ProjectSpec } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
 import { isApplied } from "@trireme/compose";
-import { MAX_LOSS, PATRONI_IMAGE } from "@trireme/extensions";
+import { PATRONI_IMAGE } from "@trireme/extensions";
 import {
   DEFAULT_TIMEOUT_MS,
   type Plan,
@@ -37,7 +37,6 @@ import { printLine, printNote } from "../objects/output.ts";
 import { type Progress, progressMode } from "../progress.ts";
 import { ensureBuilt } from "../setup/checkout.ts";
 import { backupWarnings } from "../volumes/backup-notice.ts";
-import { requireFailoverSupport } from "./failover-support.ts";
 import { type Fill, type FillOptions, fillVolumes, planFills, withPendingMark } from "./fill.ts";
 import { checkSharedMounts } from "./mounts.ts";
 import { type Planned, isProjectChange, printChanges, printUrls } from "./plan-output.ts";
@@ -104,8 +103,6 @@ export async function planDeploy(
     ...one,
     manifest: { ...asApplied(one.object), ...placeInFiles(one.object, plan!) },
   }));
-  if ([...own, ...resolved].some(({ object }) => object.metadata.annotations?.[MAX_LOSS]))
-    await requireFailoverSupport(client, "max_loss");
   // Unlike the server's rejection, this check names the holder of a port.
   if (own.some(({ object, rejection }) => rejection && object.kind === "Service")) await checkPorts(access, own, true);
   const changes = await planChanges(client, resolved, own);

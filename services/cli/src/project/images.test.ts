@@ -29,7 +29,6 @@ interface Cluster {
 
 function clientOf({ architectures = ["amd64"], inspect }: Cluster): ApiClient {
   const raw = async (_: string, path: string, { body = "" } = {}) => {
-    if (path === "/version") return { status: 200, body: Buffer.from('{"gitVersion":"v1.36.0+trireme-0.4.0"}') };
     const result = path.includes("/list?")
       ? { images: [{ name: "shop.trireme.local/nginx:1" }], architectures }
       : inspect(JSON.parse(body));
@@ -50,7 +49,7 @@ async function resolve(
   const images = [{ key: "db", service: "db", image: PIN.image, pull: "missing", place, ...service }];
   const draft = { name: "shop", builds, inactive: [], images } as unknown as Conversion;
   const progress = createProgress((line) => void notes.push(line));
-  const latest = { name: "shop", objects: [], inactive: [], images: {}, pins: cluster.pins } as ProjectVersion;
+  const latest = { name: "shop", objects: [], inactive: [], pins: cluster.pins } as ProjectVersion;
   const resolved = await resolveImages(clientOf(cluster), draft, [{ version: latest }], { progress, ...options });
   return { db: [...resolved.values()].map(imageInfoOf)[0], notes: notes.join("") };
 }
@@ -69,14 +68,6 @@ it("builds a context once, for the architecture of the nodes", () => {
 });
 
 describe("resolveImages", () => {
-  it("reads the version that release 0.3.0 has pinned again, once its service has standbys", async () => {
-    const config = { Env: ["PGDATA=/data"], Cmd: ["postgres"] };
-    const inspect = ({ image }: InspectRequest): Inspection =>
-      image === PIN.reference ? { status: "found", image: { ...PIN, config } } : { status: "unchanged" };
-    const { db } = await resolve({ inspect, pins: { db: PIN } }, { hasStandbys: true });
-    expect(db).toMatchObject({ reference: PIN.reference, postgres: { command: ["postgres"] } });
-  });
-
   it("advises a login for a refused pull, before any build", async () => {
     const inspect = (): Inspection => ({ status: "missing", message: "401", needsLogin: true });
     await expect(resolve({ inspect }, { image: "ghcr.io/a/db" }, {}, [buildOf("web")])).rejects.toMatchObject({

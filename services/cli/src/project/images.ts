@@ -7,7 +7,6 @@ import { ImageApi } from "../images/image-api.ts";
 import { printable } from "../objects/output.ts";
 import type { Progress } from "../progress.ts";
 import { buildForProject } from "./build.ts";
-import { requireFailoverSupport } from "./failover-support.ts";
 
 /** A plan builds nothing. */
 export interface ImageOptions extends Pick<PinOptions, "pull" | "isPlan"> {
@@ -28,7 +27,6 @@ export async function resolveImages(
   revisions: readonly Pick<Revision, "version">[],
   { build = true, isPlan, only, progress, pull }: ImageOptions,
 ): Promise<Map<ServiceImage, Pin>> {
-  if (images.some(({ hasStandbys }) => hasStandbys)) await requireFailoverSupport(client, "standbys");
   const api = new ImageApi(client, name);
   const due = isPlan || !build ? [] : builds.filter(({ service }) => only?.includes(service) ?? true);
   if (isPlan) for (const { service } of builds) progress.note(`the image of ${service} is not built for a plan`);

@@ -125,8 +125,7 @@ async function requestRemoval(
       problems.map((one) => locatedProblem(one, [])),
       { outcome },
     );
-  if (phase !== "Suspended") return phase === "Removed";
-  throw cliError("conflict", `the servers are too old to remove ${name}`, { fix: "finish their upgrade first" });
+  return phase === "Removed";
 }
 
 /** Leaves out claims, volumes and the namespaces that have claims, and prints a line for each. */

@@ -11,7 +11,6 @@ import {
 import {
   ADDRESS_HOLDER,
   DISK_IS_LOW,
-  AGENT_LEVEL,
   LOCAL_PATH_ROOT,
   NODE_SHUTTING_DOWN,
   PROVIDED_NODE_IP,
@@ -103,7 +102,6 @@ export function annotationsOf(machine: MachineFacts): Record<string, string> {
     ...(externalCloudProvider && { [PROVIDED_NODE_IP]: address }),
     [LOCAL_PATH_ROOT]: localPathRoot,
     [WIREGUARD_KEY]: wireguardKey,
-    [AGENT_LEVEL]: "5",
     [RUNTIME_RELEASES]: runtimeReleases,
   };
 }

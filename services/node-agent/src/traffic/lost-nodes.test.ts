@@ -13,6 +13,6 @@ it("detects a node that is ready again, or that has rebooted before its loss was
   expect(hasReturned(node("Unknown", "a"), node("True", "a"))).toBe(true);
   expect(hasReturned(node("True", "a"), node("True", "b"))).toBe(true);
   expect(hasReturned(node("True", "a"), node("Unknown", "a"))).toBe(false);
-  // Release 0.3.0 omits the boot ID of other nodes.
+  // A new Node has no boot ID yet.
   expect(hasReturned(node("True"), node("True", "a"))).toBe(false);
 });

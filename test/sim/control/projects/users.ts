@@ -180,7 +180,7 @@ export class Users {
     const { revisions } = await readRecord(this.store, (_, reason) => time.fail(new Error(reason)));
     const objects = revisionObjects(whole, skipServices, revisions.at(-1)?.version.objects ?? []);
     const inactive = orphans.filter((name) => !objects.some(({ metadata }) => metadata.name === name));
-    const version = { name: NAMESPACE, objects, inactive, declared: Object.keys(file), images: {}, pins: {} };
+    const version = { name: NAMESPACE, objects, inactive, declared: Object.keys(file), pins: {} };
     if (killedAt === "claims") return undefined;
     const claims = cluster.client.resource(PERSISTENTVOLUMECLAIMS, NAMESPACE);
     for (const body of selectedObjects(whole.objects, skipServices)) {

@@ -1,6 +1,6 @@
 /** The checks that stop an apply before a service would start without its data. */
 import type { Deployment } from "@trireme/api";
-import { ORPHANED_VOLUME, VOLUME_ANNOTATIONS, WARM_UP_SECONDS, isReleased } from "@trireme/extensions";
+import { ORPHANED_VOLUME, WARM_UP_SECONDS } from "@trireme/extensions";
 import { serviceName } from "../../names.ts";
 import type { Value } from "../../value.ts";
 import type { Claim, Context, Service } from "../context.ts";
@@ -11,13 +11,6 @@ import { isExternal } from "../stored-files.ts";
 export function checkData(context: Context): void {
   const { claims, project, storage } = context;
   if (storage === undefined) return;
-  // Such a claim has no record of its content, so its mount would get a new, empty volume.
-  const old = storage.claims.find((one) => isReleased(one) && !one.metadata.annotations?.[VOLUME_ANNOTATIONS.source]);
-  if (old !== undefined) {
-    const { name } = old.metadata;
-    const fix = `apply the project once with the \`tri\` of release 0.3.0; if it no longer uses ${name}, delete that volume`;
-    project.root.fail(`a release before 0.3.0 created the volume ${name}`, fix, "data");
-  }
   for (const name of storage.reuse ?? []) {
     if (claims.get(name)?.existing !== undefined) continue;
     const fix = `name a volume that the service has used at the same path; see \`tri get pvc -n ${project.name}\``;

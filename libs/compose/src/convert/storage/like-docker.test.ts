@@ -36,7 +36,7 @@ services: {web: {image: a, secrets: [token], volumes: [./app.conf:/a:ro, ./tls.k
     expect(paths(applied(web(), { machine, switched: ["web"] }, copied))).toHaveLength(2);
   });
 
-  it("of secrets that release 0.3.0 has mounted become copies, unless another machine applies", () => {
+  it("that turn into secrets become copies, unless another machine applies", () => {
     const mounted = applied("services: {web: {image: a, volumes: [./token:/run/secrets/token:ro]}}", { machine });
     const next = "services: {web: {image: a, secrets: [token]}}\nsecrets: {token: {file: token}}";
     expect([{ machine }, {}].map((from) => paths(applied(next, from, mounted)))).toEqual([[], ["/shop/token"]]);

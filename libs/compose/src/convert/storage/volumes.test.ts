@@ -1,5 +1,5 @@
 import type { KubeObject, PersistentVolumeClaim, StatefulSet } from "@trireme/api";
-import { COMPOSE_MANAGER, ORPHANED_VOLUME, VOLUME_ANNOTATIONS } from "@trireme/extensions";
+import { ORPHANED_VOLUME, VOLUME_ANNOTATIONS } from "@trireme/extensions";
 import { describe, expect, it } from "vitest";
 import { projectOf } from "../../../testing/project.ts";
 import {
@@ -10,7 +10,6 @@ import {
   convert,
   folderModeChanges,
 } from "../../index.ts";
-import { checksum } from "../../names.ts";
 
 const HERE = { node: "one", canShare: true };
 const ROWS = { "data/rows": "1" };
@@ -310,15 +309,6 @@ describe("a project whose workloads were not converted", () => {
       workloads: [{ metadata: { name: "db" }, spec } as KubeObject],
     };
   }
-
-  it("is refused if a release before 0.3.0 created one of its claims, also after down", () => {
-    const name = `data-${checksum("./data")}`;
-    const claims = [{ metadata: { name, managedFields: [{ manager: COMPOSE_MANAGER }] }, spec: {} }];
-    for (const workloads of [deployed({ "/d": name }).workloads, []]) {
-      const apply = () => applied({ db: "volumes: [./data:/d]" }, { claims, workloads, switched: ["db"] });
-      expect(refusal(apply)).toContain(`a release before 0.3.0 created the volume ${name}`);
-    }
-  });
 
   it("does not discard the data in a VOLUME when the image changes, or when a mount is added", () => {
     const options = { ...deployed({}), declared: ["/data"], machine: HERE };

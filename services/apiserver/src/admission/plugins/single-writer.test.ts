@@ -1,12 +1,5 @@
 import { DEPLOYMENTS, type KubeObject, REPLICASETS, type Resource, STATEFULSETS } from "@trireme/api";
-import {
-  AGENT_LEVEL,
-  FAILOVER_LEVELS,
-  REPLICATED_CLAIM,
-  STANDBYS_LABEL,
-  WARM_UP_SECONDS,
-  WRITERS,
-} from "@trireme/extensions";
+import { REPLICATED_CLAIM, STANDBYS_LABEL, WARM_UP_SECONDS, WRITERS } from "@trireme/extensions";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { ADMIN, type Fixture, startPipeline } from "../../../testing/fixture.ts";
 
@@ -102,16 +95,16 @@ it("rejects a rolling update, a mistyped annotation and an autoscaler", async ()
   await expect(fixture.create(autoscaler)).rejects.toThrow(REFUSAL);
 });
 
-it("admits the members of a database with enough nodes that support them, and only in their number", async () => {
+it("admits the members of a database with enough nodes, and only in their number", async () => {
   const labels = { [STANDBYS_LABEL]: "2" };
   const pod = { containers: [{ name: "c", image: "postgres" }] };
   const template = { metadata: { labels, annotations: { [REPLICATED_CLAIM]: "data" } }, spec: pod };
   const members = () => create(STATEFULSETS, { spec: { replicas: 3, selector: { matchLabels: labels }, template } });
-  const addNode = (name: string, key: string, level = FAILOVER_LEVELS.agent) =>
+  const addNode = (name: string, key: string) =>
     fixture.create({
       apiVersion: "v1",
       kind: "Node",
-      metadata: { name, annotations: { [AGENT_LEVEL]: String(level) } },
+      metadata: { name },
       spec: { taints: [{ key, effect: "NoSchedule" }] },
     } as KubeObject);
   await addNode("reserved", "dedicated");
@@ -123,6 +116,4 @@ it("admits the members of a database with enough nodes that support them, and on
   for (const count of [0, 3]) await set.scale(count);
   const plain = { spec: { template: { metadata: { annotations: null } } } };
   await expect(set.patch(plain)).rejects.toThrow("cannot change");
-  await addNode("old", "dedicated", FAILOVER_LEVELS.agent - 1);
-  await expect(members()).rejects.toThrow('machine "old" runs a release without standbys');
 });

@@ -14,7 +14,6 @@ import {
 } from "@trireme/api";
 import {
   ANONYMOUS_VOLUMES,
-  FAILOVER_LEVELS,
   MAX_STANDBYS,
   MIN_STANDBYS,
   REPLICATED_CLAIM,
@@ -29,7 +28,6 @@ import { matchesNodeSelector, untoleratedTaint } from "@trireme/scheduling";
 import type { AdmissionRequest } from "../../registry/admission.ts";
 import { forbidden } from "../../registry/errors.ts";
 import type { AdmissionPlugin } from "../plugin.ts";
-import { oldMemberIn } from "../pushed-images.ts";
 
 const CHECKS = new Map<string, (request: AdmissionRequest) => readonly string[]>([
   ["deployments.apps", checkWorkload],
@@ -88,9 +86,6 @@ function checkStatefulSet(request: AdmissionRequest): readonly string[] {
       "change x-trireme.standbys, and run `tri up`",
     );
   if (before !== undefined) return [];
-  const older = oldMemberIn((...where) => cluster.list(...where), FAILOVER_LEVELS);
-  if (older !== undefined)
-    throw refuse(`machine "${older}" runs a release without standbys`, "run `tri upgrade` on it, or remove it");
   const count = ([...cluster.list(NODES as Resource)] as Node[]).filter((node) => fits(set, node)).length;
   if (count > standbys) return [];
   throw refuse(

@@ -12,9 +12,7 @@ import {
   defaultClassOf,
   parseQuantity,
 } from "@trireme/api";
-import { TriremeError } from "@trireme/base";
 import {
-  FAILOVER_LEVELS,
   MAX_LOSS,
   MAX_LOSS_RANGE,
   RESTORED_FROM,
@@ -26,7 +24,6 @@ import {
 import type { Authorizer } from "../../auth/authorizer.ts";
 import { forbidden } from "../../registry/errors.ts";
 import { type AdmissionPlugin, isCore, isCreateOf } from "../plugin.ts";
-import { oldMemberIn } from "../pushed-images.ts";
 
 /** Adds the finalizers that block deletion of a PVC that is in use and of a PV that is bound. */
 export const storageObjectInUseProtection: AdmissionPlugin = {
@@ -53,7 +50,7 @@ export const defaultStorageClass: AdmissionPlugin = {
   },
 };
 
-/** Rejects a malformed `max_loss` on a PVC, and a new one that a machine of the cluster would ignore. */
+/** Rejects a malformed `max_loss` on a PVC. */
 export const maxLoss: AdmissionPlugin = {
   name: "MaxLoss",
   appliesTo: ({ resource, subresource }) => isCore(resource, "persistentvolumeclaims") && subresource === undefined,
@@ -62,11 +59,6 @@ export const maxLoss: AdmissionPlugin = {
     if (text === undefined || text === old?.metadata.annotations?.[MAX_LOSS]) return [];
     if (parseMaxLoss(text) === undefined)
       throw forbidden(resource, metadata.name, `${MAX_LOSS} must be a time such as 90s or 2m, ${MAX_LOSS_RANGE}`);
-    const member = oldMemberIn((...where) => cluster.list(...where), FAILOVER_LEVELS);
-    if (member !== undefined)
-      throw new TriremeError("Conflict", `machine "${member}" runs a release without max_loss`, {
-        fix: "run `tri upgrade` on it, or remove it",
-      });
     const isAlone = [...cluster.list(NODES as Resource)].length < 2;
     return isAlone ? [`the max_loss of ${metadata.name} has no effect until a second node can hold its copy`] : [];
   },

@@ -1,10 +1,8 @@
 /** Goal: MutatingAdmissionPolicies change objects as in Kubernetes, and the other rules apply to the result. */
-import { CONFIGMAPS, HOST_LABEL, type KubeObject, NAMESPACES, RESOURCEQUOTAS, type Resource } from "@trireme/api";
+import { CONFIGMAPS, type KubeObject, NAMESPACES, RESOURCEQUOTAS, type Resource } from "@trireme/api";
 import { GRANTS, INGRESS_CONTROLLER, LOOPBACK_PORTS } from "@trireme/extensions";
-import { hostRecordName } from "@trireme/pki";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { ADMIN, type Fixture, callerNamed, podNamed, startPipeline } from "../../../testing/fixture.ts";
-import { JOIN_NAMESPACE } from "../../auth/node/host-records.ts";
 
 let fixture: Fixture;
 beforeEach(async () => {
@@ -182,12 +180,5 @@ describe("a new policy", () => {
     await make(`${rbac}/v1`, "ClusterRoleBinding", "a", { roleRef, subjects: [{ kind: "User", name: "ann" }] });
     const spec = { paramKind: { apiVersion: "v1", kind: "Secret" } };
     await expect(policy("pods", ["Object{}"], spec, {}, "p", callerNamed("ann"))).rejects.toThrow('must have "get"');
-  });
-
-  it("is rejected while a server would not enforce it", async () => {
-    const metadata = { name: hostRecordName("old"), namespace: JOIN_NAMESPACE, labels: { [HOST_LABEL]: "old" } };
-    const data = { role: "server", address: "10.0.0.2", hostId: "1", storageFormat: "4" };
-    await make("v1", "ConfigMap", "", { metadata, data });
-    await expect(policy("pods", ["Object{}"])).rejects.toThrow('server "old" runs a release without');
   });
 });

@@ -83,7 +83,7 @@ export function hostObject(record: HostRecord, nowMs: number): ConfigMap {
   const { role, address, hostId } = record;
   const metadata = { name: hostRecordName(record.name), namespace: JOIN_NAMESPACE, labels: { [HOST_LABEL]: role } };
   const joined = new Date(nowMs).toISOString();
-  const data: HostData = { role, address, hostId, joined, nodeAuthority: "true" };
+  const data: HostData = { role, address, hostId, joined };
   return { metadata, data: { ...data } };
 }
 
@@ -103,7 +103,10 @@ export function revocationReason(cache: WatchCache, user: User): string | undefi
   return `the certificate of node "${name}" is not from the node CA`;
 }
 
-/** Returns the name of a server that has not reported the storage format, whether it is running or not. */
+/**
+ * Returns the name of a server that has not reported the storage format, whether it is running or not. A release that
+ * raises `STORAGE_FORMAT` must not write the new format while there is such a server.
+ */
 export function serverOlderThan(
   format: number,
   list: (resource: Resource, namespace?: string) => Iterable<KubeObject>,

@@ -3,7 +3,6 @@
  * that they reference.
  */
 import type { PolicyRule } from "@trireme/api";
-import { OLD_IMAGE_LIST } from "@trireme/client";
 import { BACKUP_SECRET, PODS_WITH_ADDRESS, SETTINGS_CONFIGMAP } from "@trireme/extensions";
 import { READ_VERBS, ruleAllows, ruleFor } from "../rbac/rules.ts";
 import type { Attributes, Decision } from "../../request/policy.ts";
@@ -66,9 +65,8 @@ function refusalOf(references: NodeReferences, node: string, attributes: Attribu
       const kind = attributes.resource as "configmaps" | "secrets" | "persistentvolumeclaims";
       const is = (object: { namespace: string; name: string }): boolean =>
         namespace === object.namespace && name === object.name;
-      if (kind === "configmaps" && FOR_AGENTS.some(is)) return undefined;
-      // Only agents of release 0.3.0 request it. A node reports its own release, so that cannot be an exception.
-      if (kind === "secrets" && is(BACKUP_SECRET)) return "only servers read it: run `tri upgrade` on this node";
+      if (kind === "configmaps" && is(SETTINGS_CONFIGMAP)) return undefined;
+      if (kind === "secrets" && is(BACKUP_SECRET)) return "only servers read it";
       return references.isReferenced(node, kind, namespace, name) ? undefined : unrelated(node);
     }
     case "/serviceaccounts":
@@ -98,9 +96,6 @@ function refusalOf(references: NodeReferences, node: string, attributes: Attribu
       return undefined;
   }
 }
-
-/** The ConfigMaps that every agent reads. */
-const FOR_AGENTS = [SETTINGS_CONFIGMAP, OLD_IMAGE_LIST];
 
 function unrelated(node: string): string {
   return `no relationship found between node '${node}' and this object`;

@@ -1,6 +1,4 @@
 import {
-  CONFIGMAPS,
-  type ConfigMap,
   type KubeObject,
   NAMESPACES,
   PUSHEDIMAGES,
@@ -11,21 +9,10 @@ import {
   jsonEqual,
 } from "@trireme/api";
 import { type Clock, type Cutoff, Semaphore, TriremeError, ignoring } from "@trireme/base";
-import {
-  type ImageListClient,
-  OLD_IMAGE_LIST,
-  addPushedImage,
-  listPushedImages,
-  oldEntriesOf,
-  oldImagesIn,
-  pushedImageKey,
-  removePushedImage,
-} from "@trireme/client";
+import { type ImageListClient, addPushedImage, listPushedImages, removePushedImage } from "@trireme/client";
 import { type ClusterSettings, copyMarkOf, namespaceIdentity, projectOfImage } from "@trireme/extensions";
 import type { Logger } from "@trireme/telemetry";
-import { oldMemberIn } from "../../admission/pushed-images.ts";
 import type { RequestPipeline } from "../../pipeline/pipeline.ts";
-import type { ObjectStore } from "../../registry/object-store.ts";
 import { APISERVER } from "../../request/user.ts";
 import type { WatchCache } from "../../storage/watch-cache.ts";
 
@@ -36,17 +23,14 @@ const MAX_NAMES = 300;
 const MAX_NAME_LENGTH = 255;
 
 const SWEEP_MS = 60_000;
-const MAX_ATTEMPTS = 8;
 
 const IMAGES = { resource: PUSHEDIMAGES as Resource };
-const OLD_LIST = { resource: CONFIGMAPS as Resource, ...OLD_IMAGE_LIST };
 const CALLER = { user: APISERVER };
 /** The errors of a write that another server or a push has preceded. */
-const LOST_RACE = ["AlreadyExists", "Conflict", "NotFound"] as const;
+const LOST_RACE = ["Conflict", "NotFound"] as const;
 
 interface PushedListParts {
   readonly cache: WatchCache;
-  readonly objects: ObjectStore;
   readonly pipeline: RequestPipeline;
   readonly settings: () => ClusterSettings;
 }
@@ -88,8 +72,8 @@ export class PushedList {
     this.parts = parts;
     const { pipeline } = parts;
     this.client = {
-      resource(kind, namespace) {
-        const at = { resource: kind as Resource, namespace };
+      resource(kind) {
+        const at = { resource: kind as Resource };
         return {
           get: async (name) => (await pipeline.get(CALLER, { ...at, name })).object,
           list: async () => ({ items: (await pipeline.list(CALLER, at, {})).items.map(({ object }) => object) }),
@@ -130,20 +114,14 @@ export class PushedList {
     return removePushedImage(this.client, name);
   }
 
-  /**
-   * Keeps the images of a deleted namespace as long as its volumes, and migrates the list of 0.3.0. Runs on every server.
-   * Returns a function that stops it.
-   */
+  /** Keeps the images of a deleted namespace as long as its volumes. Runs on every server. Returns a stop function. */
   maintain(clock: Clock, cutoff: Cutoff, log: Logger): () => void {
     const { cache, settings } = this.parts;
     const turns = new Semaphore(1);
     const namespaceNamed = (name: string) => cache.of(NAMESPACES).get(name)?.object;
     const run = async (deleted: Sweep["deleted"]): Promise<void> => {
       const expiredUntil = cutoff(1000 * settings()["volumes.keep-deleted-seconds"]);
-      for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt++) {
-        if (await this.sweep({ now: clock.now(), expiredUntil, namespaceNamed, deleted })) return;
-      }
-      throw new TriremeError("Conflict", `${MAX_ATTEMPTS} attempts conflicted with concurrent writes`);
+      await this.sweep({ now: clock.now(), expiredUntil, namespaceNamed, deleted });
     };
     const request = (deleted?: Sweep["deleted"]): void =>
       void turns.run(() => run(deleted)).catch((err: unknown) => log.warn("failed to sweep pushed images", { err }));
@@ -164,46 +142,17 @@ export class PushedList {
     };
   }
 
-  /** Returns false if it must run again. Each write has a precondition, which protects an image that is pushed again. */
-  private async sweep(sweep: Sweep): Promise<boolean> {
-    const { objects, pipeline } = this.parts;
-    // The objects come first: one that is written after a migration is then newer than this read, and stays.
-    const stored = (await this.client.resource(PUSHEDIMAGES).list()).items as PushedImage[];
-    const list: ConfigMap | undefined = (await objects.fresh(OLD_LIST))?.object;
-    for (const object of stored) {
-      const spec = swept(object.spec, Number(object.metadata.resourceVersion), sweep);
-      if (!jsonEqual(spec, object.spec)) await this.replace(object, spec);
-    }
-    if (list === undefined) return true;
-    const { resourceVersion } = list.metadata;
-    const old = oldImagesIn(list.data);
-    const changes = old.flatMap((before) => {
-      const spec = swept(before, 0, sweep);
-      return jsonEqual(spec, before) ? [] : Object.entries(oldEntriesOf(before.image, spec));
-    });
-    if (changes.length > 0) {
-      const body = { metadata: { resourceVersion }, data: Object.fromEntries(changes) };
-      return !!(await ignoring(LOST_RACE, pipeline.patch(CALLER, OLD_LIST, { type: "merge", body })));
-    }
-    if (oldMemberIn((...where) => objects.cachedIn(...where)) !== undefined) return true;
-    const byImage = new Map(stored.map((one) => [one.spec.image, one]));
-    const unmoved = old.filter((spec) => !jsonEqual(spec, byImage.get(spec.image)?.spec));
-    for (const spec of unmoved) await this.replace(byImage.get(spec.image), spec);
-    return (
-      unmoved.length === 0 && !!(await ignoring(LOST_RACE, pipeline.delete(CALLER, OLD_LIST, { resourceVersion })))
-    );
-  }
-
-  /** Creates, updates or deletes an object, unless it has changed since it was read. */
-  private async replace(object: PushedImage | undefined, spec: PushedImageSpec | undefined): Promise<void> {
+  /** Each write has a precondition, which protects an image that is pushed again. */
+  private async sweep(sweep: Sweep): Promise<void> {
     const { pipeline } = this.parts;
-    const metadata = object?.metadata ?? { name: pushedImageKey(spec!.image) };
-    const { name, resourceVersion } = metadata;
-    const write = (): Promise<unknown> => {
-      if (object === undefined) return pipeline.create(CALLER, IMAGES, { metadata, spec }, {});
-      if (spec === undefined) return pipeline.delete(CALLER, { ...IMAGES, name }, { resourceVersion });
-      return pipeline.update(CALLER, { ...IMAGES, name }, { ...object, spec }, {});
-    };
-    await ignoring(LOST_RACE, write());
+    const stored = (await this.client.resource(PUSHEDIMAGES).list()).items as PushedImage[];
+    for (const object of stored) {
+      const { name, resourceVersion } = object.metadata;
+      const spec = swept(object.spec, Number(resourceVersion), sweep);
+      if (jsonEqual(spec, object.spec)) continue;
+      const target = { ...IMAGES, name };
+      if (spec === undefined) await ignoring(LOST_RACE, pipeline.delete(CALLER, target, { resourceVersion }));
+      else await ignoring(LOST_RACE, pipeline.update(CALLER, target, { ...object, spec }, {}));
+    }
   }
 }

@@ -1,6 +1,6 @@
 /** A Project records the requests of Deploy, in the transactions that replace its spec. */
 import { type KubeObject, type Project, REQUESTS } from "@trireme/api";
-import { TriremeError, isRecord, tryParseJson } from "@trireme/base";
+import { TriremeError } from "@trireme/base";
 import { type Outcome, abridged, releaseOutcome, supersededBy } from "@trireme/release";
 import type { Strategy } from "./strategy.ts";
 
@@ -15,7 +15,7 @@ export interface RequestHashes {
 
 export interface ProjectRequest extends RequestHashes {
   readonly generation: number;
-  /** Set with the next spec, unless a server of release 0.3.0 has written that. */
+  /** Set with the next spec. */
   readonly outcome?: Outcome;
 }
 
@@ -25,10 +25,9 @@ export const specRequestId = ({ key, digest }: RequestHashes, attempt: string): 
 
 const SPEC_REQUEST_ID = /^tri-deploy-([\da-f]{32})-([\da-f]{32})-/;
 
-/** Returns the recorded requests, oldest first. A server of release 0.3.0 lets users write the annotation. */
+/** Returns the recorded requests, oldest first. */
 export function requestsOf(project: Project | undefined): ProjectRequest[] {
-  const parsed = tryParseJson(project?.metadata.annotations?.[REQUESTS] ?? "[]");
-  return Array.isArray(parsed) ? (parsed.filter(isRecord) as unknown as ProjectRequest[]) : [];
+  return JSON.parse(project?.metadata.annotations?.[REQUESTS] ?? "[]") as ProjectRequest[];
 }
 
 export const projects: Strategy<Project> = {

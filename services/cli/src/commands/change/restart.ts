@@ -47,8 +47,7 @@ async function restart(client: ApiClient, targets: readonly Target[], options: W
   const names = targets.map(({ object }) => object.metadata.name);
   const request = { id: randomUUID(), timeoutSeconds: Math.ceil(options.timeout / 1000) };
   const submitted = record && (await submitRestart(storeOf(client, project), record, names, request));
-  // A server of release 0.3.0 drops the field.
-  if (submitted && submitted.spec.restartServices) {
+  if (submitted) {
     await followRelease(client, submitted, timeoutMs !== undefined);
     for (const name of names) printLine(`${name}: restarted`);
     return;

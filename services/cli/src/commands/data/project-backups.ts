@@ -19,8 +19,7 @@ const nowCommand = (): Command =>
 const listCommand = (): Command =>
   projectCommand("list", "list the backups of a project", async (client, project) => {
     const { items } = await client.resource<ProjectBackup>(PROJECTBACKUPS, project).list();
-    if (items.length === 0)
-      return printLine(`no backups of ${project} found; \`tri volume ls\` also shows those of release 0.3.0`);
+    if (items.length === 0) return printLine(`no backups of ${project} found`);
     const createdAt = ({ metadata }: ProjectBackup): string => metadata.creationTimestamp!;
     const rows = items.toSorted((a, b) => createdAt(b).localeCompare(createdAt(a))).map(rowOf);
     process.stdout.write(formatTable([["ID", "AGE", "CAUSE", "REVISION", "SIZE", "STATUS"], ...rows]));

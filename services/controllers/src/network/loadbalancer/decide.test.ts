@@ -123,17 +123,6 @@ const TABLE: readonly [name: string, services: Service[], expected: object, more
     [service("a", { has: both, listed: [81], ports: [{ port: 80 }, { port: 81 }] }), service("b", { has: both })],
     { "a waits": inUse },
   ],
-  ["a tenant's Service of 0.3.0 keeps its port", [service("a", { has: both, listed: [] })], { a: both }, tenant],
-  [
-    "the older of two Services of 0.3.0 keeps a port, unless it is in deletion or on no node",
-    [
-      service("c", { has: ["192.0.2.21"], listed: [] }),
-      service("b", { has: ["192.0.2.22"], listed: [] }),
-      service("a", { has: removed, listed: [] }),
-      deleted(service("0", { has: ["192.0.2.23"], listed: [] })),
-    ],
-    { 0: [], a: [], "a waits": inUse, b: both, c: [], "c waits": inUse },
-  ],
   [
     "a tenant needs a grant, also after it had an address of its own",
     [service("a", { has: ["198.51.100.1"], listed: [] }), service("b", { port: 81 })],

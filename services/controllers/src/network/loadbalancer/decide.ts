@@ -11,7 +11,6 @@ import {
 import {
   ANNOUNCED,
   INGRESS_SERVICE,
-  addressesOfNode,
   announcedBy,
   hostSocketsOf,
   isLoopback,
@@ -63,22 +62,19 @@ export function decideLoadBalancers(state: LoadBalancerState): LoadBalancerDecis
   const deleted = managed.filter(({ metadata }) => metadata.deletionTimestamp !== undefined);
   const { updates, waiting } =
     state.setting === "nodes"
-      ? useNodes(services, portOwners([...services, ...deleted], state), state)
+      ? useNodes(services, portOwners([...services, ...deleted]), state)
       : usePool(services, state);
   return { updates: [...released, ...removals(deleted), ...updates], waiting };
 }
 
 /**
  * Maps each allocated port of the nodes to its Service. A port stays allocated until it has left the status, whatever
- * the spec says. Release 0.3.0 listed no ports there. Of two Services with the same port, the first one owns it.
+ * the spec says. Of two Services with the same port, the first one owns it.
  */
-function portOwners(services: readonly Service[], { nodes }: LoadBalancerState): Map<string, Service> {
-  const addresses = new Set(nodes.flatMap(addressesOfNode));
+function portOwners(services: readonly Service[]): Map<string, Service> {
   const owners = new Map<string, Service>();
   for (const service of services.toReversed()) {
-    const listed = listedPorts(service);
-    const isUnlisted = listed.length === 0 && addressesOf(service).some((one) => addresses.has(one));
-    for (const port of isUnlisted ? portsOf(service) : listed) owners.set(port, service);
+    for (const port of listedPorts(service)) owners.set(port, service);
   }
   return owners;
 }

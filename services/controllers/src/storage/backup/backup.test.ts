@@ -12,8 +12,7 @@ const HOUR = 3600_000;
 class World {
   backups: ProjectBackup[] = [];
   others: ProjectBackup[] = [];
-  /** The agent levels of the ready nodes. */
-  levels: Record<string, string> = { n1: "4", n2: "4" };
+  ready = ["n1", "n2"];
   lists: Record<string, string> = {};
   changes: Partial<Observed> = {};
   now = 1000;
@@ -32,8 +31,8 @@ class World {
       ...{ backups: this.backups, members, now: this.now, project: undefined, isRestoring: false },
       running: [...this.others, ...this.backups.filter(({ status }) => status?.phase === "Running")],
       node: (name) => ({
-        metadata: { name, annotations: { [x.AGENT_LEVEL]: this.levels[name] ?? "" } },
-        status: { conditions: [{ type: "Ready", status: name in this.levels ? "True" : "Unknown" }] },
+        metadata: { name },
+        status: { conditions: [{ type: "Ready", status: this.ready.includes(name) ? "True" : "Unknown" }] },
       }),
       settings: x.clusterSettings({ "backup.peers": "on", "backup.schedule": "0 * * * *" }),
       cutoff: (ms) => this.now - ms,
@@ -119,7 +118,7 @@ describe("a backup", () => {
 
   it("fails if a node dies, and the other node still saves its volume", () => {
     const world = new World().request().report("Prepared", "n1", "n2").report("Prepared", "n1");
-    delete world.levels["n2"];
+    world.ready = ["n1"];
     expect(world.run().complete().status).toMatchObject({
       phase: "Failed",
       reason: "NodeUnavailable",
@@ -175,14 +174,11 @@ describe("the schedule", () => {
     expect(nextBackupTime(world.observed)).toBe(world.now);
   });
 
-  it.each([[{ n1: "4" }], [{ n1: "4", n2: "3" }]])(
-    "goes on without the volume of a node that takes no part: %j",
-    (levels) => {
-      const world = Object.assign(saved(), { now: 2 * HOUR, levels });
-      expect(world.request().complete().status.phase).toBe("Failed");
-      expect(nextBackupTime(world.observed)).toBe(3 * HOUR);
-    },
-  );
+  it("goes on without the volume of a node that is not ready", () => {
+    const world = Object.assign(saved(), { now: 2 * HOUR, ready: ["n1"] });
+    expect(world.request().complete().status.phase).toBe("Failed");
+    expect(nextBackupTime(world.observed)).toBe(3 * HOUR);
+  });
 
   it("waits no longer than a day after a failure, whatever pause a node has reported", () => {
     const world = Object.assign(saved(), { now: 2 * HOUR }).request();

@@ -8,10 +8,7 @@ import {
   parseTime,
 } from "@trireme/api";
 import { type Cutoff, type ErrorReason, isFuture } from "@trireme/base";
-import { AGENT_LEVEL, type ClusterSettings, backupNodeOf, mayBackUp } from "@trireme/extensions";
-
-/** The first {@link AGENT_LEVEL} that takes part in ProjectBackups. Older agents follow the schedule themselves. */
-const REQUIRED_LEVEL = 4;
+import { type ClusterSettings, backupNodeOf, mayBackUp } from "@trireme/extensions";
 
 /** Observed state of a namespace. Times are milliseconds since the epoch. */
 export interface Observed {
@@ -42,9 +39,7 @@ export function nodeFailure({ node }: Observed, name: string): Failure | undefin
   const found = node(name);
   if (found === undefined || !isNodeReady(found))
     return { reason: "NodeUnavailable", message: `node "${name}" is not available` };
-  if (Number(found.metadata.annotations?.[AGENT_LEVEL]) >= REQUIRED_LEVEL) return undefined;
-  const message = `node "${name}" runs an older release, which saves its volumes only by schedule and at other instants`;
-  return { reason: "AgentOutdated", message };
+  return undefined;
 }
 
 /** Returns why a volume cannot be saved now. */

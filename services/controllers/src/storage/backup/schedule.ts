@@ -15,7 +15,6 @@ import {
   hasBackups,
   lastAttempts,
   protectingSnapshots,
-  replacementOf,
   snapshotsOf,
 } from "@trireme/extensions";
 import { hasTime } from "./advance.ts";
@@ -63,9 +62,7 @@ function dueTime(volume: PersistentVolume, schedule: CronSchedule, now: number):
   // The volume has lost its copies, or has moved to the node that holds them.
   if (last === undefined && volume.metadata.annotations?.[SNAPSHOTS] !== undefined) return now;
   const since = last ?? pastTime(volume.metadata.creationTimestamp, now);
-  // The lists of 0.3.0 name no holder. Snapshots are dated in whole seconds.
-  const { movedAt = 0 } = replacementOf(volume) ?? {};
-  return movedAt >= since + 1000 && movedAt <= now ? movedAt : (nextStart(schedule, () => 0, since) ?? Infinity);
+  return nextStart(schedule, () => 0, since) ?? Infinity;
 }
 
 /** Returns the backups whose set can no longer be restored, and the old failures. A deletion removes no snapshot. */

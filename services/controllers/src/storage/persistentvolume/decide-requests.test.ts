@@ -7,8 +7,8 @@ import { decideClaim } from "./decide-claim.ts";
 
 type Changes = Record<string, string | undefined>;
 
-function nodeNamed(name: string, level = "3"): Node {
-  const annotations = { [x.LOCAL_PATH_ROOT]: `/${name}`, [x.AGENT_LEVEL]: level };
+function nodeNamed(name: string): Node {
+  const annotations = { [x.LOCAL_PATH_ROOT]: `/${name}` };
   return { metadata: { name, annotations }, status: { conditions: [{ type: "Ready", status: "True" }] } };
 }
 
@@ -132,10 +132,9 @@ it("shows the snapshots on the claim, without those that only a removed node hel
   expect(x.snapshotsOfClaim(world.run().claims["a"]!)).toEqual([{ id: "b", at: 2000, bytes: 5 }]);
 });
 
-it("excludes a volume from backups as long as its claim asks for that, and drops the task of release 0.3.0", () => {
-  const world = new World().annotate({ [x.BACKUP_EXCLUDED]: "true" }, { "trireme.dev/volume-task": "backup x" }).run();
+it("excludes a volume from backups as long as its claim asks for that", () => {
+  const world = new World().annotate({ [x.BACKUP_EXCLUDED]: "true" }).run();
   expect(x.isBackedUpKind(world.volumes["a"]!)).toBe(false);
-  expect(world.volumes["a"]!.metadata.annotations).not.toHaveProperty(["trireme.dev/volume-task"]);
   expect(x.isBackedUpKind(world.annotate({ [x.BACKUP_EXCLUDED]: undefined }).run().volumes["a"]!)).toBe(true);
 });
 
@@ -249,7 +248,6 @@ describe("a replacement", () => {
   });
 
   it.each<[string, (world: World) => unknown]>([
-    ["older release", ({ nodes }) => nodes.set("n1", nodeNamed("n1", "2"))],
     ["no controller would restart", ({ pods }) => Object.assign(pods[0]!.metadata, { ownerReferences: [] })],
     ["cordoned", ({ nodes }) => nodes.set("n1", { ...nodeNamed("n1"), spec: { unschedulable: true } })],
     [

@@ -40,13 +40,6 @@ interface Step extends Partial<ClaimDecision> {
 }
 
 const PROGRESS_CONDITIONS = new Set([REPLACED_CONDITION, REPLACE_FAILED_CONDITION, REBINDING_CONDITION]);
-/** Nodes may no longer write these annotations. With one left, an agent of 0.3.0 could not record its next backup. */
-const OBSOLETE: Changes = {
-  "backup.trireme.dev/failure": undefined,
-  "backup.trireme.dev/reason": undefined,
-  "trireme.dev/volume-task": undefined,
-  "trireme.dev/volume-task-done": undefined,
-};
 
 /**
  * Handles the requests in the annotations of a bound claim, and removes each when it has ended. The conditions show
@@ -69,9 +62,7 @@ export function decideRequests(observed: ClaimObserved, volume: PersistentVolume
 
 function conditionsOf({ id, phase, message, reason, source, ref, volumes }: NonNullable<Step["progress"]>) {
   const isRebinding = source === "class" && phase === "Switching";
-  // During an upgrade, a server of 0.3.0 needs this wording to permit the switch, and to keep the new volume.
-  const step = isRebinding ? `switching to volume ${volumes?.[1]} of the class ${ref}` : phaseRule(phase).text;
-  const text = phase === "Done" || phase === "Failed" ? message : step;
+  const text = phase === "Done" || phase === "Failed" ? message : phaseRule(phase).text;
   const status = phase === "Done" ? "True" : "False";
   return [
     { type: REPLACED_CONDITION, status, reason: phase, message: `${id}: ${text}` },
@@ -138,7 +129,6 @@ function syncBackups({ claim, node }: ClaimObserved, volume: PersistentVolume): 
   const listed = snapshotsOf(volume);
   const left = listed.filter(({ holder }) => holder === undefined || node(holder) !== undefined);
   const changes = {
-    ...OBSOLETE,
     [BACKUP_EXCLUDED]: claim.metadata.annotations?.[BACKUP_EXCLUDED],
     [MAX_LOSS]: claim.metadata.annotations?.[MAX_LOSS],
     ...(claim.metadata.annotations?.[MAX_LOSS] === undefined && { [FRESH_COPY]: undefined }),

@@ -86,7 +86,7 @@ class World {
   }
 
   private reconcile(name: string): void {
-    const annotations = { [x.LOCAL_PATH_ROOT]: "/l", [x.AGENT_LEVEL]: "3", [CSI_NODE_ID_ANNOTATION]: '{"d":"id"}' };
+    const annotations = { [x.LOCAL_PATH_ROOT]: "/l", [CSI_NODE_ID_ANNOTATION]: '{"d":"id"}' };
     const node = (one: string): Node => ({
       metadata: { name: one, annotations },
       status: { conditions: [{ type: "Ready", status: this.ready.includes(one) ? "True" : "Unknown" }] },
@@ -234,13 +234,10 @@ describe("a move to another class", () => {
     }
   });
 
-  it("keeps the target of a switch that release 0.3.0 has begun, and completes that switch", () => {
+  it("keeps the target of a switch that has begun, and completes that switch", () => {
     const world = new World().request(MOVE).run(40, "Switching");
     const target = (): PersistentVolume => world.volumes.get("pvc-new")!;
     while (target().spec.claimRef?.uid !== "c") world.run(1);
-    const { status } = world.claim;
-    const conditions = status!.conditions!.filter(({ type }) => type !== "Rebinding");
-    world.claims.set("db", { ...world.claim, status: { ...status, conditions } });
     expect(decideVolume({ volume: target(), claim: world.claim, namespace, hasNode: true })).toEqual({});
     expect(world.run().claim.spec.volumeName).toBe("pvc-new");
     expect(mayRebind(world.claim.status, "pvc-new", "local")).toBe(false);

@@ -12,7 +12,6 @@ import {
 } from "@trireme/api";
 import type { ErrorReason } from "@trireme/base";
 import {
-  AGENT_LEVEL,
   COPY_LABEL,
   LOCAL_PATH_PROVISIONER,
   type ReplaceRequest,
@@ -32,9 +31,6 @@ import { matchesNodeSelector, nodeCanAccessVolume, untoleratedTaint } from "@tri
 import { type ClaimObserved, PROVISIONED_BY } from "./claim-decision.ts";
 import { copiesFor, failoverProblem } from "./failover-copy.ts";
 
-/** The first {@link AGENT_LEVEL} that runs replacements. Older agents would mount a volume during its switch. */
-const REQUIRED_LEVEL = 3;
-
 export const nodeOf = (volume: PersistentVolume): string =>
   isDriverVolume(volume) ? "" : (volume.metadata.labels?.[HOSTNAME_LABEL] ?? "");
 export const claimOf = ({ spec }: PersistentVolume): string => spec.claimRef?.name ?? "";
@@ -42,10 +38,6 @@ export const claimOf = ({ spec }: PersistentVolume): string => spec.claimRef?.na
 export function isAvailable({ node }: ClaimObserved, name: string): boolean {
   const found = node(name);
   return found !== undefined && isNodeReady(found);
-}
-
-function hasOldAgent({ node }: ClaimObserved, name: string): boolean {
-  return Number(node(name)?.metadata.annotations?.[AGENT_LEVEL] ?? 0) < REQUIRED_LEVEL;
 }
 
 /** Why a request cannot start or continue. */
@@ -127,10 +119,7 @@ export function mountNodeOf(observed: ClaimObserved, members: readonly Persisten
   const used = usersOf(observed, members).flatMap(({ spec }) => spec.nodeName ?? []);
   const others = (observed.nodes?.() ?? []).flatMap(({ metadata, spec }) => (spec?.unschedulable ? [] : metadata.name));
   return [...used.toSorted(), ...members.flatMap((one) => backupNodeOf(one) ?? []), ...others.toSorted()].find(
-    (name) =>
-      isAvailable(observed, name) &&
-      !hasOldAgent(observed, name) &&
-      members.every((one) => canMount(one, observed.node(name)!)),
+    (name) => isAvailable(observed, name) && members.every((one) => canMount(one, observed.node(name)!)),
   );
 }
 
@@ -149,7 +138,6 @@ function targetOf(observed: ClaimObserved, members: readonly PersistentVolume[],
 export function nodeProblem(observed: ClaimObserved, { node, from = node }: Replacement): Refusal | undefined {
   for (const name of [node, from]) {
     if (!isAvailable(observed, name)) return unavailable(name);
-    if (hasOldAgent(observed, name)) return refusal(`node "${name}" runs an older release: run \`tri upgrade\``);
   }
   return undefined;
 }

@@ -27,7 +27,7 @@ const listed = (name: string, ...seconds: number[]): string =>
   x.formatSnapshots(seconds.map((second) => ({ id: `${name}${second}`, at: second * 1000 })));
 
 function nodeNamed(name: string): Node {
-  const annotations = { [x.LOCAL_PATH_ROOT]: `/${name}`, [x.AGENT_LEVEL]: "9" };
+  const annotations = { [x.LOCAL_PATH_ROOT]: `/${name}` };
   return { metadata: { name, annotations }, status: { conditions: [{ type: "Ready", status: "True" }] } };
 }
 
@@ -206,7 +206,7 @@ it("keeps a volume blocked whose node dies after the commit", () => {
 
 it.each<[string, ConstructorParameters<typeof World>[0], ProjectRestoreSpec, string[]]>([
   ["one volume only", undefined, { volumes: ["db"] }, ["2", "live"]],
-  ["backups of 0.3.0", { db: [3], uploads: [2] }, {}, ["3", "2"]],
+  ["backups without a common instant", { db: [3], uploads: [2] }, {}, ["3", "2"]],
   ["a volume that the set lacks", { db: [2, 1], uploads: [2] }, { backup: "db1" }, ["1", "live"]],
 ])("mixes instants only on request: %s", (_, lists, spec, data) => {
   const world = new World(lists).request(spec).run();

@@ -285,7 +285,7 @@ it("renames a version, and copies no Secret that it does not need", () => {
     { kind: "Deployment", metadata: { name: "blog", labels }, spec: { template: { spec: { containers } } } },
     { kind: "Ingress", metadata: { name: "web" }, spec: { tls: [{ secretName: "web-tls" }] } },
   ];
-  const version = { name: "blog", objects, inactive: [], images: {} };
+  const version = { name: "blog", objects, inactive: [] };
   expect(versionFor(copyMarkFor(cloneOf({ verify: true })), version, []).version.objects).toMatchObject([
     {
       metadata: { name: "blog", namespace: "copy", labels: { ...labels, "app.kubernetes.io/part-of": "copy" } },
@@ -308,7 +308,7 @@ it("mounts a single file from the volume that it is restored into", () => {
   };
   const objects = [{ kind: "Deployment", metadata: { name: "web" }, spec: { template: { spec } } }, ...claims];
   const volumes = [{ name: "written", snapshot: "s", node: "n" }, { name: "shared" }, { name: "excluded", node: "n" }];
-  const { version } = versionFor(copyMarkFor(cloneOf()), { name: "blog", objects, inactive: [], images: {} }, volumes);
+  const { version } = versionFor(copyMarkFor(cloneOf()), { name: "blog", objects, inactive: [] }, volumes);
   expect(podSpecOf(version.objects[0]!)!.containers[0]!.volumeMounts).toEqual([
     { name: "written", mountPath: "/written", subPath: "a.conf" },
     { name: "shared", mountPath: "/shared" },
@@ -327,7 +327,7 @@ it("guards a copy with the policies that its project has now, and a verification
     policy(app, app, [{}]),
   ]);
   const live = [policy("own", "db", []), policy("web", "web", [])];
-  const { others, version } = withPolicies({ name: "blog", objects, inactive: [], images: {} }, live);
+  const { others, version } = withPolicies({ name: "blog", objects, inactive: [] }, live);
   expect(others).toMatchObject([live[0]]);
   expect(version.objects.filter(({ kind }) => kind === "NetworkPolicy")).toEqual([live[1], policy("old", "old", [{}])]);
   const { spec } = isolationPolicy(copyMarkFor(cloneOf({ verify: true, allow: ["egress"] })))!;
@@ -338,7 +338,7 @@ it("finds the Secrets of a large version in linear time", () => {
   const objects = [{ kind: "ConfigMap", metadata: { name: "big" }, data: { text: "a".repeat(2 ** 23) } }];
   const secrets = Array.from({ length: 20_000 }, (_, i) => ({ metadata: { name: `${i}${"a".repeat(200)}` } }));
   const start = process.threadCpuUsage();
-  expect(neededBy({ name: "blog", objects, inactive: [], images: {} }, "Secret", secrets)).toEqual([]);
+  expect(neededBy({ name: "blog", objects, inactive: [] }, "Secret", secrets)).toEqual([]);
   expect(process.threadCpuUsage(start).user / 1000).toBeLessThan(500);
 });
 

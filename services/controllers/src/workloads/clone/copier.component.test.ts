@@ -122,7 +122,7 @@ it("refuses to copy a project without a good release", async () => {
 });
 
 it("admits pods only once the copy has its isolation, policies and Secrets", async () => {
-  const version = { name: "blog", objects: [], inactive: [], images: {} };
+  const version = { name: "blog", objects: [], inactive: [] };
   const { source, secrets } = await encodeVersion(projectStore(context.client, "blog"), version);
   for (const secret of secrets) cluster.put(api.SECRETS, secret);
   put(api.PROJECTS, "blog/blog", { status: { revisions: [{ ...source, revision: 1 }] } });
@@ -167,7 +167,7 @@ it("admits to a copy only the clients that its project admits now", async () => 
     member(api.NETWORKPOLICIES, "db", {}, { [api.ADMITS_PUBLISHED]: "true" }),
   ];
   const store = (name: string) => projectStore(context.client, name);
-  const { source, secrets } = await encodeVersion(store("blog"), { name: "blog", objects, inactive: [], images: {} });
+  const { source, secrets } = await encodeVersion(store("blog"), { name: "blog", objects, inactive: [] });
   for (const secret of secrets) cluster.put(api.SECRETS, secret);
   put(api.PROJECTS, "blog/blog", { status: { revisions: [{ ...source, revision: 1 }] } });
   put(api.SERVICES, "blog/field", { spec: { ...published, loadBalancerSourceRanges: ["192.0.2.0/24"] } });

@@ -31,7 +31,7 @@ import type { Bound } from "../../shared/claims.ts";
 /** The state of a project from which a copy starts. */
 export interface Origin {
   readonly revision: ProjectRevision;
-  /** The instant of the backup. Undefined if no ProjectBackup describes the snapshots, as for those of 0.3.0. */
+  /** The instant of the backup. Undefined if no ProjectBackup describes the snapshots. */
   readonly time?: string | undefined;
   /** Whether that backup has recorded the revision. */
   readonly isRecorded?: boolean;

@@ -46,7 +46,6 @@ export function recommendFromReading(
   });
   if ("error" in reading) return failed(reading.error);
   if (reading.samples.length === 0) return failed("no metrics returned from the metrics API");
-  // Older releases stored such targets without validating them.
   if (targetValue(target) <= 0) return failed("the target value must be positive");
   const estimate = (pods === undefined ? fromTotal : fromPods)(reading.samples, target, workload, tolerances);
   if (typeof estimate === "string") return failed(estimate);

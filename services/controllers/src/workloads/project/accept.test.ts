@@ -1,5 +1,6 @@
 import { formatTime } from "@trireme/api";
 import { CONFIG_CHECKSUM } from "@trireme/extensions";
+import { GRADE } from "@trireme/health";
 import { expect, it } from "vitest";
 import {
   BASELINE,
@@ -37,7 +38,7 @@ function accept(change: Partial<Request>) {
 it("deletes only the Secrets of expired revisions and abandoned requests", () => {
   const now = 3_600_000;
   const secret = (name: string, at = 0) => member("Secret", name, { creationTimestamp: formatTime(at) });
-  const old = ["v1", "v1.1", "v3", "v20", "v21", "abandoned", "tri.revision.7"].map((name) => secret(name));
+  const old = ["v1", "v1.1", "v3", "v20", "v21", "abandoned"].map((name) => secret(name));
   const secrets = [...old, ...["v2", "v2.1", "pending"].map((name) => secret(name, now))];
   const history = Array.from({ length: 11 }, (_, i) => entry(i + 1, i === 0 ? "good" : "failed"));
   const { project } = releasing([], {}, { source: source(21) });
@@ -125,7 +126,7 @@ it("supersedes a rollback that has not pruned yet", () => {
   expect(checkpoint(accept({ project: { ...project, status } }))).toMatchObject({ hasSuperseded: true });
 });
 
-const endpoints = [{ service: "web", port: 80, host: "shop", path: "/" }];
+const endpoints = [{ service: "web", port: 80, host: "shop", path: "/", grade: GRADE.refusal }];
 
 it.each([
   ["has left a server error", READY, [], "failed", { changed: ["web"], stale: ["web"] }],

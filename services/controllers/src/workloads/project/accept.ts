@@ -17,7 +17,6 @@ import {
   changedNames,
   commitOf,
   holdingsBefore,
-  isOldRevision,
   isPartOf,
   isRolledOut,
   isRunning,
@@ -55,7 +54,7 @@ export function inlineVersion({ metadata: { name }, spec }: Project): ProjectVer
     const labels = { ...owner, ...object.metadata.labels, [PART_OF_LABEL]: name };
     return { ...object, metadata: { namespace: name, ...object.metadata, labels } };
   });
-  return { name, objects, inactive: [], images: {}, pins: {} };
+  return { name, objects, inactive: [], pins: {} };
 }
 
 /** Whether a revision without an outcome is applied and running. `planned` is a dry run of its objects. */
@@ -152,7 +151,7 @@ export function decideAccept(request: Request): Decision {
   const used = [...revisions, project.spec.source ?? source];
   const isOld = (secret: Secret): boolean =>
     history.some((one) => isPartOf(secret, one)) ||
-    (!isOldRevision(secret) && now - Date.parse(secret.metadata.creationTimestamp ?? "") > UNUSED_SECRET_MS);
+    now - Date.parse(secret.metadata.creationTimestamp ?? "") > UNUSED_SECRET_MS;
   const unused = request.secrets.filter((secret) => isOld(secret) && !used.some((one) => isPartOf(secret, one)));
   return {
     deletions: request.stepMs > REFUSED_MS ? [] : unused,

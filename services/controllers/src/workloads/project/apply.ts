@@ -65,7 +65,7 @@ export const dueObjects = (state: InRelease): KubeObject[] =>
 
 /** Whether this release has applied a workload before it came back to `Plan`. */
 const wasApplied = ({ release }: InRelease, workload: KubeObject): boolean =>
-  release.stamps?.[idOf(workload)] !== undefined && !isAmong(release.held, workload);
+  release.stamps?.[idOf(workload)] !== undefined;
 
 interface Attempted extends InRelease {
   readonly attempts: readonly Attempt[];
@@ -182,11 +182,7 @@ export function decideApply(applied: Attempted & { readonly pods: readonly Pod[]
   if (isRetried(applied)) return { recheckMs: RETRY_MS };
   if (rejections(applied).length > 0) return fail(applied, rejections(applied));
   const workloads = attempts.filter(({ object }) => isRolledOut(object));
-  // No workload has the stamp "held", so a leader of release 0.3.0 does not declare the version good.
-  const stamps = Object.fromEntries([
-    ...appliedObjects(applied).flatMap((one) => (isRolledOut(one) ? [[idOf(one), "held"]] : [])),
-    ...workloads.map(({ after }) => [idOf(after!), stamp(after!)]),
-  ]);
+  const stamps = Object.fromEntries(workloads.map(({ after }) => [idOf(after!), stamp(after!)]));
   // A changed workload replaces its pods by itself.
   const unchanged = workloads.flatMap(({ object, result }) => (result === "unchanged" ? object.metadata.name : []));
   const ended = pods.filter(

@@ -15,9 +15,9 @@ import {
   sitesOf,
 } from "@trireme/health";
 
-/** A site that has responded without a server error. Release 0.3.0 records no grade. */
+/** A site that has responded without a server error. */
 export interface Endpoint extends Address {
-  readonly grade?: Grade;
+  readonly grade: Grade;
 }
 
 export function distinctEndpoints(endpoints: readonly Endpoint[]): Endpoint[] {
@@ -35,7 +35,7 @@ function gradeBefore({ host, path, port, service }: Site, before: readonly Endpo
   const same = before.filter((one) => one.path === path);
   const found =
     same.find((one) => one.host === host) ?? same.find((one) => one.service === service && one.port === port);
-  return found === undefined ? GRADE.silent : (found.grade ?? GRADE.refusal);
+  return found?.grade ?? GRADE.silent;
 }
 
 export const requiredGrade = ({ isDeclared, site }: Probe, before: readonly Endpoint[]): Grade =>

@@ -34,7 +34,7 @@ const RESOLVE_ARGUMENTS = `for word; do
 done
 `;
 
-/** Pods of 0.3.0 have no other mark than their program, and must not be replaced to become safe. */
+/** Whether a container copies files from its image, as its program shows. */
 export const copiesImage = ({ command }: Container): boolean => command?.[0] === `${COPY_TOOLS}/busybox`;
 
 /** Edits the specification so that the image supplies only read-only files. Idempotent. */

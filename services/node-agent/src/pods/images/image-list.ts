@@ -1,45 +1,39 @@
-import { PUSHEDIMAGES, type PushedImage, type PushedImageSpec } from "@trireme/api";
+import { PUSHEDIMAGES, type PushedImage } from "@trireme/api";
 import type { Clock } from "@trireme/base";
-import { type ApiClient, OLD_IMAGE_LIST, isPushedImage, oldImagesIn } from "@trireme/client";
+import { type ApiClient, isPushedImage } from "@trireme/client";
 import { type Informer, createInformer, listWatchOf } from "@trireme/controller";
 import { StateFile } from "@trireme/system";
 import type { Logger } from "@trireme/telemetry";
-import type { ConfigWatcher, WatchedConfig } from "../../cluster/config-watch.ts";
 import { readCached } from "../../cluster/live-config.ts";
 
 export interface ImageListOptions {
   readonly client: ApiClient;
-  readonly watcher: ConfigWatcher;
   /** Path of the file that caches the list, so that the agent can start while no apiserver is available. */
   readonly file: string;
   readonly clock: Clock;
   readonly log: Logger;
 }
 
-/**
- * The node's list of pushed images. The watches of the objects and of the ConfigMap of 0.3.0 lag independently, so both
- * may lack an image that moves between them. They therefore only add images, and a read confirms each removal.
- */
+/** The node's list of pushed images. The watch may lag, so it only adds images, and a read confirms each removal. */
 export class ImageList {
   /** The manifest digests by full name. Each change replaces the map. */
   current: ReadonlyMap<string, string>;
   private readonly options: ImageListOptions;
   private readonly cache: StateFile;
   private readonly objects: Informer<PushedImage>;
-  private oldList: WatchedConfig | undefined;
-  /** The images that the watches have. Undefined until the ConfigMap, which takes precedence, has been read. */
+  /** The images that the watch has. Undefined until it has synced. */
   private watched: ReadonlyMap<string, string> | undefined;
 
   constructor(options: ImageListOptions) {
     const { client, clock, file, log } = options;
     this.options = options;
     this.cache = new StateFile(file);
-    this.current = byName(oldImagesIn(readCached(options)));
+    this.current = new Map(Object.entries(readCached(options) ?? {}));
     const listWatch = listWatchOf<PushedImage>(client, PUSHEDIMAGES);
     this.objects = createInformer({ name: PUSHEDIMAGES.resource, listWatch, clock, log });
   }
 
-  /** Calls `onChange` after each change, once both watches have synced. */
+  /** Calls `onChange` after each change, once the watch has synced. */
   start(onChange: () => void): void {
     let isQueued = false;
     // A list reports each of its objects.
@@ -49,24 +43,17 @@ export class ImageList {
     };
     const update = (): void => {
       isQueued = false;
-      if (!this.oldList?.hasSynced) return;
-      const data = [...(this.oldList.data ?? [])].map(([key, value]) => [key, Buffer.from(value).toString()]);
-      this.watched = byName([...this.objects.list().map(({ spec }) => spec), ...oldImagesIn(Object.fromEntries(data))]);
+      if (!this.objects.hasSynced) return;
+      this.watched = new Map(this.objects.list().map(({ spec }) => [spec.image, spec.digest]));
       this.set([...this.current, ...this.watched]);
-      if (this.objects.hasSynced) onChange();
+      onChange();
     };
-    this.oldList = this.options.watcher.watch(
-      { kind: "ConfigMap", ...OLD_IMAGE_LIST },
-      OLD_IMAGE_LIST.namespace,
-      queue,
-    );
     this.objects.onChange(queue);
     this.objects.start();
     void this.objects.synced.then(queue);
   }
 
   stop(): void {
-    this.oldList?.stop();
     this.objects.stop();
   }
 
@@ -81,13 +68,8 @@ export class ImageList {
   private set(entries: readonly (readonly [string, string])[]): void {
     const { file, log } = this.options;
     this.current = new Map(entries);
-    const data = Object.fromEntries(entries.map(([name, digest]) => [name, `${name}@${digest}`]));
     this.cache
-      .save(JSON.stringify(data))
+      .save(JSON.stringify(Object.fromEntries(entries)))
       .catch((err: unknown) => log.warn("failed to cache pushed images", { file, err }));
   }
-}
-
-function byName(images: readonly PushedImageSpec[]): ReadonlyMap<string, string> {
-  return new Map(images.map(({ image, digest }) => [image, digest]));
 }

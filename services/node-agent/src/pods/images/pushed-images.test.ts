@@ -22,7 +22,7 @@ function setUp(names = ["docker.io/library/shop:1"]) {
   const dir = mkdtempSync(join(tmpdir(), "trireme-pushed-"));
   onTestFinished(() => rmSync(dir, { recursive: true, maxRetries: 3 }));
   const file = join(dir, "pushed.json");
-  const data = Object.fromEntries(names.map((name, i) => [i, `${name}@${digestOf(manifest)}`]));
+  const data = Object.fromEntries(names.map((name) => [name, digestOf(manifest)]));
   writeFileSync(file, JSON.stringify(data));
   const written: number[] = [];
   const openWriter = (digest: string) => ({
@@ -54,17 +54,17 @@ function setUp(names = ["docker.io/library/shop:1"]) {
   };
   const cri = { imageStatus: () => ({ id: digestOf(config) }), listContainers: () => [] };
   const clock = new ManualClock();
-  // Both watches are empty, as if the objects lagged behind the deletion of the ConfigMap.
-  const oldList = { hasSynced: true, data: new Map<string, Buffer>(), stop() {} };
-  const watcher = { watch: vi.fn((_config: object, _namespace: string, _onChange: () => void) => oldList) };
-  /** Reports the images in the watch of the ConfigMap. */
-  const relist = (): void => {
-    oldList.data = new Map(Object.entries(data).map(([key, value]) => [key, Buffer.from(value)]));
-    watcher.watch.mock.lastCall![2]();
+  // The watch is empty, as if it lagged.
+  const watch = vi.fn((_options: object, _onEvent: (event: object) => void) => new Promise(() => {}));
+  /** Reports the first image in the watch. */
+  const relist = async (): Promise<void> => {
+    await vi.waitFor(() => expect(watch).toHaveBeenCalled());
+    const spec = { image: names[0], digest: digestOf(manifest) };
+    watch.mock.lastCall![1]({ type: "ADDED", object: { metadata: { name: "a", resourceVersion: "2" }, spec } });
   };
   const get = vi.fn(async (_name: string): Promise<object> => ({}));
-  const api = { get, list: async () => ({ items: [], resourceVersion: "1" }), watch: () => new Promise(() => {}) };
-  const list = new ImageList({ client: { resource: () => api } as unknown as ApiClient, watcher, file, clock, log });
+  const api = { get, list: async () => ({ items: [], resourceVersion: "1" }), watch };
+  const list = new ImageList({ client: { resource: () => api } as unknown as ApiClient, file, clock, log });
   const options = {
     cri,
     store,
@@ -104,7 +104,7 @@ it("removes an image only once the API confirms that it is not listed", async ()
   const { images, clock, get, store } = setUp();
   const rejection = (code: "NotFound" | "Forbidden") => async () => Promise.reject(new TriremeError(code, code));
   images.start();
-  await vi.waitFor(() => expect(get).toHaveBeenCalledTimes(2), 10_000);
+  await vi.waitFor(() => expect(get).toHaveBeenCalledOnce(), 10_000);
   for (const [code, isKept] of [
     ["Forbidden", true],
     ["NotFound", false],
@@ -122,7 +122,7 @@ it("keeps an image that is pushed again while the API confirms its removal", asy
   const { get, list, relist } = setUp();
   await new Promise<void>((resolve) => list.start(resolve));
   get.mockImplementation(async () => {
-    relist();
+    await relist();
     throw new TriremeError("NotFound", "");
   });
   expect([await list.confirmRemoval("docker.io/library/shop:1"), list.current.size]).toEqual([false, 1]);

@@ -103,11 +103,7 @@ function gatewaysOf({ clock, cluster: { servers, tls } }: RepositoriesOptions): 
       } catch (cause) {
         failedAt.set(server, clock.monotonic());
         const { code, message } = errorFrom(cause);
-        const advice = code === "Forbidden" ? " (a server of release 0.3.0 must be upgraded first)" : "";
-        throw new TriremeError(code, `server ${hostname}: ${message}${advice}`, {
-          cause,
-          reason: "RepositoryUnusable",
-        });
+        throw new TriremeError(code, `server ${hostname}: ${message}`, { cause, reason: "RepositoryUnusable" });
       } finally {
         client.close();
       }

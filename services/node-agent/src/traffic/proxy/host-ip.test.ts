@@ -68,10 +68,7 @@ it("serves only the allocated ports of a load balancer, even if its status names
   expect([...relayedPorts([frozen], [], [], [node]).keys()]).toEqual([81]);
 });
 
-it.each([
-  [OTHER, [OTHER, OWN]],
-  ["172.30.0.99", ["172.30.0.99"]],
-])("serves a status with %s and without ports on all nodes only if it names a node", (ip, expected) => {
-  const old = { ...service(80), status: { loadBalancer: { ingress: [{ ip }] } } };
-  expect(portRules([old], [], "n1", { ...network, loadBalancer: "nodes" })[0]!.loadBalancerIPs).toEqual(expected);
+it("serves a status without ports only at its own addresses", () => {
+  const foreign = { ...service(80), status: { loadBalancer: { ingress: [{ ip: OTHER }] } } };
+  expect(portRules([foreign], [], "n1", { ...network, loadBalancer: "nodes" })[0]!.loadBalancerIPs).toEqual([OTHER]);
 });

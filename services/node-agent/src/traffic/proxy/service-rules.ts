@@ -155,13 +155,12 @@ export function outsideAddresses(service: Service, network: NodeNetwork): string
  * but a node whose agent is slow must keep serving.
  */
 function loadBalancerAddresses({ spec, status }: Service, network: NodeNetwork, canServe = true): string[] {
-  const { address, externalAddress, isExcluded, loadBalancer, nodes } = network;
+  const { address, externalAddress, isExcluded, loadBalancer } = network;
   if (spec.type !== "LoadBalancer") return [];
   const ingress = status?.loadBalancer?.ingress ?? [];
   const ips = ingress.flatMap(({ ip, ipMode }) => (ip && ipMode !== "Proxy" ? [ip] : []));
   if (address === undefined || ips.length === 0 || ips.includes(address)) return ips;
-  // Release 0.3.0 listed no allocated ports.
-  const hasPorts = ingress.some(({ ip, ports }) => ports?.length || nodes.some((one) => one === ip));
+  const hasPorts = ingress.some(({ ports }) => ports?.length);
   const isOnAllNodes = hasPorts && loadBalancer === "nodes" && !spec.loadBalancerClass;
   return (isOnAllNodes && canServe && !isExcluded) || ips.includes(externalAddress ?? "") ? [...ips, address] : ips;
 }
@@ -209,7 +208,7 @@ export function byAge(services: readonly Service[]): Service[] {
     .map(({ service }) => service);
 }
 
-/** Resolves address and port conflicts between Services. Objects from older releases may predate API validation. */
+/** Resolves address and port conflicts between Services. */
 class Claims {
   private readonly taken = new Set<string>();
   private readonly clusterIPs: ClusterIPs;
