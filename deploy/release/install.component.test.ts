@@ -45,6 +45,28 @@ it("installs a signed release, and keeps the keys for upgrades", () => {
   expect(upgraded).toMatchObject({ status: 0, stderr: "" });
 });
 
+it.each([
+  ["0.4.0", 1, "0.4.0"],
+  ["0.5.0-dev", 0, "1.0.0"],
+])("over an installed %s, exits with %i and leaves %s", (installed, status, left) => {
+  const root = "usr/local/lib/trireme";
+  const result = sh(`mkdir -p ${root}; echo '"version": "${installed}"' >${root}/release.json; sh install.sh ${FILE}`);
+  expect([result.status, result.stderr.includes(`Trireme ${installed} is installed`)]).toEqual([status, status === 1]);
+  expect(readFileSync(`${dir}/${root}/release.json`, "utf8")).toContain(left);
+});
+
+it.each([
+  ["upgrade 0.4.0 1.0.0", 1],
+  ["upgrade 0.5.0~dev 1.0.0", 0],
+  ["install 0.4.0 1.0.0", 0],
+])("the package's preinst %s exits with %i", (args, status) => {
+  const script = readFileSync(`${import.meta.dirname}/debian/preinst`, "utf8")
+    .replace("@SERVICES@", "block_new_services() { :; }")
+    .replace("/usr/local", dir);
+  writeFileSync(`${dir}/preinst`, script);
+  expect(sh(`sh preinst ${args}`).status).toBe(status);
+});
+
 const resign = (key: string, namespace: string) => `rm *.sig; ssh-keygen -Y sign -f ${key} -n ${namespace} SHA256SUMS`;
 
 it.each([

@@ -217,6 +217,10 @@ check_installed() {
       /usr/lib/trireme:archive | /usr/lib/trireme:folder) fail "Trireme is installed from a .deb" "use the .deb, or run \`tri uninstall\` first, which keeps the data" ;;
     esac
     current=$(field version <$root/release.json)
+    if is_ordered "$current" 0.4.0; then
+      fail "Trireme $current is installed, and $version cannot run its clusters; nothing was changed" \
+        "export your volumes (docs/reference/upgrading.md), and run \`tri uninstall\` first"
+    fi
     if ! is_ordered "$current" "$version"; then
       fail "$version is older than the installed $current, and downgrades are not supported" "use a newer release"
     fi

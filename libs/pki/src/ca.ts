@@ -52,8 +52,8 @@ export const BACKDATE_MS = 10 * 60_000;
 const DAY_MS = 24 * 60 * 60_000;
 /** A CA cannot be renewed like a leaf certificate, so it must stay valid if the clock is set back. */
 const CA_BACKDATE_MS = 2 * 365 * DAY_MS;
-/** The CAs of releases before 0.3.0 were backdated by only ten minutes. */
-const OLD_CA_LIFETIME_MS = 3650 * DAY_MS + 10 * 60_000;
+/** The OU of the CAs that 0.5.0 and later versions create. It must never change. */
+const CA_UNIT = "v1";
 const EC_P256 = { name: "ECDSA", namedCurve: "P-256" } as const;
 const SIGNING = { name: "ECDSA", hash: "SHA-256" } as const;
 
@@ -67,7 +67,7 @@ function loadX509(): Promise<typeof x509> {
 
 /** Creates a self-signed CA, which may only sign leaf certificates. */
 export async function createCa(name: string, days = CA_DAYS): Promise<Ca> {
-  return selfSigned(name, await createSigningKey(), validity(days, CA_BACKDATE_MS));
+  return selfSigned(name, await createSigningKey(), validity(days, CA_BACKDATE_MS), CA_UNIT);
 }
 
 /** Creates a self-signed CA certificate for an existing PEM key. */
@@ -75,12 +75,13 @@ export async function selfSigned(
   name: string,
   key: string,
   life: { readonly notBefore: Date; readonly notAfter: Date },
+  ou?: string,
 ): Promise<Ca> {
   const x509 = await loadX509();
   const keys = await importKeys(key);
   const cert = await x509.X509CertificateGenerator.createSelfSigned({
     serialNumber: serialNumber(),
-    name: distinguishedName(x509, name, []),
+    name: distinguishedName(x509, name, [], ou),
     keys,
     signingAlgorithm: SIGNING,
     ...life,
@@ -152,10 +153,9 @@ function leafOf(library: typeof x509, cert: string): Leaf {
   return { subject: subjectName, publicKey, extensions: kept };
 }
 
-/** Whether a release before 0.3.0 created a CA (PEM), and thus its cluster. An upgrade keeps the CA. */
+/** Whether Trireme 0.4.0 or earlier created a CA (PEM), and thus its cluster. An upgrade keeps the CA. */
 export function isOfOldRelease(ca: string): boolean {
-  const { fromMs, toMs } = validityOf(ca);
-  return toMs - fromMs === OLD_CA_LIFETIME_MS;
+  return new X509Certificate(ca).toLegacyObject().subject.OU !== CA_UNIT;
 }
 
 /** Signs a certificate for a public key (SPKI, DER). */
@@ -302,10 +302,11 @@ export async function createSigningKey(): Promise<string> {
 /** Reads a CA from PEM. Throws Invalid if the key does not match the certificate. */
 export function caFromPem(cert: string, key: string): Ca {
   const parsed = new X509Certificate(cert);
+  const name = String(parsed.toLegacyObject().subject.CN);
   if (!parsed.checkPrivateKey(createPrivateKey(key))) {
-    throw new TriremeError("Invalid", `the key of CA "${parsed.subject}" does not match its certificate`);
+    throw new TriremeError("Invalid", `the key of CA "CN=${name}" does not match its certificate`);
   }
-  return { name: parsed.subject.replace(/^CN=/, ""), cert, key };
+  return { name, cert, key };
 }
 
 /** Returns an EC P-256 key pair: the public key as SPKI (DER), the private key as PKCS #8 (PEM). */

@@ -113,6 +113,7 @@ export {
   type IdentityRequests,
   HOST_RENEW_PATH,
   MOVE_PATH,
+  FIRST_STORAGE_FORMAT,
   STORAGE_FORMAT,
   JOIN_PATH,
   type JoinAnswer,

@@ -21,11 +21,10 @@ export const HOST_RENEW_PATH = "/trireme/v1/renew-host";
  */
 export const MOVE_PATH = "/trireme/v1/move";
 
-/**
- * The newest format of stored objects that this release reads: 4 in the apiserver's codec, 5 for PushedImages, 6 for
- * MutatingAdmissionPolicies, 7 for volumes with standbys or a `max_loss`.
- */
-export const STORAGE_FORMAT = 7;
+/** The newest format of stored objects that this release reads. Each server reports it in its host record. */
+export const STORAGE_FORMAT = 8;
+/** The format of 0.5.0, the first release. */
+export const FIRST_STORAGE_FORMAT = 8;
 
 export type HostRole = "server" | "node";
 
@@ -46,7 +45,7 @@ export interface JoinRequest extends IdentityRequests {
   /** Name of the machine to replace. The join is rejected unless the token names the same machine. */
   readonly replace?: string;
   /** The {@link STORAGE_FORMAT} of its release. */
-  readonly storageFormat?: number;
+  readonly storageFormat: number;
 }
 
 /** Name and address of a server. */

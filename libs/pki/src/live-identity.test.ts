@@ -22,7 +22,7 @@ async function setUp(name: string): Promise<{ ca: Ca; live: LiveIdentity; proble
   return { ca, live, problems };
 }
 
-const subjectOf = (pem: Buffer): string => new X509Certificate(pem).subject;
+const subjectOf = (pem: Buffer): string => new X509Certificate(pem).subject.split("\n").at(-1)!;
 
 describe("LiveIdentity", () => {
   it("reloads changed files and notifies listeners", async () => {

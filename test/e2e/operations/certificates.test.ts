@@ -59,7 +59,7 @@ async function redate(
   const again = (cert: string): Promise<string> =>
     resign(
       cert,
-      authorities.find(({ name }) => new X509Certificate(cert).issuer === `CN=${name}`)!,
+      authorities.find(({ name }) => new X509Certificate(cert).issuer.endsWith(`CN=${name}`))!,
     );
   vi.setSystemTime(Date.now() + offsetMs);
   try {

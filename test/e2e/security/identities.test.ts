@@ -11,6 +11,7 @@ import { connect } from "node:tls";
 import { createUserSeed, nodePermissions, publicKeyOfSeed, readClaims, signUser } from "@trireme/bus";
 import {
   JOIN_PATH,
+  STORAGE_FORMAT,
   type NodeIdentity,
   RENEW_PATH,
   createRequest,
@@ -100,7 +101,7 @@ const joinAs =
   (name: string, address: string, withToken = () => token): Send =>
   async (requested) => {
     const host = await createRequest({ cn: name }, keys.host);
-    const body = { token: withToken(), role: "node", name, address, host, ...requested };
+    const body = { token: withToken(), role: "node", name, address, host, storageFormat: STORAGE_FORMAT, ...requested };
     return apiRequest(admin.server, { ca: admin.ca }, { method: "POST", path: JOIN_PATH, body });
   };
 const join = joinAs(NAME, ADDRESS);

@@ -16,6 +16,7 @@ import { joinCluster } from "@trireme/machine";
 import {
   type HostRole,
   JOIN_PATH,
+  STORAGE_FORMAT,
   RENEW_PATH,
   TOKEN_SECRET_TYPE,
   type TokenData,
@@ -122,6 +123,7 @@ interface Guest {
   readonly token: string;
   readonly replace?: string;
   readonly at?: string;
+  readonly storageFormat?: number;
 }
 
 /** Creates a token like `tri token create`, without starting a process. */
@@ -151,6 +153,7 @@ async function join({
   token,
   replace,
   at,
+  storageFormat = STORAGE_FORMAT,
 }: Guest): Promise<{ status: number; body: Any }> {
   const key = await createSigningKey();
   const certificates: Record<string, string> = {};
@@ -158,7 +161,7 @@ async function join({
     certificates[file] = await createRequest({ cn, o, sans }, key);
   }
   const host = await createRequest({ cn: name }, key);
-  const fields = { token, role, name, address, host, certificates, bus: {} };
+  const fields = { token, role, name, address, host, storageFormat, certificates, bus: {} };
   const body = replace === undefined ? fields : { ...fields, replace };
   const joined = await apiRequest(at ?? admin.server, { ca: admin.ca }, { method: "POST", path: JOIN_PATH, body });
   return { ...joined, body: { ...joined.body, key } };
@@ -168,10 +171,10 @@ describe("a join", () => {
   /** The source address of this test's connections. */
   const own = (): string => server().address.replace(/\d+$/, "254");
 
-  it("of a server whose release cannot read the stored objects is rejected", async () => {
-    const guest = { name: GUEST, address: own(), role: "server", at: server().endpoints.https } as const;
-    const { status, body } = await join({ ...guest, token: await newToken({}, "server") });
-    expect([status, body.message]).toEqual([409, expect.stringContaining("runs an older release")]);
+  it.each(["server", "node"] as const)("of a %s of 0.4.0 is rejected", async (role) => {
+    const guest = { name: GUEST, address: own(), role, at: server().endpoints.https, storageFormat: 7 };
+    const { status, body } = await join({ ...guest, token: await newToken({}, role) });
+    expect([status, body.message]).toEqual([409, expect.stringContaining("runs Trireme 0.4.0 or earlier")]);
   });
 
   it("takes over a machine's name only with a token that an administrator created for it", async () => {

@@ -48,8 +48,8 @@ export async function joinCluster(
   const server = serverUrl(join);
   const ca = await pinCa(server, caHash, host.address);
   if (isOfOldRelease(ca)) {
-    const fix = "join it with release 0.3.0, or join a new cluster";
-    throw new TriremeError("Conflict", `a release before 0.3.0 created the cluster of ${server.host}: ${fix}`);
+    const fix = "join it with that version, or join a new cluster";
+    throw new TriremeError("Conflict", `Trireme 0.4.0 or earlier created the cluster of ${server.host}: ${fix}`);
   }
   const { name, role, address } = host;
   const hostKey = await ensureHostKey(host.dir);

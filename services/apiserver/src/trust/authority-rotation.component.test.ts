@@ -70,6 +70,8 @@ it("admits no machine, and issues certificates only to the listed host keys", as
   const host = await pki.createRequest({ cn: "s9" }, keys.thief);
   const joined = await post(pki.JOIN_PATH, { ...requests, ...joiner, host, token: "abcdef.secret" }, "");
   expect(joined.text).toContain("no machine can join during a rotation of all keys");
+  const old = { ...requests, ...joiner, host, token: "abcdef.secret", storageFormat: 7 };
+  expect((await post(pki.JOIN_PATH, old, "")).text).toContain("runs Trireme 0.4.0 or earlier");
 
   pki.writeKeyPair(dir, "forged", forged);
   expect((await post(pki.RENEW_PATH, requests, "forged")).status).toBe(401);

@@ -1,6 +1,6 @@
 /**
  * Goal: a backup is decrypted unchanged with its own key, also by age and tar, or rejected with the reason; typing
- * errors in a recovery key are detected; those of releases before 0.3.0 are refused. Method: property tests with
+ * errors in a recovery key are detected; backups of 0.4.0 and earlier are refused. Method: property tests with
  * random contents and chunk sizes, and every kind of damage to a real file.
  */
 import { execFileSync } from "node:child_process";
@@ -31,7 +31,7 @@ const pub = parsePublic(atob(serverFilesOf(made)["recovery.pub"]!), "recovery.pu
 const HEAD = 226;
 const SEALED = CHUNK_BYTES + 16;
 
-const OLD_CA = readFileSync(join(import.meta.dirname, "../../testdata/release-0.2.0-ca.crt"), "utf8");
+const OLD_CA = readFileSync(join(import.meta.dirname, "../../testdata/release-0.4.0-ca.crt"), "utf8");
 
 const about = { cluster: "c", createdAt: "2026-12-01T00:00:00Z", facts: { a: 1 } };
 const manifest: Manifest = { format: 1, ...about, revision: 7 };
@@ -325,9 +325,9 @@ describe("a backup file", () => {
   });
 });
 
-it("refuses a backup of a cluster that a release before 0.3.0 created, and neither unpacks nor changes it", async () => {
+it("refuses a backup of a cluster that Trireme 0.4.0 or earlier created, and neither unpacks nor changes it", async () => {
   const old = await archived([first, entry("shared/ca.crt", OLD_CA), proof, entry("store/000000")]);
-  await expect(unpacked(old)).rejects.toThrow("a release before 0.3.0");
+  await expect(unpacked(old)).rejects.toThrow("Trireme 0.4.0 or earlier");
   expect(readFileSync(join(dir, "input"))).toEqual(old);
   expect(statSync(join(dir, "staging/store.snapshot")).size).toBe(0);
 });

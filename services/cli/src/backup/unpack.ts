@@ -85,8 +85,8 @@ function checkOrigin({ "ca.crt": ca, [PROOF_FILE]: proof = "" }: Unpacked["share
 }
 
 function oldBackup(): Error {
-  return cliError("invalid-backup", "the backup is of a cluster that a release before 0.3.0 created", {
-    fix: "restore it with release 0.3.0, and move its projects to a new cluster (docs/reference/upgrading.md)",
+  return cliError("invalid-backup", "the backup is of a cluster that Trireme 0.4.0 or earlier created", {
+    fix: "restore it with that version, and move its projects to a new cluster (docs/reference/upgrading.md)",
   });
 }
 

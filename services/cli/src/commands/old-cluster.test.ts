@@ -22,17 +22,19 @@ function dataDir(name: string, ca: string): string {
   return dir;
 }
 
-const old = dataDir("old", readFileSync(join(import.meta.dirname, "../../testdata/release-0.2.0-ca.crt"), "utf8"));
+const old = dataDir("old", readFileSync(join(import.meta.dirname, "../../testdata/release-0.4.0-ca.crt"), "utf8"));
 writeFileSync(`${root}/key`, createRecoveryKey().identity);
 
 const tri = (line: string) => async () => {
   const args = [...line.split(" "), "--data-dir", old];
   await (await createProgram(args)).parseAsync(args, { from: "user" });
 };
-const files = (): string[] =>
-  readdirSync(root, { recursive: true, encoding: "utf8" }).map(
-    (name) => `${name} ${statSync(join(root, name)).ctimeMs}`,
-  );
+/** Returns each path with the time of its last change, and with the bytes of a file. */
+const files = () =>
+  readdirSync(root, { recursive: true, withFileTypes: true }).map((entry) => {
+    const path = join(entry.parentPath, entry.name);
+    return [path, statSync(path).ctimeMs, entry.isFile() && readFileSync(path)];
+  });
 
 it.each([
   ["server", tri("server")],
@@ -40,10 +42,11 @@ it.each([
   ["upgrade", tri("upgrade")],
   ["server recover", tri("server recover --yes")],
   ["cluster restore", tri(`cluster restore FILE --recovery-key-file ${root}/key --name a --address 192.0.2.1 --force`)],
+  ["cluster certs rotate", tri("cluster certs rotate --yes")],
   ["up", () => up({ cluster: relative(STATE_ROOT, old) }, createProgress())],
-])("tri %s refuses a cluster that release 0.2.0 created, and changes no file", async (_, run) => {
+])("tri %s refuses a cluster that 0.4.0 created, and changes no file", async (_, run) => {
   const before = files();
-  await expect(run()).rejects.toThrow("a release before 0.3.0 created");
+  await expect(run()).rejects.toThrow("Trireme 0.4.0 or earlier created");
   expect(files()).toEqual(before);
 });
 

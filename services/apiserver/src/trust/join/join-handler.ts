@@ -13,6 +13,7 @@ import {
   NODE_AUTHORITY_FILE,
   NODE_CA_PATH,
   RENEW_PATH,
+  FIRST_STORAGE_FORMAT,
   STORAGE_FORMAT,
   type SignedIdentities,
   hostIdOf,
@@ -87,9 +88,14 @@ export class JoinHandler {
       throw new TriremeError("BadRequest", `the certificate request is for "${host.cn}", not "${name}"`);
     const joiner: Joiner = { role, name, address, source, replace, hostId: hostIdOf(host.publicKey) };
     const sign: Sign = async () => {
+      if (request.storageFormat < FIRST_STORAGE_FORMAT)
+        throw new TriremeError(
+          "Conflict",
+          `${role} "${name}" runs Trireme 0.4.0 or earlier: install the cluster's release`,
+        );
       checkNoRotation(config.pkiDir);
       if (role === "node") return issueNode(config.pkiDir, joiner, request, clock.now());
-      if ((request.storageFormat ?? 0) < STORAGE_FORMAT) throw olderRelease(name);
+      if (request.storageFormat < STORAGE_FORMAT) throw olderRelease(name);
       return { certificates: {}, bus: {} };
     };
     const { grants, signed } = await this.admission.admit(request.token, joiner, sign, signal);

@@ -11,6 +11,7 @@ import { kubeconfigPath } from "../../local/cluster-plan.ts";
 import { hostPid } from "../../local/keeper.ts";
 import { findCluster, readCluster } from "../../local/state.ts";
 import { printable } from "../../objects/output.ts";
+import { rejectOldCluster } from "../../machine/old-cluster.ts";
 import { createProgress } from "../../progress.ts";
 import { formatTable } from "../../table.ts";
 import { isServer } from "../options/access-options.ts";
@@ -100,6 +101,7 @@ async function rotate(options: RotateOptions): Promise<void> {
 
 function targetOf(options: RotateOptions): RotationTarget {
   const dir = resolve(options.dataDir);
+  if (options.cluster === undefined) rejectOldCluster(dir);
   if (options.cluster === undefined && isServer(dir)) {
     return { pkiDir: `${dir}/pki`, open: () => serverAccess(dir), follow: () => Promise.resolve() };
   }
@@ -112,6 +114,7 @@ function targetOf(options: RotateOptions): RotationTarget {
       fix: "run this on a server, or select one with --data-dir, or a local cluster with --cluster",
     });
   }
+  rejectOldCluster(plan.dir);
   if (server === undefined) {
     throw cliError("no-cluster", `cluster "${plan.name}" has no running server`, {
       fix: `start it: tri up --cluster ${plan.name}`,

@@ -17,6 +17,7 @@ import {
 } from "../../local/host-faults.ts";
 import { killHost, reportStores, startHost } from "../../local/hosts.ts";
 import { readCluster } from "../../local/state.ts";
+import { rejectOldCluster } from "../../machine/old-cluster.ts";
 import { SHUTDOWN_SECONDS, shutDownPods } from "../../machine/shutdown.ts";
 import { type ClusterOption, collect, withCluster } from "../options/cluster-option.ts";
 
@@ -89,6 +90,7 @@ export function hostCommands(): Command[] {
     return withCluster(sub).action(async (names: string[], options: Options) => {
       (verb.needsNamespaces ? requireNamespaces : requireControl)(options.cluster);
       const plan = readCluster(options.cluster);
+      if (name === "start") rejectOldCluster(plan.dir);
       const hosts = [...new Set(names)].map((host) => hostOf(plan, host));
       await Promise.all(hosts.map(async (host) => verb.act(plan, host, options)));
       if (name === "start") await reportStores(plan, hosts);
