@@ -11,16 +11,16 @@ export interface Release {
 
 /**
  * Returns the release that upgrade tests start from: the newest one in CHANGELOG.md that names its commit. A release
- * does so only after its own tests. Throws if there is none.
+ * does so only after its own tests. Until there is one, the tests start from this build.
  */
-export function lastRelease(): Release {
+export function lastRelease(): Release | undefined {
   const sections = readFileSync(join(ROOT, "CHANGELOG.md"), "utf8").split(/^## (?=\d)/m);
   for (const section of sections.slice(1)) {
     const version = /^\S+/.exec(section)![0];
     const commit = /that\s+of\s+commit\s+([0-9a-f]{8,40})\b/.exec(section)?.[1];
     if (commit !== undefined) return { version, commit };
   }
-  throw new Error('CHANGELOG.md must say of a release: "Its code is that of commit HASH"');
+  return undefined;
 }
 
 /** Extracts the sources of a release into an existing folder. Throws if the repository lacks its commit. */

@@ -6,9 +6,13 @@ import { BUNDLES } from "./member.ts";
 
 const ROOT = resolve(BUNDLES, "..");
 
-/** Builds the store of the last release, with the current third-party packages. Throws if its commit is missing. */
+/**
+ * Builds the store of the last release, with the current third-party packages. Throws if its commit is missing. Without
+ * a release, returns this build.
+ */
 export function olderRelease(): { readonly bundles: string; readonly name: string } {
   const release = lastRelease();
+  if (release === undefined) return { bundles: BUNDLES, name: "this build" };
   const bundles = join(BUNDLES, "older", release.commit);
   const name = `release ${release.version}`;
   if (existsSync(join(bundles, "state-store.mjs"))) return { bundles, name };

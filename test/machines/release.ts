@@ -4,17 +4,18 @@ import { join } from "node:path";
 import { ROOT } from "../e2e/cluster.ts";
 import { must } from "../e2e/process.ts";
 import { lastRelease } from "../last-release.ts";
+import { NEXT_VERSION } from "../next-build.ts";
 import type { TestMachine } from "./lab.ts";
 
 const RELEASE_MS = 600_000;
+const ARCH = process.arch === "x64" ? "amd64" : process.arch;
 let built: Promise<string> | undefined;
 
 /** Builds the release of this checkout for this machine's architecture, once. Returns its folder. */
 export function releaseDir(): Promise<string> {
   built ??= (async () => {
     const dir = join(ROOT, ".build/test-release");
-    const arch = process.arch === "x64" ? "amd64" : process.arch;
-    await must(join(ROOT, "tri"), ["dev", "release", "--arch", arch, "--out", dir], { timeoutMs: RELEASE_MS });
+    await must(join(ROOT, "tri"), ["dev", "release", "--arch", ARCH, "--out", dir], { timeoutMs: RELEASE_MS });
     return dir;
   })();
   return built;
@@ -30,17 +31,25 @@ export async function install(machine: TestMachine): Promise<void> {
   });
 }
 
-/** Builds the last release from its commit, unless an earlier run has. Returns its folder. */
+/** Builds the release of this checkout as {@link NEXT_VERSION}. Returns its folder. */
+export async function nextReleaseDir(): Promise<string> {
+  const dir = join(ROOT, ".build/test-release-upgrade");
+  const flags = ["--no-npm", "--arch", ARCH, "--as", NEXT_VERSION, "--out", dir];
+  await must(join(ROOT, "tri"), ["dev", "release", ...flags], { timeoutMs: RELEASE_MS });
+  return dir;
+}
+
+/** Builds the last release from its commit, unless an earlier run has, or else this checkout. Returns its folder. */
 export async function lastReleaseDir(): Promise<string> {
-  const { commit } = lastRelease();
+  const commit = lastRelease()?.commit;
+  if (commit === undefined) return releaseDir();
   const dir = join(ROOT, ".tools/releases", commit);
   if (existsSync(`${dir}/SHA256SUMS`)) return dir;
   const clone = mkdtempSync(join(tmpdir(), "trireme-release-"));
   try {
     await must("git", ["clone", "--shared", "--no-checkout", ROOT, clone]);
     await must("git", ["-C", clone, "checkout", commit]);
-    const arch = process.arch === "x64" ? "amd64" : process.arch;
-    await must(join(clone, "tri"), ["dev", "release", "--arch", arch, "--out", dir], { timeoutMs: RELEASE_MS });
+    await must(join(clone, "tri"), ["dev", "release", "--arch", ARCH, "--out", dir], { timeoutMs: RELEASE_MS });
   } finally {
     rmSync(clone, { recursive: true, force: true });
   }

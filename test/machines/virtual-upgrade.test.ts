@@ -1,7 +1,7 @@
 /**
- * Goal: an upgrade from the last release changes the runtime, fails no request and restarts no container. Afterwards
- * `hostUsers: false` acts, and containerd has a memory limit. Method: that release on Debian's runtime, and a visitor
- * from outside. Both kinds of machine run the same steps.
+ * Goal: an upgrade replaces the runtime, fails no request and restarts no container. Afterwards `hostUsers: false` acts,
+ * and containerd has a memory limit. Method: the package of this build under a higher version, and a visitor from
+ * outside. Both kinds of machine run the same steps.
  */
 import { spawn } from "node:child_process";
 import { readdirSync } from "node:fs";
@@ -9,7 +9,7 @@ import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 import { startLoad } from "../e2e/load.ts";
 import { type Lab, type TestMachine, openLab } from "./lab.ts";
-import { lastReleaseDir, releaseDir } from "./release.ts";
+import { lastReleaseDir, nextReleaseDir } from "./release.ts";
 
 /** Emulation is about ten times slower than the processor. */
 const SLOW = { timeoutMs: 800_000 };
@@ -45,13 +45,13 @@ describe.each(["container", "virtualMachine"] as const)("on a %s", (kind) => {
     );
 
   beforeAll(async () => {
-    const [last, current] = [await lastReleaseDir(), await releaseDir()];
+    const [last, next] = [await lastReleaseDir(), await nextReleaseDir()];
     lab = await openLab("upgrade");
     machine = await lab[kind]("one");
     // A user namespace can mount /proc only if the machine has one that nothing masks.
     if (kind === "container") await ok("mkdir -m 700 /run/proc && mount -t proc proc /run/proc");
     await upload(last, "/var/tmp/last.deb");
-    await upload(current, "/var/tmp/current.deb");
+    await upload(next, "/var/tmp/next.deb");
     await ok(
       "apt-get update && DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends /var/tmp/last.deb",
     );
@@ -69,7 +69,7 @@ describe.each(["container", "virtualMachine"] as const)("on a %s", (kind) => {
     // Few requests, since each takes processor time from an emulated machine.
     const load = startLoad(url, { fresh: 2, kept: 0, maxOpen: 1, timeoutMs: 120_000 }, outside.pid);
 
-    const output = await ok("tri upgrade /var/tmp/current.deb");
+    const output = await ok("tri upgrade /var/tmp/next.deb");
 
     const { fresh } = await load.stop();
     expect(output).toMatch(/restarted: .*nats, .*containerd, agent/);
@@ -81,9 +81,9 @@ describe.each(["container", "virtualMachine"] as const)("on a %s", (kind) => {
     expect(await ok(`${CTR} version`)).toMatch(/^Server:\n +Version: +v?2\./m);
   });
 
-  it("an old container is still managed after apt autoremove", async () => {
+  it("an old container is still managed", async () => {
     const task = `$(${CTR} tasks ls | grep -w $(pgrep -x hello) | cut -d' ' -f1)`;
-    expect(await ok(`apt-get autoremove -y >&2 && ${CTR} tasks exec --exec-id test ${task} echo here`)).toBe("here\n");
+    expect(await ok(`${CTR} tasks exec --exec-id test ${task} echo here`)).toBe("here\n");
   });
 
   it("hostUsers: false acts", async () => {

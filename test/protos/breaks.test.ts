@@ -1,13 +1,12 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";
-import { lastRelease } from "../last-release.ts";
 import { ROOT } from "../runner/files.ts";
 import { INTENDED, compareBreaks } from "./breaks.ts";
 
-it("the changelog names each intended break above the last release", () => {
-  const [newer] = readFileSync(join(ROOT, "CHANGELOG.md"), "utf8").split(`\n## ${lastRelease().version}`);
-  expect(Object.keys(INTENDED).filter((name) => !newer!.includes(`\`${name}\``))).toEqual([]);
+it("the changelog names each intended break in its newest entry", () => {
+  const [, newest] = readFileSync(join(ROOT, "CHANGELOG.md"), "utf8").split("\n## ");
+  expect(Object.keys(INTENDED).filter((name) => !newest!.includes(`\`${name}\``))).toEqual([]);
 });
 
 it("reports a break that is not listed, and a listed one that does not exist", () => {

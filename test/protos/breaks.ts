@@ -2,25 +2,7 @@
  * The intended breaks of Trireme's protocols since the last release. A key is a name that CHANGELOG.md must mention.
  * Its value has the findings of `buf breaking`, each as the rule and the names that its message quotes.
  */
-export const INTENDED: Readonly<Record<string, readonly string[]>> = {
-  "ApplyResult.error": ["FIELD_NO_DELETE 4 error ApplyResult"],
-  "ApplyResult.outcome": ["FIELD_NO_DELETE 2 outcome ApplyResult"],
-  BindBatch: [
-    "RPC_NO_DELETE BindBatch ManifestService",
-    "MESSAGE_NO_DELETE BindBatchRequest",
-    "MESSAGE_NO_DELETE BindBatchResponse",
-    "MESSAGE_NO_DELETE BindResult",
-    "MESSAGE_NO_DELETE Binding",
-  ],
-  "DeleteRequest.resource_version": ["FIELD_SAME_CARDINALITY 5 resource_version DeleteRequest"],
-  "DeleteRequest.uid": ["FIELD_SAME_CARDINALITY 4 uid DeleteRequest"],
-  "PatchRequest.type": ["FIELD_NO_DELETE 3 type PatchRequest"],
-  "ScaleRequest.replicas": ["FIELD_SAME_CARDINALITY 2 replicas ScaleRequest"],
-  // Changes of behavior, which buf cannot find.
-  Apply: [],
-  List: [],
-  Watch: [],
-};
+export const INTENDED: Readonly<Record<string, readonly string[]>> = {};
 
 /** A line of `buf breaking --error-format json`. */
 export interface Finding {

@@ -1,4 +1,4 @@
-/** A project that the last release has applied. */
+/** A project that was applied before an upgrade. */
 import { cpSync, writeFileSync } from "node:fs";
 import { basename, join } from "node:path";
 import { systemPath } from "@trireme/machine";
@@ -17,7 +17,7 @@ export interface OldProject {
 }
 
 /** Runs a script with the `tri` of a checkout. */
-export function sh({ cluster, folder }: OldProject, script: string, checkout = ROOT): Promise<string> {
+function sh({ cluster, folder }: OldProject, script: string, checkout = ROOT): Promise<string> {
   const env = {
     PATH: `${checkout}:${systemPath()}`,
     COMPOSE_PROJECT_NAME: basename(folder),
@@ -31,7 +31,7 @@ const inside = (project: OldProject, service: string, script: string, checkout =
   sh(project, `tri exec -T ${service} sh -ec '${script}'`, checkout);
 
 /**
- * Applies the project with the `tri` of an older checkout, writes to its volumes, and backs them up. Edits the file, so
+ * Applies the project with the `tri` of a checkout, writes to its volumes, and backs them up. Edits the file, so
  * that the next apply replaces its pods.
  */
 export async function applyOldProject(project: OldProject, checkout: string): Promise<void> {

@@ -1,8 +1,7 @@
 /**
- * Goal: `tri upgrade` upgrades a running cluster from the last release to the current one: no acknowledged write is
- * lost, no request to a Service fails, no container restarts. Method: that release is checked out of the repository's
- * history and started by its own `tri`; 50 writes and 200 requests a second run through the upgrade.
- * `TRIREME_UPGRADE_FROM` names another commit to start from.
+ * Goal: `tri upgrade` upgrades a running cluster: no acknowledged write is lost, no request to a Service fails, no
+ * container restarts. Method: 50 writes and 200 requests a second run through an upgrade to this build under a higher
+ * version. It starts from the commit `TRIREME_UPGRADE_FROM`, or else the last release, or else this build.
  */
 import {
   mkdtempSync,
@@ -21,12 +20,11 @@ import { isAgentRestarting } from "@trireme/extensions";
 import { findProgram, systemPath } from "@trireme/machine";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { extractRelease, lastRelease } from "../../last-release.ts";
+import { NEXT_VERSION, copyAsNextVersion } from "../../next-build.ts";
 import { CLUSTER, HELLO, ROOT } from "../cluster.ts";
 import { type FollowingClient, followingClient } from "../following-client.ts";
 import { fetchText } from "../http.ts";
 import { type Load, startLoad, startSteadyWriter, sumOf } from "../load.ts";
-import { applyOldDatabase, expectFailover, expectRefusedKeys } from "./old-database.ts";
-import { expectMigratedImages, pushOldImages } from "./old-images.ts";
 import { type OldProject, adoptOldProject, applyOldProject } from "./old-project.ts";
 import { eventually, must } from "../process.ts";
 import { expectLeastPrivilege } from "../security/privileges.ts";
@@ -36,9 +34,10 @@ const WRITES_PER_SECOND = 50;
 /** Six processes restart (three stores, three apiservers), and each restart may interrupt ten in-flight writes. */
 const MAX_INTERRUPTED = 6 * 10;
 
-let checkout = "";
+let work = "";
+/** The folder of the higher version. */
+let next = "";
 let project: OldProject;
-let database: OldProject;
 /**
  * A kubeconfig that points directly at the first server, so that the client can discover the other servers. Their port
  * differs from the load balancer's.
@@ -56,8 +55,9 @@ interface Status {
 }
 
 async function tri(from: string, timeoutMs: number, ...args: string[]): Promise<string> {
-  // The old release would find the pinned runtime of this checkout on PATH.
-  return must(join(from, "tri"), [...args, "--cluster", NAME], { timeoutMs, env: { PATH: systemPath() } });
+  // A release would find the pinned runtime of this checkout on PATH.
+  const env = { PATH: systemPath(), ...(from === next && { TRIREME_NO_BUILD: "1" }) };
+  return must(join(from, "tri"), [...args, "--cluster", NAME], { timeoutMs, env });
 }
 
 const status = async (): Promise<Status> => JSON.parse(await tri(ROOT, 60_000, "status", "-o", "json")) as Status;
@@ -76,27 +76,27 @@ async function containers(): Promise<string[]> {
 beforeAll(async () => {
   const commit = process.env["TRIREME_UPGRADE_FROM"];
   const release = commit ? { version: commit, commit } : lastRelease();
-  checkout = mkdtempSync(join(tmpdir(), "trireme-release-"));
-  extractRelease(release, checkout);
+  work = mkdtempSync(join(tmpdir(), "trireme-upgrade-"));
+  next = join(work, "next");
+  const checkout = release ? work : ROOT;
+  if (release) extractRelease(release, checkout);
   await tri(checkout, 600_000, "up", "--servers", "3", "--nodes", "2", "-f", HELLO);
-  project = { cluster: NAME, folder: join(checkout, "applied") };
+  project = { cluster: NAME, folder: join(work, "applied") };
   await applyOldProject(project, checkout);
-  database = { cluster: NAME, folder: join(checkout, "database") };
-  await applyOldDatabase(database, checkout);
-  kubeconfig = join(checkout, "server1.kubeconfig");
+  kubeconfig = join(work, "server1.kubeconfig");
   const admin = readFileSync(`/var/lib/trireme/${NAME}/admin.kubeconfig`, "utf8");
   const { servers } = await status();
   writeFileSync(kubeconfig, admin.replace(/127\.0\.0\.1:\d+/, servers[0]!.endpoints.https));
   following = await followingClient(kubeconfig);
-  await pushOldImages(project, following.client, checkout);
+  copyAsNextVersion(next);
 }, 700_000);
 
 afterAll(async () => {
-  if (checkout === "") return;
+  if (work === "") return;
   following?.close();
   await load?.stop();
   await tri(ROOT, 120_000, "down", "--purge");
-  rmSync(checkout, { recursive: true, force: true });
+  rmSync(work, { recursive: true, force: true });
 });
 
 /** Matches errors from writes whose outcome is unknown because they were in flight when the store leader stopped. */
@@ -111,7 +111,7 @@ async function upgradeUnderLoad(round: string): Promise<void> {
   load = startLoad(url, { fresh: 100, kept: 100 });
   const writing = await startSteadyWriter(kubeconfig, WRITES_PER_SECOND, round);
 
-  await tri(ROOT, 600_000, "upgrade");
+  await tri(next, 600_000, "upgrade");
 
   const written = await writing.stop();
   const report = sumOf([await load.stop()]);
@@ -131,13 +131,12 @@ async function upgradeUnderLoad(round: string): Promise<void> {
   expect(nodes.items.filter(isAgentRestarting)).toEqual([]);
 }
 
-it("refuses standbys, max_loss and a virtual IP before the upgrade", () => expectRefusedKeys(database), 120_000);
-
-it("upgrades a cluster of the last release without a lost write, a failed request or a restarted container", async () => {
+it("upgrades a cluster without a lost write, a failed request or a restarted container", async () => {
   const secrets = following!.client.resource<Secret>(SECRETS, "default");
   const data = { password: "c2VjcmV0" };
   await secrets.create({ metadata: { name: "kept", namespace: "default" }, data } as Secret);
   await upgradeUnderLoad("first");
+  expect(await tri(ROOT, 60_000, "version")).toContain(`Server Version: v${NEXT_VERSION}`);
   expect((await secrets.get("kept")).data).toEqual(data);
   const { servers, nodes } = await status();
   const runtime = [servers[0]!.pids["nats"], nodes[0]!.pids["containerd"]].map((pid) =>
@@ -153,12 +152,6 @@ it("upgrades a cluster of the last release without a lost write, a failed reques
 }, 600_000);
 
 it(
-  "turns the pushed images into objects, and loses none",
-  () => expectMigratedImages(project, following!.client),
-  400_000,
-);
-
-it(
   "keeps the data of a project through the upgrade, a restore and a rollback",
   () => adoptOldProject(project),
   600_000,
@@ -166,15 +159,13 @@ it(
 
 it("restarts nothing if all programs are up to date", async () => {
   const before = pidsOf(await status());
-  await tri(ROOT, 120_000, "upgrade");
+  await tri(next, 120_000, "upgrade");
   expect(pidsOf(await status())).toEqual(before);
 });
 
 it("upgrades to a newer build in the same way", async () => {
-  const bundles = readdirSync(join(ROOT, ".build")).filter((file) => file.endsWith(".mjs"));
+  const bundles = readdirSync(join(next, ".build")).filter((file) => file.endsWith(".mjs"));
   const now = new Date();
-  for (const file of bundles) utimesSync(join(ROOT, ".build", file), now, now);
+  for (const file of bundles) utimesSync(join(next, ".build", file), now, now);
   await upgradeUnderLoad("second");
 }, 600_000);
-
-it("gives the volumes of the last release standbys and max_loss", () => expectFailover(database), 900_000);

@@ -1,11 +1,12 @@
 import { Metadata } from "@grpc/grpc-js";
 import { execFileSync } from "node:child_process";
-import { createWriteStream, statSync } from "node:fs";
+import { createWriteStream, statSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { once } from "node:events";
 import { must } from "../../guarantees/violation.ts";
 import type { Cluster } from "../cluster.ts";
 import { type Member, BUNDLES } from "../member.ts";
+import { NEXT_VERSION, copyAsNextVersion } from "../../next-build.ts";
 import { olderRelease } from "../older-release.ts";
 import type { Environment, Scenario, StandaloneScenario } from "../scenario.ts";
 import { type Result, Trial } from "../trial.ts";
@@ -32,12 +33,15 @@ async function roll(trial: Trial, bundles: string): Promise<string[]> {
 
 async function rollDownAndUp(trial: Trial): Promise<void> {
   const older = olderRelease();
+  const next = join(BUNDLES, "next");
+  rmSync(next, { recursive: true, force: true });
+  copyAsNextVersion(next);
   const then = await roll(trial, older.bundles);
-  const now = await roll(trial, BUNDLES);
+  const now = await roll(trial, `${next}/.build`);
   trial.proved(
     then.every((command) => command.includes(`${older.bundles}/state-store.mjs`)) &&
-      now.every((command) => command.includes(`${BUNDLES}/state-store.mjs`)),
-    `three members to ${older.name} and back, one at a time, under load`,
+      now.every((command) => command.includes(`${next}/.build/state-store.mjs`)),
+    `three members to ${older.name} and then to ${NEXT_VERSION}, one at a time, under load`,
   );
   trial.healed();
 }
