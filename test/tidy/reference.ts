@@ -65,8 +65,8 @@ function commandsPage(program: Command): string {
   return page("Commands", [
     prose("`tri help COMMAND` prints the same texts. [Contributing](../../CONTRIBUTING.md) covers `test` and `bench`."),
     fenced("text", stripVTControlCharacters(fullHelp(program))),
-    "## Old names",
-    prose("These names of release 0.3.0 keep working. `tri backup` has its old meaning if a file or option follows."),
+    "## Short names",
+    prose("`tri backup` is the short name if a file or option follows."),
     Object.entries(ALIASES)
       .map(([old, now]) => `- \`tri ${old}\` is \`tri ${now}\`.`)
       .join("\n"),

@@ -171,7 +171,7 @@ export function parseReason(text: unknown): ErrorReason | undefined {
   return ERROR_REASONS.find((reason) => reason === text);
 }
 
-/** Returns the reason of an error. An error from a server of an earlier release may lack it. */
+/** Returns the reason of an error. Not every error has one. */
 export function reasonOf(thrown: unknown): ErrorReason | undefined {
   return parseReason(errorFrom(thrown).details.causes?.[0]?.reason);
 }

@@ -27,7 +27,6 @@ try {
     running = commandPath(command);
     checkAvailable(running, command.opts());
     recallRuntime(command);
-    // As typed, because the container may run a release that has only the old name.
     const code = await runInDocker(command, typed);
     if (code !== undefined) await exit(code);
   });

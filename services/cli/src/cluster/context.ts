@@ -92,7 +92,7 @@ export async function writeContext(
 
 /** Takes only the certificates and the key, because other fields of a kubeconfig can run programs on this computer. */
 async function exportCredentials({ connect }: Session, server: Machine): Promise<Credentials> {
-  const exported = await connect(server.destination).run(`tri kubeconfig --export ${OWN_CLUSTER}`);
+  const exported = await connect(server.destination).run(`tri cluster kubeconfig --export ${OWN_CLUSTER}`);
   const { clusters, users } = parse(exported) as Record<string, [Record<string, Record<string, string>>]>;
   const fields = { ...clusters?.[0]["cluster"], ...users?.[0]["user"] };
   const read = (field: string): Buffer => Buffer.from(fields[`${field}-data`] ?? "", "base64");

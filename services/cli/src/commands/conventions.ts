@@ -4,7 +4,7 @@ import { painter } from "../colour.ts";
 import { cliError } from "../errors/problem.ts";
 import { firstScreen } from "./help.ts";
 
-/** The names of release 0.3.0, with the words that replace them. They keep working, and no help lists them. */
+/** The short names of commands, with the words that they stand for. No help lists them. */
 export const ALIASES: Readonly<Record<string, string>> = {
   audit: "cluster audit",
   backup: "cluster backup",
@@ -24,7 +24,7 @@ export const ALIASES: Readonly<Record<string, string>> = {
 /** After `backup`, these words select the backups of projects. Any other operand is the file of `cluster backup`. */
 const PROJECT_BACKUP = /^(?:enable|disable|status|now|list|ls|restore|verify|help|-h|--help)$/;
 
-/** Replaces an old name at the start of a command line. */
+/** Replaces a short name at the start of a command line. */
 export function withoutAlias(args: readonly string[]): string[] {
   const [first = "", ...rest] = args;
   const isNoun = first === "backup" && (rest.length === 0 || rest.some((word) => PROJECT_BACKUP.test(word)));

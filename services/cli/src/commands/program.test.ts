@@ -30,7 +30,7 @@ it("has a first screen of at most 45 lines, and lists each command once in the f
   expect(listed.toSorted()).toEqual(COMMAND_NAMES.filter((name) => !name.startsWith("__")).toSorted());
 });
 
-it("maps each old name to a command", async () => {
+it("maps each short name to a command", async () => {
   for (const words of Object.values(ALIASES)) {
     const [noun, verb] = words.split(" ");
     const [command] = (await createProgram(words.split(" "))).commands;
@@ -50,7 +50,6 @@ it("takes no subcommand of backup for the file of a cluster backup", async () =>
   ]);
   for (const line of [...verbs.map((verb) => `backup ${verb}`), "backup", "backup --help", "backup --cluster a now"])
     expect(canonical(line)).toBe(line);
-  // A server of release 0.3.0 runs the last of these.
   for (const line of ["backup state.tar", "backup recovery-key --new", "backup --data-dir=/data/"])
     expect(canonical(line)).toBe(`cluster ${line}`);
 });

@@ -11,7 +11,7 @@ re-encrypted, including those stored unencrypted, and the old key is dropped. Se
 An interrupted rotation is resumed by running the command again. Existing backups contain the old
 key.`;
 
-/** `cluster keys`. Its old name is `secrets`, which is easily typed for `secret`. */
+/** `cluster keys`. Its short name is `secrets`, which is easily typed for `secret`. */
 export function keysCommand(): Command {
   const command = new Command("keys").description("show or rotate the key that encrypts the secrets of all projects");
   command.on("command:*", ([word = ""]: string[]) => {
