@@ -17,10 +17,12 @@ import { createPrng } from "@trireme/base";
 import {
   GENERATION,
   LOCAL_PATH_ROOT,
+  activeReplacementOf,
   claimKeyOf,
   generationOf,
   isDriverVolume,
   membershipOf,
+  replaceRequestOf,
   standbyNodesOf,
 } from "@trireme/extensions";
 import { type ClusterObjects, claimNamesOf, clusterOf, groupByPods, schedule } from "@trireme/scheduling";
@@ -100,47 +102,95 @@ export function groupVolumes(volumes: readonly PersistentVolume[], facts: Recove
   return groupByPods(volumes, [...facts.pods, ...facts.templates]);
 }
 
-/** Selects for each group a node that can run all its pods, unless `to` names one. Throws if there is none. */
-export function placeVolumes(volumes: readonly PersistentVolume[], facts: RecoveryFacts, to?: string): VolumeSet[] {
-  const nodes = facts.nodes.filter(isNodeReady);
-  const ready = nodes.map(({ metadata }) => metadata.name);
-  if (to !== undefined && !ready.includes(to)) {
-    throw problemError("not-found", `the cluster has no ready node "${to}"`, {
-      fix: `use --to with one of: ${ready.join(", ")}`,
-    });
+/** Returns by claim the node that each volume is tied to, or is on its way to. */
+function destinations(volumes: readonly PersistentVolume[], { claims }: RecoveryFacts): Map<string, string> {
+  const requested = new Map<string, string | undefined>();
+  for (const claim of claims) {
+    const request = replaceRequestOf(claim);
+    if (request === undefined) continue;
+    for (const name of [claim.metadata.name, ...(request.others ?? [])])
+      requested.set(`${claim.metadata.namespace}/${name}`, request.node);
   }
-  const running = facts.pods.filter(({ spec }) => ready.includes(spec.nodeName ?? ""));
-  const untied = facts.volumes.map((volume) => {
-    const { nodeAffinity: _, ...spec } = volume.spec;
-    const { [GENERATION]: __, ...annotations } = volume.metadata.annotations ?? {};
-    return ready.includes(homeOf(volume)) ? volume : { ...volume, metadata: { ...volume.metadata, annotations }, spec };
-  });
-  const clusterWith = (candidates: readonly Node[], pods: readonly Pod[]) =>
-    clusterOf({ ...facts, nodes: candidates, volumes: untied, pods: [...running, ...pods] });
-  return groupVolumes(volumes, facts).map((group) => {
+  const destination = (volume: PersistentVolume): string =>
+    activeReplacementOf(volume)?.node ?? requested.get(claimKeyOf(volume)) ?? homeOf(volume);
+  return new Map(volumes.filter(({ spec }) => spec.nodeAffinity).map((one) => [claimKeyOf(one), destination(one)]));
+}
+
+const onNode = (pods: readonly Pod[], nodeName: string): Pod[] =>
+  pods.map(({ metadata, spec }) => ({ metadata, spec: { ...spec, nodeName } }));
+
+/** Selects nodes for lost volumes. It counts the pods that other volumes will bring to each node. */
+export class VolumePlacer {
+  private readonly facts: RecoveryFacts;
+  private readonly nodes: readonly Node[];
+  /** All volumes, without their ties to lost nodes. */
+  private readonly untied: readonly PersistentVolume[];
+  /** The pods that run on a ready node, or are assumed to. */
+  private readonly assumed: Pod[];
+
+  /** `lost` are the volumes that will be placed. */
+  constructor(lost: readonly PersistentVolume[], facts: RecoveryFacts) {
+    this.facts = facts;
+    this.nodes = facts.nodes.filter(isNodeReady);
+    const ready = new Map(this.nodes.map((node) => [node.metadata.name, node]));
+    this.untied = facts.volumes.map((volume) => {
+      const { nodeAffinity: _, ...spec } = volume.spec;
+      const { [GENERATION]: __, ...annotations } = volume.metadata.annotations ?? {};
+      return ready.has(homeOf(volume)) ? volume : { ...volume, metadata: { ...volume.metadata, annotations }, spec };
+    });
+    const isRunning = ({ spec }: Pod): boolean => ready.has(spec.nodeName ?? "");
+    this.assumed = facts.pods.filter(isRunning);
+
+    const others = facts.volumes.filter((volume) => !lost.includes(volume));
+    const nodeByClaim = destinations(others, facts);
+    // The members of a database do not follow the node of their volume.
+    for (const pod of facts.pods.filter((one) => !isRunning(one) && needsRoom(one) && !membershipOf(one))) {
+      const [node] = keysOf(pod).flatMap((key) => ready.get(nodeByClaim.get(key) ?? "") ?? []);
+      // A pod that can never start must not block its node. Its volumes block it only until they have arrived.
+      const pods = [{ ...pod, spec: { ...pod.spec, volumes: [] } }];
+      if (node !== undefined && this.fits(pods, node)) this.assumed.push(...onNode(pods, node.metadata.name));
+    }
+  }
+
+  /** Returns a node that can run all pods of a group, and reserves their room there. Throws if there is none. */
+  place(group: readonly PersistentVolume[]): string {
     // Only the first member of a database starts on the volume's node, and here as a plain pod.
-    const active = facts.pods
+    const active = this.facts.pods
       .filter((pod) => uses(pod, group) && needsRoom(pod) && !membershipOf(pod)?.ordinal)
       .map((pod) => (membershipOf(pod) ? { ...pod, metadata: { ...pod.metadata, ownerReferences: [] } } : pod));
-    const users = active.length > 0 ? active : facts.templates.filter((pod) => uses(pod, group));
-    const podsOn = (nodeName: string): Pod[] =>
-      users.map(({ metadata, spec }) => ({ metadata, spec: { ...spec, nodeName } }));
-    const fits = (node: Node): boolean =>
-      !node.spec?.unschedulable &&
-      podsOn("").every((pod, i) => {
-        const cluster = clusterWith([node], podsOn(node.metadata.name).slice(0, i));
-        return schedule(cluster, pod, createPrng(0)).kind === "placement";
-      });
-    const load = ({ metadata }: Node): number => running.filter(({ spec }) => spec.nodeName === metadata.name).length;
-    const node = to ?? nodes.toSorted((a, b) => load(a) - load(b)).find(fits)?.metadata.name;
+    const pods = active.length > 0 ? active : this.facts.templates.filter((pod) => uses(pod, group));
+    const load = ({ metadata }: Node): number =>
+      this.assumed.filter(({ spec }) => spec.nodeName === metadata.name).length;
+    const node = this.nodes.toSorted((a, b) => load(a) - load(b)).find((one) => this.fits(pods, one));
     if (node === undefined) {
       throw problemError("not-ready", `no ready node can run the pods of ${group.map(claimKeyOf).join(", ")}`, {
         fix: "add a machine, or select a node with --to and then see `tri why`",
       });
     }
-    running.push(...podsOn(node));
-    return { volumes: group, node };
-  });
+    this.assumed.push(...onNode(pods, node.metadata.name));
+    return node.metadata.name;
+  }
+
+  private fits(pods: readonly Pod[], node: Node): boolean {
+    if (node.spec?.unschedulable) return false;
+    return onNode(pods, "").every((pod, index) => {
+      const before = [...this.assumed, ...onNode(pods.slice(0, index), node.metadata.name)];
+      const cluster = clusterOf({ ...this.facts, nodes: [node], volumes: this.untied, pods: before });
+      return schedule(cluster, pod, createPrng(0)).kind === "placement";
+    });
+  }
+}
+
+/** Selects for each group a node that can run all its pods, unless `to` names one. Throws if there is none. */
+export function placeVolumes(volumes: readonly PersistentVolume[], facts: RecoveryFacts, to?: string): VolumeSet[] {
+  const ready = facts.nodes.filter(isNodeReady).map(({ metadata }) => metadata.name);
+  if (to !== undefined && !ready.includes(to)) {
+    throw problemError("not-found", `the cluster has no ready node "${to}"`, {
+      fix: `use --to with one of: ${ready.join(", ")}`,
+    });
+  }
+  const placer = new VolumePlacer(volumes, facts);
+  return groupVolumes(volumes, facts).map((group) => ({ volumes: group, node: to ?? placer.place(group) }));
 }
 
 export interface ProjectPlan {

@@ -1,14 +1,24 @@
-import { HOSTNAME_LABEL, NODES, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, type Resource } from "@trireme/api";
+import {
+  HOSTNAME_LABEL,
+  NODES,
+  PERSISTENTVOLUMECLAIMS,
+  PERSISTENTVOLUMES,
+  PODS,
+  REPLACE_REQUEST,
+  type Resource,
+  VOLUME_REPLACEMENT,
+} from "@trireme/api";
 import { TriremeError } from "@trireme/base";
-import { FRESH_COPY, LOCAL_PATH_PROVISIONER, MAX_LOSS } from "@trireme/extensions";
+import { FRESH_COPY, LOCAL_PATH_PROVISIONER, MAX_LOSS, replaceRequestOf } from "@trireme/extensions";
 import type { RecoveryFacts } from "@trireme/operations";
-import { expect, it } from "vitest";
+import { BIND_COMPLETED } from "@trireme/scheduling";
+import { describe, expect, it } from "vitest";
 import { FakeCluster } from "../../../testing/fake-api.ts";
 import { FailoverController, continuingVolumes } from "./failover.ts";
 
 const node = (name: string, status: string) => ({
   metadata: { name },
-  status: { conditions: [{ type: "Ready", status }] },
+  status: { conditions: [{ type: "Ready", status }], allocatable: { memory: "2Gi", pods: "10" } },
 });
 const fresh = (holder = "n2", fenceMs = 120_000) => ({
   [MAX_LOSS]: "2m",
@@ -57,4 +67,65 @@ it("continues the other volumes of a node if a claim is gone or rejects the requ
   await new FailoverController(cluster.context, () => 0).reconcile("n1");
   expect(cluster.events).toEqual(["PersistentVolumeClaim a: VolumeRequestFailed: too long"]);
   expect(JSON.stringify(cluster.list("persistentvolumeclaims")[1])).toContain("isFailover");
+});
+
+describe("with room for one project on each of n2 and n3", () => {
+  interface Project {
+    readonly memory?: string;
+    readonly home?: string;
+    /** Annotations. */
+    readonly onClaim?: object;
+    readonly onVolume?: object;
+  }
+
+  function addProject(cluster: FakeCluster, name: string, project: Project): void {
+    const { memory = "1500Mi", home = "n1", onClaim = {}, onVolume = fresh() } = project;
+    const metadata = { name, namespace: name, uid: name };
+    const data = volume(name, onVolume);
+    data.metadata.labels[HOSTNAME_LABEL] = home;
+    data.spec.claimRef = metadata;
+    cluster.put(PERSISTENTVOLUMES as Resource, data);
+    cluster.put(PERSISTENTVOLUMECLAIMS, {
+      metadata: { ...metadata, annotations: { [BIND_COMPLETED]: "yes", ...onClaim } },
+      spec: { volumeName: name },
+      status: { phase: "Bound" },
+    });
+    const containers = [{ name, resources: { requests: { memory } } }];
+    cluster.put(PODS, {
+      metadata,
+      spec: { containers, volumes: [{ name, persistentVolumeClaim: { claimName: name } }] },
+    });
+  }
+
+  /** Returns the node that each project's claim requests after the loss of n1. */
+  async function targets(...projects: Project[]): Promise<(string | undefined)[]> {
+    const cluster = new FakeCluster();
+    for (const one of [node("n1", "Unknown"), node("n2", "True"), node("n3", "True")])
+      cluster.put(NODES as Resource, one);
+    projects.forEach((project, index) => addProject(cluster, `p${index}`, project));
+    cluster.deliver();
+    await new FailoverController(cluster.context, () => 0).reconcile("n1");
+    return cluster.list("persistentvolumeclaims").map((claim) => replaceRequestOf(claim)?.node);
+  }
+
+  it("places all projects together, and leaves those that do not fit", async () => {
+    expect(await targets({ memory: "3Gi" }, {}, {}, {})).toEqual([undefined, "n2", "n3", undefined]);
+  });
+
+  it("spreads projects without reservations", async () => {
+    expect(await targets({ memory: "0" }, { memory: "0" })).toEqual(["n2", "n3"]);
+  });
+
+  const toN2 = { id: "earlier", source: "snapshot", node: "n2" };
+  it.each<[string, Project]>([
+    ["is requested", { onClaim: { [REPLACE_REQUEST]: JSON.stringify(toN2) } }],
+    ["is switching", { onVolume: { [VOLUME_REPLACEMENT]: JSON.stringify({ ...toN2, phase: "Switching" }) } }],
+    ["is done, but its pod is not scheduled", { home: "n2" }],
+  ])("leaves room for an earlier failover that %s", async (_, earlier) => {
+    expect((await targets(earlier, {}, {})).slice(1)).toEqual(["n3", undefined]);
+  });
+
+  it("leaves no room for a pod that its node can never run", async () => {
+    expect(await targets({ home: "n2", memory: "3Gi" }, {}, {})).toEqual([undefined, "n2", "n3"]);
+  });
 });

@@ -10,9 +10,9 @@ import { ProblemError, backoffDelay, errorFrom } from "@trireme/base";
 import { type ReplaceRequest, activeReplacementOf, maxLossOf, outageOf } from "@trireme/extensions";
 import {
   type RecoveryFacts,
+  VolumePlacer,
   groupVolumes,
   homeOf,
-  placeVolumes,
   readFacts,
   volumesLostWith,
 } from "@trireme/operations";
@@ -85,21 +85,23 @@ export class FailoverController implements ReconcilerSpec {
     const { client, events } = this.context;
     const facts = await readFacts(client);
     if (!facts.nodes.some((node) => node.metadata.name === name && outageOf(node) !== undefined)) return;
-    for (const group of continuingVolumes(name, facts)) {
+    const groups = continuingVolumes(name, facts);
+    const placer = new VolumePlacer(groups.flat(), facts);
+    for (const group of groups) {
       const claim = facts.claims.find(({ metadata }) => metadata.uid === group[0]!.spec.claimRef?.uid);
       if (claim === undefined) continue;
       // A tenant can make the request for its claim fail, which must not hold up those of others.
-      await this.request(claim, group, facts).catch((thrown: unknown) => {
+      await this.request(claim, group, placer).catch((thrown: unknown) => {
         const { message } = thrown instanceof ProblemError ? thrown.problems[0]! : errorFrom(thrown);
         events.warning(withKind(PERSISTENTVOLUMECLAIMS, claim), "VolumeRequestFailed", message);
       });
     }
   }
 
-  private async request(claim: KubeObject, group: readonly PersistentVolume[], facts: RecoveryFacts): Promise<void> {
+  private async request(claim: KubeObject, group: readonly PersistentVolume[], placer: VolumePlacer): Promise<void> {
     const { client, clock, log } = this.context;
     const { name, namespace, resourceVersion } = claim.metadata;
-    const { node } = placeVolumes(group, facts)[0]!;
+    const node = placer.place(group);
     const request: ReplaceRequest = {
       ...{ id: `failover-${clock.now()}`, source: "snapshot", ref: failoverCopyOf(group[0]!)!.id, isFailover: true },
       node,
