@@ -187,9 +187,13 @@ export class FakeCluster {
         }),
       patch: (name: string, { body }: PatchOptions) =>
         write(`patch ${plural}`, () => {
-          const { metadata } = body as { metadata: Partial<KubeObject["metadata"]> };
-          const current = checked({ metadata: { ...metadata, name } });
-          return this.store(plural, { ...current, metadata: { ...current.metadata, ...metadata } });
+          const { metadata, spec } = body as { metadata?: Partial<KubeObject["metadata"]>; spec?: object };
+          const current = checked({ metadata: { ...metadata, name } }) as KubeObject & { spec?: object };
+          return this.store(plural, {
+            ...current,
+            metadata: { ...current.metadata, ...metadata },
+            ...(spec && { spec: { ...current.spec, ...spec } }),
+          });
         }),
       /** Echo the request back as the token, so that tests can inspect it. */
       subresource: (method, name, subresource, body) =>

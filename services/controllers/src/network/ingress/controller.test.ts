@@ -1,4 +1,5 @@
-import { INGRESSCLASSES, INGRESSES, type KubeObject, type Resource, SECRETS } from "@trireme/api";
+import { CONFIGMAPS, INGRESSCLASSES, INGRESSES, type KubeObject, type Resource, SECRETS } from "@trireme/api";
+import { SETTINGS_CONFIGMAP } from "@trireme/extensions";
 import { expect, it, vi } from "vitest";
 import { FakeCluster } from "../../../testing/fake-api.ts";
 import { IngressController } from "./controller.ts";
@@ -27,4 +28,22 @@ it("checks the Secret of an Ingress again after each change, and ignores other S
     expect.stringContaining("Secret tls: not found"),
     expect.stringContaining("Secret tls: tls.crt and tls.key are not a valid"),
   ]);
+});
+
+it("the Service has node ports only while another controller provides the load balancer", async () => {
+  const cluster = new FakeCluster();
+  const controller = new IngressController(cluster.context);
+  const enqueue = vi.fn();
+  controller.watch(enqueue);
+  cluster.put(INGRESSCLASSES, { metadata: { name: "own" }, spec: { controller: "trireme.dev/ingress" } });
+  cluster.put(INGRESSES, { metadata: { namespace: "shop", name: "web" }, spec: { ingressClassName: "own" } });
+  for (const setting of ["none", "nodes", "none", "192.0.2.0/28"]) {
+    cluster.deliver();
+    enqueue.mockClear();
+    cluster.put(CONFIGMAPS, { metadata: SETTINGS_CONFIGMAP, data: { "services.load-balancer": setting } });
+    cluster.deliver();
+    await controller.reconcile();
+    expect(cluster.list("services")).toMatchObject([{ spec: { allocateLoadBalancerNodePorts: setting === "none" } }]);
+    expect(enqueue).toHaveBeenCalled();
+  }
 });

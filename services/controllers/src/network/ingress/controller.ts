@@ -5,6 +5,7 @@ import {
   INGRESS_SERVICE,
   type IngressPlan,
   type IngressProblem,
+  SETTINGS_CONFIGMAP,
   managedIngresses,
   planIngresses,
   withApiService,
@@ -18,6 +19,7 @@ import {
 } from "../../shared/context.ts";
 import { withKind } from "../../shared/ownership.ts";
 import { readSecret } from "../../shared/secrets.ts";
+import { settingsIn } from "../../shared/settings.ts";
 import { ACCOUNT, readAccountKey } from "../acme/account.ts";
 import { thumbprintOf } from "../acme/client.ts";
 import { SelectorlessServices } from "../selectorless-services.ts";
@@ -60,6 +62,9 @@ export class IngressController implements ReconcilerSpec {
       ingressClasses.onChange(all),
       caches.services.onChange(ifUsed),
       caches.nodes.onChange(ifUsed),
+      caches.configMaps.onChange(({ object: { metadata } }) => {
+        if (metadata.namespace === SETTINGS_CONFIGMAP.namespace && metadata.name === SETTINGS_CONFIGMAP.name) ifUsed();
+      }),
       secrets.onChange(({ object: { metadata } }) => {
         const isNamed = ingresses.list(metadata.namespace).some((ingress) => usesSecret(ingress, metadata.name));
         if (isNamed || metadata.name === ACCOUNT.name) ifUsed();
@@ -84,12 +89,13 @@ export class IngressController implements ReconcilerSpec {
       await ignoring("NotFound", api.updateStatus(withKind(INGRESSES, ingress)));
     }
     if (managed.length > 0) {
-      if (service !== undefined) await this.publishAccount(service);
-      const outcome = await this.endpoints.reconcile(
-        keyOf(ingressService()),
-        ingressService(),
-        INGRESS_SLICE,
-        (created, present) => ingressSlice(created, caches.nodes.list(), present),
+      const desired = ingressService(settingsIn(caches)["services.load-balancer"]);
+      if (service !== undefined) {
+        await this.publishAccount(service);
+        await this.syncNodePorts(service, desired);
+      }
+      const outcome = await this.endpoints.reconcile(keyOf(desired), desired, INGRESS_SLICE, (created, present) =>
+        ingressSlice(created, caches.nodes.list(), present),
       );
       return outcome ?? (published.length < managed.length ? { requeueAfterMs: BACKEND_WAIT_MS } : undefined);
     }
@@ -104,6 +110,14 @@ export class IngressController implements ReconcilerSpec {
     const services = this.context.client.resource<Service>(SERVICES, metadata.namespace);
     const annotations = { [ACME_THUMBPRINT]: thumbprintOf(key) };
     await services.patch(metadata.name, { type: "merge", body: { metadata: { annotations } } });
+  }
+
+  /** The apiserver allocates or releases the node ports when the field changes. */
+  private async syncNodePorts({ metadata, spec }: Service, desired: Service): Promise<void> {
+    const { allocateLoadBalancerNodePorts } = desired.spec;
+    if (spec.type !== "LoadBalancer" || spec.allocateLoadBalancerNodePorts === allocateLoadBalancerNodePorts) return;
+    const services = this.context.client.resource<Service>(SERVICES, metadata.namespace);
+    await services.patch(metadata.name, { type: "merge", body: { spec: { allocateLoadBalancerNodePorts } } });
   }
 
   private missingClasses(): IngressProblem[] {

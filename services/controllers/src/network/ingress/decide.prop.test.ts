@@ -5,7 +5,7 @@ import { nodeHistories } from "../../../testing/node-harness.ts";
 import { ingressService, ingressSlice } from "./decide.ts";
 
 it("routes to exactly the Ready nodes, and converges in one write regardless of node order", () => {
-  const service = ingressService();
+  const service = ingressService("nodes");
   const property = fc.property(nodeHistories, (history) => {
     let slice: EndpointSlice | undefined;
     for (const nodes of history) {

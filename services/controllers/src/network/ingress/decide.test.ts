@@ -8,7 +8,7 @@ const node = (name: string, address: string, status: string): Node => ({
 });
 
 it("the Service leads to the proxies of the nodes", () => {
-  const service = { ...ingressService(), metadata: { ...ingressService().metadata, uid: "s" } };
+  const service = { ...ingressService("nodes"), metadata: { ...ingressService("nodes").metadata, uid: "s" } };
   const nodes = [node("n1", "192.0.2.21", "True"), node("n2", "192.0.2.22", "Unknown")];
   const slice = ingressSlice(service, nodes, undefined)!;
   expect(slice.ports?.map(({ name, port }) => `${name} ${port}`)).toEqual(["http 10880", "https 10843"]);
@@ -36,6 +36,14 @@ it("a new Ingress waits a limited time for its first backend", () => {
   const metadata = { name: "a", creationTimestamp: "1970-01-01T00:00:00Z" };
   const ingress = { metadata, spec: { defaultBackend: { service: { name: "web" } } } } as Ingress;
   expect(awaitsBackend(ingress, () => undefined, 0)).toBe(true);
-  expect(awaitsBackend(ingress, ingressService, 0)).toBe(false);
+  expect(awaitsBackend(ingress, () => ingressService("nodes"), 0)).toBe(false);
   expect(awaitsBackend(ingress, () => undefined, BACKEND_WAIT_MS)).toBe(false);
+});
+
+it("Ingresses have the host name of a load balancer, and follow its change", () => {
+  const behind = <T>(hostname: string): T =>
+    ({ metadata: { name: "web" }, status: { loadBalancer: { ingress: [{ hostname }] } } }) as T;
+  const service = behind<Service>("new.example.com");
+  expect(staleIngresses([behind("old.example.com")], service)).toEqual([behind("new.example.com")]);
+  expect(staleIngresses([behind("new.example.com")], service)).toEqual([]);
 });

@@ -1,5 +1,6 @@
 import { type EndpointSlice, INGRESS_PORTS, type Ingress, type Node, type Service } from "@trireme/api";
 import { INGRESS_SERVICE, backendServices } from "@trireme/extensions";
+import { canonical } from "../../shared/canonical.ts";
 import { nodeEndpoints, sliceUpdate } from "../selectorless-services.ts";
 
 export const INGRESS_SLICE = "ingress-nodes";
@@ -11,9 +12,9 @@ const PORTS = [
 
 /**
  * Returns the LoadBalancer Service in front of the per-node ingress proxies. `externalTrafficPolicy: Local` preserves
- * the client source IP.
+ * the client source IP. `loadBalancer` is the setting `services.load-balancer`.
  */
-export function ingressService(): Service {
+export function ingressService(loadBalancer: string): Service {
   return {
     apiVersion: "v1",
     kind: "Service",
@@ -24,7 +25,8 @@ export function ingressService(): Service {
     spec: {
       type: "LoadBalancer",
       externalTrafficPolicy: "Local",
-      allocateLoadBalancerNodePorts: false,
+      // Most cloud load balancers forward to node ports. Trireme's does not.
+      allocateLoadBalancerNodePorts: loadBalancer === "none",
       ports: PORTS.map(({ name, port, target }) => ({ name, port, protocol: "TCP", targetPort: target })),
     },
   };
@@ -69,11 +71,11 @@ export function awaitsBackend(
 
 /** Returns the Ingresses whose addresses differ from the Service's, with updated status. */
 export function staleIngresses(ingresses: readonly Ingress[], service: Service | undefined): Ingress[] {
-  const addresses = (service?.status?.loadBalancer?.ingress ?? []).flatMap(({ ip }) => (ip ? [{ ip }] : []));
-  const isCurrent = ({ status }: Ingress): boolean => {
-    const present = status?.loadBalancer?.ingress ?? [];
-    return present.length === addresses.length && present.every(({ ip }, index) => ip === addresses[index]?.ip);
-  };
+  const addresses = (service?.status?.loadBalancer?.ingress ?? [])
+    .filter(({ hostname, ip }) => ip || hostname)
+    .map(({ hostname, ip }) => ({ ...(ip && { ip }), ...(hostname && { hostname }) }));
+  const isCurrent = ({ status }: Ingress): boolean =>
+    canonical(status?.loadBalancer?.ingress ?? []) === canonical(addresses);
   return ingresses
     .filter((ingress) => !isCurrent(ingress))
     .map((ingress) => ({ ...ingress, status: { loadBalancer: { ingress: addresses } } }));
