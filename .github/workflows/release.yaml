@@ -1,5 +1,5 @@
 # Publishes a release when its tag is pushed. deploy/release/README.md lists the settings that it needs.
-# Only `publish` has secrets, and it runs no code of this repository or of its npm packages.
+# Only `publish` has a secret. Neither it nor `npm` runs code of this repository or of its npm packages.
 name: release
 
 on:
@@ -14,7 +14,7 @@ jobs:
     timeout-minutes: 60
     permissions: { contents: read }
     steps:
-      - uses: actions/checkout@v6
+      - uses: actions/checkout@d23441a48e516b6c34aea4fa41551a30e30af803 # v6.1.0
         with: { persist-credentials: false, fetch-depth: 0 }
       - run: sudo .ci/run
 
@@ -28,12 +28,12 @@ jobs:
       - run: |
           apt-get update && apt-get install -y --no-install-recommends ca-certificates git
           git config --global safe.directory "$GITHUB_WORKSPACE"
-      - uses: actions/checkout@v6
+      - uses: actions/checkout@d23441a48e516b6c34aea4fa41551a30e30af803 # v6.1.0
         with: { persist-credentials: false }
       - run: ./tri dev release --out "$RUNNER_TEMP/release"
       - name: Check that the tag is the version
         run: ls "$RUNNER_TEMP/release/trireme-${GITHUB_REF_NAME#v}.tgz"
-      - uses: actions/upload-artifact@v6
+      - uses: actions/upload-artifact@b7c566a772e6b6bfb58ed0dc250532a479d7789f # v6.0.0
         with: { name: release, path: "${{ runner.temp }}/release", compression-level: 0 }
 
   publish:
@@ -43,7 +43,7 @@ jobs:
     environment: release
     permissions: { contents: write }
     steps:
-      - uses: actions/download-artifact@v7
+      - uses: actions/download-artifact@37930b1c2abaa49bbe596cd826c3c89aef350131 # v7.0.0
         with: { name: release }
       - name: Sign
         env:
@@ -62,13 +62,25 @@ jobs:
         run: >-
           gh release create "$GITHUB_REF_NAME" ./* --repo "$GITHUB_REPOSITORY" --verify-tag
           --prerelease=${{ contains(github.ref_name, '-') }} --notes "CHANGELOG.md lists the changes."
+
+  npm:
+    needs: publish
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    environment: release
+    # npm exchanges the job's identity for a short-lived token.
+    permissions: { id-token: write }
+    steps:
+      # Trusted publishing needs npm 11.5.1 or newer.
+      - uses: actions/setup-node@249970729cb0ef3589644e2896645e5dc5ba9c38 # v6.5.0
+        with: { node-version: 24, package-manager-cache: false }
+      - uses: actions/download-artifact@37930b1c2abaa49bbe596cd826c3c89aef350131 # v7.0.0
+        with: { name: release }
       - name: Upload the npm packages
         env:
-          NPM_TOKEN: ${{ secrets.NPM_TOKEN }}
           TAG: ${{ contains(github.ref_name, '-') && 'next' || 'latest' }}
         run: |
-          npm config set //registry.npmjs.org/:_authToken "$NPM_TOKEN"
-          for file in ./*.tgz; do npm publish "$file" --ignore-scripts --access public --tag "$TAG"; done
+          for file in ./*.tgz; do npm publish "$file" --provenance --ignore-scripts --access public --tag "$TAG"; done
 
   image:
     needs: publish
@@ -76,7 +88,7 @@ jobs:
     timeout-minutes: 30
     permissions: { packages: write }
     steps:
-      - uses: actions/download-artifact@v7
+      - uses: actions/download-artifact@37930b1c2abaa49bbe596cd826c3c89aef350131 # v7.0.0
         with: { name: release }
       - name: Build the image of the driver docker
         run: |

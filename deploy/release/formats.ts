@@ -114,7 +114,10 @@ function renderControl(build: Build, arch: string, files: readonly FileEntry[]):
 
 /** `fields` are those of package.json. */
 export function packNpm(fields: object, files: readonly FileEntry[], { version, time }: Build): Promise<Buffer> {
-  const manifest = { ...fields, version, license: "Apache-2.0", engines: { node: ">=24" } };
+  // npm rejects the provenance of a package that does not name the repository of the workflow.
+  const source = process.env.GITHUB_REPOSITORY;
+  const repository = source ? { type: "git", url: `git+https://github.com/${source}.git` } : undefined;
+  const manifest = { ...fields, version, repository, license: "Apache-2.0", engines: { node: ">=24" } };
   const entries = [fileEntry("package.json", `${JSON.stringify(manifest, null, 2)}\n`), ...files];
   return packTarGz(below("package", entries), time, CACHE);
 }

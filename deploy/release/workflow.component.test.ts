@@ -3,9 +3,10 @@ import { execFileSync, spawnSync } from "node:child_process";
 import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { expect, it, onTestFinished } from "vitest";
+import { expect, it, onTestFinished, vi } from "vitest";
 import { parse } from "yaml";
 import { signRelease } from "../../services/cli/src/commands/develop/release.ts";
+import { packNpm } from "./formats.ts";
 
 const ROOT = join(import.meta.dirname, "../..");
 const WORKFLOW = readFileSync(join(ROOT, ".github/workflows/release.yaml"), "utf8");
@@ -26,7 +27,10 @@ it.skipIf(!hasConda)("passes actionlint", { timeout: 600_000 }, () => {
     ]);
   const lint = (input: string) => spawnSync(`${TOOLS}/bin/actionlint`, ["-"], { input, encoding: "utf8" });
   expect(lint(WORKFLOW)).toMatchObject({ status: 0, stdout: "" });
-  expect(lint(WORKFLOW.replace("fetch-depth", "planted")).stdout).toContain("planted");
+  // actionlint checks the inputs of an action only if a tag names it.
+  const byTags = WORKFLOW.replaceAll(/@\w{40} # (v\d+)\S*/g, "@$1");
+  expect(lint(byTags)).toMatchObject({ status: 0, stdout: "" });
+  expect(lint(byTags.replace("fetch-depth", "planted")).stdout).toContain("planted");
 });
 
 it("writes the signature of `dev release --sign`, and fails with another key than the published one", () => {
@@ -42,4 +46,23 @@ it("writes the signature of `dev release --sign`, and fails with another key tha
   const expected = readFileSync(`${cwd}/SHA256SUMS.sig`, "utf8");
   expect([sign("key.pub"), readFileSync(`${cwd}/SHA256SUMS.sig`, "utf8")]).toEqual([0, expected]);
   expect(sign("other.pub")).not.toBe(0);
+});
+
+it("names each action by its commit", () => {
+  expect(WORKFLOW.match(/uses: .*/g)!.filter((line) => !/@[0-9a-f]{40} # v/.test(line))).toEqual([]);
+});
+
+it("publishes to npm with provenance and without a stored token, from one job", () => {
+  const { jobs } = parse(WORKFLOW) as { jobs: Record<string, { permissions: object }> };
+  expect(WORKFLOW.match(/secrets\.\w+/g)).toEqual(["secrets.RELEASE_SIGNING_KEY"]);
+  expect(Object.keys(jobs).filter((name) => "id-token" in jobs[name]!.permissions)).toEqual(["npm"]);
+  expect(JSON.stringify(jobs["npm"])).toMatch(/npm publish .*--provenance/);
+});
+
+it("builds npm packages that name the repository of their provenance", async () => {
+  vi.stubEnv("GITHUB_REPOSITORY", "example/trireme");
+  onTestFinished(() => void vi.unstubAllEnvs());
+  const input = await packNpm({}, [], { version: "1.0.0", commit: "", time: 0, hasRuntime: false });
+  const manifest = execFileSync("tar", ["-xzOf", "-", "package/package.json"], { input, encoding: "utf8" });
+  expect(JSON.parse(manifest)).toMatchObject({ repository: { url: "git+https://github.com/example/trireme.git" } });
 });
