@@ -20,6 +20,8 @@ export type Shell = (script: string, input?: string) => Promise<Finished>;
 export interface Reading {
   /** The marks of the shell blocks that run. Default: `e2e`. */
   readonly suites?: readonly string[];
+  /** The headings of the sections that run. Default: all. */
+  readonly only?: readonly string[];
   /** Texts in the blocks of the page, and their replacements. */
   readonly replace?: Readonly<Record<string, string>>;
   /** Checks, by the heading of the section after which they run. */
@@ -35,11 +37,12 @@ export async function outputOf(shell: Shell, script: string, input = "", expecte
 
 /** `path` is relative to the checkout. Prints each command with its output, from which the excerpts are taken. */
 export async function followPage(path: string, shell: Shell, reading: Reading = {}): Promise<void> {
-  const { suites = ["e2e"], replace = {}, after = {} } = reading;
+  const { suites = ["e2e"], only, replace = {}, after = {} } = reading;
   const sections = readFileSync(join(import.meta.dirname, "../..", path), "utf8").split(/^## /m);
   const headings = sections.map((section) => section.slice(0, section.indexOf("\n")));
-  expect(headings).toEqual(expect.arrayContaining(Object.keys(after)));
+  expect(headings).toEqual(expect.arrayContaining([...Object.keys(after), ...(only ?? [])]));
   for (const [at, section] of sections.entries()) {
+    if (only !== undefined && !only.includes(headings[at]!)) continue;
     let output = "";
     for (const [, language, written = "", suite = ""] of section.matchAll(BLOCK)) {
       const code = Object.entries(replace).reduce((text, [from, to]) => text.replaceAll(from, to), written);

@@ -59,6 +59,7 @@ describe("the guides", { timeout: LONG_MS }, () => {
       await shows(2, 1)();
     };
     await followPage("docs/guides/database-password.md", shell, {
+      only: ["Change the password", "If the application cannot log in"],
       after: {
         "Change the password": async () => {
           await acceptsOnlyNew();

@@ -9,6 +9,7 @@ import { join } from "node:path";
 import { sleep } from "@trireme/base";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { CLUSTER, ROOT, kubectlPath } from "../cluster.ts";
+import { followPage } from "../page.ts";
 import { buildPostgresImages, hasPostgres17 } from "../postgres/build.ts";
 import { must, run, within } from "../process.ts";
 
@@ -202,6 +203,25 @@ it("keeps a restored backup on all members, until the restore is undone", TIMEOU
     await db.primary();
     await db.sh("tri stop db; tri start db");
     await db.isWhole();
+  });
+});
+
+it("replaces the password of the members as the guide says", TIMEOUT, async () => {
+  await each(async (db) => {
+    const password = () =>
+      sh(`${kubectl} get secret db-standbys -n ${db.project} -o jsonpath={.data.password} | base64 -d`);
+    const logIn = (text: string) =>
+      db.sh(`tri exec db -- psql -h db 'dbname=app user=trireme_standbys password=${text}' -Atc 'select 1'`);
+    const old = await password();
+    const shell = async (script: string) => ({ code: 0, stdout: await db.sh(script), stderr: "" });
+    await followPage("docs/guides/database-password.md", shell, {
+      only: ["If the database has standbys"],
+      replace: { shop: db.project },
+    });
+    await db.primary();
+    await db.isWhole();
+    expect(await logIn(await password())).toBe("1\n");
+    await expect(logIn(old)).rejects.toThrow("password authentication failed");
   });
 });
 
