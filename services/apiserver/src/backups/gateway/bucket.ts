@@ -25,6 +25,8 @@ export function remoteOf(root: string, credentials: Readonly<Record<string, stri
     SECRET_ACCESS_KEY: credentials["AWS_SECRET_ACCESS_KEY"],
     SESSION_TOKEN: credentials["AWS_SESSION_TOKEN"],
     NO_CHECK_BUCKET: "true",
+    // After an upload, rclone would request the file by its version. R2 and keys without that right reject this.
+    NO_HEAD: "true",
   };
   const env = Object.entries(settings).flatMap(([key, value]) => (value ? [[`RCLONE_S3_${key}`, value] as const] : []));
   return { remote: `:s3:${pathname.slice(1)}`, env: Object.fromEntries(env) };

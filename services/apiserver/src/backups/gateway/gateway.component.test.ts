@@ -117,6 +117,6 @@ it.each([
 ])("rclone gets the bucket %s, and not the password", (bucket, env) => {
   expect(remoteOf(bucket, { RESTIC_PASSWORD: "secret", AWS_ACCESS_KEY_ID: "id" })).toEqual({
     remote: ":s3:a/b",
-    env: { ...env, RCLONE_S3_ACCESS_KEY_ID: "id", RCLONE_S3_NO_CHECK_BUCKET: "true" },
+    env: { ...env, RCLONE_S3_ACCESS_KEY_ID: "id", RCLONE_S3_NO_CHECK_BUCKET: "true", RCLONE_S3_NO_HEAD: "true" },
   });
 });
