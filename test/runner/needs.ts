@@ -13,6 +13,7 @@ const LAB: readonly Need[] = [...E2E, "debootstrap", "git", "pebble", "rclone", 
 /** OpenSSH refuses to run without an account, as under `docker run --user`. */
 const SSH: readonly Need[] = ["account", "ssh"];
 const SYSTEM_RUNTIME: readonly Need[] = ["/usr/bin/containerd", "/usr/lib/cni/bridge", "/usr/sbin/nats-server"];
+const VERSIONED_BUCKET: readonly Need[] = ["aws", "ceph-mon", "ceph-osd", "curl", "radosgw", "rclone", "restic"];
 const AIOSMTPD = "/usr/lib/python3/dist-packages/aiosmtpd";
 const PYOPENSSL = "/usr/lib/python3/dist-packages/OpenSSL";
 
@@ -86,6 +87,7 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   "test/integration/repositories.test.ts": ["containers", "mount", "openssl", "rclone", "restic"],
   "test/integration/repositories-bucket.test.ts": ["containers", "moto_server", "mount", "rclone", "restic"],
   "test/integration/repositories-links.test.ts": ["containers", "mount", "restic"],
+  "test/integration/repositories-versioned.test.ts": ["containers", "mount", ...VERSIONED_BUCKET],
   "test/integration/repositories-forged.test.ts": ["containers", "mount", "rclone", "restic"],
   "test/integration/runtime-change.test.ts": [...CLUSTER, ...SYSTEM_RUNTIME],
   "test/integration/quotas.test.ts": ["containers", "mkfs.ext4", "mount"],
@@ -108,7 +110,7 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   "test/e2e/observability/scrape.test.ts": [...E2E, "prometheus"],
   "test/e2e/operations/": [...E2E, "git", "mkfs.ext4", "rclone", "restic", "rsync"],
   "test/e2e/operations/as-typed.test.ts": [...E2E, "mount", "slirp4netns"],
-  "test/e2e/operations/bucket.test.ts": [...E2E, "moto_server", "rclone", "restic", "rsync"],
+  "test/e2e/operations/bucket.test.ts": [...E2E, ...VERSIONED_BUCKET, "rsync"],
   "test/e2e/operations/private-mounts.test.ts": [...E2E, "mount", "slirp4netns"],
   "test/e2e/operations/failover.test.ts": [...E2E, ...CEPH_PROGRAMS],
   "test/e2e/operations/guides.test.ts": [...E2E, "mount", "rclone", "restic", "rsync"],

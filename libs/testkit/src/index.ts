@@ -14,6 +14,6 @@ export { type ScriptCommand, type ScriptOutcome, rewriteScript, runScript } from
 export { fakeTlsSocket } from "./fake-socket.ts";
 export { inLinearTime } from "./linear-time.ts";
 export { type NatsCluster, startNatsCluster } from "./nats-cluster.ts";
-export { type Pebble, startPebble } from "./pebble.ts";
+export { type Pebble, freePort, startPebble } from "./pebble.ts";
 export { getAfterRenegotiation } from "./renegotiation.ts";
 export { memoryTmpdir, startTickingClock } from "./stalls.ts";

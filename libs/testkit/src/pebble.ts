@@ -87,7 +87,8 @@ function download(url: string): Promise<string> {
   });
 }
 
-async function freePort(): Promise<number> {
+/** Returns a TCP port that is free on 127.0.0.1. */
+export async function freePort(): Promise<number> {
   const server = createServer().listen(0, "127.0.0.1");
   await once(server, "listening");
   const { port } = server.address() as AddressInfo;

@@ -10,20 +10,26 @@ import { pipeline } from "node:stream";
 import { startProgram } from "@trireme/system";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { CLUSTER, ROOT } from "../cluster.ts";
+import { followPage } from "../page.ts";
 import { must } from "../process.ts";
-import { S3_KEYS, startS3 } from "../s3.ts";
+import { GUIDE, keysOf, startVersionedBucket } from "../versioned-bucket.ts";
 
 const NAME = `${CLUSTER.slice(0, 12)}-s3`;
 const WAIT_MS = 600_000;
 const work = mkdtempSync(join(tmpdir(), `trireme-${NAME}-`));
-const s3 = await startS3();
-const BUCKET = `s3:http://127.0.0.1:${s3.port}/backups`;
+const s3 = await startVersionedBucket(work);
+const BUCKET = s3.root;
 const COMPOSE = `{name: shop, volumes: {data: {}},
   services: {db: {image: "trireme.local/hello:1", stop_grace_period: 0s, volumes: ["data:/data"]}}}`;
 const relay = createServer((socket) => pipeline(socket, connect(s3.port, "127.0.0.1"), socket, () => {}));
 
 function ok(script: string): Promise<string> {
-  const env = { ...S3_KEYS, RESTIC_PASSWORD: "secret", TRIREME_CLUSTER: NAME, PATH: `${ROOT}:${process.env["PATH"]}` };
+  const env = {
+    ...keysOf("cluster"),
+    RESTIC_PASSWORD: "secret",
+    TRIREME_CLUSTER: NAME,
+    PATH: `${ROOT}:${process.env["PATH"]}`,
+  };
   return must("sh", ["-ec", script], { cwd: work, env, timeoutMs: WAIT_MS });
 }
 
@@ -41,6 +47,7 @@ async function withBucket(action: () => Promise<void>): Promise<void> {
 }
 
 beforeAll(async () => {
+  await s3.follow("owner", "Create the bucket");
   relay.listen(join(work, "s3"));
   writeFileSync(join(work, "compose.yaml"), COMPOSE);
   await ok("tri up --servers 1 --nodes 2 -f compose.yaml");
@@ -50,14 +57,14 @@ afterAll(async () => {
   await ok("tri down --purge");
   relay.close();
   await s3.stop();
-  rmSync(work, { recursive: true });
+  rmSync(work, { recursive: true, maxRetries: 3 });
 }, WAIT_MS);
 
 it("a volume is saved, and is restored on another node", { timeout: WAIT_MS }, () =>
   withBucket(async () => {
     await write("first");
     const enabled = await ok(`tri backup enable ${BUCKET} --schedule none`);
-    writeFileSync(join(work, "key"), /AGE-SECRET-KEY-\w+/.exec(enabled)![0]);
+    writeFileSync(join(work, "key.txt"), /AGE-SECRET-KEY-\w+/.exec(enabled)![0]);
     await write("second");
     const { spec } = JSON.parse(await ok("tri get pod db-0 -n shop -o json"));
     await ok(`tri volume restore data -n shop --node ${spec.nodeName === "node1" ? "node2" : "node1"} --yes`);
@@ -75,7 +82,25 @@ it("plain restic reads it with the password of the repository", { timeout: WAIT_
 it("a deleted cluster returns from the bucket and the recovery key", { timeout: WAIT_MS }, async () => {
   await ok("tri down --purge");
   await withBucket(async () => {
-    await ok(`unset RESTIC_PASSWORD; tri cluster restore ${BUCKET} --recovery-key-file key`);
+    await ok(`unset RESTIC_PASSWORD; tri cluster restore ${BUCKET} --recovery-key-file key.txt`);
     expect(await read()).toBe("third\n");
   });
 });
+
+it(
+  "it also returns after an attacker with the cluster's key has emptied the bucket",
+  { timeout: WAIT_MS },
+  async () => {
+    await ok("tri down --purge");
+    const { before } = await s3.attack();
+    await s3.follow("owner", "Get the backups back", before);
+    const shell = async (script: string) => ({
+      code: 0,
+      stdout: await ok(`unset RESTIC_PASSWORD; ${script}`),
+      stderr: "",
+    });
+    await followPage(GUIDE, shell, { only: ["Restore the cluster"] });
+    expect(await read()).toBe("third\n");
+    await ok("tri backup now shop; tri cluster backup");
+  },
+);
