@@ -148,11 +148,10 @@ describe("documented commands", () => {
     expect(await errorsOf(planted(shell(commands.join("\n"))))).toEqual([]);
   });
 
-  it("have their present names in messages", () => {
+  it("have their full names in messages", () => {
     const names = Object.keys(ALIASES).filter((name) => name !== "backup");
     const old = new RegExp(`\\btri (?:${names.join("|")})\\b`);
-    // `tri cluster` runs commands on machines that may have only the old names.
-    const sources = files.filter(({ path }) => /^(?:libs|services)\/(?!cli\/src\/cluster\/).*\.tsx?$/.test(path));
+    const sources = files.filter(({ path }) => /^(?:libs|services)\/.*\.tsx?$/.test(path));
     expect(sources.filter(({ text }) => old.test(text)).map(({ path }) => path)).toEqual([]);
   });
 
