@@ -41,7 +41,7 @@ const LEFTOVER = `
 apiVersion: v1
 kind: ConfigMap
 metadata: { name: trireme-host-d, namespace: kube-system, labels: { trireme.io/host: server } }
-data: { role: server, address: 192.0.2.14, hostId: d, nodeAuthority: "true" }
+data: { role: server, address: 192.0.2.14, hostId: d }
 `;
 
 const WEBHOOK = `

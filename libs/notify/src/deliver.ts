@@ -3,7 +3,7 @@ import type { LookupAddress } from "node:dns";
 import { Resolver } from "node:dns/promises";
 import { once } from "node:events";
 import http from "node:http";
-import https from "node:https";
+import { Agent as HttpsAgent, request as httpsRequest } from "node:https";
 import { type LookupFunction, connect, isIP } from "node:net";
 import { networkInterfaces } from "node:os";
 import { VERSION, untilAborted } from "@trireme/base";
@@ -79,7 +79,7 @@ function lookupOf(addresses: readonly string[]): LookupFunction {
 function sendHttp(to: HttpDestination, letter: Letter, lookup: LookupFunction | undefined, signal: AbortSignal) {
   const { host, port, login } = to;
   const { body, headers, ...target } = requestOf(to, letter, Date.now());
-  const { Agent, request } = to.isTls ? https : http;
+  const { Agent, request } = to.isTls ? { Agent: HttpsAgent, request: httpsRequest } : http;
   return new Promise<void>((resolve, reject) => {
     const options = {
       ...{ host, port, signal, ...target },

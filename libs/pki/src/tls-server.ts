@@ -79,8 +79,8 @@ export function serveHostName(server: Server, host: string, files: Omit<ServingT
 }
 
 /**
- * Returns all options of a context, since `setSecureContext` resets the omitted ones. The certificate is followed by its
- * issuer, since OpenSSL otherwise builds and verifies this chain in each handshake.
+ * Returns all options of a context, since `setSecureContext` resets the omitted ones. The certificate is followed by
+ * its issuer, since OpenSSL otherwise builds and verifies this chain in each handshake.
  */
 export function serverContextOf({ ca, cert, key }: ServingTls): SecureContextOptions {
   const chain = certificatesIn(String(cert));

@@ -170,14 +170,17 @@ export interface ObjectOutcome extends Omit<AppliedObject, "error"> {
   readonly error?: TriremeError;
 }
 
+/** A server that rejects the caller before it reads a larger body may reset the connection. */
+const UNREAD_BYTES = 16 * 1024;
+
 /**
  * Has the server apply objects of one field manager, and take their fields from other managers. Returns an outcome for
  * each. Idempotent.
  */
 export async function applyManifest(api: Api, all: readonly Applied[], dryRun: boolean): Promise<ObjectOutcome[]> {
   if (all.length === 0) return [];
-  // The server rejects a manifest that has objects of an aggregated API.
-  const items = await ignoring("MethodNotAllowed", applyAtOnce(api, all, dryRun));
+  // The server rejects the whole manifest if its caller may change nothing, or if it has an aggregated API's objects.
+  const items = await ignoring(["Forbidden", "MethodNotAllowed"], applyAtOnce(api, all, dryRun));
   if (items === undefined) return applyEach(api, all, dryRun);
   return items.map(({ error, ...item }) => {
     if (error === undefined) return item;
@@ -191,6 +194,7 @@ async function applyAtOnce(api: Api, all: readonly Applied[], dryRun: boolean) {
   const list = { apiVersion: "v1", kind: "List", items: all.map(({ object }) => object) };
   const bytes = new TextEncoder().encode(JSON.stringify(list)).length;
   if (api.applyManifest === undefined || bytes > MAX_MANIFEST_BYTES || all.length > MAX_MANIFEST_OBJECTS) return;
+  if (bytes > UNREAD_BYTES) await ignoring("BadRequest", api.applyManifest({ ...list, items: [] }, query));
   return (await api.applyManifest(list, query)).items;
 }
 

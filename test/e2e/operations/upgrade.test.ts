@@ -140,7 +140,7 @@ it("upgrades a cluster without a lost write, a failed request or a restarted con
   expect((await secrets.get("kept")).data).toEqual(data);
   const { servers, nodes } = await status();
   const runtime = [servers[0]!.pids["nats"], nodes[0]!.pids["containerd"]].map((pid) =>
-    readlinkSync(`/proc/${pid}/exe`),
+    realpathSync(readlinkSync(`/proc/${pid}/exe`)),
   );
   expect(runtime).toEqual(["nats-server", "containerd"].map((name) => realpathSync(findProgram(name)!)));
   const server = `/var/lib/trireme/${NAME}/hosts/server1`;

@@ -137,7 +137,7 @@ export async function parseDocuments(body: Buffer, user: User): Promise<YamlDocu
   return documents;
 }
 
-/** Throws UnsupportedMediaType unless a body is declared as JSON or YAML, which a browser does only after a preflight. */
+/** Throws UnsupportedMediaType unless a body is declared as JSON or YAML, for which browsers need a preflight. */
 export function requireManifestType(contentType = ""): void {
   const type = contentType.split(";")[0]!.trim().toLowerCase();
   if (type !== JSON_TYPE && type !== YAML_TYPE) throw unsupported(type, [JSON_TYPE, YAML_TYPE]);

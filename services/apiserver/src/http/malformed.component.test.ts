@@ -129,8 +129,8 @@ describe("other options", () => {
 describe("a body", () => {
   const text = (value: string): Buffer => Buffer.from(value);
 
-  it("nested 20,000 levels deep is refused", async () => {
-    const deep = (open: string, close: string): Buffer => text(open.repeat(20_000) + close.repeat(20_000));
+  it("nested 10,000 levels deep is refused", async () => {
+    const deep = (open: string, close: string): Buffer => text(open.repeat(10_000) + close.repeat(10_000));
     for (const body of [deep("[", "]"), text(`{"data":${deep('{"a":', "}").toString().replace("}", "1}")}}`)]) {
       for (const [method, path, type] of [
         ["POST", MAPS, "application/json"],

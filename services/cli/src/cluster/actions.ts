@@ -84,5 +84,6 @@ echo ${start.digest} >${STARTED_FILE}`,
 
 /** Creates a token for one machine, which may connect from another address than its own. */
 export async function createJoinToken(server: Remote, role: string, address: string): Promise<string> {
-  return (await server.run(`tri cluster token create ${quote(OWN_CLUSTER, `--role=${role}`, `--address=${address}`)}`)).trim();
+  const flags = quote(OWN_CLUSTER, `--role=${role}`, `--address=${address}`);
+  return (await server.run(`tri cluster token create ${flags}`)).trim();
 }

@@ -9,15 +9,11 @@ import { cliError } from "../errors/problem.ts";
 /** Throws if the data directory of a machine, or the directory of a local cluster, belongs to such a cluster. */
 export function rejectOldCluster(dir: string): void {
   if (!hasOldCa(dir)) return;
-  throw cliError(
-    "conflict",
-    `${dir} belongs to a cluster that Trireme 0.4.0 or earlier created; its data is unchanged`,
-    {
-      fix:
-        "run it with that version, and move its projects to a new cluster (docs/reference/upgrading.md);\n" +
-        "or delete it: `tri uninstall --purge` on a machine, `tri local down --purge` for a local cluster",
-    },
-  );
+  const message = `${dir} belongs to a cluster that Trireme 0.4.0 or earlier created; its data is unchanged`;
+  const fix =
+    "run it with that version, and move its projects to a new cluster (docs/reference/upgrading.md);\n" +
+    "or delete it with all volumes: `tri uninstall --purge` on a machine, `tri local down --purge` for a local cluster";
+  throw cliError("conflict", message, { fix });
 }
 
 function hasOldCa(dir: string): boolean {

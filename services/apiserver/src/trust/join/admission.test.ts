@@ -147,7 +147,7 @@ it("moves a node only to a free address from which it connects, and one of sever
 });
 
 it("admits a machine that loses many races to the joins at another server", async () => {
-  const signed = { certificates: {}, bus: {}, nodeAuthority: true };
+  const signed = { certificates: {}, bus: {} };
   const join = async (server: number, n: number, sign = async () => signed) => {
     const [name, address] = [`racer${n}`, `10.0.99.${n}`];
     return admissions[server]!.admit(

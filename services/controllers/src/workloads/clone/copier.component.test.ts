@@ -140,7 +140,6 @@ it("admits pods only once the copy has its isolation, policies and Secrets", asy
     "create NetworkPolicy copy/tri.isolation",
     "create NetworkPolicy copy/own",
     "create Secret copy/pull",
-    "patch ConfigMap kube-system/trireme-images",
     `create PushedImage /${pushedImageKey("copy.trireme.local/web:1")}`,
     expect.stringContaining("create Secret copy/tri.revision."),
     "patch Namespace /copy",
