@@ -117,6 +117,7 @@ const SHORT: Stages<Command> = [
     [...WITHOUT_CLUSTER, ["sim", "--seeds=10", "--jobs=1"], ["sim-control", "--seeds=2", "--jobs=1"]],
     [
       ["component"],
+      files("integration", "encryption", "sources"),
       files(
         "e2e",
         "clients/grpc",

@@ -41,9 +41,11 @@ const RESOLV_CONF = "/etc/resolv.conf";
 /** The file changes when the machine joins another network. It is polled, because it may be replaced or be a link. */
 const RESOLV_CONF_POLL_MS = 5_000;
 
+type ClusterDnsOptions = Omit<DnsConfig, "hostDir"> & Pick<DnsServerOptions, "isClient">;
+
 /** The cluster DNS server that runs on each node. */
 export class ClusterDns {
-  private readonly config: Omit<DnsConfig, "hostDir">;
+  private readonly config: ClusterDnsOptions;
   private readonly log: Logger;
   private readonly tls: LiveIdentity;
   private readonly client: ApiClient;
@@ -59,13 +61,8 @@ export class ClusterDns {
   /** Cleared on every change and rebuilt lazily by the next query, so that a burst of changes causes one rebuild. */
   private zone: Zone | undefined;
 
-  constructor(
-    config: Omit<DnsConfig, "hostDir">,
-    isClient: DnsServerOptions["isClient"],
-    log: Logger,
-    registry: Registry,
-  ) {
-    const { address, apiServers, clusterDnsDomain, natsUrls, pkiDir, port, serversFile: file } = config;
+  constructor(config: ClusterDnsOptions, log: Logger, registry: Registry) {
+    const { address, apiServers, clusterDnsDomain, isClient, natsUrls, pkiDir, port, serversFile: file } = config;
     this.config = config;
     this.log = log;
     const tls = new LiveIdentity({ dir: pkiDir, name: "dns" }, (err) => {

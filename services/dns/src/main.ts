@@ -18,7 +18,7 @@ watchMembers(config.hostDir, () => {
     log.warn("failed to read the list of members, keeping the previous one", { err });
   }
 }).unref();
-const dns = new ClusterDns(config, (source) => isMemberSource(members, source), log, createRegistry());
+const dns = new ClusterDns({ ...config, isClient: (source) => isMemberSource(members, source) }, log, createRegistry());
 await dns.start();
 collectWhenIdle(systemClock);
 serveProfiles("dns", log);

@@ -105,7 +105,11 @@ export async function startHollowNode(host: Machine, token: JoinOptions, log: Lo
   const drainer = new Drainer({ ...shared, acks: new LeaseAcks(shared), metrics: { podDrain: () => {} } });
   const watcher = new ApiConfigWatcher(client, clock, log);
   const pods = new HollowPods({ node: host, cluster, watcher, drainer, clock, log });
-  const dns = new ClusterDns({ ...config, address: "127.0.0.1", port: 0, metricsPort: 0 }, () => true, log, registry());
+  const dns = new ClusterDns(
+    { ...config, address: "127.0.0.1", port: 0, metricsPort: 0, isClient: () => true },
+    log,
+    registry(),
+  );
   const wireguardKey = Buffer.alloc(32, name).toString("base64") as WireguardKey;
   const registration = new Registration({
     ...shared,

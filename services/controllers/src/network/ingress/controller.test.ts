@@ -35,12 +35,18 @@ it("the Service has node ports only while another controller provides the load b
   const controller = new IngressController(cluster.context);
   const enqueue = vi.fn();
   controller.watch(enqueue);
-  cluster.put(INGRESSCLASSES, { metadata: { name: "own" }, spec: { controller: "trireme.dev/ingress" } });
-  cluster.put(INGRESSES, { metadata: { namespace: "shop", name: "web" }, spec: { ingressClassName: "own" } });
+  cluster.put(INGRESSCLASSES, { metadata: { name: "own" }, spec: { controller: "trireme.dev/ingress" } } as KubeObject);
+  cluster.put(INGRESSES, {
+    metadata: { namespace: "shop", name: "web" },
+    spec: { ingressClassName: "own" },
+  } as KubeObject);
   for (const setting of ["none", "nodes", "none", "192.0.2.0/28"]) {
     cluster.deliver();
     enqueue.mockClear();
-    cluster.put(CONFIGMAPS, { metadata: SETTINGS_CONFIGMAP, data: { "services.load-balancer": setting } });
+    cluster.put(CONFIGMAPS, {
+      metadata: SETTINGS_CONFIGMAP,
+      data: { "services.load-balancer": setting },
+    } as KubeObject);
     cluster.deliver();
     await controller.reconcile();
     expect(cluster.list("services")).toMatchObject([{ spec: { allocateLoadBalancerNodePorts: setting === "none" } }]);

@@ -1,5 +1,6 @@
 import {
   HOSTNAME_LABEL,
+  type KubeObject,
   NODES,
   PERSISTENTVOLUMECLAIMS,
   PERSISTENTVOLUMES,
@@ -89,12 +90,12 @@ describe("with room for one project on each of n2 and n3", () => {
       metadata: { ...metadata, annotations: { [BIND_COMPLETED]: "yes", ...onClaim } },
       spec: { volumeName: name },
       status: { phase: "Bound" },
-    });
+    } as KubeObject);
     const containers = [{ name, resources: { requests: { memory } } }];
     cluster.put(PODS, {
       metadata,
       spec: { containers, volumes: [{ name, persistentVolumeClaim: { claimName: name } }] },
-    });
+    } as KubeObject);
   }
 
   /** Returns the node that each project's claim requests after the loss of n1. */
