@@ -4,6 +4,7 @@ import { join, relative } from "node:path";
 import { createCa } from "@trireme/pki";
 import { afterAll, expect, it } from "vitest";
 import { createRecoveryKey } from "../backup/recovery-key.ts";
+import { upInDocker } from "../docker/driver.ts";
 import { STATE_ROOT } from "../local/state.ts";
 import { up } from "../local/up.ts";
 import { rejectOldCluster } from "../machine/old-cluster.ts";
@@ -43,6 +44,7 @@ it.each([
   ["server recover", tri("server recover --yes")],
   ["cluster restore", tri(`cluster restore FILE --recovery-key-file ${root}/key --name a --address 192.0.2.1 --force`)],
   ["cluster certs rotate", tri("cluster certs rotate --yes")],
+  ["up in Docker", () => upInDocker({ cluster: relative(STATE_ROOT, old) }, {} as never, createProgress())],
   ["up", () => up({ cluster: relative(STATE_ROOT, old) }, createProgress())],
 ])("tri %s refuses a cluster that 0.4.0 created, and changes no file", async (_, run) => {
   const before = files();

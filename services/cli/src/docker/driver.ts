@@ -7,6 +7,7 @@ import { type UpOptions, choosePlan } from "../local/choose-plan.ts";
 import { type ClusterPlan, type ClusterShape, kubeconfigPath } from "../local/cluster-plan.ts";
 import { readCredentials } from "../local/docker-credentials.ts";
 import { STATE_ROOT, findCluster, readCluster } from "../local/state.ts";
+import { rejectOldCluster } from "../machine/old-cluster.ts";
 import { type Progress, partsOf } from "../progress.ts";
 import {
   GUEST,
@@ -51,6 +52,7 @@ export async function requireVolume(plan: ClusterPlan): Promise<void> {
 
 /** Creates and starts what is missing of the container, its cluster and the forwarder. */
 export async function upInDocker(options: UpOptions, mounts: Mounts, whole: Progress): Promise<ClusterPlan> {
+  rejectOldCluster(`${STATE_ROOT}/${options.cluster}`);
   const progress = partsOf("starting the cluster", whole);
   const found = findCluster(options.cluster);
   if (found !== undefined) await requireVolume(found);
