@@ -17,7 +17,7 @@ import type { ProjectImages } from "../http/images/project-images.ts";
 import type { Caller } from "../request/request.ts";
 
 /** The methods that parse a text in their message before they authorize its objects. */
-const PARSING_METHODS: readonly string[] = [
+export const PARSING_METHODS: readonly string[] = [
   ManifestServiceService.apply.path,
   ManifestServiceService.patch.path,
   DeployServiceService.deploy.path,

@@ -5,14 +5,16 @@ import {
   ServerInterceptingCall,
   type ServerInterceptor,
   type ServerListener,
+  status,
 } from "@grpc/grpc-js";
 import { TriremeError, assert, errorFrom } from "@trireme/base";
 import { HTTP_STATUS } from "@trireme/api";
 import { FairSet, type InFlightLimits } from "@trireme/overload";
+import { MAX_UNPRIVILEGED_BODY_BYTES } from "../http/body.ts";
 import { resetHalfClosed } from "../http/half-closed.ts";
 import type { Caller } from "../request/request.ts";
 import { flowOf } from "../request/user.ts";
-import type { CallAuthenticator } from "./call-authenticator.ts";
+import { type CallAuthenticator, PARSING_METHODS } from "./call-authenticator.ts";
 import { toGrpcError } from "./errors.ts";
 
 /** Maximum time for a call's message to arrive, as for REST request bodies. */
@@ -58,9 +60,14 @@ export class CallReceiver {
 
   /** Interceptor applied to every call. */
   readonly interceptor: ServerInterceptor = (method, call) => {
-    const stream = streamOf(call);
+    const { incomingEncoding, stream } = internalsOf(call);
     stream.once("finish", () => resetHalfClosed(stream));
     stream.setTimeout(STALL_TIMEOUT_MS, () => stream.writableLength > 0 && reset(stream));
+    if (incomingEncoding !== "identity") {
+      // The limits count received bytes, and gzip would multiply them by a thousand.
+      const refusal = { code: status.UNIMPLEMENTED, details: "compressed requests are not supported" };
+      return new ServerInterceptingCall(call, { start: () => call.sendStatus(refusal) });
+    }
     const listener = method.path.startsWith(HEALTH_SERVICE)
       ? this.receiveHealth(stream)
       : this.receive(method, call, stream);
@@ -79,7 +86,7 @@ export class CallReceiver {
     call: ServerInterceptingCallInterface,
     stream: ServerHttp2Stream,
   ): ServerListener {
-    const { authenticator, limits, onRejected } = this.parts;
+    const { authenticator, onRejected } = this.parts;
     const held: (() => void)[] = [];
     const hold = (release: () => void): void => {
       if (stream.closed) release();
@@ -90,7 +97,9 @@ export class CallReceiver {
     });
     const goAway = (): void => stream.session?.close();
     let arrived = (): void => {};
+    let isRefused = false;
     const refuse = (thrown: unknown): void => {
+      isRefused = true;
       arrived();
       onRejected(HTTP_STATUS[errorFrom(thrown).code]);
       const { code, details, metadata } = toGrpcError(thrown);
@@ -103,15 +112,17 @@ export class CallReceiver {
           const caller = await authenticator.authenticate(described, goAway);
           if (responseStream) hold(authenticator.onRevoked(described, caller, () => reset(stream)));
           this.received.set(metadata, { caller, hold, reset: () => reset(stream) });
+          // Any user may call the other methods, which parse their selectors in order to authorize them.
+          const maxBytes = PARSING_METHODS.includes(path) ? Infinity : MAX_UNPRIVILEGED_BODY_BYTES;
           // Handlers of bidirectional streams read the messages themselves.
-          if (!requestStream) arrived = this.expectMessage(stream, caller, hold, refuse, limits);
+          if (!requestStream) arrived = this.expectMessage(stream, caller, hold, refuse, maxBytes);
           next(metadata);
         };
         begin().catch(refuse);
       },
       onReceiveHalfClose: (next) => {
         arrived();
-        next();
+        if (!isRefused) next();
       },
     };
   }
@@ -122,11 +133,15 @@ export class CallReceiver {
     { user, actor = user }: Caller,
     hold: ReceivedCall["hold"],
     refuse: (thrown: unknown) => void,
-    limits: InFlightLimits,
+    maxBytes: number,
   ): () => void {
+    const { limits } = this.parts;
+    let bytes = 0;
     const release = limits.admit(flowOf(actor), "receiving");
     const count = (chunk: Buffer): void => {
+      bytes += chunk.length;
       try {
+        if (bytes > maxBytes) throw new TriremeError("RequestEntityTooLarge", `the request exceeds ${maxBytes} bytes`);
         hold(limits.admit(flowOf(actor), "bufferedBytes", chunk.length));
       } catch (thrown) {
         refuse(thrown);
@@ -156,14 +171,17 @@ export class CallReceiver {
   }
 }
 
-/**
- * Returns the HTTP/2 stream of a call. grpc-js has no API for resetting one, and would wait forever for an incomplete
- * message.
- */
-function streamOf(call: ServerInterceptingCallInterface): ServerHttp2Stream {
-  const { stream } = call as unknown as { readonly stream?: ServerHttp2Stream };
-  assert(stream !== undefined, "HTTP/2 stream not found in the grpc-js call");
-  return stream;
+interface CallInternals {
+  /** grpc-js has no API for resetting a stream, and would wait forever for an incomplete message. */
+  readonly stream: ServerHttp2Stream;
+  /** The header `grpc-encoding`, which grpc-js removes from the metadata. */
+  readonly incomingEncoding: string;
+}
+
+function internalsOf(call: ServerInterceptingCallInterface): CallInternals {
+  const { incomingEncoding, stream } = call as Partial<CallInternals>;
+  assert(stream !== undefined && incomingEncoding !== undefined, "private fields not found in the grpc-js call");
+  return { incomingEncoding, stream };
 }
 
 /** Resets the stream with CANCEL. A graceful close would wait until the client has read all buffered data. */
