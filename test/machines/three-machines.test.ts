@@ -31,7 +31,7 @@ const WITHOUT_POLICY = `{ apiVersion: v1, kind: Pod, metadata: { name: open },
 const PING = '{"type":"ping","id":"scan"}';
 
 let lab: Lab;
-let a: TestMachine, b: TestMachine, c: TestMachine;
+let a: TestMachine, b: TestMachine, c: TestMachine, d: TestMachine;
 
 const items = async (what: string): Promise<Any[]> => JSON.parse(await a.ok(`tri get ${what} -o json`)).items;
 const agentPid = `$(grep -oP '"pid": ?\\K\\d+' ${DIR}/run/agent.pid)`;
@@ -177,7 +177,7 @@ it("admits an outside Prometheus once a setting names it", async () => {
 });
 
 it("admits a machine that joins, also at a new address, and not its previous address", async () => {
-  const d = await lab.container("d");
+  d = await lab.container("d");
   await install(d);
   await provideWireguard(d);
   const token = (await a.ok("tri cluster token create --role node")).trim();
@@ -194,7 +194,16 @@ it("admits a machine that joins, also at a new address, and not its previous add
   await eventually("the rules", () => b.ok(`! nft list set ip trireme-perimeter machines | grep -F ${d.address}`));
   await reachesPod();
   expect(await scan(STRANGER, d, address)).toEqual([...SITE, ...OF_OWNER].toSorted());
+});
+
+it("takes the virtual IP from a machine that was removed while it was cut off", async () => {
+  await lab.ok("ip link set dev d nomaster");
   await a.ok("tri node remove d --force");
+  await eventually("its own election", () =>
+    lab.ok(`grep -q 'became address holder' ${lab.dir}/d/upper${DIR}/log/agent.log`),
+  );
+  await lab.ok("ip link set dev d master switch");
+  await eventually("the release", async () => expect(await d.ok(`ip address show to ${VIRTUAL_IP}`)).toBe(""));
   await d.kill();
 });
 

@@ -47,6 +47,8 @@ export interface RegistrationOptions {
   /** The pod network. Notified of Node updates, and reports connectivity problems. */
   readonly network: {
     onNode(node: Node): void;
+    /** Set while the cluster rejects this machine, because it was removed or replaced. */
+    isRemoved: boolean;
     readonly problem: string | undefined;
     readonly holderCondition?: NodeCondition | undefined;
   };
@@ -140,7 +142,7 @@ export class Registration {
       return await this.nodes.create(node);
     } catch (error) {
       // Admission precedes the check for an existing object, so a failing webhook hides AlreadyExists.
-      const existing = await this.nodes.get(machine.name).catch(() => Promise.reject(error));
+      const existing = await this.readOwn(this.nodes).catch(() => Promise.reject(error));
       const [labels, annotations] = [labelsOf(machine), annotationsOf(machine)];
       // A provider ID is immutable.
       const providerID = existing.spec?.providerID || machine.providerId;
@@ -209,6 +211,18 @@ export class Registration {
       }
     }
     this.renewedAt = clock.monotonic();
+    this.options.network.isRemoved = false;
+  }
+
+  /** Reads the node's own object. Admission can forbid a write, but only a revoked node may not read. */
+  private async readOwn<T>(objects: { get(name: string): Promise<T> }): Promise<T> {
+    const { machine, network } = this.options;
+    try {
+      return await objects.get(machine.name);
+    } catch (error) {
+      if (hasCode(error, "Forbidden")) network.isRemoved = true;
+      throw error;
+    }
   }
 
   private async createLease(spec: Lease["spec"]): Promise<Lease> {
@@ -216,7 +230,7 @@ export class Registration {
     const owner = { apiVersion: "v1", kind: "Node", name, uid: this.node?.metadata.uid ?? "" };
     const metadata = { name, namespace: LEASE_NAMESPACE, ownerReferences: [owner] };
     try {
-      const existing = await this.leases.get(name);
+      const existing = await this.readOwn(this.leases);
       return await this.leases.update({ ...existing, spec });
     } catch (error) {
       if (!hasCode(error, "NotFound")) throw error;

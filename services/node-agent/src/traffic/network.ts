@@ -68,6 +68,8 @@ export interface NetworkOptions {
 
 /** The node's network: CNI configuration, routes to other nodes' pods, and Service rules. */
 export class Network {
+  /** Whether the cluster has removed this machine. */
+  isRemoved = false;
   private readonly options: NetworkOptions;
   private readonly tunnels: Tunnels;
   private readonly routes: Routes;
@@ -161,6 +163,7 @@ export class Network {
       nodes: informers.nodes,
       servers: () => servers.servers.map(({ address }) => address),
       isServing: () => this.proxy.isInstalled,
+      isRemoved: () => this.isRemoved,
       onRound: () => this.announcer.followElection(),
       clock,
       log,

@@ -14,8 +14,8 @@ class StallingClock extends ManualClock {
   }
 }
 
-it("does not take back an address that has expired during a stall, before it has asked its peers", () => {
-  const clock = new StallingClock();
+/** Returns a function that runs rounds, and returns whether the node then holds the address. */
+function startHolder(clock: ManualClock, isRemoved = (): boolean => false) {
   // No monitor responds, and no announcer gives the kernel this address.
   const virtualIp = new VirtualIp({
     config: { name: "a", address: "127.0.0.1", dir: "/" },
@@ -23,6 +23,7 @@ it("does not take back an address that has expired during a stall, before it has
     nodes: { hasSynced: false, get: () => undefined, list: () => [] },
     servers: () => ["127.0.0.1", "127.84.0.2"],
     isServing: () => true,
+    isRemoved,
     onRound() {},
     clock,
     log: silentLogger,
@@ -34,6 +35,19 @@ it("does not take back an address that has expired during a stall, before it has
   };
   virtualIp.start();
   expect(holdsAfter(SILENT_ROUNDS)).toBe(true);
+  return holdsAfter;
+}
+
+it("releases the address once the cluster has removed the node, although all peers are silent", () => {
+  let isRemoved = false;
+  const holdsAfter = startHolder(new ManualClock(), () => isRemoved);
+  isRemoved = true;
+  expect([holdsAfter(1), holdsAfter(100)]).toEqual([false, false]);
+});
+
+it("does not take back an address that has expired during a stall, before it has asked its peers", () => {
+  const clock = new StallingClock();
+  const holdsAfter = startHolder(clock);
   clock.stalledMs = 45_000;
   expect([holdsAfter(0), holdsAfter(1), holdsAfter(1), holdsAfter(SILENT_ROUNDS)]).toEqual([false, false, false, true]);
 });

@@ -29,6 +29,8 @@ export interface VirtualIpOptions {
   readonly servers: () => readonly string[];
   /** Whether the node's rules forward the address. */
   readonly isServing: () => boolean;
+  /** Whether the cluster has removed the node. Its former peers then ignore its pings, like dead ones. */
+  readonly isRemoved: () => boolean;
   /** Called after each round. */
   readonly onRound: () => void;
   readonly clock: Clock;
@@ -94,7 +96,7 @@ export class VirtualIp {
   }
 
   private elect(ip: Ipv4): void {
-    const { clock, config, isServing, log, nodes, servers } = this.options;
+    const { clock, config, isRemoved, isServing, log, nodes, servers } = this.options;
     const [self, isLate] = [config.address, this.result !== undefined && this.isLate()];
     if (ip !== this.result?.ip || this.hasLapsed(ip)) {
       [this.election, this.pings] = [newElection(isAnnounced(ip)), []];
@@ -103,7 +105,8 @@ export class VirtualIp {
     // An agent that starts without the API has only the saved list of servers.
     const candidates = nodes.hasSynced ? candidatesOf(nodes.list(), servers()) : [...new Set([...servers(), self])];
     const own = nodes.get("", config.name);
-    const phase = own !== undefined && isShuttingDown(own) ? "leaving" : isServing() ? "serving" : "starting";
+    const isLeaving = isRemoved() || (own !== undefined && isShuttingDown(own));
+    const phase = isLeaving ? "leaving" : isServing() ? "serving" : "starting";
     const [last, { responses }] = [this.election, this];
     this.election = nextElection(last, { self, candidates, responses, phase, isLate });
     [this.responses, this.roundAt] = [new Map(), clock.monotonic()];
