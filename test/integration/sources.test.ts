@@ -60,13 +60,13 @@ async function expectOpen(open: readonly string[], closed: readonly string[]): P
 it.each([
   ["stranger1", nodePort(1), "203.0.113.7"],
   ["stranger1", `tcp:${VIRTUAL_IP}:80`, "203.0.113.7"],
-  ["stranger2", nodePort(2), "240.244.2.253"],
-  ["stranger2", nodePort(2, "udp"), "240.244.2.253"],
-  ["stranger2", `tcp:${VIRTUAL_IP}:80`, "240.244.2.253"],
-  ["stranger2", `tcp:${POD}:80`, "240.244.2.253"],
+  ["stranger2", nodePort(2), "192.88.99.2"],
+  ["stranger2", nodePort(2, "udp"), "192.88.99.2"],
+  ["stranger2", `tcp:${VIRTUAL_IP}:80`, "192.88.99.2"],
+  ["stranger2", `tcp:${POD}:80`, "192.88.99.2"],
   // The relay connects to its node's address for IPv6 clients, and to the cluster IP for those on loopback.
-  ["relay1", nodePort(1), "240.244.1.253"],
-  ["relay2", nodePort(2), "240.244.2.253"],
+  ["relay1", nodePort(1), "192.88.99.1"],
+  ["relay2", nodePort(2), "192.88.99.2"],
   ["relay2", CLUSTER_IP, "10.244.2.254"],
   ["udp-relay2", "udp:10.96.0.9:80", "10.244.2.254"],
   ["n2", CLUSTER_IP, "10.244.2.0"],
@@ -109,7 +109,7 @@ describe("a NetworkPolicy", () => {
   it.each([
     ["192.0.2.0/24", "n2"],
     ["10.244.0.0/16", "yc"],
-    ["240.0.0.0/8", "stranger2"],
+    ["192.88.99.0/24", "stranger2"],
   ])("with the block %s admits only %s", async (block, admitted) => {
     await apply([`x/* < ${block}`], SERVICE);
     await expectReached(connect(["n2", "yc", "stranger2"], [nodePort(2)]), [`${admitted} ${nodePort(2)}`]);

@@ -74,10 +74,10 @@ it("shows a pod the address of its client, and serves at all nodes", async () =>
   const own = /src (\S+)/.exec(await must("ip", ["route", "get", pod.status.hostIP]))![1];
   expect(await eventually("a response", () => clientOf(`${pod.status.hostIP}:8496`))).toBe(own);
   const other = nodes.find(({ address }) => address !== pod.status.hostIP)!;
-  expect(await eventually("a response", () => clientOf(`${other.address}:8496`))).toMatch(/^240\./);
+  expect(await eventually("a response", () => clientOf(`${other.address}:8496`))).toMatch(/^192\.88\.99\./);
   await expect.poll(() => clientFrom(other, "127.0.0.1:8496"), { timeout: 30_000 }).toMatch(/^10\..*\.254$/);
   for (const node of nodes)
-    await expect.poll(() => clientFrom(node, "[::1]:8496"), { timeout: 30_000 }).toMatch(/^240\./);
+    await expect.poll(() => clientFrom(node, "[::1]:8496"), { timeout: 30_000 }).toMatch(/^192\.88\.99\./);
 });
 
 it("serves a port on 127.0.0.1 to this machine through all nodes", async () => {

@@ -81,7 +81,7 @@ it.each([
 });
 
 describe("a port on 127.0.0.1", () => {
-  const MACHINE = [{ ipBlock: { cidr: "172.30.0.254/32" } }, { ipBlock: { cidr: "240.0.0.0/8" } }];
+  const MACHINE = [{ ipBlock: { cidr: "172.30.0.254/32" } }, { ipBlock: { cidr: "192.88.99.0/24" } }];
   const RELAY = {
     from: [expect.objectContaining({ podSelector: { matchLabels: { [x.NAME_LABEL]: "loopback-relay" } } })],
     ports: [{ port: 2, protocol: "TCP" }],

@@ -1,8 +1,11 @@
 /** The borders between projects. */
 import type { Ipv4Cidr } from "@trireme/api";
 
-/** Pods see an outsider at an address of this reserved range (RFC 1112) if a node cannot preserve its real address. */
-export const OUTSIDER_RANGE = "240.0.0.0/8" as Ipv4Cidr;
+/**
+ * Pods see an outsider at an address of this range if a node cannot preserve its real address. No client has such an
+ * address (RFC 7526). Unlike the other reserved ranges, it is not in the lists of private networks of common libraries.
+ */
+export const OUTSIDER_RANGE = "192.88.99.0/24" as Ipv4Cidr;
 
 /** The clients on nodes that NetworkPolicies select like pods of `kube-system`, by `app.kubernetes.io/name`. */
 export type NodeClient = "ingress" | "loopback-relay" | "host-network";

@@ -1,5 +1,5 @@
 /** The addresses of a pod CIDR by which packet filters distinguish the clients that are not pods. */
-import { type Ipv4, type Ipv4Cidr, formatIpv4, ipv4Bounds, ipv4Number } from "@trireme/api";
+import { type Ipv4, type Ipv4Cidr, formatIpv4, ipv4Bounds } from "@trireme/api";
 import { OUTSIDER_RANGE } from "@trireme/extensions";
 import { USERS } from "@trireme/machine";
 
@@ -26,9 +26,9 @@ export function forwardedSource(podCidr: Ipv4Cidr): Ipv4 {
   return formatIpv4(ipv4Bounds(podCidr).last - 2);
 }
 
-/** Returns the address that pods see in place of {@link forwardedSource}. Only the first byte differs. */
+/** Returns the address that pods see in place of {@link forwardedSource}. It ends with the third byte of the CIDR. */
 export function outsiderSource(podCidr: Ipv4Cidr): Ipv4 {
-  return formatIpv4(ipv4Bounds(OUTSIDER_RANGE).first + (ipv4Number(forwardedSource(podCidr)) % 2 ** 24));
+  return formatIpv4(ipv4Bounds(OUTSIDER_RANGE).first + ((ipv4Bounds(podCidr).first >>> 8) % 256));
 }
 
 /** Returns the last address that a pod can get. */

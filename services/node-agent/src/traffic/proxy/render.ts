@@ -33,8 +33,9 @@ export const TABLE = "trireme-proxy";
 const MARK = "0x4000";
 /** Addresses of metadata services: that of most clouds, and those of Tencent, Scaleway and Alibaba. */
 const METADATA = ["169.254.169.254", "169.254.0.23", "169.254.42.42", "100.100.100.200"];
+const AZURE_WIRESERVER = "168.63.129.16";
 /** Clouds also serve a machine's disks and agents at link-local addresses, and trust every client on the machine. */
-const CLOUD_SERVICES = ["169.254.0.0/16", ...METADATA];
+const CLOUD_SERVICES = ["169.254.0.0/16", AZURE_WIRESERVER, ...METADATA];
 
 /**
  * Returns the sets and chains for the given Service ports. Their names do not depend on other Services, so an update
