@@ -161,6 +161,9 @@
   destroys: the images of deleted namespaces
   test: services/apiserver/src/http/images/pushed-list.test.ts
   guards:
+    - it: keeps an image that is pushed again
+      code: target, { resourceVersion }
+      without: target, {}
     - it: returns to the restored namespace
       code: Date.parse(kept.since) > expiredUntil
       without: "false"

@@ -5,7 +5,7 @@ import { ManualClock } from "@trireme/base";
 import { pushedImageKey } from "@trireme/client";
 import { COPY_MARK, RESTORED_FROM, controllerUser } from "@trireme/extensions";
 import { silentLogger as log } from "@trireme/telemetry";
-import { afterEach, beforeEach, describe, expect, it, onTestFinished } from "vitest";
+import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
 import { ADMIN, type Fixture, callerNamed, startPipeline } from "../../../testing/fixture.ts";
 import { PushedList } from "./pushed-list.ts";
 
@@ -64,6 +64,22 @@ describe("an image of a deleted namespace", () => {
       await expect.poll(onNodes, POLL).toEqual(isRestored ? [WEB] : []);
     },
   );
+});
+
+it("keeps an image that is pushed again while it expires", async () => {
+  await create("Namespace", { metadata: { name: "shop" } });
+  await list.add(WEB, ONE);
+  await deleteShop();
+  await expect.poll(onNodes, POLL).toEqual([`kept ${WEB}`]);
+  const { pipeline } = fixture;
+  const remove = pipeline.delete.bind(pipeline);
+  const deletions = vi.spyOn(pipeline, "delete").mockImplementation(async (...request) => {
+    await list.add(WEB, TWO);
+    return remove(...request);
+  });
+  clock.advance(86_400_000);
+  await expect.poll(() => deletions.mock.settledResults[0]?.value, POLL).toMatchObject({ code: "Conflict" });
+  await expect.poll(objects, POLL).toMatchObject([{ image: WEB, digest: TWO }]);
 });
 
 it("a copy receives images only under its own name, and loses them with its namespace", async () => {

@@ -124,6 +124,7 @@ describe("with room for one project on each of n2 and n3", () => {
     ["is done, but its pod is not scheduled", { home: "n2" }],
   ])("leaves room for an earlier failover that %s", async (_, earlier) => {
     expect((await targets(earlier, {}, {})).slice(1)).toEqual(["n3", undefined]);
+    expect((await targets({}, earlier))[0]).toBe("n3");
   });
 
   it("leaves no room for a pod that its node can never run", async () => {
