@@ -126,6 +126,7 @@ export {
   isUnicastIpv4,
   parseIpv4,
   parseIpv4Cidr,
+  parseIpv4Range,
   parsePort,
   parseWireguardKey,
 } from "./values/address.ts";

@@ -72,7 +72,6 @@ export {
   NGINX_PREFIX,
   isRestriction,
   parseIngressOptions,
-  parseIpv4Range,
   parseSourceRange,
 } from "./ingress/options.ts";
 export * from "./ingress/plan.ts";

@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { BlockList } from "node:net";
 import { type NetworkInterfaceInfo, networkInterfaces } from "node:os";
 import { knownServers, readHostFile } from "./files.ts";
-import { readServerList } from "./firewall/members.ts";
+import { readServerList } from "./firewall/allow-list.ts";
 
 /** A documentation address (RFC 5737), which matches only the default route. */
 const OUTSIDE = "203.0.113.1";

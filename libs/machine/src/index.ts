@@ -32,16 +32,18 @@ export {
   writeIfChanged,
   writeRunFiles,
 } from "./files.ts";
-export { FirewallSync, type NodeTraffic, closeMachine, openFirewallsOnce } from "./firewall/firewall-sync.ts";
+export { FirewallSync, type NodeTraffic, applyPerimeter, openFirewallsOnce } from "./firewall/firewall-sync.ts";
 export {
-  type MemberList,
-  isMemberSource,
-  memberList,
-  readMembers,
+  type MachineList,
+  isAllowedSource,
+  machineList,
+  readAllowList,
   readTrustedSources,
-  watchMembers,
+  recordFormerServers,
+  watchAllowList,
   writeServerList,
-} from "./firewall/members.ts";
+} from "./firewall/allow-list.ts";
+export { usesFirewalld } from "./firewall/firewalld.ts";
 export { NOT_A_MEMBER, PERIMETER_TABLE } from "./firewall/perimeter.ts";
 export { type Firewall, findFirewalls, removeFirewallRules } from "./firewall/firewalls.ts";
 export { type RulesetChange, RulesetMonitor, isDamaged } from "./firewall/ruleset-monitor.ts";
@@ -68,7 +70,7 @@ export {
   DEFAULT_RANGES,
   type ExternalNames,
   type Machine,
-  MEMBER_FILES,
+  ALLOW_LIST_FILES,
   POD_BRIDGE,
   POD_TUNNELS,
   PORTS,

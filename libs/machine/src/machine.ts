@@ -39,7 +39,7 @@ export const POD_TUNNELS = { vxlan: "trireme-vxlan", wireguard: "trireme-wg" } a
 export const POD_INTERFACES: readonly string[] = [POD_BRIDGE, ...Object.values(POD_TUNNELS)];
 
 /** The files of the data directory that define which sources the machine admits. */
-export const MEMBER_FILES = {
+export const ALLOW_LIST_FILES = {
   host: "host.json",
   knownServers: "servers.json",
   /** Written by the control process. */

@@ -8,7 +8,7 @@ const METRIC = 65_535;
 
 /**
  * Routes the ranges of pods and Services to {@link SINK}. While the tunnel or the Service rules are missing, their
- * packets would otherwise follow the default route in clear text. A route of the type `unreachable` would not do: the
+ * packets would otherwise follow the default route in clear text. The route must not be `unreachable`: the
  * kernel needs a route before it translates or rejects the node's own packets. Idempotent.
  */
 export async function routeToSink({ podCidr, serviceCidr }: Ranges, address: string): Promise<void> {

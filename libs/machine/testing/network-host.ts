@@ -9,11 +9,13 @@ import { FirewallSync } from "../src/firewall/firewall-sync.ts";
 import { RulesetMonitor } from "../src/firewall/ruleset-monitor.ts";
 
 const TIMEOUT_MS = 300;
+const UDP = { type: "udp4", reuseAddr: true } as const;
 /** The sources of all datagrams so far. */
 const sources = new Set<string>();
 
-/** Returns "open", "silent" or an error code for `ADDRESS PROTOCOL/PORT`. */
-async function probe(target: string, localAddress: string): Promise<string> {
+/** Returns "open", "silent" or an error code for `ADDRESS PROTOCOL/PORT`. The source of UDP may have a `:PORT`. */
+async function probe(target: string, source: string): Promise<string> {
+  const [localAddress = "", localPort = 0] = source.split(":");
   const [host = "", protocol, port] = target.split(/[ /]/);
   const outcome = (response: Promise<unknown>): Promise<string> =>
     Promise.race([response.then(() => "open"), sleep(TIMEOUT_MS).then(() => "silent")]).catch(
@@ -23,8 +25,8 @@ async function probe(target: string, localAddress: string): Promise<string> {
     const socket = connect({ host, port: Number(port), localAddress });
     return outcome(once(socket, "connect")).finally(() => socket.destroy());
   }
-  await using socket = createSocket("udp4");
-  await once(socket.bind(0, localAddress), "listening");
+  await using socket = createSocket(UDP);
+  await once(socket.bind(Number(localPort), localAddress), "listening");
   socket.send("ping", Number(port), host);
   return await outcome(once(socket, "message"));
 }
@@ -35,7 +37,7 @@ async function listen(name: string): Promise<void> {
     await once(createServer((socket) => socket.destroy()).listen(Number(port), "0.0.0.0"), "listening");
     return;
   }
-  const socket = createSocket("udp4", (data, from) => {
+  const socket = createSocket(UDP, (data, from) => {
     sources.add(from.address);
     socket.send(data, from.port, from.address, () => undefined);
   });

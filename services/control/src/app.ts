@@ -8,11 +8,11 @@ import {
   connectApiserver,
 } from "@trireme/apiserver";
 import { sleep, systemClock } from "@trireme/base";
-import { memberList, writeServerList } from "@trireme/machine";
 import { deliver } from "@trireme/notify";
 import type { Logger } from "@trireme/telemetry";
 import { runBackupJob, startBackupJob } from "./backup-job/client.ts";
 import type { ControlConfig } from "./config.ts";
+import { syncMachineList } from "./machine-list.ts";
 import { natsPage, readVarz } from "./nats-page.ts";
 import { OutageReporter } from "./outage.ts";
 import { startStateBackups } from "./state-backups.ts";
@@ -64,15 +64,7 @@ export async function createControl(
       pruneOffSite: (prune, _, signal) => runBackupJob(hostDir, { type: "prune", ...prune }, signal),
     }),
   });
-  apiserver.onMachines((hosts, settings) => {
-    const machines = hosts.map(({ address }) => address);
-    const servers = hosts.filter(({ role }) => role === "server").map(({ address }) => address);
-    try {
-      if (hostDir !== undefined) writeServerList(hostDir, memberList(machines, settings), servers);
-    } catch (err) {
-      log.warn("failed to write the list of machines", { err });
-    }
-  });
+  const stopMachineList = hostDir === undefined ? undefined : syncMachineList(apiserver, hostDir, systemClock, log);
   const stopBackups = startStateBackups(config, apiserver, log);
   const file = hostDir && join(hostDir, "majority-lost.json");
   const outages = new OutageReporter({
@@ -98,6 +90,7 @@ export async function createControl(
       await started;
     },
     async stop() {
+      stopMachineList?.();
       stopBackups();
       outages.stop();
       // Stop the workers first: they release their Leases through an apiserver, preferably the local one.

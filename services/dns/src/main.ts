@@ -1,6 +1,6 @@
 import { collectWhenIdle, systemClock } from "@trireme/base";
 import { parseConfigOrExit } from "@trireme/config";
-import { isMemberSource, readMembers, watchMembers } from "@trireme/machine";
+import { isAllowedSource, readAllowList, watchAllowList } from "@trireme/machine";
 import { createLogger, createRegistry, serveProfiles } from "@trireme/telemetry";
 import { ClusterDns } from "./app.ts";
 import { dnsFlags } from "./config.ts";
@@ -10,15 +10,19 @@ const STOP_MS = 2000;
 
 const config = parseConfigOrExit("dns", dnsFlags);
 const log = createLogger("dns", { keys: { node: config.name } });
-let members = readMembers(config.hostDir);
-watchMembers(config.hostDir, () => {
+let allowed = readAllowList(config.hostDir);
+watchAllowList(config.hostDir, () => {
   try {
-    members = readMembers(config.hostDir);
+    allowed = readAllowList(config.hostDir);
   } catch (err) {
-    log.warn("failed to read the list of members, keeping the previous one", { err });
+    log.warn("failed to read the allow list, keeping the previous one", { err });
   }
 }).unref();
-const dns = new ClusterDns({ ...config, isClient: (source) => isMemberSource(members, source) }, log, createRegistry());
+const dns = new ClusterDns(
+  { ...config, isClient: (source) => isAllowedSource(allowed, source) },
+  log,
+  createRegistry(),
+);
 await dns.start();
 collectWhenIdle(systemClock);
 serveProfiles("dns", log);

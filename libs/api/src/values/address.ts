@@ -104,4 +104,9 @@ export function isPublicIpv4(address: Ipv4): boolean {
   return isUnicastIpv4(address) && !PRIVATE.some((range) => ipv4Contains(range, address));
 }
 
+/** Parses an address or a CIDR. Rejects host bits, with which a mistyped prefix would select a far larger range. */
+export function parseIpv4Range(text: string): Ipv4Cidr | undefined {
+  return parseIpv4Cidr(text.includes("/") ? text : `${text}/32`);
+}
+
 export const HTTPS_PORT = 443;

@@ -354,12 +354,7 @@ export function isRestricted({ isUnsafe, options }: ParsedOptions): boolean {
 
 /** Parses an IPv4 or IPv6 address or CIDR. */
 export function parseSourceRange(text: string): Ipv4Cidr | Ipv6Cidr | undefined {
-  return parseIpv4Range(text) ?? ipv6RangeOf(text);
-}
-
-/** Parses an IPv4 address or CIDR. */
-export function parseIpv4Range(text: string): Ipv4Cidr | undefined {
-  return ipv4RangeOf(text.includes("/") ? text : `${text}/32`);
+  return ipv4RangeOf(text.includes("/") ? text : `${text}/32`) ?? ipv6RangeOf(text);
 }
 
 function parseUnlimitedSources(text: string): IngressOptions | undefined {

@@ -13,9 +13,10 @@ import {
   dnsLabelProblems,
   dnsSubdomainProblems,
   isPodSecurityVersion,
+  parseIpv4Range,
 } from "@trireme/api";
 import { ownValue } from "@trireme/base";
-import { parseIpv4Range, parseSourceRange } from "../ingress/options.ts";
+import { parseSourceRange } from "../ingress/options.ts";
 import { BACKUP_KEEP_DAYS, BACKUP_PEERS, BACKUP_REPOSITORY, BACKUP_SCHEDULE } from "./backup.ts";
 import { EVICTION_SETTING } from "./eviction.ts";
 import { LOAD_BALANCER_SETTING } from "./load-balancer.ts";
@@ -50,7 +51,7 @@ const yamlFile = (help: string): Setting<string> =>
   pattern((text) => text.length <= 32 * 1024, "a YAML file of at most 32 KiB", "", help);
 
 const ipv4Ranges = (help: string): Setting<readonly string[]> =>
-  names((text) => parseIpv4Range(text) !== undefined, "IPv4 addresses or CIDRs", help);
+  names((text) => parseIpv4Range(text) !== undefined, "IPv4 addresses, or CIDRs without host bits", help);
 
 export const CLUSTER_SETTINGS = {
   "pod-security.enforce": choice(

@@ -1,5 +1,4 @@
-import { type FSWatcher, readFileSync } from "node:fs";
-import { networkInterfaces } from "node:os";
+import type { FSWatcher } from "node:fs";
 import { parseIpv4, parseIpv4Cidr } from "@trireme/api";
 import { type Clock, backoffDelay, errorFrom } from "@trireme/base";
 import type { Logger } from "@trireme/telemetry";
@@ -11,15 +10,18 @@ import { filtersOf } from "./chains.ts";
 import { FIREWALLD_TABLE, openFirewalld, usesFirewalld } from "./firewalld.ts";
 import { isForeignTable, legacyTools, listIptables, openTables, readRuleset } from "./firewalls.ts";
 import { type ClusterTraffic, MARK_TABLE, renderMarks } from "./marks.ts";
-import { type MemberList, type Members, readMembers, watchMembers } from "./members.ts";
+import { type MachineList, type AllowList, readAllowList, watchAllowList } from "./allow-list.ts";
 import { PERIMETER_TABLE, type Perimeter, renderPerimeter } from "./perimeter.ts";
 import { type RulesetChange, type RulesetMonitor, isDamaged } from "./ruleset-monitor.ts";
+import { readUplinks } from "./uplinks.ts";
 
 /** Debounce delay. Firewalls load their rules in several transactions. */
 const SETTLE_MS = 50;
 const RETRY_BACKOFF = { baseMs: 250, maxMs: 30_000 };
 /** Legacy iptables has no events. While it is unused, a check reads two files in /proc and starts no process. */
 const LEGACY_POLL_MS = 2000;
+/** Node has no events for interfaces and addresses. An update without a change starts no process. */
+const RESYNC_MS = 10_000;
 
 /** What a node knows in addition to the files in its data directory. */
 export type NodeTraffic = Pick<ClusterTraffic, "published" | "listeners">;
@@ -39,7 +41,7 @@ export interface FirewallSyncOptions {
   readonly monitor: Pick<RulesetMonitor, "onChange">;
   /** Set on a node. Both functions return undefined until its informers have synced. */
   readonly node?: {
-    readonly members: () => MemberList | undefined;
+    readonly machines: () => MachineList | undefined;
     readonly traffic: () => NodeTraffic | undefined;
   };
   /** Called when an update fails for a second time in a row. */
@@ -75,7 +77,7 @@ export class FirewallSync {
     const { dir, log, monitor } = this.options;
     if (readHostFile(dir) === undefined) return;
     monitor.onChange((change) => this.onRulesetChange(change));
-    this.watcher = watchMembers(dir, () => this.requestUpdate());
+    this.watcher = watchAllowList(dir, () => this.requestUpdate());
     this.watcher.on("error", (err) => log.warn("failed to watch the list of machines", { err }));
     this.schedule(0);
     void this.pollLegacy();
@@ -143,6 +145,7 @@ export class FirewallSync {
     try {
       await this.update();
       this.failures = 0;
+      if (!this.isScheduled && !this.stopped) this.cancelUpdate = clock.after(RESYNC_MS, () => this.schedule(0));
     } catch (error) {
       // A single failure is usually a race with a firewall that is loading its rules.
       if (++this.failures === 2) {
@@ -158,16 +161,19 @@ export class FirewallSync {
   private async update(): Promise<void> {
     const { dir, node } = this.options;
     const file = readHostFile(dir)!;
-    const members = readMembers(dir, node?.members());
-    await this.close(file, members);
-    if (this.last?.hasFirewall !== false) await this.open(file, members);
+    const allowed = readAllowList(dir, node?.machines());
+    try {
+      await this.updatePerimeter(file, allowed);
+    } finally {
+      if (this.last?.hasFirewall !== false) await this.updateFirewalls(file, allowed);
+    }
   }
 
-  private async close(file: HostFile, members: Members): Promise<void> {
+  private async updatePerimeter(file: HostFile, allowed: AllowList): Promise<void> {
     const { changes } = this;
     const publishesApi = () => this.options.node?.traffic()?.published.some(({ port }) => port === PORTS.https);
     // firewalld accepts all translated connections, so it would not apply its zones to the API at the virtual IP.
-    const commands = renderPerimeter(perimeterOf(file, members, usesFirewalld() && publishesApi() !== true));
+    const commands = renderPerimeter(perimeterOf(file, allowed, usesFirewalld() && publishesApi() !== true));
     if (commands === this.applied.perimeter) return;
     delete this.applied.perimeter;
     await runTool("nft", ["-f", "-"], commands);
@@ -175,11 +181,11 @@ export class FirewallSync {
     if (changes === this.changes) this.applied.perimeter = commands;
   }
 
-  private async open(file: HostFile, members: Members): Promise<void> {
+  private async updateFirewalls(file: HostFile, allowed: AllowList): Promise<void> {
     const { log, node } = this.options;
     const { changes } = this;
     const known = node === undefined ? NO_NODE : node.traffic();
-    const traffic = trafficOf(file, members, known ?? NO_NODE);
+    const traffic = trafficOf(file, allowed, known ?? NO_NODE);
     const input = JSON.stringify([traffic, known === undefined]);
     if (input === this.last?.input) return;
     this.last = undefined;
@@ -190,13 +196,13 @@ export class FirewallSync {
 }
 
 /** Loads the perimeter for `file`. A machine does this before any of its processes listens. Needs root and nft. */
-export async function closeMachine(dir: string, file: HostFile): Promise<void> {
-  await runTool("nft", ["-f", "-"], renderPerimeter(perimeterOf(file, readMembers(dir), usesFirewalld())));
+export async function applyPerimeter(dir: string, file: HostFile): Promise<void> {
+  await runTool("nft", ["-f", "-"], renderPerimeter(perimeterOf(file, readAllowList(dir), usesFirewalld())));
 }
 
 /** Opens the firewalls once, for a server whose store must be reachable before its control plane starts. */
 export async function openFirewallsOnce(dir: string): Promise<void> {
-  await openFirewalls(trafficOf(readHostFile(dir)!, readMembers(dir), NO_NODE), true, {});
+  await openFirewalls(trafficOf(readHostFile(dir)!, readAllowList(dir), NO_NODE), true, {});
 }
 
 /**
@@ -225,27 +231,19 @@ async function openFirewalls(
   return isFirst ? [...opened, "firewalld"] : opened;
 }
 
-function trafficOf(file: HostFile, { machines, podCidr }: Members, node: NodeTraffic): ClusterTraffic {
+function trafficOf(file: HostFile, { machines, podCidr }: AllowList, node: NodeTraffic): ClusterTraffic {
   return { podCidr, serviceCidr: parseIpv4Cidr(file.serviceCidr)!, machines, ...node };
 }
 
-function perimeterOf(file: HostFile, members: Members, closesTranslatedApi: boolean): Perimeter {
+function perimeterOf(file: HostFile, allowed: AllowList, closesTranslatedApi: boolean): Perimeter {
   return {
     address: parseIpv4(file.address)!,
     isServer: file.role === "server",
     isNode: isNode(file),
     serviceCidr: parseIpv4Cidr(file.serviceCidr)!,
-    members,
-    uplinks: readUplinks(file.address),
+    allowed,
+    ...readUplinks(file.address),
+    isJoining: file.phase === "admitted",
     closesTranslatedApi,
   };
-}
-
-/** Returns the interfaces that have `address` or a default route. */
-function readUplinks(address: string): string[] {
-  const withRoute = readFileSync("/proc/self/net/route", "utf8").match(/^[\w.-]+(?=\t00000000\t)/gm) ?? [];
-  const withAddress = Object.entries(networkInterfaces())
-    .filter(([, all = []]) => all.some((one) => one.address === address))
-    .map(([label]) => label.split(":")[0]!);
-  return [...new Set([...withRoute, ...withAddress])].toSorted();
 }

@@ -2,14 +2,14 @@
 // traffic alone. Method: the real rules in a network namespace, between a public network and a host that stands for a
 // pod, a Docker container or a private network, depending on the name and kind of its interface.
 import { execFileSync, spawn } from "node:child_process";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { createInterface } from "node:readline";
 import { CLUSTER_PORTS } from "@trireme/api";
 import { clusterSettings } from "@trireme/extensions";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { DEFAULT_RANGES } from "../machine.ts";
-import { memberList, writeServerList } from "./members.ts";
+import { machineList, writeServerList } from "./allow-list.ts";
 import { NOT_A_MEMBER } from "./perimeter.ts";
 
 const MACHINE = "192.0.2.11";
@@ -56,8 +56,13 @@ function expectPorts(source: string, open: readonly string[]): Promise<void> {
   return expectOpen(source, open.map(at), PORTS.filter((port) => !open.includes(port)).map(at));
 }
 
+function writeHostFile(phase: string): void {
+  const file = { role: "server", withNode: true, address: MACHINE, servers: [], phase, ...DEFAULT_RANGES };
+  writeFileSync(`${dir}/host.json`, JSON.stringify(file));
+}
+
 function setMembers(machines: string[], settings: Record<string, string> = {}, servers: string[] = []): void {
-  writeServerList(dir, memberList(machines, clusterSettings(settings)), servers);
+  writeServerList(dir, machineList(machines, clusterSettings(settings)), servers);
 }
 
 /** Connects the inner host with `address`, through a bridge of that name or directly. */
@@ -80,14 +85,14 @@ beforeAll(async () => {
     nft 'table ip nat { chain services { type nat hook prerouting priority dstnat;
       tcp dport 80 dnat to ${MACHINE}:10880
       tcp dport 8080 dnat to ${POD}:9999
+      udp dport 8080 dnat to ${POD}:9999
       tcp dport 8070 dnat to ${CONTAINER}:9999
       ip daddr 10.96.0.10 dnat to ${MACHINE}
     }; }'`);
   outside.run(`ip link set eth0 up; echo 1 >/proc/sys/net/ipv4/conf/eth0/route_localnet
     for one in ${MEMBER} ${NEIGHBOUR} ${FORGED_POD}; do ip address add $one/24 dev eth0; done
     ip route add default via ${MACHINE}`);
-  const file = { role: "server", withNode: true, address: MACHINE, servers: [], ...DEFAULT_RANGES };
-  writeFileSync(`${dir}/host.json`, JSON.stringify(file));
+  writeHostFile("joined");
   setMembers([MEMBER]);
   await machine.call("sync", dir);
 });
@@ -100,6 +105,7 @@ afterAll(() => {
 it("admits members to all ports, and others only to the API and the owner's", async () => {
   await expectPorts(NEIGHBOUR, PUBLIC);
   await expectPorts(MEMBER, PORTS);
+  await expectOpen(MEMBER, [], ["192.0.2.10 udp/10252"]);
   await expectOpen(NEIGHBOUR, ["192.0.2.10 udp/53"], ["192.0.2.10 udp/10252", "192.0.2.255 udp/10252"]);
 });
 
@@ -116,7 +122,13 @@ it("connects to members from the machine's address, also for pods", async () => 
 
 it("forwards published ports, and nothing to pods, cluster IPs or host ports on loopback", async () => {
   attach(POD, "cni0");
-  const closed = [`${POD} tcp/9999`, "10.96.0.9 tcp/8080", "10.96.0.10 udp/53", "127.0.0.1 tcp/8080"];
+  const closed = [
+    `${POD} tcp/9999`,
+    "10.244.0.1 tcp/9999",
+    "10.96.0.9 tcp/8080",
+    "10.96.0.10 udp/53",
+    "127.0.0.1 tcp/8080",
+  ];
   await expectOpen(NEIGHBOUR, [`${MACHINE} tcp/80`, `${MACHINE} tcp/8080`], closed);
   await expectOpen(MEMBER, [], closed);
   await expectOpen(POD, [`${MACHINE} udp/53`], []);
@@ -125,6 +137,11 @@ it("forwards published ports, and nothing to pods, cluster IPs or host ports on 
 it("drops packets from the outside that have the address of a pod", async () => {
   await expectOpen(FORGED_POD, [], [`${POD} udp/9999`, `${MACHINE} udp/53`, `${MACHINE} tcp/8080`]);
   expect([...(await inside.call("sources")), ...(await machine.call("sources"))]).not.toContain(FORGED_POD);
+});
+
+it("drops a pod's replies to the tunnel of another machine", async () => {
+  await expectOpen(`${MEMBER}:4790`, [`${MACHINE} udp/8080`], []);
+  await expectOpen(`${MEMBER}:4789`, [], [`${MACHINE} udp/8080`]);
 });
 
 it("forwards for the owner's containers, except to the ports of members", async () => {
@@ -142,6 +159,16 @@ it("forwards from and to a private network only if a setting names it", async ()
   await expectOpen(NEIGHBOUR, [`${PRIVATE} tcp/9999`], []);
 });
 
+it("drops packets for its private address that arrive from the public network, also with a member's source", async () => {
+  for (const source of [NEIGHBOUR, MEMBER]) await expectOpen(source, [`${MACHINE} tcp/80`], ["10.0.0.1 tcp/80"]);
+});
+
+it("admits any leader to the store while it joins", async () => {
+  writeHostFile("admitted");
+  await expectPorts(NEIGHBOUR, [...PUBLIC, "tcp/2380"]);
+  writeHostFile("joined");
+});
+
 it("admits the clients of a setting to the metrics ports only", async () => {
   setMembers([MEMBER], { "network.metrics-clients": `${NEIGHBOUR},192.0.2.64/28` });
   const metrics = [2381, 2382, 6445, 7777, 8443, 9153, 10_250, 10_257, 10_259].map((port) => `tcp/${port}`);
@@ -156,12 +183,13 @@ it("closes to a removed node, and keeps the store open to a removed server, whic
   await expectPorts(MEMBER, [...PUBLIC, "tcp/2379", "tcp/2380"]);
 });
 
-it("admits the valid sources of the owner's file, also beside a damaged list", async () => {
+it("admits the valid sources of the owner's file, and stays closed if a file is damaged", async () => {
   writeFileSync(`${dir}/machines.json`, "{");
-  writeFileSync(`${dir}/trusted-sources`, `# ${MEMBER}\n}; flush ruleset\n${NEIGHBOUR}\n`);
+  writeFileSync(`${dir}/trusted-sources`, `# ${MEMBER}\n}; flush ruleset\n${MEMBER}/2\n${NEIGHBOUR}\n`);
   await expectPorts(NEIGHBOUR, PORTS);
   await expectPorts(MEMBER, PUBLIC);
   rmSync(`${dir}/trusted-sources`);
+  mkdirSync(`${dir}/trusted-sources`);
   await expectPorts(NEIGHBOUR, PUBLIC);
 });
 

@@ -9,15 +9,15 @@ import {
   type ProtocolPort,
   MEMBER_PORTS,
 } from "@trireme/api";
-import { POD_INTERFACES, PORTS } from "../machine.ts";
-import type { Members } from "./members.ts";
+import { POD_BRIDGE, POD_INTERFACES, PORTS } from "../machine.ts";
+import type { AllowList } from "./allow-list.ts";
 import { portSet, renderSet, renderTable } from "./nft.ts";
 
 export const PERIMETER_TABLE = "ip trireme-perimeter";
 
 /**
- * The error of a connection from a non-member to a node's agent. Unlike silence or a reset, it shows a server that was
- * restored at a new address that the node still runs, so that the node's volumes are not replaced by backups.
+ * The error of a non-member's connection to a node's agent. A server that is restored at a new address uses it to detect
+ * running nodes, whose volumes it must not replace with backups.
  */
 export const NOT_A_MEMBER = "ENOPROTOOPT";
 
@@ -26,14 +26,21 @@ export interface Perimeter {
   readonly isServer: boolean;
   readonly isNode: boolean;
   readonly serviceCidr: Ipv4Cidr;
-  readonly members: Members;
+  readonly allowed: AllowList;
   /** The interfaces that have the machine's address or a default route. */
   readonly uplinks: readonly string[];
+  /** The uplinks with a public address, each with the private addresses of the machine's other interfaces. */
+  readonly hidden: ReadonlyMap<string, readonly Ipv4[]>;
+  /** Whether the machine's store is not a member yet. Its leader may be a server that it has no record of. */
+  readonly isJoining: boolean;
   /** Whether connections that were translated to the API must come from members. */
   readonly closesTranslatedApi: boolean;
 }
 
 const DESTINATION = "meta l4proto . th dport";
+/** These ports trust the source address of a datagram. */
+const UDP_PORTS = PRIVATE_NODE_PORTS.filter(({ protocol }) => protocol === "udp").map(({ port }) => port);
+const TO_UDP_PORT = `udp dport { ${UDP_PORTS.join(", ")} }`;
 
 /** Pods are recognized by their interface, since a neighbour can forge their addresses. */
 const INSIDE = `{ ${["lo", ...POD_INTERFACES].map((name) => `"${name}"`).join(", ")} }`;
@@ -42,21 +49,22 @@ const FROM_METRICS_CLIENT = `ip saddr @metrics-clients ${DESTINATION} @metrics-p
 
 /** Renders the transaction that replaces the table. Its `accept` leaves the verdict to the machine's other tables. */
 export function renderPerimeter(perimeter: Perimeter): string {
-  const { isNode, isServer, members } = perimeter;
+  const { isNode, isServer, allowed } = perimeter;
   const ranges = "ipv4_addr; flags interval; auto-merge";
   const own: ProtocolPort[] = [...(isServer ? MEMBER_PORTS.server : []), ...(isNode ? MEMBER_PORTS.node : [])];
   return renderTable(PERIMETER_TABLE, [
-    renderSet("machines", "ipv4_addr", members.machines),
-    renderSet("store-peers", "ipv4_addr", members.storePeers),
-    renderSet("trusted", ranges, members.trusted),
-    renderSet("metrics-clients", ranges, members.metricsClients),
-    renderSet("routed", ranges, members.routedNetworks),
+    renderSet("machines", "ipv4_addr", allowed.machines),
+    renderSet("store-peers", "ipv4_addr", allowed.storePeers),
+    renderSet("trusted", ranges, allowed.trusted),
+    renderSet("metrics-clients", ranges, allowed.metricsClients),
+    renderSet("routed", ranges, allowed.routedNetworks),
     portSet("own-ports", own),
     portSet("member-ports", [...MEMBER_PORTS.server, ...MEMBER_PORTS.node]),
     portSet("metrics-ports", METRICS_PORTS),
     ...input(perimeter),
     ...ownSource(perimeter),
-    ...(isNode ? [...prerouting(perimeter), ...forward(perimeter)] : []),
+    ...prerouting(perimeter),
+    ...(isNode ? forward(perimeter) : []),
   ]);
 }
 
@@ -65,18 +73,19 @@ function chain(type: string, hook: string, priority: string, rules: readonly str
 }
 
 /** The owner may use the same ports at other addresses, such as 53 on the bridge of virtual machines. */
-function input({ address, closesTranslatedApi, isNode }: Perimeter): string[] {
-  const onAllAddresses = PRIVATE_NODE_PORTS.filter(({ protocol }) => protocol === "udp").map(({ port }) => port);
+function input({ address, closesTranslatedApi, isJoining, isNode }: Perimeter): string[] {
   const ofNode = [
     `ct status dnat tcp dport { ${Object.values(INGRESS_PORTS).join(", ")} } accept`,
-    `udp dport { ${onAllAddresses.join(", ")} } counter drop`,
     `ip daddr ${address} tcp dport ${PORTS.agentHttps} counter reject with icmp type prot-unreachable`,
   ];
   return chain("filter", "input", "filter - 1", [
     ...FROM_INSIDE,
-    "ip saddr @machines accept",
     // The port of WireGuard is in the range of ephemeral ports.
     "meta l4proto udp ct direction reply accept",
+    // The tunnels and the monitor listen on all addresses, but nodes close only one of them to their pods.
+    ...(isNode ? [`ip daddr != ${address} ${TO_UDP_PORT} counter drop`] : []),
+    "ip saddr @machines accept",
+    ...(isJoining ? [`tcp dport ${PORTS.storePeer} accept`] : []),
     `ip saddr @store-peers tcp dport { ${PORTS.storeClient}, ${PORTS.storePeer} } accept`,
     FROM_METRICS_CLIENT,
     ...(isNode ? ofNode : []),
@@ -86,12 +95,12 @@ function input({ address, closesTranslatedApi, isNode }: Perimeter): string[] {
 }
 
 /** Peers admit only the machine's address, which on a machine with several may not be the source of its route. */
-function ownSource({ address, members }: Perimeter): string[] {
+function ownSource({ address }: Perimeter): string[] {
   return chain("nat", "postrouting", "srcnat - 1", [
     `oifname ${INSIDE} accept`,
     `ip saddr ${address} accept`,
     "ip daddr != @machines accept",
-    `ip saddr ${members.podCidr} snat to ${address} fully-random`,
+    `iifname "${POD_BRIDGE}" snat to ${address} fully-random`,
     "fib saddr type != local accept",
     `${DESTINATION} @member-ports snat to ${address} fully-random`,
     `udp sport ${MONITOR_PORT} snat to ${address}`,
@@ -99,17 +108,21 @@ function ownSource({ address, members }: Perimeter): string[] {
 }
 
 /** Runs before DNAT. Pod traffic between machines uses a tunnel, so the ranges occur on no other interface. */
-function prerouting({ members, serviceCidr }: Perimeter): string[] {
+function prerouting({ hidden, allowed, serviceCidr }: Perimeter): string[] {
   return chain("filter", "prerouting", "raw", [
     ...FROM_INSIDE,
-    `ip saddr ${members.podCidr} counter drop`,
-    `ip daddr { ${members.podCidr}, ${serviceCidr} } counter drop`,
+    `ip saddr ${allowed.podCidr} counter drop`,
+    `ip daddr { ${allowed.podCidr}, ${serviceCidr} } counter drop`,
+    // Linux accepts a packet for any of its addresses on any interface.
+    ...Array.from(hidden, ([name, addresses]) => `iifname "${name}" ip daddr { ${addresses.join(", ")} } counter drop`),
   ]);
 }
 
 /** A node turns forwarding on for all interfaces. The owner's containers, virtual machines and VPNs keep using it. */
 function forward({ uplinks }: Perimeter): string[] {
   return chain("filter", "forward", "filter - 1", [
+    // This includes replies: a pod can get a flow whose source port was masqueraded to one of these.
+    `iifname ${INSIDE} ip daddr @machines ${TO_UDP_PORT} counter drop`,
     ...FROM_INSIDE,
     "ct direction reply accept",
     "ct state related accept",
@@ -120,7 +133,7 @@ function forward({ uplinks }: Perimeter): string[] {
     `ip saddr != @machines ip daddr @machines ${DESTINATION} @member-ports counter drop`,
     "ip saddr @routed accept",
     "ip daddr @routed accept",
-    'meta iifkind { "tun", "wireguard" } accept',
+    'meta iifkind { "ppp", "tun", "wireguard", "xfrm" } accept',
     // With br_netfilter, frames between the ports of one bridge also pass this chain.
     ...uplinks.map((name) => `iifname "${name}" oifname != "${name}" counter drop`),
     'meta iifkind "bridge" accept',

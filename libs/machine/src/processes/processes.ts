@@ -4,7 +4,7 @@ import { EXIT_REMOVED, REPLACEMENTS_FILE } from "@trireme/base";
 import { natsMonitorHost } from "@trireme/bus";
 import { CLIENT_AUTHORITIES_FILE, type ServerAddress } from "@trireme/pki";
 import { type HostFile, hasHadStore, initialStore } from "../host-file.ts";
-import { MEMBER_FILES, type Machine, PORTS, isNode } from "../machine.ts";
+import { ALLOW_LIST_FILES, type Machine, PORTS, isNode } from "../machine.ts";
 import { findProgram } from "../required-programs.ts";
 import { containerdCommand } from "./containerd-launch.ts";
 import { removedFileOf } from "./removed.ts";
@@ -96,7 +96,7 @@ const ACCESS: Partial<Record<keyof typeof USERS, Omit<Sandbox, "user" | "dir">>>
   control: {
     owns: ["pki", "audit", "history"],
     reads: ["jobs"],
-    outputs: ["admin.kubeconfig", "servers.json", MEMBER_FILES.server, "majority-lost.json"],
+    outputs: ["admin.kubeconfig", "servers.json", ALLOW_LIST_FILES.server, "majority-lost.json"],
   },
   store: {
     owns: ["store", dirname(REPLACEMENTS_FILE)],
@@ -114,7 +114,7 @@ const ACCESS: Partial<Record<keyof typeof USERS, Omit<Sandbox, "user" | "dir">>>
     ],
   },
   dns: {
-    inputs: [...Object.values(MEMBER_FILES), "pki/nats-creds/dns.json", "pki/ca.crt", ...pair("dns")],
+    inputs: [...Object.values(ALLOW_LIST_FILES), "pki/nats-creds/dns.json", "pki/ca.crt", ...pair("dns")],
     capability: "net_bind_service",
   },
   ingress: { reads: ["ingress"], owns: ["ingress/run"], capability: "net_bind_service" },

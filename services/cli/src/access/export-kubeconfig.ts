@@ -2,9 +2,10 @@ import { X509Certificate } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { isIP, isIPv6 } from "node:net";
 import { PORTS, kubeconfigOf, readHostFile } from "@trireme/machine";
-import { issue, readCa, readRotation, readTrusted, readVirtualIp, renewKubeconfig, sharedFolderOf } from "@trireme/pki";
+import { issue, readCa, readRotation, readTrusted, renewKubeconfig, sharedFolderOf } from "@trireme/pki";
 import { requireReadableDataDir } from "../doctor/root.ts";
 import { cliError } from "../errors/problem.ts";
+import { virtualIpOfApi } from "./virtual-ip.ts";
 
 /** Parses `HOST`, `HOST:PORT` or `https://HOST:PORT`. Pure. */
 export function parseServer(text: string): { readonly host: string; readonly url: string } {
@@ -25,9 +26,7 @@ export async function exportKubeconfig(dir: string, server: string | undefined):
   if (file?.role !== "server") {
     throw cliError("usage", `${dir} is not the data directory of a server`, { fix: "run this command on a server" });
   }
-  // By default, the virtual IP serves the API only on a server that is a node.
-  const virtualIp = file.withNode && readVirtualIp(`${dir}/pki`);
-  const { host, url } = parseServer(server ?? virtualIp ?? file.externalAddress ?? file.address);
+  const { host, url } = parseServer(server ?? virtualIpOfApi(dir, file) ?? file.externalAddress ?? file.address);
   const serving = new X509Certificate(readFileSync(`${dir}/pki/apiserver.crt`));
   if ((isIP(host) ? serving.checkIP(host) : serving.checkHost(host)) === undefined) {
     throw cliError("usage", `the API certificate of server "${file.name}" is not valid for ${host}`, {

@@ -8,8 +8,9 @@ import {
   firstServerFile,
   initServer,
   readLivePid,
+  recordFormerServers,
 } from "@trireme/machine";
-import { hostRecordName, mkdirPrivate, writeSharedFolder } from "@trireme/pki";
+import { type ServerAddress, hostRecordName, mkdirPrivate, writeSharedFolder } from "@trireme/pki";
 import { runStore } from "./store-files.ts";
 import type { Unpacked } from "./unpack.ts";
 
@@ -72,6 +73,8 @@ export async function restoreServer(
   const ranges = Object.fromEntries(
     Object.entries(DEFAULT_RANGES).map(([key, value]) => [key, typeof facts[key] === "string" ? facts[key] : value]),
   ) as typeof DEFAULT_RANGES;
+  const former = (facts["servers"] as readonly ServerAddress[]).map(({ address }) => address);
+  recordFormerServers(host.dir, former);
   await initServer(host, { ...firstServerFile(host, cluster), ...ranges });
 }
 

@@ -17,6 +17,7 @@ it.each<[string, Partial<Parameters<typeof decideEncryption>[0]>, string | undef
   ["an earlier choice", { stored: "none" }, "none"],
   ["a single machine that gets a second", { members: at("192.0.2.1") }, "wireguard"],
   ["a member that was not inspected", { members: at("192.0.2.3") }, undefined],
+  ["the option for one of several", { members: at("192.0.2.3"), stored: "wireguard", encryption: "none" }, "wireguard"],
   ["an encrypted cluster that grows", { members: at("192.0.2.3"), stored: "wireguard" }, "wireguard"],
 ])("decides the encryption for %s", (_, facts, expected) => {
   expect(decideEncryption({ ...NEW, ...facts })).toBe(expected);

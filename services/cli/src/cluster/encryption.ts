@@ -24,14 +24,15 @@ interface EncryptionFacts extends EncryptionOptions {
 }
 
 /**
- * Returns the value that the setting must have. WireGuard is never enabled for members that were not inspected, since
- * one that lacks it would lose its pod network. Pure.
+ * Returns the value that the setting must have. The encryption of members that were not inspected never changes: one
+ * that lacks WireGuard would lose its pod network. Pure.
  */
 export function decideEncryption({ encryption, machines, members, stored }: EncryptionFacts): string | undefined {
   const isPublic = hasPublicAddress(machines.map(({ address }) => address));
   const wanted = encryption ?? stored ?? (isPublic ? "wireguard" : undefined);
   const areAllInspected = members.every(({ name }) => machines.some((machine) => machine.name === name));
-  return wanted === "wireguard" && !areAllInspected ? stored : wanted;
+  const changesOthers = !areAllInspected && (wanted === "wireguard") !== (stored === "wireguard");
+  return changesOthers ? stored : wanted;
 }
 
 /** Checks that the machines can have the encryption that they will get. `members` is undefined without an API. */
@@ -56,7 +57,7 @@ export async function checkEncryption(
     const message = `its kernel lacks WireGuard, which encrypts the traffic between pods (${reason})`;
     const fix =
       "run `modprobe wireguard` on it, or boot a kernel that has the module; " +
-      "if you trust the network between all machines, pass --encryption none";
+      "if you trust the network between all machines, --encryption none turns it off for all of them";
     return [{ id: "machine-unsuitable", place: destination, message, fix }];
   });
   return [...problems, ...results.flat()];

@@ -1,5 +1,5 @@
-import { parseIpv4Range } from "@trireme/extensions";
-import { MEMBER_FILES, PERIMETER_TABLE, readTrustedSources, tryTool } from "@trireme/machine";
+import { parseIpv4Range } from "@trireme/api";
+import { ALLOW_LIST_FILES, PERIMETER_TABLE, readAllowList, readTrustedSources, tryTool } from "@trireme/machine";
 import { type CheckResult, ok, warn } from "./result.ts";
 
 export interface PerimeterFact {
@@ -7,10 +7,14 @@ export interface PerimeterFact {
   readonly isLoaded: boolean;
   /** The entries of the owner's file. */
   readonly trusted: readonly string[];
+  readonly metricsClients?: readonly string[];
+  readonly routedNetworks?: readonly string[];
 }
 
 export async function readPerimeter(dir: string): Promise<PerimeterFact> {
-  return { isLoaded: await tryTool("nft", [`list table ${PERIMETER_TABLE}`]), trusted: readTrustedSources(dir) };
+  const { metricsClients, routedNetworks } = readAllowList(dir);
+  const isLoaded = await tryTool("nft", [`list table ${PERIMETER_TABLE}`]);
+  return { isLoaded, trusted: readTrustedSources(dir), metricsClients, routedNetworks };
 }
 
 /** Checks that the cluster's ports are closed to non-members. Pure. */
@@ -22,8 +26,12 @@ export function checkPerimeter(fact: PerimeterFact | undefined): CheckResult[] {
   }
   const invalid = fact.trusted.filter((entry) => parseIpv4Range(entry) === undefined);
   if (invalid.length > 0) {
-    const message = `invalid entries of ${MEMBER_FILES.trusted} are ignored: ${invalid.join(", ")}`;
+    const message = `invalid entries of ${ALLOW_LIST_FILES.trusted} are ignored: ${invalid.join(", ")}`;
     return [warn("perimeter", message, "write IPv4 addresses or CIDRs")];
   }
-  return [ok("perimeter", `the cluster's ports admit only ${["members", ...fact.trusted].join(", ")}`)];
+  const { metricsClients = [], routedNetworks = [], trusted } = fact;
+  const clauses = [`the cluster's ports admit ${["its machines", ...trusted].join(", ")}`];
+  if (metricsClients.length > 0) clauses.push(`the metrics ports also ${metricsClients.join(", ")}`);
+  if (routedNetworks.length > 0) clauses.push(`nodes route ${routedNetworks.join(", ")} for anyone`);
+  return [ok("perimeter", clauses.join("; "))];
 }

@@ -1,6 +1,6 @@
 import { existsSync, readdirSync } from "node:fs";
 import { dirname } from "node:path";
-import { DATA_DIR, MEMBER_FILES, type Machine, inspectPrograms, readHostFile } from "@trireme/machine";
+import { DATA_DIR, ALLOW_LIST_FILES, type Machine, inspectPrograms, readHostFile } from "@trireme/machine";
 import type { HostRole } from "@trireme/pki";
 import { CliError, type Problem, cliError } from "../errors/problem.ts";
 import type { Progress } from "../progress.ts";
@@ -57,7 +57,7 @@ export function requirePrograms(role: HostRole | undefined): void {
 function requireOwnFolder(dir: string): void {
   // An interrupted first start leaves keys.
   if (dir.startsWith(`${dirname(DATA_DIR)}/`) || !existsSync(dir) || existsSync(`${dir}/pki`)) return;
-  const other = readdirSync(dir).find((name) => name !== "lost+found" && name !== MEMBER_FILES.trusted);
+  const other = readdirSync(dir).find((name) => name !== "lost+found" && name !== ALLOW_LIST_FILES.trusted);
   if (other === undefined) return;
   throw cliError("usage", `the data directory of a new machine must be empty, but it contains ${other}`, {
     place: dir,

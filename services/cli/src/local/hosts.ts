@@ -55,7 +55,7 @@ export async function killHost(host: HostPlan): Promise<void> {
   if (left.length > 0) throw new TriremeError("Timeout", `${host.name}: failed to kill processes ${left.join(", ")}`);
   // The machine's kernel would keep writing to the host's volumes.
   await unmountKubeletDir(host.dir);
-  // It would also keep responding for the host's agent. The command fails if there is no table.
+  // The perimeter's responses would show a running node. The command fails if there is no table.
   await tryProgram(["nsenter", `--net=/run/netns/${host.netns}`, "nft", `delete table ${PERIMETER_TABLE}`]);
 }
 

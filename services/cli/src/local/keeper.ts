@@ -1,7 +1,7 @@
 import { closeSync, openSync, rmSync } from "node:fs";
 import { pollUntil, sleep } from "@trireme/base";
 import {
-  MEMBER_FILES,
+  ALLOW_LIST_FILES,
   type ProcessId,
   type Programs,
   type SupervisorSpec,
@@ -10,6 +10,7 @@ import {
   isNode,
   readHostFile,
   readLivePid,
+  readTrustedSources,
   recordRuntime,
   signalProcess,
   stopProcesses,
@@ -79,7 +80,8 @@ export function prepareHosts(plan: ClusterPlan, programs: Programs): void {
 
 /** Lets `tri`, etcdctl and Prometheus on this machine connect to all ports of a host. */
 export function admitThisMachine({ fabric }: ClusterPlan, host: HostPlan): void {
-  if (isIsolated(host)) writeIfChanged(`${host.dir}/${MEMBER_FILES.trusted}`, `${fabric.rootAddress}\n`);
+  if (!isIsolated(host) || readTrustedSources(host.dir).includes(fabric.rootAddress)) return;
+  writeIfChanged(`${host.dir}/${ALLOW_LIST_FILES.trusted}`, `${fabric.rootAddress}\n`);
 }
 
 /** Writes to no host's disk, so it returns even if one is stalled. */

@@ -207,7 +207,7 @@ async function move(host: Machine, file: HostFile, request: StartRequest, progre
     return moved;
   }
   const others = servers.filter((server) => server.name !== name);
-  // The perimeter would still give the connections to the other stores the lost address.
+  // The perimeter's SNAT rule still has the lost address.
   if (!(await isLocalAddress(file.address))) await closePorts(dir, { ...file, address }, progress);
   if (others.length > 0) await recordMove(host, others);
   await stopForNewAddresses(host);

@@ -6,7 +6,7 @@ import {
   PORTS,
   type Programs,
   becomeMember,
-  closeMachine,
+  applyPerimeter,
   createPodsCgroup,
   isNode,
   joinedFile,
@@ -39,7 +39,7 @@ export function checkNotRunning({ dir, name, role }: Machine): void {
 /** Closes the machine to non-members. Only warns if it cannot, since a server also runs without privileges. */
 export async function closePorts(dir: string, file: HostFile, progress: Progress): Promise<void> {
   if (file.address.startsWith("127.")) return;
-  await closeMachine(dir, file).catch((thrown: unknown) => {
+  await applyPerimeter(dir, file).catch((thrown: unknown) => {
     const cause = errorFrom(thrown).message.split("\n")[0];
     progress.note(`warning: the cluster's ports are open to the network; closing them needs root and nft: ${cause}`);
   });

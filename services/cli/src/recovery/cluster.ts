@@ -119,7 +119,9 @@ async function retireIfLost(access: Access, node: Node, server: Machine, progres
   const { name } = node.metadata;
   if (await isAlive(node)) {
     progress.note(
-      `${name} still runs. If it does not reconnect, run there: tri agent --join ${server.address} --install`,
+      `warning: a node responds at the address of ${name}, so the volumes of ${name} are not restored.\n` +
+        `  If it does not reconnect, run there: tri agent --join ${server.address} --install\n` +
+        `  If its data is lost, run here: tri node recover ${name}`,
     );
   } else await progress.step(`remove ${name}`, () => removeLostMachine(access.client, name, progress.note));
 }

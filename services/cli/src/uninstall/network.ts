@@ -1,5 +1,13 @@
 import { existsSync, rmSync } from "node:fs";
-import { ANNOUNCED_LABEL, POD_BRIDGE, ROUTE_PROTOCOL, findProgram, removeFirewallRules } from "@trireme/machine";
+import {
+  ANNOUNCED_LABEL,
+  POD_BRIDGE,
+  ROUTE_PROTOCOL,
+  SINK,
+  findProgram,
+  removeFirewallRules,
+  tryTool,
+} from "@trireme/machine";
 import { runProgram } from "@trireme/system";
 import { hostPortRemoval } from "./host-ports.ts";
 
@@ -14,6 +22,8 @@ type Table = readonly [family: string, name: string];
  */
 export async function removeNetwork(dir: string): Promise<void> {
   await removeFirewallRules();
+  // A node creates this link before its agent starts. The command fails if there is none.
+  await tryTool("ip", ["link", "delete", SINK]);
   const configuration = `${dir}/cni/10-trireme.conflist`;
   const tables = await listTables();
   const own = tables.filter(([, name]) => name.startsWith(PREFIX));

@@ -1,10 +1,10 @@
 import { CONFIGMAPS, type ConfigMap, ENDPOINTSLICES, type EndpointSlice } from "@trireme/api";
 import { SERVERS_EXTENSION } from "@trireme/client";
 import { PORTS, readHostFile } from "@trireme/machine";
-import { readVirtualIp } from "@trireme/pki";
 import type { Access } from "../access/access.ts";
 import { SERVER_NAME } from "../access/context-servers.ts";
 import { isSshDestination } from "../access/ssh-tunnel.ts";
+import { virtualIpOfApi } from "../access/virtual-ip.ts";
 import { localClusterOf } from "../local/api.ts";
 import type { User } from "./accounts.ts";
 
@@ -27,8 +27,7 @@ export async function readEndpoint(access: Access, dataDir: string | undefined):
   const internal = (endpoints ?? []).flatMap(({ addresses }) => addresses);
   const own = dataDir === undefined ? undefined : readHostFile(dataDir);
   const isServer = own !== undefined && internal.includes(own.address);
-  const virtualIp = own?.withNode && readVirtualIp(`${dataDir}/pki`);
-  const external = isServer ? [virtualIp ?? [], own.externalAddress ?? []].flat() : [];
+  const external = isServer ? [virtualIpOfApi(dataDir!, own) ?? [], own.externalAddress ?? []].flat() : [];
   const withPort = (host: string): string => `${host}:${PORTS.https}`;
   // The caller's loopback addresses are those of tunnels or of a load balancer on this machine.
   const remote = known.filter((address) => !/^(?:127\.|localhost:|\[?::1\]?:)/.test(address));

@@ -4,14 +4,14 @@ import type { Informer } from "@trireme/controller";
 import type { ClusterSettings } from "@trireme/extensions";
 import {
   FirewallSync,
-  MEMBER_FILES,
-  type MemberList,
+  ALLOW_LIST_FILES,
+  type MachineList,
   type NodeTraffic,
   PORTS,
   type RulesetChange,
   RulesetMonitor,
   isDamaged,
-  memberList,
+  machineList,
   runTool,
 } from "@trireme/machine";
 import { StateFile } from "@trireme/system";
@@ -67,19 +67,19 @@ export class PacketFilter {
   /** In the order of their repair. Policies come first, so that no Service leads to an unprotected pod. */
   private readonly rules: readonly Rules[];
   private readonly damaged = new Set<Rules>();
-  private readonly memberFile: StateFile;
-  private savedMembers = "";
+  private readonly listFile: StateFile;
+  private savedList = "";
   private isRepairing = false;
 
   constructor(options: PacketFilterOptions) {
     const { clock, dir, index, informers, log, network, policies, ports, warn } = options;
     this.options = options;
-    this.memberFile = new StateFile(`${dir}/${MEMBER_FILES.node}`);
+    this.listFile = new StateFile(`${dir}/${ALLOW_LIST_FILES.node}`);
     this.monitor = new RulesetMonitor(clock, log);
     this.firewalls = new FirewallSync({
       dir,
       monitor: this.monitor,
-      node: { members: () => this.members(), traffic: () => this.traffic() },
+      node: { machines: () => this.machines(), traffic: () => this.traffic() },
       onFailed: (message) => warn("FirewallNotUpdated", `${message}; run \`tri doctor\` on the node`),
       clock,
       log,
@@ -125,16 +125,16 @@ export class PacketFilter {
   }
 
   /** Returns the current list, and saves it for the DNS server, the monitor and the next boot. */
-  private members(): MemberList | undefined {
+  private machines(): MachineList | undefined {
     const { informers, log, settings } = this.options;
     if (!informers.nodes.hasSynced) return undefined;
     const addresses = informers.nodes.list().flatMap((node) => internalIpv4(node) ?? []);
-    const list = memberList(addresses, settings.current);
+    const list = machineList(addresses, settings.current);
     const text = JSON.stringify(list);
-    if (text === this.savedMembers) return list;
-    this.savedMembers = text;
-    this.memberFile.save(text).catch((err: unknown) => {
-      this.savedMembers = "";
+    if (text === this.savedList) return list;
+    this.savedList = text;
+    this.listFile.save(text).catch((err: unknown) => {
+      this.savedList = "";
       log.warn("failed to save the list of nodes", { err });
     });
     return list;

@@ -10,13 +10,13 @@ import {
   POD_BRIDGE,
   isAlive,
   isAnnounced,
-  isMemberSource,
+  isAllowedSource,
   isWanted,
   knownServers,
   readHostFile,
-  readMembers,
+  readAllowList,
   readPidFile,
-  watchMembers,
+  watchAllowList,
 } from "@trireme/machine";
 import { readSpec } from "../supervisor.ts";
 import { DiskProbe } from "./disks.ts";
@@ -39,9 +39,9 @@ assert(file !== undefined && podCidr !== undefined, "the machine has joined a cl
 const disks = new DiskProbe(dir, clock);
 let histories: ProcessHistory[] = [];
 let servers = file.servers;
-let members = readMembers(dir);
+let allowed = readAllowList(dir);
 // A new candidate for the virtual IP takes the address if the holder ignores its pings for a few seconds.
-watchMembers(dir, () => ignoringSync("EIO", () => (members = readMembers(dir))));
+watchAllowList(dir, () => ignoringSync("EIO", () => (allowed = readAllowList(dir))));
 
 function sample(): void {
   // A read from a stalled disk would block this thread, unless the file is cached.
@@ -68,7 +68,7 @@ const responder = new Responder({
 });
 socket.on("message", (data, from) => {
   // The perimeter drops these datagrams too, but another program can flush it.
-  if (!isMemberSource(members, from.address)) return;
+  if (!isAllowedSource(allowed, from.address)) return;
   const message = parseMonitorMessage(data.toString());
   if (message !== undefined && from.port !== 0) responder.receive(message, from.address, from.port);
 });

@@ -46,7 +46,7 @@ export function isPodAddress({ podCidrs }: NodeNetwork, address: Ipv4): boolean 
 /**
  * Returns the ready servers of the slice `default/kubernetes`, or all if none is ready. A ready server selects only
  * itself, so its API does not wait until the slice has dropped a dead server. Unless the API is published, no other
- * server is a target: its firewall would take a forwarded connection for that of a member.
+ * server is a target: a forwarded connection has a node's address, and would bypass that server's firewall.
  */
 export function apiTargets(
   slice: EndpointSlice | undefined,
