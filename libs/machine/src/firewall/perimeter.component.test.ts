@@ -120,6 +120,17 @@ it("connects to members from the machine's address, also for pods", async () => 
   expect((await outside.call("sources")).filter((source) => source !== NEIGHBOUR)).toEqual([MACHINE]);
 });
 
+it("sends a tunnel's datagrams from the machine's address, also in a flow that began at another one", async () => {
+  const send = (): Promise<string[]> => machine.call("probe", "0.0.0.0:51871", `${NEIGHBOUR} udp/4789`);
+  outside.run("nft 'table ip peer { chain input { type filter hook input priority 0; ip saddr 192.0.2.10 drop; }; }'");
+  expect(await send()).toEqual(["silent"]);
+  setMembers([MEMBER, NEIGHBOUR]);
+  await expect.poll(send).toEqual(["open"]);
+  outside.run("nft delete table ip peer");
+  setMembers([MEMBER]);
+  await expectPorts(NEIGHBOUR, PUBLIC);
+});
+
 it("forwards published ports, and nothing to pods, cluster IPs or host ports on loopback", async () => {
   attach(POD, "cni0");
   const closed = [

@@ -4,7 +4,6 @@ import {
   type Ipv4,
   type Ipv4Cidr,
   METRICS_PORTS,
-  MONITOR_PORT,
   PRIVATE_NODE_PORTS,
   type ProtocolPort,
   MEMBER_PORTS,
@@ -41,6 +40,7 @@ const DESTINATION = "meta l4proto . th dport";
 /** These ports trust the source address of a datagram. */
 const UDP_PORTS = PRIVATE_NODE_PORTS.filter(({ protocol }) => protocol === "udp").map(({ port }) => port);
 const TO_UDP_PORT = `udp dport { ${UDP_PORTS.join(", ")} }`;
+const FROM_UDP_PORT = `udp sport { ${UDP_PORTS.join(", ")} }`;
 
 /** Pods are recognized by their interface, since a neighbour can forge their addresses. */
 const INSIDE = `{ ${["lo", ...POD_INTERFACES].map((name) => `"${name}"`).join(", ")} }`;
@@ -63,6 +63,7 @@ export function renderPerimeter(perimeter: Perimeter): string {
     portSet("metrics-ports", METRICS_PORTS),
     ...input(perimeter),
     ...ownSource(perimeter),
+    ...ownTunnelSource(perimeter),
     ...prerouting(perimeter),
     ...(isNode ? forward(perimeter) : []),
   ]);
@@ -103,7 +104,13 @@ function ownSource({ address }: Perimeter): string[] {
     `iifname "${POD_BRIDGE}" snat to ${address} fully-random`,
     "fib saddr type != local accept",
     `${DESTINATION} @member-ports snat to ${address} fully-random`,
-    `udp sport ${MONITOR_PORT} snat to ${address}`,
+  ]);
+}
+
+/** Sets the source in each packet. NAT applies only to new flows, and the flow of a tunnel outlives an address. */
+function ownTunnelSource({ address }: Perimeter): string[] {
+  return chain("filter", "output", "raw", [
+    `ip saddr != ${address} ip daddr @machines ${FROM_UDP_PORT} ip saddr set ${address}`,
   ]);
 }
 
