@@ -126,6 +126,8 @@ it("brings the blog back on a new machine, from the repository and the recovery 
   expect(await newestArticle(d)).toBe(newest);
   expect(await readNote(d)).toBe("kept\n");
   await post(d);
+  // The store of a former server stops once it reaches that of the restored cluster.
+  expect(await d.ok("nft list set ip trireme-perimeter store-peers")).toContain(c.address);
   await e.ok(`tri server --with-node --name b ${await joinOptions(d, "server")}`);
   await until("both are ready", async () =>
     expect((await d.ok("tri status --verbose")).match(/ Ready$/gm)).toHaveLength(4),

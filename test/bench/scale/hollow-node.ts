@@ -120,7 +120,7 @@ export async function startHollowNode(host: Machine, token: JoinOptions, log: Lo
     health: new HealthReader(RUNTIME, KUBELET, clock),
     images: new ImageReport(RUNTIME, clock, log),
     kernel: { problem: undefined },
-    network: { onNode: () => {}, problem: undefined },
+    network: { onNode: () => {}, isRemoved: false, problem: undefined },
   });
   const heartbeat = new Heartbeat(bus, name, clock);
   const idle = { index: { running: () => [] }, traffic: { sample: () => ({}) } };
