@@ -197,13 +197,13 @@ it("admits a machine that joins, also at a new address, and not its previous add
 });
 
 it("takes the virtual IP from a machine that was removed while it was cut off", async () => {
-  await lab.ok("ip link set dev d nomaster");
+  const servers = `{ ${a.address}, ${b.address}, ${c.address} }`;
+  const held = (): Promise<string> => d.ok(`ip address show to ${VIRTUAL_IP}`);
+  await d.ok(`nft 'table ip cut { chain input { type filter hook input priority 0; ip saddr ${servers} drop; }; }'`);
   await a.ok("tri node remove d --force");
-  await eventually("its own election", () =>
-    lab.ok(`grep -q 'became address holder' ${lab.dir}/d/upper${DIR}/log/agent.log`),
-  );
-  await lab.ok("ip link set dev d master switch");
-  await eventually("the release", async () => expect(await d.ok(`ip address show to ${VIRTUAL_IP}`)).toBe(""));
+  await eventually("its own election", async () => expect(await held()).not.toBe(""));
+  await d.ok("nft delete table ip cut");
+  await eventually("the release", async () => expect(await held()).toBe(""));
   await d.kill();
 });
 
