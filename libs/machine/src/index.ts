@@ -39,7 +39,7 @@ export {
   machineList,
   readAllowList,
   readTrustedSources,
-  recordFormerServers,
+  recordStorePeers,
   watchAllowList,
   writeServerList,
 } from "./firewall/allow-list.ts";

@@ -51,8 +51,8 @@ export function writeServerList(dir: string, list: MachineList, servers: readonl
   writeIfChanged(`${dir}/${ALLOW_LIST_FILES.server}`, `${JSON.stringify({ ...list, storePeers })}\n`);
 }
 
-/** Admits the servers of the cluster that this one was restored from. They stop once they reach its store. */
-export function recordFormerServers(dir: string, servers: readonly string[]): void {
+/** Admits the stores of servers that have no host record, before the first start of this one. */
+export function recordStorePeers(dir: string, servers: readonly string[]): void {
   writeServerList(dir, EMPTY, servers);
 }
 

@@ -4,6 +4,7 @@ import { writePrivateFile } from "@trireme/pki";
 import { beforeEach, expect, it, onTestFinished } from "vitest";
 import { hasLostStore, readHostFile, writeHostFile } from "../files.ts";
 import { firstServerFile } from "../host-file.ts";
+import { readAllowList } from "../firewall/allow-list.ts";
 import type { Machine } from "../machine.ts";
 import { createCluster } from "./create-cluster.ts";
 
@@ -44,4 +45,10 @@ it("expects no store on a node, or on a server that is still joining", () => {
     writeHostFile(servers[0].dir, { ...file, ...change });
     expect(hasLostStore(servers[0].dir)).toBe(false);
   }
+});
+
+it("lets the stores of the founders connect before the cluster has recorded them", async () => {
+  await create();
+  const addresses = servers.map(({ address }) => address);
+  for (const server of servers) expect(readAllowList(server.dir).storePeers).toEqual(addresses);
 });

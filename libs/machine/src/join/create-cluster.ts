@@ -2,6 +2,7 @@ import { existsSync } from "node:fs";
 import { TriremeError } from "@trireme/base";
 import { readSharedFolder, writeSharedFolder } from "@trireme/pki";
 import { writeHostFile } from "../files.ts";
+import { recordStorePeers } from "../firewall/allow-list.ts";
 import { type HostFile, firstServerFile, initialStore } from "../host-file.ts";
 import { createServerIdentities, createSharedKeys } from "../identities/server-identities.ts";
 import type { Machine, Ranges } from "../machine.ts";
@@ -38,8 +39,12 @@ export async function createCluster(
   const fileOf = (server: Machine): HostFile => ({ ...firstServerFile(server, cluster), ...ranges, store });
   // Before the host files, which record that these stores exist.
   await Promise.all([host, ...others].map((server) => foundStore(server, fileOf(server))));
+  // The founders need a quorum before the cluster can record them.
+  const addresses = servers.map(({ address }) => address);
+  recordStorePeers(host.dir, addresses);
   for (const other of others) {
     writeSharedFolder(`${other.dir}/pki`, readSharedFolder(`${host.dir}/pki`));
+    recordStorePeers(other.dir, addresses);
     await initServer(other, { ...fileOf(other), servers, phase: "admitted" });
   }
   // Written last: once this host file exists, all members have their keys.

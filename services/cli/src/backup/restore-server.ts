@@ -8,7 +8,7 @@ import {
   firstServerFile,
   initServer,
   readLivePid,
-  recordFormerServers,
+  recordStorePeers,
 } from "@trireme/machine";
 import { type ServerAddress, hostRecordName, mkdirPrivate, writeSharedFolder } from "@trireme/pki";
 import { runStore } from "./store-files.ts";
@@ -73,8 +73,9 @@ export async function restoreServer(
   const ranges = Object.fromEntries(
     Object.entries(DEFAULT_RANGES).map(([key, value]) => [key, typeof facts[key] === "string" ? facts[key] : value]),
   ) as typeof DEFAULT_RANGES;
+  // The former servers stop once they reach this store.
   const former = (facts["servers"] as readonly ServerAddress[]).map(({ address }) => address);
-  recordFormerServers(host.dir, former);
+  recordStorePeers(host.dir, former);
   await initServer(host, { ...firstServerFile(host, cluster), ...ranges });
 }
 
