@@ -40,7 +40,8 @@ const shell: Shell = async (script, input = "") => {
     TRIREME_CLUSTER: CLUSTER,
     PATH: [dirname(process.execPath), ROOT, `${TOOLS}/bin`, process.env.PATH].join(":"),
   };
-  const done = await run("bash", ["-eo", "pipefail", "-c", session], { cwd: folder, env, input, timeoutMs: 180_000 });
+  const args = ["--norc", "-eo", "pipefail", "-c", session];
+  const done = await run("bash", args, { cwd: folder, env, input, timeoutMs: 180_000 });
   printed += done.stdout;
   return done;
 };
