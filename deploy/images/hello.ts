@@ -1,4 +1,4 @@
-import { BUSYBOX_IMAGE } from "@trireme/extensions";
+import { BUSYBOX_IMAGE } from "@trireme/contracts";
 import { type Busybox, findBusybox } from "./busybox.ts";
 import { type Image, layerOf } from "./image.ts";
 import type { TarEntry } from "./tar.ts";

@@ -4,7 +4,7 @@ import { hash } from "node:crypto";
 import { existsSync, globSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, statSync } from "node:fs";
 import { basename, join } from "node:path";
 import { errorFrom } from "@trireme/base";
-import { PATRONI_IMAGE } from "@trireme/extensions";
+import { PATRONI_IMAGE } from "@trireme/contracts";
 import { runProgram } from "@trireme/system";
 import { writeImages } from "../images/archive.ts";
 import { neededLibraries } from "../images/elf.ts";

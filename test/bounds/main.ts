@@ -1,7 +1,7 @@
 // ./tri test bounds: limits for the memory, disk usage and latency of the store, measured with three processes on
 // loopback. Without options it runs the short version for CI.
 import { parseArgs } from "node:util";
-import { memoryTmpdir } from "@trireme/testkit";
+import { memoryTmpdir } from "@trireme/fixtures";
 import { boundBusy } from "./busy.ts";
 import { boundPerf } from "./etcdctl-perf.ts";
 import { boundList } from "./list.ts";

@@ -4,7 +4,7 @@ import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { sleep } from "@trireme/base";
 import { startProgram } from "@trireme/system";
-import { freePort } from "@trireme/testkit";
+import { freePort } from "@trireme/fixtures";
 import { expect } from "vitest";
 import { type Shell, followPage, outputOf } from "./page.ts";
 import { run, within } from "./process.ts";

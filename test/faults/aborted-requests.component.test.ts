@@ -8,13 +8,13 @@ import { type AddressInfo, connect, createServer as createTcpServer } from "node
 import { connect as connectTls } from "node:tls";
 import { gzipSync } from "node:zlib";
 import { systemClock } from "@trireme/base";
-import { WATCHES_PATH, WATCH_PROTOCOL } from "@trireme/extensions";
+import { WATCHES_PATH, WATCH_PROTOCOL } from "@trireme/contracts";
 import { issue, readKeyPair } from "@trireme/pki";
 import * as etcd from "@trireme/proto/etcdserverpb/rpc";
 import * as api from "@trireme/proto/trireme/api/v1/manifest";
 import { OpenRequest } from "@trireme/proto/trireme/store/v1/session";
 import { createRegistry, silentLogger as log } from "@trireme/telemetry";
-import { memoryTmpdir } from "@trireme/testkit";
+import { memoryTmpdir } from "@trireme/fixtures";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from "vitest";
 import { podNamed } from "../../services/apiserver/testing/fixture.ts";
 import {

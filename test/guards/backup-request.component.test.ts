@@ -1,6 +1,6 @@
 /** Goal: commands report a backup that cannot be made. Method: the controller runs, and no agent. */
 import * as api from "@trireme/api";
-import { BACKUP_FOLDER, SETTINGS_CONFIGMAP } from "@trireme/extensions";
+import { BACKUP_FOLDER, SETTINGS_CONFIGMAP } from "@trireme/contracts";
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
 import { run, startCluster } from "./cluster.ts";
 

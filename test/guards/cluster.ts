@@ -6,7 +6,7 @@ import { createPrng, ignoring, systemClock } from "@trireme/base";
 import { type ApiClient, createApiClient } from "@trireme/client";
 import { leasesOf } from "@trireme/controller";
 import { createControllersApp } from "@trireme/controllers";
-import { LOCAL_PATH_ROOT } from "@trireme/extensions";
+import { LOCAL_PATH_ROOT } from "@trireme/contracts";
 import { kubeconfigOf } from "@trireme/machine";
 import { createRegistry, silentLogger } from "@trireme/telemetry";
 import { vi } from "vitest";

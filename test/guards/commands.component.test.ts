@@ -23,7 +23,7 @@ import {
   claimsOf,
   podSpecOf,
 } from "@trireme/api";
-import { IMPORT_READ_ONLY, PART_OF_LABEL, VOLUME_ANNOTATIONS, VOLUME_NAMESPACE } from "@trireme/extensions";
+import { IMPORT_READ_ONLY, PART_OF_LABEL, VOLUME_ANNOTATIONS, VOLUME_NAMESPACE } from "@trireme/contracts";
 import { listMembers } from "@trireme/release";
 import { afterAll, beforeEach, describe, expect, it, onTestFinished } from "vitest";
 import { deleteTargets } from "../../services/cli/src/objects/delete.ts";

@@ -22,7 +22,7 @@ import {
 import { pollUntil } from "@trireme/base";
 import { projectStore } from "@trireme/client";
 import type { ProjectVersion } from "@trireme/compose";
-import { type InspectRequest, LOCAL_PATH_ROOT, STOPPED, WARM_UP_SECONDS } from "@trireme/extensions";
+import { type InspectRequest, LOCAL_PATH_ROOT, STOPPED, WARM_UP_SECONDS } from "@trireme/contracts";
 import {
   WATCH_MANAGER,
   encodeVersion,

@@ -19,7 +19,7 @@ import {
   type ProjectBackup,
   type ProjectRestore,
 } from "@trireme/api";
-import { SNAPSHOTS, VOLUME_HAS_DATA, snapshotsOfClaim } from "@trireme/extensions";
+import { SNAPSHOTS, VOLUME_HAS_DATA, snapshotsOfClaim } from "@trireme/contracts";
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
 import { run, startCluster } from "./cluster.ts";
 

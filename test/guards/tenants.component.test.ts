@@ -16,7 +16,7 @@ import {
   type Service,
 } from "@trireme/api";
 import { projectStore } from "@trireme/client";
-import { BUDGET_KEYS, GRANTS, LOOPBACK_PORTS, REVOCATIONS_PATH, loopbackPortsOf } from "@trireme/extensions";
+import { BUDGET_KEYS, GRANTS, LOOPBACK_PORTS, REVOCATIONS_PATH, loopbackPortsOf } from "@trireme/contracts";
 import { kubeconfigOf } from "@trireme/machine";
 import { issue, readCa, sharedFolderOf } from "@trireme/pki";
 import { writeSpec } from "@trireme/release";

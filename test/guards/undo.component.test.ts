@@ -11,7 +11,7 @@ import {
   LIMITRANGES,
   SELECTED_NODE,
 } from "@trireme/api";
-import { VOLUME_NAMESPACE } from "@trireme/extensions";
+import { VOLUME_NAMESPACE } from "@trireme/contracts";
 import { afterAll, beforeEach, expect, it, vi } from "vitest";
 import { run, startCluster } from "./cluster.ts";
 

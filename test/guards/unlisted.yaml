@@ -3,7 +3,7 @@ Temporary files, locks and markers of its own:
   - libs/machine/src/{cgroups,holder,pinned-runtime,unchanged-files}.ts
   - libs/system/src/state-file.ts
   - libs/telemetry/src/profiling.ts
-  - libs/testkit/src/*.ts
+  - libs/fixtures/src/*.ts
   - services/cli/src/access/rotate-authorities.ts
   - services/cli/src/cluster/{actions,release,ssh}.ts
   - services/cli/src/{commands/deploy/run,doctor/facts,images/sources,watch/gate}.ts
@@ -45,7 +45,7 @@ Pods with their temporary volumes, and other objects without data:
   - libs/controller/src/drain.ts
   - libs/operations/src/follow.ts
   - services/controllers/src/storage/restore/controller.ts
-  - libs/extensions/src/notifications/channels.ts
+  - libs/contracts/src/notifications/channels.ts
   - services/cli/src/commands/team/notify.ts
   - libs/release/src/stop.ts
   - services/apiserver/src/bootstrap/*.ts

@@ -24,7 +24,7 @@ import {
 } from "@trireme/pki";
 import { createMemoryStore } from "@trireme/store-client";
 import { silentLogger } from "@trireme/telemetry";
-import { type NatsCluster, startNatsCluster } from "@trireme/testkit";
+import { type NatsCluster, startNatsCluster } from "@trireme/fixtures";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
 const ADDRESS = `127.72.${(process.pid >> 8) & 255}.${process.pid & 255 || 1}`;

@@ -2,8 +2,8 @@
 // containerd with a node's configuration, and an image whose labels address the restart monitor.
 import { cpSync, existsSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { sleep } from "@trireme/base";
-import { COPY_FOLDER, COPY_TOOLS } from "@trireme/extensions";
-import { PART_OF_LABEL, POD_FQDN } from "@trireme/extensions";
+import { COPY_FOLDER, COPY_TOOLS } from "@trireme/contracts";
+import { PART_OF_LABEL, POD_FQDN } from "@trireme/contracts";
 import { inspectPrograms, isOlder, processIdOf, writePidFile } from "@trireme/machine";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { Agent, podOf } from "./agent-process.ts";

@@ -32,7 +32,7 @@ import { createMemoryHub, heartbeatCodec, heartbeatSubject } from "@trireme/bus"
 import { type ApiClient, createApiClient } from "@trireme/client";
 import { type InformerFactory, createInformerFactory, leasesOf } from "@trireme/controller";
 import { type ControllersApp, createControllersApp } from "@trireme/controllers";
-import { controllerUser } from "@trireme/extensions";
+import { controllerUser } from "@trireme/contracts";
 import {
   createCa,
   createSealingRing,

@@ -6,7 +6,7 @@ import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { getCACertificates, setDefaultCACertificates } from "node:tls";
-import { parseDestination } from "@trireme/extensions";
+import { parseDestination } from "@trireme/contracts";
 import { type Letter, deliver } from "@trireme/notify";
 import { afterAll, afterEach, beforeAll, expect, it, vi } from "vitest";
 import { Receivers } from "../e2e/observability/receivers.ts";

@@ -5,7 +5,7 @@
 import { createInterface } from "node:readline";
 import type { EndpointSlice, Ipv4, Ipv4Cidr, Namespace, NetworkPolicy, Node, Pod, Service } from "@trireme/api";
 import { systemClock } from "@trireme/base";
-import { clusterSettings } from "@trireme/extensions";
+import { clusterSettings } from "@trireme/contracts";
 import { BridgePorts, PolicyEnforcer, type PolicyEnforcerOptions, ServiceProxy } from "@trireme/node-agent";
 import { silentLogger } from "@trireme/telemetry";
 

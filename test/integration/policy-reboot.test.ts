@@ -10,7 +10,7 @@ import { expect, it, onTestFinished } from "vitest";
 
 const SCRIPT = `
 import { systemClock as clock } from "@trireme/base";
-import { clusterSettings } from "@trireme/extensions";
+import { clusterSettings } from "@trireme/contracts";
 import { runTool } from "@trireme/machine";
 import { silentLogger as log } from "@trireme/telemetry";
 import { PolicyEnforcer } from "./services/node-agent/src/traffic/policy/enforcer.ts";

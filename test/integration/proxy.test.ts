@@ -6,7 +6,7 @@ import { type ChildProcess, execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
 import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
-import { ANNOUNCED, announcedBy } from "@trireme/extensions";
+import { ANNOUNCED, announcedBy } from "@trireme/contracts";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
 const HARNESS = fileURLToPath(new URL("proxy-harness.ts", import.meta.url));

@@ -9,7 +9,7 @@ import type { IncomingMessage } from "node:http";
 import { request } from "node:https";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { backupOwnerOf, clusterSettings } from "@trireme/extensions";
+import { backupOwnerOf, clusterSettings } from "@trireme/contracts";
 import { Repository, WRITER_HEADER } from "@trireme/machine";
 import { afterAll, expect, it, vi } from "vitest";
 import { pruneOffSite } from "../../services/apiserver/src/backups/off-site.ts";

@@ -9,7 +9,7 @@ import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createServer } from "node:tls";
-import { backupOwnerOf } from "@trireme/extensions";
+import { backupOwnerOf } from "@trireme/contracts";
 import { Holder } from "@trireme/machine";
 import { createCa, issue } from "@trireme/pki";
 import { afterAll, expect, it, onTestFinished, vi } from "vitest";

@@ -8,7 +8,7 @@ import { writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { sleep } from "@trireme/base";
-import { backupOwnerOf, clusterSettings } from "@trireme/extensions";
+import { backupOwnerOf, clusterSettings } from "@trireme/contracts";
 import { Repository } from "@trireme/machine";
 import { afterAll, expect, it, vi } from "vitest";
 import { pruneOffSite } from "../../services/apiserver/src/backups/off-site.ts";

@@ -11,7 +11,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Namespace, PersistentVolume } from "@trireme/api";
 import { errorFrom, reasonOf } from "@trireme/base";
-import { RESTORE_SOURCE, backupOwnerOf, clusterSettings } from "@trireme/extensions";
+import { RESTORE_SOURCE, backupOwnerOf, clusterSettings } from "@trireme/contracts";
 import { Repository } from "@trireme/machine";
 import { afterAll, beforeEach, expect, it, onTestFinished, vi } from "vitest";
 import { policyOf } from "../../services/apiserver/src/backups/retention.ts";

@@ -7,7 +7,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
-import { startTickingClock } from "@trireme/testkit";
+import { startTickingClock } from "@trireme/fixtures";
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
 
 const HARNESS = fileURLToPath(new URL("routes-harness.ts", import.meta.url));

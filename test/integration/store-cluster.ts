@@ -4,7 +4,7 @@ import type { ChannelCredentials, ServiceError } from "@grpc/grpc-js";
 import { createCa, issue, writeKeyPair, writePrivateFile } from "@trireme/pki";
 import type { Ca, KeyPair } from "@trireme/pki";
 import { KVClient, MaintenanceClient, PutRequest, RangeRequest } from "@trireme/proto/etcdserverpb/rpc";
-import { memoryTmpdir } from "@trireme/testkit";
+import { memoryTmpdir } from "@trireme/fixtures";
 import { execFile, execFileSync, spawn } from "node:child_process";
 import type { ChildProcess } from "node:child_process";
 import { closeSync, mkdtempSync, openSync, readFileSync, rmSync } from "node:fs";

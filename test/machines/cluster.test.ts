@@ -43,7 +43,7 @@ function curlShop({ address }: TestMachine): string {
 
 /** Starts an ACME issuer that ends with the lab. Returns the options that select it. */
 async function startIssuer(): Promise<string> {
-  const script = `import { writeFileSync } from "node:fs"; import { startPebble } from "@trireme/testkit";
+  const script = `import { writeFileSync } from "node:fs"; import { startPebble } from "@trireme/fixtures";
     const { ca, directory, root } = await startPebble("${lab.address}", { target: "${b.address}" });
     for (const [name, text] of [["ca.pem", ca], ["root.pem", await root()], ["directory", directory]])
       writeFileSync("${lab.dir}/" + name, text);`;

@@ -4,7 +4,7 @@
  */
 import { once } from "node:events";
 import { writeFileSync } from "node:fs";
-import { startPebble } from "@trireme/testkit";
+import { startPebble } from "@trireme/fixtures";
 
 const [address, target, dir] = process.argv.slice(2) as [string, string, string];
 const pebble = await startPebble(address, { target, validitySeconds: 86_400 });

@@ -2,7 +2,7 @@
 // all machines. Method: three servers that are also nodes, installed from the release, and then two new machines.
 import { readFileSync } from "node:fs";
 import { builderOf } from "@trireme/cli";
-import { CLUSTER_SAVED } from "@trireme/extensions";
+import { CLUSTER_SAVED } from "@trireme/contracts";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { ROOT } from "../e2e/cluster.ts";
 import { must, within } from "../e2e/process.ts";

@@ -3,7 +3,7 @@
 // The commands are read from docs/reference/recovery.md, or from the output of `tri doctor`.
 import { readFileSync } from "node:fs";
 import type { Node } from "@trireme/api";
-import { BUSYBOX_IMAGE } from "@trireme/extensions";
+import { BUSYBOX_IMAGE } from "@trireme/contracts";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { ROOT } from "../e2e/cluster.ts";
 import { within } from "../e2e/process.ts";

@@ -23,7 +23,7 @@ const isTestFile = (file: string): boolean => file.endsWith(".test.ts");
 const isDocument = (file: string): boolean => file.startsWith("docs/") || file.endsWith(".md");
 /** Whether a file is a test, a fixture or a helper of tests. */
 export const isForTests = (file: string): boolean =>
-  isTestFile(file) || /^test\/|\/testing\/|^libs\/testkit\//.test(file);
+  isTestFile(file) || /^test\/|\/testing\/|^libs\/fixtures\//.test(file);
 
 /** Returns the package or suite of a file, such as `libs/raft` or `test/e2e`. Empty for all other files. */
 const areaOf = (file: string): string => /^(?:libs|services|test)\/[^/]+(?=\/)/.exec(file)?.[0] ?? "";

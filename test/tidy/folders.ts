@@ -24,7 +24,7 @@ const FOLDER_LAYERS: Readonly<Record<string, readonly (readonly string[])[]>> = 
     ["apply", "openapi"],
     ["protobuf"],
   ],
-  "libs/extensions": [
+  "libs/contracts": [
     ["copies"],
     ["volumes"],
     ["images", "settings"],

@@ -36,7 +36,7 @@ export function checkVersions(manifests: readonly RepoFile[]): Violation[] {
 export function checkReasons(page: RepoFile, manifests: readonly RepoFile[]): Violation[] {
   const used = new Set(
     manifests
-      .filter(({ path }) => /^(libs|services)\/(?!testkit\/)/.test(path))
+      .filter(({ path }) => /^(libs|services)\/(?!fixtures\/)/.test(path))
       .flatMap(({ text }) => Object.keys((JSON.parse(text) as Manifest).dependencies ?? {}))
       .filter((name) => !name.startsWith("@trireme/")),
   );

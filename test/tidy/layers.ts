@@ -1,7 +1,7 @@
 import type { RepoFile, Violation } from "./repo.ts";
 
 /** The package layers, lowest first. A package may import its own layer's and lower packages. */
-const API = ["cel", "api", "extensions", "api-machinery"];
+const API = ["cel", "api", "contracts", "api-machinery"];
 const PURE = new Set([...API, "compose", "diagnosis", "health", "history", "release", "raft", "mvcc", "scheduling"]);
 const RUNTIMES = new Set([
   "actor",
@@ -92,7 +92,7 @@ export function checkLayers(file: RepoFile, declared?: ReadonlySet<string>): Vio
   const [top, name = ""] = file.path.split("/");
   if ((top !== "libs" && top !== "services") || !/\.tsx?$/.test(file.path)) return out;
   const home = `${top}/${name}`;
-  const isTest = /\.test\.ts$/.test(file.path) || name === "testkit";
+  const isTest = /\.test\.ts$/.test(file.path) || name === "fixtures";
   const add = (rule: string, message: string): void => void out.push({ path: file.path, rule, message });
 
   for (const specifier of importsOf(file.text)) {
@@ -112,15 +112,15 @@ export function checkLayers(file: RepoFile, declared?: ReadonlySet<string>): Vio
       if (specifier !== target && !ENTRY_POINTS.test(specifier)) {
         add("inside", `${specifier} imports an internal file of @trireme/${other}; import the package itself`);
       }
-      const isService = !RUNTIMES.has(other) && !PURE.has(other) && other !== "base" && other !== "testkit";
+      const isService = !RUNTIMES.has(other) && !PURE.has(other) && other !== "base" && other !== "fixtures";
       if (isService && top === "libs") add("layers", `a library may not import the service ${other}`);
       if (isService && top === "services" && other !== name && !(COMPOSITION[name] ?? []).includes(other)) {
         add("layers", `the service ${name} may not import the service ${other}`);
       }
-      if (!isTest && !isService && top === "libs" && other !== "testkit" && layerOf(other) > layerOf(name)) {
+      if (!isTest && !isService && top === "libs" && other !== "fixtures" && layerOf(other) > layerOf(name)) {
         add("layers", `${home} is below @trireme/${other} and may not import it`);
       }
-      if (other === "testkit" && !isTest) add("layers", "testkit is only for tests");
+      if (other === "fixtures" && !isTest) add("layers", "fixtures are only for tests");
     } else {
       const isolatedIn = ISOLATED[target];
       if (isolatedIn !== undefined && isolatedIn !== home && !isTest) {

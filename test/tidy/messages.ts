@@ -3,7 +3,7 @@ import type { RepoFile, Violation } from "./repo.ts";
 /** The files that may search a message, with the source of that text. */
 export const READERS: Readonly<Record<string, string>> = {
   "libs/diagnosis/src/foreign-text.ts": "containerd, and Kubernetes' wording in statuses and events",
-  "libs/extensions/src/volumes/replacement.ts": "the id that precedes the text of a claim's condition",
+  "libs/contracts/src/volumes/replacement.ts": "the id that precedes the text of a claim's condition",
   "libs/grpc-client/src/transport.ts": "grpc-js",
   "libs/history/src/undo/run.ts": "Kubernetes' wording for an allocated address",
   "libs/machine/src/join/members.ts": "etcd's errors",
@@ -24,7 +24,7 @@ const SEARCH =
 
 /** Reports sources of the product that branch on the text of a message. */
 export function checkMessages({ path, text }: RepoFile): Violation[] {
-  const isProduct = /^(?:libs|services)\/(?!testkit\/)[^/]+\/src\/.*(?<!\.test)\.tsx?$/.test(path);
+  const isProduct = /^(?:libs|services)\/(?!fixtures\/)[^/]+\/src\/.*(?<!\.test)\.tsx?$/.test(path);
   const found = isProduct ? SEARCH.exec(text)?.[0] : undefined;
   if (found === undefined) return [];
   return [{ path, rule: "messages", message: `\`${found}\` searches a message; give its writer a reason or a field` }];

@@ -2,7 +2,7 @@
 import { basename } from "node:path";
 import { stripVTControlCharacters } from "node:util";
 import { OWN_KEYS, type OwnKey } from "@trireme/api";
-import { describeClusterSettings } from "@trireme/extensions";
+import { describeClusterSettings } from "@trireme/contracts";
 import { ALIASES, commandPath } from "../../services/cli/src/commands/conventions.ts";
 import { fullHelp } from "../../services/cli/src/commands/help.ts";
 import { createProgram } from "../../services/cli/src/commands/program.ts";

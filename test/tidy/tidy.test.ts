@@ -42,10 +42,10 @@ describe("layers", () => {
     ["libs/scheduling/src/x.ts", `const r = Math.random();`, "purity"],
     ["services/controllers/src/workloads/deployment/decide.ts", `setTimeout(f, 1);`, "purity"],
     ["libs/api/src/x.ts", `import { X } from "@trireme/client";`, "layers"],
-    ["libs/api/src/x.ts", `import { X } from "@trireme/extensions";`, "layers"],
+    ["libs/api/src/x.ts", `import { X } from "@trireme/contracts";`, "layers"],
     ["libs/api/src/x.ts", `import { X } from "@trireme/api-machinery";`, "layers"],
-    ["libs/extensions/src/x.ts", `import { X } from "@trireme/api-machinery";`, "layers"],
-    ["libs/extensions/src/x.ts", `const t = Date.now();`, "purity"],
+    ["libs/contracts/src/x.ts", `import { X } from "@trireme/api-machinery";`, "layers"],
+    ["libs/contracts/src/x.ts", `const t = Date.now();`, "purity"],
     ["libs/api-machinery/src/x.ts", `import { readFile } from "node:fs";`, "purity"],
     ["libs/client/src/x.ts", `import { X } from "@trireme/apiserver";`, "layers"],
     ["libs/pki/src/x.ts", `import { X } from "@trireme/machine";`, "layers"],
@@ -57,7 +57,7 @@ describe("layers", () => {
     ["services/dns/src/x.ts", `import { X } from "../../cli/src/x.ts";`, "inside"],
     ["services/dns/src/x.ts", `const m = await import("nats");`, "isolation"],
     ["libs/controller/src/x.ts", `import { Registry } from "prom-client";`, "isolation"],
-    ["services/dns/src/x.ts", `import { X } from "@trireme/testkit";`, "layers"],
+    ["services/dns/src/x.ts", `import { X } from "@trireme/fixtures";`, "layers"],
     ["libs/raft/src/x.ts", `import { X } from "../testing/sim.ts";`, "layers"],
   ])("detect a planted violation in %s: %s", (path, text, rule) => {
     expect(plant(path, text)).toContain(rule);

@@ -7,7 +7,7 @@ import { once } from "node:events";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
-import { startPebble } from "@trireme/testkit";
+import { startPebble } from "@trireme/fixtures";
 
 const { values } = parseArgs({
   options: {

@@ -15,7 +15,7 @@ import {
   podAmounts,
   timeZoneOffsets,
 } from "@trireme/api";
-import { inLinearTime } from "@trireme/testkit";
+import { inLinearTime } from "@trireme/fixtures";
 import { describe, expect, it } from "vitest";
 import {
   applyDefaults,

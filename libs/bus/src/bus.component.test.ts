@@ -1,4 +1,4 @@
-import { type NatsCluster, startNatsCluster } from "@trireme/testkit";
+import { type NatsCluster, startNatsCluster } from "@trireme/fixtures";
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
 import { type Bus, type BusPermissions, type MemoryHub, createMemoryHub, createNatsBus } from "./index.ts";
 

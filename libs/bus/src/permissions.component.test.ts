@@ -2,7 +2,7 @@
  * Goal: no credential allows more than its component needs. Method: check the permission rules directly and against a
  * real nats-server.
  */
-import { type NatsCluster, startNatsCluster } from "@trireme/testkit";
+import { type NatsCluster, startNatsCluster } from "@trireme/fixtures";
 import { type NatsConnection, connect } from "nats";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import {

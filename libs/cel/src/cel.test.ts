@@ -1,4 +1,4 @@
-import { inLinearTime } from "@trireme/testkit";
+import { inLinearTime } from "@trireme/fixtures";
 import { describe, expect, it } from "vitest";
 import { DOUBLE, DYN, INT, STRING, type Type, listOf, mapOf } from "./check/types.ts";
 import { compile, evaluate, functionsWith } from "./program.ts";

@@ -7,7 +7,7 @@ import { createSecureServer } from "node:http2";
 import { type AddressInfo, type Socket, connect, createServer as createTcpServer } from "node:net";
 import { join } from "node:path";
 import type { TLSSocket } from "node:tls";
-import { startTickingClock } from "@trireme/testkit";
+import { startTickingClock } from "@trireme/fixtures";
 import { afterEach, beforeAll, describe, expect, it, vi } from "vitest";
 import {
   type ApiClient,

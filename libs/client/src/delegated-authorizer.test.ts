@@ -1,7 +1,7 @@
 import type { TLSSocket } from "node:tls";
 import { isDeepStrictEqual } from "node:util";
 import { TriremeError, hasCode } from "@trireme/base";
-import { fakeTlsSocket } from "@trireme/testkit";
+import { fakeTlsSocket } from "@trireme/fixtures";
 import { beforeEach, describe, expect, it } from "vitest";
 import { delegatedAuthorizer } from "./delegated-authorizer.ts";
 import type { ApiClient } from "./types.ts";

@@ -1,5 +1,5 @@
 /** Goal: a hostile file is converted or rejected with a reason. Method: findings of `tri test fuzz`, and bombs. */
-import { inLinearTime } from "@trireme/testkit";
+import { inLinearTime } from "@trireme/fixtures";
 import { expect, it } from "vitest";
 import { projectOf } from "../testing/project.ts";
 import { redirectByRegex } from "./convert/proxies/redirect-regex.ts";

@@ -1,5 +1,5 @@
 import { fnv1a } from "@trireme/base";
-import { USERS_NAMESPACE } from "@trireme/extensions";
+import { USERS_NAMESPACE } from "@trireme/contracts";
 
 /** Leaves room for the suffixes of controllers: a StatefulSet's revision label has at most 63 characters. */
 const MAX_NAME_LENGTH = 52;

@@ -13,7 +13,7 @@ import {
 } from "@trireme/api";
 import { TriremeError, errorFrom, ignoring } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
-import { isMember } from "@trireme/extensions";
+import { isMember } from "@trireme/contracts";
 
 /** The flags of `kubectl drain` that select pods and control their eviction. */
 export interface DrainOptions {

@@ -1,5 +1,5 @@
 import { NO_PROVISIONER, type PersistentVolumeClaim, SELECTED_NODE } from "@trireme/api";
-import { LOCAL_PATH_PROVISIONER, RESTORED_FROM, VOLUME_ANNOTATIONS } from "@trireme/extensions";
+import { LOCAL_PATH_PROVISIONER, RESTORED_FROM, VOLUME_ANNOTATIONS } from "@trireme/contracts";
 import { type Diagnosis, type Fix, healthy, problem } from "./diagnosis.ts";
 import { type Facts, lastWarning, named } from "./facts.ts";
 import { fixIn, sh } from "./fixes.ts";

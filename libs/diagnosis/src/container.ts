@@ -1,5 +1,5 @@
 import type { Container, ContainerStatus, Pod } from "@trireme/api";
-import { EVENT_ACTIONS, isPinnedImageName, registryOf, stopsAfter } from "@trireme/extensions";
+import { EVENT_ACTIONS, isPinnedImageName, registryOf, stopsAfter } from "@trireme/contracts";
 import { amountsOf } from "@trireme/scheduling";
 import { type Diagnosis, type Fix, formatAmount, problem } from "./diagnosis.ts";
 import { type Facts, lastWarning, warningsOf } from "./facts.ts";

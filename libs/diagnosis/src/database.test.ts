@@ -1,5 +1,5 @@
 import { type KubeObject, PODS, SERVICES, STATEFULSETS } from "@trireme/api";
-import { GENERATION, PRIMARY_LABELS, REPLICATED_CLAIM } from "@trireme/extensions";
+import { GENERATION, PRIMARY_LABELS, REPLICATED_CLAIM } from "@trireme/contracts";
 import { type ClusterObjects, clusterOf } from "@trireme/scheduling";
 import { expect, it } from "vitest";
 import { diagnose } from "./diagnose.ts";

@@ -1,7 +1,7 @@
 /** The members of a StatefulSet with standbys, judged as one database. */
 import { type Node, type PersistentVolume, type Pod, type StatefulSet, isPodReady } from "@trireme/api";
 import { isRecord, tryParseJson } from "@trireme/base";
-import { MEMBER_STATUS, generationOf, isPrimary, replicatedClaimOf, standbyNodesOf } from "@trireme/extensions";
+import { MEMBER_STATUS, generationOf, isPrimary, replicatedClaimOf, standbyNodesOf } from "@trireme/contracts";
 import { type Diagnosis, problem } from "./diagnosis.ts";
 import { type Facts, named, ownedBy } from "./facts.ts";
 

@@ -1,6 +1,6 @@
 import { CONFIGMAPS, type KubeObject, NODES, PODS, type Pod } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
-import { DEPENDS_ON, NAME_LABEL, ON_SUCCESS } from "@trireme/extensions";
+import { DEPENDS_ON, NAME_LABEL, ON_SUCCESS } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { diagnose } from "./diagnose.ts";
 import { type Facts, gatherFacts } from "./facts.ts";

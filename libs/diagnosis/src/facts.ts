@@ -1,7 +1,7 @@
 import * as api from "@trireme/api";
 import type { Event, KubeObject, Resource } from "@trireme/api";
 import { ignoring } from "@trireme/base";
-import * as extensions from "@trireme/extensions";
+import * as contracts from "@trireme/contracts";
 import { type ClusterState, clusterOf } from "@trireme/scheduling";
 
 /** Resources that are read in the object's namespace. */
@@ -74,7 +74,7 @@ export async function gatherFacts(
 ): Promise<Facts> {
   if (namespace === undefined) return { now };
   const local: Facts = { now, ...(await listEach(list, hasProject ? { ...LOCAL, ...MEMBERS } : LOCAL, namespace)) };
-  const acme = local.ingresses?.filter(extensions.usesAcme) ?? [];
+  const acme = local.ingresses?.filter(contracts.usesAcme) ?? [];
   const facts = acme.length > 0 ? { ...local, ...(await acmeFacts(list, namespace, acme)) } : local;
   const isUnscheduled = facts.pods?.some((pod) => !pod.spec.nodeName) === true;
   if (!isUnscheduled) {
@@ -94,7 +94,7 @@ export async function gatherFacts(
 async function withDrivers(list: List, facts: Facts): Promise<Facts> {
   const { classes = [], pods = [], volumes = [] } = facts;
   const sources = [...volumes.map(({ spec }) => spec), ...pods.flatMap(({ spec }) => spec.volumes ?? [])];
-  const isUsed = sources.some(({ csi }) => csi) || classes.some((one) => extensions.isCsiProvisioner(one.provisioner));
+  const isUsed = sources.some(({ csi }) => csi) || classes.some((one) => contracts.isCsiProvisioner(one.provisioner));
   return isUsed ? { ...facts, ...(await listEach(list, CSI, undefined)) } : facts;
 }
 
@@ -116,9 +116,9 @@ async function acmeFacts(
     .flatMap(({ spec }) => spec?.tls ?? [])
     .flatMap(({ secretName = "" }) => (/^[a-z\d.-]+$/.test(secretName) ? secretName : []));
   const { secrets } = await listEach(byName(certificates), { secrets: api.SECRETS }, namespace);
-  const { name, namespace: system } = extensions.SETTINGS_CONFIGMAP;
+  const { name, namespace: system } = contracts.SETTINGS_CONFIGMAP;
   const { configMaps } = await listEach(byName([name]), { configMaps: api.CONFIGMAPS }, system);
-  const settings = extensions.clusterSettings(named(configMaps, name)?.data);
+  const settings = contracts.clusterSettings(named(configMaps, name)?.data);
   return {
     secrets: secrets?.map(({ metadata }) => ({ metadata })),
     issuer: configMaps && settings["ingress.acme-directory"],

@@ -6,7 +6,7 @@ import {
   isSingleWriter,
   isUnfenceable,
   outageOf,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import { boundVolumesOf, failoverOf } from "@trireme/scheduling";
 import { type Diagnosis, problem } from "./diagnosis.ts";
 import { type Facts, named } from "./facts.ts";

@@ -1,5 +1,5 @@
 import { type Container, type KubeObject, type Pod, controllerOf } from "@trireme/api";
-import { NAME_LABEL, PART_OF_LABEL } from "@trireme/extensions";
+import { NAME_LABEL, PART_OF_LABEL } from "@trireme/contracts";
 import { type Fix, referenceTo } from "./diagnosis.ts";
 import { type Facts, named } from "./facts.ts";
 import type { CreationFailure } from "./foreign-text.ts";

@@ -1,6 +1,6 @@
 import * as api from "@trireme/api";
 import { TriremeError } from "@trireme/base";
-import * as extensions from "@trireme/extensions";
+import * as contracts from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { diagnose } from "./diagnose.ts";
 import { gatherFacts } from "./facts.ts";
@@ -39,7 +39,7 @@ async function why({ issuer = ISSUER, events = [] as object[], secrets = [] as o
     [api.ENDPOINTSLICES, [slice]],
     [api.EVENTS, events],
     [api.SECRETS, secrets],
-    [api.CONFIGMAPS, [{ metadata: extensions.SETTINGS_CONFIGMAP, data: { "ingress.acme-directory": issuer } }]],
+    [api.CONFIGMAPS, [{ metadata: contracts.SETTINGS_CONFIGMAP, data: { "ingress.acme-directory": issuer } }]],
   ]);
   const list = async (resource: unknown, _?: string, options?: object): Promise<api.KubeObject[]> => {
     if (resource === api.SECRETS) expect(options).toEqual({ fieldSelector: "metadata.name=web-tls" });

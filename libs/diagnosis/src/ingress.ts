@@ -1,5 +1,5 @@
 import { type Deployment, type Event, type Ingress, type KubeObject, labelSelectorMatches } from "@trireme/api";
-import { EVENT_ACTIONS, backendServices, usesAcme } from "@trireme/extensions";
+import { EVENT_ACTIONS, backendServices, usesAcme } from "@trireme/contracts";
 import { type Diagnosis, type Fix, healthy, problem } from "./diagnosis.ts";
 import { type Facts, named, timeOf } from "./facts.ts";
 import { fixIn, sh } from "./fixes.ts";

@@ -7,7 +7,7 @@ import {
   REPLICATED_CLAIM,
   SNAPSHOTS,
   VOLUME_ANNOTATIONS,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { type LossFacts, describeLosses, lossesOf } from "./loss.ts";
 

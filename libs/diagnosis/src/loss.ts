@@ -2,7 +2,7 @@
 import * as api from "@trireme/api";
 import type { Node, PersistentVolume, Pod } from "@trireme/api";
 import { createPrng } from "@trireme/base";
-import * as extensions from "@trireme/extensions";
+import * as contracts from "@trireme/contracts";
 import * as scheduling from "@trireme/scheduling";
 import { type List, type Lists, listEach } from "./facts.ts";
 
@@ -96,7 +96,7 @@ function isService(pod: Pod): boolean {
   const isTask =
     api.controllerOf(pod)?.kind === "Job" ||
     (spec.restartPolicy ?? "Always") !== "Always" ||
-    extensions.isPodCompleted(pod);
+    contracts.isPodCompleted(pod);
   return Boolean(spec.nodeName) && !isTask && !api.isPodTerminal(pod) && metadata.deletionTimestamp === undefined;
 }
 
@@ -107,25 +107,25 @@ function workloadName(pod: Pod): string {
 
 /** Leaves out configuration, which the project's folder can provide again. */
 function dataVolumes({ claims, volumes }: LossFacts): PersistentVolume[] {
-  const { mounts, source } = extensions.VOLUME_ANNOTATIONS;
+  const { mounts, source } = contracts.VOLUME_ANNOTATIONS;
   const withData = claims.filter(
     ({ metadata: { annotations = {} } }) =>
       mounts in annotations || !/^(?:configuration|file|folder):/.test(annotations[source] ?? ""),
   );
   const names = new Set(withData.map(({ spec }) => spec.volumeName));
   return volumes.filter(
-    (one) => one.status?.phase === "Bound" && names.has(one.metadata.name) && !extensions.isOnAllNodes(one),
+    (one) => one.status?.phase === "Bound" && names.has(one.metadata.name) && !contracts.isOnAllNodes(one),
   );
 }
 
 /** Returns the members that work on other nodes than `lost`. */
 function membersLeft(pods: readonly Pod[], lost: readonly Node[]): Pod[] {
   const isLeft = ({ spec }: Pod): boolean => !lost.some(({ metadata }) => metadata.name === spec.nodeName);
-  return pods.filter((pod) => extensions.isMember(pod) && api.isPodReady(pod) && isLeft(pod));
+  return pods.filter((pod) => contracts.isMember(pod) && api.isPodReady(pod) && isLeft(pod));
 }
 
 function replicatedVolumeOf(member: Pod, volumes: readonly PersistentVolume[]): PersistentVolume[] {
-  const { claim } = extensions.membershipOf(member)!;
+  const { claim } = contracts.membershipOf(member)!;
   return scheduling.boundVolumesOf(member, volumes).filter(({ spec }) => spec.claimRef?.name === claim);
 }
 
@@ -134,13 +134,13 @@ function databaseObstacle(members: readonly Pod[], lost: readonly Node[]): strin
   const left = membersLeft(members, lost);
   if (left.length < 2) return "too few members remain";
   // Each commit is on the primary and one standby, so Patroni elects only if at most one of them is missing.
-  const hasAllCommits = left.some(extensions.isPrimary) || members.filter(api.isPodReady).length - left.length < 2;
+  const hasAllCommits = left.some(contracts.isPrimary) || members.filter(api.isPodReady).length - left.length < 2;
   return hasAllCommits ? undefined : "the last commits may be on these nodes only";
 }
 
 function isStoredOn(volume: PersistentVolume, node: Node, pods: readonly Pod[]): boolean {
   const terms = volume.spec.nodeAffinity?.required?.nodeSelectorTerms;
-  if (extensions.isNodeLocal(volume))
+  if (contracts.isNodeLocal(volume))
     return terms
       ? scheduling.nodeCanAccessVolume(volume, node)
       : pods.some((pod) => scheduling.boundVolumesOf(pod, [volume]).length > 0);
@@ -155,7 +155,7 @@ function isStoredOn(volume: PersistentVolume, node: Node, pods: readonly Pod[]):
 
 /** Whether a volume continues from its copy after the loss of these nodes. */
 function continues(volume: PersistentVolume, { nodes }: LossFacts, lost: readonly Node[] = []): boolean {
-  const holder = extensions.freshCopyOf(volume)?.holder;
+  const holder = contracts.freshCopyOf(volume)?.holder;
   return nodes.some((node) => node.metadata.name === holder && api.isNodeReady(node) && !lost.includes(node));
 }
 
@@ -168,10 +168,10 @@ function dataLosses(facts: LossFacts, node: Node, lost: readonly Node[]): Loss[]
     .map((volume): Loss => {
       const { name: claim, namespace = "" } = volume.spec.claimRef ?? {};
       if (continues(volume, facts, lost)) {
-        const limit = extensions.formatMaxLoss(extensions.maxLossOf(volume)!);
+        const limit = contracts.formatMaxLoss(contracts.maxLossOf(volume)!);
         return { namespace, cost: "recent writes", causes: [`volume ${claim} on ${name} (up to ${limit})`] };
       }
-      const [last] = extensions.protectingSnapshots(volume, now);
+      const [last] = contracts.protectingSnapshots(volume, now);
       const age = last ? ` (${api.humanDuration(Math.max(0, now - last.at))} ago)` : "";
       return {
         namespace,
@@ -208,13 +208,13 @@ function interruptions(
   for (const pod of gone) cluster.removePod(api.keyOf(pod));
   for (const name of lost) cluster.removeNode(name);
   const losses = workloads.flatMap((pods): Loss[] => {
-    const pod = pods.find((one) => isLost(one) && extensions.isPrimary(one)) ?? pods.find(isLost);
+    const pod = pods.find((one) => isLost(one) && contracts.isPrimary(one)) ?? pods.find(isLost);
     if (pod === undefined) return [];
-    const isDatabase = extensions.isMember(pod);
+    const isDatabase = contracts.isMember(pod);
     if (!isDatabase && pods.some((one) => !isLost(one) && api.isPodReady(one))) return [];
     const withQuorum = () => (isDatabase ? databaseObstacle(pods, nodes) : replace(facts, cluster, pod));
     const obstacle = hasQuorum ? withQuorum() : "too few servers remain";
-    if (isDatabase && !obstacle && membersLeft(pods, nodes).some(extensions.isPrimary)) return [];
+    if (isDatabase && !obstacle && membersLeft(pods, nodes).some(contracts.isPrimary)) return [];
     const cause = `${workloadName(pod)} on ${pod.spec.nodeName}${obstacle ? ` (${obstacle})` : ""}`;
     return [{ namespace: pod.metadata.namespace!, cost: obstacle ? "an outage" : "a pause", causes: [cause] }];
   });

@@ -1,6 +1,6 @@
 import * as api from "@trireme/api";
 import { TriremeError } from "@trireme/base";
-import * as extensions from "@trireme/extensions";
+import * as contracts from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { diagnose } from "./diagnose.ts";
 import type { Diagnosis } from "./diagnosis.ts";
@@ -41,7 +41,7 @@ async function explain(nodes: object[] | undefined, snapshots: string, nodeName?
     metadata: {
       name: "pv",
       labels: { [api.HOSTNAME_LABEL]: "node2" },
-      annotations: { [extensions.SNAPSHOTS]: snapshots },
+      annotations: { [contracts.SNAPSHOTS]: snapshots },
     },
     spec: { local: { path: "/disk/pv" } },
   };

@@ -1,5 +1,5 @@
 import { HOSTNAME_LABEL, type PersistentVolumeClaim, type Pod, humanDuration, isNodeReady } from "@trireme/api";
-import { claimKeyOf, copyRecordOf, copyRestoreCommand, freshCopyOf, snapshotsOf } from "@trireme/extensions";
+import { claimKeyOf, copyRecordOf, copyRestoreCommand, freshCopyOf, snapshotsOf } from "@trireme/contracts";
 import { claimNamesOf, hostnameOf } from "@trireme/scheduling";
 import { hasStandbyAmong } from "./database.ts";
 import { type Diagnosis, type Fix, problem } from "./diagnosis.ts";

@@ -1,6 +1,6 @@
 /** Explains why a node cannot provide an NFS or CSI volume to a pod. */
 import { type Event, type PersistentVolume, type Pod, type Volume, requiresAttach } from "@trireme/api";
-import { isSingleWriter } from "@trireme/extensions";
+import { isSingleWriter } from "@trireme/contracts";
 import { claimNameOf } from "@trireme/scheduling";
 import { type Diagnosis, type Fix, problem } from "./diagnosis.ts";
 import { type Facts, lastWarning, named, timeOf } from "./facts.ts";

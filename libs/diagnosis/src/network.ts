@@ -1,5 +1,5 @@
 import { type KubeObject, type LabelSelector, type Pod, isNodeReady, labelSelectorMatches } from "@trireme/api";
-import type { NetworkCheck } from "@trireme/extensions";
+import type { NetworkCheck } from "@trireme/contracts";
 import type { Diagnosis } from "./diagnosis.ts";
 import { type Facts, named } from "./facts.ts";
 

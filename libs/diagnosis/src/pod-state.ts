@@ -1,6 +1,6 @@
 /** The one classification of a pod. Releases, health, `tri why` and the web interface use it. */
 import { type ContainerStatus, type Pod, findCondition, isPodReady } from "@trireme/api";
-import { START_SECONDS, isPodCompleted, stopsAfter } from "@trireme/extensions";
+import { START_SECONDS, isPodCompleted, stopsAfter } from "@trireme/contracts";
 import { isPullFailure } from "./foreign-text.ts";
 
 /** An `unstable` pod serves, but has crashed repeatedly. An `ended` pod has failed for good, or is being deleted. */

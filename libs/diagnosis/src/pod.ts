@@ -1,5 +1,5 @@
 import { type Pod, controllerOf, findCondition, isNodeReady } from "@trireme/api";
-import { DEPENDS_ON, NAME_LABEL, SERVES_GATE, parseDependencies } from "@trireme/extensions";
+import { DEPENDS_ON, NAME_LABEL, SERVES_GATE, parseDependencies } from "@trireme/contracts";
 import { claimNamesOf } from "@trireme/scheduling";
 import { type Subject, diagnoseContainer, diagnoseExit } from "./container.ts";
 import { type Diagnosis, healthy, problem } from "./diagnosis.ts";

@@ -1,5 +1,5 @@
 import { type KubeObject, type Project, controllerOf, isConditionTrue } from "@trireme/api";
-import { PART_OF_LABEL } from "@trireme/extensions";
+import { PART_OF_LABEL } from "@trireme/contracts";
 import { type Diagnosis, problem } from "./diagnosis.ts";
 import type { Facts } from "./facts.ts";
 import { sh } from "./fixes.ts";

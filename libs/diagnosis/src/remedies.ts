@@ -1,5 +1,5 @@
 import type { Container, NodeSelectorRequirement, Pod, Taint } from "@trireme/api";
-import { budgetCommand, formatBudget } from "@trireme/extensions";
+import { budgetCommand, formatBudget } from "@trireme/contracts";
 import { type Remedy, amountsOf } from "@trireme/scheduling";
 import { type Fix, formatAmount } from "./diagnosis.ts";
 import type { Facts } from "./facts.ts";

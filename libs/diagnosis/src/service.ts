@@ -1,5 +1,5 @@
 import { type Pod, type Service, labelSelectorMatches } from "@trireme/api";
-import { PRIMARY_LABELS, selectsPrimary } from "@trireme/extensions";
+import { PRIMARY_LABELS, selectsPrimary } from "@trireme/contracts";
 import { type Diagnosis, type Fix, formatLabels, healthy, problem, referenceTo } from "./diagnosis.ts";
 import { type Facts, lastWarning } from "./facts.ts";
 import { fixIn, sh } from "./fixes.ts";

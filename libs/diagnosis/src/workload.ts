@@ -8,7 +8,7 @@ import {
   isConditionTrue,
   templatesEqual,
 } from "@trireme/api";
-import { isPodCompleted, isReleased, replicatedClaimOf } from "@trireme/extensions";
+import { isPodCompleted, isReleased, replicatedClaimOf } from "@trireme/contracts";
 import { diagnoseDatabase } from "./database.ts";
 import { type Diagnosis, healthy, problem, referenceTo } from "./diagnosis.ts";
 import { type Facts, lastWarning, ownedBy } from "./facts.ts";

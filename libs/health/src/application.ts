@@ -8,7 +8,7 @@ import {
   podTemplateOf,
 } from "@trireme/api";
 import { sh } from "@trireme/diagnosis";
-import { DEPENDS_ON, isStopped, parseDependencies, selectableLabelsOf } from "@trireme/extensions";
+import { DEPENDS_ON, isStopped, parseDependencies, selectableLabelsOf } from "@trireme/contracts";
 import { budgetFindings } from "./budget.ts";
 import type { Context, Explanation, Finding, Route } from "./facts.ts";
 import type { Application } from "./grouping.ts";

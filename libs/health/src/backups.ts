@@ -11,7 +11,7 @@ import {
   lastAttempts,
   skipsVerification,
   stateNotice,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import type { ClusterFacts, Context, Finding } from "./facts.ts";
 import { homeOf, isLost } from "./pod.ts";
 import { quoted } from "./text.ts";

@@ -1,4 +1,4 @@
-import { budgetCommand, formatBudget, usedBytesOf } from "@trireme/extensions";
+import { budgetCommand, formatBudget, usedBytesOf } from "@trireme/contracts";
 import type { Context, Finding } from "./facts.ts";
 import { homeOf } from "./pod.ts";
 

@@ -13,7 +13,7 @@ import type {
   ProjectClone,
   ReplicaSet,
 } from "@trireme/api";
-import type { ClusterStatus } from "@trireme/extensions";
+import type { ClusterStatus } from "@trireme/contracts";
 import type { MachineStatus } from "./monitor-protocol.ts";
 import type { Grade, Visit } from "./site.ts";
 import type { Timers } from "./timers.ts";

@@ -1,5 +1,5 @@
 import { type Job, type KubeObject, POD_TEMPLATE_HASH, type Pod, controllerOf } from "@trireme/api";
-import { PART_OF_LABEL } from "@trireme/extensions";
+import { PART_OF_LABEL } from "@trireme/contracts";
 
 /** A Deployment, StatefulSet, DaemonSet, CronJob or Job, or a pod without one of them. */
 export interface Workload {

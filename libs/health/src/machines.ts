@@ -8,7 +8,7 @@ import {
   holderConditionOf,
   isShuttingDown,
   protectingSnapshots,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import { MACHINE_CAUSES, evidenceFindings, faultOf } from "./evidence.ts";
 import type { ClusterFacts, Context, Finding } from "./facts.ts";
 import { MAINTENANCE_MS, homeOf } from "./pod.ts";

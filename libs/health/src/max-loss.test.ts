@@ -1,5 +1,5 @@
 import { HOSTNAME_LABEL, type PersistentVolume } from "@trireme/api";
-import * as x from "@trireme/extensions";
+import * as x from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { START, World, at, node } from "../testing/world.ts";
 

@@ -12,7 +12,7 @@ import {
   replacementOf,
   setAsideName,
   setAsideOn,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import type { Context, Finding } from "./facts.ts";
 import { homeOf, isLost } from "./pod.ts";
 import { quoted } from "./text.ts";

@@ -7,7 +7,7 @@ import {
   isNodeReady,
 } from "@trireme/api";
 import { type PodReason, type PodState, classifyPod } from "@trireme/diagnosis";
-import { activeReplacementOf, generationOf, isCopying, membershipOf } from "@trireme/extensions";
+import { activeReplacementOf, generationOf, isCopying, membershipOf } from "@trireme/contracts";
 import { claimNamesOf } from "@trireme/scheduling";
 import type { Context } from "./facts.ts";
 

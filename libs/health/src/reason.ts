@@ -1,7 +1,7 @@
 /** Reduces the diagnosis of a service to one clause and one command. */
 import { type Deployment, type KubeObject, PODS, isConditionTrue, podSpecOf, resourceForKind } from "@trireme/api";
 import { type Diagnosis, diagnose, sh } from "@trireme/diagnosis";
-import { isDatabaseImage } from "@trireme/extensions";
+import { isDatabaseImage } from "@trireme/contracts";
 import { faultOf } from "./evidence.ts";
 import type { Context, Explanation } from "./facts.ts";
 import { homeOf, podState, volumesOf } from "./pod.ts";

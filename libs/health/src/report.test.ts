@@ -7,7 +7,7 @@ import {
   type ProjectBackupVolume,
   type ProjectClone,
 } from "@trireme/api";
-import { CLUSTER_SAVED, LOCAL_PATH_PROVISIONER, SNAPSHOTS, USED_BYTES } from "@trireme/extensions";
+import { CLUSTER_SAVED, LOCAL_PATH_PROVISIONER, SNAPSHOTS, USED_BYTES } from "@trireme/contracts";
 import { describe, expect, it } from "vitest";
 import { START, World, at, node } from "../testing/world.ts";
 import type { ClusterFacts } from "./facts.ts";

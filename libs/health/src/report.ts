@@ -1,6 +1,6 @@
 import { type Alert, type ApplicationHealth, type HealthReport, formatTime } from "@trireme/api";
 import { sh } from "@trireme/diagnosis";
-import { ONE_OFF } from "@trireme/extensions";
+import { ONE_OFF } from "@trireme/contracts";
 import { assessApplication, urgencyOf } from "./application.ts";
 import { backupFindings, repositoryFindings, verificationFindings } from "./backups.ts";
 import { budgetFindings } from "./budget.ts";

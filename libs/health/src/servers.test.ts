@@ -1,4 +1,4 @@
-import type { ClusterStatus, ServerStatus } from "@trireme/extensions";
+import type { ClusterStatus, ServerStatus } from "@trireme/contracts";
 import { describe, expect, it } from "vitest";
 import { START, World } from "../testing/world.ts";
 import type { ServerSample } from "./facts.ts";

@@ -1,7 +1,7 @@
 /** The health of the control plane, from the status of the servers, which needs no quorum and no write. */
 import { type Alert, type Endpoint, internalIpv4 } from "@trireme/api";
 import { sh } from "@trireme/diagnosis";
-import { type ClusterStatus, QUOTA_PERCENT, type ServerStatus } from "@trireme/extensions";
+import { type ClusterStatus, QUOTA_PERCENT, type ServerStatus } from "@trireme/contracts";
 import { MACHINE_CAUSES, faultOf } from "./evidence.ts";
 import type { ClusterFacts, Context, Finding, ServerSample } from "./facts.ts";
 import { MAINTENANCE_MS } from "./pod.ts";

@@ -13,7 +13,7 @@ import {
 } from "@trireme/api";
 import { isFuture } from "@trireme/base";
 import { type Shortfall, isVolumeFailing, shortfallOf } from "@trireme/diagnosis";
-import { isStopped, replicatedClaimOf } from "@trireme/extensions";
+import { isStopped, replicatedClaimOf } from "@trireme/contracts";
 import type { Context } from "./facts.ts";
 import type { Workload } from "./grouping.ts";
 import { lostNodeOf, podState } from "./pod.ts";

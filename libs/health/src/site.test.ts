@@ -1,5 +1,5 @@
 import { HEALTH_PROBE, type KubeObject, type Pod } from "@trireme/api";
-import { NGINX_PREFIX } from "@trireme/extensions";
+import { NGINX_PREFIX } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { GRADE, type Send, probesOf, sitesOf, visit } from "./site.ts";
 

@@ -16,7 +16,7 @@ import {
   schemeOf,
   selectableLabelsOf,
   urlsOf,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 
 /** An address that visitors open: a published port, or a host and path of an Ingress. */
 export interface Address {

@@ -1,5 +1,5 @@
 import type { KubeObject, PersistentVolume, Pod } from "@trireme/api";
-import { GENERATION, PRIMARY_LABELS, REPLICATED_CLAIM } from "@trireme/extensions";
+import { GENERATION, PRIMARY_LABELS, REPLICATED_CLAIM } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { BACKING_OFF, CREATING, World, at, deployment, node, pod, project } from "../testing/world.ts";
 

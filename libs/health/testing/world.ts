@@ -1,6 +1,6 @@
 /** Builds facts, and runs successive decisions on them. For tests only. */
 import { type HealthReport, type KubeObject, type Node, type Pod, type Project, formatTime } from "@trireme/api";
-import { DEPENDS_ON, PART_OF_LABEL } from "@trireme/extensions";
+import { DEPENDS_ON, PART_OF_LABEL } from "@trireme/contracts";
 import type { HealthFacts, Probed, Route } from "../src/facts.ts";
 import { type Memory, decideReport } from "../src/report.ts";
 import { GRADE, gradeOf } from "../src/site.ts";

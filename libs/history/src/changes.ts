@@ -1,5 +1,5 @@
 import { type KubeObject, type ManagedFieldsEntry, apiGroupOf } from "@trireme/api";
-import type { ClientCommand } from "@trireme/extensions";
+import type { ClientCommand } from "@trireme/contracts";
 
 /** GET with a {@link HistoryQuery} returns a {@link HistoryPage} of the entries whose objects the caller may read. */
 export const HISTORY_PATH = "/trireme/v1/history";

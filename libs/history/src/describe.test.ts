@@ -1,5 +1,5 @@
 import type { Project } from "@trireme/api";
-import { NAME_LABEL } from "@trireme/extensions";
+import { NAME_LABEL } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import type { Change } from "./changes.ts";
 import { groupByCommand } from "./commands.ts";

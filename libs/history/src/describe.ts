@@ -1,6 +1,6 @@
 /** Describes an entry of the history in the words of `tri plan`. */
 import type { Project, ProjectRevision } from "@trireme/api";
-import { NAME_LABEL, STOPPED } from "@trireme/extensions";
+import { NAME_LABEL, STOPPED } from "@trireme/contracts";
 import { keyOfField, subjectOf } from "@trireme/release";
 import type { Change, CommandEntry } from "./changes.ts";
 import { isByRelease, isOfProject, isOfRevision } from "./commands.ts";

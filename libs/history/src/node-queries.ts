@@ -1,6 +1,6 @@
 /** The protocol between apiservers and agents behind the paths of `node-records.ts`, and the rules that both apply. */
 import { type Pod, controllerOf, parseLabelSelector, requirementsMatch } from "@trireme/api";
-import { NAME_LABEL, PART_OF_LABEL } from "@trireme/extensions";
+import { NAME_LABEL, PART_OF_LABEL } from "@trireme/contracts";
 import type { LogLine, LogQuery, PostMortem, UsageQuery } from "./node-records.ts";
 import { workloadsOf } from "./workloads.ts";
 

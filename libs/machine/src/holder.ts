@@ -7,7 +7,7 @@ import type { AddressInfo } from "node:net";
 import type { ConnectionOptions } from "node:tls";
 import { TriremeError, errorFrom, hasCode, readAtMost, repeat, systemClock } from "@trireme/base";
 import { errorFromResponse } from "@trireme/client";
-import { type OffSiteAccess, REPOSITORIES_PATH, isPeerPath } from "@trireme/extensions";
+import { type OffSiteAccess, REPOSITORIES_PATH, isPeerPath } from "@trireme/contracts";
 import { checkApiserver } from "@trireme/pki";
 import { probePort } from "@trireme/system";
 import { Repository, type RepositoryOptions, type Snapshot } from "./restic.ts";

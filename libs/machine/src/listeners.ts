@@ -1,7 +1,7 @@
 /** The sockets on which the programs of this network namespace listen. */
 import { closeSync, openSync, readSync } from "node:fs";
 import { ignoringSync } from "@trireme/base";
-import { ANY_ADDRESS, type Listener } from "@trireme/extensions";
+import { ANY_ADDRESS, type Listener } from "@trireme/contracts";
 import { commandOf } from "./processes/process-id.ts";
 import { runTool } from "./tool.ts";
 

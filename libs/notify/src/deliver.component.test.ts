@@ -4,7 +4,7 @@ import { type Server, type ServerResponse, createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { networkInterfaces } from "node:os";
 import { text } from "node:stream/consumers";
-import { parseDestination } from "@trireme/extensions";
+import { parseDestination } from "@trireme/contracts";
 import { afterEach, beforeEach, expect, it } from "vitest";
 import { classify } from "./addresses.ts";
 import { type DeliverOptions, deliver } from "./deliver.ts";

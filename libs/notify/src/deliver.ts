@@ -7,7 +7,7 @@ import { Agent as HttpsAgent, request as httpsRequest } from "node:https";
 import { type LookupFunction, connect, isIP } from "node:net";
 import { networkInterfaces } from "node:os";
 import { VERSION, untilAborted } from "@trireme/base";
-import { type Destination, type HttpDestination, type MailDestination, proxyVariables } from "@trireme/extensions";
+import { type Destination, type HttpDestination, type MailDestination, proxyVariables } from "@trireme/contracts";
 import { type Restriction, classify } from "./addresses.ts";
 import type { Letter } from "./letter.ts";
 import { messageIdOf, requestOf } from "./requests.ts";

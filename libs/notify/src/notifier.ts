@@ -6,7 +6,7 @@ import {
   formatTime,
 } from "@trireme/api";
 import { type Clock, backoffDelay, errorFrom, isRecord } from "@trireme/base";
-import { CHANNEL_URL_KEY, type Destination, describeDestination, parseDestination } from "@trireme/extensions";
+import { CHANNEL_URL_KEY, type Destination, describeDestination, parseDestination } from "@trireme/contracts";
 import type { Logger } from "@trireme/telemetry";
 import { type Message, NO_MEMORY, type Sent, decide } from "./decide.ts";
 import type { Deliver, DeliverOptions } from "./deliver.ts";

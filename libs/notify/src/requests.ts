@@ -1,7 +1,7 @@
 /** The HTTP request that each service expects. */
 import { createHash, createHmac } from "node:crypto";
 import { formatTime } from "@trireme/api";
-import type { HttpDestination } from "@trireme/extensions";
+import type { HttpDestination } from "@trireme/contracts";
 import type { Letter } from "./letter.ts";
 
 /** Discord accepts 2000 characters. */

@@ -1,6 +1,6 @@
 import { PROJECTBACKUPS, type ProjectBackup } from "@trireme/api";
 import { parseReason, sleep } from "@trireme/base";
-import { BACKUP_TIMEOUT_MS, isFinishedBackup, newBackup } from "@trireme/extensions";
+import { BACKUP_TIMEOUT_MS, isFinishedBackup, newBackup } from "@trireme/contracts";
 import { POLL_MS, reread } from "./follow.ts";
 import { type Api, type Print, problemError } from "./port.ts";
 

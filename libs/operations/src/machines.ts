@@ -17,7 +17,7 @@ import {
   type Secret,
 } from "@trireme/api";
 import { ignoring, pollUntil } from "@trireme/base";
-import { SETTINGS_CONFIGMAP, clusterSettings, holdsVolumes, isUnfenceable } from "@trireme/extensions";
+import { SETTINGS_CONFIGMAP, clusterSettings, holdsVolumes, isUnfenceable } from "@trireme/contracts";
 import { boundVolumesOf } from "@trireme/scheduling";
 import type { Api, Print } from "./port.ts";
 

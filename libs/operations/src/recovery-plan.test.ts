@@ -1,5 +1,5 @@
 import { HOSTNAME_LABEL, type PersistentVolume, type Pod } from "@trireme/api";
-import { BACKED_UP_CONDITION, GENERATION, REPLICATED_CLAIM, SNAPSHOTS } from "@trireme/extensions";
+import { BACKED_UP_CONDITION, GENERATION, REPLICATED_CLAIM, SNAPSHOTS } from "@trireme/contracts";
 import { BIND_COMPLETED } from "@trireme/scheduling";
 import { describe, expect, it } from "vitest";
 import {

@@ -24,7 +24,7 @@ import {
   membershipOf,
   replaceRequestOf,
   standbyNodesOf,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import { type ClusterObjects, claimNamesOf, clusterOf, groupByPods, schedule } from "@trireme/scheduling";
 import { problemError } from "./port.ts";
 import { describeMix, selectSet } from "./restore-plan.ts";

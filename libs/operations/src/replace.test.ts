@@ -1,6 +1,6 @@
 /** Goal: a replacement reports only its own outcome, and overwrites no other request. Method: one fake claim. */
 import type { ProblemError } from "@trireme/base";
-import { REPLACE_REQUEST } from "@trireme/extensions";
+import { REPLACE_REQUEST } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import type { Api, Problem } from "./port.ts";
 import { moveClaims } from "./replace.ts";

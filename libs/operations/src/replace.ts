@@ -8,7 +8,7 @@ import {
   isPodTerminal,
 } from "@trireme/api";
 import { type ErrorReason, hasCode, pollUntil, sleep } from "@trireme/base";
-import { COPY_LABEL, REPLACE_REQUEST, type ReplaceRequest, progressOf, replaceRequestOf } from "@trireme/extensions";
+import { COPY_LABEL, REPLACE_REQUEST, type ReplaceRequest, progressOf, replaceRequestOf } from "@trireme/contracts";
 import { claimNamesOf } from "@trireme/scheduling";
 import { ACCEPT_TIMEOUT_MS, POLL_MS, notAccepted, reread } from "./follow.ts";
 import { type Api, type Print, problemError } from "./port.ts";

@@ -1,5 +1,5 @@
 import { type PersistentVolumeClaim, type ProjectBackup, type ProjectRevision, formatTime } from "@trireme/api";
-import { BACKED_UP_CONDITION, formatSnapshots } from "@trireme/extensions";
+import { BACKED_UP_CONDITION, formatSnapshots } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { backupOfRevision, planRestore, selectSet } from "./restore-plan.ts";
 

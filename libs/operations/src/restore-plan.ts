@@ -8,7 +8,7 @@ import {
   humanDuration,
   parseTime,
 } from "@trireme/api";
-import { VOLUME_ANNOTATIONS, type VolumeSnapshot, snapshotSet, snapshotsOfClaim } from "@trireme/extensions";
+import { VOLUME_ANNOTATIONS, type VolumeSnapshot, snapshotSet, snapshotsOfClaim } from "@trireme/contracts";
 
 const nameOf = ({ metadata }: PersistentVolumeClaim): string => metadata.name;
 

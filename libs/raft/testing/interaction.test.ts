@@ -1,5 +1,5 @@
 import { readdirSync } from "node:fs";
-import { runScript } from "@trireme/testkit";
+import { runScript } from "@trireme/fixtures";
 import { describe, expect, it } from "vitest";
 import { Interaction } from "./interaction.ts";
 

@@ -5,7 +5,7 @@ import { describeConf, describeEntry, describeMessage, describeReady, describeWr
 import { Raft } from "../src/raft.ts";
 import type { ConfOperation, Entry, Message, NodeId, SnapshotMeta, StorageAppend } from "../src/types.ts";
 
-/** The command type of {@link Interaction}, compatible with testkit's ScriptCommand. */
+/** The command type of {@link Interaction}, compatible with ScriptCommand of libs/fixtures. */
 export interface Command {
   readonly name: string;
   readonly positional: readonly string[];

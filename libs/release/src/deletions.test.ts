@@ -1,5 +1,5 @@
 import type { KubeObject } from "@trireme/api";
-import { NAME_LABEL } from "@trireme/extensions";
+import { NAME_LABEL } from "@trireme/contracts";
 import { describe, expect, it } from "vitest";
 import { conflicts } from "./deletions.ts";
 

@@ -8,7 +8,7 @@ import {
   podSpecOf,
 } from "@trireme/api";
 import { type Member, type ProjectVersion, isConverted, orphansOf, usedBy } from "@trireme/compose";
-import { VOLUME_ANNOTATIONS } from "@trireme/extensions";
+import { VOLUME_ANNOTATIONS } from "@trireme/contracts";
 import { ownerOf, selectedObjects, serviceNames } from "./selection.ts";
 
 export const asMember = (object: KubeObject): Member => ({ resource: { kind: object.kind ?? "" }, object });

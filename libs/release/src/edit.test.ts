@@ -8,7 +8,7 @@ import {
   settingsOf,
   withEdit as editVersion,
 } from "@trireme/compose";
-import { COMPOSE_MANAGER, CONFIG_CHECKSUM } from "@trireme/extensions";
+import { COMPOSE_MANAGER, CONFIG_CHECKSUM } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { editRequest } from "./edit.ts";
 import { type Deployed, planOf } from "./plan.ts";

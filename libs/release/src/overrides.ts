@@ -1,6 +1,6 @@
 /** `tri stop` and `tri watch` change workloads in fields that the compose file does not set. A release undoes that. */
 import { type Deployment, type Job, type KubeObject, type Pod, controllerOf, finishedCondition } from "@trireme/api";
-import { STOPPED, isStopped, stopsAfter } from "@trireme/extensions";
+import { STOPPED, isStopped, stopsAfter } from "@trireme/contracts";
 
 /** Prefix of the field managers of `tri watch`. The name of a container follows. */
 export const WATCH_MANAGER = "tri-watch-";

@@ -19,7 +19,7 @@ import {
   projectImageName,
   projectOfImage,
   registryOf,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 
 /** Number of concurrent inspections, as many as a node pulls at once. */
 const PARALLEL = 3;

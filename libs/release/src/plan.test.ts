@@ -1,6 +1,6 @@
 import type { PersistentVolumeClaim } from "@trireme/api";
 import { type Conversion, convert, loadProject } from "@trireme/compose";
-import { COMPOSE_MANAGER, IMPORT_READ_ONLY, IMPORT_STATE, PORT_CONFLICT } from "@trireme/extensions";
+import { COMPOSE_MANAGER, IMPORT_READ_ONLY, IMPORT_STATE, PORT_CONFLICT } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import {
   type Deployed,

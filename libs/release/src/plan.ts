@@ -18,7 +18,7 @@ import {
   isAmong,
   isExternalVolume,
 } from "@trireme/compose";
-import { IMPORT_READ_ONLY, IMPORT_STATE, PORT_CONFLICT, ingressHostsOf } from "@trireme/extensions";
+import { IMPORT_READ_ONLY, IMPORT_STATE, PORT_CONFLICT, ingressHostsOf } from "@trireme/contracts";
 import { asMember, isClaim, leavingMembers, writtenBy } from "./deletions.ts";
 import { watchManagersOf } from "./overrides.ts";
 import { commitOf, isSameVersion } from "./revisions.ts";

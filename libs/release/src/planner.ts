@@ -43,7 +43,7 @@ import {
   SETTINGS_CONFIGMAP,
   clusterSettings,
   defaultPodSecurity,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import { isClaim } from "./deletions.ts";
 import { type Change, type Deployed, type Plan, type ReleaseRequest, createsNamespace, planOf } from "./plan.ts";
 import { desiredState } from "./revisions.ts";

@@ -1,7 +1,7 @@
 import { type KubeObject, type ProjectRevision, jsonEqual } from "@trireme/api";
 import { parseJson } from "@trireme/base";
 import type { ProjectVersion } from "@trireme/compose";
-import { VERSION_OF, VOLUME_ANNOTATIONS } from "@trireme/extensions";
+import { VERSION_OF, VOLUME_ANNOTATIONS } from "@trireme/contracts";
 import { idOf, ownerOf } from "./selection.ts";
 
 /** An entry of a project's history, with its content. */

@@ -1,5 +1,5 @@
 import type { KubeObject } from "@trireme/api";
-import { VOLUME_ANNOTATIONS } from "@trireme/extensions";
+import { VOLUME_ANNOTATIONS } from "@trireme/contracts";
 import { describe, expect, it } from "vitest";
 import { holdingsBefore, recoveryProblems, rollbackProblems, withCurrentClasses } from "./rollback-data.ts";
 

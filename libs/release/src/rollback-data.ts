@@ -9,7 +9,7 @@ import {
   podTemplateOf,
 } from "@trireme/api";
 import { type MountPoint, type ProjectVersion, liveMounts } from "@trireme/compose";
-import { VOLUME_ANNOTATIONS } from "@trireme/extensions";
+import { VOLUME_ANNOTATIONS } from "@trireme/contracts";
 import type { Revision } from "./revisions.ts";
 import { ownerOf } from "./selection.ts";
 

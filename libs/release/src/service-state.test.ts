@@ -1,6 +1,6 @@
 import type { KubeObject } from "@trireme/api";
 import { describe, expect, it } from "vitest";
-import { PRIMARY_LABELS, STANDBYS_LABEL } from "@trireme/extensions";
+import { PRIMARY_LABELS, STANDBYS_LABEL } from "@trireme/contracts";
 import { type Dependents, serviceState } from "./service-state.ts";
 
 describe("serviceState", () => {

@@ -28,7 +28,7 @@ import {
   isPodCompleted,
   isPrimary,
   standbyCountOf,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import { startsFirst, writtenBy } from "./deletions.ts";
 
 /** A service is `waiting` while its dependencies are not up. */

@@ -1,5 +1,5 @@
 import type { Api, KubeObject, Pod } from "@trireme/api";
-import { DEPENDS_ON, ON_SUCCESS, STOPPED } from "@trireme/extensions";
+import { DEPENDS_ON, ON_SUCCESS, STOPPED } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { delaysStop, restartEnded, startWorkloads, stopWorkloads } from "./stop.ts";
 

@@ -14,7 +14,7 @@ import {
 } from "@trireme/api";
 import { ProblemError, ignoring } from "@trireme/base";
 import { isConverted } from "@trireme/compose";
-import { DEPENDS_ON, NAME_LABEL, RESTARTS_WITH, isStopped, parseDependencies } from "@trireme/extensions";
+import { DEPENDS_ON, NAME_LABEL, RESTARTS_WITH, isStopped, parseDependencies } from "@trireme/contracts";
 import { hasEnded, isFinished, startPatch, stopPatch } from "./overrides.ts";
 import { asApplied } from "./planner.ts";
 import { DEFAULT_TIMEOUT_MS } from "./verdict.ts";

@@ -1,7 +1,7 @@
 import { hash, randomBytes } from "node:crypto";
 import { gunzipSync, gzipSync } from "node:zlib";
 import type { Secret } from "@trireme/api";
-import { ADOPTED_REVISIONS } from "@trireme/extensions";
+import { ADOPTED_REVISIONS } from "@trireme/contracts";
 import { expect, test } from "vitest";
 import { type ProjectStore, checkedVersion, decodeVersion, encodeVersion, historyEntries } from "./store.ts";
 

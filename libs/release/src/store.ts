@@ -21,7 +21,7 @@ import {
 } from "@trireme/api";
 import { TriremeError, errorFrom, ignoring, parseJson } from "@trireme/base";
 import type { ProjectVersion } from "@trireme/compose";
-import { ADOPTED_REVISIONS } from "@trireme/extensions";
+import { ADOPTED_REVISIONS } from "@trireme/contracts";
 import { MAX_REVISIONS, type Revision, storedForm } from "./revisions.ts";
 import { idOf } from "./selection.ts";
 import { type Codec, WEB_CODEC } from "./web-codec.ts";

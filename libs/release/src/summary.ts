@@ -31,7 +31,7 @@ import {
   shownImageName,
   standbyCountOf,
   withoutMembers,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import { startsFirst, usesNode, writtenBy } from "./deletions.ts";
 import { KEYS, subjectOf } from "./file-terms.ts";
 import { watchManagersOf } from "./overrides.ts";

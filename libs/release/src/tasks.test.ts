@@ -1,4 +1,4 @@
-import { DEPENDS_ON, VOLUME_ANNOTATIONS } from "@trireme/extensions";
+import { DEPENDS_ON, VOLUME_ANNOTATIONS } from "@trireme/contracts";
 import { describe, expect, it } from "vitest";
 import { type Dependents, serviceState } from "./service-state.ts";
 import { isAwaited, runsAgain } from "./tasks.ts";

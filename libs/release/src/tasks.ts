@@ -1,6 +1,6 @@
 /** Tasks that other services wait for with `service_completed_successfully`, such as migrations. Pure. */
 import { type KubeObject, claimsOf, isFailedJob, podSpecOf, podTemplateOf } from "@trireme/api";
-import { DEPENDS_ON, type Dependency, VOLUME_ANNOTATIONS, parseDependencies } from "@trireme/extensions";
+import { DEPENDS_ON, type Dependency, VOLUME_ANNOTATIONS, parseDependencies } from "@trireme/contracts";
 import { isFinished } from "./overrides.ts";
 
 export const dependenciesOf = (workload: KubeObject): Dependency[] =>

@@ -1,6 +1,6 @@
 import type { Api, Deployment, KubeObject, Pod, Project } from "@trireme/api";
 import { convert, isApplied, loadProject } from "@trireme/compose";
-import { COMPOSE_MANAGER, STOPPED } from "@trireme/extensions";
+import { COMPOSE_MANAGER, STOPPED } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { WATCH_MANAGER } from "./overrides.ts";
 import { type Deployed, type Plan, fileRequest } from "./plan.ts";

@@ -4,7 +4,7 @@
  */
 import { type Ingress, type KubeObject, type ProjectProblem, podSpecOf } from "@trireme/api";
 import { type Conversion, type Member, isAmong, isConverted, isVolume, usedBy } from "@trireme/compose";
-import { VOLUME_ANNOTATIONS, exclusiveVolumes } from "@trireme/extensions";
+import { VOLUME_ANNOTATIONS, exclusiveVolumes } from "@trireme/contracts";
 import { writtenBy } from "./deletions.ts";
 import { ownerOf } from "./selection.ts";
 

@@ -1,4 +1,4 @@
-import { DEPENDS_ON } from "@trireme/extensions";
+import { DEPENDS_ON } from "@trireme/contracts";
 import { describe, expect, it } from "vitest";
 import type { ServiceState } from "./service-state.ts";
 import { type Watched, evaluate, failedServices, isBusy, timeoutOf } from "./verdict.ts";

@@ -1,5 +1,5 @@
 import { type Node, type Pod, isPodTerminal, keyOf } from "@trireme/api";
-import { LOCAL_PATH_ROOT, holdsVolumes } from "@trireme/extensions";
+import { LOCAL_PATH_ROOT, holdsVolumes } from "@trireme/contracts";
 import { type ClusterObjects, type ClusterView, viewOf } from "./cluster-view.ts";
 import { imagesOf } from "./image-locality.ts";
 import { LruCache } from "./lru-cache.ts";

@@ -1,5 +1,5 @@
 import type { CSIDriver, Node, PersistentVolume, Pod } from "@trireme/api";
-import { DETACH_FENCES, FENCED_PODS, FENCING, PART_OF_LABEL } from "@trireme/extensions";
+import { DETACH_FENCES, FENCED_PODS, FENCING, PART_OF_LABEL } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { type Failover, failoverOf } from "./volumes.ts";
 

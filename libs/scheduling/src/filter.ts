@@ -1,5 +1,5 @@
 import type { NodeSelectorRequirement, Taint } from "@trireme/api";
-import type { BudgetResource } from "@trireme/extensions";
+import type { BudgetResource } from "@trireme/contracts";
 import type { NodeState } from "./node-state.ts";
 import type { PodInfo } from "./pod-info.ts";
 

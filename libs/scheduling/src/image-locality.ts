@@ -1,5 +1,5 @@
 import { type Node, type Pod, podImages } from "@trireme/api";
-import { referenceOf } from "@trireme/extensions";
+import { referenceOf } from "@trireme/contracts";
 import type { NodeSet } from "./node-set.ts";
 
 // Kubernetes' range of image sizes: smaller images earn no points, and larger ones earn no more.

@@ -1,6 +1,6 @@
 /** The filters that read only one node and its pods, so that their results can be cached per node. */
 import type { Pod } from "@trireme/api";
-import { BUDGET_RESOURCES, type BudgetResource, type Tenancy, tenancyOf } from "@trireme/extensions";
+import { BUDGET_RESOURCES, type BudgetResource, type Tenancy, tenancyOf } from "@trireme/contracts";
 import type { ClusterView } from "./cluster-view.ts";
 import { type Filter, type Rejection, podKeys, resolvable, unresolvable } from "./filter.ts";
 import { hostPortsOf, isPortFree } from "./host-ports.ts";

@@ -1,4 +1,4 @@
-import { generationOf, isSingleWriter, mayHostMember, membershipIn } from "@trireme/extensions";
+import { generationOf, isSingleWriter, mayHostMember, membershipIn } from "@trireme/contracts";
 import type { ClusterState } from "./cluster-state.ts";
 import type { ClusterView } from "./cluster-view.ts";
 import { type Filter, type Remedy, podKeys, resolvable, unresolvable } from "./filter.ts";

@@ -1,7 +1,7 @@
 import type { Node, PersistentVolume, PersistentVolumeClaim, Pod, StorageClass } from "@trireme/api";
 import { createPrng } from "@trireme/base";
 import { describe, expect, it } from "vitest";
-import { COPY_LABEL, GENERATION, REPLICATED_CLAIM, UPLOAD_FOR } from "@trireme/extensions";
+import { COPY_LABEL, GENERATION, REPLICATED_CLAIM, UPLOAD_FOR } from "@trireme/contracts";
 import { clusterOf, schedule } from "./index.ts";
 
 const node = (name: string, unschedulable = false): Node => ({

@@ -27,7 +27,7 @@ import {
   isSingleWriter,
   isUnfenceable,
   volumeBlockedReason,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import { matchesNodeSelector, matchesTerm } from "./node-affinity.ts";
 import type { ClusterView } from "./cluster-view.ts";
 

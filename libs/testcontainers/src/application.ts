@@ -13,7 +13,7 @@ import {
   podTemplateOf,
 } from "@trireme/api";
 import { errorFrom, pollUntil } from "@trireme/base";
-import { urlsOf } from "@trireme/extensions";
+import { urlsOf } from "@trireme/contracts";
 import type { GrpcClient } from "@trireme/grpc-client";
 import { type Hosts, obstacleOf, servingPods } from "./health.ts";
 import type { Session } from "./session.ts";

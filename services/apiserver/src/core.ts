@@ -1,7 +1,7 @@
 import { type FieldError, RESOURCES } from "@trireme/api";
 import { type AuditPolicy, DEFAULT_AUDIT_POLICY } from "@trireme/api-machinery";
 import type { Clock } from "@trireme/base";
-import type { ClusterSettings } from "@trireme/extensions";
+import type { ClusterSettings } from "@trireme/contracts";
 import type { StoreClient } from "@trireme/store-client";
 import type { Logger } from "@trireme/telemetry";
 import { createAdmission } from "./admission/plugins.ts";

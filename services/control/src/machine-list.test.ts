@@ -1,7 +1,7 @@
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, rmdirSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { ManualClock } from "@trireme/base";
-import { clusterSettings } from "@trireme/extensions";
+import { clusterSettings } from "@trireme/contracts";
 import { silentLogger } from "@trireme/telemetry";
 import { expect, it, onTestFinished } from "vitest";
 import { syncMachineList } from "./machine-list.ts";

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setImmediate } from "node:timers/promises";
 import { ManualClock } from "@trireme/base";
-import type { ServerStatus } from "@trireme/extensions";
+import type { ServerStatus } from "@trireme/contracts";
 import { silentLogger } from "@trireme/telemetry";
 import { afterEach, beforeEach, expect, it } from "vitest";
 import { type OutageParts, OutageReporter } from "./outage.ts";

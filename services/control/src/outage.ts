@@ -17,7 +17,7 @@ import {
 import type { ConnectedApiserver } from "@trireme/apiserver";
 import { repeat, untilNextPeriod } from "@trireme/base";
 import { ELECTION_NAMESPACE, electionLeaseName } from "@trireme/controller";
-import { CLUSTER_CHANNELS, type ClusterStatus, isHeartbeat } from "@trireme/extensions";
+import { CLUSTER_CHANNELS, type ClusterStatus, isHeartbeat } from "@trireme/contracts";
 import { NO_CONTROLLERS, type Outage, lostMajority, rejectedWrites } from "@trireme/health";
 import { writeIfChanged } from "@trireme/machine";
 import { Notifier, type NotifierParts } from "@trireme/notify";

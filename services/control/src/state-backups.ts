@@ -9,7 +9,7 @@ import {
 } from "@trireme/api";
 import type { ConnectedApiserver } from "@trireme/apiserver";
 import { isFuture, systemClock as clock } from "@trireme/base";
-import * as extensions from "@trireme/extensions";
+import * as contracts from "@trireme/contracts";
 import type { Logger } from "@trireme/telemetry";
 import { runBackupJob } from "./backup-job/client.ts";
 import type { ControlConfig } from "./config.ts";
@@ -37,7 +37,7 @@ function outlineOf(source: ConnectedApiserver): string {
   const volumes = source.cached(PERSISTENTVOLUMES, "").map(({ object }) => object as PersistentVolume);
   const others = [...source.cached(PUSHEDIMAGES, ""), ...source.cached(SECRETS, "")];
   return JSON.stringify([
-    volumes.map((volume) => [volume.spec, extensions.hasHadData(volume)]),
+    volumes.map((volume) => [volume.spec, contracts.hasHadData(volume)]),
     others.map(({ revision }) => revision),
   ]);
 }
@@ -50,10 +50,10 @@ export function startStateBackups(config: ControlConfig, apiserver: ConnectedApi
   let outline = "";
   let changedAt = 0;
   const check = async (): Promise<void> => {
-    const { namespace, name } = extensions.SETTINGS_CONFIGMAP;
+    const { namespace, name } = contracts.SETTINGS_CONFIGMAP;
     const settings = apiserver.cached(CONFIGMAPS, `${namespace}/${name}`)[0]?.object as ConfigMap | undefined;
-    if (extensions.clusterSettings(settings?.data)["backup.repository"] === "") return;
-    const recorded = Date.parse(settings?.metadata.annotations?.[extensions.CLUSTER_SAVED] ?? "") || 0;
+    if (contracts.clusterSettings(settings?.data)["backup.repository"] === "") return;
+    const recorded = Date.parse(settings?.metadata.annotations?.[contracts.CLUSTER_SAVED] ?? "") || 0;
     const savedAt = isFuture(recorded, clock.now()) ? 0 : recorded;
     const current = outlineOf(apiserver);
     if (current !== outline && changedAt <= savedAt) changedAt = clock.now();

@@ -11,7 +11,7 @@ import {
   createInformerFactory,
   waitForFreshCaches,
 } from "@trireme/controller";
-import { type ControllerAccount, controllerUser } from "@trireme/extensions";
+import { type ControllerAccount, controllerUser } from "@trireme/contracts";
 import { RetentionClock } from "@trireme/system";
 import type { Page } from "@trireme/telemetry";
 import { AcmeController } from "./network/acme/controller.ts";

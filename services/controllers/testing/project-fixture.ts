@@ -1,6 +1,6 @@
 /** Inputs for the pure steps of the project controller. */
 import type { Deployment, KubeObject, Pod, ProjectRevision, ProjectSpec } from "@trireme/api";
-import { COMPOSE_MANAGER, DEPENDS_ON, NAME_LABEL, WARM_UP_SECONDS } from "@trireme/extensions";
+import { COMPOSE_MANAGER, DEPENDS_ON, NAME_LABEL, WARM_UP_SECONDS } from "@trireme/contracts";
 import type { Baseline, Decision, InRelease, Release } from "../src/workloads/project/release.ts";
 import type { Live } from "../src/workloads/project/verify.ts";
 

@@ -11,7 +11,7 @@ import {
   type StatefulSet,
   isNodeReady,
 } from "@trireme/api";
-import * as x from "@trireme/extensions";
+import * as x from "@trireme/contracts";
 import { type Action, type Decision, decideGeneration } from "../src/storage/generation/decide.ts";
 import { advanceReplacement, record } from "../src/storage/persistentvolume/advance-replacement.ts";
 import {

@@ -28,7 +28,7 @@ import {
   SETTINGS_CONFIGMAP,
   clusterSettings,
   defaultPodSecurity,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import { LiveIdentity } from "@trireme/pki";
 import { type Logger, MetricsServer, type Registry, registryPage } from "@trireme/telemetry";
 import type { DnsConfig } from "./config.ts";

@@ -1,4 +1,4 @@
-import { ALL_PORTS, POD_ADDRESSES } from "@trireme/extensions";
+import { ALL_PORTS, POD_ADDRESSES } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { buildZone, resolve } from "./zone.ts";
 

@@ -1,6 +1,6 @@
 /** The names that Docker gives to containers, for the pods of compose services. Pure. */
 import type { Service } from "@trireme/api";
-import { POD_ADDRESSES } from "@trireme/extensions";
+import { POD_ADDRESSES } from "@trireme/contracts";
 import { isComposeName } from "./networks.ts";
 
 /** A pod that a Service selects. */

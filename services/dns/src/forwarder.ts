@@ -3,7 +3,7 @@ import { createSocket } from "node:dgram";
 import { connect, isIP, isIPv6 } from "node:net";
 import { type Port, parsePort } from "@trireme/api";
 import { ReadBuffer, TriremeError } from "@trireme/base";
-import type { StubDomain } from "@trireme/extensions";
+import type { StubDomain } from "@trireme/contracts";
 import { FairSet } from "@trireme/overload";
 import { ResponseCache } from "./cache.ts";
 import type { Query } from "./message.ts";

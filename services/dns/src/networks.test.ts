@@ -1,5 +1,5 @@
 import type { Service } from "@trireme/api";
-import { NETWORKS } from "@trireme/extensions";
+import { NETWORKS } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { peerLookup } from "./networks.ts";
 

@@ -1,6 +1,6 @@
 /** Networks that compose projects share; see {@link NETWORKS}. Pure. */
 import type { Service } from "@trireme/api";
-import { ALL_PORTS, DNS_ALIASES, NETWORKS, POD_ADDRESSES, networkOwners } from "@trireme/extensions";
+import { ALL_PORTS, DNS_ALIASES, NETWORKS, POD_ADDRESSES, networkOwners } from "@trireme/contracts";
 
 /** Maximum number of aliases, and of networks, of one Service. */
 const MAX_NAMES = 16;

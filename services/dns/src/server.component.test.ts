@@ -4,7 +4,7 @@ import { connect, createServer } from "node:net";
 import type { AddressInfo } from "node:net";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { type Service, parseIpv4, parsePort } from "@trireme/api";
-import type { StubDomain } from "@trireme/extensions";
+import type { StubDomain } from "@trireme/contracts";
 import { createRegistry, silentLogger } from "@trireme/telemetry";
 import { decode, encode } from "dns-packet";
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";

@@ -7,7 +7,7 @@ import { errorFrom, systemClock as clock } from "@trireme/base";
 import { delegatedAuthorizer } from "@trireme/client";
 import { filterServers } from "@trireme/controller";
 import { type Cri, createCri } from "@trireme/cri";
-import { claimKeyOf, hasBackups, isPinnedElsewhere, projectOfNamespace } from "@trireme/extensions";
+import { claimKeyOf, hasBackups, isPinnedElsewhere, projectOfNamespace } from "@trireme/contracts";
 import { findKubeletDir, findVarLog, mountLogs } from "@trireme/machine";
 import { RetentionClock } from "@trireme/system";
 import { type Logger, MetricsServer, type Registry, createRegistry } from "@trireme/telemetry";

@@ -6,7 +6,7 @@ import type { Node, Pod, Service } from "@trireme/api";
 import type { Clock, Cutoff } from "@trireme/base";
 import type { Informer } from "@trireme/controller";
 import { ContentStore, type Cri, watchRuntimeEvents } from "@trireme/cri";
-import { type ClusterSettings, SETTINGS_CONFIGMAP, clusterSettings, isMemberHeartbeat } from "@trireme/extensions";
+import { type ClusterSettings, SETTINGS_CONFIGMAP, clusterSettings, isMemberHeartbeat } from "@trireme/contracts";
 import type { Logger } from "@trireme/telemetry";
 import { cgroupRoots, criFolderOf, findKubeletDir } from "@trireme/machine";
 import { StateFile } from "@trireme/system";

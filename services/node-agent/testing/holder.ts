@@ -1,5 +1,5 @@
 import { type Clock, systemClock } from "@trireme/base";
-import type { BackupOwner } from "@trireme/extensions";
+import type { BackupOwner } from "@trireme/contracts";
 import { Holder } from "@trireme/machine";
 import { checkAgent, createCa, issue } from "@trireme/pki";
 import { MetricsServer, silentLogger } from "@trireme/telemetry";

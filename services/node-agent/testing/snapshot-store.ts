@@ -1,5 +1,5 @@
 import { join } from "node:path";
-import { clusterSettings } from "@trireme/extensions";
+import { clusterSettings } from "@trireme/contracts";
 import { SnapshotStore, type SnapshotStoreOptions } from "../src/storage/repositories/snapshot-store.ts";
 
 /** Returns a store with its cache in `root`, and only the destinations of `changes`. Needs restic and root. */

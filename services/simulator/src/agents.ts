@@ -14,7 +14,7 @@ import type { MemoryApi } from "@trireme/apiserver";
 import { hasCode, sleepOn } from "@trireme/base";
 import { type Bus, heartbeatCodec, heartbeatSubject } from "@trireme/bus";
 import type { ApiClient } from "@trireme/client";
-import { SERVES_GATE } from "@trireme/extensions";
+import { SERVES_GATE } from "@trireme/contracts";
 import type { VirtualTime } from "./virtual-time.ts";
 
 /** Returns the durations of a pod's life in milliseconds. Infinity means that the next stage is never reached. */

@@ -4,7 +4,7 @@ import { TriremeError, parseJson, sleepOn } from "@trireme/base";
 import { eventSubject } from "@trireme/bus";
 import type { ApiClient, ApiObject, ResourceClient, ResourceRef, WatchEvent } from "@trireme/client";
 import { ELECTION_NAMESPACE, type LeaseObject, type LeasePort } from "@trireme/controller";
-import { IMAGE_API_PATH } from "@trireme/extensions";
+import { IMAGE_API_PATH } from "@trireme/contracts";
 import type { PodModel } from "./agents.ts";
 import type { Network } from "./network.ts";
 import type { VirtualProcess } from "./virtual-time.ts";

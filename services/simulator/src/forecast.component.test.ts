@@ -1,7 +1,7 @@
 import { type KubeObject, NODES, PODS, resourceForKind } from "@trireme/api";
 import { createPrng, sleepOn } from "@trireme/base";
 import { FORECAST_RESOURCES, type Forecast, type WhatIf } from "@trireme/controller";
-import { DEPENDS_ON, FENCED_PODS, LOCAL_PATH_ROOT, NAME_LABEL, formatDependencies } from "@trireme/extensions";
+import { DEPENDS_ON, FENCED_PODS, LOCAL_PATH_ROOT, NAME_LABEL, formatDependencies } from "@trireme/contracts";
 import { silentLogger } from "@trireme/telemetry";
 import { describe, expect, it } from "vitest";
 import { SimulatedCluster } from "./cluster.ts";

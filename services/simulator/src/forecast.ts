@@ -21,7 +21,7 @@ import {
   type WhatIf,
   podsToDrain,
 } from "@trireme/controller";
-import { fencedPodsOf, fencingPeriodOf } from "@trireme/extensions";
+import { fencedPodsOf, fencingPeriodOf } from "@trireme/contracts";
 import { silentLogger } from "@trireme/telemetry";
 import { SimulatedCluster } from "./cluster.ts";
 import { estimateFrom } from "./estimates.ts";

@@ -18,7 +18,7 @@ import {
   type StatusResponse,
 } from "@trireme/proto/etcdserverpb/rpc";
 import { rangeOp } from "@trireme/mvcc";
-import { memoryTmpdir, startTickingClock } from "@trireme/testkit";
+import { memoryTmpdir, startTickingClock } from "@trireme/fixtures";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { type Clients, StoreHarness, call } from "../testing/app-harness.ts";
 import type { StoreConfig } from "./config.ts";

@@ -16,7 +16,7 @@ import {
   type SessionResponse,
   SessionServiceClient,
 } from "@trireme/proto/trireme/store/v1/session";
-import { memoryTmpdir, startTickingClock } from "@trireme/testkit";
+import { memoryTmpdir, startTickingClock } from "@trireme/fixtures";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { type Clients, StoreHarness, call } from "../testing/app-harness.ts";
 import type { StoreApp } from "./app.ts";

@@ -21,7 +21,7 @@ import { createHash } from "node:crypto";
 import { once } from "node:events";
 import { type AddressInfo, connect as connectTcp, createServer } from "node:net";
 import { pipeline } from "node:stream";
-import { memoryTmpdir, startTickingClock } from "@trireme/testkit";
+import { memoryTmpdir, startTickingClock } from "@trireme/fixtures";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { type Clients, StoreHarness, call } from "../testing/app-harness.ts";
 import type { StoreApp } from "./app.ts";

@@ -1,6 +1,6 @@
 import { issue } from "@trireme/pki";
 import { createStoreClient } from "@trireme/store-client";
-import { memoryTmpdir, startTickingClock } from "@trireme/testkit";
+import { memoryTmpdir, startTickingClock } from "@trireme/fixtures";
 import { expect, it, onTestFinished } from "vitest";
 import { StoreHarness } from "../testing/app-harness.ts";
 

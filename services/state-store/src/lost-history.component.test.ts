@@ -2,7 +2,7 @@
 import { cpSync, renameSync, rmSync } from "node:fs";
 import { issue } from "@trireme/pki";
 import { type StoreClient, createStoreClient } from "@trireme/store-client";
-import { memoryTmpdir, startTickingClock } from "@trireme/testkit";
+import { memoryTmpdir, startTickingClock } from "@trireme/fixtures";
 import { beforeEach, expect, it, onTestFinished } from "vitest";
 import { StoreHarness } from "../testing/app-harness.ts";
 import type { StoreConfig } from "./config.ts";

@@ -1,4 +1,4 @@
-import { memoryTmpdir, startTickingClock } from "@trireme/testkit";
+import { memoryTmpdir, startTickingClock } from "@trireme/fixtures";
 import { expect, it, onTestFinished } from "vitest";
 import { StoreHarness } from "../testing/app-harness.ts";
 

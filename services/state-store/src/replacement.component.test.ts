@@ -8,7 +8,7 @@ import { REPLACEMENTS_FILE, STORE_DAMAGE_FILE } from "@trireme/base";
 import { rangeOp } from "@trireme/mvcc";
 import { issue } from "@trireme/pki";
 import { AlarmRequest_AlarmAction, AlarmType, PutRequest } from "@trireme/proto/etcdserverpb/rpc";
-import { memoryTmpdir, startTickingClock } from "@trireme/testkit";
+import { memoryTmpdir, startTickingClock } from "@trireme/fixtures";
 import { afterAll, beforeAll, beforeEach, expect, it } from "vitest";
 import { StoreHarness, call } from "../testing/app-harness.ts";
 import type { StoreConfig } from "./config.ts";

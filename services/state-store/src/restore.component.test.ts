@@ -14,7 +14,7 @@ import {
 } from "@trireme/proto/etcdserverpb/rpc";
 import { silentLogger } from "@trireme/telemetry";
 import { RESTORE_REVISION_BUMP } from "@trireme/mvcc";
-import { memoryTmpdir, startTickingClock } from "@trireme/testkit";
+import { memoryTmpdir, startTickingClock } from "@trireme/fixtures";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { type Clients, StoreHarness, call } from "../testing/app-harness.ts";
 import type { StoreConfig } from "./config.ts";

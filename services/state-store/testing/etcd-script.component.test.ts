@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import path from "node:path";
 import { credentials } from "@grpc/grpc-js";
 import { ClusterClient, KVClient, LeaseClient, MaintenanceClient, WatchClient } from "@trireme/proto/etcdserverpb/rpc";
-import { type ScriptCommand, memoryTmpdir, rewriteScript, runScript, startTickingClock } from "@trireme/testkit";
+import { type ScriptCommand, memoryTmpdir, rewriteScript, runScript, startTickingClock } from "@trireme/fixtures";
 import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
 import { type Clients, StoreHarness, call } from "./app-harness.ts";
 import { EtcdScript } from "./etcd-script.ts";

@@ -4,7 +4,7 @@ import { sleep } from "@trireme/base";
 import * as rpc from "@trireme/proto/etcdserverpb/rpc";
 import { type Clients, call } from "./app-harness.ts";
 
-/** The command type of {@link EtcdScript}, compatible with testkit's ScriptCommand. */
+/** The command type of {@link EtcdScript}, compatible with ScriptCommand of libs/fixtures. */
 export interface EtcdCommand {
   readonly name: string;
   readonly positional: readonly string[];

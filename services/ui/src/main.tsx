@@ -1,6 +1,6 @@
 import { QueryClientProvider } from "@tanstack/react-query";
 import { Outlet, RouterProvider, createRootRoute, createRoute, createRouter, useParams } from "@tanstack/react-router";
-import { UI_PATH } from "@trireme/extensions";
+import { UI_PATH } from "@trireme/contracts";
 import type { ReactNode } from "react";
 import { createRoot } from "react-dom/client";
 import { queries } from "./api/access.ts";

@@ -2,7 +2,7 @@
 import { readFileSync } from "node:fs";
 import { loadavg } from "node:os";
 import { sleep } from "@trireme/base";
-import { freshCopyOf } from "@trireme/extensions";
+import { freshCopyOf } from "@trireme/contracts";
 import { cachedStatus, getJson, isReady, livePods, status, triOk } from "../../e2e/cluster.ts";
 import { expectThat, within } from "../../e2e/process.ts";
 import type { MemberWriters } from "./members.ts";

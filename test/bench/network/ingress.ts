@@ -5,7 +5,7 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { type Ingress, parseIpv4 } from "@trireme/api";
 import { systemClock } from "@trireme/base";
-import { clusterSettings } from "@trireme/extensions";
+import { clusterSettings } from "@trireme/contracts";
 import { IngressProxy, type IngressProxyOptions } from "@trireme/node-agent";
 import { silentLogger } from "@trireme/telemetry";
 

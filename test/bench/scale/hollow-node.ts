@@ -6,7 +6,7 @@ import { type Clock, systemClock } from "@trireme/base";
 import { type StreamMessage, streamCodec } from "@trireme/bus";
 import type { ApiObject } from "@trireme/client";
 import type { Cri } from "@trireme/cri";
-import { SETTINGS_CONFIGMAP } from "@trireme/extensions";
+import { SETTINGS_CONFIGMAP } from "@trireme/contracts";
 import { type JoinOptions, type Machine, PORTS, joinCluster } from "@trireme/machine";
 import { type Logger, createRegistry } from "@trireme/telemetry";
 import { ObjectStore } from "../../../libs/controller/src/object-store.ts";

@@ -13,7 +13,7 @@ import {
 } from "@trireme/api";
 import { sleep } from "@trireme/base";
 import { type Informer, createInformerFactory } from "@trireme/controller";
-import { SETTINGS_CONFIGMAP } from "@trireme/extensions";
+import { SETTINGS_CONFIGMAP } from "@trireme/contracts";
 import { createLogger } from "@trireme/telemetry";
 import { type Access, createAccess } from "../../../services/cli/src/access/access.ts";
 import { createToken } from "../../../services/cli/src/access/tokens.ts";

@@ -4,7 +4,7 @@
  */
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { IMAGE_API_PATH } from "@trireme/extensions";
+import { IMAGE_API_PATH } from "@trireme/contracts";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { helloImages } from "../../../deploy/images/hello.ts";
 import { type Image, digestOf, imageDigest, layerOf, packImages } from "../../../deploy/images/image.ts";

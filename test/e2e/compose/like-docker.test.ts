@@ -5,7 +5,7 @@ import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { BUSYBOX_IMAGE } from "@trireme/extensions";
+import { BUSYBOX_IMAGE } from "@trireme/contracts";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { CLUSTER, ROOT, ensureCluster, kubectl, leaveNamespace } from "../cluster.ts";
 import { eventually, must } from "../process.ts";

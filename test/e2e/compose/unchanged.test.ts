@@ -5,7 +5,7 @@
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { BUSYBOX_IMAGE } from "@trireme/extensions";
+import { BUSYBOX_IMAGE } from "@trireme/contracts";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { ensureCluster, getJson, kubectl, leaveNamespace, tri, triOk } from "../cluster.ts";
 

@@ -3,7 +3,7 @@
  * boots with its clock 40 days ahead, and whose clock is then stepped back.
  */
 import { pollUntil } from "@trireme/base";
-import { BUSYBOX_IMAGE } from "@trireme/extensions";
+import { BUSYBOX_IMAGE } from "@trireme/contracts";
 import { afterAll, expect, it } from "vitest";
 import { type Any, ownCluster } from "../cluster.ts";
 

@@ -8,7 +8,7 @@ import { mkdirSync, mkdtempSync, renameSync, rmSync, statfsSync, writeFileSync }
 import { availableParallelism, tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { sleep } from "@trireme/base";
-import { type Pebble, startPebble } from "@trireme/testkit";
+import { type Pebble, startPebble } from "@trireme/fixtures";
 import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished, vi } from "vitest";
 import { attachDisk } from "@trireme/cli";
 import { fetchText, openLoop } from "../http.ts";

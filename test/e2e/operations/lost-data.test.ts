@@ -5,7 +5,7 @@
 import { mkdirSync, mkdtempSync, readFileSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { CLUSTER_SAVED } from "@trireme/extensions";
+import { CLUSTER_SAVED } from "@trireme/contracts";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { CLUSTER, ROOT } from "../cluster.ts";
 import { type Finished, must, run, within } from "../process.ts";

@@ -5,7 +5,7 @@
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, statfsSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { BUSYBOX_IMAGE, SETTINGS_CONFIGMAP } from "@trireme/extensions";
+import { BUSYBOX_IMAGE, SETTINGS_CONFIGMAP } from "@trireme/contracts";
 import { readLivePid } from "@trireme/machine";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { CLUSTER, ROOT } from "../cluster.ts";

@@ -5,7 +5,7 @@
 import { mkdtempSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { BUSYBOX_IMAGE } from "@trireme/extensions";
+import { BUSYBOX_IMAGE } from "@trireme/contracts";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { CLUSTER, ROOT, kubectlPath } from "../cluster.ts";
 import { must, within } from "../process.ts";

@@ -16,7 +16,7 @@ import {
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { CONFIGMAPS, type ConfigMap, NODES, type Node, PODS, type Pod, SECRETS, type Secret } from "@trireme/api";
-import { isAgentRestarting } from "@trireme/extensions";
+import { isAgentRestarting } from "@trireme/contracts";
 import { findProgram, systemPath } from "@trireme/machine";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { extractRelease, lastRelease } from "../../last-release.ts";

@@ -6,7 +6,7 @@
 import { type ChildProcessByStdio, spawn } from "node:child_process";
 import { type Interface, createInterface } from "node:readline";
 import type { Readable, Writable } from "node:stream";
-import { type Attack, type StreamAttack, attackWithConnections, attackWithStreams } from "@trireme/testkit";
+import { type Attack, type StreamAttack, attackWithConnections, attackWithStreams } from "@trireme/fixtures";
 
 /** The target of the attacks and their credentials. */
 export interface AttackPlan {

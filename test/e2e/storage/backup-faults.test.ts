@@ -8,7 +8,7 @@ import { mkdirSync, mkdtempSync, readFileSync, readdirSync, readlinkSync, rmSync
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { sleep } from "@trireme/base";
-import { finishedBackups, isFinishedBackup, snapshotsOf } from "@trireme/extensions";
+import { finishedBackups, isFinishedBackup, snapshotsOf } from "@trireme/contracts";
 import { cgroupRoots, processesIn, signalProcess } from "@trireme/machine";
 import { afterAll, afterEach, beforeAll, expect, it } from "vitest";
 import {

@@ -7,7 +7,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { HOSTNAME_LABEL, type PersistentVolume, isNodeReady } from "@trireme/api";
-import { type FreshCopy, freshCopyOf, snapshotsOf } from "@trireme/extensions";
+import { type FreshCopy, freshCopyOf, snapshotsOf } from "@trireme/contracts";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { type Any, CLUSTER, HELLO, ownCluster } from "../cluster.ts";
 import { expectThat, must, within } from "../process.ts";

@@ -6,7 +6,7 @@ import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync 
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { internalIpv4 } from "@trireme/api";
-import { REPOSITORIES_PATH, REPOSITORY_PASSWORD_PATH, RESTORED_FROM } from "@trireme/extensions";
+import { REPOSITORIES_PATH, REPOSITORY_PASSWORD_PATH, RESTORED_FROM } from "@trireme/contracts";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import {
   CLUSTER,

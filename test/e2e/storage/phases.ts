@@ -1,6 +1,6 @@
 import { spawn } from "node:child_process";
 import { createInterface } from "node:readline";
-import type { Replacement } from "@trireme/extensions";
+import type { Replacement } from "@trireme/contracts";
 import { onTestFinished } from "vitest";
 import { kubeconfig, kubectlPath } from "../cluster.ts";
 

@@ -7,7 +7,7 @@ import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { REPLACE_REQUEST, phaseRule } from "@trireme/extensions";
+import { REPLACE_REQUEST, phaseRule } from "@trireme/contracts";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import {
   CLUSTER,

@@ -6,7 +6,7 @@
 import { mkdtempSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { BUSYBOX_IMAGE } from "@trireme/extensions";
+import { BUSYBOX_IMAGE } from "@trireme/contracts";
 import type { Browser, Locator } from "playwright-core";
 import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
 import { BROWSERS, launchBrowser } from "../browser.ts";

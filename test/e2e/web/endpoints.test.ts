@@ -7,7 +7,7 @@ import type { IncomingMessage } from "node:http";
 import { request } from "node:https";
 import { text } from "node:stream/consumers";
 import type { TLSSocket } from "node:tls";
-import { CLUSTER_PATH, type ClusterStatus, SESSIONS_PATH } from "@trireme/extensions";
+import { CLUSTER_PATH, type ClusterStatus, SESSIONS_PATH } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { ensureCluster, settledStatus, tri, triOk } from "../cluster.ts";
 import { eventually } from "../process.ts";

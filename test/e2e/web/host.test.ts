@@ -4,7 +4,7 @@
  */
 import { request } from "node:https";
 import { text } from "node:stream/consumers";
-import { type Pebble, startPebble } from "@trireme/testkit";
+import { type Pebble, startPebble } from "@trireme/fixtures";
 import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
 import { BROWSERS, launchBrowser } from "../browser.ts";
 import { applyText, ensureCluster, kubectl, tri, triOk } from "../cluster.ts";

@@ -2,7 +2,7 @@
  * Goal: a person can find a failure in the web interface, see its cause and undo it; safely, and with the keyboard alone.
  * Method: Chromium on the local cluster. The steps that follow the story use only keys, and axe checks every page.
  */
-import { BUSYBOX_IMAGE } from "@trireme/extensions";
+import { BUSYBOX_IMAGE } from "@trireme/contracts";
 import type { Browser, Locator, Page } from "playwright-core";
 import { afterAll, afterEach, beforeAll, expect, it } from "vitest";
 import { launchBrowser } from "../browser.ts";

@@ -2,7 +2,7 @@
  * Goal: the page only requests a release, and gets the same one as the command line. Method: Chromium deploys versions
  * of one project, in order, while its site receives 100 requests per second.
  */
-import { BUSYBOX_IMAGE } from "@trireme/extensions";
+import { BUSYBOX_IMAGE } from "@trireme/contracts";
 import type { Browser, Locator } from "playwright-core";
 import { afterAll, afterEach, beforeAll, beforeEach, expect, it } from "vitest";
 import { launchBrowser } from "../browser.ts";

@@ -1,5 +1,5 @@
 /** The projects that the tests and the screenshots of the web interface show. */
-import { BUSYBOX_IMAGE, NAME_LABEL, PART_OF_LABEL } from "@trireme/extensions";
+import { BUSYBOX_IMAGE, NAME_LABEL, PART_OF_LABEL } from "@trireme/contracts";
 import { applyText, freshNamespace, kubectl, livePods } from "../cluster.ts";
 import { eventually, expectThat } from "../process.ts";
 

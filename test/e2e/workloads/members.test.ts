@@ -7,7 +7,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type HealthReport, type Pod, isPodReady } from "@trireme/api";
 import { sleep } from "@trireme/base";
-import { isPrimary } from "@trireme/extensions";
+import { isPrimary } from "@trireme/contracts";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { CLUSTER, ROOT } from "../cluster.ts";
 import { buildPostgresImages } from "../postgres/build.ts";

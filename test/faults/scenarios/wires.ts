@@ -1,5 +1,5 @@
 import { sleep } from "@trireme/base";
-import { startTickingClock } from "@trireme/testkit";
+import { startTickingClock } from "@trireme/fixtures";
 import { must } from "../../guarantees/violation.ts";
 import type { Member } from "../member.ts";
 import type { Scenario } from "../scenario.ts";

@@ -64,7 +64,7 @@
     - it: no claim that it has not created
       code: "|| !claim.metadata.name.startsWith(PREFIX)"
       without: ""
-- file: libs/extensions/src/volumes/deleted-volumes.ts
+- file: libs/contracts/src/volumes/deleted-volumes.ts
   destroys: the CSI volume of a deleted claim
   test: services/controllers/src/storage/persistentvolume/driver-volumes.test.ts
   guards:

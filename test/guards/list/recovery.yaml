@@ -98,7 +98,7 @@
     - it: continues the volumes of a pod together
       code: "group.every(mayContinue)"
       without: "group.some(mayContinue)"
-- file: libs/extensions/src/volumes/max-loss.ts
+- file: libs/contracts/src/volumes/max-loss.ts
   destroys: what was written to a volume after its last copy
   test: services/controllers/src/storage/restore/failover.test.ts
   guards:

@@ -28,7 +28,7 @@ export const BUGS: readonly Bug<ProfileName>[] = [
   bug("replace a pod before it is fenced", "stalls", NODE, "msUntilFenced <= 0", "true"),
   bug("ignore the announced fencing period", "stalls", FENCING, "fencingPeriodOf(node)", "12_000"),
   bug("replace a pod that its agent does not fence", "stalls", NODE, 'announced.includes(metadata.uid ?? "")', "true"),
-  bug("trust every detach", "stalls", "extensions/src/volumes/access.ts", "CLOUD_DISKS.has(csi.driver)", "true"),
+  bug("trust every detach", "stalls", "contracts/src/volumes/access.ts", "CLOUD_DISKS.has(csi.driver)", "true"),
   bug("trust the kill of a writer", "stalls", NODE, 'volumeFence(pod) !== "impossible"', "true"),
   bug("take the removal of a node for a power-off", "stalls", NODE, 'volumeFence(pod) ?? "complete"', '"complete"'),
   bug("remove a pod before its detach", "stalls", FAILOVER, "return isAttached ?", "return false ?"),

@@ -1,5 +1,5 @@
 import * as api from "@trireme/api";
-import { DETACH_FENCES, FENCED_PODS, OUT_OF_SERVICE, fencedPodsValue } from "@trireme/extensions";
+import { DETACH_FENCES, FENCED_PODS, OUT_OF_SERVICE, fencedPodsValue } from "@trireme/contracts";
 import type { Action, User } from "./action.ts";
 import { CSI, DISK, Disk, type DiskOptions } from "./disk.ts";
 import { NAMESPACE, appOf, isActive } from "./state.ts";

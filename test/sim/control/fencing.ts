@@ -1,5 +1,5 @@
 import { NODES, type Node } from "@trireme/api";
-import { FENCED_PODS, fencedPodsValue, outageOf } from "@trireme/extensions";
+import { FENCED_PODS, fencedPodsValue, outageOf } from "@trireme/contracts";
 import type { Action } from "./action.ts";
 import { type State, appOf, isServing } from "./state.ts";
 

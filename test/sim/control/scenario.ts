@@ -2,7 +2,7 @@ import * as api from "@trireme/api";
 import type { KubeObject, Resource } from "@trireme/api";
 import { type Prng, hasCode } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
-import * as extensions from "@trireme/extensions";
+import * as contracts from "@trireme/contracts";
 import type { Action, User } from "./action.ts";
 import { DISK } from "./disk.ts";
 import { Failover, TWISTS } from "./failover.ts";
@@ -33,7 +33,7 @@ export async function createFixtures(client: ApiClient): Promise<void> {
       metadata: {
         name,
         labels: { "kubernetes.io/hostname": name },
-        annotations: { [extensions.LOCAL_PATH_ROOT]: "/volumes" },
+        annotations: { [contracts.LOCAL_PATH_ROOT]: "/volumes" },
       },
       status: {
         capacity,

@@ -10,7 +10,7 @@ import {
   valueAt,
 } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
-import { COMPOSE_MANAGER, UNDO_MANAGER, isConvertedOver } from "@trireme/extensions";
+import { COMPOSE_MANAGER, UNDO_MANAGER, isConvertedOver } from "@trireme/contracts";
 import { compare } from "./compare.ts";
 import { atomicPaths, checkDistinct, fieldElement, fieldsWithin, formatPath, objectShape } from "./field-set.ts";
 import { type FieldTree, LEAF, difference, intersection, isEmpty, pathsIn, sameTree, union } from "./field-tree.ts";

@@ -3,7 +3,7 @@
  * request size limit must be processed or rejected quickly. The time limit is generous to allow for busy machines;
  * without the server's limits, these cases take minutes.
  */
-import { inLinearTime } from "@trireme/testkit";
+import { inLinearTime } from "@trireme/fixtures";
 import { describe, expect, it } from "vitest";
 import { compileSchema } from "./compile.ts";
 import { applySchemaDefaults } from "./defaults.ts";

@@ -8,7 +8,7 @@ import {
   type AuditObjectRef,
   type AuditStage,
   MEMBERS_GROUP,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import { type Shape, checkChoice, checkShape } from "./shape.ts";
 
 interface GroupResources {

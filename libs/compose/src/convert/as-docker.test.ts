@@ -1,5 +1,5 @@
 import { type Deployment, type NetworkPolicy, PIDS_LIMIT, type Service, TMPFS_OPTIONS } from "@trireme/api";
-import * as x from "@trireme/extensions";
+import * as x from "@trireme/contracts";
 import { describe, expect, it } from "vitest";
 import { projectOf } from "../../testing/project.ts";
 import { type ConvertOptions, convert, convertPorts, describeNetworkChange, publishedFor } from "../index.ts";

@@ -1,4 +1,4 @@
-import { BACKUP_HOOKS, commandWithUsers } from "@trireme/extensions";
+import { BACKUP_HOOKS, commandWithUsers } from "@trireme/contracts";
 import { splitWords } from "../load/short-syntax.ts";
 import { dnsLabel } from "../names.ts";
 import type { Value } from "../value.ts";

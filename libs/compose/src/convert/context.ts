@@ -15,7 +15,7 @@ import {
 } from "@trireme/api";
 import { applyDefaults, validateBuiltIn } from "@trireme/api-machinery";
 import { assert, parseJson } from "@trireme/base";
-import { LOOPBACK, NAME_LABEL, PART_OF_LABEL, PRIMARY_LABELS, type Standbys } from "@trireme/extensions";
+import { LOOPBACK, NAME_LABEL, PART_OF_LABEL, PRIMARY_LABELS, type Standbys } from "@trireme/contracts";
 import type { ConvertOptions, ImageInfo, NodeFolder, ProjectVolume } from "../conversion.ts";
 import type { Project } from "../load/load.ts";
 import type { Value } from "../value.ts";

@@ -1,5 +1,5 @@
 import type { Deployment } from "@trireme/api";
-import { ALL_PORTS, DEPENDS_ON, DNS_ALIASES } from "@trireme/extensions";
+import { ALL_PORTS, DEPENDS_ON, DNS_ALIASES } from "@trireme/contracts";
 import { describe, expect, it } from "vitest";
 import { projectOf } from "../../testing/project.ts";
 import { type ConvertOptions, convert } from "../index.ts";

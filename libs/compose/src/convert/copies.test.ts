@@ -1,6 +1,6 @@
 /** Goal: a copy admits what a compose file converts to, and has its own host name. Method: examples. */
 import { type KubeObject, podSpecOf, podTemplateOf } from "@trireme/api";
-import { adaptedToCopy, copyPodProblem, skipsVerification } from "@trireme/extensions";
+import { adaptedToCopy, copyPodProblem, skipsVerification } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { projectOf } from "../../testing/project.ts";
 import { convert } from "./convert.ts";

@@ -1,5 +1,5 @@
 import type { Container, Volume } from "@trireme/api";
-import { DEPENDS_ON, DEPENDS_ON_CONTAINER, type Dependency, NAME_LABEL, formatDependencies } from "@trireme/extensions";
+import { DEPENDS_ON, DEPENDS_ON_CONTAINER, type Dependency, NAME_LABEL, formatDependencies } from "@trireme/contracts";
 import type { WorkloadKind } from "../conversion.ts";
 import type { Project } from "../load/load.ts";
 import { checksum, sortedByKey } from "../names.ts";

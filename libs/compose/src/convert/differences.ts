@@ -1,4 +1,4 @@
-import { ON_FAILURE, ON_SUCCESS } from "@trireme/extensions";
+import { ON_FAILURE, ON_SUCCESS } from "@trireme/contracts";
 import type { Context, Service } from "./context.ts";
 import { writesAlone } from "./workload.ts";
 

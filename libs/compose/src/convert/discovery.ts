@@ -1,5 +1,5 @@
 import type { PodSpec } from "@trireme/api";
-import { ALL_PORTS, DNS_ALIASES, HOST_GATEWAY, POD_ADDRESSES, POD_FQDN, POD_HOSTNAME } from "@trireme/extensions";
+import { ALL_PORTS, DNS_ALIASES, HOST_GATEWAY, POD_ADDRESSES, POD_FQDN, POD_HOSTNAME } from "@trireme/contracts";
 import { MAX_PORTS } from "../load/short-syntax.ts";
 import { dnsLabel, serviceName } from "../names.ts";
 import type { Value } from "../value.ts";

@@ -7,7 +7,7 @@ import {
   controllerOf,
   podSpecOf,
 } from "@trireme/api";
-import { ORPHANED_VOLUME, VOLUME_ANNOTATIONS } from "@trireme/extensions";
+import { ORPHANED_VOLUME, VOLUME_ANNOTATIONS } from "@trireme/contracts";
 import type { ConvertOptions, NodeFolder, Storage } from "../conversion.ts";
 import { isWithin } from "../files.ts";
 

@@ -1,5 +1,5 @@
 import { type Deployment, type Service, ULIMITS } from "@trireme/api";
-import { DEVICES, HOST_IP, NETWORKS } from "@trireme/extensions";
+import { DEVICES, HOST_IP, NETWORKS } from "@trireme/contracts";
 import { describe, expect, it } from "vitest";
 import { projectOf } from "../../testing/project.ts";
 import { convert } from "../index.ts";

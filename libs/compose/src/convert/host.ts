@@ -1,6 +1,6 @@
 /** The keys that reach into the node: devices, ulimits and sysctls. Pod Security decides whether a project may use them. */
 import { ULIMITS, ULIMIT_NAMES, type Ulimit, type VolumeMount, formatUlimits, safeSysctls } from "@trireme/api";
-import { BUSYBOX_IMAGE, DEVICES } from "@trireme/extensions";
+import { BUSYBOX_IMAGE, DEVICES } from "@trireme/contracts";
 import type { Value } from "../value.ts";
 import { type Context, type Service, hasHostAccess } from "./context.ts";
 import { literal } from "./environment.ts";

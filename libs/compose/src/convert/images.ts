@@ -1,5 +1,5 @@
 import { ownValue } from "@trireme/base";
-import { DATABASES, MAX_STANDBYS, MIN_STANDBYS, isDatabaseImage, isImageName, repositoryOf } from "@trireme/extensions";
+import { DATABASES, MAX_STANDBYS, MIN_STANDBYS, isDatabaseImage, isImageName, repositoryOf } from "@trireme/contracts";
 import type { Build, ServiceImage } from "../conversion.ts";
 import { baseName, resolvePath } from "../files.ts";
 import { type Value, definitionOf } from "../value.ts";

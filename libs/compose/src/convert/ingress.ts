@@ -1,5 +1,5 @@
 import { type Ingress, type KubeObject, podSpecOf, toBase64 } from "@trireme/api";
-import { HOST_VARIABLE, HTPASSWD_KEY, NGINX_PREFIX, PROXY_PREFIX } from "@trireme/extensions";
+import { HOST_VARIABLE, HTPASSWD_KEY, NGINX_PREFIX, PROXY_PREFIX } from "@trireme/contracts";
 import { checksum, sortedByKey } from "../names.ts";
 import type { Context, Service } from "./context.ts";
 import { containerPorts } from "./ports.ts";

@@ -1,5 +1,5 @@
 /** Networks that a project shares with others, balancing, and fixed addresses. */
-import { LOAD_BALANCING, NETWORKS, NETWORK_LABEL } from "@trireme/extensions";
+import { LOAD_BALANCING, NETWORKS, NETWORK_LABEL } from "@trireme/contracts";
 import { dnsLabel } from "../names.ts";
 import { type Value, definitionOf } from "../value.ts";
 import type { Context, Service } from "./context.ts";

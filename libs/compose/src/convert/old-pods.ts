@@ -1,6 +1,6 @@
 /** Keeps the pods of a release working while the objects that they share with the next release change. */
 import type { Service, Volume } from "@trireme/api";
-import { FILES_CHECKSUM, NAME_LABEL, TARGET_PORT } from "@trireme/extensions";
+import { FILES_CHECKSUM, NAME_LABEL, TARGET_PORT } from "@trireme/contracts";
 import { checksum } from "../names.ts";
 import type { Context, Draft } from "./context.ts";
 

@@ -1,5 +1,5 @@
 import { type KubeObject, type NetworkPolicy, labelSelectorMatches } from "@trireme/api";
-import { ENFORCE_LABEL, NAME_LABEL } from "@trireme/extensions";
+import { ENFORCE_LABEL, NAME_LABEL } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { projectOf } from "../../testing/project.ts";
 import { type Storage, convert } from "../index.ts";

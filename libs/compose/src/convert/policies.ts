@@ -11,7 +11,7 @@ import {
   REACHES_PROJECTS,
   STANDBYS_LABEL,
   networkOwners,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import { dnsLabel, serviceName } from "../names.ts";
 import type { Context, Service } from "./context.ts";
 import { networkOwner } from "./dependencies.ts";

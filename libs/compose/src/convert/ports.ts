@@ -9,7 +9,7 @@ import {
   isLoopback,
   isUnavailable,
   overlaps,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import type { PublishedPort } from "../conversion.ts";
 import { MAX_PORTS, portRange } from "../load/short-syntax.ts";
 import { checksum, dnsLabel } from "../names.ts";

@@ -1,6 +1,6 @@
 /** Readiness comes from the file's healthcheck, else from the image's, else from the ports that clients connect to. */
 import { HEALTH_PROBE, type Probe } from "@trireme/api";
-import { PROBE_PORTS, SERVE_UNREADY, START_SECONDS, parseSiteCheck } from "@trireme/extensions";
+import { PROBE_PORTS, SERVE_UNREADY, START_SECONDS, parseSiteCheck } from "@trireme/contracts";
 import { MAX_PORTS } from "../load/short-syntax.ts";
 import { type Context, type Service, assign } from "./context.ts";
 import { awaitedConditions } from "./dependencies.ts";

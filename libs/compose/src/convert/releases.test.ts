@@ -1,5 +1,5 @@
 import { HEALTH_PROBE, type Deployment } from "@trireme/api";
-import { ON_SUCCESS, PROBE_PORTS, SERVE_UNREADY, START_SECONDS } from "@trireme/extensions";
+import { ON_SUCCESS, PROBE_PORTS, SERVE_UNREADY, START_SECONDS } from "@trireme/contracts";
 import { describe, expect, it } from "vitest";
 import { projectOf } from "../../testing/project.ts";
 import { type ImageInfo, convert } from "../index.ts";

@@ -1,5 +1,5 @@
 import { type Container, PIDS_LIMIT } from "@trireme/api";
-import { RUN_AS_USERNAME } from "@trireme/extensions";
+import { RUN_AS_USERNAME } from "@trireme/contracts";
 import { type Context, type Service, assign, hasHostAccess } from "./context.ts";
 
 type SecurityContext = NonNullable<Container["securityContext"]>;

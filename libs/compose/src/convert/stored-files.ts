@@ -1,6 +1,6 @@
 /** Files that are stored in ConfigMaps and Secrets. */
 import { type Volume, type VolumeMount, toBase64 } from "@trireme/api";
-import { VERSION_OF } from "@trireme/extensions";
+import { VERSION_OF } from "@trireme/contracts";
 import { type Files, baseName, resolvePath } from "../files.ts";
 import { readFile } from "../load/load.ts";
 import { checksum, dnsLabel } from "../names.ts";

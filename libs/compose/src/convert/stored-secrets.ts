@@ -1,6 +1,6 @@
 /** Connects the pods of a project to the Secrets that exist in its namespace. */
 import { type Container, type EnvVar, type KubeObject, type PodSpec, type Secret, podSpecOf } from "@trireme/api";
-import { PART_OF_LABEL, VERSION_OF, hookSteps, isMemberVariable } from "@trireme/extensions";
+import { PART_OF_LABEL, VERSION_OF, hookSteps, isMemberVariable } from "@trireme/contracts";
 import { ComposeError } from "../error.ts";
 import type { Project } from "../load/load.ts";
 import { MARKER, type StoredSecret, markedNames, markerOf } from "../load/stored-secrets.ts";

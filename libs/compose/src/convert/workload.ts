@@ -10,7 +10,7 @@ import {
   WRITERS,
   withMembers,
   writtenVolumes,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import { type StatefulSet } from "@trireme/api";
 import type { WorkloadKind } from "../conversion.ts";
 import { checksum } from "../names.ts";

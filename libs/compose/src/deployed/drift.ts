@@ -36,7 +36,7 @@ import {
   SECRET_LABEL,
   STOPPED,
   isStopped,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import { isConverted } from "./members.ts";
 
 interface Drift {

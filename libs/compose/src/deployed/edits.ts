@@ -19,7 +19,7 @@ import {
   RESTARTS_WITH,
   VERSION_OF,
   isMemberVariable,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import { environmentSecret, variableOf } from "../convert/environment.ts";
 import { TLS_ACME, ingressesOf, pathsOf, setHostVariables, tlsOf } from "../convert/ingress.ts";
 import { portName, tcp } from "../convert/ports.ts";

@@ -1,7 +1,7 @@
 /** The versions of the images that a project uses. */
 import type { ConfigMap } from "@trireme/api";
 import { isRecord, tryParseJson } from "@trireme/base";
-import { type InspectedImage, isImageName } from "@trireme/extensions";
+import { type InspectedImage, isImageName } from "@trireme/contracts";
 import type { ImageHealthcheck, ImageInfo, ServiceImage } from "../conversion.ts";
 import { resolvePath } from "../files.ts";
 

@@ -1,5 +1,5 @@
 import { DEPLOYMENTS, PERSISTENTVOLUMECLAIMS } from "@trireme/api";
-import { COMPOSE_MANAGER, NAME_LABEL } from "@trireme/extensions";
+import { COMPOSE_MANAGER, NAME_LABEL } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { type Member, orphansOf } from "./members.ts";
 

@@ -8,7 +8,7 @@ import {
   SECRET_LABEL,
   VERSION_OF,
   VOLUME_ANNOTATIONS,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import type { StoredSecret } from "../load/stored-secrets.ts";
 
 export interface Member {

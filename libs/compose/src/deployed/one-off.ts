@@ -28,7 +28,7 @@ import {
   startsDatabase,
   withoutMembers,
   writtenVolumes,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import type { ConvertOptions } from "../conversion.ts";
 import { convert } from "../convert/convert.ts";
 import { nodePeer, rangePeers } from "../convert/policies.ts";

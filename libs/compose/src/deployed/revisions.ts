@@ -1,5 +1,5 @@
 import type { KubeObject } from "@trireme/api";
-import { NAME_LABEL } from "@trireme/extensions";
+import { NAME_LABEL } from "@trireme/contracts";
 import type { Conversion } from "../conversion.ts";
 import type { Place } from "../error.ts";
 import type { Pin } from "./images.ts";

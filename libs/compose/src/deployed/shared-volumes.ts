@@ -8,7 +8,7 @@ import {
   isPodTerminal,
   podSecurityPolicy,
 } from "@trireme/api";
-import { VOLUME_ANNOTATIONS, isDatabaseImage, writtenVolumes } from "@trireme/extensions";
+import { VOLUME_ANNOTATIONS, isDatabaseImage, writtenVolumes } from "@trireme/contracts";
 import type { SharedVolume } from "../conversion.ts";
 
 interface Cluster {

@@ -1,6 +1,6 @@
 /** Plans the undo of a command from the plans for its objects. */
 import { ignoring } from "@trireme/base";
-import { PART_OF_LABEL, REPLACE_REQUEST } from "@trireme/extensions";
+import { PART_OF_LABEL, REPLACE_REQUEST } from "@trireme/contracts";
 import { type Change, type ChangeObjects, byObject } from "../changes.ts";
 import {
   commandId,

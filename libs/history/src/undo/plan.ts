@@ -1,7 +1,7 @@
 /** Reads the facts on which `revert.ts` and `restore.ts` decide. */
 import type { CustomResourceDefinition, KubeObject, PersistentVolume, PersistentVolumeClaim } from "@trireme/api";
 import { hasCode } from "@trireme/base";
-import { namespaceIdentity } from "@trireme/extensions";
+import { namespaceIdentity } from "@trireme/contracts";
 import {
   type Change,
   type ChangeObjects,

@@ -10,7 +10,7 @@ import {
   apiVersionOf,
 } from "@trireme/api";
 import { memberSelector } from "@trireme/compose";
-import { NAME_LABEL } from "@trireme/extensions";
+import { NAME_LABEL } from "@trireme/contracts";
 import { WEB_CODEC, decodeVersion, rollbackProblems, serviceNames } from "@trireme/release";
 import type { Change, ChangeObjects } from "../changes.ts";
 import { collectionPath, objectPath, read } from "./requests.ts";

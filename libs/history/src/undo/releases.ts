@@ -1,5 +1,5 @@
 /** Recognizes the changes that are one part of a release. Their undo would leave the release inconsistent. */
-import { CONFIG_CHECKSUM } from "@trireme/extensions";
+import { CONFIG_CHECKSUM } from "@trireme/contracts";
 import type { Change, ChangeObjects } from "../changes.ts";
 import { isOfRevision } from "../commands.ts";
 import { fieldAt } from "./fields.ts";

@@ -9,7 +9,7 @@ import {
   finishedCondition,
   isPodTerminal,
 } from "@trireme/api";
-import { COMPOSE_MANAGER, VOLUME_NAMESPACE, isDiscarded, standbysNameOf } from "@trireme/extensions";
+import { COMPOSE_MANAGER, VOLUME_NAMESPACE, isDiscarded, standbysNameOf } from "@trireme/contracts";
 import { type Change, type ChangeObjects, type ObjectRef, qualifiedResource } from "../changes.ts";
 import { fieldAt, withField, without } from "./fields.ts";
 import { type Decision, nothingLeft, refusal } from "./revert.ts";

@@ -1,5 +1,5 @@
 import type { KubeObject } from "@trireme/api";
-import { CLUSTER_SAVED, REPLACE_REQUEST, SNAPSHOTS } from "@trireme/extensions";
+import { CLUSTER_SAVED, REPLACE_REQUEST, SNAPSHOTS } from "@trireme/contracts";
 import { describe, expect, it } from "vitest";
 import type { Change } from "../changes.ts";
 import { decideRevert } from "./revert.ts";

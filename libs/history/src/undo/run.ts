@@ -1,6 +1,6 @@
 import type { KubeObject } from "@trireme/api";
 import { TriremeError, errorFrom, hasCode, reasonOf } from "@trireme/base";
-import { UNDO_MANAGER } from "@trireme/extensions";
+import { UNDO_MANAGER } from "@trireme/contracts";
 import { differences, fieldAt, overlaps, withField, withFieldsOf } from "./fields.ts";
 import { collectionPath, objectPath, read } from "./requests.ts";
 import { dependsOn, isDefaultAccount } from "./restore.ts";

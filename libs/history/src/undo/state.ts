@@ -10,7 +10,7 @@ import {
   type Secret,
   type Service,
 } from "@trireme/api";
-import { RESTORED_FROM, namespaceIdentity, ADOPTED_REVISIONS, ownAnnotations } from "@trireme/extensions";
+import { RESTORED_FROM, namespaceIdentity, ADOPTED_REVISIONS, ownAnnotations } from "@trireme/contracts";
 import type { ChangeObjects, ObjectRef } from "../changes.ts";
 import { type Path, differences, fieldAt, withField, without } from "./fields.ts";
 import type { UndoStep } from "./types.ts";

@@ -1,6 +1,6 @@
 /** Decides the undo of an import, which changed the data of volumes and not their objects. */
 import type { KubeObject } from "@trireme/api";
-import { REPLACE_REQUEST, type ReplaceRequest, replaceRequestOf } from "@trireme/extensions";
+import { REPLACE_REQUEST, type ReplaceRequest, replaceRequestOf } from "@trireme/contracts";
 import type { ChangeObjects } from "../changes.ts";
 import { withField } from "./fields.ts";
 import { type Decision, refusal } from "./revert.ts";

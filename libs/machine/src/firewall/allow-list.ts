@@ -2,7 +2,7 @@
 import { type FSWatcher, readFileSync, watch } from "node:fs";
 import { type Ipv4, type Ipv4Cidr, ipv4Contains, parseIpv4, parseIpv4Cidr, parseIpv4Range } from "@trireme/api";
 import { errorFrom, ignoringSync } from "@trireme/base";
-import type { ClusterSettings } from "@trireme/extensions";
+import type { ClusterSettings } from "@trireme/contracts";
 import { knownServers, readHostFile, writeIfChanged } from "../files.ts";
 import { ALLOW_LIST_FILES, isNode } from "../machine.ts";
 

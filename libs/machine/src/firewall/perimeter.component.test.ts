@@ -6,7 +6,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { createInterface } from "node:readline";
 import { CLUSTER_PORTS } from "@trireme/api";
-import { clusterSettings } from "@trireme/extensions";
+import { clusterSettings } from "@trireme/contracts";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { DEFAULT_RANGES } from "../machine.ts";
 import { machineList, writeServerList } from "./allow-list.ts";

@@ -10,7 +10,7 @@ import {
 } from "@trireme/api";
 import { ignoring } from "@trireme/base";
 import type { Conversion } from "@trireme/compose";
-import { BACKUP_FOLDER, PART_OF_LABEL } from "@trireme/extensions";
+import { BACKUP_FOLDER, PART_OF_LABEL } from "@trireme/contracts";
 import { writtenBy } from "../deletions.ts";
 
 /** Includes the folders that a service can write, and shared volumes, in the backups. Needs an administrator's rights. */

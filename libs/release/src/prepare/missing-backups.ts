@@ -16,7 +16,7 @@ import {
   backupNotice,
   clusterSettings,
   stateNotice,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 
 /** Returns a warning if volumes, of `namespaces` or of all, lack a recent backup and the caller may read them. */
 export async function missingBackups(api: Api, now: number, namespaces?: readonly unknown[]): Promise<string[]> {

@@ -1,5 +1,5 @@
 import type { Ingress, KubeObject } from "@trireme/api";
-import { HOST_IP, type Listener, boundPortsOf } from "@trireme/extensions";
+import { HOST_IP, type Listener, boundPortsOf } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { type PortState, portConflicts, routeConflicts } from "./port-conflicts.ts";
 

@@ -11,7 +11,7 @@ import {
   isLoopback,
   listenerOn,
   overlaps,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 
 /** A machine on which ports are published. */
 export interface Machine {

@@ -26,7 +26,7 @@ import {
   boundPortsOf,
   hostSocketsOf,
   managedIngresses,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import type { Change } from "../plan.ts";
 import { readSettings } from "../planner.ts";
 import { type Machine, type PortConflict, portConflicts, routeConflicts } from "./port-conflicts.ts";

@@ -21,7 +21,7 @@ import {
   isPin,
   serviceName,
 } from "@trireme/compose";
-import { type CopyMark, adaptedToCopy, copyMarkOf, unconfirmedCopy } from "@trireme/extensions";
+import { type CopyMark, adaptedToCopy, copyMarkOf, unconfirmedCopy } from "@trireme/contracts";
 import { type Deployed, type ReleaseRequest, fileRequest } from "../plan.ts";
 import { readDeployed, readMembers } from "../planner.ts";
 import { checksumKeyOf } from "../revisions.ts";

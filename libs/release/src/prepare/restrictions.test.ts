@@ -1,6 +1,6 @@
 import type { Api, KubeObject, ResourceName, Service } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
-import { NGINX_PREFIX, SOURCE_RANGES } from "@trireme/extensions";
+import { NGINX_PREFIX, SOURCE_RANGES } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { restrictedLike } from "./restrictions.ts";
 

@@ -1,6 +1,6 @@
 import { type Api, INGRESSES, type KubeObject, SERVICES, type Service } from "@trireme/api";
 import { ignoring } from "@trireme/base";
-import { isPublicService, isRestriction } from "@trireme/extensions";
+import { isPublicService, isRestriction } from "@trireme/contracts";
 
 /**
  * Returns the objects of a file for a copy of `source`, with the restrictions of that project's Services and Ingresses.

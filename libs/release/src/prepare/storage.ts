@@ -29,7 +29,7 @@ import {
   clusterSettings,
   defaultPodSecurity,
   projectFolders,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import type { Deployed } from "../plan.ts";
 import { readSettings } from "../planner.ts";
 

@@ -10,7 +10,7 @@ import {
 } from "@trireme/api";
 import { hasCode, ignoring } from "@trireme/base";
 import { type Conversion, type NodeFolder, type ProjectVersion, folderModeChanges } from "@trireme/compose";
-import { ENFORCE_LABEL, PART_OF_LABEL, READ_ONLY_FOLDER } from "@trireme/extensions";
+import { ENFORCE_LABEL, PART_OF_LABEL, READ_ONLY_FOLDER } from "@trireme/contracts";
 import { listMembers } from "../planner.ts";
 import { markSavedFolders } from "./folder-backups.ts";
 import { WORKLOAD_RESOURCES, mayCreate, readFolders } from "./storage.ts";

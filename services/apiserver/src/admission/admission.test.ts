@@ -13,7 +13,7 @@ import {
   type Resource,
 } from "@trireme/api";
 import { reasonOf } from "@trireme/base";
-import { DEPENDS_ON } from "@trireme/extensions";
+import { DEPENDS_ON } from "@trireme/contracts";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { ADMIN, type Fixture, callerNamed, podNamed, startPipeline } from "../../testing/fixture.ts";
 import type { NamedTarget, PatchOptions, Written } from "../request/request.ts";

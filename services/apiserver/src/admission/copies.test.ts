@@ -12,7 +12,7 @@ import {
   STORE_BUDGET,
   controllerUser,
   copyMarkFor,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import { afterEach, beforeEach, expect, it } from "vitest";
 import { ADMIN, type Fixture, callerNamed, startPipeline } from "../../testing/fixture.ts";
 import { flowOf } from "../request/user.ts";

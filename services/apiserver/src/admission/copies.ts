@@ -32,7 +32,7 @@ import {
   isReadOnlyFolder,
   localPathClassName,
   unconfirmedCopy,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import type { Authorizer } from "../auth/authorizer.ts";
 import { PROJECT_RULES } from "../auth/project-user.ts";
 import { uncovered } from "../auth/rbac/cover.ts";

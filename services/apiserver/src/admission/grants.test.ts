@@ -1,5 +1,5 @@
 import { CONFIGMAPS, type KubeObject, NAMESPACES, type Resource, SERVICES, type Service } from "@trireme/api";
-import { GRANTS, HOST_IP, HOST_SOCKETS, INGRESS_SERVICE, PORT_CONFLICT, SETTINGS_CONFIGMAP } from "@trireme/extensions";
+import { GRANTS, HOST_IP, HOST_SOCKETS, INGRESS_SERVICE, PORT_CONFLICT, SETTINGS_CONFIGMAP } from "@trireme/contracts";
 import { afterEach, beforeEach, expect, it } from "vitest";
 import { ADMIN, type Fixture, startPipeline } from "../../testing/fixture.ts";
 

@@ -8,7 +8,7 @@ import {
   grantsOf,
   isReservedGrant,
   neededGrants,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import type { AdmissionRequest, ClusterReads } from "../registry/admission.ts";
 import { forbidden } from "../registry/errors.ts";
 import { type AdmissionPlugin, isCore } from "./plugin.ts";

@@ -25,7 +25,7 @@ import {
   isPrimary,
   lastHolderOf,
   scopeLabels,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import { afterEach, beforeEach, expect, it, onTestFinished, vi } from "vitest";
 import { ADMIN, type Fixture, callerNamed, podNamed, startPipeline } from "../../testing/fixture.ts";
 import { RequestAudit, objectRefOf } from "../audit/request-audit.ts";

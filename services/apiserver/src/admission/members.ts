@@ -18,7 +18,7 @@ import {
   membershipOf,
   scopeLabelOf,
   standbysNameOf,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import type { AdmissionRequest } from "../registry/admission.ts";
 import { forbidden } from "../registry/errors.ts";
 import type { MemberIdentity } from "../request/user.ts";

@@ -1,5 +1,5 @@
 import { NOTIFICATIONCHANNELS, type NotificationChannel, groupResource } from "@trireme/api";
-import { MAX_NAMESPACE_CHANNELS } from "@trireme/extensions";
+import { MAX_NAMESPACE_CHANNELS } from "@trireme/contracts";
 import type { Authorizer } from "../auth/authorizer.ts";
 import { deepEqual } from "../registry/equality.ts";
 import { forbidden } from "../registry/errors.ts";

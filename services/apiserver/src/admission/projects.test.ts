@@ -1,6 +1,6 @@
 /** Goal: a Project grants its author nothing new. Method: send requests through a pipeline with the default roles. */
 import { type KubeObject, PROJECTS, type Pod, type Project, type Resource, tableFor } from "@trireme/api";
-import { NAME_LABEL, SERVES_GATE, controllerUser, projectUser } from "@trireme/extensions";
+import { NAME_LABEL, SERVES_GATE, controllerUser, projectUser } from "@trireme/contracts";
 import { afterEach, beforeEach, expect, it } from "vitest";
 import { ADMIN, type Fixture, callerNamed, podNamed, startPipeline } from "../../testing/fixture.ts";
 import { ruleFor } from "../auth/rbac/rules.ts";

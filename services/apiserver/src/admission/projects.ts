@@ -10,7 +10,7 @@ import {
   controllerOf,
   groupResource,
 } from "@trireme/api";
-import { NAME_LABEL, SERVES_GATE } from "@trireme/extensions";
+import { NAME_LABEL, SERVES_GATE } from "@trireme/contracts";
 import type { Authorizer } from "../auth/authorizer.ts";
 import { PROJECT_RULES } from "../auth/project-user.ts";
 import { describeRules, uncovered } from "../auth/rbac/cover.ts";

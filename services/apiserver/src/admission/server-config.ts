@@ -2,7 +2,7 @@
 import { type ConfigMap, type FieldError, Problems } from "@trireme/api";
 import { readAuditPolicy, readAuthenticationConfig } from "@trireme/api-machinery";
 import { TriremeError } from "@trireme/base";
-import type { ClusterSettings } from "@trireme/extensions";
+import type { ClusterSettings } from "@trireme/contracts";
 import { readDocuments } from "../yaml/read-documents.ts";
 
 const READERS = { "audit.policy": readAuditPolicy, "authentication.config": readAuthenticationConfig } as const;

@@ -5,7 +5,7 @@ import {
   clusterSettings,
   isSettingsConfigMap,
   validateClusterSettings,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import type { ClusterReads } from "../registry/admission.ts";
 import { type AdmissionPlugin, isCore } from "./plugin.ts";
 import { validateServerConfig } from "./server-config.ts";

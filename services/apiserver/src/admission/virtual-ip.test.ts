@@ -1,5 +1,5 @@
 import { CONFIGMAPS, type KubeObject, NODES, type Node, type Resource } from "@trireme/api";
-import { PROVIDED_NODE_IP, SETTINGS_CONFIGMAP } from "@trireme/extensions";
+import { PROVIDED_NODE_IP, SETTINGS_CONFIGMAP } from "@trireme/contracts";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { ADMIN, type Fixture, startPipeline } from "../../testing/fixture.ts";
 

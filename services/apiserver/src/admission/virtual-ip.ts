@@ -9,7 +9,7 @@ import {
   ipv4Number,
   parseIpv4,
 } from "@trireme/api";
-import { addressesOfNode, clusterSettings, isInPool, isSettingsConfigMap } from "@trireme/extensions";
+import { addressesOfNode, clusterSettings, isInPool, isSettingsConfigMap } from "@trireme/contracts";
 import type { ClusterReads } from "../registry/admission.ts";
 import { type Block, formatBlock } from "../registry/allocation/ipv4.ts";
 import { type AdmissionPlugin, isCore } from "./plugin.ts";

@@ -8,7 +8,7 @@ import {
   inWriteOrder,
 } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
-import { STORE_BUDGET } from "@trireme/extensions";
+import { STORE_BUDGET } from "@trireme/contracts";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { ADMIN, type Fixture, callerNamed, podNamed, startPipeline } from "../../testing/fixture.ts";
 import type { Caller } from "../request/request.ts";

@@ -3,7 +3,7 @@ import { readFileSync } from "node:fs";
 import { type IncomingHttpHeaders, connect } from "node:http2";
 import { status } from "@grpc/grpc-js";
 import { APPLY_PATH } from "@trireme/api";
-import { SESSIONS_PATH } from "@trireme/extensions";
+import { SESSIONS_PATH } from "@trireme/contracts";
 import { JOIN_PATH, readKeyPair } from "@trireme/pki";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 import { type ServerFixture, sendTo, startServer } from "../../testing/server-fixture.ts";

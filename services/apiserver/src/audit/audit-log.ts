@@ -1,6 +1,6 @@
 import type { AuditPolicy } from "@trireme/api-machinery";
 import { type Clock, parseJson } from "@trireme/base";
-import { type AuditEvent, type AuditQuery, type AuditSearchResult, matchesAuditQuery } from "@trireme/extensions";
+import { type AuditEvent, type AuditQuery, type AuditSearchResult, matchesAuditQuery } from "@trireme/contracts";
 import { LogFiles } from "./log-files.ts";
 import type { AuditSink } from "./request-audit.ts";
 import { shareOf } from "./shares.ts";

@@ -1,7 +1,7 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { credentials } from "@grpc/grpc-js";
-import { AUDIT_PATH, type AuditSearchResult, IMAGE_API_PATH } from "@trireme/extensions";
+import { AUDIT_PATH, type AuditSearchResult, IMAGE_API_PATH } from "@trireme/contracts";
 import { readKeyPair } from "@trireme/pki";
 import { ApplyRequest, ManifestServiceClient } from "@trireme/proto/trireme/api/v1/manifest";
 import { afterAll, beforeAll, expect, it } from "vitest";

@@ -10,7 +10,7 @@ import {
   holderOf,
   instructionNamesOf,
   isRefusal,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import type { OperationAudit, Target } from "../request/request.ts";
 import type { StoredObject } from "../request/stored-object.ts";
 import { ANONYMOUS, type User } from "../request/user.ts";

@@ -1,4 +1,4 @@
-import type { AuditEvent } from "@trireme/extensions";
+import type { AuditEvent } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { shareOf } from "./shares.ts";
 

@@ -1,5 +1,5 @@
 import { hash } from "node:crypto";
-import { type AuditEvent, isRefusal } from "@trireme/extensions";
+import { type AuditEvent, isRefusal } from "@trireme/contracts";
 import { ANONYMOUS, flowOf, isComponent } from "../request/user.ts";
 
 const ACCOUNTS = "system:serviceaccounts:";

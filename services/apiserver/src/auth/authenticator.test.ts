@@ -1,8 +1,8 @@
 import { ManualClock } from "@trireme/base";
-import { projectUser } from "@trireme/extensions";
+import { projectUser } from "@trireme/contracts";
 import { ConnectionGuard } from "@trireme/overload";
 import { silentLogger } from "@trireme/telemetry";
-import { fakeTlsSocket } from "@trireme/testkit";
+import { fakeTlsSocket } from "@trireme/fixtures";
 import { expect, it } from "vitest";
 import { Authenticator } from "./authenticator.ts";
 import type { TokenAuthority } from "./tokens/token-authority.ts";

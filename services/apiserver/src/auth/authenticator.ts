@@ -1,6 +1,6 @@
 import type { TLSSocket } from "node:tls";
 import { type Clock, TriremeError, hasCode } from "@trireme/base";
-import { projectOfUser } from "@trireme/extensions";
+import { projectOfUser } from "@trireme/contracts";
 import type { ConnectionGuard } from "@trireme/overload";
 import type { Logger } from "@trireme/telemetry";
 import type { Caller } from "../request/request.ts";

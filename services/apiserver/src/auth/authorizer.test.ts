@@ -15,7 +15,7 @@ import {
   SELFSUBJECTRULESREVIEWS,
   SUBJECTACCESSREVIEWS,
 } from "@trireme/api";
-import { INGRESS_CONTROLLER, NGINX_PREFIX } from "@trireme/extensions";
+import { INGRESS_CONTROLLER, NGINX_PREFIX } from "@trireme/contracts";
 import { ADMIN, type Fixture, callerNamed, podNamed, startPipeline } from "../../testing/fixture.ts";
 import { type Attributes, forbiddenMessage } from "../request/policy.ts";
 import { ANONYMOUS } from "../request/user.ts";

@@ -1,6 +1,6 @@
 import type { PolicyRule } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
-import { projectOfUser } from "@trireme/extensions";
+import { projectOfUser } from "@trireme/contracts";
 import type { WatchCache } from "../storage/watch-cache.ts";
 import { isAllowedToMember } from "./members.ts";
 import { authorizeNode } from "./node/node-authorizer.ts";

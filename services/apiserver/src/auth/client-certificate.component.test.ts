@@ -1,5 +1,5 @@
 import { readKeyPair } from "@trireme/pki";
-import { getAfterRenegotiation } from "@trireme/testkit";
+import { getAfterRenegotiation } from "@trireme/fixtures";
 import { expect, it, onTestFinished } from "vitest";
 import { sendTo, startServer } from "../../testing/server-fixture.ts";
 

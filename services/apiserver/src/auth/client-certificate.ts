@@ -1,7 +1,7 @@
 import { X509Certificate, hash } from "node:crypto";
 import type { PeerCertificate, TLSSocket } from "node:tls";
 import { TriremeError } from "@trireme/base";
-import { ROOT_GROUP } from "@trireme/extensions";
+import { ROOT_GROUP } from "@trireme/contracts";
 import { BACKDATE_MS, NODE_AUTHORITY, isOfNodeAuthority, tlsPeerOf } from "@trireme/pki";
 import { AUTHENTICATED, AUTHORITY, HOST_ID, type User, isComponent } from "../request/user.ts";
 import { MASTERS } from "./authorizer.ts";

@@ -1,6 +1,6 @@
 import type { KubeObject } from "@trireme/api";
 import { BoundedMap, type Clock } from "@trireme/base";
-import type { ListedCredential } from "@trireme/extensions";
+import type { ListedCredential } from "@trireme/contracts";
 import { FairSet } from "@trireme/overload";
 import type { StoreClient } from "@trireme/store-client";
 import type { Logger } from "@trireme/telemetry";

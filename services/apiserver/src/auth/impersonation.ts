@@ -1,6 +1,6 @@
 import { unescape } from "node:querystring";
 import { TriremeError } from "@trireme/base";
-import { projectOfUser } from "@trireme/extensions";
+import { projectOfUser } from "@trireme/contracts";
 import type { Attributes } from "../request/policy.ts";
 import { AUTHENTICATED, ANONYMOUS, AUTHORITY, HOST_ID, type User } from "../request/user.ts";
 

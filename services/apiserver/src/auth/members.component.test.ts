@@ -2,7 +2,7 @@ import { readFileSync } from "node:fs";
 import { Agent } from "node:https";
 import { Metadata, credentials, status } from "@grpc/grpc-js";
 import { PODS, type Pod, type Resource, type TokenRequest } from "@trireme/api";
-import { LOGIN_CODES_PATH, REPLICATED_CLAIM, controllerUser, scopeLabels } from "@trireme/extensions";
+import { LOGIN_CODES_PATH, REPLICATED_CLAIM, controllerUser, scopeLabels } from "@trireme/contracts";
 import { GetRequest, ManifestServiceClient } from "@trireme/proto/trireme/api/v1/manifest";
 import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
 import { callerNamed, podNamed } from "../../testing/fixture.ts";

@@ -19,7 +19,7 @@ import {
   scopeLabelOf,
   standbysNameOf,
   stateNamesOf,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import type { Attributes } from "../request/policy.ts";
 import type { MemberIdentity, User } from "../request/user.ts";
 import { serviceAccountUser } from "./rbac/policies.ts";

@@ -1,5 +1,5 @@
 import { MEMBER_KINDS, PROJECTS, type PolicyRule } from "@trireme/api";
-import { IMAGES_RESOURCE } from "@trireme/extensions";
+import { IMAGES_RESOURCE } from "@trireme/contracts";
 import { ruleFor } from "./rbac/rules.ts";
 
 /** All permissions of a project's user, in its namespace. The author of a release must hold them too. */

@@ -10,7 +10,7 @@ import {
   type OffSiteAccess,
   isPeerPath,
   ownersOnNode,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import type { Logger } from "@trireme/telemetry";
 import { sendJson } from "../http/exchange.ts";
 import { type Route, anyUser, post } from "../http/routes.ts";

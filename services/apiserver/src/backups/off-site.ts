@@ -1,5 +1,5 @@
 import { rm } from "node:fs/promises";
-import type { OffSiteAccess } from "@trireme/extensions";
+import type { OffSiteAccess } from "@trireme/contracts";
 import { gatewayOf } from "@trireme/machine";
 import { LiveIdentity } from "@trireme/pki";
 import { Sweep, type SweepOptions, type SweepResult } from "./sweep.ts";

@@ -15,7 +15,7 @@ import {
   isPeerPath,
   mayRestoreFrom,
   ownersOnNode,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import { sendJson } from "../http/exchange.ts";
 import { type Authorize, type Route, get } from "../http/routes.ts";
 import type { RequestPipeline } from "../pipeline/pipeline.ts";

@@ -25,7 +25,7 @@ import {
   maxLossOf,
   peerPathOf,
   snapshotsOf,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import { Holder } from "@trireme/machine";
 import type { Logger } from "@trireme/telemetry";
 import type { Agents } from "../egress/agents.ts";

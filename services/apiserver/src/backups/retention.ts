@@ -1,6 +1,6 @@
 /** Decides which backups are deleted. Pure. */
 import type { Cutoff } from "@trireme/base";
-import { SNAPSHOT_TAGS } from "@trireme/extensions";
+import { SNAPSHOT_TAGS } from "@trireme/contracts";
 import type { HeldSnapshot } from "@trireme/machine";
 
 const MINUTE = 60_000;

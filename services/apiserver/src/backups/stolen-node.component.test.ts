@@ -8,7 +8,7 @@ import { connect, createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { createInterface } from "node:readline";
-import { OFF_SITE_PATH, type OffSiteAccess, RESTORE_SOURCE } from "@trireme/extensions";
+import { OFF_SITE_PATH, type OffSiteAccess, RESTORE_SOURCE } from "@trireme/contracts";
 import { silentLogger } from "@trireme/telemetry";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { type SendOptions, sendTo, startServer } from "../../testing/server-fixture.ts";

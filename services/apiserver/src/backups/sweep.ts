@@ -6,7 +6,7 @@ import {
   namespaceIdentity,
   ownsSnapshot,
   peerPathOf,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import type { HeldOptions, HeldRepository, HeldSnapshot, Holder, OffSite } from "@trireme/machine";
 import { type Policy, expiredSnapshots, isDraft, isExpired, isFresh, isInUse, isNewestCopy } from "./retention.ts";
 

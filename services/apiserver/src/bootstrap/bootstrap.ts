@@ -21,7 +21,7 @@ import {
   LOCAL_PATH_CLASS,
   SETTINGS_CONFIGMAP,
   describeClusterSettings,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import { STORAGE_FORMAT, hostRecordName } from "@trireme/pki";
 import type { Logger } from "@trireme/telemetry";
 import { APISERVER, PROXY_USER } from "../request/user.ts";

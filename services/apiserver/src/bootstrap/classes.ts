@@ -17,7 +17,7 @@ import {
   LOCAL_PATH_PROVISIONER,
   defaultIngressClassOf,
   localPathClassName,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import type { WatchCache } from "../storage/watch-cache.ts";
 
 /**

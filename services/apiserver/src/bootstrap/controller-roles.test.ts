@@ -3,7 +3,7 @@
  * for each ServiceAccount against the default roles.
  */
 import { CONFIGMAPS, type Resource } from "@trireme/api";
-import { CONTROLLER_ACCOUNTS, type ControllerAccount, controllerUser } from "@trireme/extensions";
+import { CONTROLLER_ACCOUNTS, type ControllerAccount, controllerUser } from "@trireme/contracts";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { type Fixture, callerNamed, startPipeline } from "../../testing/fixture.ts";
 import { impersonated, impersonationRights } from "../auth/impersonation.ts";

@@ -4,7 +4,7 @@
  * omitted, because the shared informers run as the controller manager.
  */
 import type { PolicyRule } from "@trireme/api";
-import { CLUSTER_PATH, COPIED_ROLES, type ControllerAccount, INGRESS_SERVICE } from "@trireme/extensions";
+import { CLUSTER_PATH, COPIED_ROLES, type ControllerAccount, INGRESS_SERVICE } from "@trireme/contracts";
 import { PROJECT_RULES } from "../auth/project-user.ts";
 import { ruleFor } from "../auth/rbac/rules.ts";
 

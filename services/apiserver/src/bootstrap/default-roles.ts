@@ -18,7 +18,7 @@ import {
   IMAGES_RESOURCE,
   SETTINGS_CONFIGMAP,
   USERS_NAMESPACE,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import { DELEGATED_AUTH_RULES, NODE_RULES } from "../auth/node/node-authorizer.ts";
 import { READ_VERBS, ruleFor } from "../auth/rbac/rules.ts";
 import {

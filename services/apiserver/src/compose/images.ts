@@ -1,6 +1,6 @@
 import type { Resource } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
-import { IMAGES_RESOURCE, type InspectRequest, type Inspection, type ProjectImageList } from "@trireme/extensions";
+import { IMAGES_RESOURCE, type InspectRequest, type Inspection, type ProjectImageList } from "@trireme/contracts";
 import { Shares } from "@trireme/overload";
 import type { ProjectImages, ProjectRequest } from "../http/images/project-images.ts";
 import type { RequestPipeline } from "../pipeline/pipeline.ts";

@@ -9,7 +9,7 @@ import {
   SECRETS,
 } from "@trireme/api";
 import { errorFrom, sleep } from "@trireme/base";
-import { type InspectRequest, type Inspection, SETTINGS_CONFIGMAP } from "@trireme/extensions";
+import { type InspectRequest, type Inspection, SETTINGS_CONFIGMAP } from "@trireme/contracts";
 import type { Compose } from "@trireme/proto/trireme/api/v1/deploy";
 import { applyObject, asApplied, createVolumes, readRecord, secretWith, storeOf } from "@trireme/release";
 import { afterAll, expect, it } from "vitest";

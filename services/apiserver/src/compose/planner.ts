@@ -3,7 +3,7 @@ import { randomUUID } from "node:crypto";
 import { type Api, type KubeObject, SECRETS, type Secret } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
 import { type Conversion, convert, isApplied, loadSent, locatorOf, remarksOf, storedSecretsOf } from "@trireme/compose";
-import { SECRET_LABEL } from "@trireme/extensions";
+import { SECRET_LABEL } from "@trireme/contracts";
 import {
   type Plan,
   changesNothing,

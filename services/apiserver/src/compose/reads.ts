@@ -1,7 +1,7 @@
 /** The requests of the planner's process to the server. They are all that a plan can reach, and none writes. */
 import type { Api, AppliedObject, KubeObject, ResourceApi, ResourceName } from "@trireme/api";
 import { TriremeError, errorFrom } from "@trireme/base";
-import type { InspectRequest, Inspection, ProjectImageList } from "@trireme/extensions";
+import type { InspectRequest, Inspection, ProjectImageList } from "@trireme/contracts";
 import type { Ask } from "../yaml/serve-jobs.ts";
 
 type Objects = ResourceApi<KubeObject>;

@@ -10,7 +10,7 @@ import {
   type Resource,
 } from "@trireme/api";
 import { type Clock, systemClock } from "@trireme/base";
-import type { InspectRequest } from "@trireme/extensions";
+import type { InspectRequest } from "@trireme/contracts";
 import type { DeployRequest } from "@trireme/proto/trireme/api/v1/deploy";
 import { storeOf, writeSpec } from "@trireme/release";
 import { type StoreClient, type TxnRequest, createMemoryStore } from "@trireme/store-client";

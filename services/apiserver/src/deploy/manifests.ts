@@ -10,7 +10,7 @@ import {
   valueAt,
 } from "@trireme/api";
 import { TriremeError, assert, ignoring } from "@trireme/base";
-import { MANIFEST_MANAGER } from "@trireme/extensions";
+import { MANIFEST_MANAGER } from "@trireme/contracts";
 import { type Outcome, abridged, isRolledOut } from "@trireme/release";
 import { readManifest } from "../apply/manifest.ts";
 import { type ManifestCall, type ObjectChange, planManifest } from "../apply/plan.ts";

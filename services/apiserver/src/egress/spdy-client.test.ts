@@ -1,5 +1,5 @@
 import { constants, createInflate } from "node:zlib";
-import { inLinearTime } from "@trireme/testkit";
+import { inLinearTime } from "@trireme/fixtures";
 import { describe, expect, it } from "vitest";
 import { SpdyClient, type SpdyEvent } from "./spdy-client.ts";
 

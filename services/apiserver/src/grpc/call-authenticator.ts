@@ -2,7 +2,7 @@ import type { TLSSocket } from "node:tls";
 import type { Metadata } from "@grpc/grpc-js";
 import { TriremeError } from "@trireme/base";
 import type { TlsFiles, TlsListener } from "@trireme/pki";
-import { commandIn } from "@trireme/extensions";
+import { commandIn } from "@trireme/contracts";
 import { DeployServiceService } from "@trireme/proto/trireme/api/v1/deploy";
 import { ManifestServiceService } from "@trireme/proto/trireme/api/v1/manifest";
 import { RequestAudit, objectRefOf } from "../audit/request-audit.ts";

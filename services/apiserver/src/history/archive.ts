@@ -1,7 +1,7 @@
 import { mkdir, readFile, readdir, rm } from "node:fs/promises";
 import { join } from "node:path";
 import { type Clock, type Cutoff, ignoring } from "@trireme/base";
-import type { ClusterSettings } from "@trireme/extensions";
+import type { ClusterSettings } from "@trireme/contracts";
 import { replaceFile } from "@trireme/system";
 import type { Sealer } from "../trust/sealing/sealer.ts";
 import { type Coverage, NOTHING, rewindTo } from "./coverage.ts";

@@ -1,6 +1,6 @@
 import type { KubeObject, PolicyRule, Role, RoleBinding } from "@trireme/api";
 import { parseJson } from "@trireme/base";
-import { controllerUser } from "@trireme/extensions";
+import { controllerUser } from "@trireme/contracts";
 import { type PolicySource, rulesOf } from "../auth/rbac/policies.ts";
 import { type User, accountNamespace } from "../request/user.ts";
 import type { HistoryRecord, Row } from "./records.ts";

@@ -1,4 +1,4 @@
-import { controllerUser } from "@trireme/extensions";
+import { controllerUser } from "@trireme/contracts";
 import { CHANGE_PATH, type Change, HISTORY_PATH, type HistoryPage } from "@trireme/history";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import {

@@ -1,5 +1,5 @@
 import { type Clock, type Cutoff, errorFrom } from "@trireme/base";
-import type { ClusterSettings } from "@trireme/extensions";
+import type { ClusterSettings } from "@trireme/contracts";
 import type { Logger, Registry } from "@trireme/telemetry";
 import type { LiveCatalog } from "../storage/catalog.ts";
 import type { ConsistentReads } from "../storage/consistent-reads.ts";

@@ -1,7 +1,7 @@
 import { NAMESPACES, PROJECTS, type Project, type ResourceCatalog } from "@trireme/api";
 import { type Clock, errorFrom } from "@trireme/base";
 import type { Logger } from "@trireme/telemetry";
-import { projectUser } from "@trireme/extensions";
+import { projectUser } from "@trireme/contracts";
 import type { StoredEvent } from "../request/stored-object.ts";
 import type { Author } from "../storage/authors.ts";
 import type { CacheObserver, WatchCache } from "../storage/watch-cache.ts";

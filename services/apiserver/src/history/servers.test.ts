@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { CONFIGMAPS, type KubeObject, NAMESPACES, PODS, type Resource, SECRETS } from "@trireme/api";
 import { type Clock, systemClock } from "@trireme/base";
-import { clusterSettings } from "@trireme/extensions";
+import { clusterSettings } from "@trireme/contracts";
 import type { HistoryPage } from "@trireme/history";
 import { createSealingKey, createSealingRing, writePrivateFile } from "@trireme/pki";
 import { type StoreClient, createMemoryStore } from "@trireme/store-client";

@@ -1,6 +1,6 @@
 /** Undo against a real apiserver. The tests make the writes of the controllers themselves. */
 import { type ErrorCode, TriremeError } from "@trireme/base";
-import { CONFIG_CHECKSUM, RESTORED_FROM, commandHeaders } from "@trireme/extensions";
+import { CONFIG_CHECKSUM, RESTORED_FROM, commandHeaders } from "@trireme/contracts";
 import {
   type Change,
   type Send,

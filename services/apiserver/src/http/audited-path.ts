@@ -1,5 +1,5 @@
 import { TriremeError } from "@trireme/base";
-import type { AuditObjectRef } from "@trireme/extensions";
+import type { AuditObjectRef } from "@trireme/contracts";
 import { attributesOfPath } from "./aggregation/request-attributes.ts";
 import { targetOfRequest } from "./request-info.ts";
 

@@ -1,5 +1,5 @@
 import { CONTROLLERREVISIONS, decodeStrict } from "@trireme/api";
-import { inLinearTime } from "@trireme/testkit";
+import { inLinearTime } from "@trireme/fixtures";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { type Answer, type ServerFixture, sendTo, startServer } from "../../testing/server-fixture.ts";
 import { repeatedJsonKeys } from "../yaml/json-keys.ts";

@@ -10,7 +10,7 @@ import { text } from "node:stream/consumers";
 import { connect as connectTls } from "node:tls";
 import { LEVELS } from "@trireme/overload";
 import { readKeyPair } from "@trireme/pki";
-import { type Attack, type Attacker, attackWithConnections, attackWithStreams } from "@trireme/testkit";
+import { type Attack, type Attacker, attackWithConnections, attackWithStreams } from "@trireme/fixtures";
 import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
 import { type ServerFixture, startServer } from "../../testing/server-fixture.ts";
 import { write } from "./exchange.ts";

@@ -1,6 +1,6 @@
 import type { TLSSocket } from "node:tls";
 import { type Clock, TriremeError, errorFrom } from "@trireme/base";
-import { UI_PATH, commandIn } from "@trireme/extensions";
+import { UI_PATH, commandIn } from "@trireme/contracts";
 import { type ConnectionGuard, FairSet, type InFlightLimits, type RequestPacer } from "@trireme/overload";
 import type { Logger } from "@trireme/telemetry";
 import { type AuditSink, RequestAudit, objectRefOf } from "../audit/request-audit.ts";

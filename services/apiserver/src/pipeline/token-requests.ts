@@ -19,7 +19,7 @@ import {
   notFound,
 } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
-import { USERS_NAMESPACE } from "@trireme/extensions";
+import { USERS_NAMESPACE } from "@trireme/contracts";
 import { API_AUDIENCES, BOUND_KINDS, type TokenAuthority } from "../auth/tokens/token-authority.ts";
 import type { TokenSubject } from "../auth/tokens/claims.ts";
 import { forbidden } from "../registry/errors.ts";

@@ -1,5 +1,5 @@
 import { EVENTS, NAMESPACES, NODES, RESOURCEQUOTAS, type Resource } from "@trireme/api";
-import { projectOfNamespace } from "@trireme/extensions";
+import { projectOfNamespace } from "@trireme/contracts";
 import type { Location, ObjectStore } from "./object-store.ts";
 import type { WriteContext } from "./write-context.ts";
 

@@ -1,5 +1,5 @@
 import { CONFIGMAPS, type KubeObject, NAMESPACES, PODS, type Resource } from "@trireme/api";
-import { GRANTS } from "@trireme/extensions";
+import { GRANTS } from "@trireme/contracts";
 import { createMemoryStore } from "@trireme/store-client";
 import { afterEach, beforeEach, expect, it } from "vitest";
 import { ADMIN, type Fixture, callerNamed, podNamed, startPipeline } from "../../testing/fixture.ts";

@@ -1,5 +1,5 @@
 import { EVENTS, LEASES, NAMESPACES, type Resource, isQuantity, parseQuantity } from "@trireme/api";
-import { QUOTA_PERCENT, STORE_BUDGET, copyMarkOf, grantsOf, projectOfNamespace } from "@trireme/extensions";
+import { QUOTA_PERCENT, STORE_BUDGET, copyMarkOf, grantsOf, projectOfNamespace } from "@trireme/contracts";
 import { resourceId } from "../storage/keys.ts";
 import type { WatchCache } from "../storage/watch-cache.ts";
 

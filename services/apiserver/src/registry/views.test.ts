@@ -1,6 +1,6 @@
 /** Goal: nodes receive only the fields of other nodes and their pods that routes and NetworkPolicies need. */
 import { type KubeObject, NODES, PODS, type Resource, WIREGUARD_KEY } from "@trireme/api";
-import { PODS_WITH_ADDRESS, otherNodesSelector } from "@trireme/extensions";
+import { PODS_WITH_ADDRESS, otherNodesSelector } from "@trireme/contracts";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { ADMIN, type Fixture, callerNamed, podNamed, startPipeline } from "../../testing/fixture.ts";
 

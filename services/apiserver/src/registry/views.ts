@@ -1,5 +1,5 @@
 import type { KubeObject, Pod, Resource } from "@trireme/api";
-import { PODS_WITH_ADDRESS, addressView, otherNodesSelector, peerView } from "@trireme/extensions";
+import { PODS_WITH_ADDRESS, addressView, otherNodesSelector, peerView } from "@trireme/contracts";
 import { type StoredEvent, StoredObject } from "../request/stored-object.ts";
 import { type User, nodeOf } from "../request/user.ts";
 import { sameObject } from "./equality.ts";

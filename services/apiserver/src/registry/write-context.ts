@@ -12,7 +12,7 @@ import {
 } from "@trireme/api";
 import { type Clock, errorFrom, hasCode } from "@trireme/base";
 import { TimeSlice } from "@trireme/overload";
-import { UNDO_MANAGER } from "@trireme/extensions";
+import { UNDO_MANAGER } from "@trireme/contracts";
 import type { Caller, Target, WriteOptions } from "../request/request.ts";
 import { isComponent, flowOf } from "../request/user.ts";
 import { UNRECORDED } from "../storage/authors.ts";

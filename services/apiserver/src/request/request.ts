@@ -1,5 +1,5 @@
 import { type FieldValidation, type KubeObject, type RepeatedKeys, type Resource, storedResource } from "@trireme/api";
-import type { ClientCommand } from "@trireme/extensions";
+import type { ClientCommand } from "@trireme/contracts";
 import type { Requester, User } from "./user.ts";
 import type { StoredObject } from "./stored-object.ts";
 

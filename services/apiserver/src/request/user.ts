@@ -1,5 +1,5 @@
 import type { Ipv4Cidr } from "@trireme/api";
-import { USERS_NAMESPACE } from "@trireme/extensions";
+import { USERS_NAMESPACE } from "@trireme/contracts";
 import type { Flow, PriorityLevel } from "@trireme/overload";
 
 /** An authenticated user. For a client certificate, `name` is the common name and `groups` are the organizations. */

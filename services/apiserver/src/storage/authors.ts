@@ -1,5 +1,5 @@
 import type { TxnRequest, WatchEvent } from "@trireme/store-client";
-import type { ClientCommand } from "@trireme/extensions";
+import type { ClientCommand } from "@trireme/contracts";
 import { REGISTRY_PREFIX } from "./keys.ts";
 
 /** The user and time of a write. Its transaction stores them, so that all servers record the same. */

@@ -1,5 +1,5 @@
 import { HEALTHREPORTS } from "@trireme/api";
-import type { StoreUser } from "@trireme/extensions";
+import type { StoreUser } from "@trireme/contracts";
 import { CREDENTIALS, type ParsedKey, resourceId } from "./keys.ts";
 
 /** Resources that the cluster writes for itself, and that no user can delete. */

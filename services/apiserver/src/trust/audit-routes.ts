@@ -1,5 +1,5 @@
 import { TriremeError, errorFrom, parseJson } from "@trireme/base";
-import { AUDIT_PATH, type AuditQuery, type AuditSearchResult } from "@trireme/extensions";
+import { AUDIT_PATH, type AuditQuery, type AuditSearchResult } from "@trireme/contracts";
 import { type AuditLog, MAX_SEARCH_CHARACTERS, mergeResults } from "../audit/audit-log.ts";
 import { sendJson } from "../http/exchange.ts";
 import { type Authorize, type Route, get } from "../http/routes.ts";

@@ -5,11 +5,11 @@ import { get } from "node:https";
 import { X509Certificate } from "node:crypto";
 import { Metadata, credentials } from "@grpc/grpc-js";
 import { createApiClient, delegatedAuthorizer } from "@trireme/client";
-import * as paths from "@trireme/extensions";
+import * as paths from "@trireme/contracts";
 import { HISTORY_PATH } from "@trireme/history";
 import { issue, readCa, readKeyPair, resign, sharedFolderOf, writeKeyPair } from "@trireme/pki";
 import { ManifestServiceClient, WatchRequest } from "@trireme/proto/trireme/api/v1/manifest";
-import { fakeTlsSocket } from "@trireme/testkit";
+import { fakeTlsSocket } from "@trireme/fixtures";
 import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
 import { type SendOptions, type ServerFixture, sendTo, startServer } from "../../testing/server-fixture.ts";
 

@@ -5,7 +5,7 @@ import {
   type ListedCredential,
   REVOCATIONS_PATH,
   type Revocation,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import { type CredentialRecords, idOf, kindOf } from "../auth/credential-records.ts";
 import type { TokenAuthority } from "../auth/tokens/token-authority.ts";
 import { sendJson } from "../http/exchange.ts";

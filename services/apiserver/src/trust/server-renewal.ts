@@ -3,7 +3,7 @@ import { existsSync, readFileSync, readdirSync, utimesSync } from "node:fs";
 import { join } from "node:path";
 import { CONFIGMAPS } from "@trireme/api";
 import { type Clock, errorFrom } from "@trireme/base";
-import { SETTINGS_CONFIGMAP } from "@trireme/extensions";
+import { SETTINGS_CONFIGMAP } from "@trireme/contracts";
 import {
   type Ca,
   ROUTE_CERTIFICATE,

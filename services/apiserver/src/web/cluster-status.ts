@@ -3,7 +3,7 @@ import { readFile, readdir } from "node:fs/promises";
 import { basename, join } from "node:path";
 import type { ActorStatus } from "@trireme/actor";
 import { type Clock, TriremeError, VERSION, errorFrom } from "@trireme/base";
-import { CLUSTER_PATH, type ClusterStatus, type ServerStatus } from "@trireme/extensions";
+import { CLUSTER_PATH, type ClusterStatus, type ServerStatus } from "@trireme/contracts";
 import type { TlsFiles } from "@trireme/pki";
 import type { StoreClient, StoreStatus } from "@trireme/store-client";
 import type { Logger, Page } from "@trireme/telemetry";

@@ -6,7 +6,7 @@ import {
   type LoginCode,
   SESSIONS_PATH,
   type Session,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import { FairSet } from "@trireme/overload";
 import type { CredentialRecords } from "../auth/credential-records.ts";
 import type { OidcAuthenticator } from "../auth/oidc/oidc-authenticator.ts";

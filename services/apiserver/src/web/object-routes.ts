@@ -1,6 +1,6 @@
 import { NAMESPACES, RESOURCES, groupResource } from "@trireme/api";
 import { TriremeError, ignoring, systemClock } from "@trireme/base";
-import { NAMESPACES_PATH, type VisibleNamespaces, WHY_PATH } from "@trireme/extensions";
+import { NAMESPACES_PATH, type VisibleNamespaces, WHY_PATH } from "@trireme/contracts";
 import { TimeSlice } from "@trireme/overload";
 import type { Authorizer } from "../auth/authorizer.ts";
 import { nextTurn, sendJson } from "../http/exchange.ts";

@@ -5,7 +5,7 @@ import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import { brotliCompress, constants, gzip } from "node:zlib";
 import { type Clock, hasCode, ignoring, ownValue } from "@trireme/base";
-import { UI_PATH } from "@trireme/extensions";
+import { UI_PATH } from "@trireme/contracts";
 import { type Exchange, acceptsEncoding, sendBytes } from "../http/exchange.ts";
 import { type Route, get } from "../http/routes.ts";
 import { sharedRead } from "./shared-read.ts";

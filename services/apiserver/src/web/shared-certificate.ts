@@ -1,7 +1,7 @@
 import { X509Certificate } from "node:crypto";
 import { type KubeObject, type Resource, SECRETS, type Secret } from "@trireme/api";
 import { ignoring } from "@trireme/base";
-import type { LoginCode } from "@trireme/extensions";
+import type { LoginCode } from "@trireme/contracts";
 import { createCa, issue } from "@trireme/pki";
 import type { Logger } from "@trireme/telemetry";
 import type { RequestPipeline } from "../pipeline/pipeline.ts";

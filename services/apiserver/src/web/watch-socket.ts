@@ -2,7 +2,7 @@ import type { IncomingMessage } from "node:http";
 import type { Duplex } from "node:stream";
 import { statusOf } from "@trireme/api";
 import { type Clock, TriremeError, errorFrom, tryParseJson } from "@trireme/base";
-import { WATCHES_PATH, WATCH_PROTOCOL, type WatchMessage, type WatchRequest } from "@trireme/extensions";
+import { WATCHES_PATH, WATCH_PROTOCOL, type WatchMessage, type WatchRequest } from "@trireme/contracts";
 import type { InFlightLimits, RequestPacer } from "@trireme/overload";
 import type { Logger } from "@trireme/telemetry";
 import { objectRefOf } from "../audit/request-audit.ts";

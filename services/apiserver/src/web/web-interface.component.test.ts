@@ -7,7 +7,7 @@ import { text } from "node:stream/consumers";
 import { connect } from "node:tls";
 import { brotliDecompressSync, gunzipSync } from "node:zlib";
 import type * as api from "@trireme/api";
-import * as extensions from "@trireme/extensions";
+import * as contracts from "@trireme/contracts";
 import { createCa, issue } from "@trireme/pki";
 import { SignJWT, exportJWK, generateKeyPair } from "jose";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from "vitest";
@@ -22,18 +22,18 @@ import {
 
 let server: ServerFixture;
 const WAIT = { timeout: 10_000 };
-const ACCOUNTS = `/api/v1/namespaces/${extensions.USERS_NAMESPACE}/serviceaccounts`;
+const ACCOUNTS = `/api/v1/namespaces/${contracts.USERS_NAMESPACE}/serviceaccounts`;
 const MAPS = "/api/v1/namespaces/shop/configmaps?fieldSelector=metadata.name!=kube-root-ca.crt";
 
 const send = (path: string, options?: SendOptions): Promise<Answer> =>
   sendTo(server.dir, server.ports.rest, path, options);
 const post = (path: string, body?: unknown, options?: SendOptions) => send(path, { method: "POST", body, ...options });
 const bearer = (token: string): SendOptions => ({ as: "", headers: { authorization: `Bearer ${token}` } });
-const codeFor = async (as?: SendOptions) => (await post(extensions.LOGIN_CODES_PATH, undefined, as)).json["code"];
-const redeem = (code: unknown) => post(extensions.SESSIONS_PATH, { code }, { as: "" });
-const logIn = async (as?: SendOptions) => (await redeem(await codeFor(as))).json as unknown as extensions.Session;
+const codeFor = async (as?: SendOptions) => (await post(contracts.LOGIN_CODES_PATH, undefined, as)).json["code"];
+const redeem = (code: unknown) => post(contracts.SESSIONS_PATH, { code }, { as: "" });
+const logIn = async (as?: SendOptions) => (await redeem(await codeFor(as))).json as unknown as contracts.Session;
 const audited = async (query: string) =>
-  (await send(`${extensions.AUDIT_PATH}?${query}`)).json["events"] as extensions.AuditEvent[];
+  (await send(`${contracts.AUDIT_PATH}?${query}`)).json["events"] as contracts.AuditEvent[];
 
 async function whoIs(token: string): Promise<unknown> {
   const { json } = await post("/apis/authentication.k8s.io/v1/selfsubjectreviews", {}, bearer(token));
@@ -46,7 +46,7 @@ async function addUser(name: string, expirationSeconds = 3600): Promise<string> 
   await post("/apis/rbac.authorization.k8s.io/v1/namespaces/shop/rolebindings", {
     metadata: { name },
     roleRef: { apiGroup: "rbac.authorization.k8s.io", kind: "ClusterRole", name: "cluster-admin" },
-    subjects: [{ kind: "ServiceAccount", namespace: extensions.USERS_NAMESPACE, name }],
+    subjects: [{ kind: "ServiceAccount", namespace: contracts.USERS_NAMESPACE, name }],
   });
   const { json } = await post(`${ACCOUNTS}/${name}/token`, { spec: { expirationSeconds } });
   return (json["status"] as { token: string }).token;
@@ -54,14 +54,14 @@ async function addUser(name: string, expirationSeconds = 3600): Promise<string> 
 
 async function openSocket(token: string, { dir, ports } = server) {
   const protocols = [
-    extensions.WATCH_PROTOCOL,
+    contracts.WATCH_PROTOCOL,
     `base64url.bearer.authorization.k8s.io.${Buffer.from(token).toString("base64url")}`,
   ];
-  const socket = new WebSocket(`wss://127.0.0.1:${ports.rest}${extensions.WATCHES_PATH}`, protocols, {
+  const socket = new WebSocket(`wss://127.0.0.1:${ports.rest}${contracts.WATCHES_PATH}`, protocols, {
     ca: readFileSync(join(dir, "ca.crt")),
   });
   onTestFinished(() => socket.terminate());
-  const messages: extensions.WatchMessage[] = [];
+  const messages: contracts.WatchMessage[] = [];
   socket.on("message", (data: Buffer) => messages.push(JSON.parse(data.toString())));
   const closed = new Promise((resolve) => socket.once("close", resolve));
   await once(socket, "open");
@@ -70,14 +70,14 @@ async function openSocket(token: string, { dir, ports } = server) {
     socket,
     closed,
     of,
-    request: (request: extensions.WatchRequest) => socket.send(JSON.stringify(request)),
+    request: (request: contracts.WatchRequest) => socket.send(JSON.stringify(request)),
     expect: (id: number, wanted: object[]) => vi.waitFor(() => expect(of(id)).toMatchObject(wanted), WAIT),
   };
 }
 
 beforeAll(async () => {
   server = await startServer();
-  for (const name of ["shop", "other", extensions.USERS_NAMESPACE])
+  for (const name of ["shop", "other", contracts.USERS_NAMESPACE])
     await post("/api/v1/namespaces", { metadata: { name } });
 }, 60_000);
 afterAll(() => server.stop());
@@ -123,17 +123,17 @@ describe("the pages", () => {
 
 describe("a login code", () => {
   it("yields exactly one session with the caller's identity, which is audited", async () => {
-    const created = await post(extensions.LOGIN_CODES_PATH);
+    const created = await post(contracts.LOGIN_CODES_PATH);
     expect(created.json["fingerprints"]).toEqual([
       { server: "s1", sha256: expect.stringMatching(/^(\w\w:){31}\w\w$/) },
     ]);
     const answers = await Promise.all([1, 2, 3, 4].map(() => redeem(created.json["code"])));
     expect(answers.map(({ status }) => status).toSorted((a, b) => a - b)).toEqual([200, 401, 401, 401]);
-    const { token, expiresAt } = answers.find(({ status }) => status === 200)!.json as unknown as extensions.Session;
+    const { token, expiresAt } = answers.find(({ status }) => status === 200)!.json as unknown as contracts.Session;
     expect(await whoIs(token)).toMatchObject({ username: "admin", groups: ["system:masters", "system:authenticated"] });
     expect((expiresAt - Date.now()) / 3_600_000).toBeCloseTo(12, 1);
     const paths = (await audited("user=admin&verb=post")).map(({ requestURI }) => requestURI);
-    expect(paths).toEqual([extensions.LOGIN_CODES_PATH, extensions.SESSIONS_PATH]);
+    expect(paths).toEqual([contracts.LOGIN_CODES_PATH, contracts.SESSIONS_PATH]);
     const review = await post("/apis/authentication.k8s.io/v1/tokenreviews", { spec: { token, audiences: ["vault"] } });
     expect(review.json["status"]).toMatchObject({ error: expect.stringContaining("audience") });
   });
@@ -150,14 +150,14 @@ describe("a login code", () => {
   });
 
   it("is refused to nodes, components, and impersonated and anonymous users", async () => {
-    const statusOf = async (as: SendOptions) => (await post(extensions.LOGIN_CODES_PATH, undefined, as)).status;
+    const statusOf = async (as: SendOptions) => (await post(contracts.LOGIN_CODES_PATH, undefined, as)).status;
     for (const as of ["node", "scheduler", "apiserver-client"]) expect(await statusOf({ as })).toBe(403);
     expect(await statusOf({ headers: { "impersonate-user": "bob" } })).toBe(403);
     expect(await statusOf({ as: "" })).toBe(401);
   });
 
   it("comes with a certificate that all servers present for a name of the loopback address", async () => {
-    const request = async () => (await post(`${extensions.LOGIN_CODES_PATH}?loopback=true`)).json["loopback"];
+    const request = async () => (await post(`${contracts.LOGIN_CODES_PATH}?loopback=true`)).json["loopback"];
     const [first, second] = (await Promise.all([request(), request()])) as { host: string; sha256: string }[];
     expect(second).toEqual(first);
     const presented = async (servername: string): Promise<string> => {
@@ -173,7 +173,7 @@ describe("a login code", () => {
 
   it("is required in the body", async () => {
     for (const body of [undefined, 1, { code: {} }, { issuer: "x" }]) {
-      expect((await post(extensions.SESSIONS_PATH, body, { as: "" })).status).toBe(400);
+      expect((await post(contracts.SESSIONS_PATH, body, { as: "" })).status).toBe(400);
     }
   });
 });
@@ -202,7 +202,7 @@ it("exchanges the code of an OIDC issuer for its ID token, which ends with a rev
   const jwt = [{ issuer: { url, audiences: ["tri"], certificateAuthority: ca.cert }, claimMappings }];
   const config = JSON.stringify({ apiVersion: "apiserver.config.k8s.io/v1", kind: "AuthenticationConfiguration", jwt });
   const configure = (value: string) =>
-    send(`/api/v1/namespaces/kube-system/configmaps/${extensions.SETTINGS_CONFIGMAP.name}`, {
+    send(`/api/v1/namespaces/kube-system/configmaps/${contracts.SETTINGS_CONFIGMAP.name}`, {
       method: "PATCH",
       headers: { "content-type": "application/merge-patch+json" },
       body: { data: { "authentication.config": value } },
@@ -210,20 +210,20 @@ it("exchanges the code of an OIDC issuer for its ID token, which ends with a rev
   await configure(config);
   const issuers = [{ url, clientId: "tri", authorizationEndpoint: `${url}/auth` }];
   await vi.waitFor(
-    async () => expect((await send(extensions.LOGIN_OPTIONS_PATH, { as: "" })).json).toEqual({ issuers }),
+    async () => expect((await send(contracts.LOGIN_OPTIONS_PATH, { as: "" })).json).toEqual({ issuers }),
     WAIT,
   );
   const grant = { issuer: url, code: "c", codeVerifier: "right", redirectUri: "https://here/ui/login" };
-  const exchange = (change: object) => post(extensions.SESSIONS_PATH, { ...grant, ...change }, { as: "" });
-  const session = (await exchange({})).json as unknown as extensions.Session;
+  const exchange = (change: object) => post(contracts.SESSIONS_PATH, { ...grant, ...change }, { as: "" });
+  const session = (await exchange({})).json as unknown as contracts.Session;
   expect([session.expiresAt, await whoIs(session.token)]).toMatchObject([4e12, { username: "oidc:carol" }]);
   for (const change of [{ codeVerifier: "wrong" }, { code: "foreign" }, { issuer: "https://elsewhere" }]) {
     expect((await exchange(change)).status).toBe(401);
   }
 
   const derived = await logIn(bearer(session.token));
-  expect((await send(extensions.CREDENTIALS_PATH)).text).toContain('"kind":"oidc","user":"oidc:carol"');
-  await post(`${extensions.REVOCATIONS_PATH}?user=oidc:carol`);
+  expect((await send(contracts.CREDENTIALS_PATH)).text).toContain('"kind":"oidc","user":"oidc:carol"');
+  await post(`${contracts.REVOCATIONS_PATH}?user=oidc:carol`);
   expect([await whoIs(session.token), await whoIs(derived.token)]).toEqual([401, 401]);
   const later = await logIn(bearer((await exchange({})).json["token"] as string));
   const client = await openSocket(later.token);
@@ -235,7 +235,7 @@ it("exchanges the code of an OIDC issuer for its ID token, which ends with a rev
 describe("a socket of watches", () => {
   it("authorizes, audits, resumes and stops each watch", async () => {
     const client = await openSocket((await logIn(bearer(await addUser("bob")))).token);
-    expect(client.socket.protocol).toBe(extensions.WATCH_PROTOCOL);
+    expect(client.socket.protocol).toBe(contracts.WATCH_PROTOCOL);
     const { json: first } = await post(MAPS, { metadata: { name: "a" } });
     const { resourceVersion } = first["metadata"] as api.KubeObject["metadata"];
     const named = (name: string) => ({ type: "ADDED", object: { metadata: { name } } });
@@ -252,7 +252,7 @@ describe("a socket of watches", () => {
     await post(MAPS, { metadata: { name: "b" } });
     await client.expect(2, [{ object: { kind: "Table", rows: [{ object: { metadata: { name: "b" } } }] } }]);
     expect(client.of(1)).toHaveLength(1);
-    const events = await audited(`resource=secrets&user=system:serviceaccount:${extensions.USERS_NAMESPACE}:bob`);
+    const events = await audited(`resource=secrets&user=system:serviceaccount:${contracts.USERS_NAMESPACE}:bob`);
     const results = events.map(({ objectRef, responseStatus }) => `${objectRef?.namespace} ${responseStatus?.code}`);
     expect(new Set(results)).toEqual(new Set(["other 403", "shop 200"]));
     await send(`${ACCOUNTS}/bob`, { method: "DELETE" });
@@ -291,7 +291,7 @@ describe("a socket of watches", () => {
   it("closes when the server stops", async () => {
     const other = await startServer();
     const call = (path: string, body?: unknown) => sendTo(other.dir, other.ports.rest, path, { method: "POST", body });
-    const { json } = await call(extensions.SESSIONS_PATH, (await call(extensions.LOGIN_CODES_PATH)).json);
+    const { json } = await call(contracts.SESSIONS_PATH, (await call(contracts.LOGIN_CODES_PATH)).json);
     const client = await openSocket(json["token"] as string, other);
     const stopped = other.stop();
     expect(await client.closed).toBe(1000);
@@ -317,9 +317,9 @@ it("drops managedFields from lists and watches on request", async () => {
 });
 
 it("reports the namespaces of a caller", async () => {
-  const own = await send(extensions.NAMESPACES_PATH, bearer(await addUser("dave")));
+  const own = await send(contracts.NAMESPACES_PATH, bearer(await addUser("dave")));
   expect(own.json).toEqual({ all: false, namespaces: ["shop"] });
-  expect((await send(extensions.NAMESPACES_PATH)).json).toEqual({
+  expect((await send(contracts.NAMESPACES_PATH)).json).toEqual({
     all: true,
     namespaces: expect.arrayContaining(["other"]),
   });
@@ -332,7 +332,7 @@ it("diagnoses objects with the caller's permissions", async () => {
     spec: { selector: { a: "b" }, ports: [{ port: 1 }] },
   });
   await post("/api/v1/nodes", { metadata: { name: "n" } });
-  const why = (query: string, options?: SendOptions) => send(`${extensions.WHY_PATH}?${query}`, options);
+  const why = (query: string, options?: SendOptions) => send(`${contracts.WHY_PATH}?${query}`, options);
   const service = { object: "service/db", healthy: false };
   expect((await why("namespace=shop&object=deployments.apps/none&object=services/db", as)).json).toMatchObject({
     items: [service],
@@ -348,11 +348,11 @@ it("diagnoses objects with the caller's permissions", async () => {
 });
 
 it("reports the servers to administrators only", async () => {
-  const { json } = await send(extensions.CLUSTER_PATH, bearer((await logIn()).token));
+  const { json } = await send(contracts.CLUSTER_PATH, bearer((await logIn()).token));
   const certificates = expect.arrayContaining([{ name: "apiserver", notAfter: expect.any(Number) }]);
   expect(json).toMatchObject({ server: "s1", servers: [{ name: "s1", raft: { role: "leader" }, certificates }] });
-  expect((await send(extensions.CLUSTER_PATH, bearer(await addUser("frank")))).status).toBe(403);
-  expect((await send(`${extensions.CLUSTER_PATH}/local`)).status).toBe(403);
+  expect((await send(contracts.CLUSTER_PATH, bearer(await addUser("frank")))).status).toBe(403);
+  expect((await send(`${contracts.CLUSTER_PATH}/local`)).status).toBe(403);
   const monitoring = { "impersonate-user": "prometheus", "impersonate-group": "system:monitoring" };
-  expect((await send(extensions.CLUSTER_PATH, { headers: monitoring })).status).toBe(200);
+  expect((await send(contracts.CLUSTER_PATH, { headers: monitoring })).status).toBe(200);
 });

@@ -1,6 +1,6 @@
 import { INGRESSES, type Ingress, type Resource, SECRETS, type Secret } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
-import { WATCHES_PATH, WEB_INGRESS, webHostOf } from "@trireme/extensions";
+import { WATCHES_PATH, WEB_INGRESS, webHostOf } from "@trireme/contracts";
 import { certifiesHost } from "@trireme/pki";
 import type { StoreClient } from "@trireme/store-client";
 import type { CredentialRecords } from "../auth/credential-records.ts";

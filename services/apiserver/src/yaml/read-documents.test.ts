@@ -1,4 +1,4 @@
-import { inLinearTime } from "@trireme/testkit";
+import { inLinearTime } from "@trireme/fixtures";
 import { expect, it } from "vitest";
 import { readDocuments } from "./read-documents.ts";
 

@@ -1,7 +1,7 @@
 import { X509Certificate } from "node:crypto";
 import { ignoring } from "@trireme/base";
 import { type ApiClient, type ContextSettings, type StreamingClient, createApiClient } from "@trireme/client";
-import { commandHeaders } from "@trireme/extensions";
+import { commandHeaders } from "@trireme/contracts";
 import { cliError } from "../errors/problem.ts";
 import { currentCommand } from "./command.ts";
 

@@ -1,5 +1,5 @@
 /** Loaded on demand, because issuing a certificate needs large packages. deploy/bundles/build.ts names this file. */
-import { ROOT_GROUP } from "@trireme/extensions";
+import { ROOT_GROUP } from "@trireme/contracts";
 import { issue, readCa, readTrusted, sharedFolderOf } from "@trireme/pki";
 
 /** Short-lived, since a new certificate is issued for every command. */

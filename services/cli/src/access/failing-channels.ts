@@ -1,7 +1,7 @@
 import { NOTIFICATIONCHANNELS, type NotificationChannel } from "@trireme/api";
 import { ignoring } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
-import { CLUSTER_CHANNELS } from "@trireme/extensions";
+import { CLUSTER_CHANNELS } from "@trireme/contracts";
 import { plainLine } from "../colour.ts";
 
 /** Returns a warning for each notification channel whose last message was not delivered. */

@@ -2,7 +2,7 @@
 import { CONFIGMAPS, type ConfigMap, HOST_LABEL, SECRETS, type Secret } from "@trireme/api";
 import { ignoring } from "@trireme/base";
 import { type ApiClient, errorFromResponse } from "@trireme/client";
-import type { RotationReport } from "@trireme/extensions";
+import type { RotationReport } from "@trireme/contracts";
 import { loadBusIdentities } from "@trireme/machine";
 import {
   type HostIdentity,

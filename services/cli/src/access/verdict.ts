@@ -1,7 +1,7 @@
 import { COMPONENTSTATUSES, type ComponentStatus, HEALTHREPORTS, type HealthReport } from "@trireme/api";
 import { errorFrom, ignoring, parseJson } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
-import { CLUSTER_PATH, type ClusterStatus } from "@trireme/extensions";
+import { CLUSTER_PATH, type ClusterStatus } from "@trireme/contracts";
 import {
   NO_CONTROLLERS,
   NO_LEADER,

@@ -2,7 +2,7 @@
 import { CONFIGMAPS, type ConfigMap, NODES, type Node, internalIpv4, isPublicIpv4, parseIpv4 } from "@trireme/api";
 import { ignoring } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
-import { SETTINGS_CONFIGMAP } from "@trireme/extensions";
+import { SETTINGS_CONFIGMAP } from "@trireme/contracts";
 
 const UNENCRYPTED =
   "warning: the machines have public addresses, and the traffic between their pods is not encrypted; " +

@@ -1,4 +1,4 @@
-import { clusterSettings } from "@trireme/extensions";
+import { clusterSettings } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { checkPeers, scheduleOf } from "./enable.ts";
 

@@ -3,7 +3,7 @@ import { writeFileSync } from "node:fs";
 import { CONFIGMAPS, type ConfigMap, NODES, type Node } from "@trireme/api";
 import { errorFrom, reasonOf } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
-import { BACKUP_EXCLUDED, SETTINGS_CONFIGMAP, isBackedUpKind, isDriverVolume } from "@trireme/extensions";
+import { BACKUP_EXCLUDED, SETTINGS_CONFIGMAP, isBackedUpKind, isDriverVolume } from "@trireme/contracts";
 import { backUpProject } from "@trireme/operations";
 import { withPlace } from "../errors/classify.ts";
 import { CliError, type Problem, cliError } from "../errors/problem.ts";

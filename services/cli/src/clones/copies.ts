@@ -2,7 +2,7 @@
 import { PROJECTCLONES, type ProjectClone } from "@trireme/api";
 import { ignoring, pollUntil } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
-import type { CopyMark } from "@trireme/extensions";
+import type { CopyMark } from "@trireme/contracts";
 import { readCopyMark } from "@trireme/release";
 import { cliError } from "../errors/problem.ts";
 import { printLine } from "../objects/output.ts";

@@ -1,5 +1,5 @@
 /** The encryption of the pod network in `create` and `add`. */
-import type { ClusterSettings } from "@trireme/extensions";
+import type { ClusterSettings } from "@trireme/contracts";
 import { encryptionWarnings, hasPublicAddress } from "../addresses/encryption.ts";
 import type { Problem } from "../errors/problem.ts";
 import { OWN_CLUSTER } from "./actions.ts";

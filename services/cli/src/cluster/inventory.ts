@@ -9,7 +9,7 @@ import {
   parseIpv4,
 } from "@trireme/api";
 import { hasCode, pollUntil } from "@trireme/base";
-import { SETTINGS_CONFIGMAP } from "@trireme/extensions";
+import { SETTINGS_CONFIGMAP } from "@trireme/contracts";
 import { type HostData, hostRecordName } from "@trireme/pki";
 import { isSshDestination } from "../access/ssh-tunnel.ts";
 import { CliError, type Problem, cliError } from "../errors/problem.ts";

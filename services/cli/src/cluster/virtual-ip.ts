@@ -1,5 +1,5 @@
 /** `--virtual-ip` and `--address-hook` of `create` and `add`. */
-import { ADDRESS_HOOK_FILE } from "@trireme/extensions";
+import { ADDRESS_HOOK_FILE } from "@trireme/contracts";
 import { DATA_DIR, type Ranges } from "@trireme/machine";
 import { overlapsOf } from "../addresses/ranges.ts";
 import type { Problem } from "../errors/problem.ts";

@@ -2,7 +2,7 @@ import { existsSync } from "node:fs";
 import { RESOURCES } from "@trireme/api";
 import { sleep } from "@trireme/base";
 import { loadKubeconfig } from "@trireme/client";
-import { CLUSTER_SETTINGS } from "@trireme/extensions";
+import { CLUSTER_SETTINGS } from "@trireme/contracts";
 import { Argument, Command } from "commander";
 import { type Slot, complete } from "../completion/complete.ts";
 import { FILES, SCRIPTS } from "../completion/scripts.ts";

@@ -1,4 +1,4 @@
-import { RUNTIME_RELEASES } from "@trireme/extensions";
+import { RUNTIME_RELEASES } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { checkEscapes, checkNodeEscapes } from "./escapes.ts";
 

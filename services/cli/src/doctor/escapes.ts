@@ -1,6 +1,6 @@
 /** Known security holes: ways from a pod or an image to its node in containerd and runc, and holes of Node. Pure. */
 import type { Node } from "@trireme/api";
-import { RUNTIME_RELEASES } from "@trireme/extensions";
+import { RUNTIME_RELEASES } from "@trireme/contracts";
 import { type CheckResult, warn } from "./result.ts";
 
 interface Escape {

@@ -1,5 +1,5 @@
 import type { TriremeError } from "@trireme/base";
-import type { FirewallChain, NetworkCheck } from "@trireme/extensions";
+import type { FirewallChain, NetworkCheck } from "@trireme/contracts";
 import { type Firewall, POD_BRIDGE } from "@trireme/machine";
 import { type CheckResult, fail, ok } from "./result.ts";
 

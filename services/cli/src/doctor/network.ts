@@ -3,7 +3,7 @@ import { request } from "node:https";
 import { text } from "node:stream/consumers";
 import { TriremeError } from "@trireme/base";
 import { type ApiClient, errorFromResponse } from "@trireme/client";
-import { type FirewallChain, NETWORK_CHECK_PATH, type NetworkCheck } from "@trireme/extensions";
+import { type FirewallChain, NETWORK_CHECK_PATH, type NetworkCheck } from "@trireme/contracts";
 import { type Machine, PORTS } from "@trireme/machine";
 
 /** A check takes about a second, and ten if paths fail. The margin is for a loaded machine. */

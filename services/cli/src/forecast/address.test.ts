@@ -1,5 +1,5 @@
 import type { Node, Service } from "@trireme/api";
-import { clusterSettings } from "@trireme/extensions";
+import { clusterSettings } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { addressLine } from "./address.ts";
 

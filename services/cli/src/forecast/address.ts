@@ -7,7 +7,7 @@ import {
   clusterSettings,
   electsHolder,
   holderConditionOf,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import { ignoreForbidden } from "../objects/scope.ts";
 
 /** Returns "" if the caller may not read the cluster. */

@@ -3,7 +3,7 @@ import { Worker } from "node:worker_threads";
 import { CONFIGMAPS, type KubeObject } from "@trireme/api";
 import type { ApiClient, ResourceClient } from "@trireme/client";
 import { FORECAST_RESOURCES, type Forecast, type ForecastRequest, type WhatIf } from "@trireme/controller";
-import { SETTINGS_CONFIGMAP } from "@trireme/extensions";
+import { SETTINGS_CONFIGMAP } from "@trireme/contracts";
 import { findPrograms } from "../machine/programs.ts";
 
 const PAGE_SIZE = 500;

@@ -1,5 +1,5 @@
 import { type KubeObject, type Project, humanDuration } from "@trireme/api";
-import { USERS_NAMESPACE } from "@trireme/extensions";
+import { USERS_NAMESPACE } from "@trireme/contracts";
 import {
   type Change,
   type CommandEntry,

@@ -6,7 +6,7 @@ import {
   type Inspection,
   MAX_BLOB_PART,
   type ProjectImageList,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import { type Progress, formatBytes } from "../progress.ts";
 import type { ArchivedImage } from "./image-archive.ts";
 import { type PushResult, checkPushName } from "./push.ts";

@@ -1,6 +1,6 @@
 import { TriremeError } from "@trireme/base";
 import { type ApiClient, listPushedImages } from "@trireme/client";
-import { referenceOf } from "@trireme/extensions";
+import { referenceOf } from "@trireme/contracts";
 import { ignoreForbidden } from "../objects/scope.ts";
 import type { Progress } from "../progress.ts";
 import { ImageApi } from "./image-api.ts";

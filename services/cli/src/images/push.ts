@@ -1,7 +1,7 @@
 import { NODES, type Node, isNodeReady } from "@trireme/api";
 import { TriremeError, errorFrom, hasCode, sleep } from "@trireme/base";
 import { type ApiClient, addPushedImage, errorFromResponse } from "@trireme/client";
-import { IMAGES_PATH, MAX_BLOB_PART, isImageName, referenceOf } from "@trireme/extensions";
+import { IMAGES_PATH, MAX_BLOB_PART, isImageName, referenceOf } from "@trireme/contracts";
 import { type Progress, formatBytes } from "../progress.ts";
 import type { ArchivedImage, Blob } from "./image-archive.ts";
 

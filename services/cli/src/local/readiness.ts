@@ -1,7 +1,7 @@
 import { type ConfigMap, type Node, isNodeReady } from "@trireme/api";
 import { TriremeError, pollUntil } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
-import { HOST_LABEL, SETTINGS_CONFIGMAP } from "@trireme/extensions";
+import { HOST_LABEL, SETTINGS_CONFIGMAP } from "@trireme/contracts";
 import { waitReady } from "@trireme/machine";
 import { hostRecordName } from "@trireme/pki";
 import type { Progress } from "../progress.ts";

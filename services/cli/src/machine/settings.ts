@@ -1,7 +1,7 @@
 import { readFileSync } from "node:fs";
 import { CONFIGMAPS, type ConfigMap } from "@trireme/api";
 import { retryUntil } from "@trireme/base";
-import { SETTINGS_CONFIGMAP, validateClusterSettings } from "@trireme/extensions";
+import { SETTINGS_CONFIGMAP, validateClusterSettings } from "@trireme/contracts";
 import type { Machine } from "@trireme/machine";
 import { serverAccess } from "../access/server-access.ts";
 import { cliError } from "../errors/problem.ts";

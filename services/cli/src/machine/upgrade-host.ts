@@ -1,6 +1,6 @@
 import { readFileSync } from "node:fs";
 import { NODES, type Node } from "@trireme/api";
-import { AGENT_RESTARTING } from "@trireme/extensions";
+import { AGENT_RESTARTING } from "@trireme/contracts";
 import {
   type Machine,
   PORTS,

@@ -1,7 +1,7 @@
 import { APPLY_PATH, type Api } from "@trireme/api";
 import { type ErrorCode, hasCode, retryUntil } from "@trireme/base";
 import { type ApiClient, requestJson } from "@trireme/client";
-import { MANIFEST_MANAGER } from "@trireme/extensions";
+import { MANIFEST_MANAGER } from "@trireme/contracts";
 import { type ObjectOutcome, type Change as Planned, applyManifest } from "@trireme/release";
 import { problemsOf } from "../errors/classify.ts";
 import { CliError } from "../errors/problem.ts";

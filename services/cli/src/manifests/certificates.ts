@@ -1,6 +1,6 @@
 import { CONFIGMAPS, type ConfigMap, type Ingress, type KubeObject, SECRETS } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
-import { SETTINGS_CONFIGMAP, clusterSettings, urlsOf, usesAcme } from "@trireme/extensions";
+import { SETTINGS_CONFIGMAP, clusterSettings, urlsOf, usesAcme } from "@trireme/contracts";
 import { ignoreNotFound } from "../access/access.ts";
 import { ignoreForbidden } from "../objects/scope.ts";
 

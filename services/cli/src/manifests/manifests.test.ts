@@ -1,7 +1,7 @@
 import { readFileSync } from "node:fs";
 import { basename, join } from "node:path";
 import type { KubeObject } from "@trireme/api";
-import { urlsOf } from "@trireme/extensions";
+import { urlsOf } from "@trireme/contracts";
 import { describe, expect, it } from "vitest";
 import { formatYaml } from "../objects/output.ts";
 import { nameOf } from "../objects/resolve.ts";

@@ -15,7 +15,7 @@ import {
   publishedIpv4,
 } from "@trireme/api";
 import { ignoringSync, sleep } from "@trireme/base";
-import { NO_INGRESS_TEXT, type PublishedUrl, selectableLabelsOf, urlsOf } from "@trireme/extensions";
+import { NO_INGRESS_TEXT, type PublishedUrl, selectableLabelsOf, urlsOf } from "@trireme/contracts";
 import type { Access } from "../access/access.ts";
 import { describePort, listenError, takenPorts } from "../doctor/ports.ts";
 import { localClusterOf } from "../local/api.ts";

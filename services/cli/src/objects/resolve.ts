@@ -18,7 +18,7 @@ import {
 import { TriremeError } from "@trireme/base";
 import { type ApiClient, type ResourceClient, discoverResources } from "@trireme/client";
 import { serviceName } from "@trireme/compose";
-import { NAME_LABEL, PART_OF_LABEL } from "@trireme/extensions";
+import { NAME_LABEL, PART_OF_LABEL } from "@trireme/contracts";
 import { ignoreNotFound } from "../access/access.ts";
 import { cliError } from "../errors/problem.ts";
 import { type Scope, ignoreForbidden, listIn, narrowed } from "./scope.ts";

@@ -12,7 +12,7 @@ import {
 } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
-import { isReleased } from "@trireme/extensions";
+import { isReleased } from "@trireme/contracts";
 import { cliError } from "../errors/problem.ts";
 import { type Target, clientFor, nameOf } from "./resolve.ts";
 

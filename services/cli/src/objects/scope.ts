@@ -1,7 +1,7 @@
 import { type KubeObject, NAMESPACES, SERVICES } from "@trireme/api";
 import { ignoring } from "@trireme/base";
 import type { ListOptions, ResourceRef } from "@trireme/client";
-import { PART_OF_LABEL } from "@trireme/extensions";
+import { PART_OF_LABEL } from "@trireme/contracts";
 import type { Access } from "../access/access.ts";
 import { currentProject } from "../compose/read.ts";
 

@@ -1,6 +1,6 @@
 import { type ContainerStatus, type Pod, type PodTemplateSpec, isPodReady } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
-import { ONE_OFF, isMember, isPrimary } from "@trireme/extensions";
+import { ONE_OFF, isMember, isPrimary } from "@trireme/contracts";
 import { cliError } from "../errors/problem.ts";
 import { printNote } from "../objects/output.ts";
 import { type Target, nameOf, podsOf } from "../objects/resolve.ts";

@@ -1,7 +1,7 @@
 import { type Deployment, type Service, formatLabelSelector } from "@trireme/api";
 import { hasCode } from "@trireme/base";
 import { serviceName } from "@trireme/compose";
-import { ONE_OFF } from "@trireme/extensions";
+import { ONE_OFF } from "@trireme/contracts";
 import type { PodQuery } from "@trireme/history";
 import { ignoreNotFound } from "../access/access.ts";
 import { type Target, findResource, parseReferences, resolveAll } from "../objects/resolve.ts";

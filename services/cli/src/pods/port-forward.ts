@@ -2,7 +2,7 @@ import { once } from "node:events";
 import { type AddressInfo, type Socket, createServer } from "node:net";
 import { type Pod, type Service, containersOf } from "@trireme/api";
 import { TriremeError, errorFrom } from "@trireme/base";
-import { isMember } from "@trireme/extensions";
+import { isMember } from "@trireme/contracts";
 import type { Access } from "../access/access.ts";
 import { cliError } from "../errors/problem.ts";
 import { printNote } from "../objects/output.ts";

@@ -3,7 +3,7 @@ import { HOSTNAME_LABEL, type KubeObject, type Pod, isPodTerminal } from "@trire
 import { hasCode } from "@trireme/base";
 import { type Storage, claimNamed } from "@trireme/compose";
 import { isPullFailure } from "@trireme/diagnosis";
-import { RUN_AS_USERNAME } from "@trireme/extensions";
+import { RUN_AS_USERNAME } from "@trireme/contracts";
 import type { Access } from "../access/access.ts";
 import { cliError } from "../errors/problem.ts";
 import { waitFor } from "../objects/follow.ts";

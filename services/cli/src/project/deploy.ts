@@ -3,7 +3,7 @@ import { chmodSync, statSync, writeFileSync } from "node:fs";
 import type { ProjectSpec } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
 import { isApplied } from "@trireme/compose";
-import { PATRONI_IMAGE } from "@trireme/extensions";
+import { PATRONI_IMAGE } from "@trireme/contracts";
 import {
   DEFAULT_TIMEOUT_MS,
   type Plan,

@@ -1,6 +1,6 @@
 import type { PersistentVolumeClaim } from "@trireme/api";
 import type { ProjectVolume } from "@trireme/compose";
-import { IMPORT_READ_ONLY, IMPORT_STATE } from "@trireme/extensions";
+import { IMPORT_READ_ONLY, IMPORT_STATE } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { type DockerContainer, runningUsers } from "../volumes/docker.ts";
 import { dockerVolumeOf, planFills, treatmentOf, withPendingMark } from "./fill.ts";

@@ -4,7 +4,7 @@ import { basename, dirname, relative } from "node:path";
 import { type KubeObject, PERSISTENTVOLUMECLAIMS, type PersistentVolumeClaim, type PodSpec } from "@trireme/api";
 import { type Conversion, type ProjectVolume, dnsLabel, serviceName } from "@trireme/compose";
 import { sh } from "@trireme/diagnosis";
-import { IMPORT_FINGERPRINT, IMPORT_READ_ONLY, IMPORT_STATE } from "@trireme/extensions";
+import { IMPORT_FINGERPRINT, IMPORT_READ_ONLY, IMPORT_STATE } from "@trireme/contracts";
 import type { Access } from "../access/access.ts";
 import { CliError, cliError, hasProblems } from "../errors/problem.ts";
 import type { Change } from "../manifests/apply.ts";

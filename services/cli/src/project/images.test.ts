@@ -7,7 +7,7 @@ import {
   type ServiceImage,
   imageInfoOf,
 } from "@trireme/compose";
-import type { InspectRequest, Inspection } from "@trireme/extensions";
+import type { InspectRequest, Inspection } from "@trireme/contracts";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { createProgress } from "../progress.ts";
 import { planBuilds } from "./build.ts";

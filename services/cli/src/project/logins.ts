@@ -4,7 +4,7 @@
  */
 import { type Api, SECRETS, SERVICEACCOUNTS, type Secret, type ServiceAccount } from "@trireme/api";
 import { ignoring, tryParseJson } from "@trireme/base";
-import { registryHost } from "@trireme/extensions";
+import { registryHost } from "@trireme/contracts";
 import { ignoreNotFound } from "../access/access.ts";
 import { cliError } from "../errors/problem.ts";
 

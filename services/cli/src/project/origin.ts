@@ -2,7 +2,7 @@ import { existsSync, realpathSync } from "node:fs";
 import { hostname } from "node:os";
 import type { KubeObject, Project } from "@trireme/api";
 import type { Conversion } from "@trireme/compose";
-import { VOLUME_ANNOTATIONS } from "@trireme/extensions";
+import { VOLUME_ANNOTATIONS } from "@trireme/contracts";
 import { type Origin, rivalOrigins, serviceNames, volumeUsers, withNames, withOrigin } from "@trireme/release";
 import { findProgram } from "@trireme/machine";
 import { tryProgram } from "@trireme/system";

@@ -1,5 +1,5 @@
 import { DEPLOYMENTS, NAMESPACES, type Resource } from "@trireme/api";
-import { COMPOSE_MANAGER } from "@trireme/extensions";
+import { COMPOSE_MANAGER } from "@trireme/contracts";
 import { expect, it, onTestFinished, vi } from "vitest";
 import { printPlan } from "./plan-output.ts";
 

@@ -1,7 +1,7 @@
 import type { KubeObject } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
 import { ACTIVE_KINDS, addedObjects } from "@trireme/compose";
-import { COMPOSE_MANAGER } from "@trireme/extensions";
+import { COMPOSE_MANAGER } from "@trireme/contracts";
 import { type Difference, type Plan, differencesOf } from "@trireme/release";
 import { structuredPatch } from "diff";
 import { type Paint, isTerminal, painter, plainLine } from "../colour.ts";

@@ -1,7 +1,7 @@
 import { networkInterfaces } from "node:os";
 import { type Service, isClusterPort } from "@trireme/api";
 import { sleep } from "@trireme/base";
-import { ANY_ADDRESS, type Listener, boundPortsOf } from "@trireme/extensions";
+import { ANY_ADDRESS, type Listener, boundPortsOf } from "@trireme/contracts";
 import { findProgram, readListeners } from "@trireme/machine";
 import { findPortConflicts } from "@trireme/release";
 import type { Access } from "../access/access.ts";

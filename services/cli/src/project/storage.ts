@@ -12,7 +12,7 @@ import {
 } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
 import type { Storage } from "@trireme/compose";
-import { LOCAL_PATH_ROOT, PART_OF_LABEL, VOLUME_ANNOTATIONS } from "@trireme/extensions";
+import { LOCAL_PATH_ROOT, PART_OF_LABEL, VOLUME_ANNOTATIONS } from "@trireme/contracts";
 import { mayCreate } from "@trireme/release";
 import { type Access, ignoreNotFound } from "../access/access.ts";
 import { localClusterOf } from "../local/api.ts";

@@ -3,7 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { isDeepStrictEqual } from "node:util";
 import type { Deployment, KubeObject } from "@trireme/api";
-import { CONFIG_CHECKSUM, VOLUME_ANNOTATIONS } from "@trireme/extensions";
+import { CONFIG_CHECKSUM, VOLUME_ANNOTATIONS } from "@trireme/contracts";
 import { type ObjectChange, resumePatch, startPatch, stopPatch, summarize } from "@trireme/release";
 import { expect, it, onTestFinished } from "vitest";
 import { convertProject, readProject } from "../compose/read.ts";

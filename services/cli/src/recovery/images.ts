@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { NODES, type Node, isNodeReady } from "@trireme/api";
 import { TriremeError, errorFrom, hasCode } from "@trireme/base";
 import { listPushedImages } from "@trireme/client";
-import { IMAGES_PATH } from "@trireme/extensions";
+import { IMAGES_PATH } from "@trireme/contracts";
 import type { Repository, Snapshot } from "@trireme/machine";
 import type { Access } from "../access/access.ts";
 import type { Problem } from "../errors/problem.ts";

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { LEASES, type Lease } from "@trireme/api";
 import { errorFrom, ignoring } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
-import { CLUSTER_SAVED } from "@trireme/extensions";
+import { CLUSTER_SAVED } from "@trireme/contracts";
 import { mkdirPrivate } from "@trireme/pki";
 import { type Access, ignoreNotFound } from "../access/access.ts";
 import type { RecoveryPublic } from "../backup/recovery-key.ts";

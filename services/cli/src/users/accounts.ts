@@ -17,7 +17,7 @@ import {
   ROLE_LABEL,
   USERS_NAMESPACE,
   USER_LABEL,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import { ignoreNotFound } from "../access/access.ts";
 
 export const ROLES = ["view", "edit", "admin"] as const;

@@ -26,7 +26,7 @@ import {
   grantsOf,
   hasBudget,
   usedBytesOf,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import { readCopyMark } from "@trireme/release";
 import { InvalidArgumentError } from "commander";
 

@@ -7,7 +7,7 @@ import {
   type ListedCredential,
   REVOCATIONS_PATH,
   type Revocation,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import { cliError } from "../errors/problem.ts";
 import { parseResponse } from "../local/api.ts";
 import { formatRows, printLine, printNote } from "../objects/output.ts";

@@ -12,7 +12,7 @@ import {
 } from "@trireme/api";
 import { ignoring } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
-import { BUDGET_KEYS, GRANTS, grantsOf, hasBudget, neededGrants, unmappedIdOf } from "@trireme/extensions";
+import { BUDGET_KEYS, GRANTS, grantsOf, hasBudget, neededGrants, unmappedIdOf } from "@trireme/contracts";
 import { printNote } from "../objects/output.ts";
 import { type BudgetChange, budgetAnnotations, defaultBudget, noBudgetWarning, readUsage } from "./budget.ts";
 

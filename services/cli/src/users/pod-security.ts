@@ -13,7 +13,7 @@ import {
   podSecurityViolations,
 } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
-import { ENFORCE_LABEL, SETTINGS_CONFIGMAP, clusterSettings, defaultPodSecurity } from "@trireme/extensions";
+import { ENFORCE_LABEL, SETTINGS_CONFIGMAP, clusterSettings, defaultPodSecurity } from "@trireme/contracts";
 import { nestedFolders, readFolders } from "@trireme/release";
 import { ignoreNotFound } from "../access/access.ts";
 import { cliError } from "../errors/problem.ts";

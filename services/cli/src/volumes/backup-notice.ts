@@ -1,6 +1,6 @@
 import { PROJECTCLONES, type ProjectClone } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
-import { verificationText } from "@trireme/extensions";
+import { verificationText } from "@trireme/contracts";
 import { missingBackups } from "@trireme/release";
 import { ignoreNotFound } from "../access/access.ts";
 import { plainLine } from "../colour.ts";

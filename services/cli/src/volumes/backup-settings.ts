@@ -2,7 +2,7 @@
 import { randomBytes } from "node:crypto";
 import { CONFIGMAPS, type ConfigMap, SECRETS, type Secret, humanDuration } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
-import { BACKUP_SECRET, CLUSTER_SAVED, PRUNE_PROBLEM, SETTINGS_CONFIGMAP, clusterSettings } from "@trireme/extensions";
+import { BACKUP_SECRET, CLUSTER_SAVED, PRUNE_PROBLEM, SETTINGS_CONFIGMAP, clusterSettings } from "@trireme/contracts";
 import { ignoreNotFound } from "../access/access.ts";
 import { cliError } from "../errors/problem.ts";
 import { printable } from "../objects/output.ts";

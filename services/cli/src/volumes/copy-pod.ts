@@ -1,7 +1,7 @@
 /** A pod that mounts a claim for the duration of a copy. It needs the role `edit`, and passes Pod Security `baseline`. */
 import { PODS, type Pod, isPodTerminal } from "@trireme/api";
 import { hasCode, ignoring } from "@trireme/base";
-import { BUSYBOX_IMAGE, COPY_LABEL } from "@trireme/extensions";
+import { BUSYBOX_IMAGE, COPY_LABEL } from "@trireme/contracts";
 import { type Access, ignoreNotFound } from "../access/access.ts";
 import { cliError } from "../errors/problem.ts";
 import { waitFor } from "../objects/follow.ts";

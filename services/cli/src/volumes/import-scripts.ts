@@ -3,7 +3,7 @@
  * place, through a staging folder, so that the pods that read them keep running.
  */
 import { Readable } from "node:stream";
-import { IMPORT_STAGING as STAGING } from "@trireme/extensions";
+import { IMPORT_STAGING as STAGING } from "@trireme/contracts";
 import { type Entries, type Entry, MAX_HEADER_ID, encode } from "./entries.ts";
 
 /**

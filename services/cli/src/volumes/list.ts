@@ -7,7 +7,7 @@ import {
   humanDuration,
 } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
-import { snapshotsOf, snapshotsOfClaim, usedBytesOf } from "@trireme/extensions";
+import { snapshotsOf, snapshotsOfClaim, usedBytesOf } from "@trireme/contracts";
 import { ignoreForbidden } from "../objects/scope.ts";
 import { formatBytes } from "../progress.ts";
 import { formatTable } from "../table.ts";

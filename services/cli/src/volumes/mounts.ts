@@ -1,6 +1,6 @@
 /** Which pods and workloads use a claim. Pure. */
 import { type KubeObject, type PodSpec, claimsOf, podSpecOf } from "@trireme/api";
-import { NAME_LABEL } from "@trireme/extensions";
+import { NAME_LABEL } from "@trireme/contracts";
 
 export { claimsOf, podSpecOf };
 

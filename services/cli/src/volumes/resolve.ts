@@ -9,7 +9,7 @@ import {
   type StorageClass,
 } from "@trireme/api";
 import { dnsLabel, serviceName } from "@trireme/compose";
-import { PART_OF_LABEL } from "@trireme/extensions";
+import { PART_OF_LABEL } from "@trireme/contracts";
 import { type Access, ignoreNotFound } from "../access/access.ts";
 import { convertProject, currentProject, readProject } from "../compose/read.ts";
 import { cliError } from "../errors/problem.ts";

@@ -1,6 +1,6 @@
 /** Which volumes a move covers, and the table of snapshots. Pure. */
 import { type PersistentVolumeClaim, formatTime, humanDuration } from "@trireme/api";
-import { snapshotsOfClaim } from "@trireme/extensions";
+import { snapshotsOfClaim } from "@trireme/contracts";
 import { folderOf } from "@trireme/operations";
 import { printable } from "../objects/output.ts";
 import { formatBytes } from "../progress.ts";

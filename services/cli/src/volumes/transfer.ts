@@ -10,7 +10,7 @@ import {
 } from "@trireme/api";
 import { reasonOf } from "@trireme/base";
 import { sh } from "@trireme/diagnosis";
-import { COPY_LABEL, IMPORT_STAGING, IMPORT_STATE, type ReplaceRequest, UPLOAD_FOR } from "@trireme/extensions";
+import { COPY_LABEL, IMPORT_STAGING, IMPORT_STATE, type ReplaceRequest, UPLOAD_FOR } from "@trireme/contracts";
 import { awaitRequest, submitRequest } from "@trireme/operations";
 import { cliError } from "../errors/problem.ts";
 import { printable } from "../objects/output.ts";

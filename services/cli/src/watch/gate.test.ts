@@ -1,5 +1,5 @@
 import type { Deployment, Pod } from "@trireme/api";
-import { BUSYBOX_IMAGE, COPY_TOOLS } from "@trireme/extensions";
+import { BUSYBOX_IMAGE, COPY_TOOLS } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { gatedWorkload, pathInGate } from "./gate.ts";
 

@@ -4,7 +4,7 @@
  * gate, then receives the files. The gate is root, so it runs nothing of the service's image.
  */
 import type { Container, Deployment, Pod } from "@trireme/api";
-import { BUSYBOX_IMAGE, COPY_TOOLS, WATCH_RESTARTED } from "@trireme/extensions";
+import { BUSYBOX_IMAGE, COPY_TOOLS, WATCH_RESTARTED } from "@trireme/contracts";
 
 const FOLDER = "/.tri-watch";
 /** `tri watch` creates these files before and after it sends the changes. */

@@ -2,7 +2,7 @@ import { existsSync } from "node:fs";
 import { relative } from "node:path";
 import { type KubeObject, PERSISTENTVOLUMECLAIMS, PODS, type Pod } from "@trireme/api";
 import type { WatchRule } from "@trireme/compose";
-import { VOLUME_ANNOTATIONS } from "@trireme/extensions";
+import { VOLUME_ANNOTATIONS } from "@trireme/contracts";
 import { shownPlace } from "../compose/read.ts";
 import { cliError } from "../errors/problem.ts";
 import { follow } from "../objects/follow.ts";

@@ -3,7 +3,7 @@ import { dirname, relative } from "node:path";
 import type { Deployment, Pod } from "@trireme/api";
 import { errorFrom, sleep } from "@trireme/base";
 import type { WatchRule } from "@trireme/compose";
-import { NAME_LABEL, ONE_OFF } from "@trireme/extensions";
+import { NAME_LABEL, ONE_OFF } from "@trireme/contracts";
 import { WATCH_MANAGER } from "@trireme/release";
 import type { Access } from "../access/access.ts";
 import { plainLine } from "../colour.ts";

@@ -1,5 +1,5 @@
 import type { Pod } from "@trireme/api";
-import { COMPOSE_MANAGER, ONE_OFF, PRIMARY_LABELS, scopeLabels } from "@trireme/extensions";
+import { COMPOSE_MANAGER, ONE_OFF, PRIMARY_LABELS, scopeLabels } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { claim } from "../shared/ownership.ts";
 import { endpointGroups } from "./pod-endpoints.ts";

@@ -10,7 +10,7 @@ import {
   parseIpv4,
   parsePort,
 } from "@trireme/api";
-import { ONE_OFF, TARGET_PORT, holderOf, isPrimary, isReleased, scopeLabelOf } from "@trireme/extensions";
+import { ONE_OFF, TARGET_PORT, holderOf, isPrimary, isReleased, scopeLabelOf } from "@trireme/contracts";
 import type { Informers } from "../shared/informers.ts";
 import { isLost } from "../shared/ownership.ts";
 import { decideTraffic } from "./release-traffic.ts";

@@ -1,5 +1,5 @@
 import { type Pod, formatTime } from "@trireme/api";
-import { SERVE_UNREADY, WARM_UP_SECONDS } from "@trireme/extensions";
+import { SERVE_UNREADY, WARM_UP_SECONDS } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { decideTraffic } from "./release-traffic.ts";
 

@@ -1,5 +1,5 @@
 import { type Pod, controllerOf } from "@trireme/api";
-import { SERVE_UNREADY, WARM_UP_SECONDS, isPodCompleted } from "@trireme/extensions";
+import { SERVE_UNREADY, WARM_UP_SECONDS, isPodCompleted } from "@trireme/contracts";
 import { isActive, isReady, msUntilAvailable } from "../shared/ownership.ts";
 
 export interface Traffic {

@@ -7,7 +7,7 @@ import {
   findCondition,
   keyOf,
 } from "@trireme/api";
-import { holderOf, scopeLabelOf } from "@trireme/extensions";
+import { holderOf, scopeLabelOf } from "@trireme/contracts";
 import { BY_NODE, combineSubscriptions } from "../shared/context.ts";
 import type { Informers } from "../shared/informers.ts";
 import { isLost } from "../shared/ownership.ts";

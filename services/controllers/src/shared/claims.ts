@@ -1,5 +1,5 @@
 import type { PersistentVolume, PersistentVolumeClaim } from "@trireme/api";
-import { isSavedVolume } from "@trireme/extensions";
+import { isSavedVolume } from "@trireme/contracts";
 import type { Informers } from "./informers.ts";
 
 /** A claim, with the volume that is bound to it. */

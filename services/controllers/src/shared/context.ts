@@ -2,7 +2,7 @@ import type { KubeObject, Resource } from "@trireme/api";
 import type { Clock, Cutoff, Prng } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import type { CachedResource, EventDetails, EventRecorder, Informer } from "@trireme/controller";
-import { copyMarkOf } from "@trireme/extensions";
+import { copyMarkOf } from "@trireme/contracts";
 import { claimNamesOf } from "@trireme/scheduling";
 import type { Logger } from "@trireme/telemetry";
 import type { Informers } from "./informers.ts";

@@ -1,6 +1,6 @@
 /** The facts about failover on which the node controller and the attach/detach controller must agree. */
 import type { CSIDriver, Node, PersistentVolume, Pod, VolumeAttachment } from "@trireme/api";
-import { isSingleWriter, isUnfenceable, outageOf } from "@trireme/extensions";
+import { isSingleWriter, isUnfenceable, outageOf } from "@trireme/contracts";
 import { claimNamesOf, failoverOf } from "@trireme/scheduling";
 import type { ControllerContext } from "./context.ts";
 

@@ -12,7 +12,7 @@ import {
   labelSelectorMatches,
 } from "@trireme/api";
 import { isFuture } from "@trireme/base";
-import { ONE_OFF } from "@trireme/extensions";
+import { ONE_OFF } from "@trireme/contracts";
 
 export { controllerOf, isPodReady as isReady } from "@trireme/api";
 

@@ -1,4 +1,4 @@
-import { type ClusterSettings, SETTINGS_CONFIGMAP, clusterSettings } from "@trireme/extensions";
+import { type ClusterSettings, SETTINGS_CONFIGMAP, clusterSettings } from "@trireme/contracts";
 import type { Informers } from "./informers.ts";
 
 /** Returns the cluster's settings as cached, with the defaults for those that are not set. */

@@ -1,5 +1,5 @@
 import type { ConfigMap } from "@trireme/api";
-import { HOST_LABEL, SETTINGS_CONFIGMAP } from "@trireme/extensions";
+import { HOST_LABEL, SETTINGS_CONFIGMAP } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { ROOT_CA_CONFIGMAP, trimConfigMap } from "./transforms.ts";
 

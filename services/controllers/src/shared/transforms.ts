@@ -1,6 +1,6 @@
 // Transforms for informers. The leader caches all objects, so fields that no controller reads are removed first.
 import type { ConfigMap, Event, KubeObject } from "@trireme/api";
-import { HOST_LABEL, isSettingsConfigMap } from "@trireme/extensions";
+import { HOST_LABEL, isSettingsConfigMap } from "@trireme/contracts";
 
 export const ROOT_CA_CONFIGMAP = "kube-root-ca.crt";
 

@@ -2,7 +2,7 @@
 import type { Pod } from "@trireme/api";
 import { type ErrorCode, Semaphore, ignoring } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
-import { PROBE_HEADER, schemeOf } from "@trireme/extensions";
+import { PROBE_HEADER, schemeOf } from "@trireme/contracts";
 import { type Probe, type Send, type Site, type Visit, isUp, probesOf, visit } from "@trireme/health";
 
 /** The errors of a request that depends on a pod and its node. */

@@ -10,7 +10,7 @@ import {
 } from "@trireme/api";
 import { type TriremeError, errorFrom, hasCode, ignoring } from "@trireme/base";
 import type { CachedResource, Informer } from "@trireme/controller";
-import { isMemberHeartbeat } from "@trireme/extensions";
+import { isMemberHeartbeat } from "@trireme/contracts";
 import { canonical } from "../shared/canonical.ts";
 import {
   BY_NODE,

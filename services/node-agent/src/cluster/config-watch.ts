@@ -2,7 +2,7 @@ import { CONFIGMAPS, type ConfigMap, SECRETS, type Secret } from "@trireme/api";
 import type { Clock } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import { createInformer, listWatchOf } from "@trireme/controller";
-import { FILES_CHECKSUM } from "@trireme/extensions";
+import { FILES_CHECKSUM } from "@trireme/contracts";
 import type { Logger } from "@trireme/telemetry";
 import type { KeyValues } from "../model/spec/environment.ts";
 import { configMapData, secretData } from "./config-source.ts";

@@ -2,7 +2,7 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { HTTP_STATUS, statusOf } from "@trireme/api";
 import { TriremeError, errorFrom, readAtMost } from "@trireme/base";
-import { MAX_BLOB_PART } from "@trireme/extensions";
+import { MAX_BLOB_PART } from "@trireme/contracts";
 
 export async function readBody(request: IncomingMessage): Promise<Buffer> {
   const message = `the body must not exceed ${MAX_BLOB_PART} bytes`;

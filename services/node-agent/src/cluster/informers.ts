@@ -20,7 +20,7 @@ import {
 } from "@trireme/api";
 import { nodePeersSubject, ownNodeSubject, podAddressesSubject, podsOnNodeSubject } from "@trireme/bus";
 import type { Informer, InformerFactory } from "@trireme/controller";
-import { PODS_WITH_ADDRESS, otherNodesSelector } from "@trireme/extensions";
+import { PODS_WITH_ADDRESS, otherNodesSelector } from "@trireme/contracts";
 
 /** This node's whole Node, and the `peerView` of the others. */
 export type NodeCache = Pick<Informer<Node>, "get" | "hasSynced" | "list" | "onChange" | "revision" | "synced">;

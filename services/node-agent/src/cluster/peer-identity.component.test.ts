@@ -1,7 +1,7 @@
 import { get } from "node:https";
 import { type KeyPair, createCa, issue } from "@trireme/pki";
 import { MetricsServer, silentLogger } from "@trireme/telemetry";
-import { getAfterRenegotiation } from "@trireme/testkit";
+import { getAfterRenegotiation } from "@trireme/fixtures";
 import { expect, it, onTestFinished } from "vitest";
 import { callerOf } from "./peer-identity.ts";
 

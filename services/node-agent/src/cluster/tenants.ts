@@ -2,7 +2,7 @@ import { readFileSync } from "node:fs";
 import type { Namespace } from "@trireme/api";
 import { ignoringSync, pollUntil, tryParseJson } from "@trireme/base";
 import type { Informer } from "@trireme/controller";
-import { type Tenancy, tenancyOf } from "@trireme/extensions";
+import { type Tenancy, tenancyOf } from "@trireme/contracts";
 import { StateFile } from "@trireme/system";
 import type { Logger } from "@trireme/telemetry";
 

@@ -16,7 +16,7 @@ import {
   PROVIDED_NODE_IP,
   RUNTIME_RELEASES,
   UNINITIALIZED_TAINT,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import type { Compute } from "./allocatable.ts";
 import type { Pressure } from "./eviction/pressure.ts";
 

@@ -12,7 +12,7 @@ import { type Clock, backoffDelay, errorFrom, hasCode, sleepOn, untilNextPeriod 
 import type { Bus } from "@trireme/bus";
 import type { ApiClient, ResourceClient } from "@trireme/client";
 import type { Informer } from "@trireme/controller";
-import { AGENT_RESTARTING, PROVIDED_NODE_IP, isAgentRestarting } from "@trireme/extensions";
+import { AGENT_RESTARTING, PROVIDED_NODE_IP, isAgentRestarting } from "@trireme/contracts";
 import type { Logger } from "@trireme/telemetry";
 import type { ImageReport } from "./image-report.ts";
 import type { HealthReader } from "./machine.ts";

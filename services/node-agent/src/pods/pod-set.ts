@@ -3,7 +3,7 @@ import type { Pod } from "@trireme/api";
 import { type Clock, sleepOn } from "@trireme/base";
 import type { Change, Informer } from "@trireme/controller";
 import type { RuntimeEvent } from "@trireme/cri";
-import { isMemberHeartbeat } from "@trireme/extensions";
+import { isMemberHeartbeat } from "@trireme/contracts";
 import type { Logger } from "@trireme/telemetry";
 import type { AgentMetrics } from "../metrics.ts";
 import type { Prober } from "./probes/prober.ts";

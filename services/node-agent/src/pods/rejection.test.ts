@@ -1,5 +1,5 @@
 import type { Node, Pod } from "@trireme/api";
-import { inLinearTime } from "@trireme/testkit";
+import { inLinearTime } from "@trireme/fixtures";
 import { describe, expect, it } from "vitest";
 import { rejectionOf } from "./rejection.ts";
 

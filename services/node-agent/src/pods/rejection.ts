@@ -1,5 +1,5 @@
 import { type Node, type Pod, qosClassOf } from "@trireme/api";
-import { DISK_IS_LOW, type Tenancy } from "@trireme/extensions";
+import { DISK_IS_LOW, type Tenancy } from "@trireme/contracts";
 import {
   addTo,
   amountsOf,

@@ -1,5 +1,5 @@
 import { type Pod, ULIMITS, parseUlimits, podSecurityViolations } from "@trireme/api";
-import { DEVICES } from "@trireme/extensions";
+import { DEVICES } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { mountsAndDevices } from "../model/spec/devices.ts";
 import { grantedLimit, withUlimits } from "./ulimits.ts";

@@ -2,7 +2,7 @@ import { existsSync, mkdirSync, mkdtempSync, readFileSync, readdirSync, rmSync, 
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Pod } from "@trireme/api";
-import type { Budget } from "@trireme/extensions";
+import type { Budget } from "@trireme/contracts";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { limitsOf } from "../model/limits.ts";
 import { PodCgroups } from "./pod-cgroups.ts";

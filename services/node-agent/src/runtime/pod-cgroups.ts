@@ -2,7 +2,7 @@ import { existsSync, mkdirSync, readFileSync, readdirSync, rmdirSync, writeFileS
 import { join } from "node:path";
 import type { Pod } from "@trireme/api";
 import { ignoringSync } from "@trireme/base";
-import { type Budget, type Tenancy, formatBudget, workAccount } from "@trireme/extensions";
+import { type Budget, type Tenancy, formatBudget, workAccount } from "@trireme/contracts";
 import { inCgroups } from "@trireme/machine";
 import { type CgroupRoots, findCgroupRoots, readCounters } from "./usage/cgroup-files.ts";
 import { type LinuxLimits, limitsOf, memoryLimitOf, overheadOf } from "../model/limits.ts";

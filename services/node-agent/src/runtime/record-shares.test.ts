@@ -1,5 +1,5 @@
 import type { Container } from "@trireme/cri";
-import type { Tenancy } from "@trireme/extensions";
+import type { Tenancy } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { POD_NAMESPACE } from "../model/labels.ts";
 import { RecordShares } from "./record-shares.ts";

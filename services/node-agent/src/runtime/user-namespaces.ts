@@ -4,7 +4,7 @@ import { release } from "node:os";
 import type { Pod } from "@trireme/api";
 import { Semaphore, TriremeError, errorFrom, fnv1a } from "@trireme/base";
 import type { Cri } from "@trireme/cri";
-import { IDS_PER_POD } from "@trireme/extensions";
+import { IDS_PER_POD } from "@trireme/contracts";
 import { USERNS_HANDLER, isOlder, versionOf } from "@trireme/machine";
 import { runProgram } from "@trireme/system";
 import { ROOT_ID } from "../model/labels.ts";

@@ -1,5 +1,5 @@
 import type { Node } from "@trireme/api";
-import { peerView } from "@trireme/extensions";
+import { peerView } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { hasReturned } from "./lost-nodes.ts";
 

@@ -15,7 +15,7 @@ import {
 import type { Clock } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import type { EventRecorder, Informer } from "@trireme/controller";
-import type { ClusterSettings } from "@trireme/extensions";
+import type { ClusterSettings } from "@trireme/contracts";
 import { DEFAULT_RANGES, readHostFile } from "@trireme/machine";
 import type { Logger } from "@trireme/telemetry";
 import type { NodeCache } from "../cluster/informers.ts";

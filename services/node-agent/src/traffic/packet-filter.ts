@@ -1,7 +1,7 @@
 import { type NetworkPolicy, type Node, type Pod, type Service, internalIpv4, parseIpv4 } from "@trireme/api";
 import type { Clock } from "@trireme/base";
 import type { Informer } from "@trireme/controller";
-import type { ClusterSettings } from "@trireme/extensions";
+import type { ClusterSettings } from "@trireme/contracts";
 import {
   FirewallSync,
   ALLOW_LIST_FILES,

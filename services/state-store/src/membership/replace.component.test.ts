@@ -5,7 +5,7 @@ import { ManualClock } from "@trireme/base";
 import { createCa, issue } from "@trireme/pki";
 import { type AskRequest, AskResponse, PeerServiceService } from "@trireme/proto/trireme/raft/v1/raft";
 import { silentLogger as log } from "@trireme/telemetry";
-import { memoryTmpdir } from "@trireme/testkit";
+import { memoryTmpdir } from "@trireme/fixtures";
 import { expect, it, onTestFinished } from "vitest";
 import type { StoreConfig } from "../config.ts";
 import { replaceSelf } from "./replace.ts";

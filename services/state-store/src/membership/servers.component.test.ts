@@ -8,7 +8,7 @@ import {
   WatchRequest,
 } from "@trireme/proto/etcdserverpb/rpc";
 import { PeerServiceClient } from "@trireme/proto/trireme/raft/v1/raft";
-import { memoryTmpdir, startTickingClock } from "@trireme/testkit";
+import { memoryTmpdir, startTickingClock } from "@trireme/fixtures";
 import { expect, it, onTestFinished } from "vitest";
 import { StoreHarness, call } from "../../testing/app-harness.ts";
 

@@ -1,7 +1,7 @@
 import { QueryClient, queryOptions, useQuery } from "@tanstack/react-query";
 import { type SelfSubjectAccessReview, type SelfSubjectReview, apiGroupOf } from "@trireme/api";
 import { errorFrom } from "@trireme/base";
-import { NAMESPACES_PATH, type VisibleNamespaces } from "@trireme/extensions";
+import { NAMESPACES_PATH, type VisibleNamespaces } from "@trireme/contracts";
 import type { Addressable } from "../model/kinds.ts";
 import { request } from "./http.ts";
 

@@ -1,6 +1,6 @@
 import type { KubeObject, Table } from "@trireme/api";
 import { type TriremeError, errorFrom } from "@trireme/base";
-import type { WatchMessage } from "@trireme/extensions";
+import type { WatchMessage } from "@trireme/contracts";
 import { type Kind, pathOf } from "../model/kinds.ts";
 import { request, statusError, withQuery } from "./http.ts";
 import { Store } from "./store.ts";

@@ -1,5 +1,5 @@
 import { type ErrorCode, type ErrorDetails, TriremeError, parseJson } from "@trireme/base";
-import { type ClientCommand, commandHeaders } from "@trireme/extensions";
+import { type ClientCommand, commandHeaders } from "@trireme/contracts";
 import type { Send } from "@trireme/history";
 import { logOut, token } from "./session.ts";
 

@@ -1,5 +1,5 @@
 import { TriremeError } from "@trireme/base";
-import { type AuthorizationCode, type LoginOptions, SESSIONS_PATH, type Session, UI_PATH } from "@trireme/extensions";
+import { type AuthorizationCode, type LoginOptions, SESSIONS_PATH, type Session, UI_PATH } from "@trireme/contracts";
 import { request } from "./http.ts";
 import { base64Url, logIn } from "./session.ts";
 

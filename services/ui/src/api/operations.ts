@@ -1,5 +1,5 @@
 import { APPLY_PATH, type Api, type KubeObject, type ResourceApi, type ResourceName } from "@trireme/api";
-import type { ClientCommand } from "@trireme/extensions";
+import type { ClientCommand } from "@trireme/contracts";
 import { pathOf } from "../model/kinds.ts";
 import { FIELD_MANAGER, request } from "./http.ts";
 

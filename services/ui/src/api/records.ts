@@ -2,7 +2,7 @@
 import { keepPreviousData, useQuery } from "@tanstack/react-query";
 import type { ComponentStatus, KubeObject } from "@trireme/api";
 import type { Diagnosis } from "@trireme/diagnosis";
-import { CLUSTER_PATH, type ClusterStatus, WHY_PATH } from "@trireme/extensions";
+import { CLUSTER_PATH, type ClusterStatus, WHY_PATH } from "@trireme/contracts";
 import { NO_LEADER } from "@trireme/health";
 import {
   HISTORY_PATH,

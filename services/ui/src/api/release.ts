@@ -2,7 +2,7 @@
 import type { KubeObject } from "@trireme/api";
 import { TriremeError, ignoring } from "@trireme/base";
 import { type StoredSecret, storedSecretsOf } from "@trireme/compose";
-import { SECRET_LABEL } from "@trireme/extensions";
+import { SECRET_LABEL } from "@trireme/contracts";
 import {
   type Plan,
   type ReleaseRequest,

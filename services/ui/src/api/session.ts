@@ -1,5 +1,5 @@
 import { toBase64 } from "@trireme/api";
-import { UI_PATH } from "@trireme/extensions";
+import { UI_PATH } from "@trireme/contracts";
 
 const TOKEN = "trireme.token";
 

@@ -1,5 +1,5 @@
 import { backoffDelay, parseJson } from "@trireme/base";
-import { WATCHES_PATH, WATCH_PROTOCOL, type WatchMessage, type WatchRequest } from "@trireme/extensions";
+import { WATCHES_PATH, WATCH_PROTOCOL, type WatchMessage, type WatchRequest } from "@trireme/contracts";
 import { openSocket } from "./session.ts";
 import { Store } from "./store.ts";
 

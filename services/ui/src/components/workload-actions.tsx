@@ -7,7 +7,7 @@ import {
   manualRun,
   restartPatch,
 } from "@trireme/api";
-import { isStopped } from "@trireme/extensions";
+import { isStopped } from "@trireme/contracts";
 import { useState } from "react";
 import { patch, send } from "../api/http.ts";
 import { WORKLOAD_KINDS, hasRollouts, isScalable, referenceTo } from "../model/projects.ts";

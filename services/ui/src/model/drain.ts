@@ -1,6 +1,6 @@
 import { type Node, type Pod, controllerOf, isPodTerminal } from "@trireme/api";
 import { createPrng } from "@trireme/base";
-import { isMember, isPrimary } from "@trireme/extensions";
+import { isMember, isPrimary } from "@trireme/contracts";
 import { type ClusterObjects, clusterOf, schedule } from "@trireme/scheduling";
 
 /** What a drain does to one pod. `to` is the node of its replacement; without one, `note` says what happens instead. */

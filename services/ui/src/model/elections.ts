@@ -1,4 +1,4 @@
-import type { ServerStatus } from "@trireme/extensions";
+import type { ServerStatus } from "@trireme/contracts";
 import { counted, listed } from "./format.ts";
 import type { Status } from "./status.ts";
 

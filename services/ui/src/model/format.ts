@@ -1,5 +1,5 @@
 import { humanDuration } from "@trireme/api";
-import { USERS_NAMESPACE } from "@trireme/extensions";
+import { USERS_NAMESPACE } from "@trireme/contracts";
 
 export function counted(count: number, noun: string, plural = `${noun}s`): string {
   return `${count.toLocaleString("en")} ${count === 1 ? noun : plural}`;

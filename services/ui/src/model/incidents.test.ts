@@ -1,5 +1,5 @@
 import type { CronJob, Job, KubeObject } from "@trireme/api";
-import { COMPOSE_MANAGER } from "@trireme/extensions";
+import { COMPOSE_MANAGER } from "@trireme/contracts";
 import { describe, expect, it } from "vitest";
 import { type Facts, affects, incidentsOf, labelOf } from "./incidents.ts";
 import { DEPLOYMENTS } from "./kinds.ts";

@@ -1,5 +1,5 @@
 import type { KubeObject, Node, Pod } from "@trireme/api";
-import type { ServerStatus } from "@trireme/extensions";
+import type { ServerStatus } from "@trireme/contracts";
 import type { LogLine } from "@trireme/history";
 import { describe, expect, it } from "vitest";
 import { projectsOf, podQueryOf } from "./projects.ts";

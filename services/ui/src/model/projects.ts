@@ -14,7 +14,7 @@ import {
   referenceKey,
   referencesOf,
 } from "@trireme/api";
-import { COMPOSE_MANAGER, exclusiveVolumes, isDatabaseImage, isStopped, standbyCountOf } from "@trireme/extensions";
+import { COMPOSE_MANAGER, exclusiveVolumes, isDatabaseImage, isStopped, standbyCountOf } from "@trireme/contracts";
 import { HELM_RELEASE, applicationsOf } from "@trireme/health";
 import { qualifiedResource } from "@trireme/history";
 import { CRONJOBS, DAEMONSETS, DEPLOYMENTS, JOBS, type Kind, PODS, STATEFULSETS } from "./kinds.ts";

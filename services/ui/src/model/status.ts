@@ -1,6 +1,6 @@
 import { type HealthState, type Node, type Pod, isNodeReady, summarizePod } from "@trireme/api";
 import { classifyPod, deadlinesAt } from "@trireme/diagnosis";
-import { isMember, isPrimary } from "@trireme/extensions";
+import { isMember, isPrimary } from "@trireme/contracts";
 
 /** From the least to the most urgent. `failed` is only for what needs a person. */
 const TONES = ["idle", "ok", "ending", "busy", "warning", "failed"] as const;

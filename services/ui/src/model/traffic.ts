@@ -1,5 +1,5 @@
 import { type Ingress, type Service, labelSelectorMatches } from "@trireme/api";
-import { selectableLabelsOf, urlsOf } from "@trireme/extensions";
+import { selectableLabelsOf, urlsOf } from "@trireme/contracts";
 import type { Workload } from "./projects.ts";
 
 export function selects({ metadata, spec }: Service, { object, template }: Workload): boolean {

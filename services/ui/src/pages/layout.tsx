@@ -1,5 +1,5 @@
 import { Link, useNavigate, useSearch } from "@tanstack/react-router";
-import { CLUSTER_PATH, LOGOUT_PATH } from "@trireme/extensions";
+import { CLUSTER_PATH, LOGOUT_PATH } from "@trireme/contracts";
 import { type ReactNode, useEffect, useState } from "react";
 import { useCan, useScopeQuery, useUser } from "../api/access.ts";
 import { stale } from "../api/collection.ts";

@@ -1,5 +1,5 @@
 import { useMutation, useQuery } from "@tanstack/react-query";
-import { LOGIN_OPTIONS_PATH, type LoginOptions, UI_PATH } from "@trireme/extensions";
+import { LOGIN_OPTIONS_PATH, type LoginOptions, UI_PATH } from "@trireme/contracts";
 import { useState } from "react";
 import { readUser } from "../api/access.ts";
 import { request } from "../api/http.ts";

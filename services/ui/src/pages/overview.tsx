@@ -1,6 +1,6 @@
 import { Link } from "@tanstack/react-router";
 import { type ConfigMap, type Node, isNodeReady } from "@trireme/api";
-import { SETTINGS_CONFIGMAP, backupNotice, clusterSettings, hasBackups, stateNotice } from "@trireme/extensions";
+import { SETTINGS_CONFIGMAP, backupNotice, clusterSettings, hasBackups, stateNotice } from "@trireme/contracts";
 import { type Verdict, hasBackupAlert, unknownVerdict, verdictOf } from "@trireme/health";
 import { groupByCommand } from "@trireme/history";
 import { useIncidents, useProjects, useList, useReports } from "../api/lists.ts";

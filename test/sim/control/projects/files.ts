@@ -1,6 +1,6 @@
 /** A model of a compose file. Each form of a service has an image of its own, whose tag names its flaw. */
 import type { KubeObject } from "@trireme/api";
-import { DEPENDS_ON, NAME_LABEL, PART_OF_LABEL } from "@trireme/extensions";
+import { DEPENDS_ON, NAME_LABEL, PART_OF_LABEL } from "@trireme/contracts";
 import { NAMESPACE } from "../state.ts";
 
 /** The image cannot be pulled, the pod never starts, the API rejects the workload, or the server responds with 500. */

@@ -2,7 +2,7 @@
 import { gunzipSync } from "node:zlib";
 import * as api from "@trireme/api";
 import type { KubeObject, Project, ProjectSpec } from "@trireme/api";
-import { NAME_LABEL, SERVES_GATE } from "@trireme/extensions";
+import { NAME_LABEL, SERVES_GATE } from "@trireme/contracts";
 import type { ObjectChange, SimulatedCluster } from "@trireme/simulator";
 import { isDeletion } from "../invariants.ts";
 import { imageOf, isActive, isServing, objectsOf } from "../state.ts";

@@ -1,6 +1,6 @@
 import { PROJECTS, type Project, type Resource } from "@trireme/api";
 import { createPrng, sleepOn } from "@trireme/base";
-import { projectUser } from "@trireme/extensions";
+import { projectUser } from "@trireme/contracts";
 import { type Network, SimulatedCluster, VirtualTime } from "@trireme/simulator";
 import { Faults } from "../faults.ts";
 import { NO_FAULTS, type Profile } from "../profiles.ts";

@@ -1,7 +1,7 @@
 import { PERSISTENTVOLUMECLAIMS, PROJECTS, type Project, type ProjectSpec, resourceForKind } from "@trireme/api";
 import { type Prng, ignoring, sleepOn } from "@trireme/base";
 import { projectStore } from "@trireme/client";
-import { COMPOSE_MANAGER } from "@trireme/extensions";
+import { COMPOSE_MANAGER } from "@trireme/contracts";
 import {
   type ProjectStore,
   readRecord,

@@ -3,7 +3,7 @@
  * plan its Ingresses as the ingress proxy does, and compare the routes.
  */
 import { type Ingress, type Secret, type Service, fromBase64 } from "@trireme/api";
-import { planIngresses } from "@trireme/extensions";
+import { planIngresses } from "@trireme/contracts";
 import { describe, expect, it } from "vitest";
 import { projectOf } from "../../../testing/project.ts";
 import { type ConvertOptions, type ImageInfo, convert } from "../../index.ts";

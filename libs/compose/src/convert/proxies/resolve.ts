@@ -1,4 +1,4 @@
-import { NGINX_PREFIX, wildcardOf } from "@trireme/extensions";
+import { NGINX_PREFIX, wildcardOf } from "@trireme/contracts";
 import { type Match, type Route, coversPath, protectionOf, refuse, withoutSlash } from "./route.ts";
 
 /** Identifies the routes that conflict in an Ingress. */

@@ -1,5 +1,5 @@
 /** The routes that the settings of all reverse proxies are converted to. */
-import { NGINX_PREFIX, PROXY_PREFIX, parseHtpasswd, parseIngressOptions } from "@trireme/extensions";
+import { NGINX_PREFIX, PROXY_PREFIX, parseHtpasswd, parseIngressOptions } from "@trireme/contracts";
 import { checksum, dnsLabel } from "../../names.ts";
 import type { Value } from "../../value.ts";
 import type { Service } from "../context.ts";

@@ -1,6 +1,6 @@
 /** The claims of a project. Annotations record what each one holds, so that a later conversion finds it again. */
 import { HOSTNAME_LABEL, type PersistentVolumeClaim, isMultiNode } from "@trireme/api";
-import { BACKUP_EXCLUDED, PART_OF_LABEL, VOLUME_ANNOTATIONS, VOLUME_GROUP_LABEL } from "@trireme/extensions";
+import { BACKUP_EXCLUDED, PART_OF_LABEL, VOLUME_ANNOTATIONS, VOLUME_GROUP_LABEL } from "@trireme/contracts";
 import type { ProjectVolume } from "../../conversion.ts";
 import { checksum, dnsLabel } from "../../names.ts";
 import type { Value } from "../../value.ts";

@@ -1,5 +1,5 @@
 import { type PersistentVolumeClaim, type StorageClass, podSpecOf } from "@trireme/api";
-import { MAX_LOSS } from "@trireme/extensions";
+import { MAX_LOSS } from "@trireme/contracts";
 import { describe, expect, it } from "vitest";
 import { projectOf } from "../../../testing/project.ts";
 import { type Conversion, type Storage, convert } from "../../index.ts";

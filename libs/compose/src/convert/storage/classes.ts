@@ -1,6 +1,6 @@
 /** The storage class and the access mode of a claim. An apply changes neither. */
 import { type StorageClass, defaultClassOf, isMultiNode } from "@trireme/api";
-import { hasReadWriteMany, isCsiProvisioner } from "@trireme/extensions";
+import { hasReadWriteMany, isCsiProvisioner } from "@trireme/contracts";
 import type { Claim, Context, Service } from "../context.ts";
 import { isReplicated } from "../dependencies.ts";
 import { isDatabase } from "../images.ts";

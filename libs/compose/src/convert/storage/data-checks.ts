@@ -1,6 +1,6 @@
 /** The checks that stop an apply before a service would start without its data. */
 import type { Deployment } from "@trireme/api";
-import { ORPHANED_VOLUME, WARM_UP_SECONDS } from "@trireme/extensions";
+import { ORPHANED_VOLUME, WARM_UP_SECONDS } from "@trireme/contracts";
 import { serviceName } from "../../names.ts";
 import type { Value } from "../../value.ts";
 import type { Claim, Context, Service } from "../context.ts";

@@ -1,5 +1,5 @@
 import { HOSTNAME_LABEL, type PersistentVolumeClaim, podSpecOf, podTemplateOf } from "@trireme/api";
-import { VOLUME_ANNOTATIONS, clusterSettings, defaultPodSecurity } from "@trireme/extensions";
+import { VOLUME_ANNOTATIONS, clusterSettings, defaultPodSecurity } from "@trireme/contracts";
 import { describe, expect, it } from "vitest";
 import { projectOf } from "../../../testing/project.ts";
 import { type Conversion, type Storage, convert, folderModeChanges, sharedVolumesOf } from "../../index.ts";

@@ -1,4 +1,4 @@
-import { LOCAL_PATH_PROVISIONER, MAX_LOSS, MAX_LOSS_RANGE, formatMaxLoss, parseMaxLoss } from "@trireme/extensions";
+import { LOCAL_PATH_PROVISIONER, MAX_LOSS, MAX_LOSS_RANGE, formatMaxLoss, parseMaxLoss } from "@trireme/contracts";
 import type { Claim, Context } from "../context.ts";
 import { isExternal } from "../stored-files.ts";
 import { classOf, writersOf } from "./classes.ts";

@@ -4,7 +4,7 @@
  * {@link COPY_FOLDER}.
  */
 import type { Container } from "@trireme/api";
-import { BUSYBOX_IMAGE, COPY_FOLDER, COPY_TOOLS } from "@trireme/extensions";
+import { BUSYBOX_IMAGE, COPY_FOLDER, COPY_TOOLS } from "@trireme/contracts";
 import { type Service, assign } from "../context.ts";
 import { literal } from "../environment.ts";
 import { addVolume } from "../stored-files.ts";

@@ -6,7 +6,7 @@ import {
   STANDBYS_LABEL,
   adaptedToCopy,
   selectableLabelsOf,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { projectOf } from "../../../testing/project.ts";
 import type { ConvertOptions } from "../../conversion.ts";

@@ -1,6 +1,6 @@
 /** The key `x-trireme.standbys`. docs/reference/standbys.md has its rules. */
 import { claimsOf, podSpecOf } from "@trireme/api";
-import { LOCAL_PATH_PROVISIONER, PATRONI_PORT, postgresMajor, writtenVolumes } from "@trireme/extensions";
+import { LOCAL_PATH_PROVISIONER, PATRONI_PORT, postgresMajor, writtenVolumes } from "@trireme/contracts";
 import { baseName, isWithin, resolvePath } from "../../files.ts";
 import type { Value } from "../../value.ts";
 import type { Claim, Context, Service } from "../context.ts";

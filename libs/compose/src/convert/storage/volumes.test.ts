@@ -1,5 +1,5 @@
 import type { KubeObject, PersistentVolumeClaim, StatefulSet } from "@trireme/api";
-import { ORPHANED_VOLUME, VOLUME_ANNOTATIONS } from "@trireme/extensions";
+import { ORPHANED_VOLUME, VOLUME_ANNOTATIONS } from "@trireme/contracts";
 import { describe, expect, it } from "vitest";
 import { projectOf } from "../../../testing/project.ts";
 import {

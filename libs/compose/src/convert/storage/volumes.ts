@@ -1,6 +1,6 @@
 import { TMPFS_OPTIONS, type VolumeMount } from "@trireme/api";
 import { ownValue } from "@trireme/base";
-import { ANONYMOUS_VOLUMES, EMPTY_TMPFS, PART_OF_LABEL, VOLUME_ANNOTATIONS, repositoryOf } from "@trireme/extensions";
+import { ANONYMOUS_VOLUMES, EMPTY_TMPFS, PART_OF_LABEL, VOLUME_ANNOTATIONS, repositoryOf } from "@trireme/contracts";
 import { baseName, isWithin } from "../../files.ts";
 import { checksum, dnsLabel, sortedByKey } from "../../names.ts";
 import { type Value, definitionOf } from "../../value.ts";

@@ -1,5 +1,5 @@
 import { DEPLOYMENTS, type KubeObject } from "@trireme/api";
-import { ALL_PORTS, CONVERTED, JOB_DEFINITION, isConvertedOver } from "@trireme/extensions";
+import { ALL_PORTS, CONVERTED, JOB_DEFINITION, isConvertedOver } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import type { AdmissionRequest } from "../../registry/admission.ts";
 import { convertedProjects, keepDeployed } from "./converted.ts";

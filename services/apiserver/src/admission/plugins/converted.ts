@@ -7,7 +7,7 @@ import {
   STATEFULSETS,
   type Service,
 } from "@trireme/api";
-import { ALL_PORTS, CONVERTED, JOB_DEFINITION, isConvertedOver } from "@trireme/extensions";
+import { ALL_PORTS, CONVERTED, JOB_DEFINITION, isConvertedOver } from "@trireme/contracts";
 import type { AdmissionRequest } from "../../registry/admission.ts";
 import { forbidden } from "../../registry/errors.ts";
 import type { Location } from "../../registry/object-store.ts";

@@ -1,5 +1,5 @@
 import type { Pod, Toleration } from "@trireme/api";
-import { isMember } from "@trireme/extensions";
+import { isMember } from "@trireme/contracts";
 import { type AdmissionPlugin, isCore } from "../plugin.ts";
 
 /** Much shorter than Kubernetes' 300 s, which leaves pods bound to a dead node for five minutes. */

@@ -1,5 +1,5 @@
 import type { Pod } from "@trireme/api";
-import { DEPENDS_ON, DEPENDS_ON_CONTAINER, MAX_DEPENDENCIES, parseDependencies } from "@trireme/extensions";
+import { DEPENDS_ON, DEPENDS_ON_CONTAINER, MAX_DEPENDENCIES, parseDependencies } from "@trireme/contracts";
 import { forbidden } from "../../registry/errors.ts";
 import { type AdmissionPlugin, isCreateOf } from "../plugin.ts";
 import { hasTemplate, templateOf } from "../pod-templates.ts";

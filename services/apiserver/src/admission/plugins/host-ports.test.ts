@@ -1,5 +1,5 @@
 import { type KubeObject, type Resource, SERVICES } from "@trireme/api";
-import { HOST_IP, PORT_CONFLICT } from "@trireme/extensions";
+import { HOST_IP, PORT_CONFLICT } from "@trireme/contracts";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { ADMIN, type Fixture, startPipeline } from "../../../testing/fixture.ts";
 

@@ -1,5 +1,5 @@
 import { NAMESPACES, type Resource, SERVICES, type Service } from "@trireme/api";
-import { type BoundPort, HOST_IP, boundPortsOf, formatBoundPort, loopbackPortsOf } from "@trireme/extensions";
+import { type BoundPort, HOST_IP, boundPortsOf, formatBoundPort, loopbackPortsOf } from "@trireme/contracts";
 import { forbidden } from "../../registry/errors.ts";
 import { type AdmissionPlugin, isCore } from "../plugin.ts";
 import { policyOf } from "./pod-security.ts";

@@ -7,7 +7,7 @@ import {
   type Resource,
   groupResource,
 } from "@trireme/api";
-import { defaultIngressClassOf } from "@trireme/extensions";
+import { defaultIngressClassOf } from "@trireme/contracts";
 import type { AdmissionPlugin } from "../plugin.ts";
 
 /** Assigns the default IngressClass to an Ingress that does not specify a class. */

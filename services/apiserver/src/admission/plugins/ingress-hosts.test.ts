@@ -1,5 +1,5 @@
 import { INGRESSES, type Ingress, type KubeObject, PROJECTS, type Project, type Resource } from "@trireme/api";
-import { INGRESS_CONTROLLER, UNDO_MANAGER, planIngresses, projectUser, webIngress } from "@trireme/extensions";
+import { INGRESS_CONTROLLER, UNDO_MANAGER, planIngresses, projectUser, webIngress } from "@trireme/contracts";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { ADMIN, type Fixture, callerNamed, startPipeline } from "../../../testing/fixture.ts";
 

@@ -22,7 +22,7 @@ import {
   isWebIngress,
   managedIngresses,
   projectUser,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import type { Authorizer } from "../../auth/authorizer.ts";
 import type { AdmissionRequest, ClusterReads } from "../../registry/admission.ts";
 import { forbidden } from "../../registry/errors.ts";

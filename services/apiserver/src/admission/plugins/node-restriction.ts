@@ -21,7 +21,7 @@ import {
   backupNodeOf,
   ownAnnotations,
   withProvidedAddress,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import type { ClusterReads } from "../../registry/admission.ts";
 import { deepEqual } from "../../registry/equality.ts";
 import { forbidden } from "../../registry/errors.ts";

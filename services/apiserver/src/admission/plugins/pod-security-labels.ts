@@ -12,7 +12,7 @@ import {
   isStricter,
   podSecurityViolations,
 } from "@trireme/api";
-import type { ClusterSettings } from "@trireme/extensions";
+import type { ClusterSettings } from "@trireme/contracts";
 import type { ClusterReads } from "../../registry/admission.ts";
 import { deepEqual } from "../../registry/equality.ts";
 import { type AdmissionPlugin, isCore } from "../plugin.ts";

@@ -12,7 +12,7 @@ import {
   podSecurityPolicy,
   podSecurityViolations,
 } from "@trireme/api";
-import { type ClusterSettings, defaultPodSecurity } from "@trireme/extensions";
+import { type ClusterSettings, defaultPodSecurity } from "@trireme/contracts";
 import type { AdmissionRequest } from "../../registry/admission.ts";
 import { deepEqual } from "../../registry/equality.ts";
 import { forbidden } from "../../registry/errors.ts";

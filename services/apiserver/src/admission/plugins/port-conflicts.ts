@@ -27,7 +27,7 @@ import {
   listenerOn,
   managedIngresses,
   overlaps,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import type { AdmissionRequest } from "../../registry/admission.ts";
 import { forbidden } from "../../registry/errors.ts";
 import { grantsIn, onNodes } from "../grants.ts";

@@ -9,7 +9,7 @@ import {
   type ResourceQuotaSpec,
   SERVICES,
 } from "@trireme/api";
-import { RESTORED_FROM, VOLUME_RELEASED_AT, VOLUME_REQUESTED } from "@trireme/extensions";
+import { RESTORED_FROM, VOLUME_RELEASED_AT, VOLUME_REQUESTED } from "@trireme/contracts";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { ADMIN, type Fixture, startPipeline } from "../../../testing/fixture.ts";
 

@@ -14,7 +14,7 @@ import {
   quotaSelects,
   quotaUsage,
 } from "@trireme/api";
-import { projectOfNamespace } from "@trireme/extensions";
+import { projectOfNamespace } from "@trireme/contracts";
 import type { AdmissionRequest } from "../../registry/admission.ts";
 import { forbidden } from "../../registry/errors.ts";
 import { copyNamed } from "../copies.ts";

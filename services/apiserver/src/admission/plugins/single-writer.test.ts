@@ -1,5 +1,5 @@
 import { DEPLOYMENTS, type KubeObject, REPLICASETS, type Resource, STATEFULSETS } from "@trireme/api";
-import { REPLICATED_CLAIM, STANDBYS_LABEL, WARM_UP_SECONDS, WRITERS } from "@trireme/extensions";
+import { REPLICATED_CLAIM, STANDBYS_LABEL, WARM_UP_SECONDS, WRITERS } from "@trireme/contracts";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { ADMIN, type Fixture, startPipeline } from "../../../testing/fixture.ts";
 

@@ -23,7 +23,7 @@ import {
   exclusiveVolumes,
   isDatabaseImage,
   replicatedClaimOf,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import { matchesNodeSelector, untoleratedTaint } from "@trireme/scheduling";
 import type { AdmissionRequest } from "../../registry/admission.ts";
 import { forbidden } from "../../registry/errors.ts";

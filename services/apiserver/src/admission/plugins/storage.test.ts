@@ -1,5 +1,5 @@
 import type { PersistentVolumeClaim } from "@trireme/api";
-import { MAX_LOSS } from "@trireme/extensions";
+import { MAX_LOSS } from "@trireme/contracts";
 import { expect, it, onTestFinished } from "vitest";
 import { startPipeline } from "../../../testing/fixture.ts";
 

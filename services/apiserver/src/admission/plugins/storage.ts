@@ -20,7 +20,7 @@ import {
   isDiscarded,
   isKeptForUndo,
   parseMaxLoss,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import type { Authorizer } from "../../auth/authorizer.ts";
 import { forbidden } from "../../registry/errors.ts";
 import { type AdmissionPlugin, isCore, isCreateOf } from "../plugin.ts";

@@ -7,7 +7,7 @@ import {
   parseJsonPath,
   valueAt,
 } from "@trireme/api";
-import { LOCAL_PATH_PROVISIONER, NGINX_PREFIX, parseIngressOptions } from "@trireme/extensions";
+import { LOCAL_PATH_PROVISIONER, NGINX_PREFIX, parseIngressOptions } from "@trireme/contracts";
 import { type AdmissionPlugin, isCore } from "../plugin.ts";
 import { templatePath } from "../pod-templates.ts";
 

@@ -1,6 +1,6 @@
 /** Goal: MutatingAdmissionPolicies change objects as in Kubernetes, and the other rules apply to the result. */
 import { CONFIGMAPS, type KubeObject, NAMESPACES, RESOURCEQUOTAS, type Resource } from "@trireme/api";
-import { GRANTS, INGRESS_CONTROLLER, LOOPBACK_PORTS } from "@trireme/extensions";
+import { GRANTS, INGRESS_CONTROLLER, LOOPBACK_PORTS } from "@trireme/contracts";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { ADMIN, type Fixture, callerNamed, podNamed, startPipeline } from "../../../testing/fixture.ts";
 

@@ -1,6 +1,6 @@
 import { CONFIGMAPS, type ConfigMap, HOST_LABEL, type KubeObject, type Resource } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
-import { type ClusterSettings, SETTINGS_CONFIGMAP, clusterSettings } from "@trireme/extensions";
+import { type ClusterSettings, SETTINGS_CONFIGMAP, clusterSettings } from "@trireme/contracts";
 import { type HostData, type HostRole, NODE_AUTHORITY, hostRecordName } from "@trireme/pki";
 import { AUTHORITY, HOST_ID, type User } from "../../request/user.ts";
 import type { ConsistentReads } from "../../storage/consistent-reads.ts";

@@ -3,7 +3,7 @@
  * that they reference.
  */
 import type { PolicyRule } from "@trireme/api";
-import { BACKUP_SECRET, PODS_WITH_ADDRESS, SETTINGS_CONFIGMAP } from "@trireme/extensions";
+import { BACKUP_SECRET, PODS_WITH_ADDRESS, SETTINGS_CONFIGMAP } from "@trireme/contracts";
 import { READ_VERBS, ruleAllows, ruleFor } from "../rbac/rules.ts";
 import type { Attributes, Decision } from "../../request/policy.ts";
 import type { NodeReferences } from "./node-graph.ts";

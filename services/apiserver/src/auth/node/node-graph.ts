@@ -15,7 +15,7 @@ import {
   referenceKey,
   referencesOf,
 } from "@trireme/api";
-import { managedIngresses, parseIngressOptions } from "@trireme/extensions";
+import { managedIngresses, parseIngressOptions } from "@trireme/contracts";
 import type { StoredObject } from "../../request/stored-object.ts";
 import type { WatchCache } from "../../storage/watch-cache.ts";
 

@@ -1,6 +1,6 @@
 import { type JwtAuthenticator, mapClaims } from "@trireme/api-machinery";
 import { AssertionError, type Clock, TriremeError, errorFrom } from "@trireme/base";
-import type { AuthorizationCode, LoginOptions } from "@trireme/extensions";
+import type { AuthorizationCode, LoginOptions } from "@trireme/contracts";
 import type { Logger } from "@trireme/telemetry";
 import { decodeJwt, jwtVerify } from "jose";
 import { AUTHENTICATED, type User } from "../../request/user.ts";

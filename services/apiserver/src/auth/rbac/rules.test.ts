@@ -1,5 +1,5 @@
 import type { PolicyRule } from "@trireme/api";
-import { inLinearTime } from "@trireme/testkit";
+import { inLinearTime } from "@trireme/fixtures";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { describeRules, uncovered } from "./cover.ts";

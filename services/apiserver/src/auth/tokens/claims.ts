@@ -1,5 +1,5 @@
 /** Claims of ServiceAccount tokens (Kubernetes' `pkg/serviceaccount/claims.go`). */
-import { USERS_NAMESPACE } from "@trireme/extensions";
+import { USERS_NAMESPACE } from "@trireme/contracts";
 import { serviceAccountGroups } from "../impersonation.ts";
 import { serviceAccountUser } from "../rbac/policies.ts";
 import type { Requester, User } from "../../request/user.ts";

@@ -1,5 +1,5 @@
 import { ManualClock } from "@trireme/base";
-import { USERS_NAMESPACE } from "@trireme/extensions";
+import { USERS_NAMESPACE } from "@trireme/contracts";
 import { createSigningKey } from "@trireme/pki";
 import { expect, it } from "vitest";
 import type { ObjectStore } from "../../registry/object-store.ts";

@@ -10,7 +10,7 @@ import {
   SERVICEACCOUNTS,
 } from "@trireme/api";
 import type { Clock } from "@trireme/base";
-import { REQUESTERS, USERS_NAMESPACE, copyMarkOf } from "@trireme/extensions";
+import { REQUESTERS, USERS_NAMESPACE, copyMarkOf } from "@trireme/contracts";
 import { decodeJwt } from "jose";
 import type { ObjectStore } from "../../registry/object-store.ts";
 import type { ConsistentReads } from "../../storage/consistent-reads.ts";

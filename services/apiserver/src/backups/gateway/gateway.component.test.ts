@@ -6,7 +6,7 @@ import { request } from "node:https";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
-import { REPOSITORIES_PATH } from "@trireme/extensions";
+import { REPOSITORIES_PATH } from "@trireme/contracts";
 import { UNTIL_HEADER, WRITER_HEADER } from "@trireme/machine";
 import { silentLogger } from "@trireme/telemetry";
 import { afterAll, beforeEach, expect, it, vi } from "vitest";

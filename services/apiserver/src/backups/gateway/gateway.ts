@@ -6,7 +6,7 @@ import { Readable } from "node:stream";
 import { text } from "node:stream/consumers";
 import { pipeline } from "node:stream/promises";
 import { Semaphore, TriremeError, hasCode } from "@trireme/base";
-import { REPOSITORIES_PATH } from "@trireme/extensions";
+import { REPOSITORIES_PATH } from "@trireme/contracts";
 import {
   REPOSITORY_FILE,
   REPOSITORY_LISTING,

@@ -1,6 +1,6 @@
 import { dnsLabelProblems } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
-import { IMAGES_RESOURCE, IMAGE_API_PATH, type InspectRequest, isImageName } from "@trireme/extensions";
+import { IMAGES_RESOURCE, IMAGE_API_PATH, type InspectRequest, isImageName } from "@trireme/contracts";
 import type { AccessControl } from "../../pipeline/access-control.ts";
 import { parseBody } from "../body.ts";
 import { type Exchange, sendJson } from "../exchange.ts";

@@ -1,6 +1,6 @@
 import { createHash } from "node:crypto";
 import { TriremeError } from "@trireme/base";
-import { type InspectedImage, type NodeImage, isBuiltInImage } from "@trireme/extensions";
+import { type InspectedImage, type NodeImage, isBuiltInImage } from "@trireme/contracts";
 
 /** Maximum size of the returned configuration, which each revision of a project stores. */
 const MAX_CONFIG_BYTES = 32 * 1024;

@@ -1,7 +1,7 @@
 import { createHash } from "node:crypto";
 import type { Node, Resource } from "@trireme/api";
 import { type ErrorCode, ManualClock, TriremeError } from "@trireme/base";
-import type { InspectRequest, NodeImage, NodeInspectRequest } from "@trireme/extensions";
+import type { InspectRequest, NodeImage, NodeInspectRequest } from "@trireme/contracts";
 import { silentLogger as log } from "@trireme/telemetry";
 import { describe, expect, it } from "vitest";
 import { ProjectImages, type ProjectImagesParts } from "./project-images.ts";

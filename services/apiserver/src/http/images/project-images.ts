@@ -28,7 +28,7 @@ import {
   projectImageName,
   projectOfImage,
   referenceOf,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import { Shares } from "@trireme/overload";
 import type { Logger } from "@trireme/telemetry";
 import type { ObjectStore } from "../../registry/object-store.ts";

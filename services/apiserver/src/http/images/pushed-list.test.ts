@@ -3,7 +3,7 @@ import { NAMESPACES, PUSHEDIMAGES, type PushedImage } from "@trireme/api";
 import type { KubeObject, Resource } from "@trireme/api";
 import { ManualClock } from "@trireme/base";
 import { pushedImageKey } from "@trireme/client";
-import { COPY_MARK, RESTORED_FROM, controllerUser } from "@trireme/extensions";
+import { COPY_MARK, RESTORED_FROM, controllerUser } from "@trireme/contracts";
 import { silentLogger as log } from "@trireme/telemetry";
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
 import { ADMIN, type Fixture, callerNamed, startPipeline } from "../../../testing/fixture.ts";

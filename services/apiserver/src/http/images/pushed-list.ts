@@ -10,7 +10,7 @@ import {
 } from "@trireme/api";
 import { type Clock, type Cutoff, Semaphore, TriremeError, ignoring } from "@trireme/base";
 import { type ImageListClient, addPushedImage, listPushedImages, removePushedImage } from "@trireme/client";
-import { type ClusterSettings, copyMarkOf, namespaceIdentity, projectOfImage } from "@trireme/extensions";
+import { type ClusterSettings, copyMarkOf, namespaceIdentity, projectOfImage } from "@trireme/contracts";
 import type { Logger } from "@trireme/telemetry";
 import type { RequestPipeline } from "../../pipeline/pipeline.ts";
 import { APISERVER } from "../../request/user.ts";

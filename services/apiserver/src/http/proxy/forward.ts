@@ -2,7 +2,7 @@ import { type ClientRequest, type IncomingMessage, type OutgoingHttpHeaders, req
 import type { Duplex, Transform } from "node:stream";
 import { createGunzip, createInflate } from "node:zlib";
 import { TriremeError, errorFrom, ownValue, whenClosed } from "@trireme/base";
-import { PROBE_HEADER } from "@trireme/extensions";
+import { PROBE_HEADER } from "@trireme/contracts";
 import {
   type Exchange,
   type Request,

@@ -1,4 +1,4 @@
-import { inLinearTime } from "@trireme/testkit";
+import { inLinearTime } from "@trireme/fixtures";
 import { describe, expect, it } from "vitest";
 import { HtmlLinks } from "./html-links.ts";
 

@@ -13,7 +13,7 @@ import type { AddressInfo, Socket } from "node:net";
 import { join } from "node:path";
 import { buffer, text } from "node:stream/consumers";
 import { brotliCompressSync, gzipSync, zstdCompressSync } from "node:zlib";
-import { PROBE_HEADER } from "@trireme/extensions";
+import { PROBE_HEADER } from "@trireme/contracts";
 import { readKeyPair } from "@trireme/pki";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { type AgentFixture, startAgent } from "../../../testing/agent-fixture.ts";

@@ -2,7 +2,7 @@ import type { Duplex } from "node:stream";
 import type { ConnectionOptions } from "node:tls";
 import type { KubeObject, Node, Pod, Service } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
-import { REPOSITORIES_PATH } from "@trireme/extensions";
+import { REPOSITORIES_PATH } from "@trireme/contracts";
 import { Shares } from "@trireme/overload";
 import type { Agents } from "../../egress/agents.ts";
 import { type DialTarget, type Dialer, secure } from "../../egress/dialer.ts";

@@ -11,7 +11,7 @@ import {
   type TunnelRequest,
   type TunnelResponse,
 } from "@trireme/proto/trireme/node/v1/node";
-import { LOGIN_CODES_PATH, SESSIONS_PATH } from "@trireme/extensions";
+import { LOGIN_CODES_PATH, SESSIONS_PATH } from "@trireme/contracts";
 import { readKeyPair } from "@trireme/pki";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { type ClientOptions, WebSocket } from "ws";

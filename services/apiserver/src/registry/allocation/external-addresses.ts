@@ -19,7 +19,7 @@ import {
   parsePort,
   publishedIpv4,
 } from "@trireme/api";
-import { HOST_IP, SETTINGS_CONFIGMAP, isShareablePort } from "@trireme/extensions";
+import { HOST_IP, SETTINGS_CONFIGMAP, isShareablePort } from "@trireme/contracts";
 import type { WatchCache } from "../../storage/watch-cache.ts";
 import { type Block, formatBlock } from "./ipv4.ts";
 

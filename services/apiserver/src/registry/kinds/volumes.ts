@@ -4,7 +4,7 @@ import {
   type PersistentVolumeClaim,
   type StorageClass,
 } from "@trireme/api";
-import { LOCAL_PATH_CLASS, LOCAL_PATH_PROVISIONER } from "@trireme/extensions";
+import { LOCAL_PATH_CLASS, LOCAL_PATH_PROVISIONER } from "@trireme/contracts";
 import { rfc3339 } from "../metadata.ts";
 import type { Strategy } from "./strategy.ts";
 

@@ -1,5 +1,5 @@
 import { type Clock, TriremeError, errorFrom, hasCode } from "@trireme/base";
-import type { RotationReport, SealingReport } from "@trireme/extensions";
+import type { RotationReport, SealingReport } from "@trireme/contracts";
 import { type SealingKey, createSealingKey } from "@trireme/pki";
 import type { KeyValue, StoreClient } from "@trireme/store-client";
 import type { Logger } from "@trireme/telemetry";

@@ -1,5 +1,5 @@
 import { TriremeError, errorFrom } from "@trireme/base";
-import type { TokenKeyRotation } from "@trireme/extensions";
+import type { TokenKeyRotation } from "@trireme/contracts";
 import { createSigningKey } from "@trireme/pki";
 import type { Logger } from "@trireme/telemetry";
 import { tokenKeyFromPem } from "../../auth/tokens/jwt.ts";

@@ -1,6 +1,6 @@
 import { type KubeObject, PERSISTENTVOLUMECLAIMS, podSpecOf } from "@trireme/api";
 import { isConverted, serviceName } from "@trireme/compose";
-import { IMPORT_READ_ONLY } from "@trireme/extensions";
+import { IMPORT_READ_ONLY } from "@trireme/contracts";
 import { DEFAULT_TIMEOUT_MS, differencesOf } from "@trireme/release";
 import type { Access } from "../../access/access.ts";
 import { currentProject, readProject, requireProjectFiles } from "../../compose/read.ts";

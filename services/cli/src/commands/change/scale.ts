@@ -1,6 +1,6 @@
 import { HORIZONTALPODAUTOSCALERS, type HorizontalPodAutoscaler, type Scale } from "@trireme/api";
 import { isConverted } from "@trireme/compose";
-import { STOPPED } from "@trireme/extensions";
+import { STOPPED } from "@trireme/contracts";
 import { Command } from "commander";
 import { ignoreNotFound } from "../../access/access.ts";
 import { cliError } from "../../errors/problem.ts";

@@ -1,4 +1,4 @@
-import type { TokenKeyRotation } from "@trireme/extensions";
+import type { TokenKeyRotation } from "@trireme/contracts";
 import { Command } from "commander";
 import { parseResponse } from "../../local/api.ts";
 import { type AccessOptions, withAccess, asAdministrator } from "../options/access-options.ts";

@@ -12,7 +12,7 @@ import {
 } from "@trireme/api";
 import { ignoring } from "@trireme/base";
 import { dnsLabel } from "@trireme/compose";
-import { copyMarkFor, expiryOf } from "@trireme/extensions";
+import { copyMarkFor, expiryOf } from "@trireme/contracts";
 import { Command, Option } from "commander";
 import type { Access } from "../../access/access.ts";
 import { parseDuration, parseMoment } from "../../access/duration.ts";

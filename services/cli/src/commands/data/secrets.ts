@@ -1,4 +1,4 @@
-import type { RotationReport, SealingReport } from "@trireme/extensions";
+import type { RotationReport, SealingReport } from "@trireme/contracts";
 import { Command } from "commander";
 import { rotateSealingKey } from "../../access/rotate-all.ts";
 import { cliError } from "../../errors/problem.ts";

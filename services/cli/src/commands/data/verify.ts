@@ -1,7 +1,7 @@
 import { randomUUID } from "node:crypto";
 import { PROJECTCLONES, PROJECTS, type Project, type ProjectClone, isConditionTrue } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
-import { verificationOf, verificationText } from "@trireme/extensions";
+import { verificationOf, verificationText } from "@trireme/contracts";
 import { readCopyMark } from "@trireme/release";
 import { Command } from "commander";
 import { printable } from "../../colour.ts";

@@ -1,5 +1,5 @@
 import type { KubeObject } from "@trireme/api";
-import { CONVERTED } from "@trireme/extensions";
+import { CONVERTED } from "@trireme/contracts";
 import { Command, Option } from "commander";
 import { announceAccess } from "../../compose/announce.ts";
 import { formatManifests } from "../../compose/manifests.ts";

@@ -2,7 +2,7 @@ import { existsSync } from "node:fs";
 import { resolve } from "node:path";
 import { TriremeError } from "@trireme/base";
 import { type ApiClient, isPushedImage, listPushedImages, removePushedImage } from "@trireme/client";
-import { isImageName, projectImageName, projectOfImage, referenceOf } from "@trireme/extensions";
+import { isImageName, projectImageName, projectOfImage, referenceOf } from "@trireme/contracts";
 import { type Machine, isNode, readHostFile } from "@trireme/machine";
 import { Command } from "commander";
 import type { Access } from "../../access/access.ts";

@@ -1,5 +1,5 @@
 import type { Pin } from "@trireme/compose";
-import { isBuiltInImage } from "@trireme/extensions";
+import { isBuiltInImage } from "@trireme/contracts";
 import { Command } from "commander";
 import { withComposeOptions } from "../../compose/read.ts";
 import { cliError } from "../../errors/problem.ts";

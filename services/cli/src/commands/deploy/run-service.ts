@@ -12,7 +12,7 @@ import {
 } from "@trireme/api";
 import { parseJson } from "@trireme/base";
 import { serviceName } from "@trireme/compose";
-import { NAME_LABEL, VOLUME_ANNOTATIONS, isStopped } from "@trireme/extensions";
+import { NAME_LABEL, VOLUME_ANNOTATIONS, isStopped } from "@trireme/contracts";
 import { DEFAULT_TIMEOUT_MS, listMembers, restartEnded } from "@trireme/release";
 import type { Access } from "../../access/access.ts";
 import { currentProject, readProject, requireProjectFiles, selectServices } from "../../compose/read.ts";

@@ -11,7 +11,7 @@ import {
   SERVICES,
   podTemplateOf,
 } from "@trireme/api";
-import { DEPENDS_ON, ONE_OFF, isDatabaseImage, startsDatabase } from "@trireme/extensions";
+import { DEPENDS_ON, ONE_OFF, isDatabaseImage, startsDatabase } from "@trireme/contracts";
 import { Command, Option } from "commander";
 import { oneOffPod, otherWriter, convertPorts, publishedFor, parseEnvFile } from "@trireme/compose";
 import { type Access, ignoreNotFound } from "../../access/access.ts";

@@ -1,6 +1,6 @@
 import { PODS } from "@trireme/api";
 import { Command } from "commander";
-import { isMember } from "@trireme/extensions";
+import { isMember } from "@trireme/contracts";
 import { ignoreNotFound } from "../../access/access.ts";
 import { cliError } from "../../errors/problem.ts";
 import { printNote } from "../../objects/output.ts";

@@ -1,5 +1,5 @@
 import { Command } from "commander";
-import { EXEC_USER } from "@trireme/extensions";
+import { EXEC_USER } from "@trireme/contracts";
 import { resolveOne } from "../../objects/resolve.ts";
 import { type ContainerOptions, chooseContainer } from "../../pods/containers.ts";
 import { exec, standardStreams } from "../../pods/exec.ts";

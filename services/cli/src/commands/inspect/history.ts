@@ -1,6 +1,6 @@
 import { PROJECTS, type Project, type ProjectRestore } from "@trireme/api";
 import { errorFrom, pollUntil, sleep } from "@trireme/base";
-import { commandHeaders, replaceRequestOf } from "@trireme/extensions";
+import { commandHeaders, replaceRequestOf } from "@trireme/contracts";
 import {
   type Send,
   type UndoPlan,

@@ -2,7 +2,7 @@ import { once } from "node:events";
 import { PODS, type Pod, containersOf } from "@trireme/api";
 import { errorFrom } from "@trireme/base";
 import type { LogLine, PodQuery } from "@trireme/history";
-import { isStopped } from "@trireme/extensions";
+import { isStopped } from "@trireme/contracts";
 import { Command, InvalidArgumentError, Option } from "commander";
 import { parseDuration } from "../../access/duration.ts";
 import { painter, plainLine } from "../../colour.ts";

@@ -1,5 +1,5 @@
 import { TriremeError } from "@trireme/base";
-import { PART_OF_LABEL } from "@trireme/extensions";
+import { PART_OF_LABEL } from "@trireme/contracts";
 import { expect, it, onTestFinished, vi } from "vitest";
 import { psCommand } from "./ps.ts";
 import { whyCommand } from "./why.ts";

@@ -12,7 +12,7 @@ import {
   scheduleOf,
   summarizePod,
 } from "@trireme/api";
-import { isCopying, isMember, isPrimary, isStopped } from "@trireme/extensions";
+import { isCopying, isMember, isPrimary, isStopped } from "@trireme/contracts";
 import { Command } from "commander";
 import { readProblems } from "../../access/verdict.ts";
 import { painter } from "../../colour.ts";

@@ -12,7 +12,7 @@ import {
 } from "@trireme/api";
 import { pollUntil, sleep } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
-import { SETTINGS_CONFIGMAP, WEB_INGRESS, clusterSettings, webHostOf, webIngress } from "@trireme/extensions";
+import { SETTINGS_CONFIGMAP, WEB_INGRESS, clusterSettings, webHostOf, webIngress } from "@trireme/contracts";
 import { certifiesHost } from "@trireme/pki";
 import { ignoreNotFound } from "../../access/access.ts";
 import { cliError } from "../../errors/problem.ts";

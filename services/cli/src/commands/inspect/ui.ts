@@ -1,4 +1,4 @@
-import { LOGIN_CODES_PATH, type LoginCode, UI_PATH } from "@trireme/extensions";
+import { LOGIN_CODES_PATH, type LoginCode, UI_PATH } from "@trireme/contracts";
 import { Command } from "commander";
 import { isTunnel } from "../../access/ssh-tunnel.ts";
 import { plainLine } from "../../colour.ts";

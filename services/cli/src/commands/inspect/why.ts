@@ -2,7 +2,7 @@ import { HEALTHREPORTS, type HealthReport, type KubeObject, PROJECTS, type Proje
 import { Semaphore, errorFrom, ignoring } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import { type Diagnosis, type Fix, diagnose, gatherFacts, nodesToCheck, withNetwork } from "@trireme/diagnosis";
-import type { NetworkCheck } from "@trireme/extensions";
+import type { NetworkCheck } from "@trireme/contracts";
 import type { PodQuery } from "@trireme/history";
 import { Command, Option } from "commander";
 import { readProblems } from "../../access/verdict.ts";

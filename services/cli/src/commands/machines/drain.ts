@@ -2,7 +2,7 @@ import { NODES, type Node, keyOf } from "@trireme/api";
 import { errorFrom, hasCode, sleep } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import { type DrainEvent, type DrainOptions, drainNode, podsToDrain, setUnschedulable } from "@trireme/controller";
-import { isMember, isPrimary } from "@trireme/extensions";
+import { isMember, isPrimary } from "@trireme/contracts";
 import { Command, InvalidArgumentError, Option } from "commander";
 import { parseDuration } from "../../access/duration.ts";
 import { CliError, cliError } from "../../errors/problem.ts";

@@ -1,6 +1,6 @@
 import { CONFIGMAPS, type ConfigMap, closest } from "@trireme/api";
 import { ownValue } from "@trireme/base";
-import { CLUSTER_SETTINGS, SETTINGS_CONFIGMAP, describeSetting } from "@trireme/extensions";
+import { CLUSTER_SETTINGS, SETTINGS_CONFIGMAP, describeSetting } from "@trireme/contracts";
 import { Command } from "commander";
 import { plainLine } from "../../colour.ts";
 import { cliError } from "../../errors/problem.ts";

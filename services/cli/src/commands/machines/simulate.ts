@@ -1,7 +1,7 @@
 import type { ApiClient } from "@trireme/client";
 import type { DrainOptions, WhatIf } from "@trireme/controller";
 import { Command, Option } from "commander";
-import { MANIFEST_MANAGER } from "@trireme/extensions";
+import { MANIFEST_MANAGER } from "@trireme/contracts";
 import { readApiStatus } from "../../access/api-status.ts";
 import { formatForecast } from "../../forecast/format.ts";
 import { formatLosses, readLosses } from "../../forecast/losses.ts";

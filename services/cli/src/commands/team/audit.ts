@@ -1,6 +1,6 @@
 import { errorFrom } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
-import { AUDIT_PATH, type AuditEvent, type AuditSearchResult, IMAGES_RESOURCE } from "@trireme/extensions";
+import { AUDIT_PATH, type AuditEvent, type AuditSearchResult, IMAGES_RESOURCE } from "@trireme/contracts";
 import { Command, Option } from "commander";
 import { parseMoment } from "../../access/duration.ts";
 import { parseResponse } from "../../local/api.ts";

@@ -1,4 +1,4 @@
-import { PART_OF_LABEL } from "@trireme/extensions";
+import { PART_OF_LABEL } from "@trireme/contracts";
 import { Command, Option } from "commander";
 import { cliError } from "../../errors/problem.ts";
 import { printLine } from "../../objects/output.ts";

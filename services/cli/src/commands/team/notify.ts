@@ -18,7 +18,7 @@ import {
   muteChannel,
   parseDestination,
   testChannel,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import { Command } from "commander";
 import type { Access } from "../../access/access.ts";
 import { parseDuration } from "../../access/duration.ts";

@@ -1,5 +1,5 @@
 import { PODS, type Pod, SECRETS, type Secret } from "@trireme/api";
-import { PART_OF_LABEL, SECRET_LABEL } from "@trireme/extensions";
+import { PART_OF_LABEL, SECRET_LABEL } from "@trireme/contracts";
 import { isSecretName, secretConflict, secretRemoval, secretUser, secretWith, secretsIn } from "@trireme/release";
 import { Command, InvalidArgumentError } from "commander";
 import { type Access, ignoreNotFound } from "../../access/access.ts";

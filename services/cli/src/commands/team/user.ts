@@ -1,6 +1,6 @@
 import { type KubeObject, NAMESPACES } from "@trireme/api";
 import { dnsLabel, isReservedName } from "@trireme/compose";
-import { PART_OF_LABEL, copyMarkOf, hasBudget } from "@trireme/extensions";
+import { PART_OF_LABEL, copyMarkOf, hasBudget } from "@trireme/contracts";
 import { readCopyMark } from "@trireme/release";
 import { Command, InvalidArgumentError, Option } from "commander";
 import type { Access } from "../../access/access.ts";

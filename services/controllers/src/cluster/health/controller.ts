@@ -25,7 +25,7 @@ import {
   copyMarkOf,
   isMemberHeartbeat,
   isSettingsConfigMap,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import {
   CLUSTER_NAMESPACE,
   type Certificate,

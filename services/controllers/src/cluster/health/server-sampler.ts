@@ -1,6 +1,6 @@
 import { errorFrom, parseJson } from "@trireme/base";
 import { errorFromResponse } from "@trireme/client";
-import { CLUSTER_PATH, type ClusterStatus } from "@trireme/extensions";
+import { CLUSTER_PATH, type ClusterStatus } from "@trireme/contracts";
 import type { ServerSample } from "@trireme/health";
 import type { ControllerContext } from "../../shared/context.ts";
 

@@ -10,7 +10,7 @@ import {
   splitKey,
 } from "@trireme/api";
 import { errorFrom, hasCode, ignoring } from "@trireme/base";
-import { MANIFEST_MANAGER } from "@trireme/extensions";
+import { MANIFEST_MANAGER } from "@trireme/contracts";
 import {
   type ControllerContext,
   type Outcome,

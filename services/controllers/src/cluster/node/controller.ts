@@ -17,7 +17,7 @@ import {
 import { RunningClock, errorFrom, ignoring } from "@trireme/base";
 import { ALL, type Bus, heartbeatCodec, nodeOfSubject } from "@trireme/bus";
 import type { CachedResource } from "@trireme/controller";
-import { isAgentRestarting } from "@trireme/extensions";
+import { isAgentRestarting } from "@trireme/contracts";
 import { claimNamesOf } from "@trireme/scheduling";
 import { BY_NODE, type ControllerContext, type Outcome, type ReconcilerSpec } from "../../shared/context.ts";
 import { volumeFenceIn } from "../../shared/failover.ts";

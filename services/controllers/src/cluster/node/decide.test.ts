@@ -1,6 +1,6 @@
 import { NODE_LEASE_MS, type Node, type Pod, type Taint, type Toleration } from "@trireme/api";
-import { FENCED_PODS } from "@trireme/extensions";
-import { inLinearTime } from "@trireme/testkit";
+import { FENCED_PODS } from "@trireme/contracts";
+import { inLinearTime } from "@trireme/fixtures";
 import { describe, expect, it } from "vitest";
 import { type NodeAction, type NodeObserved, decideNode, decideStranded } from "./decide.ts";
 import { HEARTBEAT_GRACE_MS, NodeHealth } from "./health.ts";

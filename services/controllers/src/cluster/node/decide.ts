@@ -17,7 +17,7 @@ import {
   holdsVolumes,
   isOutOfService,
   isShuttingDown,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import type { VolumeFence } from "../../shared/failover.ts";
 import { NOT_READY, UNREACHABLE, tolerationSeconds } from "./eviction.ts";
 

@@ -1,5 +1,5 @@
 import type { Node } from "@trireme/api";
-import { AGENT_RESTARTING, FENCED_PODS, NODE_SHUT_DOWN } from "@trireme/extensions";
+import { AGENT_RESTARTING, FENCED_PODS, NODE_SHUT_DOWN } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { FenceTimers } from "./fencing.ts";
 

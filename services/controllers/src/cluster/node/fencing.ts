@@ -1,5 +1,5 @@
 import type { Node } from "@trireme/api";
-import { fencedPodsOf, fencingPeriodOf, isExpectedBack, outageOf } from "@trireme/extensions";
+import { fencedPodsOf, fencingPeriodOf, isExpectedBack, outageOf } from "@trireme/contracts";
 
 /** Time for the node's watchdog, which wakes up every second at the highest priority, to kill the processes. */
 const MARGIN_MS = 3000;

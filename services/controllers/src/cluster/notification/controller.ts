@@ -1,6 +1,6 @@
 import { NOTIFICATIONCHANNELS, type NotificationChannel, SECRETS } from "@trireme/api";
 import { BoundedMap, ignoring } from "@trireme/base";
-import { CLUSTER_CHANNELS, HOST_LABEL, MAX_NAMESPACE_CHANNELS } from "@trireme/extensions";
+import { CLUSTER_CHANNELS, HOST_LABEL, MAX_NAMESPACE_CHANNELS } from "@trireme/contracts";
 import { type Deliver, Notifier, RateLimit, type Restriction, deliver } from "@trireme/notify";
 import { canonical } from "../../shared/canonical.ts";
 import {

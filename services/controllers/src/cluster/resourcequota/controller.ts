@@ -1,6 +1,6 @@
 import { RESOURCEQUOTAS, type ResourceQuota, keyOf, splitKey } from "@trireme/api";
 import { ignoring } from "@trireme/base";
-import { projectOfNamespace } from "@trireme/extensions";
+import { projectOfNamespace } from "@trireme/contracts";
 import type { Collected, CustomResources } from "../../shared/custom-resources.ts";
 import { canonical } from "../../shared/canonical.ts";
 import {

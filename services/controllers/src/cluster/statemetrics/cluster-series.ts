@@ -8,7 +8,7 @@ import {
   type Service,
   parseQuantity,
 } from "@trireme/api";
-import { snapshotsOf, usedBytesOf } from "@trireme/extensions";
+import { snapshotsOf, usedBytesOf } from "@trireme/contracts";
 import type { Exposition, SampleLabels } from "@trireme/telemetry";
 import { type Add, addCondition, measured, perObject, sanitized, secondsOf } from "./series.ts";
 

@@ -1,5 +1,5 @@
 import type { Deployment, Node, Pod, ResourceQuota } from "@trireme/api";
-import { USED_BYTES } from "@trireme/extensions";
+import { USED_BYTES } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { type StateSource, renderState, statePage } from "./page.ts";
 

@@ -5,7 +5,7 @@ import { type AddressInfo, connect } from "node:net";
 import { pipeline } from "node:stream";
 import { sleep } from "@trireme/base";
 import { createRequest, createSigningKey, servingPair } from "@trireme/pki";
-import { type Pebble, startPebble } from "@trireme/testkit";
+import { type Pebble, startPebble } from "@trireme/fixtures";
 import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
 import { AcmeClient } from "./client.ts";
 

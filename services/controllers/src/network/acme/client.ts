@@ -2,7 +2,7 @@ import { createHash, createPrivateKey, createPublicKey, sign } from "node:crypto
 import { Agent, request } from "node:https";
 import { rootCertificates } from "node:tls";
 import { TriremeError } from "@trireme/base";
-import { proxyVariables } from "@trireme/extensions";
+import { proxyVariables } from "@trireme/contracts";
 
 /** Request timeout. */
 const TIMEOUT_MS = 15_000;

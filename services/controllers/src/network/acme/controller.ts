@@ -2,7 +2,7 @@ import { X509Certificate } from "node:crypto";
 import { request } from "node:http";
 import { INGRESSES, INGRESS_PORTS, type Ingress, SECRETS, type Secret, internalIpv4, isNodeReady } from "@trireme/api";
 import { backoffDelay, errorFrom, ignoring, reasonOf, sleep } from "@trireme/base";
-import { ACME_ISSUED, EVENT_ACTIONS, isSettingsConfigMap, managedIngresses, planIngresses } from "@trireme/extensions";
+import { ACME_ISSUED, EVENT_ACTIONS, isSettingsConfigMap, managedIngresses, planIngresses } from "@trireme/contracts";
 import { type EventDetails } from "@trireme/controller";
 import type { Certificate } from "@trireme/health";
 import { createRequest, createSigningKey, servingPair } from "@trireme/pki";

@@ -1,5 +1,5 @@
 import type { Secret } from "@trireme/api";
-import { ACME_ISSUED, type IngressPlan } from "@trireme/extensions";
+import { ACME_ISSUED, type IngressPlan } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { dueAt, wantedCertificates } from "./decide.ts";
 

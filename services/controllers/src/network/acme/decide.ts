@@ -1,5 +1,5 @@
 import type { Secret } from "@trireme/api";
-import { ACME_ISSUED, type IngressPlan } from "@trireme/extensions";
+import { ACME_ISSUED, type IngressPlan } from "@trireme/contracts";
 
 /** A Secret that needs a certificate for these hosts. */
 export interface WantedCertificate {

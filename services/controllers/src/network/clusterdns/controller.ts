@@ -1,5 +1,5 @@
 import { isNodeReady } from "@trireme/api";
-import { DNS_NAMESPACE, DNS_SERVICE, DNS_SLICE } from "@trireme/extensions";
+import { DNS_NAMESPACE, DNS_SERVICE, DNS_SLICE } from "@trireme/contracts";
 import {
   type ControllerContext,
   type Outcome,

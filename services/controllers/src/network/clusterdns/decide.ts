@@ -1,5 +1,5 @@
 import type { EndpointSlice, Node, Service } from "@trireme/api";
-import { DNS_NAMESPACE, DNS_SERVICE, DNS_SLICE } from "@trireme/extensions";
+import { DNS_NAMESPACE, DNS_SERVICE, DNS_SLICE } from "@trireme/contracts";
 import { nodeEndpoints, sliceUpdate } from "../selectorless-services.ts";
 
 const PORTS = [

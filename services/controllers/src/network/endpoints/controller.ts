@@ -1,6 +1,6 @@
 import { ENDPOINTS, type Endpoints, type Service, keyOf, splitKey } from "@trireme/api";
 import { ignoring } from "@trireme/base";
-import { scopeLabelOf } from "@trireme/extensions";
+import { scopeLabelOf } from "@trireme/contracts";
 import {
   BY_SERVICE,
   type ControllerContext,

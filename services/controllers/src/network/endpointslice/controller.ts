@@ -1,7 +1,7 @@
 import { ENDPOINTSLICES, type EndpointSlice, type Service, keyOf, splitKey } from "@trireme/api";
 import { ignoring } from "@trireme/base";
 import type { UsageCache } from "@trireme/bus";
-import { prefersLeastBusy } from "@trireme/extensions";
+import { prefersLeastBusy } from "@trireme/contracts";
 import {
   BY_SERVICE,
   type ControllerContext,

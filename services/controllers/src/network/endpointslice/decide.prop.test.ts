@@ -1,5 +1,5 @@
 import type { EndpointSlice } from "@trireme/api";
-import { MAX_WEIGHT, endpointWeights } from "@trireme/extensions";
+import { MAX_WEIGHT, endpointWeights } from "@trireme/contracts";
 import fc from "fast-check";
 import { expect, it } from "vitest";
 import { MAX_ENDPOINTS_PER_SLICE, decideEndpointSlices, serviceOwner } from "./decide.ts";

@@ -1,5 +1,5 @@
 import type { EndpointSlice } from "@trireme/api";
-import { endpointWeights } from "@trireme/extensions";
+import { endpointWeights } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { decideWeights } from "./weights.ts";
 

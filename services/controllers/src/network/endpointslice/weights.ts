@@ -1,5 +1,5 @@
 import type { EndpointSlice } from "@trireme/api";
-import { ENDPOINT_WEIGHTS, MAX_WEIGHT, endpointWeights } from "@trireme/extensions";
+import { ENDPOINT_WEIGHTS, MAX_WEIGHT, endpointWeights } from "@trireme/contracts";
 
 /** Minimum weight, so that even the busiest endpoint receives some traffic and its usage remains measurable. */
 const MIN_WEIGHT = 10;

@@ -1,5 +1,5 @@
 import { CONFIGMAPS, INGRESSCLASSES, INGRESSES, type KubeObject, type Resource, SECRETS } from "@trireme/api";
-import { SETTINGS_CONFIGMAP } from "@trireme/extensions";
+import { SETTINGS_CONFIGMAP } from "@trireme/contracts";
 import { expect, it, vi } from "vitest";
 import { FakeCluster } from "../../../testing/fake-api.ts";
 import { IngressController } from "./controller.ts";

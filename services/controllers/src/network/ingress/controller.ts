@@ -9,7 +9,7 @@ import {
   managedIngresses,
   planIngresses,
   withApiService,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import { servingPair } from "@trireme/pki";
 import {
   type ControllerContext,

@@ -1,5 +1,5 @@
 import { type EndpointSlice, INGRESS_PORTS, type Ingress, type Node, type Service } from "@trireme/api";
-import { INGRESS_SERVICE, backendServices } from "@trireme/extensions";
+import { INGRESS_SERVICE, backendServices } from "@trireme/contracts";
 import { canonical } from "../../shared/canonical.ts";
 import { nodeEndpoints, sliceUpdate } from "../selectorless-services.ts";
 

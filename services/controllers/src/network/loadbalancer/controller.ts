@@ -1,6 +1,6 @@
 import { SERVICES, type Pod, type Service, containersOf, formatTime, isPodTerminal, keyOf } from "@trireme/api";
 import { errorFrom, ignoring } from "@trireme/base";
-import { ANNOUNCED, SETTINGS_CONFIGMAP, announcedBy, grantsOf } from "@trireme/extensions";
+import { ANNOUNCED, SETTINGS_CONFIGMAP, announcedBy, grantsOf } from "@trireme/contracts";
 import {
   BY_SERVICE,
   type ControllerContext,

@@ -1,5 +1,5 @@
 import { type Service, isNodeReady } from "@trireme/api";
-import { ANNOUNCED, announcedBy } from "@trireme/extensions";
+import { ANNOUNCED, announcedBy } from "@trireme/contracts";
 import fc from "fast-check";
 import { expect, it } from "vitest";
 import { nodeHistories } from "../../../testing/node-harness.ts";

@@ -1,5 +1,5 @@
 import type { Node, Service } from "@trireme/api";
-import { ANNOUNCED, HOST_SOCKETS, announcedBy } from "@trireme/extensions";
+import { ANNOUNCED, HOST_SOCKETS, announcedBy } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { type LoadBalancerState, decideLoadBalancers } from "./decide.ts";
 

@@ -15,7 +15,7 @@ import {
   hostSocketsOf,
   isLoopback,
   isShareablePort,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import { allocateAddresses, portsOf } from "./pool.ts";
 
 /** Maximum number of address/port pairs per Service. The apiserver limits how many it allocates in one write. */

@@ -1,5 +1,5 @@
 import type { Service } from "@trireme/api";
-import { addressPool, firstFree, isInPool } from "@trireme/extensions";
+import { addressPool, firstFree, isInPool } from "@trireme/contracts";
 import { canonical } from "../../shared/canonical.ts";
 
 export interface Allocation {

@@ -10,7 +10,7 @@ import {
   VOLUMEATTACHMENTS,
   type VolumeAttachment,
 } from "@trireme/api";
-import { DETACH_FENCES, OUT_OF_SERVICE } from "@trireme/extensions";
+import { DETACH_FENCES, OUT_OF_SERVICE } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { FakeCluster } from "../../../testing/fake-api.ts";
 import { AttachDetachController } from "./controller.ts";

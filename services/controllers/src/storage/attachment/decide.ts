@@ -6,7 +6,7 @@ import {
   type VolumeAttachment,
   isMultiNode,
 } from "@trireme/api";
-import { detachFences, isOutOfService, outageOf } from "@trireme/extensions";
+import { detachFences, isOutOfService, outageOf } from "@trireme/contracts";
 import type { EventSpec } from "../../shared/context.ts";
 
 /** A pod on a node that has not ended, and the volume that it needs attached. */

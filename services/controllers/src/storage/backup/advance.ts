@@ -19,7 +19,7 @@ import {
   isFinishedBackup,
   snapshotsOf,
   snapshotsOfClaim,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import { lastGoodRevision } from "@trireme/release";
 import { type Observed, nodeFailure, obstacleOf, pastTime } from "./observed.ts";
 

@@ -1,6 +1,6 @@
 /** Goal: the controller's decisions. Method: they are applied at once, and the tests report for the nodes. */
 import { HOSTNAME_LABEL, type ProjectBackup, type ProjectBackupStatus, formatTime } from "@trireme/api";
-import * as x from "@trireme/extensions";
+import * as x from "@trireme/contracts";
 import { describe, expect, it } from "vitest";
 import { advance } from "./advance.ts";
 import type { Observed } from "./observed.ts";

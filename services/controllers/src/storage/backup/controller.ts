@@ -6,7 +6,7 @@ import {
   type ProjectBackup,
 } from "@trireme/api";
 import { ignoring, untilNextPeriod } from "@trireme/base";
-import { SETTINGS_CONFIGMAP, hasBackups, isFinishedBackup, isSettingsConfigMap, newBackup } from "@trireme/extensions";
+import { SETTINGS_CONFIGMAP, hasBackups, isFinishedBackup, isSettingsConfigMap, newBackup } from "@trireme/contracts";
 import { savedVolumes } from "../../shared/claims.ts";
 import {
   type ControllerContext,

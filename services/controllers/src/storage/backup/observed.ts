@@ -8,7 +8,7 @@ import {
   parseTime,
 } from "@trireme/api";
 import { type Cutoff, type ErrorReason, isFuture } from "@trireme/base";
-import { type ClusterSettings, backupNodeOf, mayBackUp } from "@trireme/extensions";
+import { type ClusterSettings, backupNodeOf, mayBackUp } from "@trireme/contracts";
 
 /** Observed state of a namespace. Times are milliseconds since the epoch. */
 export interface Observed {

@@ -16,7 +16,7 @@ import {
   lastAttempts,
   protectingSnapshots,
   snapshotsOf,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import { hasTime } from "./advance.ts";
 import { type Observed, obstacleOf, pastTime } from "./observed.ts";
 

@@ -1,5 +1,5 @@
 import { ENDPOINTS, HOSTNAME_LABEL, NODES, type Node, PERSISTENTVOLUMES, type PersistentVolume } from "@trireme/api";
-import { ENDED_GENERATIONS, GENERATION } from "@trireme/extensions";
+import { ENDED_GENERATIONS, GENERATION } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { FakeCluster } from "../../../testing/fake-api.ts";
 import { GenerationController } from "./controller.ts";

@@ -18,7 +18,7 @@ import {
   isMemberHeartbeat,
   lastHolderOf,
   replicatedClaimOf,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import { claimNamesOf } from "@trireme/scheduling";
 import {
   BY_CLAIM,

@@ -1,7 +1,7 @@
 /** Goal: whatever is served has each acknowledged row, and no row that a restore has removed. The World checks both. */
 import type { Pod } from "@trireme/api";
 import { createPrng } from "@trireme/base";
-import * as x from "@trireme/extensions";
+import * as x from "@trireme/contracts";
 import { describe, expect, it } from "vitest";
 import { World } from "../../../testing/standbys-world.ts";
 import { withAnnotations } from "../persistentvolume/claim-decision.ts";

@@ -37,7 +37,7 @@ import {
   stampOn,
   stateNamesOf,
   volumeBlockedReason,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import type { EventSpec } from "../../shared/context.ts";
 import { isReady } from "../../shared/ownership.ts";
 import { PROVISIONED_BY, movedTo, withAnnotations } from "../persistentvolume/claim-decision.ts";

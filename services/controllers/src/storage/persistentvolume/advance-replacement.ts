@@ -19,7 +19,7 @@ import {
   phaseReportOf,
   phaseRule,
   replacementOf,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import { boundVolumesOf } from "@trireme/scheduling";
 import { type ClaimAction, type ClaimObserved, movedTo, withAnnotations } from "./claim-decision.ts";
 import {

@@ -9,7 +9,7 @@ import {
   type Pod,
   type StorageClass,
 } from "@trireme/api";
-import { LOCAL_PATH_ROOT } from "@trireme/extensions";
+import { LOCAL_PATH_ROOT } from "@trireme/contracts";
 import { hostnameOf } from "@trireme/scheduling";
 import type { EventSpec } from "../../shared/context.ts";
 

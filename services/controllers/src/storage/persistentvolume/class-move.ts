@@ -24,7 +24,7 @@ import {
   isDriverVolume,
   replaceRequestOf,
   replacementOf,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import { canProvisionOn, isBound, storageOf } from "@trireme/scheduling";
 import {
   type ClaimAction,

@@ -13,7 +13,7 @@ import {
   splitKey,
 } from "@trireme/api";
 import { ignoring } from "@trireme/base";
-import { isFinishedBackup, isKeptForUndo, isSettingsConfigMap, mountPodName, replacementOf } from "@trireme/extensions";
+import { isFinishedBackup, isKeptForUndo, isSettingsConfigMap, mountPodName, replacementOf } from "@trireme/contracts";
 import { claimNamesOf } from "@trireme/scheduling";
 import { canonical } from "../../shared/canonical.ts";
 import {

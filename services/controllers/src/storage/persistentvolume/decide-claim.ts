@@ -22,7 +22,7 @@ import {
   isDiscarded,
   namespaceIdentity,
   replaceRequestOf,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import {
   BIND_COMPLETED,
   canProvisionOn,

@@ -1,5 +1,5 @@
 import { HOSTNAME_LABEL, type Node, type PersistentVolume, type PersistentVolumeClaim, type Pod } from "@trireme/api";
-import * as x from "@trireme/extensions";
+import * as x from "@trireme/contracts";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { affinityTo, withAnnotations } from "./claim-decision.ts";

@@ -26,7 +26,7 @@ import {
   replaceRequestOf,
   replacementOf,
   snapshotsOf,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import { advanceReplacement, record } from "./advance-replacement.ts";
 import { type ClaimDecision, type ClaimObserved, withAnnotations } from "./claim-decision.ts";
 import { isRefusal, startReplacement } from "./start-replacement.ts";

@@ -24,7 +24,7 @@ import {
   namespaceIdentity,
   progressOf,
   replacementOf,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import type { EventSpec } from "../../shared/context.ts";
 import { PROVISIONED_BY } from "./claim-decision.ts";
 import { BOUND_BY_CONTROLLER } from "./decide-claim.ts";

@@ -13,7 +13,7 @@ import {
   VOLUME_DISCARDED,
   VOLUME_NAMESPACE,
   VOLUME_RELEASED_AT,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import { describe, expect, it } from "vitest";
 import { decideClaim } from "./decide-claim.ts";
 import { type VolumeObserved, decideVolume } from "./decide-volume.ts";

@@ -9,7 +9,7 @@ import {
   VOLUME_REPLACEMENT,
   mayRebind,
 } from "@trireme/api";
-import * as x from "@trireme/extensions";
+import * as x from "@trireme/contracts";
 import { claimNamesOf } from "@trireme/scheduling";
 import { describe, expect, it } from "vitest";
 import { type ClaimAction, PROVISIONED_BY, withAnnotations } from "./claim-decision.ts";

@@ -9,7 +9,7 @@ import {
   freshCopyOf,
   isRestoredBetween,
   replacementOf,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 
 /** The nodes that a volume has left in failovers and that may still return. */
 const MAX_LOST = 8;

@@ -1,5 +1,5 @@
 import { HOSTNAME_LABEL, type PersistentVolume, type Pod } from "@trireme/api";
-import { BACKUP_FOLDER } from "@trireme/extensions";
+import { BACKUP_FOLDER } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { followWriter } from "./folder-node.ts";
 

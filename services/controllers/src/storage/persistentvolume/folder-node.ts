@@ -6,7 +6,7 @@ import {
   isSavedDriverVolume,
   mayBackUp,
   savedFolderOf,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import { claimNameOf, claimNamesOf, writableVolumesOf } from "@trireme/scheduling";
 import { type ClaimDecision, type ClaimObserved, withAnnotations } from "./claim-decision.ts";
 

@@ -10,7 +10,7 @@ import {
   mayBackUp,
   mountPodName,
   phaseRule,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import { type ClaimAction, type ClaimObserved, ownedBy } from "./claim-decision.ts";
 import { isAvailable, usersOf } from "./start-replacement.ts";
 import { canonical } from "../../shared/canonical.ts";

@@ -7,7 +7,7 @@ import {
   type Resource,
   VOLUME_REPLACEMENT,
 } from "@trireme/api";
-import { LOCAL_PATH_PROVISIONER, VOLUME_NAMESPACE } from "@trireme/extensions";
+import { LOCAL_PATH_PROVISIONER, VOLUME_NAMESPACE } from "@trireme/contracts";
 import { describe, expect, it } from "vitest";
 import { FakeCluster } from "../../../testing/fake-api.ts";
 import { PROVISIONED_BY } from "./claim-decision.ts";

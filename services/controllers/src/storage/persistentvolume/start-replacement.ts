@@ -26,7 +26,7 @@ import {
   isSavedDriverVolume,
   replacementOf,
   savedFolderOf,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import { matchesNodeSelector, nodeCanAccessVolume, untoleratedTaint } from "@trireme/scheduling";
 import { type ClaimObserved, PROVISIONED_BY } from "./claim-decision.ts";
 import { copiesFor, failoverProblem } from "./failover-copy.ts";

@@ -8,7 +8,7 @@ import {
   jsonEqual,
 } from "@trireme/api";
 import { ignoring } from "@trireme/base";
-import { REPLACE_REQUEST, replaceRequestOf } from "@trireme/extensions";
+import { REPLACE_REQUEST, replaceRequestOf } from "@trireme/contracts";
 import {
   type ControllerContext,
   type Outcome,

@@ -12,7 +12,7 @@ import {
   type ProjectRestore,
   type ProjectRestoreSpec,
 } from "@trireme/api";
-import * as x from "@trireme/extensions";
+import * as x from "@trireme/contracts";
 import fc from "fast-check";
 import { expect, it } from "vitest";
 import { affinityTo, withAnnotations } from "../persistentvolume/claim-decision.ts";

@@ -18,7 +18,7 @@ import {
   progressOf,
   replaceRequestOf,
   replacementOf,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import { restoreGate } from "../../workloads/project/data.ts";
 import { isExpired, isFinished, statusWith } from "./requests.ts";
 import { type Failure, type Observed, isReady, startRestore, volumeOf } from "./start.ts";

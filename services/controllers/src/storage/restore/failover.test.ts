@@ -10,7 +10,7 @@ import {
   VOLUME_REPLACEMENT,
 } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
-import { FRESH_COPY, LOCAL_PATH_PROVISIONER, MAX_LOSS, replaceRequestOf } from "@trireme/extensions";
+import { FRESH_COPY, LOCAL_PATH_PROVISIONER, MAX_LOSS, replaceRequestOf } from "@trireme/contracts";
 import type { RecoveryFacts } from "@trireme/operations";
 import { BIND_COMPLETED } from "@trireme/scheduling";
 import { describe, expect, it } from "vitest";

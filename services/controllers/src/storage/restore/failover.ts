@@ -7,7 +7,7 @@ import {
   isNodeReady,
 } from "@trireme/api";
 import { ProblemError, backoffDelay, errorFrom } from "@trireme/base";
-import { type ReplaceRequest, activeReplacementOf, maxLossOf, outageOf } from "@trireme/extensions";
+import { type ReplaceRequest, activeReplacementOf, maxLossOf, outageOf } from "@trireme/contracts";
 import {
   type RecoveryFacts,
   VolumePlacer,

@@ -8,7 +8,7 @@ import {
   jsonEqual,
 } from "@trireme/api";
 import { ProblemError, ignoring } from "@trireme/base";
-import { isRestoredBetween } from "@trireme/extensions";
+import { isRestoredBetween } from "@trireme/contracts";
 import {
   type Problem,
   markLost,

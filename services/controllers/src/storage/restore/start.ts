@@ -11,7 +11,7 @@ import {
   formatTime,
   isNodeReady,
 } from "@trireme/api";
-import { isDriverVolume, replacementOf, snapshotsOfClaim } from "@trireme/extensions";
+import { isDriverVolume, replacementOf, snapshotsOfClaim } from "@trireme/contracts";
 import { type RestoreFailure, homeOf, otherVolumes, selectSet } from "@trireme/operations";
 
 /** The state of a namespace. The restores, claims and the project are read from the API. */

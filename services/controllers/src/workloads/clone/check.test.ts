@@ -1,6 +1,6 @@
 import { ManualClock } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
-import { PROBE_HEADER } from "@trireme/extensions";
+import { PROBE_HEADER } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { READY, SERVICE, pod } from "../../../testing/project-fixture.ts";
 import { checkSites } from "./check.ts";

@@ -14,7 +14,7 @@ import {
 } from "@trireme/api";
 import { type Clock, pollUntil } from "@trireme/base";
 import { type ApiClient, type ResourceRef, type StreamingClient, errorFromResponse, objectPath } from "@trireme/client";
-import { BACKUP_HOOKS, NAME_LABEL, hookCommand } from "@trireme/extensions";
+import { BACKUP_HOOKS, NAME_LABEL, hookCommand } from "@trireme/contracts";
 import { GRADE, type Visit, sitesOf } from "@trireme/health";
 import { oldestProbes, sender, visitAll } from "../../shared/visits.ts";
 import type { Problem } from "./plan.ts";

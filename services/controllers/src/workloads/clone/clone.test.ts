@@ -25,7 +25,7 @@ import {
   VOLUME_ANNOTATIONS,
   copyMarkFor,
   verificationText,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import { describe, expect, it } from "vitest";
 import { FakeCluster } from "../../../testing/fake-api.ts";
 import { CloneController } from "./controller.ts";

@@ -12,7 +12,7 @@ import {
   splitKey,
 } from "@trireme/api";
 import { errorFrom, ignoring } from "@trireme/base";
-import { RESTORE_SOURCE, copyMarkOf } from "@trireme/extensions";
+import { RESTORE_SOURCE, copyMarkOf } from "@trireme/contracts";
 import { REJECTIONS } from "@trireme/release";
 import {
   BY_SOURCE,

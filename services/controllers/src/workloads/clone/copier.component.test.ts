@@ -2,7 +2,7 @@
 import * as api from "@trireme/api";
 import type { UsageCache } from "@trireme/bus";
 import { type ApiClient, projectStore, pushedImageKey } from "@trireme/client";
-import * as extensions from "@trireme/extensions";
+import * as contracts from "@trireme/contracts";
 import { decodeVersion, encodeVersion } from "@trireme/release";
 import { once } from "node:events";
 import { type AddressInfo, connect } from "node:net";
@@ -15,7 +15,7 @@ import { CloneController } from "./controller.ts";
 import { Copier } from "./copier.ts";
 import { VerificationScheduler } from "./scheduler.ts";
 
-const { BACKUP_HOOKS, COPY_MARK, COPY_RESTORING, NAME_LABEL, REPLACE_REQUEST, RESTORE_SOURCE } = extensions;
+const { BACKUP_HOOKS, COPY_MARK, COPY_RESTORING, NAME_LABEL, REPLACE_REQUEST, RESTORE_SOURCE } = contracts;
 const RESTORED = { phase: "Starting", conditions: [{ type: "Restored", status: "True" }] };
 
 let cluster: FakeCluster;
@@ -62,7 +62,7 @@ function addClone(spec: object, status: object): void {
     status: { phase: "Restoring", namespaceUID: "n", revision: 1, startTime, ...status },
   };
   const clone = put(api.PROJECTCLONES, "blog/copy", content, { creationTimestamp: startTime }) as api.ProjectClone;
-  const annotations = { [COPY_MARK]: JSON.stringify(extensions.copyMarkFor(clone)) };
+  const annotations = { [COPY_MARK]: JSON.stringify(contracts.copyMarkFor(clone)) };
   put(api.NAMESPACES, "copy", {}, { uid: "n", annotations });
 }
 
@@ -150,7 +150,7 @@ it("admits pods only once the copy has its isolation, policies and Secrets", asy
 
 it("admits to a copy only the clients that its project admits now", async () => {
   const [allowlist, auth, rewrite] = ["allowlist-source-range", "auth-secret", "rewrite-target"].map(
-    (name) => extensions.NGINX_PREFIX + name,
+    (name) => contracts.NGINX_PREFIX + name,
   ) as [string, string, string];
   const member = (resource: api.Resource, name: string, spec: object, annotations = {}) => ({
     ...{ apiVersion: api.apiVersionOf(resource), kind: resource.kind, spec },
@@ -158,7 +158,7 @@ it("admits to a copy only the clients that its project admits now", async () => 
   });
   const published = { type: "LoadBalancer", ports: [{ port: 5432 }] };
   const selector = (name: string) => ({
-    matchExpressions: [{ key: extensions.PART_OF_LABEL, operator: "In", values: [name] }],
+    matchExpressions: [{ key: contracts.PART_OF_LABEL, operator: "In", values: [name] }],
   });
   const objects = [
     ...["field", "annotated", "open"].map((name) => member(api.SERVICES, name, published)),
@@ -259,17 +259,17 @@ describe("a verification", () => {
 
   it("is requested once in an interval, unless the setting or the project turns that off", async () => {
     const settings = (days: string): unknown => {
-      const { name, namespace } = extensions.SETTINGS_CONFIGMAP;
+      const { name, namespace } = contracts.SETTINGS_CONFIGMAP;
       const data = { "backup.repository": "/backups", "backup.verify-days": days };
       return (put(api.CONFIGMAPS, `${namespace}/${name}`, { data }), cluster.deliver());
     };
     put(api.PROJECTS, "blog/blog", { spec: {} }, { creationTimestamp: "2026-01-01T00:00:00Z" });
     put(api.NODES, "n1", { status: { conditions: [{ type: "Ready", status: "True" }] } });
-    const annotations = { [extensions.SNAPSHOTS]: "s@2026-11-22T09:00:00Z@100" };
+    const annotations = { [contracts.SNAPSHOTS]: "s@2026-11-22T09:00:00Z@100" };
     const volume = { spec: { claimRef: { namespace: "blog" } }, status: { phase: "Bound" } };
     put(api.PERSISTENTVOLUMES, "pv", volume, {
       labels: { [api.HOSTNAME_LABEL]: "n1" },
-      annotations: { ...annotations, "pv.kubernetes.io/provisioned-by": extensions.LOCAL_PATH_PROVISIONER },
+      annotations: { ...annotations, "pv.kubernetes.io/provisioned-by": contracts.LOCAL_PATH_PROVISIONER },
     });
     const usage = { node: () => ({ disk: { usedBytes: 0, capacityBytes: 1000 } }) } as unknown as UsageCache;
     const scheduler = new VerificationScheduler(context, usage);

@@ -38,7 +38,7 @@ import {
   defaultPodSecurity,
   hasBackups,
   isReadOnlyFolder,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import { decodeVersion, listVersionSecrets, projectManifest, writeVersion } from "@trireme/release";
 import { boundClaims } from "../../shared/claims.ts";
 import type { ControllerContext } from "../../shared/context.ts";

@@ -21,7 +21,7 @@ import {
   isConclusive,
   isFinishedVerification,
   progressOf,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import type { Bound } from "../../shared/claims.ts";
 import type { Problem } from "./plan.ts";
 

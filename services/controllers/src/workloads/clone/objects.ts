@@ -35,7 +35,7 @@ import {
   ownAnnotations,
   projectOfImage,
   sharedFolderName,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import { idOf } from "@trireme/release";
 
 const NAMESPACE_NAME = "kubernetes.io/metadata.name";

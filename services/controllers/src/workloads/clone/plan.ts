@@ -24,7 +24,7 @@ import {
   snapshotSet,
   snapshotsOf,
   usedBytesOf,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import { lastGoodRevision } from "@trireme/release";
 import type { Bound } from "../../shared/claims.ts";
 

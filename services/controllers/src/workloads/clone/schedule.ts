@@ -2,7 +2,7 @@
 import { type PersistentVolume, type Project, type ProjectClone, parseTime } from "@trireme/api";
 import { isFuture } from "@trireme/base";
 import type { Sample } from "@trireme/bus";
-import { backupNodeOf, isFinishedVerification, snapshotsOf } from "@trireme/extensions";
+import { backupNodeOf, isFinishedVerification, snapshotsOf } from "@trireme/contracts";
 
 export interface Scheduling {
   readonly projects: readonly Project[];

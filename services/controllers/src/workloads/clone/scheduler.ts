@@ -1,7 +1,7 @@
 import { PROJECTCLONES, type ProjectClone, isNodeReady, parseQuantity } from "@trireme/api";
 import { ignoring } from "@trireme/base";
 import type { UsageCache } from "@trireme/bus";
-import { hasBackups, isSettingsConfigMap, skipsVerification, verificationOf } from "@trireme/extensions";
+import { hasBackups, isSettingsConfigMap, skipsVerification, verificationOf } from "@trireme/contracts";
 import type { ControllerContext, Outcome, ReconcilerSpec } from "../../shared/context.ts";
 import { settingsIn } from "../../shared/settings.ts";
 import { INTERVAL_MS, nextVerification } from "./schedule.ts";

@@ -1,6 +1,6 @@
 import { type KubeObject, PODS, type Pod, findCondition, formatTime, keyOf, splitKey } from "@trireme/api";
 import { ignoring } from "@trireme/base";
-import { DEPENDS_ON } from "@trireme/extensions";
+import { DEPENDS_ON } from "@trireme/contracts";
 import {
   type ControllerContext,
   type Outcome,

@@ -1,5 +1,5 @@
 import type { Pod } from "@trireme/api";
-import { DEPENDS_ON, NAME_LABEL } from "@trireme/extensions";
+import { DEPENDS_ON, NAME_LABEL } from "@trireme/contracts";
 import fc from "fast-check";
 import { expect, it } from "vitest";
 import { decideGate } from "./decide.ts";

@@ -1,5 +1,5 @@
 import type { Pod } from "@trireme/api";
-import { DEPENDS_ON, NAME_LABEL, ON_FAILURE, PRIMARY_LABELS, REPLICATED_CLAIM, STOPPED } from "@trireme/extensions";
+import { DEPENDS_ON, NAME_LABEL, ON_FAILURE, PRIMARY_LABELS, REPLICATED_CLAIM, STOPPED } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { type DependencyState, decideGate } from "./decide.ts";
 

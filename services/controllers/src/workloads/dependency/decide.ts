@@ -1,5 +1,5 @@
 import { type Deployment, type Job, type KubeObject, type Pod, type StatefulSet, isConditionTrue } from "@trireme/api";
-import { DEPENDS_ON, type Dependency, NAME_LABEL, isMember, isPrimary, parseDependencies } from "@trireme/extensions";
+import { DEPENDS_ON, type Dependency, NAME_LABEL, isMember, isPrimary, parseDependencies } from "@trireme/contracts";
 import { hasEnded } from "@trireme/release";
 import { isReady } from "../../shared/ownership.ts";
 

@@ -6,7 +6,7 @@ import {
   POD_TEMPLATE_HASH,
   type ReplicaSet,
 } from "@trireme/api";
-import { STABLE_REPLICA_SET, isReleased } from "@trireme/extensions";
+import { STABLE_REPLICA_SET, isReleased } from "@trireme/contracts";
 import { byRevision } from "./annotations.ts";
 import { availableOf, replicasOf } from "./limits.ts";
 import { hasTimedOut, isComplete, isProgressStale } from "./status.ts";

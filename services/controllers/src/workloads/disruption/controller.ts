@@ -13,7 +13,7 @@ import {
   splitKey,
 } from "@trireme/api";
 import { ignoring } from "@trireme/base";
-import { isMemberHeartbeat } from "@trireme/extensions";
+import { isMemberHeartbeat } from "@trireme/contracts";
 import { canonical } from "../../shared/canonical.ts";
 import {
   BY_NODE,

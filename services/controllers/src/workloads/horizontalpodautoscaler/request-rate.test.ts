@@ -2,7 +2,7 @@
 import { HORIZONTALPODAUTOSCALERS, INGRESSCLASSES, INGRESSES, type KubeObject, NODES } from "@trireme/api";
 import { UsageCache } from "@trireme/bus";
 import type { ApiClient } from "@trireme/client";
-import { INGRESS_CONTROLLER } from "@trireme/extensions";
+import { INGRESS_CONTROLLER } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { FakeCluster } from "../../../testing/fake-api.ts";
 import { AutoscalerController } from "./controller.ts";

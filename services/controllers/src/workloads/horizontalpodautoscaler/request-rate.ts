@@ -1,7 +1,7 @@
 /** The metric for the requests that Ingresses route to a Service. It comes from the nodes' samples, not from an adapter. */
 import { type MetricSpec, findCondition } from "@trireme/api";
 import type { UsageCache } from "@trireme/bus";
-import { REQUESTS_PER_SECOND, backendServices, managedIngresses } from "@trireme/extensions";
+import { REQUESTS_PER_SECOND, backendServices, managedIngresses } from "@trireme/contracts";
 import type { ControllerContext } from "../../shared/context.ts";
 import type { Reading } from "./custom-metrics.ts";
 

@@ -8,7 +8,7 @@ import {
   STATEFULSETS,
 } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
-import { LAST_HOLDER, REPLICATED_CLAIM, scopeLabels } from "@trireme/extensions";
+import { LAST_HOLDER, REPLICATED_CLAIM, scopeLabels } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { FakeCluster } from "../../../testing/fake-api.ts";
 import { MembersController } from "./controller.ts";

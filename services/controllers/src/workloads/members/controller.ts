@@ -20,7 +20,7 @@ import {
   replicatedClaimOf,
   scopeLabelOf,
   standbysNameOf,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import { type ControllerContext, type ReconcilerSpec, combineSubscriptions } from "../../shared/context.ts";
 import { controllerReference, withKind } from "../../shared/ownership.ts";
 

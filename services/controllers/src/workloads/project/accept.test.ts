@@ -1,5 +1,5 @@
 import { formatTime } from "@trireme/api";
-import { CONFIG_CHECKSUM } from "@trireme/extensions";
+import { CONFIG_CHECKSUM } from "@trireme/contracts";
 import { GRADE } from "@trireme/health";
 import { expect, it } from "vitest";
 import {

@@ -10,7 +10,7 @@ import {
 } from "@trireme/api";
 import { parseJson } from "@trireme/base";
 import type { ProjectVersion } from "@trireme/compose";
-import { CONFIG_CHECKSUM, NAME_LABEL, PART_OF_LABEL, isStopped } from "@trireme/extensions";
+import { CONFIG_CHECKSUM, NAME_LABEL, PART_OF_LABEL, isStopped } from "@trireme/contracts";
 import {
   type Revision,
   type VersionSource,

@@ -1,5 +1,5 @@
 import type { KubeObject } from "@trireme/api";
-import { ON_SUCCESS } from "@trireme/extensions";
+import { ON_SUCCESS } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import {
   ANSWERED,

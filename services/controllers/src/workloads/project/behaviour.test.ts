@@ -1,4 +1,4 @@
-import { SERVES_GATE } from "@trireme/extensions";
+import { SERVES_GATE } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { READY, member, pod, releasing, workload } from "../../../testing/project-fixture.ts";
 import { type Effect, type Message, type Observation, PROJECT_BEHAVIOUR, type State } from "./behaviour.ts";

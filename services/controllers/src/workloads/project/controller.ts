@@ -13,7 +13,7 @@ import {
 import { hasCode, ignoring } from "@trireme/base";
 import { projectStore } from "@trireme/client";
 import { type Change } from "@trireme/controller";
-import { READ_ONLY_FOLDER, SERVES_GATE, isMemberHeartbeat, projectFolders, projectUser } from "@trireme/extensions";
+import { READ_ONLY_FOLDER, SERVES_GATE, isMemberHeartbeat, projectFolders, projectUser } from "@trireme/contracts";
 import { type ControllerContext, type ReconcilerSpec, combineSubscriptions } from "../../shared/context.ts";
 import { type Effect, type Message, PROJECT_BEHAVIOUR } from "./behaviour.ts";
 import { isGated } from "./endpoints.ts";

@@ -1,6 +1,6 @@
 import { PROJECTBACKUPS, PROJECTRESTORES, type ProjectBackup, type ProjectRestore, type Resource } from "@trireme/api";
 import { errorFrom, hasCode, ignoring } from "@trireme/base";
-import { hasBackups } from "@trireme/extensions";
+import { hasBackups } from "@trireme/contracts";
 import { REJECTIONS } from "@trireme/release";
 import { savedVolumes } from "../../shared/claims.ts";
 import type { ControllerContext } from "../../shared/context.ts";

@@ -11,7 +11,7 @@ import {
   type StatefulSet,
   podSpecOf,
 } from "@trireme/api";
-import { isDatabaseImage } from "@trireme/extensions";
+import { isDatabaseImage } from "@trireme/contracts";
 import { idOf, runsAgain } from "@trireme/release";
 import { type Attempt, appliedObjects, decidePlan } from "./apply.ts";
 import { fail } from "./failure.ts";

@@ -1,6 +1,6 @@
 /** The sites of a project during a release, and the gate that keeps visitors from a pod that does not answer. Pure. */
 import { type KubeObject, type Pod, type ProjectProblem, isConditionTrue, podTemplateOf } from "@trireme/api";
-import { SERVES_GATE } from "@trireme/extensions";
+import { SERVES_GATE } from "@trireme/contracts";
 import {
   type Address,
   GRADE,

@@ -13,7 +13,7 @@ import {
 } from "@trireme/api";
 import { errorFrom, hasCode, ignoring, parseJson } from "@trireme/base";
 import { type ApiClient, type ResourceClient, type ResourceRef, errorFromResponse, queryString } from "@trireme/client";
-import { IMAGE_API_PATH, type ProjectImageList, isPinnedImageName } from "@trireme/extensions";
+import { IMAGE_API_PATH, type ProjectImageList, isPinnedImageName } from "@trireme/contracts";
 import type { Probe, Site, Visit } from "@trireme/health";
 import {
   type Change,

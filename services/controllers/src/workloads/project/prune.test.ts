@@ -1,5 +1,5 @@
 import type { KubeObject, Pod } from "@trireme/api";
-import { COPY_LABEL, VERSION_OF } from "@trireme/extensions";
+import { COPY_LABEL, VERSION_OF } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import {
   BASELINE,

@@ -13,7 +13,7 @@ import {
   referencesOf,
 } from "@trireme/api";
 import { isConverted, isVersion } from "@trireme/compose";
-import { COPY_LABEL, urlsOf } from "@trireme/extensions";
+import { COPY_LABEL, urlsOf } from "@trireme/contracts";
 import { idOf, isClaim, leavingMembers, serviceNames, unrestored, writtenBy } from "@trireme/release";
 import { type Decision, type InRelease, RECHECK_MS, REFUSED_MS, finish, timeBudget, withProblems } from "./release.ts";
 import type { Live } from "./verify.ts";

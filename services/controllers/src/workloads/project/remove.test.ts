@@ -1,5 +1,5 @@
 import type { KubeObject, ProjectSpec } from "@trireme/api";
-import { DEPENDS_ON } from "@trireme/extensions";
+import { DEPENDS_ON } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { deleted, entry, member, result, workload } from "../../../testing/project-fixture.ts";
 import { type Removing, decideRemove } from "./remove.ts";

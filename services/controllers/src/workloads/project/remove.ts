@@ -1,6 +1,6 @@
 /** The step that carries out `spec.remove`, as `docker compose down` does. Pure. */
 import { type KubeObject, type Pod, type ProjectRevision, type Secret, podSpecOf } from "@trireme/api";
-import { ORPHANED_VOLUME, VOLUME_ANNOTATIONS } from "@trireme/extensions";
+import { ORPHANED_VOLUME, VOLUME_ANNOTATIONS } from "@trireme/contracts";
 import { isClaim, isPartOf, removalOf, serviceNames, stopOrder } from "@trireme/release";
 import { copyPodsOf, notDeleted, pending } from "./prune.ts";
 import { type Decision, MAX_PROBLEMS, type Moment, RECHECK_MS, finish, withConditions } from "./release.ts";

@@ -1,5 +1,5 @@
 import { HEALTH_PROBE, type KubeObject, type Pod } from "@trireme/api";
-import { SERVES_GATE } from "@trireme/extensions";
+import { SERVES_GATE } from "@trireme/contracts";
 import { GRADE, type Probe, gradeOf, probesOf, sitesOf } from "@trireme/health";
 import { expect, it } from "vitest";
 import {

@@ -1,7 +1,7 @@
 /** The step that evaluates an applied version. Pure. */
 import { type Deployment, type KubeObject, RESTARTED_AT, podSpecOf } from "@trireme/api";
 import { fnv1a } from "@trireme/base";
-import { NAME_LABEL, isStopped } from "@trireme/extensions";
+import { NAME_LABEL, isStopped } from "@trireme/contracts";
 import { GRADE, type Probe, type Visit, isUp, probesOf, sitesOf } from "@trireme/health";
 import {
   type Dependents,

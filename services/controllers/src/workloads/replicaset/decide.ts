@@ -6,7 +6,7 @@ import {
   findCondition,
 } from "@trireme/api";
 import { formatTime, isPodTerminal, labelSelectorMatches } from "@trireme/api";
-import { exclusiveVolumes } from "@trireme/extensions";
+import { exclusiveVolumes } from "@trireme/contracts";
 import { canonical } from "../../shared/canonical.ts";
 import { claim, isActive, isReady, msUntilAvailable } from "../../shared/ownership.ts";
 import { rankForDeletion } from "./rank.ts";

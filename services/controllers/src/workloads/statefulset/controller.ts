@@ -11,7 +11,7 @@ import {
   keyOf,
 } from "@trireme/api";
 import { errorFrom, ignoring } from "@trireme/base";
-import { replicatedClaimOf, standbysNameOf } from "@trireme/extensions";
+import { replicatedClaimOf, standbysNameOf } from "@trireme/contracts";
 import { type ControllerContext, combineSubscriptions } from "../../shared/context.ts";
 import { controllerOf, controllerReference, withKind } from "../../shared/ownership.ts";
 import { inParallel } from "../../shared/parallel.ts";

@@ -1,5 +1,5 @@
 import type { Pod, StatefulSet, StatefulSetSpec, StatefulSetStatus } from "@trireme/api";
-import { PRIMARY_LABELS, REPLICATED_CLAIM } from "@trireme/extensions";
+import { PRIMARY_LABELS, REPLICATED_CLAIM } from "@trireme/contracts";
 import { describe, expect, it } from "vitest";
 import { claimsOf, isCondemned, ownersOf, volumesOf } from "./claims.ts";
 import { REVISION_LABEL } from "../revisions.ts";

@@ -1,5 +1,5 @@
 import { type Pod, type StatefulSet, type StatefulSetStatus, isPodTerminal } from "@trireme/api";
-import { isPrimary, replicatedClaimOf } from "@trireme/extensions";
+import { isPrimary, replicatedClaimOf } from "@trireme/contracts";
 import { resolveCount } from "../int-or-percent.ts";
 import { claim, controllerOf, isReady, msUntilAvailable } from "../../shared/ownership.ts";
 import { REVISION_LABEL } from "../revisions.ts";

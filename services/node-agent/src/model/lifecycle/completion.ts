@@ -1,5 +1,5 @@
 import type { ContainerStatus, Pod } from "@trireme/api";
-import { isContainerCompleted, onSuccessOf, stopsAfter } from "@trireme/extensions";
+import { isContainerCompleted, onSuccessOf, stopsAfter } from "@trireme/contracts";
 import type { ContainerFact, PodFacts } from "../facts.ts";
 
 /** Returns the reported status of a container that has completed. It outlasts the sandbox, and thus a reboot. */

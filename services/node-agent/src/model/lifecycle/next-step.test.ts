@@ -1,5 +1,5 @@
 import type { Container, Pod } from "@trireme/api";
-import { ON_FAILURE, ON_SUCCESS } from "@trireme/extensions";
+import { ON_FAILURE, ON_SUCCESS } from "@trireme/contracts";
 import { describe, expect, it } from "vitest";
 import { crashDelayMs, restartOf } from "./crash-delay.ts";
 import type { ContainerFact, PodFacts, SandboxFact } from "../facts.ts";

@@ -1,7 +1,7 @@
 import type { Behaviour, Transition } from "@trireme/actor";
 import { type Pod, type PodStatus, findCondition } from "@trireme/api";
 import { assert, backoffDelay, ownValue } from "@trireme/base";
-import { onSuccessOf } from "@trireme/extensions";
+import { onSuccessOf } from "@trireme/contracts";
 import { podStatus } from "./pod-status.ts";
 import { statusEvents } from "./status-events.ts";
 import { abnormalEnds } from "../abnormal-ends.ts";

@@ -12,7 +12,7 @@ import {
   qosClassOf,
 } from "@trireme/api";
 import { ownValue } from "@trireme/base";
-import { onSuccessOf } from "@trireme/extensions";
+import { onSuccessOf } from "@trireme/contracts";
 import {
   type ContainerFact,
   type NodeIdentity,

@@ -1,6 +1,6 @@
 import { type Container, type Pod, qosClassOf } from "@trireme/api";
-import { HOST_GATEWAY, POD_FQDN, POD_HOSTNAME } from "@trireme/extensions";
-import { inLinearTime } from "@trireme/testkit";
+import { HOST_GATEWAY, POD_FQDN, POD_HOSTNAME } from "@trireme/contracts";
+import { inLinearTime } from "@trireme/fixtures";
 import { describe, expect, it } from "vitest";
 import { hostsFile, dnsServersFor, dnsSettings, parseResolvConf } from "../../runtime/pod-files.ts";
 import { containerConfig, hostnameOf, mountsOf, sandboxConfig, subPathOf } from "./cri-config.ts";

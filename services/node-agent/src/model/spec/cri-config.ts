@@ -2,7 +2,7 @@ import { type Container, type Pod, type VolumeMount, containersOf } from "@trire
 import { TriremeError } from "@trireme/base";
 import type { ContainerConfig, Mount, DeepPartial, PodSandboxConfig } from "@trireme/cri";
 import { MountPropagation, NamespaceMode, SecurityProfile_ProfileType as ProfileType } from "@trireme/cri";
-import { type ClusterSettings, IDS_PER_POD, POD_HOSTNAME } from "@trireme/extensions";
+import { type ClusterSettings, IDS_PER_POD, POD_HOSTNAME } from "@trireme/contracts";
 import { type BlockDevice, mountsAndDevices } from "./devices.ts";
 import { ProgramSize, expand } from "./expand.ts";
 import { CONTAINER_NAME, CRASH_STEP, IMAGE, POD_NAME, POD_NAMESPACE, POD_UID, RESTART_COUNT } from "../labels.ts";

@@ -1,6 +1,6 @@
 import type { Container, Pod } from "@trireme/api";
 import type { ContainerConfig, DeepPartial, Mount } from "@trireme/cri";
-import { DEVICES } from "@trireme/extensions";
+import { DEVICES } from "@trireme/contracts";
 
 export type BlockDevice = ContainerConfig["devices"][number];
 

@@ -3,7 +3,7 @@
  * and writes read-only volumes. As its root, the image could replace its program and its volumes by links. Pure.
  */
 import type { Container } from "@trireme/api";
-import { COPY_FOLDER, COPY_TOOLS } from "@trireme/extensions";
+import { COPY_FOLDER, COPY_TOOLS } from "@trireme/contracts";
 
 /** The parts of an OCI specification through which an image affects its container. */
 export interface ImageSpec {

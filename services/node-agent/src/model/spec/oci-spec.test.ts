@@ -1,5 +1,5 @@
 import { type Container, PIDS_LIMIT, type Pod, type PodSpec, TMPFS_OPTIONS } from "@trireme/api";
-import { PART_OF_LABEL } from "@trireme/extensions";
+import { PART_OF_LABEL } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { securityEdit, withImageSources } from "./oci-spec.ts";
 

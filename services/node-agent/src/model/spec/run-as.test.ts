@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { PART_OF_LABEL, commandWithUsers } from "@trireme/extensions";
+import { PART_OF_LABEL, commandWithUsers } from "@trireme/contracts";
 import {
   checkExecUser,
   hookCommandsOf,

@@ -1,5 +1,5 @@
 import { type Container, type Pod, podSecurityViolations } from "@trireme/api";
-import { PART_OF_LABEL, RUN_AS_USERNAME, hookSteps } from "@trireme/extensions";
+import { PART_OF_LABEL, RUN_AS_USERNAME, hookSteps } from "@trireme/contracts";
 import { TriremeError } from "@trireme/base";
 
 /** The user that an image runs as, by name or UID. If neither is set, it runs as root. */

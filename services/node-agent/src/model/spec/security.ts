@@ -10,7 +10,7 @@ import {
 import { KUBERNETES_MINOR } from "@trireme/base";
 import type { DeepPartial, SecurityProfile } from "@trireme/cri";
 import { SecurityProfile_ProfileType as ProfileType } from "@trireme/cri";
-import type { ClusterSettings } from "@trireme/extensions";
+import type { ClusterSettings } from "@trireme/contracts";
 import type { Rejection } from "../facts.ts";
 
 /** Directory for Localhost seccomp profiles, the same as kubelet's. */

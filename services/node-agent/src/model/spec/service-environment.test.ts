@@ -1,5 +1,5 @@
 import type { Pod, Service } from "@trireme/api";
-import { PART_OF_LABEL } from "@trireme/extensions";
+import { PART_OF_LABEL } from "@trireme/contracts";
 import { describe, expect, it } from "vitest";
 import { serviceEnvironment } from "./service-environment.ts";
 

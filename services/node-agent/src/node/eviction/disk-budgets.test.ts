@@ -1,6 +1,6 @@
 import { HOSTNAME_LABEL, type PersistentVolume, type Pod, USED_BYTES } from "@trireme/api";
 import { ManualClock } from "@trireme/base";
-import type { Tenancy } from "@trireme/extensions";
+import type { Tenancy } from "@trireme/contracts";
 import { silentLogger } from "@trireme/telemetry";
 import { expect, it } from "vitest";
 import { DiskBudgets } from "./disk-budgets.ts";

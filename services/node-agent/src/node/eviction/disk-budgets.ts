@@ -1,7 +1,7 @@
 import { HOSTNAME_LABEL, PODS, type PersistentVolume, type Pod, isPodTerminal, keyOf } from "@trireme/api";
 import { type Clock, TriremeError, ignoring, repeat } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
-import { type Tenancy, budgetCommand, formatBudget, usedBytesOf } from "@trireme/extensions";
+import { type Tenancy, budgetCommand, formatBudget, usedBytesOf } from "@trireme/contracts";
 import type { Logger } from "@trireme/telemetry";
 import type { PodUse } from "./victim.ts";
 

@@ -1,6 +1,6 @@
 import type { Pod } from "@trireme/api";
 import { ManualClock } from "@trireme/base";
-import { clusterSettings } from "@trireme/extensions";
+import { clusterSettings } from "@trireme/contracts";
 import { silentLogger } from "@trireme/telemetry";
 import { describe, expect, it } from "vitest";
 import { EvictionManager } from "./eviction-manager.ts";

@@ -1,6 +1,6 @@
 import type { Node, Pod } from "@trireme/api";
 import { type Clock, errorFrom, repeat, untilNextPeriod } from "@trireme/base";
-import { type ClusterSettings, evictionThresholds } from "@trireme/extensions";
+import { type ClusterSettings, evictionThresholds } from "@trireme/contracts";
 import type { Logger } from "@trireme/telemetry";
 import type { AgentMetrics } from "../../metrics.ts";
 import type { EndFact } from "../../model/facts.ts";

@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { type Pod, keyOf } from "@trireme/api";
 import { errorFrom } from "@trireme/base";
 import type { Cri } from "@trireme/cri";
-import type { EvictionSignal } from "@trireme/extensions";
+import type { EvictionSignal } from "@trireme/contracts";
 import type { Logger } from "@trireme/telemetry";
 import { POD_UID } from "../../model/labels.ts";
 import type { UsageReader } from "../metrics/measured.ts";

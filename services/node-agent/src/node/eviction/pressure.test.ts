@@ -1,4 +1,4 @@
-import { evictionThresholds } from "@trireme/extensions";
+import { evictionThresholds } from "@trireme/contracts";
 import { describe, expect, it } from "vitest";
 import { type Pressure, type Signals, afterShortages, pressureChanges, shortagesOf } from "./pressure.ts";
 

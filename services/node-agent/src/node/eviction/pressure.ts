@@ -1,4 +1,4 @@
-import type { EvictionSignal, EvictionThreshold } from "@trireme/extensions";
+import type { EvictionSignal, EvictionThreshold } from "@trireme/contracts";
 
 /** Node conditions that report resource pressure. */
 export type Pressure = "MemoryPressure" | "DiskPressure" | "PIDPressure";

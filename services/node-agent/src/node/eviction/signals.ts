@@ -1,6 +1,6 @@
 import { readFileSync } from "node:fs";
 import { statfs } from "node:fs/promises";
-import { type ClusterSettings, type EvictionSignal, evictionThresholds } from "@trireme/extensions";
+import { type ClusterSettings, type EvictionSignal, evictionThresholds } from "@trireme/contracts";
 import { type Signals, shortagesOf } from "./pressure.ts";
 
 /** Reads the node's eviction signals, omitting any that are unavailable. `dir` is a path on nodefs. */

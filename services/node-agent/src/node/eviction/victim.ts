@@ -1,5 +1,5 @@
 import { type Pod, Quantity, type QuantityFormat } from "@trireme/api";
-import type { EvictionSignal } from "@trireme/extensions";
+import type { EvictionSignal } from "@trireme/contracts";
 import { amountsOf, podRequests } from "@trireme/scheduling";
 import { isCritical } from "../../model/priority.ts";
 import { type Shortage, isOfDisk } from "./pressure.ts";

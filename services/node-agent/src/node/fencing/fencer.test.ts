@@ -1,6 +1,6 @@
 import { NODES, type Node, type PersistentVolume, type Pod } from "@trireme/api";
 import { ManualClock, sleepOn } from "@trireme/base";
-import { FENCED_PODS } from "@trireme/extensions";
+import { FENCED_PODS } from "@trireme/contracts";
 import { silentLogger } from "@trireme/telemetry";
 import { describe, expect, it } from "vitest";
 import { Fencer, type FencerOptions } from "./fencer.ts";

@@ -1,7 +1,7 @@
 import { NODES, type Node, PODS, type Pod } from "@trireme/api";
 import { type Clock, TriremeError, errorFrom, sleepOn } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
-import { FENCED_PODS, fencedPodsOf, fencedPodsValue, fencingPeriodOf, outageOf } from "@trireme/extensions";
+import { FENCED_PODS, fencedPodsOf, fencedPodsValue, fencingPeriodOf, outageOf } from "@trireme/contracts";
 import type { Logger } from "@trireme/telemetry";
 import type { AgentInformers } from "../../cluster/informers.ts";
 import type { PodCgroups } from "../../runtime/pod-cgroups.ts";

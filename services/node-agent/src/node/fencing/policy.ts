@@ -1,5 +1,5 @@
 import { HOSTNAME_LABEL, type PersistentVolume, type Pod, isPodTerminal } from "@trireme/api";
-import { FENCING, isKeptForUndo, isNodeLocal, isOnAllNodes, isSingleWriter, maxLossOf } from "@trireme/extensions";
+import { FENCING, isKeptForUndo, isNodeLocal, isOnAllNodes, isSingleWriter, maxLossOf } from "@trireme/contracts";
 import { claimNamesOf, tolerates } from "@trireme/scheduling";
 
 /** A pod with a longer toleration is meant to keep running on an unreachable node. */

@@ -3,7 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { HOSTNAME_LABEL, type PersistentVolume, type Pod } from "@trireme/api";
 import { ManualClock, TriremeError } from "@trireme/base";
-import * as x from "@trireme/extensions";
+import * as x from "@trireme/contracts";
 import { silentLogger } from "@trireme/telemetry";
 import { expect, it, onTestFinished } from "vitest";
 import { VolumeFences, type VolumeFencesOptions } from "./volume-fences.ts";

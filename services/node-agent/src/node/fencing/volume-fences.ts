@@ -11,7 +11,7 @@ import {
   isPinnedElsewhere,
   isShuttingDown,
   maxLossOf,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import { boundVolumesOf, claimNamesOf } from "@trireme/scheduling";
 import { syncDirectory } from "@trireme/system";
 import type { Logger } from "@trireme/telemetry";

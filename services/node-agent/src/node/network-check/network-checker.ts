@@ -24,7 +24,7 @@ import {
   NETWORK_CHECK_PATH,
   type NetworkCheck,
   type PathResult,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import { runTool, tryTool } from "@trireme/machine";
 import type { ServingTls } from "@trireme/pki";
 import type { Logger, PathHandler } from "@trireme/telemetry";

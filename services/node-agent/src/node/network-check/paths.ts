@@ -1,5 +1,5 @@
 import type { Ipv4 } from "@trireme/api";
-import type { FirewallChain, PathResult } from "@trireme/extensions";
+import type { FirewallChain, PathResult } from "@trireme/contracts";
 import type { Attempt } from "./attempt.ts";
 import { PROBE_PORT } from "./probe-pods.ts";
 

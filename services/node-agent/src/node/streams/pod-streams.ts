@@ -4,7 +4,7 @@ import type { Socket } from "node:net";
 import { TriremeError } from "@trireme/base";
 import type { Cri } from "@trireme/cri";
 import type { TunnelHeader, TunnelOpen, TunnelStreams } from "@trireme/proto/trireme/node/v1/node";
-import { EXEC_USER } from "@trireme/extensions";
+import { EXEC_USER } from "@trireme/contracts";
 import type { RuntimePod } from "../../model/facts.ts";
 import type { RuntimeIndex } from "../../runtime/runtime-index.ts";
 import type { OpenedStream, StreamSource } from "./tunnel.ts";

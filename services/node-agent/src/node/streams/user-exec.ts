@@ -11,7 +11,7 @@ import { type Duplex, type Writable, duplexPair } from "node:stream";
 import type { Pod } from "@trireme/api";
 import { TriremeError, errorFrom } from "@trireme/base";
 import type { Cri } from "@trireme/cri";
-import { EXEC_USER } from "@trireme/extensions";
+import { EXEC_USER } from "@trireme/contracts";
 import { runTool } from "@trireme/machine";
 import type { TunnelExec, TunnelStreams } from "@trireme/proto/trireme/node/v1/node";
 import type { Logger } from "@trireme/telemetry";

@@ -2,7 +2,7 @@ import { existsSync } from "node:fs";
 import { readFile } from "node:fs/promises";
 import { TriremeError, pollUntil } from "@trireme/base";
 import type { ContentStore, Cri } from "@trireme/cri";
-import { PATRONI_IMAGE } from "@trireme/extensions";
+import { PATRONI_IMAGE } from "@trireme/contracts";
 import { blobFolderOf, localCtrFlags } from "@trireme/machine";
 import { runProgram, syncDirectory } from "@trireme/system";
 

@@ -1,6 +1,6 @@
 import { type Pod, podImages } from "@trireme/api";
 import type { Container, Image } from "@trireme/cri";
-import { referenceOf, repositoryOf } from "@trireme/extensions";
+import { referenceOf, repositoryOf } from "@trireme/contracts";
 import { volumeImagesOf } from "../../model/containers.ts";
 import type { PullRecord } from "./pull-records.ts";
 

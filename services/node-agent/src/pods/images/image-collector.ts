@@ -2,7 +2,7 @@ import { statfs } from "node:fs/promises";
 import type { Node, Pod } from "@trireme/api";
 import { type Clock, errorFrom, hasCode, repeat } from "@trireme/base";
 import type { Cri, Image } from "@trireme/cri";
-import { registryOf } from "@trireme/extensions";
+import { registryOf } from "@trireme/contracts";
 import type { Logger } from "@trireme/telemetry";
 import type { PodEvents } from "../../model/lifecycle/messages.ts";
 import { type CollectableImage, bytesToFree, collectableImages } from "./collectable-images.ts";

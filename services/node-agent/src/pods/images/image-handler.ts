@@ -5,7 +5,7 @@ import { pipeline } from "node:stream/promises";
 import type { Node } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
 import type { ContentStore } from "@trireme/cri";
-import { type NodeInspectRequest, isImageName } from "@trireme/extensions";
+import { type NodeInspectRequest, isImageName } from "@trireme/contracts";
 import { callerOf } from "../../cluster/peer-identity.ts";
 import { readBody, sendError, sendJson } from "../../cluster/http-json.ts";
 import type { BlobUploads } from "./blob-uploads.ts";

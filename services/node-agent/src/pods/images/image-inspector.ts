@@ -6,7 +6,7 @@ import {
   type NodeInspection,
   referenceOf,
   repositoryOf,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import type { ImagePuller } from "./image-puller.ts";
 import { isDigest, readJsonBlob, readSmallBlob } from "./manifest.ts";
 import { describeDownloads } from "./pull-progress.ts";

@@ -1,7 +1,7 @@
 import type { Pod, Secret } from "@trireme/api";
 import { type Clock, type TriremeError, backoffDelay, errorFrom, hasCode, untilAborted } from "@trireme/base";
 import type { Cri } from "@trireme/cri";
-import { EVENT_ACTIONS, PATRONI_IMAGE, isImageName, projectImageName, projectOfImage } from "@trireme/extensions";
+import { EVENT_ACTIONS, PATRONI_IMAGE, isImageName, projectImageName, projectOfImage } from "@trireme/contracts";
 import { Shares } from "@trireme/overload";
 import type { ContainerFact, ImageFact } from "../../model/facts.ts";
 import type { PodEvents } from "../../model/lifecycle/messages.ts";

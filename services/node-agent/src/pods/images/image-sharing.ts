@@ -1,6 +1,6 @@
 import { type Node, isConditionTrue } from "@trireme/api";
 import { ContentStore, type Cri } from "@trireme/cri";
-import { IMAGES_PATH, PROJECT_IMAGES_PATH } from "@trireme/extensions";
+import { IMAGES_PATH, PROJECT_IMAGES_PATH } from "@trireme/contracts";
 import { blobFolderOf } from "@trireme/machine";
 import { syncDirectory } from "@trireme/system";
 import type { ServingTls } from "@trireme/pki";

@@ -1,6 +1,6 @@
 import type { Secret } from "@trireme/api";
-import { isImageName, referenceOf, repositoryOf } from "@trireme/extensions";
-import { inLinearTime } from "@trireme/testkit";
+import { isImageName, referenceOf, repositoryOf } from "@trireme/contracts";
+import { inLinearTime } from "@trireme/fixtures";
 import { describe, expect, it } from "vitest";
 import { findCredentials, keyringEntries } from "./keyring.ts";
 

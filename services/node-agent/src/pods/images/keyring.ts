@@ -2,7 +2,7 @@
 import { createHash } from "node:crypto";
 import type { Secret } from "@trireme/api";
 import { ownValue, tryParseJson } from "@trireme/base";
-import { registryHost, repositoryOf } from "@trireme/extensions";
+import { registryHost, repositoryOf } from "@trireme/contracts";
 
 /** The subset of CRI's AuthConfig that a Docker config file can set. */
 export interface Credentials {

@@ -2,7 +2,7 @@ import type { IncomingMessage } from "node:http";
 import { request } from "node:https";
 import { type Node, internalIpv4, isNodeReady } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
-import { IMAGES_PATH } from "@trireme/extensions";
+import { IMAGES_PATH } from "@trireme/contracts";
 import { type ServingTls, checkAgent } from "@trireme/pki";
 
 /** Port of the agents' HTTPS server. */

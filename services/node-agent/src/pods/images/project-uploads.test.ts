@@ -1,7 +1,7 @@
 import { createHash } from "node:crypto";
 import { gzipSync, zstdCompressSync } from "node:zlib";
 import { ManualClock } from "@trireme/base";
-import { projectImageName } from "@trireme/extensions";
+import { projectImageName } from "@trireme/contracts";
 import { beforeEach, expect, it } from "vitest";
 import { ProjectUploads, type ProjectUploadsOptions } from "./project-uploads.ts";
 

@@ -1,7 +1,7 @@
 import { type Hash, createHash } from "node:crypto";
 import { type Clock, TriremeError, ignoring } from "@trireme/base";
 import type { ContentStore } from "@trireme/cri";
-import { projectOfImage } from "@trireme/extensions";
+import { projectOfImage } from "@trireme/contracts";
 import { BlobUploads } from "./blob-uploads.ts";
 import { type Blob, readManifest } from "./manifest.ts";
 import { type PushedImages, SHARED } from "./pushed-images.ts";

@@ -1,5 +1,5 @@
 import { type TriremeError, hasCode } from "@trireme/base";
-import { EVENT_ACTIONS, registryOf } from "@trireme/extensions";
+import { EVENT_ACTIONS, registryOf } from "@trireme/contracts";
 
 /** A failed pull. */
 export interface PullFailure {

@@ -1,6 +1,6 @@
 import { existsSync, readFileSync } from "node:fs";
 import { type Clock, errorFrom } from "@trireme/base";
-import { referenceOf, repositoryOf } from "@trireme/extensions";
+import { referenceOf, repositoryOf } from "@trireme/contracts";
 import type { StateFile } from "@trireme/system";
 import type { Logger } from "@trireme/telemetry";
 import type { SecretIdentity } from "./keyring.ts";

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import type { Node } from "@trireme/api";
 import { ManualClock, TriremeError } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
-import { projectImageName } from "@trireme/extensions";
+import { projectImageName } from "@trireme/contracts";
 import { silentLogger as log } from "@trireme/telemetry";
 import { expect, it, onTestFinished, vi } from "vitest";
 import { ImageQuarantine } from "../../runtime/image-quarantine.ts";

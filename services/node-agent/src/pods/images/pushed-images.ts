@@ -1,6 +1,6 @@
 import { type Clock, TriremeError, errorFrom, hasCode, pollUntil } from "@trireme/base";
 import type { ContentStore, Cri } from "@trireme/cri";
-import { projectOfImage, referenceOf } from "@trireme/extensions";
+import { projectOfImage, referenceOf } from "@trireme/contracts";
 import { Shares } from "@trireme/overload";
 import type { Logger } from "@trireme/telemetry";
 import { volumeImagesOf } from "../../model/containers.ts";

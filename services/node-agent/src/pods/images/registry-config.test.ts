@@ -1,5 +1,5 @@
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, readdirSync, rmSync, writeFileSync } from "node:fs";
-import type { RegistrySetting } from "@trireme/extensions";
+import type { RegistrySetting } from "@trireme/contracts";
 import { createCa } from "@trireme/pki";
 import { silentLogger } from "@trireme/telemetry";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";

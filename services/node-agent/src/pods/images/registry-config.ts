@@ -3,7 +3,7 @@ import { X509Certificate } from "node:crypto";
 import { existsSync, mkdirSync, readFileSync, readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { errorFrom } from "@trireme/base";
-import type { RegistrySetting } from "@trireme/extensions";
+import type { RegistrySetting } from "@trireme/contracts";
 import { writePrivateFile } from "@trireme/pki";
 import type { Logger } from "@trireme/telemetry";
 

@@ -1,7 +1,7 @@
 import type { Container, Pod, Probe } from "@trireme/api";
 import type { Clock } from "@trireme/base";
 import type { Cri } from "@trireme/cri";
-import { PROBE_PORTS } from "@trireme/extensions";
+import { PROBE_PORTS } from "@trireme/contracts";
 import type { PostMortem } from "@trireme/history";
 import type { ContainerFact } from "../../model/facts.ts";
 import type { PodActor, PodEvents } from "../../model/lifecycle/messages.ts";

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Pod } from "@trireme/api";
 import { type Clock, systemClock } from "@trireme/base";
-import { clusterSettings } from "@trireme/extensions";
+import { clusterSettings } from "@trireme/contracts";
 import type { NodeQuery } from "@trireme/history";
 import { silentLogger } from "@trireme/telemetry";
 import { afterEach, beforeEach, expect, it } from "vitest";

@@ -3,7 +3,7 @@ import { mkdir, readFile, rename, rm, stat } from "node:fs/promises";
 import { join } from "node:path";
 import type { Pod } from "@trireme/api";
 import { type Clock, type Cutoff, Semaphore, parseJson } from "@trireme/base";
-import type { ClusterSettings } from "@trireme/extensions";
+import type { ClusterSettings } from "@trireme/contracts";
 import { type PodIdentity, type PostMortem, identityOf } from "@trireme/history";
 import { replaceFile } from "@trireme/system";
 import type { Logger } from "@trireme/telemetry";

@@ -5,7 +5,7 @@ import { serialize } from "node:v8";
 import { HOSTNAME_LABEL, type Pod } from "@trireme/api";
 import type { Clock } from "@trireme/base";
 import type { Traffic } from "@trireme/bus";
-import { USED_BYTES } from "@trireme/extensions";
+import { USED_BYTES } from "@trireme/contracts";
 import { USAGE_RESOLUTIONS } from "@trireme/history";
 import { silentLogger } from "@trireme/telemetry";
 import { afterAll, expect, it } from "vitest";

@@ -4,7 +4,7 @@ import { deserialize, serialize } from "node:v8";
 import { HOSTNAME_LABEL, type PersistentVolume, type Pod, type Service, splitKey } from "@trireme/api";
 import { type Clock, Semaphore, TriremeError } from "@trireme/base";
 import type { Sample, Traffic, Usage } from "@trireme/bus";
-import { usedBytesOf } from "@trireme/extensions";
+import { usedBytesOf } from "@trireme/contracts";
 import {
   type NodeQuery,
   type PodIdentity,

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { type Container, type EphemeralContainer, type Pod, ULIMITS, formatUlimits, parseUlimits } from "@trireme/api";
 import { type Clock, TriremeError } from "@trireme/base";
 import type { ContentStore, Cri } from "@trireme/cri";
-import type { ClusterSettings } from "@trireme/extensions";
+import type { ClusterSettings } from "@trireme/contracts";
 import { USERS } from "@trireme/machine";
 import { type ShareBounds, Shares } from "@trireme/overload";
 import type { LogFiles } from "../../runtime/logs/log-files.ts";

@@ -1,7 +1,7 @@
 /** Decides whether the pod of a tenant gets a user namespace that it has not requested. */
 import { type Pod, USER_NAMESPACES, podSecurityViolations } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
-import { IDS_PER_POD, unmappedIdOf } from "@trireme/extensions";
+import { IDS_PER_POD, unmappedIdOf } from "@trireme/contracts";
 import { mountOf } from "../../storage/volumes/quotas.ts";
 
 /** The file systems with id-mapped mounts. */

@@ -1,5 +1,5 @@
 import type { Pod } from "@trireme/api";
-import { PART_OF_LABEL, commandWithUsers } from "@trireme/extensions";
+import { PART_OF_LABEL, commandWithUsers } from "@trireme/contracts";
 import { silentLogger } from "@trireme/telemetry";
 import { expect, it } from "vitest";
 import type { ContainerFact } from "../../model/facts.ts";

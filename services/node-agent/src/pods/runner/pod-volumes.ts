@@ -3,7 +3,7 @@ import { join, resolve } from "node:path";
 import { type Container, type Pod, containersOf, parseQuantity } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
 import type { Cri, DeepPartial, Mount } from "@trireme/cri";
-import { EMPTY_TMPFS } from "@trireme/extensions";
+import { EMPTY_TMPFS } from "@trireme/contracts";
 import { isOlder, versionOf } from "@trireme/machine";
 import { mountTmpfs, unmountAll } from "../../storage/volumes/mounts.ts";
 import { mountsOf } from "../../model/spec/cri-config.ts";

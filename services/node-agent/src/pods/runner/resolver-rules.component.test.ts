@@ -1,7 +1,7 @@
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { systemClock } from "@trireme/base";
-import { PART_OF_LABEL } from "@trireme/extensions";
+import { PART_OF_LABEL } from "@trireme/contracts";
 import { expect, it, onTestFinished, vi } from "vitest";
 import { SandboxRunner, type SandboxRunnerOptions } from "./sandboxes.ts";
 

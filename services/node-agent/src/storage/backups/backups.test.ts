@@ -1,6 +1,6 @@
 import type { Pod } from "@trireme/api";
 import { describe, expect, it } from "vitest";
-import { hookCommand } from "@trireme/extensions";
+import { hookCommand } from "@trireme/contracts";
 import { BackupHooks } from "./hooks.ts";
 
 describe("the commands of a backup", () => {

@@ -1,6 +1,6 @@
 import { HOSTNAME_LABEL } from "@trireme/api";
 import { systemClock } from "@trireme/base";
-import { LOCAL_PATH_PROVISIONER, MAX_LOSS } from "@trireme/extensions";
+import { LOCAL_PATH_PROVISIONER, MAX_LOSS } from "@trireme/contracts";
 import { expect, it, onTestFinished, vi } from "vitest";
 import { FreshCopies, type FreshCopiesOptions } from "./fresh-copies.ts";
 

@@ -11,7 +11,7 @@ import {
   isSingleWriter,
   maxLossOf,
   mayBackUp,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import { Shares } from "@trireme/overload";
 import { boundVolumesOf, groupByPods } from "@trireme/scheduling";
 import type { SnapshotStore } from "../repositories/snapshot-store.ts";

@@ -1,7 +1,7 @@
 import type { Pod } from "@trireme/api";
 import { TriremeError, errorFrom } from "@trireme/base";
 import type { Cri } from "@trireme/cri";
-import { BACKUP_HOOKS, hookCommand } from "@trireme/extensions";
+import { BACKUP_HOOKS, hookCommand } from "@trireme/contracts";
 import { claimNamesOf } from "@trireme/scheduling";
 import type { RuntimeIndex } from "../../runtime/runtime-index.ts";
 import { VolumeError } from "./volume-error.ts";

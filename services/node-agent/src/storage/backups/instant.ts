@@ -2,7 +2,7 @@ import { fstatSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import type { PersistentVolume } from "@trireme/api";
 import { TriremeError, hasCode, sleep } from "@trireme/base";
-import { STANDBY_SIGNAL, generationOf } from "@trireme/extensions";
+import { STANDBY_SIGNAL, generationOf } from "@trireme/contracts";
 import type { PodPauses } from "../../runtime/pod-pauses.ts";
 import type { SaveOptions, SavedSnapshot, SnapshotSource, SnapshotStore } from "../repositories/snapshot-store.ts";
 import type { CopierRequest, PassResult } from "./copier/main.ts";

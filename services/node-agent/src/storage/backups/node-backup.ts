@@ -33,7 +33,7 @@ import {
   scopeOf,
   snapshotsOf,
   stampOn,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import { runTool } from "@trireme/machine";
 import type { Logger } from "@trireme/telemetry";
 import type { PodPauses } from "../../runtime/pod-pauses.ts";

@@ -9,7 +9,7 @@ import {
 import { type Clock, backoffDelay, hasCode, sleep, within } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import { revisionOf } from "@trireme/controller";
-import { BACKUP_TIMEOUT_MS, activeNodes } from "@trireme/extensions";
+import { BACKUP_TIMEOUT_MS, activeNodes } from "@trireme/contracts";
 import type { Logger } from "@trireme/telemetry";
 
 const RETRY_BACKOFF = { baseMs: 100, maxMs: 5000 };

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { PersistentVolume, ProjectBackup, ProjectBackupStatus } from "@trireme/api";
 import { TriremeError, systemClock } from "@trireme/base";
-import { BACKUP_FOLDER, GENERATION, activeNodes, clusterSettings } from "@trireme/extensions";
+import { BACKUP_FOLDER, GENERATION, activeNodes, clusterSettings } from "@trireme/contracts";
 import { Repository } from "@trireme/machine";
 import { silentLogger } from "@trireme/telemetry";
 import { afterEach, beforeEach, expect, it, onTestFinished, vi } from "vitest";

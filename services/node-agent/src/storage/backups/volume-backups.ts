@@ -1,7 +1,7 @@
 import { PROJECTBACKUPS, type ProjectBackup } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
 import { type Change, type Informer, createInformer, listWatchOf } from "@trireme/controller";
-import { activeNodes, backupNodeOf, hasBackups, isSavedVolume, maxLossOf } from "@trireme/extensions";
+import { activeNodes, backupNodeOf, hasBackups, isSavedVolume, maxLossOf } from "@trireme/contracts";
 import { FRESH_STAGING } from "./fresh-copies.ts";
 import { NodeBackup, type NodeBackupOptions } from "./node-backup.ts";
 import { Participant } from "./participant.ts";

@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { PersistentVolume, Pod } from "@trireme/api";
 import { sleep, systemClock } from "@trireme/base";
-import { type Replacement, type ReplacementPhase, VOLUME_HAS_DATA, mountPodName } from "@trireme/extensions";
+import { type Replacement, type ReplacementPhase, VOLUME_HAS_DATA, mountPodName } from "@trireme/contracts";
 import { afterEach, beforeEach, expect, it } from "vitest";
 import { DriverMounts } from "../volumes/driver-mounts.ts";
 import { removeTree } from "../volumes/mounts.ts";

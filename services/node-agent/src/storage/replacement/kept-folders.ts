@@ -14,7 +14,7 @@ import {
   parseSetAsideName,
   replacementOf,
   setAsideName,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import { ifAbsent } from "../volumes/claim-links.ts";
 import { workspacePath } from "../volumes/claims.ts";
 import type { Volumes } from "../volumes/volumes.ts";

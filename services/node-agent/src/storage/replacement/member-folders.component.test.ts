@@ -4,7 +4,7 @@ import { mkdtempSync, realpathSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { HOSTNAME_LABEL, type PersistentVolume, type Pod } from "@trireme/api";
-import * as x from "@trireme/extensions";
+import * as x from "@trireme/contracts";
 import { afterEach, beforeEach, expect, it } from "vitest";
 import type { EnvironmentSources } from "../../model/spec/environment.ts";
 import { removeTree } from "../volumes/mounts.ts";

@@ -4,7 +4,7 @@ import { mkdir, rename } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import type { PersistentVolume } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
-import { STANDBY_SIGNAL, folderKind, isPinnedElsewhere } from "@trireme/extensions";
+import { STANDBY_SIGNAL, folderKind, isPinnedElsewhere } from "@trireme/contracts";
 import { runProgram } from "@trireme/system";
 import { workspacePath } from "../volumes/claims.ts";
 import { readStamp, removeStamp, stillRunning } from "../volumes/stamps.ts";

@@ -11,7 +11,7 @@ import {
   type ReplacementPhase,
   type VolumeSnapshot,
   parseSetAsideName,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import { silentLogger } from "@trireme/telemetry";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { removeTree } from "../volumes/mounts.ts";

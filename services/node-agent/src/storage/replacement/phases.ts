@@ -14,7 +14,7 @@ import {
   hasHadData,
   isDriverVolume,
   isPinnedElsewhere,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import { mountsBelow } from "@trireme/machine";
 import { claimNamesOf } from "@trireme/scheduling";
 import { type RestoreOptions, type SnapshotStore } from "../repositories/snapshot-store.ts";

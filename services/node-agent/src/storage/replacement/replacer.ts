@@ -15,7 +15,7 @@ import {
   hasHadData,
   phaseReportOf,
   replacementOf,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import { Shares } from "@trireme/overload";
 import type { Logger } from "@trireme/telemetry";
 import { localPathOf } from "../volumes/claims.ts";

@@ -8,7 +8,7 @@ import {
   pastSnapshots,
   snapshotSet,
   snapshotsOf,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import { grantAdvice } from "../repositories/snapshot-store.ts";
 
 const invalid = (message: string, reason?: ErrorReason): TriremeError =>

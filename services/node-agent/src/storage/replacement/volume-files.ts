@@ -1,7 +1,7 @@
 /** The files of a volume, for scripts. The agent's own process must not access those of a driver volume. */
 import type { PersistentVolume } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
-import { IMPORT_STAGING, isDriverVolume } from "@trireme/extensions";
+import { IMPORT_STAGING, isDriverVolume } from "@trireme/contracts";
 import { type ConfinedMount, confined } from "@trireme/machine";
 import { runProgram } from "@trireme/system";
 import { type DriverMounts, LIFETIME, unlessStuck } from "../volumes/driver-mounts.ts";

@@ -1,6 +1,6 @@
 import type { PersistentVolume } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
-import { OUTAGE_MS } from "@trireme/extensions";
+import { OUTAGE_MS } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { retryMsOf } from "./replacer.ts";
 import { selectSnapshots } from "./select-snapshots.ts";

@@ -7,7 +7,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { ManualClock } from "@trireme/base";
-import { REPOSITORIES_PATH } from "@trireme/extensions";
+import { REPOSITORIES_PATH } from "@trireme/contracts";
 import { WRITER_HEADER } from "@trireme/machine";
 import { afterAll, beforeEach, expect, it, vi } from "vitest";
 import { startHolder } from "../../../testing/holder.ts";

@@ -5,7 +5,7 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import { dirname, join } from "node:path";
 import { pipeline } from "node:stream/promises";
 import { type Clock, TriremeError } from "@trireme/base";
-import { type BackupOwner, REPOSITORIES_PATH, isPeerPath, mayRestoreFrom, peerPathOf } from "@trireme/extensions";
+import { type BackupOwner, REPOSITORIES_PATH, isPeerPath, mayRestoreFrom, peerPathOf } from "@trireme/contracts";
 import {
   type HeldRepository,
   REPOSITORY_FILE as FILE,

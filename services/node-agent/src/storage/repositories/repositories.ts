@@ -12,7 +12,7 @@ import {
   backupNodeOf,
   isSavedVolume,
   ownersOnNode,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import { Holder, gatewayOf } from "@trireme/machine";
 import { checkAgent } from "@trireme/pki";
 import type { Logger } from "@trireme/telemetry";

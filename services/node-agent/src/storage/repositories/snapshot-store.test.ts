@@ -1,7 +1,7 @@
 import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { TriremeError } from "@trireme/base";
-import { clusterSettings } from "@trireme/extensions";
+import { clusterSettings } from "@trireme/contracts";
 import type { OffSite } from "@trireme/machine";
 import { expect, it, onTestFinished } from "vitest";
 import { createStore } from "../../../testing/snapshot-store.ts";

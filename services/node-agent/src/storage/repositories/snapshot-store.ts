@@ -17,7 +17,7 @@ import {
   ownsSnapshot,
   peerPathOf,
   tagValue,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import {
   type HeldOptions,
   type HeldSnapshot,

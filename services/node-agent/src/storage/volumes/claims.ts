@@ -22,7 +22,7 @@ import {
   membershipIn,
   replacementOf,
   volumeBlockedReason,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import { claimNameOf, foreignClaimProblem, isBound, nodeCanAccessVolume } from "@trireme/scheduling";
 import { syncDirectory } from "@trireme/system";
 import { isInside } from "./folders.ts";

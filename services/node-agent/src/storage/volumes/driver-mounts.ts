@@ -6,7 +6,7 @@ import { realpathSync } from "node:fs";
 import { relative } from "node:path";
 import { type PersistentVolume, type Pod, isPodTerminal } from "@trireme/api";
 import { TriremeError, pollUntil, sleep } from "@trireme/base";
-import { isMountPod } from "@trireme/extensions";
+import { isMountPod } from "@trireme/contracts";
 import { mountsBelow } from "@trireme/machine";
 import { claimNamesOf } from "@trireme/scheduling";
 import { runProgram } from "@trireme/system";

@@ -1,6 +1,6 @@
 import type { Pod } from "@trireme/api";
 import { ManualClock } from "@trireme/base";
-import { CONFIG_CHECKSUM, FILES_CHECKSUM } from "@trireme/extensions";
+import { CONFIG_CHECKSUM, FILES_CHECKSUM } from "@trireme/contracts";
 import { silentLogger } from "@trireme/telemetry";
 import { describe, expect, it } from "vitest";
 import type { EnvironmentSources } from "../../model/spec/environment.ts";

@@ -1,6 +1,6 @@
 import type { Pod } from "@trireme/api";
 import type { Clock } from "@trireme/base";
-import { CONFIG_CHECKSUM, FILES_CHECKSUM } from "@trireme/extensions";
+import { CONFIG_CHECKSUM, FILES_CHECKSUM } from "@trireme/contracts";
 import type { Logger } from "@trireme/telemetry";
 import type { PodHost } from "../../runtime/pod-host.ts";
 import type { ConfigRef, ConfigWatcher, WatchedConfig } from "../../cluster/config-watch.ts";

@@ -10,7 +10,7 @@ import {
   isReadOnlyFolder,
   membershipIn,
   mountProblem,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import { bindHostPath, bindIfNested, folderTarget } from "./bind.ts";
 import { CLAIMS, FOLDERS, readClaimLink, writeLink } from "./claim-links.ts";
 import {

@@ -1,5 +1,5 @@
 import type { PersistentVolume, Pod, Volume } from "@trireme/api";
-import { inLinearTime } from "@trireme/testkit";
+import { inLinearTime } from "@trireme/fixtures";
 import { describe, expect, it } from "vitest";
 import type { EnvironmentSources } from "../../model/spec/environment.ts";
 import { localPathOf } from "./claims.ts";

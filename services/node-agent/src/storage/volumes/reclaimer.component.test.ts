@@ -3,7 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { HOSTNAME_LABEL, type PersistentVolume } from "@trireme/api";
 import { ManualClock, TriremeError } from "@trireme/base";
-import { LOCAL_PATH_FINALIZER, LOCAL_PATH_PROVISIONER, VOLUME_RELEASED_AT } from "@trireme/extensions";
+import { LOCAL_PATH_FINALIZER, LOCAL_PATH_PROVISIONER, VOLUME_RELEASED_AT } from "@trireme/contracts";
 import { silentLogger } from "@trireme/telemetry";
 import { expect, it, onTestFinished } from "vitest";
 import { Reclaimer, type ReclaimerOptions } from "./reclaimer.ts";

@@ -3,7 +3,7 @@ import { HOSTNAME_LABEL, PERSISTENTVOLUMES, type PersistentVolume } from "@trire
 import { type Clock, TriremeError, backoffDelay, errorFrom, hasCode, ignoring } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import type { Informer } from "@trireme/controller";
-import { LOCAL_PATH_FINALIZER, VOLUME_DISCARDED, isKeptForUndo } from "@trireme/extensions";
+import { LOCAL_PATH_FINALIZER, VOLUME_DISCARDED, isKeptForUndo } from "@trireme/contracts";
 import { mountsBelow } from "@trireme/machine";
 import type { Logger } from "@trireme/telemetry";
 import { localPathOf } from "./claims.ts";

@@ -11,7 +11,7 @@ import {
 import { type Clock, errorFrom, ignoring } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import type { EventRecorder, Informer } from "@trireme/controller";
-import { USED_BYTES, generationOf, placeOn, savedFolderOf, usedBytesOf } from "@trireme/extensions";
+import { USED_BYTES, generationOf, placeOn, savedFolderOf, usedBytesOf } from "@trireme/contracts";
 import type { Logger } from "@trireme/telemetry";
 import { localPathOf } from "./claims.ts";
 import { diskUsage } from "./disk-usage.ts";

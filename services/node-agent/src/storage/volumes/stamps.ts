@@ -3,7 +3,7 @@ import { mkdir, readFile, rm } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { type PersistentVolume, type Pod, isPodTerminal } from "@trireme/api";
 import { ignoring } from "@trireme/base";
-import { generationOf, stampOn } from "@trireme/extensions";
+import { generationOf, stampOn } from "@trireme/contracts";
 import { replaceFile, syncDirectory } from "@trireme/system";
 
 export interface Stamp {

@@ -3,7 +3,7 @@ import { dirname, join } from "node:path";
 import type { Container, PersistentVolume, Pod, Volume } from "@trireme/api";
 import { parseQuantity } from "@trireme/api";
 import { KeyedMutex, TriremeError, errorFrom, hasCode } from "@trireme/base";
-import { UPLOAD_FOR } from "@trireme/extensions";
+import { UPLOAD_FOR } from "@trireme/contracts";
 import { KUBELET_DIR, isKubeletPath, mapKubeletPath, mapLogPath, shareKubeletDir } from "@trireme/machine";
 import { claimNameOf } from "@trireme/scheduling";
 import type { EnvironmentSources, KeyValues } from "../../model/spec/environment.ts";

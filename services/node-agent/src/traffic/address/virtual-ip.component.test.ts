@@ -1,5 +1,5 @@
 import { ManualClock } from "@trireme/base";
-import type { ClusterSettings } from "@trireme/extensions";
+import type { ClusterSettings } from "@trireme/contracts";
 import { silentLogger } from "@trireme/telemetry";
 import { expect, it, onTestFinished } from "vitest";
 import { ROUND_MS, SILENT_ROUNDS } from "./election.ts";

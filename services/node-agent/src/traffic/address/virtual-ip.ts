@@ -10,7 +10,7 @@ import {
   HOOK_FAILED,
   electsHolder,
   isShuttingDown,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import { parseMonitorMessage } from "@trireme/health";
 import { isAnnounced } from "@trireme/machine";
 import type { Logger } from "@trireme/telemetry";

@@ -1,6 +1,6 @@
 /** Renders HTTP basic authentication (RFC 7617) for haproxy. */
 import { createHash } from "node:crypto";
-import { type IngressTarget, MAX_USERS_COST_MS, type ProxyUser, costOfUsers, parseHtpasswd } from "@trireme/extensions";
+import { type IngressTarget, MAX_USERS_COST_MS, type ProxyUser, costOfUsers, parseHtpasswd } from "@trireme/contracts";
 import { dividedTables } from "./shares.ts";
 
 /** The users of one Secret. */

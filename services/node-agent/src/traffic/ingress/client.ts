@@ -1,5 +1,5 @@
 /** Renders the rules that determine a request's client and scheme, and report them to the backend. */
-import { type ClusterSettings, parseSourceRange } from "@trireme/extensions";
+import { type ClusterSettings, parseSourceRange } from "@trireme/contracts";
 import { addressShareRules } from "./shares.ts";
 
 export type TrustSettings = Pick<ClusterSettings, "ingress.trusted-proxies" | "ingress.trusted-proxy-protocol">;

@@ -1,5 +1,5 @@
 /** Renders external authentication for haproxy: a Service receives each request's headers and allows or denies it. */
-import type { IngressOptions, UrlVariable } from "@trireme/extensions";
+import type { IngressOptions, UrlVariable } from "@trireme/contracts";
 import { SCHEME } from "./client.ts";
 
 export const AUTH_FILE = "auth.lua";

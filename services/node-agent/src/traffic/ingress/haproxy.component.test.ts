@@ -14,7 +14,7 @@ import { join } from "node:path";
 import { connect } from "node:tls";
 import type { Ingress, Ipv4, Port, Service } from "@trireme/api";
 import { systemClock } from "@trireme/base";
-import { type HostPattern, NGINX_PREFIX, PROXY_PREFIX, planIngresses, webIngress } from "@trireme/extensions";
+import { type HostPattern, NGINX_PREFIX, PROXY_PREFIX, planIngresses, webIngress } from "@trireme/contracts";
 import { createCa, issue } from "@trireme/pki";
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from "vitest";
 import { userListsOf } from "./basic-auth.ts";

@@ -2,7 +2,7 @@ import { closeSync, constants, mkdirSync, openSync } from "node:fs";
 import { connect, createServer } from "node:net";
 import { basename, join } from "node:path";
 import { type Clock, TriremeError, sleepOn } from "@trireme/base";
-import type { BoundPort } from "@trireme/extensions";
+import type { BoundPort } from "@trireme/contracts";
 import { readLivePid, runTool, signalProcess } from "@trireme/machine";
 import type { Logger } from "@trireme/telemetry";
 import { parseVariables } from "./counters.ts";

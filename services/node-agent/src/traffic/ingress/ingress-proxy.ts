@@ -21,7 +21,7 @@ import {
   managedIngresses,
   planIngresses,
   withApiService,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import { createCa } from "@trireme/pki";
 import type { Logger } from "@trireme/telemetry";
 import { searchAccepted } from "../network/search-accepted.ts";

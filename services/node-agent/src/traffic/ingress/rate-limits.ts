@@ -1,5 +1,5 @@
 /** Renders the limits for the requests of one client to one Ingress. */
-import type { IngressOptions, IngressTarget } from "@trireme/extensions";
+import type { IngressOptions, IngressTarget } from "@trireme/contracts";
 import { CLIENT, clientConditions } from "./client.ts";
 import { byVersion } from "./process.ts";
 import { dividedTables } from "./shares.ts";

@@ -8,7 +8,7 @@ import {
   NO_INGRESS_TEXT,
   OTHER_HOSTS,
   prefersLeastBusy,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import { APR1_FILE, APR1_SCRIPT, type UserList, authentication, needsScript, userSections } from "./basic-auth.ts";
 import { CLIENTS_SECTION, SCHEME, type TrustSettings, clientConditions, clientRules, removeAliases } from "./client.ts";
 import { WORKER_SETTING, countingRules } from "./counters.ts";

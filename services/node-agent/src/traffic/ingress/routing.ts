@@ -1,5 +1,5 @@
 /** Renders the maps and rules that select a target, and that reject requests which a backend may read differently. */
-import type { IngressPlan, IngressRoute, UrlPath } from "@trireme/extensions";
+import type { IngressPlan, IngressRoute, UrlPath } from "@trireme/contracts";
 
 /** The host pattern that matches the request. */
 export const SITE = "var(txn.site)";

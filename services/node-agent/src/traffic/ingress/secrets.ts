@@ -1,4 +1,4 @@
-import { HTPASSWD_KEY, type IngressCertificate } from "@trireme/extensions";
+import { HTPASSWD_KEY, type IngressCertificate } from "@trireme/contracts";
 import { servingPair } from "@trireme/pki";
 import type { KeyValues } from "../../model/spec/environment.ts";
 import type { ConfigWatcher, WatchedConfig } from "../../cluster/config-watch.ts";

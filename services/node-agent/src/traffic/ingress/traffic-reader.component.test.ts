@@ -10,7 +10,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Ingress, Ipv4, Port, Service } from "@trireme/api";
 import { ManualClock, systemClock } from "@trireme/base";
-import { NGINX_PREFIX, planIngresses } from "@trireme/extensions";
+import { NGINX_PREFIX, planIngresses } from "@trireme/contracts";
 import { createCa } from "@trireme/pki";
 import { silentLogger } from "@trireme/telemetry";
 import { afterAll, beforeAll, expect, it, vi } from "vitest";

@@ -1,6 +1,6 @@
 import { type Clock } from "@trireme/base";
 import type { Traffic } from "@trireme/bus";
-import type { IngressPlan } from "@trireme/extensions";
+import type { IngressPlan } from "@trireme/contracts";
 import type { Logger } from "@trireme/telemetry";
 import { type Counts, type Reading, type Variables, WORKER, variablesOf } from "./counters.ts";
 import type { Haproxy } from "./haproxy.ts";

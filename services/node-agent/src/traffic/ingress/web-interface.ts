@@ -1,5 +1,5 @@
 /** The backend of the web interface's Ingress, which leads to the apiservers. */
-import { type IngressPlan, type IngressTarget, WEB_INGRESS } from "@trireme/extensions";
+import { type IngressPlan, type IngressTarget, WEB_INGRESS } from "@trireme/contracts";
 import { digestOf } from "./process.ts";
 
 const NOT_FOUND = '  http-request return status 404 content-type text/plain string "not found"';

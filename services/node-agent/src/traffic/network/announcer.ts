@@ -2,7 +2,7 @@ import { networkInterfaces } from "node:os";
 import { type Ipv4, type Service, ipv4Contains, ipv4RangeOf, parseIpv4 } from "@trireme/api";
 import type { Clock } from "@trireme/base";
 import type { Informer } from "@trireme/controller";
-import { announcedAddresses, isLoopback } from "@trireme/extensions";
+import { announcedAddresses, isLoopback } from "@trireme/contracts";
 import { ANNOUNCED_LABEL, findProgram, runTool } from "@trireme/machine";
 import { runProgram } from "@trireme/system";
 import type { Logger } from "@trireme/telemetry";

@@ -12,7 +12,7 @@ import {
   SHAREABLE_PORTS,
   isShareablePort,
   overlaps,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import { listenersFingerprint, readListeners } from "@trireme/machine";
 import type { Logger } from "@trireme/telemetry";
 import { BRIDGE, TUNNELS } from "./interfaces.ts";

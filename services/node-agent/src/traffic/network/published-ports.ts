@@ -1,5 +1,5 @@
 import { type ProtocolPort, type Service, isClusterPort, parsePort } from "@trireme/api";
-import { INGRESS_SERVICE, isAllocated } from "@trireme/extensions";
+import { INGRESS_SERVICE, isAllocated } from "@trireme/contracts";
 import type { NodeTraffic } from "@trireme/machine";
 
 /** Returns the ports through which clients outside the cluster reach the Services. Pure. */

@@ -1,6 +1,6 @@
 /** The addresses of a pod CIDR by which packet filters distinguish the clients that are not pods. */
 import { type Ipv4, type Ipv4Cidr, formatIpv4, ipv4Bounds } from "@trireme/api";
-import { OUTSIDER_RANGE } from "@trireme/extensions";
+import { OUTSIDER_RANGE } from "@trireme/contracts";
 import { USERS } from "@trireme/machine";
 
 /** Group of haproxy's workers, which identifies their sockets on their own node. */

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Pod } from "@trireme/api";
 import { ManualClock, systemClock } from "@trireme/base";
-import { ENFORCE_LABEL, clusterSettings } from "@trireme/extensions";
+import { ENFORCE_LABEL, clusterSettings } from "@trireme/contracts";
 import { silentLogger } from "@trireme/telemetry";
 import { expect, it, onTestFinished, vi } from "vitest";
 import { PolicyEnforcer } from "./enforcer.ts";

@@ -3,7 +3,7 @@ import type { Ipv4, Namespace, NetworkPolicy, Node, Pod } from "@trireme/api";
 import { internalIpv4, parseIpv4, parseIpv4Cidr } from "@trireme/api";
 import { type Clock, TriremeError, sleepOn } from "@trireme/base";
 import type { Change, Informer } from "@trireme/controller";
-import type { ClusterSettings } from "@trireme/extensions";
+import type { ClusterSettings } from "@trireme/contracts";
 import { BRIDGE_SYSCTLS, runTool, setSysctls, tryTool } from "@trireme/machine";
 import type { Logger } from "@trireme/telemetry";
 import { forwardedSource, outsiderSource } from "../network/sources.ts";

@@ -1,6 +1,6 @@
 import type { Ipv4, Ipv4Cidr, Namespace, NetworkPolicyPeer, Pod, Port } from "@trireme/api";
 import { INGRESS_PORTS, type Labels, labelSelectorMatches, parsePort, podSecurityPolicy } from "@trireme/api";
-import { type ClusterSettings, ENFORCE_LABEL, type NodeClient, defaultPodSecurity } from "@trireme/extensions";
+import { type ClusterSettings, ENFORCE_LABEL, type NodeClient, defaultPodSecurity } from "@trireme/contracts";
 import { tunnelSource } from "../network/paths.ts";
 import { proxySource, relaySource } from "../network/sources.ts";
 

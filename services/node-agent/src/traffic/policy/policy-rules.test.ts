@@ -3,7 +3,7 @@
  * number of policies. test/integration/policy.test.ts checks what the rules do in the kernel.
  */
 import type { Ipv4, Ipv4Cidr, Namespace, NetworkPolicy, Pod } from "@trireme/api";
-import { ADMITS_PUBLISHED, ENFORCE_LABEL, TARGET_PORT, clusterSettings } from "@trireme/extensions";
+import { ADMITS_PUBLISHED, ENFORCE_LABEL, TARGET_PORT, clusterSettings } from "@trireme/contracts";
 import { describe, expect, it } from "vitest";
 import { withEnforcedLevels } from "./peers.ts";
 import { type PolicyRules, type PolicyState, policyRules } from "./policy-rules.ts";

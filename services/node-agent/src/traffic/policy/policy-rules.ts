@@ -1,7 +1,7 @@
 import { createHash } from "node:crypto";
 import type { Ipv4, Ipv4Cidr, Namespace, NetworkPolicy, NetworkPolicyPeer, NetworkPolicyPort, Pod } from "@trireme/api";
 import { labelSelectorMatches, parsePort } from "@trireme/api";
-import { ADMITS_PUBLISHED, NAME_LABEL, TARGET_PORT } from "@trireme/extensions";
+import { ADMITS_PUBLISHED, NAME_LABEL, TARGET_PORT } from "@trireme/contracts";
 import { DNS, INGRESS, NODE_CLIENTS, type NodeProcess, Peers, groupOf } from "./peers.ts";
 import { type Range, addressRange, coversAll, mergeRanges, portRange, rangesOf, withAliases } from "./ranges.ts";
 

@@ -8,7 +8,7 @@ import {
   parseIpv4,
   parsePort,
 } from "@trireme/api";
-import { MAX_WEIGHT, endpointWeights } from "@trireme/extensions";
+import { MAX_WEIGHT, endpointWeights } from "@trireme/contracts";
 import type { Report } from "./fault.ts";
 import { type NodeNetwork, isPodAddress, isPrivatePort } from "./node-network.ts";
 

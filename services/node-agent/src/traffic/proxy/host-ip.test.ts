@@ -1,5 +1,5 @@
 import type { EndpointSlice, Ipv4, Ipv4Cidr, Service } from "@trireme/api";
-import { HOST_IP } from "@trireme/extensions";
+import { HOST_IP } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { foreignListeners, freePorts } from "../network/host-sockets.ts";
 import { relayedPorts } from "./ipv6-ports.ts";

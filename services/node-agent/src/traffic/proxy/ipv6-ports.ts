@@ -8,7 +8,7 @@ import {
   isClusterPort,
   isPodTerminal,
 } from "@trireme/api";
-import { ANNOUNCED, INGRESS_SERVICE, addressesOfNode, isAllocated } from "@trireme/extensions";
+import { ANNOUNCED, INGRESS_SERVICE, addressesOfNode, isAllocated } from "@trireme/contracts";
 import { sourceRangesOf } from "./service-rules.ts";
 
 const isIngress = ({ metadata }: Service): boolean =>

@@ -1,5 +1,5 @@
 import type { NetworkPolicy, Pod, Service } from "@trireme/api";
-import { INGRESS_SERVICE } from "@trireme/extensions";
+import { INGRESS_SERVICE } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { ingressIpv6Ports, relayedPorts } from "./ipv6-ports.ts";
 

@@ -1,5 +1,5 @@
 import { type Service, parseIpv4 } from "@trireme/api";
-import { type BoundPort, loopbackPortsOf } from "@trireme/extensions";
+import { type BoundPort, loopbackPortsOf } from "@trireme/contracts";
 import { isOnNodes } from "./ipv6-ports.ts";
 import { byAge } from "./service-rules.ts";
 

@@ -9,7 +9,7 @@ import {
   ipv4Contains,
   parseIpv4,
 } from "@trireme/api";
-import { isInPool } from "@trireme/extensions";
+import { isInPool } from "@trireme/contracts";
 
 /** Addresses of the cluster's machines and pods. */
 export interface NodeNetwork {

@@ -9,7 +9,7 @@ import {
   formatIpv4,
   ipv4Bounds,
 } from "@trireme/api";
-import { MAX_WEIGHT, isShareablePort } from "@trireme/extensions";
+import { MAX_WEIGHT, isShareablePort } from "@trireme/contracts";
 import { PORTS } from "@trireme/machine";
 import { BRIDGE, TUNNELS } from "../network/interfaces.ts";
 import { type NftChain, type NftSet, type NftTable, mergeTables } from "../network/nft-table.ts";

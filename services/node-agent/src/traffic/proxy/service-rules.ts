@@ -10,7 +10,7 @@ import {
   parseIpv4,
   parsePort,
 } from "@trireme/api";
-import { ALL_PORTS, HOST_IP, SOURCE_RANGES, isAllocated, isShareablePort, selectsPrimary } from "@trireme/extensions";
+import { ALL_PORTS, HOST_IP, SOURCE_RANGES, isAllocated, isShareablePort, selectsPrimary } from "@trireme/contracts";
 import type { PodTarget, Target } from "./endpoints.ts";
 import { endpointsOf, podsOf, preferredTargets } from "./endpoints.ts";
 import type { Report } from "./fault.ts";

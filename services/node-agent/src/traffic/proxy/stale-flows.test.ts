@@ -1,5 +1,5 @@
 import type { EndpointSlice, Ipv4, Ipv4Cidr, Service } from "@trireme/api";
-import { PRIMARY_LABELS } from "@trireme/extensions";
+import { PRIMARY_LABELS } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { portRules } from "./service-rules.ts";
 import { primaryFronts } from "./stale-flows.ts";

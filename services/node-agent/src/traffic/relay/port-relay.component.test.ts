@@ -22,7 +22,7 @@ import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import type { Port, Service } from "@trireme/api";
 import { systemClock } from "@trireme/base";
-import { HOST_IP, LOOPBACK_PORTS } from "@trireme/extensions";
+import { HOST_IP, LOOPBACK_PORTS } from "@trireme/contracts";
 import { processIdOf, readListeners, writePidFile } from "@trireme/machine";
 import { silentLogger } from "@trireme/telemetry";
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from "vitest";

@@ -4,7 +4,7 @@ import { isDeepStrictEqual } from "node:util";
 import type { NetworkPolicy, Node, Pod, Service } from "@trireme/api";
 import { type Clock, backoffDelay } from "@trireme/base";
 import type { Informer } from "@trireme/controller";
-import { ANY_ADDRESS, LOOPBACK, allowsLoopback } from "@trireme/extensions";
+import { ANY_ADDRESS, LOOPBACK, allowsLoopback } from "@trireme/contracts";
 import type { Logger } from "@trireme/telemetry";
 import { ConfigFiles, writeGroupFile } from "../ingress/config-files.ts";
 import { Haproxy } from "../ingress/haproxy.ts";

@@ -1,5 +1,5 @@
 /** Renders the configuration of the port relay's haproxy. Pure. */
-import { type BoundPort, formatBoundPort } from "@trireme/extensions";
+import { type BoundPort, formatBoundPort } from "@trireme/contracts";
 import { USERS } from "@trireme/machine";
 import { bindAddress } from "../ingress/haproxy.ts";
 import { digestOf, keepAlive, processSettings, textOf } from "../ingress/process.ts";

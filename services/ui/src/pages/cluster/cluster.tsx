@@ -1,4 +1,4 @@
-import { CLUSTER_PATH, type ServerStatus } from "@trireme/extensions";
+import { CLUSTER_PATH, type ServerStatus } from "@trireme/contracts";
 import type { ReactNode } from "react";
 import { describeDenial, useCan } from "../../api/access.ts";
 import { useCluster } from "../../api/records.ts";

@@ -13,7 +13,7 @@ import {
   USER_LABEL,
   isRefusal,
   snapshotsOf,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import { type ReactNode, useState } from "react";
 import { describeDenial, useCan } from "../../api/access.ts";
 import { request } from "../../api/http.ts";

@@ -1,4 +1,4 @@
-import type { ServerStatus } from "@trireme/extensions";
+import type { ServerStatus } from "@trireme/contracts";
 import { useEffect, useRef, useState } from "react";
 import { useList } from "../../api/lists.ts";
 import { Age, Card, Empty, Facts } from "../../components/page.tsx";

@@ -2,7 +2,7 @@
 import { podSpecOf } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
 import { ComposeError, type Conversion, canonicalReport, dnsLabel, imageInfoOf } from "@trireme/compose";
-import { IMAGE_API_PATH, type InspectRequest, type Inspection, type ProjectImageList } from "@trireme/extensions";
+import { IMAGE_API_PATH, type InspectRequest, type Inspection, type ProjectImageList } from "@trireme/contracts";
 import {
   type ReleaseRequest,
   type Revision,

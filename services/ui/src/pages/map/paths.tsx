@@ -1,5 +1,5 @@
 import { Link } from "@tanstack/react-router";
-import { formatBoundPort, boundPortsOf } from "@trireme/extensions";
+import { formatBoundPort, boundPortsOf } from "@trireme/contracts";
 import type { ReactNode } from "react";
 import { useList, useTraffic } from "../../api/lists.ts";
 import { Empty } from "../../components/page.tsx";

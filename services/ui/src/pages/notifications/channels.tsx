@@ -6,7 +6,7 @@ import {
   isHeartbeat,
   muteChannel,
   testChannel,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import { useState } from "react";
 import { describeDenial } from "../../api/access.ts";
 import { useList } from "../../api/lists.ts";

@@ -1,6 +1,6 @@
 import { Link } from "@tanstack/react-router";
 import { type CronJob, scheduleOf } from "@trireme/api";
-import { shownImageName } from "@trireme/extensions";
+import { shownImageName } from "@trireme/contracts";
 import { useTraffic } from "../../api/lists.ts";
 import { useUsage } from "../../api/records.ts";
 import { useNow } from "../../api/store.ts";

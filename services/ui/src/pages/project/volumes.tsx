@@ -8,7 +8,7 @@ import {
   replaceRequestOf,
   snapshotsOfClaim,
   usedBytesOf,
-} from "@trireme/extensions";
+} from "@trireme/contracts";
 import { groupByCommand } from "@trireme/history";
 import { folderOf, homeOf, planRestore, restoreProject } from "@trireme/operations";
 import { useState } from "react";

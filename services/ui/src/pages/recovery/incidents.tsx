@@ -1,6 +1,6 @@
 import { Link } from "@tanstack/react-router";
 import type { PersistentVolume } from "@trireme/api";
-import { protectingSnapshots } from "@trireme/extensions";
+import { protectingSnapshots } from "@trireme/contracts";
 import { isOfControlPlane } from "@trireme/health";
 import { type ReactNode, useState } from "react";
 import { WithCode } from "../../components/operation.tsx";

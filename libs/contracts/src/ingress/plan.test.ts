@@ -1,5 +1,5 @@
 import type { Ingress, IngressClass, Service } from "@trireme/api";
-import { inLinearTime } from "@trireme/testkit";
+import { inLinearTime } from "@trireme/fixtures";
 import { describe, expect, it } from "vitest";
 import { managedIngresses } from "./class.ts";
 import { planIngresses } from "./plan.ts";
