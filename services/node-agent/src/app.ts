@@ -1,4 +1,4 @@
-import { mkdir, statfs } from "node:fs/promises";
+import { mkdir } from "node:fs/promises";
 import { availableParallelism, totalmem } from "node:os";
 import { join } from "node:path";
 import { ActorSystem } from "@trireme/actor";
@@ -7,7 +7,7 @@ import { errorFrom, systemClock as clock } from "@trireme/base";
 import { delegatedAuthorizer } from "@trireme/client";
 import { filterServers } from "@trireme/controller";
 import { type Cri, createCri } from "@trireme/cri";
-import { claimKeyOf, hasBackups, isPinnedElsewhere, projectOfNamespace } from "@trireme/contracts";
+import { projectOfNamespace } from "@trireme/contracts";
 import { findKubeletDir, findVarLog, mountLogs } from "@trireme/machine";
 import { RetentionClock } from "@trireme/system";
 import { type Logger, MetricsServer, type Registry, createRegistry } from "@trireme/telemetry";
@@ -16,14 +16,11 @@ import { Tenants } from "./cluster/tenants.ts";
 import type { AgentConfig } from "./config.ts";
 import { BackupHooks } from "./storage/backups/hooks.ts";
 import { DiskBudgets, deletePromptly } from "./node/eviction/disk-budgets.ts";
-import { diskThresholds, hasRoom } from "./node/eviction/signals.ts";
-import { FreshCopies } from "./storage/backups/fresh-copies.ts";
-import { Staging } from "./storage/backups/staging.ts";
-import { VolumeBackups } from "./storage/backups/volume-backups.ts";
+import { hasRoom } from "./node/eviction/signals.ts";
 import { type Repositories, createRepositories } from "./storage/repositories/repositories.ts";
 import { Drainer } from "./traffic/drain/drainer.ts";
 import { LeaseAcks } from "./traffic/drain/lease-acks.ts";
-import { type Fencing, createFencing } from "./node/fencing/fencing.ts";
+import { type Component, NodeData } from "./node-data.ts";
 import { ImageSharing, type ImageSharingOptions } from "./pods/images/image-sharing.ts";
 import { apiSecretReader } from "./pods/images/pull-secrets.ts";
 import { Kubelet, type KubeletApi } from "./kubelet.ts";
@@ -54,18 +51,10 @@ import { runtimeHandlers } from "./pods/runner/runtime-handlers.ts";
 import { ApiClaimSource } from "./storage/volumes/claims.ts";
 import { ApiConfigSource } from "./cluster/config-source.ts";
 import { ApiConfigWatcher } from "./cluster/config-watch.ts";
-import { Replacer } from "./storage/replacement/replacer.ts";
 import { VolumeManager } from "./storage/volume-manager.ts";
-import { Reclaimer } from "./storage/volumes/reclaimer.ts";
 import { SizeLimits } from "./storage/volumes/size-limits.ts";
 import { ApiTokenSource } from "./storage/volumes/tokens.ts";
 import { DriverMounts } from "./storage/volumes/driver-mounts.ts";
-
-/** A component with background work. */
-interface Component<T = unknown> {
-  start(): T;
-  stop(): void | Promise<void>;
-}
 
 /** The node agent: kubelet, Service proxy and node registration. */
 export class Agent {
@@ -81,7 +70,7 @@ export class Agent {
   private readonly volumeManager: VolumeManager;
   private readonly tenants: Tenants;
   private readonly diskBudgets: DiskBudgets;
-  private readonly fencing: Fencing;
+  private readonly data: NodeData;
   private readonly network: Network;
   private readonly lostNodes: LostNodes;
   private readonly networkChecker: NetworkChecker;
@@ -91,11 +80,8 @@ export class Agent {
   private readonly usage: UsageRecorder;
   private readonly metricsServer: MetricsServer;
   private readonly running: Component[] = [];
-  private readonly staging: Staging;
   private readonly retention: RetentionClock;
-  private reclaimer: Reclaimer | undefined;
   private sizeLimits: SizeLimits | undefined;
-  private replacer: Replacer | undefined;
   private isReady = false;
 
   constructor(config: AgentConfig, log: Logger, registry: Registry) {
@@ -136,7 +122,6 @@ export class Agent {
     const { images } = this.images;
     this.tenants = new Tenants({ ...informers, file: join(dir, "tenants.json"), log });
     this.diskBudgets = this.createDiskBudgets();
-    this.staging = new Staging(join(dir, "staging"), () => diskThresholds(dir, this.kubelet.settings.current));
     this.varLog = findVarLog(dir);
     this.retention = new RetentionClock({ file: join(dir, "retention-clock.json"), clock, log });
     const isOrphan = (uid: string): boolean => this.kubelet.pods.isGone(uid);
@@ -148,7 +133,7 @@ export class Agent {
       permit: (pod) => this.permit(pod),
       tenants: this.tenants,
       projectOf,
-      discardVolumes: (isEnough) => this.discardVolumes(isEnough),
+      discardVolumes: (isEnough) => this.data.discard(isEnough),
       plugins: this.volumeManager.plugins,
       config,
       api,
@@ -160,8 +145,6 @@ export class Agent {
       actors,
       events,
     });
-    const periodMs = (): number => this.kubelet.settings.current["nodes.fencing-seconds"] * 1000;
-    this.fencing = createFencing(dir, { node, client, informers, periodMs, cgroups: this.kubelet.cgroups, clock, log });
     const proxyEvents = events.withComponent("kube-proxy");
     const { settings } = this.kubelet;
     settings.onChange(() => policies.requestUpdate());
@@ -173,6 +156,7 @@ export class Agent {
     const fits = (bytes: number): Promise<boolean> => hasRoom(dir, settings.current, bytes);
     const { cluster } = this;
     this.repositories = createRepositories({ ...shared, node, dir, tls, cluster, settings, hasRoom: fits });
+    this.data = this.createData();
     this.metricsServer = this.createMetricsServer(registry, proxyRegistry);
   }
 
@@ -221,9 +205,6 @@ export class Agent {
     this.run(new CertificateRefresh({ name, nodes: informers.nodes, refresh, client, clock, log }));
     this.run(this.images);
     this.run(this.drainer);
-    this.run(this.fencing.pods);
-    this.run(this.fencing.volumes);
-    this.run(this.volumeManager);
     this.startStorage();
     this.run(network).catch((err: unknown) => log.error("failed to start network", { err }));
     this.run(policies);
@@ -285,70 +266,46 @@ export class Agent {
 
   private startStorage(): void {
     const { config, kubelet, log } = this;
-    const [{ dir, name }, { index, volumes }] = [config, kubelet];
     const { client, events, informers } = this.cluster;
-    const localPathRoot = join(dir, "local-path");
-    const local = { client, informer: informers.volumes, volumes, node: name, localPathRoot, clock, log };
-    this.reclaimer = new Reclaimer(local);
-    this.run(this.reclaimer);
-    const { pods } = informers;
-    const evict = (pod: Pod, message: string): void => kubelet.evictions.end(pod, "emptydirfs.limit", message);
-    this.sizeLimits = new SizeLimits({ ...local, pods, events, evict, podsRoot: join(dir, "volumes") });
-    this.run(this.sizeLimits);
-    this.run(this.diskBudgets);
-    const { store } = this.repositories;
-    const drivers = new DriverMounts(findKubeletDir(dir), () => pods.list());
-    const [{ pauses }, { runFor, staging }, hooks] = [kubelet, this, new BackupHooks(kubelet.commands, index)];
-    const settings = () => kubelet.settings.current;
-    const saving = { ...local, drivers, pods, pauses, staging, hooks, settings, store, events, runFor };
-    const { uptime, volumes: fences } = this.fencing;
-    const backups = new VolumeBackups(saving);
-    const copies = new FreshCopies({ ...saving, nodes: informers.nodes, fences, uptime });
-    this.run(backups);
-    this.run(copies);
-    kubelet.settings.onChange(() => backups.applySettings());
-    this.replacer = this.createReplacer((volume) => backups.isSaving(volume) || copies.isCopying(volume), drivers);
-    this.run(this.replacer);
-  }
-
-  private async discardVolumes(isEnough: () => Promise<boolean>): Promise<void> {
-    await this.staging.discard(isEnough);
-    if (!(await isEnough())) await this.repositories.store.discardCaches();
-    await this.reclaimer?.discardKept(isEnough);
-    await this.replacer?.discardKept(isEnough);
-  }
-
-  private createReplacer(isSaving: (volume: string) => boolean, drivers: DriverMounts): Replacer {
-    const { cluster, config, kubelet, log } = this;
-    const fits = async (path: string, bytes: number): Promise<boolean> => {
-      const { bavail, bsize } = await statfs(path);
-      return bavail * bsize - bytes >= (await diskThresholds(path, kubelet.settings.current)).bytes;
-    };
-    return new Replacer({
-      projectOf: this.projectOf,
-      runFor: this.runFor,
-      drivers,
-      client: cluster.client,
-      informer: cluster.informers.volumes,
-      pods: cluster.informers.pods,
-      volumes: kubelet.volumes,
+    for (const component of this.data.components) this.run(component);
+    this.run(this.volumeManager);
+    this.sizeLimits = new SizeLimits({
       node: config.name,
       localPathRoot: join(config.dir, "local-path"),
+      podsRoot: join(config.dir, "volumes"),
+      informer: informers.volumes,
+      volumes: kubelet.volumes,
+      pods: informers.pods,
+      evict: (pod, message) => kubelet.evictions.end(pod, "emptydirfs.limit", message),
+      client,
+      events,
+      clock,
+      log,
+    });
+    this.run(this.sizeLimits);
+    this.run(this.diskBudgets);
+  }
+
+  private createData(): NodeData {
+    const { config, kubelet, log, projectOf, runFor, warn } = this;
+    const { client, events, informers } = this.cluster;
+    return new NodeData({
+      node: config.name,
+      dir: config.dir,
+      settings: kubelet.settings,
+      volumes: kubelet.volumes,
+      cgroups: kubelet.cgroups,
+      pauses: kubelet.pauses,
+      hooks: new BackupHooks(kubelet.commands, kubelet.index),
+      drivers: new DriverMounts(findKubeletDir(config.dir), () => informers.pods.list()),
       store: this.repositories.store,
       cutoff: this.retention.cutoff,
-      isSaving,
-      ownNode: () => cluster.informers.nodes.get("", config.name),
-      hasBackups: () => hasBackups(kubelet.settings.current),
-      hasRoom: async (path, bytes) => {
-        await this.staging.discard(() => fits(path, bytes));
-        return fits(path, bytes);
-      },
-      onSetAside: (volume, path) => {
-        log.warn("volume data set aside", { volume: volume.metadata.name, path });
-        const why = isPinnedElsewhere(volume, config.name) ? "is on another node now" : "has no record of its folder";
-        const subject = `volume ${claimKeyOf(volume)} ${why}`;
-        this.warn("VolumeSetAside", `${subject}; its earlier data stays in ${path} until you delete it`);
-      },
+      client,
+      events,
+      informers,
+      projectOf,
+      runFor,
+      warn,
       clock,
       log,
     });
@@ -356,9 +313,7 @@ export class Agent {
 
   private async permit(pod: Pod): Promise<void> {
     this.diskBudgets.permit(pod);
-    await this.kubelet.pauses.untilRunning(pod.metadata.uid ?? "");
-    await this.fencing.pods.permit(pod);
-    await this.fencing.volumes.permit(pod);
+    await this.data.permit(pod);
   }
 
   private createDiskBudgets(): DiskBudgets {

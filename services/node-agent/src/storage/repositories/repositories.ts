@@ -17,10 +17,11 @@ import { Holder, gatewayOf } from "@trireme/machine";
 import { checkAgent } from "@trireme/pki";
 import type { Logger } from "@trireme/telemetry";
 import type { ClusterConnection } from "../../cluster/cluster-connection.ts";
+import type { AgentInformers } from "../../cluster/informers.ts";
 import type { LiveConfig } from "../../cluster/live-config.ts";
 import { type PeerIdentity, callerOf } from "../../cluster/peer-identity.ts";
 import { HeldRepositories } from "./held-repositories.ts";
-import { type OpenOffSite, SnapshotStore } from "./snapshot-store.ts";
+import { type OpenOffSite, SnapshotStore, type SnapshotStoreOptions } from "./snapshot-store.ts";
 
 /** A server may have to start its gateway first. */
 const ACCESS_MS = 20_000;
@@ -53,28 +54,18 @@ export function createRepositories(options: RepositoriesOptions): Repositories {
       return node === undefined ? "server" : ownersOnNode(node, informers.volumes.list(), namespace);
     },
   });
-  // The status of this node is out of date after its own reboot.
-  const isReady = (node: Node): boolean => node.metadata.name === options.node || isNodeReady(node);
   const store = new SnapshotStore({
     ...options,
+    ...destinationsOf(options.node, informers, (name, host) => {
+      const { ca, cert, key } = options.tls;
+      return new Holder(name, { host, ca, cert, key, checkServerIdentity: (...peer) => checkAgent(name, ...peer) });
+    }),
     namespace,
     settings: () => options.settings.current,
     synced: () =>
       Promise.all([options.settings, options.tls, informers.nodes, informers.namespaces].map(({ synced }) => synced)),
     gateways: gatewaysOf(options),
     cacheDir: join(options.dir, "restic"),
-    holders: () =>
-      informers.nodes.list().flatMap((node) => {
-        const [{ name }, host, { ca, cert, key }] = [node.metadata, internalIpv4(node), options.tls];
-        if (host === undefined || !isReady(node)) return [];
-        return new Holder(name, { host, ca, cert, key, checkServerIdentity: (...peer) => checkAgent(name, ...peer) });
-      }),
-    homesOf: ({ spec: { claimRef } }) =>
-      informers.volumes
-        .list()
-        .filter((one) => one.spec.claimRef?.namespace === claimRef?.namespace && isSavedVolume(one))
-        .flatMap((one) => backupNodeOf(one) ?? []),
-    unready: () => informers.nodes.list().flatMap((node) => (isReady(node) ? [] : node.metadata.name)),
     async passwordOf(path) {
       const { body, status } = await client.raw("GET", `${REPOSITORY_PASSWORD_PATH}?path=${path}`);
       if (status !== 200) throw errorFromResponse(status, body);
@@ -86,6 +77,29 @@ export function createRepositories(options: RepositoriesOptions): Repositories {
     },
   });
   return { held, store };
+}
+
+/** Returns the options of a store that describe the nodes of the cluster, for the node `own`. */
+export function destinationsOf(
+  own: string,
+  { nodes, volumes }: Pick<AgentInformers, "nodes" | "volumes">,
+  connect: (name: string, host: string) => Holder,
+): Pick<SnapshotStoreOptions, "holders" | "homesOf" | "unready"> {
+  // The status of this node is out of date after its own reboot.
+  const isReady = (node: Node): boolean => node.metadata.name === own || isNodeReady(node);
+  return {
+    holders: () =>
+      nodes.list().flatMap((node) => {
+        const host = internalIpv4(node);
+        return host !== undefined && isReady(node) ? connect(node.metadata.name, host) : [];
+      }),
+    homesOf: ({ spec: { claimRef } }) =>
+      volumes
+        .list()
+        .filter((one) => one.spec.claimRef?.namespace === claimRef?.namespace && isSavedVolume(one))
+        .flatMap((one) => backupNodeOf(one) ?? []),
+    unready: () => nodes.list().flatMap((node) => (isReady(node) ? [] : node.metadata.name)),
+  };
 }
 
 /** Returns the servers. The one that has failed last comes last, so that a dead one delays only one backup. */

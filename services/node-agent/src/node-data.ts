@@ -1,0 +1,116 @@
+import { statfs } from "node:fs/promises";
+import { join } from "node:path";
+import type { Pod } from "@trireme/api";
+import type { Clock, Cutoff } from "@trireme/base";
+import type { ApiClient } from "@trireme/client";
+import { type ClusterSettings, claimKeyOf, hasBackups, isPinnedElsewhere } from "@trireme/contracts";
+import type { Logger } from "@trireme/telemetry";
+import type { AgentInformers } from "./cluster/informers.ts";
+import type { LiveConfig } from "./cluster/live-config.ts";
+import { diskThresholds } from "./node/eviction/signals.ts";
+import { type Fencing, createFencing } from "./node/fencing/fencing.ts";
+import type { PodCgroups } from "./runtime/pod-cgroups.ts";
+import { FreshCopies } from "./storage/backups/fresh-copies.ts";
+import type { NodeBackupOptions } from "./storage/backups/node-backup.ts";
+import { Staging } from "./storage/backups/staging.ts";
+import { VolumeBackups } from "./storage/backups/volume-backups.ts";
+import { Replacer } from "./storage/replacement/replacer.ts";
+import type { SnapshotStore } from "./storage/repositories/snapshot-store.ts";
+import { Reclaimer } from "./storage/volumes/reclaimer.ts";
+import type { Volumes } from "./storage/volumes/volumes.ts";
+
+/** A component with background work. */
+export interface Component<T = unknown> {
+  start(): T;
+  stop(): void | Promise<void>;
+}
+
+export interface NodeDataOptions extends Pick<NodeBackupOptions, "drivers" | "events" | "hooks" | "pauses"> {
+  readonly node: string;
+  /** The agent's data directory. */
+  readonly dir: string;
+  readonly client: ApiClient;
+  readonly informers: Pick<AgentInformers, "nodes" | "pods" | "volumes">;
+  readonly settings: Pick<LiveConfig<ClusterSettings>, "current" | "onChange">;
+  readonly volumes: Volumes;
+  readonly store: SnapshotStore;
+  readonly cgroups: Pick<PodCgroups, "directoriesOf" | "uids">;
+  readonly cutoff: Cutoff;
+  readonly projectOf: (namespace: string) => string;
+  /** Runs a job whose programs count for the project of a namespace. */
+  readonly runFor: <T>(namespace: string, job: () => Promise<T>) => Promise<T>;
+  /** Records a Warning event on the Node. */
+  readonly warn: (reason: string, message: string) => void;
+  readonly clock: Clock;
+  readonly log: Logger;
+}
+
+/** The components that fence, save, replace and delete users' data. test/sim/data runs the same composition. */
+export class NodeData {
+  /** In the order of their start. */
+  readonly components: readonly Component[];
+  private readonly options: NodeDataOptions;
+  private readonly fencing: Fencing;
+  private readonly staging: Staging;
+  private readonly reclaimer: Reclaimer;
+  private readonly replacer: Replacer;
+
+  constructor(options: NodeDataOptions) {
+    const { dir, informers, log, node, settings, warn } = options;
+    this.options = options;
+    this.fencing = createFencing(dir, { ...options, periodMs: () => settings.current["nodes.fencing-seconds"] * 1000 });
+    this.staging = new Staging(join(dir, "staging"), () => diskThresholds(dir, settings.current));
+    const shared = {
+      ...options,
+      informer: informers.volumes,
+      pods: informers.pods,
+      localPathRoot: join(dir, "local-path"),
+      staging: this.staging,
+      settings: () => settings.current,
+    };
+    const { uptime, volumes: fences } = this.fencing;
+    const backups = new VolumeBackups(shared);
+    const copies = new FreshCopies({ ...shared, nodes: informers.nodes, fences, uptime });
+    settings.onChange(() => backups.applySettings());
+    this.reclaimer = new Reclaimer(shared);
+    this.replacer = new Replacer({
+      ...shared,
+      isSaving: (volume) => backups.isSaving(volume) || copies.isCopying(volume),
+      ownNode: () => informers.nodes.get("", node),
+      hasBackups: () => hasBackups(settings.current),
+      hasRoom: (path, bytes) => this.makeRoom(path, bytes),
+      onSetAside: (volume, path) => {
+        log.warn("volume data set aside", { volume: volume.metadata.name, path });
+        const why = isPinnedElsewhere(volume, node) ? "is on another node now" : "has no record of its folder";
+        const subject = `volume ${claimKeyOf(volume)} ${why}`;
+        warn("VolumeSetAside", `${subject}; its earlier data stays in ${path} until you delete it`);
+      },
+    });
+    this.components = [this.fencing.pods, fences, this.reclaimer, backups, copies, this.replacer];
+  }
+
+  /** Waits for the end of a pod's pause. Throws if a fence forbids the start of its containers. */
+  async permit(pod: Pod): Promise<void> {
+    await this.options.pauses.untilRunning(pod.metadata.uid ?? "");
+    await this.fencing.pods.permit(pod);
+    await this.fencing.volumes.permit(pod);
+  }
+
+  /** Frees the disk until `isEnough` returns true. The data that is kept for an undo goes last. */
+  async discard(isEnough: () => Promise<boolean>): Promise<void> {
+    await this.staging.discard(isEnough);
+    if (!(await isEnough())) await this.options.store.discardCaches();
+    await this.reclaimer.discardKept(isEnough);
+    await this.replacer.discardKept(isEnough);
+  }
+
+  /** Returns whether the disk of `path` can take `bytes`, if necessary without the staging copies. */
+  private async makeRoom(path: string, bytes: number): Promise<boolean> {
+    const fits = async (): Promise<boolean> => {
+      const { bavail, bsize } = await statfs(path);
+      return bavail * bsize - bytes >= (await diskThresholds(path, this.options.settings.current)).bytes;
+    };
+    await this.staging.discard(fits);
+    return fits();
+  }
+}
