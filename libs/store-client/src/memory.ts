@@ -20,8 +20,7 @@ const MAX_BATCH_EVENTS = 256;
  * Creates an in-process store backed by the real state machine, for tests. Calls and watch handlers are asynchronous
  * and ordered, as with a remote store.
  */
-export function createMemoryStore(): StoreClient {
-  const store = new mvcc.MvccStore();
+export function createMemoryStore(store = new mvcc.MvccStore()): StoreClient {
   const hub = new mvcc.WatchHub(store);
   const watches = new Set<MemoryWatch>();
   let closed = false;

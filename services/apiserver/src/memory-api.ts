@@ -1,7 +1,7 @@
 import { type DeleteOptions, type KubeObject, type Resource, resourceForKind } from "@trireme/api";
 import { type Clock, TriremeError } from "@trireme/base";
 import type { Bus } from "@trireme/bus";
-import { createMemoryStore } from "@trireme/store-client";
+import { type StoreClient, createMemoryStore } from "@trireme/store-client";
 import type { Logger } from "@trireme/telemetry";
 import { impersonated } from "./auth/impersonation.ts";
 import type { SigningKeys } from "./auth/tokens/signing-keys.ts";
@@ -51,6 +51,8 @@ export interface MemoryApi {
 export interface MemoryApiOptions {
   /** The initial state, which is stored unchanged. The default objects are added unless it contains ClusterRoles. */
   readonly objects: readonly KubeObject[];
+  /** Defaults to an empty store. */
+  readonly store?: StoreClient | undefined;
   readonly bus: Bus;
   /** The resources that the relay publishes. */
   readonly relayed: readonly Resource[];
@@ -70,7 +72,7 @@ const NO_KEYS: SigningKeys = {
 /** Starts an API without listeners. It holds no resources other than timers of the given clock. */
 export async function startMemoryApi(options: MemoryApiOptions): Promise<MemoryApi> {
   const { objects, bus, relayed, serviceCidr, rootCa, clock, log } = options;
-  const store = createMemoryStore();
+  const store = options.store ?? createMemoryStore();
   const config = { pkiDir: "/nonexistent", serviceCidr, podCidr: "10.244.0.0/14", nodePortRange: "30000-32767" };
   const { authorizer, cache, pipeline, reads } = createCore({
     config,

@@ -55,7 +55,10 @@ export class Agents {
 
   constructor(options: AgentsOptions) {
     this.options = options;
-    const { api, time } = options;
+  }
+
+  start(): void {
+    const { api, time } = this.options;
     for (const node of api.objects(NODES)) if (readinessOf(node) === "Unknown") this.lost.add(node.metadata.name);
     for (const pod of api.objects(PODS)) this.plan(pod.metadata.uid!, pod);
     api.onChange(PODS, ({ before, after }) => this.plan((after ?? before)!.metadata.uid!, after));

@@ -11,7 +11,7 @@ import type { VirtualProcess } from "./virtual-time.ts";
 
 /** Connects a simulated process to the API. */
 export interface Connection extends Pick<MemoryRequest, "user" | "as"> {
-  readonly api: MemoryApi;
+  readonly api: Pick<MemoryApi, "call" | "objects" | "watch">;
   readonly network: Network;
   readonly process: VirtualProcess;
   readonly fence?: () => string | undefined;

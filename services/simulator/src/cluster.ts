@@ -1,5 +1,5 @@
 import type { Event, KubeObject, Resource } from "@trireme/api";
-import { type MemoryApi, startMemoryApi } from "@trireme/apiserver";
+import { type MemoryApi, type MemoryApiOptions, startMemoryApi } from "@trireme/apiserver";
 import { type Prng, sleepOn } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import { type DrainEvent, type DrainOptions, drainNode, setUnschedulable } from "@trireme/controller";
@@ -13,12 +13,14 @@ import { VirtualProcess, type VirtualTime } from "./virtual-time.ts";
 
 export type Component = "scheduler" | "controllers";
 
-export interface ClusterOptions {
+export interface ClusterOptions extends Pick<MemoryApiOptions, "store"> {
   readonly time: VirtualTime;
   readonly objects: readonly KubeObject[];
   /** Resources whose events are published on the bus. Informers of the others watch the API. */
   readonly relayed: readonly Resource[];
   readonly model: PodModel;
+  /** Whether the caller runs the agents of the nodes. The model then only responds to probes. */
+  readonly hasOwnAgents?: boolean;
   /** The network used by the scheduler and the controllers. Agents and users have a reliable one. */
   readonly network: Network;
   readonly prng: Prng;
@@ -44,16 +46,17 @@ export class SimulatedCluster {
   readonly agents: Agents;
   /** An administrator's client. */
   readonly client: ApiClient;
+  readonly bus: VirtualBus;
   private readonly options: ClusterOptions;
-  private readonly bus: VirtualBus;
 
   /** Starts the API and the agents. */
   static async create(options: ClusterOptions): Promise<SimulatedCluster> {
-    const { time, objects, relayed, network, log } = options;
+    const { time, objects, relayed, network, store, log } = options;
     const hub = new VirtualBus();
     const clock = new VirtualProcess(time, "apiserver");
     const bus = hub.connect(clock, network);
-    return new SimulatedCluster(options, hub, await startMemoryApi({ ...CONFIG, objects, relayed, bus, clock, log }));
+    const api = await startMemoryApi({ ...CONFIG, objects, relayed, store, bus, clock, log });
+    return new SimulatedCluster(options, hub, api);
   }
 
   private constructor(options: ClusterOptions, bus: VirtualBus, api: MemoryApi) {
@@ -65,6 +68,7 @@ export class SimulatedCluster {
     this.api = api;
     this.client = createVirtualClient({ api, network: RELIABLE_NETWORK, process, user });
     this.agents = new Agents({ api, client: this.client, bus: bus.connect(process, RELIABLE_NETWORK), time, model });
+    if (options.hasOwnAgents !== true) this.agents.start();
   }
 
   /** Starts a candidate of a component. The name of the process is its identity in the election. */

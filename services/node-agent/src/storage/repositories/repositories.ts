@@ -1,6 +1,6 @@
 import { join } from "node:path";
 import type { TLSSocket } from "node:tls";
-import { type Node, PERSISTENTVOLUMECLAIMS, internalIpv4, isNodeReady } from "@trireme/api";
+import { PERSISTENTVOLUMECLAIMS } from "@trireme/api";
 import { type Clock, TriremeError, VERSION, errorFrom } from "@trireme/base";
 import { createApiClient, errorFromResponse } from "@trireme/client";
 import {
@@ -9,19 +9,17 @@ import {
   OFF_SITE_PATH,
   type OffSiteAccess,
   REPOSITORY_PASSWORD_PATH,
-  backupNodeOf,
-  isSavedVolume,
   ownersOnNode,
 } from "@trireme/contracts";
 import { Holder, gatewayOf } from "@trireme/machine";
 import { checkAgent } from "@trireme/pki";
 import type { Logger } from "@trireme/telemetry";
 import type { ClusterConnection } from "../../cluster/cluster-connection.ts";
-import type { AgentInformers } from "../../cluster/informers.ts";
 import type { LiveConfig } from "../../cluster/live-config.ts";
 import { type PeerIdentity, callerOf } from "../../cluster/peer-identity.ts";
+import { destinationsOf } from "./destinations.ts";
 import { HeldRepositories } from "./held-repositories.ts";
-import { type OpenOffSite, SnapshotStore, type SnapshotStoreOptions } from "./snapshot-store.ts";
+import { type OpenOffSite, SnapshotStore } from "./snapshot-store.ts";
 
 /** A server may have to start its gateway first. */
 const ACCESS_MS = 20_000;
@@ -77,29 +75,6 @@ export function createRepositories(options: RepositoriesOptions): Repositories {
     },
   });
   return { held, store };
-}
-
-/** Returns the options of a store that describe the nodes of the cluster, for the node `own`. */
-export function destinationsOf(
-  own: string,
-  { nodes, volumes }: Pick<AgentInformers, "nodes" | "volumes">,
-  connect: (name: string, host: string) => Holder,
-): Pick<SnapshotStoreOptions, "holders" | "homesOf" | "unready"> {
-  // The status of this node is out of date after its own reboot.
-  const isReady = (node: Node): boolean => node.metadata.name === own || isNodeReady(node);
-  return {
-    holders: () =>
-      nodes.list().flatMap((node) => {
-        const host = internalIpv4(node);
-        return host !== undefined && isReady(node) ? connect(node.metadata.name, host) : [];
-      }),
-    homesOf: ({ spec: { claimRef } }) =>
-      volumes
-        .list()
-        .filter((one) => one.spec.claimRef?.namespace === claimRef?.namespace && isSavedVolume(one))
-        .flatMap((one) => backupNodeOf(one) ?? []),
-    unready: () => nodes.list().flatMap((node) => (isReady(node) ? [] : node.metadata.name)),
-  };
 }
 
 /** Returns the servers. The one that has failed last comes last, so that a dead one delays only one backup. */

@@ -1,0 +1,184 @@
+import { join } from "node:path";
+import { PODS, type Pod, type PodStatus, formatTime, isConditionTrue, isPodReady, isPodTerminal, keyOf } from "@trireme/api";
+import { backoffDelay, errorFrom, ignoring, sleep } from "@trireme/base";
+import type { ApiClient } from "@trireme/client";
+import type { Informer } from "@trireme/controller";
+import type { EnvironmentSources } from "../../../../services/node-agent/src/model/spec/environment.ts";
+import type { NodeData } from "../../../../services/node-agent/src/node-data.ts";
+import type { Volumes } from "../../../../services/node-agent/src/storage/volumes/volumes.ts";
+import { CGROUPS, type Container, type Process } from "../machine/machine.ts";
+
+/** As in the real kubelet: the wait for the list of pods, after which those with a sandbox start without it. */
+const OFFLINE_AFTER_MS = 3000;
+const RETRY_BACKOFF = { baseMs: 200, maxMs: 10_000 };
+const READINESS = ["ContainersReady", "Ready"];
+
+export interface KubeletOptions {
+  readonly process: Process;
+  readonly client: ApiClient;
+  readonly pods: Informer<Pod>;
+  readonly volumes: Volumes;
+  readonly data: NodeData;
+  /** The program of all containers. */
+  readonly entrypoint: (container: Container) => Promise<void>;
+}
+
+/** A model of the life of pods. The real code prepares their volumes once, and permits each start of a container. */
+export class Kubelet {
+  private readonly options: KubeletOptions;
+  private readonly managed = new Set<string>();
+
+  constructor(options: KubeletOptions) {
+    this.options = options;
+  }
+
+  async start(): Promise<void> {
+    const { pods, process, volumes } = this.options;
+    pods.onChange(({ object }) => this.manage(object));
+    await Promise.race([pods.synced, sleep(OFFLINE_AFTER_MS)]);
+    for (const pod of process.machine.sandboxes.values()) this.manage(pod);
+    await pods.synced;
+    for (const uid of await volumes.uids()) if (!this.managed.has(uid)) await volumes.remove(uid);
+  }
+
+  private manage(pod: Pod): void {
+    const uid = pod.metadata.uid!;
+    if (this.managed.has(uid)) return;
+    this.managed.add(uid);
+    this.options.process.run(async () => {
+      await Promise.all([this.keepRunning(pod).then(() => this.stop(pod)), this.keepReporting(pod)]);
+      await this.remove(pod);
+      this.managed.delete(uid);
+      // A restore of the cluster's state may have brought the pod back.
+      if (this.wanted(pod)) this.manage(pod);
+    });
+  }
+
+  /** Returns the present state of a pod, or undefined once it is gone. */
+  private latest(pod: Pod): Pod | undefined {
+    const { pods } = this.options;
+    const found = pods.hasSynced ? pods.get(pod.metadata.namespace!, pod.metadata.name) : pod;
+    return found?.metadata.uid === pod.metadata.uid ? found : undefined;
+  }
+
+  private wanted(pod: Pod): Pod | undefined {
+    const found = this.latest(pod);
+    return found === undefined || found.metadata.deletionTimestamp || isPodTerminal(found) ? undefined : found;
+  }
+
+  private async keepRunning(first: Pod): Promise<void> {
+    const { process } = this.options;
+    const { machine } = process;
+    let paths: ReadonlyMap<string, string> | undefined;
+    let failures = 0;
+    let retryAt = 0;
+    for (let pod = this.wanted(first); pod !== undefined; pod = this.wanted(first)) {
+      try {
+        if (process.monotonic() >= retryAt) {
+          paths ??= await this.prepare(pod);
+          if (machine.containerIn(pod.metadata.uid!) === undefined) await this.startContainer(pod, paths);
+        }
+      } catch (thrown) {
+        machine.note(`${keyOf(pod)} waits: ${errorFrom(thrown).message}`);
+        retryAt = process.monotonic() + backoffDelay(RETRY_BACKOFF, failures++);
+      }
+      await process.work(200, 1500);
+    }
+  }
+
+  /** Returns the paths of a pod's claims, by `NAMESPACE/CLAIM`. Its other volumes are left out. */
+  private async prepare(pod: Pod): Promise<Map<string, string>> {
+    const volumes = pod.spec.volumes?.filter(({ persistentVolumeClaim }) => persistentVolumeClaim) ?? [];
+    const reduced = { ...pod, spec: { ...pod.spec, volumes } };
+    const prepared = await this.options.volumes.prepare(reduced, {} as EnvironmentSources);
+    return new Map(
+      volumes.map(({ name, persistentVolumeClaim }) => [
+        `${pod.metadata.namespace}/${persistentVolumeClaim!.claimName}`,
+        prepared.get(name)!.path,
+      ]),
+    );
+  }
+
+  private async startContainer(pod: Pod, paths: ReadonlyMap<string, string>): Promise<void> {
+    const { data, entrypoint, process } = this.options;
+    const { machine } = process;
+    const uid = pod.metadata.uid!;
+    machine.sandboxes.set(uid, pod);
+    machine.disk.makeFolders(join(CGROUPS, uid));
+    await process.work(50, 700);
+    await data.permit(pod);
+    // The runtime creates a folder that is missing.
+    const mounts = new Map([...paths].map(([claim, path]) => [claim, machine.disk.makeFolders(path)]));
+    const container = { pod, process: machine.spawn(keyOf(pod)), mounts, isReady: false };
+    machine.containers.set(uid, container);
+    machine.note(`starts ${keyOf(pod)}`);
+    container.process.run(() => entrypoint(container));
+  }
+
+  private async stop(pod: Pod): Promise<void> {
+    const { process } = this.options;
+    const { machine } = process;
+    const uid = pod.metadata.uid!;
+    if (machine.sandboxes.has(uid)) machine.sandboxes.set(uid, this.latest(pod) ?? pod);
+    const container = machine.containerIn(uid);
+    if (container !== undefined) {
+      await process.work(10, 3000);
+      container.process.isAlive = false;
+      machine.note(`stops ${keyOf(pod)}`);
+    }
+    machine.sandboxes.delete(uid);
+  }
+
+  private async remove(pod: Pod): Promise<void> {
+    const { client, process, volumes } = this.options;
+    const { name, namespace, uid = "" } = pod.metadata;
+    while (this.latest(pod) && !this.wanted(pod)) {
+      const options = { gracePeriodSeconds: 0, preconditions: { uid } };
+      if (this.latest(pod)?.metadata.deletionTimestamp) await attempt(client.resource(PODS, namespace).delete(name, options));
+      await process.work(50, 500);
+    }
+    await volumes.remove(uid);
+    process.machine.disk.remove(join(CGROUPS, uid));
+  }
+
+  private async keepReporting(first: Pod): Promise<void> {
+    const { client, process } = this.options;
+    for (let pod = this.wanted(first); pod !== undefined; pod = this.wanted(first)) {
+      const container = process.machine.containers.get(pod.metadata.uid!);
+      const isReady = container !== undefined && container.process.isAlive && container.isReady;
+      const isReported =
+        pod.status?.phase === "Running" &&
+        isPodReady(pod) === isReady &&
+        isConditionTrue(pod.status, "ContainersReady") === isReady;
+      if (container !== undefined && !isReported)
+        await attempt(client.resource<Pod>(PODS).updateStatus({ ...pod, status: runningStatus(pod, isReady) }));
+      await process.work(200, 1500);
+    }
+  }
+}
+
+/** Ignores the errors of a request that its caller's loop repeats. */
+export function attempt<T>(request: Promise<T>): Promise<T | undefined> {
+  return ignoring(["Conflict", "Forbidden", "NotFound", "ServiceUnavailable", "Unknown"], request);
+}
+
+function runningStatus({ spec, status = {} }: Pod, ready: boolean): PodStatus {
+  const now = formatTime(Date.now());
+  return {
+    ...status,
+    phase: "Running",
+    conditions: [
+      ...(status.conditions ?? []).filter(({ type }) => !READINESS.includes(type)),
+      ...READINESS.map((type) => ({ type, status: ready ? "True" : "False", lastTransitionTime: now })),
+    ],
+    containerStatuses: spec.containers.map(({ name, image = "" }) => ({
+      name,
+      image,
+      imageID: "",
+      restartCount: 0,
+      ready,
+      started: true,
+      state: { running: { startedAt: now } },
+    })),
+  };
+}

@@ -1,0 +1,87 @@
+import { sleep } from "@trireme/base";
+import { pick } from "../control/scenario.ts";
+import type { Machine } from "./machine/machine.ts";
+import type { FaultName } from "./matrix.ts";
+import type { World } from "./world.ts";
+
+/** Unnoticed; noticed; beyond a failover and `max_loss`; beyond the patience of a transfer. */
+const DURATIONS_MS = [[500, 4000], [500, 4000], [6000, 30_000], [6000, 30_000], [45_000, 90_000], [125_000, 140_000]] as const;
+const CLOCK_OFFSETS_MS = [20_000, 3600_000, 40 * 86_400_000];
+
+/** Injects a fault for `ms`, and resolves once it is repaired. */
+type Fault = (world: World, victim: Machine, ms: number) => Promise<void>;
+
+const FAULTS: Record<FaultName, Fault> = {
+  async "power cut"(world, victim, ms) {
+    victim.powerOff();
+    await sleep(ms);
+    world.revive(victim);
+  },
+  async "agent crash"(world, victim, ms) {
+    world.agents.get(victim.name)!.process.isAlive = false;
+    await sleep(ms);
+    world.revive(victim);
+  },
+  async "agent restart"(world, victim, ms) {
+    const agent = world.agents.get(victim.name)!;
+    agent.terminate();
+    do await sleep(ms);
+    while (agent.process.isAlive);
+    world.revive(victim);
+  },
+  async "frozen agent"(world, victim, ms) {
+    world.agents.get(victim.name)!.process.pause(ms);
+    await sleep(ms);
+  },
+  async "network cut"(_, victim, ms) {
+    victim.cuts += 1;
+    await sleep(ms);
+    victim.cuts -= 1;
+  },
+  async "reboot without network"(world, victim, ms) {
+    const offMs = world.context.prng.int(0, ms);
+    await Promise.all([FAULTS["network cut"](world, victim, ms + 5000), FAULTS["power cut"](world, victim, offMs)]);
+  },
+  async "container crash"(_, victim) {
+    for (const { process } of victim.containers.values()) process.isAlive = false;
+  },
+  async "controller crash"({ servers }) {
+    servers.restartLeaders();
+  },
+  async "server outage"({ servers }, _, ms) {
+    servers.stop();
+    await sleep(ms);
+    servers.start();
+  },
+  async "lossy API"({ servers }, _, ms) {
+    servers.lossRate = 0.2;
+    await sleep(ms);
+    servers.lossRate = 0;
+  },
+  async "wrong clock"({ context: { prng } }, victim, ms) {
+    victim.clockOffsetMs = pick(prng, CLOCK_OFFSETS_MS) * pick(prng, [-1, 1]);
+    victim.note(`the clock steps by ${victim.clockOffsetMs / 1000} s`);
+    await sleep(ms);
+    victim.clockOffsetMs = 0;
+  },
+  async "failing repositories"({ context, repositories }, _, ms) {
+    repositories.failureRate = pick(context.prng, [0.2, 1]);
+    await sleep(ms);
+    repositories.failureRate = 0;
+  },
+  async "full disk"(_, { disk }, ms) {
+    disk.isFull = true;
+    await sleep(ms);
+    disk.isFull = false;
+  },
+};
+
+/** Injects a fault for a random time, and resolves once it is repaired. Faults of the servers ignore `victim`. */
+export async function inject(world: World, name: FaultName, victim: Machine): Promise<void> {
+  const { count, note, prng } = world.context;
+  const [minMs, maxMs] = pick(prng, DURATIONS_MS);
+  note(`FAULT: ${name} (${victim.name})`);
+  count(name);
+  await FAULTS[name](world, victim, prng.int(minMs, maxMs));
+  note(`REPAIR: ${name} (${victim.name})`);
+}

@@ -1,0 +1,139 @@
+import type { Context } from "./machine/context.ts";
+import { type Inode, rowsIn } from "./machine/disk.ts";
+import type { Container, Machine } from "./machine/machine.ts";
+import { type Row, type Rows, describeRows, includes } from "./machine/rows.ts";
+
+type Rule = "no row is lost unannounced" | "one writer" | "one instant" | "all that fits runs" | "reports are true";
+
+export const violation = (rule: Rule, details: string): Error => new Error(`violated "${rule}": ${details}`);
+
+/** A user's request to give volumes other content. */
+export interface Consent {
+  /** The contents that each claim may get. A claim leaves the map once it serves one of them. */
+  readonly pending: Map<string, readonly Rows[]>;
+  /** The contents that the claims had before. */
+  readonly replaced: Map<string, Rows>;
+  /** Whether the request is known to have taken effect, so that no claim may continue with its earlier content. */
+  isCommitted: boolean;
+}
+
+/** The rows that a failover has left behind in a folder. */
+export interface Remainder {
+  readonly claim: string;
+  readonly machine: Machine;
+  readonly folder: Inode;
+  readonly rows: Row[];
+}
+
+interface Write {
+  readonly claim: string;
+  readonly row: Row;
+  readonly container: Container;
+  readonly folder: Inode;
+}
+
+/** Judges each write by the rows that were acknowledged before. It reads no object of the API, and no path. */
+export class Ledger {
+  /** The `max_loss` of claims, in milliseconds. Claims are named `NAMESPACE/CLAIM`. */
+  readonly maxLossMs = new Map<string, number>();
+  readonly remainders: Remainder[] = [];
+  /** The last write that counts, by claim. */
+  readonly last = new Map<string, Write>();
+  private readonly context: Context;
+  private readonly writes: Write[] = [];
+  private consents: Consent[] = [];
+  private rows = 0;
+
+  constructor(context: Context) {
+    this.context = context;
+  }
+
+  /** Returns the next row of a folder. Throws if the container must not serve that folder. */
+  acknowledge(claim: string, container: Container, folder: Inode): Row {
+    const row = { number: ++this.rows, at: this.context.time.monotonic(), previous: rowsIn(folder) };
+    const write = { claim, row, container, folder };
+    const last = this.last.get(claim);
+    const remainder = this.remainders.find((one) => one.folder === folder);
+    this.context.count("rows");
+    if (remainder !== undefined) {
+      this.context.count("rows of replaced writers");
+      remainder.rows.push(row);
+      this.checkLoss(remainder);
+      return row;
+    }
+    if (last?.container !== container) this.context.note(describe(write));
+    if (last?.folder === folder && last.container !== container && last.container.process.isAlive)
+      throw violation("one writer", `${describe(write)}, beside ${last.container.process.name}`);
+    if (!this.usesConsent(write, last) && row.previous !== last?.row) this.failOver(write, last);
+    this.last.set(claim, write);
+    this.writes.push(write);
+    return row;
+  }
+
+  allow(contents: Iterable<readonly [string, readonly Rows[]]>): Consent {
+    const consent = { pending: new Map(contents), replaced: new Map<string, Rows>(), isCommitted: false };
+    this.consents.push(consent);
+    return consent;
+  }
+
+  /** Records that the user was told that a request has changed no data. */
+  withdraw(consent: Consent): void {
+    const [changed] = consent.replaced.keys();
+    if (changed !== undefined) throw violation("reports are true", `a request has failed, but has replaced ${changed}`);
+    this.consents = this.consents.filter((one) => one !== consent);
+  }
+
+  /** Throws unless all claims had these contents at one instant, at or after the virtual time `since`. */
+  checkInstant(name: string, contents: ReadonlyMap<string, Rows>, since: number): void {
+    const spans = [...contents].map(([claim, rows]) => {
+      const next = this.writes.findLast((one) => one.claim === claim && one.row.previous === rows);
+      return { claim, rows, from: rows?.at ?? 0, until: next?.row.at ?? Infinity };
+    });
+    const earliest = Math.max(since, ...spans.map(({ from }) => from));
+    const stale = spans.find(({ until }) => until < earliest);
+    if (stale === undefined) return;
+    throw violation("one instant", `${name} has ${stale.claim} with ${describeRows(stale.rows)}, which is too early`);
+  }
+
+  /** Returns whether the write is the first on content that a user has requested. */
+  private usesConsent(write: Write, last: Write | undefined): boolean {
+    const { claim, folder, row } = write;
+    const open = this.consents.filter(({ pending }) => pending.has(claim));
+    const used = open.findLast(
+      ({ isCommitted, pending }) => (isCommitted || folder !== last?.folder) && pending.get(claim)!.includes(row.previous),
+    );
+    if (used === undefined) {
+      if (!open.some(({ isCommitted }) => isCommitted)) return false;
+      throw violation("one instant", `${describe(write)}, although its project has been restored`);
+    }
+    for (const { pending } of open.slice(0, open.indexOf(used) + 1)) pending.delete(claim);
+    used.replaced.set(claim, last?.row);
+    used.isCommitted = true;
+    this.context.count("volumes restored");
+    return true;
+  }
+
+  /** Only a volume with `max_loss` may continue unasked from earlier content, and only on another machine. */
+  private failOver(write: Write, last: Write | undefined): void {
+    const { claim, container, row } = write;
+    const isCopy =
+      last !== undefined && last.container.process.machine !== container.process.machine && includes(last.row, row.previous);
+    if (!isCopy || !this.maxLossMs.has(claim))
+      throw violation("no row is lost unannounced", `${describe(write)}, after ${describeRows(last?.row)}`);
+    const remainder: Remainder = { claim, machine: last.container.process.machine, folder: last.folder, rows: [] };
+    for (let lost: Rows = last.row; lost !== row.previous; lost = lost!.previous) remainder.rows.unshift(lost!);
+    this.remainders.push(remainder);
+    this.context.count("volumes continued from a copy");
+    this.checkLoss(remainder);
+  }
+
+  private checkLoss({ claim, machine, rows }: Remainder): void {
+    const lostMs = rows.at(-1)!.at - rows[0]!.at;
+    if (lostMs <= this.maxLossMs.get(claim)!) return;
+    throw violation("no row is lost unannounced", `${claim} lacks ${lostMs / 1000} s of the writes on ${machine.name}`);
+  }
+}
+
+function describe({ claim, container: { process }, row }: Write): string {
+  return `${process.machine.name}: ${process.name} serves ${claim} with ${describeRows(row.previous)}`;
+}

@@ -1,0 +1,18 @@
+// ./tri test sim-data: simulates the volumes of several projects in virtual time. See DESIGN.md.
+import { runCommand } from "../control/command.ts";
+import { BUGS } from "./bugs.ts";
+import { simulateModules } from "./hooks.ts";
+import { COUNTED, operationOf } from "./matrix.ts";
+
+const simulation = {
+  suite: "sim-data",
+  main: import.meta.filename,
+  bugs: BUGS,
+  profileOf: operationOf,
+  counted: COUNTED,
+  seeds: 200,
+  ciSeeds: 10,
+};
+
+simulateModules();
+await runCommand(simulation, async () => (await import("./run.ts")).playSeed);

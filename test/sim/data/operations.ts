@@ -1,0 +1,197 @@
+import * as api from "@trireme/api";
+import { TriremeError, ignoring, pollUntil, retryUntil, sleep } from "@trireme/base";
+import { projectStore } from "@trireme/client";
+import { SNAPSHOT_TAGS } from "@trireme/contracts";
+import { backUpProject, moveClaims, planRecovery, readRestorePlan, requestName, runRecovery } from "@trireme/operations";
+import { releaseOutcome, submitRelease } from "@trireme/release";
+import { pick } from "../control/scenario.ts";
+import { type Consent, violation } from "./ledger.ts";
+import { rowsIn } from "./machine/disk.ts";
+import type { Rows } from "./machine/rows.ts";
+import type { OperationName } from "./matrix.ts";
+import { isServed, settle } from "./oracle.ts";
+import { type Project, claimsOf, convertProject } from "./projects.ts";
+import type { World } from "./world.ts";
+
+/**
+ * Acts as a user, and throws a TriremeError if the cluster reports a failure. It calls `begin` after its preparations,
+ * with about the number of steps that follow.
+ */
+type Operation = (world: World, project: Project, begin: (steps: number) => void) => Promise<void>;
+
+/** The round limits all waits. */
+const PATIENT = { intervalMs: 500, timeoutMs: Infinity, message: "", retryIf: ({ retryable }: TriremeError) => retryable };
+/** The timeline already has the progress of operations. */
+const quiet = (): void => {};
+const failure = (message = ""): TriremeError => new TriremeError("Conflict", message);
+
+export const OPERATIONS: Record<OperationName, Operation> = {
+  async release(world, project, begin) {
+    for (const service of project.services) service.version += 1;
+    begin(8 * project.services.length);
+    await release(world, project);
+  },
+
+  async "change of standbys"(world, _, begin) {
+    const database = world.services().find(({ service }) => service.name === "db");
+    if (database === undefined) throw failure("no project has a database");
+    const { project, service } = database;
+    service.protection = service.protection === "standbys" ? "none" : "standbys";
+    begin(20);
+    await release(world, project);
+  },
+
+  async backup({ client }, project, begin) {
+    begin(5 * project.services.length);
+    await backUpProject(client, project.name, quiet);
+  },
+
+  async restore(world, project, begin) {
+    const { spec } = await readRestorePlan(world.client, project.name, {});
+    begin(10 + 15 * spec.volumes.length);
+    await restore(world, project.name, spec, backupContents(world, project.name, spec));
+  },
+
+  async undo(world, project, begin) {
+    const { spec } = await readRestorePlan(world.client, project.name, {});
+    const { consent, name } = await restore(world, project.name, spec, backupContents(world, project.name, spec));
+    await pollUntil(() => consent.pending.size === 0, PATIENT);
+    begin(10 + 12 * spec.volumes.length);
+    await restore(world, project.name, { undo: name }, [...consent.replaced].map(([claim, rows]) => [claim, [rows]]));
+  },
+
+  async move(world, project, begin) {
+    const { note, prng } = world.context;
+    const service = pick(prng, project.services);
+    const home = world.homeOf(claimsOf(project, service)[0]!);
+    const targets = world.machines.filter((machine) => machine !== home && world.roomOn(machine) >= service.memory);
+    if (targets.length === 0) throw failure("no machine has room");
+    const { name } = pick(prng, targets);
+    note(`USER: moves ${project.name}/${service.name} to ${name}`);
+    begin(20 * service.volumes.length);
+    await moveClaims(world.client, project.name, service.volumes, name, quiet);
+  },
+
+  async clone(world, project, begin) {
+    const { client, ledger, servers } = world;
+    const name = requestName("copy");
+    const clones = client.resource<api.ProjectClone>(api.PROJECTCLONES, project.name);
+    const volumes = project.services.flatMap((service) => service.volumes);
+    const contents = backupContents(world, project.name, { volumes });
+    ledger.allow(contents.map(([claim, rows]) => [claim.replace(project.name, name), rows])).isCommitted = true;
+    await clones.create({ metadata: { name }, spec: { timeoutSeconds: 60 } });
+    begin(10 + 12 * volumes.length);
+    const { status } = await finished(world, api.PROJECTCLONES, project.name, name);
+    await retryUntil(() => clones.delete(name), PATIENT);
+    await pollUntil(() => servers.objects(api.PODS, name).every(({ metadata }) => metadata.deletionTimestamp), PATIENT);
+    if (status?.phase === "Failed") throw failure(status.message);
+  },
+
+  async failover(world, project, begin) {
+    loseHome(world, project, pick(world.context.prng, ["power", "network"]));
+    begin(30);
+    await sleep(75_000);
+  },
+
+  async "node recovery"(world, project, begin) {
+    const { client, ledger, servers } = world;
+    loseHome(world, project, "power");
+    const { machine } = world.lost!;
+    await settle(world);
+    const plan = await planRecovery(client, { node: machine.name });
+    if (plan.unsaved.length > 0) throw failure("a volume has no backup, so the user waits for the machine");
+    world.context.note(`USER: ${plan.consequence}`);
+    machine.powerOff();
+    world.machines = world.machines.filter((one) => one !== machine);
+    world.lost = undefined;
+    await world.addMachine();
+    begin(10 + 15 * plan.rows.length);
+    // After a failure, the user repeats the command, as its message says.
+    const recover = async (): Promise<void> => {
+      await pollUntil(() => servers.objects(api.NODERECOVERIES).every(isFinished), PATIENT);
+      const next = await planRecovery(client, { node: machine.name });
+      for (const { name, restore: spec } of next.projects) if (spec) ledger.allow(backupContents(world, name, spec));
+      await runRecovery(client, next, quiet);
+    };
+    await retryUntil(recover, { intervalMs: 20_000, timeoutMs: 300_000, retryIf: () => true });
+  },
+
+  async "cluster restore"(world, project, begin) {
+    const { context, servers } = world;
+    const backup = servers.backUp();
+    const between = pick(context.prng, ["backup", "release"] as const);
+    context.note(`USER: backs up the cluster's state before a ${between}`);
+    await perform(world, between, project, quiet);
+    context.note("USER: restores the cluster's state");
+    servers.stop();
+    await sleep(context.prng.int(5000, 20_000));
+    await servers.load([], backup);
+    servers.start();
+    begin(5);
+    await sleep(15_000);
+  },
+};
+
+/** Runs an operation, and records its outcome. */
+export async function perform(world: World, name: OperationName, project: Project, begin: (steps: number) => void): Promise<void> {
+  const { count, note } = world.context;
+  note(`USER: ${name} of ${project.name}`);
+  if (world.lost !== undefined) count("operations with a machine down");
+  try {
+    await OPERATIONS[name](world, project, begin);
+    note(`USER: the ${name} of ${project.name} has succeeded`);
+    count(`${name} succeeded`);
+  } catch (thrown) {
+    if (!(thrown instanceof TriremeError)) throw thrown;
+    note(`USER: the ${name} of ${project.name} has failed: ${thrown.message}`);
+    count("operations failed");
+  }
+}
+
+export async function release({ client, servers }: World, project: Project): Promise<void> {
+  const version = convertProject(project);
+  await ignoring("AlreadyExists", client.resource(api.NAMESPACES).create(version.objects[0]!));
+  await submitRelease(projectStore(client, project.name), version, { requestID: requestName("up"), timeoutSeconds: 60 });
+  const outcome = await pollUntil(() => releaseOutcome(servers.objects(api.PROJECTS, project.name)[0]!), PATIENT);
+  if (outcome.type !== "Succeeded") throw failure(outcome.message);
+}
+
+/** Takes down the machine of one of the project's services, unless a machine is down already. */
+function loseHome(world: World, project: Project, how: "power" | "network"): void {
+  const [claim] = claimsOf(project, pick(world.context.prng, project.services));
+  if (world.lost === undefined) world.lose(world.homeOf(claim!)!, how);
+}
+
+type Request = api.NodeRecovery | api.ProjectClone | api.ProjectRestore;
+type Contents = (readonly [claim: string, candidates: Rows[]])[];
+
+const isFinished = ({ status }: Request): boolean => api.isConditionTrue(status, "Finished");
+
+function finished<T extends Request>({ servers }: World, resource: api.Resource<T>, namespace: string, name: string): Promise<T> {
+  return pollUntil(() => servers.objects(resource, namespace).find((one) => one.metadata.name === name && isFinished(one)), PATIENT);
+}
+
+async function restore(world: World, namespace: string, spec: api.ProjectRestoreSpec, contents: Contents): Promise<{ name: string; consent: Consent }> {
+  const { client, ledger } = world;
+  const name = requestName("restore");
+  await client.resource<api.ProjectRestore>(api.PROJECTRESTORES, namespace).create({ metadata: { name }, spec });
+  const consent = ledger.allow(contents);
+  const { message, phase, reason } = (await finished(world, api.PROJECTRESTORES, namespace, name)).status!;
+  if (phase !== "Succeeded") {
+    if (reason !== "SwitchFailed") ledger.withdraw(consent);
+    throw failure(message);
+  }
+  consent.isCommitted = true;
+  return { name, consent };
+}
+
+/** Returns the contents of the named backup, or else those of all backups. */
+function backupContents({ repositories, servers }: World, namespace: string, spec: api.ProjectRestoreSpec): Contents {
+  const named = servers.objects(api.PROJECTBACKUPS, namespace).find(({ metadata }) => metadata.name === spec.backup);
+  const instant = api.parseTime(named?.status?.time ?? "") ?? repositories.snapshots.find(({ id }) => id === spec.backup)?.at;
+  const snapshots = repositories.snapshots.filter(({ at, tags }) => !tags.includes(SNAPSHOT_TAGS.draft) && at === (instant ?? at));
+  return spec.volumes!.map((volume) => {
+    const claim = `${namespace}/${volume}`;
+    return [claim, snapshots.filter(({ path }) => path.startsWith(`${claim}/`)).map(({ folder }) => rowsIn(folder))];
+  });
+}

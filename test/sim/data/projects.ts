@@ -1,0 +1,63 @@
+import type { Prng } from "@trireme/base";
+import { type Files, type ProjectVersion, convert, loadProject } from "@trireme/compose";
+import { pick } from "../control/scenario.ts";
+
+export const MAX_LOSS_MS = 60_000;
+
+export interface Service {
+  readonly name: string;
+  readonly volumes: readonly string[];
+  /** In GiB. All services but the database have the same size, so that it is evident which of them fit. */
+  readonly memory: 0 | 1;
+  protection: "none" | "max_loss" | "standbys";
+  version: number;
+}
+
+export interface Project {
+  readonly name: string;
+  readonly services: readonly Service[];
+}
+
+export const claimsOf = ({ name }: Project, { volumes }: Service): string[] => volumes.map((one) => `${name}/${one}`);
+
+/** Returns projects with four services that need memory, and perhaps a database. */
+export function generateProjects(prng: Prng, hasDatabase: boolean): Project[] {
+  const protections = pick<Service["protection"][]>(prng, [["max_loss"], ["max_loss", "none"], ["max_loss", "none", "none"]]);
+  const service = (name: string, ...volumes: string[]): Service => ({ name, volumes, memory: 1, protection: pick(prng, protections), version: 1 });
+  const database: Service = { ...service("db", "data"), memory: 0, protection: pick(prng, ["standbys", "standbys", "none"]) };
+  return [
+    { name: "shop", services: [service("web", "uploads"), service("queue", "spool"), ...(hasDatabase ? [database] : [])] },
+    { name: "blog", services: [service("web", "posts", ...(prng.int(0, 2) === 0 ? ["media"] : []))] },
+    { name: "wiki", services: [service("web", "pages")] },
+  ];
+}
+
+function composeFile({ services }: Project): string {
+  const file = { services: {} as Record<string, object>, volumes: {} as Record<string, object> };
+  for (const { memory, name, protection, version, volumes } of services) {
+    file.services[name] = {
+      image: name === "db" ? `postgres:17.${version}` : `${name}:${version}`,
+      restart: "always",
+      volumes: volumes.map((volume) => `${volume}:/var/lib/${name === "db" ? "postgresql" : name}/${volume}`),
+      ...(memory > 0 && { mem_reservation: `${memory}g` }),
+      ...(protection === "standbys" && { "x-trireme": { standbys: 2 } }),
+    };
+    for (const volume of volumes)
+      file.volumes[volume] = protection === "max_loss" ? { "x-trireme": { max_loss: `${MAX_LOSS_MS / 1000}s` } } : {};
+  }
+  return JSON.stringify(file);
+}
+
+/** Converts the project's compose file, as `tri up` does. */
+export function convertProject(project: Project): ProjectVersion {
+  const { name } = project;
+  const path = `/${name}/compose.yaml`;
+  const content = Buffer.from(composeFile(project));
+  const files: Files = {
+    stat: (one) => (one === path ? { type: "file", bytes: content.length, mode: 0o644, uid: 0, gid: 0 } : undefined),
+    read: () => content,
+    list: () => [],
+  };
+  const { declared, objects } = convert(loadProject({ paths: [path], files, environment: new Map() }), { target: "trireme" });
+  return { name, objects, inactive: [], declared: declared.services, pins: {} };
+}
