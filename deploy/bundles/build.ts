@@ -143,8 +143,8 @@ const [ui, programs, ...cli] = await Promise.all([
     ...common,
     entryPoints: {
       "cli-main": CLI,
-      [CERTIFICATE]: "services/cli/src/access/admin-certificate.ts",
-      docker: "services/cli/src/docker/main.ts",
+      [CERTIFICATE]: "services/cli/src/shared/access/admin-certificate.ts",
+      docker: "services/cli/src/lab/docker/main.ts",
     },
     outExtension: { ".js": ".mjs" },
     banner: { js: commonJs("import.meta") },

@@ -5,13 +5,13 @@ import type { TarEntry } from "../images/tar.ts";
 import { CACHE, readText } from "./checkout.ts";
 import { type FileEntry, below, fileEntry, packAr, packTarGz, withFolders } from "./pack.ts";
 import { GLIBC } from "./runtime.ts";
-import { rpmPackage } from "../../services/cli/src/doctor/programs.ts";
+import { rpmPackage } from "../../services/cli/src/shared/doctor/programs.ts";
 import {
   PACKAGES,
   type ProgramName,
   debianPackages,
   distributionPrograms,
-} from "../../services/cli/src/setup/packages.ts";
+} from "../../services/cli/src/checkout/packages.ts";
 
 export const DESCRIPTION = "A container orchestrator with the Kubernetes API";
 

@@ -1,7 +1,7 @@
 // The pinned runtime as a part of a release.
 import { readFileSync, statSync } from "node:fs";
 import { runtimeFiles } from "@trireme/machine";
-import { checkEscapes } from "../../services/cli/src/doctor/escapes.ts";
+import { checkEscapes } from "../../services/cli/src/shared/doctor/escapes.ts";
 import type { FetchedRuntime } from "../runtime/fetch.ts";
 import type { Component } from "./materials.ts";
 import { type FileEntry, fileEntry } from "./pack.ts";

@@ -6,7 +6,7 @@ import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { gzipSync } from "node:zlib";
 import { afterAll, expect, it, onTestFinished, vi } from "vitest";
-import { checkEscapes } from "../../services/cli/src/doctor/escapes.ts";
+import { checkEscapes } from "../../services/cli/src/shared/doctor/escapes.ts";
 import { needsOf } from "./glibc.ts";
 import { readLock } from "./lock.ts";
 import { readIndex, readRelease, renewed, renewedFromNpm } from "./renew.ts";

@@ -4,7 +4,7 @@
 set -u
 export LC_ALL=C
 # These run at the same time, and the path of the checkout may contain "trireme".
-other_suites='vitest|(setup/main\.ts|cli\.mjs) test|test/runner/|/tri test|test/sim/|oxlint|oxfmt|knip|@bufbuild'
+other_suites='vitest|(checkout/main\.ts|cli\.mjs) test|test/runner/|/tri test|test/sim/|oxlint|oxfmt|knip|@bufbuild'
 echo "== processes"
 for dir in /proc/[0-9]*; do
   exe=$(readlink "$dir/exe" 2>/dev/null) || continue

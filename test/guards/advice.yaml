@@ -30,30 +30,30 @@ services/cli/src/commands/inspect/history.ts:
   tri undo: null
 services/cli/src/commands/team/secret.ts:
   --force: test/guards/commands.component.test.ts
-services/cli/src/history/select.ts:
+services/cli/src/kubectl/history/select.ts:
   tri undo: test/guards/commands.component.test.ts
-services/cli/src/pods/post-mortems.ts:
+services/cli/src/kubectl/pods/post-mortems.ts:
   tri undo: null
 libs/operations/src/recovery.ts:
   tri delete pvc: test/e2e/operations/lost-data.test.ts
-services/cli/src/project/deploy.ts:
+services/cli/src/projects/project/deploy.ts:
   --volumes: test/guards/commands.component.test.ts
-services/cli/src/project/fill.ts:
+services/cli/src/projects/project/fill.ts:
   tri volume import: test/e2e/compose/transfer.test.ts
   tar -c: test/e2e/compose/transfer.test.ts
-services/cli/src/project/origin.ts:
+services/cli/src/projects/project/origin.ts:
   add -p: test/guards/releases.component.test.ts
-services/cli/src/project/remove.ts:
+services/cli/src/projects/project/remove.ts:
   tri undo: test/guards/undo.component.test.ts
   --volumes: test/guards/commands.component.test.ts
-services/cli/src/project/storage.ts:
+services/cli/src/projects/project/storage.ts:
   --volumes: test/guards/commands.component.test.ts
   --reuse-volume: test/guards/commands.component.test.ts
-services/cli/src/uninstall/files.ts:
+services/cli/src/admin/uninstall/files.ts:
   umount: test/guards/machine.component.test.ts
 services/cli/src/commands/change/volume.ts:
   tri volume export: test/e2e/storage/backups.test.ts
-services/cli/src/volumes/transfer.ts:
+services/cli/src/projects/volumes/transfer.ts:
   tri volume export: test/e2e/compose/transfer.test.ts
   tri volume import: test/e2e/compose/transfer.test.ts
 libs/release/src/plan.ts:

@@ -13,8 +13,8 @@ import { vi } from "vitest";
 import { startServer } from "../../services/apiserver/testing/server-fixture.ts";
 import { withoutAlias } from "../../services/cli/src/commands/conventions.ts";
 import { createProgram } from "../../services/cli/src/commands/program.ts";
-import { reportFailure } from "../../services/cli/src/errors/report.ts";
-import { ImageApi } from "../../services/cli/src/images/image-api.ts";
+import { reportFailure } from "../../services/cli/src/shared/errors/report.ts";
+import { ImageApi } from "../../services/cli/src/projects/images/image-api.ts";
 
 const readId = (file: string): string => (existsSync(file) ? readFileSync(file, "utf8").trim() : "");
 

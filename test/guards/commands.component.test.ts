@@ -26,7 +26,7 @@ import {
 import { IMPORT_READ_ONLY, PART_OF_LABEL, VOLUME_ANNOTATIONS, VOLUME_NAMESPACE } from "@trireme/contracts";
 import { listMembers } from "@trireme/release";
 import { afterAll, beforeEach, describe, expect, it, onTestFinished } from "vitest";
-import { deleteTargets } from "../../services/cli/src/objects/delete.ts";
+import { deleteTargets } from "../../services/cli/src/kubectl/objects/delete.ts";
 import { run, startCluster } from "./cluster.ts";
 
 const { client, enter, stop } = await startCluster();

@@ -21,7 +21,7 @@ import { kubeconfigOf } from "@trireme/machine";
 import { issue, readCa, sharedFolderOf } from "@trireme/pki";
 import { writeSpec } from "@trireme/release";
 import { afterAll, beforeEach, expect, it, onTestFinished, vi } from "vitest";
-import { storeLogin } from "../../services/cli/src/project/logins.ts";
+import { storeLogin } from "../../services/cli/src/projects/project/logins.ts";
 import { run, startCluster } from "./cluster.ts";
 
 const { client, enter, stop } = await startCluster();

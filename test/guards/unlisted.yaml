@@ -4,18 +4,18 @@ Temporary files, locks and markers of its own:
   - libs/system/src/state-file.ts
   - libs/telemetry/src/profiling.ts
   - libs/fixtures/src/*.ts
-  - services/cli/src/access/rotate-authorities.ts
-  - services/cli/src/cluster/{actions,release,ssh}.ts
-  - services/cli/src/{commands/deploy/run,doctor/facts,images/sources,watch/gate}.ts
-  - services/cli/src/local/{faults/*,hosts,keeper,network/uplink,runtime-leftovers,shared-folders}.ts
-  - services/cli/src/backup/{store-files,to-repository,unpack}.ts
+  - services/cli/src/shared/access/rotate-authorities.ts
+  - services/cli/src/admin/cluster/{actions,release,ssh}.ts
+  - services/cli/src/{commands/deploy/run,shared/doctor/facts,projects/images/sources,projects/watch/gate}.ts
+  - services/cli/src/lab/local/{faults/*,hosts,keeper,network/uplink,runtime-leftovers,shared-folders}.ts
+  - services/cli/src/admin/backup/{store-files,to-repository,unpack}.ts
   - services/cli/src/commands/data/{backup,restore}.ts
-  - services/cli/src/{machine/install-release,machine/shutdown,recovery/save-state,project/build}.ts
+  - services/cli/src/{admin/machine/install-release,shared/host/shutdown,admin/recovery/save-state,projects/project/build}.ts
   - services/node-agent/src/storage/{mounted/nfs-plugin,repositories/snapshot-store,volumes/claim-links,volumes/stamps}.ts
   - services/node-agent/src/{node/fencing/watchdog,node/streams/user-exec,runtime/pod-pauses}.ts
   - services/state-store/src/wal/reserve.ts
   - libs/testcontainers/src/{control-plane,session,timeline}.ts
-  - services/cli/src/docker/session.ts
+  - services/cli/src/lab/docker/session.ts
   - services/control/src/ephemeral/main.ts
 
 Configuration, caches and credentials that are generated again:
@@ -24,9 +24,9 @@ Configuration, caches and credentials that are generated again:
   - services/apiserver/src/backups/{off-site,pruner}.ts
   - services/supervisor/src/{jobs,view}.ts
   - services/balancer/src/node-ports.ts
-  - services/cli/src/local/{docker-credentials,identities,image-store}.ts
-  - services/cli/src/{commands/develop/release,machine/install,machine/prepare,setup/build,setup/install}.ts
-  - services/cli/src/uninstall/{machine,network}.ts
+  - services/cli/src/lab/local/{docker-credentials,identities,image-store}.ts
+  - services/cli/src/{commands/develop/release,admin/machine/install,admin/machine/prepare,checkout/build,checkout/install}.ts
+  - services/cli/src/admin/uninstall/{machine,network}.ts
   - services/node-agent/src/pods/{images/registry-config,manifest-store}.ts
   - services/node-agent/src/{runtime/runtime-repair,storage/volumes/atomic-files}.ts
   - services/node-agent/src/traffic/**/*.ts
@@ -35,7 +35,7 @@ Logs, events and histories, which expire by design:
   - services/apiserver/src/{audit/log-files,history/archive,history/recorder,history/segments,relay/event-expiry}.ts
   - services/apiserver/src/deploy/records.ts
   - libs/release/src/pins.ts
-  - services/cli/src/project/pins.ts
+  - services/cli/src/projects/project/pins.ts
   - services/node-agent/src/pods/records/{pod-archive,usage-recorder}.ts
   - services/node-agent/src/runtime/logs/{log-files,rotation}.ts
   - services/supervisor/src/supervisor.ts
@@ -50,8 +50,8 @@ Pods with their temporary volumes, and other objects without data:
   - libs/release/src/stop.ts
   - services/apiserver/src/bootstrap/*.ts
   - services/apiserver/src/trust/{certificates/request-signer,join/server-list}.ts
-  - services/cli/src/{access/tokens,commands/deploy/run*,project/logins,users/accounts,volumes/copy-pod}.ts
-  - services/cli/src/{access/remove,recovery/cluster}.ts
+  - services/cli/src/{shared/access/tokens,commands/deploy/run*,projects/project/logins,admin/users/accounts,projects/volumes/copy-pod}.ts
+  - services/cli/src/{shared/access/remove,admin/recovery/cluster}.ts
   - services/controllers/src/cluster/{{health,node}/controller,serviceaccount/token-controller}.ts
   - services/controllers/src/{network/**/*,storage/backup/controller}.ts
   - services/controllers/src/workloads/{{cronjob,deployment,job}/controller,pod-controller,revisions}.ts
@@ -63,7 +63,7 @@ Carries out the decision of a listed file, or of a client:
   - libs/{pki,system}/src/files.ts
   - services/ui/src/api/edit.ts
   - services/apiserver/src/{grpc/manifest-service,http/resource-handler,memory-api,pipeline/caller-api}.ts
-  - services/cli/src/{clones/copies,docker/driver,volumes/docker}.ts
+  - services/cli/src/{projects/clones/copies,lab/docker/driver,projects/volumes/docker}.ts
   - services/controllers/src/workloads/project/controller.ts
 
 Has a guard without a unit test:
@@ -75,5 +75,5 @@ Has a guard without a unit test:
 Deletes nothing real:
   - libs/api-machinery/src/rules/policy-validation.ts
   - services/apiserver/src/{pipeline/token-requests,web/web-interface}.ts
-  - services/cli/src/{addresses/move,cluster/checks,local/joining}.ts
+  - services/cli/src/{shared/addresses/move,admin/cluster/checks,lab/local/joining}.ts
   - services/simulator/src/*.ts

@@ -11,16 +11,16 @@ import { readKeyPair } from "@trireme/pki";
 import { type ReleaseRequest, asApplied, planRelease, readDeployed } from "@trireme/release";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { type ServerFixture, startServer } from "../../services/apiserver/testing/server-fixture.ts";
-import type { CliError } from "../../services/cli/src/errors/problem.ts";
+import type { CliError } from "../../services/cli/src/shared/errors/problem.ts";
 import {
   type Change,
   applyChanges,
   describeChange,
   planChanges,
   portOf,
-} from "../../services/cli/src/manifests/apply.ts";
-import { parseManifests } from "../../services/cli/src/manifests/parse.ts";
-import { resolveManifests } from "../../services/cli/src/manifests/resolve.ts";
+} from "../../services/cli/src/kubectl/manifests/apply.ts";
+import { parseManifests } from "../../services/cli/src/kubectl/manifests/parse.ts";
+import { resolveManifests } from "../../services/cli/src/kubectl/manifests/resolve.ts";
 
 let server: ServerFixture;
 let current: ApiClient;

@@ -13,7 +13,7 @@ import { backupOwnerOf } from "@trireme/contracts";
 import { Holder } from "@trireme/machine";
 import { createCa, issue } from "@trireme/pki";
 import { afterAll, expect, it, onTestFinished, vi } from "vitest";
-import { readRepository, withRepository } from "../../services/cli/src/backup/to-repository.ts";
+import { readRepository, withRepository } from "../../services/cli/src/admin/backup/to-repository.ts";
 import { createStore } from "../../services/node-agent/testing/snapshot-store.ts";
 import { startHolder } from "../../services/node-agent/testing/holder.ts";
 

@@ -3,14 +3,14 @@ import { readFile, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, it, onTestFinished } from "vitest";
-import { PASSWORD } from "../../services/cli/src/volumes/backup-settings.ts";
-import { createRecoveryKey } from "../../services/cli/src/backup/recovery-key.ts";
+import { PASSWORD } from "../../services/cli/src/projects/volumes/backup-settings.ts";
+import { createRecoveryKey } from "../../services/cli/src/admin/backup/recovery-key.ts";
 import {
   checkKeyInUse,
   saveStateFile,
   withRepository,
   withStateFile,
-} from "../../services/cli/src/backup/to-repository.ts";
+} from "../../services/cli/src/admin/backup/to-repository.ts";
 
 it("opens the newest state with the newest recovery key alone, and keeps the user's password", async () => {
   const root = mkdtempSync(join(tmpdir(), "trireme-state-"));

@@ -5,7 +5,7 @@
 import { join } from "node:path";
 import { build } from "esbuild";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { WIREGUARD_PROBE } from "../../services/cli/src/cluster/encryption.ts";
+import { WIREGUARD_PROBE } from "../../services/cli/src/admin/cluster/encryption.ts";
 import { testEncryption } from "../integration/encryption.ts";
 import { type Lab, type TestMachine, openLab } from "./lab.ts";
 

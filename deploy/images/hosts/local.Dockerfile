@@ -1,4 +1,4 @@
-# The machine of a local cluster with the driver docker. `tri up` builds it; see services/cli/src/docker/image.ts.
+# The machine of a local cluster with the driver docker. `tri up` builds it; see services/cli/src/lab/docker/image.ts.
 # BASE is Debian 12 or newer with Node 24.
 ARG BASE
 FROM ${BASE}

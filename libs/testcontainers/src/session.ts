@@ -1,4 +1,4 @@
-/** The programs that run beside the test: the command line, and the session of services/cli/src/docker. */
+/** The programs that run beside the test: the command line, and the session of services/cli/src/lab/docker. */
 import type { ChildProcess } from "node:child_process";
 import { once } from "node:events";
 import { closeSync, mkdtempSync, openSync, readFileSync, rmSync } from "node:fs";

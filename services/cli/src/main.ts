@@ -4,9 +4,9 @@ import { canonicalArguments, commandPath } from "./commands/conventions.ts";
 import { runInDocker } from "./commands/in-docker.ts";
 import { COMMAND_NAMES, createProgram } from "./commands/program.ts";
 import { recallRuntime } from "./commands/options/runtime.ts";
-import { EXIT } from "./errors/exit-codes.ts";
-import { reportFailure } from "./errors/report.ts";
-import { checkAvailable } from "./machine/release.ts";
+import { EXIT } from "./shared/errors/exit-codes.ts";
+import { reportFailure } from "./shared/errors/report.ts";
+import { checkAvailable } from "./shared/host/release.ts";
 
 // All processes of a machine inherit this PATH.
 if (process.platform === "linux") process.env.PATH = searchPath();

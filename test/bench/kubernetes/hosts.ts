@@ -4,7 +4,7 @@ import { spawn } from "node:child_process";
 import { closeSync, existsSync, mkdirSync, openSync, readFileSync, readdirSync } from "node:fs";
 import { basename } from "node:path";
 import { cgroupRoots, createCgroup, killGroup, removeCgroup, removeEmptyCgroup } from "@trireme/machine";
-import { enterCommand } from "../../../services/cli/src/local/processes.ts";
+import { enterCommand } from "../../../services/cli/src/lab/local/processes.ts";
 import { CLUSTER } from "../../e2e/cluster.ts";
 import { must, within } from "../../e2e/process.ts";
 

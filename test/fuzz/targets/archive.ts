@@ -3,9 +3,9 @@ import type { FileHandle } from "node:fs/promises";
 import { Readable } from "node:stream";
 import { buffer } from "node:stream/consumers";
 import { gzipSync } from "node:zlib";
-import { unpackFiles } from "../../../services/cli/src/backup/archive.ts";
-import { indexTar } from "../../../services/cli/src/images/tar-index.ts";
-import { decode, encode } from "../../../services/cli/src/volumes/entries.ts";
+import { unpackFiles } from "../../../services/cli/src/admin/backup/archive.ts";
+import { indexTar } from "../../../services/cli/src/projects/images/tar-index.ts";
+import { decode, encode } from "../../../services/cli/src/projects/volumes/entries.ts";
 import { unlessRejected } from "../target.ts";
 
 const BLOCK_BYTES = 512;

@@ -15,7 +15,7 @@
       code: await checkUnambiguous(target);
       without: ""
 
-- file: services/cli/src/local/down.ts
+- file: services/cli/src/lab/local/down.ts
   destroys: folders that are mounted in a local cluster
   test: test/guards/machine.component.test.ts
   guards:
@@ -59,7 +59,7 @@
       code: if (deletesData) await progress
       without: await progress
 
-- file: services/cli/src/uninstall/files.ts
+- file: services/cli/src/admin/uninstall/files.ts
   destroys: a disk that is mounted in the data directory
   test: test/guards/machine.component.test.ts
   guards:
@@ -67,9 +67,9 @@
       code: mount !== undefined
       without: "false"
 
-- file: services/cli/src/volumes/endpoints.ts
+- file: services/cli/src/projects/volumes/endpoints.ts
   destroys: the destination of an export
-  test: services/cli/src/volumes/endpoints.component.test.ts
+  test: services/cli/src/projects/volumes/endpoints.component.test.ts
   guards:
     - it: exports over no file
       code: stats !== undefined &&
@@ -81,9 +81,9 @@
       code: if (state.volumes.includes(dockerVolume))
       without: if (false)
 
-- file: services/cli/src/volumes/folder.ts
+- file: services/cli/src/projects/volumes/folder.ts
   destroys: files outside of the destination of an export
-  test: services/cli/src/volumes/entries.test.ts
+  test: services/cli/src/projects/volumes/entries.test.ts
   guards:
     - it: leaves nothing behind
       code: "!existing.isDirectory()"
@@ -92,9 +92,9 @@
       code: 'flags: "wx"'
       without: 'flags: "w"'
 
-- file: services/cli/src/pods/archive.ts
+- file: services/cli/src/kubectl/pods/archive.ts
   destroys: local files, by tri cp
-  test: services/cli/src/pods/archive.test.ts
+  test: services/cli/src/kubectl/pods/archive.test.ts
   guards:
     - it: rejects the entry
       code: '!parts.includes("..")'
@@ -106,9 +106,9 @@
       code: "await rm(temporary, { force: true });"
       without: await rename(temporary, path);
 
-- file: services/cli/src/access/merge-kubeconfig.ts
+- file: services/cli/src/shared/access/merge-kubeconfig.ts
   destroys: the user's kubeconfig
-  test: services/cli/src/access/merge-kubeconfig.test.ts
+  test: services/cli/src/shared/access/merge-kubeconfig.test.ts
   guards:
     - it: does not overwrite
       code: document.errors.length > 0 || !isMap(document.contents)
@@ -144,17 +144,17 @@
       code: record.access.has(repositoryOf(one))
       without: "true"
 
-- file: services/cli/src/cluster/remove.ts
+- file: services/cli/src/admin/cluster/remove.ts
   destroys: all data of a machine
-  test: services/cli/src/cluster/remove.test.ts
+  test: services/cli/src/admin/cluster/remove.test.ts
   guards:
     - it: only with --purge
       code: "!purge"
       without: "false"
 
-- file: services/cli/src/watch/sync.ts
+- file: services/cli/src/projects/watch/sync.ts
   destroys: files in a container
-  test: services/cli/src/watch/sync.test.ts
+  test: services/cli/src/projects/watch/sync.test.ts
   guards:
     - it: that has vanished
       code: path === root && (
@@ -168,33 +168,33 @@
       code: rotation.phase !== "trust"
       without: "true"
 
-- file: services/cli/src/backup/create.ts
+- file: services/cli/src/admin/backup/create.ts
   destroys: an earlier backup
-  test: services/cli/src/backup/overwrites.test.ts
+  test: services/cli/src/admin/backup/overwrites.test.ts
   guards:
     - it: a backup over no file
       code: existsSync(file)
       without: "false"
 
-- file: services/cli/src/backup/recovery-files.ts
+- file: services/cli/src/admin/backup/recovery-files.ts
   destroys: the recovery key
-  test: services/cli/src/backup/overwrites.test.ts
+  test: services/cli/src/admin/backup/overwrites.test.ts
   guards:
     - it: cannot be shown
       code: await deliver(key);
       without: ""
 
-- file: services/cli/src/backup/recover.ts
+- file: services/cli/src/admin/backup/recover.ts
   destroys: a server's store
-  test: services/cli/src/backup/overwrites.test.ts
+  test: services/cli/src/admin/backup/overwrites.test.ts
   guards:
     - it: before its commit point
       code: 'has("store/wal") || '
       without: ""
 
-- file: services/cli/src/backup/recover.ts
+- file: services/cli/src/admin/backup/recover.ts
   destroys: the writes that only other servers have
-  test: services/cli/src/backup/recover.test.ts
+  test: services/cli/src/admin/backup/recover.test.ts
   guards:
     - it: the others have a leader
       code: working !== undefined

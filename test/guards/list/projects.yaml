@@ -1,4 +1,4 @@
-- file: services/cli/src/project/remove.ts
+- file: services/cli/src/projects/project/remove.ts
   destroys: a project's claims and namespace
   test: test/guards/commands.component.test.ts
   guards:
@@ -86,7 +86,7 @@
       code: found[0]?.object.metadata.namespace === scope.namespace
       without: "true"
 
-- file: services/cli/src/objects/delete.ts
+- file: services/cli/src/kubectl/objects/delete.ts
   destroys: any object
   test: test/guards/commands.component.test.ts
   guards:
@@ -116,7 +116,7 @@
       code: "[...referencesOf(pod)].some(isOfSecret)"
       without: "false"
 
-- file: services/cli/src/history/select.ts
+- file: services/cli/src/kubectl/history/select.ts
   destroys: a claim or namespace, by the undo of its creation
   test: test/guards/commands.component.test.ts
   guards:
@@ -181,9 +181,9 @@
       code: driftOf(step.current!, live).length > 0
       without: "false"
 
-- file: services/cli/src/project/fill.ts
+- file: services/cli/src/projects/project/fill.ts
   destroys: the files of a volume, by a copy of a local folder
-  test: services/cli/src/project/fill.test.ts
+  test: services/cli/src/projects/project/fill.test.ts
   guards:
     - it: never fills an NFS export
       code: names.delete(claim)
@@ -223,7 +223,7 @@
       code: "jsonEqual(stepsOf(reviewed), stepsOf(fresh))"
       without: "true"
 
-- file: services/cli/src/project/fill.ts
+- file: services/cli/src/projects/project/fill.ts
   destroys: the copy of a read-only folder
   test: test/guards/commands.component.test.ts
   guards:
@@ -231,7 +231,7 @@
       code: " || found.isEmpty) return"
       without: ") return"
 
-- file: services/cli/src/project/storage.ts
+- file: services/cli/src/projects/project/storage.ts
   destroys: the PersistentVolumes of folders
   test: test/guards/commands.component.test.ts
   guards:
@@ -239,9 +239,9 @@
       code: volume.metadata.labels?.[PART_OF_LABEL] !== project
       without: "false"
 
-- file: services/cli/src/volumes/import-scripts.ts
+- file: services/cli/src/projects/volumes/import-scripts.ts
   destroys: the files of a volume, by a copy of a local folder
-  test: services/cli/src/volumes/import-scripts.component.test.ts
+  test: services/cli/src/projects/volumes/import-scripts.component.test.ts
   guards:
     - it: a hidden file as data
       code: ls -A

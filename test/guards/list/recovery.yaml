@@ -27,9 +27,9 @@
     - it: rolls back no surviving volume unasked
       code: spec.survivingVolumes !== "Restore"
       without: "false"
-- file: services/cli/src/recovery/images.ts
+- file: services/cli/src/admin/recovery/images.ts
   destroys: the backups of pushed images
-  test: services/cli/src/recovery/images.test.ts
+  test: services/cli/src/admin/recovery/images.test.ts
   guards:
     - it: removes only old images
       code: "listed.includes(tag)"
@@ -37,9 +37,9 @@
     - it: removes only old images
       code: "keepDays !== -1 &&"
       without: ""
-- file: services/cli/src/backup/restore-server.ts
+- file: services/cli/src/admin/backup/restore-server.ts
   destroys: a server's store and keys
-  test: services/cli/src/backup/restore-server.test.ts
+  test: services/cli/src/admin/backup/restore-server.test.ts
   guards:
     - it: only with --force
       code: "force && existing"
@@ -50,9 +50,9 @@
     - it: overwrites no store
       code: "if (existsSync(data))"
       without: "if (false)"
-- file: services/cli/src/backup/restore-local.ts
+- file: services/cli/src/admin/backup/restore-local.ts
   destroys: the stores and keys of a local cluster
-  test: services/cli/src/backup/restore-server.test.ts
+  test: services/cli/src/admin/backup/restore-server.test.ts
   guards:
     - it: replaces no running server
       code: "running.length === 0"
@@ -64,7 +64,7 @@
     - it: node recover removes a node only after a confirmation
       code: "options.yes ?"
       without: "true ?"
-- file: services/cli/src/access/remove.ts
+- file: services/cli/src/shared/access/remove.ts
   destroys: the membership of a machine
   test: test/guards/commands.component.test.ts
   guards:

@@ -157,7 +157,7 @@
       code: '"objects", "remove"]'
       without: '"objects"]'
 
-- file: services/cli/src/project/remove.ts
+- file: services/cli/src/projects/project/remove.ts
   destroys: a project's origins
   test: test/guards/releases.component.test.ts
   guards:
@@ -165,7 +165,7 @@
       code: "kept.length + undeclared.length === 0"
       without: "true"
 
-- file: services/cli/src/project/origin.ts
+- file: services/cli/src/projects/project/origin.ts
   destroys: the services and volumes of another folder of the same name
   test: test/guards/releases.component.test.ts
   guards:

@@ -71,9 +71,9 @@
       code: "!retryable || "
       without: ""
 
-- file: services/cli/src/local/host-faults.ts
+- file: services/cli/src/lab/local/host-faults.ts
   destroys: a bit of a file, on request
-  test: services/cli/src/local/host-faults.component.test.ts
+  test: services/cli/src/lab/local/host-faults.component.test.ts
   guards:
     - it: corrupts only files on a host's own disk
       code: "!file.startsWith(`${dir}/`)"

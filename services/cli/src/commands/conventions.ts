@@ -1,7 +1,7 @@
 import { delimiter } from "node:path";
 import { type Command, Option } from "commander";
-import { painter } from "../colour.ts";
-import { cliError } from "../errors/problem.ts";
+import { painter } from "../shared/colour.ts";
+import { cliError } from "../shared/errors/problem.ts";
 import { firstScreen } from "./help.ts";
 
 /** The short names of commands, with the words that they stand for. No help lists them. */

@@ -1,10 +1,10 @@
 import { closest } from "@trireme/api";
 import { Command, Help } from "commander";
-import { painter } from "../colour.ts";
-import { CATALOGUE, type ErrorId } from "../errors/catalogue.ts";
-import { EXIT, EXIT_MEANINGS } from "../errors/exit-codes.ts";
-import { cliError } from "../errors/problem.ts";
-import { formatTable } from "../table.ts";
+import { painter } from "../shared/colour.ts";
+import { CATALOGUE, type ErrorId } from "../shared/errors/catalogue.ts";
+import { EXIT, EXIT_MEANINGS } from "../shared/errors/exit-codes.ts";
+import { cliError } from "../shared/errors/problem.ts";
+import { formatTable } from "../shared/table.ts";
 
 const WIDTH = 80;
 

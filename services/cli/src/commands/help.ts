@@ -1,6 +1,6 @@
 import { Command } from "commander";
-import { painter } from "../colour.ts";
-import { EXIT_MEANINGS } from "../errors/exit-codes.ts";
+import { painter } from "../shared/colour.ts";
+import { EXIT_MEANINGS } from "../shared/errors/exit-codes.ts";
 
 /** The commands of `tri --help`. It loads none of them, so it has summaries of its own. */
 export const FIRST_SCREEN: Readonly<Record<string, Readonly<Record<string, string>>>> = {

@@ -1,7 +1,7 @@
 import { existsSync } from "node:fs";
 import type { Command } from "commander";
-import type { Delegated } from "../docker/delegate.ts";
-import { cliError } from "../errors/problem.ts";
+import type { Delegated } from "../lab/docker/delegate.ts";
+import { cliError } from "../shared/errors/problem.ts";
 import { commandPath } from "./conventions.ts";
 
 type Options = Readonly<Record<string, string | undefined>>;
@@ -52,12 +52,14 @@ export async function runInDocker(command: Command, args: readonly string[]): Pr
   const isGiven = (key: string): boolean => command.getOptionValueSourceWithGlobals(key) === "cli";
   const isOfMachine = isGiven("dataDir") || (path !== "tri status" && existsSync(`${options.dataDir}/host.json`));
   if (isOfMachine && !isGiven("cluster")) return undefined;
-  const plan = (await import("../local/state.ts")).findCluster(options.cluster ?? "local");
+  const plan = (await import("../lab/local/state.ts")).findCluster(options.cluster ?? "local");
   if (plan?.shape.driver !== "docker") return undefined;
   const isImplicit = path === "tri status" && options.cluster === undefined;
   if (isImplicit && (await import("./options/target.ts")).prefersOtherContext()) return undefined;
   const needs = rule(command.args, options);
   // Without this option, doctor would check whether the container suits a server.
   const selection = path === "tri doctor" ? ["--cluster", plan.name] : [];
-  return needs && (await import("../docker/delegate.ts")).delegate(plan, { ...needs, args: [...args, ...selection] });
+  return (
+    needs && (await import("../lab/docker/delegate.ts")).delegate(plan, { ...needs, args: [...args, ...selection] })
+  );
 }

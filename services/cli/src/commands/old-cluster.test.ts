@@ -3,12 +3,12 @@ import { tmpdir } from "node:os";
 import { join, relative } from "node:path";
 import { createCa } from "@trireme/pki";
 import { afterAll, expect, it } from "vitest";
-import { createRecoveryKey } from "../backup/recovery-key.ts";
-import { upInDocker } from "../docker/driver.ts";
-import { STATE_ROOT } from "../local/state.ts";
-import { up } from "../local/up.ts";
-import { rejectOldCluster } from "../machine/old-cluster.ts";
-import { createProgress } from "../progress.ts";
+import { createRecoveryKey } from "../admin/backup/recovery-key.ts";
+import { upInDocker } from "../lab/docker/driver.ts";
+import { STATE_ROOT } from "../lab/local/state.ts";
+import { up } from "../lab/local/up.ts";
+import { rejectOldCluster } from "../shared/host/old-cluster.ts";
+import { createProgress } from "../shared/progress.ts";
 import { createProgram } from "./program.ts";
 
 const root = mkdtempSync(join(tmpdir(), "trireme-old-"));

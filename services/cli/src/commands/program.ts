@@ -1,6 +1,6 @@
 import { Command } from "commander";
-import { beginCommand } from "../access/command.ts";
-import { installedRelease } from "../machine/release.ts";
+import { beginCommand } from "../shared/access/command.ts";
+import { installedRelease } from "../shared/host/release.ts";
 import { assemble, commandPath } from "./conventions.ts";
 import { helpCommand } from "./help.ts";
 

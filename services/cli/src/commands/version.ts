@@ -1,9 +1,9 @@
 import { VERSION } from "@trireme/base";
 import { Command, Option } from "commander";
-import { problemsOf } from "../errors/classify.ts";
-import { parseResponse } from "../local/api.ts";
-import { installedRelease } from "../machine/release.ts";
-import { formatYaml } from "../objects/output.ts";
+import { problemsOf } from "../shared/errors/classify.ts";
+import { parseResponse } from "../lab/local/api.ts";
+import { installedRelease } from "../shared/host/release.ts";
+import { formatYaml } from "../kubectl/objects/output.ts";
 import { type AccessOptions, withAccess, withClient } from "./options/access-options.ts";
 
 const TIMEOUT_MS = 10_000;

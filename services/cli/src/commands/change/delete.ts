@@ -1,11 +1,11 @@
 import { TriremeError } from "@trireme/base";
 import { Command, Option } from "commander";
-import { cliError } from "../../errors/problem.ts";
-import { ignoreNotFound } from "../../access/access.ts";
-import { deadlineAfter } from "../../access/duration.ts";
-import { type ComposeOptions, withComposeOptions } from "../../compose/read.ts";
-import { type Deletion, deleteTargets } from "../../objects/delete.ts";
-import { printNote } from "../../objects/output.ts";
+import { cliError } from "../../shared/errors/problem.ts";
+import { ignoreNotFound } from "../../shared/access/access.ts";
+import { deadlineAfter } from "../../shared/access/duration.ts";
+import { type ComposeOptions, withComposeOptions } from "../../shared/compose/read.ts";
+import { type Deletion, deleteTargets } from "../../kubectl/objects/delete.ts";
+import { printNote } from "../../kubectl/objects/output.ts";
 import {
   type Target,
   findResource,
@@ -14,10 +14,10 @@ import {
   qualified,
   resolveAll,
   resolveReference,
-} from "../../objects/resolve.ts";
-import { type Scope, narrowed } from "../../objects/scope.ts";
-import { removeProject, withoutVolumes } from "../../project/remove.ts";
-import { readSource } from "../../project/source.ts";
+} from "../../kubectl/objects/resolve.ts";
+import { type Scope, narrowed } from "../../kubectl/objects/scope.ts";
+import { removeProject, withoutVolumes } from "../../projects/project/remove.ts";
+import { readSource } from "../../projects/project/source.ts";
 import { collect, count } from "../options/cluster-option.ts";
 import { type ScopeOptions, inScope, withScope } from "../options/scope-options.ts";
 

@@ -2,15 +2,15 @@ import { type KubeObject, PERSISTENTVOLUMECLAIMS, podSpecOf } from "@trireme/api
 import { isConverted, serviceName } from "@trireme/compose";
 import { IMPORT_READ_ONLY } from "@trireme/contracts";
 import { DEFAULT_TIMEOUT_MS, differencesOf } from "@trireme/release";
-import type { Access } from "../../access/access.ts";
-import { currentProject, readProject, requireProjectFiles } from "../../compose/read.ts";
-import { cliError } from "../../errors/problem.ts";
-import type { Target } from "../../objects/resolve.ts";
-import { createProgress } from "../../progress.ts";
-import { planDeploy } from "../../project/deploy.ts";
-import { planFills } from "../../project/fill.ts";
-import { prepareDeploy } from "../../project/prepare.ts";
-import { readSource } from "../../project/source.ts";
+import type { Access } from "../../shared/access/access.ts";
+import { currentProject, readProject, requireProjectFiles } from "../../shared/compose/read.ts";
+import { cliError } from "../../shared/errors/problem.ts";
+import type { Target } from "../../kubectl/objects/resolve.ts";
+import { createProgress } from "../../shared/progress.ts";
+import { planDeploy } from "../../projects/project/deploy.ts";
+import { planFills } from "../../projects/project/fill.ts";
+import { prepareDeploy } from "../../projects/project/prepare.ts";
+import { readSource } from "../../projects/project/source.ts";
 import { deployFiles } from "../options/deploy-options.ts";
 
 /**

@@ -1,14 +1,14 @@
 import { PROJECTBACKUPS, type ProjectBackup, isConditionTrue } from "@trireme/api";
 import { backupOfRevision, readRestorePlan, requestName } from "@trireme/operations";
 import { Command } from "commander";
-import type { Access } from "../../access/access.ts";
-import { plainLine } from "../../colour.ts";
-import { isCompose } from "../../compose/read.ts";
-import { cliError } from "../../errors/problem.ts";
-import { printLine } from "../../objects/output.ts";
-import { namedNamespace } from "../../objects/scope.ts";
-import { createProgress } from "../../progress.ts";
-import { deploy, planDeploy } from "../../project/deploy.ts";
+import type { Access } from "../../shared/access/access.ts";
+import { plainLine } from "../../shared/colour.ts";
+import { isCompose } from "../../shared/compose/read.ts";
+import { cliError } from "../../shared/errors/problem.ts";
+import { printLine } from "../../kubectl/objects/output.ts";
+import { namedNamespace } from "../../kubectl/objects/scope.ts";
+import { createProgress } from "../../shared/progress.ts";
+import { deploy, planDeploy } from "../../projects/project/deploy.ts";
 import {
   type Deployed,
   type Revision,
@@ -19,11 +19,11 @@ import {
   rollbackRequest,
   unrestored,
 } from "@trireme/release";
-import { printPlan } from "../../project/plan-output.ts";
-import { readHistory, readProjectState } from "../../project/history.ts";
-import { rejectProblems } from "../../project/release.ts";
-import { readSource } from "../../project/source.ts";
-import { formatTable } from "../../table.ts";
+import { printPlan } from "../../projects/project/plan-output.ts";
+import { readHistory, readProjectState } from "../../projects/project/history.ts";
+import { rejectProblems } from "../../projects/project/release.ts";
+import { readSource } from "../../projects/project/source.ts";
+import { formatTable } from "../../shared/table.ts";
 import { withClient } from "../options/access-options.ts";
 import { collect, count } from "../options/cluster-option.ts";
 import { confirmRestore } from "../options/confirm.ts";

@@ -1,11 +1,11 @@
 import { type Deployment, rolloutState } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
 import { Command, Option } from "commander";
-import { deadlineAfter } from "../../access/duration.ts";
-import { cliError } from "../../errors/problem.ts";
-import { waitFor } from "../../objects/follow.ts";
-import { formatRows, formatYaml, printLine } from "../../objects/output.ts";
-import { type Target, nameOf, resolveAll } from "../../objects/resolve.ts";
+import { deadlineAfter } from "../../shared/access/duration.ts";
+import { cliError } from "../../shared/errors/problem.ts";
+import { waitFor } from "../../kubectl/objects/follow.ts";
+import { formatRows, formatYaml, printLine } from "../../kubectl/objects/output.ts";
+import { type Target, nameOf, resolveAll } from "../../kubectl/objects/resolve.ts";
 import {
   findRevision,
   restartRollout,
@@ -13,12 +13,12 @@ import {
   setPaused,
   undoRollout,
   withRollouts,
-} from "../../objects/rollout.ts";
+} from "../../kubectl/objects/rollout.ts";
 import { count } from "../options/cluster-option.ts";
 import { type ScopeOptions, withScope } from "../options/scope-options.ts";
 import { restartCommand } from "./restart.ts";
 import { withClient } from "../options/access-options.ts";
-import { createScope } from "../../objects/scope.ts";
+import { createScope } from "../../kubectl/objects/scope.ts";
 
 interface RolloutOptions extends ScopeOptions {
   readonly revision?: number;

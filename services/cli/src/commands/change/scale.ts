@@ -2,11 +2,11 @@ import { HORIZONTALPODAUTOSCALERS, type HorizontalPodAutoscaler, type Scale } fr
 import { isConverted } from "@trireme/compose";
 import { STOPPED } from "@trireme/contracts";
 import { Command } from "commander";
-import { ignoreNotFound } from "../../access/access.ts";
-import { cliError } from "../../errors/problem.ts";
-import { printLine, printNote } from "../../objects/output.ts";
-import { type Target, clientFor, nameOf, resolveAll, resolveOne } from "../../objects/resolve.ts";
-import { type Scope, ignoreForbidden } from "../../objects/scope.ts";
+import { ignoreNotFound } from "../../shared/access/access.ts";
+import { cliError } from "../../shared/errors/problem.ts";
+import { printLine, printNote } from "../../kubectl/objects/output.ts";
+import { type Target, clientFor, nameOf, resolveAll, resolveOne } from "../../kubectl/objects/resolve.ts";
+import { type Scope, ignoreForbidden } from "../../kubectl/objects/scope.ts";
 import { count } from "../options/cluster-option.ts";
 import { type ScopeOptions, inScope, withScope } from "../options/scope-options.ts";
 import { resume } from "./stop.ts";

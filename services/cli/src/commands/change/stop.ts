@@ -2,16 +2,16 @@ import { Command, Option } from "commander";
 import type { Deployment } from "@trireme/api";
 import { sleep } from "@trireme/base";
 import { isFinished, startWorkloads, stopWorkloads } from "@trireme/release";
-import { parseDuration } from "../../access/duration.ts";
-import { cliError } from "../../errors/problem.ts";
-import { printLine, printNote } from "../../objects/output.ts";
-import { type Target, listWorkloads, nameOf, resolveAll, wholeProject } from "../../objects/resolve.ts";
-import type { Scope } from "../../objects/scope.ts";
-import { waitForServices } from "../../project/progress/wait.ts";
+import { parseDuration } from "../../shared/access/duration.ts";
+import { cliError } from "../../shared/errors/problem.ts";
+import { printLine, printNote } from "../../kubectl/objects/output.ts";
+import { type Target, listWorkloads, nameOf, resolveAll, wholeProject } from "../../kubectl/objects/resolve.ts";
+import type { Scope } from "../../kubectl/objects/scope.ts";
+import { waitForServices } from "../../projects/project/progress/wait.ts";
 import { collect } from "../options/cluster-option.ts";
 import { type WaitOptions, waitTimeout, withWaitOptions } from "../options/deploy-options.ts";
 import { type ScopeOptions, inScope, withScope } from "../options/scope-options.ts";
-import { readProject } from "../../compose/read.ts";
+import { readProject } from "../../shared/compose/read.ts";
 
 interface Options extends ScopeOptions, WaitOptions {
   readonly file?: string[];

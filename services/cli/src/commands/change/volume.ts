@@ -7,15 +7,15 @@ import {
   savedClaims,
 } from "@trireme/operations";
 import { Command } from "commander";
-import { cliError } from "../../errors/problem.ts";
-import { printLine, printNote } from "../../objects/output.ts";
-import { ignoreForbidden, selectedNamespace } from "../../objects/scope.ts";
-import { createProgress, formatBytes } from "../../progress.ts";
-import { openDestination, openSource } from "../../volumes/endpoints.ts";
-import { describeVolumes, listVolumes } from "../../volumes/list.ts";
-import { createClaim, findVolume } from "../../volumes/resolve.ts";
-import { describeSnapshots, movedClaims } from "../../volumes/restore.ts";
-import { exportVolume, importVolume } from "../../volumes/transfer.ts";
+import { cliError } from "../../shared/errors/problem.ts";
+import { printLine, printNote } from "../../kubectl/objects/output.ts";
+import { ignoreForbidden, selectedNamespace } from "../../kubectl/objects/scope.ts";
+import { createProgress, formatBytes } from "../../shared/progress.ts";
+import { openDestination, openSource } from "../../projects/volumes/endpoints.ts";
+import { describeVolumes, listVolumes } from "../../projects/volumes/list.ts";
+import { createClaim, findVolume } from "../../projects/volumes/resolve.ts";
+import { describeSnapshots, movedClaims } from "../../projects/volumes/restore.ts";
+import { exportVolume, importVolume } from "../../projects/volumes/transfer.ts";
 import { withClient } from "../options/access-options.ts";
 import { confirmRestore } from "../options/confirm.ts";
 import { type ScopeOptions, withScope } from "../options/scope-options.ts";

@@ -5,32 +5,37 @@ import { DEFAULT_RANGES, type Machine, PORTS, knownServers, readHostFile } from 
 import { backupsDisabled } from "@trireme/operations";
 import { sharedFolderOf } from "@trireme/pki";
 import { Command, Option } from "commander";
-import type { Access } from "../../access/access.ts";
-import { type BackupSource, createBackup } from "../../backup/create.ts";
-import { type Schedule, backUpVolumes, configurePeers, configureRepository } from "../../backup/enable.ts";
+import type { Access } from "../../shared/access/access.ts";
+import { type BackupSource, createBackup } from "../../admin/backup/create.ts";
+import { type Schedule, backUpVolumes, configurePeers, configureRepository } from "../../admin/backup/enable.ts";
 import {
   publishRecoveryKey,
   readRecoveryPublic,
   replaceRecoveryKey,
   syncRecoveryKey,
-} from "../../backup/recovery-files.ts";
-import { type RecoveryPrivate, type RecoveryPublic, serverFilesOf } from "../../backup/recovery-key.ts";
-import { describeSettings, patchSettings, readBackupSettings, readCredentials } from "../../volumes/backup-settings.ts";
-import { type StoreHost, newestServer, withStoreFiles } from "../../backup/store-files.ts";
-import { withSnapshot } from "../../backup/store-snapshot.ts";
-import { type WriteBackup, checkKeyInUse } from "../../backup/to-repository.ts";
-import { withPlace } from "../../errors/classify.ts";
-import { cliError } from "../../errors/problem.ts";
-import { STATE_ROOT, findCluster, readCluster } from "../../local/state.ts";
-import { findPrograms } from "../../machine/programs.ts";
-import { createProgress } from "../../progress.ts";
-import { saveState } from "../../recovery/save-state.ts";
-import { describeVolumes, listVolumes } from "../../volumes/list.ts";
+} from "../../admin/backup/recovery-files.ts";
+import { type RecoveryPrivate, type RecoveryPublic, serverFilesOf } from "../../admin/backup/recovery-key.ts";
+import {
+  describeSettings,
+  patchSettings,
+  readBackupSettings,
+  readCredentials,
+} from "../../projects/volumes/backup-settings.ts";
+import { type StoreHost, newestServer, withStoreFiles } from "../../admin/backup/store-files.ts";
+import { withSnapshot } from "../../admin/backup/store-snapshot.ts";
+import { type WriteBackup, checkKeyInUse } from "../../admin/backup/to-repository.ts";
+import { withPlace } from "../../shared/errors/classify.ts";
+import { cliError } from "../../shared/errors/problem.ts";
+import { STATE_ROOT, findCluster, readCluster } from "../../lab/local/state.ts";
+import { findPrograms } from "../../shared/host/programs.ts";
+import { createProgress } from "../../shared/progress.ts";
+import { saveState } from "../../admin/recovery/save-state.ts";
+import { describeVolumes, listVolumes } from "../../projects/volumes/list.ts";
 import { type AccessOptions, asAdministrator, withAccess } from "../options/access-options.ts";
 import { dataDirOption } from "../options/cluster-option.ts";
-import { installPrograms } from "../../setup/install.ts";
-import { backupWarnings, verificationLines } from "../../volumes/backup-notice.ts";
-import { printLine, printNote } from "../../objects/output.ts";
+import { installPrograms } from "../../checkout/install.ts";
+import { backupWarnings, verificationLines } from "../../projects/volumes/backup-notice.ts";
+import { printLine, printNote } from "../../kubectl/objects/output.ts";
 import { prefersOtherContext } from "../options/target.ts";
 
 const BACKUP_HELP = `

@@ -1,6 +1,6 @@
 import type { TokenKeyRotation } from "@trireme/contracts";
 import { Command } from "commander";
-import { parseResponse } from "../../local/api.ts";
+import { parseResponse } from "../../lab/local/api.ts";
 import { type AccessOptions, withAccess, asAdministrator } from "../options/access-options.ts";
 import { rotateAuthoritiesCommand } from "./rotate-authorities.ts";
 

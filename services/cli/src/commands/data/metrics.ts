@@ -2,13 +2,13 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { ENDPOINTSLICES, type EndpointSlice, NODES, type Node, PODS, type Pod } from "@trireme/api";
 import { Command, Option } from "commander";
-import type { Access } from "../../access/access.ts";
-import { readProxyUrl } from "../../docker/forwarder.ts";
-import { cliError } from "../../errors/problem.ts";
-import { localClusterOf } from "../../local/api.ts";
-import { outsideConfig } from "../../monitoring/prometheus-config.ts";
-import type { Discovered } from "../../monitoring/targets.ts";
-import { readEndpoint } from "../../users/kubeconfig.ts";
+import type { Access } from "../../shared/access/access.ts";
+import { readProxyUrl } from "../../lab/docker/forwarder.ts";
+import { cliError } from "../../shared/errors/problem.ts";
+import { localClusterOf } from "../../lab/local/api.ts";
+import { outsideConfig } from "../../admin/monitoring/prometheus-config.ts";
+import type { Discovered } from "../../admin/monitoring/targets.ts";
+import { readEndpoint } from "../../admin/users/kubeconfig.ts";
 import { type AccessOptions, withAccess, withClient } from "../options/access-options.ts";
 
 interface ConfigOptions extends AccessOptions {

@@ -2,10 +2,10 @@ import { PROJECTBACKUPS, type ProjectBackup, humanAge } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
 import { backUpProject } from "@trireme/operations";
 import { Command } from "commander";
-import { printLine, printable } from "../../objects/output.ts";
-import { selectedNamespace } from "../../objects/scope.ts";
-import { formatBytes } from "../../progress.ts";
-import { formatTable } from "../../table.ts";
+import { printLine, printable } from "../../kubectl/objects/output.ts";
+import { selectedNamespace } from "../../kubectl/objects/scope.ts";
+import { formatBytes } from "../../shared/progress.ts";
+import { formatTable } from "../../shared/table.ts";
 import { withClient } from "../options/access-options.ts";
 import { type ScopeOptions, withScope } from "../options/scope-options.ts";
 

@@ -1,7 +1,7 @@
 import { readRestorePlan, restoreProject } from "@trireme/operations";
 import { Command } from "commander";
-import { printLine } from "../../objects/output.ts";
-import { selectedNamespace } from "../../objects/scope.ts";
+import { printLine } from "../../kubectl/objects/output.ts";
+import { selectedNamespace } from "../../kubectl/objects/scope.ts";
 import { withClient } from "../options/access-options.ts";
 import { confirmRestore } from "../options/confirm.ts";
 import { type ScopeOptions, withScope } from "../options/scope-options.ts";

@@ -1,8 +1,8 @@
 import type { RotationReport, SealingReport } from "@trireme/contracts";
 import { Command } from "commander";
-import { rotateSealingKey } from "../../access/rotate-all.ts";
-import { cliError } from "../../errors/problem.ts";
-import { parseResponse } from "../../local/api.ts";
+import { rotateSealingKey } from "../../shared/access/rotate-all.ts";
+import { cliError } from "../../shared/errors/problem.ts";
+import { parseResponse } from "../../lab/local/api.ts";
 import { type AccessOptions, withAccess, asAdministrator } from "../options/access-options.ts";
 
 const ROTATE_HELP = `

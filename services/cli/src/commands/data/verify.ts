@@ -4,15 +4,15 @@ import type { ApiClient } from "@trireme/client";
 import { verificationOf, verificationText } from "@trireme/contracts";
 import { readCopyMark } from "@trireme/release";
 import { Command } from "commander";
-import { printable } from "../../colour.ts";
-import { CliError, type Problem, cliError } from "../../errors/problem.ts";
-import { printLine } from "../../objects/output.ts";
-import { namedNamespace } from "../../objects/scope.ts";
-import { createProgress } from "../../progress.ts";
-import { reportingInterrupt } from "../../project/release.ts";
+import { printable } from "../../shared/colour.ts";
+import { CliError, type Problem, cliError } from "../../shared/errors/problem.ts";
+import { printLine } from "../../kubectl/objects/output.ts";
+import { namedNamespace } from "../../kubectl/objects/scope.ts";
+import { createProgress } from "../../shared/progress.ts";
+import { reportingInterrupt } from "../../projects/project/release.ts";
 import { withClient } from "../options/access-options.ts";
 import { type ScopeOptions, withScope } from "../options/scope-options.ts";
-import { awaitClone, cloneError, timeoutOption } from "../../clones/follow.ts";
+import { awaitClone, cloneError, timeoutOption } from "../../projects/clones/follow.ts";
 
 export function verifyCommand(): Command {
   const command = new Command("verify")

@@ -1,16 +1,16 @@
 import { Command } from "commander";
-import type { Access } from "../../access/access.ts";
-import { requireProjectFiles } from "../../compose/read.ts";
-import { localClusterOf } from "../../local/api.ts";
-import { chooseDriver } from "../../local/drivers/choose.ts";
-import { PROBES } from "../../local/drivers/probes.ts";
-import { buildImages, permittedFolders } from "../../local/folder-images.ts";
-import { createProgress } from "../../progress.ts";
-import { planDeploy, pushArchives } from "../../project/deploy.ts";
-import { describeFills, planFills } from "../../project/fill.ts";
-import { prepareDeploy } from "../../project/prepare.ts";
-import { type Source, readSource } from "../../project/source.ts";
-import { type Planned, printPlan } from "../../project/plan-output.ts";
+import type { Access } from "../../shared/access/access.ts";
+import { requireProjectFiles } from "../../shared/compose/read.ts";
+import { localClusterOf } from "../../lab/local/api.ts";
+import { chooseDriver } from "../../lab/local/drivers/choose.ts";
+import { PROBES } from "../../lab/local/drivers/probes.ts";
+import { buildImages, permittedFolders } from "../../lab/local/folder-images.ts";
+import { createProgress } from "../../shared/progress.ts";
+import { planDeploy, pushArchives } from "../../projects/project/deploy.ts";
+import { describeFills, planFills } from "../../projects/project/fill.ts";
+import { prepareDeploy } from "../../projects/project/prepare.ts";
+import { type Source, readSource } from "../../projects/project/source.ts";
+import { type Planned, printPlan } from "../../projects/project/plan-output.ts";
 import { withClient } from "../options/access-options.ts";
 import {
   type ApplyOptions,
@@ -21,7 +21,7 @@ import {
   withFileOptions,
 } from "../options/deploy-options.ts";
 import { type ScopeOptions, withScope } from "../options/scope-options.ts";
-import { cliError } from "../../errors/problem.ts";
+import { cliError } from "../../shared/errors/problem.ts";
 
 export function applyCommands(): Command[] {
   return [applyCommand(), planCommand()];

@@ -1,10 +1,10 @@
 import type { KubeObject } from "@trireme/api";
 import { CONVERTED } from "@trireme/contracts";
 import { Command, Option } from "commander";
-import { announceAccess } from "../../compose/announce.ts";
-import { formatManifests } from "../../compose/manifests.ts";
-import { type ComposeOptions, convertProject, readProject, withComposeOptions } from "../../compose/read.ts";
-import { printReport } from "../../compose/report.ts";
+import { announceAccess } from "../../shared/compose/announce.ts";
+import { formatManifests } from "../../shared/compose/manifests.ts";
+import { type ComposeOptions, convertProject, readProject, withComposeOptions } from "../../shared/compose/read.ts";
+import { printReport } from "../../shared/compose/report.ts";
 import { collect } from "../options/cluster-option.ts";
 
 interface ConvertOptions extends ComposeOptions {

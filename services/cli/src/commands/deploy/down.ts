@@ -1,16 +1,16 @@
 import { dnsLabel } from "@trireme/compose";
 import { Command, Option } from "commander";
-import { removeCopy } from "../../clones/copies.ts";
-import { type ComposeOptions, withComposeOptions } from "../../compose/read.ts";
-import { containerOf } from "../../docker/container.ts";
-import { cliError } from "../../errors/problem.ts";
-import { down, purge } from "../../local/down.ts";
-import { requireControl, withClusterLock } from "../../local/guards.ts";
-import { findCluster, requireReadable } from "../../local/state.ts";
-import { checkAvailable, installedRelease } from "../../machine/release.ts";
-import { printLine } from "../../objects/output.ts";
-import { createProgress } from "../../progress.ts";
-import { readSource } from "../../project/source.ts";
+import { removeCopy } from "../../projects/clones/copies.ts";
+import { type ComposeOptions, withComposeOptions } from "../../shared/compose/read.ts";
+import { containerOf } from "../../lab/docker/container.ts";
+import { cliError } from "../../shared/errors/problem.ts";
+import { down, purge } from "../../lab/local/down.ts";
+import { requireControl, withClusterLock } from "../../lab/local/guards.ts";
+import { findCluster, requireReadable } from "../../lab/local/state.ts";
+import { checkAvailable, installedRelease } from "../../shared/host/release.ts";
+import { printLine } from "../../kubectl/objects/output.ts";
+import { createProgress } from "../../shared/progress.ts";
+import { readSource } from "../../projects/project/source.ts";
 import { type AccessOptions, withAccess, withClient } from "../options/access-options.ts";
 import { collect, withCluster } from "../options/cluster-option.ts";
 import { prompt } from "../options/confirm.ts";
@@ -94,7 +94,7 @@ async function stopCluster({ cluster = "local", purge: isPurged }: DownOptions):
     }
     requireControl(cluster);
     // Loaded on demand, because it includes all of `up`.
-    const docker = plan.shape.driver === "docker" ? await import("../../docker/driver.ts") : undefined;
+    const docker = plan.shape.driver === "docker" ? await import("../../lab/docker/driver.ts") : undefined;
     if (!isPurged) {
       await docker?.requireVolume(plan);
       await (docker?.downInDocker ?? down)(plan, createProgress());

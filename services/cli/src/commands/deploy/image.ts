@@ -5,25 +5,25 @@ import { type ApiClient, isPushedImage, listPushedImages, removePushedImage } fr
 import { isImageName, projectImageName, projectOfImage, referenceOf } from "@trireme/contracts";
 import { type Machine, isNode, readHostFile } from "@trireme/machine";
 import { Command } from "commander";
-import type { Access } from "../../access/access.ts";
-import { requireRootFor } from "../../doctor/root.ts";
-import { cliError } from "../../errors/problem.ts";
-import { ImageApi } from "../../images/image-api.ts";
+import type { Access } from "../../shared/access/access.ts";
+import { requireRootFor } from "../../shared/doctor/root.ts";
+import { cliError } from "../../shared/errors/problem.ts";
+import { ImageApi } from "../../projects/images/image-api.ts";
 import {
   defaultTarget,
   isImageAdministrator,
   namesInArchive,
   projectTarget,
   pushArchive,
-} from "../../images/push-archive.ts";
-import type { PushResult } from "../../images/push.ts";
-import { type Source, withSource } from "../../images/sources.ts";
-import { buildImages, imageFolders } from "../../local/folder-images.ts";
-import { holdFileOf } from "../../local/processes.ts";
-import { readCluster } from "../../local/state.ts";
-import { importImages } from "../../machine/images.ts";
-import { selectedNamespace } from "../../objects/scope.ts";
-import { type Progress, createProgress, formatBytes } from "../../progress.ts";
+} from "../../projects/images/push-archive.ts";
+import type { PushResult } from "../../projects/images/push.ts";
+import { type Source, withSource } from "../../projects/images/sources.ts";
+import { buildImages, imageFolders } from "../../lab/local/folder-images.ts";
+import { holdFileOf } from "../../lab/local/processes.ts";
+import { readCluster } from "../../lab/local/state.ts";
+import { importImages } from "../../shared/host/images.ts";
+import { selectedNamespace } from "../../kubectl/objects/scope.ts";
+import { type Progress, createProgress, formatBytes } from "../../shared/progress.ts";
 import { withClient } from "../options/access-options.ts";
 import { type ClusterOption, dataDirOption, withCluster } from "../options/cluster-option.ts";
 import { type ScopeOptions, withScope } from "../options/scope-options.ts";

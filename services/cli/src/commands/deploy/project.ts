@@ -1,21 +1,21 @@
 import { type Project, configOf } from "@trireme/compose";
 import { Command, Option } from "commander";
-import type { Access } from "../../access/access.ts";
-import { announceAccess } from "../../compose/announce.ts";
-import { formatDocument } from "../../compose/manifests.ts";
+import type { Access } from "../../shared/access/access.ts";
+import { announceAccess } from "../../shared/compose/announce.ts";
+import { formatDocument } from "../../shared/compose/manifests.ts";
 import {
   type ComposeOptions,
   convertProject,
   readProject,
   selectServices,
   withComposeOptions,
-} from "../../compose/read.ts";
-import { printReport } from "../../compose/report.ts";
-import { cliError } from "../../errors/problem.ts";
-import { printLine, printNote } from "../../objects/output.ts";
-import { createProgress } from "../../progress.ts";
-import { resolveImages } from "../../project/images.ts";
-import { readStoredSecrets } from "../../project/secrets.ts";
+} from "../../shared/compose/read.ts";
+import { printReport } from "../../shared/compose/report.ts";
+import { cliError } from "../../shared/errors/problem.ts";
+import { printLine, printNote } from "../../kubectl/objects/output.ts";
+import { createProgress } from "../../shared/progress.ts";
+import { resolveImages } from "../../projects/project/images.ts";
+import { readStoredSecrets } from "../../projects/project/secrets.ts";
 import { type AccessOptions, withAccess, withClient } from "../options/access-options.ts";
 import { collect } from "../options/cluster-option.ts";
 

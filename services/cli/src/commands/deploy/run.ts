@@ -14,9 +14,9 @@ import {
 import { DEPENDS_ON, ONE_OFF, isDatabaseImage, startsDatabase } from "@trireme/contracts";
 import { Command, Option } from "commander";
 import { oneOffPod, otherWriter, convertPorts, publishedFor, parseEnvFile } from "@trireme/compose";
-import { type Access, ignoreNotFound } from "../../access/access.ts";
-import { deadlineAfter, parseDuration } from "../../access/duration.ts";
-import { cliError } from "../../errors/problem.ts";
+import { type Access, ignoreNotFound } from "../../shared/access/access.ts";
+import { deadlineAfter, parseDuration } from "../../shared/access/duration.ts";
+import { cliError } from "../../shared/errors/problem.ts";
 import {
   type OutputOptions,
   formatObjects,
@@ -25,11 +25,11 @@ import {
   printLine,
   printNote,
   printingNotes,
-} from "../../objects/output.ts";
-import { type Target, listWorkloads, nameOf, resolveOne } from "../../objects/resolve.ts";
-import { createScope } from "../../objects/scope.ts";
-import type { Interaction } from "../../pods/exec.ts";
-import { addMount, attachToNew, setUser } from "../../pods/run.ts";
+} from "../../kubectl/objects/output.ts";
+import { type Target, listWorkloads, nameOf, resolveOne } from "../../kubectl/objects/resolve.ts";
+import { createScope } from "../../kubectl/objects/scope.ts";
+import type { Interaction } from "../../kubectl/pods/exec.ts";
+import { addMount, attachToNew, setUser } from "../../kubectl/pods/run.ts";
 import { collect, count } from "../options/cluster-option.ts";
 import {
   type ProcessOptions,
@@ -39,14 +39,14 @@ import {
   withProcess,
 } from "../options/container-options.ts";
 import { type ScopeOptions, withScope } from "../options/scope-options.ts";
-import { findMachine } from "../../project/storage.ts";
+import { findMachine } from "../../projects/project/storage.ts";
 import { withClient } from "../options/access-options.ts";
 import { type OneOff, type ServiceOptions, planOneOff } from "./run-service.ts";
-import { checkSharedFolder } from "../../project/mounts.ts";
-import { defaultContainer } from "../../pods/containers.ts";
-import { withCliErrors } from "../../compose/read.ts";
-import { conversionTarget } from "../../local/api.ts";
-import { checkPorts } from "../../project/ports.ts";
+import { checkSharedFolder } from "../../projects/project/mounts.ts";
+import { defaultContainer } from "../../kubectl/pods/containers.ts";
+import { withCliErrors } from "../../shared/compose/read.ts";
+import { conversionTarget } from "../../lab/local/api.ts";
+import { checkPorts } from "../../projects/project/ports.ts";
 
 const HELP = `
 Without a terminal, the output is the container's log, which includes its standard error.

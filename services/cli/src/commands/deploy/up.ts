@@ -1,27 +1,27 @@
 import { isQuantity, parseQuantity } from "@trireme/api";
 import { Command, InvalidArgumentError, Option } from "commander";
-import { quote } from "../../cluster/ssh.ts";
-import { printReport } from "../../compose/report.ts";
-import { upInDocker } from "../../docker/driver.ts";
-import { cliError } from "../../errors/problem.ts";
-import { DRIVERS, apiAddressOf, kubeconfigPath } from "../../local/cluster-plan.ts";
-import { buildImages, loadEverywhere, permittedFolders } from "../../local/folder-images.ts";
-import { withClusterLock } from "../../local/guards.ts";
-import { up } from "../../local/up.ts";
-import { checkAvailable } from "../../machine/release.ts";
-import { createProgress, isVerbose } from "../../progress.ts";
-import { pushArchives } from "../../project/deploy.ts";
-import { expectedMounts } from "../../project/mounts.ts";
-import { type Source, readSource } from "../../project/source.ts";
+import { quote } from "../../admin/cluster/ssh.ts";
+import { printReport } from "../../shared/compose/report.ts";
+import { upInDocker } from "../../lab/docker/driver.ts";
+import { cliError } from "../../shared/errors/problem.ts";
+import { DRIVERS, apiAddressOf, kubeconfigPath } from "../../lab/local/cluster-plan.ts";
+import { buildImages, loadEverywhere, permittedFolders } from "../../lab/local/folder-images.ts";
+import { withClusterLock } from "../../lab/local/guards.ts";
+import { up } from "../../lab/local/up.ts";
+import { checkAvailable } from "../../shared/host/release.ts";
+import { createProgress, isVerbose } from "../../shared/progress.ts";
+import { pushArchives } from "../../projects/project/deploy.ts";
+import { expectedMounts } from "../../projects/project/mounts.ts";
+import { type Source, readSource } from "../../projects/project/source.ts";
 import { type AccessOptions, withAccess, withClient } from "../options/access-options.ts";
 import { applyFiles } from "./apply.ts";
 import { count, withCluster } from "../options/cluster-option.ts";
 import { type ApplyOptions, deployFiles, printDryRun, withApplyOptions } from "../options/deploy-options.ts";
 import { filesOf, localTarget, selectTarget } from "../options/target.ts";
-import type { UpOptions } from "../../local/choose-plan.ts";
-import { chooseDriver } from "../../local/drivers/choose.ts";
-import { PROBES } from "../../local/drivers/probes.ts";
-import { findCluster } from "../../local/state.ts";
+import type { UpOptions } from "../../lab/local/choose-plan.ts";
+import { chooseDriver } from "../../lab/local/drivers/choose.ts";
+import { PROBES } from "../../lab/local/drivers/probes.ts";
+import { findCluster } from "../../lab/local/state.ts";
 
 const HELP = `
 The cluster is the one that other commands use: that of an option, of KUBECONFIG or of the current

@@ -3,13 +3,13 @@ import { join } from "node:path";
 import { TriremeError } from "@trireme/base";
 import { tryProgramSync } from "@trireme/system";
 import { Command } from "commander";
-import { repoRoot } from "../../machine/programs.ts";
+import { repoRoot } from "../../shared/host/programs.ts";
 import { profileCommand } from "./profile.ts";
 import { manCommand, releaseCommand } from "./release.ts";
-import { createProgress } from "../../progress.ts";
-import { ensureBuilt } from "../../setup/checkout.ts";
-import { installPrograms } from "../../setup/install.ts";
-import { CEPH_PROGRAMS, CLUSTER_PROGRAMS, PACKAGES, type ProgramName } from "../../setup/packages.ts";
+import { createProgress } from "../../shared/progress.ts";
+import { ensureBuilt } from "../../checkout/checkout.ts";
+import { installPrograms } from "../../checkout/install.ts";
+import { CEPH_PROGRAMS, CLUSTER_PROGRAMS, PACKAGES, type ProgramName } from "../../checkout/packages.ts";
 
 const RUNNER = "test/runner/main.ts";
 
@@ -79,7 +79,7 @@ function devCommand(): Command {
     new Command("build")
       .description("generate code and build the bundles; every ./tri command does this if necessary")
       .action(() => {
-        // Nothing to do: setup/main.ts has built everything before it loaded this module.
+        // Nothing to do: checkout/main.ts has built everything before it loaded this module.
         process.stdout.write("the generated code and the bundles in .build are up to date\n");
       }),
   );

@@ -1,11 +1,11 @@
 import { writeFileSync } from "node:fs";
 import { collectProfiles } from "@trireme/telemetry";
 import { Command } from "commander";
-import { cliError } from "../../errors/problem.ts";
-import { requireControl } from "../../local/guards.ts";
-import { readCluster } from "../../local/state.ts";
-import { statusOf } from "../../local/status.ts";
-import { createProgress } from "../../progress.ts";
+import { cliError } from "../../shared/errors/problem.ts";
+import { requireControl } from "../../lab/local/guards.ts";
+import { readCluster } from "../../lab/local/state.ts";
+import { statusOf } from "../../lab/local/status.ts";
+import { createProgress } from "../../shared/progress.ts";
 import { type ClusterOption, count, withCluster } from "../options/cluster-option.ts";
 
 const PROFILED = ["store", "control", "agent", "dns"];

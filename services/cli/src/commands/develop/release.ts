@@ -3,12 +3,12 @@ import { join, resolve } from "node:path";
 import { VERSION } from "@trireme/base";
 import { tryProgramSync } from "@trireme/system";
 import { Command, InvalidArgumentError, Option } from "commander";
-import { renderManPage } from "../../completion/man-page.ts";
+import { renderManPage } from "../../shared/completion/man-page.ts";
 import { fullHelp } from "../help.ts";
-import { cliError } from "../../errors/problem.ts";
-import { repoRoot } from "../../machine/programs.ts";
-import { createProgress } from "../../progress.ts";
-import { installPrograms } from "../../setup/install.ts";
+import { cliError } from "../../shared/errors/problem.ts";
+import { repoRoot } from "../../shared/host/programs.ts";
+import { createProgress } from "../../shared/progress.ts";
+import { installPrograms } from "../../checkout/install.ts";
 
 const ARCHITECTURES = ["amd64", "arm64"];
 

@@ -1,13 +1,13 @@
 import { PODS } from "@trireme/api";
 import { Command } from "commander";
 import { isMember } from "@trireme/contracts";
-import { ignoreNotFound } from "../../access/access.ts";
-import { cliError } from "../../errors/problem.ts";
-import { printNote } from "../../objects/output.ts";
-import { type Target, findResource, podsOf, resolveOne } from "../../objects/resolve.ts";
-import { type Scope, narrowed } from "../../objects/scope.ts";
-import { type ContainerOptions, chooseContainer, isRunning } from "../../pods/containers.ts";
-import { download, upload } from "../../pods/copy.ts";
+import { ignoreNotFound } from "../../shared/access/access.ts";
+import { cliError } from "../../shared/errors/problem.ts";
+import { printNote } from "../../kubectl/objects/output.ts";
+import { type Target, findResource, podsOf, resolveOne } from "../../kubectl/objects/resolve.ts";
+import { type Scope, narrowed } from "../../kubectl/objects/scope.ts";
+import { type ContainerOptions, chooseContainer, isRunning } from "../../kubectl/pods/containers.ts";
+import { download, upload } from "../../kubectl/pods/copy.ts";
 import { withContainer } from "../options/container-options.ts";
 import { type ScopeOptions, inScope, withScope } from "../options/scope-options.ts";
 

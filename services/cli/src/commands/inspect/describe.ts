@@ -1,12 +1,12 @@
 import { EVENTS, type Event, PODS } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
 import { Command } from "commander";
-import { describeObject, describeTable } from "../../objects/describe.ts";
-import { eventRows, isAbout, isAboutDependent, sortEvents } from "../../objects/events.ts";
-import { printNote } from "../../objects/output.ts";
-import { type Target, podsOf, resolveAll } from "../../objects/resolve.ts";
-import { ignoreForbidden } from "../../objects/scope.ts";
-import { rowsOf } from "../../objects/tables.ts";
+import { describeObject, describeTable } from "../../kubectl/objects/describe.ts";
+import { eventRows, isAbout, isAboutDependent, sortEvents } from "../../kubectl/objects/events.ts";
+import { printNote } from "../../kubectl/objects/output.ts";
+import { type Target, podsOf, resolveAll } from "../../kubectl/objects/resolve.ts";
+import { ignoreForbidden } from "../../kubectl/objects/scope.ts";
+import { rowsOf } from "../../kubectl/objects/tables.ts";
 import { type ScopeOptions, inScope, withScope } from "../options/scope-options.ts";
 
 export function describeCommand(): Command {

@@ -1,9 +1,9 @@
 import { EVENTS, type Event } from "@trireme/api";
 import { Command, InvalidArgumentError, Option } from "commander";
-import { parseMoment } from "../../access/duration.ts";
-import { eventsSince } from "../../history/events.ts";
-import { eventRows, isAbout, isAboutDependent, sortEvents } from "../../objects/events.ts";
-import { follow } from "../../objects/follow.ts";
+import { parseMoment } from "../../shared/access/duration.ts";
+import { eventsSince } from "../../kubectl/history/events.ts";
+import { eventRows, isAbout, isAboutDependent, sortEvents } from "../../kubectl/objects/events.ts";
+import { follow } from "../../kubectl/objects/follow.ts";
 import {
   type OutputOptions,
   formatObjects,
@@ -12,9 +12,9 @@ import {
   outputOption,
   printNote,
   rowPrinter,
-} from "../../objects/output.ts";
-import { parseReferences, resolveAll } from "../../objects/resolve.ts";
-import { type Scope, listIn, namespacesOf, needsNamespaceColumn } from "../../objects/scope.ts";
+} from "../../kubectl/objects/output.ts";
+import { parseReferences, resolveAll } from "../../kubectl/objects/resolve.ts";
+import { type Scope, listIn, namespacesOf, needsNamespaceColumn } from "../../kubectl/objects/scope.ts";
 import { type ScopeOptions, inScope, withScope } from "../options/scope-options.ts";
 
 interface EventsOptions extends ScopeOptions, OutputOptions {

@@ -1,8 +1,8 @@
 import { Command } from "commander";
 import { EXEC_USER } from "@trireme/contracts";
-import { resolveOne } from "../../objects/resolve.ts";
-import { type ContainerOptions, chooseContainer } from "../../pods/containers.ts";
-import { exec, standardStreams } from "../../pods/exec.ts";
+import { resolveOne } from "../../kubectl/objects/resolve.ts";
+import { type ContainerOptions, chooseContainer } from "../../kubectl/pods/containers.ts";
+import { exec, standardStreams } from "../../kubectl/pods/exec.ts";
 import {
   type ProcessOptions,
   commandLineOf,
@@ -13,7 +13,7 @@ import {
 } from "../options/container-options.ts";
 import { type ScopeOptions, inScope, withScope } from "../options/scope-options.ts";
 import { collect } from "../options/cluster-option.ts";
-import { readProject } from "../../compose/read.ts";
+import { readProject } from "../../shared/compose/read.ts";
 
 const HELP = `
 Examples:

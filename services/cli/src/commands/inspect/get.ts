@@ -1,11 +1,11 @@
 import type { KubeObject } from "@trireme/api";
 import { hasCode } from "@trireme/base";
 import { Command, Option } from "commander";
-import { parseMoment } from "../../access/duration.ts";
-import { cliError } from "../../errors/problem.ts";
-import { objectsAt } from "../../history/past.ts";
-import { follow } from "../../objects/follow.ts";
-import { compilePath } from "../../objects/json-template.ts";
+import { parseMoment } from "../../shared/access/duration.ts";
+import { cliError } from "../../shared/errors/problem.ts";
+import { objectsAt } from "../../kubectl/history/past.ts";
+import { follow } from "../../kubectl/objects/follow.ts";
+import { compilePath } from "../../kubectl/objects/json-template.ts";
 import {
   type OutputOptions,
   formatObjects,
@@ -15,10 +15,10 @@ import {
   outputOption,
   printNote,
   rowPrinter,
-} from "../../objects/output.ts";
-import { type Reference, type Target, parseReferences, resolveReference } from "../../objects/resolve.ts";
-import type { Scope } from "../../objects/scope.ts";
-import { type Columns, rowsOf } from "../../objects/tables.ts";
+} from "../../kubectl/objects/output.ts";
+import { type Reference, type Target, parseReferences, resolveReference } from "../../kubectl/objects/resolve.ts";
+import type { Scope } from "../../kubectl/objects/scope.ts";
+import { type Columns, rowsOf } from "../../kubectl/objects/tables.ts";
 import { type ScopeOptions, inScope, withScope } from "../options/scope-options.ts";
 
 interface GetOptions extends ScopeOptions, OutputOptions {

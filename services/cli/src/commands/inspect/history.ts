@@ -17,12 +17,12 @@ import {
 } from "@trireme/history";
 import { awaitRequest, awaitRestore } from "@trireme/operations";
 import { Command, Option } from "commander";
-import { ignoreNotFound } from "../../access/access.ts";
-import { currentCommand } from "../../access/command.ts";
-import { parseMoment } from "../../access/duration.ts";
-import { painter } from "../../colour.ts";
-import { problemsOf } from "../../errors/classify.ts";
-import { CliError, cliError } from "../../errors/problem.ts";
+import { ignoreNotFound } from "../../shared/access/access.ts";
+import { currentCommand } from "../../shared/access/command.ts";
+import { parseMoment } from "../../shared/access/duration.ts";
+import { painter } from "../../shared/colour.ts";
+import { problemsOf } from "../../shared/errors/classify.ts";
+import { CliError, cliError } from "../../shared/errors/problem.ts";
 import {
   type DiffStyle,
   commandRows,
@@ -30,12 +30,12 @@ import {
   formatDifference,
   formatUndo,
   shownUser,
-} from "../../history/format.ts";
-import { changesOf, isChangeId, searchedNamespace, sender, withRestores } from "../../history/query.ts";
-import { selectChange } from "../../history/select.ts";
-import { formatRows, printLine, printNote } from "../../objects/output.ts";
-import { type Scope, ignoreForbidden } from "../../objects/scope.ts";
-import { followRelease } from "../../project/release.ts";
+} from "../../kubectl/history/format.ts";
+import { changesOf, isChangeId, searchedNamespace, sender, withRestores } from "../../kubectl/history/query.ts";
+import { selectChange } from "../../kubectl/history/select.ts";
+import { formatRows, printLine, printNote } from "../../kubectl/objects/output.ts";
+import { type Scope, ignoreForbidden } from "../../kubectl/objects/scope.ts";
+import { followRelease } from "../../projects/project/release.ts";
 import { count } from "../options/cluster-option.ts";
 import { confirm } from "../options/confirm.ts";
 import { type ScopeOptions, inScope, withScope } from "../options/scope-options.ts";

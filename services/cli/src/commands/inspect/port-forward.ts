@@ -1,9 +1,9 @@
 import { isIPv6 } from "node:net";
 import { Command } from "commander";
-import { printLine } from "../../objects/output.ts";
-import { resolveOne } from "../../objects/resolve.ts";
-import { choosePod } from "../../pods/containers.ts";
-import { forwardPort, parseMapping, portOf } from "../../pods/port-forward.ts";
+import { printLine } from "../../kubectl/objects/output.ts";
+import { resolveOne } from "../../kubectl/objects/resolve.ts";
+import { choosePod } from "../../kubectl/pods/containers.ts";
+import { forwardPort, parseMapping, portOf } from "../../kubectl/pods/port-forward.ts";
 import { type ScopeOptions, inScope, withScope } from "../options/scope-options.ts";
 
 export function portForwardCommand(): Command {

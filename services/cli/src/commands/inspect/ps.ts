@@ -14,9 +14,9 @@ import {
 } from "@trireme/api";
 import { isCopying, isMember, isPrimary, isStopped } from "@trireme/contracts";
 import { Command } from "commander";
-import { readProblems } from "../../access/verdict.ts";
-import { painter } from "../../colour.ts";
-import { podUrls } from "../../manifests/pod-urls.ts";
+import { readProblems } from "../../shared/access/verdict.ts";
+import { painter } from "../../shared/colour.ts";
+import { podUrls } from "../../kubectl/manifests/pod-urls.ts";
 import {
   type OutputOptions,
   formatObjects,
@@ -25,10 +25,10 @@ import {
   outputOption,
   printLine,
   printNote,
-} from "../../objects/output.ts";
-import { listWorkloads, selectPods } from "../../objects/resolve.ts";
-import { type Scope, ignoreForbidden, listIn, narrowed, needsNamespaceColumn } from "../../objects/scope.ts";
-import { isRunning } from "../../pods/containers.ts";
+} from "../../kubectl/objects/output.ts";
+import { listWorkloads, selectPods } from "../../kubectl/objects/resolve.ts";
+import { type Scope, ignoreForbidden, listIn, narrowed, needsNamespaceColumn } from "../../kubectl/objects/scope.ts";
+import { isRunning } from "../../kubectl/pods/containers.ts";
 import { type ScopeOptions, inScope, withScope } from "../options/scope-options.ts";
 
 interface PsOptions extends ScopeOptions, OutputOptions {

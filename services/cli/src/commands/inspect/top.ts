@@ -11,12 +11,12 @@ import {
 } from "@trireme/api";
 import { errorFrom, sleep } from "@trireme/base";
 import { Command, Option } from "commander";
-import { isTerminal } from "../../colour.ts";
-import { cliError } from "../../errors/problem.ts";
-import { MAX_FAILURES, isTransient } from "../../objects/follow.ts";
-import { type OutputOptions, formatObjects, formatRows, isTable, outputOption } from "../../objects/output.ts";
-import { type Target, selectPods } from "../../objects/resolve.ts";
-import { type Scope, listIn, needsNamespaceColumn } from "../../objects/scope.ts";
+import { isTerminal } from "../../shared/colour.ts";
+import { cliError } from "../../shared/errors/problem.ts";
+import { MAX_FAILURES, isTransient } from "../../kubectl/objects/follow.ts";
+import { type OutputOptions, formatObjects, formatRows, isTable, outputOption } from "../../kubectl/objects/output.ts";
+import { type Target, selectPods } from "../../kubectl/objects/resolve.ts";
+import { type Scope, listIn, needsNamespaceColumn } from "../../kubectl/objects/scope.ts";
 import { type ScopeOptions, inScope, withScope } from "../options/scope-options.ts";
 
 const REFRESH_MS = 2000;

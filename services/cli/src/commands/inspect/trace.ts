@@ -1,14 +1,14 @@
 import { randomBytes } from "node:crypto";
 import { TriremeError } from "@trireme/base";
 import { Command, Option } from "commander";
-import { deadlineAfter } from "../../access/duration.ts";
-import { cliError } from "../../errors/problem.ts";
-import { printNote } from "../../objects/output.ts";
-import { nameOf, resolveOne } from "../../objects/resolve.ts";
-import { hasRollouts, restartRollout } from "../../objects/rollout.ts";
-import type { Scope } from "../../objects/scope.ts";
-import { formatWaterfall, toOtlp } from "../../trace/format.ts";
-import { recordRollout } from "../../trace/record.ts";
+import { deadlineAfter } from "../../shared/access/duration.ts";
+import { cliError } from "../../shared/errors/problem.ts";
+import { printNote } from "../../kubectl/objects/output.ts";
+import { nameOf, resolveOne } from "../../kubectl/objects/resolve.ts";
+import { hasRollouts, restartRollout } from "../../kubectl/objects/rollout.ts";
+import type { Scope } from "../../kubectl/objects/scope.ts";
+import { formatWaterfall, toOtlp } from "../../kubectl/trace/format.ts";
+import { recordRollout } from "../../kubectl/trace/record.ts";
 import { type ScopeOptions, inScope, withScope } from "../options/scope-options.ts";
 
 interface TraceOptions extends ScopeOptions {

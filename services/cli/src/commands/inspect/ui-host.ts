@@ -14,10 +14,10 @@ import { pollUntil, sleep } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import { SETTINGS_CONFIGMAP, WEB_INGRESS, clusterSettings, webHostOf, webIngress } from "@trireme/contracts";
 import { certifiesHost } from "@trireme/pki";
-import { ignoreNotFound } from "../../access/access.ts";
-import { cliError } from "../../errors/problem.ts";
-import { printNote } from "../../objects/output.ts";
-import { createProgress } from "../../progress.ts";
+import { ignoreNotFound } from "../../shared/access/access.ts";
+import { cliError } from "../../shared/errors/problem.ts";
+import { printNote } from "../../kubectl/objects/output.ts";
+import { createProgress } from "../../shared/progress.ts";
 
 const { namespace, name } = WEB_INGRESS;
 const CERTIFICATE_TIMEOUT_MS = 150_000;

@@ -1,9 +1,9 @@
 import { LOGIN_CODES_PATH, type LoginCode, UI_PATH } from "@trireme/contracts";
 import { Command } from "commander";
-import { isTunnel } from "../../access/ssh-tunnel.ts";
-import { plainLine } from "../../colour.ts";
-import { parseResponse } from "../../local/api.ts";
-import { printLine, printNote } from "../../objects/output.ts";
+import { isTunnel } from "../../shared/access/ssh-tunnel.ts";
+import { plainLine } from "../../shared/colour.ts";
+import { parseResponse } from "../../lab/local/api.ts";
+import { printLine, printNote } from "../../kubectl/objects/output.ts";
 import { type AccessOptions, withAccess, withClient } from "../options/access-options.ts";
 import { openBrowser } from "./open.ts";
 import { disableWebHost, enableWebHost } from "./ui-host.ts";

@@ -5,14 +5,14 @@ import { type Diagnosis, type Fix, diagnose, gatherFacts, nodesToCheck, withNetw
 import type { NetworkCheck } from "@trireme/contracts";
 import type { PodQuery } from "@trireme/history";
 import { Command, Option } from "commander";
-import { readProblems } from "../../access/verdict.ts";
-import { type Paint, painter, plainLine, printable } from "../../colour.ts";
-import { checkNodeNetwork } from "../../doctor/network.ts";
-import { formatYaml, printNote } from "../../objects/output.ts";
-import { type Target, listWorkloads } from "../../objects/resolve.ts";
-import { listIn } from "../../objects/scope.ts";
-import { type MissingName, podQueryOf, resolvePresentAndPast } from "../../pods/past-pods.ts";
-import { type Failure, formatFailure, latestFailure } from "../../pods/post-mortems.ts";
+import { readProblems } from "../../shared/access/verdict.ts";
+import { type Paint, painter, plainLine, printable } from "../../shared/colour.ts";
+import { checkNodeNetwork } from "../../shared/doctor/network.ts";
+import { formatYaml, printNote } from "../../kubectl/objects/output.ts";
+import { type Target, listWorkloads } from "../../kubectl/objects/resolve.ts";
+import { listIn } from "../../kubectl/objects/scope.ts";
+import { type MissingName, podQueryOf, resolvePresentAndPast } from "../../kubectl/pods/past-pods.ts";
+import { type Failure, formatFailure, latestFailure } from "../../kubectl/pods/post-mortems.ts";
 import { type ScopeOptions, inScope, withScope } from "../options/scope-options.ts";
 
 const LOG_LINES = 5;

@@ -1,9 +1,9 @@
 import { Command, InvalidArgumentError, Option } from "commander";
-import { parseDuration } from "../../access/duration.ts";
-import { addHost } from "../../local/choose-plan.ts";
-import { type ClusterPlan, type HostPlan, hostOf } from "../../local/cluster-plan.ts";
-import { requireControl, requireNamespaces, withClusterLock } from "../../local/guards.ts";
-import { execOn } from "../../local/host-exec.ts";
+import { parseDuration } from "../../shared/access/duration.ts";
+import { addHost } from "../../lab/local/choose-plan.ts";
+import { type ClusterPlan, type HostPlan, hostOf } from "../../lab/local/cluster-plan.ts";
+import { requireControl, requireNamespaces, withClusterLock } from "../../lab/local/guards.ts";
+import { execOn } from "../../lab/local/host-exec.ts";
 import {
   breakDisk,
   corruptFile,
@@ -14,11 +14,11 @@ import {
   signalHost,
   silence,
   skewClock,
-} from "../../local/host-faults.ts";
-import { killHost, reportStores, startHost } from "../../local/hosts.ts";
-import { readCluster } from "../../local/state.ts";
-import { rejectOldCluster } from "../../machine/old-cluster.ts";
-import { SHUTDOWN_SECONDS, shutDownPods } from "../../machine/shutdown.ts";
+} from "../../lab/local/host-faults.ts";
+import { killHost, reportStores, startHost } from "../../lab/local/hosts.ts";
+import { readCluster } from "../../lab/local/state.ts";
+import { rejectOldCluster } from "../../shared/host/old-cluster.ts";
+import { SHUTDOWN_SECONDS, shutDownPods } from "../../shared/host/shutdown.ts";
 import { type ClusterOption, collect, withCluster } from "../options/cluster-option.ts";
 
 interface Options extends ClusterOption {

@@ -2,11 +2,11 @@ import { readFileSync } from "node:fs";
 import { loadKubeconfig } from "@trireme/client";
 import { programError, tryProgramSync } from "@trireme/system";
 import { Command, Option } from "commander";
-import { exportKubeconfig, renewOnServer } from "../../access/export-kubeconfig.ts";
-import { mergeIntoFiles } from "../../access/merge-kubeconfig.ts";
-import { kubeconfigPath } from "../../local/cluster-plan.ts";
-import { renewAdministrator } from "../../local/identities.ts";
-import { STATE_ROOT, findCluster, readCluster } from "../../local/state.ts";
+import { exportKubeconfig, renewOnServer } from "../../shared/access/export-kubeconfig.ts";
+import { mergeIntoFiles } from "../../shared/access/merge-kubeconfig.ts";
+import { kubeconfigPath } from "../../lab/local/cluster-plan.ts";
+import { renewAdministrator } from "../../lab/local/identities.ts";
+import { STATE_ROOT, findCluster, readCluster } from "../../lab/local/state.ts";
 import { isServer, kubeconfigFiles } from "../options/access-options.ts";
 import {
   type ClusterOption,

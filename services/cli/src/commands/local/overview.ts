@@ -1,10 +1,10 @@
 /** The projects and the machines in the text of `tri status`. */
 import { HEALTHREPORTS, type HealthReport, PODS, type Pod } from "@trireme/api";
 import { verdictOf } from "@trireme/health";
-import type { Access } from "../../access/access.ts";
-import { podUrls } from "../../manifests/pod-urls.ts";
-import { createScope, listIn } from "../../objects/scope.ts";
-import { formatTable } from "../../table.ts";
+import type { Access } from "../../shared/access/access.ts";
+import { podUrls } from "../../kubectl/manifests/pod-urls.ts";
+import { createScope, listIn } from "../../kubectl/objects/scope.ts";
+import { formatTable } from "../../shared/table.ts";
 
 const MAX_URLS = 3;
 /** Of more machines, only those with a remark are named. */

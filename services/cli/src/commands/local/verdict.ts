@@ -1,10 +1,10 @@
 import { type Problem, type Verdict, CLUSTER_NAMESPACE, serverOf, unknownVerdict } from "@trireme/health";
 import { PORTS } from "@trireme/machine";
-import { readOutage, readVerdict } from "../../access/verdict.ts";
-import { isMember } from "../../doctor/quorum.ts";
-import { adminAccess, tryGetText, withAdminClient } from "../../local/api.ts";
-import { type ClusterPlan, type HostPlan, isIsolated } from "../../local/cluster-plan.ts";
-import { hostPid } from "../../local/keeper.ts";
+import { readOutage, readVerdict } from "../../shared/access/verdict.ts";
+import { isMember } from "../../shared/doctor/quorum.ts";
+import { adminAccess, tryGetText, withAdminClient } from "../../lab/local/api.ts";
+import { type ClusterPlan, type HostPlan, isIsolated } from "../../lab/local/cluster-plan.ts";
+import { hostPid } from "../../lab/local/keeper.ts";
 
 /** How long the API of a local cluster may take to respond. */
 const API_TIMEOUT_MS = 5_000;

@@ -4,10 +4,10 @@ import type { ApiClient } from "@trireme/client";
 import { type DrainEvent, type DrainOptions, drainNode, podsToDrain, setUnschedulable } from "@trireme/controller";
 import { isMember, isPrimary } from "@trireme/contracts";
 import { Command, InvalidArgumentError, Option } from "commander";
-import { parseDuration } from "../../access/duration.ts";
-import { CliError, cliError } from "../../errors/problem.ts";
-import { formatForecast } from "../../forecast/format.ts";
-import { runForecast } from "../../forecast/run.ts";
+import { parseDuration } from "../../shared/access/duration.ts";
+import { CliError, cliError } from "../../shared/errors/problem.ts";
+import { formatForecast } from "../../admin/forecast/format.ts";
+import { runForecast } from "../../admin/forecast/run.ts";
 import { type AccessOptions, withAccess, withClient } from "../options/access-options.ts";
 
 export interface NodeOptions extends AccessOptions {

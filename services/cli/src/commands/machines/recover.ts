@@ -12,20 +12,20 @@ import {
 } from "@trireme/machine";
 import { replaceFileSync, runProgram } from "@trireme/system";
 import { Command } from "commander";
-import { describeRecovery, finishRecovery, isRecovered, recoverServer, serversIn } from "../../backup/recover.ts";
-import { newestServer, withStoreFiles } from "../../backup/store-files.ts";
-import { dataDirFlag } from "../../doctor/installation-checks.ts";
-import { isMember, probeMembers } from "../../doctor/quorum.ts";
-import { requireReadableDataDir } from "../../doctor/root.ts";
-import { cliError } from "../../errors/problem.ts";
-import { requireControl, withClusterLock } from "../../local/guards.ts";
-import { killHost, startHost } from "../../local/hosts.ts";
-import { hostPid, prepareHosts } from "../../local/keeper.ts";
-import { STATE_ROOT, clusterNames, readCluster } from "../../local/state.ts";
-import { installedUnit, runningUnit } from "../../machine/install.ts";
-import { rejectOldCluster } from "../../machine/old-cluster.ts";
-import { findPrograms } from "../../machine/programs.ts";
-import { type Progress, createProgress } from "../../progress.ts";
+import { describeRecovery, finishRecovery, isRecovered, recoverServer, serversIn } from "../../admin/backup/recover.ts";
+import { newestServer, withStoreFiles } from "../../admin/backup/store-files.ts";
+import { dataDirFlag } from "../../shared/doctor/installation-checks.ts";
+import { isMember, probeMembers } from "../../shared/doctor/quorum.ts";
+import { requireReadableDataDir } from "../../shared/doctor/root.ts";
+import { cliError } from "../../shared/errors/problem.ts";
+import { requireControl, withClusterLock } from "../../lab/local/guards.ts";
+import { killHost, startHost } from "../../lab/local/hosts.ts";
+import { hostPid, prepareHosts } from "../../lab/local/keeper.ts";
+import { STATE_ROOT, clusterNames, readCluster } from "../../lab/local/state.ts";
+import { installedUnit, runningUnit } from "../../admin/machine/install.ts";
+import { rejectOldCluster } from "../../shared/host/old-cluster.ts";
+import { findPrograms } from "../../shared/host/programs.ts";
+import { type Progress, createProgress } from "../../shared/progress.ts";
 import { confirm } from "../options/confirm.ts";
 
 const HELP = `

@@ -1,9 +1,9 @@
 import { TriremeError } from "@trireme/base";
 import { knownServers, readHostFile } from "@trireme/machine";
 import { Command } from "commander";
-import { removeNode, removeServer } from "../../access/remove.ts";
-import { createProgress } from "../../progress.ts";
-import { recoverNode } from "../../recovery/node.ts";
+import { removeNode, removeServer } from "../../shared/access/remove.ts";
+import { createProgress } from "../../shared/progress.ts";
+import { recoverNode } from "../../admin/recovery/node.ts";
 import { type AccessOptions, withAccess, asAdministrator, isServer } from "../options/access-options.ts";
 import { confirm } from "../options/confirm.ts";
 import { shutdownCommand } from "./machine.ts";

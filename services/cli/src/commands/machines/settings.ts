@@ -2,10 +2,10 @@ import { CONFIGMAPS, type ConfigMap, closest } from "@trireme/api";
 import { ownValue } from "@trireme/base";
 import { CLUSTER_SETTINGS, SETTINGS_CONFIGMAP, describeSetting } from "@trireme/contracts";
 import { Command } from "commander";
-import { plainLine } from "../../colour.ts";
-import { cliError } from "../../errors/problem.ts";
-import { printLine } from "../../objects/output.ts";
-import { formatTable } from "../../table.ts";
+import { plainLine } from "../../shared/colour.ts";
+import { cliError } from "../../shared/errors/problem.ts";
+import { printLine } from "../../kubectl/objects/output.ts";
+import { formatTable } from "../../shared/table.ts";
 import { type AccessOptions, withAccess, withClient } from "../options/access-options.ts";
 
 type Key = keyof typeof CLUSTER_SETTINGS;

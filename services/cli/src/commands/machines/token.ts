@@ -2,7 +2,7 @@ import { isIPv4 } from "node:net";
 import { TriremeError } from "@trireme/base";
 import type { HostRole } from "@trireme/pki";
 import { Command, Option } from "commander";
-import { parseDuration } from "../../access/duration.ts";
+import { parseDuration } from "../../shared/access/duration.ts";
 import {
   type TokenGrants,
   type TokenRow,
@@ -10,7 +10,7 @@ import {
   createToken,
   listTokens,
   revokeToken,
-} from "../../access/tokens.ts";
+} from "../../shared/access/tokens.ts";
 import { type AccessOptions, withAccess, asAdministrator } from "../options/access-options.ts";
 
 export function tokenCommand(): Command {

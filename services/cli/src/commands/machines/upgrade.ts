@@ -11,23 +11,23 @@ import {
 } from "@trireme/machine";
 import { TriremeError } from "@trireme/base";
 import { Command } from "commander";
-import { requireRootFor } from "../../doctor/root.ts";
-import { requireControl, withClusterLock } from "../../local/guards.ts";
-import { keeperPid } from "../../local/keeper.ts";
-import { STATE_ROOT, findCluster, readCluster } from "../../local/state.ts";
-import { upgrade } from "../../local/upgrade.ts";
-import { restartSupervisor, updateUnits } from "../../machine/install.ts";
-import { installRelease } from "../../machine/install-release.ts";
-import { findPrograms } from "../../machine/programs.ts";
-import { installedRelease } from "../../machine/release.ts";
-import { installedEnvironment } from "../../service-settings.ts";
-import { rejectOldCluster } from "../../machine/old-cluster.ts";
-import { upgradeHost } from "../../machine/upgrade-host.ts";
-import { createProgress } from "../../progress.ts";
+import { requireRootFor } from "../../shared/doctor/root.ts";
+import { requireControl, withClusterLock } from "../../lab/local/guards.ts";
+import { keeperPid } from "../../lab/local/keeper.ts";
+import { STATE_ROOT, findCluster, readCluster } from "../../lab/local/state.ts";
+import { upgrade } from "../../lab/local/upgrade.ts";
+import { restartSupervisor, updateUnits } from "../../admin/machine/install.ts";
+import { installRelease } from "../../admin/machine/install-release.ts";
+import { findPrograms } from "../../shared/host/programs.ts";
+import { installedRelease } from "../../shared/host/release.ts";
+import { installedEnvironment } from "../../shared/service-settings.ts";
+import { rejectOldCluster } from "../../shared/host/old-cluster.ts";
+import { upgradeHost } from "../../shared/host/upgrade-host.ts";
+import { createProgress } from "../../shared/progress.ts";
 import { type ClusterOption, withCluster, dataDirOption } from "../options/cluster-option.ts";
 import { cgroupOption } from "./machine.ts";
-import { ensureBuilt } from "../../setup/checkout.ts";
-import { provideRuntime } from "../../setup/runtime.ts";
+import { ensureBuilt } from "../../checkout/checkout.ts";
+import { provideRuntime } from "../../checkout/runtime.ts";
 
 const HELP = `
 With FILE, an archive or a .deb, that release is installed first. Processes that are older than the

@@ -5,15 +5,15 @@ import { hasCode } from "@trireme/base";
 import { type Kubeconfig, clusterOfContext, contextSettings, loadKubeconfig } from "@trireme/client";
 import { sharedFolderOf } from "@trireme/pki";
 import { type Command, Option } from "commander";
-import { type Access, createAccess } from "../../access/access.ts";
-import { chooseCluster } from "../../access/choose-cluster.ts";
-import { contextServers, failoverAddresses } from "../../access/context-servers.ts";
-import { serverAccess } from "../../access/server-access.ts";
-import { requireReadableDataDir } from "../../doctor/root.ts";
-import { problemsOf } from "../../errors/classify.ts";
-import { CliError, cliError } from "../../errors/problem.ts";
-import { adminAccess, localClusterAt } from "../../local/api.ts";
-import { clusterFile, readCluster, requireReadable } from "../../local/state.ts";
+import { type Access, createAccess } from "../../shared/access/access.ts";
+import { chooseCluster } from "../../shared/access/choose-cluster.ts";
+import { contextServers, failoverAddresses } from "../../shared/access/context-servers.ts";
+import { serverAccess } from "../../shared/access/server-access.ts";
+import { requireReadableDataDir } from "../../shared/doctor/root.ts";
+import { problemsOf } from "../../shared/errors/classify.ts";
+import { CliError, cliError } from "../../shared/errors/problem.ts";
+import { adminAccess, localClusterAt } from "../../lab/local/api.ts";
+import { clusterFile, readCluster, requireReadable } from "../../lab/local/state.ts";
 import { type DataDirOption, dataDirOption, hasCustomDataDir } from "./cluster-option.ts";
 
 /** Sources of credentials: a kubeconfig, a local cluster or a server's data directory. */

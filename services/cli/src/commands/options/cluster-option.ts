@@ -1,6 +1,6 @@
 import { DATA_DIR } from "@trireme/machine";
 import { type Command, InvalidArgumentError, Option } from "commander";
-import { defaultDataDir } from "../../service-settings.ts";
+import { defaultDataDir } from "../../shared/service-settings.ts";
 
 export interface ClusterOption {
   readonly cluster: string;

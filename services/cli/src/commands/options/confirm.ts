@@ -1,7 +1,7 @@
 import { createInterface } from "node:readline/promises";
 import type { RestorePlan } from "@trireme/operations";
-import { cliError } from "../../errors/problem.ts";
-import { printNote, printable } from "../../objects/output.ts";
+import { cliError } from "../../shared/errors/problem.ts";
+import { printNote, printable } from "../../kubectl/objects/output.ts";
 
 /** Prompts on a terminal. Returns false without one. */
 export async function prompt(question: string, byDefault = false): Promise<boolean> {

@@ -1,6 +1,6 @@
 import { type Command, Option } from "commander";
-import { printNote } from "../../objects/output.ts";
-import type { Interaction } from "../../pods/exec.ts";
+import { printNote } from "../../kubectl/objects/output.ts";
+import type { Interaction } from "../../kubectl/pods/exec.ts";
 import { collect, count } from "./cluster-option.ts";
 
 export interface ProcessOptions {

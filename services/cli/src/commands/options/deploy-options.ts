@@ -1,16 +1,16 @@
 import { type Command, Option } from "commander";
 import type { Conversion } from "@trireme/compose";
 import { DEFAULT_TIMEOUT_MS, skippedServices, withoutSkipped } from "@trireme/release";
-import type { Access } from "../../access/access.ts";
-import { parseDuration } from "../../access/duration.ts";
-import { announceAccess } from "../../compose/announce.ts";
-import { withComposeOptions } from "../../compose/read.ts";
-import { printReport } from "../../compose/report.ts";
-import { printLine } from "../../objects/output.ts";
-import type { Progress } from "../../progress.ts";
-import { deploy } from "../../project/deploy.ts";
-import { type StorageOptions, prepareDeploy } from "../../project/prepare.ts";
-import type { Source, SourceOptions } from "../../project/source.ts";
+import type { Access } from "../../shared/access/access.ts";
+import { parseDuration } from "../../shared/access/duration.ts";
+import { announceAccess } from "../../shared/compose/announce.ts";
+import { withComposeOptions } from "../../shared/compose/read.ts";
+import { printReport } from "../../shared/compose/report.ts";
+import { printLine } from "../../kubectl/objects/output.ts";
+import type { Progress } from "../../shared/progress.ts";
+import { deploy } from "../../projects/project/deploy.ts";
+import { type StorageOptions, prepareDeploy } from "../../projects/project/prepare.ts";
+import type { Source, SourceOptions } from "../../projects/project/source.ts";
 import { collect } from "./cluster-option.ts";
 import { withVerbose } from "./verbose.ts";
 

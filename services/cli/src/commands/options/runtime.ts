@@ -1,8 +1,8 @@
 import { existsSync } from "node:fs";
 import { keepsSystemRuntime, runtimeSetting } from "@trireme/machine";
 import type { Command } from "commander";
-import { STATE_ROOT } from "../../local/state.ts";
-import { useSystemRuntime } from "../../setup/runtime.ts";
+import { STATE_ROOT } from "../../lab/local/state.ts";
+import { useSystemRuntime } from "../../checkout/runtime.ts";
 
 /** Chooses the system's runtime if the machine or the local cluster of a command keeps it, and TRIREME_RUNTIME is unset. */
 export function recallRuntime(command: Command): void {

@@ -1,7 +1,7 @@
 import { dnsLabel } from "@trireme/compose";
 import type { Command } from "commander";
-import { cliError } from "../../errors/problem.ts";
-import { type Scope, type Selection, createScope } from "../../objects/scope.ts";
+import { cliError } from "../../shared/errors/problem.ts";
+import { type Scope, type Selection, createScope } from "../../kubectl/objects/scope.ts";
 import { type AccessOptions, withAccess, withClient } from "./access-options.ts";
 
 export type ScopeOptions = AccessOptions & Selection;

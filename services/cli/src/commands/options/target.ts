@@ -1,12 +1,12 @@
 /** The project and the cluster of `up` and `down`. */
 import { existsSync } from "node:fs";
 import { loadKubeconfig } from "@trireme/client";
-import { chooseCluster } from "../../access/choose-cluster.ts";
-import { projectFiles, requireProjectFiles } from "../../compose/read.ts";
-import { cliError } from "../../errors/problem.ts";
-import { localClusterAt } from "../../local/api.ts";
-import { STATE_ROOT, SYSTEM_STATE_ROOT } from "../../local/state.ts";
-import { printNote } from "../../objects/output.ts";
+import { chooseCluster } from "../../shared/access/choose-cluster.ts";
+import { projectFiles, requireProjectFiles } from "../../shared/compose/read.ts";
+import { cliError } from "../../shared/errors/problem.ts";
+import { localClusterAt } from "../../lab/local/api.ts";
+import { STATE_ROOT, SYSTEM_STATE_ROOT } from "../../lab/local/state.ts";
+import { printNote } from "../../kubectl/objects/output.ts";
 import { type AccessOptions, describeContext, isServer, kubeconfigFiles, selectsDataDir } from "./access-options.ts";
 
 export interface Target {

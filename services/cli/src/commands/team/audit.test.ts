@@ -4,7 +4,7 @@ import { auditCommand } from "./audit.ts";
 
 const mocks = vi.hoisted(() => ({ raw: vi.fn<ApiClient["raw"]>(), printNote: vi.fn<(note: string) => void>() }));
 vi.mock("@trireme/client", async (original) => ({ ...(await original<object>()), discoverResources: () => [] }));
-vi.mock("../../objects/output.ts", () => ({ printNote: mocks.printNote }));
+vi.mock("../../kubectl/objects/output.ts", () => ({ printNote: mocks.printNote }));
 vi.mock("../options/access-options.ts", () => ({
   withAccess: (command: unknown) => command,
   asAdministrator: (_: unknown, work: (access: object) => unknown) => work({ client: mocks }),

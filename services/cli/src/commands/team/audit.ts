@@ -2,11 +2,11 @@ import { errorFrom } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import { AUDIT_PATH, type AuditEvent, type AuditSearchResult, IMAGES_RESOURCE } from "@trireme/contracts";
 import { Command, Option } from "commander";
-import { parseMoment } from "../../access/duration.ts";
-import { parseResponse } from "../../local/api.ts";
-import { printNote } from "../../objects/output.ts";
-import { findResource } from "../../objects/resolve.ts";
-import { formatTable } from "../../table.ts";
+import { parseMoment } from "../../shared/access/duration.ts";
+import { parseResponse } from "../../lab/local/api.ts";
+import { printNote } from "../../kubectl/objects/output.ts";
+import { findResource } from "../../kubectl/objects/resolve.ts";
+import { formatTable } from "../../shared/table.ts";
 import { type AccessOptions, asAdministrator, withAccess } from "../options/access-options.ts";
 
 /** Longer than the server waits for the other servers. */

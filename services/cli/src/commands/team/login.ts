@@ -1,10 +1,10 @@
 import { PART_OF_LABEL } from "@trireme/contracts";
 import { Command, Option } from "commander";
-import { cliError } from "../../errors/problem.ts";
-import { printLine } from "../../objects/output.ts";
-import { registryName, removeLogin, storeLogin } from "../../project/logins.ts";
-import { promptHidden, readInput } from "../../stdin.ts";
-import { createNamespace } from "../../users/accounts.ts";
+import { cliError } from "../../shared/errors/problem.ts";
+import { printLine } from "../../kubectl/objects/output.ts";
+import { registryName, removeLogin, storeLogin } from "../../projects/project/logins.ts";
+import { promptHidden, readInput } from "../../shared/stdin.ts";
+import { createNamespace } from "../../admin/users/accounts.ts";
 import { withClient } from "../options/access-options.ts";
 import { type ScopeOptions, withScope } from "../options/scope-options.ts";
 import { projectOf } from "./secret.ts";

@@ -20,13 +20,13 @@ import {
   testChannel,
 } from "@trireme/contracts";
 import { Command } from "commander";
-import type { Access } from "../../access/access.ts";
-import { parseDuration } from "../../access/duration.ts";
-import { plainLine } from "../../colour.ts";
-import { CliError, type Problem, cliError } from "../../errors/problem.ts";
-import { formatRows, printLine, printNote } from "../../objects/output.ts";
-import { namedNamespace } from "../../objects/scope.ts";
-import { promptHidden, readInput } from "../../stdin.ts";
+import type { Access } from "../../shared/access/access.ts";
+import { parseDuration } from "../../shared/access/duration.ts";
+import { plainLine } from "../../shared/colour.ts";
+import { CliError, type Problem, cliError } from "../../shared/errors/problem.ts";
+import { formatRows, printLine, printNote } from "../../kubectl/objects/output.ts";
+import { namedNamespace } from "../../kubectl/objects/scope.ts";
+import { promptHidden, readInput } from "../../shared/stdin.ts";
 import { withClient } from "../options/access-options.ts";
 import { type ScopeOptions, withScope } from "../options/scope-options.ts";
 

@@ -3,12 +3,12 @@ import { dnsLabel, isReservedName } from "@trireme/compose";
 import { PART_OF_LABEL, copyMarkOf, hasBudget } from "@trireme/contracts";
 import { readCopyMark } from "@trireme/release";
 import { Command, InvalidArgumentError, Option } from "commander";
-import type { Access } from "../../access/access.ts";
-import { parseDuration } from "../../access/duration.ts";
-import { parseServer } from "../../access/export-kubeconfig.ts";
-import { cliError } from "../../errors/problem.ts";
-import { localClusterOf } from "../../local/api.ts";
-import { formatRows, formatYaml, printLine, printNote } from "../../objects/output.ts";
+import type { Access } from "../../shared/access/access.ts";
+import { parseDuration } from "../../shared/access/duration.ts";
+import { parseServer } from "../../shared/access/export-kubeconfig.ts";
+import { cliError } from "../../shared/errors/problem.ts";
+import { localClusterOf } from "../../lab/local/api.ts";
+import { formatRows, formatYaml, printLine, printNote } from "../../kubectl/objects/output.ts";
 import {
   ROLES,
   createNamespace,
@@ -18,7 +18,7 @@ import {
   listBindings,
   listUsers,
   removeUser,
-} from "../../users/accounts.ts";
+} from "../../admin/users/accounts.ts";
 import {
   type BudgetChange,
   budgetAnnotations,
@@ -27,11 +27,11 @@ import {
   parseCpus,
   parseSize,
   readUsage,
-} from "../../users/budget.ts";
-import { printCredentials, revokeCredentials, revokedAccounts } from "../../users/credentials.ts";
-import { readEndpoint, userKubeconfig } from "../../users/kubeconfig.ts";
-import { annotate, limitProject, olderPodsNote } from "../../users/limits.ts";
-import { enforceBaseline } from "../../users/pod-security.ts";
+} from "../../admin/users/budget.ts";
+import { printCredentials, revokeCredentials, revokedAccounts } from "../../admin/users/credentials.ts";
+import { readEndpoint, userKubeconfig } from "../../admin/users/kubeconfig.ts";
+import { annotate, limitProject, olderPodsNote } from "../../admin/users/limits.ts";
+import { enforceBaseline } from "../../admin/users/pod-security.ts";
 import { type AccessOptions, asAdministrator, isServer, withAccess } from "../options/access-options.ts";
 
 interface UserOptions extends AccessOptions {

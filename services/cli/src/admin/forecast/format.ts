@@ -1,0 +1,52 @@
+import type { Forecast } from "@trireme/controller";
+import { formatTable } from "../../shared/table.ts";
+
+export function formatForecast({ moves, unavailable, blocked, failures, warnings, seconds }: Forecast): string {
+  const pending = moves.flatMap((one) =>
+    one.pending === undefined ? [] : [`${one.workload} (${one.namespace}): ${one.pending}`],
+  );
+  const availability = unavailable.length === 0 ? " No workload would lose ready pods." : "";
+  return [
+    table(
+      "Pods",
+      ["NAMESPACE", "WORKLOAD", "POD", "FROM", "TO", "READY AFTER"],
+      moves.map((one) => [
+        ...[one.namespace, one.workload, one.pod ?? "<new>", one.from ?? "-"],
+        one.to ?? (one.pending === undefined ? "<not replaced>" : "<pending>"),
+        one.readyAfterSeconds === undefined ? "-" : duration(one.readyAfterSeconds),
+      ]),
+    ),
+    table(
+      "Availability",
+      ["NAMESPACE", "WORKLOAD", "FEWEST READY", "DEGRADED FOR", "DOWN FOR"],
+      unavailable.map((one) => [
+        ...[one.namespace, one.workload, `${one.lowestReady}/${one.ready}`, duration(one.degradedSeconds)],
+        one.lowestReady > 0 ? "-" : duration(one.downSeconds),
+      ]),
+    ),
+    table(
+      "Disruption budgets",
+      ["NAMESPACE", "POD", "BLOCKED FOR", "REASON"],
+      blocked.map((one) => [one.namespace, one.pod, duration(one.seconds), one.reason]),
+    ),
+    section("Pending", [...new Set(pending)]),
+    section("Warnings", warnings),
+    section("Failures", failures),
+    moves.length === 0 ? "No pod would move." : `The cluster would settle in about ${duration(seconds)}.`,
+    `${availability}\n`,
+  ].join("");
+}
+
+function table(title: string, header: readonly string[], rows: readonly (readonly string[])[]): string {
+  const text = formatTable([header, ...rows]);
+  return rows.length === 0 ? "" : section(title, text.trimEnd().split("\n"));
+}
+
+function section(title: string, lines: readonly string[]): string {
+  return lines.length === 0 ? "" : `${title}:\n${lines.map((line) => `  ${line}\n`).join("")}\n`;
+}
+
+function duration(seconds: number | null): string {
+  if (seconds === null) return "<indefinite>";
+  return seconds < 120 ? `${seconds}s` : `${Math.round(seconds / 60)}m`;
+}

@@ -1,0 +1,77 @@
+/** Chooses the runtime of a command, and downloads the pinned one into a checkout. See deploy/runtime/README.md. */
+import { existsSync, readFileSync, statSync, writeFileSync } from "node:fs";
+import { ignoringSync } from "@trireme/base";
+import { pinnedRuntime, runtimeFolders, runtimeSetting, searchPath } from "@trireme/machine";
+import { tryProgram } from "@trireme/system";
+import { cliError } from "../shared/errors/problem.ts";
+import { repoRoot } from "../shared/host/programs.ts";
+import type { Progress } from "../shared/progress.ts";
+import { maySetUp } from "./checkout.ts";
+
+/** A failed download is repeated only after this time, for other pins, or with TRIREME_RUNTIME=pinned. */
+const RETRY_AFTER_MS = 24 * 3_600_000;
+
+const USING_SYSTEM = "using the system's containerd, runc, CNI plugins and nats-server";
+
+interface Lock {
+  readonly npmPackages: { readonly "Linux x86_64": { readonly version: string } };
+  readonly [architecture: string]: unknown;
+}
+
+function readLock(): Lock {
+  return JSON.parse(readFileSync(`${repoRoot()}/deploy/runtime/lock.json`, "utf8")) as Lock;
+}
+
+/** Returns the version of Node that is pinned for Linux. */
+export function pinnedNodeVersion(): string {
+  return readLock().npmPackages["Linux x86_64"].version;
+}
+
+/** Makes this process and its children use the system's runtime. */
+export function useSystemRuntime(): void {
+  process.env.TRIREME_RUNTIME = "system";
+  process.env.PATH = searchPath();
+}
+
+/**
+ * Downloads the pinned runtime into a checkout, unless it is current or the system's is chosen. After a failure it
+ * prints one line, and keeps an earlier download or chooses the system's. It throws only with TRIREME_RUNTIME=pinned.
+ */
+export async function provideRuntime(progress: Progress): Promise<void> {
+  if (!maySetUp() || process.platform !== "linux") return;
+  if (runtimeSetting() === "system") return progress.note(`${USING_SYSTEM}; TRIREME_RUNTIME=pinned changes that`);
+  const reason = await download(progress);
+  process.env.PATH = searchPath();
+  if (reason === undefined) return;
+  if (pinnedRuntime() !== undefined) {
+    return progress.note(`using the runtime of an earlier download: ${reason}`);
+  }
+  if (runtimeSetting() === "pinned") {
+    throw cliError("download-failed", reason, {
+      place: "TRIREME_RUNTIME=pinned",
+      fix: "check the network, renew the pins with ./tri dev runtime, or unset the variable",
+    });
+  }
+  useSystemRuntime();
+  progress.note(`${USING_SYSTEM}: ${reason}`);
+}
+
+/** Returns why the checkout does not have the programs that its lock file pins. */
+async function download(progress: Progress): Promise<string | undefined> {
+  const [, folder] = runtimeFolders();
+  const pins = JSON.stringify(readLock()[process.arch.replace("x64", "amd64")]) as string | undefined;
+  if (pins === undefined) return `none are pinned for ${process.arch}`;
+  const read = (path: string): string => (existsSync(path) ? readFileSync(path, "utf8") : "");
+  if (read(`${folder}/pins.json`) === pins) return undefined;
+  const record = `${folder}.failed`;
+  const [failedPins, failure] = read(record).split("\n");
+  const isRecent = failedPins === pins && Date.now() - statSync(record).mtimeMs < RETRY_AFTER_MS;
+  if (isRecent && runtimeSetting() === undefined) return `${failure} (TRIREME_RUNTIME=pinned tries again)`;
+  const command = [process.execPath, `${repoRoot()}/deploy/runtime/fetch.ts`];
+  const { code, stderr } = await progress.step("download the pinned runtime", () => tryProgram(command));
+  if (code === 0) return undefined;
+  const reason = `failed to download the pinned runtime: ${stderr.trim().split("\n")[0] || `exit code ${code}`}`;
+  // In a checkout that this user cannot write, each attempt fails at once.
+  ignoringSync(["EACCES", "ENOENT", "ENOSPC", "EROFS"], () => writeFileSync(record, `${pins}\n${reason}`));
+  return reason;
+}

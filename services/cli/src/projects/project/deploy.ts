@@ -1,0 +1,251 @@
+import { randomUUID } from "node:crypto";
+import { chmodSync, statSync, writeFileSync } from "node:fs";
+import type { ProjectSpec } from "@trireme/api";
+import type { ApiClient } from "@trireme/client";
+import { isApplied } from "@trireme/compose";
+import { PATRONI_IMAGE } from "@trireme/contracts";
+import {
+  DEFAULT_TIMEOUT_MS,
+  type Plan,
+  type ReleaseRequest,
+  asApplied,
+  changesNothing,
+  createVolumes,
+  createsNamespace,
+  deletePulled,
+  encodeVersion,
+  isRepeated,
+  isRolledOut,
+  planRelease,
+  podSecurityProblems,
+  projectManifest,
+  specOf,
+  storeOf,
+  submitRelease,
+} from "@trireme/release";
+import type { Access } from "../../shared/access/access.ts";
+import { formatManifests } from "../../shared/compose/manifests.ts";
+import { CliError } from "../../shared/errors/problem.ts";
+import { defaultTarget, pushArchive } from "../images/push-archive.ts";
+import type { ImageArchive } from "../../shared/host/images.ts";
+import {
+  type Change,
+  applyChanges,
+  describeChange,
+  planChanges,
+  portOf,
+  retrying,
+} from "../../kubectl/manifests/apply.ts";
+import { certificateNote } from "../../kubectl/manifests/certificates.ts";
+import type { ManifestObject } from "../../kubectl/manifests/parse.ts";
+import { type ResolvedManifest, resolveManifests } from "../../kubectl/manifests/resolve.ts";
+import { publishedUrls, withAddresses } from "../../kubectl/manifests/urls.ts";
+import { printLine, printNote } from "../../kubectl/objects/output.ts";
+import { type Progress, progressMode } from "../../shared/progress.ts";
+import { ensureBuilt } from "../../checkout/checkout.ts";
+import { backupWarnings } from "../volumes/backup-notice.ts";
+import { type Fill, type FillOptions, fillVolumes, planFills, withPendingMark } from "./fill.ts";
+import { checkSharedMounts } from "./mounts.ts";
+import { type Planned, isProjectChange, printChanges, printUrls } from "./plan-output.ts";
+import { checkPorts } from "./ports.ts";
+import { waitForServices } from "./progress/wait.ts";
+import { followRelease, locatedProblem, submit } from "./release.ts";
+import { placeInFiles } from "./source.ts";
+import { outageWarnings, unchangedProject } from "./unchanged.ts";
+
+/** The desired state: manifests, a version of a compose project, or both. */
+export interface DesiredState {
+  readonly manifests: readonly ManifestObject[];
+  readonly request?: ReleaseRequest;
+  /** Whether the request has only some of the services of its file. */
+  readonly isPartial?: boolean;
+}
+
+export interface PlanOptions {
+  readonly namespace?: string | undefined;
+  /** Whether to delete the volumes that were removed from the compose file. */
+  readonly volumes?: boolean | undefined;
+  readonly progress: Progress;
+}
+
+export interface DeployOptions extends PlanOptions, FillOptions {
+  /** How long to wait for the services. Undefined skips the wait. */
+  readonly timeoutMs: number | undefined;
+  /** The timeout of a release in milliseconds, which also applies if the command does not wait. */
+  readonly timeout?: number;
+  /** The file to which the request for a release is written instead of the cluster. */
+  readonly export?: string | undefined;
+  /** If false, a failed release stays in place. */
+  readonly rollback?: boolean | undefined;
+  /** If false, no backup is taken before a changed task or database image. */
+  readonly backup?: boolean | undefined;
+}
+
+/** Pushes the images that were built from `images.ts` files. */
+export async function pushArchives(
+  { client, namespace }: Access,
+  archives: readonly ImageArchive[],
+  progress: Progress,
+): Promise<void> {
+  for (const { archive } of archives) {
+    await pushArchive(archive, undefined, await defaultTarget(client, () => namespace, progress), () => {});
+  }
+}
+
+/** Returns the changes that bring the cluster to the desired state, or throws if a check fails. Changes no service. */
+export async function planDeploy(
+  access: Access,
+  { manifests, request }: DesiredState,
+  options: PlanOptions,
+): Promise<Planned> {
+  const { client } = access;
+  const { conversion, version } = request ?? {};
+  checkSharedMounts(access, manifests, conversion, options.progress);
+  const resolved = await resolveManifests(client, manifests, options.namespace ?? version?.name ?? access.namespace);
+  const scope = { manifests: resolved.map(({ object }) => object), deletesVolumes: options.volumes };
+  // The server has accepted the objects of a repeated request before, so only those that differ need a dry run.
+  const shortcut = request && isRepeated(request) ? isApplied : undefined;
+  const plan = request && (await retrying(() => planRelease(portOf(client), { ...request, ...scope }, shortcut)));
+  const own = (plan?.changes ?? []).map((one) => ({
+    ...one,
+    manifest: { ...asApplied(one.object), ...placeInFiles(one.object, plan!) },
+  }));
+  // Unlike the server's rejection, this check names the holder of a port.
+  if (own.some(({ object, rejection }) => rejection && object.kind === "Service")) await checkPorts(access, own, true);
+  const changes = await planChanges(client, resolved, own);
+  if (plan !== undefined) {
+    const denied = await podSecurityProblems(
+      client,
+      plan.version.name,
+      changes.slice(own.length).map((one) => ({ ...one, object: one.manifest.object })),
+      createsNamespace(own),
+    );
+    const problems = [...plan.problems, ...denied].map((one) =>
+      locatedProblem(
+        one,
+        changes.map(({ manifest }) => manifest),
+      ),
+    );
+    if (problems.length > 0) throw new CliError(problems, { outcome: "nothing was applied" });
+    for (const name of plan.unusedVolumes)
+      options.progress.note(`volume ${name} is no longer used; \`tri up --volumes\` deletes it`);
+  }
+  if (manifests.length > 0 || !plan || !changesNothing(plan)) await checkPorts(access, changes, plan !== undefined);
+  return { changes, plan };
+}
+
+/** Applies manifests, requests the release of a project, and waits for the services of both. Throws if they fail. */
+export async function deploy(access: Access, desired: DesiredState, options: DeployOptions): Promise<void> {
+  const { client } = access;
+  const { progress, timeoutMs } = options;
+  const { changes, plan } = await planDeploy(access, desired, options);
+  if (changes.some(({ manifest }) => JSON.stringify(manifest.object).includes(PATRONI_IMAGE))) ensureBuilt("patroni");
+  const spec = plan && (await prepareRelease(client, plan, changes, options));
+  if (plan !== undefined && options.export !== undefined) return exportRelease(client, plan, options.export, spec!);
+  const others = changes.filter((one) => !isProjectChange(one));
+  const applied = resultsOf(await applyChanges(client, others, (change) => printLine(describeChange(change))));
+  const released = resultsOf(changes.filter(isProjectChange));
+  if (plan !== undefined) {
+    const { conversion, version } = plan;
+    const earlier = others.length + spec!.readOnlyFolders.length === 0 && (await unchangedProject(client, plan));
+    const submitted = earlier || (await submit(() => submitRelease(storeOf(client, version.name), version, spec!)));
+    if (conversion !== undefined && !desired.isPartial) await deletePulled(client, version.name);
+    await followRelease(client, submitted, timeoutMs !== undefined, released, () =>
+      urlsByService(access, released, progress),
+    );
+  }
+  if (timeoutMs === undefined) return;
+
+  const live = [...released, ...applied];
+  const urls = await publishedUrls(access, await withAddresses(access, live), progress);
+  await waitForServices(client, applied, {
+    timeoutMs,
+    settleMs: 0,
+    urlsOf: urls.of,
+    outcome: "the objects are applied",
+  });
+  printUrls(await urls.confirmed(), live, urls.of);
+  const objects = live.map(({ object }) => object);
+  const withData = live.filter(({ resource }) => ["PersistentVolumeClaim", "StatefulSet"].includes(resource.kind));
+  const namespaces = withData.map(({ object }) => object.metadata.namespace);
+  const notes = await Promise.all([
+    plan && outageWarnings(client, plan),
+    certificateNote(client, objects),
+    backupWarnings(client, namespaces),
+  ]);
+  for (const line of notes.flat()) if (line !== undefined) progress.note(line);
+}
+
+const resultsOf = (changes: readonly Change[]): ResolvedManifest[] =>
+  changes.flatMap(({ manifest, after }) => (after === undefined ? [] : { ...manifest, object: after }));
+
+/** Prints the plan and provides its volumes. Returns the spec that requests its release. */
+async function prepareRelease(
+  client: Access["client"],
+  plan: Plan,
+  changes: readonly Change[],
+  options: DeployOptions,
+) {
+  const fills = await planFills(client, plan.version.name, { ...plan, changes }, options);
+  printChanges(plan);
+  const readOnlyFolders = await provideVolumes(client, plan, changes, fills, options.progress);
+  return {
+    ...specOf(plan, randomUUID()),
+    timeoutSeconds: Math.max(1, Math.ceil((options.timeoutMs ?? options.timeout ?? DEFAULT_TIMEOUT_MS) / 1000)),
+    onFailure: options.rollback === false ? "Keep" : "RollBack",
+    ...(options.backup === false && { skipBackup: true }),
+    readOnlyFolders,
+  };
+}
+
+async function exportRelease(
+  client: ApiClient,
+  { version, manifests = [] }: Plan,
+  file: string,
+  spec: ProjectSpec,
+): Promise<void> {
+  const { source, secrets } = await encodeVersion(storeOf(client, version.name), version);
+  // A patch keeps the fields that it omits.
+  const project = projectManifest(version.name, {
+    ...spec,
+    source,
+    suspend: false,
+    remove: false,
+    restartServices: [],
+  });
+  // The mode of a write applies only to a new file.
+  if (statSync(file, { throwIfNoEntry: false })?.isFile()) chmodSync(file, 0o600);
+  writeFileSync(file, formatManifests([...manifests, ...secrets, project], "yaml"), { mode: 0o600 });
+  printLine(`nothing is released yet: apply ${file}, which contains the secrets of the project`);
+}
+
+/** Only the JSON form of the progress has URLs. */
+async function urlsByService(access: Access, objects: readonly ResolvedManifest[], progress: Progress) {
+  const urls =
+    progressMode() === "json" && (await publishedUrls(access, await withAddresses(access, objects), progress));
+  return (service: string): string[] =>
+    objects.flatMap(({ object }) =>
+      urls && isRolledOut(object) && object.metadata.name === service ? urls.of(object) : [],
+    );
+}
+
+/** Like {@link createVolumes}, and fills the volumes before their pods start. */
+export async function provideVolumes(
+  client: ApiClient,
+  plan: Pick<Plan, "version" | "conversion">,
+  changes: readonly Change[],
+  fills: readonly Fill[],
+  progress: Progress,
+): Promise<string[]> {
+  const create = (kind: string): Promise<Change[]> =>
+    applyChanges(
+      client,
+      changes
+        .filter(({ manifest, result }) => manifest.resource.kind === kind && result === "created")
+        .map((one) => withPendingMark(one, fills)),
+      () => {},
+    );
+  const readOnly = await createVolumes(client, plan, create, printNote);
+  await fillVolumes(fills, changes, progress);
+  return readOnly;
+}

@@ -1,0 +1,302 @@
+/** Copies the data that a project has on this machine into its claims, before their pods start. */
+import { statSync } from "node:fs";
+import { basename, dirname, relative } from "node:path";
+import { type KubeObject, PERSISTENTVOLUMECLAIMS, type PersistentVolumeClaim, type PodSpec } from "@trireme/api";
+import { type Conversion, type ProjectVolume, dnsLabel, serviceName } from "@trireme/compose";
+import { sh } from "@trireme/diagnosis";
+import { IMPORT_FINGERPRINT, IMPORT_READ_ONLY, IMPORT_STATE } from "@trireme/contracts";
+import type { Access } from "../../shared/access/access.ts";
+import { CliError, cliError, hasProblems } from "../../shared/errors/problem.ts";
+import type { Change } from "../../kubectl/manifests/apply.ts";
+import { printLine } from "../../kubectl/objects/output.ts";
+import { type Progress, formatBytes } from "../../shared/progress.ts";
+import { type ProjectFiles, confinedFiles } from "../../shared/project-files.ts";
+import type { ClaimRef } from "../volumes/copy-pod.ts";
+import {
+  type DockerContainer,
+  type DockerState,
+  abandonedVolume,
+  readDocker,
+  runningUsers,
+} from "../volumes/docker.ts";
+import { type Source, checkFolderUnused, checkStopped, dockerSource, folderSource } from "../volumes/endpoints.ts";
+import { isMissing, surveyFolder } from "../volumes/folder.ts";
+import { claimsOf, mountsOf, podSpecOf, serviceOf } from "../volumes/mounts.ts";
+import { annotate, checkUnused, fillVolume, usersOf } from "../volumes/transfer.ts";
+
+export interface FillOptions {
+  /** False starts new volumes empty. */
+  readonly import?: boolean | undefined;
+  readonly progress: Progress;
+}
+
+/** A change to a claim that precedes the start of its pods. Without a source, only the annotations are set. */
+export interface Fill {
+  readonly claim: ClaimRef;
+  readonly source?: Source;
+  readonly isRefresh?: boolean;
+  readonly annotations?: Readonly<Record<string, string | null>>;
+}
+
+const ANONYMOUS = /^[0-9a-f]{64}$/;
+const NO_IMPORT = "; or add --no-import to start without this data";
+const NOTHING: Source = { name: "an empty folder", async *read() {} };
+
+/**
+ * Returns what an apply may do with a claim: `fill` it because no pod has written to it, `refresh` it because its pods
+ * only read a copy, `keep` its data, or `stop` because an import has left it half replaced.
+ */
+export function treatmentOf(
+  claim: PersistentVolumeClaim | undefined,
+  { hasPods, hasWriters }: { readonly hasPods: boolean; readonly hasWriters: boolean },
+): "fill" | "refresh" | "keep" | "stop" {
+  const { [IMPORT_STATE]: state, [IMPORT_READ_ONLY]: isReadOnly } = claim?.metadata.annotations ?? {};
+  if (claim === undefined || state === "pending" || (!claim.spec.volumeName && !hasPods)) return "fill";
+  if (isReadOnly === "true" && !hasWriters) return "refresh";
+  return state === "switching" ? "stop" : "keep";
+}
+
+/** Returns the Docker volume with the data of a claim: the named one, or else its container's anonymous one. */
+export function dockerVolumeOf(project: string, volume: ProjectVolume, docker: DockerState): string | undefined {
+  const { origin, mounts } = volume;
+  if (origin && "dockerVolume" in origin && docker.volumes.includes(origin.dockerVolume)) return origin.dockerVolume;
+  return ofProject(project, docker)
+    .containers.filter((one) => labelOf(one, "oneoff") !== "True")
+    .toSorted((a, b) => Number(labelOf(a, "container-number")) - Number(labelOf(b, "container-number")))
+    .flatMap((container) => {
+      const targets = mounts.filter(({ service }) => service === serviceName(labelOf(container, "service")));
+      return container.mounts.filter(
+        ({ type, source, target }) =>
+          type === "volume" &&
+          ANONYMOUS.test(source) &&
+          targets.some((one) => one.target === target.replace(/(?<=.)\/$/, "")),
+      );
+    })[0]?.source;
+}
+
+function labelOf({ labels }: DockerContainer, key: string): string {
+  return labels[`com.docker.compose.${key}`] ?? "";
+}
+
+/** Leaves out the containers of other projects, which may share a folder on purpose. */
+function ofProject(project: string, docker: DockerState | undefined): DockerState {
+  const { volumes = [], containers = [] } = docker ?? {};
+  return { volumes, containers: containers.filter((one) => dnsLabel(labelOf(one, "project")) === project) };
+}
+
+/** Returns the copies that a deployment needs. Throws if one is not possible or not safe. Changes nothing. */
+export async function planFills(
+  client: Access["client"],
+  namespace: string,
+  { changes, conversion }: { readonly changes: readonly Change[]; readonly conversion?: Conversion | undefined },
+  options: FillOptions,
+): Promise<Fill[]> {
+  const specs = desiredObjects(changes).map(podSpecOf);
+  const names = new Set(specs.flatMap(claimsOf));
+  // An NFS export has its data already.
+  for (const { claim, nfs } of conversion?.volumes ?? []) if (nfs) names.delete(claim);
+  if (names.size === 0) return [];
+  const { items } = await client.resource<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, namespace).list();
+  let state: Promise<DockerState | undefined> | undefined;
+  const docker: typeof readDocker = () => (state ??= readDocker());
+  const files = confinedFiles(conversion?.folders ?? []);
+  const fills: Fill[] = [];
+  for (const name of names) {
+    const claim = { client, namespace, name };
+    const volume = conversion?.volumes.find((one) => one.claim === name);
+    if (volume?.folder !== undefined) {
+      if (volume.folder.isNew && isWritten(specs, name))
+        await checkFolderUnused(volume.folder.path, async () => ofProject(namespace, await docker()));
+      continue;
+    }
+    const live = items.find(({ metadata }) => metadata.name === name);
+    const pods = live === undefined ? [] : await usersOf(claim);
+    const hasWriters = isWritten([...specs, ...pods.map(({ spec }) => spec)], name);
+    const treatment = treatmentOf(live, { hasPods: pods.length > 0, hasWriters });
+    const annotations = live?.metadata.annotations ?? {};
+    const target = { claim, volume, treatment, hasWriters, annotations, files };
+    const fill = treatment === "keep" ? keep(target, options) : await copy(target, docker, options);
+    if (fill === undefined && isInterrupted(target)) {
+      throw cliError("conflict", `the import into volume ${name} was interrupted, so its data is incomplete`, {
+        place: `persistentvolumeclaim/${name}`,
+        fix: `repeat it: \`tri volume import ${name} SOURCE -n ${namespace} --replace\`${treatment === "fill" && conversion ? NO_IMPORT : ""}`,
+      });
+    }
+    if (fill !== undefined && treatment === "fill" && pods.length > 0) await checkUnused(claim);
+    if (fill !== undefined) fills.push(fill);
+  }
+  return fills;
+}
+
+/** A claim that a deployment mounts, as it is before the deployment. */
+interface Target {
+  readonly claim: ClaimRef;
+  readonly volume: ProjectVolume | undefined;
+  readonly files: ProjectFiles;
+  readonly treatment: ReturnType<typeof treatmentOf>;
+  readonly hasWriters: boolean;
+  readonly annotations: Readonly<Record<string, string | undefined>>;
+}
+
+function isWritten(specs: readonly (PodSpec | undefined)[], claim: string): boolean {
+  return specs.some((spec) => mountsOf(spec, claim).some(({ isWritable }) => isWritable));
+}
+
+function isInterrupted({ annotations }: Target): boolean {
+  return ["pending", "switching"].includes(annotations[IMPORT_STATE] ?? "");
+}
+
+function folderOf({ volume }: Target): string | undefined {
+  return volume?.origin && "folder" in volume.origin ? volume.origin.folder : undefined;
+}
+
+/** Keeps a claim's data. Returns the change that removes its read-only annotation, if it has one. */
+function keep(target: Target, { progress }: FillOptions): Fill | undefined {
+  const { claim, annotations } = target;
+  const folder = folderOf(target);
+  if (folder !== undefined) noteChange(target, folder, annotations[IMPORT_FINGERPRINT], progress);
+  return annotations[IMPORT_READ_ONLY] === undefined ? undefined : { claim, annotations: { [IMPORT_READ_ONLY]: null } };
+}
+
+async function copy(target: Target, docker: typeof readDocker, options: FillOptions): Promise<Fill | undefined> {
+  const { claim, volume, treatment, hasWriters } = target;
+  let found: Found | undefined;
+  if (options.import === false) found = treatment === "fill" && isInterrupted(target) ? { source: NOTHING } : undefined;
+  else if (treatment === "refresh") found = changedData(target);
+  else if (treatment === "fill" && volume)
+    found = await findData(claim.namespace, volume, target.files, docker).catch(withAlternative);
+  if (found === undefined) return undefined;
+  const { source, fingerprint } = found;
+  const annotations = {
+    [IMPORT_FINGERPRINT]: fingerprint ?? null,
+    [IMPORT_READ_ONLY]: fingerprint && !hasWriters ? "true" : null,
+  };
+  return { claim, source, isRefresh: treatment === "refresh", annotations };
+}
+
+/** An empty folder never replaces a copy: it is more likely an unmounted disk than a deletion. */
+function changedData(target: Target): Found | undefined {
+  const folder = folderOf(target);
+  const found = folder === undefined ? undefined : folderData(folder, target.files);
+  if (found === undefined || found.isEmpty) return undefined;
+  return isInterrupted(target) || found.fingerprint !== target.annotations[IMPORT_FINGERPRINT] ? found : undefined;
+}
+
+export function describeFills(fills: readonly Fill[]): string[] {
+  return fills.flatMap(({ claim, source }) => (source ? `volume ${claim.name}: copy from ${source.name}` : []));
+}
+
+/** Marks a new claim as pending. Otherwise a claim that binds at once would look used after an interrupted apply. */
+export function withPendingMark(change: Change, fills: readonly Fill[]): Change {
+  const { object } = change.manifest;
+  const isFilled = fills.some(({ claim, source }) => source && claim.name === object.metadata.name);
+  if (object.kind !== "PersistentVolumeClaim" || !isFilled) return change;
+  const metadata = { ...object.metadata, annotations: { ...object.metadata.annotations, [IMPORT_STATE]: "pending" } };
+  return { ...change, manifest: { ...change.manifest, object: { ...object, metadata } } };
+}
+
+/** Makes the planned copies. Their claims must exist. */
+export async function fillVolumes(
+  fills: readonly Fill[],
+  changes: readonly Change[],
+  progress: Progress,
+): Promise<void> {
+  // Mark all claims first: the pod that fills one claim also binds the claims that must share its node.
+  for (const { claim, source, isRefresh, annotations = {} } of fills) {
+    if (!isRefresh) await annotate(claim, source === undefined ? annotations : { [IMPORT_STATE]: "pending" });
+  }
+  const workloads = desiredObjects(changes);
+  for (const { claim, source, isRefresh, annotations = {} } of fills) {
+    if (source === undefined) continue;
+    const bytes = await fillVolume(claim, source, { isRefresh: isRefresh === true, workloads, annotations, progress });
+    printLine(`volume ${claim.name}: copied ${formatBytes(bytes)} from ${source.name}`);
+    // A mount of a single file keeps the inode that it started with.
+    const stale = workloads.filter(
+      (one) => isRefresh && mountsOf(podSpecOf(one), claim.name).some(({ subPath }) => subPath),
+    );
+    if (stale.length > 0)
+      progress.note(`running pods may keep the old file until \`tri restart ${stale.map(serviceOf).join(" ")}\``);
+  }
+}
+
+function desiredObjects(changes: readonly Change[]): KubeObject[] {
+  return changes.filter(({ result }) => result !== "deleted").map(({ manifest }) => manifest.object);
+}
+
+interface Found {
+  readonly source: Source;
+  readonly fingerprint?: string;
+  /** Only the owner and the mode of the root folder are copied. */
+  readonly isEmpty?: boolean;
+}
+
+/** Returns the data that compose would mount, or undefined if there is none. Throws if a container still uses it. */
+async function findData(
+  project: string,
+  volume: ProjectVolume,
+  files: ProjectFiles,
+  docker: () => Promise<DockerState | undefined>,
+): Promise<Found | undefined> {
+  const { origin } = volume;
+  if (origin && "folder" in origin) {
+    const found = folderData(origin.folder, files);
+    if (found) await checkFolderUnused(origin.folder, docker);
+    return found;
+  }
+  const state = await docker();
+  if (state === undefined) {
+    const folder = origin && abandonedVolume(origin.dockerVolume);
+    const found = folder === undefined ? undefined : folderData(folder, files);
+    return found && !found.isEmpty ? { source: found.source } : undefined;
+  }
+  const dockerVolume = dockerVolumeOf(project, volume, state);
+  if (dockerVolume === undefined) return undefined;
+  const source = dockerSource(dockerVolume);
+  for await (const { path } of source.read(() => {})) {
+    if (path === "") continue;
+    checkStopped(runningUsers(state, { dockerVolume }), source.name);
+    return { source };
+  }
+  return undefined;
+}
+
+function folderData(folder: string, files: ProjectFiles): Found | undefined {
+  if (isMissing(folder)) return undefined;
+  const { count, bytes, fingerprint } = surveyFolder(folder, files);
+  return { source: folderSource(folder, bytes, shown(folder), files), fingerprint, isEmpty: count === 0 };
+}
+
+function noteChange(
+  { claim: { name, namespace }, files }: Target,
+  folder: string,
+  copied: string | undefined,
+  progress: Progress,
+): void {
+  if (copied === undefined) return;
+  try {
+    const found = folderData(folder, files);
+    if (found === undefined || found.isEmpty || found.fingerprint === copied) return;
+  } catch (thrown) {
+    // Nothing is copied in any case, so a folder that only root can read must not stop later applies.
+    if (thrown instanceof CliError) return;
+    throw thrown;
+  }
+  const command = statSync(folder).isDirectory()
+    ? sh`tri volume import ${name} ${shown(folder)}`
+    : sh`tar -c -C ${shown(dirname(folder))} ${basename(folder)} | tri volume import ${name} -`;
+  progress.note(
+    `${shown(folder)} has changed since it was copied; volume ${name} keeps its own data. ` +
+      `To overwrite that, run: ${command} -n ${namespace} --replace`,
+  );
+}
+
+function withAlternative(thrown: unknown): never {
+  if (!hasProblems(thrown)) throw thrown;
+  const problems = thrown.problems.map((one) => ({ ...one, fix: one.fix && `${one.fix}${NO_IMPORT}` }));
+  throw new CliError(problems, { outcome: "nothing was applied", cause: thrown });
+}
+
+function shown(folder: string): string {
+  const path = relative(".", folder);
+  return path.startsWith("..") ? folder : `./${path}`;
+}

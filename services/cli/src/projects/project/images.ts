@@ -1,0 +1,52 @@
+import type { ApiClient } from "@trireme/client";
+import type { Conversion, Pin, ServiceImage } from "@trireme/compose";
+import { type PinOptions, type Revision, knownPins, pinImages } from "@trireme/release";
+import { shownPlace } from "../../shared/compose/read.ts";
+import { CliError } from "../../shared/errors/problem.ts";
+import { ImageApi } from "../images/image-api.ts";
+import { printable } from "../../kubectl/objects/output.ts";
+import type { Progress } from "../../shared/progress.ts";
+import { buildForProject } from "./build.ts";
+
+/** A plan builds nothing. */
+export interface ImageOptions extends Pick<PinOptions, "pull" | "isPlan"> {
+  /** With false, the images that were last built are used. */
+  readonly build?: boolean | undefined;
+  /** The services to build. Default: all. */
+  readonly only?: readonly string[] | undefined;
+  readonly progress: Progress;
+}
+
+/**
+ * Builds and inspects the images of a project. Throws if one is missing or cannot run on any node. The builds take
+ * longest, so they start after all other images are resolved.
+ */
+export async function resolveImages(
+  client: ApiClient,
+  { name, builds, images }: Pick<Conversion, "name" | "builds" | "images">,
+  revisions: readonly Pick<Revision, "version">[],
+  { build = true, isPlan, only, progress, pull }: ImageOptions,
+): Promise<Map<ServiceImage, Pin>> {
+  const api = new ImageApi(client, name);
+  const due = isPlan || !build ? [] : builds.filter(({ service }) => only?.includes(service) ?? true);
+  if (isPlan) for (const { service } of builds) progress.note(`the image of ${service} is not built for a plan`);
+  const [known, list] = await Promise.all([knownPins(client, name, revisions), api.list()]);
+  const pin = async (services: readonly ServiceImage[]): Promise<Map<ServiceImage, Pin>> => {
+    const { pins, problems, warnings } = await pinImages(services, {
+      isPlan,
+      pull,
+      known,
+      list,
+      inspect: (request) => api.inspect(request, progress),
+      isBuilt: (image) => builds.some((one) => one.image === image),
+    });
+    for (const warning of warnings) progress.note(`warning: ${warning}`);
+    if (problems.length === 0) return pins;
+    const located = problems.map((one) => ({ ...one, message: printable(one.message), place: shownPlace(one.place) }));
+    throw new CliError(located, { outcome: "nothing was changed" });
+  };
+  const isDue = ({ image }: ServiceImage): boolean => due.some((one) => one.image === image);
+  const others = await pin(images.filter((one) => !isDue(one)));
+  await buildForProject(api, due, list.architectures, progress);
+  return new Map([...others, ...(await pin(images.filter(isDue)))]);
+}

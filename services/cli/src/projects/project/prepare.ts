@@ -1,0 +1,64 @@
+import { randomUUID } from "node:crypto";
+import { projectStore } from "@trireme/client";
+import {
+  type Preparation,
+  keptServices,
+  prepareRequest,
+  readDestination,
+  skippedServices,
+  undeclaredNote,
+} from "@trireme/release";
+import type { Access } from "../../shared/access/access.ts";
+import { announceAccess } from "../../shared/compose/announce.ts";
+import type { ComposeOptions } from "../../shared/compose/read.ts";
+import { printReportIfNew } from "../../shared/compose/report.ts";
+import { conversionTarget } from "../../lab/local/api.ts";
+import type { DesiredState } from "./deploy.ts";
+import { warnOfHistory } from "./history.ts";
+import { claimOrigin, readCommit } from "./origin.ts";
+import { type ImageOptions, resolveImages } from "./images.ts";
+import { readStoredSecrets } from "./secrets.ts";
+import type { Source } from "./source.ts";
+import { findMachine, readMountedFolders } from "./storage.ts";
+
+export type StorageOptions = Pick<Preparation, "reuseVolume" | "switchVolumes">;
+
+export interface PrepareOptions extends ComposeOptions, ImageOptions, StorageOptions {
+  readonly removeOrphans?: boolean | undefined;
+}
+
+/** Returns the desired state of the files on this cluster, and prints the report. Changes no running project. */
+export async function prepareDeploy(access: Access, files: Source, options: PrepareOptions): Promise<DesiredState> {
+  const { manifests, projectName: name } = files;
+  if (name === undefined) return { manifests };
+  const { client } = access;
+  const { progress, removeOrphans = false } = options;
+  const inputs = Promise.all([readStoredSecrets(access, name), readMountedFolders(access)]);
+  // The server answers while the files are converted. An error is thrown below, after those that explain more.
+  const reading = readDestination(client, projectStore(client, name));
+  reading.catch(() => undefined);
+  const source = files.inCluster(...(await inputs));
+  const { machineAddress, target } = conversionTarget(access);
+  const draft = source.convert(target)!;
+  announceAccess(draft);
+  const [destination, commit] = await Promise.all([reading, readCommit(draft.directory)]);
+  const { deployed } = destination;
+  for (const text of deployed.warnings) warnOfHistory(text);
+  const origins = claimOrigin(deployed.project, deployed.members, draft);
+  const undeclared = removeOrphans ? [] : keptServices(deployed, draft);
+  for (const service of undeclared) progress.note(undeclaredNote(service));
+  const unselected = skippedServices(draft, source.selected);
+  const { request, whole } = await prepareRequest(client, destination, {
+    draft,
+    convert: (known) => source.convert(target, { ...known, machineAddress })!,
+    resolveImages: (applied) => resolveImages(client, applied, deployed.revisions, options),
+    findMachine: (mayCreateVolumes) => findMachine(access, mayCreateVolumes),
+    spec: { cause: "apply", origins, skipServices: [...unselected, ...undeclared], removeOrphans, ...commit },
+    newKey: randomUUID(),
+    reuseVolume: options.reuseVolume,
+    switchVolumes: options.switchVolumes,
+    note: progress.note,
+  });
+  printReportIfNew(whole, request.version.report !== deployed.revisions.at(-1)?.version.report, options);
+  return { manifests, request, isPartial: unselected.length > 0 };
+}

@@ -1,0 +1,44 @@
+import {
+  HEALTHREPORTS,
+  type HealthReport,
+  PODS,
+  PROJECTS,
+  type Pod,
+  type Project,
+  REPLICASETS,
+  type ReplicaSet,
+} from "@trireme/api";
+import type { ApiClient } from "@trireme/client";
+import { sentenceOf, verdictOf } from "@trireme/health";
+import { type Plan, changesNothing, isAsReleased, startPatch } from "@trireme/release";
+import { ignoreNotFound } from "../../shared/access/access.ts";
+import { plainLine } from "../../shared/colour.ts";
+import { retrying } from "../../kubectl/manifests/apply.ts";
+import { ignoreForbidden } from "../../kubectl/objects/scope.ts";
+
+/** Returns the Project if a release of the plan would do nothing. Its status then describes this request as well. */
+export async function unchangedProject(client: ApiClient, plan: Plan): Promise<Project | undefined> {
+  if (!changesNothing(plan)) return undefined;
+  const { name } = plan.version;
+  const [project, pods, replicaSets] = await retrying(() =>
+    Promise.all([
+      ignoreNotFound(client.resource<Project>(PROJECTS, name).get(name)),
+      client.resource<Pod>(PODS, name).list(),
+      client.resource<ReplicaSet>(REPLICASETS, name).list(),
+    ]),
+  );
+  const dependents = { pods: pods.items, replicaSets: replicaSets.items };
+  return project && isAsReleased(plan, project, dependents) ? project : undefined;
+}
+
+/** Warns if a project is down although its plan has changed nothing, for example because ready pods serve errors. */
+export async function outageWarnings(client: ApiClient, { changes, version: { name } }: Plan): Promise<string[]> {
+  // After a change or a start, the report is still about the earlier state.
+  if (changes.some(({ before, result }) => result !== "unchanged" || startPatch(before!))) return [];
+  const list = await ignoreForbidden(ignoreNotFound(client.resource<HealthReport>(HEALTHREPORTS, name).list()));
+  const { state, problems } = verdictOf(list?.items ?? []);
+  if (state !== "Down") return [];
+  return problems
+    .slice(0, 1)
+    .map((one) => plainLine(`warning: ${sentenceOf(one, Date.now())}; see \`tri why ${name}\``));
+}

@@ -1,0 +1,160 @@
+/**
+ * The volumes and containers of this machine's Docker engine. Data passes through `docker cp` and a container that never
+ * starts, which needs neither root nor an image, and also works if the engine runs in a virtual machine.
+ */
+import { once } from "node:events";
+import { existsSync } from "node:fs";
+import { Readable } from "node:stream";
+import { errorFrom } from "@trireme/base";
+import { startProgram, tryProgram } from "@trireme/system";
+import { cliError } from "../../shared/errors/problem.ts";
+import { printable } from "../../kubectl/objects/output.ts";
+import { type Entries, type Warn, decode, encode } from "./entries.ts";
+
+export interface DockerContainer {
+  readonly name: string;
+  readonly isRunning: boolean;
+  readonly labels: Readonly<Record<string, string | undefined>>;
+  /** `source` is the name of a volume, or the path of a bind mount. */
+  readonly mounts: readonly { type: string; source: string; target: string; isWritable: boolean }[];
+}
+
+export interface DockerState {
+  readonly volumes: readonly string[];
+  readonly containers: readonly DockerContainer[];
+}
+
+interface Inspected {
+  Name: string;
+  State: { Running: boolean };
+  Config: { Labels: Record<string, string> | null };
+  Mounts: { Type: string; Name?: string; Source: string; Destination: string; RW: boolean }[] | null;
+}
+
+const FOLDER = "volume";
+const EMPTY_ARCHIVE = "\0".repeat(1024);
+const MAX_MESSAGE = 2000;
+
+/** Returns undefined if Docker is not installed or not running. Throws if the user may not use it. */
+export async function readDocker(): Promise<DockerState | undefined> {
+  const listed = await tryProgram(["docker", "volume", "ls", "--quiet"]).catch((thrown: unknown) => {
+    if ((errorFrom(thrown).cause as NodeJS.ErrnoException | undefined)?.code !== "ENOENT") throw thrown;
+  });
+  if (listed !== undefined && listed.code !== 0 && /permission denied/i.test(listed.stderr)) {
+    throw cliError("needs-root", "this user may not read the volumes of Docker, which may hold data", {
+      place: "docker volume ls",
+      fix: "run this command with `sudo -E`",
+    });
+  }
+  if (listed?.code !== 0) return undefined;
+  const ids = linesOf(await docker(["ps", "--all", "--quiet"]));
+  // The command fails if a container has been removed meanwhile, but still prints the others.
+  const { stdout = "[]", stderr = "" } =
+    ids.length === 0 ? {} : await tryProgram(["docker", "container", "inspect", ...ids]);
+  if (linesOf(stderr).some((line) => !/no such|warning/i.test(line))) throw failed(["container", "inspect"], stderr);
+  const containers = (JSON.parse(stdout) as Inspected[]).map(({ Name, State, Config, Mounts }) => ({
+    name: Name.replace(/^\//, ""),
+    isRunning: State.Running,
+    labels: Config.Labels ?? {},
+    mounts: (Mounts ?? []).map(({ Type: type, Name: name, Source, Destination: target, RW: isWritable }) => ({
+      type,
+      source: name || Source,
+      target,
+      isWritable,
+    })),
+  }));
+  return { volumes: linesOf(listed.stdout), containers };
+}
+
+/** Returns the folder in which an engine that is not running has left a volume, or undefined if none is visible. */
+export function abandonedVolume(name: string): string | undefined {
+  const folder = `/var/lib/docker/volumes/${name}/_data`;
+  return existsSync(folder) ? folder : undefined;
+}
+
+/** Returns the running containers that use a volume, or that write to a folder or to a part of it. */
+export function runningUsers(
+  state: DockerState | undefined,
+  data: { readonly folder: string } | { readonly dockerVolume: string },
+): string[] {
+  const isUse = ({ type, source, isWritable }: DockerContainer["mounts"][number]): boolean =>
+    "folder" in data
+      ? type === "bind" && isWritable && `${source}/`.startsWith(`${data.folder}/`)
+      : type === "volume" && source === data.dockerVolume;
+  return (state?.containers ?? []).filter((one) => one.isRunning && one.mounts.some(isUse)).map(({ name }) => name);
+}
+
+/** Returns the content of a volume. */
+export async function* readDockerVolume(name: string, warn: Warn): Entries {
+  const { id, remove } = await createContainer(name, ",readonly");
+  try {
+    yield* decode(output(["cp", `${id}:/${FOLDER}`, "-"]), `docker:${name}`, warn, FOLDER);
+  } finally {
+    await remove();
+  }
+}
+
+/** Creates a volume that does not exist yet. Removes it again if the copy fails. */
+export async function writeDockerVolume(entries: Entries, name: string): Promise<void> {
+  await docker(["volume", "create", name]);
+  try {
+    const { id, remove } = await createContainer(name, "");
+    const archive = Readable.from(encode(entries, FOLDER));
+    const args = ["cp", "-", `${id}:/`];
+    const { code, stderr } = await tryProgram(["docker", ...args], { input: archive }).finally(() => {
+      archive.destroy();
+      return remove();
+    });
+    if (code !== 0) throw failed(args, stderr);
+  } catch (thrown) {
+    await docker(["volume", "rm", name]);
+    throw thrown;
+  }
+}
+
+async function createContainer(volume: string, flags: string): Promise<{ id: string; remove: () => Promise<void> }> {
+  const image = await docker(["import", "-"], EMPTY_ARCHIVE);
+  const mount = `--mount=type=volume,source=${volume},target=/${FOLDER},volume-nocopy${flags}`;
+  const id = await docker(["create", "--network=none", mount, image, "none"]).catch(async (thrown: unknown) => {
+    await docker(["rmi", image]);
+    throw thrown;
+  });
+  return {
+    id,
+    remove: async () => {
+      await docker(["rm", id]);
+      await docker(["rmi", image]);
+    },
+  };
+}
+
+async function* output(args: readonly string[]): AsyncGenerator<Buffer> {
+  const child = startProgram(["docker", ...args], { stdio: ["ignore", "pipe", "pipe"] });
+  let message = "";
+  child.stderr.on("data", (data: Buffer) => (message = (message + data.toString()).slice(0, MAX_MESSAGE)));
+  const closed = once(child, "close");
+  try {
+    yield* child.stdout;
+    if ((await closed)[0] !== 0) throw failed(args, message);
+  } finally {
+    child.kill();
+  }
+}
+
+async function docker(args: readonly string[], input = ""): Promise<string> {
+  const { code, stdout, stderr } = await tryProgram(["docker", ...args], { input });
+  if (code !== 0) throw failed(args, stderr);
+  return stdout.trim();
+}
+
+function failed(args: readonly string[], message: string): Error {
+  const place = `docker ${args[0]}`;
+  return cliError("copy-failed", `${place} failed: ${printable(message.trim())}`, {
+    place,
+    fix: "check Docker with `docker info`, and run this command again",
+  });
+}
+
+function linesOf(text: string): string[] {
+  return text.split("\n").filter((line) => line !== "");
+}

@@ -1,0 +1,190 @@
+/** Copies data into and out of claims. */
+import { PassThrough } from "node:stream";
+import {
+  type KubeObject,
+  PERSISTENTVOLUMECLAIMS,
+  PODS,
+  type PersistentVolumeClaim,
+  type Pod,
+  isPodTerminal,
+} from "@trireme/api";
+import { reasonOf } from "@trireme/base";
+import { sh } from "@trireme/diagnosis";
+import { COPY_LABEL, IMPORT_STAGING, IMPORT_STATE, type ReplaceRequest, UPLOAD_FOR } from "@trireme/contracts";
+import { awaitRequest, submitRequest } from "@trireme/operations";
+import { cliError } from "../../shared/errors/problem.ts";
+import { printable } from "../../kubectl/objects/output.ts";
+import { write } from "../../kubectl/pods/channels.ts";
+import type { Progress } from "../../shared/progress.ts";
+import { type ClaimRef, type RunScript, copyPod, waitUntilGone, withCopyPod } from "./copy-pod.ts";
+import type { Destination, Source } from "./endpoints.ts";
+import { decode, metered } from "./entries.ts";
+import { DISCARD, FINISH, INSPECT, RECEIVE, SWITCH, UPLOAD, stagedArchive } from "./import-scripts.ts";
+import { claimsOf, placementOf, serviceOf } from "./mounts.ts";
+import { withProgressBar } from "./progress-bar.ts";
+
+interface CopyOptions {
+  /** The workloads that use the claim or will use it. They determine the node of a new volume. */
+  readonly workloads: readonly KubeObject[];
+  readonly progress: Progress;
+}
+
+/** Uploads into a new folder, to which the node then switches the volume. Returns the bytes copied. */
+export async function importVolume(
+  claim: ClaimRef,
+  source: Source,
+  options: CopyOptions & { readonly replace: boolean },
+): Promise<number> {
+  const { progress, replace, workloads } = options;
+  const { metadata, spec } = await importPod(claim, workloads);
+  const requestOf = (pod: Pod): ReplaceRequest => ({ id: pod.metadata.uid!, source: "upload", ifEmpty: !replace });
+  const start = async (pod: Pod): Promise<void> => {
+    await submitRequest(claim, requestOf(pod));
+    await awaitRequest(claim, requestOf(pod), () => {}, "Receiving").catch((thrown: unknown) => {
+      throw reasonOf(thrown) === "VolumeNotEmpty" ? notEmpty(claim, source) : thrown;
+    });
+  };
+  const upload = async (run: RunScript, pod: Pod): Promise<number> => {
+    const bytes = await send(claim, source, progress, (stdin) => run(UPLOAD, { stdin }));
+    await submitRequest(claim, { ...requestOf(pod), isUploaded: true });
+    await awaitRequest(claim, requestOf(pod), (line) => progress.note(line));
+    return bytes;
+  };
+  return withCopyPod(
+    claim,
+    { metadata: { ...metadata, annotations: { [UPLOAD_FOR]: claim.name } }, spec },
+    upload,
+    start,
+  );
+}
+
+interface FillOptions extends CopyOptions {
+  /** Whether the volume is a copy that pods only read. They keep running. Otherwise it must have no data. */
+  readonly isRefresh: boolean;
+  /** Set on the claim when the copy is complete. */
+  readonly annotations: Readonly<Record<string, string | null>>;
+}
+
+/** Makes a copy of `apply` in place, and returns the bytes copied. It overwrites nothing that a pod has written. */
+export async function fillVolume(claim: ClaimRef, source: Source, options: FillOptions): Promise<number> {
+  const { annotations, isRefresh, progress, workloads } = options;
+  const checkUsers = (): Promise<void> | undefined => (isRefresh ? undefined : checkUnused(claim));
+  await checkUsers();
+  return withCopyPod(claim, await importPod(claim, workloads), async (run) => {
+    if (!isRefresh && (await run(INSPECT)) === "data") throw notEmpty(claim, source);
+    let bytes: number;
+    try {
+      bytes = await send(claim, source, progress, (stdin) => run(RECEIVE, { stdin }));
+      await checkUsers();
+    } catch (thrown) {
+      // The next copy also removes the staging folder, so a failure to do it here must not hide the cause.
+      await Promise.allSettled([run(DISCARD)]);
+      throw thrown;
+    }
+    if (isRefresh) await annotate(claim, { [IMPORT_STATE]: "switching" });
+    await run(SWITCH);
+    await annotate(claim, { [IMPORT_STATE]: "complete", ...annotations });
+    await run(FINISH);
+    return bytes;
+  });
+}
+
+/** Returns the pod that writes to a claim. Marks a claim that the pod will bind, so that no apply starts it empty. */
+async function importPod(claim: ClaimRef, workloads: readonly KubeObject[]): Promise<Pod> {
+  const { client, namespace, name } = claim;
+  const { items } = await client.resource<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, namespace).list();
+  if (items.some(({ metadata, spec }) => metadata.name === name && spec.volumeName))
+    return copyPod(name, "import", placementOfBound(name));
+  await annotate(claim, { [IMPORT_STATE]: "pending" });
+  const { claims, spec } = placementOf(name, workloads);
+  const existing = claims.filter((one) => items.some(({ metadata }) => metadata.name === one));
+  return copyPod(name, "import", { claims: existing, spec });
+}
+
+function send(
+  { name }: ClaimRef,
+  source: Source,
+  progress: Progress,
+  receive: (archive: AsyncGenerator<Buffer>) => Promise<unknown>,
+): Promise<number> {
+  const warn = (text: string): void => progress.note(printable(text));
+  return withProgressBar(progress, { name, total: source.bytes }, async (onBytes) => {
+    await receive(stagedArchive(metered(source.read(warn), onBytes)));
+  });
+}
+
+function notEmpty({ name, namespace }: ClaimRef, source: Source): Error {
+  return cliError("conflict", `volume ${name} is not empty`, {
+    place: `persistentvolumeclaim/${name}`,
+    fix:
+      `save its data with \`tri volume export ${name} ${name}.tar -n ${namespace}\`, then overwrite it with ` +
+      `\`tri volume import ${name} ${sh`${source.name}`} -n ${namespace} --replace\``,
+  });
+}
+
+/** Copies the content of a claim, and returns the bytes copied. */
+export async function exportVolume(claim: ClaimRef, destination: Destination, progress: Progress): Promise<number> {
+  const { client, namespace, name } = claim;
+  const place = `persistentvolumeclaim/${name}`;
+  const { metadata, spec } = await client.resource<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, namespace).get(name);
+  if (!spec.volumeName)
+    throw cliError("conflict", `volume ${name} has no data, because no pod has used it yet`, { place });
+  const warn = (text: string): void => progress.note(printable(text));
+  if ((metadata.annotations?.[IMPORT_STATE] ?? "complete") !== "complete")
+    warn(`the last import into ${name} was interrupted`);
+  const users = await usersOf(claim);
+  if (users.length > 0)
+    warn(`${name} is in use; a consistent copy of a database needs \`${stopCommand(claim, users)}\` first`);
+  return withCopyPod(claim, copyPod(name, "export", placementOfBound(name)), async (run) => {
+    const total = Number.parseInt(await run("du -sk ."), 10) * 1024;
+    return withProgressBar(progress, { name, total }, async (onBytes) => {
+      const archive = new PassThrough();
+      void run("tar -cf - --numeric-owner .", { stdout: (data) => write(archive, data) }).then(
+        () => archive.end(),
+        (error: Error) => archive.destroy(error),
+      );
+      async function* entries() {
+        for await (const entry of decode(archive, place, warn))
+          if (entry.path.split("/")[0] !== IMPORT_STAGING) yield entry;
+      }
+      try {
+        await destination.write(metered(entries(), onBytes), warn);
+      } finally {
+        archive.on("error", () => {}).destroy();
+      }
+    });
+  });
+}
+
+/** A bound volume determines the node, whatever its taints are. */
+function placementOfBound(name: string): ReturnType<typeof placementOf> {
+  return { claims: [name], spec: { tolerations: [{ operator: "Exists", effect: "NoSchedule" }] } };
+}
+
+export async function annotate(claim: ClaimRef, annotations: Readonly<Record<string, string | null>>): Promise<void> {
+  const claims = claim.client.resource<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, claim.namespace);
+  await claims.patch(claim.name, { type: "merge", body: { metadata: { annotations } } });
+}
+
+/** Returns the pods that use a claim, except for those that copy it. */
+export async function usersOf({ client, namespace, name }: ClaimRef): Promise<Pod[]> {
+  const { items } = await client.resource<Pod>(PODS, namespace).list({ labelSelector: `!${COPY_LABEL}` });
+  return items.filter((pod) => !isPodTerminal(pod) && claimsOf(pod.spec).includes(name));
+}
+
+/** Throws if pods use a claim. Waits for those that are terminating. */
+export async function checkUnused(claim: ClaimRef): Promise<void> {
+  const users = await usersOf(claim);
+  const staying = users.filter(({ metadata }) => metadata.deletionTimestamp === undefined);
+  if (staying.length > 0) {
+    throw cliError("conflict", `volume ${claim.name} is in use by ${[...new Set(staying.map(serviceOf))].join(", ")}`, {
+      place: `persistentvolumeclaim/${claim.name}`,
+      fix: `run \`${stopCommand(claim, staying)}\`, then this command again`,
+    });
+  }
+  for (const pod of users) await waitUntilGone(claim.client, pod);
+}
+
+function stopCommand({ namespace }: ClaimRef, pods: readonly Pod[]): string {
+  return `tri stop ${[...new Set(pods.map(serviceOf))].join(" ")} -n ${namespace}`;
+}
