@@ -2,11 +2,13 @@ import { dirname, join, normalize } from "node:path";
 import { importsOf } from "./layers.ts";
 import type { RepoFile, Violation } from "./repo.ts";
 
+type Layers = readonly (readonly string[])[];
+
 /**
- * The layers inside a package, highest first. A folder or top-level file of `src` may import its own layer and lower ones. Files that
+ * The layers inside a package, highest first. A folder or file of `src` may import its own layer and lower ones. Files that
  * are not listed wire the package together: they may import everything, and no layer may import them.
  */
-const FOLDER_LAYERS: Readonly<Record<string, readonly (readonly string[])[]>> = {
+const FOLDER_LAYERS: Readonly<Record<string, Layers>> = {
   // Clients import resources. No file in their layer or below may import the table of all behaviors.
   "libs/api": [
     ["table.ts", "behaviors.ts"],
@@ -38,29 +40,40 @@ const FOLDER_LAYERS: Readonly<Record<string, readonly (readonly string[])[]>> = 
     ["host-file.ts"],
     ["machine.ts", "tool.ts", "cgroups.ts", "required-programs.ts", "pinned-runtime.ts"],
   ],
-  // `tri server` and `tri agent` (machine) work without the local cluster (local).
+  // `tri server` and `tri agent` (admin/machine) work without the local cluster (lab).
   "services/cli": [
     ["commands"],
-    ["recovery", "watch"],
-    ["history", "project", "uninstall"],
-    ["backup", "clones", "cluster", "forecast", "images", "manifests", "trace", "users", "volumes"],
-    ["pods"],
-    ["docker", "objects"],
-    ["local"],
-    ["setup"],
-    ["machine"],
-    ["access", "completion", "compose", "doctor", "monitoring"],
-    ["addresses"],
+    ["admin/recovery", "projects/watch"],
+    ["kubectl/history", "projects/project", "admin/uninstall"],
     [
-      "errors",
-      "colour.ts",
-      "progress.ts",
-      "project-files.ts",
-      "service-settings.ts",
-      "shell.ts",
-      "stdin.ts",
-      "table.ts",
-      "tar.ts",
+      "admin/backup",
+      "projects/clones",
+      "admin/cluster",
+      "admin/forecast",
+      "projects/images",
+      "kubectl/manifests",
+      "kubectl/trace",
+      "admin/users",
+      "projects/volumes",
+    ],
+    ["kubectl/pods"],
+    ["lab/docker", "kubectl/objects"],
+    ["lab/local"],
+    ["checkout"],
+    ["admin/machine"],
+    ["shared/host"],
+    ["shared/access", "shared/completion", "shared/compose", "shared/doctor", "admin/monitoring"],
+    ["shared/addresses"],
+    [
+      "shared/errors",
+      "shared/colour.ts",
+      "shared/progress.ts",
+      "shared/project-files.ts",
+      "shared/service-settings.ts",
+      "shared/shell.ts",
+      "shared/stdin.ts",
+      "shared/table.ts",
+      "shared/tar.ts",
     ],
   ],
   "libs/compose": [
@@ -103,6 +116,11 @@ const FOLDER_LAYERS: Readonly<Record<string, readonly (readonly string[])[]>> = 
     ["yaml"],
     ["request", "config.ts"],
   ],
+};
+
+/** The layers of the programs in a package that has several. They apply in addition to the layers of their folders. */
+const PROGRAM_LAYERS: Readonly<Record<string, Layers>> = {
+  "services/cli": [["commands"], ["admin"], ["projects"], ["kubectl"], ["lab"], ["checkout"], ["shared"]],
 };
 
 /** A package with more source lines than this needs layers. */
@@ -157,15 +175,14 @@ function importedFiles(file: RepoFile): string[] {
 /** Checks that a file imports no higher layer of its package. Tests are exempt. */
 export function checkFolderLayers(file: RepoFile): Violation[] {
   const home = packageOf(file);
-  const layers = FOLDER_LAYERS[home];
-  if (layers === undefined || productFiles([file]).length === 0) return [];
-  const layerOf = (path: string): number => {
-    const [name = ""] = path.slice(`${home}/src/`.length).split("/");
-    return layers.findIndex((layer) => layer.includes(name));
-  };
-  const own = layerOf(file.path);
+  if (productFiles([file]).length === 0) return [];
+  const layerOf = (path: string, layers: Layers): number =>
+    layers.findIndex((layer) => layer.some((name) => `${path}/`.startsWith(`${home}/src/${name}/`)));
+  const isHigher = (target: string, layers: Layers = []): boolean =>
+    layerOf(target, layers) < layerOf(file.path, layers);
   return importedFiles(file)
-    .filter((target) => target !== `${home}/package.json` && layerOf(target) < own)
+    .filter((target) => target !== `${home}/package.json`)
+    .filter((target) => isHigher(target, FOLDER_LAYERS[home]) || isHigher(target, PROGRAM_LAYERS[home]))
     .map((target) => ({ path: file.path, rule: "folder layers", message: `${target} is in a higher layer` }));
 }
 

@@ -174,6 +174,8 @@ describe("folder layers", () => {
     ["node-agent/src/traffic/proxy/x.ts", `import { X } from "../../pods/x.ts";`, 1],
     ["controllers/src/shared/x.ts", `import { X } from "../workloads/job/x.ts";`, 1],
     ["cli/src/admin/machine/x.ts", `import { X } from "../../lab/local/x.ts";`, 1],
+    ["cli/src/lab/local/x.ts", `import { X } from "../../admin/machine/x.ts";`, 1],
+    ["cli/src/kubectl/objects/x.ts", `import { X } from "../pods/x.ts";`, 1],
     ["ui/src/components/x.tsx", `import { X } from "../pages/x.tsx";`, 1],
     ["../libs/api/src/schema/x.ts", `import { X } from "../groups/core/x.ts";`, 1],
     ["../libs/api/src/groups/apps/x.ts", `import { X } from "../../behaviors.ts";`, 1],
