@@ -120,7 +120,7 @@ function annotationsPage(source: string): string {
     ),
     [
       "Writers: `user` is a person or a manifest. `client` is `tri` or the web interface, also through a release. " +
-        "`node` is an agent, and `acting node` the agent that runs the current phase of a restore, import or move. " +
+        "`node` is an agent. " +
         "Other writers are not rejected unless the entry says so, but a node can write only its keys of a volume.",
       'Formats: a boolean is `"true"` or `"false"`, and a time is in RFC 3339. A list has commas between its items.',
       "The [history](history.md) records a change of a key unless it `omits` the key. An undo reverts only " +

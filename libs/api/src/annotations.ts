@@ -9,7 +9,7 @@ import type * as kinds from "./kinds.ts";
 type Kind = keyof typeof kinds | "workload" | "any kind";
 
 /** `client` is `tri` or the web interface. `node` on a PersistentVolume permits the write to the volume's node. */
-type Writer = "user" | "client" | "apiserver" | "controller" | "node" | "acting node";
+type Writer = "user" | "client" | "apiserver" | "controller" | "node";
 
 type Format = "boolean" | "integer" | "quantity" | "time" | "name" | "checksum" | "list" | "lines" | "JSON" | "text";
 
@@ -281,14 +281,6 @@ export const VOLUME_DISCARDED = annotation("trireme.dev/discarded", PV, "node", 
 
 // Restores, imports and moves
 
-/** Requests a restore, import or move. The controller removes it at the end. An earlier removal cancels it. */
-export const REPLACE_REQUEST = annotation("trireme.dev/replace", PVC, ["client", "controller"], "JSON", {
-  undo: "drops",
-});
-/** The volume's last restore, import or move. A write that advances it may change the volume's node. */
-export const VOLUME_REPLACEMENT = annotation("trireme.dev/replacement", PV, "controller", "JSON");
-/** The result of the current phase of a restore, import or move. */
-export const REPLACEMENT_REPORT = annotation("trireme.dev/replacement-report", PV, "acting node", "JSON");
 /** A claim. The pod mounts the folder for an upload in place of that claim's volume. */
 export const UPLOAD_FOR = annotation("trireme.dev/upload-for", "Pod", "client", "name");
 /** Marks the pods that copy a volume. The value is `import`, `export` or `mount`. */
@@ -300,10 +292,8 @@ export const COPY_LABEL = label("trireme.dev/volume-copy", "Pod", ["client", "co
 export const REPLICATED_CLAIM = annotation("trireme.dev/replicated-claim", "Pod", "client", "name");
 /** The number of standbys. It is in the StatefulSet's selector, so a release that changes it first stops all pods. */
 export const STANDBYS_LABEL = label("trireme.dev/standbys", "Pod", "client", "integer");
-/** On a volume: the generation of its members, with their nodes. On a member: the id of its generation. */
-export const GENERATION = annotation("trireme.dev/generation", [PV, "Pod"], "controller", "text", UNRECORDED);
-/** For each of the last generations, the stamp of the folder that counted at its end, as `GENERATION/TOKEN`. */
-export const ENDED_GENERATIONS = annotation("trireme.dev/ended-generations", PV, "controller", "list", UNRECORDED);
+/** The id of the member's generation. */
+export const GENERATION = annotation("trireme.dev/generation", "Pod", "controller", "text", UNRECORDED);
 /** Marks the member whose data starts a generation, until the generation has had a leader. */
 export const SEED = annotation("trireme.dev/seed", "Pod", "controller", "boolean", UNRECORDED);
 /** Patroni's scope, by which it lists the members of a generation and the Endpoints that hold its state. */
@@ -322,21 +312,11 @@ export const BACKUP_EXCLUDED = annotation(
   ["user", "client", "controller"],
   "boolean",
 );
-/** The most recent snapshots, each as `ID@TIME@BYTES@NODE`. It names the node only if no other place has a copy. */
-export const SNAPSHOTS = annotation(
-  "backup.trireme.dev/snapshots",
-  PV,
-  ["node", "controller", "apiserver"],
-  "list",
-  UNRECORDED,
-);
 /**
  * A time such as `2m`. The volume has a copy on another node, and continues from it if its node is lost, unless that
  * would discard more than this time of writes. The controller copies it to the volume.
  */
 export const MAX_LOSS = annotation("trireme.dev/max-loss", [PVC, PV], ["user", "client", "controller"], "text");
-/** The last copy of a volume with `trireme.dev/max-loss`, and whether its node guarantees that it is fresh. */
-export const FRESH_COPY = annotation("backup.trireme.dev/fresh-copy", PV, ["node", "controller"], "JSON", UNRECORDED);
 /** Why the last backup has reached only one of two destinations. */
 export const BACKUP_PROBLEM = annotation("backup.trireme.dev/problem", PV, "node", "text");
 /** With `true`, the node in the label of a hostPath volume backs it up. `false` excludes a driver volume. */
@@ -431,8 +411,12 @@ export const LOCAL_PATH_ROOT = annotation("trireme.dev/local-path-root", "Node",
  * the list after a downgrade to an agent that does not maintain it.
  */
 export const FENCED_PODS = annotation("trireme.dev/fenced-pods", "Node", "node", "text");
-/** The folders that the node has set aside after failovers of their volumes, each as `VOLUME_FROM_TO`. */
+/** The folders that the node has set aside with writes that may exist nowhere else, each as `VOLUME/ID`. */
 export const SET_ASIDE = annotation("trireme.dev/set-aside", "Node", "node", "list");
+/** The node's folders that are of a later epoch than their volumes, each as `VOLUME=EPOCH`. */
+export const NEWER_FOLDERS = annotation("trireme.dev/newer-folders", "Node", "node", "list", UNRECORDED);
+/** The revision at which the node compared its folders with their volumes, after a restore of the cluster's state. */
+export const FOLDERS_CHECKED = annotation("trireme.dev/folders-checked", "Node", "node", "integer", UNRECORDED);
 /** Set just before the agent restarts. The new agent removes it when it registers. */
 export const AGENT_RESTARTING = annotation("trireme.dev/agent-restarting", "Node", "client", "boolean");
 /** A new value makes the agent fetch the trusted CAs and renew its certificates. */

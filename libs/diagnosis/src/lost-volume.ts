@@ -1,14 +1,27 @@
 import { HOSTNAME_LABEL, type PersistentVolumeClaim, type Pod, humanDuration, isNodeReady } from "@trireme/api";
-import { claimKeyOf, copyRecordOf, copyRestoreCommand, freshCopyOf, snapshotsOf } from "@trireme/contracts";
+import {
+  claimKeyOf,
+  conflictCommand,
+  copyRecordOf,
+  copyRestoreCommand,
+  epochCheckProblem,
+  freshCopyOf,
+  snapshotsOf,
+} from "@trireme/contracts";
 import { claimNamesOf, hostnameOf } from "@trireme/scheduling";
 import { hasStandbyAmong } from "./database.ts";
 import { type Diagnosis, type Fix, problem } from "./diagnosis.ts";
 import { type Facts, named } from "./facts.ts";
 import { diagnoseNode, recoverNode } from "./node.ts";
 
-/** Diagnoses a claim whose volume is on a node that is down or removed. Returns undefined for other claims. */
+/** Diagnoses a claim whose volume is on a node that is down or removed, or in a conflict. Otherwise returns undefined. */
 export function diagnoseLostVolume(facts: Facts, claim: PersistentVolumeClaim): Diagnosis | undefined {
   const volume = named(facts.volumes, claim.spec.volumeName);
+  const command = volume && conflictCommand(volume);
+  if (volume !== undefined && command !== undefined) {
+    const fixes = [{ description: "Continue from the newest data; the other folders are kept", command }];
+    return problem(claim, `is blocked: ${epochCheckProblem(volume)}`, { fixes });
+  }
   const home = volume?.metadata.labels?.[HOSTNAME_LABEL];
   if (volume === undefined || home === undefined || facts.nodes === undefined) return undefined;
   // All nodes of a local cluster see the folders of the machine.

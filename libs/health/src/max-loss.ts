@@ -4,13 +4,17 @@ import {
   LOCAL_PATH_ROOT,
   type LostWrites,
   MAX_LOSS,
+  SET_ASIDE_DATA,
   SET_ASIDE_FOLDER,
+  conflictCommand,
   copyRecordOf,
   copyRestoreCommand,
+  epochCheckProblem,
   freshCopyOf,
   maxLossOf,
+  permanentId,
+  recordOf,
   replacementOf,
-  setAsideName,
   setAsideOn,
 } from "@trireme/contracts";
 import type { Context, Finding } from "./facts.ts";
@@ -20,9 +24,13 @@ import { quoted } from "./text.ts";
 /** A new volume, a restart of the agent and the loss of the holder each leave a short time without a fresh copy. */
 const DELAY_MS = { stale: 60_000, stuck: 10_000 };
 
-/** Returns the volumes whose `max_loss` does not hold, and the writes that failovers have left behind. */
+/** Returns the volumes whose `max_loss` does not hold, and the writes that are not in the folder that counts. */
 export function maxLossFindings(context: Context): Finding[] {
-  return context.volumes.flatMap((volume) => [...copyFinding(context, volume), ...lostFindings(context, volume)]);
+  return context.volumes.flatMap((volume) => [
+    ...copyFinding(context, volume),
+    ...conflictFinding(volume),
+    ...lostFindings(context, volume),
+  ]);
 }
 
 function copyFinding(context: Context, volume: PersistentVolume): Finding[] {
@@ -68,6 +76,15 @@ function copyFinding(context: Context, volume: PersistentVolume): Finding[] {
   ];
 }
 
+function conflictFinding(volume: PersistentVolume): Finding[] {
+  const claim = volume.spec.claimRef?.name;
+  const fix = conflictCommand(volume);
+  if (fix === undefined) return [];
+  const summary = `volume ${claim} waits for your decision`;
+  const reason = epochCheckProblem(volume);
+  return [{ id: `conflict/${claim}`, type: "VolumeConflict", severity: "Critical", summary, reason, fix, delayMs: 0 }];
+}
+
 function lostFindings(context: Context, volume: PersistentVolume): Finding[] {
   const { name } = volume.metadata;
   const claim = volume.spec.claimRef?.name;
@@ -82,18 +99,18 @@ function lostFindings(context: Context, volume: PersistentVolume): Finding[] {
         : `what was written from ${formatTime(from)} to ${formatTime(to)} is only on ${node}, ${place}`,
     ...{ fix, delayMs: 0 },
   });
-  const { lost = [], movedAt = 0 } = replacementOf(volume) ?? {};
+  const { at = 0, home = "", lost } = recordOf(volume).ended?.findLast((one) => one.lost) ?? {};
   // A node that has returned since then reports its folders itself.
   const isAway = ({ node }: LostWrites): boolean => {
     const { status, lastTransitionTime = "" } = findCondition(context.nodes.get(node)?.status, "Ready") ?? {};
-    return status === "Unknown" && Date.parse(lastTransitionTime) <= movedAt;
+    return status === "Unknown" && Date.parse(lastTransitionTime) <= at;
   };
-  const away = lost.slice(0, 1).filter(isAway);
+  const away = (lost ? [{ node: home, ...lost }] : []).filter(isAway);
   return [
     ...away.map((one) => findingOf(one, "which is down", sh`tri why ${`node/${one.node}`}`)),
     ...[...context.nodes.values()].flatMap((node) =>
       setAsideOn(node, name).map((one) => {
-        const path = `${rootOf(node)}/${SET_ASIDE_FOLDER}/${setAsideName(name, one)}`;
+        const path = `${rootOf(node)}/${SET_ASIDE_FOLDER}/${name}/${permanentId(one)}/${SET_ASIDE_DATA}`;
         const newer = one.from === 0 ? "" : ` --newer ${formatTime(one.from)}`;
         const pack = `${sh`tar -czf ${`${claim}.tgz`} -C ${path}`}${newer} .`;
         return findingOf(one, "in a folder that stays until you delete it", `run \`${pack}\` on ${one.node}`);

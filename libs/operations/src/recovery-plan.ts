@@ -1,6 +1,5 @@
 /** Decides which volumes a recovery restores, and where. Pure. */
 import {
-  HOSTNAME_LABEL,
   type Namespace,
   type Node,
   type PersistentVolume,
@@ -15,15 +14,16 @@ import {
 } from "@trireme/api";
 import { createPrng } from "@trireme/base";
 import {
-  GENERATION,
   LOCAL_PATH_ROOT,
   activeReplacementOf,
   claimKeyOf,
   generationOf,
+  homeOf,
   isDriverVolume,
   membershipOf,
   replaceRequestOf,
   standbyNodesOf,
+  withCopies,
 } from "@trireme/contracts";
 import { type ClusterObjects, claimNamesOf, clusterOf, groupByPods, schedule } from "@trireme/scheduling";
 import { problemError } from "./port.ts";
@@ -45,8 +45,6 @@ export interface VolumeSet {
   readonly volumes: readonly PersistentVolume[];
   readonly node: string;
 }
-
-export const homeOf = ({ metadata }: PersistentVolume): string => metadata.labels?.[HOSTNAME_LABEL] ?? "";
 
 /** Whether a namespace is being deleted. Its deletion waits for the pods of a lost node, and leaves nothing to recover. */
 export const isTerminating = (name: string | undefined, { namespaces }: RecoveryFacts): boolean =>
@@ -135,8 +133,7 @@ export class VolumePlacer {
     const ready = new Map(this.nodes.map((node) => [node.metadata.name, node]));
     this.untied = facts.volumes.map((volume) => {
       const { nodeAffinity: _, ...spec } = volume.spec;
-      const { [GENERATION]: __, ...annotations } = volume.metadata.annotations ?? {};
-      return ready.has(homeOf(volume)) ? volume : { ...volume, metadata: { ...volume.metadata, annotations }, spec };
+      return ready.has(homeOf(volume)) ? volume : { ...withCopies(volume, { standbys: undefined }), spec };
     });
     const isRunning = ({ spec }: Pod): boolean => ready.has(spec.nodeName ?? "");
     this.assumed = facts.pods.filter(isRunning);

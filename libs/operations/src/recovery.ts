@@ -1,13 +1,19 @@
 /** Plans and requests the recovery of a node, and has the steps that it shares with the recovery of a cluster. */
 import * as api from "@trireme/api";
-import { VOLUME_HAS_DATA, claimKeyOf, copyRecordOf, copyRestoreCommand, protectingSnapshots } from "@trireme/contracts";
+import {
+  VOLUME_HAS_DATA,
+  claimKeyOf,
+  copyRecordOf,
+  copyRestoreCommand,
+  homeOf,
+  protectingSnapshots,
+} from "@trireme/contracts";
 import { awaitFinished, requestName } from "./follow.ts";
 import { keepsServing, readMachineRecord } from "./machines.ts";
 import { type Api, type Print, type Problem, problemError, problemsError } from "./port.ts";
 import {
   type ProjectPlan,
   type RecoveryFacts,
-  homeOf,
   isTerminating,
   placeVolumes,
   planProjects,

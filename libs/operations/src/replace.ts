@@ -6,9 +6,17 @@ import {
   type Pod,
   isPodReady,
   isPodTerminal,
+  jsonEqual,
 } from "@trireme/api";
-import { type ErrorReason, hasCode, pollUntil, sleep } from "@trireme/base";
-import { COPY_LABEL, REPLACE_REQUEST, type ReplaceRequest, progressOf, replaceRequestOf } from "@trireme/contracts";
+import { type ErrorReason, errorFrom, hasCode, pollUntil, sleep } from "@trireme/base";
+import {
+  COPY_LABEL,
+  NO_REQUEST,
+  type ReplaceRequest,
+  progressOf,
+  replaceRequestOf,
+  requestPatch,
+} from "@trireme/contracts";
 import { claimNamesOf } from "@trireme/scheduling";
 import { ACCEPT_TIMEOUT_MS, POLL_MS, notAccepted, reread } from "./follow.ts";
 import { type Api, type Print, problemError } from "./port.ts";
@@ -23,6 +31,8 @@ interface Claim {
 const MAX_ATTEMPTS = 20;
 /** How long a command waits for the pods after the switch. */
 const RESTART_TIMEOUT_MS = 180_000;
+
+const CANCEL = JSON.stringify({ spec: { replace: NO_REQUEST } });
 
 const apiOf = ({ client, namespace }: Claim) =>
   client.resource<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, namespace);
@@ -47,8 +57,7 @@ async function replace(claim: Claim, request: ReplaceRequest, print: Print): Pro
   const live = await apiOf(claim).get(name);
   // If an interrupted command has left the same request, wait for that request.
   const running = replaceRequestOf(live);
-  if (running && JSON.stringify(running) === JSON.stringify({ ...request, id: running.id }))
-    return awaitRequest(claim, running, print);
+  if (running && isSameMove(running, request)) return awaitRequest(claim, running, print);
   if (live.status?.phase !== "Bound") {
     throw problemError("conflict", `volume ${name} has no data, because it is on no node`, {
       fix: `to restore an earlier claim of this name: tri volume restore ${name} -n ${namespace} --node NAME`,
@@ -58,16 +67,17 @@ async function replace(claim: Claim, request: ReplaceRequest, print: Print): Pro
   await awaitRequest(claim, request, print);
 }
 
+function isSameMove(a: ReplaceRequest, b: ReplaceRequest): boolean {
+  return a.source === b.source && a.node === b.node && a.ref === b.ref && jsonEqual(a.others ?? [], b.others ?? []);
+}
+
 /** Writes a request. Throws if the claim has another one, except for an upload whose pod has ended. */
 export async function submitRequest(claim: Claim, request: ReplaceRequest): Promise<void> {
-  const text = JSON.stringify(request);
-  if (replaceRequestOf({ metadata: { name: claim.name, annotations: { [REPLACE_REQUEST]: text } } }) === undefined)
-    throw problemError("usage", "the node or class is not a valid name", { fix: "see `tri get nodes,storageclasses`" });
   await writeRequest(claim, async (other) => {
-    if (other === undefined || other.id === request.id || (await isAbandoned(claim, other))) return text;
+    if (other === undefined || other.id === request.id || (await isAbandoned(claim, other))) return request;
     throw problemError("conflict", `volume ${claim.name} is busy with another restore, import or move`, {
       place: placeOf(claim),
-      fix: `wait, or cancel it: \`kubectl annotate pvc ${claim.name} -n ${claim.namespace} ${REPLACE_REQUEST}-\``,
+      fix: `wait, or cancel it: \`kubectl patch pvc ${claim.name} -n ${claim.namespace} -p '${CANCEL}'\``,
     });
   });
 }
@@ -78,18 +88,20 @@ async function isAbandoned({ client, namespace }: Claim, { id, source, isUploade
   return !items.some((pod) => pod.metadata.uid === id && !pod.metadata.deletionTimestamp && !isPodTerminal(pod));
 }
 
-/** Sets the annotation to the result of `next`, with a precondition. Null removes it, and undefined leaves it. */
+/** Sets the request to the result of `next`, with a precondition. Undefined leaves it. */
 async function writeRequest(
   claim: Claim,
-  next: (present?: ReplaceRequest) => Promise<string | null | undefined>,
+  next: (present?: ReplaceRequest) => Promise<ReplaceRequest | undefined>,
 ): Promise<void> {
   for (let attempt = 1; ; attempt++) {
     const live = await apiOf(claim).get(claim.name);
-    const annotations = { [REPLACE_REQUEST]: await next(replaceRequestOf(live)) };
-    const body = { metadata: { resourceVersion: live.metadata.resourceVersion, annotations } };
+    const request = await next(replaceRequestOf(live));
+    if (request === undefined) return;
     try {
-      return void (await apiOf(claim).patch(claim.name, { type: "merge", body }));
+      return void (await apiOf(claim).patch(claim.name, requestPatch(live, request)));
     } catch (thrown) {
+      if (hasCode(thrown, "Invalid"))
+        throw problemError("usage", errorFrom(thrown).message, { fix: "see `tri get nodes,storageclasses`" });
       if (!hasCode(thrown, "Conflict") || attempt === MAX_ATTEMPTS) throw thrown;
     }
   }
@@ -128,7 +140,7 @@ export async function awaitRequest(
 
 /** Removes a request that was not accepted, which would otherwise overwrite the volume later. */
 async function withdraw(claim: Claim, id: string): Promise<never> {
-  await writeRequest(claim, async (present) => (present?.id === id ? null : undefined));
+  await writeRequest(claim, async (present) => (present?.id === id ? NO_REQUEST : undefined));
   throw notAccepted();
 }
 

@@ -37,7 +37,7 @@ function outlineOf(source: ConnectedApiserver): string {
   const volumes = source.cached(PERSISTENTVOLUMES, "").map(({ object }) => object as PersistentVolume);
   const others = [...source.cached(PUSHEDIMAGES, ""), ...source.cached(SECRETS, "")];
   return JSON.stringify([
-    volumes.map((volume) => [volume.spec, contracts.hasHadData(volume)]),
+    volumes.map((volume) => [volume.spec, contracts.hasHadData(volume), contracts.epochOf(volume)]),
     others.map(({ revision }) => revision),
   ]);
 }

@@ -32,6 +32,7 @@ import { MAX_CACHE_LAG_MS } from "./shared/freshness.ts";
 import { AttachDetachController } from "./storage/attachment/controller.ts";
 import { BackupController } from "./storage/backup/controller.ts";
 import { EphemeralVolumeController } from "./storage/ephemeral/controller.ts";
+import { EpochController } from "./storage/epoch/controller.ts";
 import { GenerationController } from "./storage/generation/controller.ts";
 import { GarbageCollector } from "./cluster/garbage/controller.ts";
 import { HealthController } from "./cluster/health/controller.ts";
@@ -246,6 +247,7 @@ function createReconcilers(
     new DisruptionController(contextOf("disruption-controller", "controllermanager")),
     new AutoscalerController(contextOf("horizontal-pod-autoscaler"), { custom, usage }),
     ...createVolumeControllers(contextOf("persistent-volume-binder", "persistentvolume-controller")),
+    new EpochController(contextOf("persistent-volume-binder", "volume-epoch-controller")),
     new GenerationController(contextOf("persistent-volume-binder", "generation-controller")),
     new BackupController(contextOf("backup-controller")),
     new RestoreController(contextOf("restore-controller")),

@@ -16,6 +16,7 @@ import { Staging } from "./storage/backups/staging.ts";
 import { VolumeBackups } from "./storage/backups/volume-backups.ts";
 import { Replacer } from "./storage/replacement/replacer.ts";
 import type { SnapshotStore } from "./storage/repositories/snapshot-store.ts";
+import { readVolume } from "./storage/volumes/claims.ts";
 import { Reclaimer } from "./storage/volumes/reclaimer.ts";
 import type { Volumes } from "./storage/volumes/volumes.ts";
 
@@ -76,6 +77,7 @@ export class NodeData {
     this.replacer = new Replacer({
       ...shared,
       isSaving: (volume) => backups.isSaving(volume) || copies.isCopying(volume),
+      readVolume: (name) => readVolume(options.client, name),
       ownNode: () => informers.nodes.get("", node),
       hasBackups: () => hasBackups(settings.current),
       hasRoom: (path, bytes) => this.makeRoom(path, bytes),

@@ -2,10 +2,12 @@
 import type { Message } from "@trireme/api";
 import { descriptions } from "./gen/descriptions.ts";
 import { TRIREME_DESCRIPTIONS } from "./own-descriptions.ts";
+import { VOLUME_DESCRIPTIONS } from "./volume-descriptions.ts";
 
 /** Descriptions of the types and fields that the published package lacks. */
 const OWN: Readonly<Record<string, string>> = {
   ...TRIREME_DESCRIPTIONS,
+  ...VOLUME_DESCRIPTIONS,
   ContainerMetrics: "Current resource usage of a container.",
   "ContainerMetrics.name": "Name of the container.",
   "ContainerMetrics.usage": "CPU and memory usage.",

@@ -27,6 +27,10 @@ const NOT_IN_MODELS: ReadonlySet<string> = new Set([
   ...["PodStatus.nodeAllocatableResourceClaimStatuses", "NodeAllocatableResourceClaimStatus"],
   ...["Device.nodeAllocatableResourceMappings", "NodeAllocatableResourceMapping"],
   ...["ints", "bools", "strings", "versions"].map((name) => `DeviceAttribute.${name}`),
+  // Trireme's own.
+  "PersistentVolumeStatus.data",
+  "PersistentVolumeClaimStatus.data",
+  "PersistentVolumeClaimSpec.replace",
 ]);
 
 /** Fields that became required or optional after 1.34. */

@@ -1,5 +1,7 @@
 import { BACKUP_FOLDER, type PersistentVolume, VOLUME_HAS_DATA } from "@trireme/api";
 import { tryParseJson } from "@trireme/base";
+import { epochCheckProblem } from "./epochs.ts";
+import { recordOf } from "./record.ts";
 import { activeReplacementOf, phaseRule, replacementOf } from "./replacement.ts";
 import { snapshotsOf } from "./snapshots.ts";
 import { isDriverVolume } from "./driver-volumes.ts";
@@ -23,9 +25,14 @@ export function isSavedDriverVolume(volume: PersistentVolume): boolean {
 
 /** Returns the reason why pods cannot currently use the volume, or undefined if they can. */
 export function volumeBlockedReason(volume: PersistentVolume): string | undefined {
+  return replacementBlock(volume) ?? epochCheckProblem(volume);
+}
+
+/** Returns how a replacement keeps pods from the volume, if it does. */
+export function replacementBlock(volume: PersistentVolume): string | undefined {
   const replacement = replacementOf(volume);
   if (replacement && phaseRule(replacement.phase).blocks) return "the volume's data is being replaced or moved";
-  if (replacement?.isTorn) return "a switch of the volume's data did not finish: run `tri volume restore`";
+  if (recordOf(volume).isTorn) return "a switch of the volume's data did not finish: run `tri volume restore`";
   return undefined;
 }
 

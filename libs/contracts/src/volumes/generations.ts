@@ -1,10 +1,8 @@
 /** Which pod may use which folder of a volume with standbys. The scheduler, the agent and the controller share it. */
 import {
   COPY_LABEL,
-  ENDED_GENERATIONS,
   type Endpoints,
   GENERATION,
-  HOSTNAME_LABEL,
   type Node,
   type PersistentVolume,
   type Pod,
@@ -12,6 +10,8 @@ import {
   containersOf,
 } from "@trireme/api";
 import { isRestoredBetween } from "../restore-gap.ts";
+import { type Stamp, classifyFolder } from "./epochs.ts";
+import { homeOf } from "./record.ts";
 import {
   type Generation,
   type MemberPlace,
@@ -20,6 +20,7 @@ import {
   lastHolderOf,
   membershipOf,
   ordinalOf,
+  placeOn,
 } from "./standbys.ts";
 import { writtenVolumes } from "./writers.ts";
 
@@ -50,10 +51,6 @@ export function generationProblem(volume: PersistentVolume, pod: Pod): string | 
   return member.ordinal < generation.members.length ? undefined : `it has only ${generation.members.length} members`;
 }
 
-export function placeOn(generation: Generation | undefined, node: string): MemberPlace | undefined {
-  return generation?.members.find((place) => place?.node === node) ?? undefined;
-}
-
 /** Whether an ordinal may run on a node: only on its own, or else on one that no other ordinal has. */
 export function mayHostMember(generation: Generation, ordinal: number, { metadata }: Node): boolean {
   const place = generation.members[ordinal];
@@ -78,64 +75,32 @@ export function isStaleLock(lock: Pick<Endpoints, "metadata">, revision: number)
 
 /** Returns the nodes other than the home that have had a complete copy in the current generation. */
 export function standbyNodesOf(volume: PersistentVolume): string[] {
-  const home = volume.metadata.labels?.[HOSTNAME_LABEL];
+  const home = homeOf(volume);
   return (generationOf(volume)?.members ?? []).flatMap((one) => (one?.hasCopy && one.node !== home ? one.node : []));
 }
 
-/** Returns the stamp of a member's folder on a node, `GENERATION/TOKEN`, or undefined if the node has no member. */
-export function stampOn(generation: Generation | undefined, node: string): string | undefined {
-  const place = placeOn(generation, node);
-  return place && `${generation!.id}/${place.token}`;
-}
-
-/** Returns the stamps of the folders that counted when the last generations ended, oldest first. */
-export function endedStampsOf({ metadata }: PersistentVolume): string[] {
-  return metadata.annotations?.[ENDED_GENERATIONS]?.split(",") ?? [];
-}
-
-/** What a node's folder of a volume is. */
-type FolderKind =
-  /** It has no stamp. It counts if the node is the home. */
-  | "plain"
-  /** It belongs to a member of the current generation. */
-  | "member"
-  /** Its member led last in a generation that has ended. It becomes plain. */
-  | "leader"
-  /** Another member led last in its generation, so it has nothing that counts. */
-  | "standby"
-  /** The volume has no record of it, as after a restore of the cluster's state. It may have the newest data. */
-  | "unknown";
-
-export function folderKind(volume: PersistentVolume, node: string, stamp: string | undefined): FolderKind {
-  if (stamp === undefined) return "plain";
-  if (stamp === stampOn(generationOf(volume), node)) return "member";
-  const last = endedStampsOf(volume).find((one) => one.split("/")[0] === stamp.split("/")[0]);
-  return last === undefined ? "unknown" : last === stamp ? "leader" : "standby";
-}
-
 /** A node's folder of a volume. */
-interface FolderState {
+interface NodeFolder {
   readonly node: string;
-  readonly stamp: string | undefined;
+  readonly stamp: Stamp | undefined;
   readonly exists: boolean;
   /** Whether another pod had it before this one. */
   readonly isTaken: boolean;
 }
 
-/** Returns why a pod cannot mount a node's folder of a volume now. */
-export function mountProblem(volume: PersistentVolume, pod: Pod, folder: FolderState): string | undefined {
+/** Returns why a pod cannot mount a node's folder of a volume now. The volume's epoch must be confirmed. */
+export function mountProblem(volume: PersistentVolume, pod: Pod, folder: NodeFolder): string | undefined {
   const { exists, isTaken, node, stamp } = folder;
-  const [generation, member] = [generationOf(volume), membershipIn(volume, pod)];
   const problem = generationProblem(volume, pod);
   if (problem !== undefined) return problem;
-  const kind = folderKind(volume, node, stamp);
-  const unsettled = "its folder on this node still has the data of earlier members";
-  if (member === undefined)
-    return kind === "plain" || (kind === "member" && isBystander(volume, pod)) ? undefined : unsettled;
-  if (pod.metadata.annotations?.[GENERATION] !== generation!.id || generation!.members[member.ordinal]?.node !== node)
+  const isNew = !exists && stamp === undefined;
+  const view = { volume, revision: Number(volume.metadata.resourceVersion) };
+  if (!isNew && classifyFolder(view, node, stamp).type !== "Current")
+    return "its folder on this node is not of the volume's current epoch";
+  const member = membershipIn(volume, pod);
+  if (member === undefined) return undefined;
+  const { id, members } = generationOf(volume)!;
+  if (pod.metadata.annotations?.[GENERATION] !== id || members[member.ordinal]?.node !== node)
     return "the pod is not a member on this node yet";
-  // Only the home brings data into a generation.
-  const mayAdopt = !exists || volume.metadata.labels?.[HOSTNAME_LABEL] === node;
-  if (kind !== "member" && !(kind === "plain" && mayAdopt)) return unsettled;
   return isTaken ? "another pod still uses its folder" : undefined;
 }

@@ -3,51 +3,28 @@
  * it on a claim, the controller records its phase on the volumes, and the agents report on the first volume.
  */
 import {
-  HOSTNAME_LABEL,
   type KubeObject,
   type Node,
   type PersistentVolume,
   type PersistentVolumeClaim,
-  REPLACED_CONDITION,
-  REPLACEMENT_REPORT,
-  REPLACE_REQUEST,
-  VOLUME_REPLACEMENT,
+  type PhaseReport,
+  ReplaceRequest,
+  type Replacement,
   findCondition,
   isNodeReady,
   parseTime,
 } from "@trireme/api";
-import { type ErrorReason, parseReason, tryParseJson } from "@trireme/base";
+import { type ErrorReason, parseReason } from "@trireme/base";
 import { backupNodeOf } from "./driver-volumes.ts";
+import { recordOf, replacing } from "./record.ts";
 
-/** Claim condition. The reason is the ErrorReason of a failed request, and the message is its id. */
-export const REPLACE_FAILED_CONDITION = "ReplaceFailed";
+export type { PhaseReport, ReplaceRequest, Replacement };
+
 /** The folder in a volume that holds a copy of `tri apply` until it is complete. */
 export const IMPORT_STAGING = ".tri-import";
 
-const SOURCES = ["snapshot", "upload", "kept", "move", "class"] as const;
-const MAX_CLAIMS = 64;
-
-export interface ReplaceRequest {
-  /** Unique for the claim. For an upload, the uid of the pod that receives it. */
-  readonly id: string;
-  readonly source: (typeof SOURCES)[number];
-  /** A snapshot (default: the newest common one), the request whose kept folders return, or the new StorageClass. */
-  readonly ref?: string | undefined;
-  /** The node that has the volumes afterwards. Default: their present one. */
-  readonly node?: string | undefined;
-  /** Further claims of the namespace that switch together with this one. */
-  readonly others?: readonly string[] | undefined;
-  /** Fails the request if a volume has data. */
-  readonly ifEmpty?: boolean | undefined;
-  readonly isUploaded?: boolean | undefined;
-  /** Fails the request unless the volumes' node stays lost, and their copies are within `max_loss`. */
-  readonly isFailover?: boolean | undefined;
-  /** Set for a part of a ProjectRestore: it waits at the end of `Preparing` or `Confirming` for the other parts. */
-  readonly upTo?: "Preparing" | "Confirming" | "Switching" | undefined;
-}
-
-/** The phases in their order. Pods run until `Stopping`, and a failure before `Switching` changes no data. */
-export const REPLACEMENT_PHASES = {
+/** Pods run until `Stopping`, and a failure before `Switching` changes no data. */
+const PHASE_RULES: Readonly<Record<ReplacementPhase, PhaseRule>> = {
   Checking: { actor: "node", text: "checking the source" },
   Receiving: { only: "upload", text: "receiving the data" },
   Sending: { only: "move", actor: "from", text: "sending the data" },
@@ -58,7 +35,7 @@ export const REPLACEMENT_PHASES = {
   Switching: { actor: "node", blocks: true, text: "switching to the new folder" },
   Done: { text: "done" },
   Failed: { text: "failed" },
-} as const satisfies Record<string, PhaseRule>;
+};
 
 /** How long a transfer waits for a node that is rebooting or too busy to report, unless pods are stopped for it. */
 export const OUTAGE_MS = 120_000;
@@ -70,7 +47,7 @@ export function isInOutage(node: Node | undefined, now: number): boolean {
   return node !== undefined && !isNodeReady(node) && Math.abs(now - (since ?? Infinity)) < OUTAGE_MS;
 }
 
-export type ReplacementPhase = keyof typeof REPLACEMENT_PHASES;
+export type ReplacementPhase = Replacement["phase"];
 
 export interface PhaseRule {
   readonly only?: ReplaceRequest["source"];
@@ -81,92 +58,37 @@ export interface PhaseRule {
   readonly text: string;
 }
 
-/** The last replacement of a volume. That of the first volume is authoritative, and the others are copies. */
-export interface Replacement
-  extends Pick<ReplaceRequest, "id" | "source" | "ref" | "ifEmpty" | "isFailover">, PhaseResult {
-  readonly volumes: readonly string[];
-  readonly node: string;
-  /** The node that the volumes leave, unless it was lost. */
-  readonly from?: string | undefined;
+export type PhaseResult = Pick<PhaseReport, "snapshots" | "message">;
+
+export function replaceRequestOf({ spec }: PersistentVolumeClaim): ReplaceRequest | undefined {
+  return spec.replace;
+}
+
+/** Removes a claim's request. A write that merely omits the field keeps it, since Kubernetes' clients omit it. */
+export const NO_REQUEST = { id: "" } as ReplaceRequest;
+
+/** Returns the patch that sets or withdraws a claim's request, unless the claim has changed. */
+export function requestPatch({ metadata: { resourceVersion } }: KubeObject, request = NO_REQUEST) {
+  const spec = { replace: replacing(ReplaceRequest, request) };
+  return { type: "merge", body: { metadata: { resourceVersion }, spec } } as const;
+}
+
+interface Progress {
   readonly phase: ReplacementPhase;
-  /** The start of the phase, in milliseconds since the epoch. */
-  readonly since: number;
-  /** The resourceVersion of the claim when the request was accepted. */
-  readonly revision: number;
-  /** The last request that switched, and the node that keeps the folders from before it. */
-  readonly kept?: { readonly id: string; readonly node: string } | undefined;
-  /** When the volume last changed its node, in milliseconds since the epoch. */
-  readonly movedAt?: number | undefined;
-  /** Whether an earlier switch was abandoned. The volume is blocked until another one completes. */
-  readonly isTorn?: boolean | undefined;
-  /** Whether `snapshots` are the copies of volumes with `max_loss`, which no node needs to select. */
-  readonly isFromCopies?: boolean | undefined;
-  /** What failovers have left on other nodes, with the last one first. */
-  readonly lost?: readonly LostWrites[] | undefined;
-}
-
-/** The writes that only a lost node has. Times are milliseconds since the epoch, by the clock of that node. */
-export interface LostWrites {
-  readonly node: string;
-  /** 0 if it is unknown, as after a restore of the cluster's state. */
-  readonly from: number;
-  readonly to: number;
-}
-
-export interface PhaseResult {
-  /** The snapshot that fills each volume, and for a move the draft that preceded it. */
-  readonly snapshots?:
-    | readonly {
-        readonly id: string;
-        readonly at?: number | undefined;
-        readonly bytes?: number | undefined;
-        readonly draft?: string | undefined;
-      }[]
-    | undefined;
-  /** Describes the new content, or the failure. */
-  readonly message?: string | undefined;
-  /** The cause of the failure, if a client has a fix for it. */
-  readonly reason?: ErrorReason | undefined;
-}
-
-export interface PhaseReport extends PhaseResult, Pick<Replacement, "id" | "phase"> {
-  readonly hasFailed?: boolean;
-}
-
-function parsed<T>({ metadata }: KubeObject, key: string): T | undefined {
-  const text = metadata.annotations?.[key];
-  // The controller rejects a malformed request.
-  return text === undefined ? undefined : ((tryParseJson(text) as T | null) ?? undefined);
-}
-
-const isName = (text: unknown): boolean => typeof text === "string" && /^[a-z0-9][a-z0-9.-]{0,252}$/.test(text);
-
-/** Returns a claim's request, unless it is malformed. Tenants write it, and its ids become names of folders. */
-export function replaceRequestOf(claim: KubeObject): ReplaceRequest | undefined {
-  const request = parsed<ReplaceRequest>(claim, REPLACE_REQUEST);
-  if (request === undefined || !SOURCES.includes(request.source)) return undefined;
-  const { id, ref = id, node = id, others = [] } = request;
-  const isValid = Array.isArray(others) && others.length < MAX_CLAIMS && [id, ref, node, ...others].every(isName);
-  return isValid ? request : undefined;
-}
-
-export interface RequestProgress {
-  readonly phase: string;
   readonly text: string;
   readonly reason?: ErrorReason | undefined;
 }
 
 /** Returns the phase of a request, if it is the last one that the controller has handled for the claim. */
-export function progressOf({ status }: PersistentVolumeClaim, id: string): RequestProgress | undefined {
-  const { reason: phase = "", message = "" } = findCondition(status, REPLACED_CONDITION) ?? {};
-  if (!message.startsWith(`${id}: `)) return undefined;
-  const failure = findCondition(status, REPLACE_FAILED_CONDITION);
-  const reason = failure?.message === id ? parseReason(failure.reason) : undefined;
-  return { phase, text: message.slice(id.length + 2), ...(reason && { reason }) };
+export function progressOf({ status }: PersistentVolumeClaim, id: string): Progress | undefined {
+  const progress = status?.data?.progress;
+  if (progress?.id !== id) return undefined;
+  return { phase: progress.phase, text: progress.message ?? "", reason: parseReason(progress.reason) };
 }
 
+/** Returns the volume's last replacement. That of the first volume is authoritative, and the others are copies. */
 export function replacementOf(volume: PersistentVolume): Replacement | undefined {
-  return parsed(volume, VOLUME_REPLACEMENT);
+  return recordOf(volume).operation;
 }
 
 /** Returns the replacement that is in progress. No backup of the volume starts meanwhile. */
@@ -177,15 +99,13 @@ export function activeReplacementOf(volume: PersistentVolume): Replacement | und
 
 /** Returns the report on the current phase. */
 export function phaseReportOf(volume: PersistentVolume): PhaseReport | undefined {
-  const [report, replacement] = [parsed<PhaseReport>(volume, REPLACEMENT_REPORT), replacementOf(volume)];
-  if (report === undefined || report.id !== replacement?.id || report.phase !== replacement?.phase) return undefined;
-  // A node writes it, and the controller formats its message.
-  return typeof (report.message ?? "") === "string" ? report : { ...report, message: "malformed report" };
+  const { operation, report } = recordOf(volume);
+  return report?.id === operation?.id && report?.phase === operation?.phase ? report : undefined;
 }
 
 /** A phase of a later release blocks the volume. */
 export function phaseRule(phase: string): PhaseRule {
-  return (REPLACEMENT_PHASES as Record<string, PhaseRule>)[phase] ?? { blocks: true, text: phase };
+  return PHASE_RULES[phase as ReplacementPhase] ?? { blocks: true, text: phase };
 }
 
 /** Returns the node whose agent does the work of the current phase. */
@@ -201,10 +121,4 @@ export function actingNode(volume: PersistentVolume): string | undefined {
 export function nodesOfVolume(volume: PersistentVolume): string[] {
   const nodes = [backupNodeOf(volume), activeReplacementOf(volume)?.node];
   return [...new Set(nodes.filter((node) => node !== undefined))];
-}
-
-/** Whether the volume is a folder of another node. The folders of a local cluster belong to none. */
-export function isPinnedElsewhere({ metadata, spec }: PersistentVolume, node: string): boolean {
-  if (spec.csi ?? spec.nfs) return false;
-  return spec.nodeAffinity !== undefined && (metadata.labels?.[HOSTNAME_LABEL] ?? node) !== node;
 }

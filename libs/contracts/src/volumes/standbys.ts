@@ -4,7 +4,6 @@
  */
 import {
   type Endpoints,
-  GENERATION,
   type KubeObject,
   LAST_HOLDER,
   type PersistentVolume,
@@ -16,7 +15,7 @@ import {
   type StatefulSet,
   jsonEqual,
 } from "@trireme/api";
-import { tryParseJson } from "@trireme/base";
+import { recordOf, withCopies } from "./record.ts";
 
 export const MIN_STANDBYS = 2;
 export const MAX_STANDBYS = 4;
@@ -41,9 +40,17 @@ export interface Generation {
   readonly phase: "Starting" | "Running" | "Ending";
 }
 
-export function generationOf({ metadata }: PersistentVolume): Generation | undefined {
-  const text = metadata.annotations?.[GENERATION];
-  return text === undefined ? undefined : (tryParseJson(text) as Generation | undefined);
+export function generationOf(volume: PersistentVolume): Generation | undefined {
+  const stored = recordOf(volume).copies?.standbys;
+  return stored && { ...stored, members: stored.members.map((place) => (place.node ? (place as MemberPlace) : null)) };
+}
+
+export function withGeneration(volume: PersistentVolume, generation: Generation): PersistentVolume {
+  return withCopies(volume, { standbys: { ...generation, members: generation.members.map((place) => place ?? {}) } });
+}
+
+export function placeOn(generation: Generation | undefined, node: string): MemberPlace | undefined {
+  return generation?.members.find((place) => place?.node === node) ?? undefined;
 }
 
 /** Returns the claim that the pods of a StatefulSet replicate, or undefined if it has no standbys. */

@@ -1,6 +1,6 @@
 /** Plans the undo of a command from the plans for its objects. */
 import { ignoring } from "@trireme/base";
-import { PART_OF_LABEL, REPLACE_REQUEST } from "@trireme/contracts";
+import { PART_OF_LABEL } from "@trireme/contracts";
 import { type Change, type ChangeObjects, byObject } from "../changes.ts";
 import {
   commandId,
@@ -72,7 +72,10 @@ async function planCommand(send: Send, all: readonly Change[]): Promise<Decision
   const specs = own.filter((one) => isOfProject(one) && (one.release !== undefined || one.verb === "delete"));
   if (specs.length === 0) {
     // The other writes of an import only prepare its request.
-    const requests = own.filter(({ fields }) => fields.includes(`metadata.annotations[${REPLACE_REQUEST}]`));
+    const requests = own.filter(
+      ({ fields, object }) =>
+        builtInKind(object) === "PersistentVolumeClaim" && fields.some((one) => one.startsWith("spec.replace")),
+    );
     const changes = requests.length > 0 ? byObject(requests).map((same) => same.at(-1)!) : own;
     // `down` also deletes the revisions of a project whose Project is gone already.
     const withProject = own.some((one) => isOfRevision(one) && one.command?.name === "tri down");

@@ -80,8 +80,10 @@ export function desiredState(object: KubeObject): KubeObject {
 /** Returns the part that an undo compares and reverts, which excludes the annotations that the history omits. */
 export const recordedState = (object: KubeObject): KubeObject => desiredState(without(object, UNRECORDED));
 
-/** Returns the {@link UndoStep.status} that reverts a change of a custom resource. */
+/** Returns the {@link UndoStep.status} that reverts a change of a custom resource, or the deletion of a volume. */
 export function revertedStatus(before: KubeObject, after?: KubeObject): UndoStep["status"] {
+  if (after === undefined && builtInKind(before) === "PersistentVolume")
+    return { current: undefined, desired: fieldAt(before, ["status"]) };
   const [desired, current] = [before, after].map((object) => fieldAt(object, ["status"]));
   return builtInKind(before) === "" && differences(current, desired).length > 0 ? { current, desired } : undefined;
 }
@@ -121,10 +123,13 @@ export function replacementOf({ change, before, managedFields = [] }: ChangeObje
   switch (kind) {
     case "Namespace":
       return withField(object, annotation(RESTORED_FROM), namespaceIdentity(deleted));
-    case "PersistentVolumeClaim":
-      if (!hasProvisionedVolume(deleted)) return object;
+    case "PersistentVolumeClaim": {
+      // A request would run again.
+      const claim = without(object, [["spec", "replace"]]);
+      if (!hasProvisionedVolume(deleted)) return claim;
       // With `volumeName` the claim would stay pending for ever if the volume is gone.
-      return withField(without(object, [["spec", "volumeName"]]), annotation(RESTORED_FROM), deleted.metadata.uid);
+      return withField(without(claim, [["spec", "volumeName"]]), annotation(RESTORED_FROM), deleted.metadata.uid);
+    }
     case "Project": {
       const project = deleted as Project;
       const spec = specFor(project, project.spec.suspend ? undefined : project.status?.revisions?.at(-1), change.id);

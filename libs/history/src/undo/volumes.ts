@@ -1,27 +1,33 @@
 /** Decides the undo of an import, which changed the data of volumes and not their objects. */
-import type { KubeObject } from "@trireme/api";
-import { REPLACE_REQUEST, type ReplaceRequest, replaceRequestOf } from "@trireme/contracts";
+import { type KubeObject, type PersistentVolumeClaim, jsonEqual } from "@trireme/api";
+import { type ReplaceRequest, replaceRequestOf } from "@trireme/contracts";
 import type { ChangeObjects } from "../changes.ts";
 import { withField } from "./fields.ts";
 import { type Decision, refusal } from "./revert.ts";
 import { builtInKind, describeObject, desiredState } from "./state.ts";
 
+const requestOf = (claim: KubeObject) => replaceRequestOf(claim as PersistentVolumeClaim);
+
 /** Returns a request for the folders that the change has replaced, or undefined if it is another kind of change. */
 export function decideVolumeUndo({ change, before, after }: ChangeObjects, live?: KubeObject): Decision | undefined {
   if (!before || !after || !live || builtInKind(live) !== "PersistentVolumeClaim") return undefined;
-  if (before.metadata.annotations?.[REPLACE_REQUEST] === after.metadata.annotations?.[REPLACE_REQUEST])
-    return undefined;
+  if (jsonEqual(requestOf(before), requestOf(after))) return undefined;
   // Reverting the removal of a request would run it again.
-  const done = replaceRequestOf(after) ?? replaceRequestOf(before);
+  const done = requestOf(after) ?? requestOf(before);
   if (done === undefined) return undefined;
   const name = describeObject(change.object);
-  if (replaceRequestOf(live) !== undefined) return refusal(`${name} is busy with a restore, import or move.`);
+  if (requestOf(live) !== undefined) return refusal(`${name} is busy with a restore, import or move.`);
   if (done.source === "move" || done.source === "class")
     return refusal(`A move changes no data. To move ${name} back, use tri volume move.`);
   const { uid = "", resourceVersion } = live.metadata;
-  const request: ReplaceRequest = { id: `undo-${resourceVersion}`, source: "kept", ref: done.id, others: done.others };
+  const request: ReplaceRequest = {
+    id: `undo-${resourceVersion}`,
+    source: "kept",
+    ref: done.id,
+    ...(done.others && { others: done.others }),
+  };
   const current = desiredState(live);
-  const desired = withField(current, ["metadata", "annotations", REPLACE_REQUEST], JSON.stringify(request));
+  const desired = withField(current, ["spec", "replace"], request);
   const volumes = [live.metadata.name, ...(done.others ?? [])].join(", ");
   const loss = `The data of ${volumes} returns to its state before this change, and the pods restart. The present data is kept for a day.`;
   return {

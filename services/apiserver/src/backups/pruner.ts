@@ -17,13 +17,12 @@ import {
   type OffSiteAccess,
   PRUNE_PROBLEM,
   SETTINGS_CONFIGMAP,
-  SNAPSHOTS,
   backupOwnerOf,
   copyRecordOf,
-  formatSnapshots,
   hasBackups,
   maxLossOf,
   peerPathOf,
+  recordPatch,
   snapshotsOf,
 } from "@trireme/contracts";
 import { Holder } from "@trireme/machine";
@@ -119,10 +118,10 @@ export class Pruner {
       const left = listed.filter(({ at }) => !owner || !gone.has(`${peerPathOf(owner)} ${at}`));
       if (left.length === listed.length) continue;
       const { name, resourceVersion } = volume.metadata;
-      const body = { metadata: { resourceVersion, annotations: { [SNAPSHOTS]: formatSnapshots(left) } } };
-      const target = { resource: PERSISTENTVOLUMES as Resource, name };
+      const { subresource, ...patch } = recordPatch({ resourceVersion }, { copies: { snapshots: left } });
+      const target = { resource: PERSISTENTVOLUMES as Resource, name, subresource };
       // Each backup of the volume also corrects its list.
-      await ignoring(["Conflict", "NotFound"], pipeline.patch({ user: APISERVER }, target, { type: "merge", body }));
+      await ignoring(["Conflict", "NotFound"], pipeline.patch({ user: APISERVER }, target, patch));
     }
   }
 

@@ -142,7 +142,6 @@ function mayReport(node: string, next: ProjectBackup, current: ProjectBackup): b
 /** Returns the parts of a claim that a node must not change. */
 function withoutExpansion(claim: KubeObject): object {
   const { metadata, spec, status } = claim as PersistentVolumeClaim;
-  // Other conditions report restores and backups, and permit a change of the volume.
   const conditions = (status?.conditions ?? []).filter(({ type }) => !RESIZE_CONDITIONS.has(type));
   return {
     metadata: { ...metadata, managedFields: [], resourceVersion: "" },
@@ -228,13 +227,13 @@ function isUnreachable(address: string): boolean {
   return /^(127\.|169\.254\.|0\.0\.0\.0$)/.test(address) || ["::", "::1"].includes(address) || /^fe80:/i.test(address);
 }
 
-function writableBy(writer: "node" | "acting node"): string[] {
-  return ownAnnotations(({ kinds, writers }) => kinds.includes("PersistentVolume") && writers.includes(writer));
-}
+const NODE_ANNOTATIONS = ownAnnotations(
+  ({ kinds, writers }) => kinds.includes("PersistentVolume") && writers.includes("node"),
+);
 
 /**
- * On its own volumes, a node may only remove the local-path finalizer and set the agent's annotations. On any volume,
- * it may report on the phase of a replacement that is assigned to it.
+ * On its own volumes, a node may only remove the local-path finalizer, set the agent's annotations, and list its
+ * snapshots and its fresh copy. On any volume, it may report on the phase of a replacement that is assigned to it.
  */
 function mayUpdateVolume(
   node: string,
@@ -243,18 +242,19 @@ function mayUpdateVolume(
 ): boolean {
   if (next === undefined || current === undefined) return false;
   const isOwn = backupNodeOf(current) === node;
-  const writable = [
-    ...(isOwn ? writableBy("node") : []),
-    ...(actingNode(current) === node ? writableBy("acting node") : []),
-  ];
-  if (writable.length === 0) return false;
+  const isActing = actingNode(current) === node;
+  if (!isOwn && !isActing) return false;
   const finalizers = (current.metadata.finalizers ?? []).filter(
     (one) => !isOwn || one !== LOCAL_PATH_FINALIZER || next.metadata.finalizers?.includes(one),
   );
-  const of = ({ metadata, spec, status }: PersistentVolume, kept: readonly string[]): object => {
-    const annotations = Object.entries(metadata.annotations ?? {}).filter(([key]) => !writable.includes(key));
-    const { labels, ownerReferences } = metadata;
-    return { labels, ownerReferences, annotations: Object.fromEntries(annotations), kept, spec, status };
+  const protectedPart = ({ metadata, spec, status }: PersistentVolume): object => {
+    const { annotations = {}, labels, ownerReferences } = metadata;
+    const others = Object.entries(annotations).filter(([key]) => !isOwn || !NODE_ANNOTATIONS.includes(key));
+    const copies = { ...status?.data?.copies, ...(isOwn && { snapshots: [], fresh: {} }) };
+    const data = { ...status?.data, copies, ...(isActing && { report: {} }) };
+    return { labels, ownerReferences, annotations: Object.fromEntries(others), spec, status: { ...status, data } };
   };
-  return deepEqual(of(next, next.metadata.finalizers ?? []), of(current, finalizers));
+  return (
+    deepEqual(next.metadata.finalizers ?? [], finalizers) && deepEqual(protectedPart(next), protectedPart(current))
+  );
 }

@@ -34,6 +34,7 @@ export const NODE_RULES: readonly PolicyRule[] = [
   ruleFor("get patch update", "", "persistentvolumeclaims/status"),
   // A node also works on volumes without a pod. The NodeRestriction plugin checks the content of a patch.
   ruleFor(`${READ_VERBS} patch`, "", "persistentvolumes"),
+  ruleFor("patch", "", "persistentvolumes/status"),
   ruleFor(READ_VERBS, "trireme.dev", "projectbackups"),
   ruleFor("update", "trireme.dev", "projectbackups/status"),
   ruleFor(READ_VERBS, "storage.k8s.io", "csidrivers"),

@@ -5,13 +5,12 @@ import { NODES, type Node, PODS, internalIpv4, isNodeReady } from "@trireme/api"
 import { errorFrom, reasonOf } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import { isPullFailure } from "@trireme/diagnosis";
-import { claimKeyOf, isBackedUpKind, snapshotsOf } from "@trireme/contracts";
+import { claimKeyOf, homeOf, isBackedUpKind, snapshotsOf } from "@trireme/contracts";
 import { type Machine, NOT_A_MEMBER, PORTS, waitReady } from "@trireme/machine";
 import {
   type Problem,
   type ProjectPlan,
   groupVolumes,
-  homeOf,
   listAll,
   markLost,
   planProjects,

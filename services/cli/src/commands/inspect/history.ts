@@ -1,4 +1,4 @@
-import { PROJECTS, type Project, type ProjectRestore } from "@trireme/api";
+import { PROJECTS, type Project, type ProjectRestore, type PersistentVolumeClaim } from "@trireme/api";
 import { errorFrom, pollUntil, sleep } from "@trireme/base";
 import { commandHeaders, replaceRequestOf } from "@trireme/contracts";
 import {
@@ -195,7 +195,8 @@ async function undo(scope: Scope, words: readonly string[], options: HistoryOpti
   for (const one of releases) if (!one.spec.suspend) await followRelease(scope.client, one, true);
   for (const one of restores) await awaitRestore(scope.client, one, printLine);
   for (const { object, desired } of plan.steps) {
-    const request = desired && object.kind === "PersistentVolumeClaim" && replaceRequestOf(desired);
+    const request =
+      desired && object.kind === "PersistentVolumeClaim" && replaceRequestOf(desired as PersistentVolumeClaim);
     const claim = { client: scope.client, namespace: object.namespace ?? "", name: object.name };
     if (request) await awaitRequest(claim, request, printLine);
   }

@@ -8,7 +8,7 @@ import {
   parseTime,
 } from "@trireme/api";
 import { type Cutoff, type ErrorReason, isFuture } from "@trireme/base";
-import { type ClusterSettings, backupNodeOf, mayBackUp } from "@trireme/contracts";
+import { type ClusterSettings, backupNodeOf, epochCheckProblem, mayBackUp } from "@trireme/contracts";
 
 /** Observed state of a namespace. Times are milliseconds since the epoch. */
 export interface Observed {
@@ -44,7 +44,8 @@ export function nodeFailure({ node }: Observed, name: string): Failure | undefin
 
 /** Returns why a volume cannot be saved now. */
 export function obstacleOf(observed: Observed, volume: PersistentVolume): Failure | undefined {
-  if (!mayBackUp(volume)) return { reason: "VolumeBusy", message: "its data is being replaced or moved" };
+  if (!mayBackUp(volume))
+    return { reason: "VolumeBusy", message: epochCheckProblem(volume) ?? "its data is being replaced or moved" };
   return nodeFailure(observed, backupNodeOf(volume) ?? "");
 }
 

@@ -9,12 +9,12 @@ import {
 } from "@trireme/api";
 import { backoffDelay } from "@trireme/base";
 import {
-  SNAPSHOTS,
   claimKeyOf,
   finishedBackups,
   hasBackups,
   lastAttempts,
   protectingSnapshots,
+  recordOf,
   snapshotsOf,
 } from "@trireme/contracts";
 import { hasTime } from "./advance.ts";
@@ -57,10 +57,12 @@ export function nextBackupTime(observed: Observed): number {
   return Math.max(Math.min(...times), endedAt + Math.max(RETRY_BACKOFF.baseMs, restMs));
 }
 
+const wasEverSaved = (volume: PersistentVolume): boolean => recordOf(volume).copies?.snapshots !== undefined;
+
 function dueTime(volume: PersistentVolume, schedule: CronSchedule, now: number): number {
   const last = protectingSnapshots(volume, now)[0]?.at;
   // The volume has lost its copies, or has moved to the node that holds them.
-  if (last === undefined && volume.metadata.annotations?.[SNAPSHOTS] !== undefined) return now;
+  if (last === undefined && wasEverSaved(volume)) return now;
   const since = last ?? pastTime(volume.metadata.creationTimestamp, now);
   return nextStart(schedule, () => 0, since) ?? Infinity;
 }
@@ -72,7 +74,7 @@ export function expiredBackups({ backups, cutoff, members, now, settings }: Obse
   // A claim that was created again lists the earlier snapshots of its name only after its first backup.
   const lists = new Map(
     members
-      .filter(({ volume }) => volume.metadata.annotations?.[SNAPSHOTS] !== undefined)
+      .filter(({ volume }) => wasEverSaved(volume))
       .map(({ claim, volume }) => [claim.metadata.name, snapshotsOf(volume)]),
   );
   const isGone = (backup: ProjectBackup): boolean => {

@@ -101,9 +101,9 @@ export class GenerationController implements ReconcilerSpec {
     const { caches, client } = this.context;
     const [state, pods] = [client.resource<Endpoints>(ENDPOINTS, namespace), client.resource<Pod>(PODS, namespace)];
     switch (action.type) {
-      case "writeVolume": {
+      case "writeRecord": {
         const api = client.resource<PersistentVolume>(PERSISTENTVOLUMES);
-        const written = await api.update(withKind(PERSISTENTVOLUMES, action.volume));
+        const written = await api.updateStatus(withKind(PERSISTENTVOLUMES, action.volume));
         return this.expectations.wrote(key, caches.volumes, written);
       }
       case "createState":

@@ -1,49 +1,51 @@
 /** Decides whose data counts on a volume with standbys. Pure. DESIGN.md describes the mechanism. */
 import {
   type Endpoints,
-  HOSTNAME_LABEL,
   type Node,
   type PersistentVolume,
   type Pod,
   type StatefulSet,
   isNodeReady,
   isPodTerminal,
+  jsonEqual,
 } from "@trireme/api";
+import { assert } from "@trireme/base";
 import {
-  ENDED_GENERATIONS,
   GENERATION,
   type Generation,
   LAST_HOLDER,
   LOCAL_PATH_PROVISIONER,
-  LOCAL_PATH_ROOT,
   MAX_STANDBYS,
   MIN_STANDBYS,
+  type MemberPlace,
   SCOPE_LABEL,
   SEED,
-  endedStampsOf,
+  activeReplacementOf,
   generationOf,
   holderOf,
   holdsVolumes,
+  homeOf,
   isBystander,
+  isConfirmed,
+  isRestoredBetween,
   isStaleLock,
   leadingPlace,
   mayBackUp,
   mayHostMember,
   membershipIn,
+  placeOn,
+  replacementBlock,
   replacementOf,
   replicatedClaimOf,
   scopeLabels,
   scopeOf,
-  stampOn,
   stateNamesOf,
-  volumeBlockedReason,
+  withGeneration,
 } from "@trireme/contracts";
 import type { EventSpec } from "../../shared/context.ts";
 import { isReady } from "../../shared/ownership.ts";
-import { PROVISIONED_BY, movedTo, withAnnotations } from "../persistentvolume/claim-decision.ts";
-
-/** A node that has missed more generations keeps its folder until an administrator deletes it. */
-const MAX_ENDED = 20;
+import { movedTo, raiseEpoch, removedNode } from "../epoch/raise.ts";
+import { PROVISIONED_BY, withAnnotations } from "../persistentvolume/claim-decision.ts";
 
 /** Observed state of a volume. It reflects the controller's own writes, and may lack those of Patroni. */
 export interface Observed {
@@ -65,7 +67,7 @@ export interface Observed {
 
 /** Updates and the deletion of Endpoints have the observed resourceVersion as a precondition. */
 export type Action =
-  | { readonly type: "writeVolume"; readonly volume: PersistentVolume }
+  | { readonly type: "writeRecord"; readonly volume: PersistentVolume }
   | { readonly type: "createState" | "writeState" | "deleteState"; readonly object: Endpoints }
   | {
       readonly type: "markPod";
@@ -82,7 +84,6 @@ export interface Decision {
   readonly event?: EventSpec | undefined;
 }
 
-const homeOf = ({ metadata }: PersistentVolume): string => metadata.labels?.[HOSTNAME_LABEL] ?? "";
 const warning = (reason: string, message: string): EventSpec => ({ type: "Warning", reason, message });
 const sizeOf = ({ spec }: StatefulSet): number => spec.replicas ?? 1;
 
@@ -92,7 +93,7 @@ function isAvailable({ node }: Observed, name: string): boolean {
 }
 
 function write(volume: PersistentVolume, generation: Generation): Action {
-  return { type: "writeVolume", volume: withAnnotations(volume, { [GENERATION]: JSON.stringify(generation) }) };
+  return { type: "writeRecord", volume: withGeneration(volume, generation) };
 }
 
 /** Returns the StatefulSets that need a generation on the volume. A stopped one does not. */
@@ -111,7 +112,7 @@ export function decideGeneration(observed: Observed): Decision {
 function start(observed: Observed): Decision {
   const { pods, random, volume } = observed;
   const [set] = wantedBy(observed);
-  if (set === undefined) return { actions: [] };
+  if (set === undefined || !isConfirmed(observed)) return { actions: [] };
   if (volume.metadata.annotations?.[PROVISIONED_BY] !== LOCAL_PATH_PROVISIONER || observed.isBorrowed()) {
     const message = "standbys need a volume of the built-in class local-path that no other project mounts";
     return { actions: [], event: warning("StandbysRefused", message) };
@@ -120,41 +121,95 @@ function start(observed: Observed): Decision {
     Boolean(pod.spec.nodeName) && holdsVolumes(pod) && !membershipIn(volume, pod) && !isBystander(volume, pod);
   const node = homeOf(volume);
   if (!mayBackUp(volume) || !isAvailable(observed, node) || pods.some(isWriter)) return { actions: [] };
+  const continued = raiseEpoch(volume, { outcome: "Continued" });
   const members = Array.from({ length: sizeOf(set) }, (_, i) => (i === 0 ? { node, token: random } : null));
   return {
-    actions: [write(volume, { id: random, workload: set.metadata.name, members, phase: "Starting" })],
+    actions: [write(continued, { id: random, workload: set.metadata.name, members, phase: "Starting" })],
     event: { type: "Normal", reason: "GenerationStarted", message: `the members start from the data on node ${node}` },
   };
 }
 
-function proceed(observed: Observed, generation: Generation): Decision {
-  const { endpoints, pods, volume } = observed;
-  const names = stateNamesOf(scopeOf(generation));
-  const lock = endpoints(names[0]!);
+/** What a generation needs next. */
+type State =
+  /** The lock names another member than the home. */
+  | "LeaderChanged"
+  /** Its state is being deleted. */
+  | "Ending"
+  /** A restore or an import brings its own data, so no member's folder is needed. */
+  | "Overwritten"
+  /** A move or another workload needs the volume, or Patroni's state was deleted. */
+  | "Unwanted"
+  /** Patroni's state has not been created yet. */
+  | "New"
+  | "Serving";
+
+const lockOf = ({ endpoints }: Observed, generation: Generation) => endpoints(scopeOf(generation));
+
+function missingState({ endpoints }: Observed, generation: Generation): string[] {
+  return stateNamesOf(scopeOf(generation)).filter((name) => endpoints(name) === undefined);
+}
+
+/** Returns the place of the lock's last holder. */
+function lastLeader(observed: Observed, generation: Generation): MemberPlace | undefined {
+  return leadingPlace({ ...generation, ...RUNNING }, lockOf(observed, generation));
+}
+
+function stateOf(observed: Observed, generation: Generation): State {
+  const { pods, volume } = observed;
   // Nothing else happens before the home has followed, so the deletion of the lock cannot lose its last holder.
-  const leading = leadingPlace({ ...generation, phase: "Running" }, lock);
-  if (leading && leading.node !== homeOf(volume)) return { actions: [follow(observed, leading.node)] };
-  if (generation.phase === "Ending") return end(observed, generation);
+  if ((lastLeader(observed, generation)?.node ?? homeOf(volume)) !== homeOf(volume)) return "LeaderChanged";
+  if (generation.phase === "Ending") return "Ending";
+  if (replacementBlock(volume)) return replacementOf(volume)?.source === "move" ? "Unwanted" : "Overwritten";
+  if (isSuperseded(observed, generation)) return "Unwanted";
+  if (missingState(observed, generation).length === 0) return "Serving";
+  return generation.phase === "Starting" && !pods.some((pod) => idOf(pod) === generation.id) ? "New" : "Unwanted";
+}
+
+function proceed(observed: Observed, generation: Generation): Decision {
+  const { node, volume } = observed;
   const ending = { actions: [write(volume, { ...generation, phase: "Ending" })] };
-  const isBlocked = volumeBlockedReason(volume) !== undefined;
-  // Except for a move, a replacement brings its own data.
-  if (isBlocked && replacementOf(volume)?.source !== "move") return ending;
-  const missing = names.filter((name) => endpoints(name) === undefined);
-  const isNeeded = isBlocked || isSuperseded(observed, generation);
-  const isNew = !isNeeded && generation.phase === "Starting" && !pods.some((pod) => idOf(pod) === generation.id);
-  if (missing.length > 0 && isNew) return { actions: missing.map((name) => createState(volume, generation, name)) };
-  const election = missing.length === 0 ? reopenElection(observed, generation) : undefined;
-  if (election !== undefined) return election;
-  const isDue = isNeeded || missing.length > 0;
-  // The standbys' folders are deleted after the end, so the one that counts must be known and at hand.
-  if (isDue && isAvailable(observed, homeOf(volume)) && (!lock || leadingPlace(generation, lock))) return ending;
-  const next = { ...generation, members: placesOf(observed, generation, lock), ...(leading && RUNNING) };
-  const hasChanged = JSON.stringify(next) !== JSON.stringify(generation);
-  const message = `the newest data may not be on a ready node: start ${generation.workload} with its standbys first`;
-  return {
-    actions: hasChanged ? [write(volume, next)] : missing.length > 0 ? [] : markPods(observed, generation),
-    event: isDue ? warning("GenerationKept", message) : undefined,
-  };
+  switch (stateOf(observed, generation)) {
+    case "LeaderChanged": {
+      const name = lastLeader(observed, generation)!.node;
+      return { actions: [{ type: "writeRecord", volume: movedTo(volume, node(name) ?? removedNode(volume, name)) }] };
+    }
+    case "Ending":
+      return mayRaise(observed) ? end(observed, generation) : { actions: [] };
+    case "Overwritten":
+      return mayRaise(observed) ? ending : { actions: [] };
+    case "New":
+      return { actions: missingState(observed, generation).map((name) => createState(volume, generation, name)) };
+    case "Unwanted": {
+      const election = reopenElection(observed, generation);
+      if (election !== undefined) return election;
+      if (isLeaderAtHand(observed, generation) && mayRaise(observed)) return ending;
+      const message = `the newest data may not be on a ready node: start ${generation.workload} with its standbys first`;
+      return { actions: maintain(observed, generation), event: warning("GenerationKept", message) };
+    }
+    case "Serving":
+      return reopenElection(observed, generation) ?? { actions: maintain(observed, generation) };
+  }
+}
+
+/** Raising an unconfirmed epoch could hide a newer folder. A request from after the restore overrules that folder. */
+function mayRaise(observed: Observed): boolean {
+  const request = activeReplacementOf(observed.volume);
+  return isConfirmed(observed) || (request !== undefined && !isRestoredBetween(request.revision, observed.revision));
+}
+
+/** The standbys' folders are deleted after the end, so the one that counts must be known, and on a ready node. */
+function isLeaderAtHand(observed: Observed, generation: Generation): boolean {
+  const lock = lockOf(observed, generation);
+  const isKnown = lock === undefined || leadingPlace(generation, lock) !== undefined;
+  return isKnown && isAvailable(observed, homeOf(observed.volume));
+}
+
+/** Records the members' places, and then admits their pods. */
+function maintain(observed: Observed, generation: Generation): Action[] {
+  const members = placesOf(observed, generation, lockOf(observed, generation));
+  const next = { ...generation, members, ...(lastLeader(observed, generation) && RUNNING) };
+  if (!jsonEqual(next, generation)) return [write(observed.volume, next)];
+  return missingState(observed, generation).length > 0 ? [] : markPods(observed, generation);
 }
 
 const RUNNING = { phase: "Running" } as const;
@@ -169,21 +224,15 @@ function isSuperseded(observed: Observed, { members, workload }: Generation): bo
   return !hasClaim || pods.some((pod) => isOther(pod) && !isPodTerminal(pod) && !pod.metadata.deletionTimestamp);
 }
 
-function follow({ node, volume }: Observed, name: string): Action {
-  // The leader's node may have been removed since.
-  const annotations = { [LOCAL_PATH_ROOT]: volume.spec.local!.path.replace(/\/[^/]*$/, "") };
-  return { type: "writeVolume", volume: movedTo(volume, node(name) ?? { metadata: { name, annotations } }) };
-}
-
 /** Deletes the lock, which no member can create. The precondition fails if another member has taken it. */
 function end({ endpoints, volume }: Observed, generation: Generation): Decision {
   const state = stateNamesOf(scopeOf(generation)).flatMap((name) => endpoints(name) ?? []);
   const home = homeOf(volume);
-  const ended = [...endedStampsOf(volume), stampOn(generation, home)].slice(-MAX_ENDED).join();
-  const plain = withAnnotations(volume, { [GENERATION]: undefined, [ENDED_GENERATIONS]: ended });
   if (state.length > 0) return { actions: state.map((object) => ({ type: "deleteState", object })) };
+  assert(placeOn(generation, home) !== undefined, "the home of a generation is one of its members");
+  const plain = raiseEpoch(volume, { outcome: "Continued", generation: generation.id });
   return {
-    actions: [{ type: "writeVolume", volume: plain }],
+    actions: [{ type: "writeRecord", volume: plain }],
     event: { type: "Normal", reason: "GenerationEnded", message: `only the data on node ${home} counts` },
   };
 }
@@ -201,6 +250,7 @@ function createState({ metadata, spec }: PersistentVolume, generation: Generatio
 function reopenElection(observed: Observed, generation: Generation): Decision | undefined {
   const { endpoints, node, revision, volume } = observed;
   const { members, workload } = generation;
+  if (missingState(observed, generation).length > 0) return undefined;
   const [lock, sync] = [endpoints(scopeOf(generation))!, endpoints(`${scopeOf(generation)}-sync`)!];
   const left = members.flatMap((place, i) => (place && node(place.node) ? { ...place, name: `${workload}-${i}` } : []));
   const copies = left.filter(({ hasCopy }) => hasCopy);

@@ -1,27 +1,28 @@
 /** The transitions between the phases of a replacement. Pure. */
-import { HOSTNAME_LABEL, type PersistentVolume, type Pod, VOLUME_REPLACEMENT, parseTime } from "@trireme/api";
-import { parseReason } from "@trireme/base";
+import { HOSTNAME_LABEL, type PersistentVolume, type Pod, REPLACEMENT_PHASE_ORDER, parseTime } from "@trireme/api";
+import { assert, parseReason } from "@trireme/base";
 import {
-  FRESH_COPY,
-  REPLACEMENT_PHASES,
-  REPLACEMENT_REPORT,
   type ReplaceRequest,
   type Replacement,
-  type ReplacementPhase,
   VOLUME_HAS_DATA,
   activeReplacementOf,
   generationOf,
+  homeOf,
   isInOutage,
   isKeptForUndo,
+  isPinned,
   isPinnedElsewhere,
   isRestoredBetween,
   isSingleWriter,
   phaseReportOf,
   phaseRule,
   replacementOf,
+  withCopies,
+  withRecord,
 } from "@trireme/contracts";
 import { boundVolumesOf } from "@trireme/scheduling";
-import { type ClaimAction, type ClaimObserved, movedTo, withAnnotations } from "./claim-decision.ts";
+import { type EpochEnd, confirmed, movedTo, raiseEpoch, removedNode } from "../epoch/raise.ts";
+import { type ClaimAction, type ClaimObserved, withAnnotations } from "./claim-decision.ts";
 import {
   type Refusal,
   isAvailable,
@@ -33,7 +34,7 @@ import {
   usersOf,
 } from "./start-replacement.ts";
 import { rebind } from "./class-move.ts";
-import { failoverProblem, lostAfter } from "./failover-copy.ts";
+import { failoverProblem, lostPeriod } from "./failover-copy.ts";
 
 /** Limit for a phase, as for one run of restic. */
 const PHASE_TIMEOUT_MS = 12 * 3600_000;
@@ -112,7 +113,7 @@ function nextPhase(
   const { id, node, phase, since, source } = current;
   const report = phaseReportOf(members[0]!);
   if (report?.hasFailed) return failed(current, refusal(String(report.message), parseReason(report.reason)));
-  const order = Object.keys(REPLACEMENT_PHASES) as ReplacementPhase[];
+  const order = REPLACEMENT_PHASE_ORDER;
   // An unknown phase comes from a newer version of Trireme, whose controller continues the replacement.
   if (!order.includes(phase)) return undefined;
   const following = order.slice(order.indexOf(phase) + 1).find((one) => (phaseRule(one).only ?? source) === source)!;
@@ -159,30 +160,45 @@ function podsToStop(observed: ClaimObserved, members: readonly PersistentVolume[
   );
 }
 
-/** Returns the write that puts a volume into a phase. The volume changes its node in the write that unblocks it. */
+/** Returns the write that puts a volume into a phase. The write that unblocks a switched volume raises its epoch. */
 export function record(observed: ClaimObserved, volume: PersistentVolume, next: Replacement): ClaimAction {
   const last = replacementOf(volume);
-  const leaves = isPinnedElsewhere(volume, next.node);
-  const hasSwitched = last?.phase === "Switching" && last.source !== "class" && (next.phase === "Done" || !leaves);
+  const endsSwitch = last?.phase === "Switching" && last.source !== "class";
+  // A failed switch on another node has not touched the volume's folder.
+  const hasSwitched = endsSwitch && (next.phase === "Done" || !isPinnedElsewhere(volume, next.node));
+  const changed = hasSwitched ? afterSwitch(observed, volume, next) : volume;
+  return { type: "writeRecord", volume: withRecord(changed, { operation: next, report: undefined }) };
+}
+
+/** Returns what a switch has made of the home's folder. */
+function endOfEpoch(observed: ClaimObserved, volume: PersistentVolume, next: Replacement): EpochEnd {
+  const at = next.since;
+  if (next.phase === "Failed") return { at, outcome: "Continued" };
+  if (next.isFailover) return { at, outcome: "Abandoned", lost: lostPeriod(volume) };
+  // The switch itself has set the folder aside.
+  if (!isPinnedElsewhere(volume, next.node)) return { at, outcome: "Replaced" };
   // The home of a volume with standbys may have changed since the start.
-  const isKept = next.from !== undefined || isAvailable(observed, nodeOf(volume));
-  const keeper = leaves && isKept ? nodeOf(volume) : next.node;
+  const tookPart = next.from !== undefined || isAvailable(observed, homeOf(volume));
+  return tookPart ? { at, outcome: "Replaced", request: next.id } : { at, outcome: "Abandoned" };
+}
+
+function afterSwitch(observed: ClaimObserved, volume: PersistentVolume, next: Replacement): PersistentVolume {
+  assert(generationOf(volume) === undefined, "a generation ends before its volume switches");
+  const end = endOfEpoch(observed, volume, next);
+  let changed = withRecord(raiseEpoch(volume, end), { isTorn: next.phase === "Failed" || undefined });
   // A failover keeps nothing for an undo, so the previous switch can still be undone.
-  const kept = hasSwitched && !next.isFailover ? { id: next.id, node: keeper } : last?.kept;
-  const isTorn = hasSwitched ? next.phase === "Failed" || undefined : last?.isTorn;
-  const movedAt = hasSwitched && leaves ? next.since : last?.movedAt;
-  const lost = hasSwitched ? lostAfter(volume, next) : last?.lost;
-  const written = withAnnotations(volume, {
-    [VOLUME_REPLACEMENT]: JSON.stringify({ ...next, kept, isTorn, movedAt, lost }),
-    // The copy is of the earlier data, and its fence of the earlier node.
-    ...(hasSwitched && { [FRESH_COPY]: undefined }),
-    [REPLACEMENT_REPORT]: undefined,
-    ...(hasSwitched && volume.spec.local && { [VOLUME_HAS_DATA]: "true" }),
-  });
-  const hasLostSaver = nodeOf(volume) !== "" && !isAvailable(observed, nodeOf(volume));
-  const target = hasSwitched && (leaves || hasLostSaver) ? observed.node(next.node) : undefined;
-  if (target === undefined) return { type: "writeVolume", volume: written };
-  if (leaves) return { type: "writeVolume", volume: movedTo(written, target) };
-  const labels = { ...written.metadata.labels, [HOSTNAME_LABEL]: next.node };
-  return { type: "writeVolume", volume: { ...written, metadata: { ...written.metadata, labels } } };
+  if (!next.isFailover)
+    changed = withCopies(changed, { kept: { id: next.id, node: end.request ? homeOf(volume) : next.node } });
+  if (volume.spec.local) changed = withAnnotations(changed, { [VOLUME_HAS_DATA]: "true" });
+  const target = observed.node(next.node);
+  if (isPinned(volume)) {
+    // The node may have been removed since the first volume switched. Its folder counts nevertheless.
+    if (homeOf(volume) !== next.node) changed = movedTo(changed, target ?? removedNode(volume, next.node));
+    // The request has decided whose data counts, but only for the incarnation of the cluster that accepted it.
+    return confirmed(changed, next.revision);
+  }
+  // All nodes reach this folder, and its label names the one that saves it.
+  if (target === undefined || nodeOf(volume) === "" || isAvailable(observed, nodeOf(volume))) return changed;
+  const labels = { ...changed.metadata.labels, [HOSTNAME_LABEL]: next.node };
+  return { ...changed, metadata: { ...changed.metadata, labels } };
 }

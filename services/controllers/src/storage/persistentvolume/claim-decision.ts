@@ -1,5 +1,4 @@
 import {
-  HOSTNAME_LABEL,
   type KubeObject,
   type Namespace,
   type Node,
@@ -9,8 +8,6 @@ import {
   type Pod,
   type StorageClass,
 } from "@trireme/api";
-import { LOCAL_PATH_ROOT } from "@trireme/contracts";
-import { hostnameOf } from "@trireme/scheduling";
 import type { EventSpec } from "../../shared/context.ts";
 
 /** Annotation that names the provisioner that created a volume. */
@@ -39,6 +36,8 @@ export interface ClaimObserved {
 /** An action for a claim. Updates carry the observed resourceVersion as a precondition. */
 export type ClaimAction =
   | { readonly type: "writeVolume"; readonly volume: PersistentVolume }
+  /** Writes the volume's status and metadata, and with a new home its path and affinity. */
+  | { readonly type: "writeRecord"; readonly volume: PersistentVolume }
   | { readonly type: "writeClaim"; readonly claim: PersistentVolumeClaim }
   | { readonly type: "provision"; readonly volume: PersistentVolume }
   /** Creates a mount pod, or the claim that provisions the target of a move. */
@@ -77,23 +76,4 @@ export function withProvisioner(claim: PersistentVolumeClaim, name: string | und
 export function ownedBy({ metadata }: PersistentVolumeClaim, name: string): KubeObject["metadata"] {
   const owner = { apiVersion: "v1", kind: "PersistentVolumeClaim", name: metadata.name, uid: metadata.uid ?? "" };
   return { name, namespace: metadata.namespace ?? "", ownerReferences: [{ ...owner, controller: true }] };
-}
-
-export function affinityTo(node: Node): NonNullable<PersistentVolume["spec"]["nodeAffinity"]> {
-  const hostname = { key: HOSTNAME_LABEL, operator: "In", values: [hostnameOf(node)] };
-  return { required: { nodeSelectorTerms: [{ matchExpressions: [hostname] }] } };
-}
-
-/** Returns a volume whose folder is on another node. The path of a machine's folder may have other data there. */
-export function movedTo({ metadata, spec, ...rest }: PersistentVolume, node: Node): PersistentVolume {
-  const path = `${node.metadata.annotations?.[LOCAL_PATH_ROOT]}/${metadata.name}`;
-  return {
-    ...rest,
-    metadata: { ...metadata, labels: { ...metadata.labels, [HOSTNAME_LABEL]: node.metadata.name } },
-    spec: {
-      ...spec,
-      nodeAffinity: affinityTo(node),
-      ...(spec.hostPath ? { hostPath: { path } } : { local: { path } }),
-    },
-  };
 }

@@ -6,7 +6,6 @@ import {
   type PersistentVolume,
   type PersistentVolumeClaim,
   SELECTED_NODE,
-  VOLUME_REPLACEMENT,
   controllerOf,
   isMultiNode,
   isPodTerminal,
@@ -19,11 +18,13 @@ import {
   LOCAL_PATH_PROVISIONER,
   type ReplaceRequest,
   type Replacement,
-  SNAPSHOTS,
   VOLUME_HAS_DATA,
   isDriverVolume,
+  recordOf,
   replaceRequestOf,
   replacementOf,
+  withCopies,
+  withRecord,
 } from "@trireme/contracts";
 import { canProvisionOn, isBound, storageOf } from "@trireme/scheduling";
 import {
@@ -119,13 +120,13 @@ export function rebind(
   const holder = sibling?.(claimOf(target))?.claim;
   if (holder === undefined || holder.metadata.uid !== target.spec.claimRef?.uid || sizeOf(holder) !== sizeOf(claim))
     return "a claim was resized or deleted during the move";
-  const { annotations = {} } = volume.metadata;
-  const done = { ...current, volumes: [volumeName], phase: "Done", kept: undefined };
+  if (replacementOf(target)?.phase !== "Done") {
+    const done = withRecord(target, { operation: { ...current, volumes: [volumeName], phase: "Done" } });
+    return [{ type: "writeRecord", volume: withCopies(done, { snapshots: recordOf(volume).copies?.snapshots }) }];
+  }
   const handed = withAnnotations(target, {
-    [VOLUME_REPLACEMENT]: JSON.stringify(done),
     [VOLUME_HAS_DATA]: "true",
-    [SNAPSHOTS]: annotations[SNAPSHOTS],
-    [BACKUP_FOLDER]: annotations[BACKUP_FOLDER],
+    [BACKUP_FOLDER]: volume.metadata.annotations?.[BACKUP_FOLDER],
     [BACKUP_NODE]: isDriverVolume(target) ? current.node : undefined,
   });
   return [{ type: "writeVolume", volume: { ...handed, spec: { ...target.spec, claimRef: volume.spec.claimRef! } } }];

@@ -117,7 +117,9 @@ class ClaimController implements ReconcilerSpec {
     let written = claim;
     for (const action of [...decision.actions, ...decideMountPod(observed)])
       written = (await this.act(key, claim, action)) ?? written;
-    const { status, event, isWaiting = false } = decision;
+    const { event, isWaiting = false } = decision;
+    const data = claim.status?.data;
+    const status = decision.status && { ...(data && { data }), ...decision.status };
     const outcome = isWaiting ? { requeueAfterMs: WAITING_REQUEUE_MS } : undefined;
     if (event !== undefined) recordEvent(this.context.events, withKind(PERSISTENTVOLUMECLAIMS, claim), event);
     if (status === undefined || canonical(status) === canonical(claim.status ?? {})) return outcome;
@@ -144,12 +146,12 @@ class ClaimController implements ReconcilerSpec {
     const volumesApi = this.context.client.resource<PersistentVolume>(PERSISTENTVOLUMES);
     switch (action.type) {
       case "writeVolume":
-        this.expectations.wrote(
-          key,
-          this.context.caches.volumes,
-          await volumesApi.update(withKind(PERSISTENTVOLUMES, action.volume)),
-        );
+      case "writeRecord": {
+        const volume = withKind(PERSISTENTVOLUMES, action.volume);
+        const write = action.type === "writeRecord" ? volumesApi.updateStatus(volume) : volumesApi.update(volume);
+        this.expectations.wrote(key, this.context.caches.volumes, await write);
         return undefined;
+      }
       case "writeClaim": {
         const written = await api.update(withKind(PERSISTENTVOLUMECLAIMS, action.claim));
         this.expectations.wrote(key, this.context.caches.claims, written);
@@ -297,6 +299,10 @@ class VolumeController implements ReconcilerSpec {
         const next = { ...action.volume, metadata: { ...action.volume.metadata, resourceVersion } };
         this.expectations.wrote(key, this.context.caches.volumes, await api.update(withKind(PERSISTENTVOLUMES, next)));
         return;
+      }
+      case "writeRecord": {
+        const written = await api.updateStatus(withKind(PERSISTENTVOLUMES, action.volume));
+        return this.expectations.wrote(key, this.context.caches.volumes, written);
       }
       case "delete":
         if (await this.isClaimed(volume)) return;

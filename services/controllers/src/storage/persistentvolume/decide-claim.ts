@@ -32,6 +32,7 @@ import {
   volumeSuits,
 } from "@trireme/scheduling";
 import type { EventSpec } from "../../shared/context.ts";
+import { affinityTo } from "../epoch/raise.ts";
 import { advanceReplacement } from "./advance-replacement.ts";
 import {
   type ClaimAction,
@@ -39,7 +40,6 @@ import {
   type ClaimObserved,
   PROVISIONED_BY,
   STORAGE_PROVISIONER,
-  affinityTo,
   withProvisioner,
 } from "./claim-decision.ts";
 import { decideRequests } from "./decide-requests.ts";

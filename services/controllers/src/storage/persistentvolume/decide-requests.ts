@@ -1,74 +1,90 @@
+import { type PersistentVolume, type PersistentVolumeClaim, type RequestProgress } from "@trireme/api";
 import {
-  type PersistentVolume,
-  type PersistentVolumeClaim,
-  REBINDING_CONDITION,
-  REPLACED_CONDITION,
-  rebindingCondition,
-} from "@trireme/api";
-import {
-  BACKED_UP_CONDITION,
   BACKUP_EXCLUDED,
-  FRESH_COPY,
   IMPORT_FINGERPRINT,
   IMPORT_READ_ONLY,
   IMPORT_STATE,
   MAX_LOSS,
-  REPLACE_FAILED_CONDITION,
-  REPLACE_REQUEST,
+  NO_REQUEST,
   type ReplaceRequest,
   type Replacement,
-  SNAPSHOTS,
   USED_BYTES,
   VOLUME_HAS_DATA,
-  formatSnapshots,
+  activeReplacementOf,
+  conflictCommand,
+  epochCheckProblem,
   phaseRule,
   progressOf,
+  recordOf,
   replaceRequestOf,
   replacementOf,
   snapshotsOf,
+  withCopies,
 } from "@trireme/contracts";
+import { resolveConflict } from "../epoch/decide.ts";
 import { advanceReplacement, record } from "./advance-replacement.ts";
-import { type ClaimDecision, type ClaimObserved, withAnnotations } from "./claim-decision.ts";
-import { isRefusal, startReplacement } from "./start-replacement.ts";
+import { type ClaimAction, type ClaimDecision, type ClaimObserved, withAnnotations } from "./claim-decision.ts";
+import { isRefusal, membersOf, startReplacement, usersOf } from "./start-replacement.ts";
 import { startClassMove } from "./class-move.ts";
 
 type Changes = Readonly<Record<string, string | undefined>>;
 
 interface Step extends Partial<ClaimDecision> {
-  /** The new content of the claim's condition. */
+  /** The new content of the claim's progress. */
   readonly progress?: (Pick<Replacement, "id" | "phase"> & Partial<Replacement>) | undefined;
 }
 
-const PROGRESS_CONDITIONS = new Set([REPLACED_CONDITION, REPLACE_FAILED_CONDITION, REBINDING_CONDITION]);
-
 /**
- * Handles the requests in the annotations of a bound claim, and removes each when it has ended. The conditions show
- * the progress and the snapshots to users who cannot read the volume.
+ * Handles the request of a bound claim, and removes it when it has ended. The claim's status shows the progress and
+ * the snapshots to users who cannot read the volume.
  */
 export function decideRequests(observed: ClaimObserved, volume: PersistentVolume, bound: ClaimDecision): ClaimDecision {
   const { claim } = observed;
-  const { progress, ...step } = replace(observed, volume) ?? copyUsage(claim, volume) ?? syncBackups(observed, volume);
-  const snapshots = volume.metadata.annotations?.[SNAPSHOTS];
-  const { conditions: present = [], ...status } = bound.status ?? {};
-  const conditions = [
-    ...present.filter(({ type }) => type !== BACKED_UP_CONDITION && !PROGRESS_CONDITIONS.has(type)),
-    ...(snapshots ? [{ type: BACKED_UP_CONDITION, status: "True", message: snapshots }] : []),
-    ...(progress
-      ? conditionsOf(progress)
-      : (claim.status?.conditions?.filter(({ type }) => PROGRESS_CONDITIONS.has(type)) ?? [])),
-  ];
-  return { ...bound, ...step, status: { ...status, ...(conditions.length > 0 && { conditions }) } };
+  const { progress, ...step } =
+    replace(observed, volume) ??
+    stopInConflict(observed, volume) ??
+    copyUsage(claim, volume) ??
+    syncBackups(observed, volume);
+  const snapshots = snapshotsOf(volume);
+  const shown = progress ? showProgress(progress) : claim.status?.data?.progress;
+  const data = { ...(snapshots.length > 0 && { snapshots }), ...(shown && { progress: shown }) };
+  const hasData = Object.keys(data).length > 0 || claim.status?.data !== undefined;
+  return { ...bound, ...step, status: { ...bound.status, ...(hasData && { data }) } };
 }
 
-function conditionsOf({ id, phase, message, reason, source, ref, volumes }: NonNullable<Step["progress"]>) {
-  const isRebinding = source === "class" && phase === "Switching";
-  const text = phase === "Done" || phase === "Failed" ? message : phaseRule(phase).text;
-  const status = phase === "Done" ? "True" : "False";
-  return [
-    { type: REPLACED_CONDITION, status, reason: phase, message: `${id}: ${text}` },
-    ...(isRebinding ? [rebindingCondition(volumes?.[1], ref)] : []),
-    ...(reason ? [{ type: REPLACE_FAILED_CONDITION, status: "True", reason, message: id }] : []),
-  ];
+function showProgress(progress: NonNullable<Step["progress"]>): RequestProgress {
+  const { id, message, phase, reason, ref, source, volumes } = progress;
+  return {
+    id,
+    phase,
+    message: phase === "Done" || phase === "Failed" ? message : phaseRule(phase).text,
+    ...(reason && { reason }),
+    ...(source === "class" && phase === "Switching" && { volumeName: volumes?.[1], storageClassName: ref }),
+  };
+}
+
+/** A pod from before a restore of the cluster's state may run on the older folder. */
+function stopInConflict(observed: ClaimObserved, volume: PersistentVolume): Step | undefined {
+  if (recordOf(volume).check?.phase !== "Conflict") return undefined;
+  const running = usersOf(observed, [volume]).filter(({ metadata }) => !metadata.deletionTimestamp);
+  return {
+    actions: running.map((pod) => ({ type: "stopPod", pod })),
+    event: {
+      type: "Warning",
+      reason: "VolumeConflict",
+      message: `${epochCheckProblem(volume)}: ${conflictCommand(volume)}`,
+    },
+  };
+}
+
+/** A move to a node that has one of the folders in conflict copies nothing: it chooses that folder, and then finds it there. */
+function chooseFolder(observed: ClaimObserved, volume: PersistentVolume, request: ReplaceRequest): Step | undefined {
+  const target = request.source === "move" ? observed.node(request.node ?? "") : undefined;
+  const members = membersOf(observed, volume, request);
+  if (target === undefined || !Array.isArray(members) || members.some(activeReplacementOf)) return undefined;
+  const chosen = members.flatMap((one) => resolveConflict(one, target) ?? []);
+  const actions = chosen.map((one): ClaimAction => ({ type: "writeRecord", volume: one }));
+  return actions.length > 0 ? { actions, isWaiting: true } : undefined;
 }
 
 function replace(observed: ClaimObserved, volume: PersistentVolume): Step | undefined {
@@ -79,10 +95,7 @@ function replace(observed: ClaimObserved, volume: PersistentVolume): Step | unde
   if (actions !== undefined) return { actions, isWaiting: true, progress: hasEnded ? undefined : current };
   if (hasEnded && (progressOf(claim, current.id)?.phase ?? current.phase) !== current.phase)
     return { progress: current };
-  if (request === undefined) {
-    if (claim.metadata.annotations?.[REPLACE_REQUEST] === undefined) return undefined;
-    return end(observed, undefined, false, `the annotation ${REPLACE_REQUEST} is malformed`);
-  }
+  if (request === undefined) return undefined;
   const { id, source } = request;
   const shown = progressOf(claim, id);
   if (shown?.phase === "Done" || shown?.phase === "Failed")
@@ -90,6 +103,8 @@ function replace(observed: ClaimObserved, volume: PersistentVolume): Step | unde
   if (current?.id === id) return { progress: current };
   if (source === "upload" && !pods.some(({ metadata }) => metadata.uid === id))
     return { ...syncBackups(observed, volume), isWaiting: true };
+  const choice = chooseFolder(observed, volume, request);
+  if (choice !== undefined) return choice;
   const started = (source === "class" ? startClassMove : startReplacement)(observed, volume, request);
   // Report no progress until the temporary claim exists, so that the client withdraws a request that is stuck.
   if (Array.isArray(started))
@@ -98,17 +113,12 @@ function replace(observed: ClaimObserved, volume: PersistentVolume): Step | unde
   return started.phase === "Done" ? { progress: started } : { actions: [record(observed, volume, started)] };
 }
 
-/** Removes a request whose outcome the claim's condition already has. */
-function end(
-  { claim, pods }: ClaimObserved,
-  request: ReplaceRequest | undefined,
-  isDone: boolean,
-  message: string,
-): Step {
-  const isImported = request?.source === "upload";
-  const isFilled = isImported || (request?.source === "snapshot" && claim.metadata.annotations?.[IMPORT_STATE]);
-  const { actions = [] } = annotateClaim(claim, {
-    [REPLACE_REQUEST]: undefined,
+/** Removes a request whose outcome the claim's status already has. */
+function end({ claim, pods }: ClaimObserved, request: ReplaceRequest, isDone: boolean, message: string): Step {
+  const isImported = request.source === "upload";
+  const isFilled = isImported || (request.source === "snapshot" && claim.metadata.annotations?.[IMPORT_STATE]);
+  const withdrawn = { ...claim, spec: { ...claim.spec, replace: NO_REQUEST } };
+  const { actions = [] } = annotateClaim(withdrawn, {
     ...(isDone && isFilled && { [IMPORT_STATE]: "complete" }),
     ...(isDone && isImported && { [IMPORT_FINGERPRINT]: undefined, [IMPORT_READ_ONLY]: undefined }),
   });
@@ -128,11 +138,15 @@ function copyUsage(claim: PersistentVolumeClaim, { metadata }: PersistentVolume)
 function syncBackups({ claim, node }: ClaimObserved, volume: PersistentVolume): Step {
   const listed = snapshotsOf(volume);
   const left = listed.filter(({ holder }) => holder === undefined || node(holder) !== undefined);
+  if (left.length < listed.length) {
+    const marked = withAnnotations(volume, { [VOLUME_HAS_DATA]: "true" });
+    return writeRecord(withCopies(marked, { snapshots: left }));
+  }
+  if (claim.metadata.annotations?.[MAX_LOSS] === undefined && recordOf(volume).copies?.fresh !== undefined)
+    return writeRecord(withAnnotations(withCopies(volume, { fresh: undefined }), { [MAX_LOSS]: undefined }));
   const changes = {
     [BACKUP_EXCLUDED]: claim.metadata.annotations?.[BACKUP_EXCLUDED],
     [MAX_LOSS]: claim.metadata.annotations?.[MAX_LOSS],
-    ...(claim.metadata.annotations?.[MAX_LOSS] === undefined && { [FRESH_COPY]: undefined }),
-    ...(left.length < listed.length && { [SNAPSHOTS]: formatSnapshots(left), [VOLUME_HAS_DATA]: "true" }),
   };
   const isSame = Object.entries(changes).every(([key, value]) => volume.metadata.annotations?.[key] === value);
   return isSame ? {} : annotateVolume(volume, changes);
@@ -140,6 +154,10 @@ function syncBackups({ claim, node }: ClaimObserved, volume: PersistentVolume): 
 
 function warning(message: string): Step {
   return { event: { type: "Warning", reason: "VolumeRequestFailed", message, details: { action: "replace" } } };
+}
+
+function writeRecord(volume: PersistentVolume): Step {
+  return { actions: [{ type: "writeRecord", volume }], isWaiting: true };
 }
 
 function annotateVolume(volume: PersistentVolume, changes: Changes): Step {

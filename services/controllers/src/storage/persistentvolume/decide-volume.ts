@@ -3,7 +3,6 @@ import {
   type PersistentVolume,
   type PersistentVolumeClaim,
   type PersistentVolumeStatus,
-  VOLUME_REPLACEMENT,
   controllerOf,
   formatTime,
   parseTime,
@@ -24,6 +23,7 @@ import {
   namespaceIdentity,
   progressOf,
   replacementOf,
+  withRecord,
 } from "@trireme/contracts";
 import type { EventSpec } from "../../shared/context.ts";
 import { PROVISIONED_BY } from "./claim-decision.ts";
@@ -61,6 +61,7 @@ interface Retention {
 export type VolumeAction =
   /** Updates the volume to release a claimRef reservation that never resulted in a binding, or its annotations. */
   | { readonly type: "write"; readonly volume: PersistentVolume }
+  | { readonly type: "writeRecord"; readonly volume: PersistentVolume }
   /** Marks the volume as released once a live read confirms that it is unclaimed. */
   | { readonly type: "keep"; readonly volume: PersistentVolume }
   /** Deletes the volume once a live read confirms that it is unclaimed. */
@@ -86,6 +87,9 @@ export function decideVolume(observed: VolumeObserved): VolumeDecision {
     const isReleased = hasExternalDeleter(volume.spec) && Boolean(claimRef?.uid) && !isOwn;
     return { ...(isReleased && { status: { phase: "Released" } }), ...releaseFinalizers(volume, isBound, hasNode) };
   }
+  // A move to another class leaves its replacement on the volume that the claim does not keep.
+  if (claimRef?.uid === movedUid(volume) && replacementOf(volume) !== undefined)
+    return { action: { type: "writeRecord", volume: withRecord(volume, { operation: undefined, report: undefined }) } };
   if (claimRef === undefined || !claimRef.uid) return { status: { phase: "Available" } };
   if (isBound) return { status: { phase: "Bound" }, ...markBound(volume, claim, namespace) };
   if (!isOwn) return keepForUndo(observed) ?? reclaim(volume);
@@ -97,11 +101,13 @@ export function decideVolume(observed: VolumeObserved): VolumeDecision {
   return move.phase === "Done" && progressOf(claim, move.id)?.phase === "Switching" ? {} : releaseMoved(observed);
 }
 
+const movedUid = ({ metadata }: PersistentVolume): string => `moved-${metadata.uid}`;
+
 /** Releases the old volume of a move to another class, as if its claim had been deleted. */
 function releaseMoved({ volume, namespace }: VolumeObserved): VolumeDecision {
-  const { [VOLUME_REPLACEMENT]: _, [BACKUP_NODE]: __, ...annotations } = volume.metadata.annotations ?? {};
+  const { [BACKUP_NODE]: _, ...annotations } = volume.metadata.annotations ?? {};
   const marked = { ...annotations, ...(namespace && { [VOLUME_NAMESPACE]: namespaceIdentity(namespace) }) };
-  const spec = { ...volume.spec, claimRef: { ...volume.spec.claimRef, uid: `moved-${volume.metadata.uid}` } };
+  const spec = { ...volume.spec, claimRef: { ...volume.spec.claimRef, uid: movedUid(volume) } };
   return {
     status: { phase: keptPhaseOf(spec) },
     action: { type: "keep", volume: withAnnotations({ ...volume, spec }, marked) },

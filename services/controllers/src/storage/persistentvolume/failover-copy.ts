@@ -1,23 +1,19 @@
 /** What a replacement from the copies of volumes with `max_loss` adds to any other. Pure. */
-import type { PersistentVolume } from "@trireme/api";
+import { type EndedEpoch, type PersistentVolume } from "@trireme/api";
 import {
   type FreshCopy,
-  type LostWrites,
   type Replacement,
   backupNodeOf,
   copyRecordOf,
   freshCopyOf,
   isRestoredBetween,
-  replacementOf,
+  recordOf,
 } from "@trireme/contracts";
-
-/** The nodes that a volume has left in failovers and that may still return. */
-const MAX_LOST = 8;
 
 /** Returns the copy from which a volume may continue unasked. A restored cluster may have an outdated record. */
 export function failoverCopyOf(volume: PersistentVolume): FreshCopy | undefined {
   const isOutdated = isRestoredBetween(copyRecordOf(volume).revision ?? 0, Number(volume.metadata.resourceVersion));
-  return isOutdated ? undefined : freshCopyOf(volume);
+  return isOutdated || recordOf(volume).check ? undefined : freshCopyOf(volume);
 }
 
 /** Returns the copies of all volumes, if the snapshot `ref` is the copy of the first. */
@@ -39,12 +35,8 @@ export function failoverProblem(
   return isFresh ? undefined : "the copy may lack more than max_loss";
 }
 
-/** Returns the writes that lost nodes have after `volume` has switched to the node of `next`. */
-export function lostAfter(volume: PersistentVolume, next: Replacement): LostWrites[] | undefined {
-  const node = backupNodeOf(volume) ?? "";
-  const { copy, fenceMs = 0 } = copyRecordOf(volume);
-  const earlier = (replacementOf(volume)?.lost ?? []).filter((one) => one.node !== next.node);
-  const added = next.isFailover && copy ? [{ node, from: copy.at, to: copy.at + fenceMs }] : [];
-  const lost = [...added, ...earlier].slice(0, MAX_LOST);
-  return lost.length > 0 ? lost : undefined;
+/** Returns the period of the writes that a failover leaves on the volume's lost node. */
+export function lostPeriod(volume: PersistentVolume): EndedEpoch["lost"] {
+  const { copy, fenceMs } = copyRecordOf(volume);
+  return copy && { from: copy.at, to: copy.at + (fenceMs ?? 0) };
 }

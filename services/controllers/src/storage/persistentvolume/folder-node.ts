@@ -1,10 +1,10 @@
 import { HOSTNAME_LABEL, type PersistentVolume } from "@trireme/api";
 import {
   BACKUP_NODE,
-  REPLACE_REQUEST,
   backupNodeOf,
   isSavedDriverVolume,
   mayBackUp,
+  replaceRequestOf,
   savedFolderOf,
 } from "@trireme/contracts";
 import { claimNameOf, claimNamesOf, writableVolumesOf } from "@trireme/scheduling";
@@ -19,10 +19,10 @@ export function followWriter(
   volume: PersistentVolume,
   idleNode?: () => string | undefined,
 ): ClaimDecision | undefined {
-  const { annotations = {}, name } = claim.metadata;
+  const { name } = claim.metadata;
   const isDriver = isSavedDriverVolume(volume);
   if (!isDriver && (savedFolderOf(volume) === undefined || volume.spec.nodeAffinity !== undefined)) return undefined;
-  if (REPLACE_REQUEST in annotations || !mayBackUp(volume)) return undefined;
+  if (replaceRequestOf(claim) || !mayBackUp(volume)) return undefined;
   const writers = pods
     .filter(({ metadata, status }) => metadata.deletionTimestamp === undefined && status?.phase === "Running")
     .filter((pod) => writableVolumesOf(pod).some((one) => claimNameOf(pod, one) === name));

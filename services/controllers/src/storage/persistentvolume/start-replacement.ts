@@ -1,7 +1,6 @@
 import { posix } from "node:path";
 import {
   CSI_NODE_ID_ANNOTATION,
-  HOSTNAME_LABEL,
   type Node,
   type PersistentVolume,
   type Pod,
@@ -18,21 +17,22 @@ import {
   type Replacement,
   activeReplacementOf,
   backupNodeOf,
+  epochCheckProblem,
   generationOf,
+  homeOf,
   isDriverVolume,
   isMountPod,
   isPinnedElsewhere,
   isReadOnlyFolder,
   isSavedDriverVolume,
-  replacementOf,
+  recordOf,
   savedFolderOf,
 } from "@trireme/contracts";
 import { matchesNodeSelector, nodeCanAccessVolume, untoleratedTaint } from "@trireme/scheduling";
 import { type ClaimObserved, PROVISIONED_BY } from "./claim-decision.ts";
 import { copiesFor, failoverProblem } from "./failover-copy.ts";
 
-export const nodeOf = (volume: PersistentVolume): string =>
-  isDriverVolume(volume) ? "" : (volume.metadata.labels?.[HOSTNAME_LABEL] ?? "");
+export const nodeOf = (volume: PersistentVolume): string => (isDriverVolume(volume) ? "" : homeOf(volume));
 export const claimOf = ({ spec }: PersistentVolume): string => spec.claimRef?.name ?? "";
 
 export function isAvailable({ node }: ClaimObserved, name: string): boolean {
@@ -50,14 +50,13 @@ export const refusal = (message: string, reason?: ErrorReason): Refusal => ({ me
 export const isRefusal = (started: Replacement | Refusal): started is Refusal => !("phase" in started);
 export const unavailable = (node: string): Refusal => refusal(`node "${node}" is not available`, "NodeUnavailable");
 
-/** Returns the first phase of a request, or the reason for refusing it. `first` is the volume of the request's claim. */
-export function startReplacement(
+/** Returns the volumes of a request, starting with `first`. */
+export function membersOf(
   observed: ClaimObserved,
   first: PersistentVolume,
-  request: ReplaceRequest,
-): Replacement | Refusal {
-  const { id, source, ref, others = [] } = request;
-  let members = [first];
+  { others = [] }: ReplaceRequest,
+): PersistentVolume[] | Refusal {
+  const members = [first];
   for (const name of new Set(others.filter((one) => one !== claimOf(first)))) {
     const claim = observed.sibling?.(name)?.claim;
     const volume = observed.volumes.find(({ metadata }) => metadata.name === claim?.spec.volumeName);
@@ -66,6 +65,19 @@ export function startReplacement(
       return refusal(`claim ${name} has no volume`);
     members.push(volume);
   }
+  return members;
+}
+
+/** Returns the first phase of a request, or the reason for refusing it. `first` is the volume of the request's claim. */
+export function startReplacement(
+  observed: ClaimObserved,
+  first: PersistentVolume,
+  request: ReplaceRequest,
+): Replacement | Refusal {
+  const { id, source, ref } = request;
+  const named = membersOf(observed, first, request);
+  if (!Array.isArray(named)) return named;
+  let members = named;
   if (source === "upload" && members.length > 1) return refusal("an import has one volume");
   const node = targetOf(observed, members, request);
   if (node === request.node && observed.node(node) === undefined)
@@ -82,8 +94,13 @@ export function startReplacement(
   if (source === "move") members = members.filter((one) => isPinnedElsewhere(one, node));
   const copies = source === "snapshot" ? copiesFor(members, ref) : undefined;
   const replacement: Replacement = {
-    ...{ id, source, ref, node, from, ifEmpty: request.ifEmpty === true || undefined },
-    ...(copies && { snapshots: copies, isFromCopies: true }),
+    id,
+    source,
+    ref,
+    node,
+    from,
+    ifEmpty: request.ifEmpty,
+    ...(copies && { snapshots: copies.map(({ holder: _, ...copy }) => copy), isFromCopies: true }),
     ...(request.isFailover === true && { isFailover: true }),
     volumes: members.map(({ metadata }) => metadata.name),
     phase: "Checking",
@@ -130,7 +147,7 @@ function targetOf(observed: ClaimObserved, members: readonly PersistentVolume[],
   const present = folder ? nodeOf(folder) : (mountNodeOf(observed, members) ?? "");
   if (request.source === "upload") return pods.find(({ metadata }) => metadata.uid === request.id)?.spec.nodeName ?? "";
   if (request.source !== "kept") return request.node ?? present;
-  const kept = replacementOf(members[0]!)?.kept;
+  const kept = recordOf(members[0]!).copies?.kept;
   return kept !== undefined && kept.id === request.ref ? kept.node : present;
 }
 
@@ -148,7 +165,9 @@ function volumeProblem(observed: ClaimObserved, volume: PersistentVolume, next: 
   if (observed.volumes.some((one) => activeReplacementOf(one)?.volumes.includes(metadata.name)))
     return `${subject} is busy with another restore, import or move`;
   const isMove = next.source === "move" || next.source === "class";
-  if (isMove && replacementOf(volume)?.isTorn) return `${subject} is incomplete: restore it`;
+  if (isMove && recordOf(volume).isTorn) return `${subject} is incomplete: restore it`;
+  const unconfirmed = isMove && epochCheckProblem(volume);
+  if (unconfirmed) return `${subject} cannot move, because ${unconfirmed}`;
   if (next.source === "class" && generationOf(volume)) return `${subject} has standbys, which need its present class`;
   if (isDriverVolume(volume)) return driverProblem(observed, volume, next);
   const leaves = isPinnedElsewhere(volume, next.node);

@@ -8,7 +8,7 @@ import {
   jsonEqual,
 } from "@trireme/api";
 import { ignoring } from "@trireme/base";
-import { REPLACE_REQUEST, replaceRequestOf } from "@trireme/contracts";
+import { replaceRequestOf, requestPatch } from "@trireme/contracts";
 import {
   type ControllerContext,
   type Outcome,
@@ -61,10 +61,7 @@ export class RestoreController implements ReconcilerSpec {
     }
     // The write of a status enqueues the namespace again.
     for (const { claim, request } of hasChanged ? [] : decideParts(observed, open[0])) {
-      const { name, resourceVersion } = claim.metadata;
-      const annotations = { [REPLACE_REQUEST]: request === undefined ? null : JSON.stringify(request) };
-      const body = { metadata: { resourceVersion, annotations } };
-      await client.resource(PERSISTENTVOLUMECLAIMS, namespace).patch(name, { type: "merge", body });
+      await client.resource(PERSISTENTVOLUMECLAIMS, namespace).patch(claim.metadata.name, requestPatch(claim, request));
     }
     for (const { name, uid = "" } of surplus.map(({ metadata }) => metadata))
       await ignoring("NotFound", api.delete(name, { preconditions: { uid } }));

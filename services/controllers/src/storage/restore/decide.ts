@@ -16,6 +16,7 @@ import {
   phaseReportOf,
   phaseRule,
   progressOf,
+  recordOf,
   replaceRequestOf,
   replacementOf,
 } from "@trireme/contracts";
@@ -44,6 +45,7 @@ function partsOf(observed: Observed, { metadata: { uid: id = "" }, status }: Pro
       request: request?.id === id ? request : undefined,
       other: request?.id === id ? undefined : request,
       progress: claim && progressOf(claim, id),
+      hasKept: own !== undefined && recordOf(volume!).copies?.kept?.id === id,
       report: own && phaseReportOf(volume!),
     };
   });
@@ -128,7 +130,7 @@ function finish(observed: Observed, restore: ProjectRestore): ProjectRestoreStat
   const textOf = ({ progress }: Part): string => progress?.text ?? "the outcome is unknown";
   if (failed.length === 0) return { phase: "Succeeded", message: [...new Set(parts.map(textOf))].join("; ") };
   const volumes = parts.flatMap((part) =>
-    failed.includes(part) && part.own?.kept?.id !== restore.metadata.uid ? part.volumes.map(withoutUndo) : part.volumes,
+    failed.includes(part) && !part.hasKept ? part.volumes.map(withoutUndo) : part.volumes,
   );
   const names = failed.flatMap((part) => part.volumes.map(({ name }) => name)).join(", ");
   const failure: Failure = { reason: "SwitchFailed", message: `the switch of ${names} failed: ${textOf(failed[0]!)}` };

@@ -1,21 +1,14 @@
-import {
-  type KubeObject,
-  type Node,
-  PERSISTENTVOLUMECLAIMS,
-  type PersistentVolume,
-  REPLACE_REQUEST,
-  isNodeReady,
-} from "@trireme/api";
+import { type KubeObject, type Node, PERSISTENTVOLUMECLAIMS, type PersistentVolume, isNodeReady } from "@trireme/api";
 import { ProblemError, backoffDelay, errorFrom } from "@trireme/base";
-import { type ReplaceRequest, activeReplacementOf, maxLossOf, outageOf } from "@trireme/contracts";
 import {
-  type RecoveryFacts,
-  VolumePlacer,
-  groupVolumes,
+  type ReplaceRequest,
+  activeReplacementOf,
   homeOf,
-  readFacts,
-  volumesLostWith,
-} from "@trireme/operations";
+  maxLossOf,
+  outageOf,
+  requestPatch,
+} from "@trireme/contracts";
+import { type RecoveryFacts, VolumePlacer, groupVolumes, readFacts, volumesLostWith } from "@trireme/operations";
 import {
   type ControllerContext,
   type Outcome,
@@ -37,7 +30,7 @@ export function continuingVolumes(node: string, facts: RecoveryFacts): Persisten
   const mayContinue = (volume: PersistentVolume): boolean => {
     const holder = failoverCopyOf(volume)?.holder;
     const claim = facts.claims.find(({ metadata }) => metadata.uid === volume.spec.claimRef?.uid);
-    const isBusy = claim?.metadata.annotations?.[REPLACE_REQUEST] !== undefined;
+    const isBusy = claim?.spec.replace !== undefined;
     return !isBusy && facts.nodes.some((one) => one.metadata.name === holder && isNodeReady(one));
   };
   return groupVolumes(volumesLostWith(node, facts), facts).filter((group) => group.every(mayContinue));
@@ -100,15 +93,14 @@ export class FailoverController implements ReconcilerSpec {
 
   private async request(claim: KubeObject, group: readonly PersistentVolume[], placer: VolumePlacer): Promise<void> {
     const { client, clock, log } = this.context;
-    const { name, namespace, resourceVersion } = claim.metadata;
+    const { name, namespace } = claim.metadata;
     const node = placer.place(group);
     const request: ReplaceRequest = {
       ...{ id: `failover-${clock.now()}`, source: "snapshot", ref: failoverCopyOf(group[0]!)!.id, isFailover: true },
       node,
       others: group.slice(1).map(({ spec }) => spec.claimRef!.name!),
     };
-    const body = { metadata: { resourceVersion, annotations: { [REPLACE_REQUEST]: JSON.stringify(request) } } };
-    await client.resource(PERSISTENTVOLUMECLAIMS, namespace).patch(name, { type: "merge", body });
+    await client.resource(PERSISTENTVOLUMECLAIMS, namespace).patch(name, requestPatch(claim, request));
     log.info("continuing volume from its copy", { claim: `${namespace}/${name}`, from: homeOf(group[0]!), to: node });
   }
 }

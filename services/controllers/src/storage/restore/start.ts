@@ -11,8 +11,8 @@ import {
   formatTime,
   isNodeReady,
 } from "@trireme/api";
-import { isDriverVolume, replacementOf, snapshotsOfClaim } from "@trireme/contracts";
-import { type RestoreFailure, homeOf, otherVolumes, selectSet } from "@trireme/operations";
+import { homeOf, isDriverVolume, recordOf, snapshotsOfClaim } from "@trireme/contracts";
+import { type RestoreFailure, otherVolumes, selectSet } from "@trireme/operations";
 
 /** The state of a namespace. The restores, claims and the project are read from the API. */
 export interface Observed {
@@ -114,7 +114,7 @@ function fromEarlier(observed: Observed, { spec }: ProjectRestore): ProjectResto
     const claim = observed.claims.find(({ metadata }) => metadata.name === name);
     const volume = claim && volumeOf(observed, claim);
     // The volumes of one part may have left different nodes.
-    const keeper = volume && replacementOf(volume)?.kept?.node;
+    const keeper = volume && recordOf(volume).copies?.kept?.node;
     return { name, part: `${part} ${keeper}`, source: earlier!.metadata.uid!, undoable: true };
   });
 }

@@ -32,12 +32,12 @@ import {
   COPY_RESTORING,
   type CopyMark,
   INHERITED_LABEL,
-  REPLACE_REQUEST,
   type ReplaceRequest,
   copyMarkFor,
   defaultPodSecurity,
   hasBackups,
   isReadOnlyFolder,
+  requestPatch,
 } from "@trireme/contracts";
 import { decodeVersion, listVersionSecrets, projectManifest, writeVersion } from "@trireme/release";
 import { boundClaims } from "../../shared/claims.ts";
@@ -121,11 +121,10 @@ export class Copier {
 
   async restore({ name, snapshot }: ProjectCloneVolume): Promise<void> {
     const { caches, client } = this.context;
-    const { resourceVersion } = caches.claims.get(this.mark.name, name)!.metadata;
+    const claim = caches.claims.get(this.mark.name, name)!;
     const request: ReplaceRequest = { id: RESTORE_ID, source: "snapshot", ref: snapshot, ifEmpty: true };
-    const body = { metadata: { resourceVersion, annotations: { [REPLACE_REQUEST]: JSON.stringify(request) } } };
     const claims = client.resource(PERSISTENTVOLUMECLAIMS, this.mark.name);
-    await ignoring("Conflict", claims.patch(name, { type: "merge", body }));
+    await ignoring("Conflict", claims.patch(name, requestPatch(claim, request)));
   }
 
   /** Copies all that the pods need, admits them, and requests the release. */

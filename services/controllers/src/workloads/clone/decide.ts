@@ -13,7 +13,6 @@ import {
 } from "@trireme/api";
 import { type Cutoff, type ErrorReason, isFuture, msUntilExpired } from "@trireme/base";
 import {
-  REPLACE_REQUEST,
   RESTORE_SOURCE,
   copyMarkOf,
   expiryOf,
@@ -21,6 +20,7 @@ import {
   isConclusive,
   isFinishedVerification,
   progressOf,
+  replaceRequestOf,
 } from "@trireme/contracts";
 import type { Bound } from "../../shared/claims.ts";
 import type { Problem } from "./plan.ts";
@@ -190,8 +190,7 @@ function restore({ claims, now, source }: Observed, clone: ProjectClone): Decisi
     else if (volume === undefined) continue;
     else if (progress?.phase === "Done") actions.push({ type: "grant", object: volume, from: null });
     else if (!isGranted) actions.push({ type: "grant", object: volume, from: `${source}/${planned.name}` });
-    else if (!progress && !claim.metadata.annotations?.[REPLACE_REQUEST])
-      actions.push({ type: "restore", volume: planned });
+    else if (!progress && !replaceRequestOf(claim)) actions.push({ type: "restore", volume: planned });
   }
   if (left > 0) return { actions, requeueAfterMs: BIND_MS };
   return { ...enter(clone, "Starting", "", now), actions: [{ type: "release" }] };

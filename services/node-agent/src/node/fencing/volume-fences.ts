@@ -1,16 +1,20 @@
 import { existsSync, mkdirSync, readdirSync, rmSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { FRESH_COPY, PERSISTENTVOLUMES, type PersistentVolume, type Pod, VOLUME_REPLACEMENT } from "@trireme/api";
+import { CopyRecord, PERSISTENTVOLUMES, type PersistentVolume, type Pod, jsonEqual } from "@trireme/api";
 import { type Clock, KeyedMutex, TriremeError, pollUntil, within } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import {
-  type CopyRecord,
   type FreshCopy,
   activeReplacementOf,
   copyRecordOf,
+  epochOf,
+  isConfirmed,
   isPinnedElsewhere,
   isShuttingDown,
   maxLossOf,
+  recordPatch,
+  replacementOf,
+  replacing,
 } from "@trireme/contracts";
 import { boundVolumesOf, claimNamesOf } from "@trireme/scheduling";
 import { syncDirectory } from "@trireme/system";
@@ -18,6 +22,7 @@ import type { Logger } from "@trireme/telemetry";
 import type { AgentInformers } from "../../cluster/informers.ts";
 import type { PodCgroups } from "../../runtime/pod-cgroups.ts";
 import { writersOf } from "../../storage/backups/groups.ts";
+import { readVolume } from "../../storage/volumes/claims.ts";
 import type { Watchdog } from "./watchdog.ts";
 
 const TICK_MS = 1000;
@@ -92,9 +97,9 @@ export class VolumeFences {
     const { name } = volume.metadata;
     return this.writes.run(name, async () => {
       const live = await this.read(name);
-      const [before, after] = [volume, live].map(({ metadata }) => metadata.annotations?.[VOLUME_REPLACEMENT]);
+      const isSame = epochOf(live) === epochOf(volume) && jsonEqual(replacementOf(live), replacementOf(volume));
       const fenceMs = maxLossOf(live);
-      if (before !== after || fenceMs === undefined || this.isStopping)
+      if (!isSame || fenceMs === undefined || this.isStopping)
         throw new TriremeError("Conflict", "the volume has changed during the copy");
       const deadline = takenAt + fenceMs - KILL_MS;
       const times = { deadline, withdrawAt: deadline - fenceMs * WITHDRAW_SHARE };
@@ -130,7 +135,7 @@ export class VolumeFences {
 
   /** Adds the pod to the fences that let it start. */
   private isFenced(pod: Pod): boolean {
-    const { informers, node, uptime } = this.options;
+    const { informers, node } = this.options;
     const all = informers.volumes.list();
     if (boundVolumesOf(pod, all).some((one) => maxLossOf(one) && isPinnedElsewhere(one, node))) return true;
     return [...this.fences].some(([name, fence]) => {
@@ -140,7 +145,7 @@ export class VolumeFences {
         return claimNamesOf(pod).some((claim) => fence.folder === `${name}_${pod.metadata.namespace}_${claim}`);
       if (writersOf([volume], all, [pod]).length === 0) return false;
       this.arm(fence, volume, [pod]);
-      return uptime() >= (fence.times?.deadline ?? -Infinity);
+      return this.hasExpired(fence);
     });
   }
 
@@ -206,6 +211,10 @@ export class VolumeFences {
     if (this.isDue(fence) || maxLossOf(volume) === undefined) void this.withdraw(name, fence);
   }
 
+  private hasExpired({ times }: Fence): boolean {
+    return this.options.uptime() >= (times?.deadline ?? -Infinity);
+  }
+
   private isDue({ times }: Fence): boolean {
     return this.isStopping || this.options.uptime() >= (times?.withdrawAt ?? -Infinity);
   }
@@ -229,9 +238,15 @@ export class VolumeFences {
   /** Reads a volume whose record this node may change. A failover relies on the record until it has ended. */
   private async read(name: string): Promise<PersistentVolume> {
     const { client, node } = this.options;
-    const live = await client.resource<PersistentVolume>(PERSISTENTVOLUMES).get(name);
-    if (!isPinnedElsewhere(live, node) && !activeReplacementOf(live)?.isFailover) return live;
-    throw new TriremeError("Conflict", "the volume is continuing on another node");
+    const view = await readVolume(client, name);
+    if (view === undefined) throw new TriremeError("NotFound", "the volume was deleted");
+    if (isPinnedElsewhere(view.volume, node) || activeReplacementOf(view.volume)?.isFailover)
+      throw new TriremeError("Conflict", "the volume is continuing on another node");
+    const fence = this.fences.get(name);
+    // A restored record may lack the failover that followed the deadline.
+    if (fence !== undefined && this.hasExpired(fence) && !isConfirmed(view))
+      throw new TriremeError("Conflict", "the volume may have continued on another node");
+    return view.volume;
   }
 
   private async writeUnfenced(live: PersistentVolume, record: CopyRecord): Promise<void> {
@@ -241,8 +256,8 @@ export class VolumeFences {
 
   /** The revision makes each record differ from the stored one, so no earlier write can commit after this one. */
   private async write({ metadata: { name, resourceVersion } }: PersistentVolume, record: CopyRecord): Promise<void> {
-    const annotations = { [FRESH_COPY]: JSON.stringify({ ...record, revision: Number(resourceVersion) }) };
-    const body = { metadata: { resourceVersion, annotations } };
-    await this.options.client.resource<PersistentVolume>(PERSISTENTVOLUMES).patch(name, { type: "merge", body });
+    const fresh = replacing(CopyRecord, { ...record, revision: Number(resourceVersion) });
+    const patch = recordPatch({ resourceVersion }, { copies: { fresh } });
+    await this.options.client.resource<PersistentVolume>(PERSISTENTVOLUMES).patch(name, patch);
   }
 }

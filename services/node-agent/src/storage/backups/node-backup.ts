@@ -17,22 +17,21 @@ import {
   BACKUP_PROBLEM,
   BACKUP_TIMEOUT_MS,
   type ClusterSettings,
-  SNAPSHOTS,
   type VolumeSnapshot,
   activeNodes,
   backupNodeOf,
   claimKeyOf,
-  formatSnapshots,
+  classifyFolder,
   generationOf,
   hasHadData,
   isDriverVolume,
   isSavedVolume,
   leadingPlace,
   mayBackUp,
+  recordPatch,
   savedFolderOf,
   scopeOf,
   snapshotsOf,
-  stampOn,
 } from "@trireme/contracts";
 import { runTool } from "@trireme/machine";
 import type { Logger } from "@trireme/telemetry";
@@ -226,14 +225,17 @@ export class NodeBackup {
   }
 
   /**
-   * Throws unless the folder is plain, or its member holds the lock. The member is frozen, and it rewinds or empties its
-   * folder only while another one has the lock. The volume's node is no proof, since it follows the lock with a delay.
+   * Throws unless the folder is of the volume's epoch, and its member, if any, holds the lock. The member is frozen, and
+   * it rewinds or empties its folder only while another one has the lock. The home follows the lock only with a delay.
    */
   private async checkCounts(volume: PersistentVolume): Promise<void> {
     const { client, localPathRoot, node } = this.options;
     const [generation, stamp] = [generationOf(volume), await readStamp(localPathRoot, volume.metadata.name)];
-    if (stamp === undefined && generation?.phase !== "Running") return;
-    if (generation !== undefined && stamp?.id === stampOn(generation, node)) {
+    const view = { volume, revision: Number(volume.metadata.resourceVersion) };
+    if (stamp !== undefined && classifyFolder(view, node, stamp).type !== "Current")
+      throw new TriremeError("ServiceUnavailable", "its folder is not of its current epoch", { reason: "VolumeBusy" });
+    if (stamp?.member === undefined && generation?.phase !== "Running") return;
+    if (generation !== undefined && stamp?.member !== undefined) {
       const locks = client.resource<Endpoints>(ENDPOINTS, volume.spec.claimRef?.namespace);
       if (leadingPlace(generation, await ignoring("NotFound", locks.get(scopeOf(generation))))?.node === node) return;
     }
@@ -260,10 +262,12 @@ export class NodeBackup {
     const listed = await store.list(volume, keepEarlier).catch(keepEarlier);
     const others = new Map([...listed, ...earlier].map((one) => [one.id, one]));
     others.delete(saved.id);
-    const snapshots = [saved, ...[...others.values()].toSorted((a, b) => b.at - a.at)].slice(0, MAX_LISTED);
+    const snapshots = [saved, ...[...others.values()].toSorted((a, b) => b.at - a.at)]
+      .slice(0, MAX_LISTED)
+      .map(({ at, bytes, holder, id }) => ({ id, at, bytes, holder }));
     const { bytes = 0, id: snapshot, problem } = saved;
-    const annotations = { [SNAPSHOTS]: formatSnapshots(snapshots), [BACKUP_PROBLEM]: problem?.message ?? null };
-    const patch = { type: "merge", body: { metadata: { uid, annotations } } } as const;
+    const annotations = { [BACKUP_PROBLEM]: problem?.message ?? null };
+    const patch = recordPatch({ uid, annotations }, { copies: { snapshots } });
     await pollUntil(() => client.resource(PERSISTENTVOLUMES).patch(name, patch), {
       ...patient,
       retryIf: (error) => error.retryable || error.code === "Unknown",

@@ -3,7 +3,7 @@
 import { mkdir, readdir, realpath, rename } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";
 import { type PersistentVolume, type Pod, formatTime, isPodTerminal, parseQuantity } from "@trireme/api";
-import { type Clock, type ErrorReason, TriremeError } from "@trireme/base";
+import { type Clock, type ErrorReason, TriremeError, assert } from "@trireme/base";
 import type { Informer } from "@trireme/controller";
 import {
   IMPORT_STAGING,
@@ -11,6 +11,8 @@ import {
   RESTORE_SOURCE,
   type Replacement,
   claimKeyOf,
+  epochOf,
+  generationOf,
   hasHadData,
   isDriverVolume,
   isPinnedElsewhere,
@@ -22,8 +24,8 @@ import { UPLOAD, makeLocalPath } from "../volumes/claims.ts";
 import { type Folder, isInside, resolveFolder } from "../volumes/folders.ts";
 import { removeTree } from "../volumes/mounts.ts";
 import { limitSize } from "../volumes/quotas.ts";
-import type { NodeFolders } from "./kept-folders.ts";
-import { settle } from "./member-folders.ts";
+import { readStamp, writeStamp } from "../volumes/stamps.ts";
+import { type NodeFolders, settle } from "./settle.ts";
 import { selectSnapshots } from "./select-snapshots.ts";
 import { type Switch, checkSwitch, createWorkspace, prepareSwitch, stepSwitch } from "./switch.ts";
 import { NEW, OLD, accept, find, flush, scratchIn, sizeOf, workspaceOf } from "./workspace.ts";
@@ -31,7 +33,7 @@ import { VolumeFiles } from "./volume-files.ts";
 import type { DriverMounts } from "../volumes/driver-mounts.ts";
 
 export interface PhaseOptions extends NodeFolders {
-  readonly informer: Pick<Informer<PersistentVolume>, "list">;
+  readonly informer: Pick<Informer<PersistentVolume>, "list" | "revision">;
   readonly drivers: DriverMounts;
   readonly store: Pick<SnapshotStore, "list" | "restore" | "save">;
   /** Whether the file system of a path can take that many bytes without causing evictions. */
@@ -71,35 +73,57 @@ export class Phase {
 
   /** Throws Conflict while a pod that has to stop still uses a volume. */
   async run(): Promise<PhaseResult> {
-    const [{ clock }, { id, phase }] = [this.options, this.replacement];
+    const { id, phase } = this.replacement;
     const members = await this.members();
     if (this.replacement.source === "class") return this.copy(members[0]!, members[1]!);
     // A cluster that is restored from a backup can have an earlier phase of a finished request.
     for (const { workspace } of phase === "Switching" ? [] : members)
       if (await find(join(workspace, OLD))) throw invalid(`request ${id} has already been carried out`);
-    // After `Stopping`, a generation has ended, so neither a stamp nor a standby's folder is sent or kept for an undo.
-    for (const { volume } of phase === "Switching" ? [] : members) await settle(this.options, volume, clock.now());
+    // After `Stopping`, a generation has ended, so no standby's folder is sent or kept for an undo.
+    for (const { volume } of members) await this.settle(volume);
     if (phase === "Checking") return this.check(members);
     if (phase === "Sending" || phase === "SendingChanges") return this.send(members, phase === "SendingChanges");
     for (const member of members) {
       if (phase === "Preparing") await this.prepare(member);
       else if (phase === "Confirming") await this.confirm(member);
-      else if (phase === "Switching") {
-        await this.checkUnused(member);
-        while (!(await stepSwitch(member)));
-      }
+      else if (phase === "Switching") await this.switch(member);
     }
     return {};
   }
 
+  private settle(volume: PersistentVolume): Promise<void> {
+    return settle(this.options, { volume, revision: this.options.informer.revision });
+  }
+
+  /** Installs the new data, with the stamp of the epoch that the end of the replacement begins. */
+  private async switch(member: Member): Promise<void> {
+    const { localPathRoot: root } = this.options;
+    const { volume } = member;
+    const { name } = volume.metadata;
+    assert(generationOf(volume) === undefined, "a generation ends before its volume switches");
+    await this.checkUnused(member);
+    while (!(await stepSwitch(member)));
+    if (this.pathOf(volume) !== join(root, name)) return;
+    // After a restore of the cluster's state, the stamp may be ahead of the record.
+    const epoch = Math.max(epochOf(volume) + 1, (await readStamp(root, name))?.epoch ?? 0);
+    await writeStamp(root, name, { epoch });
+  }
+
+  /** Returns where the volume's folder is on this node, or will be. */
+  private pathOf(volume: PersistentVolume): string | undefined {
+    const { localPathRoot: root, node } = this.options;
+    const { metadata, spec } = volume;
+    return isPinnedElsewhere(volume, node) ? join(root, metadata.name) : (spec.hostPath ?? spec.local)?.path;
+  }
+
   /** Leaves out a volume inside of another one, whose data includes it. */
   private async members(): Promise<Member[]> {
-    const { informer, localPathRoot: root, node } = this.options;
+    const { informer, localPathRoot: root } = this.options;
     const { id, ref = "", source } = this.replacement;
     const all: Member[] = [];
     for (const [index, volume] of this.volumes.entries()) {
-      const { metadata, spec } = volume;
-      const path = isPinnedElsewhere(volume, node) ? join(root, metadata.name) : (spec.hostPath ?? spec.local)?.path;
+      const { metadata } = volume;
+      const path = this.pathOf(volume);
       const workspace = await workspaceOf(root, metadata.name, id);
       const fresh = source === "kept" ? join(await workspaceOf(root, metadata.name, ref), OLD) : join(workspace, NEW);
       const live = isDriverVolume(volume) ? this.filesOf(volume) : await resolveFolder(path!, informer.list());
@@ -123,7 +147,7 @@ export class Phase {
   private async copy(from: Member, to: Member): Promise<PhaseResult> {
     const { phase, ref } = this.replacement;
     const [source, target] = [this.filesOf(from.volume), this.filesOf(to.volume)];
-    await settle(this.options, from.volume, this.options.clock.now());
+    await this.settle(from.volume);
     for (const member of [from, to]) {
       if (phase === "Confirming") await this.checkUnused(member);
       if (isFolder(member)) await checkPresent(member);

@@ -1,29 +1,32 @@
-import { HOSTNAME_LABEL, NODES, type Node, PERSISTENTVOLUMES, type PersistentVolume } from "@trireme/api";
+import { join } from "node:path";
+import { PhaseReport, type Node, PERSISTENTVOLUMES, type PersistentVolume } from "@trireme/api";
 import { type Cutoff, type TriremeError, errorFrom, reasonOf, sleep } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import type { Informer } from "@trireme/controller";
 import {
-  ENDED_GENERATIONS,
   OUTAGE_MS,
-  type PhaseReport,
-  REPLACEMENT_REPORT,
   type Replacement,
-  SET_ASIDE,
   VOLUME_HAS_DATA,
   actingNode,
   activeReplacementOf,
+  epochOf,
   hasHadData,
+  homeOf,
   phaseReportOf,
+  recordOf,
+  recordPatch,
   replacementOf,
+  replacing,
 } from "@trireme/contracts";
 import { Shares } from "@trireme/overload";
 import type { Logger } from "@trireme/telemetry";
 import { localPathOf } from "../volumes/claims.ts";
-import { expire, leftByFailovers, takesRoomIn, volumesWithWorkspaces } from "./kept-folders.ts";
+import { reportFolders } from "./folder-report.ts";
+import { expire, takesRoomIn, volumesWithWorkspaces } from "./kept-folders.ts";
 import { Phase, type PhaseOptions } from "./phases.ts";
 import { entriesOf, find } from "./workspace.ts";
-import { settle } from "./member-folders.ts";
-import { stampPath } from "../volumes/stamps.ts";
+import { settle } from "./settle.ts";
+import { readStamp, removeStamp, stampedVolumes } from "../volumes/stamps.ts";
 
 const SWEEP_MS = 5000;
 const RETRY_MS = 250;
@@ -85,10 +88,10 @@ export class Replacer {
 
   start(): void {
     this.unsubscribe = this.options.informer.onChange(({ type, object, old = object }) => {
-      const { annotations, deletionTimestamp, name } = object.metadata;
+      const { deletionTimestamp, name } = object.metadata;
       if (type === "deleted" && deletionTimestamp) this.deleted.set(name, object);
       this.check(name);
-      if (annotations?.[ENDED_GENERATIONS] !== old.metadata.annotations?.[ENDED_GENERATIONS]) void this.tidy(name);
+      if (epochOf(object) !== epochOf(old)) void this.tidy(name);
     });
     this.schedule();
   }
@@ -180,7 +183,7 @@ export class Replacer {
     const over = new Promise((resolve) => signal.addEventListener("abort", resolve));
     while (!signal.aborted) {
       try {
-        await this.annotate(name, REPLACEMENT_REPORT, JSON.stringify(report));
+        await this.api.patch(name, recordPatch(this.preconditionsOf(name), { report: replacing(PhaseReport, report) }));
         await over;
       } catch (error) {
         this.options.log.warn("failed to report replacement phase", { volume: name, err: errorFrom(error) });
@@ -189,22 +192,23 @@ export class Replacer {
     }
   }
 
-  private async annotate(name: string, key: string, value: string): Promise<void> {
-    const { client, informer } = this.options;
-    const { uid, resourceVersion } = informer.get("", name)?.metadata ?? {};
-    const body = { metadata: { uid, resourceVersion, annotations: { [key]: value } } };
-    await client.resource<PersistentVolume>(PERSISTENTVOLUMES).patch(name, { type: "merge", body });
+  private get api() {
+    return this.options.client.resource<PersistentVolume>(PERSISTENTVOLUMES);
+  }
+
+  private preconditionsOf(name: string): object {
+    const { uid, resourceVersion } = this.options.informer.get("", name)?.metadata ?? {};
+    return { uid, resourceVersion };
   }
 
   private schedule(): void {
     const { clock, informer, localPathRoot: root, log, node } = this.options;
     const sweep = async (): Promise<void> => {
-      const own = informer
-        .list()
-        .flatMap(({ metadata }) => (metadata.labels?.[HOSTNAME_LABEL] === node ? metadata.name : []));
-      const found = [await entriesOf(root), await volumesWithWorkspaces(root), await entriesOf(stampPath(root, ""))];
+      const own = informer.list().flatMap((volume) => (homeOf(volume) === node ? volume.metadata.name : []));
+      const found = [await entriesOf(root), await volumesWithWorkspaces(root), await stampedVolumes(root)];
       for (const name of new Set([...own, ...this.deleted.keys(), ...found.flat()])) await this.tidy(name);
-      await this.reportSetAside();
+      const ownNode = this.options.ownNode?.();
+      if (ownNode !== undefined && informer.hasSynced) await reportFolders(this.options, ownNode);
     };
     if (this.stopped) return;
     this.cancel = clock.after(SWEEP_MS, () => {
@@ -214,31 +218,32 @@ export class Replacer {
     });
   }
 
-  private async reportSetAside(): Promise<void> {
-    const { client, localPathRoot, node, ownNode } = this.options;
-    const [own, value] = [ownNode?.(), (await leftByFailovers(localPathRoot)).join(",")];
-    if (own === undefined || value === (own.metadata.annotations?.[SET_ASIDE] ?? "")) return;
-    const body = { metadata: { annotations: { [SET_ASIDE]: value || null } } };
-    await client.resource(NODES).patch(node, { type: "merge", body });
-  }
-
   /** Cleans up the folders of a volume, and records that it has data. Returns false if they are still needed. */
   private async tidy(name: string, cutoff = this.options.cutoff): Promise<boolean> {
-    const { clock, informer, localPathRoot: root, node } = this.options;
+    const { informer, localPathRoot: root, node } = this.options;
     const [volume, { revision }] = [informer.get("", name), informer];
-    const isNeeded = volume && (activeReplacementOf(volume) ?? replacementOf(volume)?.isTorn);
+    const isNeeded = volume && (activeReplacementOf(volume) ?? recordOf(volume).isTorn);
     if (this.stopped || !informer.hasSynced || this.jobs.has(name) || isNeeded) return false;
     await this.own([name], "", async () => {
       await expire(root, name, cutoff);
       const last = volume ?? this.deleted.get(name);
-      if (last !== undefined) await settle(this.options, last, clock.now(), revision);
+      if (last !== undefined) await settle(this.options, { volume: last, revision });
       this.deleted.delete(name);
-      if (volume === undefined) return;
+      if (volume === undefined) return this.removeOrphanedStamp(name);
       // Without backups, deleting a folder of the machine is the usual way to start again, as with Docker.
-      const isGuarded = volume.metadata.labels?.[HOSTNAME_LABEL] === node && this.options.hasBackups();
+      const isGuarded = homeOf(volume) === node && this.options.hasBackups();
       const path = localPathOf(volume, root, node) ?? (isGuarded ? volume.spec.hostPath?.path : undefined);
-      if (path && !hasHadData(volume) && (await find(path))) await this.annotate(name, VOLUME_HAS_DATA, "true");
+      if (!path || hasHadData(volume) || !(await find(path))) return;
+      const metadata = { ...this.preconditionsOf(name), annotations: { [VOLUME_HAS_DATA]: "true" } };
+      await this.api.patch(name, { type: "merge", body: { metadata } });
     });
     return true;
+  }
+
+  /** The cache may lack a new volume, whose first pod stamps the folder before it creates it. */
+  private async removeOrphanedStamp(name: string): Promise<void> {
+    const { localPathRoot: root, readVolume } = this.options;
+    const isOrphan = !(await find(join(root, name))) && (await readStamp(root, name)) && !(await readVolume(name));
+    if (isOrphan) await removeStamp(root, name);
   }
 }

@@ -6,13 +6,14 @@ import type { Stats } from "node:fs";
 // oxlint-disable-next-line no-restricted-imports -- renames the folders of volumes
 import { lstat, mkdtemp, readdir, readlink, realpath, rename, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
-import { TriremeError } from "@trireme/base";
+import { TriremeError, assert } from "@trireme/base";
+import { SET_ASIDE_DATA, isPermanentId } from "@trireme/contracts";
 import { runProgram } from "@trireme/system";
 import { workspacePath } from "../volumes/claims.ts";
 import { removeTree } from "../volumes/mounts.ts";
 
 export const NEW = "new";
-export const OLD = "old";
+export const OLD = SET_ASIDE_DATA;
 /** Keeps a workspace inside of a project out of its commits. */
 const IGNORE = ".gitignore";
 
@@ -62,6 +63,7 @@ export async function accept(workspace: string, path: string): Promise<void> {
 
 /** Removes a workspace, or with `keepsOld` its other entries. */
 export async function clean(root: string, volume: string, id: string, keepsOld: boolean): Promise<void> {
+  assert(!isPermanentId(id), "only an administrator deletes data that may exist nowhere else");
   const workspace = await workspaceOf(root, volume, id);
   const entries = await entriesOf(workspace);
   for (const name of entries.filter((one) => one !== OLD && one !== IGNORE)) await removeTree(join(workspace, name));

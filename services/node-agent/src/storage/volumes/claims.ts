@@ -1,7 +1,6 @@
 import { lstat, mkdir, chmod, realpath, stat } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import {
-  HOSTNAME_LABEL,
   type Node,
   PERSISTENTVOLUMECLAIMS,
   PERSISTENTVOLUMES,
@@ -15,8 +14,12 @@ import type { ApiClient } from "@trireme/client";
 import type { Informer } from "@trireme/controller";
 import {
   LOCAL_PATH_PROVISIONER,
+  SET_ASIDE_FOLDER,
   UPLOAD_FOR,
+  type VolumeView,
   hasHadData,
+  homeOf,
+  isConfirmed,
   isMountPod,
   isPinnedElsewhere,
   membershipIn,
@@ -33,6 +36,15 @@ export interface ClaimSource {
   volumeOf(pod: Pod, claim: string): Promise<PersistentVolume>;
   /** Returns the cluster's PersistentVolumes, including all that pods of this node have mounted. */
   volumes(): Promise<readonly PersistentVolume[]>;
+}
+
+const UNCONFIRMED = "the cluster's state was restored, and the nodes have not compared their folders yet";
+
+/** Reads a volume from the API, or returns undefined. Unlike a get, a list also has the revision of the store. */
+export async function readVolume(client: Pick<ApiClient, "resource">, name: string): Promise<VolumeView | undefined> {
+  const api = client.resource<PersistentVolume>(PERSISTENTVOLUMES);
+  const { items, resourceVersion } = await api.list({ fieldSelector: `metadata.name=${name}` });
+  return items[0] && { volume: items[0], revision: Number(resourceVersion) };
 }
 
 type VolumeCache = Pick<Informer<PersistentVolume>, "hasSynced" | "list" | "revision">;
@@ -66,13 +78,14 @@ export class ApiClaimSource implements ClaimSource {
     const foreign = foreignClaimProblem(pod, claim);
     if (foreign !== undefined) throw failed(foreign);
     if (!isBound(claim)) throw failed("PVC is not bound");
-    const volumes = this.client.resource<PersistentVolume>(PERSISTENTVOLUMES);
-    const volume = await fetched(volumes.get(claim.spec.volumeName ?? ""));
+    const view = await readVolume(this.client, claim.spec.volumeName ?? "");
+    if (view === undefined) throw failed(`PV "${claim.spec.volumeName}" does not exist`);
+    const { volume } = view;
     const { claimRef } = volume.spec;
     if (claimRef?.uid !== claim.metadata.uid) {
       throw failed(`PV "${volume.metadata.name}" is bound to another claim: ${claimRef?.namespace}/${claimRef?.name}`);
     }
-    const blocked = volumeBlockedReason(volume);
+    const blocked = volumeBlockedReason(volume) ?? (isConfirmed(view) ? undefined : UNCONFIRMED);
     if (blocked !== undefined && pod.metadata.annotations?.[UPLOAD_FOR] !== name && !isMountPod(pod, volume))
       throw failed(blocked);
     const node = this.node();
@@ -106,9 +119,9 @@ export function checkVolumeMode(
 
 /** Returns a local-path volume's directory, or undefined if it is not a local-path volume on this node. */
 export function localPathOf(volume: PersistentVolume, root: string, node: string): string | undefined {
-  const { name, annotations, labels } = volume.metadata;
+  const { name, annotations } = volume.metadata;
   if (annotations?.["pv.kubernetes.io/provisioned-by"] !== LOCAL_PATH_PROVISIONER) return undefined;
-  if (labels?.[HOSTNAME_LABEL] !== node) return undefined;
+  if (homeOf(volume) !== node) return undefined;
   // The agent writes and deletes this path as root, so accept only the exact path that it would provision.
   return volume.spec.local?.path === join(root, name) && /^[a-z0-9][a-z0-9.-]*$/.test(name)
     ? join(root, name)
@@ -156,7 +169,7 @@ export const UPLOAD = "upload";
 
 /** Returns the folder in which a replacement prepares and keeps data. No volume's name begins with `_`. */
 export function workspacePath(root: string, volume: string, id: string): string {
-  return join(root, "_replaced", volume, id);
+  return join(root, SET_ASIDE_FOLDER, volume, id);
 }
 
 /** Returns the folder that the pod of an import mounts in place of the volume. */

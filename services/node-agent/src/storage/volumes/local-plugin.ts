@@ -3,13 +3,17 @@ import { join } from "node:path";
 import { HOSTNAME_LABEL, type PersistentVolume, type Pod, parseQuantity } from "@trireme/api";
 import { KeyedMutex, TriremeError, ignoring } from "@trireme/base";
 import {
-  SNAPSHOTS,
+  type Stamp,
   VOLUME_HAS_DATA,
   copyMarkOf,
+  epochOf,
+  generationProblem,
+  isPinned,
   isPinnedElsewhere,
   isReadOnlyFolder,
   membershipIn,
   mountProblem,
+  stampFor,
 } from "@trireme/contracts";
 import { bindHostPath, bindIfNested, folderTarget } from "./bind.ts";
 import { CLAIMS, FOLDERS, readClaimLink, writeLink } from "./claim-links.ts";
@@ -73,22 +77,36 @@ export class LocalPlugin implements VolumePlugin {
     return path === undefined ? undefined : statfs(path).then(statsOf, () => undefined);
   }
 
-  /** Registers a pod that may have this node's folder, and stamps that of a member. Returns the volume with that folder. */
+  /** Registers a pod that may have this node's folder, and stamps the folder. Returns the volume with that folder. */
   private async admit(volume: PersistentVolume, pod: Pod, dir: string, name: string): Promise<PersistentVolume> {
-    const { localPathRoot: root, node, pods } = this.options;
+    const { localPathRoot: root, node } = this.options;
     const path = join(root, volume.metadata.name);
     const isMember = membershipIn(volume, pod) !== undefined;
-    // In this order, because a folder is moved away before its stamp is removed.
-    const stamp = (await readStamp(root, volume.metadata.name))?.id;
-    const exists = (await ignoring("ENOENT", lstat(path))) !== undefined;
-    const users = isMember ? stillRunning(await this.usersOf(path), pods?.list() ?? []) : [];
-    const isTaken = users.length > 0 && !users.includes(pod.metadata.uid ?? "");
-    const problem = mountProblem(volume, pod, { node, stamp, exists, isTaken });
-    if (problem) throw new TriremeError("Conflict", `claim ${volume.spec.claimRef?.name} is not ready: ${problem}`);
     const own = isMember && isPinnedElsewhere(volume, node) ? standbyVolume(volume, node, path) : volume;
+    // A folder of the machine belongs to its user, so it is neither stamped nor set aside.
+    const isManaged = isPinned(own) && (own.spec.hostPath ?? own.spec.local)?.path === path;
+    await this.checkFolder(volume, pod, isManaged);
     await this.register(own, dir, name);
-    if (isMember && stamp === undefined) await writeStamp(root, volume, node);
+    // Only the pod's link excludes a switch, and one may have ended since the first check.
+    const stamp = await this.checkFolder(volume, pod, isManaged);
+    if (isManaged && (isMember || stamp === undefined))
+      await writeStamp(root, volume.metadata.name, isMember ? stampFor(volume, node) : { epoch: epochOf(volume) });
     return own;
+  }
+
+  /** Throws Conflict unless the pod may have this node's folder of the volume. Returns the folder's stamp. */
+  private async checkFolder(volume: PersistentVolume, pod: Pod, isManaged: boolean): Promise<Stamp | undefined> {
+    const { localPathRoot: root, node, pods } = this.options;
+    const path = join(root, volume.metadata.name);
+    // In this order, because a folder is moved away before its stamp is removed.
+    const stamp = await readStamp(root, volume.metadata.name);
+    const exists = (await ignoring("ENOENT", lstat(path))) !== undefined;
+    const users = membershipIn(volume, pod) ? stillRunning(await this.usersOf(path), pods?.list() ?? []) : [];
+    const isTaken = users.length > 0 && !users.includes(pod.metadata.uid ?? "");
+    const folder = { node, stamp, exists, isTaken };
+    const problem = isManaged ? mountProblem(volume, pod, folder) : generationProblem(volume, pod);
+    if (problem) throw new TriremeError("Conflict", `claim ${volume.spec.claimRef?.name} is not ready: ${problem}`);
+    return stamp;
   }
 
   /** Makes the pod one of the users of a volume. A switch either finds the link, or the last check fails. */
@@ -121,7 +139,7 @@ export class LocalPlugin implements VolumePlugin {
 
 /** Returns the volume as if it were at `path` on this node. A standby copies the leader, so its folder may be missing. */
 function standbyVolume({ metadata, spec }: PersistentVolume, node: string, path: string): PersistentVolume {
-  const { [SNAPSHOTS]: _, [VOLUME_HAS_DATA]: __, ...annotations } = metadata.annotations ?? {};
+  const { [VOLUME_HAS_DATA]: _, ...annotations } = metadata.annotations ?? {};
   return {
     metadata: { ...metadata, annotations, labels: { [HOSTNAME_LABEL]: node } },
     spec: { ...spec, local: { path } },

@@ -1,9 +1,9 @@
 import { lstat } from "node:fs/promises";
-import { HOSTNAME_LABEL, PERSISTENTVOLUMES, type PersistentVolume } from "@trireme/api";
+import { PERSISTENTVOLUMES, type PersistentVolume } from "@trireme/api";
 import { type Clock, TriremeError, backoffDelay, errorFrom, hasCode, ignoring } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import type { Informer } from "@trireme/controller";
-import { LOCAL_PATH_FINALIZER, VOLUME_DISCARDED, isKeptForUndo } from "@trireme/contracts";
+import { LOCAL_PATH_FINALIZER, VOLUME_DISCARDED, homeOf, isKeptForUndo } from "@trireme/contracts";
 import { mountsBelow } from "@trireme/machine";
 import type { Logger } from "@trireme/telemetry";
 import { localPathOf } from "./claims.ts";
@@ -32,8 +32,8 @@ export interface ReclaimerOptions {
  * the finalizer. Both wait until the pv-protection finalizer is gone, which follows deletion of the claim. Pure.
  */
 export function reclaimStep(volume: PersistentVolume, node: string): "nothing" | "release" | "remove" {
-  const { labels, deletionTimestamp, finalizers = [] } = volume.metadata;
-  if (labels?.[HOSTNAME_LABEL] !== node || deletionTimestamp === undefined) return "nothing";
+  const { deletionTimestamp, finalizers = [] } = volume.metadata;
+  if (homeOf(volume) !== node || deletionTimestamp === undefined) return "nothing";
   if (!finalizers.includes(LOCAL_PATH_FINALIZER) || finalizers.includes(VOLUME_PROTECTION)) return "nothing";
   return volume.spec.persistentVolumeReclaimPolicy === "Delete" ? "remove" : "release";
 }

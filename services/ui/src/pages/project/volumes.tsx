@@ -4,13 +4,14 @@ import {
   type VolumeSnapshot,
   clusterSettings,
   hasBackups,
+  homeOf,
   progressOf,
   replaceRequestOf,
   snapshotsOfClaim,
   usedBytesOf,
 } from "@trireme/contracts";
 import { groupByCommand } from "@trireme/history";
-import { folderOf, homeOf, planRestore, restoreProject } from "@trireme/operations";
+import { folderOf, planRestore, restoreProject } from "@trireme/operations";
 import { useState } from "react";
 import { useList } from "../../api/lists.ts";
 import { useHistory } from "../../api/records.ts";

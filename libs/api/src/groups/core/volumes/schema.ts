@@ -2,6 +2,7 @@
 import { type Infer, bool, inline, int32, list, map, packageOf, ref, str, time } from "../../../schema/message.ts";
 import { ObjectMeta } from "../../../schema/meta.ts";
 import { NodeSelector, ObjectReference } from "../reference-schema.ts";
+import { ClaimData, OWN_FIELD, VolumeData } from "./data-schema.ts";
 import {
   AWSElasticBlockStoreVolumeSource,
   AzureDiskVolumeSource,
@@ -42,6 +43,7 @@ export const PersistentVolumeClaimStatus = core("PersistentVolumeClaimStatus", {
   allocatedResourceStatuses: map(7, "string"),
   currentVolumeAttributesClassName: str(8).explicit(),
   modifyVolumeStatus: ref(9, ModifyVolumeStatus),
+  data: ref(OWN_FIELD, ClaimData),
 });
 export interface PersistentVolumeClaimStatus extends Infer<typeof PersistentVolumeClaimStatus> {}
 
@@ -207,6 +209,7 @@ export const PersistentVolumeStatus = core("PersistentVolumeStatus", {
   message: str(2),
   reason: str(3),
   lastPhaseTransitionTime: time(4),
+  data: ref(OWN_FIELD, VolumeData),
 });
 export interface PersistentVolumeStatus extends Infer<typeof PersistentVolumeStatus> {}
 

@@ -22,6 +22,7 @@ import {
   TypedLocalObjectReference,
   TypedObjectReference,
 } from "../reference-schema.ts";
+import { OWN_FIELD, ReplaceRequest } from "./data-schema.ts";
 
 const core = packageOf("io.k8s.api.core.v1", "", "v1");
 
@@ -113,6 +114,7 @@ export const PersistentVolumeClaimSpec = core("PersistentVolumeClaimSpec", {
   dataSource: ref(7, TypedLocalObjectReference),
   dataSourceRef: ref(8, TypedObjectReference),
   volumeAttributesClassName: str(9).explicit(),
+  replace: ref(OWN_FIELD, ReplaceRequest),
 });
 export interface PersistentVolumeClaimSpec extends Infer<typeof PersistentVolumeClaimSpec> {}
 

@@ -1,10 +1,10 @@
-import { GENERATION, VOLUME_REPLACEMENT } from "../../../annotations.ts";
 import { immutable, validateSelector } from "../../../behavior/metadata.ts";
 import type { Problems } from "../../../values/field-error.ts";
 import { jsonEqual } from "../../../values/json.ts";
 import { dnsSubdomainProblems } from "../../../values/names.ts";
 import { isQuantity, parseQuantity } from "../../../values/quantity.ts";
-import { mayRebind } from "./replacement.ts";
+import { mayRebind } from "./claim-status.ts";
+import { validateReplaceRequest, validateVolumeData } from "./data-validation.ts";
 import { validateNodeSelector } from "../node-selector-validation.ts";
 import { validateDriverSource } from "./driver-validation.ts";
 import { type PersistentVolume, type PersistentVolumeClaim, PersistentVolumeSource } from "./schema.ts";
@@ -15,7 +15,8 @@ const VOLUME_MODES = ["Block", "Filesystem"];
 // As in Kubernetes, a second source is reported, not `hostPath`.
 const SOURCES = [...new Set(["hostPath", ...Object.keys(PersistentVolumeSource.fields)])];
 
-export function validatePersistentVolume({ spec }: PersistentVolume, problems: Problems): void {
+export function validatePersistentVolume({ spec, status }: PersistentVolume, problems: Problems): void {
+  if (status?.data) validateVolumeData(status.data, "status.data", problems);
   if (spec === undefined) return;
   validateAccessModes(spec.accessModes, "spec.accessModes", problems);
   const size = spec.capacity?.["storage"];
@@ -49,14 +50,14 @@ export function validatePersistentVolume({ spec }: PersistentVolume, problems: P
 
 /** Rejects changes to the volume source, the volume mode and, once set, the node affinity. */
 export function validatePersistentVolumeUpdate(
-  { metadata, spec }: PersistentVolume,
-  { metadata: before, spec: old }: PersistentVolume,
+  { spec, status }: PersistentVolume,
+  { spec: old, status: before }: PersistentVolume,
   problems: Problems,
 ): void {
-  const replacement = before.annotations?.[VOLUME_REPLACEMENT];
+  const { epoch = 0, home } = status?.data ?? {};
+  if (epoch < (before?.data?.epoch ?? 0)) problems.invalid("status.data.epoch", epoch, "must not decrease");
   // One write moves a volume. Deleting and creating it would lose it in a crash between the two.
-  const advances = replacement !== undefined && replacement !== metadata.annotations?.[VOLUME_REPLACEMENT];
-  const mayMove = advances || before.annotations?.[GENERATION] !== undefined;
+  const mayMove = home !== before?.data?.home;
   const sourceOf = (of: PersistentVolume["spec"]): object =>
     Object.fromEntries(Object.entries(of ?? {}).filter(([key]) => SOURCES.includes(key)));
   if (!mayMove && !jsonEqual(sourceOf(spec), sourceOf(old))) {
@@ -81,6 +82,7 @@ export function validateClaimSpec(spec: PersistentVolumeClaimSpec, path: string,
   else mustBePositive(size, `${path}.resources[storage]`, problems);
   validateClassAndMode(spec, problems, path);
   validateDataSource(spec, path, problems);
+  if (spec.replace) validateReplaceRequest(spec.replace, `${path}.replace`, problems);
 }
 
 /** Validates a claim's `dataSource` and `dataSourceRef`. Unsupported sources are reported by the provisioner. */
@@ -131,7 +133,7 @@ export function validatePersistentVolumeClaimUpdate(
       problems.forbidden("spec.resources.requests.storage", "field can not be less than status.capacity");
     }
   }
-  const mutable = status?.phase === "Bound" ? { volumeAttributesClassName: "" } : {};
+  const mutable = { replace: {}, ...(status?.phase === "Bound" && { volumeAttributesClassName: "" }) };
   if (status?.currentVolumeAttributesClassName && old?.volumeAttributesClassName && !spec?.volumeAttributesClassName) {
     problems.forbidden("spec.volumeAttributesClassName", "cannot be removed once a class has been applied");
   }
