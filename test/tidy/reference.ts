@@ -6,8 +6,8 @@ import { describeClusterSettings } from "@trireme/contracts";
 import { ALIASES, commandPath } from "../../services/cli/src/commands/conventions.ts";
 import { fullHelp } from "../../services/cli/src/commands/help.ts";
 import { createProgram } from "../../services/cli/src/commands/program.ts";
-import { CATALOGUE } from "../../services/cli/src/errors/catalogue.ts";
-import { EXIT, EXIT_MEANINGS } from "../../services/cli/src/errors/exit-codes.ts";
+import { CATALOGUE } from "../../services/cli/src/shared/errors/catalogue.ts";
+import { EXIT, EXIT_MEANINGS } from "../../services/cli/src/shared/errors/exit-codes.ts";
 import { TABLE_PATH } from "./annotations.ts";
 import { MAX_COLUMNS } from "./documents.ts";
 import type { RepoFile } from "./repo.ts";
@@ -120,7 +120,7 @@ function annotationsPage(source: string): string {
     ),
     [
       "Writers: `user` is a person or a manifest. `client` is `tri` or the web interface, also through a release. " +
-        "`node` is an agent, and `acting node` the agent that runs the current phase of a restore, import or move. " +
+        "`node` is an agent. " +
         "Other writers are not rejected unless the entry says so, but a node can write only its keys of a volume.",
       'Formats: a boolean is `"true"` or `"false"`, and a time is in RFC 3339. A list has commas between its items.',
       "The [history](history.md) records a change of a key unless it `omits` the key. An undo reverts only " +
