@@ -10,4 +10,10 @@ export { type OffSitePrune, pruneOffSite } from "./backups/off-site.ts";
 export type { SweepResult } from "./backups/sweep.ts";
 export { type ApiserverConfig, apiserverFlags } from "./config.ts";
 export { type ConnectedApiserver, connectApiserver } from "./connections.ts";
-export { type MemoryApi, type MemoryApiOptions, type MemoryRequest, type ObjectChange, startMemoryApi } from "./memory-api.ts";
+export {
+  type MemoryApi,
+  type MemoryApiOptions,
+  type MemoryRequest,
+  type ObjectChange,
+  startMemoryApi,
+} from "./memory-api.ts";

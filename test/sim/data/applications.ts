@@ -100,7 +100,10 @@ export class Applications {
     const { pod, process } = member;
     const { name, namespace, resourceVersion } = lock.metadata;
     const account = { name: `system:serviceaccount:${namespace}:${pod.spec.serviceAccountName}`, groups: [] };
-    const client = this.servers.connect(process, withMember(account, pod, () => undefined));
+    const client = this.servers.connect(
+      process,
+      withMember(account, pod, () => undefined),
+    );
     const annotations = { leader: pod.metadata.name, acquireTime: String(process.monotonic()) };
     const body = { metadata: { resourceVersion, annotations } };
     // The voters of an election no longer follow the old primary.
@@ -117,7 +120,9 @@ export class Applications {
 
   /** Writes a row to the primary and to one standby. The other standbys lag until their next loop. */
   private commit(primary: Container, database: Database): void {
-    const standby = database.members.find((one) => one !== primary && one.isReady && isConnected(one) && !isFrozen(one));
+    const standby = database.members.find(
+      (one) => one !== primary && one.isReady && isConnected(one) && !isFrozen(one),
+    );
     if (standby === undefined || !isConnected(primary)) return;
     this.write(primary);
     database.committed = rowsIn(folderOf(primary));

@@ -1,2 +1,97 @@
 import type { Bug } from "../bugs.ts";
-export const BUGS: readonly Bug<string>[] = [];
+import type { OperationName } from "./matrix.ts";
+
+const AGENT = "node-agent/src";
+const CONTROLLERS = "controllers/src/storage";
+
+function bug(name: string, profile: OperationName, file: string, from: string, to: string): Bug<OperationName> {
+  return { name, profile, changes: [{ file, from, to }] };
+}
+
+/** Every bug that the simulation of users' data must be able to find. */
+export const BUGS: readonly Bug<OperationName>[] = [
+  bug(
+    "place the groups of a failover one by one",
+    "failover",
+    `${CONTROLLERS}/restore/failover.ts`,
+    "this.request(claim, group, placer)",
+    "this.request(claim, group, new VolumePlacer(group, facts))",
+  ),
+  bug(
+    "start a container on a fenced volume",
+    "failover",
+    `${AGENT}/node-data.ts`,
+    "await this.fencing.volumes.permit(pod);",
+    "",
+  ),
+  bug(
+    "serve a stale folder after a restore of the cluster",
+    "cluster restore",
+    "contracts/src/volumes/epochs.ts",
+    "!isRestoredBetween(confirmedRevision, revision)",
+    "true",
+  ),
+  bug(
+    "fence a volume later than its record says",
+    "failover",
+    `${AGENT}/node/fencing/volume-fences.ts`,
+    "takenAt + fenceMs - KILL_MS",
+    "takenAt + 2 * fenceMs",
+  ),
+  bug(
+    "report no folder that a failover has left behind",
+    "failover",
+    `${AGENT}/storage/replacement/settle.ts`,
+    "permanentId(change.lost ?? { to: now })",
+    "STANDBY",
+  ),
+  bug(
+    "switch a part of a restore before the others",
+    "restore",
+    `${CONTROLLERS}/restore/decide.ts`,
+    'Stopping: "Confirming",',
+    'Stopping: "Switching",',
+  ),
+  bug(
+    "move a volume without its last changes",
+    "move",
+    `${AGENT}/storage/replacement/phases.ts`,
+    "await this.download(member, this.replacement.isFromCopies ? { isFresh: true } : base)",
+    "draft ? folder : await this.download(member, { isFresh: this.replacement.isFromCopies })",
+  ),
+  bug(
+    "pause the nodes of a backup one after the other",
+    "backup",
+    `${AGENT}/storage/backups/node-backup.ts`,
+    "return isAlone || participant.exchange(",
+    "return true || participant.exchange(",
+  ),
+  bug(
+    "switch to a folder that is not synced",
+    "restore",
+    `${AGENT}/storage/replacement/workspace.ts`,
+    'runProgram(["sync", "-f", path])',
+    "Promise.resolve(path)",
+  ),
+  bug(
+    "keep no folder for an undo",
+    "undo",
+    `${AGENT}/storage/replacement/kept-folders.ts`,
+    "at > cutoff(KEEP_MS)",
+    "false",
+  ),
+  bug(
+    "report every successful backup as failed",
+    "backup",
+    "operations/src/backup.ts",
+    "if (reason === undefined) {",
+    "if (false) {",
+  ),
+  bug(
+    "report a database without a standby as healthy",
+    "change of standbys",
+    "diagnosis/src/database.ts",
+    "working.length < wanted ?",
+    "false ?",
+  ),
+];

@@ -5,7 +5,14 @@ import type { FaultName } from "./matrix.ts";
 import type { World } from "./world.ts";
 
 /** Unnoticed; noticed; beyond a failover and `max_loss`; beyond the patience of a transfer. */
-const DURATIONS_MS = [[500, 4000], [500, 4000], [6000, 30_000], [6000, 30_000], [45_000, 90_000], [125_000, 140_000]] as const;
+const DURATIONS_MS = [
+  [500, 4000],
+  [500, 4000],
+  [6000, 30_000],
+  [6000, 30_000],
+  [45_000, 90_000],
+  [125_000, 140_000],
+] as const;
 const CLOCK_OFFSETS_MS = [20_000, 3600_000, 40 * 86_400_000];
 
 /** Injects a fault for `ms`, and resolves once it is repaired. */

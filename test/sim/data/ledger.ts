@@ -100,7 +100,8 @@ export class Ledger {
     const { claim, folder, row } = write;
     const open = this.consents.filter(({ pending }) => pending.has(claim));
     const used = open.findLast(
-      ({ isCommitted, pending }) => (isCommitted || folder !== last?.folder) && pending.get(claim)!.includes(row.previous),
+      ({ isCommitted, pending }) =>
+        (isCommitted || folder !== last?.folder) && pending.get(claim)!.includes(row.previous),
     );
     if (used === undefined) {
       if (!open.some(({ isCommitted }) => isCommitted)) return false;
@@ -117,7 +118,9 @@ export class Ledger {
   private failOver(write: Write, last: Write | undefined): void {
     const { claim, container, row } = write;
     const isCopy =
-      last !== undefined && last.container.process.machine !== container.process.machine && includes(last.row, row.previous);
+      last !== undefined &&
+      last.container.process.machine !== container.process.machine &&
+      includes(last.row, row.previous);
     if (!isCopy || !this.maxLossMs.has(claim))
       throw violation("no row is lost unannounced", `${describe(write)}, after ${describeRows(last?.row)}`);
     const remainder: Remainder = { claim, machine: last.container.process.machine, folder: last.folder, rows: [] };

@@ -44,6 +44,7 @@ export const COUNTED = [
   "volumes restored",
   "volumes continued from a copy",
   "rows of replaced writers",
+  "conflicts resolved",
   "primaries elected",
   "containers fenced",
   "unsynced changes lost",

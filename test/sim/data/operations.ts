@@ -1,15 +1,22 @@
 import * as api from "@trireme/api";
 import { TriremeError, ignoring, pollUntil, retryUntil, sleep } from "@trireme/base";
 import { projectStore } from "@trireme/client";
-import { SNAPSHOT_TAGS } from "@trireme/contracts";
-import { backUpProject, moveClaims, planRecovery, readRestorePlan, requestName, runRecovery } from "@trireme/operations";
+import { SNAPSHOT_TAGS, isConfirmed } from "@trireme/contracts";
+import {
+  backUpProject,
+  moveClaims,
+  planRecovery,
+  readRestorePlan,
+  requestName,
+  runRecovery,
+} from "@trireme/operations";
 import { releaseOutcome, submitRelease } from "@trireme/release";
 import { pick } from "../control/scenario.ts";
-import { type Consent, violation } from "./ledger.ts";
+import { type Consent } from "./ledger.ts";
 import { rowsIn } from "./machine/disk.ts";
 import type { Rows } from "./machine/rows.ts";
 import type { OperationName } from "./matrix.ts";
-import { isServed, settle } from "./oracle.ts";
+import { settle } from "./oracle.ts";
 import { type Project, claimsOf, convertProject } from "./projects.ts";
 import type { World } from "./world.ts";
 
@@ -19,8 +26,15 @@ import type { World } from "./world.ts";
  */
 type Operation = (world: World, project: Project, begin: (steps: number) => void) => Promise<void>;
 
+/** The operations that the restored state of a cluster lacks. */
+const BEFORE_CLUSTER_RESTORE = ["failover", "failover", "move", "restore", "change of standbys", "release"] as const;
 /** The round limits all waits. */
-const PATIENT = { intervalMs: 500, timeoutMs: Infinity, message: "", retryIf: ({ retryable }: TriremeError) => retryable };
+const PATIENT = {
+  intervalMs: 500,
+  timeoutMs: Infinity,
+  message: "",
+  retryIf: ({ retryable }: TriremeError) => retryable,
+};
 /** The timeline already has the progress of operations. */
 const quiet = (): void => {};
 const failure = (message = ""): TriremeError => new TriremeError("Conflict", message);
@@ -57,7 +71,12 @@ export const OPERATIONS: Record<OperationName, Operation> = {
     const { consent, name } = await restore(world, project.name, spec, backupContents(world, project.name, spec));
     await pollUntil(() => consent.pending.size === 0, PATIENT);
     begin(10 + 12 * spec.volumes.length);
-    await restore(world, project.name, { undo: name }, [...consent.replaced].map(([claim, rows]) => [claim, [rows]]));
+    await restore(
+      world,
+      project.name,
+      { undo: name },
+      [...consent.replaced].map(([claim, rows]) => [claim, [rows]]),
+    );
   },
 
   async move(world, project, begin) {
@@ -79,12 +98,13 @@ export const OPERATIONS: Record<OperationName, Operation> = {
     const volumes = project.services.flatMap((service) => service.volumes);
     const contents = backupContents(world, project.name, { volumes });
     ledger.allow(contents.map(([claim, rows]) => [claim.replace(project.name, name), rows])).isCommitted = true;
-    await clones.create({ metadata: { name }, spec: { timeoutSeconds: 60 } });
+    for (const [claim, ms] of [...ledger.maxLossMs]) ledger.maxLossMs.set(claim.replace(project.name, name), ms);
+    await clones.create({ metadata: { name }, spec: { timeoutSeconds: 20 } });
     begin(10 + 12 * volumes.length);
     const { status } = await finished(world, api.PROJECTCLONES, project.name, name);
     await retryUntil(() => clones.delete(name), PATIENT);
     await pollUntil(() => servers.objects(api.PODS, name).every(({ metadata }) => metadata.deletionTimestamp), PATIENT);
-    if (status?.phase === "Failed") throw failure(status.message);
+    if (status?.phase !== "Ready") throw failure(status?.message);
   },
 
   async failover(world, project, begin) {
@@ -119,21 +139,28 @@ export const OPERATIONS: Record<OperationName, Operation> = {
   async "cluster restore"(world, project, begin) {
     const { context, servers } = world;
     const backup = servers.backUp();
-    const between = pick(context.prng, ["backup", "release"] as const);
-    context.note(`USER: backs up the cluster's state before a ${between}`);
-    await perform(world, between, project, quiet);
+    context.note("USER: backs up the cluster's state");
+    await perform(world, pick(context.prng, BEFORE_CLUSTER_RESTORE), project, quiet);
+    await settle(world);
     context.note("USER: restores the cluster's state");
     servers.stop();
     await sleep(context.prng.int(5000, 20_000));
+    if (context.prng.int(0, 3) > 0) world.bringBack();
     await servers.load([], backup);
     servers.start();
     begin(5);
-    await sleep(15_000);
+    await sleep(5000);
+    await pollUntil(() => resolveConflicts(world), PATIENT);
   },
 };
 
 /** Runs an operation, and records its outcome. */
-export async function perform(world: World, name: OperationName, project: Project, begin: (steps: number) => void): Promise<void> {
+export async function perform(
+  world: World,
+  name: OperationName,
+  project: Project,
+  begin: (steps: number) => void,
+): Promise<void> {
   const { count, note } = world.context;
   note(`USER: ${name} of ${project.name}`);
   if (world.lost !== undefined) count("operations with a machine down");
@@ -151,7 +178,10 @@ export async function perform(world: World, name: OperationName, project: Projec
 export async function release({ client, servers }: World, project: Project): Promise<void> {
   const version = convertProject(project);
   await ignoring("AlreadyExists", client.resource(api.NAMESPACES).create(version.objects[0]!));
-  await submitRelease(projectStore(client, project.name), version, { requestID: requestName("up"), timeoutSeconds: 60 });
+  await submitRelease(projectStore(client, project.name), version, {
+    requestID: requestName("up"),
+    timeoutSeconds: 60,
+  });
   const outcome = await pollUntil(() => releaseOutcome(servers.objects(api.PROJECTS, project.name)[0]!), PATIENT);
   if (outcome.type !== "Succeeded") throw failure(outcome.message);
 }
@@ -162,16 +192,52 @@ function loseHome(world: World, project: Project, how: "power" | "network"): voi
   if (world.lost === undefined) world.lose(world.homeOf(claim!)!, how);
 }
 
+/** Runs the commands that the alerts name. Returns whether each volume is checked, or waits for a machine that is down. */
+async function resolveConflicts(world: World): Promise<boolean> {
+  const { client, context, ledger, servers } = world;
+  const { revision } = servers.cluster.api;
+  const open = world
+    .services()
+    .flatMap(({ claims }) => claims)
+    .filter((claim) => !isConfirmed({ volume: world.volumeOf(claim)!, revision }));
+  for (const { fix = "" } of servers.objects(api.HEALTHREPORTS).flatMap(({ alerts = [] }) => alerts)) {
+    const [, name = "", namespace = "", node = ""] = /^tri volume move (\S+) -n (\S+) --to (\S+)$/.exec(fix) ?? [];
+    const claim = `${namespace}/${name}`;
+    if (!open.includes(claim)) continue;
+    const target = node === "NODE_OF_LAST_PRIMARY" ? ledger.last.get(claim)!.container.process.machine.name : node;
+    context.note(`USER: chooses the folder of ${claim} on ${target}`);
+    context.count("conflicts resolved");
+    await moveClaims(client, namespace, [name], target, quiet).catch((error: Error) =>
+      context.note(`USER: ${error.message}`),
+    );
+  }
+  return open.every((claim) => ledger.last.get(claim)!.container.process.machine === world.lost?.machine);
+}
+
 type Request = api.NodeRecovery | api.ProjectClone | api.ProjectRestore;
 type Contents = (readonly [claim: string, candidates: Rows[]])[];
 
-const isFinished = ({ status }: Request): boolean => api.isConditionTrue(status, "Finished");
+const isFinished = ({ status }: Request): boolean =>
+  api.isConditionTrue(status, "Finished") || "completionTime" in (status ?? {});
 
-function finished<T extends Request>({ servers }: World, resource: api.Resource<T>, namespace: string, name: string): Promise<T> {
-  return pollUntil(() => servers.objects(resource, namespace).find((one) => one.metadata.name === name && isFinished(one)), PATIENT);
+function finished<T extends Request>(
+  { servers }: World,
+  resource: api.Resource<T>,
+  namespace: string,
+  name: string,
+): Promise<T> {
+  return pollUntil(
+    () => servers.objects(resource, namespace).find((one) => one.metadata.name === name && isFinished(one)),
+    PATIENT,
+  );
 }
 
-async function restore(world: World, namespace: string, spec: api.ProjectRestoreSpec, contents: Contents): Promise<{ name: string; consent: Consent }> {
+async function restore(
+  world: World,
+  namespace: string,
+  spec: api.ProjectRestoreSpec,
+  contents: Contents,
+): Promise<{ name: string; consent: Consent }> {
   const { client, ledger } = world;
   const name = requestName("restore");
   await client.resource<api.ProjectRestore>(api.PROJECTRESTORES, namespace).create({ metadata: { name }, spec });
@@ -188,8 +254,11 @@ async function restore(world: World, namespace: string, spec: api.ProjectRestore
 /** Returns the contents of the named backup, or else those of all backups. */
 function backupContents({ repositories, servers }: World, namespace: string, spec: api.ProjectRestoreSpec): Contents {
   const named = servers.objects(api.PROJECTBACKUPS, namespace).find(({ metadata }) => metadata.name === spec.backup);
-  const instant = api.parseTime(named?.status?.time ?? "") ?? repositories.snapshots.find(({ id }) => id === spec.backup)?.at;
-  const snapshots = repositories.snapshots.filter(({ at, tags }) => !tags.includes(SNAPSHOT_TAGS.draft) && at === (instant ?? at));
+  const instant =
+    api.parseTime(named?.status?.time ?? "") ?? repositories.snapshots.find(({ id }) => id === spec.backup)?.at;
+  const snapshots = repositories.snapshots.filter(
+    ({ at, tags }) => !tags.includes(SNAPSHOT_TAGS.draft) && at === (instant ?? at),
+  );
   return spec.volumes!.map((volume) => {
     const claim = `${namespace}/${volume}`;
     return [claim, snapshots.filter(({ path }) => path.startsWith(`${claim}/`)).map(({ folder }) => rowsIn(folder))];

@@ -1,6 +1,13 @@
 import { HEALTHREPORTS, PROJECTBACKUPS, PROJECTRESTORES, isConditionTrue, keyOf, parseTime } from "@trireme/api";
 import { sleep } from "@trireme/base";
-import { activeReplacementOf, freshCopyOf, isFinishedBackup, standbyNodesOf } from "@trireme/contracts";
+import {
+  activeReplacementOf,
+  copyRecordOf,
+  freshCopyOf,
+  isFinishedBackup,
+  isRestoredBetween,
+  standbyNodesOf,
+} from "@trireme/contracts";
 import { verdictOf } from "@trireme/health";
 import { violation } from "./ledger.ts";
 import { rowsIn } from "./machine/disk.ts";
@@ -17,7 +24,7 @@ const SERVED_MS = 3000;
 export async function settle(world: World): Promise<void> {
   const { note, time } = world.context;
   const deadline = time.monotonic() + SETTLE_MS;
-  for (let quietMs = 0; quietMs <= SERVED_MS; ) {
+  for (let quietMs = 0; quietMs <= SERVED_MS;) {
     await sleep(1000);
     const [problem] = problems(world);
     if (problem !== undefined && time.monotonic() > deadline) throw problem;
@@ -41,8 +48,10 @@ function* problems(world: World): Generator<Error> {
       yield violation("all that fits runs", `${project.name}/${service.name} does not write`);
     for (const claim of lost === undefined ? claims : []) {
       const volume = world.volumeOf(claim)!;
-      if (activeReplacementOf(volume)) yield violation("all that fits runs", `the replacement of ${claim} does not end`);
-      if (service.protection === "max_loss" && !freshCopyOf(volume)) yield violation("all that fits runs", `${claim} gets no copy`);
+      if (activeReplacementOf(volume))
+        yield violation("all that fits runs", `the replacement of ${claim} does not end`);
+      if (service.protection === "max_loss" && !freshCopyOf(volume))
+        yield violation("all that fits runs", `${claim} gets no copy`);
     }
   }
   const open = [
@@ -57,10 +66,14 @@ function* problems(world: World): Generator<Error> {
 function mayWait(world: World, project: Project, claims: readonly string[]): boolean {
   const lost = world.lost?.machine;
   if (lost === undefined) return false;
-  const isSwitching = world.servers.objects(PROJECTRESTORES, project.name).some(({ status }) => status?.phase === "Running" && status.step === "Switching");
+  const isSwitching = world.servers
+    .objects(PROJECTRESTORES, project.name)
+    .some(({ status }) => status?.phase === "Running" && status.step === "Switching");
   return claims.some((claim) => {
     const volume = world.volumeOf(claim)!;
-    const hasCopy = freshCopyOf(volume) !== undefined || standbyNodesOf(volume).length > 0;
+    // The record of a restored cluster may name an outdated copy.
+    const isCurrent = !isRestoredBetween(copyRecordOf(volume).revision ?? 0, world.servers.cluster.api.revision);
+    const hasCopy = (isCurrent && freshCopyOf(volume) !== undefined) || standbyNodesOf(volume).length > 0;
     return world.homeOf(claim) === lost && (!hasCopy || isSwitching);
   });
 }
@@ -70,7 +83,8 @@ function* falseReports(world: World, project: Project): Generator<Error> {
   const claims = project.services.flatMap((service) => claimsOf(project, service));
   const isUp = claims.every((claim) => isServed(world, claim));
   const state = report?.applications?.[0]?.state;
-  const lacksStandby = world.lost !== undefined && claims.some((claim) => standbyNodesOf(world.volumeOf(claim)!).length > 0);
+  const lacksStandby =
+    world.lost !== undefined && claims.some((claim) => standbyNodesOf(world.volumeOf(claim)!).length > 0);
   const trueStates = isUp ? [lacksStandby ? "Degraded" : "Healthy"] : ["Down", "Degraded"];
   if (!trueStates.includes(state ?? ""))
     yield violation("reports are true", `${project.name} is reported as ${state}, and is ${trueStates.join(" or ")}`);
@@ -79,7 +93,10 @@ function* falseReports(world: World, project: Project): Generator<Error> {
     const words = [claim.split("/")[1]!, machine.name];
     const alerts = report?.alerts?.filter(({ type }) => type === "WritesSetAside") ?? [];
     if (!alerts.some(({ reason, summary }) => words.every((word) => `${summary} ${reason}`.includes(word))))
-      yield violation("no row is lost unannounced", `no alert names the rows of ${claim} that only ${machine.name} has`);
+      yield violation(
+        "no row is lost unannounced",
+        `no alert names the rows of ${claim} that only ${machine.name} has`,
+      );
   }
 }
 
@@ -87,7 +104,10 @@ function* falseReports(world: World, project: Project): Generator<Error> {
 function checkDisks({ ledger }: World): void {
   for (const { claim, machine, rows } of ledger.remainders) {
     if (!machine.disk.root.tree().some((file) => includes(file.rows, rows.at(-1))))
-      throw violation("no row is lost unannounced", `${machine.name} has deleted rows of ${claim} that no other machine has`);
+      throw violation(
+        "no row is lost unannounced",
+        `${machine.name} has deleted rows of ${claim} that no other machine has`,
+      );
   }
 }
 

@@ -22,11 +22,28 @@ export const claimsOf = ({ name }: Project, { volumes }: Service): string[] => v
 
 /** Returns projects with four services that need memory, and perhaps a database. */
 export function generateProjects(prng: Prng, hasDatabase: boolean): Project[] {
-  const protections = pick<Service["protection"][]>(prng, [["max_loss"], ["max_loss", "none"], ["max_loss", "none", "none"]]);
-  const service = (name: string, ...volumes: string[]): Service => ({ name, volumes, memory: 1, protection: pick(prng, protections), version: 1 });
-  const database: Service = { ...service("db", "data"), memory: 0, protection: pick(prng, ["standbys", "standbys", "none"]) };
+  const protections = pick<Service["protection"][]>(prng, [
+    ["max_loss"],
+    ["max_loss", "none"],
+    ["max_loss", "none", "none"],
+  ]);
+  const service = (name: string, ...volumes: string[]): Service => ({
+    name,
+    volumes,
+    memory: 1,
+    protection: pick(prng, protections),
+    version: 1,
+  });
+  const database: Service = {
+    ...service("db", "data"),
+    memory: 0,
+    protection: pick(prng, ["standbys", "standbys", "none"]),
+  };
   return [
-    { name: "shop", services: [service("web", "uploads"), service("queue", "spool"), ...(hasDatabase ? [database] : [])] },
+    {
+      name: "shop",
+      services: [service("web", "uploads"), service("queue", "spool"), ...(hasDatabase ? [database] : [])],
+    },
     { name: "blog", services: [service("web", "posts", ...(prng.int(0, 2) === 0 ? ["media"] : []))] },
     { name: "wiki", services: [service("web", "pages")] },
   ];
@@ -58,6 +75,8 @@ export function convertProject(project: Project): ProjectVersion {
     read: () => content,
     list: () => [],
   };
-  const { declared, objects } = convert(loadProject({ paths: [path], files, environment: new Map() }), { target: "trireme" });
+  const { declared, objects } = convert(loadProject({ paths: [path], files, environment: new Map() }), {
+    target: "trireme",
+  });
   return { name, objects, inactive: [], declared: declared.services, pins: {} };
 }

@@ -17,11 +17,13 @@ import { generateProjects } from "./projects.ts";
 import { World } from "./world.ts";
 
 /** Every operation must end in this time, also while a machine is down. */
-const OPERATION_MS = 1200_000;
+const OPERATION_MS = 900_000;
 /** The operations that another user runs at the same time, on any project. */
 const CONCURRENT = ["backup", "release"] as const;
 /** The objects of a new cluster. */
-const DEFAULTS = objects.filter(({ kind, metadata }) => kind !== "Node" && ![metadata.name, metadata.namespace].includes(NAMESPACE));
+const DEFAULTS = objects.filter(
+  ({ kind, metadata }) => kind !== "Node" && ![metadata.name, metadata.namespace].includes(NAMESPACE),
+);
 
 export const playSeed: PlaySeed = (seed, recorder) => {
   const run = new Run(seed, recorder);
@@ -47,19 +49,24 @@ class Run {
       time,
       prng,
       // The first part of a uid identifies it.
-      note: (line) => recorder.note(`${(time.monotonic() / 1000).toFixed(3)} ${line.replaceAll(/-0000-4000-8000-\w+/g, "")}`),
+      note: (line) =>
+        recorder.note(`${(time.monotonic() / 1000).toFixed(3)} ${line.replaceAll(/-0000-4000-8000-\w+/g, "")}`),
       count: (what) => recorder.coverage.add(what),
       step: () => {
         if (this.trigger !== undefined && --this.trigger.steps === 0) this.trigger.strike(running.getStore()?.machine);
       },
     };
-    this.world = new World(this.context, generateProjects(prng, operationOf(seed) === "change of standbys" || this.chance(0.4)));
+    this.world = new World(
+      this.context,
+      generateProjects(prng, operationOf(seed) === "change of standbys" || this.chance(0.4)),
+    );
   }
 
   async play(): Promise<void> {
     const { seed, world } = this;
     const { note, prng } = this.context;
-    for (const { claims, service } of world.services()) note(`volumes ${claims.join(", ")}: protection ${service.protection}`);
+    for (const { claims, service } of world.services())
+      note(`volumes ${claims.join(", ")}: protection ${service.protection}`);
     await world.start(DEFAULTS);
     await Promise.all(world.projects.map((project) => release(world, project)));
     await Promise.all(world.projects.map(({ name }) => backUpProject(world.client, name, () => {})));
@@ -69,8 +76,10 @@ class Run {
       await (this.chance(0.5) ? settle(world) : sleep(prng.int(0, 45_000)));
     }
     await this.playRound(operationOf(seed), faultOf(seed));
-    if (this.chance(0.5)) world.bringBack();
-    await this.playRound(pick(prng, OPERATIONS), pick(prng, FAULTS));
+    while (this.chance(0.3)) {
+      if (this.chance(0.5)) world.bringBack();
+      await this.playRound(pick(prng, OPERATIONS), pick(prng, FAULTS));
+    }
     if (world.lost === undefined) return;
     world.bringBack();
     await settle(world);

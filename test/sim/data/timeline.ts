@@ -17,16 +17,26 @@ export function recordChanges({ note, step }: Context, source: MemoryApi): void 
     });
   };
   record(api.NODES, (node) => [api.isNodeReady(node) ? "ready" : "not ready"]);
-  record(api.PODS, (pod) => [pod.spec.nodeName, api.isPodReady(pod) && "ready", pod.metadata.deletionTimestamp && "terminating"]);
+  record(api.PODS, (pod) => [
+    pod.spec.nodeName,
+    api.isPodReady(pod) && "ready",
+    pod.metadata.deletionTimestamp && "terminating",
+  ]);
   record(api.PERSISTENTVOLUMES, (volume) => [
     `${claimKeyOf(volume)} on ${volume.metadata.labels?.[api.HOSTNAME_LABEL]}`,
     activeReplacementOf(volume)?.phase,
     generationOf(volume) && `members ${generationOf(volume)?.phase}`,
   ]);
   record(api.PROJECTS, ({ status }) => [status?.phase, status?.message]);
-  record(api.PROJECTBACKUPS, ({ status }) => [status?.phase, ...(status?.nodes ?? []).map(({ name, phase }) => phase && `${name} ${phase}`)]);
+  record(api.PROJECTBACKUPS, ({ status }) => [
+    status?.phase,
+    ...(status?.nodes ?? []).map(({ name, phase }) => phase && `${name} ${phase}`),
+  ]);
   record(api.PROJECTRESTORES, ({ status }) => [status?.phase, status?.step, status?.message]);
   record(api.PROJECTCLONES, ({ status }) => [status?.phase, status?.message]);
   record(api.NODERECOVERIES, ({ status }) => [status?.phase]);
-  record(api.HEALTHREPORTS, ({ alerts = [], applications = [] }) => [...applications.map(({ state }) => state), ...alerts.map(({ summary }) => summary)]);
+  record(api.HEALTHREPORTS, ({ alerts = [], applications = [] }) => [
+    ...applications.map(({ state }) => state),
+    ...alerts.map(({ summary }) => summary),
+  ]);
 }

@@ -1,4 +1,12 @@
-import { CONFIGMAPS, HOSTNAME_LABEL, type KubeObject, NAMESPACES, NODES, PERSISTENTVOLUMES, type PersistentVolume } from "@trireme/api";
+import {
+  CONFIGMAPS,
+  HOSTNAME_LABEL,
+  type KubeObject,
+  NAMESPACES,
+  NODES,
+  PERSISTENTVOLUMES,
+  type PersistentVolume,
+} from "@trireme/api";
 import { sleep } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import { SETTINGS_CONFIGMAP, claimKeyOf, clusterSettings, ownersOnNode } from "@trireme/contracts";
@@ -41,7 +49,10 @@ export class World {
     this.projects = projects;
     this.servers = new Servers(context, (api) => recordChanges(context, api));
     this.ledger = new Ledger(context);
-    this.client = this.servers.connect(new VirtualProcess(context.time, "user"), { name: "admin", groups: ["system:masters"] });
+    this.client = this.servers.connect(new VirtualProcess(context.time, "user"), {
+      name: "admin",
+      groups: ["system:masters"],
+    });
     const destinations = pick(context.prng, [ON_PEERS, IN_BUCKET, { ...ON_PEERS, ...IN_BUCKET }]);
     this.settings = { ...destinations, "backup.verify-days": "0" };
     const applications = new Applications(context, this.servers, this.ledger);
@@ -53,7 +64,8 @@ export class World {
       entrypoint: (container) => applications.run(container),
     };
     for (const { claims, service } of this.services())
-      for (const claim of service.protection === "max_loss" ? claims : []) this.ledger.maxLossMs.set(claim, MAX_LOSS_MS);
+      for (const claim of service.protection === "max_loss" ? claims : [])
+        this.ledger.maxLossMs.set(claim, MAX_LOSS_MS);
   }
 
   async start(objects: readonly KubeObject[]): Promise<void> {
@@ -61,7 +73,7 @@ export class World {
     await this.servers.load(objects);
     this.servers.start();
     const { name, namespace } = SETTINGS_CONFIGMAP;
- await this.client.resource(CONFIGMAPS, namespace).patch(name, { type: "merge", body: { data: this.settings } });
+    await this.client.resource(CONFIGMAPS, namespace).patch(name, { type: "merge", body: { data: this.settings } });
     while (this.machines.length < 3) await this.addMachine();
     await sleep(2000);
   }
@@ -80,7 +92,10 @@ export class World {
     if (machine.isRunning("agent")) return;
     const process = machine.spawn("agent");
     machine.note("the agent starts");
-    this.agents.set(machine.name, running.run(process, () => new Agent(process, this.agentOptions)));
+    this.agents.set(
+      machine.name,
+      running.run(process, () => new Agent(process, this.agentOptions)),
+    );
   }
 
   lose(machine: Machine, how: "power" | "network"): void {
@@ -124,7 +139,11 @@ export class World {
   private holder(name: string): Destination {
     const { machine } = this.agents.get(name)!.process;
     const isServing = (): boolean => machine.isReachable && machine.isRunning("agent");
-    return { name, now: () => machine.now(), ownersOn: (node) => (isServing() ? this.agents.get(name)!.ownersOn(node) : undefined) };
+    return {
+      name,
+      now: () => machine.now(),
+      ownersOn: (node) => (isServing() ? this.agents.get(name)!.ownersOn(node) : undefined),
+    };
   }
 
   private bucket(): Destination {
@@ -133,7 +152,8 @@ export class World {
     return {
       name: BUCKET,
       now: () => context.time.now(),
-      ownersOn: (node) => (servers.isUp ? ownersOnNode(node, servers.objects(PERSISTENTVOLUMES), namespace) : undefined),
+      ownersOn: (node) =>
+        servers.isUp ? ownersOnNode(node, servers.objects(PERSISTENTVOLUMES), namespace) : undefined,
     };
   }
 }

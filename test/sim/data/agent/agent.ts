@@ -10,7 +10,10 @@ import { type AgentInformers, informersOf } from "../../../../services/node-agen
 import { NodeData } from "../../../../services/node-agent/src/node-data.ts";
 import { BackupHooks } from "../../../../services/node-agent/src/storage/backups/hooks.ts";
 import { destinationsOf } from "../../../../services/node-agent/src/storage/repositories/destinations.ts";
-import { type OpenOffSite, SnapshotStore } from "../../../../services/node-agent/src/storage/repositories/snapshot-store.ts";
+import {
+  type OpenOffSite,
+  SnapshotStore,
+} from "../../../../services/node-agent/src/storage/repositories/snapshot-store.ts";
 import { ApiClaimSource } from "../../../../services/node-agent/src/storage/volumes/claims.ts";
 import { DriverMounts } from "../../../../services/node-agent/src/storage/volumes/driver-mounts.ts";
 import { Volumes } from "../../../../services/node-agent/src/storage/volumes/volumes.ts";
@@ -39,7 +42,11 @@ export function nodeManifest(name: string, memoryGiB: number): Node {
   const capacity = { cpu: "4", memory: `${memoryGiB}Gi`, pods: "110" };
   return {
     metadata: { name, labels: { [HOSTNAME_LABEL]: name }, annotations: { [LOCAL_PATH_ROOT]: LOCAL_PATH } },
-    status: { capacity, allocatable: capacity, addresses: [{ type: "InternalIP", address: `192.0.2.1${name.at(-1)}` }] },
+    status: {
+      capacity,
+      allocatable: capacity,
+      addresses: [{ type: "InternalIP", address: `192.0.2.1${name.at(-1)}` }],
+    },
   };
 }
 

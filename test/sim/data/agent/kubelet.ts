@@ -1,5 +1,14 @@
 import { join } from "node:path";
-import { PODS, type Pod, type PodStatus, formatTime, isConditionTrue, isPodReady, isPodTerminal, keyOf } from "@trireme/api";
+import {
+  PODS,
+  type Pod,
+  type PodStatus,
+  formatTime,
+  isConditionTrue,
+  isPodReady,
+  isPodTerminal,
+  keyOf,
+} from "@trireme/api";
 import { backoffDelay, errorFrom, ignoring, sleep } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import type { Informer } from "@trireme/controller";
@@ -134,7 +143,8 @@ export class Kubelet {
     const { name, namespace, uid = "" } = pod.metadata;
     while (this.latest(pod) && !this.wanted(pod)) {
       const options = { gracePeriodSeconds: 0, preconditions: { uid } };
-      if (this.latest(pod)?.metadata.deletionTimestamp) await attempt(client.resource(PODS, namespace).delete(name, options));
+      if (this.latest(pod)?.metadata.deletionTimestamp)
+        await attempt(client.resource(PODS, namespace).delete(name, options));
       await process.work(50, 500);
     }
     await volumes.remove(uid);

@@ -44,13 +44,20 @@ export class Repositories {
         await this.call(to, 200, options);
         return held()
           .filter(({ path }) => path === options.path)
-          .map((one) => (one.at <= one.arrivedAt + SKEW_MS ? one : { ...one, at: one.arrivedAt - (one.arrivedAt % 1000) }));
+          .map((one) =>
+            one.at <= one.arrivedAt + SKEW_MS ? one : { ...one, at: one.arrivedAt - (one.arrivedAt % 1000) },
+          );
       },
       restore: async (options, { id }, target) => {
         // An interrupted download leaves an incomplete folder.
         disk().makeFolders(join(target, "data"));
         await this.call(to, 2000, options);
-        disk().put(join(target, "data"), held().find((one) => one.id === id)!.folder.copy());
+        disk().put(
+          join(target, "data"),
+          held()
+            .find((one) => one.id === id)!
+            .folder.copy(),
+        );
       },
       write: (options, work) => work(this.open(to, options) as Repository),
     };

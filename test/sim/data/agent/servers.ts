@@ -2,7 +2,14 @@ import { type Event, type KubeObject, type Resource } from "@trireme/api";
 import { TriremeError, sleepOn } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import { MvccStore, restoreToNewCluster } from "@trireme/mvcc";
-import { type MemoryApi, type MemoryRequest, type Network, SimulatedCluster, type VirtualProcess, createVirtualClient } from "@trireme/simulator";
+import {
+  type MemoryApi,
+  type MemoryRequest,
+  type Network,
+  SimulatedCluster,
+  type VirtualProcess,
+  createVirtualClient,
+} from "@trireme/simulator";
 import { createMemoryStore } from "@trireme/store-client";
 import { createLogger } from "../../control/run.ts";
 import { type Context, running } from "../machine/context.ts";
