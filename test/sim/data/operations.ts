@@ -17,7 +17,7 @@ import { rowsIn } from "./machine/disk.ts";
 import type { Rows } from "./machine/rows.ts";
 import type { OperationName } from "./matrix.ts";
 import { settle } from "./oracle.ts";
-import { type Project, claimsOf, convertProject } from "./projects.ts";
+import { MAX_LOSS_MS, type Project, claimsOf, convertProject } from "./projects.ts";
 import type { World } from "./world.ts";
 
 /**
@@ -39,7 +39,7 @@ const PATIENT = {
 const quiet = (): void => {};
 const failure = (message = ""): TriremeError => new TriremeError("Conflict", message);
 
-export const OPERATIONS: Record<OperationName, Operation> = {
+const OPERATIONS: Record<OperationName, Operation> = {
   async release(world, project, begin) {
     for (const service of project.services) service.version += 1;
     begin(8 * project.services.length);
@@ -79,13 +79,15 @@ export const OPERATIONS: Record<OperationName, Operation> = {
     );
   },
 
-  async move(world, project, begin) {
+  async move(world, preferred, begin) {
     const { note, prng } = world.context;
-    const service = pick(prng, project.services);
-    const home = world.homeOf(claimsOf(project, service)[0]!);
-    const targets = world.machines.filter((machine) => machine !== home && world.roomOn(machine) >= service.memory);
-    if (targets.length === 0) throw failure("no machine has room");
-    const { name } = pick(prng, targets);
+    const moves = world.services().flatMap(({ claims, project, service }) =>
+      world.machines
+        .filter((machine) => machine !== world.homeOf(claims[0]!) && world.roomOn(machine) >= service.memory)
+        .map(({ name }) => ({ name, project, service })),
+    );
+    const own = moves.filter(({ project }) => project === preferred);
+    const { name, project, service } = pick(prng, own.length > 0 ? own : moves);
     note(`USER: moves ${project.name}/${service.name} to ${name}`);
     begin(20 * service.volumes.length);
     await moveClaims(world.client, project.name, service.volumes, name, quiet);
@@ -109,8 +111,9 @@ export const OPERATIONS: Record<OperationName, Operation> = {
 
   async failover(world, project, begin) {
     loseHome(world, project, pick(world.context.prng, ["power", "network"]));
-    begin(30);
-    await sleep(75_000);
+    begin(20);
+// A machine that is cut off runs its pods until their fence ends them.
+await sleep(world.lost?.how === "network" ? MAX_LOSS_MS + 15_000 : 30_000);
   },
 
   async "node recovery"(world, project, begin) {
@@ -154,13 +157,15 @@ export const OPERATIONS: Record<OperationName, Operation> = {
   },
 };
 
+export type Outcome = "succeeded" | "failed";
+
 /** Runs an operation, and records its outcome. */
 export async function perform(
   world: World,
   name: OperationName,
   project: Project,
   begin: (steps: number) => void,
-): Promise<void> {
+): Promise<Outcome> {
   const { count, note } = world.context;
   note(`USER: ${name} of ${project.name}`);
   if (world.lost !== undefined) count("operations with a machine down");
@@ -168,10 +173,12 @@ export async function perform(
     await OPERATIONS[name](world, project, begin);
     note(`USER: the ${name} of ${project.name} has succeeded`);
     count(`${name} succeeded`);
+return "succeeded";
   } catch (thrown) {
     if (!(thrown instanceof TriremeError)) throw thrown;
     note(`USER: the ${name} of ${project.name} has failed: ${thrown.message}`);
     count("operations failed");
+return "failed";
   }
 }
 

@@ -8,7 +8,7 @@ import {
   isRestoredBetween,
   standbyNodesOf,
 } from "@trireme/contracts";
-import { verdictOf } from "@trireme/health";
+import { CLUSTER_NAMESPACE, verdictOf } from "@trireme/health";
 import { violation } from "./ledger.ts";
 import { rowsIn } from "./machine/disk.ts";
 import { type Rows, includes } from "./machine/rows.ts";
@@ -35,7 +35,7 @@ export async function settle(world: World): Promise<void> {
   note(`SETTLED: ${verdictOf(world.servers.objects(HEALTHREPORTS)).summary}`);
 }
 
-export function isServed({ context, ledger }: World, claim: string): boolean {
+function isServed({ context, ledger }: World, claim: string): boolean {
   const { container, row } = ledger.last.get(claim) ?? {};
   if (!container?.process.isAlive || !container.process.machine.isReachable) return false;
   return context.time.monotonic() - row!.at < SERVED_MS;
@@ -60,6 +60,10 @@ function* problems(world: World): Generator<Error> {
   ];
   if (open.length > 0 && lost === undefined) yield violation("all that fits runs", `${keyOf(open[0]!)} does not end`);
   for (const project of world.projects) yield* falseReports(world, project);
+  const { alerts = [] } = servers.objects(HEALTHREPORTS, CLUSTER_NAMESPACE)[0] ?? {};
+  const down = world.machines.filter(({ name }) => alerts.some(({ id, type }) => type === "NodeLost" && id.includes(name)));
+  if (down.length > 1 || down[0] !== lost?.machine)
+    yield violation("reports are true", `reported as down: ${down.map(({ name }) => name).join(", ") || "no machine"}`);
 }
 
 /** Whether the service with these claims depends on the machine that is down. */

@@ -11,7 +11,7 @@ import { violation } from "./ledger.ts";
 import { type Context, running, virtualizeGlobals } from "./machine/context.ts";
 import type { Machine } from "./machine/machine.ts";
 import { FAULTS, type FaultName, OPERATIONS, type OperationName, faultOf, operationOf } from "./matrix.ts";
-import { perform, release } from "./operations.ts";
+import { type Outcome, perform, release } from "./operations.ts";
 import { settle } from "./oracle.ts";
 import { generateProjects } from "./projects.ts";
 import { World } from "./world.ts";
@@ -20,6 +20,8 @@ import { World } from "./world.ts";
 const OPERATION_MS = 900_000;
 /** The operations that another user runs at the same time, on any project. */
 const CONCURRENT = ["backup", "release"] as const;
+/** The operations that must succeed if the user repeats them after a fault. A clone may lack the memory. */
+const REPEATABLE: readonly OperationName[] = ["release", "backup", "restore", "undo", "move"];
 /** The objects of a new cluster. */
 const DEFAULTS = objects.filter(
   ({ kind, metadata }) => kind !== "Node" && ![metadata.name, metadata.namespace].includes(NAMESPACE),
@@ -88,7 +90,7 @@ class Run {
   /** Runs an operation, with a fault at one of its steps or else at its end, and waits for the cluster to settle. */
   private async playRound(operation: OperationName, fault: FaultName): Promise<void> {
     const { world } = this;
-    const { count, prng, time } = this.context;
+    const { count, prng } = this.context;
     const due = Promise.withResolvers<Machine | undefined>();
     const project = this.chance(0.4) ? world.projects[0]! : pick(prng, world.projects);
     const begin = (steps: number): void => {
@@ -99,18 +101,32 @@ class Run {
       // The step ends first.
       await sleep(0);
       if (this.trigger !== undefined) count("faults during an operation");
-      const tasks = [inject(world, fault, actor ?? pick(prng, world.machines))];
+      const victim = actor ?? pick(prng, world.machines.filter(({ bootedAt }) => bootedAt !== undefined));
+const tasks: Promise<unknown>[] = [inject(world, fault, victim)];
       if (this.chance(0.2)) tasks.push(perform(world, pick(prng, CONCURRENT), pick(prng, world.projects), () => {}));
       await Promise.all(tasks);
     };
-    const operate = async (): Promise<void> => {
-      await perform(world, operation, project, begin);
+    const operate = async (): Promise<Outcome> => {
+      const outcome = await perform(world, operation, project, begin);
       this.trigger = undefined;
       due.resolve(undefined);
+      return outcome;
     };
-    if (!(await within(time, OPERATION_MS, Promise.all([operate(), disturb()]))))
-      throw violation("all that fits runs", `the ${operation} of ${project.name} does not end`);
-    await settle(world);
+    const title = `the ${operation} of ${project.name}`;
+    const [outcome] = await this.complete(title, Promise.all([operate(), disturb()]));
+    // A destroyed machine may have had the only backup.
+    const isWhole = world.lost === undefined && world.machines.length === world.agents.size;
+    if (outcome !== "failed" || !isWhole || !REPEATABLE.includes(operation)) return;
+    if ((await this.complete(title, operate())) === "failed")
+      throw violation("all that fits runs", `${title} fails again without a fault`);
+  }
+
+  /** Waits for the work of users, and then for the cluster to settle. */
+  private async complete<T>(title: string, work: Promise<T>): Promise<T> {
+    const result = await within(this.context.time, OPERATION_MS, work);
+    if (result === undefined) throw violation("all that fits runs", `${title} does not end`);
+    await settle(this.world);
+    return result;
   }
 
   private chance(probability: number): boolean {
