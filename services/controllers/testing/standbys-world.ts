@@ -12,14 +12,10 @@ import {
   isNodeReady,
 } from "@trireme/api";
 import * as x from "@trireme/contracts";
+import { movedTo } from "../src/storage/epoch/raise.ts";
 import { type Action, type Decision, decideGeneration } from "../src/storage/generation/decide.ts";
 import { advanceReplacement, record } from "../src/storage/persistentvolume/advance-replacement.ts";
-import {
-  type ClaimObserved,
-  PROVISIONED_BY,
-  movedTo,
-  withAnnotations,
-} from "../src/storage/persistentvolume/claim-decision.ts";
+import { type ClaimObserved, PROVISIONED_BY, withAnnotations } from "../src/storage/persistentvolume/claim-decision.ts";
 
 /** A running pod. It outlives a forced deletion until its agent learns of that. */
 interface Process {
@@ -36,7 +32,7 @@ function nodeNamed(name: string, status = "True"): Node {
 export class World {
   readonly nodes = new Map(["n1", "n2", "n3", "n4"].map((name) => [name, nodeNamed(name)]));
   readonly folders = new Map<string, number[]>([["n1", []]]);
-  readonly stamps = new Map<string, string>();
+  readonly stamps = new Map<string, x.Stamp>();
   readonly running = new Map<string, Process>();
   readonly state = new Map<string, Endpoints>();
   /** The controller's view of `state`. */
@@ -126,8 +122,8 @@ export class World {
 
   /** Returns false if a precondition fails. */
   apply(action: Action): boolean {
-    this.homes.add(`${x.stampOn(this.generation, this.home)} ${this.home}`);
-    if (action.type === "writeVolume") this.volume = action.volume;
+    this.homes.add(`${x.stampFor(this.volume, this.home).member?.token} ${this.home}`);
+    if (action.type === "writeRecord") this.volume = action.volume;
     else if (action.type === "stopPod") this.stop(action.pod, action.isForced);
     else if (action.type === "markPod") {
       const { metadata } = withAnnotations(action.pod, {
@@ -168,17 +164,22 @@ export class World {
     if (!pod || isElsewhere || x.volumeBlockedReason(this.volume) || x.mountProblem(this.volume, pod, folder))
       return this.settle(node);
     this.running.set(node, { pod, scope: pod.metadata.labels?.[x.SCOPE_LABEL] });
-    if (x.isMember(pod)) this.stamps.set(node, x.stampOn(this.generation, node)!);
-    else this.checkServed(node);
+    this.stamps.set(node, x.stampFor(this.volume, node));
+    if (!x.isMember(pod)) this.checkServed(node);
   }
 
   private settle(node: string): void {
-    const kind = x.folderKind(this.volume, node, this.stamps.get(node));
-    if (kind === "member") return;
-    if (kind === "leader" && !this.homes.has(`${this.stamps.get(node)} ${node}`))
+    const stamp = this.stamps.get(node);
+    const { type } = x.classifyFolder({ volume: this.volume, revision: this.revision }, node, stamp);
+    if (type === "Current") return;
+    if (type !== "Continued") {
+      this.folders.delete(node);
+      this.stamps.delete(node);
+      return;
+    }
+    if (stamp?.member && !this.homes.has(`${stamp.member.token} ${node}`))
       throw new Error(`the folder of a standby on ${node} passes for the last leader's`);
-    if (kind === "standby" || kind === "unknown" || node !== this.home) this.folders.delete(node);
-    this.stamps.delete(node);
+    this.stamps.set(node, { epoch: x.epochOf(this.volume) });
   }
 
   /** A member takes the lock, unless it lacks a commit of its generation. */
@@ -235,14 +236,15 @@ export class World {
       if (x.phaseRule(phase).blocks && this.running.has(node)) return;
       if (phase !== "Switching" && !this.running.has(node)) this.settle(node);
       if (phase === "SendingChanges") this.backup = [...this.folders.get(node)!];
-      this.volume = withAnnotations(this.volume, { [x.REPLACEMENT_REPORT]: JSON.stringify({ id, phase }) });
+      this.volume = x.withRecord(this.volume, { report: { id, phase } });
       if (phase !== "Switching") return;
       // The switch and its record are one step, since the model has no folder for an undo.
       this.folders.set(node, [...this.backup]);
+      this.stamps.set(node, { epoch: x.epochOf(this.volume) + 1 });
       if (source === "snapshot") this.undone.push(...this.acknowledged.splice(this.backup.length));
     }
     for (const action of advanceReplacement(this.observed, this.volume, { id, source }) ?? [])
-      if (action.type === "writeVolume") this.volume = action.volume;
+      if (action.type === "writeRecord") this.volume = action.volume;
       else if (action.type === "stopPod") this.stop(action.pod);
   }
 

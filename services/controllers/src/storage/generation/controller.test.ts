@@ -1,5 +1,4 @@
 import { ENDPOINTS, HOSTNAME_LABEL, NODES, type Node, PERSISTENTVOLUMES, type PersistentVolume } from "@trireme/api";
-import { ENDED_GENERATIONS, GENERATION } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { FakeCluster } from "../../../testing/fake-api.ts";
 import { GenerationController } from "./controller.ts";
@@ -8,12 +7,12 @@ it("does not delete a lock that another member has taken, and follows that membe
   const cluster = new FakeCluster();
   const controller = new GenerationController(cluster.context);
   const members = ["n0", "n1"].map((node) => ({ node, token: `of-${node}` }));
-  const annotations = { [GENERATION]: JSON.stringify({ id: "g", workload: "db", members, phase: "Ending" }) };
-  const metadata = { name: "pv", labels: { [HOSTNAME_LABEL]: "n0" }, annotations };
+  const status = { data: { copies: { standbys: { id: "g", workload: "db", members, phase: "Ending" } } } };
+  const metadata = { name: "pv", labels: { [HOSTNAME_LABEL]: "n0" } };
   const spec = { claimRef: { namespace: "ns" }, local: { path: "/root/pv" } };
   const lead = (leader: string) =>
     cluster.put(ENDPOINTS, { metadata: { name: "db-g", namespace: "ns", annotations: { leader } } });
-  cluster.put(PERSISTENTVOLUMES, { metadata, spec } as PersistentVolume);
+  cluster.put(PERSISTENTVOLUMES, { metadata, spec, status } as PersistentVolume);
   cluster.put(NODES, { metadata: { name: "n0" } });
   lead("db-0");
   cluster.deliver();
@@ -24,7 +23,9 @@ it("does not delete a lock that another member has taken, and follows that membe
     await controller.reconcile("pv");
   }
   expect(cluster.list("endpoints")).toEqual([]);
-  expect(cluster.list("persistentvolumes")[0]!.metadata.annotations).toEqual({ [ENDED_GENERATIONS]: "g/of-n1" });
+  expect(cluster.list("persistentvolumes")[0]).toHaveProperty("status.data.ended", [
+    { epoch: 0, home: "n1", outcome: "Continued", generation: "g" },
+  ]);
 });
 
 it("reconciles the volumes when a node becomes ready, and not for its other changes", () => {

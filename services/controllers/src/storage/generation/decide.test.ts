@@ -108,8 +108,8 @@ it("keeps the data for an undo on the node that has led last, and fails a move t
     world.replace(source, source === "move" ? "n4" : "n1");
     world.elect("n2");
     world.converge();
-    const { kept, phase } = x.replacementOf(world.volume)!;
-    expect([phase, kept?.node, primaryOf(world)]).toEqual(
+    const { copies, operation } = x.recordOf(world.volume);
+    expect([operation?.phase, copies?.kept?.node, primaryOf(world)]).toEqual(
       source === "move" ? ["Failed", undefined, "n2"] : ["Done", "n2", "n1"],
     );
   }
@@ -172,6 +172,19 @@ it("gives an ordinal another node only once its own is removed, and a leader can
   expect(nodesOf(world)).toEqual(["n1", "n2", "n3"]);
   world.converge();
   expect([primaryOf(world), nodesOf(world)]).toEqual(["n3", ["n1", "n4", "n3"]]);
+});
+
+it("neither starts nor ends a generation until the epoch is confirmed after a restore of the cluster's state", () => {
+  for (const [world, replicas] of new Map([
+    [release(new World(), 1), 3],
+    [enabled(), 1],
+  ])) {
+    const epoch = x.epochOf(world.volume);
+    world.volume = x.withRecord(world.volume, { confirmedRevision: -1e9 });
+    expect(x.epochOf(release(world, replicas).volume)).toBe(epoch);
+    world.volume = x.withRecord(world.volume, { confirmedRevision: 0 });
+    expect(x.epochOf(release(world, replicas).volume)).toBe(epoch + 1);
+  }
 });
 
 describe("an election is reopened", () => {

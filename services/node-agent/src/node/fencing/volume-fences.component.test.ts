@@ -46,19 +46,24 @@ class World {
   }
 
   startAgent(): VolumeFences {
-    const get = async () => (this.failing === "requests" ? Promise.reject(new Error("unreachable")) : this.volume);
-    const patch = async (_: string, { body: { metadata } }: { body: PersistentVolume }) => {
+    const read = async () => {
+      if (this.failing === "requests") throw new Error("unreachable");
+      return { items: [this.volume], resourceVersion: this.volume.metadata.resourceVersion };
+    };
+    const patch = async (_: string, { body: { metadata, status } }: { body: PersistentVolume }) => {
       if (this.failing === "writes") throw new Error("no majority");
       if (metadata.resourceVersion !== this.volume.metadata.resourceVersion)
         throw new TriremeError("Conflict", "stale");
-      this.change({ annotations: { ...this.volume.metadata.annotations, ...metadata.annotations } });
+      const fields = Object.entries(status!.data!.copies!.fresh!).filter(([, value]) => value !== null);
+      this.volume = x.withCopies(this.volume, { fresh: Object.fromEntries(fields) });
+      this.change({});
       if (this.failing === "responses") throw new Error("no response");
     };
     const list = () => (this.hasSynced ? [this.volume] : []);
     const volumes = Object.defineProperty({ list, get: () => list()[0] }, "hasSynced", { get: () => this.hasSynced });
     const fences = new VolumeFences({
       ...{ node: "n1", root: join(this.root, "fences"), clock: this.clock, log: silentLogger },
-      client: { resource: () => ({ get, patch }) },
+      client: { resource: () => ({ list: read, patch }) },
       informers: { volumes, pods: { hasSynced: true, list: () => [POD] }, nodes: { get() {} } },
       cgroups: { directoriesOf: (uid: string) => [uid] },
       watchdog: () => ({
@@ -79,9 +84,8 @@ class World {
   }
 
   replace(replacement: Partial<x.Replacement>): void {
-    this.change({
-      annotations: { ...this.volume.metadata.annotations, [x.VOLUME_REPLACEMENT]: JSON.stringify(replacement) },
-    });
+    this.volume = x.withRecord(this.volume, { operation: replacement as x.Replacement });
+    this.change({});
   }
 
   copy(ageMs = 0, volume = this.volume): Promise<void> {
@@ -182,6 +186,18 @@ it("starts no writer after a reboot until it has withdrawn the record", async ()
   expect(await world.mayStart()).toBe(false);
   [world.failing, world.hasSynced] = ["", true];
   expect([await world.mayStart(), world.isFresh, world.killedAt]).toEqual([true, false, undefined]);
+});
+
+it("starts no fenced writer after a restore of the cluster's state, until the epoch is confirmed", async () => {
+  const world = new World();
+  await world.copy();
+  world.failing = "requests";
+  await world.pass(130);
+  world.failing = "";
+  world.volume = x.withRecord(world.volume, { confirmedRevision: -1e9 });
+  expect(await world.mayStart()).toBe(false);
+  world.volume = x.withRecord(world.volume, { confirmedRevision: 0 });
+  expect(await world.mayStart()).toBe(true);
 });
 
 it("lets the pods outlive a stopped agent", async () => {

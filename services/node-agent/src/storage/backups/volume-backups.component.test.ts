@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { PersistentVolume, ProjectBackup, ProjectBackupStatus } from "@trireme/api";
 import { TriremeError, systemClock } from "@trireme/base";
-import { BACKUP_FOLDER, GENERATION, activeNodes, clusterSettings } from "@trireme/contracts";
+import { BACKUP_FOLDER, activeNodes, clusterSettings } from "@trireme/contracts";
 import { Repository } from "@trireme/machine";
 import { silentLogger } from "@trireme/telemetry";
 import { afterEach, beforeEach, expect, it, onTestFinished, vi } from "vitest";
@@ -178,9 +178,20 @@ it.each([
   ["db-1", "its database is changing its primary"],
 ])("saves the folder of db-0 only if that member leads in the pause, and %s does", async (leader, outcome) => {
   const world = Object.assign(new World({ rows: "n1", files: "n1" }), { leader });
-  const generation = { id: "g", workload: "db", phase: "Running", members: [{ node: "n1" }, { node: "n2" }] };
-  Object.assign(world.volumes[1]!.metadata.annotations!, { [GENERATION]: JSON.stringify(generation) });
-  await writeStamp(join(work, "n1", "local-path"), world.volumes[1]!, "n1");
+  const generation = {
+    id: "g",
+    workload: "db",
+    phase: "Running",
+    members: [{ node: "n1", token: "t" }, { node: "n2" }],
+  };
+  Object.assign(world.volumes[1]!.status!, { data: { copies: { standbys: generation } } });
+  await writeStamp(join(work, "n1", "local-path"), "rows", { epoch: 0, member: { generation: "g", token: "t" } });
   expect(await world.run()).toEqual([outcome, "saved"]);
   expect(world.log.includes("without standby.signal")).toBe(outcome === "saved");
+});
+
+it("saves no folder of another epoch", async () => {
+  const world = new World({ rows: "n1", files: "n1" });
+  await writeStamp(join(work, "n1", "local-path"), "rows", { epoch: 1 });
+  expect(await world.run()).toEqual(["its folder is not of its current epoch", "saved"]);
 });

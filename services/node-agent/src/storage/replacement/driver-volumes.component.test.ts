@@ -57,13 +57,14 @@ beforeEach(() => {
     volumes: { usersOf: async () => [] },
     drivers: new DriverMounts(dir, () => pods, TIMES),
     pods: { list: () => pods },
-    informer: { list: () => [] },
+    informer: { revision: 1, list: () => [] },
     store: {
       list: async () => [{ id: "s", at: 0 }],
       restore: async (_volume, _id, target) => void sh(content, target),
       save: async () => expect.unreachable(),
     },
     hasRoom: async () => true,
+    readVolume: async () => undefined,
     onSetAside() {},
     clock: systemClock,
   };
@@ -81,7 +82,7 @@ it("restores a volume that arrives late, finishes an interrupted switch, and und
   await run(["Switching", "Switching"]);
   expect(dataOf()).toBe("new");
   await run(["Checking", "Confirming", "Switching"], { id: "undo", source: "kept", ref: "r" });
-  expect([sh("ls -A disk"), dataOf("root/_replaced/disk/undo/old")]).toEqual(["before", "new"]);
+  expect([sh("ls -A disk"), dataOf("root/_set-aside/disk/undo/old")]).toEqual(["before", "new"]);
 });
 
 it.each([
@@ -97,7 +98,7 @@ it.each([
   mount();
   await run([...BEFORE_SWITCH, "Switching"]);
   expect.soft(modesIn("disk")).toBe(`${after}\n755\n1777`);
-  expect.soft(modesIn("root/_replaced/disk/r/old")).toBe(`${before}\n755\n1777`);
+  expect.soft(modesIn("root/_set-aside/disk/r/old")).toBe(`${before}\n755\n1777`);
 });
 
 it.each<[string, string, () => unknown, Partial<Replacement>?]>([

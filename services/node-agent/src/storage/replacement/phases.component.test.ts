@@ -3,19 +3,14 @@ import { execFileSync } from "node:child_process";
 import { existsSync, mkdtempSync, readdirSync, realpathSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { HOSTNAME_LABEL, type PersistentVolume, type Pod, RESTORE_SOURCE, VOLUME_REPLACEMENT } from "@trireme/api";
+import { HOSTNAME_LABEL, type PersistentVolume, type Pod, RESTORE_SOURCE } from "@trireme/api";
 import { systemClock } from "@trireme/base";
-import {
-  MAX_LOSS,
-  type Replacement,
-  type ReplacementPhase,
-  type VolumeSnapshot,
-  parseSetAsideName,
-} from "@trireme/contracts";
+import { type Replacement, type ReplacementPhase, type VolumeSnapshot } from "@trireme/contracts";
 import { silentLogger } from "@trireme/telemetry";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { removeTree } from "../volumes/mounts.ts";
-import { expire, setAside } from "./kept-folders.ts";
+import { readStamp } from "../volumes/stamps.ts";
+import { expire } from "./kept-folders.ts";
 import { Phase, type PhaseOptions } from "./phases.ts";
 import { Replacer, type ReplacerOptions } from "./replacer.ts";
 import { stepSwitch } from "./switch.ts";
@@ -25,8 +20,6 @@ import { DriverMounts } from "../volumes/driver-mounts.ts";
 const DAY_MS = 24 * 3600_000;
 const BEFORE_SWITCH = ["Checking", "Preparing", "Confirming"] as const;
 const ALL = [...BEFORE_SWITCH, "Switching"] as const;
-
-const SEEN = { now: 0, revision: 1 };
 
 let dir = "";
 let options: PhaseOptions;
@@ -81,13 +74,14 @@ beforeEach(() => {
     volumes: { usersOf: async () => users.map(({ metadata }) => metadata.uid!) },
     drivers: new DriverMounts(join(dir, "kubelet"), () => users),
     pods: { list: () => users },
-    informer: { list: () => volumes },
+    informer: { revision: 1, list: () => volumes },
     store: {
       list: async ({ metadata }) => listed[metadata.name] ?? [],
       restore: async (_volume, _id, target) => void sh(content, target),
       save: async (_volume, _source, { at }) => ({ id: "sent", at, places: [], problem: undefined }),
     },
     hasRoom: async () => true,
+    readVolume: async () => undefined,
     onSetAside() {},
     clock: systemClock,
   };
@@ -133,7 +127,7 @@ describe.each([
 it("restores a single file of another claim into a volume, under the name of its path", async () => {
   const original = { ...volumeAt("app.conf", "original"), status: { phase: "Bound" } } as PersistentVolume;
   volumes[0]!.metadata.annotations = { [RESTORE_SOURCE]: "ns/original" };
-  options = { ...options, informer: { list: () => [...volumes, original] } };
+  options = { ...options, informer: { revision: 1, list: () => [...volumes, original] } };
   content = "echo new >target-of-a-link";
   await run(ALL);
   expect(sh("grep -r . root/pv")).toBe("root/pv/app.conf:new");
@@ -145,7 +139,7 @@ it.each<[string, string, Partial<Replacement>, (() => unknown)?]>([
   ["a file in place of a folder", "not both folders", {}, () => (content = "touch data")],
   ["a short disk", "no room", {}, () => (options = { ...options, hasRoom: async () => false })],
   ["an import without --replace", "is not empty", { source: "upload", ifEmpty: true }],
-  ["half of an upload", "incomplete", { source: "upload" }, () => sh("mkdir -p root/_replaced/pv/r/upload/data")],
+  ["half of an upload", "incomplete", { source: "upload" }, () => sh("mkdir -p root/_set-aside/pv/r/upload/data")],
   ["an undo that comes too late", "keeps no data", { source: "kept", ref: "gone" }],
   ["a mount inside", "mount point", {}, () => sh("mkdir root/pv/m; mount -t tmpfs t root/pv/m")],
   ["a folder with the node's data", "node's own data", {}, () => (volumes = [volumeAt("")])],
@@ -159,18 +153,18 @@ it.each<[string, string, Partial<Replacement>, (() => unknown)?]>([
 it.each(BEFORE_SWITCH)("does not repeat a request that ran before: %s", async (phase) => {
   await run(ALL);
   await expect(run([phase])).rejects.toThrow("already been");
-  expect(dataOf("root/_replaced")).toBe("old");
+  expect(dataOf("root/_set-aside")).toBe("old");
 });
 
 it.each(["upload/data", "unchecked", "new"])("completes an import whose data a crash has left in %s", async (path) => {
   await run(["Checking"], { source: "upload" });
-  sh(`cd root/_replaced/pv/r; touch upload/complete; mkdir ${path}; echo new >${path}/after`);
+  sh(`cd root/_set-aside/pv/r; touch upload/complete; mkdir ${path}; echo new >${path}/after`);
   await run(ALL.slice(1), { source: "upload" });
   expect(dataOf()).toBe("new");
 });
 
 it("takes an older snapshot in place of an unreachable one only if it is named", async () => {
-  Object.assign(volumes[0]!.metadata, { annotations: { "backup.trireme.dev/snapshots": "t@2026-01-01T00:00:00Z" } });
+  volumes[0]!.status = { data: { copies: { snapshots: [{ id: "t", at: DAY_MS }] } } };
   await expect(run(["Checking"])).rejects.toThrow("--snapshot s");
   await run(["Checking"], { ref: "s" });
 });
@@ -213,61 +207,40 @@ it("restores several volumes from the newest instant that all have, also on an e
 it("does not follow a link that a pod has put in place of a folder", async () => {
   sh("mkdir outer; ln -s ../root/pv outer/inner");
   volumes = [volumeAt("outer/inner")];
-  options = { ...options, informer: { list: () => [volumeAt("outer", "outer")] } };
+  options = { ...options, informer: { revision: 1, list: () => [volumeAt("outer", "outer")] } };
   await expect(run(ALL)).rejects.toThrow("leads out of the volume");
 });
 
 it("keeps the oldest and the two newest folders for a day", async () => {
-  sh("for id in 1 2 3 4 5; do mkdir -p root/_replaced/pv/$id/old; sleep 0.02; done");
+  sh("for id in 1 2 3 4 5; do mkdir -p root/_set-aside/pv/$id/old; sleep 0.02; done");
   await expire(options.localPathRoot, "pv", (ms) => Date.now() + DAY_MS - 60_000 - ms);
-  expect(readdirSync(join(dir, "root/_replaced/pv"))).toEqual(["1", "4", "5"]);
+  expect(readdirSync(join(dir, "root/_set-aside/pv"))).toEqual(["1", "4", "5"]);
+});
+
+it("stamps the new folder with the next epoch, and lowers no stamp", async () => {
+  volumes[0]!.status = { data: { epoch: 4 } };
+  await run(ALL);
+  expect(await readStamp(options.localPathRoot, "pv")).toEqual({ epoch: 5 });
+  volumes[0]!.status = { data: { epoch: 1 } };
+  await run(["Switching"]);
+  expect(await readStamp(options.localPathRoot, "pv")).toEqual({ epoch: 5 });
 });
 
 it.each([
-  ["was lost", "n2", "old"],
-  ["has sent it", "n1", ""],
-])("sets aside the data of a volume that is elsewhere now, if this node %s", async (_, keeper, afterDays) => {
-  await setAside(options, volumes[0]!, SEEN);
-  const moved = volumeAt("root/pv", "pv", "n2");
-  const annotations = { [VOLUME_REPLACEMENT]: JSON.stringify({ kept: { id: "r", node: keeper } }) };
-  users.push(podWith("pv"));
-  await expect(setAside(options, moved, SEEN)).rejects.toThrow("still uses");
-  users = [];
-  await setAside(options, { ...moved, metadata: { ...moved.metadata, annotations } }, SEEN);
-  expect([existsSync(join(dir, "root/pv")), dataOf("root")]).toEqual([false, "old"]);
-  await expire(options.localPathRoot, "pv", () => Infinity);
-  expect(dataOf("root || :")).toBe(afterDays);
-});
-
-it("keeps the folder of a failover for good, and names it as unexplained after a restore of the cluster", async () => {
-  const moved = volumeAt("root/pv", "pv", "n2");
-  const record = { revision: 1, kept: { id: "earlier", node: "n1" }, lost: [{ node: "n1", from: 1000, to: 2000 }] };
-  const annotations = { [VOLUME_REPLACEMENT]: JSON.stringify(record), [MAX_LOSS]: "2m" };
-  const volume = { ...moved, metadata: { ...moved.metadata, annotations } };
-  await setAside(options, volume, SEEN);
-  sh("mkdir root/pv");
-  await setAside(options, volume, { now: 3000, revision: 2e9 });
-  expect(readdirSync(join(dir, "root/_set-aside")).map(parseSetAsideName)).toMatchObject([
-    { from: 0, to: 3000 },
-    { from: 1000, to: 2000 },
-  ]);
-});
-
-it.each([
-  [{ phase: "Switching" }, true],
-  [{ phase: "Failed", isTorn: true }, true],
-  [{ phase: "Done" }, false],
+  [{ operation: { phase: "Switching" } }, true],
+  [{ operation: { phase: "Failed" }, isTorn: true }, true],
+  [{ operation: { phase: "Done" } }, false],
 ])("a short disk frees no folder that a switch needs: %j", async (state, isKept) => {
   await run(ALL);
-  const volume = { metadata: { name: "pv", annotations: { [VOLUME_REPLACEMENT]: JSON.stringify(state) } }, spec: {} };
+  const volume = { metadata: { name: "pv" }, spec: {}, status: { data: state } };
   await freeDisk({ hasSynced: true, get: () => volume });
-  expect(existsSync(join(dir, "root/_replaced/pv/r/old"))).toBe(isKept);
+  expect(existsSync(join(dir, "root/_set-aside/pv/r/old"))).toBe(isKept);
 });
 
 it("an agent removes no folder before it has listed the volumes", async () => {
   await run(BEFORE_SWITCH);
   await freeDisk({ hasSynced: false, get: () => undefined });
-  expect(dataOf("root/_replaced")).toBe("new");
+  expect(dataOf("root/_set-aside")).toBe("new");
 });
 
 it("a short disk frees no folder on another disk", async () => {

@@ -1,6 +1,6 @@
 import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { HOSTNAME_LABEL, type PersistentVolume, VOLUME_REPLACEMENT } from "@trireme/api";
+import { HOSTNAME_LABEL, type PersistentVolume } from "@trireme/api";
 import { ManualClock, TriremeError } from "@trireme/base";
 import { silentLogger } from "@trireme/telemetry";
 import { expect, it, onTestFinished } from "vitest";
@@ -13,10 +13,10 @@ function move(namespaces: string[], save: (volume: PersistentVolume) => Promise<
   const volumes = namespaces.map((namespace, i): PersistentVolume => {
     const name = `pv${i}`;
     mkdirSync(`${root}/${name}`);
-    const request = { id: "r", source: "move", phase: "Sending", from: "n1", node: "n2", volumes: [name] };
-    const annotations = { [VOLUME_REPLACEMENT]: JSON.stringify(request) };
+    const request = { id: "r", source: "move", phase: "Sending", from: "n1", node: "n2" } as const;
     return {
-      metadata: { name, labels: { [HOSTNAME_LABEL]: "n1" }, annotations },
+      metadata: { name, labels: { [HOSTNAME_LABEL]: "n1" } },
+      status: { data: { operation: { ...request, volumes: [name], since: 0, revision: 0 } } },
       spec: { local: { path: `${root}/${name}` }, claimRef: { namespace, name } },
     };
   });

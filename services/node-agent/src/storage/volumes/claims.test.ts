@@ -29,3 +29,16 @@ it("rejects the claim of an ephemeral volume that the pod does not own", async (
   const pod = { metadata: { name: "p", uid: "u" }, spec: { containers: [], volumes: [{ name: "v", ephemeral: {} }] } };
   await expect(source.volumeOf(pod, "p-v")).rejects.toThrow("pod is not owner");
 });
+
+it("returns no volume whose epoch is from before a restore of the cluster's state", async () => {
+  const volume = { metadata: { name: "pv" }, spec: { claimRef: {} }, status: { data: { confirmedRevision: 7 } } };
+  const metadata = { annotations: { "pv.kubernetes.io/bind-completed": "yes" } };
+  const api = {
+    get: async () => ({ metadata, spec: { volumeName: "pv" }, status: { phase: "Bound" } }),
+    list: async () => ({ items: [volume], resourceVersion: "1000000008" }),
+  };
+  const cache = { hasSynced: true, revision: 8, list: () => [] };
+  const source = new ApiClaimSource({ resource: () => api } as unknown as ApiClient, () => undefined, cache);
+  const pod = { metadata: { name: "p" }, spec: { containers: [] } };
+  await expect(source.volumeOf(pod, "data")).rejects.toThrow("have not compared their folders");
+});

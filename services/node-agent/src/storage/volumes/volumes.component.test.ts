@@ -135,7 +135,7 @@ describe("a pod's volumes", () => {
   });
 
   it("are not mounted if their switch has begun since they were read", async () => {
-    Object.assign(volume.metadata.annotations!, { "trireme.dev/replacement": '{"phase":"Switching"}' });
+    Object.assign(volume, { status: { data: { operation: { phase: "Switching" } } } });
     await expect(prepare({ persistentVolumeClaim: { claimName: "data" } })).rejects.toThrow("being replaced");
     expect(await volumes.usersOf(dir)).toEqual([]);
   });

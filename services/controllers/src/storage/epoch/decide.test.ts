@@ -1,0 +1,98 @@
+/** Goal: after a restore of the cluster's state, no folder is served while a ready node has a newer one. */
+import { HOSTNAME_LABEL, type Node, type PersistentVolume } from "@trireme/api";
+import * as x from "@trireme/contracts";
+import { expect, it } from "vitest";
+import { decideEpoch, resolveConflict } from "./decide.ts";
+
+const RESTORED = 1_000_000_010;
+const SAVED: PersistentVolume = {
+  metadata: { name: "pv", resourceVersion: String(RESTORED), labels: { [HOSTNAME_LABEL]: "home" } },
+  spec: { claimRef: { namespace: "shop", name: "data" }, local: { path: "/home/pv" }, nodeAffinity: {} },
+  status: { phase: "Bound", data: { epoch: 4, home: "home", confirmedRevision: 5 } },
+};
+
+/** A node that has reported since the restore, with the stamp of its folder. */
+function reported(name: string, epoch?: number, revision = RESTORED): Node {
+  const annotations = {
+    [x.LOCAL_PATH_ROOT]: `/${name}`,
+    [x.FOLDERS_CHECKED]: String(revision),
+    [x.NEWER_FOLDERS]: `other-pv=99,pv=${epoch ?? ""}`,
+  };
+  return { metadata: { name, annotations } };
+}
+const silent = (name: string): Node => reported(name, undefined, 7);
+
+function decide(nodes: Node[], volume = SAVED, now = 0): PersistentVolume {
+  const next = decideEpoch({ volume, nodes, revision: RESTORED, now }) ?? volume;
+  expect(decideEpoch({ volume: next, nodes, revision: RESTORED, now })).toBeUndefined();
+  return next;
+}
+
+const isServed = (volume: PersistentVolume): boolean => x.isConfirmed({ volume, revision: RESTORED });
+const stateOf = (volume: PersistentVolume, node: string, epoch: number): string =>
+  x.classifyFolder({ volume, revision: RESTORED }, node, { epoch }).type;
+
+it("confirms a new folder at once, and gives a driver's volume no record", () => {
+  const created = { ...SAVED, status: { phase: "Bound" } };
+  expect(x.recordOf(decide([silent("home")], created))).toEqual({ home: "home", confirmedRevision: RESTORED });
+  expect(x.recordOf(decide([], { ...created, spec: { csi: { driver: "d", volumeHandle: "h" } } }))).toEqual({});
+});
+
+it("keeps the epoch if no node has a newer folder", () => {
+  const volume = decide([reported("home"), reported("other", 4)]);
+  expect(isServed(volume)).toBe(true);
+  expect(stateOf(volume, "home", 4)).toBe("Current");
+});
+
+it("waits two minutes for a silent node, counted from the report of the home", () => {
+  const nodes = [reported("home"), silent("other")];
+  const early = decide([silent("home"), silent("other")]);
+  const waiting = decide(nodes, early, x.OUTAGE_MS);
+  expect(x.volumeBlockedReason(waiting)).toContain("waiting for other");
+  expect(isServed(decide(nodes, waiting, 2 * x.OUTAGE_MS - 1))).toBe(false);
+  const volume = decide(nodes, waiting, 2 * x.OUTAGE_MS);
+  expect(isServed(volume)).toBe(true);
+  expect(stateOf(volume, "other", 5)).toBe("Unknown");
+});
+
+it("adopts the home's folder if that is the newest", () => {
+  const volume = decide([reported("home", 6), reported("other", 5)]);
+  expect(isServed(volume)).toBe(true);
+  expect([stateOf(volume, "home", 6), stateOf(volume, "other", 5)]).toEqual(["Continued", "Unknown"]);
+});
+
+it("adopts no stamp that a switch has just written", () => {
+  const volume = x.withRecord(SAVED, {
+    confirmedRevision: RESTORED,
+    operation: { phase: "Switching" } as x.Replacement,
+  });
+  expect(x.epochOf(decide([reported("home", 5)], volume))).toBe(4);
+});
+
+it("leaves a newer folder on another node to a person, even if the home is silent", () => {
+  for (const home of [reported("home"), silent("home")]) {
+    const volume = decide([home, reported("other", 5), silent("third")]);
+    expect(isServed(volume)).toBe(false);
+    expect(x.conflictCommand(volume)).toBe("tri volume move data -n shop --to other");
+    expect(stateOf(volume, "other", 5)).toBe("Newer");
+  }
+  expect(x.conflictCommand(decide([reported("home", 5), reported("other", 5)]))).toContain("NODE_OF_LAST_PRIMARY");
+});
+
+it("continues from the folder that a person chooses, and keeps the other for good", () => {
+  const conflict = decide([reported("home"), reported("other", 5)]);
+  const outcome = (node: string): unknown[] => {
+    const volume = resolveConflict(conflict, reported(node))!;
+    return [isServed(volume), volume.spec.local?.path, stateOf(volume, "home", 4), stateOf(volume, "other", 5)];
+  };
+  expect(outcome("other")).toEqual([true, "/other/pv", "Unknown", "Continued"]);
+  expect(outcome("home")).toEqual([true, "/home/pv", "Current", "Unknown"]);
+  expect(resolveConflict(conflict, reported("third"))).toBeUndefined();
+});
+
+it("lets a stolen node block a volume only until it is removed, and only after a restore", () => {
+  const nodes = [reported("home"), reported("thief", 99)];
+  const volume = decide([reported("home")], decide(nodes));
+  expect(isServed(volume)).toBe(true);
+  expect(decide(nodes, volume)).toBe(volume);
+});
