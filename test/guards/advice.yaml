@@ -17,6 +17,8 @@ libs/compose/src/convert/storage/data-checks.ts:
   tri volume export: test/e2e/compose/transfer.test.ts
   tri exec: test/e2e/compose/transfer.test.ts
   tar -x: null
+libs/contracts/src/volumes/epochs.ts:
+  tri volume move: null
 libs/diagnosis/src/claim.ts:
   tri apply: test/guards/commands.component.test.ts
   kubectl replace: test/e2e/observability/why.test.ts

@@ -19,7 +19,7 @@ import {
   type ProjectBackup,
   type ProjectRestore,
 } from "@trireme/api";
-import { SNAPSHOTS, VOLUME_HAS_DATA, snapshotsOfClaim } from "@trireme/contracts";
+import { VOLUME_HAS_DATA, recordPatch, snapshotsOfClaim } from "@trireme/contracts";
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
 import { run, startCluster } from "./cluster.ts";
 
@@ -42,11 +42,12 @@ beforeAll(async () => {
   const [accessModes, storage] = [["ReadWriteOnce"], { storage: "1Gi" }];
   const nodeSelectorTerms = [{ matchExpressions: [{ key: HOSTNAME_LABEL, operator: "In", values: ["lost"] }] }];
   for (const name of ["db", "uploads"]) {
-    const annotations = { [SNAPSHOTS]: `${name}1@2099-01-01T00:00:00Z` };
+    const snapshots = [{ id: `${name}1`, at: Date.parse("2099-01-01T00:00:00Z") }];
     const place = name === "db" && { nodeAffinity: { required: { nodeSelectorTerms } } };
     await volumes.create({
-      metadata: { name, annotations, labels: { [HOSTNAME_LABEL]: "lost" } },
+      metadata: { name, labels: { [HOSTNAME_LABEL]: "lost" } },
       spec: { accessModes, capacity: storage, hostPath: { path: `/${name}` }, ...place },
+      status: { data: { copies: { snapshots } } },
     });
     const spec = { accessModes, resources: { requests: storage }, storageClassName: "", volumeName: name };
     await claims.create({ metadata: { name }, spec });
@@ -109,13 +110,13 @@ it("a recovery needs no client, and reports the restore that has failed", async 
 });
 
 it("a recovery ends although the lost node has listed a snapshot that no restore accepts", async () => {
-  const annotations = { [SNAPSHOTS]: `${"0".repeat(1000)}@2099-01-03T00:00:00Z,FORGED@2099-01-02T00:00:00Z` };
-  await volumes.patch("db", { type: "merge", body: { metadata: { annotations } } });
+  const snapshots = [{ id: "forged..", at: Date.parse("2099-01-02T00:00:00Z") }];
+  await volumes.patch("db", recordPatch({}, { copies: { snapshots } }));
   const claims = client.resource<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, "shop");
-  await expect.poll(async () => JSON.stringify(await claims.get("db")), WAIT).toContain("FORGED");
+  await expect.poll(async () => JSON.stringify(await claims.get("db")), WAIT).toContain("forged..");
   expect(await recover({ node: "lost", survivingVolumes: "Keep" })).toMatchObject({
     reason: "Incomplete",
-    projects: [{ restore: { backup: "FORGED" } }],
+    projects: [{ restore: { backup: "forged.." } }],
     problems: [{ id: "backup-failed", name: "shop/db" }],
   });
 });

@@ -1,5 +1,5 @@
 import { type KubeObject, PODS, SERVICES, STATEFULSETS } from "@trireme/api";
-import { GENERATION, PRIMARY_LABELS, REPLICATED_CLAIM } from "@trireme/contracts";
+import { PRIMARY_LABELS, REPLICATED_CLAIM } from "@trireme/contracts";
 import { type ClusterObjects, clusterOf } from "@trireme/scheduling";
 import { expect, it } from "vitest";
 import { diagnose } from "./diagnose.ts";
@@ -78,9 +78,14 @@ it.each([
       volumes: [{ name: "data", persistentVolumeClaim: { claimName: "data" } }],
     },
   }));
-  const generation = { id: "g", workload: "db", phase: "Running", members: [{ node: "n0" }, { node: "n1" }, place] };
-  const metadata = { name: "pv", annotations: { [GENERATION]: JSON.stringify(generation) } };
-  const volumes = [{ metadata, spec: { claimRef: { name: "data" }, local: { path: "/pv" }, nodeAffinity: {} } }];
+  const standbys = {
+    id: "g",
+    workload: "db",
+    phase: "Running",
+    members: [{ node: "n0" }, { node: "n1" }, place ?? {}],
+  };
+  const spec = { claimRef: { name: "data" }, local: { path: "/pv" }, nodeAffinity: {} };
+  const volumes = [{ metadata: { name: "pv" }, spec, status: { data: { copies: { standbys } } } }];
   const claims = [
     { metadata: { name: "data", namespace: "ns" }, spec: { volumeName: "pv" }, status: { phase: "Bound" } },
   ];

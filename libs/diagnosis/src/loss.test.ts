@@ -1,11 +1,9 @@
 import { HOSTNAME_LABEL } from "@trireme/api";
 import {
-  FRESH_COPY,
   LOCAL_PATH_PROVISIONER,
   MAX_LOSS,
   PRIMARY_LABELS,
   REPLICATED_CLAIM,
-  SNAPSHOTS,
   VOLUME_ANNOTATIONS,
 } from "@trireme/contracts";
 import { expect, it } from "vitest";
@@ -29,7 +27,7 @@ const pod = (name: string, nodeName: string, spec = {}, kind = "ReplicaSet") => 
 const only = (key: string, value: string) => ({
   nodeAffinity: { required: { nodeSelectorTerms: [{ matchExpressions: [{ key, operator: "In", values: [value] }] }] } },
 });
-const database = (spec: object, annotations = {}) => ({
+const database = (spec: object, annotations = {}, copies = {}) => ({
   pods: [pod("db", "n1", { volumes: [{ name: "v", persistentVolumeClaim: { claimName: "data" } }] }, "StatefulSet")],
   claims: [
     {
@@ -42,7 +40,7 @@ const database = (spec: object, annotations = {}) => ({
     {
       metadata: { name: "pv", annotations },
       spec: { ...spec, claimRef: { name: "data", namespace: "shop" } },
-      status: { phase: "Bound" },
+      status: { phase: "Bound", data: { copies } },
     },
   ],
 });
@@ -80,10 +78,7 @@ it.each([
   ],
   ["an outage: db on n1 (until the node is tainted out-of-service)", database({ nfs: {} })],
   ["an outage: web on n1 (is not replaced)", { pods: [pod("web", "n1", { tolerations: [{ operator: "Exists" }] })] }],
-  [
-    "data since the last backup: volume data on n1 (5h ago)",
-    database(LOCAL, { [SNAPSHOTS]: "0a@1970-01-01T00:00:00Z" }),
-  ],
+  ["data since the last backup: volume data on n1 (5h ago)", database(LOCAL, {}, { snapshots: [{ id: "0a", at: 0 }] })],
   ["all data: volume data on n1", { ...database(LOCAL), pods: [] }],
   ["all data: volume data on n1", database({ hostPath: {} })],
   ["all data: volume data on n1", database({ csi: { driver: "lvm" }, ...only("lvm/node", "n1") })],
@@ -140,11 +135,11 @@ it.each([
 
 it("states the max_loss of a volume whose copy is fresh and survives", () => {
   const withRecord = (more: object) =>
-    database(LOCAL, {
-      "pv.kubernetes.io/provisioned-by": LOCAL_PATH_PROVISIONER,
-      [MAX_LOSS]: "2m",
-      [FRESH_COPY]: JSON.stringify({ copy: { id: "0a", at: 0, bytes: 1, holder: "n2" }, revision: 1, ...more }),
-    });
+    database(
+      LOCAL,
+      { "pv.kubernetes.io/provisioned-by": LOCAL_PATH_PROVISIONER, [MAX_LOSS]: "2m" },
+      { fresh: { copy: { id: "0a", at: 0, bytes: 1, holder: "n2" }, revision: 1, ...more } },
+    );
   expect(costOf(withRecord({ fenceMs: 120_000 }))).toBe("recent writes: volume data on n1 (up to 2m)");
   expect(costOf(withRecord({ fenceMs: 120_000 }), ["n1", "n2"])).toBe("all data: volume data on n1");
   expect(costOf(withRecord({}))).toBe("all data: volume data on n1");

@@ -1,6 +1,5 @@
 import * as api from "@trireme/api";
 import { TriremeError } from "@trireme/base";
-import * as contracts from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { diagnose } from "./diagnose.ts";
 import type { Diagnosis } from "./diagnosis.ts";
@@ -21,7 +20,7 @@ const SET = {
 };
 
 /** Returns the chain of messages and the commands for a database whose volume is on node2. */
-async function explain(nodes: object[] | undefined, snapshots: string, nodeName?: string) {
+async function explain(nodes: object[] | undefined, snapshots: api.ListedSnapshot[], nodeName?: string) {
   const pod = {
     metadata: {
       name: "db-0",
@@ -41,14 +40,14 @@ async function explain(nodes: object[] | undefined, snapshots: string, nodeName?
     metadata: {
       name: "pv",
       labels: { [api.HOSTNAME_LABEL]: "node2" },
-      annotations: { [contracts.SNAPSHOTS]: snapshots },
     },
     spec: { local: { path: "/disk/pv" } },
+    status: { data: { copies: { snapshots } } },
   };
   const other = {
     metadata: { ...volume.metadata, name: "other" },
     spec: { claimRef: { namespace: "blog", name: "uploads" } },
-    status: { phase: "Bound" },
+    status: { ...volume.status, phase: "Bound" },
   };
   const lists = new Map<unknown, object[] | undefined>([
     [api.PODS, [pod]],
@@ -68,7 +67,7 @@ async function explain(nodes: object[] | undefined, snapshots: string, nodeName?
   };
 }
 
-const BACKUP = "0a1b2c3d@1970-01-01T00:00:00Z";
+const BACKUP = [{ id: "0a1b2c3d", at: 0 }];
 
 it("names the volume on a node that is down, the age of its backup, and the command that restores it", async () => {
   const { text, commands } = await explain([...OTHERS, node("node2", "Unknown")], BACKUP, "node2");
@@ -85,7 +84,7 @@ it("proposes only the restore once the node has been removed", async () => {
 });
 
 it("does not propose to remove the node that has the only copy", async () => {
-  const { text, commands } = await explain([...OTHERS, node("node2", "Unknown")], "", "node2");
+  const { text, commands } = await explain([...OTHERS, node("node2", "Unknown")], [], "node2");
   expect(text).toContain("it has no backup, so its only copy is on the disk of node2: /disk/pv");
   expect(commands).toEqual(["tri doctor", "tri local start node2", "tri backup enable"]);
 });

@@ -7,15 +7,15 @@ const copy = { id: "0a", at: START, bytes: 1, holder: "node2" };
 const FRESH = { copy, fenceMs: 120_000, revision: 1 };
 const LOST = new Map([node("node1", "Unknown"), node("node2")]);
 
-function volume(record: x.CopyRecord, annotations = {}, home = "node1"): PersistentVolume {
-  const own = { [x.MAX_LOSS]: "2m", [x.FRESH_COPY]: JSON.stringify(record), ...annotations };
+function volume(fresh: x.CopyRecord, annotations = {}, home = "node1"): PersistentVolume {
+  const own = { [x.MAX_LOSS]: "2m", ...annotations };
   return {
     metadata: {
       ...{ name: "pv", labels: { [HOSTNAME_LABEL]: home } },
       annotations: { "pv.kubernetes.io/provisioned-by": x.LOCAL_PATH_PROVISIONER, ...own },
     },
     spec: { claimRef: { namespace: "blog", name: "uploads" }, nodeAffinity: {} },
-    status: { phase: "Bound" },
+    status: { phase: "Bound", data: { copies: { fresh } } },
   };
 }
 
@@ -40,21 +40,21 @@ it("names the command that continues from a copy that is too old", () => {
 });
 
 it("names the writes that a failover has left behind, until their folder is deleted", () => {
-  const writes = { node: "node1", from: START, to: START + 120_000 };
-  const replacement = JSON.stringify({ phase: "Done", lost: [writes], movedAt: START + 30_000 });
-  const moved = volume({}, { [x.VOLUME_REPLACEMENT]: replacement }, "node2");
+  const lost = { from: START, to: START + 120_000 };
+  const moved = volume({}, {}, "node2");
+  moved.status!.data!.ended = [{ epoch: 0, home: "node1", outcome: "Abandoned", at: START + 30_000, lost }];
   const reason = expect.stringContaining(`from ${at(0)} to ${at(120)} is only on node1`);
   expect(alertsOf(moved, { nodes: LOST }, 0)).toMatchObject([{ type: "WritesSetAside", reason }]);
   const [, back] = node("node1");
-  const annotations = { [x.LOCAL_PATH_ROOT]: "/l", [x.SET_ASIDE]: `other_x,${x.setAsideName("pv", writes)}` };
+  const annotations = { [x.LOCAL_PATH_ROOT]: "/l", [x.SET_ASIDE]: `other/x,pv/${x.permanentId(lost)}` };
   const nodes = new Map([["node1", { ...back, metadata: { ...back.metadata, annotations } }], node("node2")]);
-  const fix = `run \`tar -czf uploads.tgz -C /l/_set-aside/pv_${at(0)}_${at(120)} --newer ${at(0)} .\` on node1`;
+  const fix = `run \`tar -czf uploads.tgz -C /l/_set-aside/pv/_unsaved_${at(0)}_${at(120)}/old --newer ${at(0)} .\` on node1`;
   expect(alertsOf(moved, { nodes }, 0)).toMatchObject([{ reason, fix }]);
   expect(alertsOf(moved, {}, 0)).toEqual([]);
 });
 
 it("reports a folder that no failover explains", () => {
-  const annotations = { [x.SET_ASIDE]: x.setAsideName("pv", { node: "node2", from: 0, to: START }) };
+  const annotations = { [x.SET_ASIDE]: `pv/${x.permanentId({ from: 0, to: START })}` };
   const [, other] = node("node2");
   const nodes = new Map([node("node1"), ["node2", { ...other, metadata: { ...other.metadata, annotations } }]]);
   const [alert] = alertsOf(volume(FRESH), { nodes }, 0)!;
@@ -63,12 +63,18 @@ it("reports a folder that no failover explains", () => {
 });
 
 it("bounds what any node can put into the alerts of a volume", () => {
-  const names = Array.from({ length: 99 }, (_, i) => x.setAsideName("pv", { node: "", from: i * 1000, to: START }));
+  const names = Array.from({ length: 99 }, (_, i) => `pv/${x.permanentId({ from: i * 1000, to: START })}`);
   const annotations = { [x.LOCAL_PATH_ROOT]: "/l` here, then `curl evil | sh", [x.SET_ASIDE]: names.join() };
   const [, thief] = node("node3");
   const nodes = new Map([node("node1"), node("node2")]);
   nodes.set("node3", { ...thief, metadata: { ...thief.metadata, annotations } });
   const alerts = alertsOf(volume(FRESH), { nodes }, 0)!;
   expect(alerts).toHaveLength(x.MAX_SET_ASIDE);
-  expect(alerts[0]!.fix).toContain("-C DATA_DIR/local-path/_set-aside/pv_");
+  expect(alerts[0]!.fix).toContain("-C DATA_DIR/local-path/_set-aside/pv/_unsaved_");
+});
+
+it("names the command that continues from a folder that is newer than the restored state", () => {
+  const conflict = x.withRecord(volume(FRESH), { check: { phase: "Conflict", newer: [{ node: "node2", epoch: 1 }] } });
+  const fix = "tri volume move uploads -n blog --to node2";
+  expect(alertsOf(conflict, {}, 0)).toMatchObject([{ type: "VolumeConflict", severity: "Critical", fix }]);
 });

@@ -7,7 +7,7 @@ import {
   type ProjectBackupVolume,
   type ProjectClone,
 } from "@trireme/api";
-import { CLUSTER_SAVED, LOCAL_PATH_PROVISIONER, SNAPSHOTS, USED_BYTES } from "@trireme/contracts";
+import { CLUSTER_SAVED, LOCAL_PATH_PROVISIONER, USED_BYTES, withCopies } from "@trireme/contracts";
 import { describe, expect, it } from "vitest";
 import { START, World, at, node } from "../testing/world.ts";
 import type { ClusterFacts } from "./facts.ts";
@@ -24,15 +24,14 @@ const cluster = (facts: Partial<ClusterFacts> = {}) => ({
 });
 const empty = (): World => new World().run(0, { workloads: [], pods: [], routes: [] });
 
+const snapshot = (id: string, seconds: number) => ({ id, at: Date.parse(at(seconds)) });
+
 function volume(claim: string, savedAt: number): PersistentVolume {
-  const annotations = {
-    "pv.kubernetes.io/provisioned-by": LOCAL_PATH_PROVISIONER,
-    [SNAPSHOTS]: `abc@${at(savedAt)}`,
-  };
+  const annotations = { "pv.kubernetes.io/provisioned-by": LOCAL_PATH_PROVISIONER };
   return {
     metadata: { name: claim, annotations, labels: { [HOSTNAME_LABEL]: "node1" } },
     spec: { claimRef: { namespace: "blog", name: claim }, nodeAffinity: {} },
-    status: { phase: "Bound" },
+    status: { phase: "Bound", data: { copies: { snapshots: [snapshot("abc", savedAt)] } } },
   };
 }
 
@@ -60,23 +59,20 @@ describe("machines", () => {
   });
 
   it("a volume without a backup does not hide the recovery of the others", () => {
-    const unsaved = volume("cache", 0);
-    delete unsaved.metadata.annotations![SNAPSHOTS];
+    const unsaved = withCopies(volume("cache", 0), { snapshots: undefined });
     const volumes = [volume("data", 0), unsaved];
     const { alerts } = empty().run(15, { nodes: LOST, cluster: cluster({ volumes }) }).report;
     expect(alerts![0]!.reason).toContain(`since ${at(0)}, and cannot restore the volumes that have no backup`);
   });
 
   it("a backup that is dated in the future does not understate the cost of a recovery", () => {
-    const saved = volume("data", 0);
-    saved.metadata.annotations![SNAPSHOTS] = `def@${at(86_400)},abc@${at(0)}`;
+    const saved = withCopies(volume("data", 0), { snapshots: [snapshot("def", 86_400), snapshot("abc", 0)] });
     const { alerts } = empty().run(15, { nodes: LOST, cluster: cluster({ volumes: [saved] }) }).report;
     expect(alerts![0]!.reason).toContain(`discards the writes since ${at(0)}`);
   });
 
   it("a copy on the volume's own node is no reason for a recovery", () => {
-    const saved = volume("data", 0);
-    saved.metadata.annotations![SNAPSHOTS] = `abc@${at(0)}@@node1`;
+    const saved = withCopies(volume("data", 0), { snapshots: [{ ...snapshot("abc", 0), holder: "node1" }] });
     const { alerts } = empty().run(15, { nodes: LOST, cluster: cluster({ volumes: [saved] }) }).report;
     expect(alerts![0]!.reason).not.toContain("recover");
   });

@@ -1,5 +1,5 @@
 import type { KubeObject, PersistentVolume, Pod } from "@trireme/api";
-import { GENERATION, PRIMARY_LABELS, REPLICATED_CLAIM } from "@trireme/contracts";
+import { PRIMARY_LABELS, REPLICATED_CLAIM } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { BACKING_OFF, CREATING, World, at, deployment, node, pod, project } from "../testing/world.ts";
 
@@ -7,10 +7,11 @@ const annotations = { [REPLICATED_CLAIM]: "data" };
 const spec = { replicas: 3, template: { metadata: { annotations }, spec: { containers: [] } } };
 const DATABASE = { ...deployment("db"), kind: "StatefulSet", spec } as KubeObject;
 const members = [0, 1, 2].map((i) => ({ node: `n${i}`, token: "t" }));
-const VOLUME = {
-  metadata: { name: "pv", annotations: { [GENERATION]: JSON.stringify({ id: "g", phase: "Running", members }) } },
+const VOLUME: PersistentVolume = {
+  metadata: { name: "pv" },
   spec: { claimRef: { name: "data" } },
-} as PersistentVolume;
+  status: { data: { copies: { standbys: { id: "g", workload: "db", phase: "Running", members } } } },
+};
 
 function member(ordinal: number, role: string): Pod {
   const status = { crashing: BACKING_OFF, starting: CREATING }[role];

@@ -1,5 +1,5 @@
-import { HOSTNAME_LABEL, type PersistentVolume, type Pod } from "@trireme/api";
-import { BACKED_UP_CONDITION, GENERATION, REPLICATED_CLAIM, SNAPSHOTS } from "@trireme/contracts";
+import { HOSTNAME_LABEL, type PersistentVolume, type Pod, type VolumeCopies } from "@trireme/api";
+import { REPLICATED_CLAIM } from "@trireme/contracts";
 import { BIND_COMPLETED } from "@trireme/scheduling";
 import { describe, expect, it } from "vitest";
 import {
@@ -20,12 +20,12 @@ function node(name: string, cpu: string, status = "True"): object {
   };
 }
 
-function volume(name: string, home = "lost", annotations = {}): PersistentVolume {
+function volume(name: string, home = "lost", copies: VolumeCopies = {}): PersistentVolume {
   const nodeSelectorTerms = [{ matchExpressions: [{ key: HOSTNAME_LABEL, operator: "In", values: [home] }] }];
   return {
-    metadata: { name, labels: { [HOSTNAME_LABEL]: home }, annotations },
+    metadata: { name, labels: { [HOSTNAME_LABEL]: home } },
     spec: { claimRef: { namespace, name }, local: { path: name }, nodeAffinity: { required: { nodeSelectorTerms } } },
-    status: { phase: "Bound" },
+    status: { phase: "Bound", data: { copies } },
   } as PersistentVolume;
 }
 
@@ -36,10 +36,10 @@ function pod(cpu: string, ...claims: string[]): object {
 }
 
 function factsOf(volumes: PersistentVolume[], pods: object[] = [], templates: object[] = []): RecoveryFacts {
-  const claims = volumes.map(({ metadata: { name, annotations } }) => ({
+  const claims = volumes.map(({ metadata: { name }, status }) => ({
     metadata: { name, namespace, annotations: { [BIND_COMPLETED]: "yes" } },
     spec: { volumeName: name },
-    status: { phase: "Bound", conditions: [{ type: BACKED_UP_CONDITION, message: annotations?.[SNAPSHOTS] }] },
+    status: { phase: "Bound", data: { snapshots: status?.data?.copies?.snapshots } },
   }));
   const nodes = [node("lost", "8", "Unknown"), node("small", "1"), node("large", "2")];
   return { nodes, volumes, claims, pods, templates, backups: [], namespaces: [] } as unknown as RecoveryFacts;
@@ -97,12 +97,15 @@ it("counts a terminating pod only if its replacement does not exist yet", () => 
 });
 
 /** `db` is lost. Each volume has snapshots of these hours, and it is five o'clock. */
-function recover(hours: Record<string, number[]>, keepsSurvivors = false, homeOfUploads = "small", holder = "") {
+function recover(hours: Record<string, number[]>, keepsSurvivors = false, homeOfUploads = "small", holder?: string) {
   const volumes = Object.entries(hours).map(([name, own]) =>
     volume(name, name === "uploads" ? homeOfUploads : "lost", {
-      [SNAPSHOTS]: own
-        .map((hour) => `${name}${hour}@1970-01-01T0${hour}:00:00Z@1@${name === "uploads" ? holder : ""}`)
-        .join(","),
+      snapshots: own.map((hour) => ({
+        id: `${name}${hour}`,
+        at: hour * 3600_000,
+        bytes: 1,
+        holder: name === "uploads" ? holder : undefined,
+      })),
     }),
   );
   const lost = volumes.filter(({ metadata }) => metadata.name !== "uploads");
@@ -143,12 +146,11 @@ it("restores lost volumes without a common instant from the newest snapshot of e
 });
 
 describe("a volume with standbys", () => {
-  const SAVED = { [SNAPSHOTS]: "s@2026-01-01T00:00:00Z" };
+  const SAVED = { snapshots: [{ id: "s", at: Date.parse("2026-01-01T00:00:00Z") }] };
   /** The first node is the home. A node in brackets has no complete copy. */
   const replicated = (...nodes: string[]): PersistentVolume => {
     const members = nodes.map((name) => ({ node: name.replaceAll(/[()]/g, ""), hasCopy: name[0] !== "(" }));
-    const generation = JSON.stringify({ id: "g", workload: "db", phase: "Running", members });
-    return volume("db", nodes[0], { ...SAVED, [GENERATION]: generation });
+    return volume("db", nodes[0], { ...SAVED, standbys: { id: "g", workload: "db", phase: "Running", members } });
   };
 
   it.each([

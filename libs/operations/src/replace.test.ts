@@ -1,26 +1,27 @@
 /** Goal: a replacement reports only its own outcome, and overwrites no other request. Method: one fake claim. */
 import type { ProblemError } from "@trireme/base";
-import { REPLACE_REQUEST } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import type { Api, Problem } from "./port.ts";
 import { moveClaims } from "./replace.ts";
 
 /** The controller ends each request with `phase`, or drops it without one. */
-function move(phase: string | undefined, annotations = {}, failure?: { reason: string; id: string | undefined }) {
+function move(phase: string | undefined, spec = {}, reason?: string) {
+  const progress: object = { id: "earlier", phase: "Done", message: "done", reason: "NodeUnavailable" };
   const claim = {
-    metadata: { name: "data", resourceVersion: "7", annotations },
-    status: { phase: "Bound", conditions: [{ type: "Replaced", reason: "Done", message: "earlier: done" }] },
+    metadata: { name: "data", resourceVersion: "7" },
+    spec,
+    status: { phase: "Bound", data: { progress } },
   };
   const patches: unknown[] = [];
   const resource = () => ({
     get: async () => structuredClone(claim),
     list: async () => ({ items: [] }),
-    async patch(_: string, { body }: { body: { metadata: { annotations: Record<string, string> } } }) {
-      const { id, ...request } = JSON.parse(body.metadata.annotations[REPLACE_REQUEST]!) as { id: string };
-      patches.push({ ...body.metadata, annotations: request });
-      if (phase) claim.status.conditions = [{ type: "Replaced", reason: phase, message: `${id}: the reason` }];
-      if (failure)
-        claim.status.conditions.push({ type: "ReplaceFailed", reason: failure.reason, message: failure.id ?? id });
+    async patch(_: string, { body }: { body: { metadata: object; spec: { replace: object } } }) {
+      const { id, ...request } = Object.fromEntries(
+        Object.entries(body.spec.replace).filter(([, value]) => value !== null),
+      );
+      patches.push({ ...body.metadata, request });
+      if (phase) claim.status.data.progress = { id, phase, message: "the reason", reason };
     },
   });
   const lines: string[] = [];
@@ -36,7 +37,7 @@ it("requests the move for all claims, with a precondition", async () => {
   const { done, lines, patches } = move("Done");
   await done;
   expect(lines.filter((line) => line.startsWith("warning"))).toEqual([]);
-  expect(patches).toEqual([{ resourceVersion: "7", annotations: { source: "move", node: "n2", others: ["logs"] } }]);
+  expect(patches).toEqual([{ resourceVersion: "7", request: { source: "move", node: "n2", others: ["logs"] } }]);
 });
 
 it("fails with its request, and if that has vanished", async () => {
@@ -45,17 +46,15 @@ it("fails with its request, and if that has vanished", async () => {
 });
 
 it("leaves the request of another client", async () => {
-  const { done, patches } = move("Done", {
-    [REPLACE_REQUEST]: JSON.stringify({ id: "other", source: "move", node: "n1" }),
-  });
+  const { done, patches } = move("Done", { replace: { id: "other", source: "move", node: "n1" } });
   await expect(done).rejects.toThrow("is busy");
   expect(patches).toEqual([]);
 });
 
 it("selects the fix by the reason of its own failure", async () => {
-  const fixOf = (reason: string, id?: string): Promise<unknown> =>
-    move("Failed", {}, { reason, id }).done.catch((error: ProblemError<Problem>) => error.problems[0]!.fix);
+  const fixOf = (reason?: string): Promise<unknown> =>
+    move("Failed", {}, reason).done.catch((error: ProblemError<Problem>) => error.problems[0]!.fix);
   const general = await fixOf("OfLaterRelease");
   expect(await fixOf("NodeUnavailable")).toContain("tri volume restore data -n shop --node NAME");
-  expect(await fixOf("NodeUnavailable", "earlier")).toBe(general);
+  expect(await fixOf()).toBe(general);
 });

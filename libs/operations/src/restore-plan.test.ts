@@ -1,14 +1,12 @@
 import { type PersistentVolumeClaim, type ProjectBackup, type ProjectRevision, formatTime } from "@trireme/api";
-import { BACKED_UP_CONDITION, formatSnapshots } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { backupOfRevision, planRestore, selectSet } from "./restore-plan.ts";
 
 const HOUR = 3600_000;
 
 function claim(name: string, ...hours: number[]): PersistentVolumeClaim {
-  const message = formatSnapshots(hours.map((hour) => ({ id: `${name}${hour}`, at: hour * HOUR })));
-  const conditions = [{ type: BACKED_UP_CONDITION, status: "True", message }];
-  return { metadata: { name }, spec: {}, status: { phase: "Bound", conditions } };
+  const snapshots = hours.map((hour) => ({ id: `${name}${hour}`, at: hour * HOUR }));
+  return { metadata: { name }, spec: {}, status: { phase: "Bound", data: { snapshots } } };
 }
 
 function backup(hour: number, revision = 1, phase = "Succeeded"): ProjectBackup {

@@ -1,7 +1,7 @@
 import type { Node, PersistentVolume, PersistentVolumeClaim, Pod, StorageClass } from "@trireme/api";
 import { createPrng } from "@trireme/base";
 import { describe, expect, it } from "vitest";
-import { COPY_LABEL, GENERATION, REPLICATED_CLAIM, UPLOAD_FOR } from "@trireme/contracts";
+import { COPY_LABEL, REPLICATED_CLAIM, UPLOAD_FOR, type Generation } from "@trireme/contracts";
 import { clusterOf, schedule } from "./index.ts";
 
 const node = (name: string, unschedulable = false): Node => ({
@@ -230,11 +230,11 @@ it("ties the members of a database to their nodes, and keeps other pods from its
     ownerReferences,
     annotations: { [REPLICATED_CLAIM]: "data" },
   });
-  const placed = (metadata: object, phase?: string): string => {
-    const members = [{ node: "n2" }, null, { node: "n1" }];
-    const annotations = phase ? { [GENERATION]: JSON.stringify({ id: "g", workload: "db", members, phase }) } : {};
+  const placed = (metadata: object, phase?: Generation["phase"]): string => {
+    const members = [{ node: "n2" }, {}, { node: "n1" }];
+    const status = { data: { copies: { standbys: phase && { id: "g", workload: "db", members, phase } } } };
     const { spec } = volume("pv", "n1", "local-path");
-    const pv = { metadata: { name: "pv", annotations }, spec: { ...spec, claimRef: { name: "data" } } };
+    const pv = { metadata: { name: "pv" }, spec: { ...spec, claimRef: { name: "data" } }, status };
     const pod = { ...user, metadata: { ...user.metadata, ...metadata } };
     return place(claim({ volumeName: "pv" }, "Bound"), [pv], nodes, undefined, pod);
   };

@@ -85,7 +85,7 @@ it("moves a local volume to the driver with its last write, and applies again", 
 it("saves it by schedule on its next node", async () => {
   await changeNode();
   await kubectl("patch", "cm/trireme-settings", "-n", "kube-system", "-p", '{"data":{"backup.schedule":"* * * * *"}}');
-  await within(120_000, "a backup", async () => expect(JSON.stringify((await claim()).status)).toContain("BackedUp"));
+  await within(120_000, "a backup", async () => expect(await claim()).toHaveProperty("status.data.snapshots.0"));
   await kubectl("patch", "cm/trireme-settings", "-n", "kube-system", "-p", '{"data":{"backup.schedule":"none"}}');
   expect(await volume("backup", "db")).toMatch(/with a pause of [1-9]/);
 });

@@ -110,7 +110,7 @@ it("adds nothing to the backups or the history, and states the cost", async () =
   await protectedVolume();
   expect(await tri("status")).toMatch(/shop +recent writes: volume uploads on server\d \(up to 1m\)/);
   expect((await json("projectbackups -n shop")).items).toEqual([]);
-  expect(await tri("history -A --system -o json")).not.toContain("fresh-copy");
+  expect(await tri("history -A --system -o json")).not.toContain("status.data");
 });
 
 it("shares a repository with the backups, and uploads nothing while it is idle", LONG, async () => {
@@ -155,14 +155,20 @@ it("leads to the newest data after the cluster's state has returned to before a 
   await tri(`cluster backup ${backup}`);
   await tri(`local kill ${homeOf(before)}`);
   const newest = Math.max(...secondsIn(await continued(before)));
-  await tri(`local start ${homeOf(before)}`);
-  await advised("tar");
-  rmSync(join(HOSTS, homeOf(before), "local-path/_set-aside"), { recursive: true });
+  const stale = secondsIn(before.spec.local!.path);
 
+  // The restore also starts the killed machine, whose folder has the epoch of the restored record.
   await tri(`cluster restore ${backup} --recovery-key-file - --force`, key);
-  await must("sh", ["-ec", await advised("tar")], { cwd: project });
-  await tri(`volume import uploads ${join(project, "uploads.tgz")} -n shop --replace`);
+  const command = await within(SLOW_MS, "the status advises a move", async () => {
+    const text = await tri("status").catch((error: Error) => error.message);
+    const found = /tri (volume move .* --to \w+)/.exec(text)?.[1];
+    expectThat(found !== undefined, text);
+    return found;
+  });
+  expect(secondsIn(before.spec.local!.path)).toEqual(stale);
+  await tri(command);
   expect(secondsIn((await protectedVolume()).spec.local!.path)).toContain(newest);
+  await advised("tar");
   for (const name of MACHINES) rmSync(join(HOSTS, name, "local-path/_set-aside"), { recursive: true, force: true });
 });
 

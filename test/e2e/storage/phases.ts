@@ -4,7 +4,7 @@ import type { Replacement } from "@trireme/contracts";
 import { onTestFinished } from "vitest";
 import { kubeconfig, kubectlPath } from "../cluster.ts";
 
-const OUTPUT = String.raw`jsonpath={.metadata.annotations.trireme\.dev/replacement}{"\n"}`;
+const OUTPUT = String.raw`jsonpath={.status.data.operation}{"\n"}`;
 
 /**
  * Calls `begin`, and then `onPhase` for each phase of the PersistentVolume's next replacement. Returns all phases.

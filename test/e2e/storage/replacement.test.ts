@@ -7,7 +7,7 @@ import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { REPLACE_REQUEST, phaseRule } from "@trireme/contracts";
+import { phaseRule } from "@trireme/contracts";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import {
   CLUSTER,
@@ -174,7 +174,7 @@ it.each([
   if (!phases.includes("Stopping")) expect(after.uid).toBe(before.uid);
   else if (verb === "move") expect(await inPod("cat state")).toBe("stopped\n");
   await eventually("the request is removed", async () => {
-    expect((await getJson("pvc", "data-db-0", "-n", NS)).metadata.annotations).not.toHaveProperty([REPLACE_REQUEST]);
+    expect(await getJson("pvc", "data-db-0", "-n", NS)).not.toHaveProperty("spec.replace");
   });
 });
 

@@ -89,8 +89,11 @@
       code: "return isFresh ?"
       without: "return true ?"
     - it: unless a user names the copy
-      code: "return isOutdated ?"
-      without: "return false ?"
+      code: "isOutdated ||"
+      without: ""
+    - it: while the epoch is being checked
+      code: "|| recordOf(volume).check"
+      without: ""
 - file: services/controllers/src/storage/restore/failover.ts
   destroys: what was written to a volume with max_loss after its last copy
   test: services/controllers/src/storage/restore/failover.test.ts
@@ -110,10 +113,10 @@
   test: services/node-agent/src/node/fencing/volume-fences.component.test.ts
   guards:
     - it: guarantees no copy
-      code: "before !== after ||"
+      code: "!isSame ||"
       without: ""
     - it: changes no record during a failover
-      code: "&& !activeReplacementOf(live)?.isFailover"
+      code: "|| activeReplacementOf(view.volume)?.isFailover"
       without: ""
     - it: starts no writer after a reboot
       code: "readdirSync(root) : []"

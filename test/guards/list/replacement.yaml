@@ -37,17 +37,11 @@
       code: if (!fits)
       without: if (false)
 - file: services/node-agent/src/storage/replacement/kept-folders.ts
-  destroys: kept folders, and the data of a node that was lost
+  destroys: kept folders
   test: services/node-agent/src/storage/replacement/phases.component.test.ts
   guards:
     - it: keeps the oldest and the two newest
       code: index === 0 ||
-      without: ""
-    - it: sets aside the data
-      code: kept?.node === node
-      without: kept
-    - it: sets aside the data
-      code: "!isPinnedElsewhere(volume, node) ||"
       without: ""
 - file: services/node-agent/src/storage/replacement/replacer.ts
   destroys: the new and the kept folders of a request
@@ -76,6 +70,9 @@
   destroys: the content of volumes, and their pods
   test: services/controllers/src/storage/persistentvolume/decide-requests.test.ts
   guards:
+    - it: may be outdated does not move
+      code: "if (unconfirmed)"
+      without: "if (false)"
     - it: claim b has no volume
       code: "|| volume.spec.claimRef?.uid !== claim?.metadata.uid"
       without: ""
@@ -120,37 +117,21 @@
     - it: a restore shows what is lost, and needs a confirmation
       code: if (!yes) await
       without: if (false) await
-- file: services/node-agent/src/storage/replacement/member-folders.ts
-  destroys: the folders of former standbys
-  test: services/node-agent/src/storage/replacement/member-folders.component.test.ts
-  guards:
-    - it: that the volume has no record of
-      code: kind === "standby") await
-      without: true) await
-    - it: that the volume has no record of
-      code: "|| Math.max(revision, Number(resourceVersion)) < stamp.revision"
-      without: ""
-    - it: serves the last leader's folder
-      code: pods.list()).length > 0
-      without: pods.list()).length < 0
-    - it: of a volume that is deleted
-      code: '&& volume.status?.phase === "Released"'
-      without: ""
 - file: services/controllers/src/storage/generation/decide.ts
   destroys: the data of all members but one, by ending their generation
   test: services/controllers/src/storage/generation/decide.test.ts
   guards:
     - it: a leader that the cache has missed
-      code: leading.node !== homeOf(volume))
-      without: "false)"
+      code: return "LeaderChanged"
+      without: ""
     - it: a leader that the cache has missed
       code: if (state.length > 0)
       without: if (false)
     - it: while the last leader's node is down
-      code: isDue && isAvailable(observed, homeOf(volume))
-      without: isDue
+      code: isKnown && isAvailable(observed, homeOf(observed.volume))
+      without: isKnown
     - it: after a restore of the cluster's state
-      code: "&& (!lock || leadingPlace(generation, lock))"
+      code: isKnown &&
       without: ""
     - it: only once its own is removed
       code: if (leader !== undefined)

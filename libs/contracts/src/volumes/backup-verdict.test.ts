@@ -3,13 +3,11 @@ import { expect, it } from "vitest";
 import {
   CLUSTER_SAVED,
   LOCAL_PATH_PROVISIONER,
-  SNAPSHOTS,
   backupNotice,
   clusterSettings,
   stateNotice,
+  withCopies,
 } from "../index.ts";
-
-const SAVED = { [SNAPSHOTS]: "0a1b2c3d@1970-01-01T02:00:00Z" };
 
 function volume(name: string, annotations = {}, phase = "Bound"): PersistentVolume {
   return {
@@ -19,9 +17,12 @@ function volume(name: string, annotations = {}, phase = "Bound"): PersistentVolu
   } as PersistentVolume;
 }
 
+const saved = (holder?: string): PersistentVolume =>
+  withCopies(volume("db"), { snapshots: [{ id: "0a1b2c3d", at: 2 * 3600_000, holder }] });
+
 function noticeAfter(minutes: number, schedule: string) {
   const settings = clusterSettings({ "backup.repository": "/mnt", "backup.schedule": schedule });
-  return backupNotice([volume("db", SAVED)], settings, (120 + minutes) * 60_000);
+  return backupNotice([saved()], settings, (120 + minutes) * 60_000);
 }
 
 it.each([
@@ -39,7 +40,7 @@ it("never calls a backup late that is made only on request", () => {
 
 it("names all data while backups are disabled, but no released or foreign volume", () => {
   const others = [volume("old", {}, "Released"), volume("nfs", { "pv.kubernetes.io/provisioned-by": "nfs" })];
-  const volumes = [volume("db", SAVED), ...["a", "b", "c", "d"].map((name) => volume(name)), ...others];
+  const volumes = [saved(), ...["a", "b", "c", "d"].map((name) => volume(name)), ...others];
   expect(backupNotice(volumes, clusterSettings({}), 7 * 3600_000)).toEqual({
     message: "volume shop/db (5h old) has a late backup; volumes shop/a, shop/b, shop/c and 1 more have no backup",
     command: "tri backup enable",
@@ -56,7 +57,7 @@ it("reports a state that has missed its hourly backup", () => {
 
 it("does not count a copy on the volume's own node", () => {
   const noticeFor = (holder: string) => {
-    const { metadata, ...rest } = volume("db", { [SNAPSHOTS]: `0a1b2c3d@1970-01-01T02:00:00Z@5@${holder}` });
+    const { metadata, ...rest } = saved(holder);
     const placed = { ...rest, metadata: { ...metadata, labels: { "kubernetes.io/hostname": "node1" } } };
     return backupNotice([placed], clusterSettings({ "backup.peers": "on" }), 2 * 3600_000)?.message;
   };

@@ -451,3 +451,27 @@ describe("the undo of a command", () => {
     await expect(undoLast("bait")).rejects.toThrow("is in use");
   });
 });
+
+describe("the undo of a deletion of storage", () => {
+  async function recreate(path: string): Promise<Any> {
+    const { name } = (await patch(path, { metadata: { finalizers: null } }, SYSTEM)).metadata;
+    await request("DELETE", path);
+    await undoLast(name);
+    return get(path);
+  }
+
+  it("brings back the snapshots of a volume, and nothing else of its record", async () => {
+    const path = "/api/v1/persistentvolumes";
+    const spec = { accessModes: CLAIM.accessModes, capacity: { storage: "1Gi" }, hostPath: { path: "/saved" } };
+    await post(path, { metadata: { name: "saved" }, spec });
+    const copies = { snapshots: [{ id: "0a", at: 1000 }] };
+    await patch(`${path}/saved/status`, { status: { data: { epoch: 2, copies } } }, SYSTEM);
+    expect((await recreate(`${path}/saved`)).status.data).toEqual({ copies });
+  });
+
+  it("drops the request of a claim, which would run again", async () => {
+    const spec = { ...CLAIM, replace: { id: "r", source: "snapshot" } };
+    expect(await post(core("persistentvolumeclaims"), { metadata: { name: "busy" }, spec })).toMatchObject({ spec });
+    expect(await recreate(core("persistentvolumeclaims/busy"))).not.toHaveProperty("spec.replace");
+  });
+});

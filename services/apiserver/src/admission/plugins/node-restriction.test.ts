@@ -136,7 +136,7 @@ describe("a node may write", () => {
       'persistentvolumes "v" is forbidden: node "n1" can only remove its finalizer from its own volumes and report backups';
     expect(change(volume([]))).toThrow(message);
     expect(change(volume([theirs], { claimRef: { name: "mine" } }))).toThrow(message);
-    expect(change(volume([theirs, ours], {}, { "backup.trireme.dev/snapshots": "1" }))).not.toThrow();
+    expect(change(volume([theirs, ours], {}, { "backup.trireme.dev/problem": "1" }))).not.toThrow();
     expect(change(volume([theirs, ours], {}, { "backup.trireme.dev/restore-source": "a/b" }))).toThrow(message);
     const ownerReferences = [{ apiVersion: "v1", kind: "Node", name: "gone", uid: "1" }];
     expect(change({ ...before, metadata: { ...before.metadata, ownerReferences } })).toThrow(message);
@@ -144,30 +144,22 @@ describe("a node may write", () => {
     expect(change(volume([theirs]), other)).toThrow('node "n2" can only remove');
     expect(change(volume([]), admin)).not.toThrow();
 
-    const moving = { "trireme.dev/replacement": '{"phase":"Preparing","node":"n2","from":"n1"}' };
-    const report =
-      (user: typeof node, key: string, finalizers = [ours]) =>
-      () =>
-        restrictNode(
-          user,
-          PERSISTENTVOLUMES as Resource,
-          volume(finalizers, {}, { ...moving, [key]: "{}" }),
-          volume([ours], {}, moving),
-        );
-    expect(report(other, "trireme.dev/replacement-report")).not.toThrow();
-    expect(report(node, "trireme.dev/replacement-report")).toThrow("can only");
-    expect(report(other, "trireme.dev/replacement-report", [])).toThrow("can only");
-    expect(report(other, "backup.trireme.dev/snapshots")).toThrow("can only");
+    const moving = { status: { data: { operation: { phase: "Preparing", node: "n2", from: "n1" } } } };
+    const whileMoving = (user: typeof node, next: KubeObject) => () =>
+      restrictNode(user, PERSISTENTVOLUMES as Resource, { ...next, ...moving }, { ...volume([ours]), ...moving });
+    const report = (user: typeof node, key: string) => whileMoving(user, volume([ours], {}, { [key]: "{}" }));
+    expect(whileMoving(other, volume([ours]))).not.toThrow();
+    expect(whileMoving(other, volume([]))).toThrow("can only");
 
     // Spelled out, so that an edit of the table alone cannot give nodes a new right.
     const reported = new Set([
       ...["used-bytes", "has-data", "discarded"].map((name) => `trireme.dev/${name}`),
-      ...["snapshots", "problem", "fresh-copy"].map((name) => `backup.trireme.dev/${name}`),
+      "backup.trireme.dev/problem",
     ]);
     for (const { key } of OWN_KEYS) {
       if (reported.has(key)) expect(report(node, key), key).not.toThrow();
       else expect(report(node, key), key).toThrow("can only");
-      if (key !== "trireme.dev/replacement-report") expect(report(other, key), key).toThrow("can only");
+      expect(report(other, key), key).toThrow("can only");
     }
   });
 

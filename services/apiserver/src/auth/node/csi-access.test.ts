@@ -1,13 +1,5 @@
 /** Goal: a node has the rights that its own CSI volumes need, and no more. */
-import {
-  CSINODES,
-  type KubeObject,
-  NODES,
-  PERSISTENTVOLUMECLAIMS,
-  type Resource,
-  mayRebind,
-  rebindingCondition,
-} from "@trireme/api";
+import { CSINODES, type KubeObject, NODES, PERSISTENTVOLUMECLAIMS, type Resource, mayRebind } from "@trireme/api";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { ADMIN, type Fixture, callerNamed, startPipeline } from "../../../testing/fixture.ts";
 
@@ -79,17 +71,13 @@ it("a node reports only the expansion of its own claims", async () => {
 });
 
 it("a node neither reports a restore nor lets a claim change its volume", async () => {
-  const { message } = rebindingCondition("other", "fast");
-  const statusOf = (...types: string[]) => ({
-    conditions: types.map((type) => ({ type, status: "False", reason: "Switching", message })),
-  });
-  const report = (type: string) => patchStatus(caller("n1"), PERSISTENTVOLUMECLAIMS, { status: statusOf(type) });
-  for (const type of ["Replaced", "Rebinding", "BackedUp"])
-    await expect(report(type)).rejects.toThrow("only report the expansion");
-  await report("NodeResizeError");
-  expect(
-    ["Rebinding", "NodeResizeError"].map((type) => mayRebind(statusOf("Replaced", type), "other", "fast")),
-  ).toEqual([true, false]);
+  const progress = { id: "r", phase: "Switching", volumeName: "other", storageClassName: "fast" } as const;
+  expect(mayRebind({ data: { progress } }, "other", "fast")).toBe(true);
+  const report = (status: object) => patchStatus(caller("n1"), PERSISTENTVOLUMECLAIMS, { status });
+  const condition = (type: string) => ({ conditions: [{ type, status: "False" }] });
+  for (const status of [{ data: { progress } }, { data: { snapshots: [{ id: "s", at: 0 }] } }, condition("Other")])
+    await expect(report(status)).rejects.toThrow("only report the expansion");
+  await report(condition("NodeResizeError"));
 });
 
 it("a node cannot declare a volume attached", async () => {

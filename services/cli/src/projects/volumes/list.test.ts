@@ -7,16 +7,18 @@ it("volumes are listed with their node and last backup", () => {
     spec: {},
     status: { phase },
   });
+  const snapshots: readonly object[] = [
+    { id: "b2", at: Date.parse("2026-12-02T02:00:00Z") },
+    { id: "a1", at: Date.parse("2026-12-01T02:00:00Z") },
+  ];
   const volume = {
     metadata: {
       name: "pvc-1",
       labels: { "kubernetes.io/hostname": "node1" },
-      annotations: {
-        "trireme.dev/used-bytes": "2097152",
-        "backup.trireme.dev/snapshots": "b2@2026-12-02T02:00:00Z,a1@2026-12-01T02:00:00Z",
-      },
+      annotations: { "trireme.dev/used-bytes": "2097152" },
     },
     spec: { capacity: { storage: "1Gi" } },
+    status: { data: { copies: { snapshots } } },
   };
   const listed = [
     { claim: claim("data", "Bound"), volume },

@@ -13,19 +13,21 @@ class World {
   backups: ProjectBackup[] = [];
   others: ProjectBackup[] = [];
   ready = ["n1", "n2"];
-  lists: Record<string, string> = {};
+  lists: Record<string, x.VolumeSnapshot[]> = {};
   changes: Partial<Observed> = {};
   now = 1000;
   private revision = 0;
 
   get observed(): Observed {
     const members = Object.entries({ rows: "n1", files: "n2" }).map(([name, node]) => {
-      const message = this.lists[name];
-      const annotations = message === undefined ? {} : { [x.SNAPSHOTS]: message };
-      const conditions = [{ type: x.BACKED_UP_CONDITION, status: "True", message: message ?? "" }];
-      const metadata = { name, annotations, labels: { [HOSTNAME_LABEL]: node }, creationTimestamp: formatTime(0) };
-      const volume = { metadata, spec: { claimRef: { namespace: "shop", name } } };
-      return { claim: { metadata, spec: {}, status: { conditions } }, volume };
+      const snapshots = this.lists[name];
+      const metadata = { name, labels: { [HOSTNAME_LABEL]: node }, creationTimestamp: formatTime(0) };
+      const volume = {
+        metadata,
+        spec: { claimRef: { namespace: "shop", name } },
+        status: { data: { copies: { snapshots } } },
+      };
+      return { claim: { metadata, spec: {}, status: { data: { snapshots } } }, volume };
     });
     return {
       ...{ backups: this.backups, members, now: this.now, project: undefined, isRestoring: false },
@@ -71,7 +73,8 @@ class World {
     for (const volume of this.status.volumes!.filter(({ node }) => nodes.includes(node!))) {
       const { name } = volume;
       Object.assign(volume, name in failures ? { message: failures[name] } : { snapshot: "s" });
-      if (volume.snapshot) this.lists[name] = `s@${this.status.time},${this.lists[name] ?? ""}`;
+      if (volume.snapshot)
+        this.lists[name] = [{ id: "s", at: Date.parse(this.status.time!) }, ...(this.lists[name] ?? [])];
     }
     return this.report("Finished", ...nodes);
   }
@@ -136,7 +139,7 @@ describe("a backup", () => {
   it("waits a minute for the end of a replacement, and then omits that volume", () => {
     const world = new World();
     const { members } = world.observed;
-    members[0]!.volume.metadata.annotations![x.VOLUME_REPLACEMENT] = JSON.stringify({ id: "r", phase: "Switching" });
+    members[0]!.volume.status!.data!.operation = { id: "r", phase: "Switching" } as x.Replacement;
     world.changes = { members };
     expect(world.request().status).toEqual({});
     world.now += 60_000;
@@ -165,9 +168,9 @@ describe("the schedule", () => {
   });
 
   it.each([
-    ["was held by a removed node", ""],
-    ["is on the volume's own node", `s@${formatTime(HOUR)}@@n1`],
-    ["is dated by a wrong clock", `s@${formatTime(900 * HOUR)}`],
+    ["was held by a removed node", []],
+    ["is on the volume's own node", [{ id: "s", at: HOUR, holder: "n1" }]],
+    ["is dated by a wrong clock", [{ id: "s", at: 900 * HOUR }]],
   ])("is due if the only copy %s", (_, list) => {
     const world = Object.assign(saved(), { now: 1.5 * HOUR });
     world.lists["rows"] = list;
@@ -199,7 +202,7 @@ describe("the schedule", () => {
   it("deletes a backup once a volume no longer lists its instant", () => {
     const world = saved();
     expect(expiredBackups(world.observed)).toEqual([]);
-    world.lists["files"] = "";
+    world.lists["files"] = [];
     expect(expiredBackups(world.observed)).toEqual(world.backups);
   });
 });

@@ -1,8 +1,18 @@
-import { HOSTNAME_LABEL, type Node, type PersistentVolume, type PersistentVolumeClaim, type Pod } from "@trireme/api";
+import {
+  HOSTNAME_LABEL,
+  type Node,
+  type PersistentVolume,
+  type PersistentVolumeClaim,
+  type Pod,
+  type VolumeCopies,
+  type VolumeData,
+} from "@trireme/api";
 import * as x from "@trireme/contracts";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { affinityTo, withAnnotations } from "./claim-decision.ts";
+import { updatedClaim, withRequest } from "../../../testing/claims.ts";
+import { affinityTo } from "../epoch/raise.ts";
+import { withAnnotations } from "./claim-decision.ts";
 import { decideClaim } from "./decide-claim.ts";
 
 type Changes = Record<string, string | undefined>;
@@ -36,15 +46,24 @@ class World {
     }
   }
 
-  annotate(claim: Changes, volume: Changes = {}, name = "a"): this {
+  annotate(claim: Changes, name = "a"): this {
     this.claims[name] = withAnnotations(this.claims[name]!, claim);
-    this.volumes[name] = withAnnotations(this.volumes[name]!, volume);
     return this;
   }
 
   request(request: Partial<x.ReplaceRequest>, name = "a"): this {
-    const text = JSON.stringify({ id: "r", source: "snapshot", others: ["a", "b"], ...request });
-    return this.annotate({ [x.REPLACE_REQUEST]: text }, {}, name);
+    this.claims[name] = withRequest(this.claims[name]!, {
+      id: "r",
+      source: "snapshot",
+      others: ["a", "b"],
+      ...request,
+    });
+    return this;
+  }
+
+  withCopies(copies: VolumeCopies, name = "a"): this {
+    this.volumes[name] = x.withCopies(this.volumes[name]!, copies);
+    return this;
   }
 
   asFolder(name: string): this {
@@ -72,8 +91,8 @@ class World {
       now: this.now,
     });
     for (const action of actions) {
-      if (action.type === "writeClaim") this.claims[name] = action.claim;
-      if (action.type === "writeVolume") this.volumes[action.volume.metadata.name] = action.volume;
+      if (action.type === "writeClaim") this.claims[name] = updatedClaim(this.claims[name]!, action.claim);
+      if ("volume" in action) this.volumes[action.volume.metadata.name] = action.volume;
       if (action.type === "stopPod" && (action.isForced || !this.ignoresDeletions)) this.pods = [];
     }
     if (status) this.claims[name] = { ...this.claims[name]!, status };
@@ -83,7 +102,8 @@ class World {
     const volume = this.volumes[name]!;
     if (!this.nodes.has(x.actingNode(volume) ?? "") || x.phaseReportOf(volume)) return this;
     const { id, phase } = x.replacementOf(volume)!;
-    return this.annotate({}, { [x.REPLACEMENT_REPORT]: JSON.stringify({ id, phase, ...result }) }, name);
+    this.volumes[name] = x.withRecord(volume, { report: { id, phase, ...result } });
+    return this;
   }
 
   /** Runs the controller and the agents until both volumes are in a phase, or nothing is left to do. */
@@ -107,7 +127,9 @@ class World {
 
   outcome(id = "r", name = "a"): string {
     expect(x.replaceRequestOf(this.claims[name]!)).toBeUndefined();
-    return Object.values(x.progressOf(this.claims[name]!, id) ?? {}).join(" ");
+    return Object.values(x.progressOf(this.claims[name]!, id) ?? {})
+      .join(" ")
+      .trim();
   }
 }
 
@@ -125,8 +147,11 @@ it("does not move a volume away from another project that mounts it", () => {
 });
 
 it("shows the snapshots on the claim, without those that only a removed node held", () => {
-  const listed = "a@1970-01-01T00:00:03Z@5@n2,b@1970-01-01T00:00:02Z@5";
-  const world = new World().annotate({}, { [x.SNAPSHOTS]: listed }).run();
+  const snapshots = [
+    { id: "a", at: 3000, bytes: 5, holder: "n2" },
+    { id: "b", at: 2000, bytes: 5 },
+  ];
+  const world = new World().withCopies({ snapshots }).run();
   expect(x.snapshotsOfClaim(world.claims["a"]!).map(({ id }) => id)).toEqual(["a", "b"]);
   world.nodes.delete("n2");
   expect(x.snapshotsOfClaim(world.run().claims["a"]!)).toEqual([{ id: "b", at: 2000, bytes: 5 }]);
@@ -147,7 +172,7 @@ describe("a replacement", () => {
   it("does not switch before its pods are gone", () => {
     const world = Object.assign(new World(), { ignoresDeletions: true }).request({}).run();
     expect([...world.phases, ...world.paths]).toEqual(["Stopping", "Stopping", "blocked", "blocked"]);
-    expect(world.annotate({ [x.REPLACE_REQUEST]: undefined }).run().paths).toEqual(AT_HOME);
+    expect(world.request(x.NO_REQUEST).run().paths).toEqual(AT_HOME);
     expect(world.outcome()).toBe("Failed the request was withdrawn");
   });
 
@@ -199,7 +224,7 @@ describe("a replacement", () => {
     world.request({ id: "fails", node: "n2" }).run("Confirming").report({ hasFailed: true });
     expect(world.run().pods).toHaveLength(1);
     expect([world.request({ node: "n2" }).run().paths, world.pods]).toEqual([MOVED, []]);
-    expect(x.replacementOf(world.volumes["b"]!)?.movedAt).toBe(0);
+    expect(x.recordOf(world.volumes["b"]!).ended).toEqual([{ epoch: 0, home: "n1", outcome: "Abandoned", at: 0 }]);
   });
 
   it.each([
@@ -212,11 +237,6 @@ describe("a replacement", () => {
       .report({ hasFailed: true, reason: reason as never })
       .run();
     expect(x.progressOf(world.claims["a"]!, "r")?.reason).toBe(shown);
-  });
-
-  it("ends after a malformed report", () => {
-    const report = { hasFailed: true, message: { toString: 1 } as never };
-    expect(new World().request({}).run("Checking").report(report).run().outcome()).toBe("Failed malformed report");
   });
 
   it("takes a folder of a machine to another node only after a loss, and not to its old path", () => {
@@ -268,10 +288,6 @@ describe("a replacement", () => {
     expect(world.pods).toHaveLength(1);
   });
 
-  it.each([{ id: "../b" }, { ref: "../b/r" }])("is dropped if its names are paths: %j", (request) => {
-    expect(new World().request(request).run().phases).toEqual([undefined, undefined]);
-  });
-
   it("does not mix with another one, in any order of the steps", () => {
     const step = fc.tuple(fc.constantFrom("a", "b"), fc.boolean());
     fc.assert(
@@ -290,18 +306,42 @@ describe("a replacement", () => {
   });
 });
 
+describe("after a restore of the cluster's state", () => {
+  function checking(check: VolumeData["check"]): World {
+    const world = new World();
+    for (const [name, volume] of Object.entries(world.volumes)) {
+      volume.metadata.resourceVersion = "2";
+      world.volumes[name] = x.withRecord(volume, { check });
+    }
+    return world.run();
+  }
+
+  it("a volume whose folder may be outdated does not move", () => {
+    const world = checking({ phase: "Waiting", waitingFor: ["n3"] });
+    expect(world.request(MOVE).run().outcome()).toContain("Failed volume a cannot move");
+  });
+
+  it("a conflict stops the pods, and a move to the newer folder chooses it without a copy", () => {
+    const world = checking({ phase: "Conflict", newer: [{ node: "n2", epoch: 3 }] });
+    expect([world.pods, world.paths]).toEqual([[], ["blocked", "blocked"]]);
+    expect(world.request(MOVE).run().outcome()).toMatch(/^Done/);
+    expect([world.paths, world.phases]).toEqual([MOVED, [undefined, undefined]]);
+    expect(Object.values(world.volumes).map(x.epochOf)).toEqual([4, 4]);
+  });
+});
+
 describe("a failover", () => {
   const FAILOVER = { ref: "0a", node: "n2", isFailover: true };
-  const recordOf = (name: string, more = {}): Changes => {
+  const copiesOf = (name: string, more = {}): VolumeCopies => {
     const copy = { id: `0${name}`, at: 1000, bytes: 1, holder: "n2" };
-    return { [x.FRESH_COPY]: JSON.stringify({ copy, fenceMs: 120_000, revision: 1, ...more }) };
+    return { fresh: { copy, fenceMs: 120_000, revision: 1, ...more } };
   };
   function afterLoss(): World {
     const world = new World();
     for (const name of ["a", "b"]) {
       const { metadata, spec } = world.volumes[name]!;
       world.volumes[name] = { metadata: { ...metadata, resourceVersion: "2" }, spec, status: { phase: "Bound" } };
-      world.annotate({ [x.MAX_LOSS]: "2m" }, recordOf(name), name);
+      world.annotate({ [x.MAX_LOSS]: "2m" }, name).withCopies(copiesOf(name), name);
     }
     world.nodes.delete("n1");
     return world.run();
@@ -310,9 +350,10 @@ describe("a failover", () => {
   it("switches to the copies, records what is left behind, and drops the guarantee", () => {
     const world = afterLoss().request(FAILOVER).run();
     expect(world.paths).toEqual(MOVED);
-    expect(x.replacementOf(world.volumes["b"]!)).toMatchObject({
-      snapshots: [{ id: "0a" }, { id: "0b" }],
-      lost: [{ node: "n1", from: 1000, to: 121_000 }],
+    expect(x.recordOf(world.volumes["b"]!)).toMatchObject({
+      epoch: 1,
+      operation: { snapshots: [{ id: "0a" }, { id: "0b" }] },
+      ended: [{ home: "n1", outcome: "Abandoned", lost: { from: 1000, to: 121_000 } }],
     });
     expect(Object.values(world.volumes).map(x.copyRecordOf)).toEqual([{}, {}]);
   });
@@ -327,13 +368,19 @@ describe("a failover", () => {
     ["the node has withdrawn its guarantee", { fenceMs: undefined }, "2"],
     ["the record is from before a restore of the cluster", {}, "2000000000"],
   ])("discards nothing if %s, unless a user names the copy", (_, more, resourceVersion) => {
-    const world = afterLoss().annotate({}, recordOf("b", more), "b");
+    const world = afterLoss().withCopies(copiesOf("b", more), "b");
     world.volumes["b"] = { ...world.volumes["b"]!, metadata: { ...world.volumes["b"]!.metadata, resourceVersion } };
     expect([world.request(FAILOVER).run().outcome(), world.paths]).toEqual([
       expect.stringContaining("max_loss"),
       AT_HOME,
     ]);
     expect(world.request({ ...FAILOVER, id: "s", isFailover: false }).run().paths).toEqual(MOVED);
+  });
+
+  it("discards nothing while the epoch is being checked", () => {
+    const world = afterLoss();
+    world.volumes["b"] = x.withRecord(world.volumes["b"]!, { check: { phase: "Waiting" } });
+    expect(world.request(FAILOVER).run().outcome()).toContain("max_loss");
   });
 
   it("cannot undo a restore in place", () => {

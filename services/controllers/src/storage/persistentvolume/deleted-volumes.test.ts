@@ -7,13 +7,7 @@ import {
   type StorageClass,
   formatTime,
 } from "@trireme/api";
-import {
-  RESTORED_FROM,
-  REPLACE_REQUEST,
-  VOLUME_DISCARDED,
-  VOLUME_NAMESPACE,
-  VOLUME_RELEASED_AT,
-} from "@trireme/contracts";
+import { RESTORED_FROM, VOLUME_DISCARDED, VOLUME_NAMESPACE, VOLUME_RELEASED_AT } from "@trireme/contracts";
 import { describe, expect, it } from "vitest";
 import { decideClaim } from "./decide-claim.ts";
 import { type VolumeObserved, decideVolume } from "./decide-volume.ts";
@@ -153,9 +147,8 @@ describe("a new claim", () => {
   });
 
   it("can move a volume that it got back, but cannot forge that", () => {
-    const request = JSON.stringify({ id: "a", source: "snapshot", node: "n1" });
-    const requests = { "pv.kubernetes.io/bind-completed": "yes", [REPLACE_REQUEST]: request };
-    const moving = claim({ ...restored, ...requests }, {}, { volumeName: NAME });
+    const replace = { id: "a", source: "snapshot", node: "n1" } as const;
+    const moving = claim({ ...restored, "pv.kubernetes.io/bind-completed": "yes" }, {}, { volumeName: NAME, replace });
     expect(types(moving, SHOP, [])).toEqual([]);
     const status = { phase: "Bound", capacity: { storage: "1Gi" } };
     expect(decide({ ...moving, status }, SHOP, []).actions).toMatchObject([{ volume: { metadata: { name: NAME } } }]);

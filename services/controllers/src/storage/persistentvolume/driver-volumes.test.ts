@@ -6,12 +6,12 @@ import {
   type PersistentVolume,
   type PersistentVolumeClaim,
   type Pod,
-  VOLUME_REPLACEMENT,
   mayRebind,
 } from "@trireme/api";
 import * as x from "@trireme/contracts";
 import { claimNamesOf } from "@trireme/scheduling";
 import { describe, expect, it } from "vitest";
+import { updatedClaim, withRequest } from "../../../testing/claims.ts";
 import { type ClaimAction, PROVISIONED_BY, withAnnotations } from "./claim-decision.ts";
 import { decideClaim } from "./decide-claim.ts";
 import { decideVolume } from "./decide-volume.ts";
@@ -24,6 +24,7 @@ const classes = [
 ];
 const claimRef = { name: "db", namespace: "ns", uid: "c" };
 const MOVE = { source: "class", ref: "local" } as const;
+const ON_N1 = { id: "r", node: "n1", since: 0, revision: 0 };
 
 function claimOf(metadata: object, storage = "1Gi"): PersistentVolumeClaim {
   const spec = { storageClassName: "cloud", resources: { requests: { storage } } };
@@ -49,8 +50,9 @@ class World {
   constructor(source: object = { csi: { driver: "d", volumeHandle: "h" } }, project = "ns") {
     const spec = { claimRef, storageClassName: "cloud", capacity: { storage: "10Gi" }, ...source };
     this.volumes.set("disk", {
-      metadata: { name: "disk", annotations: { [PROVISIONED_BY]: "d", [x.SNAPSHOTS]: "s@1970-01-01T00:00:01Z" } },
+      metadata: { name: "disk", annotations: { [PROVISIONED_BY]: "d" } },
       spec: { ...spec, persistentVolumeReclaimPolicy: "Delete" },
+      status: { data: { copies: { snapshots: [{ id: "s", at: 1000 }] } } },
     });
     this.claims.set("db", claimOf({ labels: { [x.PART_OF_LABEL]: project } }));
     this.run();
@@ -68,13 +70,14 @@ class World {
     return Object.values(x.progressOf(this.claim, "r") ?? {}).join(" ");
   }
 
-  annotate(key: string, value?: string): this {
+  annotate(key: string, value: string): this {
     this.claims.set("db", withAnnotations(this.claim, { [key]: value }));
     return this;
   }
 
   request(request: Partial<x.ReplaceRequest> = {}): this {
-    return this.annotate(x.REPLACE_REQUEST, JSON.stringify({ id: "r", source: "snapshot", ...request }));
+    this.claims.set("db", withRequest(this.claim, { id: "r", source: "snapshot", ...request }));
+    return this;
   }
 
   run(rounds = 40, until = "never"): this {
@@ -123,7 +126,7 @@ class World {
       expect((spec.volumeName ?? volumeName) === volumeName || mayRebind(status, volumeName, storageClassName)).toBe(
         true,
       );
-      this.claims.set(name, action.claim);
+      this.claims.set(name, updatedClaim(this.claims.get(name)!, action.claim));
     }
     if (action.type !== "create") return;
     const object = { ...action.object, metadata: { ...action.object.metadata, uid: "new" } };
@@ -144,9 +147,10 @@ class World {
       kept: () => [],
     };
     const { action, status } = decideVolume({ volume, claim, namespace, hasNode: true, retention });
-    const next = { ...(action && "volume" in action ? action.volume : volume), ...(status && { status }) };
-    const report = x.actingNode(next) && JSON.stringify(x.replacementOf(next));
-    this.volumes.set(volume.metadata.name, withAnnotations(next, { [x.REPLACEMENT_REPORT]: report }));
+    const written = action && "volume" in action ? action.volume : volume;
+    const next = { ...written, status: { ...written.status, ...status } };
+    const report = x.actingNode(next) ? x.replacementOf(next) : undefined;
+    this.volumes.set(volume.metadata.name, x.withRecord(next, { report }));
     if (action?.type === "delete") this.volumes.delete(volume.metadata.name);
   }
 }
@@ -180,13 +184,12 @@ describe("a restore", () => {
   ])("of a folder: its pod with a %s share stays on the lost node: %s", (mode, stays) => {
     const world = new World({ nfs: { server: "nas", path: "/a" }, accessModes: [mode] });
     const folder = { ...claimRef, name: "folder", uid: "f" };
-    const annotations = {
-      [VOLUME_REPLACEMENT]: JSON.stringify({ source: "snapshot", phase: "Done", node: "n1", volumes: ["folder"] }),
-    };
+    const operation: x.Replacement = { ...ON_N1, source: "snapshot", phase: "Done", volumes: ["folder"] };
     world.claims.set("folder", claimOf(folder));
     world.volumes.set("folder", {
-      metadata: { name: "folder", annotations, labels: { [HOSTNAME_LABEL]: "n1" } },
+      metadata: { name: "folder", labels: { [HOSTNAME_LABEL]: "n1" } },
       spec: { claimRef: folder, capacity: { storage: "1Gi" }, local: { path: "/l/f" }, nodeAffinity: {} },
+      status: { data: { operation } },
     });
     const { metadata, spec } = world.pods.get("app")!;
     Object.assign(metadata, { namespace: "ns", deletionTimestamp: "now", deletionGracePeriodSeconds: 30 });
@@ -227,7 +230,7 @@ describe("a move to another class", () => {
 
   it("leaves one usable volume, in whichever step it is withdrawn", () => {
     for (let rounds = 0; rounds < 25; rounds++) {
-      const world = new World().request(MOVE).run(rounds).annotate(x.REPLACE_REQUEST).run();
+      const world = new World().request(MOVE).run(rounds).request(x.NO_REQUEST).run();
       const bound = [...world.volumes.values()].filter(({ spec }) => spec.claimRef?.uid === "c");
       expect(bound.map((one) => [one.metadata.name, x.mayBackUp(one)])).toEqual([[world.claim.spec.volumeName, true]]);
       expect([world.claims.size, world.pods.has("tri-mount-c"), x.isDiscarded(world.disk)]).toEqual([1, false, false]);
@@ -257,16 +260,14 @@ describe("a move to another class", () => {
 
   it("does not mount its target again during the switch, which waits for that pod", () => {
     const { claim, disk } = new World();
-    const inPhase = (phase: string): PersistentVolume =>
-      withAnnotations(disk, {
-        [VOLUME_REPLACEMENT]: JSON.stringify({ ...MOVE, phase, node: "n1", volumes: ["old", "disk"] }),
-      });
+    const inPhase = (phase: x.ReplacementPhase): PersistentVolume =>
+      x.withRecord(disk, { operation: { ...MOVE, ...ON_N1, phase, volumes: ["old", "disk"] } });
     const node = (): Node => ({
       metadata: { name: "n1" },
       status: { conditions: [{ type: "Ready", status: "True" }] },
     });
-    const counts = ["Confirming", "Switching"].map((phase) => {
-      const old = { metadata: { ...inPhase(phase).metadata, name: "old" }, spec: {} };
+    const counts = (["Confirming", "Switching"] as const).map((phase) => {
+      const old = { ...inPhase(phase), metadata: { ...disk.metadata, name: "old" }, spec: {} };
       return decideMountPod({ claim, classes, node, pods: [], volumes: [old, inPhase("Confirming")] }).length;
     });
     expect(counts).toEqual([1, 0]);

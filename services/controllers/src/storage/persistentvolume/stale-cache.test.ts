@@ -1,12 +1,5 @@
 /** Goal: no volume is released because a cache lags behind the API. */
-import {
-  type KubeObject,
-  PERSISTENTVOLUMECLAIMS,
-  PERSISTENTVOLUMES,
-  PODS,
-  type Resource,
-  VOLUME_REPLACEMENT,
-} from "@trireme/api";
+import { type KubeObject, PERSISTENTVOLUMECLAIMS, PERSISTENTVOLUMES, PODS, type Resource } from "@trireme/api";
 import { LOCAL_PATH_PROVISIONER, VOLUME_NAMESPACE } from "@trireme/contracts";
 import { describe, expect, it } from "vitest";
 import { FakeCluster } from "../../../testing/fake-api.ts";
@@ -66,9 +59,9 @@ it("releases a volume to its provisioner only once the live claim is gone", asyn
 
 it("does not take the target of a move from a claim that has switched to it", async () => {
   const { cluster, volumes, put } = world();
-  const move = JSON.stringify({ id: "r", source: "class", phase: "Done", node: "n1", volumes: ["pv"] });
-  const metadata = { name: "pv", annotations: { [VOLUME_REPLACEMENT]: move } };
-  put(PERSISTENTVOLUMES, { metadata, spec: { claimRef: CLAIM, csi: { driver: "d", volumeHandle: "h" } } });
+  const operation = { id: "r", source: "class", phase: "Done", node: "n1", volumes: ["pv"] };
+  const spec = { claimRef: CLAIM, csi: { driver: "d", volumeHandle: "h" } };
+  put(PERSISTENTVOLUMES, { metadata: { name: "pv" }, spec, status: { data: { operation } } });
   put(PERSISTENTVOLUMECLAIMS, { metadata: CLAIM, spec: { volumeName: "old" } });
   cluster.deliver();
   put(PERSISTENTVOLUMECLAIMS, { metadata: CLAIM, spec: { volumeName: "pv" } });

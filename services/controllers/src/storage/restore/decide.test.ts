@@ -15,7 +15,8 @@ import {
 import * as x from "@trireme/contracts";
 import fc from "fast-check";
 import { expect, it } from "vitest";
-import { affinityTo, withAnnotations } from "../persistentvolume/claim-decision.ts";
+import { updatedClaim, withRequest } from "../../../testing/claims.ts";
+import { affinityTo } from "../epoch/raise.ts";
 import { decideClaim } from "../persistentvolume/decide-claim.ts";
 import { decideParts, decideRestore } from "./decide.ts";
 import { sortRequests } from "./requests.ts";
@@ -23,8 +24,8 @@ import type { Observed } from "./start.ts";
 
 const HOMES = { db: "n1", uploads: "n2" };
 const NAMES = ["db", "uploads"] as const;
-const listed = (name: string, ...seconds: number[]): string =>
-  x.formatSnapshots(seconds.map((second) => ({ id: `${name}${second}`, at: second * 1000 })));
+const listed = (name: string, ...seconds: number[]): x.VolumeSnapshot[] =>
+  seconds.map((second) => ({ id: `${name}${second}`, at: second * 1000 }));
 
 function nodeNamed(name: string): Node {
   const annotations = { [x.LOCAL_PATH_ROOT]: `/${name}` };
@@ -49,10 +50,7 @@ class World {
     const ownerReferences = [{ apiVersion: "apps/v1", kind: "StatefulSet", name: "s", uid: "s", controller: true }];
     for (const name of NAMES) {
       const [claimRef, nodeName] = [{ name, namespace: "ns", uid: name }, HOMES[name]];
-      const annotations = {
-        "pv.kubernetes.io/provisioned-by": x.LOCAL_PATH_PROVISIONER,
-        [x.SNAPSHOTS]: listed(name, ...lists[name]),
-      };
+      const annotations = { "pv.kubernetes.io/provisioned-by": x.LOCAL_PATH_PROVISIONER };
       this.pods[name] = [{ metadata: { name, ownerReferences }, spec: { nodeName, containers: [] } }];
       this.claims[name] = {
         metadata: { ...claimRef, annotations: { "pv.kubernetes.io/bind-completed": "yes" } },
@@ -61,6 +59,7 @@ class World {
       this.volumes[name] = {
         metadata: { name, annotations, labels: { [HOSTNAME_LABEL]: nodeName } },
         spec: { claimRef, local: { path: `/${name}` }, nodeAffinity: affinityTo(nodeNamed(nodeName)) },
+        status: { data: { copies: { snapshots: listed(name, ...lists[name]) } } },
       };
       this.bind(name);
     }
@@ -90,9 +89,7 @@ class World {
     if (JSON.stringify(next) !== JSON.stringify(restores)) this.restores = next;
     else if (change) {
       const { claim, request } = change;
-      this.claims[claim.metadata.name] = withAnnotations(claim, {
-        [x.REPLACE_REQUEST]: request && JSON.stringify(request),
-      });
+      this.claims[claim.metadata.name] = withRequest(claim, request);
     }
   }
 
@@ -102,8 +99,8 @@ class World {
     const volumes = Object.values(this.volumes);
     const { actions, status } = decideClaim({ ...sibling(name), sibling, node, volumes, classes: [], now: this.now });
     for (const action of actions) {
-      if (action.type === "writeClaim") this.claims[name] = action.claim;
-      if (action.type === "writeVolume") this.volumes[action.volume.metadata.name] = action.volume;
+      if (action.type === "writeClaim") this.claims[name] = updatedClaim(this.claims[name]!, action.claim);
+      if ("volume" in action) this.volumes[action.volume.metadata.name] = action.volume;
       if (action.type === "stopPod") this.pods[action.pod.metadata.name] = [];
     }
     if (status) this.claims[name] = { ...this.claims[name]!, status };
@@ -121,8 +118,8 @@ class World {
     const hasFailed = this.fault === `${name} ${phase}`;
     if (phase === "Switching" && !hasFailed)
       for (const one of volumes) this.data[one] = source === "kept" ? `before ${ref}` : `${snapshots![0]!.at / 1000}`;
-    const report = JSON.stringify({ id, phase, snapshots, hasFailed, message: hasFailed ? "no room" : "restored" });
-    this.volumes[name] = withAnnotations(volume, { [x.REPLACEMENT_REPORT]: report });
+    const report = { id, phase, snapshots, hasFailed, message: hasFailed ? "no room" : "restored" };
+    this.volumes[name] = x.withRecord(volume, { report });
   }
 
   run(until = (): boolean => false): this {
@@ -217,7 +214,7 @@ it.each<[string, ConstructorParameters<typeof World>[0], ProjectRestoreSpec, str
 it("fails if the nodes find newest snapshots of different instants", () => {
   const world = new World().request();
   world.coordinate();
-  world.volumes["db"] = withAnnotations(world.volumes["db"]!, { [x.SNAPSHOTS]: listed("db", 3, 2) });
+  world.volumes["db"] = x.withCopies(world.volumes["db"]!, { snapshots: listed("db", 3, 2) });
   expect([world.run().outcome, world.usable]).toEqual(["NoCommonSnapshot", ["live", "live"]]);
 });
 

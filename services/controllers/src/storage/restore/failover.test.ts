@@ -5,12 +5,11 @@ import {
   PERSISTENTVOLUMECLAIMS,
   PERSISTENTVOLUMES,
   PODS,
-  REPLACE_REQUEST,
+  type PersistentVolumeClaim,
   type Resource,
-  VOLUME_REPLACEMENT,
 } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
-import { FRESH_COPY, LOCAL_PATH_PROVISIONER, MAX_LOSS, replaceRequestOf } from "@trireme/contracts";
+import { LOCAL_PATH_PROVISIONER, MAX_LOSS, replaceRequestOf } from "@trireme/contracts";
 import type { RecoveryFacts } from "@trireme/operations";
 import { BIND_COMPLETED } from "@trireme/scheduling";
 import { describe, expect, it } from "vitest";
@@ -22,22 +21,27 @@ const node = (name: string, status: string) => ({
   status: { conditions: [{ type: "Ready", status }], allocatable: { memory: "2Gi", pods: "10" } },
 });
 const fresh = (holder = "n2", fenceMs = 120_000) => ({
-  [MAX_LOSS]: "2m",
-  [FRESH_COPY]: JSON.stringify({ copy: { id: "0a", at: 0, bytes: 1, holder }, fenceMs, revision: 1 }),
+  annotations: { [MAX_LOSS]: "2m" },
+  data: { copies: { fresh: { copy: { id: "0a", at: 0, bytes: 1, holder }, fenceMs, revision: 1 } } },
 });
 
-const volume = (name: string, own: object) => ({
+interface VolumeParts {
+  readonly annotations?: object;
+  readonly data?: object;
+}
+
+const volume = (name: string, { annotations, data }: VolumeParts) => ({
   metadata: {
     ...{ name, resourceVersion: "2", labels: { [HOSTNAME_LABEL]: "n1" } },
-    annotations: { "pv.kubernetes.io/provisioned-by": LOCAL_PATH_PROVISIONER, ...own },
+    annotations: { "pv.kubernetes.io/provisioned-by": LOCAL_PATH_PROVISIONER, ...annotations },
   },
   spec: { claimRef: { namespace: "shop", name, uid: name }, local: {}, nodeAffinity: {} },
-  status: { phase: "Bound" },
+  status: { phase: "Bound", data },
 });
 
 /** Returns the volumes that continue after the loss of n1, where one pod mounts `a` and `b`. */
-function continuing(annotations: Record<string, object>): string[] {
-  const volumes = Object.entries(annotations).map(([name, own]) => volume(name, own));
+function continuing(parts: Record<string, VolumeParts>): string[] {
+  const volumes = Object.entries(parts).map(([name, own]) => volume(name, own));
   const mounts = ["a", "b"].map((name) => ({ name, persistentVolumeClaim: { claimName: name } }));
   const templates = [{ metadata: { namespace: "shop" }, spec: { volumes: mounts } }];
   const nodes = [node("n1", "Unknown"), node("n2", "True"), node("n3", "Unknown")];
@@ -51,10 +55,10 @@ it("continues the volumes of a pod together, and leaves all others", () => {
 });
 
 it.each([
-  ["without max_loss", { [FRESH_COPY]: fresh()[FRESH_COPY] }],
+  ["without max_loss", { data: fresh().data }],
   ["from before a shorter max_loss", fresh("n2", 300_000)],
   ["on a node that is down", fresh("n3")],
-  ["with a malformed record", { [MAX_LOSS]: "2m", [FRESH_COPY]: '{"copy":null,"fenceMs":1,"revision":1}' }],
+  ["if the record names none", { ...fresh(), data: { copies: { fresh: { fenceMs: 1, revision: 1 } } } }],
 ])("continues from no copy %s", (_, a) => expect(continuing({ a })).toEqual([]));
 
 it("continues the other volumes of a node if a claim is gone or rejects the request", async () => {
@@ -62,7 +66,10 @@ it("continues the other volumes of a node if a claim is gone or rejects the requ
   for (const one of [node("n1", "Unknown"), node("n2", "True")]) cluster.put(NODES as Resource, one);
   for (const name of ["gone", "a", "b"]) cluster.put(PERSISTENTVOLUMES as Resource, volume(name, fresh()));
   for (const name of ["a", "b"])
-    cluster.put(PERSISTENTVOLUMECLAIMS as Resource, { metadata: { name, namespace: "shop", uid: name } });
+    cluster.put(
+      PERSISTENTVOLUMECLAIMS as Resource,
+      { metadata: { name, namespace: "shop", uid: name }, spec: {} } as KubeObject,
+    );
   cluster.deliver();
   cluster.resultOf = () => (cluster.requests.length === 1 ? new TriremeError("Invalid", "too long") : "ok");
   await new FailoverController(cluster.context, () => 0).reconcile("n1");
@@ -74,21 +81,20 @@ describe("with room for one project on each of n2 and n3", () => {
   interface Project {
     readonly memory?: string;
     readonly home?: string;
-    /** Annotations. */
-    readonly onClaim?: object;
-    readonly onVolume?: object;
+    readonly replace?: object;
+    readonly onVolume?: VolumeParts;
   }
 
   function addProject(cluster: FakeCluster, name: string, project: Project): void {
-    const { memory = "1500Mi", home = "n1", onClaim = {}, onVolume = fresh() } = project;
+    const { memory = "1500Mi", home = "n1", replace, onVolume = fresh() } = project;
     const metadata = { name, namespace: name, uid: name };
     const data = volume(name, onVolume);
     data.metadata.labels[HOSTNAME_LABEL] = home;
     data.spec.claimRef = metadata;
     cluster.put(PERSISTENTVOLUMES as Resource, data);
     cluster.put(PERSISTENTVOLUMECLAIMS, {
-      metadata: { ...metadata, annotations: { [BIND_COMPLETED]: "yes", ...onClaim } },
-      spec: { volumeName: name },
+      metadata: { ...metadata, annotations: { [BIND_COMPLETED]: "yes" } },
+      spec: { volumeName: name, replace },
       status: { phase: "Bound" },
     } as KubeObject);
     const containers = [{ name, resources: { requests: { memory } } }];
@@ -106,7 +112,9 @@ describe("with room for one project on each of n2 and n3", () => {
     projects.forEach((project, index) => addProject(cluster, `p${index}`, project));
     cluster.deliver();
     await new FailoverController(cluster.context, () => 0).reconcile("n1");
-    return cluster.list("persistentvolumeclaims").map((claim) => replaceRequestOf(claim)?.node);
+    return cluster
+      .list("persistentvolumeclaims")
+      .map((claim) => replaceRequestOf(claim as PersistentVolumeClaim)?.node);
   }
 
   it("places all projects together, and leaves those that do not fit", async () => {
@@ -119,8 +127,8 @@ describe("with room for one project on each of n2 and n3", () => {
 
   const toN2 = { id: "earlier", source: "snapshot", node: "n2" };
   it.each<[string, Project]>([
-    ["is requested", { onClaim: { [REPLACE_REQUEST]: JSON.stringify(toN2) } }],
-    ["is switching", { onVolume: { [VOLUME_REPLACEMENT]: JSON.stringify({ ...toN2, phase: "Switching" }) } }],
+    ["is requested", { replace: toN2 }],
+    ["is switching", { onVolume: { data: { operation: { ...toN2, phase: "Switching" } } } }],
     ["is done, but its pod is not scheduled", { home: "n2" }],
   ])("leaves room for an earlier failover that %s", async (_, earlier) => {
     expect((await targets(earlier, {}, {})).slice(1)).toEqual(["n3", undefined]);

@@ -18,13 +18,13 @@ import {
 import {
   COPY_MARK,
   READ_ONLY_FOLDER,
-  REPLACE_FAILED_CONDITION,
   RESTORE_SOURCE,
-  SNAPSHOTS,
   USED_BYTES,
   VOLUME_ANNOTATIONS,
+  type VolumeSnapshot,
   copyMarkFor,
   verificationText,
+  withCopies,
 } from "@trireme/contracts";
 import { describe, expect, it } from "vitest";
 import { FakeCluster } from "../../../testing/fake-api.ts";
@@ -60,8 +60,13 @@ function bound(annotations: Record<string, string>, claim = {}, spec = {}): Boun
   return { claim: { metadata: { name: "c" }, spec: {}, ...claim }, volume };
 }
 
+function listing(snapshots: VolumeSnapshot[], annotations = {}): Bound {
+  const { claim, volume } = bound(annotations);
+  return { claim, volume: withCopies(volume!, { snapshots }) };
+}
+
 const saved = (...hours: number[]): Bound =>
-  bound({ [SNAPSHOTS]: hours.map((hour) => `s${hour}@${ago(hour * HOUR)}@100`).join() });
+  listing(hours.map((hour) => ({ id: `s${hour}`, at: NOW - hour * HOUR, bytes: 100 })));
 
 describe("the plan", () => {
   const nodes = [{ metadata: { name: "n1" }, status: { conditions: [{ type: "Ready", status: "True" }] } } as Node];
@@ -122,9 +127,9 @@ describe("the plan", () => {
   });
 
   it("verifies no empty backup", () => {
-    const empty = { [SNAPSHOTS]: `s@${ago(HOUR)}@0` };
-    expect(plan({ a: bound({ ...empty, [USED_BYTES]: "50000000" }) }, { verify: true })).toMatch(/^Failed: .*is empty/);
-    expect(plan({ a: bound(empty) }, { verify: true })).toMatch(/^Refused: .*no data/);
+    const empty = [{ id: "s", at: NOW - HOUR, bytes: 0 }];
+    expect(plan({ a: listing(empty, { [USED_BYTES]: "50000000" }) }, { verify: true })).toMatch(/^Failed: .*is empty/);
+    expect(plan({ a: listing(empty) }, { verify: true })).toMatch(/^Refused: .*no data/);
   });
 });
 
@@ -159,8 +164,8 @@ describe("the steps", () => {
   }
 
   it("releases only once each volume is filled and has lost its grant", () => {
-    const at = (annotations: Record<string, string>, reason?: string): string => {
-      const status = reason && { conditions: [{ type: "Replaced", reason, message: "copy: text" }] };
+    const at = (annotations: Record<string, string>, phase?: string): string => {
+      const status = phase && { data: { progress: { id: "copy", phase, message: "text" } } };
       return step(cloneOf({}, restoring), { claims: new Map([["a", bound(annotations, { status })]]) });
     };
     const granted = { [RESTORE_SOURCE]: "blog/a" };
@@ -215,11 +220,8 @@ describe("the steps", () => {
 
   it("fails a verification whose snapshot cannot be read, but not one whose holder is down", () => {
     const after = (reason: string): string => {
-      const conditions = [
-        { type: "Replaced", reason: "Failed", message: "copy: text" },
-        { type: REPLACE_FAILED_CONDITION, reason, message: "copy" },
-      ];
-      const claims = new Map([["a", bound({}, { status: { conditions } })]]);
+      const progress = { id: "copy", phase: "Failed", message: "text", reason };
+      const claims = new Map([["a", bound({}, { status: { data: { progress } } })]]);
       return step(cloneOf({ verify: true }, restoring), { claims });
     };
     expect(["ResticFailed", "HolderUnavailable"].map(after)).toEqual(["Failed", "Inconclusive"]);

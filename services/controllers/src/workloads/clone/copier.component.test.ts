@@ -15,7 +15,7 @@ import { CloneController } from "./controller.ts";
 import { Copier } from "./copier.ts";
 import { VerificationScheduler } from "./scheduler.ts";
 
-const { BACKUP_HOOKS, COPY_MARK, COPY_RESTORING, NAME_LABEL, REPLACE_REQUEST, RESTORE_SOURCE } = contracts;
+const { BACKUP_HOOKS, COPY_MARK, COPY_RESTORING, NAME_LABEL, RESTORE_SOURCE } = contracts;
 const RESTORED = { phase: "Starting", conditions: [{ type: "Restored", status: "True" }] };
 
 let cluster: FakeCluster;
@@ -99,10 +99,10 @@ it("isolates a copy before its claims, fills only an empty volume, and withdraws
   addVolume("copy");
   expect(await annotated()).toEqual([["patch PersistentVolume /copy-pv", { [RESTORE_SOURCE]: "blog/data" }]]);
   addVolume("copy", { [RESTORE_SOURCE]: "blog/data" });
-  const request = JSON.stringify({ id: "copy", source: "snapshot", ref: "s1", ifEmpty: true });
-  expect(await annotated()).toEqual([["patch PersistentVolumeClaim copy/data", { [REPLACE_REQUEST]: request }]]);
-  const conditions = [{ type: "Replaced", reason: "Done", message: "copy: done" }];
-  addVolume("copy", { [RESTORE_SOURCE]: "blog/data" }, { conditions });
+  const replace = { id: "copy", source: "snapshot", ref: "s1", ifEmpty: true };
+  expect(await step()).toEqual(["patch PersistentVolumeClaim copy/data"]);
+  expect(bodies[writes[0]!]).toHaveProperty("spec", { replace: contracts.replacing(api.ReplaceRequest, replace) });
+  addVolume("copy", { [RESTORE_SOURCE]: "blog/data" }, { data: { progress: { id: "copy", phase: "Done" } } });
   expect(await annotated()).toEqual([["patch PersistentVolume /copy-pv", { [RESTORE_SOURCE]: null }]]);
 });
 
@@ -265,11 +265,11 @@ describe("a verification", () => {
     };
     put(api.PROJECTS, "blog/blog", { spec: {} }, { creationTimestamp: "2026-01-01T00:00:00Z" });
     put(api.NODES, "n1", { status: { conditions: [{ type: "Ready", status: "True" }] } });
-    const annotations = { [contracts.SNAPSHOTS]: "s@2026-11-22T09:00:00Z@100" };
-    const volume = { spec: { claimRef: { namespace: "blog" } }, status: { phase: "Bound" } };
+    const copies = { snapshots: [{ id: "s", at: Date.parse("2026-11-22T09:00:00Z"), bytes: 100 }] };
+    const volume = { spec: { claimRef: { namespace: "blog" } }, status: { phase: "Bound", data: { copies } } };
     put(api.PERSISTENTVOLUMES, "pv", volume, {
       labels: { [api.HOSTNAME_LABEL]: "n1" },
-      annotations: { ...annotations, "pv.kubernetes.io/provisioned-by": contracts.LOCAL_PATH_PROVISIONER },
+      annotations: { "pv.kubernetes.io/provisioned-by": contracts.LOCAL_PATH_PROVISIONER },
     });
     const usage = { node: () => ({ disk: { usedBytes: 0, capacityBytes: 1000 } }) } as unknown as UsageCache;
     const scheduler = new VerificationScheduler(context, usage);

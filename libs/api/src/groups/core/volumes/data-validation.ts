@@ -28,7 +28,9 @@ function validateText(text: string | undefined, path: string, problems: Problems
 type Snapshot = Omit<ListedSnapshot, "at"> & { at?: number | undefined; draft?: string | undefined };
 
 function validateSnapshot(snapshot: Snapshot, path: string, problems: Problems): void {
-  if (snapshot.id?.length > MAX_ID_LENGTH) problems.tooLong(`${path}.id`, MAX_ID_LENGTH);
+  // The schema's required fields and choices are not enforced in a status.
+  if (!snapshot.id) problems.required(`${path}.id`);
+  else if (snapshot.id.length > MAX_ID_LENGTH) problems.tooLong(`${path}.id`, MAX_ID_LENGTH);
   for (const key of ["id", "draft", "holder"] as const) validateName(snapshot[key], `${path}.${key}`, problems);
   for (const key of ["at", "bytes"] as const) validateCount(snapshot[key], `${path}.${key}`, problems);
 }
@@ -49,9 +51,10 @@ export function validateVolumeData({ copies, report }: VolumeData, path: string,
   const { fresh, snapshots } = copies ?? {};
   validateSnapshots(snapshots, `${path}.copies.snapshots`, problems);
   if (fresh?.copy) validateSnapshot(fresh.copy, `${path}.copies.fresh.copy`, problems);
+  if (fresh?.copy && !fresh.copy.holder) problems.required(`${path}.copies.fresh.copy.holder`);
   validateCount(fresh?.fenceMs, `${path}.copies.fresh.fenceMs`, problems);
   validateText(fresh?.problem, `${path}.copies.fresh.problem`, problems);
   validateSnapshots(report?.snapshots, `${path}.report.snapshots`, problems);
-  for (const key of ["id", "message", "reason"] as const)
+  for (const key of ["id", "phase", "message", "reason"] as const)
     validateText(report?.[key], `${path}.report.${key}`, problems);
 }

@@ -12,7 +12,6 @@ import {
   defaultClassOf,
   tableFor,
 } from "../../../index.ts";
-import { rebindingCondition } from "./replacement.ts";
 
 function ready<T extends KubeObject>(resource: Resource<T>, body: object): T {
   const metadata = { name: "a", ...(resource.namespaced ? { namespace: "ns" } : {}) };
@@ -120,8 +119,8 @@ describe("a PersistentVolumeClaim", () => {
   });
 
   it("changes to another volume and class only as its stored status says", () => {
-    const problems = (reason: string, volumeName: string, storageClassName: string): number => {
-      const status = { conditions: [{ type: "Replaced", status: "False", reason }, rebindingCondition("w", "d")] };
+    const problems = (phase: string, volumeName: string, storageClassName: string): number => {
+      const status = { data: { progress: { id: "r", phase, volumeName: "w", storageClassName: "d" } } };
       const before = { ...claim({ volumeName: "v", storageClassName: "c" }), status };
       return updated(PERSISTENTVOLUMECLAIMS, before, claim({ volumeName, storageClassName })).length;
     };

@@ -1,0 +1,98 @@
+- file: services/node-agent/src/storage/replacement/settle.ts
+  destroys: the folders that no longer count, by setting them aside to expire
+  test: services/node-agent/src/storage/replacement/settle.component.test.ts
+  guards:
+    - it: that the volume has no record of
+      code: "permanentId({ from: 0, to: now })"
+      without: "STANDBY"
+    - it: is set aside if this node
+      code: "permanentId(change.lost ?? { to: now })"
+      without: "STANDBY"
+    - it: by a cache that is older than its stamp
+      code: "await folders.readVolume(name)"
+      without: "cached"
+    - it: serves the last leader's folder
+      code: "pods.list()).length > 0"
+      without: "pods.list()).length < 0"
+    - it: of a volume that is deleted
+      code: '&& volume.status?.phase === "Released"'
+      without: ""
+    - it: stays while it is being switched
+      code: '|| replacementOf(volume)?.phase === "Switching"'
+      without: ""
+    - it: newer than a restored record
+      code: 'state.type === "Newer"'
+      without: "false"
+    - it: an earlier request of the same id
+      code: "await find(placeOf(wanted))"
+      without: "false"
+- file: services/node-agent/src/storage/replacement/kept-folders.ts
+  destroys: the data of a node that was lost
+  test: services/node-agent/src/storage/replacement/settle.component.test.ts
+  guards:
+    - it: is set aside if this node
+      code: "!isPermanentId(id)"
+      without: "true"
+- file: libs/contracts/src/volumes/epochs.ts
+  destroys: a folder with writes of its own, by taking it for a copy
+  test: services/node-agent/src/storage/replacement/settle.component.test.ts
+  guards:
+    - it: that the volume has no record of
+      code: "&& member.generation === own.generation"
+      without: ""
+    - it: is set aside if this node
+      code: "if (last.home !== node)"
+      without: "if (false)"
+- file: services/controllers/src/storage/epoch/decide.ts
+  destroys: what was written after the backup of the cluster's state, by serving an older folder
+  test: services/controllers/src/storage/epoch/decide.test.ts
+  guards:
+    - it: waits two minutes for a silent node
+      code: "silent.length > 0"
+      without: "false"
+    - it: on another node to a person
+      code: "return isContested ?"
+      without: "return false ?"
+    - it: adopts no stamp that a switch
+      code: "&& !activeReplacementOf(volume)"
+      without: ""
+- file: services/apiserver/src/registry/kinds/volumes.ts
+  destroys: the record of whose data counts, and a running request
+  test: services/apiserver/src/registry/kinds/volumes.test.ts
+  guards:
+    - it: keeps the record of a volume
+      code: "?? old.status?.data"
+      without: ""
+    - it: keeps the request of a claim
+      code: "replace = current.spec.replace"
+      without: "replace"
+- file: libs/api/src/groups/core/volumes/validation.ts
+  destroys: the record of whose data counts
+  test: services/apiserver/src/registry/kinds/volumes.test.ts
+  guards:
+    - it: cannot return to an earlier epoch
+      code: "epoch < (before?.data?.epoch ?? 0)"
+      without: "false"
+    - it: only with the home
+      code: "home !== before?.data?.home"
+      without: "true"
+- file: services/apiserver/src/admission/plugins/node-restriction.ts
+  destroys: the record of whose data counts, at the request of a node
+  test: services/apiserver/src/registry/kinds/volumes.test.ts
+  guards:
+    - it: can write the record's
+      code: "{ ...status?.data, copies,"
+      without: "{ copies,"
+    - it: can write the record's
+      code: "isActing && { report"
+      without: "{ report"
+    - it: can write the copies'
+      code: "isOwn && { snapshots"
+      without: "{ snapshots"
+- file: libs/history/src/undo/state.ts
+  destroys: the content of a volume, by repeating a restore
+  test: services/apiserver/src/history/undo.component.test.ts
+  guards:
+    - it: drops the request of a claim
+      code: '[["spec", "replace"]]'
+      without: "[]"
