@@ -18,7 +18,7 @@ libs/compose/src/convert/storage/data-checks.ts:
   tri exec: test/e2e/compose/transfer.test.ts
   tar -x: null
 libs/contracts/src/volumes/epochs.ts:
-  tri volume move: null
+  tri volume move: test/e2e/storage/max-loss.test.ts
 libs/diagnosis/src/claim.ts:
   tri apply: test/guards/commands.component.test.ts
   kubectl replace: test/e2e/observability/why.test.ts

@@ -96,3 +96,27 @@
     - it: drops the request of a claim
       code: '[["spec", "replace"]]'
       without: "[]"
+- file: services/node-agent/src/storage/volumes/claims.ts
+  destroys: what was written after the backup of the cluster's state, by mounting an older folder
+  test: services/node-agent/src/storage/volumes/claims.test.ts
+  guards:
+    - it: whose epoch is from before a restore
+      code: "isConfirmed(view)"
+      without: "true"
+- file: services/node-agent/src/node/fencing/volume-fences.ts
+  destroys: what was written after the backup of the cluster's state, by restarting a fenced writer
+  test: services/node-agent/src/node/fencing/volume-fences.component.test.ts
+  guards:
+    - it: until the epoch is confirmed
+      code: "!isConfirmed(view)"
+      without: "false"
+- file: services/controllers/src/storage/generation/decide.ts
+  destroys: a newer folder, by raising the epoch past its stamp
+  test: services/controllers/src/storage/generation/decide.test.ts
+  guards:
+    - it: neither starts nor ends a generation
+      code: "|| !isConfirmed(observed)"
+      without: ""
+    - it: neither starts nor ends a generation
+      code: "return isConfirmed(observed) ||"
+      without: "return true ||"

@@ -139,6 +139,11 @@ describe("a record", () => {
     expect(recordOf(await volumeWith({ copies: { snapshots: [] } }))).toEqual({ copies: { snapshots: [] } });
   });
 
+  it("has a time for each snapshot, even if a node omits it", async () => {
+    const { copies } = recordOf(await volumeWith({ copies: { snapshots: [{ id: "0a" }] } }));
+    expect(copies?.snapshots).toEqual([{ id: "0a", at: 0 }]);
+  });
+
   it.each([1, null])("cannot return to an earlier epoch: %s", async (epoch) => {
     const volume = await volumeWith({ epoch: 2 });
     await expect(patchStatus(volume, { status: { data: { epoch } } })).rejects.toThrow("must not decrease");
