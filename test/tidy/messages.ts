@@ -3,7 +3,6 @@ import type { RepoFile, Violation } from "./repo.ts";
 /** The files that may search a message, with the source of that text. */
 export const READERS: Readonly<Record<string, string>> = {
   "libs/diagnosis/src/foreign-text.ts": "containerd, and Kubernetes' wording in statuses and events",
-  "libs/contracts/src/volumes/replacement.ts": "the id that precedes the text of a claim's condition",
   "libs/grpc-client/src/transport.ts": "grpc-js",
   "libs/history/src/undo/run.ts": "Kubernetes' wording for an allocated address",
   "libs/machine/src/join/members.ts": "etcd's errors",
