@@ -57,7 +57,8 @@ export function advanceReplacement(
   request: ReplaceRequest | undefined,
 ): readonly ClaimAction[] | undefined {
   const current = replacementOf(volume);
-  if (current === undefined) return undefined;
+  // The choice of a folder in conflict changes the node without a replacement.
+  if (current === undefined) return dropLostPods(observed, [volume]);
   const isActive = activeReplacementOf(volume) !== undefined;
   const members = current.volumes.flatMap((name) => observed.volumes.find((one) => one.metadata.name === name) ?? []);
   if (current.volumes[0] !== volume.metadata.name) {

@@ -328,6 +328,15 @@ describe("after a restore of the cluster's state", () => {
     expect([world.paths, world.phases]).toEqual([MOVED, [undefined, undefined]]);
     expect(Object.values(world.volumes).map(x.epochOf)).toEqual([4, 4]);
   });
+
+  it("the choice of another node's folder removes the pod of the lost node, which would block its successor", () => {
+    const world = checking({ phase: "Conflict", newer: [{ node: "n2", epoch: 3 }] });
+    Object.assign(world, { pods: new World().pods, ignoresDeletions: true });
+    Object.assign(world.pods[0]!.metadata, { deletionGracePeriodSeconds: 30 });
+    world.nodes.set("n1", { ...nodeNamed("n1"), status: {} });
+    expect(world.run().pods).toHaveLength(1);
+    expect(world.request(MOVE).run().pods).toEqual([]);
+  });
 });
 
 describe("a failover", () => {
