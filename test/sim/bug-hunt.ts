@@ -17,7 +17,10 @@ interface Hunt {
 /** Returns the seeds to try, starting with those that match the bug's profile. */
 function seedsFor({ profileOf }: Simulation, { profile }: Bug<string>): number[] {
   const all = Array.from({ length: MAX_SEEDS }, (_, at) => at + 1);
-  const isFirst = (seed: number): boolean => profileOf(seed) === profile;
+  const isFirst = (seed: number): boolean =>
+    profileOf(seed)
+      .split(", ")
+      .includes(profile ?? "");
   return [...all.filter(isFirst), ...all.filter((seed) => !isFirst(seed))];
 }
 

@@ -7,6 +7,7 @@ export interface Simulation {
   /** Path of the simulation's entry point. With `--worker`, it runs the seeds that its parent sends. */
   readonly main: string;
   readonly bugs: readonly Bug<string>[];
+  /** Returns the profile of a seed, or several with commas between them. */
   readonly profileOf: (seed: number) => string;
   /** The events that a campaign must cover. */
   readonly counted: readonly string[];

@@ -25,6 +25,14 @@ const folderOf = ({ mounts }: Container): Inode => [...mounts.values()][0]!;
 const isFrozen = ({ pod, process }: Container): boolean => process.machine.isFrozen(pod.metadata.uid!);
 const isConnected = ({ process }: Container): boolean => process.isAlive && process.machine.isReachable;
 
+function idle(container: Container): Promise<void> {
+  const { process } = container;
+  return new Promise((resolve) => {
+    container.wake = () => process.defer(resolve);
+    process.after(process.machine.context.prng.int(50, 2000), resolve);
+  });
+}
+
 /**
  * The programs in the containers. They write rows into whatever folder they get. Patroni is as careless as it can be:
  * it protects only the commits of its own generation, any member with data may lead first, and a standby overwrites its
@@ -45,7 +53,7 @@ export class Applications {
 
   async run(container: Container): Promise<never> {
     const database = isMember(container.pod) ? this.join(container) : undefined;
-    for (; ; await container.process.work(50, 1500)) {
+    for (; ; await idle(container)) {
       if (isFrozen(container)) continue;
       if (database !== undefined) await this.runMember(container, database);
       // A plain PostgreSQL with this file accepts no writes.

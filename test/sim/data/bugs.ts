@@ -1,15 +1,17 @@
 import type { Bug } from "../bugs.ts";
-import type { OperationName } from "./matrix.ts";
+import type { FaultName, OperationName } from "./matrix.ts";
+
+type Profile = FaultName | OperationName;
 
 const AGENT = "node-agent/src";
 const CONTROLLERS = "controllers/src/storage";
 
-function bug(name: string, profile: OperationName, file: string, from: string, to: string): Bug<OperationName> {
+function bug(name: string, profile: Profile, file: string, from: string, to: string): Bug<Profile> {
   return { name, profile, changes: [{ file, from, to }] };
 }
 
 /** Every bug that the simulation of users' data must be able to find. */
-export const BUGS: readonly Bug<OperationName>[] = [
+export const BUGS: readonly Bug<Profile>[] = [
   bug(
     "place the groups of a failover one by one",
     "failover",
@@ -68,7 +70,7 @@ export const BUGS: readonly Bug<OperationName>[] = [
   ),
   bug(
     "switch to a folder that is not synced",
-    "restore",
+    "power cut",
     `${AGENT}/storage/replacement/workspace.ts`,
     'runProgram(["sync", "-f", path])',
     "Promise.resolve(path)",
@@ -93,5 +95,12 @@ export const BUGS: readonly Bug<OperationName>[] = [
     "diagnosis/src/database.ts",
     "working.length < wanted ?",
     "false ?",
+  ),
+  bug(
+    "start a fenced pod without the control plane",
+    "failover",
+    `${AGENT}/node-data.ts`,
+    "await this.fencing.pods.permit(pod);",
+    "",
   ),
 ];

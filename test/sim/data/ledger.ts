@@ -1,3 +1,4 @@
+import { FENCING } from "@trireme/contracts";
 import type { Context } from "./machine/context.ts";
 import { type Inode, rowsIn } from "./machine/disk.ts";
 import type { Container, Machine } from "./machine/machine.ts";
@@ -29,6 +30,7 @@ interface Write {
   readonly claim: string;
   readonly row: Row;
   readonly container: Container;
+  readonly machine: Machine;
   readonly folder: Inode;
 }
 
@@ -41,6 +43,8 @@ export class Ledger {
   readonly last = new Map<string, Write>();
   private readonly context: Context;
   private readonly writes: Write[] = [];
+  /** The uids of the pods that a user has left behind on a machine that was down. Their rows no longer count. */
+  private readonly abandoned = new Map<Inode, string | undefined>();
   private consents: Consent[] = [];
   private rows = 0;
 
@@ -51,11 +55,14 @@ export class Ledger {
   /** Returns the next row of a folder. Throws if the container must not serve that folder. */
   acknowledge(claim: string, container: Container, folder: Inode): Row {
     const row = { number: ++this.rows, at: this.context.time.monotonic(), previous: rowsIn(folder) };
-    const write = { claim, row, container, folder };
+    const write = { claim, row, container, machine: container.process.machine, folder };
     const last = this.last.get(claim);
     const remainder = this.remainders.find((one) => one.folder === folder);
     this.context.count("rows");
+    if (this.abandoned.get(folder) === container.pod.metadata.uid) return row;
     if (remainder !== undefined) {
+      if (container.pod.metadata.annotations?.[FENCING] === "true")
+        throw violation("one writer", `${describe(write)}, although it requests fencing and has been replaced`);
       this.context.count("rows of replaced writers");
       remainder.rows.push(row);
       this.checkLoss(remainder);
@@ -104,26 +111,26 @@ export class Ledger {
         (isCommitted || folder !== last?.folder) && pending.get(claim)!.includes(row.previous),
     );
     if (used === undefined) {
-      if (!open.some(({ isCommitted }) => isCommitted)) return false;
+      // No restore can stop the pods of a machine that is cut off.
+      if (!open.some(({ isCommitted }) => isCommitted) || !write.machine.isReachable) return false;
       throw violation("one instant", `${describe(write)}, although its project has been restored`);
     }
     for (const { pending } of open.slice(0, open.indexOf(used) + 1)) pending.delete(claim);
     used.replaced.set(claim, last?.row);
     used.isCommitted = true;
+    if (last?.machine.isReachable === false && last.machine !== write.machine)
+      this.abandoned.set(last.folder, last.container.pod.metadata.uid);
     this.context.count("volumes restored");
     return true;
   }
 
   /** Only a volume with `max_loss` may continue unasked from earlier content, and only on another machine. */
   private failOver(write: Write, last: Write | undefined): void {
-    const { claim, container, row } = write;
-    const isCopy =
-      last !== undefined &&
-      last.container.process.machine !== container.process.machine &&
-      includes(last.row, row.previous);
+    const { claim, machine, row } = write;
+    const isCopy = last !== undefined && last.machine !== machine && includes(last.row, row.previous);
     if (!isCopy || !this.maxLossMs.has(claim))
       throw violation("no row is lost unannounced", `${describe(write)}, after ${describeRows(last?.row)}`);
-    const remainder: Remainder = { claim, machine: last.container.process.machine, folder: last.folder, rows: [] };
+    const remainder: Remainder = { claim, machine: last.machine, folder: last.folder, rows: [] };
     for (let lost: Rows = last.row; lost !== row.previous; lost = lost!.previous) remainder.rows.unshift(lost!);
     this.remainders.push(remainder);
     this.context.count("volumes continued from a copy");

@@ -2,13 +2,13 @@
 import { runCommand } from "../control/command.ts";
 import { BUGS } from "./bugs.ts";
 import { simulateModules } from "./hooks.ts";
-import { COUNTED, operationOf } from "./matrix.ts";
+import { COUNTED, faultOf, operationOf } from "./matrix.ts";
 
 const simulation = {
   suite: "sim-data",
   main: import.meta.filename,
   bugs: BUGS,
-  profileOf: operationOf,
+  profileOf: (seed: number) => `${operationOf(seed)}, ${faultOf(seed)}`,
   counted: COUNTED,
   seeds: 200,
   ciSeeds: 10,

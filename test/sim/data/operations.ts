@@ -61,7 +61,8 @@ const OPERATIONS: Record<OperationName, Operation> = {
   },
 
   async restore(world, project, begin) {
-    const { spec } = await readRestorePlan(world.client, project.name, {});
+    const nodes = await placeStranded(world, project);
+    const spec = { ...(await readRestorePlan(world.client, project.name, {})).spec, nodes };
     begin(10 + 15 * spec.volumes.length);
     await restore(world, project.name, spec, backupContents(world, project.name, spec));
   },
@@ -81,11 +82,13 @@ const OPERATIONS: Record<OperationName, Operation> = {
 
   async move(world, preferred, begin) {
     const { note, prng } = world.context;
-    const moves = world.services().flatMap(({ claims, project, service }) =>
-      world.machines
-        .filter((machine) => machine !== world.homeOf(claims[0]!) && world.roomOn(machine) >= service.memory)
-        .map(({ name }) => ({ name, project, service })),
-    );
+    const moves = world
+      .services()
+      .flatMap(({ claims, project, service }) =>
+        world.machines
+          .filter((machine) => machine !== world.homeOf(claims[0]!) && world.roomOn(machine) >= service.memory)
+          .map(({ name }) => ({ name, project, service })),
+      );
     const own = moves.filter(({ project }) => project === preferred);
     const { name, project, service } = pick(prng, own.length > 0 ? own : moves);
     note(`USER: moves ${project.name}/${service.name} to ${name}`);
@@ -112,8 +115,8 @@ const OPERATIONS: Record<OperationName, Operation> = {
   async failover(world, project, begin) {
     loseHome(world, project, pick(world.context.prng, ["power", "network"]));
     begin(20);
-// A machine that is cut off runs its pods until their fence ends them.
-await sleep(world.lost?.how === "network" ? MAX_LOSS_MS + 15_000 : 30_000);
+    // A machine that is cut off runs its pods until their fence ends them.
+    await sleep(world.lost?.how === "network" ? MAX_LOSS_MS + 15_000 : 30_000);
   },
 
   async "node recovery"(world, project, begin) {
@@ -173,12 +176,12 @@ export async function perform(
     await OPERATIONS[name](world, project, begin);
     note(`USER: the ${name} of ${project.name} has succeeded`);
     count(`${name} succeeded`);
-return "succeeded";
+    return "succeeded";
   } catch (thrown) {
     if (!(thrown instanceof TriremeError)) throw thrown;
     note(`USER: the ${name} of ${project.name} has failed: ${thrown.message}`);
     count("operations failed");
-return "failed";
+    return "failed";
   }
 }
 
@@ -191,6 +194,21 @@ export async function release({ client, servers }: World, project: Project): Pro
   });
   const outcome = await pollUntil(() => releaseOutcome(servers.objects(api.PROJECTS, project.name)[0]!), PATIENT);
   if (outcome.type !== "Succeeded") throw failure(outcome.message);
+}
+
+/** Returns other nodes for the volumes that wait for a machine that is down, as a user names them with `--node`. */
+async function placeStranded(world: World, project: Project): Promise<Record<string, string>> {
+  const lost = world.lost?.machine;
+  if (lost === undefined || world.context.prng.int(0, 3) === 0) return {};
+  await settle(world);
+  const room = new Map(world.machines.filter((one) => one !== lost).map((one) => [one.name, world.roomOn(one)]));
+  const nodes: Record<string, string> = {};
+  for (const service of project.services.filter((one) => world.homeOf(claimsOf(project, one)[0]!) === lost)) {
+    const [name, free] = [...room].find(([, one]) => one >= service.memory)!;
+    room.set(name, free - service.memory);
+    for (const volume of service.volumes) nodes[volume] = name;
+  }
+  return nodes;
 }
 
 /** Takes down the machine of one of the project's services, unless a machine is down already. */
@@ -211,14 +229,14 @@ async function resolveConflicts(world: World): Promise<boolean> {
     const [, name = "", namespace = "", node = ""] = /^tri volume move (\S+) -n (\S+) --to (\S+)$/.exec(fix) ?? [];
     const claim = `${namespace}/${name}`;
     if (!open.includes(claim)) continue;
-    const target = node === "NODE_OF_LAST_PRIMARY" ? ledger.last.get(claim)!.container.process.machine.name : node;
+    const target = node === "NODE_OF_LAST_PRIMARY" ? ledger.last.get(claim)!.machine.name : node;
     context.note(`USER: chooses the folder of ${claim} on ${target}`);
     context.count("conflicts resolved");
     await moveClaims(client, namespace, [name], target, quiet).catch((error: Error) =>
       context.note(`USER: ${error.message}`),
     );
   }
-  return open.every((claim) => ledger.last.get(claim)!.container.process.machine === world.lost?.machine);
+  return open.every((claim) => ledger.last.get(claim)!.machine === world.lost?.machine);
 }
 
 type Request = api.NodeRecovery | api.ProjectClone | api.ProjectRestore;

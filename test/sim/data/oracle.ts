@@ -61,7 +61,9 @@ function* problems(world: World): Generator<Error> {
   if (open.length > 0 && lost === undefined) yield violation("all that fits runs", `${keyOf(open[0]!)} does not end`);
   for (const project of world.projects) yield* falseReports(world, project);
   const { alerts = [] } = servers.objects(HEALTHREPORTS, CLUSTER_NAMESPACE)[0] ?? {};
-  const down = world.machines.filter(({ name }) => alerts.some(({ id, type }) => type === "NodeLost" && id.includes(name)));
+  const down = world.machines.filter(({ name }) =>
+    alerts.some(({ id, type }) => type === "NodeLost" && id.includes(name)),
+  );
   if (down.length > 1 || down[0] !== lost?.machine)
     yield violation("reports are true", `reported as down: ${down.map(({ name }) => name).join(", ") || "no machine"}`);
 }

@@ -1,5 +1,6 @@
 import type { Prng } from "@trireme/base";
 import { type Files, type ProjectVersion, convert, loadProject } from "@trireme/compose";
+import { FENCING } from "@trireme/contracts";
 import { pick } from "../control/scenario.ts";
 
 export const MAX_LOSS_MS = 60_000;
@@ -9,6 +10,8 @@ export interface Service {
   readonly volumes: readonly string[];
   /** In GiB. All services but the database have the same size, so that it is evident which of them fit. */
   readonly memory: 0 | 1;
+  /** Whether its pod must have ended before a replacement starts. */
+  readonly isFenced: boolean;
   protection: "none" | "max_loss" | "standbys";
   version: number;
 }
@@ -31,6 +34,7 @@ export function generateProjects(prng: Prng, hasDatabase: boolean): Project[] {
     name,
     volumes,
     memory: 1,
+    isFenced: name !== "db" && prng.int(0, 4) === 0,
     protection: pick(prng, protections),
     version: 1,
   });
@@ -51,11 +55,12 @@ export function generateProjects(prng: Prng, hasDatabase: boolean): Project[] {
 
 function composeFile({ services }: Project): string {
   const file = { services: {} as Record<string, object>, volumes: {} as Record<string, object> };
-  for (const { memory, name, protection, version, volumes } of services) {
+  for (const { isFenced, memory, name, protection, version, volumes } of services) {
     file.services[name] = {
       image: name === "db" ? `postgres:17.${version}` : `${name}:${version}`,
       restart: "always",
       volumes: volumes.map((volume) => `${volume}:/var/lib/${name === "db" ? "postgresql" : name}/${volume}`),
+      ...(isFenced && { annotations: { [FENCING]: "true" } }),
       ...(memory > 0 && { mem_reservation: `${memory}g` }),
       ...(protection === "standbys" && { "x-trireme": { standbys: 2 } }),
     };

@@ -101,8 +101,13 @@ class Run {
       // The step ends first.
       await sleep(0);
       if (this.trigger !== undefined) count("faults during an operation");
-      const victim = actor ?? pick(prng, world.machines.filter(({ bootedAt }) => bootedAt !== undefined));
-const tasks: Promise<unknown>[] = [inject(world, fault, victim)];
+      const victim =
+        actor ??
+        pick(
+          prng,
+          world.machines.filter(({ bootedAt }) => bootedAt !== undefined),
+        );
+      const tasks: Promise<unknown>[] = [inject(world, fault, victim)];
       if (this.chance(0.2)) tasks.push(perform(world, pick(prng, CONCURRENT), pick(prng, world.projects), () => {}));
       await Promise.all(tasks);
     };

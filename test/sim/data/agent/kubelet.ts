@@ -12,6 +12,7 @@ import {
 import { backoffDelay, errorFrom, ignoring, sleep } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import type { Informer } from "@trireme/controller";
+import { hasPredecessor } from "../../../../services/node-agent/src/model/predecessor.ts";
 import type { EnvironmentSources } from "../../../../services/node-agent/src/model/spec/environment.ts";
 import type { NodeData } from "../../../../services/node-agent/src/node-data.ts";
 import type { Volumes } from "../../../../services/node-agent/src/storage/volumes/volumes.ts";
@@ -114,6 +115,10 @@ export class Kubelet {
     const uid = pod.metadata.uid!;
     machine.sandboxes.set(uid, pod);
     machine.disk.makeFolders(join(CGROUPS, uid));
+    const running = [...machine.containers.values()]
+      .filter((one) => one.process.isAlive)
+      .map(({ pod: { metadata } }) => ({ pod: { namespace: "", uid: "", ...metadata } }));
+    if (hasPredecessor(pod, running)) throw new Error("the deleted pod of this name still runs");
     await process.work(50, 700);
     await data.permit(pod);
     // The runtime creates a folder that is missing.

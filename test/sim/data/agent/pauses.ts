@@ -8,11 +8,17 @@ export function createPauses(agent: Process): PodPauses {
   const queue = new Semaphore(1);
   let abort = new AbortController();
   const pause: PodPauses["during"] = async (uids, limitMs, work, onEnd) => {
+    // Like busy programs, the pods write just before and just after the pause.
+    const wake = (): void => uids.forEach((uid) => machine.containerIn(uid)?.wake?.());
+    await agent.work(1, 500);
+    wake();
+    await agent.work(1, 1);
     const began = agent.monotonic();
     const frozen = { uids, by: agent };
     const late = new TriremeError("Timeout", "the pause has reached its limit");
     const thaw = (): void => {
       if (machine.frozen === frozen) machine.frozen = undefined;
+      wake();
     };
     abort = new AbortController();
     abort.signal.addEventListener("abort", thaw);

@@ -43,6 +43,8 @@ export interface Container {
   /** By `NAMESPACE/CLAIM`. A mount stays with its folder, also if that is renamed or deleted. */
   readonly mounts: ReadonlyMap<string, Inode>;
   isReady: boolean;
+  /** Ends the wait of its program for the next write. */
+  wake?: () => void;
 }
 
 /** The state of a node that outlives its agent. */
