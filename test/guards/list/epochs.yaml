@@ -48,8 +48,8 @@
   test: services/controllers/src/storage/epoch/decide.test.ts
   guards:
     - it: waits two minutes for a silent node
-      code: "silent.length > 0"
-      without: "false"
+      code: "silent.length === 0"
+      without: "true"
     - it: on another node to a person
       code: "return isContested ?"
       without: "return false ?"
@@ -117,6 +117,10 @@
     - it: neither starts nor ends a generation
       code: "|| !isConfirmed(observed)"
       without: ""
-    - it: neither starts nor ends a generation
-      code: "return isConfirmed(observed) ||"
-      without: "return true ||"
+- file: services/controllers/src/storage/persistentvolume/decide-requests.ts
+  destroys: a newer folder, by raising the epoch past its stamp
+  test: services/controllers/src/storage/persistentvolume/decide-requests.test.ts
+  guards:
+    - it: may be outdated starts no request
+      code: "held !== undefined"
+      without: "false"

@@ -24,8 +24,8 @@
       code: if (isFinal)
       without: if (false)
     - it: waits for a pod that still writes
-      code: ended.includes(uid)
-      without: "true"
+      code: "pods.list()).length > 0"
+      without: "pods.list()).length < 0"
 - file: services/node-agent/src/storage/replacement/switch.ts
   destroys: the folder that is kept for an undo
   test: services/node-agent/src/storage/replacement/phases.component.test.ts
@@ -70,9 +70,6 @@
   destroys: the content of volumes, and their pods
   test: services/controllers/src/storage/persistentvolume/decide-requests.test.ts
   guards:
-    - it: may be outdated does not move
-      code: "if (unconfirmed)"
-      without: "if (false)"
     - it: claim b has no volume
       code: "|| volume.spec.claimRef?.uid !== claim?.metadata.uid"
       without: ""

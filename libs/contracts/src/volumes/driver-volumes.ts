@@ -1,5 +1,6 @@
 /** Backups and replacements reach the files of a CSI or NFS volume through the mount of a pod. */
-import { BACKUP_NODE, HOSTNAME_LABEL, type PersistentVolume, type Pod } from "@trireme/api";
+import { BACKUP_NODE, type PersistentVolume, type Pod } from "@trireme/api";
+import { homeOf } from "./record.ts";
 
 /** Whether the volume is the file system of a CSI driver or an NFS server. */
 export function isDriverVolume({ spec }: PersistentVolume): boolean {
@@ -7,8 +8,7 @@ export function isDriverVolume({ spec }: PersistentVolume): boolean {
 }
 
 export function backupNodeOf(volume: PersistentVolume): string | undefined {
-  const { annotations, labels } = volume.metadata;
-  return isDriverVolume(volume) ? annotations?.[BACKUP_NODE] : labels?.[HOSTNAME_LABEL];
+  return isDriverVolume(volume) ? volume.metadata.annotations?.[BACKUP_NODE] : homeOf(volume) || undefined;
 }
 
 /** Returns the name of the idle pod that mounts a driver volume for the agent while no other pod does. */

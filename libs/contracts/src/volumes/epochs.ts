@@ -11,9 +11,11 @@ import {
   type PersistentVolume,
 } from "@trireme/api";
 import { isRestoredBetween } from "../restore-gap.ts";
-import { homeOf, recordOf } from "./record.ts";
-import { activeReplacementOf } from "./replacement.ts";
+import { homeOf, isPinned, recordOf } from "./record.ts";
 import { generationOf, placeOn } from "./standbys.ts";
+
+/** Bounds how far one report of a node can raise an epoch. */
+const MAX_LEAD = 1_000_000;
 
 /** The mark of a node's folder. */
 export interface Stamp {
@@ -48,7 +50,8 @@ export const epochOf = (volume: PersistentVolume): number => recordOf(volume).ep
 
 /** Whether the epoch is of this incarnation of the cluster. A restored record may lack later epochs. */
 export function isConfirmed({ volume, revision }: VolumeView): boolean {
-  const { check, confirmedRevision = revision } = recordOf(volume);
+  if (!isPinned(volume)) return true;
+  const { check, confirmedRevision = Number(volume.metadata.resourceVersion) } = recordOf(volume);
   return check === undefined && !isRestoredBetween(confirmedRevision, revision);
 }
 
@@ -65,19 +68,13 @@ export function classifyFolder(view: VolumeView, node: string, stamp: Stamp | un
   const isHome = homeOf(volume) === node;
   const current = stampFor(volume, node);
   // No pod has used a folder without a stamp. On the home, it is new, or an administrator has put it there.
-  const { epoch, member }: Stamp = stamp ?? { epoch: isHome ? current.epoch : 0 };
-  if (epoch < current.epoch) return classifyEnded(recordOf(volume).ended ?? [], node, { epoch, member });
-  if (epoch > current.epoch) return { type: isHome || isUndecided(view, node) ? "Newer" : "Unknown" };
+  if (stamp === undefined) return { type: isHome ? "Current" : "Unknown" };
+  const { epoch, member } = stamp;
+  if (epoch < current.epoch) return classifyEnded(recordOf(volume).ended ?? [], node, stamp);
+  if (epoch > current.epoch) return { type: isHome || !isConfirmed(view) ? "Newer" : "Unknown" };
   if (member === undefined) return { type: isHome ? "Current" : "Unknown" };
   const isMember = member.generation === current.member?.generation && member.token === current.member.token;
   return { type: isMember ? "Current" : "Unknown" };
-}
-
-/** Whether the node's folder may still be chosen. A new request for other data on that node decides against it. */
-function isUndecided(view: VolumeView, node: string): boolean {
-  const operation = activeReplacementOf(view.volume);
-  const isOverwritten = operation?.node === node && !isRestoredBetween(operation.revision, view.revision);
-  return !isConfirmed(view) && !isOverwritten;
 }
 
 /** Follows a folder through the epochs that have ended since its stamp. */
@@ -102,7 +99,7 @@ export function epochCheckProblem(volume: PersistentVolume): string | undefined 
   if (check.phase === "Waiting")
     return `the cluster's state was restored: waiting for ${check.waitingFor?.join(", ")} to report newer data`;
   const nodes = (check.newer ?? []).map(({ node }) => node).join(", ");
-  return `its data on ${nodes} is newer than the cluster's restored state`;
+  return `${nodes} reported newer data than the cluster's restored state has`;
 }
 
 /** Returns the command that continues from the newest folder of a volume in conflict, or undefined without one. */
@@ -132,6 +129,7 @@ export function formatNewerFolders(epochs: ReadonlyMap<string, number>): string 
 export function newerFolderOn({ metadata }: Node, volume: PersistentVolume): NewerFolder | undefined {
   const prefix = `${volume.metadata.name}=`;
   const entry = metadata.annotations?.[NEWER_FOLDERS]?.split(",").find((one) => one.startsWith(prefix));
-  const epoch = Number(/=(\d{1,12})$/.exec(entry ?? "")?.[1]);
-  return epoch > epochOf(volume) ? { node: metadata.name, epoch } : undefined;
+  const epoch = Number(/=(\d+)$/.exec(entry ?? "")?.[1]);
+  const lead = epoch - epochOf(volume);
+  return lead > 0 && lead <= MAX_LEAD ? { node: metadata.name, epoch } : undefined;
 }

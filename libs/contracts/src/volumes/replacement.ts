@@ -40,7 +40,7 @@ const PHASE_RULES: Readonly<Record<ReplacementPhase, PhaseRule>> = {
 /** How long a transfer waits for a node that is rebooting or too busy to report, unless pods are stopped for it. */
 export const OUTAGE_MS = 120_000;
 
-/** Whether a node has not been ready for less than {@link OUTAGE_MS}. `now` is in milliseconds since the epoch. */
+/** Whether a node has not been ready for less than {@link OUTAGE_MS}. `now` is in milliseconds since 1970. */
 export function isInOutage(node: Node | undefined, now: number): boolean {
   const since = parseTime(findCondition(node?.status, "Ready")?.lastTransitionTime ?? "");
   // A time far in the future comes from a wrong clock.

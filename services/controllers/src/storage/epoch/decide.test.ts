@@ -90,9 +90,25 @@ it("continues from the folder that a person chooses, and keeps the other for goo
   expect(resolveConflict(conflict, reported("third"))).toBeUndefined();
 });
 
-it("lets a stolen node block a volume only until it is removed, and only after a restore", () => {
-  const nodes = [reported("home"), reported("thief", 99)];
-  const volume = decide([reported("home")], decide(nodes));
-  expect(isServed(volume)).toBe(true);
-  expect(decide(nodes, volume)).toBe(volume);
+it("keeps a conflict after the removal of the node with the newer folder", () => {
+  const conflict = decide([reported("home"), reported("other", 5)]);
+  expect(decide([reported("home")], conflict)).toBe(conflict);
+});
+
+it("checks a volume that was saved before its first confirmation", () => {
+  const saved = { ...SAVED, metadata: { ...SAVED.metadata, resourceVersion: "5" }, status: { phase: "Bound" } };
+  expect(isServed(decide([reported("home"), reported("other", 1)], saved))).toBe(false);
+});
+
+it("finds no conflict in a switch that the restored record has not completed", () => {
+  const volume = x.withRecord(SAVED, { operation: { phase: "Switching", node: "other" } as x.Replacement });
+  expect(x.recordOf(decide([reported("home"), reported("other", 5)], volume)).check?.phase).toBe("Waiting");
+});
+
+it("lets a stolen node neither block a confirmed volume, nor end its standbys, nor exhaust its epochs", () => {
+  const volume = decide([reported("home")]);
+  expect(decide([reported("home", 1e15), reported("thief", 99)], volume)).toBe(volume);
+  const replicated = x.withGeneration(volume, { id: "g", workload: "db", members: [], phase: "Running" });
+  expect(decide([reported("home", 5)], replicated)).toBe(replicated);
+  expect(x.epochOf(decide([reported("home", 5)], volume))).toBe(6);
 });

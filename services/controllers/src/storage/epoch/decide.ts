@@ -6,6 +6,7 @@ import { type NewerFolder, type Node, type PersistentVolume, type VolumeData, js
 import {
   OUTAGE_MS,
   activeReplacementOf,
+  generationOf,
   hasCheckedFolders,
   homeOf,
   isConfirmed,
@@ -34,15 +35,19 @@ type Check = NonNullable<VolumeData["check"]>;
 export function decideEpoch(observed: Observed): PersistentVolume | undefined {
   const { revision, volume } = observed;
   const { check, confirmedRevision } = recordOf(volume);
-  if (!isPinned(volume) || volume.status?.phase !== "Bound") return undefined;
-  if (confirmedRevision === undefined) return confirmed(volume, revision);
-  if (isConfirmed(observed)) return followHome(observed);
+  if (!isPinned(volume)) return undefined;
+  if (isConfirmed(observed)) {
+    if (confirmedRevision === undefined)
+      return volume.status?.phase === "Bound" ? confirmed(volume, revision) : undefined;
+    // The volume was created again, or its home has returned late. With standbys, one node must not void the others.
+    return generationOf(volume) ? undefined : followHome(observed);
+  }
   const next = nextCheck(observed);
   if (next === undefined) return confirmed(followHome(observed) ?? volume, revision);
   return jsonEqual(next, check) ? undefined : withRecord(volume, { check: next });
 }
 
-/** The home's own report needs no person, since it gives that node nothing that it lacks. */
+/** Adopts the home's newer folder. That needs no confirmation, since the node gains no access. */
 function followHome({ nodes, volume }: Observed): PersistentVolume | undefined {
   const home = nodes.find(({ metadata }) => metadata.name === homeOf(volume));
   const folder = home && newerFolderOn(home, volume);
@@ -54,20 +59,27 @@ function followHome({ nodes, volume }: Observed): PersistentVolume | undefined {
 function nextCheck({ nodes, now, revision, volume }: Observed): Check | undefined {
   const checked = nodes.filter((node) => hasCheckedFolders(node, revision));
   const silent = nodes.filter((node) => !checked.includes(node)).map(({ metadata }) => metadata.name);
-  if (silent.length > 0) {
-    const waiting = { phase: "Waiting", waitingFor: silent.toSorted().slice(0, MAX_NAMED) } as const;
-    // The wait costs nothing until a node with the data is back, so its limit counts from then.
-    if ([homeOf(volume), ...standbyNodesOf(volume)].every((name) => silent.includes(name)))
-      return conflictAmong(checked, volume) ?? waiting;
-    const since = recordOf(volume).check?.since ?? now;
-    if (Math.abs(now - since) < OUTAGE_MS) return conflictAmong(checked, volume) ?? { ...waiting, since };
-  }
-  return conflictAmong(checked, volume);
+  const operation = activeReplacementOf(volume);
+  // The restored operation fails, or completes the switch that explains a newer stamp.
+  if (operation !== undefined) return { phase: "Waiting", waitingFor: [operation.node] };
+  const conflict = conflictAmong(checked, volume);
+  if (conflict !== undefined || silent.length === 0) return conflict;
+  const waiting = { phase: "Waiting", waitingFor: silent.toSorted().slice(0, MAX_NAMED) } as const;
+  // The wait costs nothing until a node with the data is back, so its limit counts from then.
+  const isDataAway = [homeOf(volume), ...standbyNodesOf(volume)].every((name) => silent.includes(name));
+  const { since = isDataAway ? undefined : now } = recordOf(volume).check ?? {};
+  if (since === undefined) return waiting;
+  return Math.abs(now - since) < OUTAGE_MS ? { ...waiting, since } : undefined;
 }
 
-/** A person resolves a conflict. Otherwise a stolen node could take any volume, and the Secrets of its pods. */
+/**
+ * Only a person resolves a conflict. Otherwise a stolen node could take any volume, and the Secrets of its pods. A
+ * folder stays in the conflict after the removal of its node.
+ */
 function conflictAmong(nodes: readonly Node[], volume: PersistentVolume): Check | undefined {
-  const newer = nodes.flatMap((node) => newerFolderOn(node, volume) ?? []).toSorted(byNewest);
+  const reported = nodes.flatMap((node) => newerFolderOn(node, volume) ?? []);
+  const byNode = new Map([...(recordOf(volume).check?.newer ?? []), ...reported].map((one) => [one.node, one]));
+  const newer = [...byNode.values()].toSorted(byNewest);
   const isContested = newer.some(({ epoch, node }) => epoch === newer[0]!.epoch && node !== homeOf(volume));
   return isContested ? { phase: "Conflict", newer: newer.slice(0, MAX_NAMED) } : undefined;
 }

@@ -49,7 +49,7 @@ export function movedTo(volume: PersistentVolume, node: Node): PersistentVolume 
   };
 }
 
-/** Stands for a node that has been removed, with the local-path root of the volume's present home. */
+/** Returns a placeholder for a node that has been removed, with the local-path root of the volume's present home. */
 export function removedNode({ spec }: PersistentVolume, name: string): Node {
   const root = (spec.local ?? spec.hostPath)!.path.replace(/\/[^/]*$/, "");
   return { metadata: { name, annotations: { [LOCAL_PATH_ROOT]: root } } };
@@ -63,6 +63,6 @@ export function confirmed(volume: PersistentVolume, revision: number): Persisten
 /** Continues from a node's folder whose stamp is of an epoch that the record lacks. */
 export function adoptFolder(volume: PersistentVolume, node: Node, epoch: number): PersistentVolume {
   const moved = isPinnedElsewhere(volume, node.metadata.name) ? movedTo(volume, node) : volume;
-  // A node raises a stamp only after a complete switch.
+  // Only a complete switch raises the stamp of a torn folder.
   return withRecord(raiseEpoch(moved, { epoch, outcome: "Continued" }), { isTorn: undefined });
 }

@@ -20,14 +20,12 @@ import {
   type MemberPlace,
   SCOPE_LABEL,
   SEED,
-  activeReplacementOf,
   generationOf,
   holderOf,
   holdsVolumes,
   homeOf,
   isBystander,
   isConfirmed,
-  isRestoredBetween,
   isStaleLock,
   leadingPlace,
   mayBackUp,
@@ -165,6 +163,7 @@ function stateOf(observed: Observed, generation: Generation): State {
   return generation.phase === "Starting" && !pods.some((pod) => idOf(pod) === generation.id) ? "New" : "Unwanted";
 }
 
+/** A generation ends only in a confirmed epoch, since raising another could hide a newer folder. */
 function proceed(observed: Observed, generation: Generation): Decision {
   const { node, volume } = observed;
   const ending = { actions: [write(volume, { ...generation, phase: "Ending" })] };
@@ -174,15 +173,15 @@ function proceed(observed: Observed, generation: Generation): Decision {
       return { actions: [{ type: "writeRecord", volume: movedTo(volume, node(name) ?? removedNode(volume, name)) }] };
     }
     case "Ending":
-      return mayRaise(observed) ? end(observed, generation) : { actions: [] };
+      return isConfirmed(observed) ? end(observed, generation) : { actions: [] };
     case "Overwritten":
-      return mayRaise(observed) ? ending : { actions: [] };
+      return isConfirmed(observed) ? ending : { actions: [] };
     case "New":
       return { actions: missingState(observed, generation).map((name) => createState(volume, generation, name)) };
     case "Unwanted": {
       const election = reopenElection(observed, generation);
       if (election !== undefined) return election;
-      if (isLeaderAtHand(observed, generation) && mayRaise(observed)) return ending;
+      if (isLeaderReady(observed, generation) && isConfirmed(observed)) return ending;
       const message = `the newest data may not be on a ready node: start ${generation.workload} with its standbys first`;
       return { actions: maintain(observed, generation), event: warning("GenerationKept", message) };
     }
@@ -191,14 +190,8 @@ function proceed(observed: Observed, generation: Generation): Decision {
   }
 }
 
-/** Raising an unconfirmed epoch could hide a newer folder. A request from after the restore overrules that folder. */
-function mayRaise(observed: Observed): boolean {
-  const request = activeReplacementOf(observed.volume);
-  return isConfirmed(observed) || (request !== undefined && !isRestoredBetween(request.revision, observed.revision));
-}
-
 /** The standbys' folders are deleted after the end, so the one that counts must be known, and on a ready node. */
-function isLeaderAtHand(observed: Observed, generation: Generation): boolean {
+function isLeaderReady(observed: Observed, generation: Generation): boolean {
   const lock = lockOf(observed, generation);
   const isKnown = lock === undefined || leadingPlace(generation, lock) !== undefined;
   return isKnown && isAvailable(observed, homeOf(observed.volume));

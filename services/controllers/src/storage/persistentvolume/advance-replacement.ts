@@ -21,7 +21,7 @@ import {
   withRecord,
 } from "@trireme/contracts";
 import { boundVolumesOf } from "@trireme/scheduling";
-import { type EpochEnd, confirmed, movedTo, raiseEpoch, removedNode } from "../epoch/raise.ts";
+import { type EpochEnd, movedTo, raiseEpoch, removedNode } from "../epoch/raise.ts";
 import { type ClaimAction, type ClaimObserved, withAnnotations } from "./claim-decision.ts";
 import {
   type Refusal,
@@ -178,7 +178,7 @@ function endOfEpoch(observed: ClaimObserved, volume: PersistentVolume, next: Rep
   // The switch itself has set the folder aside.
   if (!isPinnedElsewhere(volume, next.node)) return { at, outcome: "Replaced" };
   // The home of a volume with standbys may have changed since the start.
-  const tookPart = next.from !== undefined || isAvailable(observed, homeOf(volume));
+  const tookPart = next.from === homeOf(volume) || isAvailable(observed, homeOf(volume));
   return tookPart ? { at, outcome: "Replaced", request: next.id } : { at, outcome: "Abandoned" };
 }
 
@@ -191,12 +191,9 @@ function afterSwitch(observed: ClaimObserved, volume: PersistentVolume, next: Re
     changed = withCopies(changed, { kept: { id: next.id, node: end.request ? homeOf(volume) : next.node } });
   if (volume.spec.local) changed = withAnnotations(changed, { [VOLUME_HAS_DATA]: "true" });
   const target = observed.node(next.node);
-  if (isPinned(volume)) {
-    // The node may have been removed since the first volume switched. Its folder counts nevertheless.
-    if (homeOf(volume) !== next.node) changed = movedTo(changed, target ?? removedNode(volume, next.node));
-    // The request has decided whose data counts, but only for the incarnation of the cluster that accepted it.
-    return confirmed(changed, next.revision);
-  }
+  // The node may have been removed since the first volume switched. Its folder counts nevertheless.
+  if (isPinnedElsewhere(volume, next.node)) return movedTo(changed, target ?? removedNode(volume, next.node));
+  if (isPinned(volume)) return changed;
   // All nodes reach this folder, and its label names the one that saves it.
   if (target === undefined || nodeOf(volume) === "" || isAvailable(observed, nodeOf(volume))) return changed;
   const labels = { ...changed.metadata.labels, [HOSTNAME_LABEL]: next.node };

@@ -1,5 +1,4 @@
 import {
-  HOSTNAME_LABEL,
   type KubeObject,
   PERSISTENTVOLUMECLAIMS,
   PERSISTENTVOLUMES,
@@ -13,7 +12,14 @@ import {
   splitKey,
 } from "@trireme/api";
 import { ignoring } from "@trireme/base";
-import { isFinishedBackup, isKeptForUndo, isSettingsConfigMap, mountPodName, replacementOf } from "@trireme/contracts";
+import {
+  homeOf,
+  isFinishedBackup,
+  isKeptForUndo,
+  isSettingsConfigMap,
+  mountPodName,
+  replacementOf,
+} from "@trireme/contracts";
 import { claimNamesOf } from "@trireme/scheduling";
 import { canonical } from "../../shared/canonical.ts";
 import {
@@ -241,7 +247,7 @@ class VolumeController implements ReconcilerSpec {
       this.context.caches.nodes.onChange(({ type, object }) => {
         if (type !== "deleted") return;
         for (const volume of this.context.caches.volumes.list()) {
-          if (volume.metadata.labels?.[HOSTNAME_LABEL] === object.metadata.name) enqueue(keyOf(volume));
+          if (homeOf(volume) === object.metadata.name) enqueue(keyOf(volume));
         }
       }),
     );
@@ -256,8 +262,8 @@ class VolumeController implements ReconcilerSpec {
       claimRef === undefined
         ? undefined
         : this.context.caches.claims.get(claimRef.namespace ?? "", claimRef.name ?? "");
-    const node = volume.metadata.labels?.[HOSTNAME_LABEL];
-    const hasNodeObject = node === undefined || this.context.caches.nodes.get("", node) !== undefined;
+    const node = homeOf(volume);
+    const hasNodeObject = node === "" || this.context.caches.nodes.get("", node) !== undefined;
     const settings = settingsIn(this.context.caches);
     const { action, status, event, requeueAfterMs } = decideVolume({
       volume,

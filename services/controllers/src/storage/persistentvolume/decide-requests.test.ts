@@ -9,11 +9,13 @@ import {
 } from "@trireme/api";
 import * as x from "@trireme/contracts";
 import fc from "fast-check";
+import { withCopies } from "@trireme/contracts";
 import { describe, expect, it } from "vitest";
 import { updatedClaim, withRequest } from "../../../testing/claims.ts";
-import { affinityTo } from "../epoch/raise.ts";
+import { affinityTo, movedTo } from "../epoch/raise.ts";
 import { withAnnotations } from "./claim-decision.ts";
 import { decideClaim } from "./decide-claim.ts";
+import { failoverCopyOf } from "./failover-copy.ts";
 
 type Changes = Record<string, string | undefined>;
 
@@ -254,6 +256,13 @@ describe("a replacement", () => {
     expect(world.request({ id: "lost", node: "n2" }).run().paths).toEqual(MOVED);
   });
 
+  it("abandons the folder of a lost node, although the node of another volume takes part", () => {
+    const world = new World();
+    world.volumes["b"] = movedTo(world.volumes["b"]!, nodeNamed("lost"));
+    const { volumes } = world.request({ node: "n2" }).run();
+    expect(Object.values(volumes).map((one) => x.recordOf(one).ended?.[0]?.outcome)).toEqual(["Replaced", "Abandoned"]);
+  });
+
   it("is undone on the node that keeps the folders", () => {
     const world = new World().request({ node: "n2" }).run();
     expect(world.paths).toEqual(MOVED);
@@ -316,9 +325,15 @@ describe("after a restore of the cluster's state", () => {
     return world.run();
   }
 
-  it("a volume whose folder may be outdated does not move", () => {
+  it("a volume whose folder may be outdated starts no request, and limits its wait", () => {
     const world = checking({ phase: "Waiting", waitingFor: ["n3"] });
-    expect(world.request(MOVE).run().outcome()).toContain("Failed volume a cannot move");
+    expect(world.request({}).run().phases).toEqual([undefined, undefined]);
+    expect(Object.values(world.volumes).map((one) => x.recordOf(one).check?.since)).toEqual([0, 0]);
+  });
+
+  it("a restore does not decide a conflict", () => {
+    const world = checking({ phase: "Conflict", newer: [{ node: "n2", epoch: 3 }] });
+    expect(world.request({ node: "n2" }).run().outcome()).toMatch(/^Failed .*tri volume move a -n ns --to n2/);
   });
 
   it("a conflict stops the pods, and a move to the newer folder chooses it without a copy", () => {
@@ -380,7 +395,7 @@ describe("a failover", () => {
   it("discards nothing while the epoch is being checked", () => {
     const world = afterLoss();
     world.volumes["b"] = x.withRecord(world.volumes["b"]!, { check: { phase: "Waiting" } });
-    expect(world.request(FAILOVER).run().outcome()).toContain("max_loss");
+    expect(failoverCopyOf(world.volumes["b"])).toBeUndefined();
   });
 
   it("cannot undo a restore in place", () => {

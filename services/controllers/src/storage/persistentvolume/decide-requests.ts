@@ -13,6 +13,7 @@ import {
   activeReplacementOf,
   conflictCommand,
   epochCheckProblem,
+  isConfirmed,
   phaseRule,
   progressOf,
   recordOf,
@@ -20,10 +21,12 @@ import {
   replacementOf,
   snapshotsOf,
   withCopies,
+  withRecord,
 } from "@trireme/contracts";
 import { resolveConflict } from "../epoch/decide.ts";
+import { removedNode } from "../epoch/raise.ts";
 import { advanceReplacement, record } from "./advance-replacement.ts";
-import { type ClaimAction, type ClaimDecision, type ClaimObserved, withAnnotations } from "./claim-decision.ts";
+import { type ClaimDecision, type ClaimObserved, withAnnotations } from "./claim-decision.ts";
 import { isRefusal, membersOf, startReplacement, usersOf } from "./start-replacement.ts";
 import { startClassMove } from "./class-move.ts";
 
@@ -77,14 +80,26 @@ function stopInConflict(observed: ClaimObserved, volume: PersistentVolume): Step
   };
 }
 
-/** A move to a node that has one of the folders in conflict copies nothing: it chooses that folder, and then finds it there. */
-function chooseFolder(observed: ClaimObserved, volume: PersistentVolume, request: ReplaceRequest): Step | undefined {
-  const target = request.source === "move" ? observed.node(request.node ?? "") : undefined;
-  const members = membersOf(observed, volume, request);
-  if (target === undefined || !Array.isArray(members) || members.some(activeReplacementOf)) return undefined;
-  const chosen = members.flatMap((one) => resolveConflict(one, target) ?? []);
-  const actions = chosen.map((one): ClaimAction => ({ type: "writeRecord", volume: one }));
-  return actions.length > 0 ? { actions, isWaiting: true } : undefined;
+/**
+ * Holds a request back until the epochs of its volumes are confirmed, since raising one could hide a newer folder.
+ * A move to a node that has one of the folders in conflict chooses that folder.
+ */
+function awaitEpochs(observed: ClaimObserved, first: PersistentVolume, request: ReplaceRequest): Step | undefined {
+  const { id, node = "", source } = request;
+  const members = membersOf(observed, first, request);
+  const revision = Number(observed.claim.metadata.resourceVersion);
+  const open = Array.isArray(members) ? members.filter((volume) => !isConfirmed({ volume, revision })) : [];
+  for (const volume of open) {
+    const { check } = recordOf(volume);
+    // Start the time limit, so that a restore does not wait for a lost home.
+    if (check?.phase === "Waiting" && check.since === undefined && !activeReplacementOf(volume))
+      return writeRecord(withRecord(volume, { check: { ...check, since: observed.now } }));
+    if (check?.phase !== "Conflict") continue;
+    const chosen = source === "move" && resolveConflict(volume, observed.node(node) ?? removedNode(volume, node));
+    const message = `${epochCheckProblem(volume)}: first run \`${conflictCommand(volume)}\``;
+    return chosen ? writeRecord(chosen) : { progress: { id, phase: "Failed", message } };
+  }
+  return open.length > 0 ? { isWaiting: true, progress: { id, phase: "Checking" } } : undefined;
 }
 
 function replace(observed: ClaimObserved, volume: PersistentVolume): Step | undefined {
@@ -103,8 +118,8 @@ function replace(observed: ClaimObserved, volume: PersistentVolume): Step | unde
   if (current?.id === id) return { progress: current };
   if (source === "upload" && !pods.some(({ metadata }) => metadata.uid === id))
     return { ...syncBackups(observed, volume), isWaiting: true };
-  const choice = chooseFolder(observed, volume, request);
-  if (choice !== undefined) return choice;
+  const held = awaitEpochs(observed, volume, request);
+  if (held !== undefined) return held;
   const started = (source === "class" ? startClassMove : startReplacement)(observed, volume, request);
   // Report no progress until the temporary claim exists, so that the client withdraws a request that is stuck.
   if (Array.isArray(started))

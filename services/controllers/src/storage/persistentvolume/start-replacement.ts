@@ -17,7 +17,6 @@ import {
   type Replacement,
   activeReplacementOf,
   backupNodeOf,
-  epochCheckProblem,
   generationOf,
   homeOf,
   isDriverVolume,
@@ -166,8 +165,6 @@ function volumeProblem(observed: ClaimObserved, volume: PersistentVolume, next: 
     return `${subject} is busy with another restore, import or move`;
   const isMove = next.source === "move" || next.source === "class";
   if (isMove && recordOf(volume).isTorn) return `${subject} is incomplete: restore it`;
-  const unconfirmed = isMove && epochCheckProblem(volume);
-  if (unconfirmed) return `${subject} cannot move, because ${unconfirmed}`;
   if (next.source === "class" && generationOf(volume)) return `${subject} has standbys, which need its present class`;
   if (isDriverVolume(volume)) return driverProblem(observed, volume, next);
   const leaves = isPinnedElsewhere(volume, next.node);

@@ -217,11 +217,12 @@ it("keeps the oldest and the two newest folders for a day", async () => {
   expect(readdirSync(join(dir, "root/_set-aside/pv"))).toEqual(["1", "4", "5"]);
 });
 
-it("stamps the new folder with the next epoch, and lowers no stamp", async () => {
+it("stamps the new folder with the next epoch, by which it knows a switch that a restored record repeats", async () => {
   volumes[0]!.status = { data: { epoch: 4 } };
   await run(ALL);
   expect(await readStamp(options.localPathRoot, "pv")).toEqual({ epoch: 5 });
   volumes[0]!.status = { data: { epoch: 1 } };
+  await expire(options.localPathRoot, "pv", () => Infinity);
   await run(["Switching"]);
   expect(await readStamp(options.localPathRoot, "pv")).toEqual({ epoch: 5 });
 });
@@ -229,10 +230,11 @@ it("stamps the new folder with the next epoch, and lowers no stamp", async () =>
 it.each([
   [{ operation: { phase: "Switching" } }, true],
   [{ operation: { phase: "Failed" }, isTorn: true }, true],
+  [{ home: "n1", check: { phase: "Waiting" } }, true],
   [{ operation: { phase: "Done" } }, false],
 ])("a short disk frees no folder that a switch needs: %j", async (state, isKept) => {
   await run(ALL);
-  const volume = { metadata: { name: "pv" }, spec: {}, status: { data: state } };
+  const volume = { metadata: { name: "pv" }, spec: { nodeAffinity: {} }, status: { data: state } };
   await freeDisk({ hasSynced: true, get: () => volume });
   expect(existsSync(join(dir, "root/_set-aside/pv/r/old"))).toBe(isKept);
 });

@@ -24,7 +24,7 @@ import { UPLOAD, makeLocalPath } from "../volumes/claims.ts";
 import { type Folder, isInside, resolveFolder } from "../volumes/folders.ts";
 import { removeTree } from "../volumes/mounts.ts";
 import { limitSize } from "../volumes/quotas.ts";
-import { readStamp, writeStamp } from "../volumes/stamps.ts";
+import { readStamp, stillRunning, writeStamp } from "../volumes/stamps.ts";
 import { type NodeFolders, settle } from "./settle.ts";
 import { selectSnapshots } from "./select-snapshots.ts";
 import { type Switch, checkSwitch, createWorkspace, prepareSwitch, stepSwitch } from "./switch.ts";
@@ -101,12 +101,13 @@ export class Phase {
     const { volume } = member;
     const { name } = volume.metadata;
     assert(generationOf(volume) === undefined, "a generation ends before its volume switches");
+    const { epoch: stamped = 0 } = (await readStamp(root, name)) ?? {};
+    // A restore of the cluster's state can repeat this phase after its workspace has expired.
+    if (stamped > epochOf(volume) && !(await find(member.fresh))) return;
     await this.checkUnused(member);
     while (!(await stepSwitch(member)));
-    if (this.pathOf(volume) !== join(root, name)) return;
-    // After a restore of the cluster's state, the stamp may be ahead of the record.
-    const epoch = Math.max(epochOf(volume) + 1, (await readStamp(root, name))?.epoch ?? 0);
-    await writeStamp(root, name, { epoch });
+    if (this.pathOf(volume) === join(root, name))
+      await writeStamp(root, name, { epoch: Math.max(epochOf(volume) + 1, stamped) });
   }
 
   /** Returns where the volume's folder is on this node, or will be. */
@@ -224,14 +225,10 @@ export class Phase {
   }
 
   private async checkUnused({ live, volume }: Member): Promise<void> {
-    const ended = this.options.pods
-      .list()
-      .filter(isPodTerminal)
-      .map(({ metadata }) => metadata.uid);
     const isUsed =
       live instanceof VolumeFiles
         ? await this.options.drivers.isUsed(volume)
-        : !(await this.options.volumes.usersOf(live.path)).every((uid) => ended.includes(uid));
+        : stillRunning(await this.options.volumes.usersOf(live.path), this.options.pods.list()).length > 0;
     if (isUsed) throw new TriremeError("Conflict", `a pod still uses volume ${nameOf(volume)}`);
   }
 

@@ -12,6 +12,7 @@ import {
   epochOf,
   hasHadData,
   homeOf,
+  isConfirmed,
   phaseReportOf,
   recordOf,
   recordPatch,
@@ -222,7 +223,8 @@ export class Replacer {
   private async tidy(name: string, cutoff = this.options.cutoff): Promise<boolean> {
     const { informer, localPathRoot: root, node } = this.options;
     const [volume, { revision }] = [informer.get("", name), informer];
-    const isNeeded = volume && (activeReplacementOf(volume) ?? recordOf(volume).isTorn);
+    const isNeeded =
+      volume && (activeReplacementOf(volume) ?? recordOf(volume).isTorn ?? !isConfirmed({ volume, revision }));
     if (this.stopped || !informer.hasSynced || this.jobs.has(name) || isNeeded) return false;
     await this.own([name], "", async () => {
       await expire(root, name, cutoff);

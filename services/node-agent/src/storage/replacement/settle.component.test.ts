@@ -221,6 +221,22 @@ describe("a plain folder", () => {
     expect(await settled()).toEqual([expect.stringContaining(UNEXPLAINED)]);
   });
 
+  it("without a stamp is kept for good on another node than the home, unless it is empty", async () => {
+    await volumes.remove("plain");
+    sh("rm root/_stamps/pv");
+    become("n0", undefined, { home: "n1", outcome: "Replaced", request: "r" });
+    expect(await settled()).toEqual([expect.stringContaining(UNEXPLAINED)]);
+    sh("mkdir root/pv");
+    expect(await settled()).toEqual([]);
+  });
+
+  it("keeps its stamp while it is torn", async () => {
+    become("n1", undefined, led("n1"));
+    volume = x.withRecord(volume, { isTorn: true });
+    await settled();
+    expect(await readStamp(root(), "pv")).toEqual({ epoch: 0 });
+  });
+
   it("stays while it is being switched", async () => {
     await volumes.remove("plain");
     become("n0");

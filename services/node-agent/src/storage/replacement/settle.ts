@@ -1,6 +1,6 @@
 /** Applies the rule of whose data counts to this node's folder of a volume. */
 // oxlint-disable-next-line no-restricted-imports -- renames the folders of volumes
-import { mkdir, rename } from "node:fs/promises";
+import { mkdir, rename, rmdir } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import type { PersistentVolume, Pod } from "@trireme/api";
 import { type Clock, TriremeError, assert } from "@trireme/base";
@@ -15,6 +15,7 @@ import {
   isPermanentId,
   isPinned,
   permanentId,
+  recordOf,
   replacementOf,
 } from "@trireme/contracts";
 import { runProgram } from "@trireme/system";
@@ -22,7 +23,7 @@ import { workspacePath } from "../volumes/claims.ts";
 import { readStamp, removeStamp, stillRunning, writeStamp } from "../volumes/stamps.ts";
 import type { Volumes } from "../volumes/volumes.ts";
 import { STANDBY } from "./kept-folders.ts";
-import { OLD, clean, find, flush } from "./workspace.ts";
+import { OLD, clean, entriesOf, find, flush } from "./workspace.ts";
 
 export interface NodeFolders {
   readonly node: string;
@@ -46,6 +47,8 @@ function changeOf(view: VolumeView, node: string, stamp: Stamp | undefined): Cha
   if (!isPinned(volume) || replacementOf(volume)?.phase === "Switching") return undefined;
   const state = classifyFolder(view, node, stamp);
   if (state.type === "Newer") return undefined;
+  // Only a complete switch raises the stamp of a torn folder.
+  if (state.type === "Continued" && recordOf(volume).isTorn) return undefined;
   if (state.type !== "Current") return state;
   // A volume can be deleted before its generation has ended.
   const isDeleted = volume.metadata.deletionTimestamp !== undefined && volume.status?.phase === "Released";
@@ -71,6 +74,8 @@ export async function settle(folders: NodeFolders, cached: VolumeView): Promise<
   if (!exists) return removeStamp(root, name);
   if (change.type === "Continued") return carryOver(folders, view.volume, stamp);
   await checkUnused(folders, path);
+  // A backup or a move has created this folder, before any pod.
+  if (stamp === undefined && (await entriesOf(path)).length === 0) return rmdir(path);
   await setAside(folders, view.volume, change);
   await removeStamp(root, name);
 }

@@ -31,7 +31,11 @@ it("rejects the claim of an ephemeral volume that the pod does not own", async (
 });
 
 it("returns no volume whose epoch is from before a restore of the cluster's state", async () => {
-  const volume = { metadata: { name: "pv" }, spec: { claimRef: {} }, status: { data: { confirmedRevision: 7 } } };
+  const volume = {
+    metadata: { name: "pv" },
+    spec: { claimRef: {}, nodeAffinity: {} },
+    status: { data: { home: "n1", confirmedRevision: 7 } },
+  };
   const metadata = { annotations: { "pv.kubernetes.io/bind-completed": "yes" } };
   const api = {
     get: async () => ({ metadata, spec: { volumeName: "pv" }, status: { phase: "Bound" } }),
