@@ -62,6 +62,8 @@ export async function createWorkspace(root: string, volume: string, id: string, 
   const workspace = await workspaceOf(root, volume, id);
   // Beside a folder, its user's tools must be able to list it. The data keeps its own modes.
   await mkdir(workspace, { recursive: true, mode: isBeside ? 0o755 : 0o700 });
+  // An undo fills no folder, so nothing else makes its workspace durable before the switch depends on it.
+  for (const dir of [dirname(workspace), dirname(dirname(path)), root]) await syncDirectory(dir);
   return workspace;
 }
 
