@@ -6,7 +6,7 @@ import { type Plugin, defineConfig } from "vitest/config";
 import { BaseSequencer, type TestSpecification } from "vitest/node";
 import { PURGE, SIDE_BY_SIDE } from "./test/e2e/schedule.ts";
 import { ownState } from "./test/own-state.ts";
-import { ROOT, testFiles } from "./test/runner/files.ts";
+import { MOCKS_MODULE, ROOT, testFiles } from "./test/runner/files.ts";
 import { findObstacle } from "./test/runner/needs.ts";
 
 // No test sends a packet beyond this machine. Workers and the programs that they start inherit the variable.
@@ -53,7 +53,6 @@ const skipWithReason: Plugin = {
  * process". The others share processes and loaded modules.
  */
 const USES_PROCESS = /\bprocess\.(chdir|env|memoryUsage|on|set)|useFakeTimers|needs a new process/;
-const MOCKS_MODULE = /\bvi\s*\.(mock|doMock|resetModules)\b/;
 
 /** Node loads the modules itself, which takes a third of the CPU time of Vite's transformation. */
 const native = { experimental: { viteModuleRunner: false, nodeLoader: false } };

@@ -1,14 +1,11 @@
 /** `tri test guards [WORD...]`: removes each guard in a copy of the sources, and requires its test to fail. */
-import { cpSync, mkdirSync, mkdtempSync, readFileSync, readdirSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type TestCase, createVitest } from "vitest/node";
 import { ownState } from "../own-state.ts";
-import { ROOT } from "../runner/files.ts";
+import { copyCheckout } from "../runner/copy.ts";
 import { type Guard, PLACES, type Place } from "./list.ts";
 
-/** The links to the workspaces are relative, so their copies lead to the copied sources. */
-const COPIED = new Set(["deploy", "libs", "services", "test", "node_modules/@trireme"]);
 const TIMEOUT_MS = 300_000;
 /** Failures that an invalid replacement or a busy machine causes. */
 const NO_PROOF = /^(?:ReferenceError|SyntaxError|Error: (?:Test|Hook) timed out)/;
@@ -18,15 +15,7 @@ const selected = PLACES.flatMap((place) => place.guards.map((guard) => ({ ...pla
   ({ file, test, it }) => words.length === 0 || words.some((word) => `${file} ${test} ${it}`.includes(word)),
 );
 
-const copy = mkdtempSync(join(tmpdir(), "guards-"));
-for (const signal of ["SIGINT", "SIGTERM"]) process.once(signal, () => process.exit(1));
-process.once("exit", () => rmSync(copy, { recursive: true }));
-mkdirSync(join(copy, "node_modules"));
-const modules = readdirSync(join(ROOT, "node_modules")).map((name) => `node_modules/${name}`);
-for (const name of [...readdirSync(ROOT), ...modules]) {
-  if (COPIED.has(name)) cpSync(join(ROOT, name), join(copy, name), { recursive: true, verbatimSymlinks: true });
-  else if (name !== "node_modules") symlinkSync(join(ROOT, name), join(copy, name));
-}
+const copy = copyCheckout();
 
 // Each run has a new process, which compiles only the changed file.
 Object.assign(process.env, { TRIREME_OFFLINE: "1", NODE_COMPILE_CACHE: join(copy, ".compiled") });

@@ -2,29 +2,19 @@
  * `npm run coverage [BASE]` lists the lines of libs/ and services/ that differ from the commit BASE and that no unit
  * test or component test executes. The default is the commit at which this branch left origin/main, or else HEAD.
  */
-import { execFileSync, spawnSync } from "node:child_process";
+import { spawnSync } from "node:child_process";
 import { readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { type FileCoverage, notExecuted, parseChangedLines } from "./changed-lines.ts";
+import { type FileCoverage, notExecuted } from "./changed-lines.ts";
 import { ROOT, testFiles } from "./files.ts";
-import { Sources, isForTests } from "./inputs.ts";
+import { Sources } from "./inputs.ts";
+import { branchPoint, linesChangedSince, readLines } from "./source-lines.ts";
 
 const REPORTS = join(ROOT, ".build/reports/coverage");
 
-const git = (...args: string[]): string =>
-  execFileSync("git", args, { cwd: ROOT, encoding: "utf8", maxBuffer: 2 ** 28 });
-const read = (file: string): string[] => readFileSync(join(ROOT, file), "utf8").split("\n");
-
-const branchPoint = spawnSync("git", ["merge-base", "HEAD", "origin/main"], { cwd: ROOT, encoding: "utf8" });
-const base = process.argv[2] ?? (branchPoint.stdout.trim() || "HEAD");
-const changed = parseChangedLines(git("diff", "--unified=0", "--no-prefix", "--no-color", "--no-ext-diff", base, "--"));
-for (const file of git("ls-files", "--others", "--exclude-standard", "*.ts").split("\n").filter(Boolean)) {
-  changed.set(
-    file,
-    read(file).map((_, index) => index + 1),
-  );
-}
-const files = [...changed.keys()].filter((file) => /^(libs|services)\/.*\.ts$/.test(file) && !isForTests(file));
+const base = process.argv[2] ?? branchPoint();
+const changed = linesChangedSince(base);
+const files = [...changed.keys()];
 if (files.length === 0) {
   console.log(`no source file differs from ${base}; to compare with another commit, run npm run coverage COMMIT`);
   process.exit(0);
@@ -48,7 +38,7 @@ process.exitCode = spawnSync(process.execPath, vitest, { cwd: ROOT, stdio: "inhe
 
 const coverage = JSON.parse(readFileSync(join(REPORTS, "coverage-final.json"), "utf8")) as Record<string, FileCoverage>;
 const missed = files.flatMap((file) => {
-  const text = read(file);
+  const text = readLines(file);
   return notExecuted(changed.get(file)!, coverage[join(ROOT, file)]!).map(
     (line) => `${file}:${line}: ${text[line - 1]}`,
   );

@@ -7,10 +7,13 @@ export const ROOT = join(import.meta.dirname, "../..");
 const BESIDE_CODE = [
   "{libs,services}/*/{src,testing}",
   "deploy",
-  "test/{bench,chaos,differential,faults,guarantees,guards,protos,runner,sim}",
+  "test/{bench,chaos,differential,faults,guarantees,guards,mutation,protos,runner,sim}",
 ];
 
 const COMPONENT = ".component.test.ts";
+
+/** Matches a test that needs Vite's module runner. */
+export const MOCKS_MODULE = /\bvi\s*\.(mock|doMock|resetModules)\b/;
 
 /** Returns the files of a suite that vitest runs, sorted and relative to the root. */
 export function testFiles(suite: string): string[] {
