@@ -13,7 +13,7 @@ import {
   stateNotice,
 } from "@trireme/contracts";
 import type { ClusterFacts, Context, Finding } from "./facts.ts";
-import { homeOf, isLost } from "./pod.ts";
+import { isLost, pinnedNodeOf } from "./pod.ts";
 import { quoted } from "./text.ts";
 
 const REPOSITORY = "backups/repository";
@@ -33,7 +33,7 @@ export function backupFindings(context: Context): Finding[] {
     const { message: error, reason, snapshot } = attempts.get(claimKeyOf(volume)) ?? {};
     if (error === undefined && backupVerdict(volume, settings, now) !== "late") return [];
     const claim = volume.spec.claimRef?.name;
-    const home = homeOf(volume);
+    const home = pinnedNodeOf(volume);
     const isHomeLost = home !== undefined && isLost(context, home);
     const hasCopy = error !== undefined && snapshot !== undefined;
     const cause = isHomeLost ? `node/${home}` : settings["backup.repository"] === "" ? lostPeer : REPOSITORY;

@@ -11,7 +11,7 @@ import {
 } from "@trireme/contracts";
 import { MACHINE_CAUSES, evidenceFindings, faultOf } from "./evidence.ts";
 import type { ClusterFacts, Context, Finding } from "./facts.ts";
-import { MAINTENANCE_MS, homeOf } from "./pod.ts";
+import { MAINTENANCE_MS, pinnedNodeOf } from "./pod.ts";
 import { quoted } from "./text.ts";
 
 /** Counted from when a node is not ready, which is 5 s after it has died. */
@@ -95,7 +95,7 @@ function nodeFinding(context: Context, cluster: ClusterFacts, faults: readonly F
 function recoveryOf({ evidence, nodes, now }: Context, { volumes }: ClusterFacts, name: string): string {
   const ready = [...nodes.values()].filter(isNodeReady);
   const own = volumes.filter(
-    (one) => homeOf(one) === name && one.status?.phase === "Bound" && !hasStandbyAmong(one, ready),
+    (one) => pinnedNodeOf(one) === name && one.status?.phase === "Bound" && !hasStandbyAmong(one, ready),
   );
   const times = own.flatMap((volume) => protectingSnapshots(volume, now)[0]?.at ?? []);
   if (times.length === 0 || evidence.get(name)?.status || ready.length === 0) return "";

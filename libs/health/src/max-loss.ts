@@ -18,7 +18,7 @@ import {
   setAsideOn,
 } from "@trireme/contracts";
 import type { Context, Finding } from "./facts.ts";
-import { homeOf, isLost } from "./pod.ts";
+import { isLost, pinnedNodeOf } from "./pod.ts";
 import { quoted } from "./text.ts";
 
 /** A new volume, a restart of the agent and the loss of the holder each leave a short time without a fresh copy. */
@@ -36,7 +36,7 @@ export function maxLossFindings(context: Context): Finding[] {
 function copyFinding(context: Context, volume: PersistentVolume): Finding[] {
   if (volume.metadata.annotations?.[MAX_LOSS] === undefined) return [];
   const claim = volume.spec.claimRef?.name;
-  const home = homeOf(volume) ?? "";
+  const home = pinnedNodeOf(volume) ?? "";
   const { copy, problem } = copyRecordOf(volume);
   const isHeld = copy !== undefined && !isLost(context, copy.holder);
   const { isFailover, message, phase } = replacementOf(volume) ?? {};

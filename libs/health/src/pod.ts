@@ -44,7 +44,7 @@ export function lostNodeOf(context: Context, pod: Pod): string | undefined {
 /** Returns the node to which a volume ties a pod. Each member of a database has its own. */
 function nodeFor(pod: Pod, volume: PersistentVolume): string | undefined {
   const [generation, member] = [generationOf(volume), membershipOf(pod)];
-  return generation && member ? generation.members[member.ordinal]?.node : homeOf(volume);
+  return generation && member ? generation.members[member.ordinal]?.node : pinnedNodeOf(volume);
 }
 
 function mayStillServe({ evidence, nodes }: Context, { spec: { nodeName = "" }, status }: Pod): boolean {
@@ -67,7 +67,7 @@ export function isLost({ nodes }: Context, name: string): boolean {
 }
 
 /** Returns the node that has the data of a volume. All nodes of a local cluster see the folders of the machine. */
-export function homeOf({ metadata, spec }: PersistentVolume): string | undefined {
+export function pinnedNodeOf({ metadata, spec }: PersistentVolume): string | undefined {
   return spec.nodeAffinity && metadata.labels?.[HOSTNAME_LABEL];
 }
 

@@ -4,7 +4,7 @@ import { type Diagnosis, diagnose, sh } from "@trireme/diagnosis";
 import { isDatabaseImage } from "@trireme/contracts";
 import { faultOf } from "./evidence.ts";
 import type { Context, Explanation } from "./facts.ts";
-import { homeOf, podState, volumesOf } from "./pod.ts";
+import { pinnedNodeOf, podState, volumesOf } from "./pod.ts";
 import { type Service, hasStandbys } from "./service.ts";
 import { quoted } from "./text.ts";
 
@@ -73,7 +73,7 @@ export function explainByMachine(context: Context, services: readonly Service[])
   if (faults.length === 0) return undefined;
   for (const service of services.toSorted((a, b) => Number(isDatabase(b)) - Number(isDatabase(a)))) {
     for (const pod of service.workload.pods) {
-      const node = pod.spec.nodeName ?? volumesOf(context, pod).map(homeOf).find(Boolean) ?? "";
+      const node = pod.spec.nodeName ?? volumesOf(context, pod).map(pinnedNodeOf).find(Boolean) ?? "";
       const fault = faultOf(faults, node, types);
       if (fault === undefined || ["completed", "ended"].includes(podState(context, pod))) continue;
       const reason = `${subjectOf(service, services)} runs on ${node}, and ${fault.summary}`;
@@ -88,7 +88,7 @@ const rootOf = (diagnosis: Diagnosis): Diagnosis => (diagnosis.causes[0] ? rootO
 const isUpdating = ({ status }: Deployment): boolean => (status?.updatedReplicas ?? 0) < (status?.replicas ?? 0);
 
 function fullDiskOf(context: Context, { culprit, workload }: Service): string | undefined {
-  const homes = culprit ? volumesOf(context, culprit).map(homeOf) : [];
+  const homes = culprit ? volumesOf(context, culprit).map(pinnedNodeOf) : [];
   const name = [...homes, ...workload.pods.map(({ spec }) => spec.nodeName)].find((one) =>
     isConditionTrue(context.nodes.get(one ?? "")?.status, "DiskPressure"),
   );
