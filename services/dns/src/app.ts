@@ -43,6 +43,35 @@ const RESOLV_CONF_POLL_MS = 5_000;
 
 type ClusterDnsOptions = Omit<DnsConfig, "hostDir"> & Pick<DnsServerOptions, "isClient">;
 
+/** Creates the clients of the API and the bus, which follow the list of servers. */
+function connect(config: ClusterDnsOptions, log: Logger, registry: Registry) {
+  const { apiServers, natsUrls, pkiDir, serversFile: file } = config;
+  const tls = new LiveIdentity({ dir: pkiDir, name: "dns" }, (err) => {
+    log.error("failed to reload certificate, keeping the previous one", { err });
+  });
+  const servers = new ServerDirectory({ apiServers, natsUrls, file, log });
+  const client = createApiClient({
+    servers: servers.apiServers,
+    tls,
+    userAgent: `dns/${VERSION}`,
+    http2: true,
+    log,
+    registry,
+  });
+  const credentials = join(pkiDir, "nats-creds", "dns.json");
+  const bus = createNatsBus({
+    servers: servers.natsUrls,
+    tls: () => tls,
+    credentials: () => JSON.parse(readFileSync(credentials, "utf8")) as NatsCredentials,
+    name: `dns ${config.name}`,
+    log,
+    registry,
+  });
+  servers.addClient(client, apiServers);
+  servers.addClient(bus, natsUrls);
+  return { tls, servers, client, bus };
+}
+
 /** The cluster DNS server that runs on each node. */
 export class ClusterDns {
   private readonly config: ClusterDnsOptions;
@@ -62,32 +91,10 @@ export class ClusterDns {
   private zone: Zone | undefined;
 
   constructor(config: ClusterDnsOptions, log: Logger, registry: Registry) {
-    const { address, apiServers, clusterDnsDomain, isClient, natsUrls, pkiDir, port, serversFile: file } = config;
+    const { address, clusterDnsDomain, isClient, port } = config;
     this.config = config;
     this.log = log;
-    const tls = new LiveIdentity({ dir: pkiDir, name: "dns" }, (err) => {
-      log.error("failed to reload certificate, keeping the previous one", { err });
-    });
-    const servers = new ServerDirectory({ apiServers, natsUrls, file, log });
-    const client = createApiClient({
-      servers: servers.apiServers,
-      tls,
-      userAgent: `dns/${VERSION}`,
-      http2: true,
-      log,
-      registry,
-    });
-    const credentials = join(pkiDir, "nats-creds", "dns.json");
-    const bus = createNatsBus({
-      servers: servers.natsUrls,
-      tls: () => tls,
-      credentials: () => JSON.parse(readFileSync(credentials, "utf8")) as NatsCredentials,
-      name: `dns ${config.name}`,
-      log,
-      registry,
-    });
-    servers.addClient(client, apiServers);
-    servers.addClient(bus, natsUrls);
+    const { tls, servers, client, bus } = connect(config, log, registry);
     [this.tls, this.client, this.bus] = [tls, client, bus];
     this.factory = createInformerFactory({ client, bus, clock, log, registry });
     this.services = this.factory.informer<Service>(SERVICES);

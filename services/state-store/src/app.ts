@@ -159,16 +159,9 @@ interface Listeners {
 
 type Member = ReturnType<typeof createMember>;
 
-/** Creates the components of a member. They refer to each other, but make no calls before they are started. */
-function createMember(
-  options: StoreOptions & { readonly clock: Clock; readonly metrics: StoreMetrics },
-  { cluster, wal, reserve, snapshotDir, store, initial, snapshot }: Bootstrapped,
-) {
-  const { config, tls, log, clock, metrics } = options;
-  const { self } = cluster;
-  const { electionMs, heartbeatMs, snapshotBytes, trailingEntries, quotaBytes } = config;
+function createRaft(self: bigint, initial: Bootstrapped["initial"], { electionMs, heartbeatMs }: StoreConfig): Raft {
   const electionTicks = Math.max(2, Math.round(electionMs / heartbeatMs));
-  const raft = new Raft({
+  return new Raft({
     id: self,
     initial,
     prng: createPrng(randomInt(2 ** 32)),
@@ -177,6 +170,17 @@ function createMember(
     piggybackCommit: true,
     electionTicks,
   });
+}
+
+/** Creates the components of a member. They refer to each other, but make no calls before they are started. */
+function createMember(
+  options: StoreOptions & { readonly clock: Clock; readonly metrics: StoreMetrics },
+  { cluster, wal, reserve, snapshotDir, store, initial, snapshot }: Bootstrapped,
+) {
+  const { config, tls, log, clock, metrics } = options;
+  const { self } = cluster;
+  const { electionMs, heartbeatMs, snapshotBytes, trailingEntries, quotaBytes } = config;
+  const raft = createRaft(self, initial, config);
   const request: PeerTransport["request"] = (id, body, timeoutMs) => transport.request(id, body, timeoutMs);
   const onDamaged = (cause: string): void => {
     if (transport.isSilent) return;

@@ -89,12 +89,7 @@ export function convert(whole: Project, options: ConvertOptions): Conversion {
     inactive: project.root.entries("services").flatMap(([key]) => (whole.services.has(key) ? [] : serviceName(key))),
     directory: whole.directory,
     isNamedByFolder: whole.isNamedByFolder,
-    declared: {
-      services: whole.root.entries("services").map(([key]) => serviceName(key)),
-      volumes: whole.root
-        .entries("volumes")
-        .flatMap(([key, one]) => (isExternal(one) ? [] : volumeIdentity(whole.composeName, key, one).source)),
-    },
+    declared: declaredNames(whole),
     images: services.map((service) => imageOf(context, service)),
     builds: services.flatMap((service) => buildOf(context, service, imageOf(context, service).image)),
     ports,
@@ -105,6 +100,16 @@ export function convert(whole: Project, options: ConvertOptions): Conversion {
       ...context.warnings,
       ...large.map(({ kind, metadata }) => `${kind} ${metadata.name} is large; use kubectl apply --server-side`),
     ],
+  };
+}
+
+/** Returns the services and volumes of the compose file, including those of inactive profiles. */
+function declaredNames(whole: Project): Conversion["declared"] {
+  return {
+    services: whole.root.entries("services").map(([key]) => serviceName(key)),
+    volumes: whole.root
+      .entries("volumes")
+      .flatMap(([key, one]) => (isExternal(one) ? [] : volumeIdentity(whole.composeName, key, one).source)),
   };
 }
 

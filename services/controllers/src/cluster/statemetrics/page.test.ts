@@ -51,7 +51,7 @@ it("cover states of containers, resource requests, and conditions of nodes and D
       conditions: [{ type: "Ready", status: "False" }],
       containerStatuses: [
         {
-          ...{ name: "c", ready: false, restartCount: 4, image: "i", imageID: "", state: {} },
+          ...{ name: "c", ready: false, restartCount: 4, image: "i", imageID: "" },
           ...{ state: { waiting: { reason: "CrashLoopBackOff" } } },
         },
       ],
