@@ -44,7 +44,8 @@ describe("the verdict", () => {
 
   const service = (name: string, state: ServiceState, more: Partial<Watched> = {}, needs = ""): Watched => {
     const spec = { template: { metadata: { annotations: { [DEPENDS_ON]: needs } } } };
-    return { workload: { metadata: { name }, ...{ spec } }, state, isUpdate: true, ...more };
+    const deployment = { metadata: { name }, spec };
+    return { workload: deployment, state, isUpdate: true, ...more };
   };
   const missing = { ...crashing, failure: { id: "image-not-found", graceMs: 0 } } as const;
   const running = { ...ready, phase: "waiting", isRunningJob: true } as const;

@@ -39,13 +39,14 @@ export function after(task: string, object: KubeObject): KubeObject {
 
 export function job(name: string, isComplete: boolean): KubeObject {
   const status = isComplete ? { succeeded: 1, conditions: [{ type: "Complete", status: "True" }] } : {};
-  return {
+  const object = {
     ...workload(name),
     apiVersion: "batch/v1",
     kind: "Job",
     metadata: member("Job", name, ofService(name)).metadata,
-    ...{ status },
+    status,
   };
+  return object;
 }
 
 /** The published port of `web`, and its record in a baseline. */
