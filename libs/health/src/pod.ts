@@ -1,13 +1,6 @@
-import {
-  HOSTNAME_LABEL,
-  type PersistentVolume,
-  type Pod,
-  controllerOf,
-  findCondition,
-  isNodeReady,
-} from "@trireme/api";
+import { type PersistentVolume, type Pod, controllerOf, findCondition, isNodeReady } from "@trireme/api";
 import { type PodReason, type PodState, classifyPod } from "@trireme/diagnosis";
-import { activeReplacementOf, generationOf, isCopying, membershipOf } from "@trireme/contracts";
+import { activeReplacementOf, generationOf, homeOf, isCopying, membershipOf } from "@trireme/contracts";
 import { claimNamesOf } from "@trireme/scheduling";
 import type { Context } from "./facts.ts";
 
@@ -67,8 +60,8 @@ export function isLost({ nodes }: Context, name: string): boolean {
 }
 
 /** Returns the node that has the data of a volume. All nodes of a local cluster see the folders of the machine. */
-export function pinnedNodeOf({ metadata, spec }: PersistentVolume): string | undefined {
-  return spec.nodeAffinity && metadata.labels?.[HOSTNAME_LABEL];
+export function pinnedNodeOf(volume: PersistentVolume): string | undefined {
+  return (volume.spec.nodeAffinity && homeOf(volume)) || undefined;
 }
 
 export function volumesOf({ volumes }: Context, pod: Pod): PersistentVolume[] {

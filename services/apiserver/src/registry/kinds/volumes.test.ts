@@ -102,6 +102,18 @@ describe("a request", () => {
     expect(await withdraw(await claimWith(REQUEST))).not.toHaveProperty("spec.replace");
   });
 
+  it("is refused in a template, where it would run for each new claim", async () => {
+    const { spec } = await claimWith(REQUEST);
+    const volumes = [{ name: "v", ephemeral: { volumeClaimTemplate: { spec } } }];
+    const pod = {
+      apiVersion: "v1",
+      kind: "Pod",
+      metadata: { name: "p" },
+      spec: { containers: [{ name: "c", image: "i" }], volumes },
+    };
+    await expect(fixture.create(pod)).rejects.toThrow("may not be set in a template");
+  });
+
   it("inherits no field from the one that requestPatch replaces, which must be the one that was read", async () => {
     const claim = await claimWith(REQUEST);
     const move = { id: "next", source: "move", node: "n2" } as const;

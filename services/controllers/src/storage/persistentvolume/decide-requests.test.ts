@@ -9,7 +9,6 @@ import {
 } from "@trireme/api";
 import * as x from "@trireme/contracts";
 import fc from "fast-check";
-import { withCopies } from "@trireme/contracts";
 import { describe, expect, it } from "vitest";
 import { updatedClaim, withRequest } from "../../../testing/claims.ts";
 import { affinityTo, movedTo } from "../epoch/raise.ts";

@@ -99,7 +99,10 @@ export function startReplacement(
     node,
     from,
     ifEmpty: request.ifEmpty,
-    ...(copies && { snapshots: copies.map(({ holder: _, ...copy }) => copy), isFromCopies: true }),
+    ...(copies && {
+      snapshots: copies.map((copy) => ({ id: copy.id, at: copy.at, bytes: copy.bytes })),
+      isFromCopies: true,
+    }),
     ...(request.isFailover === true && { isFailover: true }),
     volumes: members.map(({ metadata }) => metadata.name),
     phase: "Checking",

@@ -1,5 +1,6 @@
 /** Volumes and their sources. */
 import {
+  type Field,
   type Infer,
   bool,
   inline,
@@ -120,7 +121,8 @@ export interface PersistentVolumeClaimSpec extends Infer<typeof PersistentVolume
 
 export const PersistentVolumeClaimTemplate = core("PersistentVolumeClaimTemplate", {
   metadata: templateOf(1, ObjectMeta),
-  spec: ref(2, PersistentVolumeClaimSpec).required(),
+  // Validation rejects a request in a template.
+  spec: ref(2, PersistentVolumeClaimSpec).required() as Field<Omit<PersistentVolumeClaimSpec, "replace">, "required">,
 });
 
 export const EphemeralVolumeSource = core("EphemeralVolumeSource", {

@@ -70,7 +70,10 @@ export function validatePersistentVolumeUpdate(
 }
 
 export function validatePersistentVolumeClaim({ spec }: PersistentVolumeClaim, problems: Problems): void {
-  if (spec !== undefined) validateClaimSpec(spec, "spec", problems);
+  if (spec === undefined) return;
+  const { replace, ...standard } = spec;
+  validateClaimSpec(standard, "spec", problems);
+  if (replace) validateReplaceRequest(replace, "spec.replace", problems);
 }
 
 /** Validates the spec of a claim or claim template. */
@@ -82,7 +85,7 @@ export function validateClaimSpec(spec: PersistentVolumeClaimSpec, path: string,
   else mustBePositive(size, `${path}.resources[storage]`, problems);
   validateClassAndMode(spec, problems, path);
   validateDataSource(spec, path, problems);
-  if (spec.replace) validateReplaceRequest(spec.replace, `${path}.replace`, problems);
+  if (spec.replace) problems.forbidden(`${path}.replace`, "may not be set in a template");
 }
 
 /** Validates a claim's `dataSource` and `dataSourceRef`. Unsupported sources are reported by the provisioner. */
