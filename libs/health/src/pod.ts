@@ -1,13 +1,6 @@
-import {
-  HOSTNAME_LABEL,
-  type PersistentVolume,
-  type Pod,
-  controllerOf,
-  findCondition,
-  isNodeReady,
-} from "@trireme/api";
+import { type PersistentVolume, type Pod, controllerOf, findCondition, isNodeReady } from "@trireme/api";
 import { type PodReason, type PodState, classifyPod } from "@trireme/diagnosis";
-import { activeReplacementOf, generationOf, isCopying, membershipOf } from "@trireme/contracts";
+import { activeReplacementOf, generationOf, homeOf, isCopying, membershipOf } from "@trireme/contracts";
 import { claimNamesOf } from "@trireme/scheduling";
 import type { Context } from "./facts.ts";
 
@@ -44,7 +37,7 @@ export function lostNodeOf(context: Context, pod: Pod): string | undefined {
 /** Returns the node to which a volume ties a pod. Each member of a database has its own. */
 function nodeFor(pod: Pod, volume: PersistentVolume): string | undefined {
   const [generation, member] = [generationOf(volume), membershipOf(pod)];
-  return generation && member ? generation.members[member.ordinal]?.node : homeOf(volume);
+  return generation && member ? generation.members[member.ordinal]?.node : pinnedNodeOf(volume);
 }
 
 function mayStillServe({ evidence, nodes }: Context, { spec: { nodeName = "" }, status }: Pod): boolean {
@@ -67,8 +60,8 @@ export function isLost({ nodes }: Context, name: string): boolean {
 }
 
 /** Returns the node that has the data of a volume. All nodes of a local cluster see the folders of the machine. */
-export function homeOf({ metadata, spec }: PersistentVolume): string | undefined {
-  return spec.nodeAffinity && metadata.labels?.[HOSTNAME_LABEL];
+export function pinnedNodeOf(volume: PersistentVolume): string | undefined {
+  return (volume.spec.nodeAffinity && homeOf(volume)) || undefined;
 }
 
 export function volumesOf({ volumes }: Context, pod: Pod): PersistentVolume[] {
