@@ -139,6 +139,8 @@ const FULL: Stages<Command> = [
       ["sim", "--ci", "--seeds=100"],
       ["sim-control", "--ci"],
       ["sim-projects", "--ci"],
+      // These seeds begin with a move, a clone, a failover, a recovery and a restore of the cluster.
+      ["sim-data", "--ci", "--first=5", "--jobs=1"],
     ],
   ],
   [[["integration"], ["e2e"], ["containers"], ["chaos", "--rounds=4"]]],
@@ -155,6 +157,7 @@ const RELEASE: readonly Command[] = [
   ["faults", "--ci"],
   ["sim", "--ci"],
   ["sim-projects"],
+  ["sim-data"],
   DECODING,
   [...CAMPAIGNS, PURGE],
   ["differential"],

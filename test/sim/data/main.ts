@@ -2,7 +2,7 @@
 import { runCommand } from "../control/command.ts";
 import { BUGS } from "./bugs.ts";
 import { simulateModules } from "./hooks.ts";
-import { COUNTED, faultOf, operationOf } from "./matrix.ts";
+import { COUNTED, FAULTS, OPERATIONS, faultOf, operationOf } from "./matrix.ts";
 
 const simulation = {
   suite: "sim-data",
@@ -10,8 +10,8 @@ const simulation = {
   bugs: BUGS,
   profileOf: (seed: number) => `${operationOf(seed)}, ${faultOf(seed)}`,
   counted: COUNTED,
-  seeds: 200,
-  ciSeeds: 10,
+  seeds: OPERATIONS.length * FAULTS.length,
+  ciSeeds: 5,
 };
 
 simulateModules();
