@@ -24,6 +24,8 @@ export interface Remainder {
   readonly machine: Machine;
   readonly folder: Inode;
   readonly rows: Row[];
+  /** Whether a restore of the cluster has followed their alert. Then only their machine can report them again. */
+  isBeforeRestore?: boolean;
 }
 
 interface Write {

@@ -148,6 +148,7 @@ const OPERATIONS: Record<OperationName, Operation> = {
     context.note("USER: backs up the cluster's state");
     await perform(world, pick(context.prng, BEFORE_CLUSTER_RESTORE), project, quiet);
     await settle(world);
+    for (const remainder of world.ledger.remainders) remainder.isBeforeRestore = true;
     context.note("USER: restores the cluster's state");
     servers.stop();
     await sleep(context.prng.int(5000, 20_000));

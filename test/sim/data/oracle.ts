@@ -94,8 +94,9 @@ function* falseReports(world: World, project: Project): Generator<Error> {
   const trueStates = isUp ? [lacksStandby ? "Degraded" : "Healthy"] : ["Down", "Degraded"];
   if (!trueStates.includes(state ?? ""))
     yield violation("reports are true", `${project.name} is reported as ${state}, and is ${trueStates.join(" or ")}`);
-  for (const { claim, machine } of world.ledger.remainders) {
+  for (const { claim, isBeforeRestore, machine } of world.ledger.remainders) {
     if (!claims.includes(claim) || !world.machines.includes(machine)) continue;
+    if (isBeforeRestore && machine === world.lost?.machine) continue;
     const words = [claim.split("/")[1]!, machine.name];
     const alerts = report?.alerts?.filter(({ type }) => type === "WritesSetAside") ?? [];
     if (!alerts.some(({ reason, summary }) => words.every((word) => `${summary} ${reason}`.includes(word))))
