@@ -18,7 +18,7 @@ import { ApiClaimSource } from "../../../../services/node-agent/src/storage/volu
 import { DriverMounts } from "../../../../services/node-agent/src/storage/volumes/driver-mounts.ts";
 import { Volumes } from "../../../../services/node-agent/src/storage/volumes/volumes.ts";
 import { createLogger } from "../../control/run.ts";
-import { notSimulated } from "../machine/context.ts";
+import { notSimulated } from "../machine/globals.ts";
 import { CGROUPS, type Process } from "../machine/machine.ts";
 import { Kubelet, type KubeletOptions, attempt } from "./kubelet.ts";
 import { createPauses } from "./pauses.ts";

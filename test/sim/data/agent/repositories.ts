@@ -2,7 +2,7 @@ import { join } from "node:path";
 import { TriremeError, untilAborted } from "@trireme/base";
 import { type BackupOwner, mayRestoreFrom } from "@trireme/contracts";
 import type { HeldOptions, HeldSnapshot, Holder, Repository } from "@trireme/machine";
-import { currentProcess } from "../machine/context.ts";
+import { currentProcess } from "../machine/globals.ts";
 import { type Inode, rowsIn } from "../machine/disk.ts";
 import { disk } from "../machine/fs.ts";
 import { describeRows } from "../machine/rows.ts";

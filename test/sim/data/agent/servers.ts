@@ -1,4 +1,4 @@
-import { type Event, type KubeObject, type Resource } from "@trireme/api";
+import type { Event, KubeObject, Resource } from "@trireme/api";
 import { TriremeError, sleepOn } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import { MvccStore, restoreToNewCluster } from "@trireme/mvcc";
@@ -12,14 +12,12 @@ import {
 } from "@trireme/simulator";
 import { createMemoryStore } from "@trireme/store-client";
 import { createLogger } from "../../control/run.ts";
-import { type Context, running } from "../machine/context.ts";
-import { Process } from "../machine/machine.ts";
+import type { Context } from "../machine/context.ts";
+import { Process, running } from "../machine/machine.ts";
 
 /** The control plane, and the network between it and all its clients. */
 export class Servers implements Network {
   cluster!: SimulatedCluster;
-  /** All events since the start of the seed. */
-  readonly events: Event[] = [];
   /** The share of the requests that are lost or late, and of the events of watches that are late. */
   lossRate = 0;
   /** The number of faults and operations that keep the servers down. */
@@ -137,9 +135,7 @@ export class Servers implements Network {
     return name !== "user" && this.context.prng.next() < this.lossRate;
   }
 
-  private readonly record = (event: Event): void => {
-    const { involvedObject, message, reason, type } = event;
-    this.events.push(event);
+  private readonly record = ({ involvedObject, message, reason, type }: Event): void => {
     if (type === "Warning") this.context.note(`event ${reason} of ${involvedObject.name}: ${message}`);
   };
 }

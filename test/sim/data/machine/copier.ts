@@ -2,7 +2,7 @@ import { basename, join } from "node:path";
 import { TriremeError, untilAborted } from "@trireme/base";
 import type { Copier as RealCopier, Source } from "../../../../services/node-agent/src/storage/backups/copier.ts";
 import type { CopierRequest, PassResult } from "../../../../services/node-agent/src/storage/backups/copier/main.ts";
-import { currentProcess } from "./context.ts";
+import { currentProcess } from "./globals.ts";
 import { disk, fstatSync } from "./fs.ts";
 
 /** As in the real copier, a ctime further in the future dates from before a step of the clock. */

@@ -1,5 +1,5 @@
 /** Replaces node:fs/promises. Each change takes time, so a process can end between any two. */
-import { currentProcess, notSimulated } from "./context.ts";
+import { currentProcess, notSimulated } from "./globals.ts";
 import { Inode, fileError } from "./disk.ts";
 import { disk, existsSync, fstatSync, mkdirSync, readFileSync, readdirSync, realpathSync, rmSync } from "./fs.ts";
 

@@ -1,5 +1,5 @@
 /** Replaces node:fs with the disk of the running process. */
-import { currentProcess } from "./context.ts";
+import { currentProcess } from "./globals.ts";
 import { type Disk, Inode, fileError } from "./disk.ts";
 
 export { constants } from "node:fs";

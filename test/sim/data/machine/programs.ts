@@ -1,6 +1,6 @@
 /** Replaces the programs that the agent runs on its folders. */
 import type { ProgramResult } from "@trireme/system";
-import { currentProcess, notSimulated } from "./context.ts";
+import { currentProcess, notSimulated } from "./globals.ts";
 import { disk } from "./fs.ts";
 
 export { notSimulated as programError, notSimulated as startProgram, notSimulated as tryProgramSync };

@@ -1,5 +1,5 @@
 import type { Watchdog as RealWatchdog } from "../../../../services/node-agent/src/node/fencing/watchdog.ts";
-import { currentProcess } from "./context.ts";
+import { currentProcess } from "./globals.ts";
 import { Inode } from "./disk.ts";
 
 /** Replaces the function of node:os. Returns seconds. */
