@@ -2,7 +2,7 @@
 import { generateKeyPairSync } from "node:crypto";
 import { type Clock, systemClock } from "@trireme/base";
 import { BINDINGS, type KubeObject, PODS, type Resource, type Status, resourceForKind } from "@trireme/api";
-import { type StoreClient, createMemoryStore } from "@trireme/store-client";
+import { type KeyValue, type StoreClient, createMemoryStore, prefixEnd } from "@trireme/store-client";
 import { silentLogger } from "@trireme/telemetry";
 import { tokenKeyFromPem } from "../src/auth/tokens/jwt.ts";
 import type { SigningKeys } from "../src/auth/tokens/signing-keys.ts";
@@ -11,6 +11,7 @@ import { type Core, createCore } from "../src/core.ts";
 import type { RequestPipeline } from "../src/pipeline/pipeline.ts";
 import type { PodBinding } from "../src/registry/binding.ts";
 import type { Caller } from "../src/request/request.ts";
+import { REGISTRY_PREFIX } from "../src/storage/keys.ts";
 import type { WatchCache } from "../src/storage/watch-cache.ts";
 
 export const ADMIN: Caller = { user: { name: "admin", groups: ["system:masters"] }, userAgent: "test/1" };
@@ -40,12 +41,23 @@ const KEY = tokenKeyFromPem(
 /** Token signing keys shared by all test pipelines in this process. */
 export const KEYS: SigningKeys = { signing: KEY, verifying: new Map([[KEY.id, KEY]]) };
 
+/** The content of a store after the bootstrap, which takes longer than most tests. So a process runs it once. */
+let bootstrapped: Promise<readonly KeyValue[]> | undefined;
+
+async function readBootstrapped(): Promise<readonly KeyValue[]> {
+  const fixture = await startPipeline(createMemoryStore());
+  const { kvs } = await fixture.store.range({ key: REGISTRY_PREFIX, rangeEnd: prefixEnd(REGISTRY_PREFIX) });
+  await fixture.stop();
+  return kvs.toSorted((a, b) => a.modRevision - b.modRevision);
+}
+
 /** Starts a pipeline. Pass the same store to several pipelines to simulate multiple servers. */
 export async function startPipeline(
-  store = createMemoryStore(),
+  given?: StoreClient,
   clock: Clock = systemClock,
   rootCa?: string,
 ): Promise<Fixture> {
+  const store = given ?? createMemoryStore();
   const log = silentLogger;
   const config = {
     pkiDir: "/nonexistent",
@@ -63,17 +75,22 @@ export async function startPipeline(
   });
   const { authorizer, cache, pipeline, reads } = core;
   await cache.start();
-  const signal = new AbortController().signal;
-  await bootstrap({
-    pipeline,
-    cache,
-    reads,
-    serviceCidr: config.serviceCidr,
-    apiServers: ["10.0.0.1:6443"],
-    self: undefined,
-    log,
-    signal,
-  });
+  if (given === undefined) {
+    for (const { key, value } of await (bootstrapped ??= readBootstrapped())) await store.put({ key, value });
+    await reads.notOlderThan(await store.readRevision());
+  } else {
+    const signal = new AbortController().signal;
+    await bootstrap({
+      pipeline,
+      cache,
+      reads,
+      serviceCidr: config.serviceCidr,
+      apiServers: ["10.0.0.1:6443"],
+      self: undefined,
+      log,
+      signal,
+    });
+  }
   authorizer.begin();
   return {
     store,
