@@ -1,6 +1,6 @@
 /** Test fixture: an apiserver with HTTP and gRPC servers, its own certificates and an in-memory store. */
 import { mkdtempSync, globSync, readFileSync, rmSync } from "node:fs";
-import { type Agent, type RequestOptions, request as httpsRequest } from "node:https";
+import { Agent, type RequestOptions, request as httpsRequest } from "node:https";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { systemClock } from "@trireme/base";
@@ -126,6 +126,9 @@ export interface SendOptions {
   /** By default, each request opens a connection. */
   readonly agent?: Agent;
 }
+
+/** Reuses the connections of each identity, since a TLS handshake costs more than most requests. */
+export const KEEP_ALIVE = new Agent({ keepAlive: true });
 
 /** Sends a request using a client certificate from `dir`. */
 export function sendTo(

@@ -5,7 +5,7 @@ import { AUDIT_PATH, type AuditSearchResult, IMAGE_API_PATH } from "@trireme/con
 import { readKeyPair } from "@trireme/pki";
 import { ApplyRequest, ManifestServiceClient } from "@trireme/proto/trireme/api/v1/manifest";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { type SendOptions, type ServerFixture, sendTo, startServer } from "../../testing/server-fixture.ts";
+import { KEEP_ALIVE, type SendOptions, type ServerFixture, sendTo, startServer } from "../../testing/server-fixture.ts";
 
 const DEFAULT = "/api/v1/namespaces/default";
 
@@ -15,7 +15,8 @@ beforeAll(async () => {
 });
 afterAll(() => server.stop());
 
-const send = (path: string, options?: SendOptions) => sendTo(server.dir, server.ports.rest, path, options);
+const send = (path: string, options?: SendOptions) =>
+  sendTo(server.dir, server.ports.rest, path, { agent: KEEP_ALIVE, ...options });
 const post = (resource: string, body: unknown) => send(`${DEFAULT}/${resource}`, { method: "POST", body });
 const search = async (query: string) => JSON.parse((await send(`${AUDIT_PATH}?${query}`)).text) as AuditSearchResult;
 const eventsOf = async (query: string) => (await search(query)).events;

@@ -2,6 +2,7 @@ import { controllerUser } from "@trireme/contracts";
 import { CHANGE_PATH, type Change, HISTORY_PATH, type HistoryPage } from "@trireme/history";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import {
+  KEEP_ALIVE,
   type Answer,
   type SendOptions,
   type ServerFixture,
@@ -17,7 +18,7 @@ beforeAll(async () => {
 afterAll(() => server.stop());
 
 const send = (path: string, options?: SendOptions): Promise<Answer> =>
-  sendTo(server.dir, server.ports.rest, path, options);
+  sendTo(server.dir, server.ports.rest, path, { agent: KEEP_ALIVE, ...options });
 const as = (user: string): SendOptions => ({ headers: { "impersonate-user": user } });
 
 async function write(method: string, path: string, body?: unknown, options: SendOptions = {}): Promise<Answer> {

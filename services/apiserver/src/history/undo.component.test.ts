@@ -12,7 +12,7 @@ import {
   runUndo,
 } from "@trireme/history";
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
-import { type SendOptions, type ServerFixture, sendTo, startServer } from "../../testing/server-fixture.ts";
+import { KEEP_ALIVE, type SendOptions, type ServerFixture, sendTo, startServer } from "../../testing/server-fixture.ts";
 
 // oxlint-disable-next-line typescript/no-explicit-any -- objects of many kinds
 type Any = any;
@@ -29,7 +29,12 @@ beforeAll(async () => {
 afterAll(() => server.stop());
 
 async function request(method: string, path: string, body?: unknown, options: SendOptions = {}): Promise<Any> {
-  const { status, json } = await sendTo(server.dir, server.ports.rest, path, { method, body, ...options });
+  const { status, json } = await sendTo(server.dir, server.ports.rest, path, {
+    method,
+    body,
+    agent: KEEP_ALIVE,
+    ...options,
+  });
   if (status >= 400) throw new TriremeError(json["reason"] as ErrorCode, String(json["message"]));
   return json;
 }

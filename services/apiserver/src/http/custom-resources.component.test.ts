@@ -6,7 +6,7 @@ import { readKeyPair } from "@trireme/pki";
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
 import { serviceAt, startAgent } from "../../testing/agent-fixture.ts";
 import { GrpcFixture, ref } from "../../testing/grpc-fixture.ts";
-import { type ServerFixture, startServer } from "../../testing/server-fixture.ts";
+import { KEEP_ALIVE, type ServerFixture, startServer } from "../../testing/server-fixture.ts";
 
 let server: ServerFixture;
 beforeAll(async () => {
@@ -47,8 +47,13 @@ function send(
   accept = "*/*",
 ): Promise<Answer> {
   const options = {
-    ...{ host: "127.0.0.1", port: server.ports.rest, path, method, agent: false as const },
-    ...{ ca: readFileSync(join(server.dir, "ca.crt")), ...readKeyPair(server.dir, "admin") },
+    host: "127.0.0.1",
+    port: server.ports.rest,
+    path,
+    method,
+    agent: KEEP_ALIVE,
+    ca: readFileSync(join(server.dir, "ca.crt")),
+    ...readKeyPair(server.dir, "admin"),
     headers: { accept, ...(body === undefined ? {} : { "content-type": type }) },
   };
   return new Promise((resolve, reject) => {

@@ -7,6 +7,7 @@ import { decodeProtobuf, encodeProtobuf } from "@trireme/api-machinery";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { WebSocket } from "ws";
 import {
+  KEEP_ALIVE,
   type Answer,
   type SendOptions,
   type ServerFixture,
@@ -23,7 +24,7 @@ const PARTIAL = "g=meta.k8s.io;v=v1;as=PartialObjectMetadata";
 
 let server: ServerFixture;
 const send = (path: string, options?: SendOptions): Promise<Answer> =>
-  sendTo(server.dir, server.ports.rest, path, options);
+  sendTo(server.dir, server.ports.rest, path, { agent: KEEP_ALIVE, ...options });
 const get = (path: string, accept: string): Promise<Answer> => send(path, { headers: { accept } });
 
 beforeAll(async () => {

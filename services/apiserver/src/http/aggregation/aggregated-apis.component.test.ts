@@ -8,6 +8,7 @@ import { readKeyPair } from "@trireme/pki";
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
 import { type AgentFixture, serviceAt, startAgent } from "../../../testing/agent-fixture.ts";
 import {
+  KEEP_ALIVE,
   type Answer,
   type SendOptions,
   type ServerFixture,
@@ -32,7 +33,7 @@ let isHealthy = true;
 let received: IncomingMessage[] = [];
 
 const send = (path: string, options?: SendOptions): Promise<Answer> =>
-  sendTo(server.dir, server.ports.rest, path, options);
+  sendTo(server.dir, server.ports.rest, path, { agent: KEEP_ALIVE, ...options });
 
 function answer(request: IncomingMessage, response: ServerResponse): void {
   const isTrusted = (request.socket as TLSSocket).authorized;
