@@ -1,4 +1,4 @@
-/** Goal: commands report a backup that cannot be made. Method: the controller runs, and no agent. */
+/** Goal: commands report the outcome of a backup. Method: the controller runs, and no agent. */
 import * as api from "@trireme/api";
 import { BACKUP_FOLDER, SETTINGS_CONFIGMAP } from "@trireme/contracts";
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
@@ -37,6 +37,15 @@ it("refuses a backup while backups are off", { timeout: 120_000 }, async () => {
 
 it("the status warns if no other node can hold a copy", async () => {
   expect(await run("tri backup status")).toContain("until a second node is ready");
+});
+
+it("a requested backup that succeeds ends without an error, and names its snapshots", async () => {
+  const output = run("tri backup now default");
+  const name = await vi.waitUntil(running, 60_000);
+  const volumes = [{ name: "data", node: "node1", snapshot: "0a1b2c3d" }];
+  const status = { phase: "Succeeded", message: "saved", volumes };
+  await backups.patch(name, { ...merge({ status }), subresource: "status" });
+  expect(await output).toContain(`volume data: snapshot 0a1b2c3d\nbackup ${name} of default: saved\n`);
 });
 
 it.each([
