@@ -1,20 +1,29 @@
 /** The command line, an apiserver and the controllers in one process. Pods get a status, but no node. */
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { type KubeObject, NODES, PODS, type Pod, type PodStatus, controllerOf } from "@trireme/api";
-import { createPrng, ignoring, systemClock } from "@trireme/base";
-import { type ApiClient, createApiClient } from "@trireme/client";
+import { type KubeObject, NODES, PODS, type Pod, type PodStatus, controllerOf, resourceFor } from "@trireme/api";
+import { createPrng, ignoring } from "@trireme/base";
+import {
+  type ApiClient,
+  type ApiObject,
+  type ResourceClient,
+  type ResourceRef,
+  SERVERS_EXTENSION,
+  createApiClient,
+} from "@trireme/client";
 import { leasesOf } from "@trireme/controller";
 import { createControllersApp } from "@trireme/controllers";
 import { LOCAL_PATH_ROOT } from "@trireme/contracts";
 import { kubeconfigOf } from "@trireme/machine";
 import { createRegistry, silentLogger } from "@trireme/telemetry";
 import { vi } from "vitest";
-import { startServer } from "../../services/apiserver/testing/server-fixture.ts";
+import { impersonated } from "../../services/apiserver/src/auth/impersonation.ts";
+import { type ServerFixture, startServer } from "../../services/apiserver/testing/server-fixture.ts";
 import { withoutAlias } from "../../services/cli/src/commands/conventions.ts";
 import { createProgram } from "../../services/cli/src/commands/program.ts";
 import { reportFailure } from "../../services/cli/src/shared/errors/report.ts";
 import { ImageApi } from "../../services/cli/src/projects/images/image-api.ts";
+import { IdleClock } from "./idle-clock.ts";
 
 const readId = (file: string): string => (existsSync(file) ? readFileSync(file, "utf8").trim() : "");
 
@@ -54,38 +63,74 @@ async function startPods(client: ApiClient, signal: AbortSignal): Promise<void> 
   await Promise.all(writes);
 }
 
+/** Like `base.as(user)`, but lists go to the pipeline without HTTP. They are half of the requests of a release. */
+function impersonate(base: ApiClient, user: string, server: ServerFixture): ApiClient {
+  const client = base.as(user);
+  const caller = { user: impersonated({ name: user, groups: [] }) };
+  return {
+    ...client,
+    as: (other) => impersonate(base, other, server),
+    resource<T extends ApiObject>(ref: ResourceRef, namespace?: string): ResourceClient<T> {
+      const remote = client.resource<T>(ref, namespace);
+      const resource = resourceFor(ref.group, ref.version, ref.resource);
+      if (!resource?.namespaced) return remote;
+      return {
+        ...remote,
+        async list(options = {}) {
+          if (options.limit !== undefined) return remote.list(options);
+          const { items, revision } = await server.pipeline.list(caller, { resource, namespace }, options);
+          return { items: items.map(({ object }) => object as ApiObject as T), resourceVersion: String(revision) };
+        },
+      };
+    },
+  };
+}
+
+/** Lists the server as `tri cluster` does. The reads of a command then share one TLS handshake, and not thirty. */
+function directKubeconfig(address: string, tls: Parameters<typeof kubeconfigOf>[2]): string {
+  const config = JSON.parse(kubeconfigOf("test", `https://${address}`, tls)) as { clusters: [{ cluster: object }] };
+  const extension = { servers: [{ name: "s1", ssh: "s1.invalid", api: address }] };
+  Object.assign(config.clusters[0].cluster, { extensions: [{ name: SERVERS_EXTENSION, extension }] });
+  return JSON.stringify(config);
+}
+
 /** Starts a cluster whose only node is this machine, and selects it. `stop` reverts the changes to the process. */
-export async function startCluster({ hasControllers = true } = {}) {
-  const server = await startServer();
+export async function startCluster() {
+  const clock = new IdleClock();
+  const server = await startServer(undefined, undefined, clock);
   const { dir } = server;
   const address = `127.0.0.1:${server.ports.rest}`;
   const read = (name: string): Buffer => readFileSync(join(dir, name));
   const tls = { ca: read("ca.crt"), cert: read("admin.crt"), key: read("admin.key") };
   // Server and clients share one thread, so a stall must not mark the server as dead.
   const timing = { connectMs: 30_000, silenceMs: 30_000, probeMs: 30_000, requestMs: 30_000 };
-  const connect = (own = tls) => createApiClient({ servers: [address], tls: own, timing, userAgent: "test" });
+  const connect = (own = tls) =>
+    createApiClient({ servers: [address], tls: own, timing, http2: true, userAgent: "test" });
   const client = connect();
   const nodeInfo = { bootID: readId("/proc/sys/kernel/random/boot_id"), machineID: readId("/etc/machine-id") };
   const metadata = { name: "node1", annotations: { [LOCAL_PATH_ROOT]: join(dir, "volumes") } };
   await client.resource<KubeObject>(NODES).create({ metadata, status: { nodeInfo } } as KubeObject);
   const controllers = createControllersApp({
     identity: "s1",
-    connect: () => connect({ ...tls, cert: read("controllers.crt"), key: read("controllers.key") }),
+    connect() {
+      const own = connect({ ...tls, cert: read("controllers.crt"), key: read("controllers.key") });
+      return { ...own, as: (user) => impersonate(own, user, server) };
+    },
     leases: leasesOf(client),
     bus: undefined,
     serviceCidr: "10.96.0.0/16",
     rootCa: { ca: "PEM" },
     defaultTolerationSeconds: 300,
-    clock: systemClock,
+    clock,
     prng: createPrng(1),
     log: silentLogger,
     registry: createRegistry({ processMetrics: false }),
   });
-  if (hasControllers) controllers.start();
+  controllers.start();
   const life = new AbortController();
   const pods = startPods(client, life.signal);
 
-  writeFileSync(join(dir, "kubeconfig"), kubeconfigOf("test", `https://${address}`, tls));
+  writeFileSync(join(dir, "kubeconfig"), directKubeconfig(address, tls));
   // Without a PATH, the commands do not find the machine's Docker.
   vi.stubEnv("PATH", dir).stubEnv("KUBECONFIG", join(dir, "kubeconfig")).stubEnv("TRIREME_CLUSTER", undefined);
   // An agent would inspect the images.
@@ -103,6 +148,7 @@ export async function startCluster({ hasControllers = true } = {}) {
     await pods;
     client.close();
     await server.stop();
+    clock.stop();
   };
   return { client, enter, failing, pipeline: server.pipeline, server, stop };
 }
