@@ -83,7 +83,8 @@ export class JobProcess<Job, Result> {
   private start(): ChildProcess {
     const { program, maxHeapMb = MAX_HEAP_MB } = this.options;
     const child: ChildProcess = startProgram([process.execPath, `--max-old-space-size=${maxHeapMb}`, "--", program], {
-      env: {},
+      // Without this cache, a start from source takes seconds.
+      env: program.endsWith(".ts") ? { NODE_COMPILE_CACHE: process.env.NODE_COMPILE_CACHE } : {},
       serialization: "advanced",
       stdio: ["ignore", "ignore", "ignore", "ipc"],
     });
