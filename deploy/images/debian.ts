@@ -64,6 +64,8 @@ export function openDebianArchive(dir: string, log: (text: string) => void, arch
     `Dir::State::Lists=${lists}`,
     `Dir::State::status=${join(dir, "status")}`,
     `Dir::Cache=${join(dir, "cache")}`,
+    // Debian's container images disable this cache. Each command would then parse all package lists.
+    "Dir::Cache::pkgcache=pkgcache.bin",
   ].flatMap((option) => ["-o", option]);
   // `cwd` must not default to the download directory, because apt-get skips files that already exist in `cwd`.
   const apt = (program: "apt-get" | "apt-cache", args: readonly string[], cwd = dir): string =>
