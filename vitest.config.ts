@@ -57,11 +57,20 @@ const USES_PROCESS = /\bprocess\.(chdir|env|memoryUsage|on|set)|useFakeTimers|ne
 /** Node loads the modules itself, which takes a third of the CPU time of Vite's transformation. */
 const native = { experimental: { viteModuleRunner: false, nodeLoader: false } };
 
+/** Where Vite loads a test, Node still loads most libraries. A mock has no effect inside them. */
+const server = { deps: { external: [/\/libs\/(?!machine|notify|system)[^/]+\/src\/index\.ts$/, /\/libs\/proto\//] } };
+
 /** Length at which assertion messages truncate values. The CI summary shows messages but no diffs. */
 const chaiConfig = { truncateThreshold: 400 };
 
 /** Generous timeouts, to tolerate slow or stalled machines. They only prolong tests that fail. */
-const common = { chaiConfig, testTimeout: 120_000, hookTimeout: 120_000, expect: { poll: { timeout: 30_000 } } };
+const common = {
+  chaiConfig,
+  server,
+  testTimeout: 120_000,
+  hookTimeout: 120_000,
+  expect: { poll: { timeout: 30_000 } },
+};
 
 const slow = {
   testTimeout: 300_000,

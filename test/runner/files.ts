@@ -15,8 +15,16 @@ const COMPONENT = ".component.test.ts";
 /** Matches a test that needs Vite's module runner. */
 export const MOCKS_MODULE = /\bvi\s*\.(mock|doMock|resetModules)\b/;
 
+/** A search takes a tenth of a second, and each step of a tier needs one. */
+const found = new Map<string, readonly string[]>();
+
 /** Returns the files of a suite that vitest runs, sorted and relative to the root. */
-export function testFiles(suite: string): string[] {
+export function testFiles(suite: string): readonly string[] {
+  if (!found.has(suite)) found.set(suite, search(suite));
+  return found.get(suite)!;
+}
+
+function search(suite: string): string[] {
   const isBesideCode = suite === "unit" || suite === "component";
   const patterns = (isBesideCode ? BESIDE_CODE : [`test/${suite}`]).map((folder) => `${folder}/**/*.test.ts`);
   return globSync(patterns, { cwd: ROOT, exclude: ["**/node_modules/**"] })

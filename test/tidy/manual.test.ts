@@ -6,7 +6,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { ALIASES, canonicalArguments } from "../../services/cli/src/commands/conventions.ts";
-import { createProgram } from "../../services/cli/src/commands/program.ts";
+import { COMMAND_NAMES, createProgram } from "../../services/cli/src/commands/program.ts";
 import { checkAnchors, checkMarks, checkWidth, triCommandsOf } from "./documents.ts";
 import { checkLayers } from "./layers.ts";
 import { renderLosses, renderPlot } from "./plot.ts";
@@ -121,11 +121,11 @@ describe("documented commands", () => {
   async function errorsOf({ path, text }: RepoFile): Promise<string[]> {
     const errors: string[] = [];
     for (const args of triCommandsOf(text)) {
-      const program = await createProgram();
-      program.commands.forEach(disableActions);
-      const names = program.commands.map((command) => command.name());
       try {
-        await program.parseAsync(canonicalArguments(args, names), { from: "user" });
+        const canonical = canonicalArguments(args, COMMAND_NAMES);
+        const program = await createProgram(canonical);
+        program.commands.forEach(disableActions);
+        await program.parseAsync(canonical, { from: "user" });
       } catch (error) {
         const { code, message } = error as { code?: string; message: string };
         if (code !== "commander.helpDisplayed") errors.push(`${path}: tri ${args.join(" ")}: ${message}`);
