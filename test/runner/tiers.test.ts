@@ -1,6 +1,7 @@
 import { globSync } from "node:fs";
 import { expect, it } from "vitest";
 import { PURGE, SIDE_BY_SIDE } from "../e2e/schedule.ts";
+import { PLACES } from "../guards/list.ts";
 import { ROOT } from "./files.ts";
 import { type Host, NEEDS, declaredNeeds, findObstacle } from "./needs.ts";
 import { EMPTY, type Result } from "./results.ts";
@@ -20,6 +21,12 @@ it("runs every test file of the repository but one once in full or release", () 
   const inTiers = [...full, ...release].filter((item) => item.endsWith(".test.ts"));
   expect([...inTiers, "test/machines/virtual-laptop.test.ts"].toSorted()).toEqual([...files, PURGE].toSorted());
   expect(full).toEqual(expect.arrayContaining([...items(), ...SIDE_BY_SIDE]));
+});
+
+it("runs the tests of the guards in the short tier", () => {
+  const short = items();
+  const others = new Set(PLACES.map(({ test }) => test).filter((test) => !short.includes(test)));
+  expect([...others]).toEqual(["deploy/patroni/kit.component.test.ts"]);
 });
 
 it("runs the campaigns of a release one at a time", () => {
