@@ -83,12 +83,12 @@ const FAULTS: Record<FaultName, Fault> = {
   },
 };
 
-/** Injects a fault for a random time, and resolves once it is repaired. Faults of the servers ignore `victim`. */
-export async function inject(world: World, name: FaultName, victim: Machine): Promise<void> {
+/** Injects a fault for at most `limitMs`, and resolves once it is repaired. Faults of the servers ignore `victim`. */
+export async function inject(world: World, name: FaultName, victim: Machine, limitMs: number): Promise<void> {
   const { count, note, prng } = world.context;
   const [minMs, maxMs] = pick(prng, DURATIONS_MS);
   note(`FAULT: ${name} (${victim.name})`);
   count(name);
-  await FAULTS[name](world, victim, prng.int(minMs, maxMs));
+  await FAULTS[name](world, victim, Math.min(limitMs, prng.int(minMs, maxMs)));
   note(`REPAIR: ${name} (${victim.name})`);
 }

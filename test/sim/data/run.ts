@@ -93,6 +93,8 @@ class Run {
     const { count, prng } = this.context;
     const due = Promise.withResolvers<Machine | undefined>();
     const project = this.chance(0.4) ? world.projects[0]! : pick(prng, world.projects);
+    // A restored cluster waits two minutes for a node. The manual sends the user of a later one to an import.
+    const limitMs = operation === "cluster restore" ? 100_000 : Infinity;
     const begin = (steps: number): void => {
       this.trigger = { steps: prng.int(1, steps), strike: due.resolve };
     };
@@ -107,7 +109,7 @@ class Run {
           prng,
           world.machines.filter(({ bootedAt }) => bootedAt !== undefined),
         );
-      const tasks: Promise<unknown>[] = [inject(world, fault, victim)];
+      const tasks: Promise<unknown>[] = [inject(world, fault, victim, limitMs)];
       if (this.chance(0.2)) tasks.push(perform(world, pick(prng, CONCURRENT), pick(prng, world.projects), () => {}));
       await Promise.all(tasks);
     };
