@@ -1,4 +1,5 @@
 import { spawn } from "node:child_process";
+import { setTimeout as sleep } from "node:timers/promises";
 import { Violation } from "../guarantees/violation.ts";
 
 // Benchmarks and campaigns start their clusters with this module, outside of vitest. They too must be offline.
@@ -61,10 +62,17 @@ export function eventually<T>(what: string, probe: () => Promise<T> | T): Promis
   return within(EVENTUALLY_MS, what, probe);
 }
 
-/** Calls `probe` until it succeeds, and returns its result. Throws its last error after `timeoutMs`. */
+const MIN_PAUSE_MS = 100;
+const MAX_PAUSE_MS = 1_000;
+
+/**
+ * Calls `probe` until it succeeds, and returns its result. Throws its last error after `timeoutMs`. A pause lasts as
+ * long as the probe before it, since a probe that starts `tri` would otherwise take a whole core from the cluster.
+ */
 export async function within<T>(timeoutMs: number, what: string, probe: () => Promise<T> | T): Promise<T> {
   const deadline = performance.now() + timeoutMs;
   for (;;) {
+    const start = performance.now();
     try {
       return await probe();
     } catch (error) {
@@ -72,7 +80,8 @@ export async function within<T>(timeoutMs: number, what: string, probe: () => Pr
         throw new Error(`not within ${timeoutMs} ms: ${what}: ${(error as Error).message}`, { cause: error });
       }
     }
-    await new Promise((resolve) => setTimeout(resolve, 100));
+    const now = performance.now();
+    await sleep(Math.max(MIN_PAUSE_MS, Math.min(now - start, deadline - now, MAX_PAUSE_MS)));
   }
 }
 
