@@ -128,7 +128,7 @@ async function inTurn<T>(lock: string, work: () => Promise<T>): Promise<T> {
 async function isWhole(now: ClusterStatus): Promise<boolean> {
   if (!isRunning(now)) return false;
   const { servers, nodes, kubeconfig: path } = now;
-  kubeconfigPath = Promise.resolve(path);
+  useKubeconfig(path);
   try {
     const { server, ...identity } = await adminCredentials();
     for (const address of [server, ...servers.map(({ endpoints }) => endpoints.https)]) {
@@ -218,6 +218,11 @@ async function fetchKubectl(version: KubectlVersion): Promise<string> {
 }
 
 let kubeconfigPath: Promise<string> | undefined;
+
+/** Directs kubectl and the API helpers to another API than that of the shared cluster. */
+export function useKubeconfig(path: string): void {
+  kubeconfigPath = Promise.resolve(path);
+}
 
 export function kubeconfig(): Promise<string> {
   kubeconfigPath ??= cachedStatus().then((now) => now.kubeconfig);

@@ -76,6 +76,7 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   "test/tidy/tidy.test.ts": ["git"],
 
   "test/integration/": CLUSTER,
+  "test/integration/add-ons.test.ts": ["unzip"],
   "test/integration/apply.test.ts": [],
   "test/integration/bus.test.ts": ["nats-server"],
   "test/integration/control-plane.test.ts": [],
@@ -84,6 +85,7 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   // With privileges, it also runs with and without nats-server.
   "test/integration/loopback.test.ts": process.getuid?.() === 0 ? ["mount", "nats-server"] : [],
   "test/integration/notify.test.ts": [AIOSMTPD, "openssl"],
+  "test/integration/rbac.test.ts": ["unzip"],
   "test/integration/repositories.test.ts": ["containers", "mount", "openssl", "rclone", "restic"],
   "test/integration/repositories-bucket.test.ts": ["containers", "moto_server", "mount", "rclone", "restic"],
   "test/integration/repositories-links.test.ts": ["containers", "mount", "restic"],

@@ -3,8 +3,9 @@
  * and delete a manifest that is laid out like that of Rancher's local-path-provisioner.
  */
 import { expect, it } from "vitest";
-import { applyText, ensureCluster, kubectl, tryKubectl } from "../cluster.ts";
-import { eventually } from "../process.ts";
+import { applyText, kubectl, tryKubectl } from "../e2e/cluster.ts";
+import { eventually } from "../e2e/process.ts";
+import { useControlPlane } from "./api-only.ts";
 
 const MANIFEST = [
   "{ apiVersion: v1, kind: Namespace, metadata: { name: add-on } }",
@@ -21,8 +22,9 @@ const MANIFEST = [
 const hasClass = (row: RegExp): Promise<void> =>
   eventually(`a class matches ${row}`, async () => expect(await kubectl("get", "storageclass")).toMatch(row));
 
+useControlPlane();
+
 it("an add-on replaces local-path, and its removal reports no error and restores the class", async () => {
-  await ensureCluster();
   try {
     await applyText(MANIFEST);
     await hasClass(/^local-path +rancher\.io\/local-path /m);
