@@ -6,7 +6,6 @@ import { spawn } from "node:child_process";
 import { createInterface } from "node:readline";
 import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
 import {
-  type Any,
   type ClusterStatus,
   type NodeStatus,
   applyText,
@@ -113,16 +112,4 @@ it("resets them when its machine dies, and not when its agent freezes", async ()
 
   await triOk("host", "kill", victim.name);
   await expect.poll(() => states, { timeout: 60_000 }).toEqual(states.map(() => "ECONNRESET"));
-});
-
-it("removes a dead server from the Service kubernetes, and adds it again", async () => {
-  const { name } = cluster.servers[2]!;
-  const unready = async (): Promise<string[]> =>
-    (await getJson("endpointslice", "kubernetes")).endpoints.flatMap((one: Any) =>
-      one.conditions.ready ? [] : one.hostname,
-    );
-  await triOk("host", "kill", name);
-  await expect.poll(unready).toEqual([name]);
-  await triOk("host", "start", name);
-  await expect.poll(unready, { timeout: 120_000 }).toEqual([]);
 });

@@ -1,6 +1,6 @@
 /**
- * Goal: a link of `tri ui` logs in once, and the session sees the servers while the leader is dead. Method: requests as a
- * browser sends them, through the balancer.
+ * Goal: a link of `tri ui` logs in once, and the session is valid at each server. Method: requests as a browser sends
+ * them, through the balancer.
  */
 import { once } from "node:events";
 import type { IncomingMessage } from "node:http";
@@ -9,7 +9,7 @@ import { text } from "node:stream/consumers";
 import type { TLSSocket } from "node:tls";
 import { CLUSTER_PATH, type ClusterStatus, SESSIONS_PATH } from "@trireme/contracts";
 import { expect, it } from "vitest";
-import { ensureCluster, settledStatus, tri, triOk } from "../cluster.ts";
+import { ensureCluster, tri } from "../cluster.ts";
 import { eventually } from "../process.ts";
 
 /** Sends a request on a new connection, and so to the next server. */
@@ -27,9 +27,8 @@ async function send(link: URL, path: string, token?: string, body?: object) {
   return { status: response.statusCode, fingerprint256, text: await text(response) };
 }
 
-it("logs in once, and reports the election after the leader is killed", async () => {
+it("logs in once, and reports the roles of the servers", async () => {
   await ensureCluster();
-  const leader = (await settledStatus()).servers.find((server) => server.leader)!.name;
   const { stdout, stderr } = await tri(["ui", "--no-open"]);
   const link = new URL(stdout.trim());
   const code = link.hash.slice("#code=".length);
@@ -46,10 +45,4 @@ it("logs in once, and reports the election after the leader is killed", async ()
     return servers.map(({ raft }) => raft?.role ?? "down").toSorted();
   };
   await eventually("a leader", async () => expect(await roles()).toEqual(["follower", "follower", "leader"]));
-  await triOk("host", "kill", leader);
-  try {
-    await eventually("a new leader", async () => expect(await roles()).toEqual(["down", "follower", "leader"]));
-  } finally {
-    await triOk("host", "start", leader);
-  }
 });

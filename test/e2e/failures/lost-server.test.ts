@@ -1,6 +1,7 @@
 /**
- * Goal: the history survives the loss of any one server, and a stolen disk reveals no Secret. Method: kill each server in
- * turn and write while it is down. One outage ends with a compaction of the store, so that the server must copy from a peer.
+ * Goal: the elections, the Service `kubernetes` and the history survive the loss of any one server, and a stolen disk
+ * reveals no Secret. Method: kill each server in turn, and write while it is down. One outage ends with a compaction of
+ * the store, so that the server must copy the history from a peer.
  */
 import { randomBytes } from "node:crypto";
 import { readFileSync, readdirSync } from "node:fs";
@@ -14,13 +15,18 @@ import {
   ensureCluster,
   etcdctl,
   freshNamespace,
+  getJson,
   leaveNamespace,
+  livePods,
   settledStatus,
+  status as clusterStatus,
   triOk,
+  tryKubectl,
 } from "../cluster.ts";
 import { eventually, expectThat } from "../process.ts";
 
 const NAMESPACE = `history98-${randomBytes(4).toString("hex")}`;
+const ELECTIONS = ["scheduler", "controllers", "relay"];
 const PASSWORD = randomBytes(12).toString("hex");
 const ENCODED = Buffer.from(PASSWORD).toString("base64");
 
@@ -61,6 +67,31 @@ async function expectComplete(running: readonly ServerStatus[]): Promise<Any[]> 
   return all[0];
 }
 
+async function runDeployment(name: string): Promise<void> {
+  await eventually("the API accepts a write", async () => {
+    const { code, stderr } = await tryKubectl([
+      "create",
+      "deployment",
+      name,
+      "--image=trireme.local/hello:1",
+      "-n",
+      NAMESPACE,
+    ]);
+    // An attempt that failed during the store's election may have taken effect.
+    expectThat(code === 0 || stderr.includes("already exists"), stderr);
+  });
+  await eventually("a new Deployment runs", async () => {
+    const pods = await livePods(`app=${name}`, NAMESPACE);
+    expectThat(pods.length === 1 && pods[0].status?.phase === "Running", "not Running");
+  });
+}
+
+/** Returns the servers that the Service `kubernetes` lists as not ready. */
+async function unreadyServers(): Promise<string[]> {
+  const { endpoints } = await getJson("endpointslice", "kubernetes");
+  return endpoints.flatMap((one: Any) => (one.conditions.ready ? [] : one.hostname));
+}
+
 beforeAll(async () => {
   ({ servers } = await ensureCluster());
   await freshNamespace(NAMESPACE);
@@ -68,7 +99,7 @@ beforeAll(async () => {
 
 afterAll(() => leaveNamespace(NAMESPACE));
 
-describe("the history", () => {
+describe("the control plane", () => {
   it.for([0, 1, 2])("survives the kill of server %i", async (index) => {
     const killed = servers[index]!;
     const others = servers.filter((server) => server !== killed);
@@ -77,6 +108,12 @@ describe("the history", () => {
     try {
       await write(others[0]!, `during-${index}`);
       const [newest] = await expectComplete(others);
+      await expect.poll(unreadyServers).toEqual([killed.name]);
+      await runDeployment(`without-${killed.name}`);
+      await eventually("other servers lead all elections", async () => {
+        const { elections } = await clusterStatus();
+        for (const election of ELECTIONS) expect(elections[election] ?? killed.name, election).not.toBe(killed.name);
+      });
       if (index === 1) {
         const endpoints = others.map((server) => server.endpoints.etcd);
         const done = await etcdctl(["compact", String(newest.revision)], { endpoints });
@@ -86,10 +123,11 @@ describe("the history", () => {
       await triOk("host", "start", killed.name);
     }
     await settledStatus();
+    await expect.poll(unreadyServers, { timeout: 120_000 }).toEqual([]);
     await expectComplete(servers);
   });
 
-  it("is readable after a rotation of the key, and has no Secret in the clear", async () => {
+  it("reads its history after a rotation of the key, and stores no Secret in the clear", async () => {
     await triOk("secrets", "rotate-key");
     const oldest = (await expectComplete(servers)).at(-1);
     for (const server of servers) {
