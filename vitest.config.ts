@@ -4,9 +4,9 @@ import { join, relative } from "node:path";
 import { searchPath } from "@trireme/machine";
 import { type Plugin, defineConfig } from "vitest/config";
 import { BaseSequencer, type TestSpecification } from "vitest/node";
-import { PURGE, SIDE_BY_SIDE } from "./test/e2e/schedule.ts";
+import { PURGE } from "./test/e2e/schedule.ts";
 import { ownState } from "./test/own-state.ts";
-import { MOCKS_MODULE, ROOT, testFiles } from "./test/runner/files.ts";
+import { FILES_AT_ONCE, MOCKS_MODULE, ROOT, runsSideBySide, testFiles } from "./test/runner/files.ts";
 import { findObstacle } from "./test/runner/needs.ts";
 
 // No test sends a packet beyond this machine. Workers and the programs that they start inherit the variable.
@@ -97,16 +97,17 @@ function besideCode(suite: string, ...setupFiles: string[]) {
   ];
 }
 
-/** The groups of `e2e`, in order. `operations` has clusters of its own, and runs before the shared one starts. */
-function e2eProjects() {
-  const groups = Object.groupBy(testFiles("e2e"), (file) => {
+/** The groups of a suite, in order. `e2e/operations` has clusters of its own, and runs before the shared one starts. */
+function slowProjects(suite: string) {
+  const groups = Object.groupBy(testFiles(suite), (file) => {
     if (file.startsWith("test/e2e/operations/")) return "operations";
-    return file === PURGE ? "purge" : SIDE_BY_SIDE.includes(file) ? "side-by-side" : "alone";
+    return file === PURGE ? "purge" : runsSideBySide(file) ? "side-by-side" : "alone";
   });
   return (["operations", "side-by-side", "alone", "purge"] as const).map((group, index) =>
-    project(`e2e-${group}`, groups[group] ?? [], {
+    project(`${suite}-${group}`, groups[group] ?? [], {
       ...slow,
-      ...(group === "side-by-side" && { fileParallelism: true, maxWorkers: 3 }),
+      ...(suite === "machines" && machines),
+      ...(group === "side-by-side" && { fileParallelism: true, maxWorkers: FILES_AT_ONCE }),
       sequence: { groupOrder: index + 1 },
     }),
   );
@@ -121,11 +122,7 @@ export default defineConfig({
       ...besideCode("unit", "test/sandbox.ts"),
       ...besideCode("component"),
       project("tidy", testFiles("tidy"), { ...native, isolate: false }),
-      ...namedSuites.flatMap((name) =>
-        name === "e2e"
-          ? e2eProjects()
-          : project(name, testFiles(name), { ...slow, ...(name === "machines" && machines) }),
-      ),
+      ...namedSuites.flatMap(slowProjects),
       { test: { name: "left-out", include: leftOut, fsModuleCache: false }, plugins: [skipWithReason] },
     ],
   },

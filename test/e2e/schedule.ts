@@ -6,11 +6,15 @@ export const CLUSTER = process.env["TRIREME_E2E_CLUSTER"] ?? "e2e";
 /** The runner creates this file when a test file has failed. The next test file then replaces the cluster. */
 export const SUSPECT = `/tmp/trireme-${CLUSTER}-suspect`;
 
+/** Set by `--exhaustive`, as in the tier `rotation`. Otherwise a campaign runs one case of each fault. */
+export const IS_EXHAUSTIVE = process.env["TRIREME_EXHAUSTIVE"] === "1";
+
 /** Removes the cluster, so it runs last. */
 export const PURGE = "test/e2e/local-cluster/purge.test.ts";
 
-/** These files change nothing outside their own namespaces and ports, and run at the same time. */
+/** These files inject no fault and change nothing that another of them depends on, so they run at the same time. */
 export const SIDE_BY_SIDE = [
+  "clients/bad-input",
   "clients/client-libraries",
   "clients/grpc",
   "clients/kubectl",
@@ -20,19 +24,29 @@ export const SIDE_BY_SIDE = [
   "compose/loop",
   "compose/proxies",
   "compose/transfer",
+  "compose/unchanged",
   "compose/undo",
   "compose/volumes",
+  "control-plane/elections",
   "network/conformance",
   "network/network-policy",
   "observability/records",
   "observability/scrape",
   "observability/trace",
   "observability/traffic",
+  "observability/undo",
   "pods/conformance",
   "pods/into-the-pod",
+  "security/audit-login",
+  "security/borders",
+  "security/identities",
   "security/privileges",
+  "security/rbac",
   "security/tls",
+  "storage/compose-classes",
   "storage/conformance",
+  "web/endpoints",
   "workloads/cronjobs",
   "workloads/kinds",
+  "workloads/scheduling",
 ].map((name) => `test/e2e/${name}.test.ts`);

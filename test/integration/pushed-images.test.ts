@@ -77,7 +77,7 @@ describe("pushed images", () => {
   };
 
   beforeAll(async () => {
-    source = await startNode(203);
+    source = await startNode(205);
     other = await startNode(204, source.store);
   });
   afterAll(() => {

@@ -1,5 +1,7 @@
 import { globSync } from "node:fs";
 import { join } from "node:path";
+import { SIDE_BY_SIDE } from "../e2e/schedule.ts";
+import { ALONE } from "../integration/schedule.ts";
 
 export const ROOT = join(import.meta.dirname, "../..");
 
@@ -22,4 +24,12 @@ export function testFiles(suite: string): string[] {
   return globSync(patterns, { cwd: ROOT, exclude: ["**/node_modules/**"] })
     .filter((file) => file.endsWith(COMPONENT) === (suite === "component"))
     .toSorted();
+}
+
+/** The number of files of `integration` or `e2e` that run side by side. */
+export const FILES_AT_ONCE = 3;
+
+/** Whether a file of `integration` or `e2e` runs beside others. */
+export function runsSideBySide(file: string): boolean {
+  return file.startsWith("test/integration/") ? !ALONE.includes(file) : SIDE_BY_SIDE.includes(file);
 }
