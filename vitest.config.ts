@@ -97,13 +97,17 @@ function besideCode(suite: string, ...setupFiles: string[]) {
   ];
 }
 
-/** The groups of a suite, in order. `e2e/operations` has clusters of its own, and runs before the shared one starts. */
+function hasOwnCluster(file: string): boolean {
+  return file.startsWith("test/e2e/") && !readFileSync(join(ROOT, file), "utf8").includes("ensureCluster(");
+}
+
+/** The groups of a suite, in order. Files with their own clusters run before the shared one starts and takes CPU time. */
 function slowProjects(suite: string) {
   const groups = Object.groupBy(testFiles(suite), (file) => {
-    if (file.startsWith("test/e2e/operations/")) return "operations";
+    if (hasOwnCluster(file)) return "own-cluster";
     return file === PURGE ? "purge" : runsSideBySide(file) ? "side-by-side" : "alone";
   });
-  return (["operations", "side-by-side", "alone", "purge"] as const).map((group, index) =>
+  return (["own-cluster", "side-by-side", "alone", "purge"] as const).map((group, index) =>
     project(`${suite}-${group}`, groups[group] ?? [], {
       ...slow,
       ...(suite === "machines" && machines),
