@@ -56,7 +56,7 @@ export const SUITES: readonly Suite[] = [
   scriptSuite("bounds", "memory, disk and delays of three real stores: --full, --only PART, --minutes N"),
   vitestSuite("integration", "several parts together"),
   scriptSuite("fresh", "the manual's first session inside a bare Debian root", ["bash", "test/fresh/fresh.sh"]),
-  vitestSuite("e2e", "a local cluster with real clients"),
+  vitestSuite("e2e", "a local cluster with real clients: --exhaustive runs all cases of a campaign"),
   scriptSuite("chaos", "the blog under random operations and faults, and the verdict: --seed N, --rounds N, --keep"),
   vitestSuite("containers", "the test kit and deploy/compose.yaml in Docker, under faults: --fault NAME"),
   vitestSuite("machines", "the release on Debian 13 with systemd, in containers and a virtual machine"),
@@ -86,7 +86,7 @@ export function suiteOf(name: string): Suite {
   const found = SUITES.find((suite) => suite.name === name);
   if (found !== undefined) return found;
   const names = SUITES.map((suite) => suite.name).join(", ");
-  throw new TriremeError("NotFound", `no suite "${name}"; use "full", "release" or one of: ${names}`);
+  throw new TriremeError("NotFound", `no suite "${name}"; use "full", "release", "rotation" or one of: ${names}`);
 }
 
 async function runChecks({ show, report }: Job): Promise<void> {
@@ -102,8 +102,10 @@ async function runChecks({ show, report }: Job): Promise<void> {
 
 function vitestSuite(name: string, help: string): Suite {
   const run = (job: Job): Promise<void> => {
-    const [args, env] = [[...job.args], { ...process.env }];
+    const env = { ...process.env };
     // vitest rejects unknown options.
+    const args = job.args.filter((arg) => arg !== "--exhaustive");
+    if (job.args.includes("--exhaustive")) env["TRIREME_EXHAUSTIVE"] = "1";
     if (args.includes("--fault")) env["TRIREME_FAULT"] = args.splice(args.indexOf("--fault"), 2)[1] ?? "";
     const report = (result: Result): void => {
       if (name === "e2e" && hasFailed(result) && !SIDE_BY_SIDE.includes(result.item)) writeFileSync(SUSPECT, "");

@@ -26,6 +26,7 @@ import {
   tryKubectl,
 } from "../cluster.ts";
 import { eventually, must, run } from "../process.ts";
+import { IS_EXHAUSTIVE } from "../schedule.ts";
 
 const NS = "backup-faults";
 const COMPOSE = `
@@ -187,17 +188,19 @@ it("a writer on the machine fails the backup", async () => {
   expect(code).toBe(1);
 });
 
-it.each(STEPS.flatMap((step) => (["client", "agent", "worker"] as const).map((victim) => [victim, step] as const)))(
-  "the %s is killed during the %s",
-  async (victim, step) => {
-    const held = { agent: await agentPid(), ...(await hold(step)) };
-    process.kill(held[victim], "SIGKILL");
-    signalProcess(held.worker, "SIGCONT");
-    expect(await held.code).toBe({ client: null, agent: step === "copy" ? 0 : 1, worker: 1 }[victim]);
-  },
-);
+/** A fault during the pause could leave the service frozen. */
+const FAULTY_STEPS = STEPS.filter((step) => IS_EXHAUSTIVE || step === "pause");
 
-it.each(STEPS)(
+it.each(
+  FAULTY_STEPS.flatMap((step) => (["client", "agent", "worker"] as const).map((victim) => [victim, step] as const)),
+)("the %s is killed during the %s", async (victim, step) => {
+  const held = { agent: await agentPid(), ...(await hold(step)) };
+  process.kill(held[victim], "SIGKILL");
+  signalProcess(held.worker, "SIGCONT");
+  expect(await held.code).toBe({ client: null, agent: step === "copy" ? 0 : 1, worker: 1 }[victim]);
+});
+
+it.each(FAULTY_STEPS)(
   "the disk fills during the %s",
   async (step) => {
     const { code, worker } = await hold(step);

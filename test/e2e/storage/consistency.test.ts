@@ -1,6 +1,6 @@
 /**
  * Goal: every backup of a busy database is consistent, and fails no request. Method: each backup is restored with plain
- * restic, and a second server checks an invariant on it. TRIREME_BACKUP_ROUNDS changes the number of backups.
+ * restic, and a second server checks an invariant on it.
  */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -19,10 +19,11 @@ import {
   tryKubectl,
 } from "../cluster.ts";
 import { eventually, must, run } from "../process.ts";
+import { IS_EXHAUSTIVE } from "../schedule.ts";
 import { DATABASES, type Database, DATABASE_UID, onMachine, startDatabase } from "./databases.ts";
 
 const NS = "consistency";
-const ROUNDS = Number(process.env["TRIREME_BACKUP_ROUNDS"] ?? 20);
+const ROUNDS = IS_EXHAUSTIVE ? 20 : 3;
 const env = { RESTIC_PASSWORD: "consistency" };
 const work = mkdtempSync(join(tmpdir(), "trireme-consistency-"));
 const repository = join(work, "repository");

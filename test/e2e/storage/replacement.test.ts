@@ -23,6 +23,7 @@ import {
   triOk,
 } from "../cluster.ts";
 import { eventually, must, run } from "../process.ts";
+import { IS_EXHAUSTIVE } from "../schedule.ts";
 import { watchPhases } from "./phases.ts";
 
 const NS = "replacement";
@@ -118,7 +119,16 @@ type Case = [verb: "restore" | "import" | "move", fault: keyof typeof FAULTS, ph
 const at = (verb: Case[0], fault: Case[1], phases: string, end?: string): Case[] =>
   phases.split(" ").map((phase) => [verb, fault, phase, end ?? "Done|Failed"]);
 
-it.each([
+/** Each fault once, and each operation with a fault after its application has stopped. */
+const MAIN_CASES = [
+  ...at("restore", "agent", "Switching"),
+  ...at("restore", "restic", "Preparing", "Failed"),
+  ...at("import", "client", "Receiving", "Failed"),
+  ...at("import", "disk", "Switching"),
+  ...at("move", "agent", "SendingChanges"),
+];
+
+const ALL_CASES = [
   ...at("restore", "client", "Checking Stopping Switching", "Done"),
   ...at("restore", "agent", "Checking Preparing Stopping Confirming Switching"),
   ...at("restore", "restic", "Checking Preparing", "Failed"),
@@ -131,7 +141,9 @@ it.each([
   ...at("move", "agent", "Checking Sending Preparing Stopping SendingChanges Confirming Switching"),
   ...at("move", "restic", "Sending Preparing SendingChanges Confirming", "Failed"),
   ...at("move", "disk", "Checking Sending Preparing Stopping SendingChanges Confirming Switching"),
-])("%s: the %s fails at %s", async (verb, fault, phase, end) => {
+];
+
+it.each(IS_EXHAUSTIVE ? ALL_CASES : MAIN_CASES)("%s: the %s fails at %s", async (verb, fault, phase, end) => {
   await kubectl("wait", "--for=condition=Ready", "nodes", "--all", "--timeout=55s");
   const before = await readyPod();
   const old = `old${generation++}`;
