@@ -18,6 +18,9 @@ const SETUP = [
   "test/sandbox.ts",
 ];
 
+/** New times must not void the results that they came from. */
+const TIMES = "test/runner/times.yaml";
+
 const isCode = (file: string): boolean => /\.tsx?$/.test(file);
 const isTestFile = (file: string): boolean => file.endsWith(".test.ts");
 const isDocument = (file: string): boolean => file.startsWith("docs/") || file.endsWith(".md");
@@ -51,7 +54,7 @@ export class Sources {
     this.#all = listFiles(root).toSorted();
     this.#product = this.#all.filter((file) => !isForTests(file) && !isDocument(file));
     this.#data = Map.groupBy(
-      this.#all.filter((file) => !isCode(file) && !isDocument(file)),
+      this.#all.filter((file) => !isCode(file) && !isDocument(file) && file !== TIMES),
       areaOf,
     );
     const byName = Map.groupBy(this.#all, (file) => basename(file));

@@ -1,17 +1,19 @@
 /** `tri test [SUITE] [ARGS...]`. Exits with 1 if a test fails or none can run, and with 2 for invalid arguments. */
 import { errorFrom } from "@trireme/base";
 import { ROOT } from "./files.ts";
+import { renderHelp } from "./help.ts";
 import { type Show, runStages } from "./lanes.ts";
 import { findObstacle } from "./needs.ts";
 import { prepare } from "./prepare.ts";
 import { TestRecord } from "./record.ts";
 import { EMPTY, type Result, hasFailed, markFlaky, outcomeOf, strictly, summary } from "./results.ts";
 import { secondsSince } from "./suites.ts";
-import { HELP, type Selection, type Step, repeatsOf, resume, select } from "./tiers.ts";
+import { type Selection, type Step, repeatsOf, resume, select, timedSteps } from "./tiers.ts";
+import { measure, saveTimes } from "./times.ts";
 
 function selectOrExit(words: readonly string[]): Selection {
   if (words.some((word) => word === "--help" || word === "-h")) {
-    process.stdout.write(HELP);
+    process.stdout.write(renderHelp());
     process.exit(0);
   }
   try {
@@ -22,7 +24,7 @@ function selectOrExit(words: readonly string[]): Selection {
   }
 }
 
-const { stages, isStrict, resumes } = selectOrExit(process.argv.slice(2));
+const { stages, isStrict, resumes, savesTimes } = selectOrExit(process.argv.slice(2));
 const record = new TestRecord(ROOT);
 const remainder = (step: Step) => resume(step, (item) => (resumes ? outcomeOf(record.runsOf(step, item)) : undefined));
 const remaining = stages.map((lanes) => lanes.map((steps) => steps.map(remainder)));
@@ -70,6 +72,13 @@ for (const run of done) {
     }
   }
   run.seconds += secondsSince(start);
+}
+
+if (savesTimes) {
+  const measured = done.flatMap(({ step, results, seconds }) =>
+    Object.entries(measure(step, [...results.values()], seconds)),
+  );
+  await saveTimes(timedSteps(), Object.fromEntries(measured));
 }
 
 const suites = done.map(({ step: { suite }, results: byItem, seconds }) => {

@@ -74,7 +74,7 @@ export function strictly({ leftOut, ...result }: Result): Result {
   return { ...result, failures: [...result.failures, ...omitted], skipped: [] };
 }
 
-const sum = (numbers: readonly number[]): number => numbers.reduce((a, b) => a + b, 0);
+export const sum = (numbers: readonly number[]): number => numbers.reduce((a, b) => a + b, 0);
 
 function tally(results: readonly Result[]): number[] {
   return [

@@ -10,16 +10,22 @@ const steps = (...words: string[]) => select(words).stages.flat(2);
 const items = (...words: string[]): string[] => steps(...words).flatMap((step) => step.items);
 const full = items("full");
 const release = items("release");
+const rotation = items("rotation");
 
 const passed = (item: string): Result => ({ ...EMPTY, item, passed: 1 });
 const violated = (item: string): Result => ({ ...EMPTY, item, failures: ["lost a write"] });
 const late = (item: string): Result => ({ ...EMPTY, item, failures: ["timeout"], isRepeatable: true });
 
-it("runs every test file of the repository but one once in full or release", () => {
+it("runs every test file of the repository in full, release or rotation", () => {
   const files = globSync("**/*.test.ts", { cwd: ROOT, exclude: ["**/node_modules/**"] });
-  const inTiers = [...full, ...release].filter((item) => item.endsWith(".test.ts"));
-  expect([...inTiers, "test/machines/virtual-laptop.test.ts"].toSorted()).toEqual([...files, PURGE].toSorted());
+  const inTiers = [...full, ...release, ...rotation].filter((item) => item.endsWith(".test.ts"));
+  expect(new Set(inTiers)).toEqual(new Set(files));
+  expect(full.filter((item) => item.endsWith(".test.ts") && release.includes(item))).toEqual([PURGE]);
   expect(full).toEqual(expect.arrayContaining([...items(), ...SIDE_BY_SIDE]));
+});
+
+it("blocks a release with each test of storage and security", () => {
+  expect([...full, ...release]).toEqual(expect.arrayContaining(items("e2e", "e2e/storage/", "e2e/security/")));
 });
 
 it("runs the campaigns of a release one at a time", () => {
@@ -41,6 +47,7 @@ it("separates the files of a suite from its arguments", () => {
   const file = "test/tidy/manual.test.ts";
   expect(steps("tidy", `./${file}`)).toMatchObject([{ items: [file], args: [] }]);
   expect(steps("tidy", "-t", "x", "manual")).toMatchObject([{ items: [file], args: ["-t", "x"] }]);
+  expect(steps("e2e", "--exhaustive", PURGE)).toMatchObject([{ items: [PURGE], args: ["--exhaustive"] }]);
 });
 
 it("resumes with the files that have no result or timed out, and never with a violation", () => {
@@ -73,7 +80,7 @@ it("declares no needs for a unit test", () => {
 });
 
 it("declares needs only for tests that exist", () => {
-  const all = [...full, ...release, "conformance"];
+  const all = [...full, ...release, ...rotation, "conformance"];
   expect(Object.keys(NEEDS).filter((key) => !all.some((item) => item.startsWith(key)))).toEqual([]);
 });
 

@@ -3,10 +3,11 @@ import { parseArgs } from "node:util";
 import { TriremeError } from "@trireme/base";
 import { parseCLI } from "vitest/node";
 import { PURGE } from "../e2e/schedule.ts";
+import { AFTER_FULL, BEFORE_RELEASE, IN_ROTATION, MATRICES } from "./campaigns.ts";
 import { ROOT, testFiles } from "./files.ts";
 import type { Stages } from "./lanes.ts";
 import { type Result, hasFailed } from "./results.ts";
-import { SUITES, type Suite, suiteOf } from "./suites.ts";
+import { type Suite, suiteOf } from "./suites.ts";
 
 /** A suite and its arguments, as on the command line. */
 type Command = readonly [suite: string, ...args: string[]];
@@ -15,54 +16,6 @@ const files = (suite: string, ...names: string[]): Command => [
   suite,
   ...names.map((name) => `test/${suite}/${name}.test.ts`),
 ];
-
-/**
- * The files of `e2e` that take minutes each. Most of them lose a machine, a disk or a credential, and wait for the
- * product's real timeouts.
- */
-const CAMPAIGNS = files(
-  "e2e",
-  "clients/grpc-guide",
-  "compose/hardening",
-  "examples/orders",
-  "failures/fencing",
-  "failures/full-store",
-  "failures/silence",
-  "failures/wrong-clock",
-  "observability/faults",
-  "observability/health",
-  "observability/notifications",
-  "operations/bucket",
-  "operations/certificates",
-  "operations/failover",
-  "operations/guides",
-  "operations/join",
-  "operations/lost-data",
-  "operations/lost-majority",
-  "operations/machine",
-  "operations/patroni",
-  "operations/project-restore",
-  "operations/readme-tour",
-  "operations/rotation",
-  "operations/stolen-server",
-  "operations/system-runtime",
-  "operations/three-machines",
-  "operations/tutorial",
-  "operations/upgrade",
-  "security/budget",
-  "storage/backup-faults",
-  "storage/clones",
-  "storage/consistency",
-  "storage/max-loss",
-  "storage/replacement",
-  "storage/standbys",
-  "web/data",
-  "web/settings",
-  "workloads/members",
-);
-
-/** Sends awkward values in all kinds through kubectl, for five minutes. */
-const DECODING = files("integration", "kubectl-decodes");
 
 /** The component tests that take over ten seconds each, and that the short tier leaves to `full`. */
 const SLOW_COMPONENTS = [
@@ -141,53 +94,51 @@ const FULL: Stages<Command> = [
       ["sim-projects", "--ci"],
     ],
   ],
-  [[["integration"], ["e2e"], ["containers"], ["chaos", "--rounds=4"]]],
+  [[["integration"], ["e2e"], [...files("containers", "checks", "containers"), "--fault", "kill the leader"]]],
 ];
 
-/**
- * `tri test release`: the long campaigns, one at a time. No tier has `fuzz`, `conformance`, which needs Kubernetes'
- * programs, or `machines/virtual-laptop`, which repeats `e2e/operations/as-typed` under emulation.
- */
+/** `tri test release`: one real case of each fault, and the installation. */
 const RELEASE: readonly Command[] = [
+  ["faults", "--ci"],
+  ["integration", ...BEFORE_RELEASE.integration],
+  ["e2e", ...BEFORE_RELEASE.e2e, ...MATRICES, PURGE],
+  ["machines", ...BEFORE_RELEASE.machines],
+  // These rounds have a release, a backup, a move, a restore, and three operations with standbys.
+  ["chaos", "--seed=10", "--rounds=7"],
+];
+
+/** `tri test rotation`, which blocks no release. No tier has `fuzz`, or `conformance`, which needs Kubernetes' programs. */
+const ROTATION: readonly Command[] = [
   ["guards"],
   ["bounds"],
   ["fresh"],
-  ["faults", "--ci"],
   ["sim", "--ci"],
   ["sim-projects"],
-  DECODING,
-  [...CAMPAIGNS, PURGE],
+  ["integration", ...IN_ROTATION.integration],
+  ["e2e", ...IN_ROTATION.e2e, PURGE],
+  ["e2e", ...MATRICES, PURGE, "--exhaustive"],
+  files("containers", "compose", "containers"),
   ["differential"],
-  ["machines", ...testFiles("machines").filter((file) => !file.includes("/virtual-laptop"))],
-  ["chaos", "--seed=5", "--rounds=28"],
+  ["machines", ...IN_ROTATION.machines],
+  ["chaos", "--seed=1", "--rounds=28"],
   ["soak"],
 ];
 
 /** The stages of each tier, and the items that it leaves to another tier. */
 const TIERS: Readonly<Record<string, { readonly stages: Stages<Command>; readonly except?: readonly string[] }>> = {
   "": { stages: SHORT, except: SLOW_COMPONENTS },
-  full: { stages: FULL, except: [...CAMPAIGNS, ...DECODING] },
+  full: { stages: FULL, except: AFTER_FULL },
   release: { stages: [[RELEASE]] },
+  rotation: { stages: [[ROTATION]] },
 };
 
-export const HELP = `Usage: tri test [full|release] [--strict] [--resume] [--shard K/N]
-       tri test SUITE [--strict] [--resume] [ARGS...]
+/** The limits for the committed times of the tiers that block a release. */
+export const BUDGET_MINUTES = { full: 60, release: 120 } as const;
 
-Runs a tier, or one suite. Arguments go to the suite, such as a file name.
-As root on Debian, it installs the programs that these tests need. Tests that cannot run are left out and listed.
-
-Tiers:
-  (none)       before each commit: the tests beside the code, and the main paths of a cluster
-  full         before a larger merge: also the slow component tests, integration, e2e and chaos
-  release      before a release, after full: machines and the long campaigns
-
-Options:
-  --strict     fail if a test is left out or skipped
-  --resume     run only the files that have no result for their present inputs, or have timed out
-  --shard K/N  run the Kth of N parts
-
-Suites:
-${SUITES.map(({ name, help }) => `  ${name.padEnd(12)} ${help}\n`).join("")}`;
+/** Returns the steps whose times are committed. */
+export function timedSteps(): Step[] {
+  return ["full", "release", "rotation"].flatMap((tier) => select([tier]).stages.flat(2));
+}
 
 /** A suite, or a part of one. */
 export interface Step {
@@ -202,12 +153,17 @@ export interface Selection {
   readonly stages: Stages<Step>;
   readonly isStrict: boolean;
   readonly resumes: boolean;
+  readonly savesTimes: boolean;
 }
 
 /** Returns the tests that `tri test WORDS...` runs. Throws if the words are invalid or name no test. */
 export function select(words: readonly string[]): Selection {
-  const flags = { isStrict: words.includes("--strict"), resumes: words.includes("--resume") };
-  const rest = words.filter((word) => word !== "--strict" && word !== "--resume");
+  const flags = {
+    isStrict: words.includes("--strict"),
+    resumes: words.includes("--resume"),
+    savesTimes: words.includes("--save-times"),
+  };
+  const rest = words.filter((word) => !["--strict", "--resume", "--save-times"].includes(word));
   const [name = "-", ...args] = rest;
   const tier = TIERS[name.startsWith("-") ? "" : name];
   if (tier === undefined) return { ...flags, stages: [[[createStep([name, ...args])]]] };
@@ -226,7 +182,9 @@ export function select(words: readonly string[]): Selection {
 function createStep([name, ...words]: Command): Step {
   const suite = suiteOf(name);
   if (suite.hasFiles !== true) return { suite, items: [name], args: words };
-  const { filter: filters } = parseCLI(["vitest", "run", ...words], { allowUnknownOptions: true });
+  // vitest would take the word after an unknown option for its value.
+  const known = words.filter((word) => word !== "--exhaustive");
+  const { filter: filters } = parseCLI(["vitest", "run", ...known], { allowUnknownOptions: true });
   const all = testFiles(name);
   const args = [...words];
   const matches = filters.flatMap((filter) => {

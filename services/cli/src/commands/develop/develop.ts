@@ -31,7 +31,7 @@ function runScript(path: string, args: readonly string[], cwd = process.cwd()): 
 function testCommand(): Command {
   return new Command("test")
     .description("run the tests of CI, the full tier, or one suite")
-    .argument("[args...]", 'a suite with its arguments, "full" or "release"; tri test --help lists them')
+    .argument("[args...]", "a suite with its arguments, or a tier; tri test --help lists them")
     .helpOption(false)
     .allowUnknownOption()
     .action((args: string[]) => runScript(RUNNER, args));
