@@ -42,7 +42,7 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   "services/controllers/src/network/acme/client.component.test.ts": ["pebble"],
   "libs/machine/src/unchanged-files.component.test.ts": ["restic"],
   "services/node-agent/src/storage/replacement/phases.component.test.ts": ["containers", "mount"],
-  "services/node-agent/src/storage/replacement/member-folders.component.test.ts": ["containers", "mount"],
+  "services/node-agent/src/storage/replacement/settle.component.test.ts": ["containers", "mount"],
   "services/node-agent/src/storage/replacement/driver-volumes.component.test.ts": ["containers", "mount", "rsync"],
   "services/node-agent/src/runtime/pod-cgroups.component.test.ts": ["containers", "mount"],
   "services/node-agent/src/runtime/pod-pauses.component.test.ts": ["containers"],
