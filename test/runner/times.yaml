@@ -11,6 +11,7 @@ guards: unmeasured
 sim --ci: unmeasured
 sim --ci --seeds=100: unmeasured
 sim-control --ci: unmeasured
+sim-data --seeds=2000: unmeasured
 sim-projects: unmeasured
 sim-projects --ci: unmeasured
 soak: unmeasured
