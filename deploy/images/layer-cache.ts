@@ -25,7 +25,8 @@ export function openLayerCache(dir: string): LayerCache {
   return {
     async get(inputs, create) {
       const key = createHash("sha256").update(JSON.stringify(inputs)).digest("hex");
-      const [tarFile, metadataFile] = [join(dir, `${key}.tar`), join(dir, `${key}.json`)];
+      const tarFile = join(dir, `${key}.tar`);
+      const metadataFile = join(dir, `${key}.json`);
       used.add(`${key}.tar`).add(`${key}.json`);
       if (!existsSync(metadataFile)) {
         const entries = create();

@@ -108,7 +108,8 @@ const portable = [
 const components = [...libraries];
 for (const arch of architectures) {
   const nodeArch = Object.keys(ARCHITECTURES).find((name) => ARCHITECTURES[name] === arch)!;
-  const [node, busybox] = [readNode(nodeArch), findBusybox(nodeArch)];
+  const node = readNode(nodeArch);
+  const busybox = findBusybox(nodeArch);
   const runtime = runtimes.get(arch);
   const patroni = await optional(buildKit(arch as Architecture), "the machines cannot run standbys");
   const programs = [

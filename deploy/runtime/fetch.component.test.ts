@@ -59,7 +59,8 @@ function debOf(data: Buffer): Buffer {
 }
 
 it("takes the pinned files of a package, an archive and a program, and downloads them once", async () => {
-  const [folder, data] = [`${dir}/formats/runtime`, await archive()];
+  const folder = `${dir}/formats/runtime`;
+  const data = await archive();
   expect(dataOfDeb(debOf(data))).toEqual(data);
   expect(() => dataOfDeb(Buffer.from("!<arch>\n"))).toThrow("no data.tar");
   const pins = [

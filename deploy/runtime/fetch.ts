@@ -130,7 +130,8 @@ async function stage(pin: PinnedPackage, bytes: Buffer, dir: string, staged: str
 
 /** Unpacks `bytes`, which the file `DIR.download` also holds, into the existing folder `dir`. */
 export async function unpack({ source, files }: PinnedPackage, bytes: Buffer, dir: string): Promise<void> {
-  const [archive, options] = [`${dir}.download`, { timeout: PROGRAM_TIMEOUT_MS }];
+  const archive = `${dir}.download`;
+  const options = { timeout: PROGRAM_TIMEOUT_MS };
   if (!/\.(deb|tgz|tar\.\w+)$/.test(source)) return writeFileSync(`${dir}/${files[0]}`, bytes);
   if (source.endsWith(".deb")) {
     // A minimal Debian has no xz, and other systems have no dpkg.

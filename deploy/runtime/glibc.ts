@@ -65,7 +65,8 @@ export function importClassicStrtol(program: Buffer): void {
   const versions = glibcVersions(program);
   const newer = versions.find(({ name }) => name === "GLIBC_2.38")?.record;
   if (newer === undefined) return;
-  const [symbols, indexes] = [sectionOf(program, SHT_DYNSYM)!, sectionOf(program, SHT_GNU_VERSYM)!];
+  const symbols = sectionOf(program, SHT_DYNSYM)!;
+  const indexes = sectionOf(program, SHT_GNU_VERSYM)!;
   const [symbol, ...others] = entriesOf(symbols, 24).filter(
     (_, index) => indexes.bytes.readUInt16LE(2 * index) === newer.readUInt16LE(6),
   );

@@ -24,7 +24,8 @@ it("pins no release with a known escape", () => {
 });
 
 it("rejects an index without a signature, or with another checksum than the signed one", async () => {
-  const [suite, index] = [`file://${dir}`, gzipSync("Package: runc\n")];
+  const suite = `file://${dir}`;
+  const index = gzipSync("Package: runc\n");
   mkdirSync(`${dir}/main/binary-amd64`, { recursive: true });
   writeFileSync(`${dir}/main/binary-amd64/Packages.gz`, index);
   const release = `SHA256:\n ${hash("sha256", index)}  ${index.length} main/binary-amd64/Packages.gz\n`;

@@ -106,7 +106,8 @@ async function renewKit(work: string): Promise<string[]> {
   mkdirSync(work);
   const suiteUrl = `${debianMirror()}dists/${SUITE}`;
   const release = await readRelease(suiteUrl, work);
-  const [lines, changes]: [string[], string[]] = [[], []];
+  const lines: string[] = [];
+  const changes: string[] = [];
   for (const arch of ["amd64", "arm64"] as const) {
     const index = await readIndex(suiteUrl, release, arch, work);
     for (const old of readPins(arch)) {

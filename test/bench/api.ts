@@ -117,7 +117,8 @@ try {
   await Promise.all([withApi(createListed), createListed(store)]);
   for (const [name, measure] of Object.entries(WORKLOADS)) {
     for (const clients of CLIENTS) {
-      const [value, baseline] = [await withApi((api) => measure(api, clients)), await measure(store, clients)];
+      const value = await withApi((api) => measure(api, clients));
+      const baseline = await measure(store, clients);
       printFigure({ bench: "api", figure: `${name}, ${clients} clients`, unit: "1/s", value, baseline });
     }
   }

@@ -51,7 +51,8 @@ for (const side of [docker, trireme]) {
   await timeMs(side, ["up"]);
 }
 for (const [figure, args] of Object.entries(COMMANDS)) {
-  const [values, baselines]: [number[], number[]] = [[], []];
+  const values: number[] = [];
+  const baselines: number[] = [];
   for (let round = 0; round < Number(process.argv[2] ?? 9); round++) {
     values.push(await timeMs(trireme, args));
     baselines.push(await timeMs(docker, args));

@@ -65,7 +65,8 @@ async function printPrice(primary: string): Promise<void> {
     details,
   });
   const members = MACHINES.map(memoryOf);
-  const [value, baseline] = [members.reduce((sum, { all }) => sum + all, 0), memoryOf(primary).postgres];
+  const value = members.reduce((sum, { all }) => sum + all, 0);
+  const baseline = memoryOf(primary).postgres;
   printFigure({
     bench: "failover",
     figure: "memory of the database",

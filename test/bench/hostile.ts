@@ -26,7 +26,9 @@ const object = (properties: object): object => ({ type: "object", properties });
 const rules = (...texts: string[]): object => ({ "x-kubernetes-validations": texts.map((rule) => ({ rule })) });
 const nested = (depth: number): object => (depth === 0 ? { type: "string" } : object({ a: nested(depth - 1) }));
 const pairs = (maxItems: number): object => ({
-  ...{ type: "array", maxItems, items: { type: "integer" } },
+  type: "array",
+  maxItems,
+  items: { type: "integer" },
   ...rules("self.all(a, self.all(b, a + b >= 0))"),
 });
 
@@ -57,7 +59,8 @@ async function writeCustom(apply: Apply, schema: object, spec: unknown): Promise
   const plural = `${kind.toLowerCase()}s`;
   const version = { name: "v1", served: true, storage: true, schema: { openAPIV3Schema: object({ spec: schema }) } };
   const code = await apply("/apis/apiextensions.k8s.io/v1/customresourcedefinitions", `${plural}.${GROUP}`, {
-    ...{ apiVersion: "apiextensions.k8s.io/v1", kind: "CustomResourceDefinition" },
+    apiVersion: "apiextensions.k8s.io/v1",
+    kind: "CustomResourceDefinition",
     spec: { group: GROUP, names: { plural, kind }, scope: "Cluster", versions: [version] },
   });
   if (code !== 201) return [code];
@@ -101,11 +104,13 @@ async function measureAll(): Promise<void> {
   const { server: _, ...identity } = await adminCredentials();
   // Each client keeps its connection, as an agent does. Otherwise most of the latency would be that of TLS handshakes.
   const connect = () => createApiClient({ ...identity, servers: [address], userAgent: "bench" });
-  const [attacker, other] = [connect(), connect()];
+  const attacker = connect();
+  const other = connect();
   const applyWith =
     (client: ApiClient): Apply =>
     async (collection, name, content) => {
-      const [path, body] = [`${collection}/${name}?fieldManager=bench`, { ...content, metadata: { name } }];
+      const path = `${collection}/${name}?fieldManager=bench`;
+      const body = { ...content, metadata: { name } };
       return (await client.raw("PATCH", path, { headers: APPLY, body })).status;
     };
   const apply = applyWith(attacker);
@@ -114,7 +119,8 @@ async function measureAll(): Promise<void> {
     async () => (await other.raw("GET", "/api/v1/nodes")).status,
     () =>
       applyWith(other)("/apis/coordination.k8s.io/v1/namespaces/default/leases", "other", {
-        ...{ apiVersion: "coordination.k8s.io/v1", kind: "Lease" },
+        apiVersion: "coordination.k8s.io/v1",
+        kind: "Lease",
         spec: { leaseTransitions: leaseTransitions++ },
       }),
   ];

@@ -164,7 +164,8 @@ async function compare(path: string, source: string, host: string, port: number)
     requests: middle(([direct, other]) => direct.meanMs / other.meanMs),
     p99: middle(([direct, other]) => direct.p99Ms / other.p99Ms),
   };
-  const [meanMs, p99Ms] = [middle(([, other]) => other.meanMs), middle(([, other]) => other.p99Ms)];
+  const meanMs = middle(([, other]) => other.meanMs);
+  const p99Ms = middle(([, other]) => other.p99Ms);
   console.log(JSON.stringify({ bench: "network", path, ratio, meanMs, p99Ms }));
 }
 

@@ -61,7 +61,8 @@ const other = words.find((word) => word.startsWith("/"));
 const shapes = Object.keys(SHAPES) as (keyof typeof SHAPES)[];
 const chosen = shapes.filter((shape) => words.includes(shape));
 for (const shape of chosen.length > 0 ? chosen : shapes) {
-  const [results, baselines]: [Result[], Result[]] = [[], []];
+  const results: Result[] = [];
+  const baselines: Result[] = [];
   for (let round = 0; round < rounds; round++) {
     results.push(await measure(ROOT, SHAPES[shape]));
     baselines.push(await (other === undefined ? startNodeProcesses(THREADS[shape]) : measure(other, SHAPES.default)));

@@ -41,7 +41,8 @@ const FAULTS: Readonly<Record<FaultKind, (fault: Fault) => Promise<End>>> = {
   "flipped bit": (fault) => whileOff(fault.host, () => host("corrupt", fault.host)),
   "empty store": (fault) => whileOff(fault.host, () => must("rm", ["-r", `${dirOf(fault.host)}/store`])),
   async "old disk image"(fault) {
-    const [store, image] = [`${dirOf(fault.host)}/store`, mkdtempSync(`${tmpdir()}/trireme-chaos-`)];
+    const store = `${dirOf(fault.host)}/store`;
+    const image = mkdtempSync(`${tmpdir()}/trireme-chaos-`);
     try {
       await host("freeze", fault.host);
       await must("cp", ["-aT", store, image]);

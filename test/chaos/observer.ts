@@ -41,7 +41,8 @@ export class Observer {
   private write(): void {
     const name = `w${this.count++}`;
     void record(this.timeline.visits, this.articles, name, async () => {
-      const [picture, from] = [randomBytes(2048), performance.now()];
+      const picture = randomBytes(2048);
+      const from = performance.now();
       const { url } = JSON.parse(String(await this.send("api/uploads", picture, WRITE_TIMEOUT_MS))) as { url: string };
       this.uploads.set(url, { from, to: performance.now(), picture });
       await this.post(name, url);
@@ -76,7 +77,8 @@ export class Observer {
 
   private async readVerdicts(): Promise<void> {
     while (!this.isStopped) {
-      const [from, { verdicts }] = [performance.now(), this.timeline];
+      const from = performance.now();
+      const { verdicts } = this.timeline;
       const { code, stdout, stderr } = await tri(["status", "-o", "json"], { timeoutMs: READ_TIMEOUT_MS });
       const failure = { state: "Unknown", summary: `tri status exited with ${code}: ${stderr}`, problems: [] };
       verdicts.push({ from, to: performance.now(), ...(code === 0 ? JSON.parse(stdout).health : failure) });
@@ -106,7 +108,8 @@ export class Observer {
    * not expected later either. Reading all uploads takes long, so `uploads` limits them to the newest.
    */
   async findLosses(discarded: Span | undefined, uploads: number): Promise<string[]> {
-    const [articles, configMaps] = [new Map(this.articles), new Map(this.configMaps)];
+    const articles = new Map(this.articles);
+    const configMaps = new Map(this.configMaps);
     const recent = new Map([...this.uploads].slice(-uploads));
     const stored = await this.storedArticles();
     const missing = new Set<string>();

@@ -2,7 +2,11 @@
 import { HOSTS, describeFault, hostsOf, isDamage } from "./plan.ts";
 import { type Attempt, type Span, type Timeline, textOf } from "./timeline.ts";
 
-const [WIDTH, LEFT, RIGHT, TOP, ROW] = [960, 90, 20, 44, 26];
+const WIDTH = 960;
+const LEFT = 90;
+const RIGHT = 20;
+const TOP = 44;
+const ROW = 26;
 const ROWS = ["commands", ...HOSTS, "visitors", "API writes", "verdict"];
 const COLOURS = { good: "#8fd19e", bad: "#f1959b", partial: "#ffd56b", unknown: "#c9ced6", command: "#a9cbf5" };
 const STATES: Readonly<Record<string, string>> = { Healthy: COLOURS.good, Down: COLOURS.bad, Unknown: COLOURS.unknown };

@@ -49,7 +49,8 @@ export async function startDocker(): Promise<Docker> {
     runtimes: { bounded: { path: join(import.meta.dirname, "runc.sh") } },
     "default-runtime": "bounded",
   };
-  const [link, outer] = [`trireme-eng${index}`, `nsenter --net=${dir}/outer-network`];
+  const link = `trireme-eng${index}`;
+  const outer = `nsenter --net=${dir}/outer-network`;
   const setup = [
     `printf "#!/bin/sh\\nexec ${outer} docker-proxy \\"\\$@\\"\\n" >${dir}/proxy`,
     `chmod +x ${dir}/proxy`,

@@ -6,7 +6,9 @@ import type { Any, ClusterStatus } from "../e2e/cluster.ts";
 import { expectThat } from "../e2e/process.ts";
 import type { Sample } from "./checks.ts";
 
-const [MONITOR, SAMPLES, ETCDCTL] = ["/opt/pod-monitor.mts", "/tmp/samples", "/opt/etcdctl"];
+const MONITOR = "/opt/pod-monitor.mts";
+const SAMPLES = "/tmp/samples";
+const ETCDCTL = "/opt/etcdctl";
 
 /** Observes the hosts from the cluster's container, with other programs than Trireme's. */
 export class Observer {

@@ -38,7 +38,8 @@ function startWriter(
   const stopping = new AbortController();
   const run = async (): Promise<void> => {
     for (let i = 0; !stopping.signal.aborted; i++) {
-      const [name, value] = [`${prefix}-${i}`, String(i)];
+      const name = `${prefix}-${i}`;
+      const value = String(i);
       const [{ status }] = await Promise.allSettled([write(name, value)]);
       if (status === "fulfilled") acknowledged.set(name, value);
       await sleep(pauseMs);

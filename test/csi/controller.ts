@@ -56,7 +56,8 @@ export class Controller {
   }
 
   async #provision(driver: DriverName, { metadata: { namespace, name, uid }, spec }: Any): Promise<void> {
-    const [ID, { storage }] = [`pvc-${uid}`, spec.resources.requests];
+    const ID = `pvc-${uid}`;
+    const { storage } = spec.resources.requests;
     await runScript(this.#dir, DRIVERS[driver].create, { ID, BYTES: String(parseQuantity(storage).value) });
     await this.#volumes.create({
       metadata: { name: ID, annotations: { "pv.kubernetes.io/provisioned-by": fullName(driver) } },

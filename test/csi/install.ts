@@ -90,7 +90,10 @@ export async function installDrivers(drivers: readonly DriverName[], defaultClas
   const client = createApiClient({ servers: [new URL(server).host], userAgent: "test-driver", ...identity });
   const abort = new AbortController();
   const running = new Controller(client, STORAGE_DIR, drivers).run(abort.signal).finally(() => client.close());
-  const stop = (): Promise<void> => (abort.abort(), running);
+  const stop = (): Promise<void> => {
+    abort.abort();
+    return running;
+  };
   return {
     stop,
     async remove() {

@@ -38,7 +38,8 @@ const onBoth = <T, R>({ docker, trireme }: Both<T>, act: (one: T) => Promise<R>)
 
 /** Observes until there is no mismatch, or a lasting one. */
 async function converge(observe: () => Promise<Mismatch[]>): Promise<Mismatch[]> {
-  let [last, repeats] = ["", 0];
+  let last = "";
+  let repeats = 0;
   for (let i = 1; ; i++) {
     const found = await observe();
     repeats = JSON.stringify(found) === last && found[0]?.aspect !== "settled" ? repeats + 1 : 1;

@@ -33,7 +33,8 @@ function differs({ projects, steps }: Scenario): boolean {
 
 function shrunk(scenario: Scenario, maxRuns: number) {
   const search = shrink(scenario, maxRuns);
-  let [next, runs] = [search.next(), 0];
+  let next = search.next();
+  let runs = 0;
   for (; !next.done; runs++) next = search.next(differs(next.value));
   return { ...next.value, runs };
 }

@@ -30,7 +30,8 @@ function randomService(prng: Prng, id: number, name: string, hasNeighbour: boole
 
 /** A change may fail, such as the move of a missing file. It then fails on both sides. */
 function randomChange(prng: Prng, index: number): string {
-  const [path, other] = [pick(prng, PATHS), pick(prng, PATHS)];
+  const path = pick(prng, PATHS);
+  const other = pick(prng, PATHS);
   return pick(prng, [
     `echo ${index} >>${path}`,
     `echo ${index} >new; mv new ${path}`,
@@ -53,7 +54,8 @@ function randomSteps(prng: Prng, projects: Scenario["projects"]): Step[] {
   const any = (action: Action): Step => pick(prng, [all, one, one])(action);
   const up = all({ do: "up", flags: some("--remove-orphans") });
   const andOften = (first: Step, next: Step): Step[] => (prng.int(0, 2) === 0 ? [first] : [first, next]);
-  const [flags, code] = [some("--env=X_PLAIN=given", "--workdir=/bin", "--user=1002"), pick(prng, [0, 0, 7])];
+  const flags = some("--env=X_PLAIN=given", "--workdir=/bin", "--user=1002");
+  const code = pick(prng, [0, 0, 7]);
   const watch = one({ do: "watch", changes: times(prng.int(3, 8), (index) => randomChange(prng, index)) });
   const resume = any({ do: pick(prng, ["start", "restart", "up"] as const) });
   return pick(prng, [

@@ -60,7 +60,8 @@ async function check(sides: Both<Side>, name: string, whole: Scenario): Promise<
   if (next.value !== scenario) console.log(`${name}, shrunk:\n${describe(next.value, difference)}`);
 }
 
-const [jobs, maxRuns] = [Math.max(1, integer(flags.jobs)), integer(flags.shrink)];
+const jobs = Math.max(1, integer(flags.jobs));
+const maxRuns = integer(flags.shrink);
 const seeds =
   flags.seed?.map(integer) ?? Array.from({ length: integer(flags.seeds) }, (_, i) => integer(flags.first) + i);
 const queue = (

@@ -44,7 +44,8 @@ const order = (services: readonly Service[]): string =>
 /** Returns the inputs of a service for whose change only one side restarts it. */
 function surroundings(from: Deployed["from"], id: number): unknown[] {
   const at = from.file.findIndex((one) => one.id === id);
-  const [service, previous] = [from.file[at], from.file[at - 1]];
+  const service = from.file[at];
+  const previous = from.file[at - 1];
   const keys = [
     "port",
     "loopback",

@@ -62,7 +62,8 @@ export async function followPage(path: string, shell: Shell, reading: Reading = 
 
 async function applyDiff(shell: Shell, diff: string): Promise<void> {
   const without = (sign: RegExp): string => diff.replaceAll(sign, "").replaceAll(/^./gm, "");
-  const [before, text] = [without(/^\+.*\n/gm), await outputOf(shell, "cat compose.yaml")];
+  const before = without(/^\+.*\n/gm);
+  const text = await outputOf(shell, "cat compose.yaml");
   const parts = text.split(before);
   expect(parts, `compose.yaml contains once:\n${before}`).toHaveLength(2);
   await outputOf(shell, "cat >compose.yaml", parts.join(without(/^-.*\n/gm)));

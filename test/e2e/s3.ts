@@ -18,5 +18,11 @@ export async function startS3(): Promise<{ port: number; stop: () => Promise<unk
       if (found !== undefined) resolve(Number(found));
     });
   });
-  return { port, stop: () => (child.kill(), exited) };
+  return {
+    port,
+    stop: () => {
+      child.kill();
+      return exited;
+    },
+  };
 }

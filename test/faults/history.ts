@@ -108,7 +108,8 @@ export function checkHistory(ops: readonly Op[], history: History): HistoryResul
   const count = (kind: Outcome["kind"]): number => writes.filter(({ outcome }) => outcome.kind === kind).length;
   const acknowledged = ops.filter(({ outcome }) => outcome.kind === "ok" && outcome.changed).length;
   const operations = ops.filter(({ outcome }) => outcome.kind !== "rejected").length;
-  const [rejected, unknown] = [count("rejected"), count("unknown")];
+  const rejected = count("rejected");
+  const unknown = count("unknown");
   return { violations, lost, acknowledged, rejected, unknown, operations, undecided };
 }
 

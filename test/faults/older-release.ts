@@ -36,7 +36,8 @@ export function olderRelease(): { readonly bundles: string; readonly name: strin
 }
 
 function linkPackages(source: string): void {
-  const [from, to] = [join(ROOT, "node_modules"), join(source, "node_modules")];
+  const from = join(ROOT, "node_modules");
+  const to = join(source, "node_modules");
   mkdirSync(join(to, "@trireme"), { recursive: true });
   for (const name of readdirSync(from)) if (name !== "@trireme") symlinkSync(join(from, name), join(to, name));
   for (const kind of ["libs", "services"]) {

@@ -119,7 +119,8 @@ export class Trial {
     for (const member of this.cluster.members) {
       for (const line of this.logOf(member)) {
         if (line.msg !== "leader elected") continue;
-        const [term, leader] = [Number(line["term"]), String(line["leader"])];
+        const term = Number(line["term"]);
+        const leader = String(line["leader"]);
         const known = byTerm.get(term);
         must(known === undefined || known === leader, `S1: ${known} and ${leader} lead in term ${term}`);
         byTerm.set(term, leader);

@@ -63,7 +63,8 @@ for (const file of globSync(join(OUTPUT, name, "*/*"))) {
 }
 while (cpuSeconds() - start < minutes * 60) {
   // Short inputs run faster.
-  const [a, b] = [pick(corpus), pick(corpus)];
+  const a = pick(corpus);
+  const b = pick(corpus);
   const data = mutate(a.length < b.length ? a : b, pick(corpus), words);
   if (!(await execute(data))) continue;
   corpus.push(data);

@@ -27,7 +27,8 @@ export class WatchChecker {
 
   /** Checks a response whose last event is at `revision`: ordered, no gaps or duplicates, and no split revision. */
   received(events: readonly string[], revision: number): void {
-    const [text, expected] = [events.join(" "), this.expected(revision)];
+    const text = events.join(" ");
+    const expected = this.expected(revision);
     must(
       text === expected,
       `W1-W4: ${this.name} received "${text}" after revision ${this.last}, expected "${expected}"`,

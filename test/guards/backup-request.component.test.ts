@@ -15,7 +15,8 @@ const setReady = (status: string): Promise<unknown> =>
 const running = async () => (await backups.list({ fieldSelector: "status.phase=Running" })).items[0]?.metadata.name;
 
 beforeAll(async () => {
-  const [accessModes, size] = [["ReadWriteOnce"], { storage: "1Gi" }];
+  const accessModes = ["ReadWriteOnce"];
+  const size = { storage: "1Gi" };
   const metadata = {
     name: "data",
     labels: { [api.HOSTNAME_LABEL]: "node1" },

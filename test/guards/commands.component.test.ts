@@ -272,7 +272,8 @@ it("a volume and a mounted file return after down --volumes, by the undo of each
   await claims().patch("data", { type: "merge", body: { metadata: { annotations: { [SELECTED_NODE]: "node1" } } } });
   const volume = async (claim: string) => volumes.get((await claims().get(claim)).spec.volumeName ?? "none");
   await expect.poll(async () => (await volume("data")).metadata.annotations?.[VOLUME_NAMESPACE]).toBeDefined();
-  const [before, { uid }] = [await mounted(), (await volume("data")).metadata];
+  const before = await mounted();
+  const { uid } = (await volume("data")).metadata;
   const file = before.find((name) => name !== "data")!;
   await client.resource<KubeObject>(CONFIGMAPS, project).create({ metadata: { name: "keeps-the-namespace" } });
   await down("--volumes");
@@ -304,7 +305,8 @@ it("node remove does not remove a server", async () => {
 it("node remove keeps a pod that may still write its volume", async () => {
   await client.resource(NAMESPACES).create({ metadata: { name: project } });
   await client.resource(NODES).create({ metadata: { name: "cut" } });
-  const [metadata, nfs] = [{ name: "nas" }, { server: "nas", path: "/" }];
+  const metadata = { name: "nas" };
+  const nfs = { server: "nas", path: "/" };
   await volumes.create({ metadata, spec: { accessModes: SPEC.accessModes, capacity: HOST_VOLUME.capacity, nfs } });
   await claims().create({ metadata, spec: { ...SPEC, storageClassName: "", volumeName: "nas" } });
   await expect.poll(async () => (await volumes.get("nas")).status?.phase).toBe("Bound");

@@ -77,7 +77,8 @@ it("down removes nothing from the current context if the local cluster may be me
 it("uninstall deletes data only with --purge, and not that of a mounted disk", () => {
   succeed("uninstall --yes --data-dir machine");
   expect(left()).toEqual(ALL);
-  const [purge, mount] = ["uninstall --purge --yes --data-dir machine", "mount --bind other machine/disk"];
+  const purge = "uninstall --purge --yes --data-dir machine";
+  const mount = "mount --bind other machine/disk";
   const [advice] = /umount [^`]+/.exec(tri(purge, mount).stderr) ?? [];
   expect(left()).toEqual([MACHINE, OTHER]);
   succeed(purge, `${mount}; ${advice}`);

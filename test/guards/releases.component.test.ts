@@ -131,7 +131,8 @@ describe("after a good release", () => {
   });
 
   it("uses no Secret that was swapped, for a release or for a rollback", async () => {
-    const [bad, [own]] = [await versionWith("bad"), await listVersionSecrets(store())];
+    const bad = await versionWith("bad");
+    const [own] = await listVersionSecrets(store());
     const forged = await encodeVersion(store(), await versionWith("forged"));
     await secrets().update({ ...own!, data: forged.secrets[0]!.data! });
     await projects().patch(name, { type: "merge", body: { spec: { requestID: "again" } } });

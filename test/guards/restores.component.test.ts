@@ -39,7 +39,8 @@ beforeAll(async () => {
   const status = { conditions: [{ type: "Ready", status: "True" }] };
   await nodes.patch("node1", { type: "merge", subresource: "status", body: { status } });
   const claims = client.resource<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, "shop");
-  const [accessModes, storage] = [["ReadWriteOnce"], { storage: "1Gi" }];
+  const accessModes = ["ReadWriteOnce"];
+  const storage = { storage: "1Gi" };
   const nodeSelectorTerms = [{ matchExpressions: [{ key: HOSTNAME_LABEL, operator: "In", values: ["lost"] }] }];
   for (const name of ["db", "uploads"]) {
     const snapshots = [{ id: `${name}1`, at: Date.parse("2099-01-01T00:00:00Z") }];

@@ -47,7 +47,8 @@ describe("a node's containerd", () => {
   });
 
   it("runs no program that the labels of an image name", async () => {
-    const [image, program] = ["local.test/hostile:1", `${host.dir}/program`];
+    const image = "local.test/hostile:1";
+    const program = `${host.dir}/program`;
     writeFileSync(program, '#!/bin/sh\n: >"$0.ran"\n', { mode: 0o755 });
     const labels = { "containerd.io/restart.status": "running", "containerd.io/restart.loguri": `binary://${program}` };
     writeFileSync(`${host.dir}/hostile.tar`, await busyboxImage(image, { labels }));

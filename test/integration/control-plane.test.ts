@@ -417,7 +417,8 @@ describe("the control plane", () => {
     const inside = deployment("inside", 2);
     inside.metadata.namespace = "tmp";
     await admin.resource<Deployment>(DEPLOYMENTS, "tmp").create(inside);
-    const [pods, maps] = [admin.resource<Pod>(PODS, "tmp"), admin.resource<ConfigMap>(CONFIGMAPS, "tmp")];
+    const pods = admin.resource<Pod>(PODS, "tmp");
+    const maps = admin.resource<ConfigMap>(CONFIGMAPS, "tmp");
     await maps.create({ metadata: { name: "kept" } });
     await pods.create({ metadata: { name: "held", finalizers: ["example.com/a"] }, spec: inside.spec.template.spec! });
     await admin.resource<Namespace>(NAMESPACES).delete("tmp");

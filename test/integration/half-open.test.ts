@@ -7,7 +7,10 @@ import { afterAll, beforeAll, expect, it } from "vitest";
 
 const HARNESS = fileURLToPath(new URL("half-open-harness.ts", import.meta.url));
 const PEER = { address: "10.0.0.2", podCidr: "10.244.2.0/24" };
-const [POD, REMOTE_POD, SERVICE, PUBLISHED] = ["10.244.1.2", "10.244.2.2", "10.96.0.9", "192.0.2.1"];
+const POD = "10.244.1.2";
+const REMOTE_POD = "10.244.2.2";
+const SERVICE = "10.96.0.9";
+const PUBLISHED = "192.0.2.1";
 
 function start() {
   const child = spawn("unshare", ["--net", process.execPath, HARNESS], { stdio: ["pipe", "pipe", "inherit"] });
@@ -22,7 +25,11 @@ function start() {
   };
 }
 
-const [node, pod, client, peer, rebooted] = [start(), start(), start(), start(), start()];
+const node = start();
+const pod = start();
+const client = start();
+const peer = start();
+const rebooted = start();
 const states = () => Promise.all([node, pod, client].map((one) => one.call("state")));
 
 beforeAll(async () => {

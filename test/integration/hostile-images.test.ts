@@ -79,7 +79,8 @@ it("stops at the limit for a huge /etc/group, and does not retry it at once", as
   await load(image, {
     files: [{ type: "file", path: "etc/group", content: Buffer.from(`g:x:1:root${",".repeat(60_000)}\n`.repeat(170)) }],
   });
-  const [pod, before] = [podOf("groups", { image, command: ["true"] }), kills];
+  const pod = podOf("groups", { image, command: ["true"] });
+  const before = kills;
   agent.send({ op: "put", pod });
   await expect.poll(() => stateOf("groups")?.state?.waiting?.message, { timeout: 60_000 }).toContain("memory limit");
   await sleep(5000);
@@ -93,7 +94,8 @@ it("is not killed again by the output of probes", async () => {
   const script = "head -c 17000000 /dev/zero; head -c 17000000 /dev/zero >&2; sleep 2";
   const probe = { exec: { command: ["sh", "-c", script] }, periodSeconds: 1, timeoutSeconds: 60 };
   const container = { command: ["sleep", "600"], readinessProbe: probe, livenessProbe: probe };
-  const [pod, before] = [podOf("loud", container), kills];
+  const pod = podOf("loud", container);
+  const before = kills;
   agent.send({ op: "put", pod });
   await agent.podReady("loud");
   expect(kills).toBe(before);
@@ -111,7 +113,8 @@ it("removes an image whose configuration kills each start", async () => {
 });
 
 it("does not restore a checkpoint, nor let its name block an image with the same configuration", async () => {
-  const [image, store] = ["a.test/checkpoint:1", new ContentStore(host.socket)];
+  const image = "a.test/checkpoint:1";
+  const store = new ContentStore(host.socket);
   onTestFinished(() => store.close());
   const { digest: original, mediaType } = (await store.manifestOf("local.test/busybox:1"))!;
   const annotations = String.raw`"annotations":{"org.criu.checkpoint.container.n\u0061me":"c"},"annotations":{}`;

@@ -59,7 +59,13 @@ describe("image garbage collection", () => {
     const events: string[] = [];
     const record = (_: unknown, reason: string): void => void events.push(reason);
     const collector = new ImageCollector({
-      cri: { ...cri, removeImage: (id) => cri.removeImage(id).then(() => void (free += 4)) },
+      cri: {
+        ...cri,
+        removeImage: (id) =>
+          cri.removeImage(id).then(() => {
+            free += 4;
+          }),
+      },
       records,
       pushed: { names: () => [] },
       pods: () => [{ metadata: { name: "p" }, spec: { containers: [{ name: "c", image: used }] } }],

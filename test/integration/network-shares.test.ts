@@ -9,9 +9,12 @@ import { afterAll, beforeAll, expect, it } from "vitest";
 
 const HARNESS = fileURLToPath(new URL("network-shares-harness.ts", import.meta.url));
 const CAPACITY = 400;
-const [GREEDY, SIBLING, OTHER] = ["10.244.1.2", "10.244.1.3", "10.244.1.4"] as const;
+const GREEDY = "10.244.1.2";
+const SIBLING = "10.244.1.3";
+const OTHER = "10.244.1.4";
 /** The timeouts of a connection that must succeed, and of one that must not. */
-const [OPEN_MS, BLOCKED_MS] = [20_000, 500];
+const OPEN_MS = 20_000;
+const BLOCKED_MS = 500;
 
 /** Starts the harness in a new network namespace. */
 function start() {
@@ -28,7 +31,10 @@ function start() {
   };
 }
 
-const [node, greedy, sibling, other] = [start(), start(), start(), start()];
+const node = start();
+const greedy = start();
+const sibling = start();
+const other = start();
 const receivedFrom = async (ip: string): Promise<number> =>
   ((await node.call("received")) as Record<string, number>)[ip] ?? 0;
 

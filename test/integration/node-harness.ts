@@ -100,7 +100,10 @@ const kubelet = new Kubelet({
   policies: { enforced: async () => undefined },
   ports: { bind: async () => undefined },
   actors: { spawn: (spec) => system.spawn(spec.id.startsWith(`${faultyPod}/`) ? failOnce(spec) : spec) },
-  ...{ events, metrics, clock, log },
+  events,
+  metrics,
+  clock,
+  log,
 });
 const cidr = parseIpv4Cidr(podCidr)!;
 const proxy = new ServiceProxy({
@@ -110,7 +113,10 @@ const proxy = new ServiceProxy({
   slices: { list: () => objects.slices },
   network: () => ({ podCidr: cidr, podCidrs: [cidr], servers: [], nodes: [] }),
   drainer: { applied: () => print({ synced: true }) },
-  ...{ events, metrics, clock, log },
+  events,
+  metrics,
+  clock,
+  log,
 });
 void kubelet.start().then(() => print({ ready: true }));
 

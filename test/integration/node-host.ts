@@ -160,7 +160,9 @@ export async function createNodeHost(octet: number, podCidr?: string): Promise<N
       return containerd;
     },
     configure,
-    restartContainerd: (command) => void (containerd = start(command)),
+    restartContainerd: (command) => {
+      containerd = start(command);
+    },
     ctr,
     spawn: (command, args, options) =>
       spawn("nsenter", enter(command, args), { stdio: ["pipe", "pipe", options?.stderr ?? "inherit"] }),

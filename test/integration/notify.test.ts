@@ -19,7 +19,8 @@ const LETTER: Letter = { id: "1", type: "test", isCritical: false, title: "ä", 
 const USUAL_CAS = getCACertificates();
 const { signal } = new AbortController();
 const dir = mkdtempSync(join(tmpdir(), "notify-"));
-const [cert, key] = [join(dir, "cert"), join(dir, "key")];
+const cert = join(dir, "cert");
+const key = join(dir, "key");
 let receivers: Receivers;
 
 beforeAll(async () => {

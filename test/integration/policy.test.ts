@@ -28,8 +28,20 @@ beforeAll(startLab);
 afterAll(stopLab);
 
 const PEERS = [
-  ...["any", "none", "/a", "/c", "y/*", "y/a", "*/b", "*/*", "/a,y/b", "z/c,y/*"],
-  ...["10.244.1.0/24", "10.244.0.0/16!10.244.1.0/28!10.244.2.20/31", "0.0.0.0/0!10.244.2.0/24", "10.244.1.21/32,z/c"],
+  "any",
+  "none",
+  "/a",
+  "/c",
+  "y/*",
+  "y/a",
+  "*/b",
+  "*/*",
+  "/a,y/b",
+  "z/c,y/*",
+  "10.244.1.0/24",
+  "10.244.0.0/16!10.244.1.0/28!10.244.2.20/31",
+  "0.0.0.0/0!10.244.2.0/24",
+  "10.244.1.21/32,z/c",
 ];
 const PORTS = ["", " tcp:80", " tcp:http", " udp,tcp:81", " tcp:80-81"];
 /** Single-policy cases: each peer for both ingress and egress, with varying pods and ports. */
@@ -138,7 +150,8 @@ describe("the ingress proxy", () => {
     await apply([], service);
     await expectReached(connect(["yc"], [nodePort]), [`yc ${nodePort}`]);
     await apply([inX({ ingress: [{ from: [peer] }] })], service);
-    const [proxies, others] = [connect(PROXIES, [xa]), connect(["n2", "yc"], [xa, nodePort])];
+    const proxies = connect(PROXIES, [xa]);
+    const others = connect(["n2", "yc"], [xa, nodePort]);
     await expectReached(
       () => [...proxies(), ...others()],
       PROXIES.map((id) => `${id} ${xa}`),
@@ -181,7 +194,9 @@ it("link-local addresses are closed to pods except for DNS, and a setting opens 
     ip("-n", `${PREFIX}n2`, "addr", "add", address, "dev", "lo");
   ip("-n", `${PREFIX}n1`, "route", "add", "169.254.0.0/16", "via", "192.0.2.2");
   await start("resolver", "n2", "0", "53");
-  const [metadata, disk, dns] = ["tcp:169.254.169.254:80", "tcp:169.254.2.2:80", "tcp:169.254.2.2:53"];
+  const metadata = "tcp:169.254.169.254:80";
+  const disk = "tcp:169.254.2.2:80";
+  const dns = "tcp:169.254.2.2:53";
   const all = [metadata, disk, dns];
   // The node of xc has the addresses itself.
   const always = [`xa ${dns}`, `xc ${dns}`, ...all.map((target) => `n1 ${target}`)];
@@ -233,7 +248,9 @@ describe("a port of the bridge", () => {
     ["another pod's IP", (own, other, to) => ethernet(own.mac, to.mac, udp(other.address, to.address))],
     ["another pod's MAC", (own, other, to) => ethernet(other.mac, to.mac, udp(own.address, to.address))],
   ])("drops a frame with %s", async (_, frameOf) => {
-    const [own, other, to] = [senderOf("xa"), senderOf("za"), senderOf("ya")];
+    const own = senderOf("xa");
+    const other = senderOf("za");
+    const to = senderOf("ya");
     const valid = ethernet(own.mac, to.mac, udp(own.address, to.address));
     expect(await delivered("ya", [frameOf(own, other, to)], valid)).toBe(0);
   });
@@ -245,7 +262,9 @@ describe("a port of the bridge", () => {
   });
 
   it("drops ARP for the gateway, and ARP with another pod's MAC", async () => {
-    const [own, other, to] = [senderOf("xa"), senderOf("za"), senderOf("ya")];
+    const own = senderOf("xa");
+    const other = senderOf("za");
+    const to = senderOf("ya");
     const known = "02:00:00:00:00:01";
     const claims = [
       { ...own, address: "10.244.1.1" },
@@ -266,7 +285,8 @@ describe("a port of the bridge", () => {
     [["y/* > none"], 6],
   ])("forwards broadcast and multicast only while no pod is isolated for ingress: %j", async (policies, count) => {
     await apply(policies);
-    const [own, to] = [senderOf("xa"), senderOf("ya")];
+    const own = senderOf("xa");
+    const to = senderOf("ya");
     const frames = ["255.255.255.255", "10.244.1.255", "224.0.0.1"].flatMap((address) =>
       [BROADCAST, to.mac].map((mac) => ethernet(own.mac, mac, udp(own.address, address))),
     );

@@ -10,7 +10,8 @@ import { must, run } from "../e2e/process.ts";
 
 it("limits a directory, also the files that it had before", async ({ skip }) => {
   const dir = mkdtempSync("/tmp/trireme-quotas-");
-  const [image, mount] = [join(dir, "disk"), join(dir, "mount")];
+  const image = join(dir, "disk");
+  const mount = join(dir, "mount");
   onTestFinished(async () => {
     await run("umount", [mount]);
     rmSync(dir, { recursive: true });

@@ -22,13 +22,16 @@ vi.setConfig({ testTimeout: 300_000 });
 
 /** rclone's server takes the files below a directory "data" for packs. */
 const CLAIM = "shop/data";
-const [DAY, NOW] = [86_400_000, Math.floor(Date.now() / 1000) * 1000];
+const DAY = 86_400_000;
+const NOW = Math.floor(Date.now() / 1000) * 1000;
 const work = fs.mkdtempSync(join(tmpdir(), "trireme-bucket-"));
 const cacheDir = join(work, "cache");
 const s3 = await startS3();
 const bucket = `http://127.0.0.1:${s3.port}/backups`;
-const [root, secret] = [`s3:${bucket}`, { ...S3_KEYS, RESTIC_PASSWORD: "secret" }];
-const [first, second] = [await startGateway(`${work}/1`, root, secret), await startGateway(`${work}/2`, root, secret)];
+const root = `s3:${bucket}`;
+const secret = { ...S3_KEYS, RESTIC_PASSWORD: "secret" };
+const first = await startGateway(`${work}/1`, root, secret);
+const second = await startGateway(`${work}/2`, root, secret);
 const volume = { metadata: { name: "pv" }, spec: { claimRef: { namespace: "shop", name: "data", uid: "uid" } } };
 const namespace = () => ({ metadata: { name: "shop", uid: "uid" } });
 const store = createStore(work, {

@@ -24,7 +24,8 @@ const held = { path: "shop/db/uid", password: "password of shop/db/uid", cacheDi
 afterAll(() => fs.rmSync(work, { recursive: true }));
 
 it("a holder's headers do not end the caller, and a key that takes hours to derive does not hold it", async () => {
-  const [host, ca] = ["127.0.0.1", await createCa("test")];
+  const host = "127.0.0.1";
+  const ca = await createCa("test");
   const key = JSON.stringify({ kdf: "scrypt", N: 32_768, r: 8, p: 50_000, salt: btoa("s".repeat(64)) });
   const bodies: Record<string, string> = { arrivals: '{"a":1}', "keys/": JSON.stringify([hash("sha256", key)]) };
   const server = createServer(await issue({ ca, cn: "node", sans: [host], server: true }), (socket) => {
@@ -65,7 +66,8 @@ it("a later snapshot with the id of a backup changes neither its data, time nor 
 });
 
 it("the restore of a cluster writes nothing through a link in a snapshot", async () => {
-  const [outside, entry] = [fs.mkdtempSync(join(work, "outside-")), join(work, "tree/entry")];
+  const outside = fs.mkdtempSync(join(work, "outside-"));
+  const entry = join(work, "tree/entry");
   const place = { root: work, credentials: new Map([["RESTIC_PASSWORD", Buffer.from("secret")]]) };
   const save = (): Promise<string> => withRepository(place, (repository) => repository.save(work, "tree"));
   fs.mkdirSync(join(work, "tree"));

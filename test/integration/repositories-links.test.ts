@@ -13,7 +13,8 @@ vi.setConfig({ testTimeout: 300_000 });
 
 const work = fs.mkdtempSync(join(tmpdir(), "trireme-links-"));
 const folder = (): string => fs.mkdtempSync(join(work, "a folder-"));
-const [root, cacheDir] = [join(work, "root"), folder()];
+const root = join(work, "root");
+const cacheDir = folder();
 const credentials = new Map([["RESTIC_PASSWORD", Buffer.from("secret")]]);
 const open = (path: string, isConfined = false): Repository =>
   new Repository({ root, path, credentials, cacheDir, isConfined });
@@ -23,7 +24,8 @@ fs.writeFileSync(join(work, "rows"), "one");
 afterAll(() => fs.rmSync(work, { recursive: true }));
 
 it.each([true, false])("no repository is opened or created through a link (isConfined: %s)", async (isConfined) => {
-  const [outside, link] = [folder(), `link-${isConfined}`];
+  const outside = folder();
+  const link = `link-${isConfined}`;
   fs.symlinkSync(outside, join(root, link));
   await expect(open(link, isConfined).list()).rejects.toThrow("symbolic link");
   for (const path of [link, `${link}/shop/db`])
@@ -32,7 +34,9 @@ it.each([true, false])("no repository is opened or created through a link (isCon
 });
 
 it("a link that replaces the repository after the check is not used", async () => {
-  const [outside, programs, dir] = [folder(), folder(), join(root, "swapped")];
+  const outside = folder();
+  const programs = folder();
+  const dir = join(root, "swapped");
   const swap = `mv "${dir}" "${dir}.old"; ln -s "${outside}" "${dir}"; PATH=\${PATH#*:}; exec unshare "$@"`;
   fs.writeFileSync(join(programs, "unshare"), `#!/bin/sh\n${swap}`, { mode: 0o755 });
   vi.stubEnv("PATH", `${programs}:${process.env["PATH"]}`);
@@ -42,7 +46,10 @@ it("a link that replaces the repository after the check is not used", async () =
 });
 
 it("a prune deletes nothing through a link", async () => {
-  const [repository, data, outside, id] = [open("a/b"), join(root, "a/b/data"), folder(), "ab".repeat(32)];
+  const repository = open("a/b");
+  const data = join(root, "a/b/data");
+  const outside = folder();
+  const id = "ab".repeat(32);
   await repository.create();
   fs.renameSync(join(data, "ab"), join(data, "zz"));
   fs.symlinkSync(outside, join(data, "ab"));

@@ -26,7 +26,8 @@ const DAY = 86_400_000;
 const NOW = Math.floor(Date.now() / 1000) * 1000;
 const PATH = "shop/db/first";
 const work = fs.mkdtempSync(join(tmpdir(), "trireme-repositories-"));
-const [offSite, cacheDir] = [join(work, "off-site"), join(work, "cache")];
+const offSite = join(work, "off-site");
+const cacheDir = join(work, "cache");
 const credentials = new Map([["RESTIC_PASSWORD", Buffer.from("secret")]]);
 const nodes = await Promise.all(["node", "a", "b"].map((name) => startHolder(name, join(work, name))));
 const holders = nodes.map(({ holder }) => holder);
@@ -124,7 +125,8 @@ it("a snapshot on a node that is not ready is unavailable, not absent", async ()
 });
 
 it("a node's restic cannot delete a snapshot, and another password opens nothing", async () => {
-  const [{ holder }, held] = [holding()[0]!, { path: PATH, password: `password of ${PATH}`, cacheDir }];
+  const { holder } = holding()[0]!;
+  const held = { path: PATH, password: `password of ${PATH}`, cacheDir };
   await expect(holder.write(held, (one) => one.run(["forget", ids.first]))).rejects.toThrow("403");
   await expect(holder.snapshots({ ...held, password: "secret" })).rejects.toThrow("wrong password");
   await holder.read(held, async (repository) => {
@@ -192,7 +194,8 @@ it("a server removes former holders, then deleted projects, but no other project
 });
 
 it("a prune is refused if a blob has a false copy", async () => {
-  const [repository, dir] = [open("forged"), join(offSite, "forged")];
+  const repository = open("forged");
+  const dir = join(offSite, "forged");
   const packs = (): string[] => fs.globSync(`${dir}/data/*/*`);
   await repository.save(join(work, "data"), "rows");
   const good = packs();
@@ -223,7 +226,8 @@ it("a hung repository fails, and restic dies with its parent", async () => {
 });
 
 it("the lock of a lost machine never stops a listing, and stops a backup only while it is fresh", async () => {
-  const [repository, dir] = [open("volumes/shop/db"), join(offSite, "volumes/shop/db")];
+  const repository = open("volumes/shop/db");
+  const dir = join(offSite, "volumes/shop/db");
   const key = JSON.parse(await repository.run(["cat", "masterkey"])) as MasterKey;
   const lock = (minutes: number): void => {
     const sealed = seal(key, {
@@ -262,7 +266,8 @@ function seal({ encrypt, mac }: MasterKey, content: object): Buffer {
 }
 
 it("a sparse file is restored with its holes and its time", async () => {
-  const [parent, target] = [fs.mkdtempSync(join(work, "sparse-")), join(work, "sparse-restored")];
+  const parent = fs.mkdtempSync(join(work, "sparse-"));
+  const target = join(work, "sparse-restored");
   fs.writeFileSync(join(parent, "disk"), "data");
   fs.truncateSync(join(parent, "disk"), 32 * 2 ** 20);
   fs.utimesSync(join(parent, "disk"), 1000, 1000);

@@ -64,7 +64,8 @@ describe.runIf(hasPinned && hasLegacy)("a node that changes its runtime", () => 
   });
 
   it("keeps a container, its log and its address, although its shim is no longer installed", async () => {
-    const [id, { podIP }] = [idOf("old"), agent.statuses.get("old")!];
+    const id = idOf("old");
+    const { podIP } = agent.statuses.get("old")!;
     rmSync(`${installed}/${SHIM}`);
     await changeTo("");
     expect(String((await cri.execSync(id, ["echo", "here"], 60)).stdout)).toBe("here\n");

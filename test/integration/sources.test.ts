@@ -29,7 +29,8 @@ const inside = (netns: string, command: string): string => ip("netns", "exec", P
 beforeAll(async () => {
   await startLab();
   for (const number of [1, 2]) {
-    const [node, stranger] = [`n${number}`, `stranger${number}`];
+    const node = `n${number}`;
+    const stranger = `stranger${number}`;
     ip("netns", "add", PREFIX + stranger);
     inside(node, `ip link add eth1 up type veth peer name eth0 netns ${PREFIX}${stranger}`);
     inside(node, "ip addr add 203.0.113.1/24 dev eth1");

@@ -16,7 +16,8 @@ it("opens the newest state with the newest recovery key alone, and keeps the use
   const root = mkdtempSync(join(tmpdir(), "trireme-state-"));
   onTestFinished(() => rmSync(root, { recursive: true }));
   const place = { root, credentials: new Map([[PASSWORD, Buffer.from("password")]]) };
-  const [old, current] = [createRecoveryKey().public, createRecoveryKey().public];
+  const old = createRecoveryKey().public;
+  const current = createRecoveryKey().public;
   await withRepository(place, (repository) => repository.create());
   for (const key of [old, current]) await saveStateFile(place, key, -1, (file) => writeFile(file, key.id));
   expect(await withStateFile(root, current, (file) => readFile(file, "utf8"))).toBe(current.id);

@@ -100,7 +100,8 @@ it("calls admission and conversion webhooks on this machine", async () => {
         name: "deny.example.com",
         clientConfig: at("127.0.0.1"),
         rules: [{ apiGroups: [""], apiVersions: ["v1"], resources: ["secrets"], operations: ["CREATE"] }],
-        ...{ sideEffects: "None", admissionReviewVersions: ["v1"] },
+        sideEffects: "None",
+        admissionReviewVersions: ["v1"],
       },
     ],
   });
@@ -112,7 +113,9 @@ it("calls admission and conversion webhooks on this machine", async () => {
     kind: "CustomResourceDefinition",
     metadata: { name: "websites.example.com" },
     spec: {
-      ...{ group: "example.com", scope: "Namespaced", names: { kind: "Website", plural: "websites" } },
+      group: "example.com",
+      scope: "Namespaced",
+      names: { kind: "Website", plural: "websites" },
       versions: ["v1", "v2"].map((name) => ({ name, served: true, storage: name === "v1", schema })),
       conversion: { strategy: "Webhook", webhook: { clientConfig: at("localhost"), conversionReviewVersions: ["v1"] } },
     },

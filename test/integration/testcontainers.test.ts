@@ -113,7 +113,8 @@ it.each([
 
 it("copies a bind mount, and waits for the boot of its node although the leader is dead", async () => {
   const data = await cluster.deploy(join(dir, "data.yaml"), { projectName: "data" });
-  const [node, leader] = [await data.nodeOf("db"), await cluster.leader()];
+  const node = await data.nodeOf("db");
+  const leader = await cluster.leader();
   await cluster.kill(node, leader);
   await cluster.start(node);
   await data.waitUntilHealthy(PATIENT);

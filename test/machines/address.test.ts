@@ -7,7 +7,8 @@ import { eventually } from "../e2e/process.ts";
 import { type Lab, type TestMachine, openLab, provideWireguard } from "./lab.ts";
 import { install } from "./release.ts";
 
-const [ADDRESS, NEXT] = ["192.0.2.100", "192.0.2.101"];
+const ADDRESS = "192.0.2.100";
+const NEXT = "192.0.2.101";
 const DIR = "/var/lib/trireme/host";
 const EXCLUDED = "node.kubernetes.io/exclude-from-external-load-balancers";
 const PROJECT = `services:

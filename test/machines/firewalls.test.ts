@@ -195,7 +195,8 @@ describe("ufw", () => {
       const token = (await a.ok(`tri token create --role ${role}`)).trim();
       return `tri ${role === "server" ? "server" : "agent"} --join ${a.address} --token ${token} --install`;
     };
-    const [asServer, asNode] = [await join("server"), await join("node")];
+    const asServer = await join("server");
+    const asNode = await join("node");
     const failures = await Promise.all([b.run(asServer), c.run(asNode)]);
     expect(failures.map(({ code }) => code)).not.toContain(0);
     const commands = failures.map(({ stderr }) => /ufw (allow .*)/.exec(stderr)?.[1]);

@@ -193,8 +193,14 @@ export class TestMachine extends Shell {
   /** All commands share one connection, because a key exchange takes seconds under emulation. */
   #ssh(): string[] {
     const options = [
-      ...["BatchMode=yes", "LogLevel=ERROR", "StrictHostKeyChecking=no", "UserKnownHostsFile=/dev/null"],
-      ...["ControlMaster=auto", `ControlPath=${this.#dir}/ssh`, "ControlPersist=600", "ConnectTimeout=120"],
+      "BatchMode=yes",
+      "LogLevel=ERROR",
+      "StrictHostKeyChecking=no",
+      "UserKnownHostsFile=/dev/null",
+      "ControlMaster=auto",
+      `ControlPath=${this.#dir}/ssh`,
+      "ControlPersist=600",
+      "ConnectTimeout=120",
     ];
     return ["ssh", "-F", "none", "-i", this.#lab.sshKey, ...options.map((one) => `-o${one}`), `root@${this.address}`];
   }

@@ -13,7 +13,8 @@ import { must } from "../e2e/process.ts";
 
 const dir = mkdtempSync(join(tmpdir(), "npm-"));
 const fileOf = (name: string): string => join(dir, `${name}-${VERSION}.tgz`);
-const [CLIENT, KIT] = [fileOf("trireme-grpc-client"), fileOf("trireme-testcontainers")];
+const CLIENT = fileOf("trireme-grpc-client");
+const KIT = fileOf("trireme-testcontainers");
 
 beforeAll(() => must(process.execPath, [join(ROOT, "deploy/release/build.ts"), dir, VERSION], { timeoutMs: 600_000 }));
 afterAll(() => rmSync(dir, { recursive: true }));

@@ -103,7 +103,9 @@ describe("a rented server", () => {
   });
 
   it("serves IPv6 clients, except those that an Ingress or a NetworkPolicy excludes", async () => {
-    const [http, https, published] = [`http://[${IPV6.a}]/`, `https://[${IPV6.a}]/`, `http://[${IPV6.a}]:8000/`];
+    const http = `http://[${IPV6.a}]/`;
+    const https = `https://[${IPV6.a}]/`;
+    const published = `http://[${IPV6.a}]:8000/`;
     for (const url of [http, https, published, `http://[${IPV6.a}]:30080/`]) await serves(url);
     const denied = `annotations: { nginx.ingress.kubernetes.io/denylist-source-range: "::/0" }`;
     const ingress = APPLICATION.split("---")[2]!.replace("{ name: web }", `{ name: web, ${denied} }`);

@@ -45,7 +45,8 @@ describe.each(["container", "virtualMachine"] as const)("on a %s", (kind) => {
     );
 
   beforeAll(async () => {
-    const [last, next] = [await lastReleaseDir(), await nextReleaseDir()];
+    const last = await lastReleaseDir();
+    const next = await nextReleaseDir();
     lab = await openLab("upgrade");
     machine = await lab[kind]("one");
     // A user namespace can mount /proc only if the machine has one that nothing masks.

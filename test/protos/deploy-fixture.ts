@@ -58,7 +58,8 @@ export async function startDeployCluster() {
   const { client, server } = cluster;
   const [ca, key, cert] = ["ca.crt", "admin.key", "admin.crt"].map((name) => readFileSync(join(server.dir, name)));
   const channel = [`127.0.0.1:${server.ports.grpc}`, credentials.createSsl(ca, key, cert)] as const;
-  const [deploys, manifests] = [new DeployServiceClient(...channel), new ManifestServiceClient(...channel)];
+  const deploys = new DeployServiceClient(...channel);
+  const manifests = new ManifestServiceClient(...channel);
   return {
     ...cluster,
     manifests,

@@ -153,7 +153,8 @@ describe.concurrent("Deploy", () => {
   });
 
   it("keeps tenants apart, is audited and counted, and ends when its caller loses the role", async () => {
-    const [ann, bob] = [await tenant("ann"), await tenant("bob")];
+    const ann = await tenant("ann");
+    const bob = await tenant("bob");
     const running = ann.deploy({ requestId: "same", ...manifest(web("slow")) });
     await untilWatching(running);
     expect((await bob.deploy({ requestId: "same", ...manifest(web("one")) }).ended).code).toBe("OK");

@@ -53,7 +53,8 @@ it.each([
 
 it("keeps the results of concurrent and killed runs, by their arguments", () => {
   const root = checkout(FILES);
-  const [killed, other] = [new TestRecord(root), new TestRecord(root)];
+  const killed = new TestRecord(root);
+  const other = new TestRecord(root);
   killed.add(invocation("sim"), { ...EMPTY, item: "sim" });
   appendFileSync(globSync(`${root}/.build/**/*.jsonl`)[0]!, '{"item":');
   other.add(invocation("sim"), { ...EMPTY, item: "sim" });

@@ -31,7 +31,8 @@ async function hunt(
   onProgress: (tried: number) => void,
 ): Promise<Hunt> {
   const worker = new Worker(simulation, bug.name);
-  let [found, tried]: [SeedReport | undefined, number] = [undefined, 0];
+  let found: SeedReport | undefined = undefined;
+  let tried: number = 0;
   for (const seed of seedsFor(simulation, bug)) {
     const report = await worker.run(seed);
     tried += 1;

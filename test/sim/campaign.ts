@@ -46,7 +46,10 @@ export async function runCampaign(simulation: Simulation, options: CampaignOptio
   const progress = new Progress();
   const coverage = new Coverage(simulation.counted);
   const failed: SeedReport[] = [];
-  let [ran, undecided, steps, cpuSeconds] = [0, 0, 0, 0];
+  let ran = 0;
+  let undecided = 0;
+  let steps = 0;
+  let cpuSeconds = 0;
   let firstReport: SeedReport | undefined;
   const workers = Array.from({ length: jobs }, () => new Worker(simulation));
   const idle = [...workers];

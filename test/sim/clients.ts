@@ -83,7 +83,8 @@ export class Clients {
   }
 
   private async read(kv: KVClient, key: string): Promise<void> {
-    const [called, floor] = [this.world.now, this.acknowledged];
+    const called = this.world.now;
+    const floor = this.acknowledged;
     const answer = await call<RangeResponse>((done) => kv.range(rangeRequest(key), ...withTimeout(TIMEOUT_MS), done));
     if (answer.error !== undefined) {
       this.failed(answer.error);
@@ -141,7 +142,8 @@ export class Clients {
     const expected = this.prng.next() < 0.8 ? present : undefined;
     const value = this.freshValue();
     const request = compareAndSetRequest(key, expected, value);
-    const [called, floor] = [this.world.now, this.acknowledged];
+    const called = this.world.now;
+    const floor = this.acknowledged;
     const answer = await call<TxnResponse>((done) => kv.txn(request, ...withTimeout(TIMEOUT_MS), done));
     const op = { kind: "compareAndSet", key, expected, value, called } as const;
     if (answer.error !== undefined) {
@@ -207,7 +209,8 @@ export class Clients {
     ops: readonly Pick<Recorded, "kind" | "key" | "value">[],
     run: Parameters<typeof call<A>>[0],
   ): Promise<void> {
-    const [called, floor] = [this.world.now, this.acknowledged];
+    const called = this.world.now;
+    const floor = this.acknowledged;
     const answer = await call(run);
     if (answer.error !== undefined) {
       const certain = this.failed(answer.error);

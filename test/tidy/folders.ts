@@ -152,7 +152,8 @@ export function findMutualFolders(files: readonly RepoFile[]): Violation[] {
   const out: Violation[] = [];
   for (const file of productFiles(files)) {
     for (const target of importedFiles(file)) {
-      const [own, other] = [dirname(file.path).split("/"), dirname(target).split("/")];
+      const own = dirname(file.path).split("/");
+      const other = dirname(target).split("/");
       const depth = own.findIndex((name, index) => name !== other[index]);
       if (depth === -1 || depth >= other.length) continue;
       const [from, to] = [own, other].map((names) => names.slice(0, depth + 1).join("/"));

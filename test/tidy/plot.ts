@@ -5,7 +5,8 @@ import type { Loss } from "../bench/swarm.ts";
 const WIDTH = 690;
 const ROW = 22;
 const TOP = 44;
-const [LEFT, RIGHT] = [260, 640];
+const LEFT = 260;
+const RIGHT = 640;
 const COLORS = { ahead: "#2b6cb0", behind: "#c05621" };
 
 /** A line of the benchmark. The first line of a part has its setup, and the others have a figure. */
@@ -56,7 +57,8 @@ const image = (height: number, elements: readonly string[]): string =>
 
 function bar(factor: number, y: number, xOf: (factor: number) => number): string[] {
   const isAhead = factor >= 1;
-  const [from, to] = [xOf(1), xOf(factor)];
+  const from = xOf(1);
+  const to = xOf(factor);
   const fill = isAhead ? COLORS.ahead : COLORS.behind;
   return [
     `<rect x="${Math.min(from, to)}" y="${y}" width="${Math.abs(to - from)}" height="13" fill="${fill}"/>`,
@@ -69,7 +71,8 @@ export function renderPlot(api: string, pods: string): string {
   const rows = [...rowsOf("API", api, "1/s"), ...rowsOf("Pods", pods, "s")];
   // The scale is logarithmic, so that half and double have bars of equal length.
   const exponents = rows.map(({ factor = 1 }) => Math.log2(factor));
-  const [low, high] = [Math.floor(Math.min(-1, ...exponents)), Math.ceil(Math.max(2, ...exponents))];
+  const low = Math.floor(Math.min(-1, ...exponents));
+  const high = Math.ceil(Math.max(2, ...exponents));
   const xOf = (factor: number): number =>
     Math.round(LEFT + ((RIGHT - LEFT) * (Math.log2(factor) - low)) / (high - low));
   const bottom = TOP + rows.length * ROW;
@@ -93,7 +96,8 @@ export function renderPlot(api: string, pods: string): string {
 /** Returns an SVG image with a timeline for each loss of a machine. A failed request is two pixels high. */
 export function renderLosses(text: string): string {
   const losses = parseLines<Loss>(text).filter((line) => "system" in line);
-  const [left, row] = [170, 28];
+  const left = 170;
+  const row = 28;
   const end = 10 * Math.ceil(Math.max(...losses.flatMap((loss) => [loss.replaced, loss.lastFailure + 1])) / 10);
   const xOf = (seconds: number): number => Math.round(left + ((RIGHT - left) * seconds) / end);
   const failures = (x: number, y: number, count: number): string =>

@@ -50,7 +50,9 @@ function prose(text: string, bullet = ""): string {
 function commandsPage(program: Command): string {
   const helpOf = (command: Command): string => {
     let text = "";
-    const writeOut = (part: string): void => void (text += part);
+    const writeOut = (part: string): void => {
+      text += part;
+    };
     command
       .configureOutput({ writeOut, getOutHelpWidth: () => HELP_COLUMNS, getOutHasColors: () => false })
       .outputHelp();

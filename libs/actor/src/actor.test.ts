@@ -67,7 +67,8 @@ describe("actor", () => {
     const { system, spec, tick, turns } = setup();
     const order: string[] = [];
     const make = (id: string) => system.spawn({ ...spec, id, execute: () => void order.push(id) });
-    const [a, b] = [make("a"), make("b")];
+    const a = make("a");
+    const b = make("b");
     for (let i = 0; i < 600; i++) a.send({ type: "add", n: 1 });
     b.send({ type: "add", n: 1 });
     tick();

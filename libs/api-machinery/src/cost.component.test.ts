@@ -167,7 +167,8 @@ describe("selectors", () => {
 describe("validation", () => {
   it("compares long lists in linear time", () => {
     const tolerations = many(50_000, (i) => ({ key: `key-${i}`, operator: "Exists" }));
-    const [one, two] = [pod({ tolerations }), pod({ tolerations: tolerations.toReversed() })];
+    const one = pod({ tolerations });
+    const two = pod({ tolerations: tolerations.toReversed() });
     expect(inLinearTime(() => validateUpdate(PODS, one, two))).toEqual([]);
     const ending = (prefix: string): ConfigMap => {
       const finalizers = many(50_000, (i) => `${prefix}/${i}`);
@@ -216,7 +217,10 @@ it("aggregates the rules of roles in linear time", () => {
 describe("protobuf", () => {
   const bytes = (...parts: (readonly number[] | Uint8Array)[]): Uint8Array => {
     const all = new Uint8Array(parts.reduce((sum, part) => sum + part.length, 0));
-    parts.reduce((at, part) => (all.set(part, at), at + part.length), 0);
+    parts.reduce((at, part) => {
+      all.set(part, at);
+      return at + part.length;
+    }, 0);
     return all;
   };
   const varint = (value: number): number[] => (value < 128 ? [value] : [(value % 128) + 128, ...varint(value >> 7)]);

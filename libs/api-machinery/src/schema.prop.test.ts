@@ -137,7 +137,8 @@ describe("random applies", () => {
       fc.assert(
         fc.property(seeds, (seed) => {
           const prng = createPrng(seed);
-          const [one, two] = [bare(objectOf(resource, prng)), bare(objectOf(resource, prng))];
+          const one = bare(objectOf(resource, prng));
+          const two = bare(objectOf(resource, prng));
           const first = apply(undefined, one, "one");
           expectSame(apply(first, one, "one"), first, "applied twice");
           const both = apply(first, two, "two");
@@ -164,7 +165,8 @@ describe("random strategic merges", () => {
     fc.assert(
       fc.property(seeds, (seed) => {
         const prng = createPrng(seed);
-        const [one, two] = [objectOf(PODS, prng), objectOf(PODS, prng)];
+        const one = objectOf(PODS, prng);
+        const two = objectOf(PODS, prng);
         expectSame(strategicMergePatch(PODS.schema, one, one), one, "merged into itself");
         expectSame(strategicMergePatch(PODS.schema, {}, one), one, "merged into nothing");
         const merged = strategicMergePatch(PODS.schema, one, two);

@@ -12,7 +12,8 @@ import {
 
 it("afterIterations expires on time, unless it is cancelled", () => {
   const clock = new ManualClock();
-  const [kept, cancelled] = [vi.fn(), vi.fn()];
+  const kept = vi.fn();
+  const cancelled = vi.fn();
   afterIterations(clock, 1000, kept);
   const cancel = afterIterations(clock, 1000, cancelled);
   clock.advance(999);
@@ -43,7 +44,11 @@ describe("pollUntil", () => {
   /** Returns options with a clock that skips each wait. */
   function instant() {
     const clock = new ManualClock();
-    clock.after = (ms, callback) => (clock.advance(ms), callback(), () => undefined);
+    clock.after = (ms, callback) => {
+      clock.advance(ms);
+      callback();
+      return () => undefined;
+    };
     return { intervalMs: 10, timeoutMs: 25, clock };
   }
 
@@ -83,7 +88,9 @@ describe("pollUntil", () => {
 });
 
 it("repeat starts the next delay when the task has ended, and stops at an abort", async () => {
-  const [clock, stopping, first] = [new ManualClock(), new AbortController(), Promise.withResolvers<void>()];
+  const clock = new ManualClock();
+  const stopping = new AbortController();
+  const first = Promise.withResolvers<void>();
   const task = vi.fn(() => first.promise);
   const runsAfter = async (ms: number): Promise<number> => {
     clock.advance(ms);

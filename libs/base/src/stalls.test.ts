@@ -14,7 +14,9 @@ function stallable(): { clock: Clock; run(ms: number): Promise<void>; stall(ms: 
         let isCancelled = false;
         const fire = (): void => (isCancelled ? undefined : callback());
         manual.after(ms, () => (overdue === undefined ? fire() : overdue.push(fire)));
-        return () => void (isCancelled = true);
+        return () => {
+          isCancelled = true;
+        };
       },
     },
     async run(ms) {
@@ -52,7 +54,8 @@ describe("RunningClock", () => {
 describe("Keepalive", () => {
   function silentPeer() {
     const observer = stallable();
-    const [ping, onTimeout] = [vi.fn(() => new Promise<boolean>(() => {})), vi.fn()];
+    const ping = vi.fn(() => new Promise<boolean>(() => {}));
+    const onTimeout = vi.fn();
     const keepalive = new Keepalive({ clock: observer.clock, ping, onTimeout });
     keepalive.sent();
     return { ...observer, keepalive, ping, onTimeout };

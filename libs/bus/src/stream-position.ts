@@ -18,7 +18,8 @@ export type StreamVerdict = "next" | "current" | "old" | "gap" | "epoch";
 const ORDERED_EPOCH = /(?:^|-)(\d+)(?:-(\d+))?$/;
 
 function isOlderEpoch(candidate: string, than: string): boolean {
-  const [a, b] = [ORDERED_EPOCH.exec(candidate), ORDERED_EPOCH.exec(than)];
+  const a = ORDERED_EPOCH.exec(candidate);
+  const b = ORDERED_EPOCH.exec(than);
   if (a === null || b === null) return false;
   const byTerm = Number(a[1]) - Number(b[1]);
   return byTerm < 0 || (byTerm === 0 && Number(a[2] ?? 0) < Number(b[2] ?? 0));

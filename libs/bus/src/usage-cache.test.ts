@@ -74,7 +74,14 @@ it("reads only the samples that have a Service, of 1,000 nodes", () => {
   let reads = 0;
   for (let n = 0; n < 1000; n++) {
     const traffic = { [`ns/s${n % 100}`]: ONE };
-    cache.set(Object.defineProperty(sampleOf(`n${n}`, 1), "traffic", { get: () => (reads++, traffic) }));
+    cache.set(
+      Object.defineProperty(sampleOf(`n${n}`, 1), "traffic", {
+        get: () => {
+          reads++;
+          return traffic;
+        },
+      }),
+    );
   }
   reads = 0;
   const found = Array.from({ length: 5000 }, (_, n) => cache.traffic("ns", `s${n}`)?.requests ?? []).flat();

@@ -76,7 +76,10 @@ export class UsageCache {
 
   /** Returns the requests for a Service through all nodes, or undefined if there were none. */
   traffic(namespace: string, service: string): Traffic | undefined {
-    let [requests, errors, totalMs, perMs] = [0, 0, 0, 0];
+    let requests = 0;
+    let errors = 0;
+    let totalMs = 0;
+    let perMs = 0;
     const oldestMs = this.clock.monotonic() - SAMPLE_TTL_MS;
     const key = `${namespace}/${service}`;
     for (const { receivedMs, sample } of this.byService.get(key) ?? []) {

@@ -45,7 +45,8 @@ export class Pattern {
       const index = ownValue(this.compiled.namedGroups(), name) ?? Number(name);
       return (index <= matcher.groupCount() && matcher.group(index)) || "";
     };
-    let [replaced, end] = ["", 0];
+    let replaced = "";
+    let end = 0;
     for (; matcher.find(); end = matcher.end()) {
       replaced += text.slice(end, matcher.start()) + template.replaceAll(/\$(?:\{(\w+)\}|(\d+)|\$)/g, expand);
     }

@@ -106,8 +106,12 @@ async function startServer(address = "127.0.0.1:0", pair = tls.server): Promise<
     address: `${host}:${(outer.address() as AddressInfo).port}`,
     handle: (_, res) => json(res, 200, { metadata: { name: fake.address } }),
     seen,
-    cut: () => void (isCut = true),
-    heal: () => void (isCut = false),
+    cut: () => {
+      isCut = true;
+    },
+    heal: () => {
+      isCut = false;
+    },
     stop() {
       outer.close();
       inner.close();
@@ -357,7 +361,8 @@ describe.each([{}, { http2: true }] as const)("failover with %j", (protocol) => 
   });
 
   it("retries reads on another server after a 503, but not writes", async () => {
-    const [a, b] = [await startServer(), await startServer()];
+    const a = await startServer();
+    const b = await startServer();
     a.handle = (_, res) => json(res, 503, { kind: "Status", reason: "ServiceUnavailable", message: "no quorum" });
     const pods = clientOf([a.address, b.address], { timing: { ...TIMING, recheckMs: 60_000 } }).resource(PODS, "ns");
     await expect(pods.create({ metadata: { name: "x" } })).rejects.toMatchObject({ code: "ServiceUnavailable" });
@@ -368,7 +373,8 @@ describe.each([{}, { http2: true }] as const)("failover with %j", (protocol) => 
   });
 
   it.each(["closes", "stalls"])("fails a read whose 503 response %s while another server is tried", async (fault) => {
-    const [a, b] = [await startServer(), await startServer()];
+    const a = await startServer();
+    const b = await startServer();
     a.handle = (_, res) => res.writeHead(503).write("{");
     b.handle = (req) => {
       if (fault === "closes") a.stop();
@@ -379,7 +385,8 @@ describe.each([{}, { http2: true }] as const)("failover with %j", (protocol) => 
   });
 
   it("retries a read after a lost connection, and reports Unknown for a write", async () => {
-    const [a, b] = [await startServer(), await startServer()];
+    const a = await startServer();
+    const b = await startServer();
     a.handle = (req) => req.socket.destroy();
     const pods = clientOf([a.address, b.address]).resource(PODS, "ns");
     expect(await pods.get("x")).toMatchObject({ metadata: { name: b.address } });
@@ -398,7 +405,8 @@ describe.each([{}, { http2: true }] as const)("failover with %j", (protocol) => 
   });
 
   it("reports all servers if none responds", async () => {
-    const [a, b] = [await refusing(), await refusing()];
+    const a = await refusing();
+    const b = await refusing();
     const failure = clientOf([a, b]).resource(PODS, "ns").get("x");
     await expect(failure).rejects.toMatchObject({ code: "ServiceUnavailable" });
     await expect(failure).rejects.toThrow(new RegExp(`${a}.*${b}`));
@@ -414,7 +422,8 @@ describe.each([{}, { http2: true }] as const)("failover with %j", (protocol) => 
   });
 
   it("detects an unreachable server: retries reads, reports Unknown for writes, ends watches", async () => {
-    const [a, b] = [await startServer(), await startServer()];
+    const a = await startServer();
+    const b = await startServer();
     let open = 0;
     a.handle = (req, res) => {
       if (req.url?.includes("watch=true") !== true) return json(res, 200, { metadata: { name: a.address } });
@@ -456,7 +465,8 @@ describe.each([{}, { http2: true }] as const)("failover with %j", (protocol) => 
   });
 
   it("waits for a slow but live server until the deadline, then prefers another", async () => {
-    const [a, b] = [await startServer(), await startServer()];
+    const a = await startServer();
+    const b = await startServer();
     a.handle = () => {};
     const timing = { ...TIMING, probeMs: 2000, requestMs: 600, recheckMs: 10_000 };
     const pods = (): ResourceClient<ApiObject> => clientOf([a.address, b.address], { timing }).resource(PODS, "ns");
@@ -574,7 +584,9 @@ describe.each([{}, { http2: true }] as const)("watch with %j", (protocol) => {
     await pods.watch({ resourceVersion: "5", signal: AbortSignal.abort() }, () => {});
     const controller = new AbortController();
     let opened = false;
-    const onOpen = (): void => void (opened = true);
+    const onOpen = (): void => {
+      opened = true;
+    };
     await pods.watch({ resourceVersion: "5", signal: controller.signal, onOpen }, () => controller.abort());
     expect(opened).toBe(true);
     const fail = pods.watch({ resourceVersion: "5" }, () => {

@@ -91,9 +91,11 @@ describe("delegatedAuthorizer", () => {
   it("allows system:masters while no apiserver is reachable, unless it was revoked before", async () => {
     api = unreachable;
     expect(await outcomeOf(socketOf(ADMIN))).toBe("allowed");
-    [api, now] = [allows(false), 5001];
+    api = allows(false);
+    now = 5001;
     expect(await outcomeOf(socketOf(ADMIN))).toBe("Forbidden");
-    [api, now] = [unreachable, 1e7];
+    api = unreachable;
+    now = 1e7;
     expect(await outcomeOf(socketOf(ADMIN), undefined, "/pods")).toBe("Forbidden");
   });
 

@@ -36,7 +36,10 @@ export async function discoverResources(client: Pick<ApiClient, "raw">): Promise
   return items.flatMap(({ metadata: { name: group = "" }, versions }) =>
     versions.flatMap(({ version, resources = [] }) =>
       resources.map((one) => ({
-        ...{ group, version, resource: one.resource, kind: one.responseKind.kind },
+        group,
+        version,
+        resource: one.resource,
+        kind: one.responseKind.kind,
         namespaced: one.scope === "Namespaced",
         singular: one.singularResource ?? one.responseKind.kind.toLowerCase(),
         shortNames: one.shortNames ?? [],

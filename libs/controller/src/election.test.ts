@@ -128,7 +128,8 @@ describe("ElectionObserver", () => {
 describe("election", () => {
   it("elects one leader, with the revision of its write as fencing token, and renews the Lease", async () => {
     const { leases, candidate, advance } = setup();
-    const [a, b] = [candidate("a"), candidate("b")];
+    const a = candidate("a");
+    const b = candidate("b");
     a.election.start();
     b.election.start();
     await advance(10_000);
@@ -144,7 +145,8 @@ describe("election", () => {
 
   it("hands over immediately when the leader stops", async () => {
     const { leases, candidate, advance } = setup();
-    const [a, b] = [candidate("a"), candidate("b")];
+    const a = candidate("a");
+    const b = candidate("b");
     a.election.start();
     await advance(100);
     b.election.start();
@@ -163,7 +165,8 @@ describe("election", () => {
     "a leader whose API %s stops leading 6 s after its last renewal, another starts after 7 s",
     async (how) => {
       const { leases, candidate, advance } = setup();
-      const [a, b] = [candidate("a"), candidate("b")];
+      const a = candidate("a");
+      const b = candidate("b");
       a.election.start();
       await advance(50);
       b.election.start();
@@ -180,7 +183,8 @@ describe("election", () => {
 
   it("neither deposes a live leader nor misses its failure if the candidate's watch stalls", async () => {
     const { leases, candidate, advance } = setup();
-    const [a, b] = [candidate("a"), candidate("b")];
+    const a = candidate("a");
+    const b = candidate("b");
     a.election.start();
     await advance(50);
     b.election.start();
@@ -195,7 +199,8 @@ describe("election", () => {
 
   it("extends the Lease while renewals are slow, and only then", async () => {
     const { leases, candidate, advance } = setup();
-    const [a, b] = [candidate("a"), candidate("b")];
+    const a = candidate("a");
+    const b = candidate("b");
     a.election.start();
     await advance(50);
     b.election.start();
@@ -270,7 +275,10 @@ it("a Leadership stands by a minute after it has lost the Lease", async () => {
   const events: string[] = [];
   const port = leases.port();
   new Leadership({
-    ...{ name: "scheduler", identity: "a", leases: port, clock },
+    name: "scheduler",
+    identity: "a",
+    leases: port,
+    clock,
     catchUp: async () => void events.push("catch up"),
     onStartedLeading: () => events.push("started"),
     onStoppedLeading: () => events.push("stopped"),

@@ -3,10 +3,30 @@ import { type KubeObject, RESOURCES, type Resource } from "@trireme/api";
 import type { DrainOptions } from "./drain.ts";
 
 const KINDS = new Set([
-  ...["Namespace", "Node", "CSINode", "Pod", "Service", "Endpoints", "ServiceAccount", "PodDisruptionBudget"],
-  ...["Deployment", "ReplicaSet", "ReplicationController", "StatefulSet", "DaemonSet", "ControllerRevision", "Job"],
-  ...["PersistentVolume", "PersistentVolumeClaim", "StorageClass", "CSIDriver", "CSIStorageCapacity"],
-  ...["PriorityClass", "RuntimeClass", "LimitRange", "ResourceQuota"],
+  "Namespace",
+  "Node",
+  "CSINode",
+  "Pod",
+  "Service",
+  "Endpoints",
+  "ServiceAccount",
+  "PodDisruptionBudget",
+  "Deployment",
+  "ReplicaSet",
+  "ReplicationController",
+  "StatefulSet",
+  "DaemonSet",
+  "ControllerRevision",
+  "Job",
+  "PersistentVolume",
+  "PersistentVolumeClaim",
+  "StorageClass",
+  "CSIDriver",
+  "CSIStorageCapacity",
+  "PriorityClass",
+  "RuntimeClass",
+  "LimitRange",
+  "ResourceQuota",
 ]);
 
 /**

@@ -268,7 +268,15 @@ const step = fc.oneof(
     weight: 1,
     arbitrary: fc.boolean().map((up) => ({ name: `bus ${up ? "up" : "down"}`, run: (w: Model) => w.setBus(up) })),
   },
-  { weight: 1, arbitrary: fc.constant({ name: "compaction", run: (w: Model) => void (w.compacted = w.revision) }) },
+  {
+    weight: 1,
+    arbitrary: fc.constant({
+      name: "compaction",
+      run: (w: Model) => {
+        w.compacted = w.revision;
+      },
+    }),
+  },
   { weight: 1, arbitrary: fc.nat({ max: 5 }).map((n) => ({ name: `${n} ticks`, run: (w: Model) => w.advance(n) })) },
   { weight: 1, arbitrary: fc.constant({ name: "relist", run: (w: Model) => w.take(w.core.relist()) }) },
 );

@@ -8,13 +8,17 @@ it("lists a namespace in a stable order, without reading the objects of others",
     const metadata = { namespace, name, resourceVersion: String(revision) };
     const object = {
       get metadata() {
-        return (reads++, metadata);
+        reads++;
+        return metadata;
       },
     };
     return store.put(`${namespace}/${name}`, object, revision);
   };
   const versions = (): unknown => store.inNamespace("a").map(({ metadata }) => metadata.resourceVersion);
-  ["x", "y", "z"].forEach((name, i) => (put("a", name, i + 1), put("b", name, 9)));
+  ["x", "y", "z"].forEach((name, i) => {
+    put("a", name, i + 1);
+    return put("b", name, 9);
+  });
   expect(versions()).toEqual(["1", "2", "3"]);
   put("a", "x", 4);
   store.remove("a/y", 5);

@@ -17,7 +17,8 @@ it("changes the JSON of neither value", () => {
   const text = value.map((one) => JSON.stringify(one));
   fc.assert(
     fc.property(text, text, (a, b) => {
-      const [fresh, like] = [JSON.parse(a), JSON.parse(b)] as unknown[];
+      const fresh = JSON.parse(a) as unknown;
+      const like = JSON.parse(b) as unknown;
       expect(shareEqualParts(fresh, like)).toBe(a === b);
       expect([JSON.stringify(fresh), JSON.stringify(like)]).toEqual([a, b]);
     }),

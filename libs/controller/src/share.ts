@@ -11,7 +11,8 @@ export function shareEqualParts(fresh: unknown, like: unknown): boolean {
   if (Array.isArray(fresh) || Array.isArray(like)) {
     return Array.isArray(fresh) && Array.isArray(like) && shareItems(fresh, like);
   }
-  const [keys, others] = [Object.keys(fresh), Object.keys(like)];
+  const keys = Object.keys(fresh);
+  const others = Object.keys(like);
   let isEqual = keys.length === others.length;
   for (let i = 0; i < keys.length; i++) {
     const key = keys[i]!;

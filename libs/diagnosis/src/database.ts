@@ -27,7 +27,8 @@ export function hasStandbyAmong(volume: PersistentVolume, nodes: readonly Node[]
 
 /** Rewords the diagnosis of a set's replicas, and adds a line for each member. */
 export function diagnoseDatabase(facts: Facts, set: StatefulSet, replicas: Diagnosis): Diagnosis {
-  const [claim, pods] = [replicatedClaimOf(set), ownedBy(facts.pods, set)];
+  const claim = replicatedClaimOf(set);
+  const pods = ownedBy(facts.pods, set);
   // No member is created without it.
   if (facts.claims && !named(facts.claims, claim)) return problem(set, `has no volume: claim ${claim} does not exist`);
   const working = pods.filter((pod) => isPodReady(pod) && pod.metadata.deletionTimestamp === undefined);

@@ -227,10 +227,8 @@ describe.concurrent("deploy", () => {
     expect(error).toMatchObject({ name: "RolloutError", outcome: "rolledBack", problems, requestId: "r" });
   });
 
-  const [INVALID, FORBIDDEN] = [
-    serverError(status.INVALID_ARGUMENT, "Invalid"),
-    serverError(status.PERMISSION_DENIED, "Forbidden"),
-  ];
+  const INVALID = serverError(status.INVALID_ARGUMENT, "Invalid");
+  const FORBIDDEN = serverError(status.PERMISSION_DENIED, "Forbidden");
   it.for([
     ["a rejection", [FORBIDDEN], "Forbidden"],
     ["an invalid source after a lost attempt", [UNAVAILABLE, INVALID], "Invalid"],

@@ -66,7 +66,8 @@ describe("alerts", () => {
   });
 
   it("name the odd clock, also that of the controller, and of two clocks both", () => {
-    const [ahead, behind] = [{ offsetMs: 40 * DAY_MS }, { offsetMs: -40 * DAY_MS }];
+    const ahead = { offsetMs: 40 * DAY_MS };
+    const behind = { offsetMs: -40 * DAY_MS };
     expect(summariesOf({ a: {}, b: ahead, c: { offsetMs: 900 } })).toEqual(["the clock of b is ahead of the others"]);
     expect(summariesOf({ a: {}, b: behind, c: behind })).toEqual(["the clock of a is ahead of the others"]);
     expect(summariesOf({ a: {}, b: behind })).toEqual(["the clocks of a and b differ"]);

@@ -11,7 +11,8 @@ function volume(fresh: x.CopyRecord, annotations = {}, home = "node1"): Persiste
   const own = { [x.MAX_LOSS]: "2m", ...annotations };
   return {
     metadata: {
-      ...{ name: "pv", labels: { [HOSTNAME_LABEL]: home } },
+      name: "pv",
+      labels: { [HOSTNAME_LABEL]: home },
       annotations: { "pv.kubernetes.io/provisioned-by": x.LOCAL_PATH_PROVISIONER, ...own },
     },
     spec: { claimRef: { namespace: "blog", name: "uploads" }, nodeAffinity: {} },

@@ -97,7 +97,8 @@ function lostFindings(context: Context, volume: PersistentVolume): Finding[] {
       from === 0
         ? `${node} had another version of it until ${formatTime(to)}, which is ${place}`
         : `what was written from ${formatTime(from)} to ${formatTime(to)} is only on ${node}, ${place}`,
-    ...{ fix, delayMs: 0 },
+    fix,
+    delayMs: 0,
   });
   const { at = 0, home = "", lost } = recordOf(volume).ended?.findLast((one) => one.lost) ?? {};
   // A node that has returned since then reports its folders itself.

@@ -36,7 +36,8 @@ export function lostNodeOf(context: Context, pod: Pod): string | undefined {
 
 /** Returns the node to which a volume ties a pod. Each member of a database has its own. */
 function nodeFor(pod: Pod, volume: PersistentVolume): string | undefined {
-  const [generation, member] = [generationOf(volume), membershipOf(pod)];
+  const generation = generationOf(volume);
+  const member = membershipOf(pod);
   return generation && member ? generation.members[member.ordinal]?.node : pinnedNodeOf(volume);
 }
 

@@ -55,7 +55,8 @@ export function symptomOf(context: RouteContext, route: Route): Symptom | undefi
   }
   if (!isBusy) return undefined;
   // One visitor or one node can produce these figures, so they never make an application down.
-  const [failing, slow] = [symptomId("errors", route), symptomId("slow", route)];
+  const failing = symptomId("errors", route);
+  const slow = symptomId("slow", route);
   if (errors / requests >= ERROR_SHARE[isKnown(failing) ? "keep" : "raise"])
     return confirmed("errors", {
       id: failing,

@@ -100,7 +100,8 @@ function otherProblemOf({ isNatsDown }: ServerStatus, isReady: boolean): string 
 }
 
 function uncheckedFinding(problem: string): Finding {
-  const [summary, reason] = ["the servers are not checked", `their status cannot be read (${problem})`];
+  const summary = "the servers are not checked";
+  const reason = `their status cannot be read (${problem})`;
   return {
     id: "cluster/status",
     type: "ServersUnchecked",

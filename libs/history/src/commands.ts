@@ -41,7 +41,8 @@ export function groupByCommand(history: readonly HistoryEntry[]): CommandEntry[]
 /** Returns all changes of the command of `change` that the caller may read, oldest first, and why some may be missing. */
 export async function readCommand(send: Send, change: Change): Promise<{ changes: Change[]; problems: string[] }> {
   const found = new Map([[change.id, change]]);
-  const [searched, problems] = [new Set<string>(), new Set<string>()];
+  const searched = new Set<string>();
+  const problems = new Set<string>();
   // The loop also visits the changes that it adds: that of a Project links a command and a release.
   for (const one of found.values()) {
     for (const command of [one.command?.id, one.release]) {

@@ -233,7 +233,8 @@ export class Holder {
     const bytes = (): number => (outgoing.socket?.bytesRead ?? 0) + (outgoing.socket?.bytesWritten ?? 0);
     const fail = (message: string): void =>
       void outgoing.destroy(new TriremeError("Timeout", message, { reason: "HolderUnavailable" }));
-    let [before, quiet] = [0, 0];
+    let before = 0;
+    let quiet = 0;
     const check = async (): Promise<void> => {
       quiet = bytes() === before ? quiet + 1 : 0;
       before = bytes();

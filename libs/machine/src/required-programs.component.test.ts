@@ -5,7 +5,9 @@ import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { findCniFolder, findProgram, inspectProgram, searchPath, releaseOf, versionOf } from "./required-programs.ts";
 
 let dir: string;
-beforeEach(() => void (dir = mkdtempSync(`${tmpdir()}/programs-`)));
+beforeEach(() => {
+  dir = mkdtempSync(`${tmpdir()}/programs-`);
+});
 afterEach(() => {
   vi.unstubAllEnvs();
   rmSync(dir, { recursive: true });

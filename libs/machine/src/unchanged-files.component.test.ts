@@ -10,7 +10,9 @@ let dir = "";
 const sh = (script: string): string => execFileSync("sh", ["-ec", script], { cwd: dir, encoding: "utf8" });
 const listing = (folder: string): string =>
   sh(`cd ${folder}; { find . -printf '%p %y %m %l\n' -type d -printf '%Ts\n'; grep -r . .; } | sort`);
-beforeEach(() => void (dir = mkdtempSync(join(tmpdir(), "trireme-unchanged-"))));
+beforeEach(() => {
+  dir = mkdtempSync(join(tmpdir(), "trireme-unchanged-"));
+});
 afterEach(() => rmSync(dir, { recursive: true }));
 
 it("a restore takes unchanged files from its base, and equals the snapshot", async () => {

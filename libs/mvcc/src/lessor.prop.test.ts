@@ -154,7 +154,8 @@ describe("Lessor", () => {
   it("F21: 10,000 leases that expire together are revoked at a limited rate, also after a leader change", () => {
     for (const failover of [false, true]) {
       const store = new MvccStore();
-      const [one, two] = [new Lessor(store), new Lessor(store)];
+      const one = new Lessor(store);
+      const two = new Lessor(store);
       one.promote(0, ELECTION_MS);
       for (let id = 1n; id <= 10_000n; id++) {
         store.apply(store.appliedIndex + 1, { type: "leaseGrant", id, ttl: 5 });

@@ -4,7 +4,8 @@ import { RecentValues } from "./recent-values.ts";
 
 /** Retains one value from each entry of a log of 32 MiB. */
 function retainAll(entryBytes: number, valueBytes: number) {
-  const [log, recent] = [new BlockAllocator(), new RecentValues()];
+  const log = new BlockAllocator();
+  const recent = new RecentValues();
   const values = Array.from({ length: (32 * 1024 * 1024) / entryBytes }, (_, i) =>
     log.allocate(entryBytes).fill(i).subarray(0, valueBytes),
   );

@@ -361,7 +361,8 @@ describe("memory", () => {
 describe("pins", () => {
   it("keep the history until all are released, and ignore repeated releases", () => {
     const { store } = applied(put("a", "1"), put("a", "2"), { type: "compact", revision: 3 });
-    const [one, two] = [store.pin(), store.pin()];
+    const one = store.pin();
+    const two = store.pin();
     one();
     one();
     store.trim(100);

@@ -11,11 +11,18 @@ export interface Restriction {
 
 /** From IANA's registries of special-purpose addresses. */
 const SPECIAL = [
-  ...["0.0.0.0/8", "127.0.0.0/8", "169.254.0.0/16", "192.0.0.0/24", "224.0.0.0/3"],
+  "0.0.0.0/8",
+  "127.0.0.0/8",
+  "169.254.0.0/16",
+  "192.0.0.0/24",
+  "224.0.0.0/3",
   // Teredo and 6to4 embed IPv4 addresses.
-  ...["2001::/23", "2002::/16"],
+  "2001::/23",
+  "2002::/16",
   // The metadata services of Alibaba, Azure and AWS.
-  ...["100.100.100.200", "168.63.129.16", "fd00:ec2::/32"],
+  "100.100.100.200",
+  "168.63.129.16",
+  "fd00:ec2::/32",
 ];
 const PRIVATE = ["10.0.0.0/8", "100.64.0.0/10", "172.16.0.0/12", "192.168.0.0/16", "198.18.0.0/15", "fc00::/7"];
 /** Excludes loopback, link-local and multicast addresses, and the IPv4-mapped and NAT64 forms. */

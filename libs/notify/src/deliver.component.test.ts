@@ -25,7 +25,9 @@ let requests: { url: string; body: string; authorization: string | undefined }[]
 let respond: (response: ServerResponse) => void;
 
 beforeEach(async () => {
-  [requests, connections, respond] = [[], 0, (response) => response.end()];
+  requests = [];
+  connections = 0;
+  respond = (response) => response.end();
   server = createServer(async (request, response) => {
     requests.push({ url: request.url!, body: await text(request), authorization: request.headers.authorization });
     respond(response);

@@ -82,7 +82,10 @@ function sendHttp(to: HttpDestination, letter: Letter, lookup: LookupFunction | 
   const { Agent, request } = to.isTls ? { Agent: HttpsAgent, request: httpsRequest } : http;
   return new Promise<void>((resolve, reject) => {
     const options = {
-      ...{ host, port, signal, ...target },
+      host,
+      port,
+      signal,
+      ...target,
       agent: new Agent(lookup ? { lookup } : { proxyEnv: proxyVariables(process.env) }),
       auth: login && `${login.user}:${login.password}`,
       headers: { ...headers, "user-agent": `trireme/${VERSION}` },
@@ -104,7 +107,9 @@ async function sendMail(to: MailDestination, letter: Letter, lookup: LookupFunct
   const connection = connect({ host, port, signal, ...(lookup && { lookup }) }).on("error", () => undefined);
   await once(connection, "connect");
   const transport = createTransport({
-    ...{ host, port, connection },
+    host,
+    port,
+    connection,
     secure: to.isTls,
     ...(login && { auth: { user: login.user, pass: login.password }, requireTLS: true }),
     // Without a password, encryption is opportunistic (RFC 7435): local relays have self-signed certificates.

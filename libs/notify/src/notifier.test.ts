@@ -27,13 +27,19 @@ let attempts: Letter[];
 let failure: string | undefined;
 
 function newLeader(): void {
-  const deliver = async (_: unknown, letter: Letter) => (attempts.push(letter), failure);
+  const deliver = async (_: unknown, letter: Letter) => {
+    attempts.push(letter);
+    return failure;
+  };
   const stored = JSON.parse(JSON.stringify(notifier?.status ?? {}));
   notifier = new Notifier({ cluster: "prod", clock, log: silentLogger, deliver }, stored);
 }
 
 beforeEach(() => {
-  [clock, attempts, failure, url] = [new ManualClock(Date.parse(START)), [], undefined, "https://example.com/"];
+  clock = new ManualClock(Date.parse(START));
+  attempts = [];
+  failure = undefined;
+  url = "https://example.com/";
   channel = { metadata: { name: "ops", namespace: "kube-system" }, spec: { secretName: "url" } };
   newLeader();
   notifier.status = {};
@@ -41,7 +47,8 @@ beforeEach(() => {
 
 /** Runs for a time with these reports, with steps only when the notifier requests them. Returns the new titles. */
 async function run(seconds: number, ...reports: HealthReport[]): Promise<string[]> {
-  const [before, end] = [attempts.length, clock.now() + seconds * 1000];
+  const before = attempts.length;
+  const end = clock.now() + seconds * 1000;
   const secret = { metadata: { name: "url" }, data: { url: btoa(url) } };
   for (let wakeAt = clock.now(); wakeAt <= end;) {
     clock.advance(wakeAt - clock.now());

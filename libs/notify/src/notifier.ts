@@ -93,7 +93,11 @@ export class Notifier {
 
   private destinationOf({ channel, secret }: ChannelState): Destination | undefined {
     const url = secret?.data?.[CHANNEL_URL_KEY];
-    if (url !== this.url) [this.url, this.failures, this.nextAt] = [url, 0, 0];
+    if (url !== this.url) {
+      this.url = url;
+      this.failures = 0;
+      this.nextAt = 0;
+    }
     try {
       if (url === undefined) throw new Error(`there is no Secret ${channel.spec.secretName} with a URL`);
       const destination = parseDestination(Buffer.from(url, "base64").toString());
@@ -114,7 +118,8 @@ export class Notifier {
     const { name, namespace = "" } = channel.metadata;
     const error = await deliver(to, letterOf(message, { cluster, namespace, name }, clock.now()), options);
     if (error === undefined) {
-      [this.failures, this.nextAt] = [0, 0];
+      this.failures = 0;
+      this.nextAt = 0;
       this.status = { ...this.withError(), lastSentTime: formatTime(clock.now()) };
       return true;
     }

@@ -76,7 +76,8 @@ export function volumesLostWithCluster(
   isMissing: (node: string, path: string) => boolean,
 ): PersistentVolume[] {
   return volumes.filter((volume) => {
-    const [home, path] = [homeOf(volume), (volume.spec.local ?? volume.spec.hostPath)?.path];
+    const home = homeOf(volume);
+    const path = (volume.spec.local ?? volume.spec.hostPath)?.path;
     if (home === "" || path === undefined || volume.status?.phase !== "Bound") return false;
     const isGone = volume.spec.nodeAffinity !== undefined && !nodes.some(({ metadata }) => metadata.name === home);
     const isKept = (name: string): boolean => {
@@ -264,7 +265,8 @@ export function sharedFolderWarnings(volumes: readonly PersistentVolume[]): stri
 export function standbyWarnings(name: string, facts: RecoveryFacts): string[] {
   const others = facts.nodes.filter(({ metadata }) => metadata.name !== name);
   return facts.volumes.flatMap((volume) => {
-    const [left, { members = [] } = {}] = [copiesOf(volume, facts, name), generationOf(volume)];
+    const left = copiesOf(volume, facts, name);
+    const { members = [] } = generationOf(volume) ?? {};
     if (!members.some((one) => one?.node === name)) return [];
     const isAtRisk = !left.includes(homeOf(volume)) && left.length > 0 && left.length <= members.length - 2;
     return [

@@ -66,7 +66,9 @@ export async function planRecovery(client: Api, wanted: api.NodeRecoverySpec): P
   const users = [...lost.map(({ spec }) => spec.claimRef), ...pods.map(({ metadata }) => metadata)];
   const namespaces = new Set([...users.map((one) => one?.namespace ?? ""), ...earlier.map((one) => one.name)]);
   return {
-    ...{ isServer, survivors, unsaved },
+    isServer,
+    survivors,
+    unsaved,
     spec: { ...wanted, ...(survivors.length > 0 && { survivingVolumes: "Restore" }) },
     projects: [...namespaces].map((namespace) => {
       const restore = plans.find((one) => one.name === namespace)?.restore;

@@ -78,7 +78,8 @@ it.each([
   const clock = new ManualClock();
   const release = new InFlightLimits().admit(flowOf(by), "readOnly");
   clock.after(endsAtMs - 1, release);
-  const [startedAt, slice] = [clock.monotonic(), new TimeSlice(clock, flowOf("self"))];
+  const startedAt = clock.monotonic();
+  const slice = new TimeSlice(clock, flowOf("self"));
   let resumedAt = 0;
   void slice.next(40).then(() => (resumedAt = clock.monotonic()));
   for (let ms = 0; ms < 110; ms++) {

@@ -5,22 +5,31 @@ import { expect, it, onTestFinished } from "vitest";
 import { CONNECTION_BOUNDS, type CertRequest, ClientFilter, TlsListener, createCa, issue } from "./index.ts";
 
 async function listen() {
-  const [old, next] = [await createCa("old"), await createCa("next")];
+  const old = await createCa("old");
+  const next = await createCa("next");
   const { cert, key } = await issue({ ca: next, cn: "listener", sans: ["127.0.0.1"], server: true });
   const listeners: (() => void)[] = [];
   const files = {
-    ...{ ca: Buffer.from(old.cert + next.cert), cert: Buffer.from(cert), key: Buffer.from(key) },
+    ca: Buffer.from(old.cert + next.cert),
+    cert: Buffer.from(cert),
+    key: Buffer.from(key),
     onChange: (listener: () => void) => void listeners.push(listener),
   };
   const members = new Set(["s1", "s2"]);
   const filter = new ClientFilter(files, (name) => members.has(name));
   const connections = new ConnectionGuard(CONNECTION_BOUNDS, filter);
   const listener = new TlsListener({
-    ...{ files, connections, rejectUnauthorized: true, onError() {} },
+    files,
+    connections,
+    rejectUnauthorized: true,
+    onError() {},
     onConnection: (socket) => socket.pipe(socket),
   });
   const port = await listener.listen(0, "127.0.0.1");
-  onTestFinished(() => (listener.close(), listener.destroyConnections()));
+  onTestFinished(() => {
+    listener.close();
+    return listener.destroyConnections();
+  });
   /** Connects, and returns a function that reports whether the listener still responds on this connection. */
   const open = async (subject: Omit<CertRequest, "ca">, ca = next) => {
     const socket = connect({

@@ -5,7 +5,8 @@ import { hostIdOf } from "./node-identities.ts";
 
 it("accepts only the message that the machine's own key has signed", async () => {
   const key = await createSigningKey();
-  const [own, foreign] = [createHostProof("a", key), createHostProof("a", await createSigningKey())];
+  const own = createHostProof("a", key);
+  const foreign = createHostProof("a", await createSigningKey());
   const isAccepted = (proof: typeof own): boolean => isSignedByHost(proof, hostIdOf(publicKeyOf(key)));
   expect(isAccepted(own)).toBe(true);
   const changes = [foreign, { message: "b" }, { signature: foreign.signature }, { signature: "!" }, { hostKey: "!" }];
@@ -13,7 +14,8 @@ it("accepts only the message that the machine's own key has signed", async () =>
 });
 
 it("encrypts a message for one host key, and only if that key has the expected id", async () => {
-  const [own, other] = [await createSigningKey(), await createSigningKey()];
+  const own = await createSigningKey();
+  const other = await createSigningKey();
   const id = hostIdOf(publicKeyOf(own));
   const envelope = encryptForHost("secret", publicKeyOf(own).toString("base64"), id);
   expect(decryptForHost(envelope, own)).toBe("secret");

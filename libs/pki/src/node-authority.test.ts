@@ -16,7 +16,8 @@ afterEach(() => rmSync(dir, { recursive: true }));
 
 it("derives the same authority on all servers, and different ones for different clusters", async () => {
   const ca = await createCa("trireme-ca");
-  const [one, two] = [await deriveNodeAuthority(ca), await deriveNodeAuthority(ca)];
+  const one = await deriveNodeAuthority(ca);
+  const two = await deriveNodeAuthority(ca);
   expect(two.key).toBe(one.key);
   expect(one.key).not.toBe(ca.key);
   const leaf = new X509Certificate((await issue({ ca: one, cn: "system:node:n", client: true })).cert);

@@ -7,7 +7,8 @@ import { renewKubeconfig } from "./renew.ts";
 it("renews only this cluster's administrator, with a new key, in a kubeconfig that kubectl has rewritten", async () => {
   const dir = mkdtempSync(`${tmpdir()}/kubeconfig-`);
   onTestFinished(() => rmSync(dir, { recursive: true }));
-  const [path, ca] = [`${dir}/config`, await createCa("ca")];
+  const path = `${dir}/config`;
+  const ca = await createCa("ca");
   const expired = async (cn: string, by: Ca): Promise<string> =>
     btoa((await issue({ ca: by, cn, o: "system:masters", client: true, days: -0.001 })).cert);
   const users = [

@@ -112,7 +112,8 @@ describe("a certificate request", () => {
   });
 
   it("identifies the machine by its key", async () => {
-    const [a, b] = [await createSigningKey(), await createSigningKey()];
+    const a = await createSigningKey();
+    const b = await createSigningKey();
     expect(hostIdOf(publicKeyOf(a))).toMatch(/^[0-9a-f]{32}$/);
     expect(hostIdOf(publicKeyOf(a))).not.toBe(hostIdOf(publicKeyOf(b)));
   });
@@ -121,7 +122,8 @@ describe("a certificate request", () => {
     const ca = await createCa("ca");
     const subject = { cn: "system:node:a", o: "system:nodes", ou: "host", sans: ["10.0.0.1", "a"] };
     const { cert, key } = await issue({ ca, ...subject, server: true, client: true, days: 1 });
-    const [before, after] = [new X509Certificate(cert), new X509Certificate(await resign(cert, ca))];
+    const before = new X509Certificate(cert);
+    const after = new X509Certificate(await resign(cert, ca));
     for (const field of ["subject", "issuer", "subjectAltName", "keyUsage", "ca"] as const) {
       expect(after[field]).toEqual(before[field]);
     }

@@ -53,7 +53,9 @@ async function listenerOf(options: Partial<TlsListenerOptions>) {
   const call = async (authority?: Ca, from: Partial<typeof CALLER> = {}, host = "127.0.0.1"): Promise<TLSSocket> => {
     const pair = authority && (await issue({ ca: authority, cn: "caller", client: true }));
     const socket = connect({
-      ...{ host, port, ...from },
+      host,
+      port,
+      ...from,
       ca: ca.cert,
       ALPNProtocols: ["h2"],
       cert: pair?.cert,

@@ -11,7 +11,9 @@ describe.each(["tls", "https", "http2"] as const)("a server of %s", (protocol) =
   async function start(rejectUnauthorized = false) {
     const ca = await createCa("cluster");
     let notify = (): void => {};
-    const onChange = (listener: () => void): void => void (notify = listener);
+    const onChange = (listener: () => void): void => {
+      notify = listener;
+    };
     const files = { ca: ca.cert, ...(await issue({ ca, cn: "server", server: true })), onChange };
     const connections = new ConnectionGuard(CONNECTION_BOUNDS);
     const server: Server = createTlsServer(protocol, { files, connections, rejectUnauthorized, allowHTTP1: true });

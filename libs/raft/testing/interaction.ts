@@ -133,7 +133,10 @@ export class Interaction {
     const write = member.writes.shift();
     assert(write !== undefined, `member ${member.id} has no write in flight`);
     let { entries, snapshot, hardState } = member.disk;
-    if (write.snapshot !== undefined) [snapshot, entries] = [write.snapshot, []];
+    if (write.snapshot !== undefined) {
+      snapshot = write.snapshot;
+      entries = [];
+    }
     const first = write.entries[0];
     if (first !== undefined) entries = [...entries.filter((entry) => entry.index < first.index), ...write.entries];
     hardState = write.hardState ?? hardState;

@@ -433,7 +433,8 @@ export class Sim {
     for (const a of all) {
       for (const b of all) {
         if (a.id >= b.id) continue;
-        const [sa, sb] = [a.raft.status(), b.raft.status()];
+        const sa = a.raft.status();
+        const sb = b.raft.status();
         const low = Math.max(sa.firstIndex, sb.firstIndex);
         let agreed = false;
         for (let index = Math.min(sa.lastIndex, sb.lastIndex); index >= low; index--) {

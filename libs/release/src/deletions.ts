@@ -56,7 +56,8 @@ export function conflicts(leaving: KubeObject, arriving: KubeObject, all: readon
   if (leaving.kind === "NetworkPolicy") return ownerOf(leaving) === undefined || ownerOf(leaving) === ownerOf(arriving);
   if (leaving.kind === "HorizontalPodAutoscaler") return true;
   if (isEntrance(leaving)) return isEntrance(arriving) || usesNode(podSpecOf(arriving));
-  const [old, next] = [podSpecOf(leaving), podSpecOf(arriving)];
+  const old = podSpecOf(leaving);
+  const next = podSpecOf(arriving);
   if (old === undefined) return false;
   if (usesNode(old) && (usesNode(next) || isEntrance(arriving))) return true;
   if (next === undefined) return false;

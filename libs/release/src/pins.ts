@@ -89,7 +89,8 @@ export async function pinImages(services: readonly ServiceImage[], options: PinO
     }
     pins.set(service, result);
     // Any user of the project can push under a public name, which then hides the registry's image.
-    const [{ image, place }, project] = [service, projectOfImage(result.reference) ?? ""];
+    const { image, place } = service;
+    const project = projectOfImage(result.reference) ?? "";
     const isPushed = !options.isBuilt?.(image) && images.some(({ name }) => name === projectImageName(project, image));
     if (isPushed && service.pull !== "never") {
       const message = `${image} was pushed for this project, and cannot be pulled`;

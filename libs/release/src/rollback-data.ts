@@ -42,7 +42,8 @@ export function withCurrentClasses(target: ProjectVersion, current: ProjectVersi
   const objects = target.objects.map((object) => {
     const now = claims.find(({ kind, metadata }) => kind === object.kind && metadata.name === object.metadata.name);
     if (now?.metadata.annotations?.[VOLUME_ANNOTATIONS.source] === undefined) return object;
-    const [old, { spec }] = [object as PersistentVolumeClaim, now as PersistentVolumeClaim];
+    const old = object as PersistentVolumeClaim;
+    const { spec } = now as PersistentVolumeClaim;
     if (old.spec?.volumeName ?? spec?.volumeName) return object;
     return { ...old, spec: { ...spec, resources: old.spec?.resources } } as KubeObject;
   });

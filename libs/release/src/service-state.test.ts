@@ -116,7 +116,8 @@ describe("a database with standbys", () => {
     containerStatuses: [{ name: "c", state: { running: {} }, ...more }],
   });
   const annotations = { status: '{"state":"creating replica"}' };
-  const [primary, standby] = [{ labels: PRIMARY_LABELS, status: ready }, { status: ready }];
+  const primary = { labels: PRIMARY_LABELS, status: ready };
+  const standby = { status: ready };
   const failed = probing({ lastState: { terminated: { exitCode: 1 } } });
   const conditions = [{ type: "PodScheduled", status: "False", reason: "Unschedulable", message: "no node" }];
   const nodeless = { status: { phase: "Pending", conditions } };

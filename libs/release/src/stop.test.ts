@@ -18,14 +18,14 @@ function workload(name: string, { needs = "", isStopped = false, kind = "Deploym
 function recorder(pods: readonly Pod[] = []) {
   const calls: string[] = [];
   const resource = ({ resource: plural }: { resource: string }) => ({
-    patch: async (name: string) => (
-      calls.push(`patch ${name}`),
-      workload(name, { kind: plural === "cronjobs" ? "CronJob" : "Deployment" }).object
-    ),
-    list: async ({ labelSelector }: { labelSelector: string }) => (
-      calls.push(`list ${labelSelector}`),
-      { items: pods }
-    ),
+    patch: async (name: string) => {
+      calls.push(`patch ${name}`);
+      return workload(name, { kind: plural === "cronjobs" ? "CronJob" : "Deployment" }).object;
+    },
+    list: async ({ labelSelector }: { labelSelector: string }) => {
+      calls.push(`list ${labelSelector}`);
+      return { items: pods };
+    },
     delete: async (name: string) => calls.push(`delete ${plural} ${name}`),
   });
   return { calls, client: { resource } as unknown as Api };

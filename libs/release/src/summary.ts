@@ -80,7 +80,8 @@ export function summarize(changes: readonly ObjectChange[], replaced: readonly K
   const mounted = [before, after].flatMap((objects) => objects.flatMap(podsOf).flatMap(sourcesOf));
   const groups = Map.groupBy(changes, serviceOf);
   const services = [...groups].flatMap(([name, own]) => {
-    const [old, next] = [stateOf(name, before), stateOf(name, after)];
+    const old = stateOf(name, before);
+    const next = stateOf(name, after);
     if (name === "" || (old ?? next) === undefined) return [];
     groups.delete(name);
     return compareService(old, next, own).map((one) => ({ subject: name, ...one }));
@@ -269,7 +270,8 @@ function imageChange(before: string, after: string): string[] {
 /** Warns of another major version of PostgreSQL on the same volumes, which the server refuses to read. */
 function unreadableData(old: State, next: State): string[] {
   const [from, to] = [old, next].map(({ pod }) => postgresMajor(pod.containers[0]?.image));
-  const [before, after] = [writtenBy(old.pod), writtenBy(next.pod)];
+  const before = writtenBy(old.pod);
+  const after = writtenBy(next.pod);
   if (!from || !to || from === to || before.length === 0 || before.some((one) => !after.includes(one))) return [];
   return [
     `PostgreSQL ${to} cannot start on the data of ${from}; dump the database, and load it into a new volume ` +
@@ -313,7 +315,8 @@ function changedFields({ before, after }: ObjectChange): string[] {
 
 function fileChanges(old: State, next: State): Line[] {
   return changedKeys(old.files, next.files).map(([path, how]) => {
-    const [a, b] = [old.files.get(path), next.files.get(path)];
+    const a = old.files.get(path);
+    const b = next.files.get(path);
     const text = `${(b ?? a)?.isSecret ? "secret" : "file"} ${path} ${how}`;
     if (!a?.isText || !b?.isText) return { text };
     return { text, contents: [a.content, b.content] };

@@ -54,7 +54,10 @@ async function planned(deployed: Released, text = FILE, commit?: string): Promis
       kind === "Namespace"
         ? { kind, metadata: { name } }
         : deployed.members.find((one) => one.kind === kind && one.metadata.name === name),
-    patch: async (_: string, { body }: { body: KubeObject }) => (kind !== "Pod" && dryRuns.push(kind), body),
+    patch: async (_: string, { body }: { body: KubeObject }) => {
+      if (kind !== "Pod") dryRuns.push(kind);
+      return body;
+    },
   });
   const plan = await planRelease({ resource } as unknown as Api, requestOf(text, deployed, commit), isApplied);
   return { ...plan, dryRuns };

@@ -153,7 +153,8 @@ export function budgetShortages(
 ): BudgetShortage[] {
   const tenancy = tenancyIn(pod.namespace);
   return BUDGET_RESOURCES.flatMap((resource) => {
-    const [limit, requested] = [tenancy?.budget[resource], requestOf(pod, resource)];
+    const limit = tenancy?.budget[resource];
+    const requested = requestOf(pod, resource);
     if (limit === undefined || requested === 0) return [];
     const own = others.filter(({ namespace }) => tenancyIn(namespace)?.account === tenancy!.account);
     const free = Math.max(0, limit - own.reduce((sum, one) => sum + requestOf(one, resource), 0));

@@ -222,8 +222,18 @@ function toOpResult(result: mvcc.OpResult, revision: number): TxnOpResult {
 
 function statusOf({ appliedIndex, liveBytes, revision, sizeBytes }: mvcc.MvccStore): StoreStatus {
   return {
-    ...{ endpoint: "memory", version: "memory", memberId: "1", leader: "1", isLearner: false, alarms: [] },
-    ...{ revision, raftTerm: 1, raftIndex: appliedIndex, raftAppliedIndex: appliedIndex },
-    ...{ dbSize: sizeBytes, dbSizeInUse: liveBytes, dbSizeQuota: 0 },
+    endpoint: "memory",
+    version: "memory",
+    memberId: "1",
+    leader: "1",
+    isLearner: false,
+    alarms: [],
+    revision,
+    raftTerm: 1,
+    raftIndex: appliedIndex,
+    raftAppliedIndex: appliedIndex,
+    dbSize: sizeBytes,
+    dbSizeInUse: liveBytes,
+    dbSizeQuota: 0,
   };
 }

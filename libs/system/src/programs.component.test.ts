@@ -32,7 +32,10 @@ it("fails after a timeout even if the program has exited with 0, since its outpu
 it("kills the program after an abort, and throws the reason once it has ended", async () => {
   const abort = new AbortController();
   const lines: string[] = [];
-  const onLine = (line: string): void => (lines.push(line), abort.abort(new Error("stop")));
+  const onLine = (line: string): void => {
+    lines.push(line);
+    return abort.abort(new Error("stop"));
+  };
   const script = "trap 'echo ended; exit 1' TERM; echo started; while :; do sleep 0.05; done";
   await expect(tryProgram(sh(script), { signal: abort.signal, onLine })).rejects.toThrow("stop");
   expect(lines).toEqual(["started", "ended"]);

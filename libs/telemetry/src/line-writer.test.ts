@@ -2,7 +2,8 @@ import { expect, it } from "vitest";
 import { createLineWriter } from "./line-writer.ts";
 
 it("drops lines on a full disk, and reports them on a line of its own when there is room", () => {
-  let [file, capacity] = ["", 6];
+  let file = "";
+  let capacity = 6;
   const write = createLineWriter(
     (lines, code) => `${lines} lost: ${code}\n`,
     (bytes) => {

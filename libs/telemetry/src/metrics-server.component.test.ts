@@ -142,7 +142,9 @@ describe("MetricsServer", () => {
         },
         onChange: (listener) => {
           notify = listener;
-          return () => void (following = false);
+          return () => {
+            following = false;
+          };
         },
       },
     });

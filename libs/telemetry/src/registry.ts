@@ -105,7 +105,11 @@ function createCounter<L extends string>(
       const key = JSON.stringify(values);
       const one = bound.get(key) ?? { values: values as prom.LabelValues<string>, pending: 0 };
       bound.set(key, one);
-      return { inc: (by = 1) => void (one.pending += by) };
+      return {
+        inc: (by = 1) => {
+          one.pending += by;
+        },
+      };
     },
   };
 }

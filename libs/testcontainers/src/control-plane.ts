@@ -36,7 +36,8 @@ export async function startControlPlane(options: ControlPlaneOptions = {}): Prom
   const { startupTimeoutMs = 60_000 } = options;
   const program = join(findRoot(), ".build/ephemeral-control.mjs");
   const dir = mkdtempSync(join(tmpdir(), "trireme-control-"));
-  const [logFile, kubeconfig] = [join(dir, "control.log"), join(dir, "kubeconfig")];
+  const logFile = join(dir, "control.log");
+  const kubeconfig = join(dir, "kubeconfig");
   const log = openSync(logFile, "w");
   // Detached, so that a signal to the test's process group does not prevent the cleanup. Variables would act as flags.
   const child = startProgram([process.execPath, "--disable-warning=ExperimentalWarning", "--", program, dir], {

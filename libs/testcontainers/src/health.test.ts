@@ -2,7 +2,9 @@ import type { HealthReport, Lease, Pod } from "@trireme/api";
 import { expect, it } from "vitest";
 import { type Action, type HostState, type Observed, afterAction, obstacleOf } from "./health.ts";
 
-const [BEFORE, FAULT, AFTER] = [10_000, 20_000, 30_000];
+const BEFORE = 10_000;
+const FAULT = 20_000;
+const AFTER = 30_000;
 const time = (ms: number): string => new Date(ms).toISOString();
 const labels = { app: "web" };
 

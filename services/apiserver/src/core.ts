@@ -75,7 +75,8 @@ export function createCore({ config, store, tokenKeys, rootCa, clock, log }: Cor
   const reads = new ConsistentReads(store, cache);
   const objects = new ObjectStore(store, cache);
   const agents = new Agents(objects, config.pkiDir, log);
-  const [dialer, endpoints] = [new Dialer(agents), new Endpoints(cache)];
+  const dialer = new Dialer(agents);
+  const endpoints = new Endpoints(cache);
   const webhooks = new WebhookTransport({ objects, endpoints, dialer, ownAddress: config.address });
   const conversions = new Conversions(convertWith(webhooks));
   const catalog = new LiveCatalog(cache, reads, clock, conversions);

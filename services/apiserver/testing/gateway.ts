@@ -9,7 +9,9 @@ import { runGateway } from "../src/backups/gateway/server.ts";
 
 /** Serves a directory or bucket as a server's gateway does, without an apiserver. Its clients choose their access. */
 export async function startGateway(dir: string, root: string, credentials: Grant["credentials"]) {
-  const [host, ca, pkiDir] = ["127.0.0.1", await createCa("test"), join(dir, "pki")];
+  const host = "127.0.0.1";
+  const ca = await createCa("test");
+  const pkiDir = join(dir, "pki");
   const pair = await issue({ ca, cn: APISERVER_NAME, sans: [host], server: true, client: true });
   const tls = { ...pair, ca: ca.cert };
   mkdirSync(pkiDir, { recursive: true });
@@ -29,5 +31,14 @@ export async function startGateway(dir: string, root: string, credentials: Grant
   };
   const open = (access: Grant["access"], claim: string, options: Parameters<typeof gatewayOf>[3]) =>
     gatewayOf(host, tls, accessTo(access, claim), options);
-  return { accessTo, open, pkiDir, target: { ...tls, host, port }, stop: () => (lines.end(), running) };
+  return {
+    accessTo,
+    open,
+    pkiDir,
+    target: { ...tls, host, port },
+    stop: () => {
+      lines.end();
+      return running;
+    },
+  };
 }

@@ -44,7 +44,9 @@ function dial(port: number): { socket: Socket; received: Promise<string> } {
   const socket = connect({ port, host: "127.0.0.1", allowHalfOpen: true });
   sockets.push(socket);
   let text = "";
-  socket.on("data", (data) => void (text += String(data)));
+  socket.on("data", (data) => {
+    text += String(data);
+  });
   socket.on("error", () => undefined);
   return { socket, received: new Promise((resolve) => socket.on("close", () => resolve(text))) };
 }

@@ -33,7 +33,10 @@ function start(server: string): OutageReporter {
     }) as ServerStatus;
   const apiserver = {
     cached: ({ resource }: { resource: string }) => [{ revision, object: OBJECTS[resource] }],
-    clusterStatus: async () => (probes++, { server, servers: states.split("").map(statusOf) }),
+    clusterStatus: async () => {
+      probes++;
+      return { server, servers: states.split("").map(statusOf) };
+    },
   } as OutageParts["apiserver"];
   const deliver: OutageParts["deliver"] = async (_, { text }) => void texts.push(text);
   const parts = { apiserver, deliver, clock, file: join(dir, server), cluster: "prod", log: silentLogger };
@@ -53,7 +56,10 @@ async function run(seconds: number, servers: string, { writes = false } = {}): P
 
 beforeEach(() => {
   dir = mkdtempSync(join(tmpdir(), "majority-"));
-  [clock, texts, revision, probes] = [new ManualClock(1_000_000), [], 1, 0];
+  clock = new ManualClock(1_000_000);
+  texts = [];
+  revision = 1;
+  probes = 0;
 });
 afterEach(() => rmSync(dir, { recursive: true }));
 

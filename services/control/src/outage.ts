@@ -87,12 +87,15 @@ export class OutageReporter {
         .map(({ object }) => object as NotificationChannel)
         .filter((channel) => !isHeartbeat(channel));
     if (lease.revision !== this.revision) {
-      [this.revision, this.writtenAt] = [lease.revision, this.parts.clock.now()];
-      [this.alert, this.checks] = [undefined, 0];
+      this.revision = lease.revision;
+      this.writtenAt = this.parts.clock.now();
+      this.alert = undefined;
+      this.checks = 0;
     } else if (channels().length > 0) {
       const status = await apiserver.clusterStatus();
       const { outage, reporter } = explain(status);
-      [this.checks, this.cause] = [outage.id === this.cause ? this.checks + 1 : 1, outage.id];
+      this.checks = outage.id === this.cause ? this.checks + 1 : 1;
+      this.cause = outage.id;
       if (this.checks >= OUTAGE_CHECKS && reporter === status.server)
         this.alert = { ...outage, since: formatTime(this.writtenAt) };
     }

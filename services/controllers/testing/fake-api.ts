@@ -179,7 +179,11 @@ export class FakeCluster {
           }
           return this.store(plural, object);
         }),
-      update: (object) => write(`update ${plural}`, () => (checked(object), this.store(plural, object))),
+      update: (object) =>
+        write(`update ${plural}`, () => {
+          checked(object);
+          return this.store(plural, object);
+        }),
       updateStatus: (object) =>
         write(`status ${plural}`, () => {
           const { status } = object as KubeObject & { status: unknown };

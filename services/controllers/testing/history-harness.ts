@@ -189,7 +189,8 @@ function advance(world: World, model: Model, pod: Pod): void {
 }
 
 function converge(world: World, model: Model): void {
-  let [before, changedAt] = ["", world.now];
+  let before = "";
+  let changedAt = world.now;
   for (let round = 0; round < MAX_ROUNDS; round++) {
     let delay = Infinity;
     for (const reconcile of model.reconcilers()) {
@@ -199,8 +200,10 @@ function converge(world: World, model: Model): void {
     }
     for (const pod of world.pods) advance(world, model, pod);
     const after = JSON.stringify([model.state(), world.pods]);
-    if (after !== before) [before, changedAt] = [after, world.now];
-    else if (world.now + delay - changedAt > QUIET_MS) return model.checkGoal();
+    if (after !== before) {
+      before = after;
+      changedAt = world.now;
+    } else if (world.now + delay - changedAt > QUIET_MS) return model.checkGoal();
     else world.now += delay;
   }
   throw new Error(`no convergence in ${MAX_ROUNDS} rounds`);

@@ -106,7 +106,11 @@ export class World {
     const template = { metadata: { annotations: { [x.REPLICATED_CLAIM]: "data" } } };
     const set = { metadata: { name: "db" }, spec: { replicas: this.replicas, template } } as unknown as StatefulSet;
     return decideGeneration({
-      ...{ volume: this.volume, pods: this.pods, revision: this.revision, hasClaim: true, isBorrowed: () => false },
+      volume: this.volume,
+      pods: this.pods,
+      revision: this.revision,
+      hasClaim: true,
+      isBorrowed: () => false,
       sets: this.replicas > 1 ? [set] : [],
       endpoints: (name) => this.cache.get(name),
       node: (name) => this.nodes.get(name),
@@ -184,7 +188,8 @@ export class World {
 
   /** A member takes the lock, unless it lacks a commit of its generation. */
   elect(node: string): void {
-    const [process, rows] = [this.running.get(node), this.folders.get(node)];
+    const process = this.running.get(node);
+    const rows = this.folders.get(node);
     const lock = this.state.get(process?.scope ?? "");
     if (!process || !lock || !rows || !this.isUp(node) || !this.pods.includes(process.pod)) return;
     if (this.commits.get(process.scope!)?.some((row) => !rows.includes(row))) return;
@@ -200,7 +205,8 @@ export class World {
   write(nodes = [...this.nodes.keys()]): void {
     for (const [own, { isLeader, pod, scope }] of this.running) {
       if (scope && !isLeader) continue;
-      const [rows, row] = [this.folders.get(own)!, this.revision++];
+      const rows = this.folders.get(own)!;
+      const row = this.revision++;
       rows.push(row);
       const standbys = nodes.filter((one) => one !== own && this.isUp(one) && this.running.get(one)?.scope === scope);
       // A pod whose volume has left its lost node is in no Service.
@@ -229,7 +235,8 @@ export class World {
 
   /** One step of the replacement: of its node, or else of its controller. */
   advance(): void {
-    const [current, node] = [x.activeReplacementOf(this.volume), x.actingNode(this.volume)];
+    const current = x.activeReplacementOf(this.volume);
+    const node = x.actingNode(this.volume);
     if (current === undefined) return;
     const { id, phase, source } = current;
     if (node && this.isUp(node) && !x.phaseReportOf(this.volume)) {

@@ -95,7 +95,9 @@ export class ClusterDns {
     this.config = config;
     this.log = log;
     const { tls, servers, client, bus } = connect(config, log, registry);
-    [this.tls, this.client, this.bus] = [tls, client, bus];
+    this.tls = tls;
+    this.client = client;
+    this.bus = bus;
     this.factory = createInformerFactory({ client, bus, clock, log, registry });
     this.services = this.factory.informer<Service>(SERVICES);
     this.slices = this.factory.informer<EndpointSlice>(ENDPOINTSLICES);

@@ -132,7 +132,8 @@ describe("DnsServer", () => {
 
   it("responds to a client before the earlier queries of another, and then to all of those", async () => {
     const query = queryFor("web.default.svc.cluster.local");
-    const [busy, other] = [createSocket("udp4").bind(0, "127.0.0.2"), createSocket("udp4").bind(0, "127.0.0.3")];
+    const busy = createSocket("udp4").bind(0, "127.0.0.2");
+    const other = createSocket("udp4").bind(0, "127.0.0.3");
     await Promise.all([once(busy, "listening"), once(other, "listening")]);
     const order: string[] = [];
     busy.on("message", () => order.push("busy"));

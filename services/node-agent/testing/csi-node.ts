@@ -217,7 +217,8 @@ export class CsiNode {
   }
 
   private bind(source: string, target: string): void {
-    const [from, to] = [mapKubeletPath(source, this.kubeletDir), mapKubeletPath(target, this.kubeletDir)];
+    const from = mapKubeletPath(source, this.kubeletDir);
+    const to = mapKubeletPath(target, this.kubeletDir);
     if (!mountsBelow(this.dir).includes(to)) execFileSync("mount", ["-o", "bind,X-mount.mkdir", from, to]);
   }
 

@@ -214,6 +214,7 @@ function isSchedulable(pod: Pod): boolean {
 }
 
 function byCreation(a: Pod, b: Pod): number {
-  const [left = "", right = ""] = [a.metadata.creationTimestamp, b.metadata.creationTimestamp];
+  const left = a.metadata.creationTimestamp ?? "";
+  const right = b.metadata.creationTimestamp ?? "";
   return Number(left > right) - Number(left < right);
 }

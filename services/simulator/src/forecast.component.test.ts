@@ -117,7 +117,8 @@ describe("forecast", { timeout: 120_000 }, () => {
     ["ebs.csi.aws.com", expect.closeTo(5 + 5 + 7, -0.7)],
     ["rbd.csi.ceph.com", null],
   ])("moves a disk of %s only if its detach fences", async (driver, downSeconds) => {
-    const [size, common] = [{ storage: "1Gi" }, { accessModes: ["ReadWriteOnce"], storageClassName: "disk" }];
+    const size = { storage: "1Gi" };
+    const common = { accessModes: ["ReadWriteOnce"], storageClassName: "disk" };
     const volumeClaimTemplates = [{ metadata: { name: "data" }, spec: { ...common, resources: { requests: size } } }];
     const { cluster, predict } = await startCluster(
       object("v1", "PersistentVolume", "disk", { ...common, capacity: size, csi: { driver, volumeHandle: "h" } }),

@@ -103,7 +103,8 @@ export class PodHistory {
       const ready = Math.min(timeline[0]!.ready, desired.get(`${namespace}/${workload}`) ?? Infinity);
       const lowestReady = timeline.reduce((lowest, point) => Math.min(lowest, point.ready), ready);
       if (lowestReady === ready || workload.startsWith("job/")) return [];
-      const [degradedSeconds, downSeconds] = [secondsBelow(timeline, ready), secondsBelow(timeline, 1)];
+      const degradedSeconds = secondsBelow(timeline, ready);
+      const downSeconds = secondsBelow(timeline, 1);
       return [{ namespace, workload, ready, lowestReady, degradedSeconds, downSeconds }];
     });
   }

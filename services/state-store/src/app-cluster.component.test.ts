@@ -122,7 +122,8 @@ describe("a cluster that grows and shrinks", () => {
     // A fourth member can be added without starting it once all others are healthy, but not a fifth.
     await expect.poll(() => details(add(["https://127.1.1.8:2380"], false))).toBe("ok");
     expect(await details(add(["https://127.1.1.9:2380"], false))).toMatch(/unhealthy cluster/);
-    const [one, two] = [await idOf(0), await idOf(1)];
+    const one = await idOf(0);
+    const two = await idOf(1);
     const fourth = (await list()).find(({ peerURLs }) => peerURLs[0]!.includes("127.1.1.8"))!.ID;
     expect(await details(remove(fourth))).toBe("ok");
     expect(await details(remove(fourth))).toBe("5 etcdserver: member not found");

@@ -204,8 +204,20 @@ function createMember(
     onSelfCorrupt: () => onDamaged("the data differs from that of the majority"),
   });
   const replica = new Replica({
-    ...{ raft, store, wal, self, snapshotDir, heartbeatMs, electionMs, snapshotBytes, trailingEntries },
-    ...{ clock, log, metrics, snapshot, onDamaged },
+    raft,
+    store,
+    wal,
+    self,
+    snapshotDir,
+    heartbeatMs,
+    electionMs,
+    snapshotBytes,
+    trailingEntries,
+    clock,
+    log,
+    metrics,
+    snapshot,
+    onDamaged,
     hub: new WatchHub(store),
     onApplied: (command, outcome) => {
       leases.applied(command, outcome);
@@ -217,7 +229,13 @@ function createMember(
     onRemoved: () => options.onRemoved?.(),
   });
   const transport = new PeerTransport({
-    ...{ cluster, tls: tls.peer, log, clock, metrics: metrics.peers, handler: replica, onDamaged },
+    cluster,
+    tls: tls.peer,
+    log,
+    clock,
+    metrics: metrics.peers,
+    handler: replica,
+    onDamaged,
     // A member without a leader may lag behind by the join of that leader.
     mayBeMember: (name) => replica.currentLeader === 0n || isServer(store, cluster, name),
     onReconfigured: () => filter.recheck(),

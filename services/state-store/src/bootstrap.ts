@@ -160,7 +160,8 @@ async function loadState(dir: string, contents: LogContents, log: Logger): Promi
   const loaded = await loadNewest(dir, snapshots, log);
   if (loaded === undefined) return undefined;
   const { index } = loaded.meta;
-  const [first = index, last = index] = [entries[0]?.index, entries.at(-1)?.index];
+  const first = entries[0]?.index ?? index;
+  const last = entries.at(-1)?.index ?? index;
   if (first > index + 1 || Math.max(last, index) < Math.max(snapshots.at(-1)!.index, hardState?.commit ?? 0)) {
     throw new DamageError(`the WAL does not continue the newest readable snapshot, which ends at entry ${index}`);
   }

@@ -20,7 +20,8 @@ it("moves a busy client to the leader, and away when that stops, without losing 
   const client = createStoreClient({ endpoints, tls: harness.files(pair) });
   onTestFinished(() => client.close());
 
-  const [written, seen]: [number[], number[]] = [[], []];
+  const written: number[] = [];
+  const seen: number[] = [];
   client.watch(
     { key: "k", startRevision: 1 },
     { onEvents: (events) => seen.push(...events.map(({ kv }) => kv.modRevision)), onEnd() {} },

@@ -75,7 +75,8 @@ export async function foundMember(config: StoreConfig): Promise<void> {
 
 async function writeFirstState(config: StoreConfig, snapshot: SnapshotMeta, store: MvccStore): Promise<void> {
   const { clusterId, self: memberId } = deriveInitialCluster(config);
-  const [dir, snapshotDir] = [path.join(config.dataDir, "wal"), path.join(config.dataDir, "snap")];
+  const dir = path.join(config.dataDir, "wal");
+  const snapshotDir = path.join(config.dataDir, "snap");
   const existing = await readIdentity(dir);
   if (existing !== undefined && existing.memberId !== memberId) {
     const fix = "use its name and address, or move it away";

@@ -39,7 +39,8 @@ async function startTrireme(name: string, address: string): Promise<Target> {
 
 async function startEtcd(program: string, address: string): Promise<Target> {
   const dir = mkdtempSync(path.join(tmpdir(), "etcd-"));
-  const [client, peer] = [`http://${address}:12379`, `http://${address}:12380`];
+  const client = `http://${address}:12379`;
+  const peer = `http://${address}:12380`;
   const child: ChildProcess = spawn(
     program,
     [

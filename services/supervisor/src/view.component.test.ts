@@ -35,11 +35,19 @@ it("shows only the inputs, read-only, and follows their changes", () => {
 
 it("touches the certificate when another input changes", async () => {
   const { sync, view, write } = create({ inputs: ["ca", "cert"] }, { ca: "", cert: "" });
-  const changedAt = (): number => (sync(), statSync(`${view}/cert`).ctimeMs);
+  const changedAt = (): number => {
+    sync();
+    return statSync(`${view}/cert`).ctimeMs;
+  };
   const before = changedAt();
   expect(changedAt()).toBe(before);
   let version = 0;
-  await expect.poll(() => (write("ca", `${version++}`), changedAt())).not.toBe(before);
+  await expect
+    .poll(() => {
+      write("ca", `${version++}`);
+      return changedAt();
+    })
+    .not.toBe(before);
 });
 
 it("keeps the last write of an output, by the process or by root", () => {

@@ -27,13 +27,15 @@ export function viewOf({ dir, user }: Sandbox): string {
 /** Creates the folders of a sandbox, and returns the command line that runs `command` in it. */
 export function prepareSandbox(command: readonly string[], sandbox: Sandbox): string[] {
   const { dir, user, outputs = [], owns = [], reads = [] } = sandbox;
-  const [view, scratch] = [viewOf(sandbox), `${dir}/run/views/root`];
+  const view = viewOf(sandbox);
+  const scratch = `${dir}/run/views/root`;
   for (const folder of [view, scratch]) createFolder(folder);
   for (const folder of outputs.map((file) => dirname(join(view, file)))) {
     createFolder(folder);
     chownSync(folder, user, user);
   }
-  const [readable, owned] = [reads.map((name) => join(dir, name)), owns.map((name) => join(dir, name))];
+  const readable = reads.map((name) => join(dir, name));
+  const owned = owns.map((name) => join(dir, name));
   for (const folder of [...readable, ...owned]) mkdirSync(folder, { recursive: true, mode: 0o700 });
   for (const folder of readable) shareWithGroup(folder, user, owned);
   const mounts: SandboxMount[] = [

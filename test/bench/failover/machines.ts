@@ -126,7 +126,9 @@ export async function runRound(fault: Fault, target: string, site: Site): Promis
   const end = await FAULTS[fault](machine);
   const downAt = Date.now();
   const seconds: Record<string, number> = {};
-  const record = (name: string, ms: number): void => void (seconds[name] = Math.round(ms / 100) / 10);
+  const record = (name: string, ms: number): void => {
+    seconds[name] = Math.round(ms / 100) / 10;
+  };
 
   if (holders["address"] === machine && fault !== "majority" && fault !== "blackout") {
     await within(300_000, "the address moves", async () =>

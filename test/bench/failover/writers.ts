@@ -40,7 +40,8 @@ export class BlogWriter {
   }
 
   async #post(path: string, writes: Write[], bodyOf: (text: string) => string): Promise<void> {
-    const [text, sentAt] = [randomUUID(), Date.now()];
+    const text = randomUUID();
+    const sentAt = Date.now();
     const response = await fetch(`${this.#url}api/${path}`, {
       method: "POST",
       headers: { "content-type": "application/json", connection: "close" },
@@ -57,7 +58,8 @@ export class BlogWriter {
    * uploads that are lost, and no longer expects them.
    */
   async verify(mayLose = { from: 0, to: 0 }): Promise<Write[]> {
-    const [rows, uploads] = [[...this.rows], [...this.uploads]];
+    const rows = [...this.rows];
+    const uploads = [...this.uploads];
     const titles = await inService("postgres", ...PSQL, "-c", "select title from articles");
     // A file is named after the digest of its content.
     const files = await inService("backend", "sh", "-c", "cd /uploads && sha256sum *");

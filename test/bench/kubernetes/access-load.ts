@@ -48,7 +48,8 @@ class Teams {
 
   /** Every second review is of a user who has no binding, and no earlier review. Throws if the decision is wrong. */
   readonly review: Request = async (i) => {
-    const [namespace, isOwn] = [`team-${(i >> 1) % TEAMS}`, i % 2 === 0];
+    const namespace = `team-${(i >> 1) % TEAMS}`;
+    const isOwn = i % 2 === 0;
     const user = isOwn ? namespace : `guest-${this.guests++}`;
     const resourceAttributes = { namespace, verb: "create", group: "apps", resource: "deployments" };
     const spec = { user, groups: ["system:authenticated"], resourceAttributes };
@@ -66,7 +67,10 @@ export async function* accessLoad({ cluster: { servers, credentials }, isSmall, 
     { figure: "get on a new TLS connection, 16 clients", clients: 16, count: 600, send: connect },
     {
       figure: "create Namespace, RoleBinding and quota, 16 clients",
-      ...{ clients: 16, count: 200, send: teams.create, settle: teams.settle },
+      clients: 16,
+      count: 200,
+      send: teams.create,
+      settle: teams.settle,
     },
     { figure: "access review, 64 clients", clients: 64, count: 6000, send: teams.review },
   ];

@@ -60,7 +60,9 @@ export async function measure(
   run: () => Promise<Record<string, number> | void>,
   settle?: () => Promise<void>,
 ): Promise<Reading[]> {
-  const [cpuBefore, usageBefore, startedAt] = [cpuSecondsOf(servers), process.cpuUsage(), performance.now()];
+  const cpuBefore = cpuSecondsOf(servers);
+  const usageBefore = process.cpuUsage();
+  const startedAt = performance.now();
   const details = (await run()) ?? {};
   const value = ((count - (details["failed"] ?? 0)) * 1000) / (performance.now() - startedAt);
   await settle?.();
@@ -79,7 +81,9 @@ async function measureWatches(client: Client, servers: readonly Host[], writes: 
   const marker = Buffer.from('"fan-');
   const events = WATCHERS * writes;
   let received = 0;
-  const onLine = (line: Buffer): void => void (received += Number(line.includes(marker)));
+  const onLine = (line: Buffer): void => {
+    received += Number(line.includes(marker));
+  };
   const closers: (() => void)[] = [];
   while (closers.length < WATCHERS) closers.push(await client.watch(`${namespace}/configmaps`, onLine));
   const readings = await measure(servers, `events to ${WATCHERS} watchers`, events, async () => {

@@ -43,7 +43,8 @@ export async function* clientLoad({ cluster: { servers, nodes, credentials }, ro
   const env = { HOME: home, KUBECONFIG: "config", PATH: `${dirname(await kubectlPath())}:${process.env["PATH"]}` };
   const shell = (script: string) => must("sh", ["-ec", script], { cwd: home, env, timeoutMs: 300_000 });
   const measure = async (figure: string, script: string): Promise<Reading[]> => {
-    const [cpuBefore, startedAt] = [cpuSecondsOf([...servers, ...nodes]), performance.now()];
+    const cpuBefore = cpuSecondsOf([...servers, ...nodes]);
+    const startedAt = performance.now();
     await shell(script);
     const details = { cpuSeconds: cpuSecondsOf([...servers, ...nodes]) - cpuBefore };
     return [{ figure, value: (performance.now() - startedAt) / 1000, details }];

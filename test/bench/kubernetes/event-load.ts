@@ -9,7 +9,8 @@ const BUSY_CLIENTS = 16;
 
 export async function* eventLoad({ cluster: { servers, credentials }, rounds }: Job): Load {
   const [writer, other] = [servers[0]!, servers.at(-1)!].map(({ address }) => new Client(address, credentials));
-  const [watched, busy] = [await writer!.createNamespace("watched"), await writer!.createNamespace("busy")];
+  const watched = await writer!.createNamespace("watched");
+  const busy = await writer!.createNamespace("busy");
   let count = 0;
   const create = (namespace: string) =>
     writer!.call("POST", `${namespace}/configmaps`, { metadata: { name: `map-${count++}` } });

@@ -9,7 +9,8 @@ import { type Job, type Load, type Reading, cpuSecondsOf } from "./load.ts";
 
 const NAMESPACE = "/api/v1/namespaces/bench";
 const DEPLOYMENTS = "/apis/apps/v1/namespaces/bench/deployments";
-const [OLD_IMAGE, NEW_IMAGE] = ["trireme.local/hello:1", "trireme.local/hello:2"];
+const OLD_IMAGE = "trireme.local/hello:1";
+const NEW_IMAGE = "trireme.local/hello:2";
 const NAME = "web";
 const LABELS = { app: NAME };
 const PORT = 8080;
@@ -128,7 +129,9 @@ class Scenarios {
   /** The CPU time of the nodes includes their containers. */
   private async measure(figure: string, run: () => Promise<void>): Promise<Reading> {
     const { servers, nodes } = this.cluster;
-    const [serversBefore, nodesBefore, startedAt] = [cpuSecondsOf(servers), cpuSecondsOf(nodes), performance.now()];
+    const serversBefore = cpuSecondsOf(servers);
+    const nodesBefore = cpuSecondsOf(nodes);
+    const startedAt = performance.now();
     await run();
     const value = (performance.now() - startedAt) / 1000;
     const serversCpuSeconds = cpuSecondsOf(servers) - serversBefore;

@@ -8,7 +8,8 @@ import { DIR, type Daemons, type Host, dirOf } from "./hosts.ts";
 import type { Programs } from "./programs.ts";
 
 export const CA = `${DIR}/ca.crt`;
-const [CERT, KEY] = [`${DIR}/admin.crt`, `${DIR}/admin.key`];
+const CERT = `${DIR}/admin.crt`;
+const KEY = `${DIR}/admin.key`;
 
 /** Requests per second and burst of Kubernetes' clients, high enough to have no effect. */
 export const CLIENT_RATE = 5000;
@@ -34,7 +35,8 @@ export async function createIdentity(servers: readonly Host[]): Promise<Credenti
 /** Starts the servers. Resolves once all apiservers are ready. */
 export async function startServers(daemons: Daemons, programs: Programs, servers: readonly Host[]): Promise<void> {
   for (const server of servers) {
-    const [clientUrl, peerUrl] = [urlOf(server, PORTS.storeClient), urlOf(server, PORTS.storePeer)];
+    const clientUrl = urlOf(server, PORTS.storeClient);
+    const peerUrl = urlOf(server, PORTS.storePeer);
     daemons.start(server, programs.etcd, {
       name: server.name,
       "data-dir": `${dirOf(server)}/etcd`,
@@ -43,15 +45,25 @@ export async function startServers(daemons: Daemons, programs: Programs, servers
       "listen-peer-urls": peerUrl,
       "initial-advertise-peer-urls": peerUrl,
       "initial-cluster": servers.map((peer) => `${peer.name}=${urlOf(peer, PORTS.storePeer)}`).join(","),
-      ...{ "trusted-ca-file": CA, "cert-file": CERT, "key-file": KEY },
-      ...{ "peer-trusted-ca-file": CA, "peer-cert-file": CERT, "peer-key-file": KEY },
+      "trusted-ca-file": CA,
+      "cert-file": CERT,
+      "key-file": KEY,
+      "peer-trusted-ca-file": CA,
+      "peer-cert-file": CERT,
+      "peer-key-file": KEY,
     });
     const flags = {
       "advertise-address": server.address,
       "secure-port": PORTS.https,
-      ...{ "etcd-servers": clientUrl, "etcd-cafile": CA, "etcd-certfile": CERT, "etcd-keyfile": KEY },
-      ...{ "client-ca-file": CA, "tls-cert-file": CERT, "tls-private-key-file": KEY },
-      ...{ "kubelet-client-certificate": CERT, "kubelet-client-key": KEY },
+      "etcd-servers": clientUrl,
+      "etcd-cafile": CA,
+      "etcd-certfile": CERT,
+      "etcd-keyfile": KEY,
+      "client-ca-file": CA,
+      "tls-cert-file": CERT,
+      "tls-private-key-file": KEY,
+      "kubelet-client-certificate": CERT,
+      "kubelet-client-key": KEY,
       "kubelet-preferred-address-types": "InternalIP",
       "authorization-mode": "Node,RBAC",
       "service-account-key-file": CERT,

@@ -76,7 +76,8 @@ function definition(i: number): object {
   const spec = { type: "object", properties: Object.fromEntries(Array.from({ length: FIELDS }, (_, j) => field(j))) };
   const openAPIV3Schema = { type: "object", properties: { spec, status: { type: "object", properties: {} } } };
   return {
-    ...{ apiVersion: "apiextensions.k8s.io/v1", kind: "CustomResourceDefinition" },
+    apiVersion: "apiextensions.k8s.io/v1",
+    kind: "CustomResourceDefinition",
     metadata: { name: `${plural}.${group}` },
     spec: {
       group,

@@ -28,8 +28,11 @@ export function printMemory(
   for (const [figure, memory] of figures) {
     const before = fresh?.get(figure);
     printFigure({
-      ...{ bench: "memory", figure: `${figure}, ${state}`, unit: "MB PSS" },
-      ...{ value: memory.pss / MB, baseline: before && before.pss / MB },
+      bench: "memory",
+      figure: `${figure}, ${state}`,
+      unit: "MB PSS",
+      value: memory.pss / MB,
+      baseline: before && before.pss / MB,
       details: { rss: memory.rss / MB, ...verdict(figure, memory) },
     });
   }

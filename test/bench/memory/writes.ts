@@ -42,7 +42,9 @@ async function write(minutes: number): Promise<number> {
   const client = await adminClient();
   const maps = client.resource<ConfigMap>(CONFIGMAPS, "default");
   const objectOf = (i: number, round: number): ConfigMap => ({
-    ...{ apiVersion: "v1", kind: "ConfigMap", metadata: { name: `bench-${i}` } },
+    apiVersion: "v1",
+    kind: "ConfigMap",
+    metadata: { name: `bench-${i}` },
     data: { text: `${round} `.padEnd(OBJECT_BYTES, "memory ") },
   });
   let written = 0;

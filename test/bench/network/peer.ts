@@ -19,7 +19,8 @@ function send(localAddress: string, host: string, port: number): Promise<number>
 }
 
 async function load(seconds: number, targets: readonly string[]): Promise<void> {
-  const [latencies, end] = [[[], []] as [number[], number[]], performance.now() + seconds * 1000];
+  const latencies = [[], []] as [number[], number[]];
+  const end = performance.now() + seconds * 1000;
   const client = async (): Promise<void> => {
     while (performance.now() < end) {
       for (const [index, durations] of latencies.entries()) {

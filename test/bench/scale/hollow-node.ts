@@ -94,7 +94,11 @@ export async function startHollowNode(host: Machine, token: JoinOptions, log: Lo
   const uptimeMs = Math.random() * MAX_UPTIME_MS;
   const clock: Clock = { ...systemClock, monotonic: () => systemClock.monotonic() + uptimeMs };
   const config = {
-    ...{ name, address, pkiDir: join(dir, "pki"), serversFile: undefined, clusterDnsDomain: "cluster.local" },
+    name,
+    address,
+    pkiDir: join(dir, "pki"),
+    serversFile: undefined,
+    clusterDnsDomain: "cluster.local",
     apiServers: endpointsFor(servers, host, PORTS.https).split(","),
     natsUrls: endpointsFor(servers, host, PORTS.natsClient).split(","),
   };

@@ -112,8 +112,19 @@ function runningFacts(pod: Pod, node: NodeIdentity, ip: string, now: number): Po
   const { uid = "", namespace = "", name } = pod.metadata;
   const { facts } = podBehaviour({ uid, namespace, name, node }).initial();
   const containers = pod.spec.containers.map(({ name: container, image = "" }) => ({
-    ...{ id: `${uid}-${container}`, name: container, attempt: 0, sandboxId: uid, image, imageRef: image },
-    ...{ createdAt: now, startedAt: now, finishedAt: 0, exitCode: 0, reason: "", message: "", crashStep: 0 },
+    id: `${uid}-${container}`,
+    name: container,
+    attempt: 0,
+    sandboxId: uid,
+    image,
+    imageRef: image,
+    createdAt: now,
+    startedAt: now,
+    finishedAt: 0,
+    exitCode: 0,
+    reason: "",
+    message: "",
+    crashStep: 0,
     state: "running" as const,
   }));
   const sandboxes = [{ id: uid, attempt: 0, ready: true, ip, createdAt: now }];

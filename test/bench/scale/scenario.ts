@@ -77,7 +77,8 @@ async function withServers<S extends Size, T>(scenario: S, work: (run: S & Serve
       identity,
     );
     const observer = createInformerFactory({ client: access.client });
-    const [nodes, pods] = [observer.informer<Node>(NODES), observer.informer<Pod>(PODS)];
+    const nodes = observer.informer<Node>(NODES);
+    const pods = observer.informer<Pod>(PODS);
     observer.start();
     try {
       return await work({ ...scenario, access, servers, dir, hollow, observed: { nodes, pods } });
@@ -104,7 +105,8 @@ interface Servers {
 
 async function measure(run: Run): ReturnType<typeof runScenario> {
   const { access, nodes, observed, podsPerNode, report } = run;
-  const [notReady, deleted] = [new Set<string>(), new Set<string>()];
+  const notReady = new Set<string>();
+  const deleted = new Set<string>();
   observed.nodes.onChange(({ object }) => isNodeReady(object) || notReady.add(object.metadata.name));
   observed.pods.onChange(({ object: { metadata } }) => metadata.deletionTimestamp && deleted.add(metadata.name));
   const empty = await idleUsage(run);
@@ -147,7 +149,8 @@ async function joinNodes({ access, dir, hollow, nodes, servers }: Size & Servers
   const work = async (): Promise<void> => {
     for (const i of remaining) {
       // RFC 2544 reserves these addresses for benchmarks. Nothing listens on them.
-      const [name, address] = [`hollow${String(i).padStart(4, "0")}`, `198.18.${i >> 8}.${i & 255}`];
+      const name = `hollow${String(i).padStart(4, "0")}`;
+      const address = `198.18.${i >> 8}.${i & 255}`;
       const token = await createToken(access, "node", TIMEOUT_MS, { address });
       const host = { name, address, role: "node", dir: join(dir, name), cgroup: `/${name}` } as const;
       hollow.push(await startHollowNode(host, { join: servers[0]!.endpoints.https, token }, log.child({ node: name })));
@@ -163,7 +166,8 @@ async function loseServer({ access, hollow, report }: Run): Promise<void> {
   const led = Object.values(elections).filter((name) => name === victim.name).length + Number(victim.leader);
   report("loss of a server: its leaderships, with the store", "of 4", led);
   const survivors = servers.filter((server) => server !== victim);
-  const [elapsed, cpuBefore] = [stopwatch(), cpuMs(survivors)];
+  const elapsed = stopwatch();
+  const cpuBefore = cpuMs(survivors);
   await triOk("host", "kill", victim.name);
 
   const { name, namespace } = SETTINGS_CONFIGMAP;
@@ -185,7 +189,9 @@ async function loseServer({ access, hollow, report }: Run): Promise<void> {
 async function idleUsage({ idleMs, servers }: Run): Promise<{ cores: number; ownCores: number; mib: number }> {
   // Pending events and garbage collection would count otherwise.
   await sleep(idleMs);
-  const [elapsed, before, own] = [stopwatch(), cpuMs(servers), process.cpuUsage()];
+  const elapsed = stopwatch();
+  const before = cpuMs(servers);
+  const own = process.cpuUsage();
   await sleep(idleMs);
   const { user, system } = process.cpuUsage(own);
   const memory = servers.map(({ pids }) => Object.values(pids).reduce((sum, pid) => sum + memoryOf(pid).pss, 0));

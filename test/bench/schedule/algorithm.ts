@@ -33,7 +33,8 @@ function measure(nodes: number, { existing, measured }: Workload) {
   const started = cpuMs();
   for (const pod of measured) {
     for (;;) {
-      const [cpu, wall] = [cpuMs(), performance.now()];
+      const cpu = cpuMs();
+      const wall = performance.now();
       const result = schedule(cluster, pod, prng);
       // Take the smaller time: CPU time includes other threads, and wall time includes other processes.
       times.push(Math.min(performance.now() - wall, cpuMs() - cpu));

@@ -89,7 +89,9 @@ function http2(target: Target, operation: Operation, connections: number): LoadC
       new Promise((resolve, reject) => {
         const stream = sessions[client % connections]!.request(headers);
         let status: unknown;
-        const readStatus = (seen: Record<string, unknown>): void => void (status = seen["grpc-status"] ?? status);
+        const readStatus = (seen: Record<string, unknown>): void => {
+          status = seen["grpc-status"] ?? status;
+        };
         stream.on("response", readStatus).on("trailers", readStatus).once("error", reject);
         stream.once("close", () => (status === "0" ? resolve() : reject(new Error(`grpc-status ${String(status)}`))));
         stream.resume();

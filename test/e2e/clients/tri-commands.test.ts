@@ -31,7 +31,9 @@ exec "${process.execPath}" "$ROOT/.build/cli.mjs" "$@"
 `;
 
 async function sessionOf(cluster: ClusterStatus, namespace: string, home: string): Promise<Session> {
-  const [bin, dir, kubeconfig] = [join(home, "bin"), join(home, "work"), join(home, "kubeconfig")];
+  const bin = join(home, "bin");
+  const dir = join(home, "work");
+  const kubeconfig = join(home, "kubeconfig");
   for (const folder of [bin, dir]) mkdirSync(folder);
   writeFileSync(join(bin, "tri"), TRI, { mode: 0o755 });
   symlinkSync(await kubectlPath(KUBECTL_VERSIONS[0]), join(bin, "kubectl"));

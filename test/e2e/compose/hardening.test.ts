@@ -22,7 +22,8 @@ import {
 } from "../cluster.ts";
 import { run } from "../process.ts";
 
-const [PROJECT, NEIGHBOUR] = ["hardened", "hardened-neighbour"];
+const PROJECT = "hardened";
+const NEIGHBOUR = "hardened-neighbour";
 const folder = mkdtempSync(join(tmpdir(), "trireme-hardening-"));
 const FILE = join(folder, "compose.yaml");
 const SERVE = "httpd -p 8080 -h /etc; trap exit TERM; sleep 9999 & wait";

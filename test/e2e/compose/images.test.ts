@@ -26,7 +26,8 @@ import {
 } from "../cluster.ts";
 import { eventually, must, run } from "../process.ts";
 
-const [OWN, OTHER] = ["pinned", "pinned-other"];
+const OWN = "pinned";
+const OTHER = "pinned-other";
 
 let dir: string;
 let node: NodeStatus;
@@ -92,7 +93,8 @@ afterAll(async () => {
 });
 
 describe("images without a registry", () => {
-  let [own, other] = ["", ""];
+  let own = "";
+  let other = "";
   const as = (user: string, ...args: string[]) => run(`${ROOT}/tri`, [...args, "--kubeconfig", user]);
 
   beforeAll(async () => {

@@ -18,7 +18,8 @@ import {
 } from "../cluster.ts";
 import { run } from "../process.ts";
 
-const [SHOP, BLOG] = ["closed-shop", "closed-blog"];
+const SHOP = "closed-shop";
+const BLOG = "closed-blog";
 const folder = mkdtempSync(join(tmpdir(), "trireme-isolation-"));
 const site = join(folder, SHOP, "site");
 const fileOf = (project: string): string => join(folder, project, "compose.yaml");

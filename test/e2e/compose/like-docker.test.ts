@@ -228,7 +228,9 @@ describe.concurrent("as a container", { timeout: 400_000 }, () => {
         { db: service(SERVE, { volumes: [`${key}:/data`] }) },
         { volumes: { [key]: { name: "like-store", external } } },
       );
-    const [first, second, third] = [using("like-old", "a"), using("like-reader", "b", true), using("like-new", "c")];
+    const first = using("like-old", "a");
+    const second = using("like-reader", "b", true);
+    const third = using("like-new", "c");
     await first.sh("tri apply; tri exec db touch /data/one");
     await second.sh("tri apply; tri exec db touch /data/two");
     await first.sh("tri down -v");

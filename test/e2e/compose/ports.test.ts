@@ -26,7 +26,9 @@ import {
 import { fetchText } from "../http.ts";
 import { eventually, must } from "../process.ts";
 
-const [MAIN, PEER, TENANT] = ["ports-main", "ports-peer", "ports-tenant"];
+const MAIN = "ports-main";
+const PEER = "ports-peer";
+const TENANT = "ports-tenant";
 const folder = mkdtempSync(join(tmpdir(), "trireme-ports-"));
 const IMAGE = "image: trireme.local/hello:1, stop_grace_period: 1s";
 /** Responds with the address of its client. */

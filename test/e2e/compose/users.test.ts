@@ -27,7 +27,9 @@ import {
 } from "../cluster.ts";
 import { type Finished, eventually, must, run } from "../process.ts";
 
-const [SHOP, OTHER, USERS] = ["users-shop", "users-other", "trireme-users"];
+const SHOP = "users-shop";
+const OTHER = "users-other";
+const USERS = "trireme-users";
 const PASSWORD = 'it\'s $(HOME) $$ "secret"';
 const UID = "65534";
 const COMPOSE = `services:

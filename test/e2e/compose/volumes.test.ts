@@ -32,7 +32,8 @@ const service = (keys: object): object => ({
 
 function apply(name: string, services: object, ...flags: string[]): Promise<Finished> {
   const file = write(`${name}/compose.yaml`, JSON.stringify({ services, volumes: { named: {} } }));
-  const [args, options] = [["apply", "-f", file, ...flags], { timeoutMs: TIMEOUT_MS }];
+  const args = ["apply", "-f", file, ...flags];
+  const options = { timeoutMs: TIMEOUT_MS };
   return flags.includes("--kubeconfig") ? run(join(ROOT, "tri"), args, options) : tri(args, options);
 }
 

@@ -102,7 +102,8 @@ describe("releases", { timeout: 20 * MINUTE_MS }, () => {
     }));
 
   it("keep new code that serves on migrated data, until code and data return together", async () => {
-    const [before, rows] = [release, await audit()];
+    const before = release;
+    const rows = await audit();
     const migrations = [...release.migrations, "alter table orders rename column file to upload"];
     const failing = withEnv({ WORKER: "typo" }, () => deploy({ name: "renamed", column: "upload", migrations }));
     await withOrders(() => expect(failing).rejects.toThrow(/migrate[^]*tri rollback --data/));
@@ -136,7 +137,8 @@ describe("backups", { timeout: 40 * MINUTE_MS }, () => {
   });
 
   it("have the file of each row after the loss of the node with the uploads", async () => {
-    const [lost, rows] = [await nodeOf("web"), await audit()];
+    const lost = await nodeOf("web");
+    const rows = await audit();
     const { orders } = await withOrders(async () => {
       await tri("backup now");
       for (let i = 0; i < 5; i++) await fetchText(`${SITE}/order`);

@@ -86,9 +86,11 @@ describe("a node that is cut off", () => {
     "kills a pod that can move before it is replaced, and keeps a pod with local data",
     { timeout: 600_000 },
     async () => {
-      const [db, pinned] = [await ready("db-0"), await ready("pinned-0")];
+      const db = await ready("db-0");
+      const pinned = await ready("pinned-0");
       expect([db.spec.nodeName, pinned.spec.nodeName]).toEqual([node, node]);
-      const [moving, staying] = [await containerTask(db), await containerTask(pinned)];
+      const moving = await containerTask(db);
+      const staying = await containerTask(pinned);
       const isAnnounced = (): Promise<void> =>
         within(SLOW_MS, "the agent fences db-0", async () => expect(await announced()).toContain(db.metadata.uid));
       await isAnnounced();

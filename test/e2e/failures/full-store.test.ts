@@ -11,7 +11,8 @@ import { fetchText } from "../http.ts";
 const tri = ownCluster("full", { env: { TRIREME_QUOTA_BYTES: `${12 * 2 ** 20}` } });
 
 const create = (name: string): Promise<string> => {
-  const [metadata, data] = [{ name, labels: { fill: "" } }, { x: randomBytes(300_000).toString("hex") }];
+  const metadata = { name, labels: { fill: "" } };
+  const data = { x: randomBytes(300_000).toString("hex") };
   return tri("apply -f -", JSON.stringify({ apiVersion: "v1", kind: "ConfigMap", metadata, data }));
 };
 

@@ -65,7 +65,8 @@ async function connectTo(victim: NodeStatus): Promise<readonly string[]> {
   const { podIP } = (await getJson("pod", "web", "-n", NS)).status;
   const { clusterIP } = (await getJson("service", "web", "-n", NS)).spec;
   const inPod = `/proc/${(await containerTask(await getJson("pod", "client", "-n", NS))).pid}/ns/net`;
-  const [onHost, outside] = [`/run/netns/${other.netns}`, `/proc/${process.pid}/ns/net`];
+  const onHost = `/run/netns/${other.netns}`;
+  const outside = `/proc/${process.pid}/ns/net`;
   const paths = [
     [inPod, clusterIP, 80],
     [inPod, podIP, 8080],

@@ -44,7 +44,8 @@ describe("tri down --purge", () => {
     const output = await triOk("down", "--purge");
     expect(output).toMatch(/stay/);
     const after = await must("bash", [join(ROOT, "test/e2e/machine-snapshot.sh")]);
-    const [before, now] = [snapshotBefore().split("\n"), after.split("\n")];
+    const before = snapshotBefore().split("\n");
+    const now = after.split("\n");
     const changes = {
       added: now.filter((line) => !before.includes(line)),
       removed: before.filter((line) => !now.includes(line)),

@@ -14,7 +14,8 @@ export const NAME = `${CLUSTER.slice(0, 14)}-bad`;
 export const DIR = `/var/lib/trireme/${NAME}`;
 /** The messages, the output of their fixes, and the times. */
 const TRANSCRIPT = join(ROOT, ".build/reports/faults.txt");
-const [MAIL, HOOK] = ["ops@example.com", "/hook"];
+const MAIL = "ops@example.com";
+const HOOK = "/hook";
 /** Generous bounds. A node reports disk pressure for five minutes after its end. */
 const WAIT_MS = { firing: 180_000, resolved: 480_000 };
 

@@ -87,9 +87,16 @@ describe("an unmodified Prometheus", () => {
   it("finds all targets, and all are up", async () => {
     const { servers, nodes } = cluster;
     const wanted: Record<string, number> = {
-      ...{ apiserver: servers.length, etcd: servers.length, "kube-scheduler": servers.length },
-      ...{ "kube-controller-manager": servers.length, "kube-state-metrics": servers.length, nats: servers.length },
-      ...{ kubelet: 4 * nodes.length, "kube-proxy": nodes.length, coredns: nodes.length, "kubernetes-pods": 1 },
+      apiserver: servers.length,
+      etcd: servers.length,
+      "kube-scheduler": servers.length,
+      "kube-controller-manager": servers.length,
+      "kube-state-metrics": servers.length,
+      nats: servers.length,
+      kubelet: 4 * nodes.length,
+      "kube-proxy": nodes.length,
+      coredns: nodes.length,
+      "kubernetes-pods": 1,
     };
     await eventually("all targets are up", async () => {
       const targets = await prometheus.targets();

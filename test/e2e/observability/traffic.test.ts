@@ -92,7 +92,8 @@ it("scales up with the requests, records them, and scales down without them", as
   expect(await replicas()).toBe(3);
   expect(await total("latency_seconds", "web")).toBeGreaterThan(0);
   await within(90_000, "the autoscaler has scaled down", async () => expect(await replicas()).toBe(1));
-  const [web, empty] = [await seriesOf(TRAFFIC_PATH, "web"), await seriesOf(TRAFFIC_PATH, "empty")];
+  const web = await seriesOf(TRAFFIC_PATH, "web");
+  const empty = await seriesOf(TRAFFIC_PATH, "empty");
   expect(Math.max(...web.requestsPerSecond)).toBeGreaterThan(2);
   expect(Math.max(...web.latencyMs)).toBeGreaterThan(0);
   expect(Math.max(...empty.errorsPerSecond)).toBeGreaterThan(0);

@@ -23,7 +23,9 @@ function deployment(name: string, container: object = {}, pod: object = {}, spec
   const labels = { app: name };
   const template = { metadata: { labels }, spec: podSpec(container, pod) };
   return {
-    ...{ apiVersion: "apps/v1", kind: "Deployment", metadata: { name } },
+    apiVersion: "apps/v1",
+    kind: "Deployment",
+    metadata: { name },
     spec: { selector: { matchLabels: labels }, template, ...spec },
   };
 }

@@ -177,7 +177,8 @@ describe("a backup", () => {
     const after = (await getJson("pods")).items;
     for (const { metadata, status } of before.pods) {
       const now = after.find((pod: Any) => pod.metadata.uid === metadata.uid);
-      const [was, is] = [status.containerStatuses[0], now?.status.containerStatuses[0]];
+      const was = status.containerStatuses[0];
+      const is = now?.status.containerStatuses[0];
       expect([is?.containerID, is?.restartCount, is?.state], metadata.name).toEqual([was.containerID, 0, was.state]);
     }
     expect(await running()).toEqual(expect.arrayContaining(before.tasks));

@@ -22,11 +22,13 @@ import { must, within } from "../process.ts";
 const NAME = `${CLUSTER.slice(0, 14)}-rob`;
 const DIR = `/var/lib/trireme/${NAME}`;
 const OWNER = `${DIR}/hosts/server1`;
-const [STOLEN, FORGED] = [`${DIR}/stolen`, `${DIR}/forged`];
+const STOLEN = `${DIR}/stolen`;
+const FORGED = `${DIR}/forged`;
 const TOKEN = "/var/run/secrets/kubernetes.io/serviceaccount/token";
 const machines = new Machines(NAME);
 const read = (path: string): string => readFileSync(path, "utf8");
-let [server, node] = ["", ""];
+let server = "";
+let node = "";
 let clusterId = 0n;
 let peerId = 0n;
 
@@ -115,7 +117,8 @@ async function openDoors(dir: string): Promise<string[]> {
 beforeAll(async () => {
   await machines.tri("up", "--servers", "3", "--nodes", "1");
   const { servers, nodes } = JSON.parse(await machines.tri("status", "-o", "json")) as ClusterStatus;
-  [server, node] = [servers[0]!.address, nodes[0]!.address];
+  server = servers[0]!.address;
+  node = nodes[0]!.address;
   // The disk then also has the next CAs.
   await machines.tri("cluster", "certs", "rotate", "--prepare");
   for (const copy of [STOLEN, FORGED])

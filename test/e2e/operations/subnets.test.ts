@@ -60,8 +60,10 @@ async function get(pod: string, url: string): Promise<string> {
 
 /** Moves a host from the bridge into a subnet of its own. */
 async function moveBehindRouter(host: string): Promise<string> {
-  const [router, netns] = [`tri-${NAME}-fabric`, `tri-${NAME}-${host}`];
-  const [gateway, address] = ["198.51.100.1", "198.51.100.2"];
+  const router = `tri-${NAME}-fabric`;
+  const netns = `tri-${NAME}-${host}`;
+  const gateway = "198.51.100.1";
+  const address = "198.51.100.2";
   await must("ip", ["-n", router, "link", "set", host, "nomaster"]);
   await must("ip", ["-n", router, "addr", "add", `${gateway}/24`, "dev", host]);
   await must("ip", ["-n", netns, "addr", "flush", "dev", "eth0"]);

@@ -104,7 +104,8 @@ const UNKNOWN_OUTCOME = /may have taken effect|may or may not have taken effect/
 
 /** Runs `tri upgrade` under load. All requests must succeed, except for a few writes with an unknown outcome. */
 async function upgradeUnderLoad(round: string): Promise<void> {
-  const [before, old] = [await containers(), await status()];
+  const before = await containers();
+  const old = await status();
   expect(before).toHaveLength(3);
   const url = `http://${old.nodes[0]!.address}:30080/`;
   await eventually("the node has the rules of the Service", () => fetchText(url));

@@ -95,7 +95,9 @@ describe("access to a running pod:", () => {
     const path = await kubectlPath();
     const env = { ...process.env, KUBECONFIG: await kubeconfig() };
     const child = spawn(path, ["attach", "-i", "-n", NS, "web", "-c", "cat"], { env });
-    let [text, errors, lines] = ["", "", 0];
+    let text = "";
+    let errors = "";
+    let lines = 0;
     child.stdout.on("data", (piece: Buffer) => (text += piece.toString()));
     child.stderr.on("data", (piece: Buffer) => (errors += piece.toString()));
     try {

@@ -368,7 +368,8 @@ describe("the pod lifecycle:", () => {
         ["exec", "-n", NS, "works", "-c", container, "--", "busybox", "sh", "-c", "echo up; busybox sleep 60"],
         { env: { ...process.env, KUBECONFIG: await kubeconfig() } },
       );
-      let [stdout, stderr] = ["", ""];
+      let stdout = "";
+      let stderr = "";
       child.stdout.on("data", (piece: Buffer) => (stdout += piece.toString()));
       child.stderr.on("data", (piece: Buffer) => (stderr += piece.toString()));
       const ended = new Promise<Finished>((resolve) =>

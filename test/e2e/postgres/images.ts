@@ -42,7 +42,8 @@ function condaLayer(folder: string): LayerRecipe {
   const libraries = linked.filter((path) => path.startsWith(POSTGRES_17)).map((path) => `lib/${basename(path)}`);
   const shared = list("ls -d share/*.* share/timezonesets share/tsearch_data share/extension/plpgsql*").match(/\S+/g)!;
   const paths = [...programs, ...modules, ...libraries, ...shared];
-  const [source, target] = [relative(folder, POSTGRES_17), POSTGRES_17.slice(1)];
+  const source = relative(folder, POSTGRES_17);
+  const target = POSTGRES_17.slice(1);
   return {
     from: "files",
     copy: Object.fromEntries(paths.map((path) => [`${target}/${path}`, `${source}/${path}`])),

@@ -40,7 +40,9 @@ function costlyObjects({ host, httpsPort, ca, token, namespace }: AttackPlan): R
         path: `${group}/namespaces/${namespace}/${resource}?dryRun=All`,
         contentType: typeof object === "string" ? "application/yaml" : "application/json",
         body: typeof object === "string" ? object : JSON.stringify(object),
-        ...{ count: 5, isWhole: true, reads: true },
+        count: 5,
+        isWhole: true,
+        reads: true,
       },
     );
   const keys = Array.from({ length: 6000 }, (_, i) => `key${i}`);

@@ -116,7 +116,8 @@ describe("the store's peer port (A5)", () => {
       const tls = credentials.createSsl(Buffer.from(pair("peer").ca), Buffer.from(key!), Buffer.from(cert!));
       return new PeerServiceClient(`${now.servers[1]!.address}:2380`, tls);
     };
-    const [client, nats] = [clientOf(pair("peer")), clientOf(pair("nats-route"))];
+    const client = clientOf(pair("peer"));
+    const nats = clientOf(pair("nats-route"));
     const connect = (as: Hello, from = client): Promise<string> =>
       new Promise((resolve) => {
         const stream = from.connect();

@@ -169,7 +169,8 @@ describe("the audit log", () => {
 
   it("has the read of a Secret, but neither its content nor the token, also with a policy that logs bodies", async () => {
     await configure({ "audit.policy": stringify(yamlOf("audit.md", "Policy")) });
-    const [token, secrets] = [tokenOf(), `/api/v1/namespaces/${NAMESPACE}/secrets`];
+    const token = tokenOf();
+    const secrets = `/api/v1/namespaces/${NAMESPACE}/secrets`;
     await statusAs(token, CONFIGMAPS);
     expect(await statusAs(token, CONFIGMAPS, { metadata: { name: RUN }, data: { key: "value" } })).toBe(201);
     expect(await statusAs(token, secrets, { metadata: { name: RUN }, stringData: { key: PASSWORD } })).toBe(201);

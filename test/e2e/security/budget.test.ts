@@ -11,7 +11,8 @@ import { run, within } from "../process.ts";
 
 const NAME = "budget-shop";
 const work = mkdtempSync(join(tmpdir(), "trireme-budget-"));
-const [file, kubeconfig] = [join(work, "compose.yaml"), join(work, "kubeconfig")];
+const file = join(work, "compose.yaml");
+const kubeconfig = join(work, "kubeconfig");
 const COMPOSE = `
 name: ${NAME}
 volumes: { data: {} }

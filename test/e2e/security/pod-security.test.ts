@@ -22,7 +22,8 @@ import {
 } from "../cluster.ts";
 import { expectThat, eventually } from "../process.ts";
 
-const [BASELINE, RESTRICTED] = ["baseline66", "restricted66"];
+const BASELINE = "baseline66";
+const RESTRICTED = "restricted66";
 const TENANT = "eve66";
 const IMAGE = "trireme.local/hello:1";
 const HARDENED = {

@@ -5,7 +5,8 @@ import { expect } from "vitest";
 type Shell = (script: string) => Promise<string>;
 
 const ROOT_PROCESSES = ["keeper", "supervisor", "monitor", "agent", "containerd"];
-const [NET_BIND_SERVICE, SYS_RESOURCE] = [1n << 10n, 1n << 24n];
+const NET_BIND_SERVICE = 1n << 10n;
+const SYS_RESOURCE = 1n << 24n;
 const ALLOWED: Readonly<Record<string, bigint>> = {
   store: SYS_RESOURCE,
   ...Object.fromEntries(["dns", "ingress", "relay", "udp-relay", "balancer"].map((name) => [name, NET_BIND_SERVICE])),

@@ -23,7 +23,8 @@ import {
 import { eventually, must } from "../process.ts";
 import { apis, core } from "./edit-role.ts";
 
-const [GREEDY, MODEST] = ["shares-greedy", "shares-modest"];
+const GREEDY = "shares-greedy";
+const MODEST = "shares-modest";
 const PORTS = { [GREEDY]: 8561, [MODEST]: 8562 };
 const HELLO = "trireme.local/hello:1";
 const STARTED = new Date().toISOString();

@@ -130,7 +130,10 @@ interface Guest {
 async function newToken(grants: Pick<TokenData, "replace" | "address"> = {}, role: HostRole = "node"): Promise<string> {
   const { id, secret } = createJoinToken(fingerprintOf(admin.ca));
   const stringData: TokenData = {
-    ...{ "token-id": id, "token-secret-hash": joinSecretHash(secret), "usage-trireme-join": role, ...grants },
+    "token-id": id,
+    "token-secret-hash": joinSecretHash(secret),
+    "usage-trireme-join": role,
+    ...grants,
     expiration: new Date(Date.now() + 300_000).toISOString(),
   };
   const body = { metadata: { name: tokenSecretName(id) }, type: TOKEN_SECRET_TYPE, stringData };
@@ -235,8 +238,10 @@ describe("a join", () => {
   });
 
   it("admits exactly one of two conflicting machines", async () => {
-    const [one, two] = [server().endpoints.https, now.servers.at(-1)!.endpoints.https];
-    const [a, b] = ["192.0.2.71", "192.0.2.72"];
+    const one = server().endpoints.https;
+    const two = now.servers.at(-1)!.endpoints.https;
+    const a = "192.0.2.71";
+    const b = "192.0.2.72";
     const tokenOf = (address: string, role: HostRole = "node") => newToken({ address }, role);
     const race = async (name: string, guests: readonly Omit<Guest, "at">[]): Promise<void> => {
       const responses = await Promise.all(guests.map((guest, i) => join({ ...guest, at: i % 2 === 0 ? one : two })));

@@ -151,11 +151,13 @@ afterEach(async () => {
   await runsOn();
   await eventually("no backup is running", async () => expect((await backups()).every(isFinishedBackup)).toBe(true));
   if (finishedBackups(await backups())[0]!.status!.phase === "Failed") await triOk(...BACKUP);
-  const [firsts, seconds] = [await listed("first"), await listed("app-second")];
+  const firsts = await listed("first");
+  const seconds = await listed("app-second");
   expect(seconds.map(({ at }) => at)).toContain(firsts[0]!.at);
   for (const { id, at } of firsts.filter((one) => !checked.has(one.id))) {
     checked.add(id);
-    const [first, partner] = [await sizeIn("first", id), seconds.find((one) => one.at === at)];
+    const first = await sizeIn("first", id);
+    const partner = seconds.find((one) => one.at === at);
     expect(first("dump")).toBe("dumped\n".length);
     const last = partner === undefined ? first("n") : (await sizeIn("app-second", partner.id))("n");
     expect([first("large") - 128 * 2 ** 20 - last, first("n") - last].join()).toMatch(/^(?:0,0|1,0|1,1)$/);
@@ -215,7 +217,8 @@ it("without room for a copy, an upload that outlasts the pause of a stopped agen
   const free = await fill(staging);
   await triOk(...BACKUP);
   await set("backup.max-pause-seconds", "8");
-  const [agent, { code, worker }] = [await agentPid(), await hold("pause")];
+  const agent = await agentPid();
+  const { code, worker } = await hold("pause");
   process.kill(agent, "SIGSTOP");
   try {
     await runsOn();

@@ -26,7 +26,10 @@ import { type Finished, eventually, run, within } from "../process.ts";
 const LONG = { timeoutMs: 240_000 };
 const work = mkdtempSync(join(tmpdir(), "trireme-clones-"));
 const repository = join(work, "repository");
-const write = (name: string, text: string): string => (writeFileSync(join(work, name), text), join(work, name));
+const write = (name: string, text: string): string => {
+  writeFileSync(join(work, name), text);
+  return join(work, name);
+};
 
 /** Runs `tri`, as an administrator unless the arguments name a kubeconfig, and expects an exit code. */
 async function exits(expected: number, args: readonly string[], options = {}): Promise<Finished> {

@@ -97,7 +97,9 @@ it("restores it although client and agent are killed, and undoes that from anoth
   const agent = Number.parseInt(await must("pgrep", ["-P", String(supervisor), "-f", "agent"]), 10);
   const args = ["volume", "restore", "db", "-y", "-n", NS, "--cluster", CLUSTER];
   let client: ChildProcess | undefined;
-  const begin = (): void => void (client = spawn(`${ROOT}/tri`, args));
+  const begin = (): void => {
+    client = spawn(`${ROOT}/tri`, args);
+  };
   const phases = await watchPhases((await claim()).spec.volumeName, begin, ({ phase }) => {
     if (phase !== "Switching" || client!.killed) return;
     client!.kill("SIGKILL");

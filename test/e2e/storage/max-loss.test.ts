@@ -40,7 +40,8 @@ const idleSecondsOf = (folder: string): number => Date.now() / 1000 - Math.max(.
 /** Waits until the volume has a fresh copy, and all nodes are ready. */
 function protectedVolume(): Promise<PersistentVolume> {
   return within(SLOW_MS, "the volume has a fresh copy", async () => {
-    const [found, nodes] = [await volume(), await json("nodes")];
+    const found = await volume();
+    const nodes = await json("nodes");
     expectThat(nodes.items.every(isNodeReady), "a node is not ready");
     expectThat(freshCopyOf(found) !== undefined, JSON.stringify(found.metadata.annotations));
     expect(idleSecondsOf(found.spec.local!.path)).toBeLessThan(3);
@@ -86,7 +87,8 @@ it.each([
   ["cut", "heal"],
 ])("continues after `local %s`, and names the missing files after `local %s`", LONG, async (fault, repair) => {
   const before = await protectedVolume();
-  const [home, old] = [homeOf(before), before.spec.local!.path];
+  const home = homeOf(before);
+  const old = before.spec.local!.path;
   await tri(`local ${fault} ${home}`);
   const began = Date.now();
   const folder = await continued(before);
@@ -119,7 +121,8 @@ it("shares a repository with the backups, and uploads nothing while it is idle",
   await tri("stop app -n shop");
   let last: FreshCopy | undefined;
   await within(SLOW_MS, "the same copy is recorded again", async () => {
-    const [before, now] = [last, freshCopyOf(await volume())];
+    const before = last;
+    const now = freshCopyOf(await volume());
     last = now;
     expectThat(before !== undefined && before.id === now?.id && before.at < now.at, JSON.stringify(now));
   });

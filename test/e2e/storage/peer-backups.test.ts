@@ -35,7 +35,9 @@ volumes: { files: {} }
 const sh = (script: string): Promise<string> => kubectl("exec", "-n", NS, "app-0", "--", "sh", "-ec", script);
 const volume = (verb: string, ...args: string[]) => tri(["volume", verb, "files", "-n", NS, ...args]);
 const snapshotsOn = (node: string): string => `${HOSTS}/${node}/repositories/${path}/snapshots`;
-let [path, owner, holder] = ["", "", ""];
+let path = "";
+let owner = "";
+let holder = "";
 
 beforeAll(async () => {
   await ensureCluster();

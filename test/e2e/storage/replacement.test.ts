@@ -29,7 +29,8 @@ import { watchPhases } from "./phases.ts";
 const NS = "replacement";
 const work = mkdtempSync(join(tmpdir(), "trireme-replacement-"));
 let nodes: readonly NodeStatus[] = [];
-let [volume, snapshot] = ["", ""];
+let volume = "";
+let snapshot = "";
 let generation = 0;
 
 /** The application writes a last line when it stops, which a move must not lose. */

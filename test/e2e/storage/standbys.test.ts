@@ -251,7 +251,8 @@ it("lets no old standby lead while the member with the data is late", TIMEOUT, a
 
 it("gives a clone one database that takes writes", TIMEOUT, async () => {
   await each(async (db) => {
-    const [copy, saved] = [`${db.project}-copy`, [...db.acknowledged]];
+    const copy = `${db.project}-copy`;
+    const saved = [...db.acknowledged];
     expect(await db.sh(`tri backup now; tri clone ${db.project} ${copy}`)).toContain("db runs without standbys");
     expect(await db.rows(`-n ${copy} db`)).toEqual(expect.arrayContaining(saved));
     await db.sh(`tri exec -n ${copy} db -- psql -h db 'user=app password=secret' -c 'delete from rows'`);

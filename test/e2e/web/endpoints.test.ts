@@ -15,12 +15,14 @@ import { eventually } from "../process.ts";
 /** Sends a request on a new connection, and so to the next server. */
 async function send(link: URL, path: string, token?: string, body?: object) {
   const sent = request({
-    ...{ host: "127.0.0.1", port: link.port, servername: link.hostname, rejectUnauthorized: false, agent: false },
-    ...{
-      path,
-      method: body === undefined ? "GET" : "POST",
-      headers: token ? { authorization: `Bearer ${token}` } : {},
-    },
+    host: "127.0.0.1",
+    port: link.port,
+    servername: link.hostname,
+    rejectUnauthorized: false,
+    agent: false,
+    path,
+    method: body === undefined ? "GET" : "POST",
+    headers: token ? { authorization: `Bearer ${token}` } : {},
   });
   const [response] = (await once(sent.end(JSON.stringify(body)), "response")) as [IncomingMessage];
   const { fingerprint256 } = (response.socket as TLSSocket).getPeerCertificate();

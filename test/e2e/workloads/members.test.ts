@@ -74,7 +74,8 @@ it("reports one database, in a tenant's project without access to other networks
 });
 
 it("restarts the primary last, with one switchover", TIMEOUT, async () => {
-  const [[{ metadata }], before] = [await members(), await primariesSoFar()];
+  const [{ metadata }] = await members();
+  const before = await primariesSoFar();
   await sh("tri restart db");
   const byAge = (await members()).map((pod) => `${pod.metadata.creationTimestamp} ${pod.metadata.name}`).toSorted();
   expect(byAge.at(-1)).toContain(metadata.name);

@@ -46,7 +46,8 @@ async function compactAtDelete(trial: Trial): Promise<void> {
   const deleted = revisionOf(await connection.remove(`${prefix}a`));
   await trial.recordHistory();
   await trial.compact(deleted);
-  const [atDelete, before] = [new WatchRecorder(leader, prefix, deleted), new WatchRecorder(leader, prefix, lastPut)];
+  const atDelete = new WatchRecorder(leader, prefix, deleted);
+  const before = new WatchRecorder(leader, prefix, lastPut);
   const last = revisionOf(await connection.put(`${prefix}c`, "3"));
   slow.stream.resume();
   await until("all watches", () =>

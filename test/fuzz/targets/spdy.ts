@@ -9,7 +9,8 @@ const { stream, bytes } = writer.open({ streamtype: "error" });
 export const seeds = [Buffer.concat([Buffer.of(7), bytes, writer.data(stream, Buffer.from("a"), true)])];
 
 export function run(data: Buffer): void {
-  const [client, status] = [new SpdyClient(), new SpdyStatus(4)];
+  const client = new SpdyClient();
+  const status = new SpdyStatus(4);
   const size = data[0] || data.length;
   let forwarded = 1;
   for (let at = 1; at < data.length; at += size) {

@@ -28,7 +28,8 @@ export class Failover {
     const { detach } = this.options;
     const annotations = detach === "revokes" ? { [DETACH_FENCES]: "true" } : {};
     const source = detach === "nfs" ? { nfs: { server: "nas", path: "/" } } : { csi: CSI };
-    const [metadata, size] = [{ name: DISK }, { storage: "1Mi" }];
+    const metadata = { name: DISK };
+    const size = { storage: "1Mi" };
     const spec = { accessModes: ["ReadWriteOnce"], storageClassName: DISK };
     await client
       .resource<api.CSIDriver>(api.CSIDRIVERS)
@@ -47,7 +48,8 @@ export class Failover {
   cutOff(twist: (typeof TWISTS)[number]): Action {
     const run = async (user: User): Promise<void> => {
       const { cluster, client, state, sleep } = user;
-      const [nodes, pods] = [client.resource<api.Node>(api.NODES), client.resource(api.PODS, NAMESPACE)];
+      const nodes = client.resource<api.Node>(api.NODES);
+      const pods = client.resource(api.PODS, NAMESPACE);
       const patch = (name: string, body: object) => nodes.patch(name, { type: "merge", body });
       await until(user, () => this.disk.writer);
       if (twist === "a starting pod") await pods.delete((await placedPod(user)).metadata.name);

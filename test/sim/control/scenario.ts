@@ -68,7 +68,8 @@ export function generateScenario(prng: Prng, size: number): Round[] {
 }
 
 function web(prng: Prng): Workload {
-  const [resource, name] = [api.DEPLOYMENTS, "web"];
+  const resource = api.DEPLOYMENTS;
+  const name = "web";
   const rolling = (maxSurge: number, maxUnavailable: number) => ({ rollingUpdate: { maxSurge, maxUnavailable } });
   const strategy = pick(prng, [rolling(1, 0), rolling(0, 1), rolling(2, 1), { type: "Recreate" }]);
   const spec = { ...podsOf(name), replicas: pick(prng, [2, 3, 4, 4]), strategy };
@@ -89,7 +90,8 @@ function web(prng: Prng): Workload {
 }
 
 function database(prng: Prng): Workload {
-  const [resource, name] = [api.STATEFULSETS, "db"];
+  const resource = api.STATEFULSETS;
+  const name = "db";
   const claim = {
     metadata: { name: "data" },
     spec: { accessModes: ["ReadWriteOnce"], resources: { requests: { storage: "1Mi" } } },
@@ -131,7 +133,8 @@ function disk(prng: Prng): Workload {
 }
 
 function daemon(prng: Prng): Workload {
-  const [resource, name] = [api.DAEMONSETS, "daemon"];
+  const resource = api.DAEMONSETS;
+  const name = "daemon";
   const changes = [() => rollOut(prng, resource, name), () => deletePod(name)];
   return { resource, name, create: creation(resource, name, podsOf(name)), changes };
 }
@@ -158,7 +161,8 @@ function batch(prng: Prng): Workload {
 
 /** Returns a workload whose pods fit only one per node, so that some stay pending or are preempted. */
 function large(prng: Prng): Workload {
-  const [resource, name] = [api.DEPLOYMENTS, "large"];
+  const resource = api.DEPLOYMENTS;
+  const name = "large";
   const containers = [{ name: "main", image: "app:1", resources: { requests: { cpu: "600m" } } }];
   const spec = { ...podsOf(name, { containers }), replicas: prng.int(3, 4), strategy: { type: "Recreate" } };
   let urgent = 0;

@@ -76,7 +76,8 @@ export class World {
 
   /** Runs `act`, and any microtasks that it queues, in the context of the process on `host`. */
   runAs(host: Host | undefined, act: () => void): void {
-    const [outer, outerLife] = [this.current, this.currentIncarnation];
+    const outer = this.current;
+    const outerLife = this.currentIncarnation;
     this.current = host;
     this.currentIncarnation = host?.incarnation ?? 0;
     try {

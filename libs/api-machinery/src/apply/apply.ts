@@ -170,7 +170,8 @@ export function trackScale<T extends KubeObject>(request: ScaleRequest<T>): T {
   const { resource, live, updated, manager, operation, now } = request;
   const path = resource.custom?.scale?.specReplicas ?? ["spec", "replicas"];
   const fields = path.reduceRight((node, name): FieldTree => ({ [fieldElement(name)]: node }), LEAF);
-  const [before, after] = [valueAt(live, path) ?? 0, valueAt(updated, path) ?? 0];
+  const before = valueAt(live, path) ?? 0;
+  const after = valueAt(updated, path) ?? 0;
   const self = { manager, operation, apiVersion: apiVersionOf(resource), subresource: "scale", time: now, fields };
   const managers = readManagers(live.metadata.managedFields);
   const isOwned = managers.some((other) => !isEmpty(intersection(fields, other.fields)));

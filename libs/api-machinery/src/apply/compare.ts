@@ -27,7 +27,8 @@ function valuesDiffer(shape: Shape, before: unknown, after: unknown): NodePair |
   if (before === after) return undefined;
   const isNested = (value: unknown): boolean =>
     shape.type === "object" ? isObject(value) : shape.type !== "leaf" && Array.isArray(value);
-  const [wasNested, isNowNested] = [isNested(before), isNested(after)];
+  const wasNested = isNested(before);
+  const isNowNested = isNested(after);
   if (!(wasNested && shape.type === "object") && jsonEqual(before, after)) return undefined;
   if (!wasNested && !isNowNested) return after === undefined ? { removed: LEAF } : { changed: LEAF };
   const pairs =
@@ -50,7 +51,8 @@ function objectsDiffer(shape: Shape & { type: "object" }, before: JsonObject, af
 }
 
 function listsDiffer(shape: Shape, before: unknown, after: unknown): Pairs {
-  const [old, now] = [childrenOf(shape, before), childrenOf(shape, after)];
+  const old = childrenOf(shape, before);
+  const now = childrenOf(shape, after);
   const pairs = new Pairs();
   for (const [key, [child, item]] of now ?? []) pairs.add(key, valuesDiffer(child, old?.get(key)?.[1], item));
   for (const [key, [child, item]] of old ?? []) {

@@ -45,7 +45,8 @@ export function union(a: FieldTree, b: FieldTree): FieldTree {
 function unionOfNodes(a: FieldTree, b: FieldTree): FieldTree | undefined {
   const children: JsonObject = { ...a };
   for (const element of elementsOf(b)) {
-    const [left, right] = [childOf(a, element), childOf(b, element)!];
+    const left = childOf(a, element);
+    const right = childOf(b, element)!;
     children[element] = left === undefined ? right : unionOfNodes(left, right);
   }
   return nodeOf(isMember(a) || isMember(b), children);
@@ -60,7 +61,8 @@ export function difference(a: FieldTree, b: FieldTree): FieldTree {
 function nodeDifference(a: FieldTree, b: FieldTree): FieldTree | undefined {
   const children: JsonObject = {};
   for (const element of elementsOf(a)) {
-    const [left, right] = [childOf(a, element)!, childOf(b, element)];
+    const left = childOf(a, element)!;
+    const right = childOf(b, element);
     const rest = right === undefined ? left : nodeDifference(left, right);
     if (rest !== undefined) children[element] = rest;
   }

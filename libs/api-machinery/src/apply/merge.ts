@@ -47,7 +47,8 @@ function mergeList(
   const wanted = new Set(appliedNames);
   const shared = appliedNames.flatMap((name) => places.get(name) ?? []);
   const result: unknown[] = [];
-  let [at, nextShared] = [0, 0];
+  let at = 0;
+  let nextShared = 0;
   const addOthers = (end: number): void => {
     for (; at < end; at++) if (!wanted.has(names[at]!)) result.push(live[at]);
   };

@@ -79,8 +79,10 @@ function acceptNames(
     return false;
   };
   const areShortFree = (names.shortNames ?? []).map((name) => check(resources, "ShortNames", name)).every(Boolean);
-  const [plural, singular] = [check(resources, "Plural", names.plural), check(resources, "Singular", names.singular)];
-  const [kind, listKind] = [check(kinds, "Kind", names.kind), check(kinds, "ListKind", names.listKind)];
+  const plural = check(resources, "Plural", names.plural);
+  const singular = check(resources, "Singular", names.singular);
+  const kind = check(kinds, "Kind", names.kind);
+  const listKind = check(kinds, "ListKind", names.listKind);
   const accepted: CustomResourceDefinitionNames = {
     plural: plural ? names.plural : (before?.plural ?? ""),
     kind: kind ? names.kind : (before?.kind ?? ""),

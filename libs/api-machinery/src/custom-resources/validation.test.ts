@@ -20,24 +20,72 @@ function errorsAfter(change: Change): string[] {
 }
 
 const CASES: readonly (readonly [Change, expected: string])[] = [
-  [({ metadata }) => void (metadata.name = "x.example.com"), 'must be spec.names.plural+"."+spec.group'],
-  [({ spec }) => void (spec.group = "example"), "should be a domain with at least one dot"],
-  [({ spec }) => void (spec.group = "rbac.authorization.k8s.io"), "the group is reserved for built-in resources"],
-  [({ spec }) => void (spec.group = "x.k8s.io"), "metadata.annotations[api-approved.kubernetes.io]: Required value"],
-  [({ spec }) => void (spec.scope = "Global"), 'spec.scope: Unsupported value: "Global"'],
-  [({ spec }) => void (spec.names.kind = "My_Kind"), "may have mixed case, but should otherwise match"],
-  [({ spec }) => void (spec.names.listKind = "Backup"), "kind and listKind may not be the same"],
-  [({ spec }) => void (spec.preserveUnknownFields = true), "cannot set to true"],
+  [
+    ({ metadata }) => {
+      metadata.name = "x.example.com";
+    },
+    'must be spec.names.plural+"."+spec.group',
+  ],
+  [
+    ({ spec }) => {
+      spec.group = "example";
+    },
+    "should be a domain with at least one dot",
+  ],
+  [
+    ({ spec }) => {
+      spec.group = "rbac.authorization.k8s.io";
+    },
+    "the group is reserved for built-in resources",
+  ],
+  [
+    ({ spec }) => {
+      spec.group = "x.k8s.io";
+    },
+    "metadata.annotations[api-approved.kubernetes.io]: Required value",
+  ],
+  [
+    ({ spec }) => {
+      spec.scope = "Global";
+    },
+    'spec.scope: Unsupported value: "Global"',
+  ],
+  [
+    ({ spec }) => {
+      spec.names.kind = "My_Kind";
+    },
+    "may have mixed case, but should otherwise match",
+  ],
+  [
+    ({ spec }) => {
+      spec.names.listKind = "Backup";
+    },
+    "kind and listKind may not be the same",
+  ],
+  [
+    ({ spec }) => {
+      spec.preserveUnknownFields = true;
+    },
+    "cannot set to true",
+  ],
   [({ spec }) => void spec.versions.push(spec.versions[0]!), "must contain unique version names"],
-  [({ spec }) => void (spec.versions[0]!.storage = false), "must have exactly one version marked as storage version"],
+  [
+    ({ spec }) => {
+      spec.versions[0]!.storage = false;
+    },
+    "must have exactly one version marked as storage version",
+  ],
   [({ spec }) => void delete spec.versions[0]!.schema, "schemas are required"],
   [
-    ({ spec }) => void (spec.versions[0]!.schema = { openAPIV3Schema: { properties: {} } }),
+    ({ spec }) => {
+      spec.versions[0]!.schema = { openAPIV3Schema: { properties: {} } };
+    },
     "spec.versions[0].schema.openAPIV3Schema.type: Required value",
   ],
   [
-    ({ spec }) =>
-      void (spec.versions[0]!.additionalPrinterColumns = [{ name: "A", type: "text", jsonPath: ".spec.a" }]),
+    ({ spec }) => {
+      spec.versions[0]!.additionalPrinterColumns = [{ name: "A", type: "text", jsonPath: ".spec.a" }];
+    },
     'additionalPrinterColumns[0].type: Unsupported value: "text"',
   ],
   [
@@ -48,10 +96,17 @@ const CASES: readonly (readonly [Change, expected: string])[] = [
     "specReplicasPath: Invalid value",
   ],
   [
-    ({ spec }) => void (spec.versions[0]!.selectableFields = [{ jsonPath: ".metadata.name" }]),
+    ({ spec }) => {
+      spec.versions[0]!.selectableFields = [{ jsonPath: ".metadata.name" }];
+    },
     "must not point to fields in metadata",
   ],
-  [({ spec }) => void (spec.conversion = { strategy: "Webhook" }), "required when strategy is set to Webhook"],
+  [
+    ({ spec }) => {
+      spec.conversion = { strategy: "Webhook" };
+    },
+    "required when strategy is set to Webhook",
+  ],
 ];
 
 describe("definitions", () => {

@@ -24,8 +24,17 @@ const COLUMN_FORMATS = ["byte", "date", "date-time", "double", "float", "int32",
 const SELECTABLE_TYPES: readonly unknown[] = ["boolean", "integer", "string"];
 /** Keywords at the root of a schema that would not hold for the `status` subresource alone. */
 const NOT_WITH_STATUS = [
-  ...["allOf", "anyOf", "oneOf", "not", "default", "enum", "minProperties", "maxProperties"],
-  ...["x-kubernetes-embedded-resource", "x-kubernetes-int-or-string", "x-kubernetes-map-type"],
+  "allOf",
+  "anyOf",
+  "oneOf",
+  "not",
+  "default",
+  "enum",
+  "minProperties",
+  "maxProperties",
+  "x-kubernetes-embedded-resource",
+  "x-kubernetes-int-or-string",
+  "x-kubernetes-map-type",
 ];
 const MAX_SELECTABLE_FIELDS = 8;
 const APPROVAL = "api-approved.kubernetes.io";

@@ -95,10 +95,8 @@ describe("validation of custom objects", () => {
       "x-kubernetes-list-type": "map",
       "x-kubernetes-list-map-keys": ["port", "protocol"],
     };
-    const [http, dns] = [
-      { port: 80, protocol: "TCP" },
-      { port: 80, protocol: "UDP" },
-    ];
+    const http = { port: 80, protocol: "TCP" };
+    const dns = { port: 80, protocol: "UDP" };
     expect(errorsOf(map, [http, dns])).toEqual([]);
     expect(errorsOf(map, [http, http])).toEqual(['spec.x[1]: Duplicate value: {"port":80,"protocol":"TCP"}']);
     const either = object({ a: string, b: string }, { oneOf: [{ required: ["a"] }, { required: ["b"] }] });

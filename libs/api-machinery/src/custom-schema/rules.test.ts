@@ -81,10 +81,8 @@ describe("rules", () => {
       "x-kubernetes-list-map-keys": ["name"],
       maxItems: 9,
     };
-    const [a, b] = [
-      { name: "a", size: 1 },
-      { name: "b", size: 5 },
-    ];
+    const a = { name: "a", size: 1 };
+    const b = { name: "b", size: 5 };
     expect(errorsOf(list, [b, a], [a, b])).toEqual([]);
     expect(errorsOf(list, [a, { ...b, size: 4 }], [b])).toHaveLength(1);
   });

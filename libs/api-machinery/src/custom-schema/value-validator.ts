@@ -192,7 +192,8 @@ function checkNumber(schema: JsonSchema, value: number | bigint, path: string, p
 }
 
 function isMultiple(given: number | bigint, of: number | bigint): boolean {
-  const [value, factor] = [Number(given), Number(of)];
+  const value = Number(given);
+  const factor = Number(of);
   if (typeof given === "bigint" && Number.isInteger(factor)) return factor > 0 && given % BigInt(of) === 0n;
   const quotient = factor < 1 ? (1 / factor) * value : value / factor;
   return factor > 0 && Math.abs(quotient - Math.round(quotient)) < 1e-9 * Math.max(1, Math.abs(quotient));

@@ -59,9 +59,16 @@ const OWN: Readonly<Record<string, string>> = {
 
 /** Kinds that are stored but have no effect, contrary to Kubernetes' description. */
 const STORED_ONLY: ReadonlySet<string> = new Set([
-  ...["CSIDriver", "CSIStorageCapacity", "VolumeAttachment", "VolumeAttributesClass"],
-  ...["DeviceClass", "ResourceClaim", "ResourceClaimTemplate", "ResourceSlice"],
-  ...["FlowSchema", "PriorityLevelConfiguration"],
+  "CSIDriver",
+  "CSIStorageCapacity",
+  "VolumeAttachment",
+  "VolumeAttributesClass",
+  "DeviceClass",
+  "ResourceClaim",
+  "ResourceClaimTemplate",
+  "ResourceSlice",
+  "FlowSchema",
+  "PriorityLevelConfiguration",
 ]);
 
 /** Created on first use, since most servers never send an OpenAPI document. */

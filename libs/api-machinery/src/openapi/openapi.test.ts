@@ -95,11 +95,19 @@ const UNSUPPORTED =
 
 /** Deprecated and alpha fields. */
 const UNUSED = new Set([
-  ...["NodeSpec.externalID", "NodeSpec.configSource", "NodeStatus.phase", "NodeStatus.config"],
-  ...["NodeStatus.runtimeHandlers", "NodeStatus.features", "NodeStatus.declaredFeatures"],
+  "NodeSpec.externalID",
+  "NodeSpec.configSource",
+  "NodeStatus.phase",
+  "NodeStatus.config",
+  "NodeStatus.runtimeHandlers",
+  "NodeStatus.features",
+  "NodeStatus.declaredFeatures",
   ...["ints", "bools", "strings", "versions"].map((field) => `DeviceAttribute.${field}`),
-  ...["Device.nodeAllocatableResourceMappings", "VolumeMountStatus.volumeStatus"],
-  ...["LeaseSpec.strategy", "LeaseSpec.preferredHolder", "ContainerStatus.allocatedResourcesStatus"],
+  "Device.nodeAllocatableResourceMappings",
+  "VolumeMountStatus.volumeStatus",
+  "LeaseSpec.strategy",
+  "LeaseSpec.preferredHolder",
+  "ContainerStatus.allocatedResourcesStatus",
   ...["allocatedResources", "allocatedResourceStatuses", "currentVolumeAttributesClassName", "modifyVolumeStatus"].map(
     (field) => `PersistentVolumeClaimStatus.${field}`,
   ),

@@ -161,7 +161,8 @@ function namesOf(list: readonly unknown[], mergeKey: string): string[] {
  */
 function inOrder(merged: unknown[], order: unknown[], before: unknown[], mergeKey = ""): unknown[] {
   const indexes = (list: unknown[]) => new Map(namesOf(list, mergeKey).map((name, index) => [name, index]));
-  const [ranks, places] = [indexes(order), indexes(before)];
+  const ranks = indexes(order);
+  const places = indexes(before);
   const items = namesOf(merged, mergeKey).map((name, index) => ({
     item: merged[index],
     rank: ranks.get(name) ?? -1,

@@ -139,7 +139,8 @@ describe("encodeProtobuf", () => {
 
   it("returns lists and watch events", () => {
     const map = { apiVersion: "v1", kind: "ConfigMap", metadata: { name: "m" } };
-    const [item, metadata] = [protobufListItem(map), { resourceVersion: "7" }];
+    const item = protobufListItem(map);
+    const metadata = { resourceVersion: "7" };
     const head = protobufListHead({ apiVersion: "v1", kind: "ConfigMapList", metadata }, item.length * 2);
     const element = field(2, field(1, field(1, "m")));
     const list = bytes(field(1, field(2, "7")), element, element);

@@ -59,7 +59,8 @@ export function validateMutatingPolicy({ spec }: MutatingAdmissionPolicy, proble
     const { patchType } = mutation;
     const [own, other] = ownValue(PATCH_FIELDS, patchType) ?? [];
     if (own === undefined || other === undefined) continue;
-    const [at, when] = [`spec.mutations[${index}]`, `specified when patchType is ${patchType}`];
+    const at = `spec.mutations[${index}]`;
+    const when = `specified when patchType is ${patchType}`;
     if (mutation[own] === undefined) problems.required(`${at}.${own}`, `must be ${when}`);
     else if (!mutation[own].expression) problems.required(`${at}.${own}.expression`);
     if (mutation[other] !== undefined) problems.invalid(`${at}.${other}`, `{${other}}`, `must not be ${when}`);

@@ -69,7 +69,8 @@ function matchedKinds(match: MatchResources | undefined, custom: readonly Resour
 }
 
 function typeOf({ custom, schema }: Resource): Type {
-  const [fields, content] = [messageType(schema), custom?.type()];
+  const fields = messageType(schema);
+  const content = custom?.type();
   const head = { apiVersion: STRING, kind: STRING };
   return objectType((key) => ownValue(head, key) ?? (fields.field?.(key) ?? content?.field?.(key))?.type);
 }

@@ -204,7 +204,8 @@ describe("an image volume", () => {
   });
 
   it("that was stored without a pull policy does not prevent updates", () => {
-    const [updated, stored] = [read({ reference: "x" }), read({ reference: "x" })];
+    const updated = read({ reference: "x" });
+    const stored = read({ reference: "x" });
     delete stored.spec.volumes![0]!.image!.pullPolicy;
     expect(validateUpdate(PODS, updated, stored)).toEqual([]);
   });

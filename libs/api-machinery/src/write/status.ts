@@ -3,8 +3,17 @@ import { isNumeric } from "@trireme/base";
 
 /** Status fields of built-in kinds that count pods or generations. */
 const COUNTS = [
-  ...["replicas", "readyReplicas", "availableReplicas", "currentReplicas", "updatedReplicas", "numberReady"],
-  ...["active", "succeeded", "failed", "disruptionsAllowed", "observedGeneration"],
+  "replicas",
+  "readyReplicas",
+  "availableReplicas",
+  "currentReplicas",
+  "updatedReplicas",
+  "numberReady",
+  "active",
+  "succeeded",
+  "failed",
+  "disruptionsAllowed",
+  "observedGeneration",
 ];
 
 /** Validates an update of the `status` subresource. Unchanged values are accepted. */

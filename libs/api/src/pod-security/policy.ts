@@ -64,7 +64,8 @@ export function podSecurityPolicy(
     }
     return { level, version };
   };
-  const [enforce, audit] = [of("enforce"), of("audit")];
+  const enforce = of("enforce");
+  const audit = of("audit");
   let warn = of("warn");
   // As in Kubernetes, `warn` defaults to the level of the `enforce` label, so that clients get warnings for workload
   // templates.

@@ -17,7 +17,9 @@ export function parseTime(text: string): number | undefined {
   const match = RFC3339.exec(text);
   if (match === null) return undefined;
   const part = (index: number): number => Number(match[index] ?? 0);
-  const [year, month, day] = [part(1), part(2), part(3)];
+  const year = part(1);
+  const month = part(2);
+  const day = part(3);
   if (month < 1 || month > 12 || day < 1 || day > daysIn(year, month)) return undefined;
   if (part(4) > 23 || part(5) > 59 || part(6) > 59 || part(9) > 24 || part(10) > 60) return undefined;
   const milliseconds = Number((match[7] ?? "").slice(0, 3).padEnd(3, "0"));

@@ -58,7 +58,8 @@ export function parseJson(text: string): unknown {
   while (left.length > 0) {
     const [values, literals] = left.pop()!;
     for (const key of Array.isArray(values) ? values.keys() : Object.keys(values)) {
-      const [item, literal] = [values[key], literals[key]];
+      const item = values[key];
+      const literal = literals[key];
       if (typeof item === "number" && typeof literal === "string") values[key] = exactNumber(item, literal);
       else if (typeof item === "object" && item !== null) left.push([item as Container, literal as Container]);
     }

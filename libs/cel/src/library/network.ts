@@ -34,7 +34,8 @@ function parseIp(text: string): Ip {
 
 function cidrOf(text: string): Cidr | undefined {
   const slash = text.lastIndexOf("/");
-  const [address, length] = [addressOf(text.slice(0, slash)), text.slice(slash + 1)];
+  const address = addressOf(text.slice(0, slash));
+  const length = text.slice(slash + 1);
   if (slash === -1 || address === undefined || !/^(?:0|[1-9]\d{0,2})$/.test(length)) return undefined;
   if (Number(length) > bitsOf(address)) return undefined;
   return newCidr(address, Number(length));

@@ -40,7 +40,8 @@ function compareIdentifiers(a: string | undefined, b: string | undefined): numbe
   if (a === b) return 0;
   // The version with fewer prerelease identifiers has lower precedence.
   if (a === undefined || b === undefined) return a === undefined ? -1 : 1;
-  const [isNumber, isOtherNumber] = [/^\d+$/.test(a), /^\d+$/.test(b)];
+  const isNumber = /^\d+$/.test(a);
+  const isOtherNumber = /^\d+$/.test(b);
   if (isNumber && isOtherNumber) return BigInt(a) < BigInt(b) ? -1 : 1;
   if (isNumber !== isOtherNumber) return isNumber ? -1 : 1;
   return a < b ? -1 : 1;

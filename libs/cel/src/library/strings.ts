@@ -66,7 +66,8 @@ function join(list: readonly unknown[], separator: string, spend: Spend): string
 
 /** Removes Unicode white space. JavaScript's `trim` keeps U+0085 and removes U+FEFF. */
 function trim(text: string, spend: Spend): string {
-  let [start, end] = [0, text.length];
+  let start = 0;
+  let end = text.length;
   while (start < end && /\p{White_Space}/u.test(text[start]!)) start++;
   while (start < end && /\p{White_Space}/u.test(text[end - 1]!)) end--;
   spend(Math.floor((text.length - (end - start)) / 4));

@@ -13,7 +13,8 @@ function converted(web: string, rest = "", options: ConvertOptions = { target: "
   const result = convert(projectOf(text), options);
   const all = <T>(kind: string) => result.objects.filter((one) => one.kind === kind) as T[];
   const { template } = all<Deployment>("Deployment")[0]!.spec;
-  const [annotations, container] = [template.metadata!.annotations!, template.spec.containers[0]!];
+  const annotations = template.metadata!.annotations!;
+  const container = template.spec.containers[0]!;
   return { ...result, all, template, annotations, container, policy: all<NetworkPolicy>("NetworkPolicy")[0]! };
 }
 

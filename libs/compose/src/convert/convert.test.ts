@@ -79,16 +79,15 @@ describe("workloads", () => {
   });
 
   it("does not depend on the order of services and variables", () => {
-    const [a, b] = [
-      { web: "environment: [A=1, B=2]", db: "" },
-      { db: "", web: "environment: {B: 2, A: 1}" },
-    ];
+    const a = { web: "environment: [A=1, B=2]", db: "" };
+    const b = { db: "", web: "environment: {B: 2, A: 1}" };
     expect(JSON.stringify(converted(a).objects)).toBe(JSON.stringify(converted(b).objects));
   });
 
   it("waits for dependencies in init containers only on other clusters", () => {
     const services = { web: "depends_on: {task: {condition: service_completed_successfully}}", task: "" };
-    const [native, portable] = [converted(services), converted(services, "kubernetes")];
+    const native = converted(services);
+    const portable = converted(services, "kubernetes");
     expect(native.template.metadata?.annotations).toMatchObject({ [DEPENDS_ON]: "task=completed" });
     expect(native.pod.initContainers).toBeUndefined();
     expect(portable.pod).toMatchObject({

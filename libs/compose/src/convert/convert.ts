@@ -34,7 +34,13 @@ export function convert(whole: Project, options: ConvertOptions): Conversion {
   const proxies = findProxies(whole);
   const project = withoutServices(whole, proxies);
   const read = new Set<string>();
-  const files = { ...project.files, read: (path: string) => (read.add(path), project.files.read(path)) };
+  const files = {
+    ...project.files,
+    read: (path: string) => {
+      read.add(path);
+      return project.files.read(path);
+    },
+  };
   const context = new Context({ ...project, files }, options);
   context.add("Namespace", project.name, { source: project.root }, {});
   for (const [key, source] of startOrder(project)) context.services.set(key, createService(context, key, source));

@@ -57,7 +57,8 @@ function unusual({ note }: Service, name: string, value: string): EnvVar[] {
 function withValidHosts(context: Context, { note }: Service, variable: string, text: string): string {
   return text.replaceAll(/[\w.-]+/g, (word: string, at: number) => {
     if (serviceName(word) === word.toLowerCase()) return word;
-    const [before, after] = [text.slice(0, at), text.slice(at + word.length)];
+    const before = text.slice(0, at);
+    const after = text.slice(at + word.length);
     const isInUrl = /:\/\/(?:[^/]*@)?$/.test(before) || /^:\d+\b/.test(after);
     const isHost = word === text ? /HOST|SERVER|ADDR/i.test(variable) : isInUrl && !/^[^/,\s]*@/.test(after);
     const isKnown = (other: Service): boolean =>

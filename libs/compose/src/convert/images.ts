@@ -90,7 +90,8 @@ export function locationOf(value: Value): string {
 }
 
 export function buildOf({ isPortable, project }: Context, { name, note, source }: Service, image: string): Build[] {
-  const [build, context] = [source.get("build"), buildContext(source)];
+  const build = source.get("build");
+  const context = buildContext(source);
   if (build === undefined || context === undefined) return [];
   if (isPortable) note("build", "adapted", `the cluster needs the image ${image}: build and push it first`);
   const flag = (option: string, value?: Value): string[] => (value ? [`--${option}=${value.text}`] : []);

@@ -54,7 +54,8 @@ function convertPidsLimit({ isPortable }: Context, { name, note, pod, source }: 
 
 function userOf({ isPortable }: Context, { name, note, pod, source }: Service): SecurityContext {
   const [user = "", group = ""] = source.get("user")?.text.split(":") ?? [];
-  const [runAsUser, runAsGroup] = [idOf(user), idOf(group)];
+  const runAsUser = idOf(user);
+  const runAsGroup = idOf(group);
   if (user !== "" && runAsUser === undefined) {
     pod.annotations[RUN_AS_USERNAME + name] = user;
     if (isPortable) note("user", "ignored", `only Trireme resolves the name ${user}; other clusters need a numeric ID`);

@@ -217,7 +217,8 @@ function modeOf(item: Value): number {
 }
 
 function contentOf(files: Files, definition: Value): Uint8Array {
-  const [file, variable] = [definition.given("file"), definition.given("environment")];
+  const file = definition.given("file");
+  const variable = definition.given("environment");
   if (file !== undefined) {
     if ((files.stat(file.path())?.bytes ?? 0) > MAX_BYTES)
       file.fail("the file is larger than 1 MiB", "put it into the image");

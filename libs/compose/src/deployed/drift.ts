@@ -46,8 +46,18 @@ interface Drift {
 
 /** The kinds that run programs or direct traffic. */
 export const ACTIVE_KINDS: readonly Resource[] = [
-  ...[DEPLOYMENTS, STATEFULSETS, DAEMONSETS, CRONJOBS, JOBS, REPLICASETS, REPLICATIONCONTROLLERS, PODS],
-  ...[SERVICES, INGRESSES, NETWORKPOLICIES, HORIZONTALPODAUTOSCALERS],
+  DEPLOYMENTS,
+  STATEFULSETS,
+  DAEMONSETS,
+  CRONJOBS,
+  JOBS,
+  REPLICASETS,
+  REPLICATIONCONTROLLERS,
+  PODS,
+  SERVICES,
+  INGRESSES,
+  NETWORKPOLICIES,
+  HORIZONTALPODAUTOSCALERS,
 ];
 
 /** The kinds whose controllers create objects of a kind. */
@@ -108,7 +118,8 @@ function differences(wanted: unknown, live: unknown, path: string): string[] {
       String(fieldOf(item, "mountPath") ?? fieldOf(item, "name") ?? index);
     const known = new Map((Array.isArray(wanted) ? wanted : []).map((item: unknown, i) => [keyOf(item, i), item]));
     return live.flatMap((item: unknown, i) => {
-      const [own, at] = [known.get(keyOf(item, i)), `${path}[${keyOf(item, i)}]`];
+      const own = known.get(keyOf(item, i));
+      const at = `${path}[${keyOf(item, i)}]`;
       return own === undefined ? at : differences(own, item, at);
     });
   }

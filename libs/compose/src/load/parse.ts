@@ -123,7 +123,8 @@ function syntaxOf(file: string, text: string, cache: SyntaxCache = new Map()): S
 
 /** Maps each alias to its node in one pass. The library's `resolve` searches the whole document for each. */
 function resolveAliases(document: Document): Map<unknown, unknown> {
-  const [anchors, aliases] = [new Map<string, unknown>(), new Map<unknown, unknown>()];
+  const anchors = new Map<string, unknown>();
+  const aliases = new Map<unknown, unknown>();
   visit(document, {
     Node(_, node) {
       if (isAlias(node)) aliases.set(node, anchors.get(node.source));

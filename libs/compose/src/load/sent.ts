@@ -33,7 +33,10 @@ function sentOptions({ file, variables = {}, files = {}, profiles = [] }: Sent) 
       folders.set(parentOf(path), (folders.get(parentOf(path)) ?? new Set<string>()).add(baseName(path)));
   }
   const port: Files = {
-    read: (path) => (unread.delete(path), contents.get(path)!),
+    read: (path) => {
+      unread.delete(path);
+      return contents.get(path)!;
+    },
     list: (path) => [...(folders.get(path) ?? [])],
     stat(path) {
       const content = contents.get(path);

@@ -84,7 +84,8 @@ export function portRange(value: Value, min = 1): number[] {
 
 function parseRange(value: Value, min = 1): { readonly first: number; readonly length: number } {
   const [, from, to = from] = /^(\d+)(?:-(\d+))?$/.exec(value.text) ?? [];
-  const [first, last] = [Number(from), Number(to)];
+  const first = Number(from);
+  const last = Number(to);
   if (!(first >= min && first <= last && last <= 65_535)) value.invalid("a port from 1 to 65535, or a range of them");
   return { first, length: last - first + 1 };
 }

@@ -24,7 +24,8 @@ export function parseHtpasswd(text: string): ProxyUser[] | string {
   for (const line of text.split("\n").map((one) => one.trim())) {
     if (line === "" || line.startsWith("#")) continue;
     const [first = "", second = ""] = line.split(":");
-    const [name, hash] = [parseUserName(first), parsePasswordHash(second)];
+    const name = parseUserName(first);
+    const hash = parsePasswordHash(second);
     if (name === undefined) return "a user name is not made of letters, digits and . _ @ + -";
     if (hash === undefined) return "a password is not a bcrypt, apr1, SHA-1 or crypt hash";
     const cost = hash.startsWith("$2") ? Number(hash.slice(4, 6)) : undefined;

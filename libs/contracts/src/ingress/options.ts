@@ -253,7 +253,8 @@ const PARSERS: Readonly<Record<string, Parser>> = {
   "auth-realm": header("authRealm"),
   "auth-url": (text) => {
     const [, authority = "", service = "", namespace = "", port = "80", rest = "/"] = SERVICE_URL.exec(text) ?? [];
-    const [host, path] = [parseHeaderValue(authority), parseHeaderValue(rest)];
+    const host = parseHeaderValue(authority);
+    const path = parseHeaderValue(rest);
     return host && path && { authUrl: { service, namespace, port: Number(port), host, path } };
   },
   "auth-method": (text) => {

@@ -65,7 +65,8 @@ describe("routes", () => {
   });
 
   it("belong to the older Ingress if two have the same path", () => {
-    const [older, newer] = [ingress("z"), ingress("a", { created: "2026-01-02T00:00:00Z" })];
+    const older = ingress("z");
+    const newer = ingress("a", { created: "2026-01-02T00:00:00Z" });
     expect(routesOf(newer, older)).toEqual(["a.example/ n:z:web:80"]);
     expect(messagesOf(newer, older)).toEqual([
       "path / of host a.example is ignored: it conflicts with the older Ingress n/z",
@@ -84,7 +85,9 @@ describe("routes", () => {
 
   it("lead to the same backend if Ingresses have equal options", () => {
     const annotations = { "proxy-read-timeout": "9" };
-    const [first, equal, other] = [ingress("a"), ingress("b", { host: "b" }), ingress("c", { host: "c", annotations })];
+    const first = ingress("a");
+    const equal = ingress("b", { host: "b" });
+    const other = ingress("c", { host: "c", annotations });
     expect(routesOf(first, equal, other)).toEqual(["a.example/ n:a:web:80", "b/ n:a:web:80", "c/ n:c:web:80"]);
     expect(planOf(first, equal, other).targets.map(({ name }) => name)).toEqual(["n:a:web:80", "n:c:web:80"]);
   });

@@ -194,7 +194,8 @@ class Planner {
       ),
     );
     hosts.delete(OTHER_HOSTS);
-    const [targets, certificates] = [[...this.shared.values()], [...this.certificates.values()]];
+    const targets = [...this.shared.values()];
+    const certificates = [...this.certificates.values()];
     return { hosts, routes, regexRoutes, targets, certificates, problems: this.problems };
   }
 
@@ -267,7 +268,8 @@ class Planner {
   private ignorePath(ingress: Ingress, host: HostPattern, text: string, parsed: ParsedOptions, reason: string): void {
     this.report(ingress, "PathIgnored", `path ${JSON.stringify(text)} is ignored: ${reason}`);
     if (!isRestricted(parsed)) return;
-    const [path, target] = [literalStartOf(text), this.closedTarget(ingress, "closed").name];
+    const path = literalStartOf(text);
+    const target = this.closedTarget(ingress, "closed").name;
     this.closed.push({ host, path, isExact: false, isPartial: true, target, rank: text.length, owner: keyOf(ingress) });
     const message = `requests for ${path}* of host ${host} are rejected with status 503 because a restricted path is ignored`;
     this.report(ingress, "AccessNotRestricted", message);

@@ -62,7 +62,8 @@ export function parsePathRegex(text: string): PathRegex | string {
 function parse(text: string): { readonly root: Group; readonly source: string } | undefined {
   const root: Group = { branches: [[]], isLookahead: false, isOptional: false };
   const groups = [root];
-  let [source, length] = ["", 0];
+  let source = "";
+  let length = 0;
   for (const token of text.matchAll(TOKEN)) {
     const { mark, open, repeat = "" } = token.groups!;
     const group = groups.at(-1)!;
@@ -140,7 +141,8 @@ function startsOf(terms: readonly Term[], after: readonly Start[]): readonly Sta
 function costOf(terms: readonly Term[], entries: number, after: readonly Start[]): { steps: number; exits: number } {
   const following = [after];
   for (const term of terms.slice(1).toReversed()) following.push(startsOf([term], following.at(-1)!));
-  let [steps, exits] = [0, entries];
+  let steps = 0;
+  let exits = entries;
   for (const term of terms) {
     const next = following.pop()!;
     steps += exits;

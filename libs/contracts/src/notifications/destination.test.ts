@@ -19,8 +19,13 @@ it.each([
 
 it("takes the sender from the user name, and decodes the password", () => {
   expect(parseDestination("smtps://me@example.com:p%2Fw@mail.example.com?to=ops@example.com")).toEqual({
-    ...{ kind: "mail", host: "mail.example.com", port: 465, isTls: true },
-    ...{ from: "me@example.com", to: ["ops@example.com"], login: { user: "me@example.com", password: "p/w" } },
+    kind: "mail",
+    host: "mail.example.com",
+    port: 465,
+    isTls: true,
+    from: "me@example.com",
+    to: ["ops@example.com"],
+    login: { user: "me@example.com", password: "p/w" },
   });
 });
 

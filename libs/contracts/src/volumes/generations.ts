@@ -43,7 +43,8 @@ export function isBystander({ spec: { claimRef } }: PersistentVolume, pod: Pod):
 
 /** Returns why a pod cannot use the volume on any node, given the volume's generation or the lack of one. */
 export function generationProblem(volume: PersistentVolume, pod: Pod): string | undefined {
-  const [generation, member] = [generationOf(volume), membershipIn(volume, pod)];
+  const generation = generationOf(volume);
+  const member = membershipIn(volume, pod);
   if (generation === undefined) return member && "its standbys have not been set up yet";
   if (member?.workload !== generation.workload)
     return isBystander(volume, pod) ? undefined : `only the members of ${generation.workload} may use it`;

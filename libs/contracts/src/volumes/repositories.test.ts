@@ -2,7 +2,8 @@ import { HOSTNAME_LABEL, RESTORED_FROM, VOLUME_NAMESPACE } from "@trireme/api";
 import { expect, it } from "vitest";
 import { backupOwnerOf, ownersOnNode, ownsSnapshot } from "./repositories.ts";
 
-const [OLD, NEW] = ["2026-01-01T00:00:00Z", "2026-02-01T00:00:00Z"];
+const OLD = "2026-01-01T00:00:00Z";
+const NEW = "2026-02-01T00:00:00Z";
 const namespace =
   (annotations = {}) =>
   () => ({ metadata: { name: "shop", uid: "new", creationTimestamp: NEW, annotations } });

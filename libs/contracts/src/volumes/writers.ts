@@ -27,7 +27,8 @@ export function writtenVolumes({ volumes = [] }: PodSpec, containers: readonly C
  */
 export function exclusiveVolumes(workload: KubeObject): string[] {
   const { template, volumeClaimTemplates = [] } = (workload as Partial<StatefulSet>).spec ?? {};
-  const [pod, writers] = [template?.spec, workload.metadata.annotations?.[WRITERS]];
+  const pod = template?.spec;
+  const writers = workload.metadata.annotations?.[WRITERS];
   if (pod === undefined || writers === "many") return [];
   const annotations = template?.metadata?.annotations ?? {};
   if (writers === "one" || ANONYMOUS_VOLUMES in annotations) return writtenVolumes(pod, pod.containers);

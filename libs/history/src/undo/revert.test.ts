@@ -15,7 +15,8 @@ describe("an annotation that the history omits", () => {
     ["ConfigMap", CLUSTER_SAVED],
     ["Node", NEWER_FOLDERS],
   ])("is neither compared nor reverted: %s, %s", (kind, key) => {
-    const [before, after] = [object(kind, "old", { [key]: "1" }), object(kind, "new", { [key]: "2" })];
+    const before = object(kind, "old", { [key]: "1" });
+    const after = object(kind, "new", { [key]: "2" });
     for (const value of ["2", "3"]) {
       const decision = decideRevert({ change, before, after }, object(kind, "new", { [key]: value }), []);
       const steps = [{ desired: object(kind, "old", { [key]: value }) }];

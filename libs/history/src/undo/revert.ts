@@ -75,8 +75,10 @@ function deletesClaims(current: KubeObject, desired: KubeObject): boolean {
 /** Explains an undo that would remove or lower the Pod Security level that confines the users of a Namespace. */
 function weakenedSecurity(current: KubeObject, desired: KubeObject): string | undefined {
   if (builtInKind(current) !== "Namespace") return undefined;
-  const [from = {}, to = {}] = [current.metadata.labels, desired.metadata.labels];
-  const [now, next] = [enforcedBy(from), enforcedBy(to)];
+  const from = current.metadata.labels ?? {};
+  const to = desired.metadata.labels ?? {};
+  const now = enforcedBy(from);
+  const next = enforcedBy(to);
   const changed = [ENFORCE, `${ENFORCE}-version`].filter((key) => from[key] !== to[key]);
   const isRemoved = changed.some((key) => to[key] === undefined);
   const isWeaker = isRemoved || isStricter(now.level, next.level) || next.minor < now.minor;

@@ -20,7 +20,8 @@ async function start() {
   onTestFinished(() => rmSync(dir, { recursive: true }));
   const hostOf = (n: number) =>
     ({ name: `server${n}`, role: "server", address: `127.1.10.${n}`, dir: `${dir}/${n}`, cgroup: "" }) as const;
-  const [own, other] = [hostOf(1), hostOf(2)];
+  const own = hostOf(1);
+  const other = hostOf(2);
   await createCluster(own, "test", async () => {}, [other]);
   const write = (...hosts: (typeof own)[]): void =>
     writeBusFiles(

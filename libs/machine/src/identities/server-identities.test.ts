@@ -13,7 +13,8 @@ it("reissues only those NATS credentials whose permissions are outdated", async 
   const file = await createCluster(host, "test", async () => {});
   const path = (name: string): string => `${dir}/pki/nats-creds/${name}.json`;
   const read = (name: string): string => readFileSync(path(name), "utf8");
-  const [relay, scheduler] = [read("relay"), read("scheduler")];
+  const relay = read("relay");
+  const scheduler = read("scheduler");
   copyFileSync(path("relay"), path("scheduler"));
   expect(haveSamePermissions(read("scheduler"), scheduler)).toBe(false);
   await createServerIdentities(host, file);

@@ -7,13 +7,16 @@ import { afterEach, beforeEach, expect, it, onTestFinished, vi } from "vitest";
 import { mapKubeletPath, removeKubeletDir, shareKubeletDir } from "./kubelet-dir.ts";
 import { mountsBelow, unmountBelow } from "./unmount.ts";
 
-let [root, dir, kubelet] = ["", "", ""];
+let root = "";
+let dir = "";
+let kubelet = "";
 const sh = (script: string, stdin: number | "ignore" = "ignore"): string =>
   execFileSync("sh", ["-ec", script], { cwd: root, encoding: "utf8", stdio: [stdin] }).trim();
 
 beforeEach(() => {
   root = mkdtempSync(join(tmpdir(), "trireme-kubelet-"));
-  [dir, kubelet] = [join(root, "data"), join(root, "kubelet")];
+  dir = join(root, "data");
+  kubelet = join(root, "kubelet");
   sh("mkdir -p data volume/empty kubelet/pods/a kubelet/pods/b");
 });
 afterEach(async () => {

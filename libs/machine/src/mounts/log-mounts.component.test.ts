@@ -18,7 +18,9 @@ it.each([
 });
 
 describe("the log mounts", () => {
-  let [root, dir, varLog] = ["", "", ""];
+  let root = "";
+  let dir = "";
+  let varLog = "";
   const write = (folder: string, text: string): void => {
     mkdirSync(join(folder, "pods"), { recursive: true });
     writeFileSync(join(folder, "pods/0.log"), text);
@@ -26,7 +28,8 @@ describe("the log mounts", () => {
   const read = (folder: string): string => readFileSync(join(folder, "pods/0.log"), "utf8");
   beforeEach(() => {
     root = mkdtempSync(join(tmpdir(), "trireme-logs-"));
-    [dir, varLog] = [join(root, "data"), join(root, "log")];
+    dir = join(root, "data");
+    varLog = join(root, "log");
   });
   afterEach(async () => {
     await unmountLogs(dir, [varLog]);

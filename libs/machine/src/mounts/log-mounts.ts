@@ -37,7 +37,8 @@ export function mapLogPath(path: string, varLog: string): string {
 /** Mounts the log directories in `varLog`. Idempotent. Throws Conflict if that would hide the files of another program. */
 export async function mountLogs(dir: string, varLog: string): Promise<void> {
   for (const folder of FOLDERS) {
-    const [source, target] = [join(dir, folder), join(varLog, folder)];
+    const source = join(dir, folder);
+    const target = join(varLog, folder);
     for (const path of [source, target]) if (!existsSync(path)) mkdirSync(path, { recursive: true });
     if (isSameFile(source, target)) continue;
     if (isStaleMount(target)) await runTool("umount", ["--lazy", target]);
@@ -65,7 +66,8 @@ export async function unmountLogs(dir: string, varLogs = [VAR_LOG, privateVarLog
 const statOf = (path: string): Stats | undefined => statSync(path, { throwIfNoEntry: false });
 
 function isSameFile(a: string, b: string): boolean {
-  const [first, second] = [statOf(a), statOf(b)];
+  const first = statOf(a);
+  const second = statOf(b);
   return first !== undefined && first.dev === second?.dev && first.ino === second.ino;
 }
 

@@ -107,7 +107,8 @@ ${runtimeSettings(host, cri, `bin_dir = "${cniFolder}"`)}
  * earlier versions.
  */
 function criVersion3(host: Machine, { version, cniFolder }: Runtime): string {
-  const [images, runtime] = ['plugins."io.containerd.cri.v1.images"', 'plugins."io.containerd.cri.v1.runtime"'];
+  const images = 'plugins."io.containerd.cri.v1.images"';
+  const runtime = 'plugins."io.containerd.cri.v1.runtime"';
   const isFirst = isOlder(version, [2, 1]);
   return `[${images}]${isFirst ? "" : "\n  use_local_image_pull = true"}
   [${images}.pinned_images]

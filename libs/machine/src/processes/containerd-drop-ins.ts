@@ -84,7 +84,8 @@ function rejectMovedKeys({ plugins }: Table): void {
 function merge(base: Table, added: Table, own: Table, parents: readonly string[]): Table {
   const entries = Object.entries(added).map(([key, value]) => {
     // containerd 2 ignores the case of keys.
-    const [present, fixed] = [base[key], own[key] ?? own[key.toLowerCase()]];
+    const present = base[key];
+    const fixed = own[key] ?? own[key.toLowerCase()];
     const keys = [...parents, key.includes(".") ? `"${key}"` : key];
     if (isTable(present) && isTable(value)) return [key, merge(present, value, isTable(fixed) ? fixed : {}, keys)];
     if (key === DISABLED && Array.isArray(present)) return [key, [...new Set(present.concat(value))]];

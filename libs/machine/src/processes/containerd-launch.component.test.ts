@@ -10,7 +10,8 @@ afterAll(() => rmSync(dir, { recursive: true }));
 
 it("replaces the script that runs the runc of an earlier release", () => {
   writeScripts(dir);
-  const [path, old] = [`${dir}/containerd/bin/runc`, '#!/bin/sh\nexec /removed/runc "$@"\n'];
+  const path = `${dir}/containerd/bin/runc`;
+  const old = '#!/bin/sh\nexec /removed/runc "$@"\n';
   writeFileSync(path, old);
   writeScripts(dir);
   expect(readFileSync(path, "utf8")).not.toBe(old);

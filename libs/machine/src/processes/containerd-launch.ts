@@ -19,7 +19,10 @@ const memoryLimitBytes = (): number => Math.min(1024, Math.max(384, Math.floor(t
 /** `NAME=SOFT:HARD`, or one value for both: the defaults of the kernel and of Docker's systemd unit. */
 const CONTAINER_LIMITS = [
   ...["as", "cpu", "data", "fsize", "locks", "nproc", "rss"].map((name) => `${name}=unlimited`),
-  ...["core=0:unlimited", "memlock=8388608", "nofile=1048576", "stack=8388608:unlimited"],
+  "core=0:unlimited",
+  "memlock=8388608",
+  "nofile=1048576",
+  "stack=8388608:unlimited",
 ];
 
 /**

@@ -15,7 +15,9 @@ export function processIdOf(pid: number): ProcessId | undefined {
 export function parseStat(stat: string): ProcessId | undefined {
   // The command name may contain spaces and parentheses.
   const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
-  const [state, threads, startTime] = [fields[0], Number(fields[17]), fields[19]];
+  const state = fields[0];
+  const threads = Number(fields[17]);
+  const startTime = fields[19];
   // The state is that of the main thread. Ports and locks are released only when the last thread exits.
   const hasExited = (state === "Z" || state === "X") && threads <= 1;
   return startTime === undefined || hasExited ? undefined : { pid: Number.parseInt(stat, 10), startTime };

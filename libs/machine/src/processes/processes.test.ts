@@ -13,7 +13,8 @@ const host = (role: "server" | "node", name: string, last: number): Machine => (
 });
 const servers = [host("server", "server1", 11), host("server", "server2", 12), host("server", "server3", 13)];
 const [server1, server2] = servers as [Machine, Machine];
-const [node1, node2] = [host("node", "node1", 21), host("node", "node2", 22)];
+const node1 = host("node", "node1", 21);
+const node2 = host("node", "node2", 22);
 
 /** The host file of a machine that has joined. */
 function fileOf(machine: Machine): HostFile {

@@ -331,7 +331,8 @@ function child(
   command: readonly string[],
   more: Pick<Sandbox, "bundles"> = {},
 ): ChildSpec {
-  const [user, access] = [USERS[name as keyof typeof USERS], ACCESS[name as keyof typeof USERS]];
+  const user = USERS[name as keyof typeof USERS];
+  const access = ACCESS[name as keyof typeof USERS];
   const files = { logFile: `${dir}/log/${name}.log`, pidFile: `${dir}/run/${name}.pid` };
   return { name, command, ...files, ...(access && { sandbox: { user, dir, ...access, ...more } }) };
 }

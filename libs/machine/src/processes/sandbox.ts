@@ -83,10 +83,14 @@ function hasCapability(name: keyof typeof CAPABILITY_BITS): boolean {
 function neededBy(program: string, bundles: string | undefined): string[] {
   const resolved = (path: string): string => (existsSync(path) ? realpathSync(path) : path);
   const paths = [
-    ...[program, resolved(program), join(resolved(program), "../../lib"), bundles],
+    program,
+    resolved(program),
+    join(resolved(program), "../../lib"),
+    bundles,
     // The control process prunes the backups on nodes with it.
     findProgram("restic"),
-    ...[dirname(resolved(RESOLV_CONF)), ...CA_VARIABLES.map((name) => process.env[name])],
+    dirname(resolved(RESOLV_CONF)),
+    ...CA_VARIABLES.map((name) => process.env[name]),
   ].filter((path): path is string => path !== undefined && isAbsolute(path) && existsSync(path));
   return [...new Set(paths)].filter((path) => ![...SYSTEM, "/run"].some((top) => `${path}/`.startsWith(`${top}/`)));
 }

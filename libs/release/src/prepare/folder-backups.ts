@@ -27,7 +27,8 @@ export async function markSavedFolders(
   const written = objects.flatMap((one) => podTemplateOf(one)?.spec ?? []).flatMap(writtenBy);
   for (const { metadata, spec } of own?.items ?? []) {
     const { name: claim = "", namespace } = spec.claimRef ?? {};
-    const [mark, node] = [metadata.annotations?.[BACKUP_FOLDER], metadata.labels?.[HOSTNAME_LABEL]];
+    const mark = metadata.annotations?.[BACKUP_FOLDER];
+    const node = metadata.labels?.[HOSTNAME_LABEL];
     // An administrator excludes a folder with "false".
     if (spec.hostPath === undefined || namespace !== name || !folders.includes(claim) || mark === "false") continue;
     // Back up a borrowed volume here too: the backups of its owner end if that project is deleted.

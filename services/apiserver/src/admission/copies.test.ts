@@ -262,10 +262,8 @@ it("binds no folder or volume of anyone else to a copy", async () => {
   const wanted = { accessModes: ["ReadWriteMany"], resources: { requests: STORAGE.capacity }, volumeName: "data" };
   const { spec } = await create("PersistentVolumeClaim", "copy/data", { spec: { ...wanted, storageClassName: "nfs" } });
   expect([spec.storageClassName, spec.volumeName]).toEqual(["local-path", undefined]);
-  const [folder, claimRef] = [
-    { ...STORAGE, hostPath: { path: "/data" } },
-    { namespace: "copy", name: "data" },
-  ];
+  const folder = { ...STORAGE, hostPath: { path: "/data" } };
+  const claimRef = { namespace: "copy", name: "data" };
   await expect(create("PersistentVolume", "new", { spec: { ...folder, claimRef } })).rejects.toThrow(
     "shares no folder",
   );

@@ -3,7 +3,8 @@ import { GRANTS, HOST_IP, HOST_SOCKETS, INGRESS_SERVICE, PORT_CONFLICT, SETTINGS
 import { afterEach, beforeEach, expect, it } from "vitest";
 import { ADMIN, type Fixture, startPipeline } from "../../testing/fixture.ts";
 
-const [NODE, VPN] = ["192.0.2.21", "198.51.100.21"];
+const NODE = "192.0.2.21";
+const VPN = "198.51.100.21";
 const LISTENERS = [
   { protocol: "tcp", address: "0.0.0.0", port: 80 },
   { protocol: "tcp", address: "0.0.0.0", port: 5432 },

@@ -78,7 +78,9 @@ async function join(name: string, scope: string | null = LOCK): Promise<Caller> 
 }
 
 beforeEach(async () => {
-  [fixture, members, audited] = [await startPipeline(), [], []];
+  fixture = await startPipeline();
+  members = [];
+  audited = [];
   await fixture.create({ apiVersion: "v1", kind: "ServiceAccount", metadata: { name: "db-standbys" } });
   for (const [name, labels] of Object.entries({ [LOCK]: scopeLabels(LOCK), "db-g1-sync": scopeLabels(LOCK), db: {} }))
     await fixture.create({ apiVersion: "v1", kind: "Endpoints", metadata: { name, labels } }, CONTROLLER);
@@ -147,13 +149,25 @@ it("gives a member only Patroni's requests, whatever is bound to its account", a
     return fixture.core.authorizer.authorize(members[0]!.user, request).allowed;
   };
   const needed = [
-    ...["list pods trireme.dev/scope=db-g1", "watch endpoints a=b,trireme.dev/scope=db-g1", "patch pods/db-0"],
-    ...["get endpoints/db-g1", "patch endpoints/db-g1-config", "get endpoints/kubernetes"],
+    "list pods trireme.dev/scope=db-g1",
+    "watch endpoints a=b,trireme.dev/scope=db-g1",
+    "patch pods/db-0",
+    "get endpoints/db-g1",
+    "patch endpoints/db-g1-config",
+    "get endpoints/kubernetes",
   ];
   const others = [
-    ...["list pods", "list pods trireme.dev/scope=db-g10", "patch pods/db-1", "patch pods/db-0/status"],
-    ...["patch endpoints/db", "patch endpoints/kubernetes", "create endpoints", "delete endpoints/db-g1"],
-    ...["delete pods/db-0", "create services", "get secrets/db-standbys"],
+    "list pods",
+    "list pods trireme.dev/scope=db-g10",
+    "patch pods/db-1",
+    "patch pods/db-0/status",
+    "patch endpoints/db",
+    "patch endpoints/kubernetes",
+    "create endpoints",
+    "delete endpoints/db-g1",
+    "delete pods/db-0",
+    "create services",
+    "get secrets/db-standbys",
   ];
   expect([...needed, ...others].filter(allows)).toEqual(needed);
   expect(fixture.core.authorizer.rulesOf(members[0]!.user, "default").rules).toEqual([]);

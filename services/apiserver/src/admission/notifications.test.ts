@@ -19,7 +19,9 @@ async function bound(name: string, namespace: string, rules?: PolicyRule[]) {
   const apiVersion = `${apiGroup}/v1`;
   if (rules) await fixture.create({ apiVersion, kind: "ClusterRole", metadata: { name }, rules } as KubeObject);
   await fixture.create({
-    ...{ apiVersion, kind: "RoleBinding", metadata: { name, namespace } },
+    apiVersion,
+    kind: "RoleBinding",
+    metadata: { name, namespace },
     roleRef: { apiGroup, kind: "ClusterRole", name },
     subjects: [{ apiGroup, kind: "User", name }],
   } as KubeObject);

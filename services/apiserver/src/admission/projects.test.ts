@@ -69,7 +69,8 @@ it("rejects invalid Projects", async () => {
 });
 
 it("records the user who changed the spec, and no other", async () => {
-  const [ann, bob] = [await bound("ann", "edit"), await bound("bob", "admin")];
+  const ann = await bound("ann", "edit");
+  const bob = await bound("bob", "admin");
   const spec = { source: SOURCE, author: "forged", suspend: false };
   const first = { metadata: { generation: 1 }, spec: { author: "ann" } };
   expect(await create({ spec }, ann)).toMatchObject(first);

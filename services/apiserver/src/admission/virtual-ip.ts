@@ -21,10 +21,8 @@ export function virtualIp(ranges: readonly Block[]): AdmissionPlugin {
     appliesTo: ({ resource, object }) => isCore(resource, "configmaps") && isSettingsConfigMap(object),
     validate({ resource, object, old, cluster }) {
       const name = object.metadata.name!;
-      const [next, before] = [
-        clusterSettings((object as ConfigMap).data),
-        clusterSettings((old as ConfigMap | undefined)?.data),
-      ];
+      const next = clusterSettings((object as ConfigMap).data);
+      const before = clusterSettings((old as ConfigMap | undefined)?.data);
       const address = next["network.virtual-ip"];
       const problem = isInPool(next["services.load-balancer"], address)
         ? "is in the pool of services.load-balancer"

@@ -28,7 +28,8 @@ export function diffOf(before: KubeObject | undefined, after: KubeObject): Field
 
 function changesAt(path: string, before: unknown, after: unknown): FieldChange[] {
   if (path.length <= MAX_PATH_LENGTH && isRecord(before) && isRecord(after)) {
-    const [old, next] = [new Map(Object.entries(before)), new Map(Object.entries(after))];
+    const old = new Map(Object.entries(before));
+    const next = new Map(Object.entries(after));
     return [...new Set([...old.keys(), ...next.keys()])].flatMap((key) => {
       const step = /^\w+$/.test(key) ? `${path && "."}${key}` : `[${key}]`;
       return changesAt(path + step, old.get(key), next.get(key));

@@ -128,7 +128,8 @@ describe("validation", () => {
   });
 
   it("checks a custom resource by a changed definition", async () => {
-    const [size, color] = [{ type: "integer" }, { type: "string" }];
+    const size = { type: "integer" };
+    const color = { type: "string" };
     await apply([definition("old.io", { size }), widget("old.io", { size: 5 })]);
     const stricter = definition("old.io", { size }, "self.size < 5");
     expect(await rejected([widget("old.io", { size: 6 }), stricter])).toEqual(matching(/^0 Invalid/));

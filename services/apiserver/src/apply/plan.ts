@@ -128,7 +128,8 @@ class Applier {
 
   async validate(entries: readonly Entry[]): Promise<ObjectChange[]> {
     const sandbox = this.pipeline.sandbox();
-    const [changes, errors]: [ObjectChange[], ObjectError[]] = [[], []];
+    const changes: ObjectChange[] = [];
+    const errors: ObjectError[] = [];
     const seen = new Map<string, Entry>();
     for (const [index, object] of entries) {
       // The contents of a rejected namespace or definition would only repeat its error.
@@ -194,7 +195,8 @@ class Applier {
     const version = target.served ?? target.resource;
     const { webhook } = version.custom ?? {};
     if (old && webhook) await this.pipeline.catalog.conversions.prepare(webhook, [old], apiVersionOf(version));
-    const [before, after] = [old && servedForm(version, old), servedForm(version, object)];
+    const before = old && servedForm(version, old);
+    const after = servedForm(version, object);
     const result = !before ? "created" : deepEqual(contentOf(before), contentOf(after)) ? "unchanged" : "configured";
     const states = mayGet || !before ? { before, after } : { before: undefined, after: undefined };
     const change: ObjectChange = { index, target, result, ...states, warnings };

@@ -19,7 +19,8 @@ export function applyRoute(pipeline: RequestPipeline, limits: InFlightLimits): R
     const { caller, query, request, response, signal } = exchange;
     requireManifestType(headerOf(request, "content-type"));
     const { dryRun, fieldManager } = writeOptions(query, "PatchOptions", "apply");
-    const [force, namespace] = [isTrue(query, "force"), query.get("namespace") ?? undefined];
+    const force = isTrue(query, "force");
+    const namespace = query.get("namespace") ?? undefined;
     const objects = await readManifest(await exchange.body(MAX_MANIFEST_BYTES), caller.user);
     const flow = flowOf(caller.actor ?? caller.user);
     const held = [limits.admit(flow, "mutating")];

@@ -97,7 +97,8 @@ it("logs the push of an image in its namespace", async () => {
 });
 
 it("reports an invalid webhook, whose Secret nodes cannot read", async () => {
-  const [secrets, name] = ["/api/v1/namespaces/kube-system/secrets", "trireme-audit-webhook"];
+  const secrets = "/api/v1/namespaces/kube-system/secrets";
+  const name = "trireme-audit-webhook";
   await send(secrets, { method: "POST", body: { metadata: { name }, stringData: { url: "http://127.0.0.1:1" } } });
   expect((await send(`${secrets}/${name}`, { as: "node" })).status).toBe(403);
   const problems = async () => (await search("limit=1")).problems.filter((one) => one.startsWith("s1"));

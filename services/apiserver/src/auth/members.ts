@@ -30,7 +30,8 @@ export function withMember(
   pod: KubeObject | undefined,
   findNode: (name: string) => Node | undefined,
 ): User {
-  const [scope, workload] = [scopeLabelOf(pod), pod && membershipOf(pod)?.workload];
+  const scope = scopeLabelOf(pod);
+  const workload = pod && membershipOf(pod)?.workload;
   if (scope === undefined || workload === undefined) return user;
   const { name, namespace = "", uid = "" } = pod!.metadata;
   if (user.name !== serviceAccountUser(namespace, standbysNameOf(workload))) return user;

@@ -101,7 +101,8 @@ export class OffSiteGrants {
   /** Returns null if the token is forged, or no longer valid. */
   private async resolve(token: string): Promise<Grant | null> {
     const text = token.split(":")[0]!;
-    const [given, expected] = [Buffer.from(token), Buffer.from(this.signed(text))];
+    const given = Buffer.from(token);
+    const expected = Buffer.from(this.signed(text));
     if (given.length !== expected.length || !timingSafeEqual(given, expected)) return null;
     return this.grantOf(JSON.parse(Buffer.from(text, "base64url").toString()) as Claims).catch((err: unknown) => {
       this.options.log.debug("access to backups refused", { err });

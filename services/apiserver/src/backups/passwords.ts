@@ -48,7 +48,8 @@ export async function passwordOf({ objects, pipeline }: PasswordParts, path: str
 export function passwordRoute(parts: PasswordParts): Route {
   const { cache, pipeline } = parts;
   const authorize: Authorize = async ({ caller: { user }, query }) => {
-    const [node, path] = [nodeOf(user), query.get("path") ?? ""];
+    const node = nodeOf(user);
+    const path = query.get("path") ?? "";
     const owners = node === undefined ? [] : ownersOnNode(node, volumesIn(cache), namespacesIn(cache));
     const isOwn = isPeerPath(path) && owners.some((owner) => mayRestoreFrom(owner, path));
     // Each node may list volumes, unless its certificate is revoked.

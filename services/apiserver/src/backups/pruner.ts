@@ -114,7 +114,8 @@ export class Pruner {
     const { cache, pipeline } = this.options;
     const gone = new Set(removed.map(({ path, at }) => `${path} ${at}`));
     for (const volume of volumesIn(cache)) {
-      const [owner, listed] = [backupOwnerOf(volume, namespacesIn(cache)), snapshotsOf(volume)];
+      const owner = backupOwnerOf(volume, namespacesIn(cache));
+      const listed = snapshotsOf(volume);
       const left = listed.filter(({ at }) => !owner || !gone.has(`${peerPathOf(owner)} ${at}`));
       if (left.length === listed.length) continue;
       const { name, resourceVersion } = volume.metadata;

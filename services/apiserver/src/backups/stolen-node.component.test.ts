@@ -89,7 +89,8 @@ it("its token reads, overwrites and deletes nothing of another volume or of the 
 
 it("a grant permits only reading, with another password, and a token ends with the node's volume", async () => {
   await patch("/api/v1/persistentvolumes/own", { metadata: { annotations: { [RESTORE_SOURCE]: "default/other" } } });
-  const [own, granted] = [await accessTo("default/own"), await accessTo("default/other")];
+  const own = await accessTo("default/own");
+  const granted = await accessTo("default/other");
   expect(granted.password).not.toBe(own.password);
   expect(await statusOf(granted, "GET", `${granted.path}/${SNAPSHOT}`)).toBe(200);
   expect(await statusOf(granted, "POST", `${granted.path}/writer`)).toBe(403);

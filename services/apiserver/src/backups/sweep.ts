@@ -53,7 +53,8 @@ export class Sweep implements SweepResult {
     const all: (Listed & HeldRepository & { readonly holder: Holder })[] = [];
     for (const holder of holders) {
       for (const { path, usedAt } of (await this.attempt(`node ${holder.node}`, () => holder.repositories())) ?? []) {
-        const [place, project] = [`${path} on node ${holder.node}`, path.split("/")[2]!];
+        const place = `${path} on node ${holder.node}`;
+        const project = path.split("/")[2]!;
         const held = await open(path);
         const snapshots = await this.attempt(place, () => holder.snapshots(held));
         const remove = (ids: readonly string[]) => holder.write(held, (repository) => repository.forget(ids));

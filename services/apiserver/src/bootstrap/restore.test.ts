@@ -31,7 +31,14 @@ afterEach(async () => {
 });
 
 /** Polls `read`, and advances the clock by a second before each call. */
-const soon = (read: () => Promise<unknown>) => expect.poll(() => (clock.advance(1000), read()), { timeout: 5000 });
+const soon = (read: () => Promise<unknown>) =>
+  expect.poll(
+    () => {
+      clock.advance(1000);
+      return read();
+    },
+    { timeout: 5000 },
+  );
 
 async function classes(): Promise<string[]> {
   const { items } = await fixture.pipeline.list(ADMIN, { resource: LOCAL_PATH.resource }, {});

@@ -165,7 +165,8 @@ it("keeps secret values out of messages, and all values out of the audit", async
 });
 
 it("plans for others while an image is pulled", async () => {
-  const [pulled, reported] = [Promise.withResolvers<Inspection>(), Promise.withResolvers<string>()];
+  const pulled = Promise.withResolvers<Inspection>();
+  const reported = Promise.withResolvers<string>();
   pull.push(Promise.resolve({ status: "pending", message: "1 of 2 MiB" }), pulled.promise);
   const slow = plan("slow", web("", "slow"), { report: reported.resolve });
   expect(await reported.promise).toBe("slow: 1 of 2 MiB");
@@ -175,7 +176,8 @@ it("plans for others while an image is pulled", async () => {
 });
 
 it("inspects three images at a time", async () => {
-  let [running, most] = [0, 0];
+  let running = 0;
+  let most = 0;
   const inspect = async (_: unknown, { image }: InspectRequest): Promise<Inspection> => {
     most = Math.max(most, ++running);
     await sleep(50);

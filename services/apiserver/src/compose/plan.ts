@@ -136,7 +136,9 @@ function readsOf(api: Api, images: PlanImages): Omit<Reads, "dryRunManifest"> {
     list: (of, options) => api.resource<KubeObject>(...of).list(options),
     async dryRun(of, name, patch) {
       let warnings = "";
-      const onWarnings = (text: string): void => void (warnings = text);
+      const onWarnings = (text: string): void => {
+        warnings = text;
+      };
       const object = await api.resource<KubeObject>(...of).patch(name, { ...patch, dryRun: true, onWarnings });
       return { object, warnings };
     },

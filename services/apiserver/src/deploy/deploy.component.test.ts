@@ -34,7 +34,8 @@ async function txn(request: TxnRequest) {
 const gated = new Proxy(store, {
   get: (_, name: keyof StoreClient) => (name === "txn" ? txn : store[name].bind(store)),
 });
-const [first, second] = [await startPipeline(gated), await startPipeline(store)];
+const first = await startPipeline(gated);
+const second = await startPipeline(store);
 afterAll(() => Promise.all([first.stop(), second.stop()]));
 const api = apiAs(second.pipeline, ADMIN);
 
@@ -76,11 +77,15 @@ const outcomeOf = async (...args: Parameters<typeof send>) => (await (await send
 
 /** Sends a request to the first server, which freezes before a write. Returns the function that thaws it. */
 async function freeze(namespace: string, source: Source, writes: number) {
-  const [frozen, thawed] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+  const frozen = Promise.withResolvers<void>();
+  const thawed = Promise.withResolvers<void>();
   gates.set(namespace, () => (writes-- === 0 ? (frozen.resolve(), thawed.promise) : undefined));
   const sent = send(first, namespace, source);
   await Promise.race([frozen.promise, sent.then(() => expect.fail("the request has fewer writes"))]);
-  return () => (thawed.resolve(), sent);
+  return () => {
+    thawed.resolve();
+    return sent;
+  };
 }
 
 function manifest(namespace: string, value: string): Source {
@@ -138,7 +143,10 @@ describe.concurrent("a manifest", () => {
       await leases.update({ ...lease, spec: { leaseTransitions: (lease.spec?.leaseTransitions ?? 0) + 1 } });
     });
     const delays: number[] = [];
-    const after: Clock["after"] = (ms, run) => (delays.push(ms), systemClock.after(0, run));
+    const after: Clock["after"] = (ms, run) => {
+      delays.push(ms);
+      return systemClock.after(0, run);
+    };
     const [parts, call] = callOf(first, {});
     const request = { requestId: "one", namespace: "contested", source: manifest("contested", "1"), dryRun: false };
     const sent = execute({ ...parts, clock: { ...parts.clock, after } }, call, readRequest(request));
@@ -174,8 +182,12 @@ describe.concurrent("a manifest", () => {
   });
 
   it("holds seats for its writes until it is accepted, and one for each watch until it has ended", async () => {
-    const [taken, released]: [string[], string[]] = [[], []];
-    const admit = (seat: string) => (taken.push(seat), () => void released.push(seat));
+    const taken: string[] = [];
+    const released: string[] = [];
+    const admit = (seat: string) => {
+      taken.push(seat);
+      return () => void released.push(seat);
+    };
     const { follow } = await send(second, "default", jobs(1), { admit, speed: 10_000 });
     expect(released).toEqual(["mutating", "bufferedBytes"]);
     expect(await follow()).toMatchObject({ type: "Failed", message: "the rollout has timed out" });

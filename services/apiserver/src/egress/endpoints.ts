@@ -108,7 +108,8 @@ export class Endpoints {
 
   /** Throws BadRequest for addresses that users may not reach. */
   private checked(target: DialTarget): DialTarget {
-    const [address, port] = [parseIpv4(target.address), parsePort(target.port)];
+    const address = parseIpv4(target.address);
+    const port = parsePort(target.port);
     if (address === undefined || port === undefined) {
       throw new TriremeError("BadRequest", `address not allowed: ${target.address}:${target.port}`);
     }

@@ -95,7 +95,8 @@ export class CallAuthenticator {
   /** See {@link Authenticator.onRevoked}. */
   onRevoked(call: CallMetadata, caller: Caller, abort: () => void): () => void {
     const { authenticator } = this.parts;
-    const [socket, authorization] = [this.socketOf(call), call.metadata.get("authorization")[0]?.toString()];
+    const socket = this.socketOf(call);
+    const authorization = call.metadata.get("authorization")[0]?.toString();
     const credential = () => authenticator.credentialOf(socket, authorization, caller.actor ?? caller.user);
     return authenticator.onRevoked(caller, credential, abort);
   }

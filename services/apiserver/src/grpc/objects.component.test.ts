@@ -83,7 +83,8 @@ describe("all calls", () => {
   });
 
   it("return a Struct instead of JSON if they are readable", async () => {
-    const [request, expected] = [{ object: MAP, readable: true, dryRun: true }, await read(MAP)];
+    const request = { object: MAP, readable: true, dryRun: true };
+    const expected = await read(MAP);
     for (const { json, object } of [
       await grpc.call("get", request),
       await grpc.call("patch", { ...request, type: PatchType.MERGE, patch: bytesOf({}) }),
@@ -260,7 +261,8 @@ describe("Why", () => {
   });
 
   it("explains workloads, Services, claims and nodes, with causes and placeholders", async () => {
-    const [service, claim] = [ref(SERVICES, "lonely"), ref(api.PERSISTENTVOLUMECLAIMS, "unused")];
+    const service = ref(SERVICES, "lonely");
+    const claim = ref(api.PERSISTENTVOLUMECLAIMS, "unused");
     await grpc.put(service, { spec: { selector: { app: "waiting" }, ports: [{ port: 80 }] } });
     await grpc.put(claim, { spec: { accessModes: ["ReadWriteOnce"], resources: { requests: { storage: "1Gi" } } } });
     const volumes = [{ name: "v", persistentVolumeClaim: { claimName: "absent" } }];

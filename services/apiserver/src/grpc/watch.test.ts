@@ -19,7 +19,10 @@ let probes: number;
 let hasMajority: boolean;
 
 beforeEach(async () => {
-  [clock, stop, probes, hasMajority] = [new ManualClock(), new AbortController(), 0, true];
+  clock = new ManualClock();
+  stop = new AbortController();
+  probes = 0;
+  hasMajority = true;
   const store = createMemoryStore();
   const readRevision = store.readRevision.bind(store);
   store.readRevision = () => {

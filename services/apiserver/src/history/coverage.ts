@@ -63,7 +63,9 @@ function span(first: Gap, last: Gap): Gap {
 }
 
 function intersection(a: Gap, b: Gap): Gap[] {
-  const [after, until] = [Math.max(a.after, b.after), Math.min(a.until, b.until)];
-  const [from, to] = [Math.max(a.from, b.from), Math.min(a.to, b.to)];
+  const after = Math.max(a.after, b.after);
+  const until = Math.min(a.until, b.until);
+  const from = Math.max(a.from, b.from);
+  const to = Math.min(a.to, b.to);
   return after < until ? [{ after, until, from: Math.min(from, to), to }] : [];
 }

@@ -132,7 +132,11 @@ describe("the history", () => {
         metadata: { name },
         involvedObject: { ...involvedObject, name },
         eventTime: "2026-01-01T00:00:00.000000Z",
-        ...{ reportingComponent: "test", reportingInstance: "test", action: "Test", reason: "Test", type: "Normal" },
+        reportingComponent: "test",
+        reportingInstance: "test",
+        action: "Test",
+        reason: "Test",
+        type: "Normal",
       });
     const objectOf = async (name: string) => (await page(`type=event&name=${name}`)).entries[0]!.object;
     await report("forger", "forged", { kind: "Pod", namespace: "victim" });

@@ -111,7 +111,8 @@ export class Recorder implements CacheObserver {
   private async writeQueue(): Promise<void> {
     const { archive, cache, clock, log, onDropped } = this.parts;
     const { queue, skipped, rewind } = this;
-    const [revision, time] = [cache.revision, clock.now()];
+    const revision = cache.revision;
+    const time = clock.now();
     this.dropQueue(skipped);
     this.rewind = undefined;
     this.cancelFlush?.();
@@ -151,7 +152,8 @@ export class Recorder implements CacheObserver {
   /** Encodes and appends in slices, so that requests are served in between. */
   private async append(records: readonly NewRecord[]): Promise<void> {
     for (let at = 0; at < records.length;) {
-      const [start, end] = [at, Math.min(records.length, at + SEGMENT_RECORDS)];
+      const start = at;
+      const end = Math.min(records.length, at + SEGMENT_RECORDS);
       for (let characters = 0; at < end && characters < SEGMENT_CHARACTERS; at++)
         characters += lengthOf(records[at]!.objects);
       await this.parts.archive.append(records.slice(start, at));

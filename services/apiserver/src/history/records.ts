@@ -88,7 +88,8 @@ export function mayBeRecorded(resourceId: string, event: StoredEvent, author: Au
 /** Returns the record of a write, or undefined if it is neither a change of desired state nor an event. */
 export function recordOf(write: Write, catalog: () => ResourceCatalog): NewRecord | undefined {
   const { resourceId, event, namespace, namespaceUid } = write;
-  const [before, after] = [event.previous?.object, event.current?.object];
+  const before = event.previous?.object;
+  const after = event.current?.object;
   const entry =
     resourceId === "core/events"
       ? occurrenceOf(write, before as Event | undefined, after as Event, catalog())
@@ -196,7 +197,8 @@ function occurrenceOf(
 ): EventEntry | undefined {
   if (before !== undefined && countOf(before) === countOf(after) && before.message === after.message) return undefined;
   const { involvedObject: about } = after;
-  const [apiVersion, kind] = [clip(about?.apiVersion || "v1"), clip(about?.kind)];
+  const apiVersion = clip(about?.apiVersion || "v1");
+  const kind = clip(about?.kind);
   const resource = catalog.resourceForKind(apiVersion, kind)?.resource ?? `${kind.toLowerCase()}s`;
   // The author of an Event may name any namespace, but is authorized only for that of the Event.
   const namespace = about?.namespace ? write.namespace : undefined;

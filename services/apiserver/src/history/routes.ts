@@ -84,7 +84,8 @@ function renderPage({ entries, ...rest }: HistoryPage): string {
 
 function parseQuery(query: URLSearchParams): Query {
   const text = (name: string): string | undefined => query.get(name) || undefined;
-  const [type, token] = [text("type"), text("continue")];
+  const type = text("type");
+  const token = text("continue");
   if (type !== undefined && type !== "change" && type !== "event")
     throw invalid("type", type, "must be change or event");
   const limit = integerOf(query, "limit") ?? DEFAULT_LIMIT;

@@ -165,7 +165,8 @@ export class Segments {
 
   private async withoutKnown(stream: Stream, records: readonly NewRecord[]): Promise<readonly NewRecord[]> {
     const revisions = records.map(({ row }) => row.entry.revision);
-    const [min, max] = [Math.min(...revisions), Math.max(...revisions)];
+    const min = Math.min(...revisions);
+    const max = Math.max(...revisions);
     const known = new Set<string>();
     for (const segment of stream.segments) {
       if (segment.extent.maxRevision < min || segment.extent.minRevision > max) continue;

@@ -239,7 +239,8 @@ describe("the files of the history", () => {
     await a.create(SECRETS, "shop", { metadata: { name: "login" }, data: { password: "aHVudGVyMg==" } });
     const [entry] = (await a.page()).entries;
     expect(entry).toMatchObject({ user: "admin", object: { name: "login" } });
-    const [old, key] = [await a.keys.writeKey(), createSealingKey(new Date().toISOString())];
+    const old = await a.keys.writeKey();
+    const key = createSealingKey(new Date().toISOString());
     a.keys.add([key]);
     await a.keys.promote(old, key.id);
     await store.deleteRange({ key: "/registry/core/secrets/shop/login" });

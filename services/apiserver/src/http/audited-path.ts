@@ -15,7 +15,8 @@ export function auditedPath(method: string, url: string): [verb?: string, object
     const attributes = attributesOfPath(method, grouped, query);
     if (attributes === undefined) return [];
     const { verb, group, resource, namespace, name } = attributes;
-    const [apiGroup, apiVersion] = [isCore ? undefined : group, grouped.split("/")[3]];
+    const apiGroup = isCore ? undefined : group;
+    const apiVersion = grouped.split("/")[3];
     return [
       verb,
       { resource, namespace, name, apiGroup, apiVersion, subresource: attributes.subresource?.split("/")[0] },

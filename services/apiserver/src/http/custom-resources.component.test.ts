@@ -117,7 +117,10 @@ function definition(group: string, { names = {}, versions = ["v1"], ...version }
       scope: "Namespaced",
       names: { plural: "backups", kind: "Backup", shortNames: ["bk"], ...names },
       versions: versions.map((name, index) => ({
-        ...{ name, served: true, storage: index === 0, schema: { openAPIV3Schema: SCHEMA } },
+        name,
+        served: true,
+        storage: index === 0,
+        schema: { openAPIV3Schema: SCHEMA },
         ...version,
       })),
     },

@@ -48,7 +48,8 @@ export async function encodeList<T>(
   if (encoding === "json") return jsonPieces(list);
   if (encoding === "yaml") return yamlPieces(list);
   // Protobuf needs the total length before the items. Render them twice, so that a slow client holds no list.
-  let [bytes, pausedAt] = [0, 0];
+  let bytes = 0;
+  let pausedAt = 0;
   for (const item of list.items) {
     const pieces = list.render(item);
     for (const { length } of pieces) bytes += length;

@@ -91,7 +91,9 @@ it("reports repeated fields and unknown metadata of custom resources that keep u
   const definition = {
     metadata: { name: "things.example.com" },
     spec: {
-      ...{ group: "example.com", scope: "Namespaced", names: { kind: "Thing", plural: "things" } },
+      group: "example.com",
+      scope: "Namespaced",
+      names: { kind: "Thing", plural: "things" },
       versions: [{ name: "v1", served: true, storage: true, schema }],
     },
   };

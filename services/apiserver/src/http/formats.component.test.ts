@@ -62,10 +62,8 @@ describe("Accept", () => {
   });
 
   it("cannot select a Table for reviews", async () => {
-    const [path, table] = [
-      "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews",
-      "application/json;as=Table;v=v1;g=meta.k8s.io",
-    ];
+    const path = "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews";
+    const table = "application/json;as=Table;v=v1;g=meta.k8s.io";
     const body = { spec: { nonResourceAttributes: { path: "/", verb: "get" } } };
     const review = (accept: string): Promise<Answer> => send(path, { method: "POST", body, headers: { accept } });
     expect((await review(table)).json).toMatchObject({ code: 406, reason: "NotAcceptable" });

@@ -113,7 +113,8 @@ export function createApiMetrics(registry: Registry, cache: WatchCache, resource
   return {
     request(given, code, seconds, isLong = false) {
       const { group, version, resource, subresource, scope, dry_run } = given;
-      const [verb, component] = [ownValue(VERBS, given.verb) ?? "other", "apiserver"];
+      const verb = ownValue(VERBS, given.verb) ?? "other";
+      const component = "apiserver";
       total.inc({ verb, group, version, resource, subresource, scope, dry_run, code, component });
       if (TERMINATIONS.has(code)) terminations.inc({ verb, group, version, resource, scope, code, component });
       const lasts = isLong || given.verb === "watch" || isLongRunningSubresource(subresource);

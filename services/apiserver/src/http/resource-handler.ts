@@ -63,15 +63,13 @@ export function hasBody(verb: string, info: RequestInfo): boolean {
  * Resources whose deletion returns the object instead of a Status. Generated clients decode the response as that kind.
  */
 const RETURNED_ON_DELETE: ReadonlySet<string> = new Set([
-  ...[
-    "persistentvolumeclaims",
-    "persistentvolumes",
-    "pods",
-    "podtemplates",
-    "resourcequotas",
-    "serviceaccounts",
-    "services",
-  ],
+  "persistentvolumeclaims",
+  "persistentvolumes",
+  "pods",
+  "podtemplates",
+  "resourcequotas",
+  "serviceaccounts",
+  "services",
   ...["csidrivers", "csinodes", "storageclasses", "volumeattachments", "volumeattributesclasses"].map(
     (name) => `${name}.storage.k8s.io`,
   ),

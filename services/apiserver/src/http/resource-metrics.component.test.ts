@@ -58,7 +58,11 @@ it("returns the usage of nodes and pods, reported by the pod's own node", async 
   const usage = { cpuMillis: 250, memoryBytes: 3 * 1024 * 1024 };
   const of = { ...usage, windowMs: 6000, containers: { c: usage } };
   const sample = {
-    ...{ v: 1 as const, node: "node1", atMs: Date.parse("2026-11-22T12:00:00Z"), windowMs: 6000, ...usage },
+    v: 1 as const,
+    node: "node1",
+    atMs: Date.parse("2026-11-22T12:00:00Z"),
+    windowMs: 6000,
+    ...usage,
     pods: { "default/a": of, "default/b": of, "default/c": of, "default/none": of },
   };
   const agent = hub.connect();

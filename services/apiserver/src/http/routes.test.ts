@@ -2,11 +2,9 @@ import { expect, it } from "vitest";
 import { RouteTable, get, post } from "./routes.ts";
 
 it("finds routes by path and method", () => {
-  const [version, join, status] = [
-    get("/version", "public", () => {}),
-    post("/join", "public", () => {}),
-    get("/join", "public", () => {}),
-  ];
+  const version = get("/version", "public", () => {});
+  const join = post("/join", "public", () => {});
+  const status = get("/join", "public", () => {});
   const table = new RouteTable([version, join, status]);
   expect(table.find("GET", "/version")).toBe(version);
   expect(table.find("HEAD", "/version/")).toBe(version);

@@ -93,11 +93,15 @@ export class Lists {
   }
 
   private async fromCache(...[resource, prefix, selection, limit, revision, after]: Page): Promise<ListResult> {
-    let [from, to] = [prefix, prefix === "" ? undefined : prefixEnd(prefix)];
-    if (selection.name !== undefined && (prefix !== "" || !resource.namespaced))
-      [from, to] = [`${prefix}${selection.name}`, `${prefix}${selection.name}\0`];
+    let from = prefix;
+    let to = prefix === "" ? undefined : prefixEnd(prefix);
+    if (selection.name !== undefined && (prefix !== "" || !resource.namespaced)) {
+      from = `${prefix}${selection.name}`;
+      to = `${prefix}${selection.name}\0`;
+    }
     if (after !== undefined && after >= from) from = `${after}\0`;
-    const [cache, { label }] = [this.cache.of(resource), selection];
+    const cache = this.cache.of(resource);
+    const { label } = selection;
     const states =
       label === undefined || selection.name !== undefined || revision < cache.lastChange
         ? cache.snapshot(from, to, revision)

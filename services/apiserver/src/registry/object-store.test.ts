@@ -89,7 +89,8 @@ describe("a write with a stale cache", () => {
 describe("a string with half of a surrogate pair", () => {
   it("is the same in the response and at every server, with U+FFFD as in Kubernetes", async () => {
     const store = createMemoryStore();
-    const [writer, other] = [await startPipeline(store), await startPipeline(store)];
+    const writer = await startPipeline(store);
+    const other = await startPipeline(store);
     await writer.create(map("a", { created: "x\ud800y" }));
     const body = { data: { patched: "\udc00😀" } };
     const { object } = await writer.pipeline.patch(ADMIN, at("a"), { type: "merge", body });

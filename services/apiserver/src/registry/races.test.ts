@@ -21,8 +21,12 @@ async function startRivals() {
     await race.before(request.compare.map(({ key }) => key));
     return store.txn(request);
   };
-  const [fast, slow] = [await startPipeline(store), await startPipeline({ ...store, txn }, clock)];
-  onTestFinished(() => (slow.cache.stop(), fast.stop()));
+  const fast = await startPipeline(store);
+  const slow = await startPipeline({ ...store, txn }, clock);
+  onTestFinished(() => {
+    slow.cache.stop();
+    return fast.stop();
+  });
   return { fast, slow, race, clock };
 }
 
@@ -63,7 +67,10 @@ it("ends a race that outlasts the request", async () => {
   const { fast, slow, race, clock } = await startRivals();
   await limitConfigMaps(fast);
   let losses = 0;
-  race.before = () => (clock.advance(10_000), fast.create(named("ConfigMap", `fast${losses++}`)));
+  race.before = () => {
+    clock.advance(10_000);
+    return fast.create(named("ConfigMap", `fast${losses++}`));
+  };
   await expect(slow.create(named("ConfigMap", "slow"))).rejects.toMatchObject({ code: "Conflict" });
 });
 
@@ -83,7 +90,13 @@ it("does not repeat a precondition that can never hold", async () => {
 it("creates 200 Nodes at three servers at once, with a few transactions for each", async () => {
   const store = createMemoryStore();
   let transactions = 0;
-  const counted: StoreClient = { ...store, txn: (request) => (transactions++, store.txn(request)) };
+  const counted: StoreClient = {
+    ...store,
+    txn: (request) => {
+      transactions++;
+      return store.txn(request);
+    },
+  };
   const servers = [await startPipeline(counted), await startPipeline(counted), await startPipeline(counted)];
   onTestFinished(async () => void (await Promise.all(servers.map((one) => one.stop()))));
   transactions = 0;

@@ -74,7 +74,8 @@ export class StagedObjects extends ObjectStore {
   }
 
   override cached(at: Location): StoredObject | undefined {
-    const [own, path] = [this.staged.get(resourceId(at.resource)), pathOf(at.namespace, at.name)];
+    const own = this.staged.get(resourceId(at.resource));
+    const path = pathOf(at.namespace, at.name);
     return own?.has(path) ? own.get(path) : super.cached(at);
   }
 

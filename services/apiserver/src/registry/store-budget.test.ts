@@ -14,7 +14,13 @@ let fixture: Fixture;
 let quotaPercent: number | undefined;
 beforeEach(async () => {
   const store = createMemoryStore();
-  fixture = await startPipeline({ ...store, txn: (request) => (({ quotaPercent } = request), store.txn(request)) });
+  fixture = await startPipeline({
+    ...store,
+    txn: (request) => {
+      ({ quotaPercent } = request);
+      return store.txn(request);
+    },
+  });
 });
 afterEach(() => fixture.stop());
 

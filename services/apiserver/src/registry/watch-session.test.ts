@@ -198,7 +198,8 @@ describe("a watch", () => {
 
   it("returns an event that arrives at any step of a call to next", async () => {
     const { resourceVersion } = (await fixture.create(podNamed("p"))).metadata;
-    const [session, kv] = [await watch({ resourceVersion }), await stored("p")];
+    const session = await watch({ resourceVersion });
+    const kv = await stored("p");
     for (let steps = 0; steps < 10; steps++) {
       const next = session.next().then((items) => summary(items ?? []));
       for (let i = 0; i < steps; i++) await Promise.resolve();

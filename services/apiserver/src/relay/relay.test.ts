@@ -140,7 +140,8 @@ describe("the relay", () => {
   });
 
   it("opens no stream for the node name of a pod until that node exists", async () => {
-    const [all, own] = [listen(eventSubject(PODS)), listen(podsOnNodeSubject("later"))];
+    const all = listen(eventSubject(PODS));
+    const own = listen(podsOnNodeSubject("later"));
     await startRelay("server1");
     await until(() => all.length > 0);
     await fixture.create(podNamed("early", { nodeName: "later" }));
@@ -172,7 +173,8 @@ describe("the relay", () => {
   });
 
   it("publishes every change of a Node to that node, and to the others only those that they read", async () => {
-    const [own, peers] = [listen(ownNodeSubject("n")), listen(nodePeersSubject())];
+    const own = listen(ownNodeSubject("n"));
+    const peers = listen(nodePeersSubject());
     const node = { apiVersion: "v1", kind: "Node", metadata: { name: "n" } } as KubeObject;
     await fixture.create(node);
     await startRelay("server1");

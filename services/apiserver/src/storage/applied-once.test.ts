@@ -31,7 +31,8 @@ const BUGS: Record<string, Bug> = {
 async function simulate(seed: number, bug: Bug = (request) => request) {
   const prng = createPrng(seed);
   const store = createMemoryStore();
-  const [applied, reported]: [number[], number[]] = [[], []];
+  const applied: number[] = [];
+  const reported: number[] = [];
   const late: TxnRequest[] = [];
   let unknown = 0;
   const deliver: StoreClient["txn"] = async (request) => {

@@ -38,11 +38,13 @@ describe("ResourceCache.withLabel", () => {
     const pick = <T>(...items: T[]): T => items[prng.int(0, items.length - 1)]!;
     const cache = new ResourceCache(0);
     for (let revision = 1; revision < 2000; revision++) {
-      const [path, app] = [`${pick("a", "ab")}/${prng.int(0, 20)}`, pick("web", "db", "", undefined)];
+      const path = `${pick("a", "ab")}/${prng.int(0, 20)}`;
+      const app = pick("web", "db", "", undefined);
       const object = { metadata: { name: path, labels: app === undefined ? {} : { app } } };
       cache.apply(path, revision, pick(new StoredObject(path, object, revision), undefined), pick(1, 3_000_000));
       if (prng.int(0, 9) > 0) continue;
-      const [prefix, values] = [pick("", "a/", "none/"), pick(["web"], [""], ["web", "db", "web"])];
+      const prefix = pick("", "a/", "none/");
+      const values = pick(["web"], [""], ["web", "db", "web"]);
       const scanned = [...cache.range(prefix)].filter((state) => values.includes(labelOf(state)!));
       expect(cache.withLabel(prefix, "app", values, labelOf)).toEqual(scanned);
     }
@@ -51,7 +53,11 @@ describe("ResourceCache.withLabel", () => {
   it("drops the oldest indexes once they have many values for each object", () => {
     const cache = cacheOf(pathsIn("a", 100));
     let reads = 0;
-    const find = (key: string) => cache.withLabel("a/", key, ["x"], ({ path }) => (reads++, path));
+    const find = (key: string) =>
+      cache.withLabel("a/", key, ["x"], ({ path }) => {
+        reads++;
+        return path;
+      });
     for (const key of "abcdefgh") find(key);
     find("h");
     expect(reads).toBe(800);

@@ -60,7 +60,8 @@ async function listed(user: string, kind: string): Promise<paths.ListedCredentia
 
 /** Opens a watch over REST and one over gRPC. */
 async function watch({ as, headers = {} }: SendOptions): Promise<{ open: number }> {
-  const [trusted, pair] = [readFileSync(`${server.dir}/ca.crt`), as ? readKeyPair(server.dir, as) : undefined];
+  const trusted = readFileSync(`${server.dir}/ca.crt`);
+  const pair = as ? readKeyPair(server.dir, as) : undefined;
   const request = get(`https://127.0.0.1:${server.ports.rest}${MAPS}?watch=1`, { ca: trusted, ...pair, headers });
   const [response] = (await once(request, "response")) as [IncomingMessage];
   expect(response.statusCode).toBe(200);
@@ -109,7 +110,8 @@ it("ends a certificate at all ports, with its streams, its sessions and its rene
 });
 
 it("ends all credentials of a name, also unused ones, but not root's or later ones", async () => {
-  const [unused, session] = [await certify("unused", "admin"), await logIn({})];
+  const unused = await certify("unused", "admin");
+  const session = await logIn({});
   // The fixture lists a second server, which does not exist.
   expect((await revoke("user=admin", { as: "admin" })).json).toEqual({ problems: [expect.stringContaining(":6443")] });
   expect(await statusOf({ as: "admin" }, unused, session)).toEqual([401, 401, 401]);
@@ -119,7 +121,8 @@ it("ends all credentials of a name, also unused ones, but not root's or later on
 it("ends a session with those that it has requested, by its ID or at its logout", async () => {
   const bob = await certify("bob");
   const first = await logIn(bob);
-  const [child, second] = [await logIn(first), await logIn(bob)];
+  const child = await logIn(first);
+  const second = await logIn(bob);
   await revoke(`id=${(await listed("bob", "session"))[0]!.id}`);
   expect(await statusOf(first, child, second)).toEqual([401, 401, 200]);
   for (const as of [second, bob]) await post(paths.LOGOUT_PATH, undefined, as);
@@ -141,7 +144,8 @@ it.each(["id", "user"])("ends requested tokens by the %s, also in a chain or und
 
 it("ends requested tokens with the revocation of a session, but not at its logout", async () => {
   const cat = await certify("cat");
-  const [left, stolen] = [await logIn(cat), await logIn(cat)];
+  const left = await logIn(cat);
+  const stolen = await logIn(cat);
   const tokens = [await requestToken(left, "left"), await requestToken(stolen, "stolen")];
   await post(paths.LOGOUT_PATH, undefined, left);
   await revoke(`id=${(await listed("cat", "session"))[0]!.id}`);

@@ -58,7 +58,8 @@ export function credentialRoutes(authorize: Authorize, parts: CredentialParts): 
       sendJson(response, 200, { items, revokedAccounts: await tokens.revokedAccounts() } satisfies CredentialList);
     }),
     post(REVOCATIONS_PATH, authorize, async ({ audit, query, response }) => {
-      const [id, user] = [query.get("id"), query.get("user")];
+      const id = query.get("id");
+      const user = query.get("user");
       audit.received("create", { apiGroup: "trireme.dev", resource: "revocations", name: id ?? user ?? "" });
       await catchUp();
       await revoke(id, user);

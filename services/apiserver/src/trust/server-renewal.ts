@@ -86,7 +86,9 @@ export function followVirtualIp(pkiDir: string, cache: WatchCache, clock: Clock,
   const key = `${SETTINGS_CONFIGMAP.namespace}/${SETTINGS_CONFIGMAP.name}`;
   cache.subscribe(CONFIGMAPS, { onEvent: ({ path }) => path === key && update(), onReset: update });
   update();
-  return () => void (stopped = true);
+  return () => {
+    stopped = true;
+  };
 }
 
 /** A previous address stays in the certificate until the server's next start, because it may also be a `--tls-san`. */

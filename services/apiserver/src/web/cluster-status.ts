@@ -160,8 +160,19 @@ export class ClusterStatusReader {
       diskFull,
     } = status;
     return {
-      ...{ role: roleOf(status), term, commitIndex, appliedIndex, revision, sizeBytes: dbSize },
-      ...{ memberId, liveBytes, quotaBytes, alarms, uptimeSeconds, diskHangs, diskFull },
+      role: roleOf(status),
+      term,
+      commitIndex,
+      appliedIndex,
+      revision,
+      sizeBytes: dbSize,
+      memberId,
+      liveBytes,
+      quotaBytes,
+      alarms,
+      uptimeSeconds,
+      diskHangs,
+      diskFull,
     };
   }
 

@@ -4,8 +4,10 @@ import { expect, it } from "vitest";
 import { LoginCodes } from "./login-codes.ts";
 
 function setUp() {
-  const [store, clock] = [createMemoryStore(), new ManualClock()];
-  const [first, second] = [new LoginCodes(store, clock), new LoginCodes(store, clock)];
+  const store = createMemoryStore();
+  const clock = new ManualClock();
+  const first = new LoginCodes(store, clock);
+  const second = new LoginCodes(store, clock);
   const create = async (name: string): Promise<string> => {
     const grant = { user: { name, groups: [] }, expiresAt: clock.now() + 3_600_000 };
     return (await first.create(grant, new AbortController().signal)).code;

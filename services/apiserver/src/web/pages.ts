@@ -89,7 +89,8 @@ export class Pages {
     if (!path.startsWith(ASSETS_PATH))
       return sendBytes(response, 200, folder.index, "text/html; charset=utf-8", HEADERS);
     const name = path.slice(ASSETS_PATH.length);
-    const [encoded, type] = [folder.assets.get(name), ownValue(ASSET_TYPES, extname(name))];
+    const encoded = folder.assets.get(name);
+    const type = ownValue(ASSET_TYPES, extname(name));
     if (encoded === undefined || type === undefined) return sendBytes(response, 404, "No such file.\n", TEXT, HEADERS);
     const offered = type.startsWith("font/") ? [] : (["br", "gzip"] as const);
     const encoding = offered.find((one) => acceptsEncoding(request, one)) ?? "identity";

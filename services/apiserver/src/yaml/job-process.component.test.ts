@@ -36,7 +36,8 @@ it.concurrent.each([
 });
 
 it.concurrent("answers no question of a job that has ended", async () => {
-  const [child, questions] = [jobs(), [] as unknown[]];
+  const child = jobs();
+  const questions: unknown[] = [];
   for (const name of ["first", "second"])
     await child.run(name, { name, groups: [] }, async (one) => questions.push(one));
   expect(questions).toEqual(["first", "second"]);

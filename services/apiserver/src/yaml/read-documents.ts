@@ -68,7 +68,8 @@ class Converter {
   private convertMap(map: YAMLMap): object {
     const fields = new Map<string, unknown>();
     for (const item of map.items) {
-      const [key, value] = [this.convert(item.key), this.convert(item.value)];
+      const key = this.convert(item.key);
+      const value = this.convert(item.value);
       // The parser returns a symbol for the merge key `<<`.
       if (typeof key === "symbol") for (const source of [value].flat()) this.merge(source, fields);
       else if (key !== null && typeof key === "object") throw new Error("invalid map key: it must be a scalar");

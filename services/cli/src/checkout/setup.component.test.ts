@@ -9,7 +9,9 @@ import { INSTALL } from "./install.ts";
 import { runStep } from "./step.ts";
 
 let root: string;
-beforeEach(() => void (root = mkdtempSync(join(tmpdir(), "a checkout "))));
+beforeEach(() => {
+  root = mkdtempSync(join(tmpdir(), "a checkout "));
+});
 afterEach(() => {
   vi.unstubAllEnvs();
   rmSync(root, { recursive: true });

@@ -15,7 +15,9 @@ describe("createProgress", () => {
   async function written(mode: string, verbose = ""): Promise<string> {
     vi.stubEnv("TRIREME_PROGRESS", mode).stubEnv("TRIREME_VERBOSE", verbose);
     let text = "";
-    const progress = createProgress((line) => void (text += line));
+    const progress = createProgress((line) => {
+      text += line;
+    });
     await partsOf("starting", progress).step("network", () => sleep(200));
     return text;
   }

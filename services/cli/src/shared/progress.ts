@@ -64,7 +64,10 @@ export function createProgress(write = (line: string): void => void process.stde
     if (isVerbose()) return print(text);
     clearTimeout(pending);
     const waitMs = tickDueMs - performance.now();
-    if (waitMs > 0) return void (pending = setTimeout(show, waitMs, state).unref());
+    if (waitMs > 0) {
+      pending = setTimeout(show, waitMs, state).unref();
+      return;
+    }
     tickDueMs = nextTickMs(performance.now());
     print(text);
   };

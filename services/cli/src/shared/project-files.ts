@@ -161,7 +161,8 @@ function isOpenedAt(fd: number, real: string): boolean {
   if (path !== undefined) return path === real || path === `${real} (deleted)`;
   // Only /proc has the path of a descriptor. Without O_NOFOLLOW_ANY, three timed swaps can pass this check.
   if (follow(real, []).real !== real) return false;
-  const [opened, named] = [fstatSync(fd, { bigint: true }), lstatSync(real, { bigint: true })];
+  const opened = fstatSync(fd, { bigint: true });
+  const named = lstatSync(real, { bigint: true });
   return opened.dev === named.dev && opened.ino === named.ino;
 }
 

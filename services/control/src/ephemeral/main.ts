@@ -14,7 +14,9 @@ import { createLogger } from "@trireme/telemetry";
 import { createControl } from "../app.ts";
 import { controlFlags } from "../config.ts";
 
-const [NAME, CLUSTER, ADDRESS] = ["server1", "test", "127.0.0.1"];
+const NAME = "server1";
+const CLUSTER = "test";
+const ADDRESS = "127.0.0.1";
 /** The store keeps its history for one to two such periods. */
 const COMPACT_MS = 300_000;
 
@@ -39,15 +41,18 @@ const flags = { name: NAME, address: ADDRESS, "pki-dir": `${dir}/pki`, "api-serv
 const argv = Object.entries(flags).map(([flag, value]) => `--${flag}=${value}`);
 const config = {
   ...parseConfig(controlFlags, argv, {}),
-  ...{ clusterName: CLUSTER, historyDir: `${dir}/history`, workerDir: import.meta.dirname, storeEndpoints: [] },
-  ...{ restPort, grpcPort: restPort + 1, metricsPort: 0 },
-  ...{
-    schedulerMetricsPort: 0,
-    controllersMetricsPort: 0,
-    stateMetricsPort: 0,
-    storeMetricsPort: 0,
-    natsMetricsPort: 0,
-  },
+  clusterName: CLUSTER,
+  historyDir: `${dir}/history`,
+  workerDir: import.meta.dirname,
+  storeEndpoints: [],
+  restPort,
+  grpcPort: restPort + 1,
+  metricsPort: 0,
+  schedulerMetricsPort: 0,
+  controllersMetricsPort: 0,
+  stateMetricsPort: 0,
+  storeMetricsPort: 0,
+  natsMetricsPort: 0,
 };
 const store = createMemoryStore();
 const control = await createControl(config, createLogger("control"), { store, sockets: { rest, grpc } });

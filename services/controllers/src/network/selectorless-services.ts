@@ -106,7 +106,12 @@ export function batched(
     cancel = undefined;
     update();
   };
-  return { request: () => void (cancel ??= clock.after(BATCH_MS, run)), cancel: () => cancel?.() };
+  return {
+    request: () => {
+      cancel ??= clock.after(BATCH_MS, run);
+    },
+    cancel: () => cancel?.(),
+  };
 }
 
 /** Returns one endpoint per node, for Services backed by a per-node process. */

@@ -92,7 +92,8 @@ export function msUntilAvailable(pod: Pod, minReadySeconds: number, now: number)
 
 /** Orders objects by creation time, oldest first, and then by name. */
 export function byAge({ metadata: a }: KubeObject, { metadata: b }: KubeObject): number {
-  const [left = "", right = ""] = [a.creationTimestamp, b.creationTimestamp];
+  const left = a.creationTimestamp ?? "";
+  const right = b.creationTimestamp ?? "";
   if (left !== right) return left < right ? -1 : 1;
   return a.name < b.name ? -1 : 1;
 }

@@ -4,7 +4,9 @@ import { expect, it } from "vitest";
 import { ROOT_CA_CONFIGMAP, trimConfigMap } from "./transforms.ts";
 
 const mapOf = (metadata: ConfigMap["metadata"]): ConfigMap => ({
-  ...{ apiVersion: "v1", kind: "ConfigMap", data: { key: "value" } },
+  apiVersion: "v1",
+  kind: "ConfigMap",
+  data: { key: "value" },
   metadata: { ...metadata, annotations: { key: "value" }, managedFields: [] },
 });
 

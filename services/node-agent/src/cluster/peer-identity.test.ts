@@ -7,7 +7,8 @@ import { PeerIdentity } from "./peer-identity.ts";
 it("is synced only once it trusts other nodes, although no server responds at first", async () => {
   const responses = [503, 200].map((status) => ({ status, body: Buffer.from("nodes") }));
   const client = { raw: async () => responses.shift() } as unknown as ApiClient;
-  const [clock, pem] = [new ManualClock(), Buffer.from("servers,")];
+  const clock = new ManualClock();
+  const pem = Buffer.from("servers,");
   const identity = { ca: pem, cert: pem, key: pem, onChange: () => () => undefined };
   const peers = new PeerIdentity({ identity, client, clock, log: silentLogger });
   const trusted = peers.synced.then(() => String(peers.ca));

@@ -13,7 +13,11 @@ it("checks certificates again if a file cannot be read", async () => {
   const warnings: unknown[] = [];
   const clock = new ManualClock();
   const renewal = new CertificateRenewal({
-    ...{ name: "node1", address: "10.0.0.1", pkiDir, clock, client: {} as ApiClient },
+    name: "node1",
+    address: "10.0.0.1",
+    pkiDir,
+    clock,
+    client: {} as ApiClient,
     anonymousClient: () => ({}) as ApiClient,
     identity: { onChange: () => () => undefined, reload: () => undefined },
     log: { ...silentLogger, warn: (message) => void warnings.push(message) },

@@ -65,7 +65,8 @@ export class Tenants {
     });
     const text = JSON.stringify(entries);
     if (text === this.text) return;
-    [this.text, this.known] = [text, new Map(entries)];
+    this.text = text;
+    this.known = new Map(entries);
     this.file.save(text).catch((err: unknown) => log.warn("failed to cache tenants", { err }));
     for (const listener of this.listeners) listener();
   }

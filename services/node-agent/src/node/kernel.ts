@@ -48,7 +48,8 @@ export class NodeKernel {
 
   private async check(): Promise<void> {
     const { dir, log, warn } = this.options;
-    const [before, message] = [this.problems, this.problem];
+    const before = this.problems;
+    const message = this.problem;
     if (before?.length === 0) {
       const { changed, problems } = setSysctls(NODE_SYSCTLS);
       if (changed.length > 0) {
@@ -74,7 +75,8 @@ function lacksOverlay(problems: readonly KernelProblem[]): boolean {
 /** Returns the message of the Ready condition. `kernel` is the release of the running kernel. Pure. */
 export function describeProblems(problems: readonly KernelProblem[], kernel: string): string | undefined {
   if (problems.length === 0) return undefined;
-  const [messages, commands] = [problems.map(({ message }) => message), problems.map(({ command }) => command)];
+  const messages = problems.map(({ message }) => message);
+  const commands = problems.map(({ command }) => command);
   const hint = problems.some(({ modules }) => modules.length > 0)
     ? ` (if a module is not found, install the modules of kernel ${kernel}, or reboot after a kernel upgrade)`
     : "";

@@ -29,7 +29,12 @@ it("checks again after the running check if the Node changes meanwhile", async (
     health: { read: async () => ({ pressures: new Set(), reads: healthReads++ }) },
     images: { read: () => undefined },
     bus: { status: () => "connected" },
-    nodes: { get: () => undefined, onChange: (listener: typeof notify) => void (notify = listener) },
+    nodes: {
+      get: () => undefined,
+      onChange: (listener: typeof notify) => {
+        notify = listener;
+      },
+    },
     network: { onNode: () => {} },
     kernel: {},
     clock,

@@ -143,7 +143,8 @@ export class Registration {
     } catch (error) {
       // Admission precedes the check for an existing object, so a failing webhook hides AlreadyExists.
       const existing = await this.readOwn(this.nodes).catch(() => Promise.reject(error));
-      const [labels, annotations] = [labelsOf(machine), annotationsOf(machine)];
+      const labels = labelsOf(machine);
+      const annotations = annotationsOf(machine);
       // A provider ID is immutable.
       const providerID = existing.spec?.providerID || machine.providerId;
       const isCurrent =

@@ -20,7 +20,8 @@ function admissionOf(pods: () => readonly Pod[], clock: ManualClock): PodAdmissi
 describe("host ports and resources of a node", () => {
   it("belong to the first pod until it terminates; the next one waits and is then rejected", async () => {
     const clock = new ManualClock();
-    const [first, second] = [podWith("a", { hostPort: 80 }), podWith("b", { hostPort: 80, hostIP: "192.0.2.1" })];
+    const first = podWith("a", { hostPort: 80 });
+    const second = podWith("b", { hostPort: 80, hostIP: "192.0.2.1" });
     let pods = [first, second, podWith("c", { hostPort: 80, protocol: "UDP" })];
     const ports = admissionOf(() => pods, clock);
     expect(await Promise.all([ports.admit(first, false), ports.admit(pods[2]!, false)])).toEqual([

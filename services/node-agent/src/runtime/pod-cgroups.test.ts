@@ -82,7 +82,9 @@ describe("the cgroup of a pod", () => {
 describe("the cgroup of a tenant", () => {
   const SHOP = "t/pods/project-shop";
   let budget: Budget;
-  beforeEach(() => void (budget = { memory: 2 ** 26, cpu: 500 }));
+  beforeEach(() => {
+    budget = { memory: 2 ** 26, cpu: 500 };
+  });
   const startAgent = (type = "cgroup2 rw") =>
     new PodCgroups(
       "/t/pods",

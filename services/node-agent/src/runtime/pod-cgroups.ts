@@ -197,7 +197,10 @@ export class PodCgroups {
     }
     // Cgroup v1 rejects a memory limit below the usage, and a CPU limit below that of a container.
     const written = Object.entries(budgetFiles(this.limitsOf(account))).map(([file, text]) =>
-      ignoringSync(["EBUSY", "EINVAL"], () => (this.write(group, file, text), true)),
+      ignoringSync(["EBUSY", "EINVAL"], () => {
+        this.write(group, file, text);
+        return true;
+      }),
     );
     return written.every(Boolean);
   }

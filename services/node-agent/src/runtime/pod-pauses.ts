@@ -66,7 +66,9 @@ export class PodPauses {
   /** Runs a probe once the pod is not paused. Repeats it if it has failed and a pause has begun meanwhile. */
   async probe<T extends { readonly ok: boolean }>(uid: string, check: () => Promise<T>, repeats = 0): Promise<T> {
     let wasPaused = false;
-    const observer = (uids: readonly string[]): void => void (wasPaused ||= uids.includes(uid));
+    const observer = (uids: readonly string[]): void => {
+      wasPaused ||= uids.includes(uid);
+    };
     this.observers.add(observer);
     if (this.current !== undefined) await this.untilRunning(uid);
     const result = await check().finally(() => this.observers.delete(observer));

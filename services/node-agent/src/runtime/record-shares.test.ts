@@ -15,7 +15,10 @@ it("removes the container with which a tenant and its clones exceed their share,
     },
     { of: (name) => (name === "admin" ? undefined : ({ project: name.split("-")[0] } as Tenancy)) },
   );
-  const create = (id: string) => (ids.add(id), shares.admit(id.split("/")[0]!, id));
+  const create = (id: string) => {
+    ids.add(id);
+    return shares.admit(id.split("/")[0]!, id);
+  };
   const fitting = ["admin/1", "admin/2", "admin/3", "shop/1", "shop-copy/1", "blog/1"];
   for (const id of fitting) await create(id);
   await expect(create("shop/2")).rejects.toThrow("exceed 16 MiB");

@@ -19,7 +19,10 @@ it("lists pods, and reads addresses, users and exited containers only once", asy
   const cri = {
     listPodSandbox: async () => [sandbox],
     listContainers: async () => containers,
-    podSandboxStatus: async () => (calls.push("s"), { network: { ip: "10.0.0.1" } }),
+    podSandboxStatus: async () => {
+      calls.push("s");
+      return { network: { ip: "10.0.0.1" } };
+    },
     containerStatus: async (id: string) => {
       calls.push(id);
       const found = containers.find((container) => container.id === id);

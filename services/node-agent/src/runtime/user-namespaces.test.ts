@@ -22,7 +22,8 @@ function runtime(handlers: object[], obstacle?: string) {
 
 it("assigns distinct ranges, also concurrently and after a restart", async () => {
   const { create, startAgent } = runtime([{ name: "", features: { userNamespaces: true } }]);
-  const [first, second] = [startAgent(), startAgent()];
+  const first = startAgent();
+  const second = startAgent();
   const ids = await Promise.all([first.withRange(pod, "", create), first.withRange(pod, "", create)]);
   ids.push(await second.withRange(pod, "", create));
   expect(ids.map((id) => id - ids[0])).toEqual([0, 65_536, 131_072]);
@@ -32,7 +33,8 @@ it("assigns distinct ranges, also concurrently and after a restart", async () =>
 
 it("reserves a range while its sandbox is created, and releases it after a failure", async () => {
   const { create, startAgent } = runtime([{ name: "", features: { userNamespaces: true } }]);
-  const [users, slow] = [startAgent(), Promise.withResolvers<never>()];
+  const users = startAgent();
+  const slow = Promise.withResolvers<never>();
   const failed = users.withRange(pod, "", () => slow.promise);
   const second = await users.withRange(pod, "", create);
   slow.reject(new Error("failed"));

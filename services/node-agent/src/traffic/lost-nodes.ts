@@ -33,7 +33,8 @@ export interface LostNodesOptions {
 
 /** Whether a node is ready again or has rebooted, so that its connections may have lost one end. Pure. */
 export function hasReturned(old: Node, next: Node): boolean {
-  const [before, now] = [old.status?.nodeInfo?.bootID, next.status?.nodeInfo?.bootID];
+  const before = old.status?.nodeInfo?.bootID;
+  const now = next.status?.nodeInfo?.bootID;
   return (!isNodeReady(old) && isNodeReady(next)) || Boolean(before && now && before !== now);
 }
 
@@ -109,7 +110,9 @@ export class LostNodes {
 
   private request(nodes: readonly Node[], isLost: boolean): void {
     for (const node of nodes) {
-      const [{ name }, address, podCidr] = [node.metadata, internalIpv4(node), parseIpv4Cidr(node.spec?.podCIDR)];
+      const { name } = node.metadata;
+      const address = internalIpv4(node);
+      const podCidr = parseIpv4Cidr(node.spec?.podCIDR);
       if (address && podCidr && (isLost || !this.pending.has(name)))
         this.pending.set(name, { address, podCidr, isLost });
     }
@@ -120,7 +123,8 @@ export class LostNodes {
     const { log, warn } = this.options;
     this.isSweeping = true;
     while (this.pending.size + this.fronts.size > 0 && !this.stopped) {
-      const [nodes, peers] = [[...this.pending.keys()], [...this.pending.values()]];
+      const nodes = [...this.pending.keys()];
+      const peers = [...this.pending.values()];
       const fronts = [...this.fronts.values()];
       this.pending.clear();
       this.fronts.clear();

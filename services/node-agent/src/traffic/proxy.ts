@@ -159,7 +159,8 @@ export class ServiceProxy {
     }
     const accepted =
       changes !== undefined && (await this.update(changes)) ? groups : await this.replace(groups, network);
-    const [removed, added] = [differentRules(this.groups, accepted), differentRules(accepted, this.groups)];
+    const removed = differentRules(this.groups, accepted);
+    const added = differentRules(accepted, this.groups);
     this.groups = accepted;
     this.options.onPrimaries?.(primaryFronts(added, network));
     const dropped = this.flows.add(removed, added);

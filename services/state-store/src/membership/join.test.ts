@@ -83,7 +83,8 @@ describe("the first start", () => {
   });
 
   it("does not join under an ID that any peer reports as started or removed", () => {
-    const [old, added] = [member(1n), { ...member(1n), id: 2n }];
+    const old = member(1n);
+    const added = { ...member(1n), id: 2n };
     const lagging = { clusterId: 9n, members: [old], removed: [] };
     const started = { ...lagging, members: [{ ...old, clientUrls: ["https://m1:2379"] }] };
     expect(() => findSelf([lagging, started], "m1:2380")).toThrow("must not use its old ID");

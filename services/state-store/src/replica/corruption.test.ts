@@ -71,7 +71,10 @@ describe("the periodic check", () => {
     const { revision } = store;
     const alarms: bigint[] = [];
     const check: CorruptionCheck = new CorruptionCheck({
-      ...{ store, self: 1n, periodMs: 0, log: silentLogger },
+      store,
+      self: 1n,
+      periodMs: 0,
+      log: silentLogger,
       request: async (to) => {
         const value = { known: to === 3n || lateRequests-- <= 0, hash: check.hashAt(revision)! + Number(to === 3n) };
         return { $case: "compactionHash", value };

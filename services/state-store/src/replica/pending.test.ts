@@ -64,7 +64,10 @@ describe("Proposals", () => {
 
   it("forwarded to an earlier, unreachable leader have an unknown outcome when the next term starts", async () => {
     const { proposals, begin } = createProposals();
-    const [old, slow, current, own] = [begin(), begin(), begin(), begin()];
+    const old = begin();
+    const slow = begin();
+    const current = begin();
+    const own = begin();
     proposals.forwarded(old.counter, to(2n));
     proposals.forwarded(slow.counter, to(4n));
     proposals.forwarded(current.counter, to(3n));
@@ -100,7 +103,8 @@ describe("Proposals", () => {
 
   it("time out with an unknown outcome, unless they were never proposed", async () => {
     const { clock, proposals, begin } = createProposals();
-    const [sent, queued] = [begin(), begin()];
+    const sent = begin();
+    const queued = begin();
     proposals.forwarded(sent.counter, to(2n));
     clock.advance(7000);
     proposals.expire();

@@ -121,7 +121,11 @@ export class Replica implements PeerHandler, RaftNode {
     const schedule = (): void => this.schedule();
     this.proposals = new Proposals(clock, () => metrics.proposalsFailed.inc());
     this.proposer = new Proposer({
-      ...{ raft, clock, schedule, proposals: this.proposals, self: options.self },
+      raft,
+      clock,
+      schedule,
+      proposals: this.proposals,
+      self: options.self,
       noLeaderMs: NO_LEADER_ELECTIONS * options.electionMs,
       leader: () => this.leader,
       canReach: this.canReach,

@@ -43,7 +43,8 @@ export class DiskProbe {
       );
       if (fault !== undefined) failed ??= { folder, fault };
     }
-    [this.pending, this.failed] = [undefined, failed];
+    this.pending = undefined;
+    this.failed = failed;
   }
 }
 

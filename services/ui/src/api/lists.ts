@@ -91,7 +91,10 @@ export function useReports(): Listed<HealthReport> & { readonly doubt?: string }
 }
 
 export function useIncidents(projects: readonly ProjectView[]): Incident[] {
-  const [reports, records, nodes, volumes] = [useReports(), useList(PROJECTS), useList(NODES), useList(VOLUMES)];
+  const reports = useReports();
+  const records = useList(PROJECTS);
+  const nodes = useList(NODES);
+  const volumes = useList(VOLUMES);
   return useMemo(() => {
     // Without the nodes, a volume would seem to be on a removed one.
     const seen = nodes.state === "ready" ? volumes.items : [];
@@ -100,6 +103,7 @@ export function useIncidents(projects: readonly ProjectView[]): Incident[] {
 }
 
 export function useTraffic(): Traffic {
-  const [services, ingresses] = [useList(SERVICES).items, useList(INGRESSES).items];
+  const services = useList(SERVICES).items;
+  const ingresses = useList(INGRESSES).items;
   return useMemo(() => ({ services, ingresses }), [services, ingresses]);
 }

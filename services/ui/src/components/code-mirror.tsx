@@ -66,7 +66,8 @@ function expandAll(view: EditorView): boolean {
 
 /** The difference between two values, as YAML. Enter shows the unchanged lines. */
 export function Diff({ label, before, after }: { label: string; before: unknown; after: unknown }) {
-  const [original, changed] = [toYaml(before), toYaml(after)];
+  const original = toYaml(before);
+  const changed = toYaml(after);
   const extensions = (): Extension => [
     EditorState.readOnly.of(true),
     keymap.of([{ key: "Enter", run: expandAll }]),

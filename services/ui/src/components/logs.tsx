@@ -102,7 +102,7 @@ export function Logs({ query, pod: initial = "", controls }: LogsProps) {
           title={include ? `No line of this period contains “${include}”.` : "No lines were written in this period."}
         />
       ) : (
-        <Lines lines={data.lines} names={all.map(({ name }) => name)} {...{ follow, setFollow }} />
+        <Lines lines={data.lines} names={all.map(({ name }) => name)} follow={follow} setFollow={setFollow} />
       )}
     </div>
   );

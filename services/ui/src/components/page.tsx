@@ -20,7 +20,9 @@ interface PageProps {
 }
 
 export function Page({ title, parent, status, subtitle, actions, command, children }: PageProps) {
-  useEffect(() => void (document.title = `${title} · Trireme`), [title]);
+  useEffect(() => {
+    document.title = `${title} · Trireme`;
+  }, [title]);
   return (
     <>
       <div className="page-head">

@@ -25,7 +25,8 @@ export function PodTable({
     className: "number optional",
     sortBy: ({ pod }) => usage?.get(pod.metadata.name)?.[key] ?? -1,
     cell({ pod }) {
-      const [used, limit] = [usage?.get(pod.metadata.name)?.[key], amountsOfPod(pod, "limits")[key]];
+      const used = usage?.get(pod.metadata.name)?.[key];
+      const limit = amountsOfPod(pod, "limits")[key];
       return (
         <>
           {used === undefined ? "–" : format(used)}

@@ -50,7 +50,9 @@ export function Shell({
       {session && (
         <Terminal
           key={session.id}
-          {...{ namespace, pod, container }}
+          namespace={namespace}
+          pod={pod}
+          container={container}
           onEnd={(ending) => setSession({ ...session, ending })}
           onLeave={() => toolbar.current?.querySelector("button")?.focus()}
         />

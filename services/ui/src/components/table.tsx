@@ -30,7 +30,8 @@ export function Table<T>({ label, columns, rows, keyOf }: TableProps<T>) {
     const sortBy = columns.find(({ name }) => name === order?.name)?.sortBy;
     if (sortBy === undefined) return rows;
     return rows.toSorted((a, b) => {
-      const [x, y] = [sortBy(a), sortBy(b)];
+      const x = sortBy(a);
+      const y = sortBy(b);
       return (
         order!.sign * (typeof x === "number" && typeof y === "number" ? x - y : collator.compare(String(x), String(y)))
       );

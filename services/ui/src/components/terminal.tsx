@@ -6,7 +6,10 @@ import { openSocket } from "../api/session.ts";
 import { PODS, pathOf } from "../model/kinds.ts";
 
 /** The first byte of each message in the protocol `v5.channel.k8s.io`. */
-const [STDIN, STDOUT, ERROR, RESIZE] = [0, 1, 3, 4];
+const STDIN = 0;
+const STDOUT = 1;
+const ERROR = 3;
+const RESIZE = 4;
 const SHELL = ["sh", "-c", "export TERM=xterm-256color; command -v bash >/dev/null && exec bash; exec sh"];
 
 interface TerminalProps {
@@ -51,7 +54,8 @@ export function Terminal({ namespace, pod, container, onEnd, onLeave }: Terminal
     socket.onopen = sendSize;
     socket.onclose = () => onEnd(ending);
     socket.onmessage = ({ data }: MessageEvent<ArrayBuffer>) => {
-      const [channel, payload] = [new Uint8Array(data)[0], new Uint8Array(data, 1)];
+      const channel = new Uint8Array(data)[0];
+      const payload = new Uint8Array(data, 1);
       if (channel === STDOUT) terminal.write(payload);
       if (channel !== ERROR || payload.length === 0) return;
       const { message } = JSON.parse(new TextDecoder().decode(payload)) as { message?: string };

@@ -72,7 +72,10 @@ function chartsOf<F extends string>(data: SeriesHistory<F>, measures: readonly M
             </h3>
             <Chart
               label={`${name} in the last ${period}`}
-              {...{ times, format, least, marks }}
+              times={times}
+              format={format}
+              least={least}
+              marks={marks}
               binary={format === formatBytes}
               series={shown.map((one) => ({ name: one.name, values: one[field].slice(first) }))}
             />

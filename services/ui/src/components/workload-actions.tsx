@@ -88,7 +88,13 @@ export function Restart({ onClose, ...target }: DialogProps) {
     return `${name} is restarting.`;
   };
   return (
-    <Confirm title={`Restart ${name}`} verb="Restart" command={commandOf(target, "restart")} {...{ run, onClose }}>
+    <Confirm
+      title={`Restart ${name}`}
+      verb="Restart"
+      command={commandOf(target, "restart")}
+      run={run}
+      onClose={onClose}
+    >
       <p>
         {stopsFirst
           ? `${name} stops first, and is unavailable until it has started again.`
@@ -111,7 +117,8 @@ export function RunNow({ onClose, ...target }: DialogProps) {
       verb="Run"
       command={triCommand(["run", name], namespace)}
       {...runRules(target)}
-      {...{ run, onClose }}
+      run={run}
+      onClose={onClose}
     >
       <p>This starts one additional run, with the same data as a scheduled run. The schedule does not change.</p>
     </Confirm>

@@ -24,7 +24,8 @@ export function quorumOf(servers: readonly ServerStatus[]): Status {
 export function transitionsOf(before: readonly ServerStatus[], after: readonly ServerStatus[]): Status[] {
   const leaderOf = (servers: readonly ServerStatus[]): ServerStatus | undefined =>
     servers.filter(({ raft }) => raft?.role === "leader").toSorted((a, b) => b.raft!.term - a.raft!.term)[0];
-  const [old, leader] = [leaderOf(before), leaderOf(after)];
+  const old = leaderOf(before);
+  const leader = leaderOf(after);
   const availability = after.flatMap(({ name, raft }): Status[] => {
     const known = before.find((one) => one.name === name);
     if (known === undefined) return [{ tone: "ok", label: `${name} has joined.` }];

@@ -102,7 +102,8 @@ function lossesOf({ nodes, volumes }: Facts): Losses {
 function nodeProblems(nodes: readonly Node[], losses: Losses): Problem[] {
   const base = { namespace: CLUSTER_NAMESPACE, severity: "Warning", since: "" } as const;
   const present = nodes.flatMap((node): Problem[] => {
-    const [{ name }, status] = [node.metadata, nodeStatus(node)];
+    const { name } = node.metadata;
+    const status = nodeStatus(node);
     if (!isProblem(status)) return [];
     const id = `${status.label === "DiskPressure" ? "disk" : "node"}/${name}`;
     if (isNodeReady(node)) return [{ ...base, id, summary: `node ${name} reports ${status.label}` }];

@@ -56,8 +56,11 @@ describe("projects", () => {
     ];
     const projects = projectsOf(
       [
-        ...[deployment("admin", 1, 1), deployment("web", 1, 1, partOf), deployment("api", 1, 0, partOf)],
-        ...[pod("web-abc-1", "ReplicaSet/web-abc", READY), pod("api-abc-1", "ReplicaSet/api-abc", CRASHING)],
+        deployment("admin", 1, 1),
+        deployment("web", 1, 1, partOf),
+        deployment("api", 1, 0, partOf),
+        pod("web-abc-1", "ReplicaSet/web-abc", READY),
+        pod("api-abc-1", "ReplicaSet/api-abc", CRASHING),
         pod("debug", undefined, READY),
       ],
       [{ metadata: { name: "shop" }, applications }],

@@ -21,7 +21,8 @@ const STATUSES: Readonly<Record<string, Status>> = {
 
 /** Returns the next start after `now` in milliseconds, or undefined if there is none. */
 export function nextRunOf({ metadata, spec, status }: CronJob, now: number): number | undefined {
-  const [schedule, offsetAt] = [parseCronSchedule(spec.schedule), timeZoneOffsets(spec.timeZone ?? "UTC")];
+  const schedule = parseCronSchedule(spec.schedule);
+  const offsetAt = timeZoneOffsets(spec.timeZone ?? "UTC");
   if (spec.suspend || typeof schedule === "string" || offsetAt === undefined) return undefined;
   if (schedule.type !== "interval") return nextStart(schedule, offsetAt, now);
   const last = Date.parse(status?.lastScheduleTime ?? metadata.creationTimestamp ?? "");

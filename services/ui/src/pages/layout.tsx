@@ -40,7 +40,10 @@ export function Layout({ children }: { children: ReactNode }) {
       <a
         className="skip"
         href="#main"
-        onClick={(event) => (event.preventDefault(), document.getElementById("main")!.focus())}
+        onClick={(event) => {
+          event.preventDefault();
+          return document.getElementById("main")!.focus();
+        }}
       >
         Skip to the content
       </a>
@@ -59,7 +62,8 @@ export function Layout({ children }: { children: ReactNode }) {
 }
 
 function useLiveStatus(): Status {
-  const [state, failed] = [useStore(connection), useStore(stale)];
+  const state = useStore(connection);
+  const failed = useStore(stale);
   if (state === "connecting") return { tone: "busy", label: "Connecting" };
   return state === "live" && failed.size === 0
     ? { tone: "ok", label: "Live" }

@@ -103,7 +103,8 @@ export class Collection {
       const placeholder = "x".repeat(12);
       const template = Buffer.from(encode(this.objectOf(placeholder)));
       const run = async (): Promise<void> => {
-        const [body, added] = [Buffer.from(template), String(this.count++).padStart(placeholder.length, "0")];
+        const body = Buffer.from(template);
+        const added = String(this.count++).padStart(placeholder.length, "0");
         body.write(added, template.indexOf(placeholder));
         await operator.send({ method: "POST", path, contentType, body });
         this.added.push(added);
@@ -132,7 +133,8 @@ export class Collection {
   }
 
   private apply(name: string, labels: object): Promise<void> {
-    const [path, body] = [`${this.path}/${name}?fieldManager=bench`, json(this.objectOf(name, labels))];
+    const path = `${this.path}/${name}?fieldManager=bench`;
+    const body = json(this.objectOf(name, labels));
     return this.operator.send({ method: "PATCH", path, contentType: "application/apply-patch+yaml", body });
   }
 

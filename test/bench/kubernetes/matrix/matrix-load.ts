@@ -7,7 +7,8 @@ import { type Cell, Collection } from "./cells.ts";
 import { KINDS, ROUTE_DEFINITION, SIZES } from "./objects.ts";
 import { Operator } from "./operator.ts";
 
-const [WARM_UP_MS, CELL_MS] = [200, 700];
+const WARM_UP_MS = 200;
+const CELL_MS = 700;
 const TIMEOUT_MS = 90_000;
 const GET_INTERVAL_MS = 10;
 
@@ -48,7 +49,9 @@ async function measure({ servers }: Cluster, cell: Cell, bystander: Operator): P
       latencies.push(performance.now() - sentAt);
     }
   };
-  const [cpuBefore, startedAt, reading] = [cpuSecondsOf(servers), performance.now(), read()];
+  const cpuBefore = cpuSecondsOf(servers);
+  const startedAt = performance.now();
+  const reading = read();
   const count = await repeat(cell, CELL_MS);
   const value = (count * 1000) / (performance.now() - startedAt);
   const cpuMs = ((cpuSecondsOf(servers) - cpuBefore) * 1000) / count;

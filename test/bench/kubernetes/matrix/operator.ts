@@ -5,7 +5,8 @@ import { createGunzip } from "node:zlib";
 import { PORTS } from "@trireme/machine";
 
 /** The receive windows of Go's HTTP/2 client. */
-const [STREAM_WINDOW_BYTES, CONNECTION_WINDOW_BYTES] = [4 << 20, 1 << 30];
+const STREAM_WINDOW_BYTES = 4 << 20;
+const CONNECTION_WINDOW_BYTES = 1 << 30;
 
 export interface Call {
   readonly method?: string;

@@ -22,7 +22,9 @@ const VOLUMES: Readonly<Record<string, string>> = { db: "data", store: "data", q
 
 export function convert(file: File): KubeObject[] {
   return Object.entries(file).flatMap(([name, tag]) => {
-    const [claimName, image, labels] = [VOLUMES[name], `${name}:${tag}`, { [NAME_LABEL]: name }];
+    const claimName = VOLUMES[name];
+    const image = `${name}:${tag}`;
+    const labels = { [NAME_LABEL]: name };
     const pod = {
       automountServiceAccountToken: false,
       containers: [{ name, image, ...(claimName && { volumeMounts: [{ name: "data", mountPath: "/data" }] }) }],

@@ -148,7 +148,8 @@ export class Oracle {
 
   private onProject(project: Project): void {
     const { metadata, spec, status } = project;
-    const [before, step] = [this.project, this.step];
+    const before = this.project;
+    const step = this.step;
     this.project = project;
     if (metadata.generation !== before?.metadata.generation) {
       const all = [...(spec.source ? this.stored(spec.source) : images((spec.objects ?? []) as never))];

@@ -99,7 +99,8 @@ export class Users {
     const flawed = pick(prng, ["worker", "worker", "worker", "migrate", undefined]);
     const isBreaking = this.chance(0.7);
     const fileOf = (tag: string): File => ({ migrate: tag, [front]: tag, worker: tag });
-    const [first, tag] = [fileOf(`${++this.serial}`), `${++this.serial}.${Number(isBreaking)}`];
+    const first = fileOf(`${++this.serial}`);
+    const tag = `${++this.serial}.${Number(isBreaking)}`;
     const second = { ...fileOf(tag), ...(flawed && { [flawed]: `${tag}-missing` }) };
     const stays = flawed === "worker" && (isBreaking || front === "site");
     const round = (file: File, phase: string) => (): Promise<void> => {

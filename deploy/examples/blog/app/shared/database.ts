@@ -52,7 +52,9 @@ export function openDatabase(): Database {
         throw error;
       }
       const old = pool;
-      [pool, password, lastError] = [next, now, ""];
+      pool = next;
+      password = now;
+      lastError = "";
       log("switched to new database password");
       await old.end();
     } catch (error) {

@@ -8,10 +8,29 @@ import { CERTIFICATESIGNINGREQUESTS } from "./resources.ts";
 import type { CertificateSigningRequest } from "./schema.ts";
 
 const USAGES = [
-  ...["any", "cert sign", "client auth", "code signing", "content commitment", "crl sign", "data encipherment"],
-  ...["decipher only", "digital signature", "email protection", "encipher only", "ipsec end system", "ipsec tunnel"],
-  ...["ipsec user", "key agreement", "key encipherment", "microsoft sgc", "netscape sgc", "ocsp signing", "s/mime"],
-  ...["server auth", "signing", "timestamping"],
+  "any",
+  "cert sign",
+  "client auth",
+  "code signing",
+  "content commitment",
+  "crl sign",
+  "data encipherment",
+  "decipher only",
+  "digital signature",
+  "email protection",
+  "encipher only",
+  "ipsec end system",
+  "ipsec tunnel",
+  "ipsec user",
+  "key agreement",
+  "key encipherment",
+  "microsoft sgc",
+  "netscape sgc",
+  "ocsp signing",
+  "s/mime",
+  "server auth",
+  "signing",
+  "timestamping",
 ];
 
 /** Minimum `spec.expirationSeconds`, as in Kubernetes. */

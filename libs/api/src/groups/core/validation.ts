@@ -80,7 +80,8 @@ export function validateConfigUpdate(object: ConfigMap | Secret, old: ConfigMap 
   if (old.immutable !== true) return;
   if (object.immutable !== true) problems.forbidden("immutable", "field is immutable when `immutable` is set");
   for (const key of ["data", "binaryData"] as const) {
-    const [now, before] = [(object as ConfigMap)[key] ?? {}, (old as ConfigMap)[key] ?? {}];
+    const now = (object as ConfigMap)[key] ?? {};
+    const before = (old as ConfigMap)[key] ?? {};
     if (!jsonEqual(now, before)) problems.forbidden(key, "field is immutable when `immutable` is set");
   }
 }

@@ -134,7 +134,8 @@ export function validateIngressClass({ spec }: IngressClass, problems: Problems)
 function validateController(controller: string, path: string, problems: Problems): void {
   if (controller === "") return problems.required(path);
   const slash = controller.indexOf("/");
-  const [host, rest] = [controller.slice(0, slash), controller.slice(slash + 1)];
+  const host = controller.slice(0, slash);
+  const rest = controller.slice(slash + 1);
   if (slash <= 0 || rest === "") {
     return problems.invalid(path, controller, 'must be a domain-prefixed path (such as "acme.io/foo")');
   }

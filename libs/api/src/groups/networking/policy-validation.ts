@@ -81,6 +81,7 @@ function validateBlock({ cidr, except = [] }: IPBlock, path: string, problems: P
 }
 
 function isStrictSubset(inner: string, outer: string): boolean {
-  const [[address, length], [range, prefix]] = [ipaddr.parseCIDR(inner), ipaddr.parseCIDR(outer)];
+  const [address, length] = ipaddr.parseCIDR(inner);
+  const [range, prefix] = ipaddr.parseCIDR(outer);
   return address.kind() === range.kind() && length > prefix && address.match([range, prefix]);
 }

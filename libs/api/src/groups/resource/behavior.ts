@@ -165,7 +165,8 @@ function validateResourceClaim({ spec, status }: DeviceResourceClaim, problems: 
 /** An allocation can be added and removed, but not changed. */
 function validateResourceClaimUpdate(next: DeviceResourceClaim, old: DeviceResourceClaim, to: Problems): void {
   immutable("spec", next.spec, old.spec, to);
-  const [allocation, before] = [next.status?.allocation, old.status?.allocation];
+  const allocation = next.status?.allocation;
+  const before = old.status?.allocation;
   if (allocation !== undefined && before !== undefined) immutable("status.allocation", allocation, before, to);
 }
 

@@ -40,7 +40,8 @@ const isSocketProxy = (source: Value | undefined): boolean =>
   source !== undefined && programOf(source).endsWith("socket-proxy");
 
 function kindOf(project: Project, source: Value): Kind | undefined {
-  const [program, socket] = [programOf(source), socketOf(source)];
+  const program = programOf(source);
+  const socket = socketOf(source);
   const has = (variable: string): boolean => source.get("environment")?.fields.has(variable) ?? false;
   const awaitsSocket = source.entries("depends_on").some(([key]) => isSocketProxy(project.services.get(key)));
   const hasDocker = socket !== undefined || awaitsSocket || has("DOCKER_HOST") || source.isTrue("use_api_socket");

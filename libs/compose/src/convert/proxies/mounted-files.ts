@@ -39,7 +39,8 @@ export function mountedFiles({ files, root }: Project, service: Value, wanted: s
       const key = mount.require("source").text;
       const target = resolvePath(folder, mount.given("target")?.text ?? key);
       const definition = root.get(section)?.fields.get(key);
-      const [file, content] = [definition?.given("file"), definition?.given("content")];
+      const file = definition?.given("file");
+      const content = definition?.given("content");
       if (file !== undefined) return walk(mount, file.path(), target, 0);
       if (content === undefined || !isWithin(target, wanted)) return [];
       return [{ target, path: content.origin.place.file, mount, read: () => content.text }];

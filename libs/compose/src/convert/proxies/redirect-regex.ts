@@ -42,10 +42,8 @@ export function redirectByRegex(
   if (whole !== undefined) return whole === null ? undefined : redirect(route, whole);
   const routes: Route[] = [];
   for (const path of new Set(["/", ...literalPaths(regex)])) {
-    const [prefix, exact] = [
-      { host: route.host, path, type: "prefix" },
-      { host: route.host, path, type: "exact" },
-    ] as const;
+    const prefix = { host: route.host, path, type: "prefix" } as const;
+    const exact = { host: route.host, path, type: "exact" } as const;
     if (!coversPath(route, exact)) continue;
     const below = locationOf(prefix);
     // Without a wildcard, the expression is meant for the path itself.

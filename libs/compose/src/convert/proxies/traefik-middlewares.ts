@@ -23,8 +23,15 @@ export interface Middlewares {
 
 /** Unsupported types that do not restrict access. Any other type may. */
 const HARMLESS = new Set([
-  ...["circuitbreaker", "errors", "grpcweb", "inflightreq", "passtlsclientcert", "ratelimit", "retry"],
-  ...["replacepathregex", "stripprefixregex"],
+  "circuitbreaker",
+  "errors",
+  "grpcweb",
+  "inflightreq",
+  "passtlsclientcert",
+  "ratelimit",
+  "retry",
+  "replacepathregex",
+  "stripprefixregex",
 ]);
 /** Bounds chains, which may contain themselves. */
 const MAX_MIDDLEWARES = 100;
@@ -72,7 +79,8 @@ function apply(route: Route, name: string, type: string, options: Settings, { re
     case "redirectscheme":
       return options.text("scheme") === "https" ? { ...route, redirectsToHttps: true } : skip("a redirect to HTTP");
     case "redirectregex": {
-      const [regex = "", replacement = ""] = [options.text("regex"), options.text("replacement")];
+      const regex = options.text("regex") ?? "";
+      const replacement = options.text("replacement") ?? "";
       return redirectByRegex(route, regex, replacement, options.isTrue("permanent")) ?? skip("this expression");
     }
     case "stripprefix":

@@ -47,7 +47,8 @@ export function parseRule(rule: string, fail: (part: string) => never): RuleMatc
       expect(")");
       return terms;
     }
-    const [name = "", values] = [tokens.shift(), [] as string[]];
+    const name = tokens.shift() ?? "";
+    const values: string[] = [];
     expect("(");
     do values.push(/^[`"](.*).$/s.exec(tokens.shift() ?? "")?.[1] ?? fail(`${name} without backquotes`));
     while (skip(","));

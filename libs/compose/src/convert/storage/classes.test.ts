@@ -64,7 +64,8 @@ describe("storage classes", () => {
 
   it("lets the replicas of a new project spread, and leaves an existing one as it is", () => {
     const services = `web: {image: app, scale: 2, volumes: [a:/a, "b:/b:nocopy"]}, cron: {image: app, volumes: [a:/a]}`;
-    const [local, shared] = [applied(services, [LOCAL]), applied(services, [FILES])];
+    const local = applied(services, [LOCAL]);
+    const shared = applied(services, [FILES]);
     expect(podIn(local).affinity).toBeDefined();
     expect(podIn(shared).affinity).toBeUndefined();
     expect(applied(services, [LOCAL, FILES], "", after(local))).toEqual(local);

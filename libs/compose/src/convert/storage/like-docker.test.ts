@@ -30,7 +30,8 @@ services: {web: {image: a, secrets: [token], volumes: [./app.conf:/a:ro, ./tls.k
   });
 
   it("keep their mode, so that an unchanged file restarts nothing", () => {
-    const [copied, shared] = [applied(web()), applied(web(), { machine })];
+    const copied = applied(web());
+    const shared = applied(web(), { machine });
     expect(templates(applied(web(), { machine }, copied))).toEqual(templates(copied));
     for (const from of [{}, { machine }]) expect(templates(applied(web(), from, shared))).toEqual(templates(shared));
     expect(paths(applied(web(), { machine, switched: ["web"] }, copied))).toHaveLength(2);

@@ -50,7 +50,8 @@ const PLAIN = { "x-trireme": { standbys: 0 } };
 
 it("keeps the claim and the names, and leads them to the primary", () => {
   const db = { ports: ["5432:5432"], hostname: "pg", restart: "always" };
-  const [plain, objects] = [objectsOf({ db: { ...db, ...PLAIN } }), objectsOf({ db })];
+  const plain = objectsOf({ db: { ...db, ...PLAIN } });
+  const objects = objectsOf({ db });
   expect(all(objects, "PersistentVolumeClaim")).toEqual(all(plain, "PersistentVolumeClaim"));
   const services = all<Service>(objects, "Service");
   expect(services.map(({ metadata }) => metadata.name)).toEqual(["db", "pg", "db-published"]);
@@ -83,7 +84,8 @@ it.each(["", ":ro"])("copies init scripts to each member, also where the folder 
 
 it("gives a clone and `tri run` the pod of a plain database", () => {
   const db = { restart: "always", healthcheck: { test: "pg_isready" }, environment: { A: "b" } };
-  const [plain, objects] = [objectsOf({ db: { ...db, ...PLAIN } }), objectsOf({ db })];
+  const plain = objectsOf({ db: { ...db, ...PLAIN } });
+  const objects = objectsOf({ db });
   const mark = { source: "shop", name: "test", uid: "u", allow: [], verify: false };
   const [wanted, copy] = [plain, objects].map((one) => adaptedToCopy(mark, one).objects);
   expect(all(copy!, "Service")).toEqual(all(wanted!, "Service"));

@@ -360,7 +360,8 @@ describe("writers of a volume", () => {
 });
 
 describe("a folder that the project has been given", () => {
-  const [reader, writer] = [{ web: "volumes: [./data:/site:ro]" }, { web: "volumes: [./data:/site]" }];
+  const reader = { web: "volumes: [./data:/site:ro]" };
+  const writer = { web: "volumes: [./data:/site]" };
   const folder = { volumeName: "pv", path: "/shop/data", node: "one", readOnly: true };
   const here = { files: ROWS, machine: HERE, folders: [folder] };
 

@@ -16,7 +16,8 @@ export const hostPorts: AdmissionPlugin = {
     subresource === undefined && isCore(resource, "services") && object.metadata.annotations?.[HOST_IP] !== undefined,
   validate({ cluster, dryRun, object, old, resource }) {
     const { name, namespace = "" } = object.metadata;
-    const [service, before] = [object as Service, old as Service | undefined];
+    const service = object as Service;
+    const before = old as Service | undefined;
     const { labels } = cluster.get(NAMESPACES as Resource, undefined, namespace)?.metadata ?? {};
     const isTenant = policyOf(settingsOf(cluster), namespace, labels).policy.enforce.level !== "privileged";
     // While the node's resolver restarts, the Service would get its port, and with it the queries of all namespaces.

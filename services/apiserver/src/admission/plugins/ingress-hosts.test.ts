@@ -29,7 +29,9 @@ beforeAll(async () => {
     { apiVersion: "v1", kind: "Namespace", metadata: { name: "shop" } },
     { apiVersion, kind: "IngressClass", metadata: { name: "own" }, spec: { controller: INGRESS_CONTROLLER } },
     {
-      ...{ apiVersion: "rbac.authorization.k8s.io/v1", kind: "RoleBinding", metadata: { name: "tenant" } },
+      apiVersion: "rbac.authorization.k8s.io/v1",
+      kind: "RoleBinding",
+      metadata: { name: "tenant" },
       roleRef: { kind: "ClusterRole", name: "edit" },
       subjects: [{ kind: "User", name: "tenant" }],
     },

@@ -119,7 +119,8 @@ function errorsOf(item: LimitRangeItem, requests: Amounts, limits: Amounts): str
   const errors: string[] = [];
   for (const [name, min] of parseAmounts(item.min)) errors.push(...minimumErrors(type, name, min, requests, limits));
   for (const [name, max] of parseAmounts(item.max)) {
-    const [request, limit] = [requests.get(name), limits.get(name)];
+    const request = requests.get(name);
+    const limit = limits.get(name);
     const rule = `maximum ${name} usage per ${type} is ${max}`;
     if (limit === undefined) errors.push(`${rule}.  No limit is specified`);
     else if (limit.cmp(max) > 0) errors.push(`${rule}, but limit is ${limit}`);
@@ -133,7 +134,8 @@ function errorsOf(item: LimitRangeItem, requests: Amounts, limits: Amounts): str
 }
 
 function minimumErrors(type: string, name: string, min: Quantity, requests: Amounts, limits?: Amounts): string[] {
-  const [request, limit] = [requests.get(name), limits?.get(name)];
+  const request = requests.get(name);
+  const limit = limits?.get(name);
   const rule = `minimum ${name} usage per ${type} is ${min}`;
   if (request === undefined) return [`${rule}.  No request is specified`];
   if (request.cmp(min) < 0) return [`${rule}, but request is ${request}`];

@@ -125,7 +125,8 @@ describe("a node may write", () => {
         metadata: { name: "v", labels: { "kubernetes.io/hostname": "n1" }, annotations, finalizers },
         spec: { local: { path: "/x" }, ...more },
       }) as KubeObject;
-    const [ours, theirs] = ["trireme.dev/local-path", "kubernetes.io/pv-protection"];
+    const ours = "trireme.dev/local-path";
+    const theirs = "kubernetes.io/pv-protection";
     const before = volume([theirs, ours]);
     const change =
       (next: KubeObject, user = node) =>
@@ -174,7 +175,8 @@ describe("a node may write", () => {
       (status: object, before = {}) =>
       () =>
         restrictNode(node, PROJECTBACKUPS as Resource, backup(status), backup(before));
-    const [paused, saved] = [{ phase: "Paused" }, { snapshot: "s" }];
+    const paused = { phase: "Paused" };
+    const saved = { snapshot: "s" };
     expect(
       report({ nodes: [{ ...nodes[0], ...paused }, nodes[1]], volumes: [{ ...volumes[0], ...saved }, volumes[1]] }),
     ).not.toThrow();

@@ -191,7 +191,8 @@ function nodeRefusal(node: string, next: Node | undefined, current: Node | undef
 }
 
 function changedLabels(next: KubeObject, current: KubeObject | undefined): string[] {
-  const [now, before] = [next.metadata.labels ?? {}, current?.metadata.labels ?? {}];
+  const now = next.metadata.labels ?? {};
+  const before = current?.metadata.labels ?? {};
   return [...new Set([...Object.keys(now), ...Object.keys(before)])]
     .filter((key) => now[key] !== before[key])
     .toSorted();

@@ -89,7 +89,8 @@ function summaryOf(names: readonly string[]): string {
 /** Orders pods so that one pod per controller comes first, followed by the remaining replicas. */
 function onePerOwnerFirst(pods: readonly Pod[]): Pod[] {
   const seen = new Set<string>();
-  const [first, more]: [Pod[], Pod[]] = [[], []];
+  const first: Pod[] = [];
+  const more: Pod[] = [];
   for (const pod of pods) {
     const owner = controllerOf(pod)?.uid;
     (owner !== undefined && seen.has(owner) ? more : first).push(pod);

@@ -17,7 +17,9 @@ interface Shape {
 
 let fixture: Fixture;
 let count = 0;
-beforeAll(async () => void (fixture = await startPipeline()));
+beforeAll(async () => {
+  fixture = await startPipeline();
+});
 afterAll(() => fixture.stop());
 
 async function create(resource: Resource, { annotations, image = "app", metadata, mount, spec }: Shape) {

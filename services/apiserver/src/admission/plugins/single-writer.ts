@@ -71,7 +71,8 @@ function checkWorkload({ object, old, resource }: AdmissionRequest): readonly st
 /** The members of a database have a folder each. Their number is fixed, and each needs a node that supports them. */
 function checkStatefulSet(request: AdmissionRequest): readonly string[] {
   const { cluster, object, old, resource } = request;
-  const [set, before] = [object as StatefulSet, old as StatefulSet | undefined];
+  const set = object as StatefulSet;
+  const before = old as StatefulSet | undefined;
   const refuse = (message: string, fix: string) => forbidden(resource, set.metadata.name, message, { fix });
   const claim = replicatedClaimOf(set);
   if (before !== undefined && replicatedClaimOf(before) !== claim)

@@ -55,8 +55,17 @@ function ofFolders(one: UnenforcedField): UnenforcedField {
 
 /** Volume types that nodes can mount. */
 const POD_VOLUMES = new Set([
-  ...["emptyDir", "hostPath", "configMap", "secret", "downwardAPI", "projected", "persistentVolumeClaim"],
-  ...["ephemeral", "csi", "nfs", "image"],
+  "emptyDir",
+  "hostPath",
+  "configMap",
+  "secret",
+  "downwardAPI",
+  "projected",
+  "persistentVolumeClaim",
+  "ephemeral",
+  "csi",
+  "nfs",
+  "image",
 ]);
 const PERSISTENT_VOLUMES = new Set(["hostPath", "local", "csi", "nfs"]);
 

@@ -11,7 +11,9 @@ beforeAll(async () => {
   fixture = await startPipeline();
   const create = (kind: string, name: string, spec: object, apiVersion = "v1") =>
     fixture.create({ apiVersion, kind, metadata: { name }, spec } as KubeObject);
-  const [accessModes, capacity, namespace] = [["ReadWriteOnce"], { storage: "1Gi" }, "default"];
+  const accessModes = ["ReadWriteOnce"];
+  const capacity = { storage: "1Gi" };
+  const namespace = "default";
   const use = async (name: string) => {
     await create("Node", name, {});
     const volumes = [{ name: "v", persistentVolumeClaim: { claimName: name } }];

@@ -122,7 +122,8 @@ describe("a token", () => {
 
   it("is created by a node only for its own pods", async () => {
     const node = callerNamed("system:node:n1", "system:nodes");
-    const [own, others] = [await podOf("own"), await podOf("others", "n2")];
+    const own = await podOf("own");
+    const others = await podOf("others", "n2");
     expect((await request(boundTo(own), node)).status!.token).toBeDefined();
     await expect(request({}, node)).rejects.toThrow("node requested token not bound to a pod");
     await expect(request({ boundObjectRef: { kind: "Pod", name: "own" } }, node)).rejects.toThrow("without a uid");

@@ -50,7 +50,8 @@ export class Directory implements Storage {
     try {
       const found = await file.stat();
       const [, first = 0, last = Infinity] = /^bytes=(\d+)-(\d+)?$/.exec(range) ?? [];
-      const [start, end] = [Number(first), Math.min(Number(last), found.size - 1)];
+      const start = Number(first);
+      const end = Math.min(Number(last), found.size - 1);
       if (!found.isFile() || start > end) throw new TriremeError("BadRequest", `${path} lacks the requested bytes`);
       return { bytes: end + 1 - start, body: file.createReadStream({ start, end }) };
     } catch (thrown) {

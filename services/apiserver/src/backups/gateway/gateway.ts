@@ -82,7 +82,8 @@ export class Gateway {
     const prefix = `${REPOSITORIES_PATH}${path}/`;
     if (!url.startsWith(prefix)) throw new TriremeError("Forbidden", "the token is for another repository");
     const file = url.slice(prefix.length);
-    const [key, id] = [`${access} ${path}`, String(headers[WRITER_HEADER])];
+    const key = `${access} ${path}`;
+    const id = String(headers[WRITER_HEADER]);
     const writer = this.writers.get(key)?.id === id ? this.writers.get(key) : undefined;
     const isRead = method === "GET" || method === "HEAD";
     if (isRead && REPOSITORY_FILE.test(file)) return send(scope, file, request, response);

@@ -66,7 +66,10 @@ beforeAll(async () => {
   await new Promise<void>((resolve) => other.listen(0, "127.0.0.1", resolve));
   await send("/api/v1/nodes", { method: "POST", body: agent.node });
   const spec = {
-    ...{ group: "custom.metrics.k8s.io", version: "v1beta1", groupPriorityMinimum: 100, versionPriority: 100 },
+    group: "custom.metrics.k8s.io",
+    version: "v1beta1",
+    groupPriorityMinimum: 100,
+    versionPriority: 100,
     service: { name: "adapter", namespace: "default" },
     caBundle: ca.toString("base64"),
   };

@@ -34,7 +34,8 @@ export async function* gzipOf(pieces: Iterable<Buffer>): AsyncGenerator<readonly
       settle = resolve;
       deflater.write(block, (error) => resolve(error ?? output.splice(0)));
     });
-  let [checksum, size] = [0, 0];
+  let checksum = 0;
+  let size = 0;
   let pending: Buffer[] | Promise<Buffer[] | Error> = [HEADER];
   const previous = async (): Promise<Buffer[]> => {
     const parts = await pending;
@@ -64,7 +65,8 @@ export async function* gzipOf(pieces: Iterable<Buffer>): AsyncGenerator<readonly
 
 /** Copies the pieces into two buffers in turn, and yields each when it is full. */
 function* blocksOf(pieces: Iterable<Buffer>): Generator<Buffer> {
-  let [block, other] = [Buffer.allocUnsafeSlow(BLOCK_BYTES), Buffer.allocUnsafeSlow(BLOCK_BYTES)];
+  let block = Buffer.allocUnsafeSlow(BLOCK_BYTES);
+  let other = Buffer.allocUnsafeSlow(BLOCK_BYTES);
   let size = 0;
   for (const piece of pieces) {
     if (piece === PAUSE) yield PAUSE;

@@ -11,7 +11,8 @@ it.each([
   ["protobuf", "identity"],
 ] as const)("a list takes turns between items that are short but slow to render (%s, %s)", async (encoding, coding) => {
   const items = ["slow", "slow", "x".repeat(300_000), "slow", "slow", "slow"];
-  let [slow, mostInTurn] = [0, 0];
+  let slow = 0;
+  let mostInTurn = 0;
   const render = (item: string): Buffer[] => {
     if (item === "slow") {
       Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 10);
@@ -21,7 +22,9 @@ it.each([
   };
   const list = { head: { apiVersion: "v1", kind: "PodList", metadata: {} }, field: "items", items, render } as const;
   const server = createServer((_, response) => {
-    paceWrites(response, () => void (slow = 0));
+    paceWrites(response, () => {
+      slow = 0;
+    });
     void encodeList(list, encoding, () => nextTurn(response)).then((pieces) => sendPieces(response, pieces));
   });
   await once(server.listen(0, "127.0.0.1"), "listening");

@@ -21,7 +21,8 @@ export function imageRoutes(access: Pick<AccessControl, "authorizeAttributes">, 
       `${IMAGE_API_PATH}/${operation}`,
       (exchange) => {
         const { group: apiGroup, resource } = IMAGES_RESOURCE;
-        const [namespace, name] = [namespaceOf(exchange), exchange.query.get("name") ?? undefined];
+        const namespace = namespaceOf(exchange);
+        const name = exchange.query.get("name") ?? undefined;
         exchange.audit.received(verb, { apiGroup, resource, namespace, name, subresource: operation });
         return access.authorizeAttributes(exchange.caller, { ...IMAGES_RESOURCE, verb, namespace });
       },

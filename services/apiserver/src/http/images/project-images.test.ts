@@ -21,7 +21,10 @@ function loaded(version: string): NodeImage {
 const pulled = (version: string): NodeImage => ({ ...loaded(version), isPulled: true });
 const rootOf = ({ blobs }: NodeImage): string => digestOf(blobs[0]!);
 const pinOf = (image: NodeImage): string => `${PUSHED}-sha256.${rootOf(image).slice(7, 19)}`;
-const [ONE, TWO, NEWEST, EVIL] = [pulled("1"), pulled("2"), pulled("newest"), loaded("evil")];
+const ONE = pulled("1");
+const TWO = pulled("2");
+const NEWEST = pulled("newest");
+const EVIL = loaded("evil");
 
 interface Cluster {
   /** By node: its image, "" if it has none, or its error. The node `arm` has another architecture, and `down` is not Ready. */
@@ -84,7 +87,8 @@ describe("an inspection", () => {
     ];
     const index = encode({ manifests });
     const image = { ...ONE, blobs: [encode({ manifests: [{ digest: digestOf(index) }] }), index, ...ONE.blobs] };
-    const [reference, config] = [`db:1@${rootOf(image)}`, { Healthcheck: { Test: ["1"] } }];
+    const reference = `db:1@${rootOf(image)}`;
+    const config = { Healthcheck: { Test: ["1"] } };
     const expected = { status: "found", image: { reference, architectures: ["amd64", "arm64"], config } };
     expect(await create({ nodes: { a: image } }).inspect()).toEqual(expected);
   });

@@ -9,8 +9,10 @@ import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 
 import { ADMIN, type Fixture, callerNamed, startPipeline } from "../../../testing/fixture.ts";
 import { PushedList } from "./pushed-list.ts";
 
-const [WEB, DB] = ["shop.trireme.local/web:1", "docker.io/library/db:1"];
-const [ONE, TWO] = [`sha256:${"1".repeat(64)}`, `sha256:${"2".repeat(64)}`];
+const WEB = "shop.trireme.local/web:1";
+const DB = "docker.io/library/db:1";
+const ONE = `sha256:${"1".repeat(64)}`;
+const TWO = `sha256:${"2".repeat(64)}`;
 const POLL = { timeout: 10_000, interval: 5 };
 const CONTROLLER = callerNamed(controllerUser("clone-controller"));
 

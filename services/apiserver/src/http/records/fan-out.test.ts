@@ -6,7 +6,10 @@ import { FanOut, type FanOutRequest } from "./fan-out.ts";
 it("serves another user while the queries of one wait for a node", async () => {
   const called: string[] = [];
   const response = Promise.withResolvers<never>();
-  const fanOut = new FanOut(({ metadata }) => (called.push(metadata.name), response.promise), silentLogger);
+  const fanOut = new FanOut(({ metadata }) => {
+    called.push(metadata.name);
+    return response.promise;
+  }, silentLogger);
   const queries = [...Array<string>(12).fill("flood"), "other"].map((flow) => {
     const request = { path: "", flow, nodes: [{ metadata: { name: flow } }], signal: new AbortController().signal };
     return fanOut.run(request as unknown as FanOutRequest, () => {});

@@ -125,7 +125,8 @@ function mergeSeries<F extends string>(
         const key = `${namespace}/${name}`;
         const known = kept.get(key);
         const points = Array.from({ length: steps }, (_, at) => {
-          const [first, second] = [pointOf(known, at), pointOf(added, at)];
+          const first = pointOf(known, at);
+          const second = pointOf(added, at);
           return first && second ? join(first, second) : (first ?? second);
         });
         kept.set(key, { namespace, name, ...byField((field) => points.map((point) => point?.[field] ?? null)) });

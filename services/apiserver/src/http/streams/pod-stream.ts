@@ -123,6 +123,7 @@ function decodeMessage(
   message: Buffer | string,
 ): { readonly channel: number; readonly data: Buffer } {
   const bytes = Buffer.from(message);
-  const [channel = 0, data] = [bytes[0], bytes.subarray(1)];
+  const channel = bytes[0] ?? 0;
+  const data = bytes.subarray(1);
   return isBase64 ? { channel: channel - DIGIT_0, data: Buffer.from(data.toString(), "base64") } : { channel, data };
 }

@@ -29,7 +29,8 @@ function opened(version = 4): SpdyStatus {
 
 describe("SpdyStatus", () => {
   it("holds a large frame that arrives byte by byte", () => {
-    const [status, frame] = [opened(), data(3, "a".repeat(1_000_000))];
+    const status = opened();
+    const frame = data(3, "a".repeat(1_000_000));
     const forwarded = inLinearTime(() => frame.reduce((sum, byte) => sum + status.runtime(Buffer.of(byte)).length, 0));
     expect(forwarded).toBe(frame.length);
   });

@@ -24,7 +24,8 @@ export const certificateRequests: Strategy<CertificateSigningRequest> = {
 /** `approval` may change the conditions, and `status` the certificate and the conditions other than decisions. */
 function statusWriter(subresource: "approval" | "status") {
   return (sent: KubeObject, stored: KubeObject): CertificateSigningRequest => {
-    const [incoming, current] = [sent, stored] as [CertificateSigningRequest, CertificateSigningRequest];
+    const incoming = sent as CertificateSigningRequest;
+    const current = stored as CertificateSigningRequest;
     const { certificate } = (subresource === "approval" ? current : incoming).status ?? {};
     const { conditions } = incoming.status ?? {};
     const status = { ...(conditions && { conditions }), ...(certificate && { certificate }) };

@@ -17,8 +17,15 @@ const regarding = { kind: "Pod", name: "p", namespace: "default" };
 const newEvent = (change: object): KubeObject =>
   ({
     metadata: { name: "e" },
-    ...{ eventTime: "2026-01-01T00:00:00.000000Z", reportingController: "example.com/c", reportingInstance: "c-1" },
-    ...{ action: "Start", reason: "Started", type: "Normal", note: "text", regarding, ...change },
+    eventTime: "2026-01-01T00:00:00.000000Z",
+    reportingController: "example.com/c",
+    reportingInstance: "c-1",
+    action: "Start",
+    reason: "Started",
+    type: "Normal",
+    note: "text",
+    regarding,
+    ...change,
   }) as unknown as KubeObject;
 
 describe("an Event of events.k8s.io", () => {

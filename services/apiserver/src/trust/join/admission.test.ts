@@ -108,7 +108,9 @@ it("admits all machines without conflicts", async () => {
 });
 
 it("queues one join per token, and drops those of disconnected machines", async () => {
-  const [slow, other, gone] = [await token(), await token(), await token()];
+  const slow = await token();
+  const other = await token();
+  const gone = await token();
   const joinerOf = (i: number): Joiner => {
     const address = `10.0.6.${i}`;
     return { role: "node", name: `w${i}`, address, source: address, hostId: `w${i}` };
@@ -149,7 +151,8 @@ it("moves a node only to a free address from which it connects, and one of sever
 it("admits a machine that loses many races to the joins at another server", async () => {
   const signed = { certificates: {}, bus: {} };
   const join = async (server: number, n: number, sign = async () => signed) => {
-    const [name, address] = [`racer${n}`, `10.0.99.${n}`];
+    const name = `racer${n}`;
+    const address = `10.0.99.${n}`;
     return admissions[server]!.admit(
       await token(),
       { role: "node", name, address, source: address, hostId: name },

@@ -326,7 +326,8 @@ describe("an encrypted store", () => {
   });
 
   it("compacts the history of the old key", async () => {
-    const [one, two] = [world.add(ring), world.add(ring)];
+    const one = world.add(ring);
+    const two = world.add(ring);
     await one.keys.begin(signal);
     const first = await startPipeline(one.sealed);
     for (let i = 0; i < 3; i++) await first.create(secretNamed(`s${i}`, "kept"));
@@ -342,7 +343,8 @@ describe("an encrypted store", () => {
     // Inject one failure at each step in turn: distribution, activation, re-encryption, compaction, removal.
     for (const step of ["change", "promote", "rewriteOne", "compactHistory", "drop"] as const) {
       const place = new World();
-      const [one, two] = [place.add(ring), place.add(ring)];
+      const one = place.add(ring);
+      const two = place.add(ring);
       await one.keys.begin(signal);
       for (let i = 0; i < 5; i++) await one.sealed.put({ key: `${PATH}${i}`, value: open(`${i}`) });
       const parts = (one.rotator as unknown as { parts: { peers: SealingPeers } }).parts;
@@ -365,7 +367,8 @@ describe("an encrypted store", () => {
   });
 
   it("does not rotate while a server is unreachable", async () => {
-    const [one, two] = [world.add(ring), world.add(ring)];
+    const one = world.add(ring);
+    const two = world.add(ring);
     await one.keys.begin(signal);
     two.away = true;
     await expect(one.rotator.rotate()).rejects.toThrow("so nothing was changed");
@@ -373,7 +376,8 @@ describe("an encrypted store", () => {
   });
 
   it("updates a server that was down during a rotation", async () => {
-    const [one, sleeper] = [world.add(ring), world.add(ring)];
+    const one = world.add(ring);
+    const sleeper = world.add(ring);
     await one.keys.begin(signal);
     await sleeper.sealed.put({ key: PATH, value: open("1") });
     const asleep = readFileSync(sleeper.file);

@@ -284,11 +284,14 @@ describe("a backup file", () => {
   });
 
   it("is verified with the recovery key alone, also from a server that received the key from the cluster", async () => {
-    const [creator, receiver] = [join(dir, "creator"), join(dir, "receiver")];
+    const creator = join(dir, "creator");
+    const receiver = join(dir, "receiver");
     for (const one of [creator, receiver]) mkdirSync(join(one, "shared"), { recursive: true });
     writeFileSync(join(creator, "shared/ca.key"), "not for the Secret");
     let typed = "";
-    await replaceRecoveryKey([creator], async ({ identity }) => void (typed = identity));
+    await replaceRecoveryKey([creator], async ({ identity }) => {
+      typed = identity;
+    });
     let stored = { data: {} };
     const secrets = { get: async () => stored, patch: (_: string, patch: { body: never }) => (stored = patch.body) };
     for (const one of [creator, receiver]) {

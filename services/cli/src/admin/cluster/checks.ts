@@ -203,7 +203,8 @@ export function checkUpgrade(machine: Machine, version: string): Problem[] {
 /** Orders versions of the form `1.2.3[-rc.1]`. A pre-release precedes its release. */
 export function compareVersions(a: string, b: string): number {
   const split = (version: string): string[] => /^([^-+]*)-?([^+]*)/.exec(version)!.slice(1);
-  const [[coreA = "", preA = ""], [coreB = "", preB = ""]] = [split(a), split(b)];
+  const [coreA = "", preA = ""] = split(a);
+  const [coreB = "", preB = ""] = split(b);
   const compare = (x: string, y: string): number => x.localeCompare(y, "en", { numeric: true });
   return compare(coreA, coreB) || Number(preA === "") - Number(preB === "") || compare(preA, preB);
 }

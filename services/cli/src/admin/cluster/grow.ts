@@ -181,7 +181,8 @@ async function execute(session: Session, plan: Plan, options: GrowOptions): Prom
   // No machine starts before all have the release, so that a failed installation does not leave half a cluster.
   await inParallel(machines, async (machine) => {
     if (release === undefined || !needsRelease(machine, release.version)) return;
-    const [remote, file] = [connect(machine.destination), fileFor(release, machine)!];
+    const remote = connect(machine.destination);
+    const file = fileFor(release, machine)!;
     await progress.step(`${machine.name}: copy ${file.name}`, () => copyRelease(remote, file));
     await progress.step(`${machine.name}: install`, () => installRelease(remote, file, release.keys));
   });

@@ -61,7 +61,8 @@ export function identify(target: Target, facts: Facts, surroundings: Surrounding
 
 function chooseAddress(facts: Facts, { network, members }: Surroundings): string | undefined {
   const contains = (range: string, address: string): boolean => {
-    const [cidr, ip] = [ipv4RangeOf(range), parseIpv4(address)];
+    const cidr = ipv4RangeOf(range);
+    const ip = parseIpv4(address);
     return cidr !== undefined && ip !== undefined && ipv4Contains(cidr, ip);
   };
   const addresses = facts.interfaces.map((one) => one.split("/")[0]!);

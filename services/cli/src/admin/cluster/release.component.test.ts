@@ -12,7 +12,8 @@ import { type Machine, parseTarget } from "./machines.ts";
 import { fileFor, openRelease } from "./release.ts";
 import type { Remote } from "./ssh.ts";
 
-const [DEB, ARCHIVE] = ["trireme_0.10.0_amd64.deb", "trireme-0.10.0-linux-amd64.tar.gz"];
+const DEB = "trireme_0.10.0_amd64.deb";
+const ARCHIVE = "trireme-0.10.0-linux-amd64.tar.gz";
 const BARE = `time=${Math.round(Date.now() / 1000)}
 ssh=198.51.100.7 50000 10.0.0.1 22
 uname=Linux x86_64 a
@@ -90,7 +91,8 @@ it("downloads only a signed release, and only the files that the machines need",
   onTestFinished(() => void server.close());
   vi.stubEnv("no_proxy", "*");
   const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
-  const [files, others] = [readdirSync(dir), process.listeners("exit")];
+  const files = readdirSync(dir);
+  const others = process.listeners("exit");
   await expect(open(url)).rejects.toThrow("must be signed");
   await expect(open(url, `${dir}/other.pub`)).rejects.toThrow("is not signed by");
   expect(requested).toEqual(["SHA256SUMS", "SHA256SUMS.sig"]);

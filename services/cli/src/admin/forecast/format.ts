@@ -11,7 +11,10 @@ export function formatForecast({ moves, unavailable, blocked, failures, warnings
       "Pods",
       ["NAMESPACE", "WORKLOAD", "POD", "FROM", "TO", "READY AFTER"],
       moves.map((one) => [
-        ...[one.namespace, one.workload, one.pod ?? "<new>", one.from ?? "-"],
+        one.namespace,
+        one.workload,
+        one.pod ?? "<new>",
+        one.from ?? "-",
         one.to ?? (one.pending === undefined ? "<not replaced>" : "<pending>"),
         one.readyAfterSeconds === undefined ? "-" : duration(one.readyAfterSeconds),
       ]),
@@ -20,7 +23,10 @@ export function formatForecast({ moves, unavailable, blocked, failures, warnings
       "Availability",
       ["NAMESPACE", "WORKLOAD", "FEWEST READY", "DEGRADED FOR", "DOWN FOR"],
       unavailable.map((one) => [
-        ...[one.namespace, one.workload, `${one.lowestReady}/${one.ready}`, duration(one.degradedSeconds)],
+        one.namespace,
+        one.workload,
+        `${one.lowestReady}/${one.ready}`,
+        duration(one.degradedSeconds),
         one.lowestReady > 0 ? "-" : duration(one.downSeconds),
       ]),
     ),

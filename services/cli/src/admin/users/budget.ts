@@ -30,7 +30,8 @@ import {
 import { readCopyMark } from "@trireme/release";
 import { InvalidArgumentError } from "commander";
 
-const [MIB, GIB] = [2 ** 20, 2 ** 30];
+const MIB = 2 ** 20;
+const GIB = 2 ** 30;
 const DEFAULT_BUDGET: Required<Budget> = { memory: 2 * GIB, cpu: 2000, disk: 20 * GIB };
 /** Less would hardly start a container, and is probably a missing unit. */
 const MIN_BYTES = 32 * MIB;

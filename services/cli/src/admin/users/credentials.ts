@@ -27,8 +27,11 @@ export async function revokedAccounts(client: ApiClient): Promise<readonly strin
 
 export async function printCredentials(client: ApiClient): Promise<void> {
   const rows = (await listCredentials(client)).map(({ user, kind, id = "-", firstUsedAt, expiresAt }) => [
-    ...[user, kind, id],
-    ...[formatTime(firstUsedAt), formatTime(expiresAt)],
+    user,
+    kind,
+    id,
+    formatTime(firstUsedAt),
+    formatTime(expiresAt),
   ]);
   if (rows.length === 0) return;
   process.stdout.write(`\n${formatRows([["NAME", "CREDENTIAL", "ID", "FIRST USED", "EXPIRES"], ...rows])}`);

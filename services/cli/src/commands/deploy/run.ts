@@ -246,7 +246,8 @@ async function planPorts(
     delete pod.spec.readinessGates;
     return [];
   }
-  const [id, { name }] = [randomUUID().slice(0, 8), pod.spec.containers[0]!];
+  const id = randomUUID().slice(0, 8);
+  const { name } = pod.spec.containers[0]!;
   pod.metadata.labels = { ...pod.metadata.labels, [ONE_OFF]: id };
   const all = publish ? withCliErrors(() => convertPorts(name, publish, conversionTarget(access))) : service!.objects;
   const manifests = publishedFor(id, namespace, name, all).map((object) => ({

@@ -29,7 +29,8 @@ export function cpCommand(): Command {
     .addHelpText("after", HELP);
   return withScope(withContainer(command)).action(
     (source: string, destination: string, options: ScopeOptions & ContainerOptions & { followLink?: boolean }) => {
-      const [from, to] = [REMOTE.exec(source), REMOTE.exec(destination)];
+      const from = REMOTE.exec(source);
+      const to = REMOTE.exec(destination);
       if ((from === null) === (to === null))
         throw cliError("usage", "exactly one of source and destination must have the form NAME:PATH");
       const [, name = "", path = ""] = from ?? to ?? [];

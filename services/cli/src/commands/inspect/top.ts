@@ -145,7 +145,9 @@ async function showLive(render: () => Promise<string>): Promise<never> {
     drawn = rows.length;
     await sleep(REFRESH_MS);
     try {
-      [table, problem, failures] = [await render(), "", 0];
+      table = await render();
+      problem = "";
+      failures = 0;
     } catch (thrown) {
       if (!isTransient(thrown) || ++failures > MAX_FAILURES) throw thrown;
       problem = `stale: ${errorFrom(thrown).message}; `;

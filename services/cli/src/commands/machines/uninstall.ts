@@ -51,7 +51,8 @@ export function uninstallCommand(): Command {
 
 async function uninstall(options: UninstallOptions): Promise<void> {
   requireRootFor("uninstalling");
-  const [machines, clusters] = [findMachines(options), clusterNames().map(readCluster)];
+  const machines = findMachines(options);
+  const clusters = clusterNames().map(readCluster);
   const data = [...machines, ...clusters].map(({ dir }) => dir).join(", ");
   const outcome = data === "" ? "" : options.purge ? `; the data in ${data} is deleted` : `; the data in ${data} stays`;
   if (!options.yes) await confirm(`All containers are stopped and Trireme is removed from this machine${outcome}.`);

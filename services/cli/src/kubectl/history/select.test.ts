@@ -21,7 +21,8 @@ it("selects the deletion of a deleted object, and otherwise the last change by a
 });
 
 it("selects the newest change among kinds, but not among namespaces", () => {
-  const [set, service] = ["statefulsets/shop/web", "services/shop/web"];
+  const set = "statefulsets/shop/web";
+  const service = "services/shop/web";
   expect(select(`ann create ${service}`, `ann update ${set}`, `system update ${service}`)).toBe("2");
   expect(select(`ann delete ${set}`, `system delete ${service}`)).toBe("1");
   expect(() => select(`ann update ${set}`, "ann update services/blog/web")).toThrow("matches several objects");

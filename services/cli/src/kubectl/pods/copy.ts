@@ -56,7 +56,9 @@ function split(path: string): { folder: string; name: string } {
 
 async function runTar(client: Client, ref: ContainerRef, args: string[], streams: Partial<Streams>): Promise<void> {
   let message = "";
-  const stderr = (data: Buffer): void => void (message = (message + data.toString()).slice(0, MAX_MESSAGE));
+  const stderr = (data: Buffer): void => {
+    message = (message + data.toString()).slice(0, MAX_MESSAGE);
+  };
   const code = await exec(client, ref, ["tar", ...args], { ...DISCARD, stderr, ...streams });
   if (code === 0) return;
   throw cliError("copy-failed", printable(message).trim() || `tar exited with code ${code}`, {

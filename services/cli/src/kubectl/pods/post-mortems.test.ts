@@ -4,13 +4,30 @@ import { expect, it } from "vitest";
 import { formatFailure, latestFailure } from "./post-mortems.ts";
 
 const postMortem = {
-  ...{ namespace: "shop", pod: "db-0", container: "db", node: "node1", labels: {}, references: [] },
-  ...{ owner: { kind: "StatefulSet", name: "db" }, startedAt: 10_000, finishedAt: 22_000 },
-  ...{ reason: "OOMKilled", exitCode: 137, signal: "SIGKILL", outOfMemory: { limitBytes: 32 * 1024 * 1024 } },
-  ...{ lastLines: ["\u001B[2Jloading"], probeFailures: [] },
+  namespace: "shop",
+  pod: "db-0",
+  container: "db",
+  node: "node1",
+  labels: {},
+  references: [],
+  owner: { kind: "StatefulSet", name: "db" },
+  startedAt: 10_000,
+  finishedAt: 22_000,
+  reason: "OOMKilled",
+  exitCode: 137,
+  signal: "SIGKILL",
+  outOfMemory: { limitBytes: 32 * 1024 * 1024 },
+  lastLines: ["\u001B[2Jloading"],
+  probeFailures: [],
 };
 const change = {
-  ...{ type: "change", id: "41", revision: 41, time: 9000, verb: "update", user: "ann", fields: ["spec.template"] },
+  type: "change",
+  id: "41",
+  revision: 41,
+  time: 9000,
+  verb: "update",
+  user: "ann",
+  fields: ["spec.template"],
   object: { kind: "StatefulSet", namespace: "shop", name: "db" },
 };
 

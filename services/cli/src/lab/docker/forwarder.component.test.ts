@@ -10,7 +10,8 @@ import { serveTunnel } from "./tunnel.ts";
 
 /** Like `docker exec`, which passes its input to the container only with `--interactive`. */
 function dockerExec(_: string, args: string[]) {
-  const [stdin, stdout] = [new PassThrough(), new PassThrough()];
+  const stdin = new PassThrough();
+  const stdout = new PassThrough();
   serveTunnel(args.includes("--interactive") ? stdin : new PassThrough(), stdout, () => "{}\n");
   return Object.assign(new EventEmitter(), { stdin, stdout });
 }

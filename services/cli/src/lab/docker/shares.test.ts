@@ -6,7 +6,9 @@ import { type Mounts, type Shares, checkMounts, chooseShares, hostPathsIn, isSha
 let dir: string, home: string, app: string, notes: string[];
 beforeEach(() => {
   dir = realpathSync(mkdtempSync(`${tmpdir()}/shares-`));
-  [home, app, notes] = [`${dir}/home`, `${dir}/home-app`, []];
+  home = `${dir}/home`;
+  app = `${dir}/home-app`;
+  notes = [];
   for (const folder of [home, app]) mkdirSync(folder);
   return () => rmSync(dir, { recursive: true });
 });

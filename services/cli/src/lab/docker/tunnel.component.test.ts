@@ -78,7 +78,8 @@ it("closes the other end of aborted connections, and survives more of them than 
 it("is an HTTP proxy, but only to the allowed addresses", async () => {
   const allowed = new BlockList();
   allowed.addAddress("127.0.0.1");
-  const [proxy, target] = [portOf(await open().proxy(allowed)), await serve(echo)];
+  const proxy = portOf(await open().proxy(allowed));
+  const target = await serve(echo);
   const send = async (to: string) => String(await buffer(dial(proxy).end(`CONNECT ${to} HTTP/1.1\r\n\r\nhello`)));
   expect(await send(`127.0.0.1:${target}`)).toBe("HTTP/1.1 200 OK\r\n\r\nhello");
   for (const to of [`127.0.0.2:${target}`, `localhost:${target}`, "127.0.0.1:0", "127.0.0.1:65536"])

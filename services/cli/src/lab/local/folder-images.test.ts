@@ -9,6 +9,8 @@ test.each([
   [{ runImagesTs: true }, ["shop"], ""],
 ])("an images.ts runs only on request: %j", (options, folders, note) => {
   let printed = "";
-  const progress = createProgress((line) => void (printed += line));
+  const progress = createProgress((line) => {
+    printed += line;
+  });
   expect([permittedFolders(["shop"], options, progress), printed]).toEqual([folders, note]);
 });

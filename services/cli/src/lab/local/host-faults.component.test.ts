@@ -79,7 +79,8 @@ it("never hits the file system below a disk that another command unmounts", asyn
 });
 
 it("corrupts only files on a host's own disk", () => {
-  const [inside, outside] = [`${disk.dir}/log`, `${root}/outside`];
+  const inside = `${disk.dir}/log`;
+  const outside = `${root}/outside`;
   for (const file of [inside, outside]) writeFileSync(file, "aaa\0\0\0\0\0\0");
   symlinkSync(outside, `${disk.dir}/link`);
   expect(() => corruptFile(host, "link")).toThrow("has no file");
@@ -103,7 +104,8 @@ it("advises a restore only for a damage that the running store has found", () =>
 });
 
 it("shifts the clock of a Node process", async () => {
-  const [file, day] = [`${root}/clock.cjs`, 86_400_000];
+  const file = `${root}/clock.cjs`;
+  const day = 86_400_000;
   setClock(file, -day);
   const script = "JSON.stringify([Date.now(), new Date().getTime(), new Date(5).getTime()])";
   const output = await runProgram([process.execPath, "-p", script], { env: clockEnvironment(file) });

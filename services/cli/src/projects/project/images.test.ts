@@ -78,7 +78,8 @@ describe("resolveImages", () => {
   it("refuses to pull a name that a pushed image hides, and warns of it in a plan", async () => {
     const image = { ...PIN, reference: "shop.trireme.local/nginx:1-sha256.3fa4c2d81b09" };
     const cluster: Cluster = { inspect: () => ({ status: "found", image }) };
-    const [pushed, pull] = [{ image: "nginx:1" }, { pull: "always" } as const];
+    const pushed = { image: "nginx:1" };
+    const pull = { pull: "always" } as const;
     await expect(resolve(cluster, pushed, pull)).rejects.toThrow("was pushed for this project");
     await expect(resolve(cluster, { ...pushed, ...pull })).rejects.toThrow("was pushed for this project");
     expect((await resolve(cluster, pushed, { isPlan: true })).notes).toContain("image rm nginx:1 -n shop");

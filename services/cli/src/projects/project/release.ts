@@ -98,7 +98,8 @@ async function awaitRelease(
     if (current.status?.phase === "RollingBack" && !isBack) {
       tree.abandon(rows(current));
       printLine(current.status.message ?? "");
-      [tree, isBack] = [createTree(), true];
+      tree = createTree();
+      isBack = true;
     } else tree.update(rows(current));
     return false;
   };

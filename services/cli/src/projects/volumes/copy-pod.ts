@@ -87,8 +87,9 @@ export async function withCopyPod<T>(
   process.once("SIGINT", interrupt).once("SIGTERM", interrupt);
   const run: RunScript = async (script, streams) => {
     const text = { stdout: "", stderr: "" };
-    const keep = (key: keyof typeof text) => (data: Buffer) =>
-      void (text[key] = (text[key] + data.toString()).slice(0, MAX_MESSAGE));
+    const keep = (key: keyof typeof text) => (data: Buffer) => {
+      text[key] = (text[key] + data.toString()).slice(0, MAX_MESSAGE);
+    };
     const command = ["/bin/sh", "-ec", `cd /volume\n${script}`];
     const all = { stdout: keep("stdout"), stderr: keep("stderr"), ...streams };
     const code = await exec(client, { pod, container: CONTAINER }, command, all);

@@ -10,7 +10,9 @@ import { type Entries, type Entry, decode, encode } from "./entries.ts";
 import { readFolder, surveyFolder, writeFolder } from "./folder.ts";
 
 let work: string;
-beforeEach(() => void (work = fs.mkdtempSync(join(tmpdir(), "tri-entries-"))));
+beforeEach(() => {
+  work = fs.mkdtempSync(join(tmpdir(), "tri-entries-"));
+});
 afterEach(() => fs.rmSync(work, { recursive: true }));
 
 const BASE = { mode: 0o644, uid: 1, gid: 2, mtime: new Date(1000) };

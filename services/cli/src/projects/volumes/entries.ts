@@ -57,7 +57,10 @@ export async function* encode(entries: Entries, root = "."): AsyncGenerator<Buff
   };
   const produced = produce().then(
     () => undefined,
-    (error: Error) => (output.destroy(error), error),
+    (error: Error) => {
+      output.destroy(error);
+      return error;
+    },
   );
   let pieces: Buffer[] = [];
   let bytes = 0;
@@ -68,7 +71,8 @@ export async function* encode(entries: Entries, root = "."): AsyncGenerator<Buff
       pieces.push(piece);
       if ((bytes += piece.length) < MIN_CHUNK_BYTES) continue;
       yield Buffer.concat(pieces);
-      [pieces, bytes] = [[], 0];
+      pieces = [];
+      bytes = 0;
     }
     yield Buffer.concat(pieces);
   } catch (thrown) {
@@ -121,7 +125,8 @@ export async function* decode(input: AsyncIterable<Buffer>, place: string, warn:
     for await (const item of items as AsyncIterable<Readable & { header: Header & { byteOffset: number } }>) {
       const { name, type, mode, mtime, size, linkname, byteOffset } = item.header;
       const pax = (item.header.pax ?? {}) as Record<string, string | undefined>;
-      const [uid, gid] = [Number(pax["uid"] ?? item.header.uid), Number(pax["gid"] ?? item.header.gid)];
+      const uid = Number(pax["uid"] ?? item.header.uid);
+      const gid = Number(pax["gid"] ?? item.header.gid);
       const entry = { path: pathOf(name), mode: mode & 0o7777, uid, gid, mtime };
       lastEnd = byteOffset + Math.ceil(size / BLOCK_BYTES) * BLOCK_BYTES;
       if (![uid, gid, mtime.getTime()].every(Number.isSafeInteger) || (entry.path === "" && type !== "directory"))

@@ -29,7 +29,8 @@ export function isMissing(path: string): boolean {
 /** Measures a folder. Throws if any part of it is unreadable. */
 export function surveyFolder(root: string, files = confinedFiles([])): Survey {
   const hash = createHash("sha256");
-  let [count, bytes] = [0, 0];
+  let count = 0;
+  let bytes = 0;
   for (const { path, type, size = 0, mtime, mode, uid, gid, target } of walk(root, files.resolve(root), () => {})) {
     hash.update(JSON.stringify([path, type, size, type === "file" && mtime, mode, uid, gid, target]));
     if (path !== "") count++;
@@ -53,7 +54,9 @@ function* walk(root: string, real: string, warn: Warn): Generator<Entry> {
     const file = join(real, path);
     try {
       const stats = fs.lstatSync(at, { bigint: true });
-      const [mode, uid, gid] = [Number(stats.mode) & 0o7777, Number(stats.uid), Number(stats.gid)];
+      const mode = Number(stats.mode) & 0o7777;
+      const uid = Number(stats.uid);
+      const gid = Number(stats.gid);
       const entry = { path, mode, uid, gid, mtime: new Date(Math.max(0, Number(stats.mtimeMs))) };
       const inode = `${stats.dev}:${stats.ino}`;
       const original = linked.get(inode);

@@ -124,19 +124,23 @@ export async function runTool(
 /** Runs a command, and returns its exit code and the end of its output. */
 export async function runIn(to: Destination, command: readonly string[], stdin?: AsyncIterable<Buffer>) {
   let output = "";
-  const collect = (data: Buffer): void => void (output = (output + data.toString()).slice(-MAX_OUTPUT));
+  const collect = (data: Buffer): void => {
+    output = (output + data.toString()).slice(-MAX_OUTPUT);
+  };
   const code = await exec(to.client, to, command, { stdin, stdout: collect, stderr: collect });
   return { code, output };
 }
 
 function* batches(words: readonly string[]): Generator<string[]> {
-  let [batch, bytes] = [[] as string[], 0];
+  let batch: string[] = [];
+  let bytes = 0;
   for (const word of words) {
     batch.push(word);
     bytes += Buffer.byteLength(word);
     if (bytes < MAX_ARGUMENT_BYTES) continue;
     yield batch;
-    [batch, bytes] = [[], 0];
+    batch = [];
+    bytes = 0;
   }
   if (batch.length > 0) yield batch;
 }

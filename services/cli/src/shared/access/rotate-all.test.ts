@@ -2,11 +2,9 @@ import type { Rotation } from "@trireme/pki";
 import { expect, it } from "vitest";
 import { isExclusive } from "./rotate-all.ts";
 
-const [one, two, node] = [
-  { name: "one", role: "server", hostId: "1" },
-  { name: "two", role: "server", hostId: "2" },
-  { name: "node", role: "node", hostId: "3" },
-] as const;
+const one = { name: "one", role: "server", hostId: "1" } as const;
+const two = { name: "two", role: "server", hostId: "2" } as const;
+const node = { name: "node", role: "node", hostId: "3" } as const;
 
 it.each([
   ["all its machines remain", [one, two, node], true],

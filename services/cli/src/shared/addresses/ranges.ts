@@ -43,7 +43,8 @@ const CANDIDATES = ["10.42", "10.43", "172.29", "172.28", "100.80", "100.81"].ma
 const prefixOf = (cidr: string): number => Number(cidr.split("/")[1]);
 
 function intersect(a: Ipv4Cidr, b: Ipv4Cidr): boolean {
-  const [left, right] = [ipv4Bounds(a), ipv4Bounds(b)];
+  const left = ipv4Bounds(a);
+  const right = ipv4Bounds(b);
   return left.first <= right.last && right.first <= left.last;
 }
 

@@ -80,7 +80,8 @@ export function describeDamage({ cause, state, refusal }: StoreDamage, server: D
 
 /** Returns the state of the store of the machine with this data directory, if it is damaged. */
 export function machineDamage(dir: string): DamageReport | undefined {
-  const [file, damage] = [readHostFile(dir), storeDamage(dir)];
+  const file = readHostFile(dir);
+  const damage = storeDamage(dir);
   if (file === undefined || damage === undefined || removedReason({ dir }) !== undefined) return undefined;
   const others = knownServers(dir, file).filter(({ name }) => name !== file.name);
   return describeDamage(damage, {

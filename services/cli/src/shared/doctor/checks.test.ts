@@ -134,8 +134,14 @@ it.each([
 describe("checkFacts on an installed machine", () => {
   const file = firstServerFile({ name: "a", address: "10.0.0.11", withNode: true }, "trireme");
   const installation: Installation = {
-    ...{ dir: DATA_DIR, file, servers: file.servers, unit: "trireme-server", weight: undefined },
-    ...{ isSupervised: true, running: new Map([["agent", 7]]), hasPods: true },
+    dir: DATA_DIR,
+    file,
+    servers: file.servers,
+    unit: "trireme-server",
+    weight: undefined,
+    isSupervised: true,
+    running: new Map([["agent", 7]]),
+    hasPods: true,
     status: { down: [], restarting: [], hasPods: true },
   };
   const silent = [{ name: "a", address: "10.0.0.11", problem: "timeout" }];

@@ -107,7 +107,12 @@ export async function collectFacts(dir: string, options: FactOptions): Promise<F
   const isWritable = installation?.status.disk === undefined;
   const has = (program: string): boolean => findProgram(program) !== undefined;
   return {
-    ...{ dir, isRoot, obstacle, programs, ranges, installation },
+    dir,
+    isRoot,
+    obstacle,
+    programs,
+    ranges,
+    installation,
     kernel: release(),
     // Before the network check, whose CNI plugin enables forwarding.
     features: obstacle === undefined && role !== "server" && has("nft") ? await inspectKernel(hasStarted) : undefined,

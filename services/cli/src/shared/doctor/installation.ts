@@ -66,7 +66,12 @@ export async function readInstallation(
   const down = children.filter((one) => isWanted(one) && !running.has(one.name) && !restarting.includes(one.name));
   const hasPods = pods !== undefined && processesIn(pods).size > 0;
   return {
-    ...{ dir, file, servers, unit, running, hasPods },
+    dir,
+    file,
+    servers,
+    unit,
+    running,
+    hasPods,
     moved: hasMoved ? { current: await defaultAddress() } : undefined,
     isSupervised: readLivePid(supervisorFile(dir)) !== undefined,
     status: { disk, restarting, down: down.map((one) => one.name), hasPods },

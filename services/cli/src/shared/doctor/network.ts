@@ -26,8 +26,13 @@ export async function checkNodeNetwork(client: ApiClient, node: string, hasOutsi
 export function checkOwnNetwork(host: Pick<Machine, "dir" | "address">, hasOutside: boolean): Promise<NetworkCheck> {
   return new Promise((resolve, reject) => {
     const outgoing = request({
-      ...{ method: "POST", host: host.address, port: PORTS.agentHttps, path: pathOf(hasOutside), agent: false },
-      ...{ cert: readFileSync(`${host.dir}/pki/node.crt`), key: readFileSync(`${host.dir}/pki/node.key`) },
+      method: "POST",
+      host: host.address,
+      port: PORTS.agentHttps,
+      path: pathOf(hasOutside),
+      agent: false,
+      cert: readFileSync(`${host.dir}/pki/node.crt`),
+      key: readFileSync(`${host.dir}/pki/node.key`),
       // The address is this machine's own, and the node CA is not on its disk.
       rejectUnauthorized: false,
     });

@@ -206,7 +206,10 @@ describe("a deletion that no watch reports", () => {
       },
       metadataOnly: () => ({
         resource: ({ version }: Resource) => ({
-          list: async () => (listed.push(version), { items: [{ metadata }], resourceVersion: "1" }),
+          list: async () => {
+            listed.push(version);
+            return { items: [{ metadata }], resourceVersion: "1" };
+          },
           watch: () => new Promise(() => {}),
         }),
       }),

@@ -43,14 +43,19 @@ async function run(seconds: number): Promise<HealthReport | undefined> {
 
 beforeEach(() => {
   cluster = new FakeCluster();
-  [queued, probes, status] = [[], [], "200"];
-  const raw = async (_: string, path: string) => (
-    probes.push(path),
-    { status: 200, headers: {}, body: Buffer.from(status) }
-  );
+  queued = [];
+  probes = [];
+  status = "200";
+  const raw = async (_: string, path: string) => {
+    probes.push(path);
+    return { status: 200, headers: {}, body: Buffer.from(status) };
+  };
   Object.assign(cluster.context.client, { raw });
   const usage = { node: () => undefined, traffic: () => undefined };
-  const watchEvidence: HealthSources["watchEvidence"] = (listener) => ((report = listener), () => undefined);
+  const watchEvidence: HealthSources["watchEvidence"] = (listener) => {
+    report = listener;
+    return () => undefined;
+  };
   controller = new HealthController(cluster.context, { usage, certificates: () => [], watchEvidence });
   controller.watch((key) => queued.push(key));
   cluster.put(NAMESPACES, { metadata: { name: "blog" } });

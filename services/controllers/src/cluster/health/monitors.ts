@@ -58,7 +58,8 @@ function machinesOf({ endpointSlices, nodes }: ControllerContext["caches"]): Sur
     if (address !== undefined) machines.set(address, { name: hostname ?? address, address });
   }
   for (const one of nodes.list()) {
-    const [address, cidr] = [internalIpv4(one), parseIpv4Cidr(one.spec?.podCIDR)];
+    const address = internalIpv4(one);
+    const cidr = parseIpv4Cidr(one.spec?.podCIDR);
     const node = cidr && { gateway: formatIpv4(ipv4Bounds(cidr).first + 1), isReady: isNodeReady(one) };
     if (address !== undefined) machines.set(address, { name: one.metadata.name, address, node });
   }

@@ -38,7 +38,8 @@ class Cluster {
           query.id,
           query.peers.map((peer) => pongs(address, peer)),
         );
-        const [status, at] = [{ down: [], restarting: [], hasPods: true }, this.now + delayMs];
+        const status = { down: [], restarting: [], hasPods: true };
+        const at = this.now + delayMs;
         const response = { id: query.id, time: at + offsetMs, status, pongs: this.sent.get(query.previous) };
         this.survey.receive({ type: "response", ...response }, { wall: at, monotonic: at });
       }

@@ -89,7 +89,8 @@ export class Survey {
     const offsetMs = response.time - Math.min(Math.max(response.time, sentAt.wall), now.wall);
     entry.latest = { status: response.status, offsetMs, at: sentAt.monotonic };
     for (const [index, name] of entry.previous?.peers.entries() ?? []) {
-      const [peer, pongs] = [this.entries.get(name), response.pongs?.[index]];
+      const peer = this.entries.get(name);
+      const pongs = response.pongs?.[index];
       if (peer !== undefined && pongs !== undefined) this.recordPings(entry, peer, pongs);
     }
   }

@@ -36,7 +36,9 @@ async function run(seconds: number, { isStale = false } = {}): Promise<void> {
 }
 
 beforeEach(() => {
-  [cluster, sent, term] = [new FakeCluster(), [], new AbortController().signal];
+  cluster = new FakeCluster();
+  sent = [];
+  term = new AbortController().signal;
   const deliver: Deliver = async ({ host }, { text }, { restriction }) =>
     void sent.push({ host, text, restriction: restriction?.() });
   controller = new NotificationController(cluster.context, {

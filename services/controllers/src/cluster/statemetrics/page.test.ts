@@ -51,8 +51,12 @@ it("cover states of containers, resource requests, and conditions of nodes and D
       conditions: [{ type: "Ready", status: "False" }],
       containerStatuses: [
         {
-          ...{ name: "c", ready: false, restartCount: 4, image: "i", imageID: "" },
-          ...{ state: { waiting: { reason: "CrashLoopBackOff" } } },
+          name: "c",
+          ready: false,
+          restartCount: 4,
+          image: "i",
+          imageID: "",
+          state: { waiting: { reason: "CrashLoopBackOff" } },
         },
       ],
     },

@@ -53,7 +53,8 @@ it.each([
   await once(proxy.listen(0, "127.0.0.1"), "listening");
   onTestFinished(() => void proxy.close());
   const env = { [variable]: `${scheme}127.0.0.1:${(proxy.address() as AddressInfo).port}`, NO_PROXY };
-  const [hosts, key] = [["proxy.shop.example"], await createSigningKey()];
+  const hosts = ["proxy.shop.example"];
+  const key = await createSigningKey();
   const chain = await (
     await clientOf(pebble, env)
   ).issue(hosts, await createRequest({ cn: hosts[0]!, sans: hosts }, key));

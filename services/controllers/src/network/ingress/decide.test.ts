@@ -26,7 +26,8 @@ it("the Service leads to the proxies of the nodes", () => {
 it("Ingresses have the addresses of the Service", () => {
   const withAddresses = <T>(...ips: string[]): T =>
     ({ metadata: { name: ips.join() }, status: { loadBalancer: { ingress: ips.map((ip) => ({ ip })) } } }) as T;
-  const [current, other] = [withAddresses<Ingress>("192.0.2.21"), withAddresses<Ingress>("192.0.2.22")];
+  const current = withAddresses<Ingress>("192.0.2.21");
+  const other = withAddresses<Ingress>("192.0.2.22");
   const stale = staleIngresses([current, other], withAddresses<Service>("192.0.2.21"));
   expect(stale.map(({ metadata, status }) => [metadata.name, status])).toEqual([["192.0.2.22", current.status]]);
   expect(staleIngresses([current], undefined)[0]?.status).toEqual({ loadBalancer: { ingress: [] } });

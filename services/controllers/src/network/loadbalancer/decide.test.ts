@@ -169,7 +169,8 @@ it("assigns addresses of a pool, each to one node until that fails", () => {
       ...waiting.map(({ service: { metadata } }) => `${metadata.name} waits`),
     ];
   };
-  const [a, b] = [pooled("a", "198.51.100.1", "n1"), pooled("b", "198.51.100.2", "n2")];
+  const a = pooled("a", "198.51.100.1", "n1");
+  const b = pooled("b", "198.51.100.2", "n2");
   expect(pool(service("a"), service("b"))).toEqual(["a 198.51.100.1 n1", "b 198.51.100.2 n2"]);
   expect(pool(a, b), "unchanged").toEqual([]);
   expect(pool(a, pooled("b", "198.51.100.2", "n3")), "n3 is not Ready").toEqual(["b 198.51.100.2 n2"]);

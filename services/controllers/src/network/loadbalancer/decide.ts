@@ -89,7 +89,8 @@ function useNodes(
   const waiting: { service: Service; reason: string }[] = [];
   const programs = programPorts(state.nodes);
   for (const service of services) {
-    const [ports, listed] = [portsOf(service), listedPorts(service)];
+    const ports = portsOf(service);
+    const listed = listedPorts(service);
     const conflicts = (port: string) => conflictOf(service, port, owners.get(port), programs, state) ?? [];
     const [reason] = ports.flatMap(conflicts);
     // A conflict of an added port does not close the other ports.

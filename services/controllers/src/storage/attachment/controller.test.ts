@@ -173,7 +173,8 @@ it.each([
   put(CSIDRIVERS, { metadata: { name: "disk", annotations }, spec: {} });
   await settle();
   use(KEY);
-  const [n1, a] = [cluster.list("nodes")[0] as Node, cluster.list("pods")[0]!];
+  const n1 = cluster.list("nodes")[0] as Node;
+  const a = cluster.list("pods")[0]!;
   const conditions = [{ type: "Ready", status: node === "ready" ? "True" : "Unknown" }];
   const taints = node === "out of service" ? [{ key: OUT_OF_SERVICE }] : [];
   put(NODES, { ...n1, spec: { taints }, status: { ...n1.status, conditions } });

@@ -36,7 +36,8 @@ export function advance(observed: Observed): ProjectBackup | undefined {
   const order = ({ metadata, status }: ProjectBackup): string =>
     status?.phase ? "" : `${metadata.creationTimestamp} ${metadata.name}`;
   const queue = backups.filter((one) => !isFinishedBackup(one)).toSorted((a, b) => order(a).localeCompare(order(b)));
-  const [backup, excess] = [queue[0], queue[MAX_PENDING + 1]];
+  const backup = queue[0];
+  const excess = queue[MAX_PENDING + 1];
   if (backup === undefined) return undefined;
   if (!hasBackups(settings))
     return { ...backup, status: end(backup.status, "Failed", "BackupsDisabled", "backups are not enabled", now) };

@@ -30,7 +30,11 @@ class World {
       return { claim: { metadata, spec: {}, status: { data: { snapshots } } }, volume };
     });
     return {
-      ...{ backups: this.backups, members, now: this.now, project: undefined, isRestoring: false },
+      backups: this.backups,
+      members,
+      now: this.now,
+      project: undefined,
+      isRestoring: false,
       running: [...this.others, ...this.backups.filter(({ status }) => status?.phase === "Running")],
       node: (name) => ({
         metadata: { name },

@@ -43,7 +43,8 @@ export function nextBackupTime(observed: Observed): number {
   // During a restore, some volumes may have their new data and others not yet.
   if (!hasBackups(settings) || typeof schedule === "string" || isRestoring || finished.length < backups.length)
     return Infinity;
-  const [attempts, endedAt] = [lastAttempts(backups), endOf(finished[0], now)];
+  const attempts = lastAttempts(backups);
+  const endedAt = endOf(finished[0], now);
   const failures = [...finished, undefined].findIndex((one) => one?.status?.phase !== "Failed");
   const times = members.map(({ volume }) => {
     if (obstacleOf(observed, volume)) return Infinity;

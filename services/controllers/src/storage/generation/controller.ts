@@ -99,7 +99,8 @@ export class GenerationController implements ReconcilerSpec {
 
   private async act(key: string, namespace: string, action: Action): Promise<void> {
     const { caches, client } = this.context;
-    const [state, pods] = [client.resource<Endpoints>(ENDPOINTS, namespace), client.resource<Pod>(PODS, namespace)];
+    const state = client.resource<Endpoints>(ENDPOINTS, namespace);
+    const pods = client.resource<Pod>(PODS, namespace);
     switch (action.type) {
       case "writeRecord": {
         const api = client.resource<PersistentVolume>(PERSISTENTVOLUMES);

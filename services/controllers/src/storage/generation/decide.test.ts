@@ -196,7 +196,8 @@ describe("an election is reopened", () => {
 
   it("after a restore of the cluster's state, and no folder counts until it has ended", () => {
     const world = withVoters(enabled(), "db-1", "0");
-    const [{ volume }, state] = [world, new Map(world.state)];
+    const { volume } = world;
+    const state = new Map(world.state);
     lose(world, "n1").setUp("n1", true);
     release(world, 0);
     Object.assign(world, { volume, state, revision: world.revision + 1e9 });
@@ -233,9 +234,11 @@ describe("an election is reopened", () => {
 });
 
 it("serves the right data in random histories of faults, releases, restores and moves", () => {
-  const [first, runs] = [Number(process.env["TRIREME_SEED"] ?? 1), Number(process.env["TRIREME_RUNS"] ?? 40)];
+  const first = Number(process.env["TRIREME_SEED"] ?? 1);
+  const runs = Number(process.env["TRIREME_RUNS"] ?? 40);
   for (let seed = first; seed < first + runs; seed++) {
-    const [world, prng] = [new World(), createPrng(seed)];
+    const world = new World();
+    const prng = createPrng(seed);
     const pick = <T>(all: readonly T[]): T => all[Math.floor(prng.next() * all.length)]!;
     const node = (): string => pick([...world.nodes.keys()]);
     const faults = [

@@ -244,7 +244,8 @@ function reopenElection(observed: Observed, generation: Generation): Decision | 
   const { endpoints, node, revision, volume } = observed;
   const { members, workload } = generation;
   if (missingState(observed, generation).length > 0) return undefined;
-  const [lock, sync] = [endpoints(scopeOf(generation))!, endpoints(`${scopeOf(generation)}-sync`)!];
+  const lock = endpoints(scopeOf(generation))!;
+  const sync = endpoints(`${scopeOf(generation)}-sync`)!;
   const left = members.flatMap((place, i) => (place && node(place.node) ? { ...place, name: `${workload}-${i}` } : []));
   const copies = left.filter(({ hasCopy }) => hasCopy);
   const { leader = "", quorum = "0", sync_standby: standbys = "" } = sync.metadata.annotations ?? {};
@@ -303,11 +304,13 @@ function podOf({ pods }: Observed, { workload }: Generation, ordinal: number): P
 
 /** The agent mounts the folder of a member only after this. */
 function markPods(observed: Observed, generation: Generation): Action[] {
-  const [{ id, members, phase }, scope] = [generation, scopeOf(generation)];
+  const { id, members, phase } = generation;
+  const scope = scopeOf(generation);
   return members.flatMap((place, ordinal): Action[] => {
     const pod = podOf(observed, generation, ordinal);
     if (!pod || !place || pod.spec.nodeName !== place.node || (idOf(pod) ?? id) !== id) return [];
-    const [{ annotations = {}, labels }, isSeed] = [pod.metadata, ordinal === 0 && phase === "Starting"];
+    const { annotations = {}, labels } = pod.metadata;
+    const isSeed = ordinal === 0 && phase === "Starting";
     const isMarked = idOf(pod) === id && labels?.[SCOPE_LABEL] === scope && SEED in annotations === isSeed;
     return isMarked || !membershipIn(observed.volume, pod) ? [] : [{ type: "markPod", pod, id, scope, isSeed }];
   });
@@ -319,7 +322,8 @@ function markPods(observed: Observed, generation: Generation): Action[] {
  */
 function stopPods(observed: Observed, generation: Generation | undefined): Action[] {
   return observed.pods.flatMap((pod): Action[] => {
-    const [member, name] = [membershipIn(observed.volume, pod), pod.spec.nodeName];
+    const member = membershipIn(observed.volume, pod);
+    const name = pod.spec.nodeName;
     if (member === undefined || !name) return [];
     const host = observed.node(name);
     const isMisplaced = generation && host && !mayHostMember(generation, member.ordinal, host);

@@ -102,7 +102,8 @@ export function rebind(
   current: Replacement,
 ): ClaimAction[] | string {
   const { claim, pods, sibling, volumes } = observed;
-  const [volumeName, storageClassName] = [current.volumes[1]!, current.ref!];
+  const volumeName = current.volumes[1]!;
+  const storageClassName = current.ref!;
   const target = volumes.find(({ metadata }) => metadata.name === volumeName);
   if (target?.status?.phase !== "Bound" || target.metadata.deletionTimestamp) return "the new volume was deleted";
   if (replacementOf(target)?.id !== current.id || target.spec.storageClassName !== storageClassName)

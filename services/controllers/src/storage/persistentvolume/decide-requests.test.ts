@@ -134,10 +134,8 @@ class World {
   }
 }
 
-const [AT_HOME, MOVED] = [
-  ["/n1/a", "/n1/b"],
-  ["/n2/a", "/n2/b"],
-];
+const AT_HOME = ["/n1/a", "/n1/b"];
+const MOVED = ["/n2/a", "/n2/b"];
 const MOVE = { source: "move", node: "n2" } as const;
 
 it("does not move a volume away from another project that mounts it", () => {
@@ -196,7 +194,8 @@ describe("a replacement", () => {
       world.nodes.set("n2", { ...nodeNamed("n2"), status: { conditions } });
       return world.run();
     };
-    const [returning, lost] = [away("Preparing"), away("Preparing")];
+    const returning = away("Preparing");
+    const lost = away("Preparing");
     expect([returning.phases, returning.pods.length]).toEqual([["Preparing", "Preparing"], 1]);
     returning.nodes.set("n2", nodeNamed("n2"));
     expect(returning.run().phases).toEqual(["Done", "Done"]);

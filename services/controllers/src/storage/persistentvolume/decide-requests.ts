@@ -104,7 +104,8 @@ function awaitEpochs(observed: ClaimObserved, first: PersistentVolume, request: 
 
 function replace(observed: ClaimObserved, volume: PersistentVolume): Step | undefined {
   const { claim, pods } = observed;
-  const [request, current] = [replaceRequestOf(claim), replacementOf(volume)];
+  const request = replaceRequestOf(claim);
+  const current = replacementOf(volume);
   const actions = advanceReplacement(observed, volume, request);
   const hasEnded = current?.phase === "Done" || current?.phase === "Failed";
   if (actions !== undefined) return { actions, isWaiting: true, progress: hasEnded ? undefined : current };

@@ -100,7 +100,8 @@ class World {
     };
     const own = sibling(name)!;
     const mountPod = this.pods.get(x.mountPodName(own.claim.metadata.uid));
-    const [volumes, nodes] = [[...this.volumes.values()], () => this.ready.map(node)];
+    const volumes = [...this.volumes.values()];
+    const nodes = () => this.ready.map(node);
     const observed = {
       ...own,
       sibling,

@@ -49,7 +49,8 @@ class World {
   constructor(lists = { db: [2, 1], uploads: [2, 1] }) {
     const ownerReferences = [{ apiVersion: "apps/v1", kind: "StatefulSet", name: "s", uid: "s", controller: true }];
     for (const name of NAMES) {
-      const [claimRef, nodeName] = [{ name, namespace: "ns", uid: name }, HOMES[name]];
+      const claimRef = { name, namespace: "ns", uid: name };
+      const nodeName = HOMES[name];
       const annotations = { "pv.kubernetes.io/provisioned-by": x.LOCAL_PATH_PROVISIONER };
       this.pods[name] = [{ metadata: { name, ownerReferences }, spec: { nodeName, containers: [] } }];
       this.claims[name] = {
@@ -75,7 +76,12 @@ class World {
   coordinate(): void {
     const { restores, project, revision, now } = this;
     const observed: Observed = {
-      ...{ restores, project, revision, now, backups: [], pods: [] },
+      restores,
+      project,
+      revision,
+      now,
+      backups: [],
+      pods: [],
       claims: Object.values(this.claims),
       volume: (name) => this.volumes[name],
       node: (name) => this.nodes.get(name),

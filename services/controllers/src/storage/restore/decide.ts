@@ -38,10 +38,14 @@ function partsOf(observed: Observed, { metadata: { uid: id = "" }, status }: Pro
   return [...Map.groupBy(status?.volumes ?? [], ({ part }) => part)].map(([name, volumes]) => {
     const claim = observed.claims.find(({ metadata }) => metadata.name === name);
     const volume = claim && volumeOf(observed, claim);
-    const [request, replacement] = [claim && replaceRequestOf(claim), volume && replacementOf(volume)];
+    const request = claim && replaceRequestOf(claim);
+    const replacement = volume && replacementOf(volume);
     const own = replacement?.id === id ? replacement : undefined;
     return {
-      ...{ name, volumes, claim, own },
+      name,
+      volumes,
+      claim,
+      own,
       request: request?.id === id ? request : undefined,
       other: request?.id === id ? undefined : request,
       progress: claim && progressOf(claim, id),

@@ -32,7 +32,9 @@ interface VolumeParts {
 
 const volume = (name: string, { annotations, data }: VolumeParts) => ({
   metadata: {
-    ...{ name, resourceVersion: "2", labels: { [HOSTNAME_LABEL]: "n1" } },
+    name,
+    resourceVersion: "2",
+    labels: { [HOSTNAME_LABEL]: "n1" },
     annotations: { "pv.kubernetes.io/provisioned-by": LOCAL_PATH_PROVISIONER, ...annotations },
   },
   spec: { claimRef: { namespace: "shop", name, uid: name }, local: {}, nodeAffinity: {} },

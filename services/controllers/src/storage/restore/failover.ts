@@ -96,7 +96,10 @@ export class FailoverController implements ReconcilerSpec {
     const { name, namespace } = claim.metadata;
     const node = placer.place(group);
     const request: ReplaceRequest = {
-      ...{ id: `failover-${clock.now()}`, source: "snapshot", ref: failoverCopyOf(group[0]!)!.id, isFailover: true },
+      id: `failover-${clock.now()}`,
+      source: "snapshot",
+      ref: failoverCopyOf(group[0]!)!.id,
+      isFailover: true,
       node,
       others: group.slice(1).map(({ spec }) => spec.claimRef!.name!),
     };

@@ -28,7 +28,8 @@ import { isExpired, isFinished, sortRequests, statusWith } from "./requests.ts";
 const MAX_PROBLEMS = 100;
 
 const stored = ({ id, message, place, fix }: Problem): ProjectProblem => ({
-  ...{ id, message },
+  id,
+  message,
   ...(place && { name: place }),
   ...(fix && { fix }),
 });

@@ -74,7 +74,8 @@ function fromBackup(observed: Observed, { spec }: ProjectRestore): ProjectRestor
   if (chosen.length === 0)
     return { reason: "NoSnapshot", message: `the namespace has no backup${spec.backup ? ` "${spec.backup}"` : ""}` };
   const members = chosen.map(({ claim, snapshot }) => {
-    const [{ name }, volume] = [claim.metadata, volumeOf(observed, claim)];
+    const { name } = claim.metadata;
+    const volume = volumeOf(observed, claim);
     const home = volume?.spec.nodeAffinity && !isDriverVolume(volume) ? homeOf(volume) : undefined;
     const target = spec.nodes && Object.hasOwn(spec.nodes, name) ? spec.nodes[name] : undefined;
     return { claim, snapshot, name, volume, home, target, node: target ?? home };

@@ -36,7 +36,8 @@ import { originOf, planCopy } from "./plan.ts";
 import { type Scheduling, nextVerification } from "./schedule.ts";
 
 const NOW = Date.parse("2026-11-22T10:00:00Z");
-const [HOUR, DAY] = [3_600_000, 86_400_000];
+const HOUR = 3_600_000;
+const DAY = 86_400_000;
 const ago = (ms: number): string => formatTime(NOW - ms);
 
 function cloneOf(spec = {}, status?: ProjectClone["status"], uid = "c1", ageMs = 0): ProjectClone {

@@ -71,7 +71,10 @@ export class CloneController implements ReconcilerSpec {
       clones.list(object.metadata.namespace).forEach((one) => enqueue(keyOf(one)));
     const marked = ({ object }: Change): void => cloneKeys(object).forEach((key) => enqueue(key));
     return combineSubscriptions(
-      clones.onChange((change) => (enqueue(change.key), inSource(change))),
+      clones.onChange((change) => {
+        enqueue(change.key);
+        return inSource(change);
+      }),
       namespaces.onChange((change) => {
         marked(change);
         const mark = copyMarkOf(change.object);
@@ -81,7 +84,10 @@ export class CloneController implements ReconcilerSpec {
       volumes.onChange(marked),
       claims.onChange(inCopy),
       projects.onChange(inCopy),
-      roleBindings.onChange((change) => (inCopy(change), inSource(change))),
+      roleBindings.onChange((change) => {
+        inCopy(change);
+        return inSource(change);
+      }),
       () => this.checks.forEach((_, key) => this.dropCheck(key)),
     );
   }
@@ -94,7 +100,11 @@ export class CloneController implements ReconcilerSpec {
     const clones = client.resource<ProjectClone>(PROJECTCLONES, source);
     const clone = await ignoring("NotFound", clones.get(name));
     const decision = decideClone({
-      ...{ source, clone, namespace, now: clock.now(), cutoff: this.context.cutoff },
+      source,
+      clone,
+      namespace,
+      now: clock.now(),
+      cutoff: this.context.cutoff,
       volumes: caches.volumes.byIndex(BY_CLONE, key),
       claims: boundClaims(caches, name),
       project: caches.projects.get(name, name),
@@ -111,8 +121,10 @@ export class CloneController implements ReconcilerSpec {
     } catch (thrown) {
       const { code, message } = errorFrom(thrown);
       if (clone?.status?.phase !== "Restoring" || !REJECTIONS.includes(code)) throw thrown;
-      if (clock.monotonic() - since < REJECTED_MS)
-        return (this.rejectedSince.set(key, since), { requeueAfterMs: RETRY_MS });
+      if (clock.monotonic() - since < REJECTED_MS) {
+        this.rejectedSince.set(key, since);
+        return { requeueAfterMs: RETRY_MS };
+      }
       status = inPhase(clone, "Failed", message, clock.now());
     }
     if (clone && status && !jsonEqual(status, clone.status)) await clones.updateStatus({ ...clone, status });

@@ -49,7 +49,10 @@ function recording(resource: api.Resource, namespace?: string) {
         .filter((one) => one.metadata.namespace === namespace)
         .map((one) => ({ ...one, kind: resource.kind })),
     }),
-    create: (object: api.KubeObject) => (record("create", object.metadata.name, object), real.create(object)),
+    create: (object: api.KubeObject) => {
+      record("create", object.metadata.name, object);
+      return real.create(object);
+    },
     patch: async (name: string, { body }: { body: unknown }) => record("patch", name, body),
     delete: async (name: string) => record("delete", name),
   };
@@ -82,7 +85,10 @@ async function step(): Promise<string[]> {
 const statusOf = () => (cluster.list("projectclones")[0] as api.ProjectClone).status!;
 
 beforeEach(() => {
-  [cluster, writes, bodies, logs] = [new FakeCluster(), [], {}, { status: 200, body: "ready" }];
+  cluster = new FakeCluster();
+  writes = [];
+  bodies = {};
+  logs = { status: 200, body: "ready" };
   const createConnection = () => connect(execPort, "127.0.0.1");
   const streaming = { currentServer: "server", upgradeOptions: () => ({ createConnection }) };
   const raw = async () => ({ ...logs, body: Buffer.from(logs.body) });
@@ -153,7 +159,9 @@ it("admits to a copy only the clients that its project admits now", async () => 
     (name) => contracts.NGINX_PREFIX + name,
   ) as [string, string, string];
   const member = (resource: api.Resource, name: string, spec: object, annotations = {}) => ({
-    ...{ apiVersion: api.apiVersionOf(resource), kind: resource.kind, spec },
+    apiVersion: api.apiVersionOf(resource),
+    kind: resource.kind,
+    spec,
     metadata: { name, namespace: "blog", annotations },
   });
   const published = { type: "LoadBalancer", ports: [{ port: 5432 }] };
@@ -261,7 +269,8 @@ describe("a verification", () => {
     const settings = (days: string): unknown => {
       const { name, namespace } = contracts.SETTINGS_CONFIGMAP;
       const data = { "backup.repository": "/backups", "backup.verify-days": days };
-      return (put(api.CONFIGMAPS, `${namespace}/${name}`, { data }), cluster.deliver());
+      put(api.CONFIGMAPS, `${namespace}/${name}`, { data });
+      return cluster.deliver();
     };
     put(api.PROJECTS, "blog/blog", { spec: {} }, { creationTimestamp: "2026-01-01T00:00:00Z" });
     put(api.NODES, "n1", { status: { conditions: [{ type: "Ready", status: "True" }] } });

@@ -25,7 +25,8 @@ export class VerificationScheduler implements ReconcilerSpec {
   async reconcile(): Promise<Outcome | void> {
     const { caches, client, clock } = this.context;
     const settings = settingsIn(caches);
-    const [days, now] = [settings["backup.verify-days"], clock.now()];
+    const days = settings["backup.verify-days"];
+    const now = clock.now();
     if (days === 0 || !hasBackups(settings)) return;
     const nodes = caches.nodes
       .list()

@@ -233,7 +233,8 @@ function outdatedJobs({ spec }: CronJob, jobs: readonly Job[], now: number): Job
 function byStart(a: Job, b: Job, now: number): number {
   const start = ({ status }: Job): number =>
     status?.startTime === undefined ? Infinity : pastTimeOf(status.startTime, now);
-  const [left, right] = [start(a), start(b)];
+  const left = start(a);
+  const right = start(b);
   if (left !== right) return left < right ? -1 : 1;
   return a.metadata.name < b.metadata.name ? -1 : 1;
 }

@@ -64,7 +64,9 @@ function model(world: World, { surges, limit, minReadySeconds }: Generated<typeo
       (pick) => (spec.template = templateOf(pickImage(pick))),
       (pick) => (nodes[pick % 3]!.spec = pick % 2 === 0 ? {} : { taints: [{ key: "k", effect: "NoExecute" }] }),
     ],
-    heal: () => void (spec.template = templateOf("v2")),
+    heal: () => {
+      spec.template = templateOf("v2");
+    },
     checkGoal() {
       const running = world.pods.map((pod) => `${pod.spec.nodeName} ${imageOf(pod)}`);
       expect(running.toSorted()).toEqual(eligible().map((node) => `${node} ${imageOf(spec.template)}`));

@@ -41,7 +41,9 @@ export function decideDaemonSet(observed: DaemonSetObserved, now: number): Daemo
     ...release.map((pod) => ({ type: "release" as const, pod })),
   ];
   let requeueAfterMs: number | undefined;
-  const requeueIn = (ms: number): void => void (requeueAfterMs = Math.min(requeueAfterMs ?? ms, ms));
+  const requeueIn = (ms: number): void => {
+    requeueAfterMs = Math.min(requeueAfterMs ?? ms, ms);
+  };
   if (daemonSet.metadata.deletionTimestamp === undefined) {
     const known = new Set(nodes.map(({ metadata }) => metadata.name));
     // Delete unscheduled pods whose target node no longer exists. Bound pods are deleted with their node.
@@ -95,7 +97,8 @@ function nodePodsOf(observed: DaemonSetObserved, node: Node, pods: readonly Pod[
   const isCurrent = (pod: Pod): boolean => pod.metadata.labels?.[REVISION_LABEL] === revision;
   const isAvailable = (pod: Pod): boolean => waitOf(pod) === 0;
   const ranked = running.toSorted((a, b) => Number(isAvailable(b)) - Number(isAvailable(a)));
-  const [old, updated] = [ranked.find((pod) => !isCurrent(pod)), ranked.find(isCurrent)];
+  const old = ranked.find((pod) => !isCurrent(pod));
+  const updated = ranked.find(isCurrent);
   let kept = ranked.slice(0, 1);
   if (allowsSurge(daemonSet) && old !== undefined && updated !== undefined) {
     kept = isAvailable(updated) || !isReady(old) ? [updated] : [old, updated];

@@ -234,7 +234,8 @@ export class DeploymentController implements ReconcilerSpec {
   }
 
   private recordScaling(deployment: Deployment, before: ReplicaSet, after: ReplicaSet): void {
-    const [from, to] = [replicasOf(before), replicasOf(after)];
+    const from = replicasOf(before);
+    const to = replicasOf(after);
     if (from === to) return;
     const verb = to > from ? "up" : "down";
     const message = `Scaled ${verb} replica set ${after.metadata.name} from ${from} to ${to}`;

@@ -22,7 +22,9 @@ function model(world: World, { field, limit }: Generated<typeof settings>): Mode
   const amount = Math.ceil(amountOf(limit, REPLICAS));
   const required = field === "minAvailable" ? amount : REPLICAS - amount;
   let cache = { pods: [] as Pod[], at: world.now };
-  const refresh = (): void => void (cache = { pods: structuredClone(world.pods), at: world.now });
+  const refresh = (): void => {
+    cache = { pods: structuredClone(world.pods), at: world.now };
+  };
 
   /** Acts as the apiserver, which charges the budget in the transaction that deletes the pod. */
   function evict(pod: Pod): void {

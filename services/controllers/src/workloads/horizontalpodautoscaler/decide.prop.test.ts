@@ -11,7 +11,9 @@ import {
 import { NO_HISTORY, withScaling } from "./behavior.ts";
 import { decideAutoscaler } from "./decide.ts";
 
-const [MIN, MAX, PERIOD_SECONDS] = [2, 8, 30];
+const MIN = 2;
+const MAX = 8;
+const PERIOD_SECONDS = 30;
 const settings = fc.record({ step: fc.integer({ min: 1, max: 4 }), windowSeconds: fc.constantFrom(0, 40) });
 
 /** A queue with a target of one item per pod. */
@@ -32,7 +34,8 @@ function model(world: World, { step, windowSeconds }: Generated<typeof settings>
       behavior,
     },
   };
-  let [replicas, history] = [4, NO_HISTORY];
+  let replicas = 4;
+  let history = NO_HISTORY;
   let queue: number | undefined = 4;
   const log: { at: number; replicas: number; queue: number }[] = [];
   const recent = (seconds: number) => log.filter(({ at }) => at > world.now - seconds * 1000);
@@ -70,7 +73,9 @@ function model(world: World, { step, windowSeconds }: Generated<typeof settings>
     state: () => replicas,
     reconcilers: () => [reconcile],
     disturbances: [(pick) => (queue = pick % 5 === 0 ? undefined : pick % 12)],
-    heal: () => void (queue ??= 3),
+    heal: () => {
+      queue ??= 3;
+    },
     checkGoal: () => expect(replicas).toBe(clamp(queue!)),
   };
 }

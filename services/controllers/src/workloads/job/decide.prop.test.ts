@@ -59,7 +59,9 @@ class JobModel implements Model {
 
   state = (): Job => this.job;
   reconcilers = () => [() => this.reconcile()];
-  heal = (): void => void (this.job.spec.suspend = false);
+  heal = (): void => {
+    this.job.spec.suspend = false;
+  };
 
   advance(pod: Pod): void {
     if (isActive(pod) && isReady(pod)) this.finish(pod, 0);

@@ -43,7 +43,8 @@ export function satisfiedRule({ spec }: Job, completed: ReadonlySet<number>): nu
     if (succeededIndexes === undefined) return completed.size >= (succeededCount ?? Infinity);
     const ranges = indexRanges(succeededIndexes) ?? [];
     const selected = ranges.reduce((sum, [first, last]) => sum + last - first + 1, 0);
-    let [succeeded, range] = [0, 0];
+    let succeeded = 0;
+    let range = 0;
     for (const index of [...completed].toSorted((a, b) => a - b)) {
       while (range < ranges.length && ranges[range]![1] < index) range += 1;
       if (range < ranges.length && ranges[range]![0] <= index) succeeded += 1;

@@ -154,7 +154,8 @@ function indexResults(job: Job, successes: readonly Pod[], failures: readonly Fa
 
 /** Returns the attempt that follows the failed pods of one index, of which all but the last may have been deleted. */
 function attemptAfter(ofIndex: readonly Failure[]): Attempt {
-  let [failures, ignored] = [0, 0];
+  let failures = 0;
+  let ignored = 0;
   for (const { pod, action } of ofIndex.toSorted((a, b) => attemptNumber(a.pod) - attemptNumber(b.pod))) {
     const before = attemptOf(pod);
     failures = Math.max(failures, before.failures) + (action === "Ignore" ? 0 : 1);

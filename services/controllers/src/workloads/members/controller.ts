@@ -117,7 +117,8 @@ export class MembersController implements ReconcilerSpec {
   private reportPrimary({ object: lock, old }: Change<KubeObject>): void {
     const { caches, events } = this.context;
     const { name, namespace = "" } = lock.metadata;
-    const [holder, previous] = [holderOf(lock), lastHolderOf(old)];
+    const holder = holderOf(lock);
+    const previous = lastHolderOf(old);
     if (old === undefined || scopeLabelOf(lock) !== name || holder === undefined || holder === previous) return;
     const pod = caches.pods.get(namespace, holder);
     const set = pod && caches.statefulSets.get(namespace, membershipOf(pod)?.workload ?? "");

@@ -83,7 +83,8 @@ it("holds a service that stops first until each task before it has completed", (
 });
 
 it("holds a service that stops first for a completed task only if that task runs again", () => {
-  const [task, stopping] = [job("seed", true), after("seed", workload("web", {}, { strategy: { type: "Recreate" } }))];
+  const task = job("seed", true);
+  const stopping = after("seed", workload("web", {}, { strategy: { type: "Recreate" } }));
   const heldWith = (before: KubeObject) => {
     const attempts = [{ ...attempt(task, "unchanged"), before }, attempt(stopping, "changed")];
     return checkpoint(decidePlan({ ...releasing([task, stopping]), attempts, members: [before, stopping] }))?.held;

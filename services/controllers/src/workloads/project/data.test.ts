@@ -6,10 +6,8 @@ import { decideBackup, decidePlanWithData, decideRestore } from "./data.ts";
 import type { Release } from "./release.ts";
 
 const db = (image: string): KubeObject => workload("db", { containers: [{ name: "db", image }] });
-const [web, task] = [
-  workload("web"),
-  member("Job", "migrate", {}, { spec: { template: { spec: { containers: [] } } } }),
-];
+const web = workload("web");
+const task = member("Job", "migrate", {}, { spec: { template: { spec: { containers: [] } } } });
 const changed = (object: KubeObject, before = object): Attempt => ({ object, before, result: "changed" });
 const ROLLBACK = { restore: { name: "r" }, onFailure: "Keep" };
 

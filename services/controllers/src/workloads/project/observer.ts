@@ -99,7 +99,8 @@ export class Observer {
     );
     const stored = entries.filter((entry) => secrets.some((one) => isPartOf(one, entry)));
     if (project.spec.remove) {
-      const [members, pods] = [await this.members.list(), await this.members.pods()];
+      const members = await this.members.list();
+      const pods = await this.members.pods();
       return { type: "Remove", ...moment, history: stored, secrets, members, pods };
     }
     if (project.spec.suspend || !hasVersion(project)) return { type: "Suspend", ...moment, history: stored };

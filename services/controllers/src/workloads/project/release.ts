@@ -215,7 +215,8 @@ export function withOutcome(
  * an undo pairs the data from before a restore with the latest revision.
  */
 export function unapplied({ metadata, spec, status }: Project): ProjectRevision[] {
-  const [earlier, latest] = [status?.revisions?.slice(0, -1) ?? [], status?.revisions?.at(-1)];
+  const earlier = status?.revisions?.slice(0, -1) ?? [];
+  const latest = status?.revisions?.at(-1);
   const isReturn = latest?.generation === metadata.generation && earlier.some((one) => one.digest === latest?.digest);
   return spec.restore !== undefined && isReturn ? earlier : withOutcome(status?.revisions, "failed");
 }

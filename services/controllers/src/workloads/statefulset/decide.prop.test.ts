@@ -27,7 +27,8 @@ const settings = fc.record({
 const ordinalOf = (pod: Pod): number => Number(pod.metadata.name.slice("db-".length));
 
 function model(world: World, { maxUnavailable, ...policy }: Generated<typeof settings>): Model {
-  const [ordinals, rollingUpdate] = [{ start: 0 }, { partition: 0, maxUnavailable }];
+  const ordinals = { start: 0 };
+  const rollingUpdate = { partition: 0, maxUnavailable };
   const spec = {
     ...policy,
     replicas: 4,

@@ -20,7 +20,9 @@ const statusOf = (facts: PodFacts) => podStatus({ ...facts, pod: facts.pod! }, n
 const cpuOf = (pod: Pod | undefined) => pod?.spec.containers[0]!.resources?.requests?.["cpu"];
 
 describe("a resize", () => {
-  const [first, second, third] = [podWith("1", 1), podWith("2", 2), podWith("3", 3)];
+  const first = podWith("1", 1);
+  const second = podWith("2", 2);
+  const third = podWith("3", 3);
   const waiting = after(first, second);
 
   it("is retried while it is deferred, but not if it is infeasible", () => {

@@ -285,7 +285,8 @@ export function mountsOf(
 ): DeepPartial<Mount>[] {
   const out: DeepPartial<Mount>[] = [];
   for (const [index, mount] of (container.volumeMounts ?? []).entries()) {
-    const [volume, image] = [volumes.get(mount.name), images?.get(mount.name)];
+    const volume = volumes.get(mount.name);
+    const image = images?.get(mount.name);
     if (image !== undefined) out.push({ containerPath: mount.mountPath, image: { image }, readonly: true });
     if (volume === undefined) continue;
     out.push({

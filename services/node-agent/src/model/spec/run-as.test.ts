@@ -27,10 +27,26 @@ it.each([
 });
 
 it.each([
-  ...["", "root", "0", "00", "+0", "-0", "0:0", ":1", "app", "2147483648", "4294967296", "18446744073709551616"],
-  ...["1:4294967296", "1:+4294967296", "1:-1", "65521", "065521"],
+  "",
+  "root",
+  "0",
+  "00",
+  "+0",
+  "-0",
+  "0:0",
+  ":1",
+  "app",
+  "2147483648",
+  "4294967296",
+  "18446744073709551616",
+  "1:4294967296",
+  "1:+4294967296",
+  "1:-1",
+  "65521",
+  "065521",
 ])("does not run an image of the user %j under runAsNonRoot", (text) => {
-  const [settings, image] = [{ user: undefined, nonRoot: true }, parseImageUser(text)];
+  const settings = { user: undefined, nonRoot: true };
+  const image = parseImageUser(text);
   expect(userIdError(settings, image, [65_521]) ?? nonRootError(settings, image, "c")).toBeDefined();
 });
 

@@ -18,7 +18,8 @@ export interface UserSettings {
 
 /** Returns a container's effective user settings. Container-level values override pod-level ones. */
 export function userSettings(pod: Pod, container: Container): UserSettings {
-  const [own, shared] = [container.securityContext, pod.spec.securityContext];
+  const own = container.securityContext;
+  const shared = pod.spec.securityContext;
   const user = own?.runAsUser ?? shared?.runAsUser;
   const nonRoot = own?.runAsNonRoot ?? shared?.runAsNonRoot ?? false;
   return { user, nonRoot };

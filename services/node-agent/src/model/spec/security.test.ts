@@ -11,7 +11,8 @@ const seccomp = (own?: object, shared?: object, fallback: "RuntimeDefault" | "Un
 };
 
 describe("the seccomp profile of a container", () => {
-  const [runtimeDefault, unconfined] = [ProfileType.RuntimeDefault, ProfileType.Unconfined];
+  const runtimeDefault = ProfileType.RuntimeDefault;
+  const unconfined = ProfileType.Unconfined;
   it("is that of the container, the pod or the cluster, in this order", () => {
     expect(seccomp()).toMatchObject({ profileType: runtimeDefault });
     expect(seccomp(undefined, undefined, "Unconfined")).toMatchObject({ profileType: unconfined });

@@ -33,7 +33,8 @@ describe("the conditions of a node", () => {
   });
 
   it("are reported as events when they change", () => {
-    const [before, after] = [new Set(["MemoryPressure", "PIDPressure"]), new Set(["PIDPressure", "DiskPressure"])];
+    const before = new Set(["MemoryPressure", "PIDPressure"]);
+    const after = new Set(["PIDPressure", "DiskPressure"]);
     expect(pressureChanges(before as Set<Pressure>, after as Set<Pressure>)).toEqual([
       "NodeHasDiskPressure",
       "NodeHasSufficientMemory",

@@ -6,8 +6,10 @@ import { type Signals, shortagesOf } from "./pressure.ts";
 /** Reads the node's eviction signals, omitting any that are unavailable. `dir` is a path on nodefs. */
 export async function readSignals(dir: string): Promise<Signals> {
   const disk = await statfs(dir).catch(() => undefined);
-  const [meminfo, load] = [textOf("/proc/meminfo"), textOf("/proc/loadavg")];
-  const [pidMax, threadsMax] = [textOf("/proc/sys/kernel/pid_max"), textOf("/proc/sys/kernel/threads-max")];
+  const meminfo = textOf("/proc/meminfo");
+  const load = textOf("/proc/loadavg");
+  const pidMax = textOf("/proc/sys/kernel/pid_max");
+  const threadsMax = textOf("/proc/sys/kernel/threads-max");
   const bytes = (name: string): number => Number(new RegExp(`^${name}:\\s+(\\d+) kB$`, "m").exec(meminfo)?.[1]) * 1024;
   const pids = Math.min(Number(pidMax), Number(threadsMax));
   // The fourth field is runnable/total threads, such as 2/345.

@@ -22,7 +22,9 @@ class World {
   readonly clock = new ManualClock();
   volume: PersistentVolume = {
     metadata: {
-      ...{ name: "pv", resourceVersion: "1", labels: { [HOSTNAME_LABEL]: "n1" } },
+      name: "pv",
+      resourceVersion: "1",
+      labels: { [HOSTNAME_LABEL]: "n1" },
       annotations: { "pv.kubernetes.io/provisioned-by": x.LOCAL_PATH_PROVISIONER, [x.MAX_LOSS]: "2m" },
     },
     spec: { claimRef: { namespace: "shop", name: "uploads" }, local: { path: "/pv" }, nodeAffinity: {} },
@@ -62,7 +64,10 @@ class World {
     const list = () => (this.hasSynced ? [this.volume] : []);
     const volumes = Object.defineProperty({ list, get: () => list()[0] }, "hasSynced", { get: () => this.hasSynced });
     const fences = new VolumeFences({
-      ...{ node: "n1", root: join(this.root, "fences"), clock: this.clock, log: silentLogger },
+      node: "n1",
+      root: join(this.root, "fences"),
+      clock: this.clock,
+      log: silentLogger,
       client: { resource: () => ({ list: read, patch }) },
       informers: { volumes, pods: { hasSynced: true, list: () => [POD] }, nodes: { get() {} } },
       cgroups: { directoriesOf: (uid: string) => [uid] },
@@ -180,11 +185,13 @@ it("changes no record during a failover, and kills the writers once the volume h
 it("starts no writer after a reboot until it has withdrawn the record", async () => {
   const world = new World();
   await world.copy();
-  [world.failing, world.hasSynced] = ["requests", false];
+  world.failing = "requests";
+  world.hasSynced = false;
   await world.fences.stop();
   world.fences = world.startAgent();
   expect(await world.mayStart()).toBe(false);
-  [world.failing, world.hasSynced] = ["", true];
+  world.failing = "";
+  world.hasSynced = true;
   expect([await world.mayStart(), world.isFresh, world.killedAt]).toEqual([true, false, undefined]);
 });
 

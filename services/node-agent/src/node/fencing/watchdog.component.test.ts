@@ -9,7 +9,8 @@ import { Watchdog } from "./watchdog.ts";
 /** A folder stands in for the pod's cgroup. */
 function setUp() {
   const dir = mkdtempSync(`${tmpdir()}/fence-`);
-  const [file, group] = [`${dir}/fence`, `${dir}/pod`];
+  const file = `${dir}/fence`;
+  const group = `${dir}/pod`;
   const container = spawn("sleep", ["60"]);
   mkdirSync(`${group}/container`, { recursive: true });
   writeFileSync(`${group}/container/cgroup.procs`, `${container.pid}\n`);

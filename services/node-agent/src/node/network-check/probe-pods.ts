@@ -98,7 +98,10 @@ async function startProcess(defer: Defer): Promise<Pick<Probe, "send"> & { pid: 
   });
   await once(child, "spawn");
   const exited = once(child, "close");
-  defer(() => (child.kill("SIGKILL"), exited));
+  defer(() => {
+    child.kill("SIGKILL");
+    return exited;
+  });
   child.stdin.on("error", () => undefined); // `read` reports the exit.
   const lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]();
   const read = async (): Promise<string> => {

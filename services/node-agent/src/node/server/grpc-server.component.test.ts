@@ -25,7 +25,10 @@ async function statusFor(subject: Pick<CertRequest, "cn" | "o">): Promise<number
   const client = new NodeServiceClient(`${HOST}:${port}`, credentials.createSsl(own.ca, own.key, own.cert), {
     "grpc.ssl_target_name_override": "agent",
   });
-  onTestFinished(() => (client.close(), server.stop()));
+  onTestFinished(() => {
+    client.close();
+    return server.stop();
+  });
   const call = client.logs(LogsRequest.fromPartial({}));
   return new Promise((resolve) => {
     call.on("error", () => {});

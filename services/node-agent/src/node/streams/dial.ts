@@ -98,7 +98,8 @@ function systemError(code: string): Error {
 
 /** Throws BadRequest for addresses that only this machine can reach, and for ports that are closed to pods. */
 function checkAddress({ address: text, port: number }: DialOpen): void {
-  const [address, port] = [parseIpv4(text), parsePort(number)];
+  const address = parseIpv4(text);
+  const port = parsePort(number);
   if (address === undefined || port === undefined) {
     throw new TriremeError("BadRequest", `"${text}:${number}" is not an IPv4 address with a port`);
   }

@@ -46,9 +46,18 @@ const POD: RuntimePod = {
 };
 const source = new PodStreams(
   {
-    exec: async (request) => (calls.push(request), `${base}/exec/token`),
-    attach: async (request) => (calls.push(request), `${base}/attach/token`),
-    portForward: async (...args) => (calls.push(args), `${base}/portforward/token`),
+    exec: async (request) => {
+      calls.push(request);
+      return `${base}/exec/token`;
+    },
+    attach: async (request) => {
+      calls.push(request);
+      return `${base}/attach/token`;
+    },
+    portForward: async (...args) => {
+      calls.push(args);
+      return `${base}/portforward/token`;
+    },
   },
   { readPod: async (uid) => (uid === POD.uid ? POD : undefined) },
 );

@@ -34,7 +34,10 @@ it("reports a slow pull, then returns the index, and the manifest and configurat
       info: async (digest: string) => BLOBS[digest],
       read: (digest: string) => [Buffer.from(JSON.stringify(BLOBS[digest]))],
     },
-    resolve: (_: string, image: string) => (pulls.push(image), pull.promise),
+    resolve: (_: string, image: string) => {
+      pulls.push(image);
+      return pull.promise;
+    },
     clock,
   } as unknown as ImageInspectorOptions);
   const inspect = (tag: number) => inspector.inspect("shop", { image: `db:${tag}`, policy: "Always", secrets: [] });
@@ -55,7 +58,10 @@ it("returns a failure that occurred between two requests once, without pulling a
   const pulls: PromiseWithResolvers<object>[] = [];
   const inspector = new ImageInspector({
     cri: { listDownloads: async () => [] },
-    resolve: () => (pulls.push(Promise.withResolvers()), pulls.at(-1)!.promise),
+    resolve: () => {
+      pulls.push(Promise.withResolvers());
+      return pulls.at(-1)!.promise;
+    },
     clock,
   } as unknown as ImageInspectorOptions);
   const inspect = () => inspector.inspect("shop", { image: "db:1", policy: "Always", secrets: [] });

@@ -22,7 +22,12 @@ describe("ImagePuller", () => {
   let puller: ImagePuller;
 
   beforeEach(() => {
-    [clock, events, running, calls, local, isRuntimeDown] = [new ManualClock(0), [], new Map(), [], new Map(), false];
+    clock = new ManualClock(0);
+    events = [];
+    running = new Map();
+    calls = [];
+    local = new Map();
+    isRuntimeDown = false;
     pushed = new Map();
     const record = (_: unknown, reason: string, message: string): void => void events.push(`${reason}: ${message}`);
     puller = new ImagePuller({

@@ -42,7 +42,8 @@ export class ImageSharing {
     this.uploads = new BlobUploads(store, clock);
     const hasDiskPressure = (): boolean => isConditionTrue(nodes.get("", options.node)?.status, "DiskPressure");
     const syncBlobs = (): Promise<void> => syncDirectory(blobFolderOf(options));
-    const [list, peers] = [new ImageList(options), new Peers(options)];
+    const list = new ImageList(options);
+    const peers = new Peers(options);
     this.images = new PushedImages({ ...options, store, syncBlobs, hasDiskPressure, list, peers });
     const { images, uploads } = this;
     this.projects = new ProjectUploads({ ...options, store, images });

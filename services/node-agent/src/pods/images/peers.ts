@@ -70,7 +70,12 @@ export class Peers {
     if (host === undefined) throw new TriremeError("ServiceUnavailable", `node "${name}" has no address`);
     return new Promise((resolve, reject) => {
       const outgoing = request({
-        ...{ host, port: AGENT_PORT, path, ca, cert, key },
+        host,
+        port: AGENT_PORT,
+        path,
+        ca,
+        cert,
+        key,
         agent: false,
         signal: AbortSignal.timeout(totalMs),
         checkServerIdentity: (address, certificate) => checkAgent(name, address, certificate),

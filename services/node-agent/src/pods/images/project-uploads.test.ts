@@ -23,7 +23,9 @@ beforeEach(() => {
     const parts: Buffer[] = [];
     const writer = {
       offset: 0,
-      write: (data: Buffer) => void (writer.offset += parts[parts.push(data) - 1]!.length),
+      write: (data: Buffer) => {
+        writer.offset += parts[parts.push(data) - 1]!.length;
+      },
       commit: () => void blobs.set(digest, { content: Buffer.concat(parts), size: writer.offset, labels: {} }),
       close: () => undefined,
     };

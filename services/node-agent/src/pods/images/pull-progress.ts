@@ -18,7 +18,9 @@ export interface ProgressOptions {
 export function reportProgress(image: string, { cri, clock, isWaiting, report }: ProgressOptions): () => void {
   const startedAt = clock.monotonic();
   let cancel: (() => void) | undefined;
-  const schedule = (ms: number): void => void (cancel = clock.after(ms, () => void next()));
+  const schedule = (ms: number): void => {
+    cancel = clock.after(ms, () => void next());
+  };
   const next = async (): Promise<void> => {
     const elapsed = clock.monotonic() - startedAt;
     schedule(elapsed);

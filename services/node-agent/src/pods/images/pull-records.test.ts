@@ -14,7 +14,9 @@ describe("PullRecords", () => {
   const clock = new ManualClock(0);
   /** Reloads the records from disk, simulating an agent restart. */
   const open = (): PullRecords => new PullRecords(new StateFile(join(dir, "pulls.json")), clock, silentLogger);
-  beforeEach(() => void (dir = mkdtempSync("/tmp/pull-records-")));
+  beforeEach(() => {
+    dir = mkdtempSync("/tmp/pull-records-");
+  });
   afterEach(() => rmSync(dir, { recursive: true }));
 
   it("permits images that the agent did not pull", () => {

@@ -6,13 +6,18 @@ import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { registryFiles, writeRegistryConfig } from "./registry-config.ts";
 
 const registry = (host: string, change: Partial<RegistrySetting> = {}): RegistrySetting => ({
-  ...{ host, scheme: "https", mirrors: [], ca: "" },
+  host,
+  scheme: "https",
+  mirrors: [],
+  ca: "",
   ...change,
 });
 
 describe("the configuration of registries", () => {
   let dir: string;
-  beforeEach(() => void (dir = mkdtempSync("/tmp/certs.d-")));
+  beforeEach(() => {
+    dir = mkdtempSync("/tmp/certs.d-");
+  });
   afterEach(() => rmSync(dir, { recursive: true }));
   const write = (...registries: RegistrySetting[]): void => writeRegistryConfig(dir, registries, silentLogger);
 

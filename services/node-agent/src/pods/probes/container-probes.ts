@@ -162,8 +162,13 @@ export class ContainerProbes {
     const { pod, container } = this.target;
     const { namespace = "default", name } = pod.metadata;
     const tally = this.counts.get(kind) ?? {
-      ...{ namespace, pod: name, uid: this.uid, container: container.name, kind },
-      ...{ successful: 0, failed: 0 },
+      namespace,
+      pod: name,
+      uid: this.uid,
+      container: container.name,
+      kind,
+      successful: 0,
+      failed: 0,
     };
     tally[ok ? "successful" : "failed"] += 1;
     this.counts.set(kind, tally);

@@ -16,7 +16,9 @@ const START = Math.floor(Date.now() / 1000) * 1000 - 60_000;
 let root: string;
 const logDirectory = (...parts: string[]): string => join(root, "pods", parts.join("_"));
 
-beforeEach(() => void (root = mkdtempSync(join(tmpdir(), "trireme-records-"))));
+beforeEach(() => {
+  root = mkdtempSync(join(tmpdir(), "trireme-records-"));
+});
 afterEach(() => rmSync(root, { recursive: true }));
 
 function open(settings: Record<string, string> = {}, laterMs = 0): PodArchive {
@@ -69,7 +71,8 @@ const texts = async (archive: PodArchive, query?: Partial<NodeQuery>): Promise<s
 const names = async (archive: PodArchive): Promise<string[]> => (await archive.pods()).map(({ uid }) => uid).toSorted();
 
 it("searches present pods, their earlier restarts and past pods, also after a restart", async () => {
-  const [past, present] = [podOf("past"), podOf("present")];
+  const past = podOf("past");
+  const present = podOf("present");
   write(past, "0.log.20260101-000000", entry(1, "a"));
   write(past, "0.log", entry(3, "c ERROR"));
   write(present, "9.log", entry(2, "b"));
@@ -102,7 +105,8 @@ it("searches present pods, their earlier restarts and past pods, also after a re
 });
 
 it("joins long lines, converts local times, and reads only the end of a log for a recent period", async () => {
-  const [archive, pod] = [open(), podOf("a")];
+  const archive = open();
+  const pod = podOf("a");
   const part = "x".repeat(16_000);
   write(pod, "0.log", "2020-01-01T02:00:00.5+02:00 stderr F local\n");
   for (let ms = 0; ms < 20; ms++) write(pod, "0.log", entry(ms, `needle${part}`, "P"), entry(ms, `${part}end`));
@@ -132,7 +136,8 @@ it("removes the logs of the namespace that uses the most, those that the disk ne
 });
 
 it("keeps the last ten post-mortems of a pod, even when the disk is needed", async () => {
-  const [archive, pod] = [open(), podOf("a")];
+  const archive = open();
+  const pod = podOf("a");
   archive.observe(pod);
   for (let attempt = 0; attempt < 12; attempt++) {
     write(pod, `${attempt}.log`, entry(attempt, "starting"), entry(attempt, `attempt ${attempt}`));

@@ -201,7 +201,8 @@ export class PodArchive {
     const found = new Map<string, { time: number; paths: LogFile }>();
     // Live files are listed first, so that a file is found even if it moves meanwhile.
     for (const [container, name] of pod.removedAt === undefined ? await this.liveFiles(pod, pod.uid) : []) {
-      const [path, archivedName] = [join(liveDir, container, name), `${container}_${name}`];
+      const path = join(liveDir, container, name);
+      const archivedName = `${container}_${name}`;
       const time = (await stat(path).catch(() => undefined))?.mtimeMs ?? Number.POSITIVE_INFINITY;
       found.set(archivedName, { time, paths: [path, join(dir, pod.uid, archivedName)] });
     }

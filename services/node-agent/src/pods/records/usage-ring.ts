@@ -32,7 +32,8 @@ export function addToRings<F extends string>(
 ): void {
   for (const ring of rings) {
     const step = Math.floor(atMs / ring.stepMs);
-    const [from, to] = [Math.min(step, ring.newest), Math.max(step, ring.newest)];
+    const from = Math.min(step, ring.newest);
+    const to = Math.max(step, ring.newest);
     ring.samples = step === ring.newest ? ring.samples + 1 : 1;
     ring.newest = step;
     for (const name of namesOf(fields)) {

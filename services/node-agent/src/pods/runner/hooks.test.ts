@@ -12,7 +12,8 @@ async function stop(...lines: string[]) {
     metadata: { name: "web", namespace: "shop", labels: { [PART_OF_LABEL]: "shop" } },
     spec: { enableServiceLinks: false, containers: [{ name: "web", lifecycle: { preStop: { exec: { command } } } }] },
   };
-  const [steps, warnings]: [string[], string[]] = [[], []];
+  const steps: string[] = [];
+  const warnings: string[] = [];
   const execSync = async (_: string, args: string[], seconds: number) => {
     steps.push(`${args.at(-1)} within ${seconds} s`);
     return { exitCode: Number(args.at(-1) === "false"), stdout: Buffer.alloc(0), stderr: Buffer.alloc(0) };

@@ -113,7 +113,10 @@ it("writes the status of a terminating pod within 2 s, even if it keeps changing
 
 it("writes the status of another namespace before the backlog of one", async () => {
   const written: unknown[] = [];
-  const updateStatus = async (next: Pod): Promise<Pod> => (written.push(next.metadata.namespace), next);
+  const updateStatus = async (next: Pod): Promise<Pod> => {
+    written.push(next.metadata.namespace);
+    return next;
+  };
   const client = { resource: () => ({ updateStatus }) } as unknown as ApiClient;
   const clock = new ManualClock();
   const writer = new StatusWriter({ client, pods: { get: () => undefined }, clock, log: silentLogger });

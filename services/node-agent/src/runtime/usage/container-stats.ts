@@ -36,13 +36,12 @@ export function readContainerStats(roots: CgroupRoots, group: string): Container
 }
 
 function readV1(read: Read): ContainerStats | undefined {
-  const [cpu, usageText, stat] = [
-    read("cpuacct", "cpuacct.usage"),
-    read("memory", "memory.usage_in_bytes"),
-    read("memory", "memory.stat"),
-  ];
+  const cpu = read("cpuacct", "cpuacct.usage");
+  const usageText = read("memory", "memory.usage_in_bytes");
+  const stat = read("memory", "memory.stat");
   if (cpu === undefined || usageText === undefined || stat === undefined) return undefined;
-  const [usage, counters] = [Number(usageText), fieldsOf(stat)];
+  const usage = Number(usageText);
+  const counters = fieldsOf(stat);
   const oom = fieldsOf(read("memory", "memory.oom_control") ?? "").get("oom_kill");
   const io = new Map<string, DeviceIo>();
   addV1(io, read("blkio", "blkio.throttle.io_serviced_recursive"), "reads", "writes");
@@ -63,13 +62,13 @@ function readV1(read: Read): ContainerStats | undefined {
 }
 
 function readV2(read: Read): ContainerStats | undefined {
-  const [cpuText, usageText, stat] = [
-    read("cpu", "cpu.stat"),
-    read("memory", "memory.current"),
-    read("memory", "memory.stat"),
-  ];
+  const cpuText = read("cpu", "cpu.stat");
+  const usageText = read("memory", "memory.current");
+  const stat = read("memory", "memory.stat");
   if (cpuText === undefined || usageText === undefined || stat === undefined) return undefined;
-  const [usage, cpu, counters] = [Number(usageText), fieldsOf(cpuText), fieldsOf(stat)];
+  const usage = Number(usageText);
+  const cpu = fieldsOf(cpuText);
+  const counters = fieldsOf(stat);
   const oom = fieldsOf(read("memory", "memory.events") ?? "").get("oom_kill");
   return {
     cpuSeconds: (cpu.get("usage_usec") ?? 0) / 1e6,

@@ -6,7 +6,9 @@ import { expect, it, vi } from "vitest";
 import { UsageSampler } from "./sampler.ts";
 
 it("publishes the node's requests and disk", async () => {
-  const [bus, clock, dir] = [createMemoryHub().connect(), new ManualClock(0), import.meta.dirname];
+  const bus = createMemoryHub().connect();
+  const clock = new ManualClock(0);
+  const dir = import.meta.dirname;
   const cache = new UsageCache(clock);
   cache.subscribe(bus);
   const web = { windowMs: 30_000, requests: 2, errors: 1, latencyMs: 0.5 };

@@ -73,7 +73,8 @@ export class UsageSampler {
     const read = (id: string, uid: string): Counters | undefined => readCounters(roots, `${cgroups.pathOf(uid)}/${id}`);
     const at = { wallMs: clock.now(), monotonicMs: clock.monotonic() };
     const usage = takeSample(node, this.rates, index.running(), { read, readMachine }, at);
-    const [traffic, { disk }] = [this.options.traffic.sample(), this];
+    const traffic = this.options.traffic.sample();
+    const { disk } = this;
     if (at.monotonicMs >= this.nextDiskMs) void this.measureDisk();
     if (usage !== undefined) {
       const sample = { ...usage, ...(traffic && { traffic }), ...(disk && { disk }) };
@@ -131,7 +132,9 @@ export function takeSample(
 }
 
 function sumOf(rates: ReadonlyMap<string, Rate | undefined>): PodUsage | undefined {
-  let [cpuMillis, memoryBytes, windowMs] = [0, 0, Infinity];
+  let cpuMillis = 0;
+  let memoryBytes = 0;
+  let windowMs = Infinity;
   const containers: Record<string, Usage> = {};
   for (const [name, rate] of rates) {
     if (rate === undefined) return undefined;

@@ -83,7 +83,8 @@ it.each(["the disk", "tmpfs"])(
   "finds a write to a dirty mapped page on %s, after the mapping has ended",
   async (kind) => {
     sh(`mkdir v; ${kind === "tmpfs" ? "mount -t tmpfs -o size=1m none v;" : ""} echo 0 >v/f`);
-    const [copier, mapping] = [start(), mapFile(join(work, "v/f"))];
+    const copier = start();
+    const mapping = mapFile(join(work, "v/f"));
     await mapping.write("1");
     await copy(copier);
     await mapping.write("2");
@@ -95,7 +96,9 @@ it.each(["the disk", "tmpfs"])(
 
 it("reports a write or a mapping of a process that is not frozen", async () => {
   sh("mkdir v; echo 0 >v/f");
-  const [copier, mapping, since] = [start(), mapFile(join(work, "v/f")), await mark()];
+  const copier = start();
+  const mapping = mapFile(join(work, "v/f"));
+  const since = await mark();
   const changed = async (at: number, ...frozen: number[]): Promise<string | undefined> => {
     const mapped = await mappedFiles(() => new Set(frozen));
     return (await copier.request({ type: "copy", since, frozen: { at, mapped } }, signal)).changed;

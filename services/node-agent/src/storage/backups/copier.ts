@@ -52,8 +52,9 @@ export class Copier {
     this.path = path;
     // The copier ends with the agent, so that two copiers never write one copy.
     this.child = startProgram([...LIFETIME, ...command.flat()], { env: { PATH: process.env["PATH"] } });
-    const record = (text: unknown): void =>
-      void (this.errors = (this.errors + String(text)).slice(0, MAX_ERROR_CHARACTERS));
+    const record = (text: unknown): void => {
+      this.errors = (this.errors + String(text)).slice(0, MAX_ERROR_CHARACTERS);
+    };
     this.child.on("error", record).stderr.on("data", record);
     this.child.stdin.on("error", record);
     this.closed = new Promise((resolve) => this.child.on("close", resolve));

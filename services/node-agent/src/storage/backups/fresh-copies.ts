@@ -143,7 +143,8 @@ export class FreshCopies {
     const { fences, log, runFor, store, uptime } = this.options;
     const namespace = group[0]!.spec.claimRef!.namespace!;
     const periodMs = periodOf(group);
-    const [abort, startedAt] = [new AbortController(), uptime()];
+    const abort = new AbortController();
+    const startedAt = uptime();
     try {
       const running = { abort, holder: store.holdersOf(group[0]!, true)[0]?.node };
       for (const state of states) state.running = running;
@@ -182,7 +183,8 @@ export class FreshCopies {
         handles.push(handle);
         sources.push({ path, descriptor: handle.fd });
       }
-      const [checkedAt, at] = [uptime(), clock.now()];
+      const checkedAt = uptime();
+      const at = clock.now();
       let isUnchanged = true;
       for (const [i, volume] of group.entries()) isUnchanged &&= await this.isUnchanged(volume, sources[i]!, signal);
       if (!isUnchanged) return await this.capture(group, sources, signal);
@@ -226,8 +228,10 @@ export class FreshCopies {
       for (const [index, volume] of group.entries()) await instant.add(volume, sources[index]!);
       await instant.prepare(signal);
       let takenAt: number, at: number;
-      do [takenAt, at] = [uptime(), clock.now()];
-      while (!(await instant.finish(at, async () => true, signal)));
+      do {
+        takenAt = uptime();
+        at = clock.now();
+      } while (!(await instant.finish(at, async () => true, signal)));
       await instant.rest(signal);
       for (const volume of group) {
         const { bytes = 0, holder, id } = await instant.upload(volume);

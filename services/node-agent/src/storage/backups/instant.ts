@@ -179,7 +179,8 @@ export class Instant {
     const name = this.stagingOf(full.volume);
     staging.release(name);
     await staging.discard((other) => other !== name);
-    [full.dir, full.copier] = [undefined, undefined];
+    full.dir = undefined;
+    full.copier = undefined;
     await this.prepare(signal);
   }
 
@@ -198,7 +199,8 @@ export class Instant {
       lastMs = tookMs;
     }
     for (const member of this.unstaged) {
-      const [{ unstaged }, name] = [this.options.staging, this.stagingOf(member.volume)];
+      const { unstaged } = this.options.staging;
+      const name = this.stagingOf(member.volume);
       const settledIn = unstaged.get(name)?.settledIn ?? [];
       unstaged.set(name, { bytes: member.result.bytes, settledIn: [] });
       await this.saveDraft(member, settledIn, { mayBeIncomplete: true, signal });
@@ -231,7 +233,8 @@ export class Instant {
     const ignored = (): ReadonlySet<number> => pauses.processesOf([...writers, ...this.options.unrelated()]);
     const frozen = { at, mapped: isShared || hasJoined ? await mappedFiles(ignored) : [] };
     for (const member of members) {
-      const [{ dir, draft }, began] = [member, performance.now()];
+      const { dir, draft } = member;
+      const began = performance.now();
       try {
         if (draft !== undefined) await this.saveDraft(member, draft.places, { signal });
         member.result = await this.request(member, { type: dir ? "copy" : "check", since, frozen }, signal);

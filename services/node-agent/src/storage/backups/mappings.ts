@@ -10,7 +10,8 @@ const EXPECTED = /^$|^\d+:\d+$|: (?:No such (?:file or directory|process)|Permis
 /** Returns `DEVICE:INODE` of the files that processes other than `ignored` can write through a shared mapping. */
 export async function mappedFiles(ignored: () => ReadonlySet<number>): Promise<string[]> {
   // In this order, so that a process that starts meanwhile is not read.
-  const [all, skipped] = [readdirSync("/proc").map(Number), ignored()];
+  const all = readdirSync("/proc").map(Number);
+  const skipped = ignored();
   const maps = all.flatMap((pid) => (pid > 0 && !skipped.has(pid) ? `/proc/${pid}/maps\n` : []));
   const lines = (await runTool("sh", ["-c", SCRIPT], maps.join(""))).matchAll(
     /^\/proc\/(\d+)\/maps:0*(\w+)-0*(\w+) /gm,

@@ -155,7 +155,8 @@ export class NodeBackup {
 
   private async save(): Promise<void> {
     const { drivers, settings } = this.options;
-    const [{ backup, signal, status }, { volumes }] = [this.participant, this];
+    const { backup, signal, status } = this.participant;
+    const { volumes } = this;
     const instant = new Instant({
       ...this.options,
       ...podsOfInstant(this.options, volumes),
@@ -212,7 +213,8 @@ export class NodeBackup {
       if (!(await participant.exchange(state, (status) => status.pause !== joined || isDone(status), WAIT_MS, signal)))
         throw new TriremeError("Timeout", `the controller or another node has not continued for ${WAIT_MS / 1000} s`);
       if (isDone(participant.status)) return;
-      const [pause, at] = [participant.status.pause!, parseTime(participant.status.time!)!];
+      const pause = participant.status.pause!;
+      const at = parseTime(participant.status.time!)!;
       const havePaused = (status: ProjectBackupStatus): boolean =>
         activeNodes(status).every((one) => one.pause === pause);
       const barrier = async (thawed: AbortSignal): Promise<boolean> => {
@@ -230,7 +232,8 @@ export class NodeBackup {
    */
   private async checkCounts(volume: PersistentVolume): Promise<void> {
     const { client, localPathRoot, node } = this.options;
-    const [generation, stamp] = [generationOf(volume), await readStamp(localPathRoot, volume.metadata.name)];
+    const generation = generationOf(volume);
+    const stamp = await readStamp(localPathRoot, volume.metadata.name);
     const view = { volume, revision: Number(volume.metadata.resourceVersion) };
     if (stamp !== undefined && classifyFolder(view, node, stamp).type !== "Current")
       throw new TriremeError("ServiceUnavailable", "its folder is not of its current epoch", { reason: "VolumeBusy" });

@@ -22,7 +22,9 @@ import { writeStamp } from "../volumes/stamps.ts";
 vi.setConfig({ testTimeout: 60_000 });
 
 let work = "";
-beforeEach(() => void (work = mkdtempSync(join(tmpdir(), "trireme-backups-"))));
+beforeEach(() => {
+  work = mkdtempSync(join(tmpdir(), "trireme-backups-"));
+});
 afterEach(() => {
   vi.restoreAllMocks();
   rmSync(work, { recursive: true });
@@ -62,7 +64,8 @@ class World {
 
   /** Returns the snapshot or the failure of each volume. Fails if a copier is left running. */
   async run(changes: object = {}): Promise<unknown[]> {
-    const [started, closed] = [vi.spyOn(Copier.prototype, "request"), vi.spyOn(Copier.prototype, "close")];
+    const started = vi.spyOn(Copier.prototype, "request");
+    const closed = vi.spyOn(Copier.prototype, "close");
     const parts = this.backup.status!.nodes!.map(({ name }) => {
       const options = { ...this.optionsOf(name), ...changes } as NodeBackupOptions;
       this.participants.push(new Participant(options, this.backup));
@@ -78,7 +81,8 @@ class World {
   private store(status: ProjectBackupStatus): void {
     const resourceVersion = String(Number(this.backup.metadata.resourceVersion) + 1);
     this.backup = { ...this.backup, metadata: { ...this.backup.metadata, resourceVersion }, status };
-    const [active, pause] = [activeNodes(status), (status.pause ?? 0) + 1];
+    const active = activeNodes(status);
+    const pause = (status.pause ?? 0) + 1;
     const isReady = active.every((one) => one.pause === status.pause && /Prepared|Captured/.test(one.phase ?? ""));
     if (isReady && active.some(({ phase }) => phase === "Prepared"))
       return this.store({ ...status, pause, time: `1970-01-01T00:00:0${pause}Z` });

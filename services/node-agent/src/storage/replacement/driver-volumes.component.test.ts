@@ -46,7 +46,8 @@ beforeEach(() => {
   dir = realpathSync(mkdtempSync(join(tmpdir(), "trireme-driver-")));
   sh("mount -t tmpfs t $PWD");
   sh("mkdir -p disk root/local; mount -t tmpfs -o size=1m t disk; echo old >disk/before");
-  [pods, content] = [[], "mkdir data; echo new >data/after"];
+  pods = [];
+  content = "mkdir data; echo new >data/after";
   local = {
     metadata: { name: "local", annotations: { [VOLUME_HAS_DATA]: "true" } },
     spec: { claimRef, local: { path: `${dir}/root/local` } },

@@ -147,7 +147,8 @@ export class Phase {
   /** Fills the volume of another class: while the pods run, and again once they have stopped. Only reads `from`. */
   private async copy(from: Member, to: Member): Promise<PhaseResult> {
     const { phase, ref } = this.replacement;
-    const [source, target] = [this.filesOf(from.volume), this.filesOf(to.volume)];
+    const source = this.filesOf(from.volume);
+    const target = this.filesOf(to.volume);
     await this.settle(from.volume);
     for (const member of [from, to]) {
       if (phase === "Confirming") await this.checkUnused(member);

@@ -222,7 +222,8 @@ export class Replacer {
   /** Cleans up the folders of a volume, and records that it has data. Returns false if they are still needed. */
   private async tidy(name: string, cutoff = this.options.cutoff): Promise<boolean> {
     const { informer, localPathRoot: root, node } = this.options;
-    const [volume, { revision }] = [informer.get("", name), informer];
+    const volume = informer.get("", name);
+    const { revision } = informer;
     const isNeeded =
       volume && (activeReplacementOf(volume) ?? recordOf(volume).isTorn ?? !isConfirmed({ volume, revision }));
     if (this.stopped || !informer.hasSynced || this.jobs.has(name) || isNeeded) return false;

@@ -27,7 +27,8 @@ export function selectSnapshots(
   now: number,
   unread?: TriremeError,
 ): VolumeSnapshot[] {
-  const [volume, listed] = [volumes[0]!, lists[0]!];
+  const volume = volumes[0]!;
+  const listed = lists[0]!;
   const snapshots = snapshotSet(lists, ref);
   if (snapshots === undefined) {
     const which = ref === undefined ? "" : ` "${ref}"`;

@@ -93,7 +93,8 @@ export async function checkSwitch(one: Switch, mayBeFile: boolean): Promise<numb
   if (!fits) throw new TriremeError("Invalid", `${one.live.path} and the new data are not both folders or both files`);
   if (!(await staysInPlace(one))) return 0;
   const { bavail, bsize } = await statfs(one.live.path);
-  const [before, after] = [await sizeOf(one.live.path), await sizeOf(one.fresh)];
+  const before = await sizeOf(one.live.path);
+  const after = await sizeOf(one.fresh);
   if (after > before + bavail * bsize)
     throw new TriremeError("Invalid", `${one.live.path} has no room for the new data`);
   return before;
@@ -138,7 +139,8 @@ function nextStep({ live, fresh, old, inPlace }: SwitchState): "keep" | "install
 /** Runs one step, and returns whether the switch is complete. A switch by renames needs no free space. */
 export async function stepSwitch({ live, workspace, fresh }: Switch): Promise<boolean> {
   const has = async (path: string): Promise<boolean> => (await find(path)) !== undefined;
-  const [old, inPlace] = [join(workspace, OLD), await has(join(workspace, IN_PLACE))];
+  const old = join(workspace, OLD);
+  const inPlace = await has(join(workspace, IN_PLACE));
   const isLive = live instanceof VolumeFiles ? inPlace : await has(live.path);
   const step = nextStep({ live: isLive, fresh: await has(fresh), old: await has(old), inPlace });
   if (step === "lost" || !(await has(workspace)))

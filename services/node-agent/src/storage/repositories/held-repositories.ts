@@ -159,7 +159,8 @@ export class HeldRepositories implements PathHandler {
   private async append(path: string, file: string, writer: Writer, request: IncomingMessage): Promise<void> {
     const { hasRoom, root } = this.options;
     const { body, bytes } = uploadOf(file, request);
-    const [upload, target] = [join(root, UPLOADS, randomUUID()), join(root, path, storedPathOf(file))];
+    const upload = join(root, UPLOADS, randomUUID());
+    const target = join(root, path, storedPathOf(file));
     this.pendingBytes += bytes;
     try {
       // A prune needs a lock and a new index before it can free anything.

@@ -252,7 +252,8 @@ export class SnapshotStore {
    * a part of the set. A fresh copy stays with its holder, since a first upload may take longer than `max_loss`.
    */
   holdersOf(volume: PersistentVolume, isFresh = false): Holder[] {
-    const [{ project }, homes] = [this.ownerOf(volume, true), this.options.homesOf(volume)];
+    const { project } = this.ownerOf(volume, true);
+    const homes = this.options.homesOf(volume);
     const last = isFresh ? copyRecordOf(volume).copy?.holder : undefined;
     const rank = ({ node }: Holder): string =>
       node === last ? "" : Number(homes.includes(node)) + hash("sha256", `${project} ${node}`);

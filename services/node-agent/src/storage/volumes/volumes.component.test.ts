@@ -84,7 +84,8 @@ describe("a hostPath", () => {
   });
 
   it("is created if its type requires it, and must have that type", async () => {
-    const [directory, file] = [join(dir, "made"), join(dir, "file")];
+    const directory = join(dir, "made");
+    const file = join(dir, "file");
     await prepare({ hostPath: { path: directory, type: "DirectoryOrCreate" } });
     await prepare({ hostPath: { path: file, type: "FileOrCreate" } });
     expect([statSync(directory).isDirectory(), statSync(file).isFile()]).toEqual([true, true]);
@@ -281,7 +282,8 @@ it("mounts a read-only folder read-only, whatever the pod requests", async () =>
 });
 
 it("shares no folder with a copy through which it would reach a process of the original", async () => {
-  const [claim, path] = [{ persistentVolumeClaim: { claimName: "data" } }, join(dir, "shared")];
+  const claim = { persistentVolumeClaim: { claimName: "data" } };
+  const path = join(dir, "shared");
   mkdirSync(join(path, "run"), { recursive: true });
   symlinkSync("/", join(path, "root"));
   const annotations = { "trireme.dev/read-only": "true" };

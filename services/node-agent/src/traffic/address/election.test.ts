@@ -22,7 +22,8 @@ class Cluster {
 
   private step(self: string): void {
     if (this.frozen.includes(self)) return void this.late.add(self);
-    const [responses, phase] = [this.responses.get(self) ?? new Map(), this.phases.get(self) ?? "serving"];
+    const responses = this.responses.get(self) ?? new Map();
+    const phase = this.phases.get(self) ?? "serving";
     const round = { self, candidates: ALL, responses, phase, isLate: this.late.delete(self) };
     this.states.set(self, nextElection(this.states.get(self)!, round));
     const reached = ALL.filter((peer) => !this.frozen.includes(peer) && !this.lost.includes(self + peer));

@@ -15,8 +15,12 @@ function script(name: string, text: string): string {
 
 /** Returns the hook, the times of its runs, and a function that updates it once a second. */
 function scheduled(result: RunHook) {
-  const [clock, runs] = [new ManualClock(), [] as number[]];
-  const hook = new AddressHook((...call) => (runs.push(clock.now()), result(...call)), clock);
+  const clock = new ManualClock();
+  const runs: number[] = [];
+  const hook = new AddressHook((...call) => {
+    runs.push(clock.now());
+    return result(...call);
+  }, clock);
   const run = async (seconds: number, cause: string | undefined): Promise<void> => {
     for (let i = 0; i < seconds; i++, clock.advance(1000)) {
       hook.update(cause);

@@ -70,10 +70,16 @@ export class AddressHook {
   update(cause: string | undefined, variables: Record<string, string> = {}): void {
     if (cause === undefined) {
       this.running?.abort();
-      [this.cause, this.problem] = [undefined, undefined];
+      this.cause = undefined;
+      this.problem = undefined;
     }
     if (cause === undefined || this.running !== undefined) return;
-    if (cause !== this.cause) [this.cause, this.successes, this.failures, this.dueAt] = [cause, 0, 0, 0];
+    if (cause !== this.cause) {
+      this.cause = cause;
+      this.successes = 0;
+      this.failures = 0;
+      this.dueAt = 0;
+    }
     const isDone = this.successes === 2 || this.failures === MAX_ATTEMPTS;
     if (!isDone && this.clock.monotonic() >= this.dueAt) void this.attempt(variables);
   }

@@ -90,16 +90,19 @@ export class VirtualIp {
       this.elect(parseIpv4(settings.current["network.virtual-ip"]) ?? PLACEHOLDER);
     } else {
       this.stop();
-      [this.result, this.condition] = [undefined, undefined];
+      this.result = undefined;
+      this.condition = undefined;
     }
     onRound();
   }
 
   private elect(ip: Ipv4): void {
     const { clock, config, isRemoved, isServing, log, nodes, servers } = this.options;
-    const [self, isLate] = [config.address, this.result !== undefined && this.isLate()];
+    const self = config.address;
+    const isLate = this.result !== undefined && this.isLate();
     if (ip !== this.result?.ip || this.hasLapsed(ip)) {
-      [this.election, this.pings] = [newElection(isAnnounced(ip)), []];
+      this.election = newElection(isAnnounced(ip));
+      this.pings = [];
       this.responses.clear();
     }
     // An agent that starts without the API has only the saved list of servers.
@@ -107,9 +110,11 @@ export class VirtualIp {
     const own = nodes.get("", config.name);
     const isLeaving = isRemoved() || (own !== undefined && isShuttingDown(own));
     const phase = isLeaving ? "leaving" : isServing() ? "serving" : "starting";
-    const [last, { responses }] = [this.election, this];
+    const last = this.election;
+    const { responses } = this;
     this.election = nextElection(last, { self, candidates, responses, phase, isLate });
-    [this.responses, this.roundAt] = [new Map(), clock.monotonic()];
+    this.responses = new Map();
+    this.roundAt = clock.monotonic();
     const { isHolder, responding, silent } = this.election;
     if (isHolder !== last.isHolder) {
       log.info(isHolder ? "became address holder" : "no longer address holder", { ip, silent: [...silent] });

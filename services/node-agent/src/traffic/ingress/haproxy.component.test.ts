@@ -751,7 +751,8 @@ it("keeps the current files if haproxy rejects new ones", async () => {
 });
 
 it("serves the default certificate for no host that has its own, whatever names it contains", async () => {
-  const [own, other] = [await createCa("own"), await createCa("tls.example")];
+  const own = await createCa("own");
+  const other = await createCa("tls.example");
   certificate = other.cert + other.key;
   const files = filesFor(INGRESSES, ports.app, [{ pem: own.cert + own.key, hosts: ["*.example" as HostPattern] }]);
   await configFiles.replace(files, (path) => haproxy.check(path));
@@ -764,7 +765,8 @@ it.each([
   ["a node of the cluster", true, "node1", 503],
   ["a server of another CA", false, "kubernetes", 503],
 ])("forwards the requests of the web interface only to an apiserver: %s", async (_, isOwn, name, status) => {
-  const [own, other] = [await createCa("cluster"), await createCa("cluster")];
+  const own = await createCa("cluster");
+  const other = await createCa("cluster");
   const pair = await issue({ ca: isOwn ? own : other, cn: name, sans: [name, LOCAL], server: true });
   const server = createSecureServer(pair, (_, response) => response.end()).listen(0, LOCAL);
   onTestFinished(() => void server.close());

@@ -26,7 +26,10 @@ it("frequent changes do not postpone an update", async () => {
 it("reports no error if the last Ingress is deleted while endpoints are applied", async () => {
   const log = { ...silentLogger, info: vi.fn<() => void>() };
   const proxy = new IngressProxy({ dir: "/absent", clock: new ManualClock(), network: () => ({}), log } as never);
-  const servers = async () => (Reflect.set(proxy, "plan", undefined), new Map());
+  const servers = async () => {
+    Reflect.set(proxy, "plan", undefined);
+    return new Map();
+  };
   Object.assign(proxy, { plan: { targets: [] }, haproxy: { servers } });
   await proxy.applyEndpoints([]);
   expect(log.info).not.toHaveBeenCalled();

@@ -54,7 +54,8 @@ export class TrafficMeter {
 
   /** Returns the traffic of the Services with requests, or undefined if it is unknown. */
   window(nowMs: number): Record<string, Traffic> | undefined {
-    const [first, last] = [this.steps[0], this.steps.at(-1)];
+    const first = this.steps[0];
+    const last = this.steps.at(-1);
     if (first === undefined || last === undefined || nowMs - last.toMs > STALE_MS) return undefined;
     const windowMs = Math.max(1, Math.round(last.toMs - first.fromMs));
     const sums = new Map<string, Counts>();

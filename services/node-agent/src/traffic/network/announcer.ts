@@ -79,7 +79,9 @@ export class Announcer {
 
   private async sync(): Promise<void> {
     const { clock, log } = this.options;
-    const [{ assigned }, elected, wanted] = [this, this.options.elected?.(), this.wanted()];
+    const { assigned } = this;
+    const elected = this.options.elected?.();
+    const wanted = this.wanted();
     const held = elected?.isHeld ? elected : undefined;
     this.cancel?.();
     this.isSyncing = true;

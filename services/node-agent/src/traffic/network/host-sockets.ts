@@ -71,7 +71,9 @@ export class HostSocketsWatcher {
       this.isFailing = false;
     } catch (err) {
       if (!this.isFailing) log.warn("failed to read listening sockets", { err });
-      [this.current, this.fingerprint, this.isFailing] = [undefined, "", true];
+      this.current = undefined;
+      this.fingerprint = "";
+      this.isFailing = true;
     }
     if (this.stopped) return;
     if (JSON.stringify(this.current) !== before) onChange();

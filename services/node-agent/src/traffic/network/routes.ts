@@ -48,7 +48,8 @@ export function routeCommands(wanted: readonly Route[], present: readonly Route[
 /** Parses the output of `ip -j route show`. Skips routes without a CIDR or a gateway. */
 export function parseRoutes(json: string): Route[] {
   return (JSON.parse(json) as { dst?: string; gateway?: string; dev: string }[]).flatMap(({ dev, dst, gateway }) => {
-    const [cidr, via] = [parseIpv4Cidr(dst), parseIpv4(gateway)];
+    const cidr = parseIpv4Cidr(dst);
+    const via = parseIpv4(gateway);
     return cidr === undefined || via === undefined ? [] : [{ cidr, via, device: dev }];
   });
 }

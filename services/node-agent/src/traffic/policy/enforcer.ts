@@ -274,7 +274,8 @@ const hasTable = (): Promise<boolean> => tryTool("nft", ["list", "chain", "ip", 
 
 /** Pairs the node's internal IP with the sources of its processes, and the two sources of its forwarded outsiders. */
 function aliasesOf(node: Node): [Ipv4, Ipv4][] {
-  const [address, cidr] = [internalIpv4(node), parseIpv4Cidr(node.spec?.podCIDR)];
+  const address = internalIpv4(node);
+  const cidr = parseIpv4Cidr(node.spec?.podCIDR);
   if (address === undefined || cidr === undefined) return [];
   const own = NODE_CLIENTS.map(({ source }): [Ipv4, Ipv4] => [address, source(cidr)]);
   return [...own, [outsiderSource(cidr), forwardedSource(cidr)]];

@@ -52,7 +52,9 @@ function linesOf(rules: PolicyRules, direction: "ingress" | "egress"): string[] 
   });
 }
 
-const [CLIENT, SERVER, PORT] = ["ct original ip saddr", "ct reply ip saddr", "ct reply proto-src"];
+const CLIENT = "ct original ip saddr";
+const SERVER = "ct reply ip saddr";
+const PORT = "ct reply proto-src";
 const dns = { namespaceSelector: {}, podSelector: { matchLabels: { "k8s-app": "kube-dns" } } };
 
 const proxy = { namespaceSelector: {}, podSelector: { matchLabels: { "app.kubernetes.io/name": "ingress" } } };
@@ -184,7 +186,8 @@ describe("renderChanges", () => {
   });
 
   it("changes nothing without a change, and undoes each change", () => {
-    const [none, some] = [policyRules(state()), policyRules(state(...many.slice(0, 3)))];
+    const none = policyRules(state());
+    const some = policyRules(state(...many.slice(0, 3)));
     expect(renderChanges(some, policyRules(state(...many.slice(0, 3))))).toEqual([]);
     const verbs = (commands: readonly string[], verb: string): number =>
       commands.filter((command) => new RegExp(`^${verb} (?:chain|set)`).test(command)).length;

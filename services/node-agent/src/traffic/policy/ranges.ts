@@ -62,7 +62,8 @@ export function addressRange({ first, last }: Range): string {
 /** Returns the range from a numeric `port` to `endPort`, or undefined if invalid. An unset port matches all ports. */
 export function portRange({ port, endPort }: NetworkPolicyPort): Range | undefined {
   if (port === undefined) return { first: 0, last: 65_535 };
-  const [first, last] = [parsePort(port), parsePort(endPort ?? port)];
+  const first = parsePort(port);
+  const last = parsePort(endPort ?? port);
   return first === undefined || last === undefined || last < first ? undefined : { first, last };
 }
 

@@ -7,7 +7,8 @@ import { loopbackRoutes } from "./loopback-ports.ts";
 import { serviceTable } from "./render.ts";
 import { portRules } from "./service-rules.ts";
 
-const [OWN, OTHER] = ["172.30.0.21", "172.30.0.22"] as [Ipv4, Ipv4];
+const OWN = "172.30.0.21" as Ipv4;
+const OTHER = "172.30.0.22" as Ipv4;
 const service = (port: number, hostIp = "0.0.0.0"): Service => ({
   metadata: { name: "web", namespace: "default", annotations: hostIp === "" ? {} : { [HOST_IP]: hostIp } },
   spec: { type: hostIp.startsWith("127.") ? "ClusterIP" : "LoadBalancer", clusterIP: "10.96.0.10", ports: [{ port }] },

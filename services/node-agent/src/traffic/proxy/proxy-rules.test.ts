@@ -40,7 +40,8 @@ it("closes the private ports of other nodes at their addresses in the pod networ
 });
 
 it("forwards the API at the virtual IP to its own server if that is ready, and to others only if it is published", () => {
-  const [ip, own] = [machines("172.30.0.100")[0]!, network.address!];
+  const ip = machines("172.30.0.100")[0]!;
+  const own = network.address!;
   const rulesWith = (ready: boolean, mode: "holder" | "published" = "holder"): readonly string[] => {
     const servers = apiTargets(slice("kubernetes", [at(own, "", { ready }), at("172.30.0.11", "")]), own, mode);
     const table = proxyTable([], { ...network, virtualIp: { ip, servers } });
@@ -133,7 +134,8 @@ describe("portRules", () => {
   });
 
   // Columns: topology hints of endpoints .1 and .2, and the last octets of the targets chosen on node n1 in zone a.
-  const [nodes, zones] = [(name: string) => ({ forNodes: [{ name }] }), (name: string) => ({ forZones: [{ name }] })];
+  const nodes = (name: string) => ({ forNodes: [{ name }] });
+  const zones = (name: string) => ({ forZones: [{ name }] });
   it.each([
     [zones("a"), zones("b"), "1"],
     [zones("b"), zones("c"), "1 2"],
@@ -276,7 +278,10 @@ describe("AcceptedRules", () => {
   it("finds rejected Services with few checks and omits them until they change", async () => {
     const accepted = new AcceptedRules();
     let checks = 0;
-    const found = await accepted.search(rules, async (some) => (checks++, !some.some(isBad)));
+    const found = await accepted.search(rules, async (some) => {
+      checks++;
+      return !some.some(isBad);
+    });
     expect(found?.rejected.toSorted()).toEqual(["default/s17", "default/s203"]);
     expect(found?.rules).toHaveLength(298);
     expect(checks).toBeLessThan(50);

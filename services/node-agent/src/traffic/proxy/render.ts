@@ -336,7 +336,8 @@ function closedPorts({ address, freePorts = [], podCidrs, servers, nodes }: Node
     machines.flatMap((ip) => ports.map((port) => `${ip} . ${port}`));
   const isServer = address !== undefined && servers.includes(address);
   const textOf = ({ protocol, port }: ProtocolPort): string => `${protocol} . ${port}`;
-  const [serverPorts, nodePorts] = [PRIVATE_SERVER_PORTS.map(textOf), PRIVATE_NODE_PORTS.map(textOf)];
+  const serverPorts = PRIVATE_SERVER_PORTS.map(textOf);
+  const nodePorts = PRIVATE_NODE_PORTS.map(textOf);
   // In its pod CIDR, a node receives at the addresses of its tunnel and its bridge, and at the broadcast address.
   const inPodCidr = (cidr: Ipv4Cidr): Ipv4[] => [
     tunnelSource(cidr),

@@ -29,7 +29,8 @@ export class StaleFlowQueue {
     const earlier = Map.groupBy(before, ({ clusterIP }) => clusterIP);
     const now = Map.groupBy(after, ({ clusterIP }) => clusterIP);
     for (const ip of new Set([...earlier.keys(), ...now.keys()])) {
-      const [old, next] = [earlier.get(ip) ?? [], now.get(ip) ?? []];
+      const old = earlier.get(ip) ?? [];
+      const next = now.get(ip) ?? [];
       const filters = [...staleFlows(old, next), ...untranslatedFlows(old, next)];
       if (filters.length > 0) this.changes.push(filters);
     }

@@ -141,7 +141,8 @@ it("sends keep-alive probes to a pod, so that a vanished one frees its connectio
 });
 
 it("relays the port of a tenant without a grant, but not from ::1", async () => {
-  const [closed, granted] = [await listen(), await listen()];
+  const closed = await listen();
+  const granted = await listen();
   for (const port of [closed, granted]) {
     const { metadata, ...rest } = service(`tenant${port}`, port);
     const annotations = { [LOOPBACK_PORTS]: `127.0.0.1:${granted}/TCP` };

@@ -15,7 +15,7 @@ export function ClusterPage({ tab = "servers" }: { tab?: string }) {
   const isAllowed = useCan({ path: CLUSTER_PATH });
   const servers: readonly ServerStatus[] = data?.servers ?? [];
   const tabs: [label: string, command: string, content: ReactNode][] = [
-    ["Servers", "tri status", <Servers {...{ servers, transitions }} />],
+    ["Servers", "tri status", <Servers servers={servers} transitions={transitions} />],
     ["Actors", "tri status -o json", <Actors servers={servers} />],
     ["Certificates", "tri doctor", <Certificates servers={servers} />],
     ["Backups", "tri backup status", <Backups />],

@@ -58,7 +58,8 @@ function Listing<T extends { key: string }>({
         empty
       ) : (
         <Table
-          {...{ label, rows }}
+          label={label}
+          rows={rows}
           columns={columns.map(([name, valueOf, rest]) => ({ name, cell: valueOf, sortBy: valueOf, ...rest }))}
           keyOf={({ key }) => key}
         />

@@ -46,7 +46,8 @@ export async function preparePasted(pasted: Pasted, options: PlanOptions): Promi
   const { claims, members, revisions } = deployed;
   const kept = pasted.removeOrphans ? [] : keptServices(deployed, draft);
   const pins = await resolveImages(draft, revisions, options);
-  const [workloads, policies] = [members.filter(podSpecOf), await list(POLICIES, name)];
+  const workloads = members.filter(podSpecOf);
+  const policies = await list(POLICIES, name);
   const checksumKey = checksumKeyOf(revisions) ?? (await WEB_CODEC.sha256(name + KEY_SEED));
   const conversion = convertPasted(project, location.hostname, {
     checksumKey,

@@ -17,7 +17,7 @@ export function MapPage({ tab }: { tab?: string }) {
     <Page title="Map" command={tab === "traffic" ? "tri get ingress,services,pvc -A" : "tri get pods -A -o wide"}>
       <Tabs tabs={TABS} />
       <Search label="Filter by name or status" value={filter} onChange={setFilter} />
-      {state === "loading" ? <Loading /> : <View {...{ projects, filter }} />}
+      {state === "loading" ? <Loading /> : <View projects={projects} filter={filter} />}
     </Page>
   );
 }

@@ -60,7 +60,7 @@ export function Notifications({ namespace = CLUSTER_CHANNELS }: { namespace?: st
     <DialogButton
       variant="primary"
       needs={{ verb: "create", kind: CHANNELS, namespace }}
-      dialog={(onClose) => <AddDialog {...{ namespace, onClose }} onKey={setSigningKey} />}
+      dialog={(onClose) => <AddDialog namespace={namespace} onClose={onClose} onKey={setSigningKey} />}
     >
       Add a channel
     </DialogButton>
@@ -69,7 +69,7 @@ export function Notifications({ namespace = CLUSTER_CHANNELS }: { namespace?: st
     <Card title="Channels" aside={add}>
       <Problems error={error} />
       {items.map((channel) => (
-        <Channel key={channel.metadata.uid} {...{ channel, namespace }} />
+        <Channel key={channel.metadata.uid} channel={channel} namespace={namespace} />
       ))}
       {items.length === 0 && (
         <Empty title={`${namespace === CLUSTER_CHANNELS ? "The cluster" : "This project"} has no channel.`}>
@@ -102,7 +102,7 @@ function AddDialog(props: { namespace: string; onClose: () => void; onKey: (key:
   const shown = notifyCommand(namespace, "add", name !== "" && `--name=${name}`);
   const plain = { autoComplete: "off", spellCheck: false };
   return (
-    <Confirm title="Add a channel" verb="Test and add" command={shown} {...{ run, onClose }}>
+    <Confirm title="Add a channel" verb="Test and add" command={shown} run={run} onClose={onClose}>
       <label className="channel-field">
         URL
         <input required {...plain} value={url} onChange={(event) => setUrl(event.target.value)} />
@@ -139,7 +139,8 @@ function Channel({ channel, namespace }: { channel: NotificationChannel; namespa
         <Confirm
           title={`${verb} ${name}`}
           command={notifyCommand(namespace, ...words)}
-          {...{ verb, onClose }}
+          verb={verb}
+          onClose={onClose}
           {...rest}
         />
       )}

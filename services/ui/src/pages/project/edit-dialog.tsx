@@ -42,7 +42,11 @@ export function EditDialog({ title, settings, fields, plan, words, onClose }: Ed
     const { obstacles, changes: planned, differences, deployed } = planning.data.plan;
     const isRelease = planned.some(({ result }) => result !== "unchanged");
     const apply = isRelease && command("tri", "apply", "-p", seen.project);
-    const run = (): Promise<string> => planning.data.run().then((message) => ((isOver.current = true), message));
+    const run = (): Promise<string> =>
+      planning.data.run().then((message) => {
+        isOver.current = true;
+        return message;
+      });
     return (
       <Confirm
         wide

@@ -62,7 +62,7 @@ export function ProjectPage({ namespace, name, tab = "summary" }: { namespace: s
   if (isLoading || project === undefined) {
     return (
       <Page title={name} parent={PARENT} command={command("tri", "history", "-n", namespace)}>
-        {isLoading ? <Loading /> : <Missing {...{ namespace, name, record }} />}
+        {isLoading ? <Loading /> : <Missing namespace={namespace} name={name} record={record} />}
       </Page>
     );
   }
@@ -98,7 +98,7 @@ export function ProjectPage({ namespace, name, tab = "summary" }: { namespace: s
           to: projectLink(project, i === 0 ? undefined : label.toLowerCase()),
         }))}
       />
-      {tab === "summary" && <State {...{ project, record }} projects={items} />}
+      {tab === "summary" && <State project={project} record={record} projects={items} />}
       {record && ["releases", "settings"].includes(tab) && <LatestRelease record={record} />}
       {content}
     </Page>
@@ -137,7 +137,7 @@ function viewOf(tab: string, view: View): { verb: readonly string[]; content: Re
       return { verb: ["volume", "ls"], content: <Volumes project={project} /> };
     case "releases":
       if (record || source === "compose")
-        return { verb: ["rollback", name, "--history"], content: <Releases {...{ name, record }} /> };
+        return { verb: ["rollback", name, "--history"], content: <Releases name={name} record={record} /> };
       return {
         verb: first ? ["rollout", "history", referenceTo(first)] : ["ps"],
         content: <Rollout workloads={workloads.slice(0, MAX_WORKLOADS)} controls={choice} />,
@@ -239,13 +239,13 @@ function Usage({ project: { namespace }, workloads, choice }: View) {
         {choice}
         <PeriodChoice value={period} onChange={setPeriod} of={["15m", "1h", "6h", "24h"]} />
       </div>
-      <RequestCharts {...{ namespace, workloads, period }} />
+      <RequestCharts namespace={namespace} workloads={workloads} period={period} />
       {workloads.slice(0, MAX_WORKLOADS).map((workload) => (
         <Card key={workload.object.metadata.uid} title={workload.object.metadata.name}>
           <UsageCharts query={{ namespace, ...podQueryOf([workload]) }} period={period} marks={marksOf(workload)} />
         </Card>
       ))}
-      <VolumeCharts {...{ namespace, workloads, period }} />
+      <VolumeCharts namespace={namespace} workloads={workloads} period={period} />
     </>
   );
 }

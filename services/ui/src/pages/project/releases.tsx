@@ -39,7 +39,7 @@ export function Releases({ name, record }: { name: string; record: Project | und
       label={`Roll back ${name} to revision ${revision}`}
       needs={{ verb: "patch", kind: PROJECTS, namespace: name }}
       unless={digest === latest.digest && "The project has this version now."}
-      dialog={(onClose) => <Rollback {...{ name, revision, onClose }} />}
+      dialog={(onClose) => <Rollback name={name} revision={revision} onClose={onClose} />}
     >
       Roll back
     </DialogButton>

@@ -40,7 +40,7 @@ function Revisions({ workload }: { workload: Workload }) {
   const isCurrent = (revision: WorkloadRevision): boolean => mergePatch(revision.template, template) === undefined;
   const columns: Column<WorkloadRevision>[] = [
     { name: "Revision", width: "6rem", cell: ({ number }) => <strong>{String(number)}</strong> },
-    { name: "Pods", cell: (revision) => <RevisionPods {...{ workload, revision }} /> },
+    { name: "Pods", cell: (revision) => <RevisionPods workload={workload} revision={revision} /> },
     { name: "Image", className: "optional", cell: (revision) => <code>{imagesOf(revision.template)}</code> },
     { name: "Cause", className: "optional", cell: ({ cause }) => cause ?? <span className="muted">–</span> },
     {
@@ -54,7 +54,11 @@ function Revisions({ workload }: { workload: Workload }) {
       width: "8.5rem",
       className: "number",
       cell: (revision) =>
-        isCurrent(revision) ? <span className="tag">Current</span> : <Rollback {...{ workload, revision }} />,
+        isCurrent(revision) ? (
+          <span className="tag">Current</span>
+        ) : (
+          <Rollback workload={workload} revision={revision} />
+        ),
     },
   ];
   const progress = rolloutState(kind.kind, object);

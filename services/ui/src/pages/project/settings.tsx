@@ -125,7 +125,7 @@ function Variables({ settings }: { settings: Settings }) {
       }
     />
   );
-  return <Section title="Variables" empty="No service has a variable." {...{ add, rows }} />;
+  return <Section title="Variables" empty="No service has a variable." add={add} rows={rows} />;
 }
 
 function Secrets({ settings }: { settings: Settings }) {
@@ -153,7 +153,7 @@ function Secrets({ settings }: { settings: Settings }) {
             label={`Remove the secret ${name}`}
             needs={{ verb: "delete", kind: SECRETS, namespace: settings.project }}
             unless={users.length > 0 && `${listed(users)} could not start without it.`}
-            dialog={(onClose) => <RemoveSecret {...{ settings, name, onClose }} />}
+            dialog={(onClose) => <RemoveSecret settings={settings} name={name} onClose={onClose} />}
           >
             Remove
           </DialogButton>
@@ -170,7 +170,7 @@ function Secrets({ settings }: { settings: Settings }) {
       words={({ Name = "" }) => ["secret", "set", Name.trim()]}
     />
   );
-  return <Section title="Secrets" empty="The project has no secrets." {...{ add, rows }} />;
+  return <Section title="Secrets" empty="The project has no secrets." add={add} rows={rows} />;
 }
 
 function RemoveSecret({ settings, name, onClose }: { settings: Settings; name: string; onClose: () => void }) {
@@ -218,6 +218,6 @@ function Domains({ settings }: { settings: Settings }) {
       host: Domain.trim().toLowerCase(),
       backend: { service, port: Port ? Number(Port) : undefined },
     });
-  const add = <EditButton title="Add a domain" {...{ settings, fields, plan }} />;
-  return <Section title="Domains" empty="The project has no domain." {...{ add, rows }} />;
+  const add = <EditButton title="Add a domain" settings={settings} fields={fields} plan={plan} />;
+  return <Section title="Domains" empty="The project has no domain." add={add} rows={rows} />;
 }

@@ -109,7 +109,7 @@ export function Summary({ project }: { project: ProjectView }) {
       {table("Schedules", SCHEDULE_COLUMNS, schedules)}
       {!isCompose && <RelatedObjects project={project} />}
       <Card title={`${noun}s`}>
-        {pods.length === 0 ? <Empty title="Nothing is running." /> : <PodTable {...{ pods, usage, noun }} />}
+        {pods.length === 0 ? <Empty title="Nothing is running." /> : <PodTable pods={pods} usage={usage} noun={noun} />}
       </Card>
     </>
   );

@@ -133,7 +133,7 @@ function Volume({ claim, volume, claims }: VolumeProps) {
           <Checkbox label={`Show all ${snapshots.length} snapshots`} value={showsAll} onChange={setShowsAll} />
         </div>
       )}
-      {chosen && <Restore {...{ claim, claims }} snapshot={chosen} onClose={() => setChosen(undefined)} />}
+      {chosen && <Restore claim={claim} claims={claims} snapshot={chosen} onClose={() => setChosen(undefined)} />}
     </Card>
   );
 }
@@ -158,7 +158,7 @@ function Restore({ claim, claims, snapshot, onClose }: VolumeProps & { snapshot:
         await restoreProject(api, namespace, plan.spec, print);
         return `Restored ${listed(names)} to ${new Date(snapshot.at).toLocaleString()}.`;
       }}
-      afterwards={(id) => <Undo {...{ id, namespace, onClose }} />}
+      afterwards={(id) => <Undo id={id} namespace={namespace} onClose={onClose} />}
       onClose={onClose}
     >
       <Notice>

@@ -78,7 +78,7 @@ export function Details({ kind, object, row }: { kind: Kind; object: KubeObject;
       {status && isProblem(status) && (
         <Card title="Problem">
           <div className="problem">
-            <Explanation {...{ kind, object, status }} />
+            <Explanation kind={kind} object={object} status={status} />
           </div>
         </Card>
       )}

@@ -62,7 +62,7 @@ function ObjectView({ kind, namespace, name, tab = "summary" }: Address & { kind
     [
       "Summary",
       ["describe", target],
-      isMissing ? timeline : present((one) => <Details {...{ kind, row }} object={one} />),
+      isMissing ? timeline : present((one) => <Details kind={kind} row={row} object={one} />),
     ],
     id === "pods" && ["Logs", ["logs", target, "--since", "24h"], <Logs query={{ namespace, pod: name }} />],
     ["Timeline", ["history", target], timeline],
@@ -87,9 +87,9 @@ function ObjectView({ kind, namespace, name, tab = "summary" }: Address & { kind
       title={name}
       parent={{ to: listLink(kind), label: kind.kind }}
       status={status && <StatusLabel status={status} pill />}
-      subtitle={namespace && <Origin {...{ namespace, object }} />}
+      subtitle={namespace && <Origin namespace={namespace} object={object} />}
       command={triCommand(verb, namespace)}
-      actions={object && <Actions {...{ kind, object }} />}
+      actions={object && <Actions kind={kind} object={object} />}
     >
       {isMissing && (
         <Notice tone="idle">This {kind.kind} does not exist now. What is kept of its past is below.</Notice>
@@ -134,7 +134,7 @@ function Actions({ kind, object }: { kind: Kind; object: KubeObject }) {
       {qualifiedResource(kind) === "nodes" ? (
         <NodeActions node={object as Node} />
       ) : (
-        <WorkloadActions {...{ kind, object }} />
+        <WorkloadActions kind={kind} object={object} />
       )}
       <DialogButton
         icon="delete"

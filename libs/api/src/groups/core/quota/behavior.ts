@@ -78,7 +78,8 @@ function validateAmounts(item: LimitRangeItem, at: string, problems: Problems): 
       }),
     );
     for (const [lower, upper, where, text] of ORDERED) {
-      const [low, high] = [amounts[lower], amounts[upper]];
+      const low = amounts[lower];
+      const high = amounts[upper];
       if (low === undefined || high === undefined || low.cmp(high) <= 0) continue;
       const detail = text.replace("%", String(low)).replace("%", String(high));
       problems.invalid(`${at}.${where}[${name}]`, String(amounts[where]), detail);
@@ -108,11 +109,21 @@ function resourceNameProblems(name: string, isContainer: boolean): string[] {
 
 const COMPUTE = new Set(["cpu", "limits.cpu", "limits.memory", "memory", "requests.cpu", "requests.memory"]);
 const COUNTS = new Set([
-  ...["configmaps", "persistentvolumeclaims", "pods", "replicationcontrollers", "resourcequotas", "secrets"],
-  ...["services", "services.loadbalancers", "services.nodeports"],
+  "configmaps",
+  "persistentvolumeclaims",
+  "pods",
+  "replicationcontrollers",
+  "resourcequotas",
+  "secrets",
+  "services",
+  "services.loadbalancers",
+  "services.nodeports",
 ]);
 const STORAGE = new Set([
-  ...["ephemeral-storage", "limits.ephemeral-storage", "requests.ephemeral-storage", "requests.storage"],
+  "ephemeral-storage",
+  "limits.ephemeral-storage",
+  "requests.ephemeral-storage",
+  "requests.storage",
 ]);
 
 /** Mutually exclusive scopes. */

@@ -164,11 +164,9 @@ describe("a StorageClass", () => {
       },
       provisioner: "p",
     });
-    const [a, b, c] = [
-      named("a", "2026-01-01T00:00:00Z", true),
-      named("b", "2026-01-02T00:00:00Z", true),
-      named("c", "2026-01-03T00:00:00Z", false),
-    ];
+    const a = named("a", "2026-01-01T00:00:00Z", true);
+    const b = named("b", "2026-01-02T00:00:00Z", true);
+    const c = named("c", "2026-01-03T00:00:00Z", false);
     expect(defaultClassOf([a, b, c])?.metadata.name).toBe("b");
     expect(defaultClassOf([c])).toBeUndefined();
     const { rows } = tableFor(STORAGECLASSES, [a], { now: Date.parse("2026-01-02") });

@@ -108,7 +108,8 @@ class Pass {
     const { frozen, type } = this.request;
     const stats = lstat(source(path));
     if (stats === undefined) return this.expect(path, false);
-    const [stamp, isSettled] = [stampOf(stats), this.isSettled(stats)];
+    const stamp = stampOf(stats);
+    const isSettled = this.isSettled(stats);
     if (stats.isFile()) this.result.bytes += bytesOf(stats);
     if (!isSettled) {
       this.result.hasUnsettled = true;
@@ -208,7 +209,8 @@ async function copyFile(from: number, path: string, stats: Stats, isSettled: boo
   let next = 0;
   const readers = buffers.slice(0, isLarge ? READERS : 1).map(async ([wanted, present]) => {
     while (next < size) {
-      const [at, length] = [next, Math.min(CHUNK_BYTES, size - next)];
+      const at = next;
+      const length = Math.min(CHUNK_BYTES, size - next);
       next += length;
       const lengths = await Promise.all([fill(from, wanted, length, at), fill(to, present, length, at)]);
       if (Math.min(...lengths) < length) return false;

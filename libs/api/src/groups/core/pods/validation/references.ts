@@ -68,7 +68,8 @@ function validateAgainstPod(
     problems.invalid(`${path}.lifecycle.${hook}.sleep`, seconds, detail);
   }
   for (const name of ["cpu", "memory"]) {
-    const [own, most] = [resources?.limits?.[name], spec.resources?.limits?.[name]];
+    const own = resources?.limits?.[name];
+    const most = spec.resources?.limits?.[name];
     if (own === undefined || most === undefined || parseQuantity(own).cmp(parseQuantity(most)) <= 0) continue;
     problems.invalid(`${path}.resources.limits[${name}]`, own, `must be less than or equal to pod limits of ${most}`);
   }

@@ -61,7 +61,8 @@ export function validatePodResize(pod: Pod, old: Pod, problems: Problems): void 
 }
 
 function hasSameContainers(spec: PodSpec, old: PodSpec, list: (typeof LISTS)[number], problems: Problems): boolean {
-  const [now, before] = [spec[list] ?? [], old[list] ?? []];
+  const now = spec[list] ?? [];
+  const before = old[list] ?? [];
   if (now.length !== before.length) {
     problems.forbidden(`spec.${list}`, `${list} may not be added or removed on resize`);
     return false;
