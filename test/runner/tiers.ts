@@ -87,6 +87,9 @@ const FULL: Stages<Command> = [
       ["sim", "--ci", "--seeds=100"],
       ["sim-control", "--ci"],
       ["sim-projects", "--ci"],
+      ["sim-data"],
+      // These seeds begin with a move, a clone, a failover, a recovery and a restore of the cluster.
+      ["sim-data", "--ci", "--first=5", "--jobs=1"],
     ],
   ],
   [[["integration"], ["e2e"], [...files("containers", "checks", "containers"), "--fault", "kill the leader"]]],
