@@ -42,7 +42,7 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   "services/controllers/src/network/acme/client.component.test.ts": ["pebble"],
   "libs/machine/src/unchanged-files.component.test.ts": ["restic"],
   "services/node-agent/src/storage/replacement/phases.component.test.ts": ["containers", "mount"],
-  "services/node-agent/src/storage/replacement/member-folders.component.test.ts": ["containers", "mount"],
+  "services/node-agent/src/storage/replacement/settle.component.test.ts": ["containers", "mount"],
   "services/node-agent/src/storage/replacement/driver-volumes.component.test.ts": ["containers", "mount", "rsync"],
   "services/node-agent/src/runtime/pod-cgroups.component.test.ts": ["containers", "mount"],
   "services/node-agent/src/runtime/pod-pauses.component.test.ts": ["containers"],
@@ -76,6 +76,7 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   "test/tidy/tidy.test.ts": ["git"],
 
   "test/integration/": CLUSTER,
+  "test/integration/add-ons.test.ts": ["unzip"],
   "test/integration/apply.test.ts": [],
   "test/integration/bus.test.ts": ["nats-server"],
   "test/integration/control-plane.test.ts": [],
@@ -84,6 +85,7 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   // With privileges, it also runs with and without nats-server.
   "test/integration/loopback.test.ts": process.getuid?.() === 0 ? ["mount", "nats-server"] : [],
   "test/integration/notify.test.ts": [AIOSMTPD, "openssl"],
+  "test/integration/rbac.test.ts": ["unzip"],
   "test/integration/repositories.test.ts": ["containers", "mount", "openssl", "rclone", "restic"],
   "test/integration/repositories-bucket.test.ts": ["containers", "moto_server", "mount", "rclone", "restic"],
   "test/integration/repositories-links.test.ts": ["containers", "mount", "restic"],

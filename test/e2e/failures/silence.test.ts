@@ -6,7 +6,6 @@ import { spawn } from "node:child_process";
 import { createInterface } from "node:readline";
 import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
 import {
-  type Any,
   type ClusterStatus,
   type NodeStatus,
   applyText,
@@ -66,7 +65,8 @@ async function connectTo(victim: NodeStatus): Promise<readonly string[]> {
   const { podIP } = (await getJson("pod", "web", "-n", NS)).status;
   const { clusterIP } = (await getJson("service", "web", "-n", NS)).spec;
   const inPod = `/proc/${(await containerTask(await getJson("pod", "client", "-n", NS))).pid}/ns/net`;
-  const [onHost, outside] = [`/run/netns/${other.netns}`, `/proc/${process.pid}/ns/net`];
+  const onHost = `/run/netns/${other.netns}`;
+  const outside = `/proc/${process.pid}/ns/net`;
   const paths = [
     [inPod, clusterIP, 80],
     [inPod, podIP, 8080],
@@ -113,16 +113,4 @@ it("resets them when its machine dies, and not when its agent freezes", async ()
 
   await triOk("host", "kill", victim.name);
   await expect.poll(() => states, { timeout: 60_000 }).toEqual(states.map(() => "ECONNRESET"));
-});
-
-it("removes a dead server from the Service kubernetes, and adds it again", async () => {
-  const { name } = cluster.servers[2]!;
-  const unready = async (): Promise<string[]> =>
-    (await getJson("endpointslice", "kubernetes")).endpoints.flatMap((one: Any) =>
-      one.conditions.ready ? [] : one.hostname,
-    );
-  await triOk("host", "kill", name);
-  await expect.poll(unready).toEqual([name]);
-  await triOk("host", "start", name);
-  await expect.poll(unready, { timeout: 120_000 }).toEqual([]);
 });

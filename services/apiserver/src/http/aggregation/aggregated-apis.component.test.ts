@@ -8,6 +8,7 @@ import { readKeyPair } from "@trireme/pki";
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
 import { type AgentFixture, serviceAt, startAgent } from "../../../testing/agent-fixture.ts";
 import {
+  KEEP_ALIVE,
   type Answer,
   type SendOptions,
   type ServerFixture,
@@ -32,7 +33,7 @@ let isHealthy = true;
 let received: IncomingMessage[] = [];
 
 const send = (path: string, options?: SendOptions): Promise<Answer> =>
-  sendTo(server.dir, server.ports.rest, path, options);
+  sendTo(server.dir, server.ports.rest, path, { agent: KEEP_ALIVE, ...options });
 
 function answer(request: IncomingMessage, response: ServerResponse): void {
   const isTrusted = (request.socket as TLSSocket).authorized;
@@ -65,7 +66,10 @@ beforeAll(async () => {
   await new Promise<void>((resolve) => other.listen(0, "127.0.0.1", resolve));
   await send("/api/v1/nodes", { method: "POST", body: agent.node });
   const spec = {
-    ...{ group: "custom.metrics.k8s.io", version: "v1beta1", groupPriorityMinimum: 100, versionPriority: 100 },
+    group: "custom.metrics.k8s.io",
+    version: "v1beta1",
+    groupPriorityMinimum: 100,
+    versionPriority: 100,
     service: { name: "adapter", namespace: "default" },
     caBundle: ca.toString("base64"),
   };
