@@ -8,9 +8,9 @@ import { pick } from "../control/scenario.ts";
 import { NAMESPACE } from "../control/state.ts";
 import { inject } from "./faults.ts";
 import { violation } from "./ledger.ts";
-import type { Context } from "./machine/context.ts";
-import { virtualizeGlobals } from "./machine/globals.ts";
-import { type Machine, running } from "./machine/machine.ts";
+import { type Context, running } from "./machine/context.ts";
+import { currentProcess, virtualizeGlobals } from "./machine/globals.ts";
+import type { Machine } from "./machine/machine.ts";
 import { FAULTS, type FaultName, OPERATIONS, type OperationName, faultOf, operationOf } from "./matrix.ts";
 import { type Outcome, perform, release } from "./operations.ts";
 import { settle } from "./oracle.ts";
@@ -56,7 +56,8 @@ class Run {
         recorder.note(`${(time.monotonic() / 1000).toFixed(3)} ${line.replaceAll(/-0000-4000-8000-\w+/g, "")}`),
       count: (what) => recorder.coverage.add(what),
       step: () => {
-        if (this.trigger !== undefined && --this.trigger.steps === 0) this.trigger.strike(running.getStore()?.machine);
+        if (this.trigger !== undefined && --this.trigger.steps === 0)
+          this.trigger.strike(running.getStore() && currentProcess().machine);
       },
     };
     this.world = new World(

@@ -17,8 +17,8 @@ import { type Destination, Repositories } from "./agent/repositories.ts";
 import { Servers } from "./agent/servers.ts";
 import { Applications } from "./applications.ts";
 import { Ledger } from "./ledger.ts";
-import type { Context } from "./machine/context.ts";
-import { Machine, running } from "./machine/machine.ts";
+import { type Context, running } from "./machine/context.ts";
+import { Machine } from "./machine/machine.ts";
 import { MAX_LOSS_MS, type Project, type Service, claimsOf } from "./projects.ts";
 import { recordChanges } from "./timeline.ts";
 

@@ -12,8 +12,8 @@ import {
 } from "@trireme/simulator";
 import { createMemoryStore } from "@trireme/store-client";
 import { createLogger } from "../../control/run.ts";
-import type { Context } from "../machine/context.ts";
-import { Process, running } from "../machine/machine.ts";
+import { type Context, running } from "../machine/context.ts";
+import { Process } from "../machine/machine.ts";
 
 /** The control plane, and the network between it and all its clients. */
 export class Servers implements Network {

@@ -1,5 +1,6 @@
+import { AsyncLocalStorage } from "node:async_hooks";
 import type { Prng } from "@trireme/base";
-import type { VirtualTime } from "@trireme/simulator";
+import type { VirtualProcess, VirtualTime } from "@trireme/simulator";
 import type { Counted } from "../matrix.ts";
 
 /** The surroundings that all parts of one seed share. */
@@ -12,3 +13,6 @@ export interface Context {
   /** Reports a step of an operation, after which a fault may strike. */
   readonly step: () => void;
 }
+
+/** The process of a machine whose code is running. Undefined for the control plane and the users. */
+export const running = new AsyncLocalStorage<VirtualProcess | undefined>();

@@ -1,12 +1,13 @@
 /** Connects code that takes no clock or disk to the process that runs it. */
 import { type Clock, assert } from "@trireme/base";
 import type { VirtualTime } from "@trireme/simulator";
-import { type Process, running } from "./machine.ts";
+import { running } from "./context.ts";
+import type { Process } from "./machine.ts";
 
 export function currentProcess(): Process {
   const process = running.getStore();
   assert(process?.isAlive === true, "only a running process has access to a machine");
-  return process;
+  return process as Process;
 }
 
 interface Timer {

@@ -1,17 +1,13 @@
-import { AsyncLocalStorage } from "node:async_hooks";
 import { basename } from "node:path";
 import type { Pod } from "@trireme/api";
 import { sleepOn } from "@trireme/base";
 import { VirtualProcess } from "@trireme/simulator";
-import type { Context } from "./context.ts";
+import { type Context, running } from "./context.ts";
 import { Disk, type Inode } from "./disk.ts";
 
 export const CGROUPS = "/sys/fs/cgroup";
 /** The uptime at which the first process starts. */
 const BOOT_MS = 5000;
-
-/** The process of a machine whose code is running. Undefined for the control plane and the users. */
-export const running = new AsyncLocalStorage<Process | undefined>();
 
 /** A process of a machine. It continues only through its timers, so a dead process does nothing more. */
 export class Process extends VirtualProcess {
