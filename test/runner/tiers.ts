@@ -62,7 +62,13 @@ const WITHOUT_CLUSTER: readonly Command[] = [["check"], ["tidy"], ["unit"]];
  */
 const SHORT: Stages<Command> = [
   [
-    [...WITHOUT_CLUSTER, ["sim", "--seeds=10", "--jobs=1"], ["sim-control", "--seeds=2", "--jobs=1"]],
+    [
+      ...WITHOUT_CLUSTER,
+      ["sim", "--seeds=10", "--jobs=1"],
+      ["sim-control", "--seeds=2", "--jobs=1"],
+      // These seeds begin with a move, a clone, a failover, a recovery and a restore of the cluster.
+      ["sim-data", "--ci", "--first=5", "--jobs=1"],
+    ],
     [
       ["component"],
       files("integration", "encryption", "sources"),
@@ -82,16 +88,7 @@ const SHORT: Stages<Command> = [
 /** `tri test full`. Nothing runs beside a cluster, whose tests would fail under that load. */
 const FULL: Stages<Command> = [
   [WITHOUT_CLUSTER, [["component"]]],
-  [
-    [
-      ["sim", "--ci", "--seeds=100"],
-      ["sim-control", "--ci"],
-      ["sim-projects", "--ci"],
-      ["sim-data"],
-      // These seeds begin with a move, a clone, a failover, a recovery and a restore of the cluster.
-      ["sim-data", "--ci", "--first=5", "--jobs=1"],
-    ],
-  ],
+  [[["sim", "--ci", "--seeds=100"], ["sim-control", "--ci"], ["sim-projects", "--ci"], ["sim-data"]]],
   [[["integration"], ["e2e"], [...files("containers", "checks", "containers"), "--fault", "kill the leader"]]],
 ];
 

@@ -12,7 +12,6 @@ sim --ci: unmeasured
 sim --ci --seeds=100: unmeasured
 sim-control --ci: unmeasured
 sim-data: unmeasured
-sim-data --ci --first=5 --jobs=1: unmeasured
 sim-data --seeds=2000: unmeasured
 sim-projects: unmeasured
 sim-projects --ci: unmeasured
