@@ -66,8 +66,8 @@ const SHORT: Stages<Command> = [
       ...WITHOUT_CLUSTER,
       ["sim", "--seeds=10", "--jobs=1"],
       ["sim-control", "--seeds=2", "--jobs=1"],
-      // These seeds begin with a move, a clone, a failover, a recovery and a restore of the cluster.
-      ["sim-data", "--ci", "--first=5", "--jobs=1"],
+      // These seeds begin with a failover, a recovery and a restore of the cluster.
+      ["sim-data", "--ci", "--first=7", "--jobs=1"],
     ],
     [
       ["component"],

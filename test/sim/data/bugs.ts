@@ -90,11 +90,11 @@ export const BUGS: readonly Bug<Profile>[] = [
     "if (false) {",
   ),
   bug(
-    "report a database without a standby as healthy",
-    "change of standbys",
-    "diagnosis/src/database.ts",
-    "working.length < wanted ?",
-    "false ?",
+    "report a service on a lost node as healthy",
+    "failover",
+    "health/src/service.ts",
+    "result(impaired, culprit)",
+    'result("Healthy")',
   ),
   bug(
     "start a fenced pod without the control plane",

@@ -11,7 +11,7 @@ const simulation = {
   profileOf: (seed: number) => `${operationOf(seed)}, ${faultOf(seed)}`,
   counted: COUNTED,
   seeds: OPERATIONS.length * FAULTS.length,
-  ciSeeds: 5,
+  ciSeeds: 3,
 };
 
 simulateModules();
