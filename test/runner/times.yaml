@@ -22,9 +22,9 @@ test/containers/containers.test.ts: 337
 test/containers/containers.test.ts --fault kill the leader: unmeasured
 test/e2e/clients/bad-input.test.ts: 34
 test/e2e/clients/client-libraries.test.ts: 32
-test/e2e/clients/grpc-clients.test.ts: unmeasured
+test/e2e/clients/grpc-clients.test.ts: 32
 test/e2e/clients/grpc-guide.test.ts: 222
-test/e2e/clients/grpc-streams.test.ts: unmeasured
+test/e2e/clients/grpc-streams.test.ts: 22
 test/e2e/clients/grpc.test.ts: 28
 test/e2e/clients/kubectl-verbs.test.ts: 514
 test/e2e/clients/kubectl.test.ts: 50
@@ -44,7 +44,7 @@ test/e2e/compose/unchanged.test.ts: 137
 test/e2e/compose/undo.test.ts: 117
 test/e2e/compose/users.test.ts: unmeasured
 test/e2e/compose/volumes.test.ts: 109
-test/e2e/control-plane/bus.test.ts: unmeasured
+test/e2e/control-plane/bus.test.ts: 21
 test/e2e/control-plane/elections.test.ts: 26
 test/e2e/control-plane/raft.test.ts: 98
 test/e2e/examples/blog.test.ts: unmeasured
@@ -53,7 +53,7 @@ test/e2e/examples/orders.test.ts: unmeasured
 test/e2e/examples/shop.test.ts: unmeasured
 test/e2e/failures/fencing.test.ts: unmeasured
 test/e2e/failures/full-store.test.ts: unmeasured
-test/e2e/failures/healing.test.ts: unmeasured
+test/e2e/failures/healing.test.ts: 186
 test/e2e/failures/kill-matrix.test.ts: unmeasured
 test/e2e/failures/lost-server.test.ts: 87
 test/e2e/failures/silence.test.ts: unmeasured
@@ -144,7 +144,7 @@ test/e2e/web/releases.test.ts: unmeasured
 test/e2e/web/settings.test.ts: unmeasured
 test/e2e/workloads/autoscaling.test.ts: unmeasured
 test/e2e/workloads/cronjobs.test.ts: 38
-test/e2e/workloads/deployment.test.ts: unmeasured
+test/e2e/workloads/deployment.test.ts: 104
 test/e2e/workloads/kinds.test.ts: 83
 test/e2e/workloads/members.test.ts: unmeasured
 test/e2e/workloads/scheduling.test.ts: 36
