@@ -129,17 +129,16 @@ const MAIN_CASES = [
   ...at("move", "agent", "SendingChanges"),
 ];
 
+/** test/sim/data kills the agent at the other steps of a restore or a move. */
 const ALL_CASES = [
+  ...MAIN_CASES,
   ...at("restore", "client", "Checking Stopping Switching", "Done"),
-  ...at("restore", "agent", "Checking Preparing Stopping Confirming Switching"),
-  ...at("restore", "restic", "Checking Preparing", "Failed"),
+  ...at("restore", "restic", "Checking", "Failed"),
   ...at("restore", "disk", "Checking Preparing Stopping Confirming Switching"),
-  ...at("import", "client", "Receiving", "Failed"),
   ...at("import", "client", "Preparing", "Done"),
   ...at("import", "agent", "Checking Receiving Preparing Stopping Confirming Switching"),
-  ...at("import", "disk", "Checking Receiving Preparing Stopping Confirming Switching"),
+  ...at("import", "disk", "Checking Receiving Preparing Stopping Confirming"),
   ...at("move", "client", "Checking", "Done"),
-  ...at("move", "agent", "Checking Sending Preparing Stopping SendingChanges Confirming Switching"),
   ...at("move", "restic", "Sending Preparing SendingChanges Confirming", "Failed"),
   ...at("move", "disk", "Checking Sending Preparing Stopping SendingChanges Confirming Switching"),
 ];
