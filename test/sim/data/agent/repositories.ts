@@ -66,7 +66,8 @@ export class Repositories {
 
   private open(to: Destination, held: HeldOptions): Pick<Repository, "retag" | "save"> {
     return {
-      save: async (parent, name, { at = Date.now(), omits, tags = [] }) => {
+      save: async (parent, name, options) => {
+        const { at = Date.now(), omits, tags = [] } = options ?? {};
         await this.call(to, 300, held);
         const folder = disk().get(join(parent, name)).copy(omits);
         await this.call(to, 1200, held);
