@@ -129,7 +129,7 @@ test/e2e/storage/consistency.test.ts: unmeasured
 test/e2e/storage/consistency.test.ts --exhaustive: unmeasured
 test/e2e/storage/csi.test.ts: unmeasured
 test/e2e/storage/driver-backups.test.ts: unmeasured
-test/e2e/storage/max-loss.test.ts: unmeasured
+test/e2e/storage/max-loss.test.ts: 581
 test/e2e/storage/one-writer.test.ts: unmeasured
 test/e2e/storage/peer-backups.test.ts: unmeasured
 test/e2e/storage/replacement.test.ts: unmeasured

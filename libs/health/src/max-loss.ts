@@ -114,7 +114,8 @@ function lostFindings(context: Context, volume: PersistentVolume): Finding[] {
         const path = `${rootOf(node)}/${SET_ASIDE_FOLDER}/${name}/${permanentId(one)}/${SET_ASIDE_DATA}`;
         const newer = one.from === 0 ? "" : ` --newer ${formatTime(one.from)}`;
         const pack = `${sh`tar -czf ${`${claim}.tgz`} -C ${path}`}${newer} .`;
-        return findingOf(one, "in a folder that stays until you delete it", `run \`${pack}\` on ${one.node}`);
+        const use = one.from === 0 ? "; to return to that version, import the archive with --replace" : "";
+        return findingOf(one, "in a folder that stays until you delete it", `run \`${pack}\` on ${one.node}${use}`);
       }),
     ),
   ];

@@ -329,6 +329,16 @@ describe("after a restore of the cluster's state", () => {
     expect(Object.values(world.volumes).map((one) => x.recordOf(one).check?.since)).toEqual([0, 0]);
   });
 
+  it("the choice of the home says that it rejects newer data", () => {
+    const world = checking({ phase: "Conflict", newer: [{ node: "n2", epoch: 3 }] });
+    expect(
+      world
+        .request({ ...MOVE, node: "n1" })
+        .run()
+        .outcome(),
+    ).toContain("rejected the newer data on n2");
+  });
+
   it("a restore does not decide a conflict", () => {
     const world = checking({ phase: "Conflict", newer: [{ node: "n2", epoch: 3 }] });
     expect(world.request({ node: "n2" }).run().outcome()).toMatch(/^Failed .*tri volume move a -n ns --to n2/);
@@ -337,7 +347,7 @@ describe("after a restore of the cluster's state", () => {
   it("a conflict stops the pods, and a move to the newer folder chooses it without a copy", () => {
     const world = checking({ phase: "Conflict", newer: [{ node: "n2", epoch: 3 }] });
     expect([world.pods, world.paths]).toEqual([[], ["blocked", "blocked"]]);
-    expect(world.request(MOVE).run().outcome()).toMatch(/^Done/);
+    expect(world.request(MOVE).run().outcome()).toMatch(/^Done continues from the data on node n2/);
     expect([world.paths, world.phases]).toEqual([MOVED, [undefined, undefined]]);
     expect(Object.values(world.volumes).map(x.epochOf)).toEqual([4, 4]);
   });

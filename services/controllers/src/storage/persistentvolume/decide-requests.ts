@@ -1,4 +1,9 @@
-import { type PersistentVolume, type PersistentVolumeClaim, type RequestProgress } from "@trireme/api";
+import {
+  type NewerFolder,
+  type PersistentVolume,
+  type PersistentVolumeClaim,
+  type RequestProgress,
+} from "@trireme/api";
 import {
   BACKUP_EXCLUDED,
   IMPORT_FINGERPRINT,
@@ -14,6 +19,7 @@ import {
   conflictCommand,
   epochCheckProblem,
   isConfirmed,
+  isPinnedElsewhere,
   phaseRule,
   progressOf,
   recordOf,
@@ -87,8 +93,9 @@ function stopInConflict(observed: ClaimObserved, volume: PersistentVolume): Step
 function awaitEpochs(observed: ClaimObserved, first: PersistentVolume, request: ReplaceRequest): Step | undefined {
   const { id, node = "", source } = request;
   const members = membersOf(observed, first, request);
+  if (!Array.isArray(members)) return undefined;
   const revision = Number(observed.claim.metadata.resourceVersion);
-  const open = Array.isArray(members) ? members.filter((volume) => !isConfirmed({ volume, revision })) : [];
+  const open = members.filter((volume) => !isConfirmed({ volume, revision }));
   for (const volume of open) {
     const { check } = recordOf(volume);
     // Start the time limit, so that a restore does not wait for a lost home.
@@ -97,9 +104,18 @@ function awaitEpochs(observed: ClaimObserved, first: PersistentVolume, request: 
     if (check?.phase !== "Conflict") continue;
     const chosen = source === "move" && resolveConflict(volume, observed.node(node) ?? removedNode(volume, node));
     const message = `${epochCheckProblem(volume)}: first run \`${conflictCommand(volume)}\``;
-    return chosen ? writeRecord(chosen) : { progress: { id, phase: "Failed", message } };
+    if (!chosen) return { progress: { id, phase: "Failed", message } };
+    const isLast = open.length === 1 && members.every((one) => one === volume || !isPinnedElsewhere(one, node));
+    const progress = { id, phase: "Done", message: describeChoice(check.newer ?? [], node) } as const;
+    return { ...writeRecord(chosen), ...(isLast && { progress }) };
   }
   return open.length > 0 ? { isWaiting: true, progress: { id, phase: "Checking" } } : undefined;
+}
+
+function describeChoice(newer: readonly NewerFolder[], chosen: string): string {
+  const nodes = newer.map(({ node }) => node);
+  if (nodes.includes(chosen)) return `continues from the data on node ${chosen}; other nodes set their folders aside`;
+  return `rejected the newer data on ${nodes.join(", ")}, which is set aside; pods start only if node ${chosen} has a folder`;
 }
 
 function replace(observed: ClaimObserved, volume: PersistentVolume): Step | undefined {
