@@ -33,6 +33,7 @@ export const BEFORE_RELEASE = {
     "operations/patroni",
     "operations/project-restore",
     "operations/restore",
+    "operations/rotation",
     "operations/small",
     "operations/stolen-server",
     "operations/upgrade",
@@ -48,7 +49,7 @@ export const BEFORE_RELEASE = {
     "storage/standbys",
     "web/host",
   ]),
-  machines: paths("machines", ["npm", "packages", "three-machines"]),
+  machines: paths("machines", ["lost-machines", "npm", "packages", "recovery", "three-machines"]),
 };
 
 /** Slow files whose subject also has a test in an earlier tier, or is neither data nor access. */
@@ -73,7 +74,6 @@ export const IN_ROTATION = {
     "operations/machine",
     "operations/private-mounts",
     "operations/readme-tour",
-    "operations/rotation",
     "operations/scale",
     "operations/server-address",
     "operations/subnets",
