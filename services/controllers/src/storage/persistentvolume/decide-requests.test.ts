@@ -261,6 +261,14 @@ describe("a replacement", () => {
     expect(Object.values(volumes).map((one) => x.recordOf(one).ended?.[0]?.outcome)).toEqual(["Replaced", "Abandoned"]);
   });
 
+  it("gives the backups of a folder that all nodes share to the node that has restored it after a loss", () => {
+    const world = new World().asFolder("b");
+    delete world.volumes["b"]!.spec.nodeAffinity;
+    world.nodes.delete("n1");
+    expect(world.request({ node: "n2" }).run().paths).toEqual(["/n2/a", "/home/data"]);
+    expect(x.backupNodeOf(world.volumes["b"]!)).toBe("n2");
+  });
+
   it("is undone on the node that keeps the folders", () => {
     const world = new World().request({ node: "n2" }).run();
     expect(world.paths).toEqual(MOVED);

@@ -112,6 +112,7 @@ describe.each([
       await run(["Switching", "Switching"]);
       expect([dataOf(path), dataOf(`${workspace}/old`)]).toEqual(["new", "old"]);
       expect(sh(`stat -c %i ${path}`) === inode).toBe(staysInPlace);
+      expect(await readStamp(options.localPathRoot, "pv")).toEqual(path === "root/pv" ? { epoch: 1 } : undefined);
       if (steps < 2) return;
 
       await expire(options.localPathRoot, "pv", (ms) => Date.now() - ms);

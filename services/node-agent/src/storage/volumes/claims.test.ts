@@ -39,7 +39,10 @@ it("returns no volume whose epoch is from before a restore of the cluster's stat
   const metadata = { annotations: { "pv.kubernetes.io/bind-completed": "yes" } };
   const api = {
     get: async () => ({ metadata, spec: { volumeName: "pv" }, status: { phase: "Bound" } }),
-    list: async () => ({ items: [volume], resourceVersion: "1000000008" }),
+    list: async ({ fieldSelector = "" }) => ({
+      items: fieldSelector === "metadata.name=pv" ? [volume] : [],
+      resourceVersion: "1000000008",
+    }),
   };
   const cache = { hasSynced: true, revision: 8, list: () => [] };
   const source = new ApiClaimSource({ resource: () => api } as unknown as ApiClient, () => undefined, cache);
