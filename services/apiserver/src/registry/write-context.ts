@@ -63,7 +63,9 @@ export function contextOf(
 /** Returns the guard of a write. Routine writes have no author, which saves every server a watch event. */
 export function guardOf({ caller, at, subresource, dryRun, nowMs, calls }: WriteContext): WriteGuard {
   const bySystem = isComponent(caller.actor ?? caller.user);
-  const isReport = (bySystem && subresource === "status") || caller.user.member !== undefined;
+  // The status of a volume also changes its node, which the history records.
+  const isOnlyStatus = subresource === "status" && at.resource.kind !== "PersistentVolume";
+  const isReport = (bySystem && isOnlyStatus) || caller.user.member !== undefined;
   const isRoutine = isReport || UNRECORDED.has(resourceId(at.resource));
   const author = isRoutine ? undefined : { user: caller.user.name, bySystem, time: nowMs, command: caller.command };
   const isStatus = subresource === "status" && flowOf(caller.actor ?? caller.user).level !== "others";
