@@ -111,6 +111,11 @@ describe("pods", () => {
     expect(new World().run(60, { restartedAt: START }).state).toBe("Healthy");
   });
 
+  it("a site without its worker is not healthy during a restart of the cluster", () => {
+    const worker = { workloads: [deployment("web"), deployment("mail")], pods: [WEB, pod("mail", "node1")] };
+    expect(new World().run(100, { ...worker, restartedAt: START, nodes: LOST }).state).toBe("Starting");
+  });
+
   it("neither a restart nor a release excuses a node for long", () => {
     expect(new World().run(170, { restartedAt: START, nodes: LOST }).begun).toEqual(["application/blog"]);
     expect(new World().run(15, { project: project("Verifying"), nodes: LOST }).begun).toEqual(["application/blog"]);

@@ -125,12 +125,13 @@ function excused(context: ApplicationContext, name: string, services: readonly S
   const assessed = assess(context, name, services);
   if (assessed.state === "Healthy" && isUnconfirmed(context, services)) return { state: "Starting" };
   if (!isProblem(assessed.state) || previous?.state === "Down") return assessed;
+  const isRestarting = timers.isRestarting(`failing/${name}`, restartedAt);
   const isPlanned =
-    timers.isRestarting(`failing/${name}`, restartedAt) ||
+    isRestarting ||
     (isReleasing(context, name) && !assessed.service?.lostNode && !timers.hasLasted(`failing/${name}`, MAINTENANCE_MS));
   if (!isPlanned) return assessed;
   if (previous?.state === "Degraded") return kept(context, name);
-  return { state: assessed.state === "Down" ? "Starting" : "Healthy" };
+  return { state: isRestarting || assessed.state === "Down" ? "Starting" : "Healthy" };
 }
 
 /** After a power cut, pods keep their earlier status until their node reports again, or counts as lost. */
