@@ -79,3 +79,19 @@ it("names the command that continues from a folder that is newer than the restor
   const fix = "tri volume move uploads -n blog --to node2";
   expect(alertsOf(conflict, {}, 0)).toMatchObject([{ type: "VolumeConflict", severity: "Critical", fix }]);
 });
+
+it("reports the folders without a volume as a problem of the cluster, and only by valid names", () => {
+  const annotations = { [x.LOCAL_PATH_ROOT]: "/l", [x.ORPHANED_FOLDERS]: "../etc,pvc-1,pvc-2" };
+  const [, other] = node("node2");
+  const nodes = new Map([node("node1"), ["node2", { ...other, metadata: { ...other.metadata, annotations } }]]);
+  const cluster = { servers: [], disks: new Map(), volumes: [] };
+  expect(alertsOf(volume(FRESH), { nodes })).toEqual([]);
+  expect(alertsOf(volume(FRESH), { nodes, cluster }, 10)).toEqual([]);
+  expect(alertsOf(volume(FRESH), { nodes, cluster })).toMatchObject([
+    {
+      type: "FolderOrphaned",
+      summary: "node2 has the data of 2 volumes that the cluster's state lacks",
+      fix: expect.stringContaining("`tar -czf data.tgz -C /l/pvc-1 .` on node2"),
+    },
+  ]);
+});

@@ -12,6 +12,7 @@ import {
   epochCheckProblem,
   freshCopyOf,
   maxLossOf,
+  orphanedFoldersOn,
   permanentId,
   recordOf,
   replacementOf,
@@ -23,6 +24,8 @@ import { quoted } from "./text.ts";
 
 /** A new volume, a restart of the agent and the loss of the holder each leave a short time without a fresh copy. */
 const DELAY_MS = { stale: 60_000, stuck: 10_000 };
+/** The cache of a node may lack a new volume for a moment. */
+const ORPHAN_DELAY_MS = 15_000;
 
 /** Returns the volumes whose `max_loss` does not hold, and the writes that are not in the folder that counts. */
 export function maxLossFindings(context: Context): Finding[] {
@@ -121,7 +124,31 @@ function lostFindings(context: Context, volume: PersistentVolume): Finding[] {
   ];
 }
 
-/** Any node can raise this alert for any volume, so its text must not read as another command. */
+/** Returns one finding for each node with data that belongs to no volume. */
+export function orphanFindings({ nodes }: Context): Finding[] {
+  return [...nodes.values()].flatMap((node): Finding[] => {
+    const { name } = node.metadata;
+    const [first, ...others] = orphanedFoldersOn(node);
+    if (first === undefined) return [];
+    const pack = sh`tar -czf data.tgz -C ${`${rootOf(node)}/${first}`} .`;
+    const subject = others.length === 0 ? "a volume" : `${others.length + 1} volumes`;
+    return [
+      {
+        id: `orphans/${name}`,
+        type: "FolderOrphaned",
+        severity: "Warning",
+        summary: `${name} has the data of ${subject} that the cluster's state lacks`,
+        reason:
+          "a restored state lacks the volumes that are newer than its backup; each folder stays until you delete it",
+        fix: `run \`${pack}\` on ${name}, and pass the archive to tri volume import --replace`,
+        delayMs: ORPHAN_DELAY_MS,
+        hasNoGrace: true,
+      },
+    ];
+  });
+}
+
+/** A node reports its own root, so that text must not read as another command. */
 function rootOf({ metadata }: Node): string {
   const root = metadata.annotations?.[LOCAL_PATH_ROOT] ?? "";
   return /^\/[\w./-]{1,200}$/.test(root) ? root : "DATA_DIR/local-path";

@@ -8,7 +8,7 @@ import type { Context, Finding, HealthFacts } from "./facts.ts";
 import { applicationsOf } from "./grouping.ts";
 import { jobFindings } from "./jobs.ts";
 import { machineFindings } from "./machines.ts";
-import { maxLossFindings } from "./max-loss.ts";
+import { maxLossFindings, orphanFindings } from "./max-loss.ts";
 import { releaseFindings } from "./release.ts";
 import { MIN_REQUESTS } from "./routes.ts";
 import { serverFindings } from "./servers.ts";
@@ -64,6 +64,7 @@ export function decideReport(facts: HealthFacts, previous: HealthReport | undefi
   const alerts = decideAlerts(context, [
     ...machines,
     ...(cluster ? [...repositoryFindings(context, cluster), ...serverFindings(context, cluster, machines)] : []),
+    ...(cluster ? orphanFindings(context) : []),
     ...releaseFindings(context),
     ...assessed.flatMap(({ findings }) => findings),
     ...applications.flatMap(({ workloads }) => workloads.flatMap((workload) => jobFindings(context, workload))),

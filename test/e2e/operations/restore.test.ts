@@ -10,7 +10,7 @@ import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { type Identity, apiRequest } from "../api-request.ts";
 import { type Any, type ClusterStatus, CLUSTER, HELLO, ROOT, kubectlPath } from "../cluster.ts";
-import { type Finished, expectThat, must, run, eventually } from "../process.ts";
+import { type Finished, expectThat, must, run, eventually, within } from "../process.ts";
 
 const NAME = `${CLUSTER.slice(0, 12)}-restore`;
 const HOME = `/var/lib/trireme/${NAME}`;
@@ -18,6 +18,18 @@ const PLAIN = `plain-${randomBytes(12).toString("hex")}`;
 const MAPS = "/api/v1/namespaces/default/configmaps";
 const work = mkdtempSync(join(tmpdir(), `trireme-${NAME}-`));
 const FILE = join(work, "backup");
+
+/** A project that is newer than the backup. */
+const LATER = `
+name: later
+services:
+  app:
+    image: trireme.local/hello:1
+    entrypoint: [busybox, sleep, "9999"]
+    stop_grace_period: 0s
+    volumes: ["data:/data"]
+volumes: { data: {} }
+`;
 
 const base64 = (text: string): string => Buffer.from(text).toString("base64");
 
@@ -30,6 +42,12 @@ async function triOk(...args: string[]): Promise<string> {
   const done = await tri(args);
   if (done.code !== 0) throw new Error(`tri ${args.join(" ")}: exit ${done.code}\n${done.stdout}\n${done.stderr}`);
   return done.stdout;
+}
+
+/** Runs commands in the folder of the project `later`. */
+function sh(script: string): Promise<string> {
+  const env = { TRIREME_CLUSTER: NAME, PATH: `${ROOT}:${process.env["PATH"]}` };
+  return must("sh", ["-ec", script], { cwd: work, env, timeoutMs: 170_000 });
 }
 
 async function kubectl(...args: string[]): Promise<string> {
@@ -147,6 +165,8 @@ describe("a backup", () => {
   });
 
   it("restores its revision after the loss of all servers, while pods keep running", async () => {
+    writeFileSync(join(work, "compose.yaml"), LATER);
+    await sh("tri apply; tri exec app -- busybox touch /data/invoice");
     await triOk("host", "kill", ...servers);
     for (const name of servers) {
       for (const entry of readdirSync(`${HOME}/hosts/${name}`)) {
@@ -192,5 +212,17 @@ describe("a backup", () => {
       }
     }
     expect(readdirSync("/var/lib/trireme").filter((entry) => entry.startsWith(".restoring"))).toEqual([]);
+  });
+
+  it("lacks a later volume, whose data returns as the status advises", async () => {
+    const [, pack, folder] = await within(120_000, "the status names the folder", async () => {
+      const { stdout } = await tri(["status"]);
+      const found = /`(tar -czf data.tgz -C (\S+) \.)`/.exec(stdout);
+      expectThat(found !== null, stdout);
+      return found;
+    });
+    await sh(`${pack}; tri apply; tri volume import app data.tgz --replace; tri exec app -- busybox ls /data/invoice`);
+    rmSync(folder!, { recursive: true });
+    await eventually("the alert ends", async () => expect(await triOk("status")).not.toContain("data.tgz"));
   });
 });

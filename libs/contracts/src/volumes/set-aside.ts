@@ -2,7 +2,7 @@
  * The names of the folders that a node no longer serves. Each is `_set-aside/VOLUME/ID/old` in its local-path root. The
  * id is that of a request, or begins with `_`, which no request can name.
  */
-import { type Node, SET_ASIDE, formatTime, parseTime } from "@trireme/api";
+import { type Node, ORPHANED_FOLDERS, SET_ASIDE, formatTime, parseTime } from "@trireme/api";
 
 export const SET_ASIDE_FOLDER = "_set-aside";
 /** The entry with the data. */
@@ -40,4 +40,10 @@ export function setAsideOn({ metadata }: Node, volume: string): LostWrites[] {
     const period = name === volume ? parseLostPeriod(id) : undefined;
     return period === undefined ? [] : { node: metadata.name, ...period };
   });
+}
+
+/** Returns the names of the folders that a node has without a volume. Drops a name that no volume can have. */
+export function orphanedFoldersOn({ metadata }: Node): string[] {
+  const names = metadata.annotations?.[ORPHANED_FOLDERS]?.split(",", MAX_SET_ASIDE) ?? [];
+  return names.filter((name) => /^[a-z0-9][a-z0-9.-]{0,252}$/.test(name));
 }

@@ -19,6 +19,7 @@ import { ignoring, untilNextPeriod } from "@trireme/base";
 import type { UsageCache } from "@trireme/bus";
 import type { Change, Informer } from "@trireme/controller";
 import {
+  ORPHANED_FOLDERS,
   SETTINGS_CONFIGMAP,
   SET_ASIDE,
   budgetOf,
@@ -251,6 +252,7 @@ function isRelevant({ type, object, old }: Change<Node>): boolean {
     isNodeReady(node),
     node.spec?.unschedulable ?? false,
     node.metadata.annotations?.[SET_ASIDE] ?? "",
+    node.metadata.annotations?.[ORPHANED_FOLDERS] ?? "",
     node.status?.conditions?.map(({ status, reason }) => `${status} ${reason}`) ?? [],
   ];
   return type !== "modified" || !jsonEqual(outline(object), outline(old!));

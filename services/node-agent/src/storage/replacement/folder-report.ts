@@ -6,6 +6,7 @@ import {
   FOLDERS_CHECKED,
   MAX_SET_ASIDE,
   NEWER_FOLDERS,
+  ORPHANED_FOLDERS,
   SET_ASIDE,
   classifyFolder,
   formatNewerFolders,
@@ -44,6 +45,7 @@ export async function reportFolders(
   const report = Object.entries({
     [SET_ASIDE]: (await announcedFolders(root)).join(","),
     [NEWER_FOLDERS]: formatNewerFolders(newer),
+    [ORPHANED_FOLDERS]: (await orphanedFolders(root, informer.list())).join(","),
     ...(isAwaited && { [FOLDERS_CHECKED]: String(revision) }),
   });
   if (report.every(([key, value]) => value === (annotations[key] ?? ""))) return;
@@ -57,6 +59,19 @@ async function announcedFolders(root: string): Promise<string[]> {
   for (const volume of await volumesWithWorkspaces(root)) {
     for (const id of (await entriesOf(workspacePath(root, volume, ""))).filter(parseLostPeriod))
       if (await find(join(workspacePath(root, volume, id), OLD))) found.push(`${volume}/${id}`);
+  }
+  return found.toSorted().slice(0, MAX_SET_ASIDE);
+}
+
+/** Returns the folders that a pod has used, and that no volume names. A deleted volume leaves no stamp. */
+async function orphanedFolders(root: string, volumes: readonly PersistentVolume[]): Promise<string[]> {
+  const named = new Set(
+    volumes.flatMap(({ metadata, spec }) => [join(root, metadata.name), (spec.local ?? spec.hostPath)?.path]),
+  );
+  const found = [];
+  for (const name of await stampedVolumes(root)) {
+    const path = join(root, name);
+    if (!named.has(path) && (await find(path))) found.push(name);
   }
   return found.toSorted().slice(0, MAX_SET_ASIDE);
 }

@@ -1,9 +1,10 @@
-import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
+import { existsSync, mkdirSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { HOSTNAME_LABEL, type PersistentVolume } from "@trireme/api";
+import { HOSTNAME_LABEL, type Node, ORPHANED_FOLDERS, type PersistentVolume } from "@trireme/api";
 import { ManualClock, TriremeError } from "@trireme/base";
 import { silentLogger } from "@trireme/telemetry";
 import { expect, it, onTestFinished } from "vitest";
+import { stampedVolumes, writeStamp } from "../volumes/stamps.ts";
 import { Replacer, type ReplacerOptions } from "./replacer.ts";
 
 /** Starts the move of one volume for each of the namespaces. */
@@ -54,4 +55,36 @@ it("retries a long transfer after an outage, although its first attempt was forb
   };
   move(["shop"], save, clock);
   await expect.poll(() => attempts).toBe(3);
+});
+
+it("reports the folder of a volume that has vanished, and not one that its deleted volume has retained", async () => {
+  const root = mkdtempSync(`${tmpdir()}/trireme-replacer-`);
+  onTestFinished(() => rmSync(root, { recursive: true }));
+  for (const name of ["retained", "vanished"]) mkdirSync(`${root}/${name}`);
+  for (const name of ["retained", "vanished", "removed", "new"]) await writeStamp(root, name, { epoch: 0 });
+  const gone = [{ name: "retained", deletionTimestamp: "2027-01-01T00:00:00Z" }, { name: "vanished" }];
+  const reported = Promise.withResolvers<Node>();
+  const clock = new ManualClock();
+  const replacer = new Replacer({
+    node: "n1",
+    localPathRoot: root,
+    informer: {
+      hasSynced: true,
+      list: () => [],
+      get: () => undefined,
+      onChange: (listener: (change: object) => void) =>
+        gone.forEach((metadata) => listener({ type: "deleted", object: { metadata, spec: {} } })),
+    },
+    readVolume: async (name: string) => (name === "new" ? {} : undefined),
+    ownNode: () => ({ metadata: { name: "n1" } }),
+    client: { resource: () => ({ patch: (_: string, { body }: { body: Node }) => reported.resolve(body) }) },
+    clock,
+    log: silentLogger,
+  } as unknown as ReplacerOptions);
+  replacer.start();
+  onTestFinished(() => replacer.stop());
+  clock.advance(5000);
+  expect((await reported.promise).metadata.annotations![ORPHANED_FOLDERS]).toBe("vanished");
+  expect((await stampedVolumes(root)).toSorted()).toEqual(["new", "vanished"]);
+  expect(existsSync(`${root}/retained`)).toBe(true);
 });

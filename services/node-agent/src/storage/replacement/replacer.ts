@@ -231,8 +231,9 @@ export class Replacer {
       await expire(root, name, cutoff);
       const last = volume ?? this.deleted.get(name);
       if (last !== undefined) await settle(this.options, { volume: last, revision });
+      if (volume === undefined) await this.removeUnusedStamp(name);
       this.deleted.delete(name);
-      if (volume === undefined) return this.removeOrphanedStamp(name);
+      if (volume === undefined) return;
       // Without backups, deleting a folder of the machine is the usual way to start again, as with Docker.
       const isGuarded = homeOf(volume) === node && this.options.hasBackups();
       const path = localPathOf(volume, root, node) ?? (isGuarded ? volume.spec.hostPath?.path : undefined);
@@ -243,10 +244,11 @@ export class Replacer {
     return true;
   }
 
-  /** The cache may lack a new volume, whose first pod stamps the folder before it creates it. */
-  private async removeOrphanedStamp(name: string): Promise<void> {
+  /** Removes the stamp of a deleted volume or a missing folder. Any other stamp without a volume raises an alert. */
+  private async removeUnusedStamp(name: string): Promise<void> {
     const { localPathRoot: root, readVolume } = this.options;
-    const isOrphan = !(await find(join(root, name))) && (await readStamp(root, name)) && !(await readVolume(name));
-    if (isOrphan) await removeStamp(root, name);
+    const isUnused = this.deleted.has(name) || !(await find(join(root, name)));
+    // The cache may lack a new volume, whose first pod stamps the folder before it creates it.
+    if (isUnused && (await readStamp(root, name)) && !(await readVolume(name))) await removeStamp(root, name);
   }
 }

@@ -221,6 +221,17 @@ describe("a plain folder", () => {
     expect(await settled()).toEqual([expect.stringContaining(UNEXPLAINED)]);
   });
 
+  it("is reported while no volume has its name or its path", async () => {
+    volume = { ...volume, metadata: { ...volume.metadata, name: "another" } };
+    expect(await report()).toEqual({});
+    become("n0");
+    expect(await report()).toEqual({});
+    volume = { ...volume, metadata: { ...volume.metadata, name: "another" } };
+    expect(await report()).toMatchObject({ [x.ORPHANED_FOLDERS]: "pv" });
+    sh("rm -r root/pv");
+    expect(await report()).toEqual({});
+  });
+
   it("without a stamp is kept for good on another node than the home, unless it is empty", async () => {
     await volumes.remove("plain");
     sh("rm root/_stamps/pv");
