@@ -29,7 +29,6 @@ const SLOW_COMPONENTS = [
   "deploy/runtime/renew",
   "libs/api-machinery/src/cost",
   "libs/api-machinery/src/custom-schema/hostile",
-  "libs/client/src/client",
   "libs/compose/src/hostile",
   "services/apiserver/src/grpc/list",
   "services/apiserver/src/http/floods",
