@@ -17,7 +17,7 @@ import {
   version,
   workload,
 } from "../../../testing/project-fixture.ts";
-import { type Request, decideAccept, isProven, withSkippedServices } from "./accept.ts";
+import { type Request, decideAccept, isProven, leavesOrphan, withSkippedServices } from "./accept.ts";
 
 const web = workload("web");
 const updated = (name: string) => workload(name, { hostname: "new" });
@@ -91,6 +91,13 @@ it.each([
   ["is not applied", "changed", READY, false],
 ] as const)("the proof of a revision that %s", (_, result, status, expected) => {
   expect(isProven([{ object: web, before: web, result }], live([web], pod("web", status)))).toBe(expected);
+});
+
+it("credits no revision that has yet to remove a service of the last good one", () => {
+  const db = workload("db");
+  expect(leavesOrphan(version(web), version(web, db), live([web, db]))).toBe(true);
+  expect(leavesOrphan(version(web), version(web, db), live([web]))).toBe(false);
+  expect(leavesOrphan(version(web), version(web), live([web, db]))).toBe(false);
 });
 
 it.each([

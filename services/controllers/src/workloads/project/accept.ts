@@ -68,6 +68,16 @@ export function isProven(planned: readonly Attempt[], live: Live): boolean {
 }
 
 /**
+ * Whether a version has dropped a service of the last good one that still exists. Its release was interrupted before the
+ * removal, and a rollback to this version would have no form of that service.
+ */
+export function leavesOrphan(version: ProjectVersion, good: ProjectVersion | undefined, { members }: Live): boolean {
+  const kept = [...serviceNames(version.objects), ...version.inactive];
+  const dropped = serviceNames(good?.objects ?? []).filter((name) => !kept.includes(name));
+  return remainingServices(members).some((name) => dropped.includes(name));
+}
+
+/**
  * Returns the version to record, and the services to skip. A good revision contains only what has run, so skipped
  * services have the form of the last good one. The unfinished update of such a service continues in this release.
  */

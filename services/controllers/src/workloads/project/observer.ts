@@ -33,7 +33,7 @@ import {
 } from "@trireme/release";
 import type { ControllerContext } from "../../shared/context.ts";
 import { oldestProbes } from "../../shared/visits.ts";
-import { hasVersion, inlineVersion, isProven, withSkippedServices } from "./accept.ts";
+import { hasVersion, inlineVersion, isProven, leavesOrphan, withSkippedServices } from "./accept.ts";
 import { appliedObjects, dueObjects, restartsOf } from "./apply.ts";
 import type { Memory, Observation } from "./behaviour.ts";
 import { isBackedUp, observeData } from "./data-observer.ts";
@@ -116,8 +116,13 @@ export class Observer {
     const isRepeated = !isRestart && stored.at(-1)?.outcome === "good" && stored.at(-1)?.digest === given?.digest;
     const visits = isRepeated ? [] : await this.visitAll(live);
     const latest = await this.revision(secrets, stored.at(-1));
-    const history = latest && (await this.hasRun(project, latest, live, visits)) ? withOutcome(stored, "good") : stored;
-    const good = await this.revision(secrets, lastGoodRevision(history));
+    const earlier = await this.revision(secrets, lastGoodRevision(stored));
+    const isCredited =
+      latest &&
+      !leavesOrphan(latest.version, earlier?.version, live) &&
+      (await this.hasRun(project, latest, live, visits));
+    const history = isCredited ? withOutcome(stored, "good") : stored;
+    const good = isCredited ? await this.revision(secrets, history.at(-1)) : earlier;
     const { version, skipped } = withSkippedServices(project, wanted, good?.version, live.members);
     const known = [latest, good, given && { ...given, version: wanted }].find(
       (one) => one && isSameVersion(one.version, version),
