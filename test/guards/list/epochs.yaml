@@ -50,6 +50,9 @@
     - it: waits two minutes for a silent node
       code: "silent.length === 0"
       without: "true"
+    - it: waits again if the restored state
+      code: "isRestoredBetween(check?.revision ?? 0, revision)"
+      without: "false"
     - it: on another node to a person
       code: "return isContested ?"
       without: "return false ?"
@@ -117,6 +120,12 @@
     - it: neither starts nor ends a generation
       code: "|| !isConfirmed(observed)"
       without: ""
+    - it: neither starts nor ends a generation
+      code: "&& isConfirmed(observed)"
+      without: ""
+    - it: continues no end of a generation
+      code: "isConfirmed(observed) ? end("
+      without: "true ? end("
 - file: services/controllers/src/storage/persistentvolume/decide-requests.ts
   destroys: a newer folder, by raising the epoch past its stamp
   test: services/controllers/src/storage/persistentvolume/decide-requests.test.ts

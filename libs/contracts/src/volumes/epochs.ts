@@ -71,10 +71,18 @@ export function classifyFolder(view: VolumeView, node: string, stamp: Stamp | un
   if (stamp === undefined) return { type: isHome ? "Current" : "Unknown" };
   const { epoch, member } = stamp;
   if (epoch < current.epoch) return classifyEnded(recordOf(volume).ended ?? [], node, stamp);
-  if (epoch > current.epoch) return { type: isHome || !isConfirmed(view) ? "Newer" : "Unknown" };
+  if (epoch > current.epoch) return { type: mayAdopt(view, node) ? "Newer" : "Unknown" };
   if (member === undefined) return { type: isHome ? "Current" : "Unknown" };
   const isMember = member.generation === current.member?.generation && member.token === current.member.token;
   return { type: isMember ? "Current" : "Unknown" };
+}
+
+/**
+ * Whether the record can still continue from a newer folder of this node. A confirmed record follows only its home, which
+ * may have returned late, and only without standbys, since one node must not void the others.
+ */
+export function mayAdopt(view: VolumeView, node: string): boolean {
+  return !isConfirmed(view) || (homeOf(view.volume) === node && generationOf(view.volume) === undefined);
 }
 
 /** Follows a folder through the epochs that have ended since its stamp. */

@@ -55,6 +55,14 @@ it("waits two minutes for a silent node, counted from the report of the home", (
   expect(stateOf(volume, "other", 5)).toBe("Unknown");
 });
 
+it("waits again if the restored state was saved during a wait", () => {
+  const saved = x.withRecord(SAVED, { check: { phase: "Waiting", since: 0, revision: 7 } });
+  const nodes = [reported("home"), silent("other")];
+  const waiting = decide(nodes, saved, 9 * x.OUTAGE_MS);
+  expect(isServed(waiting)).toBe(false);
+  expect(isServed(decide(nodes, waiting, 10 * x.OUTAGE_MS))).toBe(true);
+});
+
 it("adopts the home's folder if that is the newest", () => {
   const volume = decide([reported("home", 6), reported("other", 5)]);
   expect(isServed(volume)).toBe(true);
@@ -103,6 +111,12 @@ it("checks a volume that was saved before its first confirmation", () => {
 it("finds no conflict in a switch that the restored record has not completed", () => {
   const volume = x.withRecord(SAVED, { operation: { phase: "Switching", node: "other" } as x.Replacement });
   expect(x.recordOf(decide([reported("home"), reported("other", 5)], volume)).check?.phase).toBe("Waiting");
+});
+
+it("sets aside the newer folder of a late home, whose standbys have started without it", () => {
+  const generation: x.Generation = { id: "g", workload: "db", members: [], phase: "Running" };
+  expect(stateOf(x.withGeneration(SAVED, generation), "home", 5)).toBe("Newer");
+  expect(stateOf(x.withGeneration(decide([reported("home")]), generation), "home", 5)).toBe("Unknown");
 });
 
 it("lets a stolen node neither block a confirmed volume, nor end its standbys, nor exhaust its epochs", () => {

@@ -6,11 +6,12 @@ import { type NewerFolder, type Node, type PersistentVolume, type VolumeData, js
 import {
   OUTAGE_MS,
   activeReplacementOf,
-  generationOf,
   hasCheckedFolders,
   homeOf,
   isConfirmed,
   isPinned,
+  isRestoredBetween,
+  mayAdopt,
   newerFolderOn,
   recordOf,
   standbyNodesOf,
@@ -39,8 +40,7 @@ export function decideEpoch(observed: Observed): PersistentVolume | undefined {
   if (isConfirmed(observed)) {
     if (confirmedRevision === undefined)
       return volume.status?.phase === "Bound" ? confirmed(volume, revision) : undefined;
-    // The volume was created again, or its home has returned late. With standbys, one node must not void the others.
-    return generationOf(volume) ? undefined : followHome(observed);
+    return mayAdopt(observed, homeOf(volume)) ? followHome(observed) : undefined;
   }
   const next = nextCheck(observed);
   if (next === undefined) return confirmed(followHome(observed) ?? volume, revision);
@@ -64,12 +64,20 @@ function nextCheck({ nodes, now, revision, volume }: Observed): Check | undefine
   if (operation !== undefined) return { phase: "Waiting", waitingFor: [operation.node] };
   const conflict = conflictAmong(checked, volume);
   if (conflict !== undefined || silent.length === 0) return conflict;
-  const waiting = { phase: "Waiting", waitingFor: silent.toSorted().slice(0, MAX_NAMED) } as const;
+  const present = presentWait(volume, revision);
+  const waitingFor = silent.toSorted().slice(0, MAX_NAMED);
+  const waiting = { phase: "Waiting", waitingFor, revision: present?.revision ?? revision } as const;
   // The wait costs nothing until a node with the data is back, so its limit counts from then.
   const isDataAway = [homeOf(volume), ...standbyNodesOf(volume)].every((name) => silent.includes(name));
-  const { since = isDataAway ? undefined : now } = recordOf(volume).check ?? {};
+  const { since = isDataAway ? undefined : now } = present ?? {};
   if (since === undefined) return waiting;
   return Math.abs(now - since) < OUTAGE_MS ? { ...waiting, since } : undefined;
+}
+
+/** Returns the wait that has begun since the last restore. A restored record may have the expired wait of another. */
+function presentWait(volume: PersistentVolume, revision: number): Check | undefined {
+  const { check } = recordOf(volume);
+  return isRestoredBetween(check?.revision ?? 0, revision) ? undefined : check;
 }
 
 /**

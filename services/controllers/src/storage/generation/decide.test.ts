@@ -182,9 +182,17 @@ it("neither starts nor ends a generation until the epoch is confirmed after a re
     const epoch = x.epochOf(world.volume);
     world.volume = x.withRecord(world.volume, { confirmedRevision: -1e9 });
     expect(x.epochOf(release(world, replicas).volume)).toBe(epoch);
+    expect(x.generationOf(world.volume)?.phase).not.toBe("Ending");
     world.volume = x.withRecord(world.volume, { confirmedRevision: 0 });
     expect(x.epochOf(release(world, replicas).volume)).toBe(epoch + 1);
   }
+});
+
+it("continues no end of a generation from a restored record until its epoch is confirmed", () => {
+  const world = enabled();
+  const ending = x.withGeneration(world.volume, { ...x.generationOf(world.volume)!, phase: "Ending" });
+  world.volume = x.withRecord(ending, { confirmedRevision: -1e9 });
+  expect(x.epochOf(release(world, 1).volume)).toBe(x.epochOf(ending));
 });
 
 describe("an election is reopened", () => {

@@ -57,8 +57,17 @@ export function advanceReplacement(
   request: ReplaceRequest | undefined,
 ): readonly ClaimAction[] | undefined {
   const current = replacementOf(volume);
+  const actions = current && advance(observed, volume, current, request);
   // The choice of a folder in conflict changes the node without a replacement.
-  if (current === undefined) return dropLostPods(observed, [volume]);
+  return actions ?? (activeReplacementOf(volume) ? undefined : dropLostPods(observed, volume));
+}
+
+function advance(
+  observed: ClaimObserved,
+  volume: PersistentVolume,
+  current: Replacement,
+  request: ReplaceRequest | undefined,
+): readonly ClaimAction[] | undefined {
   const isActive = activeReplacementOf(volume) !== undefined;
   const members = current.volumes.flatMap((name) => observed.volumes.find((one) => one.metadata.name === name) ?? []);
   if (current.volumes[0] !== volume.metadata.name) {
@@ -78,7 +87,7 @@ export function advanceReplacement(
   const free = current.phase === "Checking" ? members.filter((one) => !activeReplacementOf(one)) : [];
   const behind = new Set([...free, ...joined.filter((one) => replacementOf(one)?.phase !== current.phase)]);
   if (behind.size > 0) return [...behind].map((one) => record(observed, one, current));
-  if (!isActive) return dropLostPods(observed, members);
+  if (!isActive) return undefined;
   const next =
     joined.length < current.volumes.length
       ? failed(current, "one of the volumes was deleted, or is busy with another restore, import or move")
@@ -92,12 +101,12 @@ export function advanceReplacement(
 }
 
 /** Force-deletes terminating pods on a lost node, since a single writer is not replaced while its pod exists. */
-function dropLostPods(observed: ClaimObserved, members: readonly PersistentVolume[]): ClaimAction[] | undefined {
-  const lost = usersOf(observed, members).filter(
+function dropLostPods(observed: ClaimObserved, volume: PersistentVolume): ClaimAction[] | undefined {
+  const lost = usersOf(observed, [volume]).filter(
     ({ metadata, spec: { nodeName = "" } }) =>
       (metadata.deletionGracePeriodSeconds ?? 0) > 0 &&
       !isAvailable(observed, nodeName) &&
-      members.every((one) => isPinnedElsewhere(one, nodeName)),
+      isPinnedElsewhere(volume, nodeName),
   );
   // Keep a pod with another single-writer volume: the node may still write it, and the pod blocks a second writer.
   const harmless = lost.filter((pod) => !boundVolumesOf(pod, observed.volumes).some(isSingleWriter));

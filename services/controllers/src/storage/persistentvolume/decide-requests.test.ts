@@ -368,6 +368,17 @@ describe("after a restore of the cluster's state", () => {
     expect(world.run().pods).toHaveLength(1);
     expect(world.request(MOVE).run().pods).toEqual([]);
   });
+
+  it("that pod is also removed if its volume was once restored with another, which stays on the lost node", () => {
+    const world = new World().request({}).run();
+    Object.assign(world, { pods: new World().pods, ignoresDeletions: true });
+    Object.assign(world.pods[0]!.metadata, { deletionGracePeriodSeconds: 30 });
+    Object.assign(world.pods[0]!.spec, { volumes: [{ name: "b", persistentVolumeClaim: { claimName: "b" } }] });
+    world.nodes.set("n1", { ...nodeNamed("n1"), status: {} });
+    expect(world.run().pods).toHaveLength(1);
+    world.volumes["b"] = movedTo(world.volumes["b"]!, nodeNamed("n2"));
+    expect(world.run().pods).toEqual([]);
+  });
 });
 
 describe("a failover", () => {
@@ -421,6 +432,7 @@ describe("a failover", () => {
     const world = afterLoss();
     world.volumes["b"] = x.withRecord(world.volumes["b"]!, { check: { phase: "Waiting" } });
     expect(failoverCopyOf(world.volumes["b"])).toBeUndefined();
+    expect(world.request(FAILOVER).run().phases).toEqual([undefined, undefined]);
   });
 
   it("cannot undo a restore in place", () => {

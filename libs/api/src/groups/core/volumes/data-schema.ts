@@ -177,6 +177,7 @@ const EpochCheck = message("EpochCheck", {
   since: optionalCount(2),
   waitingFor: list(3, "string"),
   newer: list(4, NewerFolder),
+  revision: optionalCount(5),
 });
 
 export const VolumeData = message("VolumeData", {
