@@ -415,7 +415,7 @@ export const FENCED_PODS = annotation("trireme.dev/fenced-pods", "Node", "node",
 export const SET_ASIDE = annotation("trireme.dev/set-aside", "Node", "node", "list");
 /** The node's folders that are of a later epoch than their volumes, each as `VOLUME=EPOCH`. */
 export const NEWER_FOLDERS = annotation("trireme.dev/newer-folders", "Node", "node", "list", UNRECORDED);
-/** The node's stamped folders whose PersistentVolumes do not exist, and were not deleted. */
+/** The node's stamped folders whose PersistentVolumes do not exist. */
 export const ORPHANED_FOLDERS = annotation("trireme.dev/orphaned-folders", "Node", "node", "list", UNRECORDED);
 /** The revision at which the node compared its folders with their volumes, after a restore of the cluster's state. */
 export const FOLDERS_CHECKED = annotation("trireme.dev/folders-checked", "Node", "node", "integer", UNRECORDED);

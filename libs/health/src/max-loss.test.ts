@@ -90,8 +90,8 @@ it("reports the folders without a volume as a problem of the cluster, and only b
   expect(alertsOf(volume(FRESH), { nodes, cluster })).toMatchObject([
     {
       type: "FolderOrphaned",
-      summary: "node2 has the data of 2 volumes that the cluster's state lacks",
-      fix: expect.stringContaining("`tar -czf data.tgz -C /l/pvc-1 .` on node2"),
+      summary: "node2 reports the data of 2 volumes that the cluster lacks",
+      fix: expect.stringContaining("`tar -czf data.tgz -C /l/pvc-1 .`"),
     },
   ]);
 });

@@ -98,7 +98,7 @@ function lostFindings(context: Context, volume: PersistentVolume): Finding[] {
     summary: `volume ${claim} ${from === 0 ? "may lack its newest data" : "continues from its copy"}`,
     reason:
       from === 0
-        ? `${node} had another version of it until ${formatTime(to)}, which is ${place}`
+        ? `${node} reports another version of it from before ${formatTime(to)}, which is ${place}`
         : `what was written from ${formatTime(from)} to ${formatTime(to)} is only on ${node}, ${place}`,
     fix,
     delayMs: 0,
@@ -117,7 +117,7 @@ function lostFindings(context: Context, volume: PersistentVolume): Finding[] {
         const path = `${rootOf(node)}/${SET_ASIDE_FOLDER}/${name}/${permanentId(one)}/${SET_ASIDE_DATA}`;
         const newer = one.from === 0 ? "" : ` --newer ${formatTime(one.from)}`;
         const pack = `${sh`tar -czf ${`${claim}.tgz`} -C ${path}`}${newer} .`;
-        const use = one.from === 0 ? "; to return to that version, import the archive with --replace" : "";
+        const use = one.from === 0 ? "; if you trust its content, import the archive with --replace" : "";
         return findingOf(one, "in a folder that stays until you delete it", `run \`${pack}\` on ${one.node}${use}`);
       }),
     ),
@@ -137,10 +137,9 @@ export function orphanFindings({ nodes }: Context): Finding[] {
         id: `orphans/${name}`,
         type: "FolderOrphaned",
         severity: "Warning",
-        summary: `${name} has the data of ${subject} that the cluster's state lacks`,
-        reason:
-          "a restored state lacks the volumes that are newer than its backup; each folder stays until you delete it",
-        fix: `run \`${pack}\` on ${name}, and pass the archive to tri volume import --replace`,
+        summary: `${name} reports the data of ${subject} that the cluster lacks`,
+        reason: "such a volume is newer than a restored state of the cluster, or was deleted while the node was down",
+        fix: `look at the folder on ${name}, and delete it; to keep its data for an import, first run \`${pack}\``,
         delayMs: ORPHAN_DELAY_MS,
         hasNoGrace: true,
       },

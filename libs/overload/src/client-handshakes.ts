@@ -62,13 +62,18 @@ export class Handshakes {
   }
 }
 
-/** An agent whose new connections are queued in `handshakes`. */
+/** An agent for one server and identity, whose new connections are queued in `handshakes`. */
 export class LimitedAgent extends Agent {
   private readonly handshakes: Handshakes;
 
   constructor(handshakes: Handshakes, options: AgentOptions) {
     super(options);
     this.handshakes = handshakes;
+  }
+
+  /** Node's name includes the session ticket, so each new ticket would start another pool. */
+  override getName(): string {
+    return "apiserver";
   }
 
   override createConnection(options: RequestOptions & ConnectionRequest, created: Created): undefined {

@@ -33,3 +33,9 @@ it("volumes are listed with their node and last backup", () => {
     ].join("\n"),
   );
 });
+
+it("a volume that waits for a decision is not listed as bound", () => {
+  const claim = { metadata: { name: "data", namespace: "ns" }, spec: {}, status: { phase: "Bound" } };
+  const volume = { metadata: { name: "pvc-1" }, spec: {}, status: { data: { check: { phase: "Conflict" } } } } as const;
+  expect(describeVolumes([{ claim, volume }], 0)).toMatch(/^ns +data +Conflict /m);
+});

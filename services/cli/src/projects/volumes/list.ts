@@ -7,7 +7,7 @@ import {
   humanDuration,
 } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
-import { snapshotsOf, snapshotsOfClaim, usedBytesOf } from "@trireme/contracts";
+import { recordOf, snapshotsOf, snapshotsOfClaim, usedBytesOf } from "@trireme/contracts";
 import { ignoreForbidden } from "../../kubectl/objects/scope.ts";
 import { formatBytes } from "../../shared/progress.ts";
 import { formatTable } from "../../shared/table.ts";
@@ -37,7 +37,7 @@ export function describeVolumes(volumes: readonly ListedVolume[], now: number): 
     return [
       claim.metadata.namespace ?? "",
       claim.metadata.name,
-      claim.status?.phase ?? "Pending",
+      (volume && recordOf(volume).check?.phase) ?? claim.status?.phase ?? "Pending",
       volume?.metadata.labels?.[HOSTNAME_LABEL] ?? (storage ? `(${storage})` : ""),
       used === undefined ? "-" : formatBytes(used),
       volume?.spec.hostPath ? "-" : (volume?.spec.capacity?.["storage"] ?? claim.status?.capacity?.["storage"] ?? ""),

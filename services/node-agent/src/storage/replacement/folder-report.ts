@@ -63,7 +63,7 @@ async function announcedFolders(root: string): Promise<string[]> {
   return found.toSorted().slice(0, MAX_SET_ASIDE);
 }
 
-/** Returns the folders that a pod has used, and that no volume names. A deleted volume leaves no stamp. */
+/** Returns the folders that a pod has used, and that no volume names. */
 async function orphanedFolders(root: string, volumes: readonly PersistentVolume[]): Promise<string[]> {
   const named = new Set(
     volumes.flatMap(({ metadata, spec }) => [join(root, metadata.name), (spec.local ?? spec.hostPath)?.path]),
