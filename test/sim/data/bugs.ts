@@ -76,6 +76,13 @@ export const BUGS: readonly Bug<Profile>[] = [
     "Promise.resolve(path)",
   ),
   bug(
+    "break an invariant in a cleanup, whose errors are only logged",
+    "backup",
+    `${AGENT}/storage/replacement/settle.ts`,
+    "const stamp = await readStamp(root, name);",
+    'const stamp = await readStamp(root, name); assert(stamp?.epoch !== 0 || Date.now() % 2, "planted");',
+  ),
+  bug(
     "keep no folder for an undo",
     "undo",
     `${AGENT}/storage/replacement/kept-folders.ts`,

@@ -6,6 +6,7 @@ const USES_DISK = /\/(services\/node-agent\/src\/|libs\/system\/src\/|libs\/mach
 const REPLACEMENTS: readonly (readonly [RegExp, string, string])[] = [
   [USES_DISK, "node:fs", "./machine/fs.ts"],
   [USES_DISK, "node:fs/promises", "./machine/fs-promises.ts"],
+  [/\/libs\/base\/src\/index\.ts/, "./assert.ts", "./machine/assert.ts"],
   [/\/libs\/system\/src\//, "./programs.ts", "./machine/programs.ts"],
   [/\/node-agent\/src\/storage\/backups\//, "./copier.ts", "./machine/copier.ts"],
   [/\/node-agent\/src\/node\/fencing\//, "./watchdog.ts", "./machine/watchdog.ts"],

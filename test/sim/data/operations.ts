@@ -12,7 +12,7 @@ import {
 } from "@trireme/operations";
 import { releaseOutcome, submitRelease } from "@trireme/release";
 import { pick } from "../control/scenario.ts";
-import { type Consent } from "./ledger.ts";
+import { type Consent, violation } from "./ledger.ts";
 import { rowsIn } from "./machine/disk.ts";
 import type { Rows } from "./machine/rows.ts";
 import type { OperationName } from "./matrix.ts";
@@ -94,6 +94,8 @@ const OPERATIONS: Record<OperationName, Operation> = {
     note(`USER: moves ${project.name}/${service.name} to ${name}`);
     begin(20 * service.volumes.length);
     await moveClaims(world.client, project.name, service.volumes, name, quiet);
+    const left = claimsOf(project, service).find((claim) => world.homeOf(claim)?.name !== name);
+    if (left !== undefined) throw violation("reports are true", `a move has succeeded, but ${left} is not on ${name}`);
   },
 
   async clone(world, project, begin) {
@@ -102,11 +104,13 @@ const OPERATIONS: Record<OperationName, Operation> = {
     const clones = client.resource<api.ProjectClone>(api.PROJECTCLONES, project.name);
     const volumes = project.services.flatMap((service) => service.volumes);
     const contents = backupContents(world, project.name, { volumes });
-    ledger.allow(contents.map(([claim, rows]) => [claim.replace(project.name, name), rows])).isCommitted = true;
+    const consent = ledger.allow(contents.map(([claim, rows]) => [claim.replace(project.name, name), rows]));
+    consent.isCommitted = true;
     for (const [claim, ms] of [...ledger.maxLossMs]) ledger.maxLossMs.set(claim.replace(project.name, name), ms);
     await clones.create({ metadata: { name }, spec: { timeoutSeconds: 20 } });
     begin(10 + 12 * volumes.length);
     const { status } = await finished(world, api.PROJECTCLONES, project.name, name);
+    if (status?.phase === "Ready") await pollUntil(() => consent.pending.size === 0, PATIENT);
     await retryUntil(() => clones.delete(name), PATIENT);
     await pollUntil(() => servers.objects(api.PODS, name).every(({ metadata }) => metadata.deletionTimestamp), PATIENT);
     if (status?.phase !== "Ready") throw failure(status?.message);

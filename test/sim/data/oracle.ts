@@ -19,6 +19,8 @@ import type { World } from "./world.ts";
 const SETTLE_MS = 420_000;
 /** A claim without a write for this long is not served. */
 const SERVED_MS = 3000;
+/** These alerts must end once all machines are up. */
+const ENDING_ALERTS = ["CopyStale", "FolderOrphaned", "VolumeConflict"];
 
 /** Waits until the cluster has done all that it can, and reports that truly. Throws if that takes too long. */
 export async function settle(world: World): Promise<void> {
@@ -60,6 +62,9 @@ function* problems(world: World): Generator<Error> {
   ];
   if (open.length > 0 && lost === undefined) yield violation("all that fits runs", `${keyOf(open[0]!)} does not end`);
   for (const project of world.projects) yield* falseReports(world, project);
+  const raised = servers.objects(HEALTHREPORTS).flatMap((report) => report.alerts ?? []);
+  const groundless = lost === undefined && raised.find(({ type }) => ENDING_ALERTS.includes(type));
+  if (groundless) yield violation("reports are true", `an alert outlasts all faults: ${groundless.summary}`);
   const { alerts = [] } = servers.objects(HEALTHREPORTS, CLUSTER_NAMESPACE)[0] ?? {};
   const down = world.machines.filter(({ name }) =>
     alerts.some(({ id, type }) => type === "NodeLost" && id.includes(name)),
@@ -118,11 +123,13 @@ function checkDisks({ ledger }: World): void {
   }
 }
 
-function checkBackups({ context: { time }, ledger, repositories, servers }: World): void {
+function checkBackups({ context: { time }, ledger, projects, repositories, servers }: World): void {
   for (const backup of servers.objects(PROJECTBACKUPS).filter(({ status }) => status?.phase === "Succeeded")) {
     const { creationTimestamp, namespace } = backup.metadata;
     const contents = new Map<string, Rows>();
-    for (const { name, snapshot } of backup.status!.volumes!) {
+    const services = projects.find(({ name }) => name === namespace)?.services ?? [];
+    for (const name of services.flatMap(({ volumes }) => volumes)) {
+      const snapshot = backup.status!.volumes!.find((one) => one.name === name)?.snapshot;
       const stored = repositories.snapshots.find(({ id }) => id === snapshot);
       if (stored === undefined) throw violation("reports are true", `backup ${keyOf(backup)} lacks ${name}`);
       contents.set(`${namespace}/${name}`, rowsIn(stored.folder));
