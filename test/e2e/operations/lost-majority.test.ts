@@ -12,7 +12,7 @@ import { type Any, CLUSTER, ROOT, kubectlPath } from "../cluster.ts";
 import { Machines, readmeCommands } from "../machines.ts";
 import { type Finished, must, run, within } from "../process.ts";
 
-const NAME = `${CLUSTER.slice(0, 14)}-lost`;
+const NAME = `${CLUSTER.slice(0, 14)}-major`;
 const DIR = `/var/lib/trireme/${NAME}/hosts`;
 const IMAGE = "trireme.local/hello:1";
 const WAIT_MS = 120_000;

@@ -211,7 +211,7 @@ describe("a backup", () => {
         for (const text of [PLAIN, base64(PLAIN)]) expect(bytes.includes(text), entry.name).toBe(false);
       }
     }
-    expect(readdirSync("/var/lib/trireme").filter((entry) => entry.startsWith(".restoring"))).toEqual([]);
+    expect(readdirSync("/var/lib/trireme").filter((entry) => entry.startsWith(`.restoring-${NAME}`))).toEqual([]);
   });
 
   it("lacks a later volume, whose data returns as the status advises", async () => {

@@ -43,7 +43,7 @@ function protectedVolume(): Promise<PersistentVolume> {
     const found = await volume();
     const nodes = await json("nodes");
     expectThat(nodes.items.every(isNodeReady), "a node is not ready");
-    expectThat(freshCopyOf(found) !== undefined, JSON.stringify(found.metadata.annotations));
+    expectThat(freshCopyOf(found) !== undefined, JSON.stringify(found.status?.data));
     expect(idleSecondsOf(found.spec.local!.path)).toBeLessThan(3);
     return found;
   });
@@ -53,7 +53,7 @@ function protectedVolume(): Promise<PersistentVolume> {
 function continued(before: PersistentVolume): Promise<string> {
   return within(SLOW_MS, "the service writes on another node", async () => {
     const after = await volume();
-    expectThat(homeOf(after) !== homeOf(before), JSON.stringify(after.metadata.annotations));
+    expectThat(homeOf(after) !== homeOf(before), JSON.stringify(after.status?.data));
     expect(idleSecondsOf(after.spec.local!.path)).toBeLessThan(3);
     return after.spec.local!.path;
   });
