@@ -10,6 +10,7 @@ export const MATRICES = paths("e2e", [
   "storage/backup-faults",
   "storage/consistency",
   "storage/replacement",
+  "storage/standbys",
 ]);
 
 /** Slow files that guard data, access, the installation or the upgrade. */
@@ -46,7 +47,6 @@ export const BEFORE_RELEASE = {
     "storage/driver-backups",
     "storage/max-loss",
     "storage/peer-backups",
-    "storage/standbys",
     "web/host",
   ]),
   machines: paths("machines", ["lost-machines", "npm", "packages", "recovery", "three-machines"]),

@@ -12,6 +12,7 @@ import { CLUSTER, ROOT, kubectlPath } from "../cluster.ts";
 import { followPage } from "../page.ts";
 import { buildPostgresImages, hasPostgres17 } from "../postgres/build.ts";
 import { must, run, within } from "../process.ts";
+import { IS_EXHAUSTIVE } from "../schedule.ts";
 
 const NAME = `${CLUSTER.slice(0, 11)}-data`;
 const TIMEOUT = { timeout: 900_000 };
@@ -120,7 +121,9 @@ class Database {
   }
 }
 
-const databases = (hasPostgres17 ? [15, 17] : [15]).map((major) => new Database(major));
+const MAJORS = hasPostgres17 ? [15, 17] : [15];
+/** operations/patroni and operations/three-machines run the older version. */
+const databases = (IS_EXHAUSTIVE ? MAJORS : MAJORS.slice(-1)).map((major) => new Database(major));
 
 /** Runs a step for all databases, and lets all end before it throws. */
 async function each<T>(step: (db: Database, index: number) => Promise<T>): Promise<T[]> {
