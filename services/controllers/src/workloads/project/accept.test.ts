@@ -93,6 +93,12 @@ it.each([
   expect(isProven([{ object: web, before: web, result }], live([web], pod("web", status)))).toBe(expected);
 });
 
+it("answers for the deletions of a release that has timed out on them", () => {
+  const supersedes = (obsolete: string[]) =>
+    checkpoint(accept({ project: releasing([], { step: "Done", obsolete }).project }))?.hasSuperseded;
+  expect([supersedes([]), supersedes(["StatefulSet/db"])]).toEqual([false, true]);
+});
+
 it("credits no revision that has yet to remove a service of the last good one", () => {
   const db = workload("db");
   expect(leavesOrphan(version(web), version(web, db), live([web, db]))).toBe(true);

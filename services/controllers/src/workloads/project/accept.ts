@@ -34,6 +34,7 @@ import {
   REFUSED_MS,
   type Release,
   advance,
+  awaitsDeletions,
   finish,
   isUnderWay,
   releaseIn,
@@ -155,7 +156,7 @@ export function decideAccept(request: Request): Decision {
     skipped,
     changed: [...new Set([...changed, ...Object.keys(restartTimes(request))])],
     stale,
-    hasSuperseded: isUnderWay(project) || project.status?.phase === "RollingBack",
+    hasSuperseded: isUnderWay(project) || awaitsDeletions(project) || project.status?.phase === "RollingBack",
     ...(project.spec.removeOrphans && { removesOrphans: true }),
   };
   const used = [...revisions, project.spec.source ?? source];

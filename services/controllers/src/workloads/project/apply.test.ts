@@ -15,7 +15,7 @@ import {
   result,
   workload,
 } from "../../../testing/project-fixture.ts";
-import { type Attempt, decideApply, decideClear, decidePlan, dueObjects } from "./apply.ts";
+import { type Attempt, decideApply, decideClear, decideOverdue, decidePlan, dueObjects } from "./apply.ts";
 
 const web = workload("web");
 const attempt = (object: KubeObject, outcome: Attempt["result"]): Attempt => ({
@@ -99,6 +99,16 @@ it("clears only the planned objects, and applies nothing until they are gone", (
   expect(decideClear({ ...state, members })).toEqual({ deletions: [members[1]], recheckMs: expect.any(Number) });
   expect(result(decideClear({ ...state, members, stepMs: 301_000 }))).toBe("Return failed");
   expect(result(decideClear({ ...state, members: [member("Deployment", "old", { uid: "later" })] }))).toBe("Apply");
+});
+
+it("continues a rollback that has timed out on a deletion, once the workload is gone", () => {
+  const state = releasing([web], { step: "Clear", obsolete: ["Deployment/web"], returnsTo: 1 });
+  const failed = decideClear({ ...state, members: [web], stepMs: 301_000 });
+  expect(failed.status?.phase).toBe("Failed");
+  const later = { ...state, release: checkpoint(failed)!, now: 9e6 };
+  expect(decideOverdue({ ...later, members: [web] })).toEqual({ recheckMs: expect.any(Number) });
+  const resumed = checkpoint(decideOverdue({ ...later, members: [] }));
+  expect(resumed).toMatchObject({ step: "Plan", obsolete: [], returnsTo: 1, startedAt: 9e6 });
 });
 
 it("restarts only the ended pods of unchanged servers", () => {

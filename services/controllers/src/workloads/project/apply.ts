@@ -44,6 +44,9 @@ export interface Attempt {
 /** How long a request is repeated while the API or one of its webhooks is unavailable. */
 const UNAVAILABLE_MS = 60_000;
 const RETRY_MS = 200;
+/** How often a release that has timed out checks for the end of its deletions. */
+const OVERDUE_RECHECK_MS = 10_000;
+const TERMINATING_FIX = "if the node of its pod is down, start or recover that node";
 
 export const appliedObjects = ({ version, release }: Pick<InRelease, "version" | "release">): KubeObject[] =>
   selectedObjects(version.objects, release.skipped);
@@ -172,9 +175,25 @@ export function decideClear(observed: InRelease & { readonly members: readonly K
   if (elapsedMs > timeoutMs)
     return fail(
       observed,
-      left.map((one) => ({ id: "not-ready", message: `${idOf(one)} is still terminating` })),
+      left.map((one) => ({ id: "not-ready", message: `${idOf(one)} is still terminating`, fix: TERMINATING_FIX })),
     );
   return { deletions: left.filter(({ metadata }) => !metadata.deletionTimestamp), recheckMs: RECHECK_MS };
+}
+
+/** A release that has ended before the members that it replaces were gone. */
+export interface Overdue extends Omit<InRelease, "version"> {
+  readonly members: readonly KubeObject[];
+}
+
+/**
+ * A deletion cannot be withdrawn, and lasts as long as the node of a pod is down. So a release that has timed out on it
+ * continues afterwards, or nothing would create the workload again.
+ */
+export function decideOverdue(overdue: Overdue): Decision {
+  const { members, now, release } = overdue;
+  if (members.some(({ metadata }) => release.obsolete?.includes(metadata.uid!)))
+    return { recheckMs: OVERDUE_RECHECK_MS };
+  return { status: advance(overdue, { ...release, step: "Plan", obsolete: [], startedAt: now }), recheckMs: 0 };
 }
 
 export function decideApply(applied: Attempted & { readonly pods: readonly Pod[] }): Decision {

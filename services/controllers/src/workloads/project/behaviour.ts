@@ -3,7 +3,7 @@ import type { Behaviour, Transition } from "@trireme/actor";
 import type { Project } from "@trireme/api";
 import { backoffDelay, errorFrom } from "@trireme/base";
 import { decideAccept, decideSuspend } from "./accept.ts";
-import { decideApply, decideClear } from "./apply.ts";
+import { type Overdue, decideApply, decideClear, decideOverdue } from "./apply.ts";
 import { decideBackup, decidePlanWithData, decideRestore } from "./data.ts";
 import { decideGates } from "./endpoints.ts";
 import { decideReturn, decideUnreadable } from "./failure.ts";
@@ -11,6 +11,11 @@ import { decidePrune } from "./prune.ts";
 import type { Decision } from "./release.ts";
 import { decideRemove } from "./remove.ts";
 import { type Tracked, decideVerify } from "./verify.ts";
+
+type Ended = Parameters<typeof decideGates>[0] & {
+  readonly project: Project | undefined;
+  readonly overdue?: Overdue | undefined;
+};
 
 const DECIDE = {
   Accept: decideAccept,
@@ -25,7 +30,7 @@ const DECIDE = {
   Verify: decideVerify,
   Return: decideReturn,
   Prune: decidePrune,
-  Done: (done: Parameters<typeof decideGates>[0] & { readonly project: Project | undefined }) => decideGates(done),
+  Done: (ended: Ended): Decision => ({ ...(ended.overdue && decideOverdue(ended.overdue)), ...decideGates(ended) }),
 };
 
 export type Observation = {

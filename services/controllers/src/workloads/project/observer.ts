@@ -34,13 +34,21 @@ import {
 import type { ControllerContext } from "../../shared/context.ts";
 import { oldestProbes } from "../../shared/visits.ts";
 import { hasVersion, inlineVersion, isProven, leavesOrphan, withSkippedServices } from "./accept.ts";
-import { appliedObjects, dueObjects, restartsOf } from "./apply.ts";
+import { type Overdue, appliedObjects, dueObjects, restartsOf } from "./apply.ts";
 import type { Memory, Observation } from "./behaviour.ts";
 import { isBackedUp, observeData } from "./data-observer.ts";
 import { awaitsAdmission, requiredGrade, workingEndpoints } from "./endpoints.ts";
 import { fallback } from "./failure.ts";
 import type { Members } from "./members.ts";
-import { type InRelease, type Moment, type Release, currentStep, releaseIn, withOutcome } from "./release.ts";
+import {
+  type InRelease,
+  type Moment,
+  type Release,
+  awaitsDeletions,
+  currentStep,
+  releaseIn,
+  withOutcome,
+} from "./release.ts";
 import { type Live, type Tracked, dueProbes, trackedServices, withVisits } from "./verify.ts";
 
 const VERIFIED_KINDS = [DEPLOYMENTS, STATEFULSETS, DAEMONSETS, JOBS];
@@ -87,7 +95,14 @@ export class Observer {
     const gated = pods.filter(awaitsAdmission);
     const sites = gated.length === 0 ? [] : sitesOf(await members.list([INGRESSES, SERVICES]));
     const probes = [...gated.flatMap((pod) => probesOf(pod, sites)), ...oldestProbes(sites, pods.filter(isPodReady))];
-    return { type: "Done", project, pods, visits: await members.visit(probes, sites) };
+    const visits = await members.visit(probes, sites);
+    return { type: "Done", project, pods, visits, overdue: project && (await this.overdue(project)) };
+  }
+
+  private async overdue(project: Project): Promise<Overdue | undefined> {
+    if (!awaitsDeletions(project) || project.metadata.deletionTimestamp) return undefined;
+    const release = releaseIn(project)!;
+    return { project, release, members: await this.members.list(), now: this.context.clock.now(), stepMs: 0 };
   }
 
   private async request(moment: Moment): Promise<Observation> {

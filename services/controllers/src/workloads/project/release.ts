@@ -124,6 +124,9 @@ export const releaseIn = (project: Project): Release | undefined => project.stat
 export const isUnderWay = (project: Project): boolean =>
   !["Prune", "Done"].includes(releaseIn(project)?.step ?? "Done");
 
+/** Whether the last release has deleted members, and has not replaced them. It may have timed out meanwhile. */
+export const awaitsDeletions = (project: Project): boolean => Boolean(releaseIn(project)?.obsolete?.length);
+
 export function currentStep(project: Project | undefined): Step {
   if (project === undefined || project.metadata.deletionTimestamp !== undefined) return "Done";
   if (project.status?.observedGeneration !== project.metadata.generation) return "Accept";
