@@ -12,6 +12,7 @@ export function currentProcess(): Process {
 
 interface Timer {
   cancel: () => void;
+  unref(): Timer;
 }
 
 const clear = (timer: Timer | undefined): void => timer?.cancel();
@@ -19,7 +20,10 @@ const clear = (timer: Timer | undefined): void => timer?.cancel();
 /** Gives the global clocks and timers to the running process, so that they show its time and end with it. */
 export function virtualizeGlobals(time: VirtualTime): void {
   const clock = (): Clock => running.getStore() ?? time;
-  const setTimeout = (callback: () => void, ms: number): Timer => ({ cancel: clock().after(ms, callback) });
+  const setTimeout = (callback: () => void, ms: number): Timer => {
+    const timer: Timer = { cancel: clock().after(ms, callback), unref: () => timer };
+    return timer;
+  };
   const setInterval = (callback: () => void, ms: number): Timer => {
     const timer = setTimeout(function fire() {
       timer.cancel = clock().after(ms, fire);
