@@ -111,6 +111,13 @@ describe("pods", () => {
     expect(new World().run(60, { restartedAt: START }).state).toBe("Healthy");
   });
 
+  it("a site is down while a failed release waits for the deletion of its database", () => {
+    const db = deployment("db");
+    const workloads = [deployment("web"), { ...db, metadata: { ...db.metadata, deletionTimestamp: at(0) } }];
+    const after = (phase: string) => new World().run(0, { workloads, nodes: LOST, project: project(phase) }).state;
+    expect([after("Succeeded"), after("Failed")]).toEqual(["Healthy", "Down: its database was on node1"]);
+  });
+
   it("a site without its worker is not healthy during a restart of the cluster", () => {
     const worker = { workloads: [deployment("web"), deployment("mail")], pods: [WEB, pod("mail", "node1")] };
     expect(new World().run(100, { ...worker, restartedAt: START, nodes: LOST }).state).toBe("Starting");

@@ -39,7 +39,9 @@ export function assessService(context: Context, workload: Workload): Service {
   // A release that changes the standbys of a database deletes its workload, and then creates it again.
   if (isDeleted && object.kind === "StatefulSet" && isReleasing(context, context.namespace))
     return { ...base, state: "Starting" };
-  if (isDeleted || isStopped(object)) return { ...base, state: "Stopped" };
+  // A release that has timed out on that deletion still needs the workload.
+  const isUnwanted = isDeleted && context.project?.status?.phase !== "Failed";
+  if (isUnwanted || isStopped(object)) return { ...base, state: "Stopped" };
   if (object.kind === "CronJob") {
     const isIdle = (object as CronJob).spec.suspend;
     return {
