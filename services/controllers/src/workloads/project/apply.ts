@@ -23,6 +23,7 @@ import {
   type InRelease,
   RECHECK_MS,
   REFUSED_MS,
+  type Release,
   advance,
   finish,
   timeBudget,
@@ -166,10 +167,13 @@ export function decidePlan(planned: Attempted & { readonly members: readonly Kub
   return { status: advance(planned, { ...release, step, changed, obsolete, held }, { gatedServices }) };
 }
 
+const obsoleteAmong = (members: readonly KubeObject[], release: Release): KubeObject[] =>
+  members.filter(({ metadata }) => release.obsolete?.includes(metadata.uid!));
+
 /** A renamed database must stop before its successor opens the same volume. */
 export function decideClear(observed: InRelease & { readonly members: readonly KubeObject[] }): Decision {
   const { members, release } = observed;
-  const left = members.filter(({ metadata }) => release.obsolete?.includes(metadata.uid!));
+  const left = obsoleteAmong(members, release);
   if (left.length === 0) return { status: advance(observed, { ...release, step: "Apply", obsolete: [] }) };
   const { elapsedMs, timeoutMs } = timeBudget(observed);
   if (elapsedMs > timeoutMs)
@@ -191,8 +195,7 @@ export interface Overdue extends Omit<InRelease, "version"> {
  */
 export function decideOverdue(overdue: Overdue): Decision {
   const { members, now, release } = overdue;
-  if (members.some(({ metadata }) => release.obsolete?.includes(metadata.uid!)))
-    return { recheckMs: OVERDUE_RECHECK_MS };
+  if (obsoleteAmong(members, release).length > 0) return { recheckMs: OVERDUE_RECHECK_MS };
   return { status: advance(overdue, { ...release, step: "Plan", obsolete: [], startedAt: now }), recheckMs: 0 };
 }
 
