@@ -35,8 +35,9 @@ it("blocks a release with each test of storage and security", () => {
   expect([...full, ...release]).toEqual(expect.arrayContaining(items("e2e", "e2e/storage/", "e2e/security/")));
 });
 
-it("runs the campaigns of a release one at a time", () => {
-  expect(select(["release"]).stages.map((lanes) => lanes.length)).toEqual([1]);
+it("runs the campaigns of a release one at a time, beside nothing but a simulation", () => {
+  const beside = select(["release"]).stages.flatMap((lanes) => lanes.slice(1).flat());
+  expect(beside.map(({ suite }) => suite.name)).toEqual(["sim-data"]);
 });
 
 it("divides a tier into shards, each of which removes its cluster", () => {

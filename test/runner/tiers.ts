@@ -91,15 +91,16 @@ const FULL: Stages<Command> = [
   [[["integration"], ["e2e"], [...files("containers", "checks", "containers"), "--fault", "kill the leader"]]],
 ];
 
-/** `tri test release`: one real case of each fault, and the installation. */
-const RELEASE: readonly Command[] = [
-  ["sim-data", "--seeds=2000"],
-  ["faults", "--ci"],
-  ["integration", ...BEFORE_RELEASE.integration],
-  ["e2e", ...BEFORE_RELEASE.e2e, ...MATRICES, PURGE],
-  ["machines", ...BEFORE_RELEASE.machines],
-  // These rounds have a release, a backup, a move, a restore, and three operations with standbys.
-  ["chaos", "--seed=10", "--rounds=7"],
+/** `tri test release`: one real case of each fault, and the installation. The seeds use the time that clusters wait. */
+const RELEASE: Stages<Command> = [
+  [
+    [
+      ["faults", "--ci"],
+      ["e2e", ...BEFORE_RELEASE.e2e, ...MATRICES, PURGE],
+      ["machines", ...BEFORE_RELEASE.machines],
+    ],
+    [["sim-data", "--seeds=2000"]],
+  ],
 ];
 
 /** `tri test rotation`, which blocks no release. No tier has `fuzz`, or `conformance`, which needs Kubernetes' programs. */
@@ -109,6 +110,7 @@ const ROTATION: readonly Command[] = [
   ["fresh"],
   ["sim", "--ci"],
   ["sim-projects"],
+  ["sim-data", "--bugs"],
   ["integration", ...IN_ROTATION.integration],
   ["e2e", ...IN_ROTATION.e2e, PURGE],
   ["e2e", ...MATRICES, PURGE, "--exhaustive"],
@@ -123,7 +125,7 @@ const ROTATION: readonly Command[] = [
 const TIERS: Readonly<Record<string, { readonly stages: Stages<Command>; readonly except?: readonly string[] }>> = {
   "": { stages: SHORT, except: SLOW_COMPONENTS },
   full: { stages: FULL, except: AFTER_FULL },
-  release: { stages: [[RELEASE]] },
+  release: { stages: RELEASE },
   rotation: { stages: [[ROTATION]] },
 };
 

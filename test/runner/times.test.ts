@@ -12,7 +12,9 @@ it("has an entry for each item of the tiers, and no other", () => {
 });
 
 it.each(Object.entries(BUDGET_MINUTES))("keeps the tier %s within %i minutes", (tier, budget) => {
-  expect(addUp(select([tier]).stages, readTimes()).minutes).toBeLessThanOrEqual(budget);
+  const { minutes, unmeasured } = addUp(select([tier]).stages, readTimes());
+  expect(unmeasured, "fix: ./tri test SUITE FILE --save-times").toBe(0);
+  expect(minutes).toBeLessThanOrEqual(budget);
 });
 
 it("adds stages, takes the longest lane, and counts the items without a time", () => {

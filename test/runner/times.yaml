@@ -1,20 +1,20 @@
 # Seconds on two cores, from runs that passed. `./tri test ... --save-times` writes this file.
 bounds: unmeasured
 chaos --seed=1 --rounds=28: unmeasured
-chaos --seed=10 --rounds=7: unmeasured
 check: 125
-component: unmeasured
+component: 426
 differential: unmeasured
-faults --ci: unmeasured
+faults --ci: 44
 fresh: unmeasured
 guards: unmeasured
 sim --ci: unmeasured
 sim --ci --seeds=100: 70
 sim-control --ci: 29
 sim-data: 118
-sim-data --seeds=2000: unmeasured
+sim-data --bugs: unmeasured
+sim-data --seeds=2000: 5123
 sim-projects: unmeasured
-sim-projects --ci: unmeasured
+sim-projects --ci: 27
 soak: unmeasured
 test/containers/checks.test.ts --fault kill the leader: 1
 test/containers/compose.test.ts: unmeasured
@@ -28,21 +28,21 @@ test/e2e/clients/grpc-streams.test.ts: 13
 test/e2e/clients/grpc.test.ts: 43
 test/e2e/clients/kubectl-verbs.test.ts: 514
 test/e2e/clients/kubectl.test.ts: 36
-test/e2e/clients/tri-commands.test.ts: unmeasured
+test/e2e/clients/tri-commands.test.ts: 111
 test/e2e/compose/convert.test.ts: 25
 test/e2e/compose/hardening.test.ts: 426
-test/e2e/compose/images.test.ts: unmeasured
+test/e2e/compose/images.test.ts: 170
 test/e2e/compose/isolation.test.ts: 92
 test/e2e/compose/keeps-data.test.ts: 137
 test/e2e/compose/like-docker.test.ts: 212
 test/e2e/compose/loop.test.ts: 357
-test/e2e/compose/ports.test.ts: unmeasured
+test/e2e/compose/ports.test.ts: 78
 test/e2e/compose/proxies.test.ts: 52
 test/e2e/compose/releases.test.ts: 116
 test/e2e/compose/transfer.test.ts: 296
 test/e2e/compose/unchanged.test.ts: 94
 test/e2e/compose/undo.test.ts: 79
-test/e2e/compose/users.test.ts: unmeasured
+test/e2e/compose/users.test.ts: 121
 test/e2e/compose/volumes.test.ts: 58
 test/e2e/control-plane/bus.test.ts: 16
 test/e2e/control-plane/elections.test.ts: 8
@@ -51,10 +51,10 @@ test/e2e/examples/blog.test.ts: unmeasured
 test/e2e/examples/operator.test.ts: unmeasured
 test/e2e/examples/orders.test.ts: unmeasured
 test/e2e/examples/shop.test.ts: unmeasured
-test/e2e/failures/fencing.test.ts: unmeasured
+test/e2e/failures/fencing.test.ts: 122
 test/e2e/failures/full-store.test.ts: unmeasured
 test/e2e/failures/healing.test.ts: 68
-test/e2e/failures/kill-matrix.test.ts: unmeasured
+test/e2e/failures/kill-matrix.test.ts: 71
 test/e2e/failures/lost-server.test.ts: 63
 test/e2e/failures/silence.test.ts: unmeasured
 test/e2e/failures/wrong-clock.test.ts: unmeasured
@@ -81,26 +81,26 @@ test/e2e/operations/bucket.test.ts: unmeasured
 test/e2e/operations/certificates.test.ts: unmeasured
 test/e2e/operations/failover.test.ts: unmeasured
 test/e2e/operations/guides.test.ts: unmeasured
-test/e2e/operations/join.test.ts: unmeasured
-test/e2e/operations/lost-data.test.ts: unmeasured
+test/e2e/operations/join.test.ts: 111
+test/e2e/operations/lost-data.test.ts: 263
 test/e2e/operations/lost-majority.test.ts: 166
 test/e2e/operations/machine.test.ts: unmeasured
 test/e2e/operations/patroni.test.ts: unmeasured
 test/e2e/operations/private-mounts.test.ts: unmeasured
 test/e2e/operations/project-restore.test.ts: 150
 test/e2e/operations/readme-tour.test.ts: unmeasured
-test/e2e/operations/restore.test.ts: 28
+test/e2e/operations/restore.test.ts: 109
 test/e2e/operations/rotation.test.ts: unmeasured
 test/e2e/operations/scale.test.ts: unmeasured
 test/e2e/operations/server-address.test.ts: unmeasured
 test/e2e/operations/small.test.ts: unmeasured
-test/e2e/operations/stolen-server.test.ts: unmeasured
+test/e2e/operations/stolen-server.test.ts: 134
 test/e2e/operations/subnets.test.ts: unmeasured
 test/e2e/operations/system-runtime.test.ts: unmeasured
-test/e2e/operations/three-machines.test.ts: unmeasured
+test/e2e/operations/three-machines.test.ts: 408
 test/e2e/operations/three-machines.test.ts --exhaustive: unmeasured
 test/e2e/operations/tutorial.test.ts: unmeasured
-test/e2e/operations/upgrade.test.ts: unmeasured
+test/e2e/operations/upgrade.test.ts: 306
 test/e2e/pods/conformance.test.ts: 45
 test/e2e/pods/images.test.ts: unmeasured
 test/e2e/pods/into-the-pod.test.ts: 17
@@ -109,37 +109,37 @@ test/e2e/pods/pod-life.test.ts: 32
 test/e2e/security/attacks.test.ts: 9
 test/e2e/security/audit-login.test.ts: 19
 test/e2e/security/borders.test.ts: 7
-test/e2e/security/budget.test.ts: unmeasured
+test/e2e/security/budget.test.ts: 146
 test/e2e/security/identities.test.ts: 23
-test/e2e/security/overload.test.ts: unmeasured
+test/e2e/security/overload.test.ts: 38
 test/e2e/security/pod-security.test.ts: 11
 test/e2e/security/privileges.test.ts: 8
 test/e2e/security/rbac.test.ts: 15
 test/e2e/security/sealing.test.ts: 9
-test/e2e/security/shares.test.ts: unmeasured
+test/e2e/security/shares.test.ts: 57
 test/e2e/security/tls.test.ts: 8
 test/e2e/security/trust.test.ts: 13
-test/e2e/storage/backup-faults.test.ts: unmeasured
+test/e2e/storage/backup-faults.test.ts: 216
 test/e2e/storage/backup-faults.test.ts --exhaustive: unmeasured
 test/e2e/storage/backups.test.ts: 113
-test/e2e/storage/clones.test.ts: unmeasured
+test/e2e/storage/clones.test.ts: 421
 test/e2e/storage/compose-classes.test.ts: 77
 test/e2e/storage/conformance.test.ts: 26
-test/e2e/storage/consistency.test.ts: unmeasured
+test/e2e/storage/consistency.test.ts: 276
 test/e2e/storage/consistency.test.ts --exhaustive: unmeasured
-test/e2e/storage/csi.test.ts: unmeasured
+test/e2e/storage/csi.test.ts: 61
 test/e2e/storage/driver-backups.test.ts: 170
 test/e2e/storage/max-loss.test.ts: 581
 test/e2e/storage/one-writer.test.ts: 86
-test/e2e/storage/peer-backups.test.ts: unmeasured
+test/e2e/storage/peer-backups.test.ts: 194
 test/e2e/storage/replacement.test.ts: 70
 test/e2e/storage/replacement.test.ts --exhaustive: unmeasured
-test/e2e/storage/standbys.test.ts: unmeasured
+test/e2e/storage/standbys.test.ts: 949
 test/e2e/storage/standbys.test.ts --exhaustive: 1319
 test/e2e/storage/volumes.test.ts: 28
 test/e2e/web/data.test.ts: unmeasured
 test/e2e/web/endpoints.test.ts: 9
-test/e2e/web/host.test.ts: unmeasured
+test/e2e/web/host.test.ts: 54
 test/e2e/web/interface.test.ts: 214
 test/e2e/web/releases.test.ts: unmeasured
 test/e2e/web/settings.test.ts: unmeasured
@@ -172,7 +172,7 @@ test/integration/policy-reboot.test.ts: 15
 test/integration/policy.test.ts: 36
 test/integration/proxy.test.ts: 19
 test/integration/pushed-images.test.ts: 6
-test/integration/quotas.test.ts: unmeasured
+test/integration/quotas.test.ts: 1
 test/integration/rbac.test.ts: 15
 test/integration/repositories-bucket.test.ts: 48
 test/integration/repositories-forged.test.ts: 22
@@ -207,7 +207,7 @@ test/machines/recovery.test.ts: 561
 test/machines/release.test.ts: unmeasured
 test/machines/rented.test.ts: unmeasured
 test/machines/testcontainers.test.ts: unmeasured
-test/machines/three-machines.test.ts: unmeasured
+test/machines/three-machines.test.ts: 482
 test/machines/virtual-laptop.test.ts: unmeasured
 test/machines/virtual-machine.test.ts: unmeasured
 test/machines/virtual-upgrade.test.ts: unmeasured

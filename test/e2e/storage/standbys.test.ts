@@ -122,7 +122,7 @@ class Database {
 }
 
 const MAJORS = hasPostgres17 ? [15, 17] : [15];
-/** operations/patroni and operations/three-machines run the older version. */
+/** operations/three-machines runs the older version. */
 const databases = (IS_EXHAUSTIVE ? MAJORS : MAJORS.slice(-1)).map((major) => new Database(major));
 
 /** Runs a step for all databases, and lets all end before it throws. */
