@@ -1,7 +1,6 @@
-import { type Node, type PersistentVolume, findCondition, formatTime } from "@trireme/api";
+import { type PersistentVolume, findCondition, formatTime } from "@trireme/api";
 import { sh } from "@trireme/diagnosis";
 import {
-  LOCAL_PATH_ROOT,
   type LostWrites,
   MAX_LOSS,
   SET_ASIDE_DATA,
@@ -12,20 +11,18 @@ import {
   epochCheckProblem,
   freshCopyOf,
   maxLossOf,
-  orphanedFoldersOn,
   permanentId,
   recordOf,
   replacementOf,
   setAsideOn,
 } from "@trireme/contracts";
 import type { Context, Finding } from "./facts.ts";
+import { rootOf } from "./folders.ts";
 import { isLost, pinnedNodeOf } from "./pod.ts";
 import { quoted } from "./text.ts";
 
 /** A new volume, a restart of the agent and the loss of the holder each leave a short time without a fresh copy. */
 const DELAY_MS = { stale: 60_000, stuck: 10_000 };
-/** The cache of a node may lack a new volume for a moment. */
-const ORPHAN_DELAY_MS = 15_000;
 
 /** Returns the volumes whose `max_loss` does not hold, and the writes that are not in the folder that counts. */
 export function maxLossFindings(context: Context): Finding[] {
@@ -122,33 +119,4 @@ function lostFindings(context: Context, volume: PersistentVolume): Finding[] {
       }),
     ),
   ];
-}
-
-/** Returns one finding for each node with data that belongs to no volume. */
-export function orphanFindings({ nodes }: Context): Finding[] {
-  return [...nodes.values()].flatMap((node): Finding[] => {
-    const { name } = node.metadata;
-    const [first, ...others] = orphanedFoldersOn(node);
-    if (first === undefined) return [];
-    const pack = sh`tar -czf data.tgz -C ${`${rootOf(node)}/${first}`} .`;
-    const subject = others.length === 0 ? "a volume" : `${others.length + 1} volumes`;
-    return [
-      {
-        id: `orphans/${name}`,
-        type: "FolderOrphaned",
-        severity: "Warning",
-        summary: `${name} reports the data of ${subject} that the cluster lacks`,
-        reason: "such a volume is newer than a restored state of the cluster, or was deleted while the node was down",
-        fix: `look at the folder on ${name}, and delete it; to keep its data for an import, first run \`${pack}\``,
-        delayMs: ORPHAN_DELAY_MS,
-        hasNoGrace: true,
-      },
-    ];
-  });
-}
-
-/** A node reports its own root, so that text must not read as another command. */
-function rootOf({ metadata }: Node): string {
-  const root = metadata.annotations?.[LOCAL_PATH_ROOT] ?? "";
-  return /^\/[\w./-]{1,200}$/.test(root) ? root : "DATA_DIR/local-path";
 }
