@@ -72,8 +72,8 @@ export class LimitedAgent extends Agent {
   }
 
   /** Node's name includes the session ticket, so each new ticket would start another pool. */
-  override getName(): string {
-    return "apiserver";
+  override getName({ host, port }: RequestOptions = {}): string {
+    return `${host}:${port}`;
   }
 
   override createConnection(options: RequestOptions & ConnectionRequest, created: Created): undefined {
