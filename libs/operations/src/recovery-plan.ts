@@ -137,12 +137,15 @@ export class VolumePlacer {
       return ready.has(homeOf(volume)) ? volume : { ...withCopies(volume, { standbys: undefined }), spec };
     });
     const isRunning = ({ spec }: Pod): boolean => ready.has(spec.nodeName ?? "");
-    this.assumed = facts.pods.filter(isRunning);
+    // A move that still copies yields to a recovery, since it checks the room again before it stops its pods.
+    const stopping = facts.volumes.filter((one) => activeReplacementOf(one)?.phase === "Stopping");
+    const stays = (pod: Pod): boolean => isRunning(pod) && (!uses(pod, stopping) || membershipOf(pod) !== undefined);
+    this.assumed = facts.pods.filter(stays);
 
     const others = facts.volumes.filter((volume) => !lost.includes(volume));
     const nodeByClaim = destinations(others, facts);
     // The members of a database do not follow the node of their volume.
-    for (const pod of facts.pods.filter((one) => !isRunning(one) && needsRoom(one) && !membershipOf(one))) {
+    for (const pod of facts.pods.filter((one) => !stays(one) && needsRoom(one) && !membershipOf(one))) {
       const [node] = keysOf(pod).flatMap((key) => ready.get(nodeByClaim.get(key) ?? "") ?? []);
       // A pod that can never start must not block its node. Its volumes block it only until they have arrived.
       const pods = [{ ...pod, spec: { ...pod.spec, volumes: [] } }];

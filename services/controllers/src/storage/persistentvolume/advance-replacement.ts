@@ -35,6 +35,7 @@ import {
 } from "./start-replacement.ts";
 import { rebind } from "./class-move.ts";
 import { failoverProblem, lostPeriod } from "./failover-copy.ts";
+import { roomProblem } from "./room.ts";
 
 /** Limit for a phase, as for one run of restic. */
 const PHASE_TIMEOUT_MS = 12 * 3600_000;
@@ -156,6 +157,9 @@ function nextPhase(
     return hasPod ? undefined : failed(current, "the upload was interrupted");
   }
   if (phase === request.upTo) return undefined;
+  // Other pods may have come during the copy.
+  const shortage = report && following === "Stopping" ? roomProblem(observed, current) : undefined;
+  if (shortage !== undefined) return failed(current, shortage);
   if (phase !== "Stopping") return report && next;
   // A lost node never confirms that its pods have ended, and they have no access to the new folder.
   const isRunning = ({ spec }: Pod): boolean => isAvailable(observed, spec.nodeName ?? "");

@@ -24,6 +24,7 @@ export interface ClaimObserved {
   readonly nodes?: () => readonly Node[];
   /** The pods that are bound to a node and use the claim. */
   readonly pods: readonly Pod[];
+  readonly allPods?: () => readonly Pod[];
   /** The mount pod of the claim, even before it has a node. */
   readonly mountPod?: Pod | undefined;
   /** Returns another claim of the namespace. */

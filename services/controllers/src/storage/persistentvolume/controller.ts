@@ -111,6 +111,7 @@ class ClaimController implements ReconcilerSpec {
       node: (one) => this.context.caches.nodes.get("", one),
       nodes: () => this.context.caches.nodes.list(),
       pods: this.usersOf(claim),
+      allPods: () => this.context.caches.pods.list(),
       mountPod: this.context.caches.pods.get(namespace, mountPodName(claim.metadata.uid)),
       sibling: (one) => {
         const other = this.context.caches.claims.get(namespace, one);

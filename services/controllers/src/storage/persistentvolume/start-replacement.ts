@@ -30,6 +30,7 @@ import {
 import { matchesNodeSelector, nodeCanAccessVolume, untoleratedTaint } from "@trireme/scheduling";
 import { type ClaimObserved, PROVISIONED_BY } from "./claim-decision.ts";
 import { copiesFor, failoverProblem } from "./failover-copy.ts";
+import { roomProblem } from "./room.ts";
 
 export const nodeOf = (volume: PersistentVolume): string => (isDriverVolume(volume) ? "" : homeOf(volume));
 export const claimOf = ({ spec }: PersistentVolume): string => spec.claimRef?.name ?? "";
@@ -115,7 +116,8 @@ export function startReplacement(
     members.map((one) => volumeProblem(observed, one, replacement)).find(Boolean) ??
     failoverProblem(members, replacement, (name) => isAvailable(observed, name)) ??
     podProblem(observed, members) ??
-    placementProblem(observed, members, node);
+    placementProblem(observed, members, node) ??
+    roomProblem(observed, replacement);
   if (problem !== undefined) return refusal(problem);
   if (members[0] === first) return replacement;
   if (members.length === 0 && nodeOf(first) === node)

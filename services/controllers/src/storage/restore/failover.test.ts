@@ -83,12 +83,13 @@ describe("with room for one project on each of n2 and n3", () => {
   interface Project {
     readonly memory?: string;
     readonly home?: string;
+    readonly nodeName?: string;
     readonly replace?: object;
     readonly onVolume?: VolumeParts;
   }
 
   function addProject(cluster: FakeCluster, name: string, project: Project): void {
-    const { memory = "1500Mi", home = "n1", replace, onVolume = fresh() } = project;
+    const { memory = "1500Mi", home = "n1", nodeName, replace, onVolume = fresh() } = project;
     const metadata = { name, namespace: name, uid: name };
     const data = volume(name, onVolume);
     data.metadata.labels[HOSTNAME_LABEL] = home;
@@ -102,7 +103,7 @@ describe("with room for one project on each of n2 and n3", () => {
     const containers = [{ name, resources: { requests: { memory } } }];
     cluster.put(PODS, {
       metadata,
-      spec: { containers, volumes: [{ name, persistentVolumeClaim: { claimName: name } }] },
+      spec: { nodeName, containers, volumes: [{ name, persistentVolumeClaim: { claimName: name } }] },
     } as KubeObject);
   }
 
@@ -135,6 +136,14 @@ describe("with room for one project on each of n2 and n3", () => {
   ])("leaves room for an earlier failover that %s", async (_, earlier) => {
     expect((await targets(earlier, {}, {})).slice(1)).toEqual(["n3", undefined]);
     expect((await targets({}, earlier))[0]).toBe("n3");
+  });
+
+  it.each([
+    ["Preparing", "n2"],
+    ["Stopping", "n3"],
+  ])("during the phase %s of a move from n3 to n2, continues on %s", async (phase, target) => {
+    const onVolume = { data: { operation: { ...toN2, source: "move", phase } } };
+    expect((await targets({ home: "n3", nodeName: "n3", onVolume }, {}))[1]).toBe(target);
   });
 
   it("leaves no room for a pod that its node can never run", async () => {
