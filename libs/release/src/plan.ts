@@ -105,7 +105,7 @@ export function rollbackRequest(deployed: Deployed, revision: number): ReleaseRe
   const found = revisions.find((one) => one.revision === revision);
   if (!found) throw new TriremeError("NotFound", [`revision ${revision} is not available`, ...warnings].join("\n"));
   const version = withCurrentClasses(found.version, revisions.at(-1)!.version);
-  const spec = { cause: `rollback to ${revision}`, removeOrphans: true, ...commitOf(found) };
+  const spec = { cause: `rollback to ${revision}`, rollbackTo: revision, removeOrphans: true, ...commitOf(found) };
   return { deployed, version, spec, problems: rollbackProblems(members, { revision, version }) };
 }
 

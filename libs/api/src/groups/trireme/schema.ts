@@ -49,6 +49,7 @@ export const ProjectSpec = trireme("ProjectSpec", {
   remove: bool(19),
   skipBackup: bool(20),
   restore: ref(21, ProjectRestoreTemplate),
+  rollbackTo: int64(22).safe(),
 });
 export interface ProjectSpec extends Infer<typeof ProjectSpec> {}
 
@@ -59,12 +60,13 @@ export const ProjectRevision = trireme("ProjectRevision", {
   time: time(4).always(),
   cause: str(5).neverOmitted().always(),
   author: str(6),
-  outcome: str(7).oneOf("good", "failed"),
+  outcome: str(7).oneOf("good", "failed", "rejected"),
   changes: list(8, "string"),
   generation: int64(9).safe(),
   commit: str(10),
   backup: str(11),
   durationSeconds: int32(12),
+  rollback: bool(13),
 });
 export interface ProjectRevision extends Infer<typeof ProjectRevision> {}
 
