@@ -30,8 +30,9 @@ const readId = (file: string): string => (existsSync(file) ? readFileSync(file, 
 /** Images whose new pods fail like those of `bad`. */
 const failing = new Set<string>();
 
-/** The image `bad` fails for good. Any other has been ready for longer than `minReadySeconds`. */
-function podStatus({ spec: { containers } }: Pod): PodStatus {
+/** The image `bad` fails for good, and a `task` completes. Any other has been ready for longer than `minReadySeconds`. */
+function podStatus({ spec: { containers, restartPolicy } }: Pod): PodStatus {
+  if (restartPolicy === "Never" && containers[0]!.image?.startsWith("task")) return { phase: "Succeeded" };
   const ready = containers.every(({ image = "" }) => image !== "bad" && !failing.has(image));
   const since = "2020-01-01T00:00:00Z";
   const waiting = { reason: "CreateContainerError", message: "exec format error" };

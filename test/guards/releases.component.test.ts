@@ -289,7 +289,7 @@ it("fails with --detach if the controller cannot apply an object", async () => {
   await submit({ name, objects: services, inactive: [] });
   await settled();
   await client.resource(SERVICES, name).delete("a");
-  await expect(run(`tri rollback ${name} --to-revision 1 --detach`)).rejects.toThrow("the release stays in place");
+  await expect(run(`tri rollback ${name} --to-revision 1 --detach`)).rejects.toThrow("the rollback to revision 1 has failed");
 });
 
 it("a release starts a stopped service, and removes the additions of watch", async () => {

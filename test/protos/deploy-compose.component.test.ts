@@ -38,8 +38,8 @@ describe.concurrent("Deploy", () => {
     expect(ends.map(({ code, result }) => [code, result?.outcome, result?.revision])).toEqual([
       ["OK", Outcome.SUCCEEDED, 1n],
       ["FAILED_PRECONDITION", Outcome.ROLLED_BACK, 2n],
+      ["OK", Outcome.SUCCEEDED, 1n],
       ["OK", Outcome.SUCCEEDED, 3n],
-      ["OK", Outcome.SUCCEEDED, 4n],
     ]);
     expect(ends[0]!.accepted!.changes).toContainEqual(expect.stringMatching(/^web: new/));
     expect(ends[0]!.progress.at(-1)!.workloads).toMatchObject([{ namespace: "shop", name: "web", ready: 1 }]);

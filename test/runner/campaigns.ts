@@ -50,6 +50,7 @@ export const IN_ROTATION = {
     "clients/kubectl-verbs",
     "clients/tri-commands",
     "examples/blog",
+    "examples/migrators",
     "examples/operator",
     "examples/orders",
     "examples/shop",

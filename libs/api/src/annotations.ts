@@ -65,7 +65,7 @@ const IF_SHARED: Rules = { clone: "keeps if shared" };
 export const DEPENDS_ON = annotation("trireme.dev/depends-on", "Pod", "client", "list");
 /** With `true`, a node that loses the control plane kills the pod. `false` disables all fencing. */
 export const FENCING = annotation("trireme.dev/fencing", "Pod", "user", "boolean");
-/** The check of the pod's site: a path, a status or both, as in `/login 401`. `false` turns it off. */
+/** The check of the pod's site: any of a host, a path and a status, as in `shop.example/login 401`, or `false`. */
 export const HEALTH_PROBE = annotation("trireme.dev/health-probe", "Pod", "user", "text");
 /** The host name that containers get in place of `spec.hostname`, which a StatefulSet overwrites. It may have dots. */
 export const POD_HOSTNAME = annotation("trireme.dev/hostname", "Pod", "client", "name");
@@ -110,6 +110,8 @@ export const EMPTY_TMPFS = annotation("empty-tmpfs.trireme.dev/", "Pod", "client
 export const TMPFS_OPTIONS = annotation("tmpfs.trireme.dev/", "Pod", "client", "list");
 /** Ends in a container's name. Its maximum of processes and threads, within the setting `pods.pids-limit`. */
 export const PIDS_LIMIT = annotation("pids-limit.trireme.dev/", "Pod", "client", "text");
+/** Ends in a container's name. The number of the signal that stops it, in place of that of its image. */
+export const STOP_SIGNAL = annotation("stop-signal.trireme.dev/", "Pod", "client", "integer");
 /** Ends in a container's name. The time at which `tri watch` last restarted the container. */
 export const WATCH_RESTARTED = annotation("restarted.trireme.dev/", "Pod", "client", "time");
 
@@ -146,6 +148,10 @@ export const VERSION_OF = annotation("trireme.dev/version-of", FILES, "client", 
 export const SECRET_LABEL = label("trireme.dev/secret", "Secret", "client", "boolean");
 /** The seconds for which a ready pod receives no traffic, as long as a pod of an earlier release serves. */
 export const WARM_UP_SECONDS = annotation("trireme.dev/warm-up-seconds", "Pod", "client", "integer");
+/** Marks a pod of a rollback or a restart. While it warms up, it receives the traffic of a pod that it replaces. */
+export const PROVEN = annotation("trireme.dev/proven", "Pod", "controller", "boolean");
+/** The only pod of a Deployment is replaced once it has stopped, or once its node is lost. */
+export const SINGLETON = annotation("trireme.dev/singleton", "Pod", "client", "boolean");
 /** The seconds that the pod's health checks allow for its start. */
 export const START_SECONDS = annotation("trireme.dev/start-seconds", "Pod", "client", "integer");
 /** The running pod receives traffic while no pod of the Service is ready. */

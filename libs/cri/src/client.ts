@@ -229,6 +229,12 @@ function containerOperations(call: Call, method: Methods<RuntimeServiceClient>) 
 
 function taskOperations(call: Call, method: Methods<TasksClient>) {
   return {
+    /** Sends a signal to the main process of a container, and waits for its exit. Throws Timeout, or NotFound. */
+    signalAndWait: async (containerId: string, signal: number, timeoutMs: number) => {
+      const id = { containerId, execId: "" };
+      await call("kill_process", READ_TIMEOUT_MS, method("kill"), { ...id, signal });
+      await call("wait_process", timeoutMs, method("wait"), id);
+    },
     /** Adds a process to a container, given its OCI specification as JSON. The caller must start and remove it. */
     addProcess: async (request: ExecProcessRequest, json: string) => {
       const spec = { typeUrl: "types.containerd.io/opencontainers/runtime-spec/1/Process", value: Buffer.from(json) };

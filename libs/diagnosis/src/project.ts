@@ -22,7 +22,7 @@ export function diagnoseProject(facts: Facts, project: Project, explain: (one: K
     return problem(project, `has a request in progress: ${message || phase}`, { causes, details });
   if (phase === "Suspended" || phase === "Removed")
     return problem(project, `is ${phase.toLowerCase()}: ${message}`, { healthy: causes.length === 0, causes });
-  if (phase !== "Succeeded") {
+  if (phase !== "Succeeded" && phase !== "Recovered") {
     const fixes = [{ description: "List its revisions", command: sh`tri rollback ${metadata.name} --history` }];
     return problem(project, `has a failed release: ${message}`, { causes, details, fixes });
   }

@@ -1,6 +1,6 @@
 import { type Project, findCondition } from "@trireme/api";
 import { sh } from "@trireme/diagnosis";
-import { lastGoodRevision } from "@trireme/release";
+import { previousRevision } from "@trireme/release";
 import type { Context, Finding } from "./facts.ts";
 import { quoted } from "./text.ts";
 
@@ -32,7 +32,7 @@ export function suspectRelease({ project }: Pick<Context, "project">, applicatio
   if (project?.metadata.name !== application || project.status?.phase !== "Succeeded") return undefined;
   const { revisions = [] } = project.status;
   const latest = revisions.at(-1);
-  const before = lastGoodRevision(revisions.filter(({ digest }) => digest !== latest?.digest));
+  const before = latest?.rollback ? undefined : previousRevision(revisions);
   const afterMs = Date.parse(since) - Date.parse(latest?.time ?? "");
   if (before === undefined || !(afterMs >= 0 && afterMs <= PROBATION_MS)) return undefined;
   return { ...latest!, before: before.revision, fix: sh`tri rollback ${application} --to-revision ${before.revision}` };

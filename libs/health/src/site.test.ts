@@ -1,7 +1,7 @@
 import { HEALTH_PROBE, type KubeObject, type Pod } from "@trireme/api";
 import { NGINX_PREFIX } from "@trireme/contracts";
 import { expect, it } from "vitest";
-import { GRADE, type Send, probesOf, sitesOf, visit } from "./site.ts";
+import { GRADE, type Send, internalSitesOf, probesOf, sitesOf, visit } from "./site.ts";
 
 const service = (name: string, spec = {}) => ({
   kind: "Service",
@@ -68,4 +68,22 @@ it("applies the check of a pod only to its first port, and ignores one that leav
   const paths = (check: string) =>
     probesOf(pod("web", { [HEALTH_PROBE]: check }), sitesOf(objects)).map(({ path }) => path);
   expect(["/up 204", "/../exec", "false"].map(paths)).toEqual([["/up", "/"], ["/", "/"], []]);
+});
+
+it.each([
+  ["its variables", {}, "localhost, .shop.test", 500],
+  ["its check", { [HEALTH_PROBE]: "shop.test" }, "", 500],
+  ["nothing", {}, "other.test", 400],
+])("opens a published port with the host that %s names", async (_, annotations, value, status) => {
+  const sites = sitesOf([service("web", { type: "NodePort" })]);
+  const spec = { containers: [{ name: "web", env: [{ name: "ALLOWED_HOSTS", value }] }] };
+  const send: Send = async ({ site }) => ({ status: site.host === "shop.test" ? 500 : 400 });
+  const [probe] = probesOf({ ...pod("web", annotations), spec }, sites);
+  expect(await visit(probe!, sites, send)).toMatchObject({ status, site: sites[0] });
+});
+
+it("has one internal site for each port without a route", () => {
+  const alias = service("backend", { selector: { app: "api" } });
+  const objects = [ingress("shop.test", "/", "web"), service("web"), alias, service("api")];
+  expect(internalSitesOf(objects).map(({ host }) => host)).toEqual(["api:80"]);
 });

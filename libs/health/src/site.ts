@@ -17,6 +17,7 @@ import {
   selectableLabelsOf,
   urlsOf,
 } from "@trireme/contracts";
+import { likelyHostNames } from "./host-names.ts";
 
 /** An address that visitors open: a published port, or a host and path of an Ingress. */
 export interface Address {
@@ -32,6 +33,8 @@ export interface Site extends Address {
   readonly backend?: Service | undefined;
   /** The `rewrite-target` of its Ingress. */
   readonly rewrite?: string | undefined;
+  /** Whether only other services open it. */
+  readonly isInternal?: boolean;
 }
 
 /** How well a site responds. A site has failed if its grade is lower than before. */
@@ -45,6 +48,8 @@ export interface Probe {
   /** The port and the path of the container. */
   readonly port: number;
   readonly path: string;
+  /** The Host to send, if it is not that of the site. */
+  readonly host?: string | undefined;
   /** Whether the pod's annotation defines the check, which must then be answered. */
   readonly isDeclared?: boolean;
   /** The only status that is an answer, if the annotation names one. */
@@ -61,6 +66,10 @@ export interface Visit extends Probe {
 export type Send = (probe: Probe) => Promise<{ readonly status: number; readonly location?: string | undefined }>;
 
 export const MAX_SITES = 32;
+/** For each Service. */
+const MAX_INTERNAL_PORTS = 4;
+/** The responses of Django, Rails and others to a host name that they do not serve. */
+const WRONG_HOST = [400, 403, 421];
 const MAX_REDIRECTS = 5;
 
 export const keyOfSite = ({ service, port, host, path }: Address): string => [service, port, host, path].join();
@@ -75,6 +84,25 @@ export function sitesOf(objects: readonly KubeObject[], backends = objects): Sit
   return [...new Map(sites.map((one) => [keyOfSite(one), one])).values()]
     .slice(0, MAX_SITES)
     .map((site) => ({ ...site, backend: services.get(site.service) as Service | undefined }));
+}
+
+/** Returns a site for each TCP port of the Services among `objects` that none of {@link sitesOf} leads to. */
+export function internalSitesOf(objects: readonly KubeObject[]): Site[] {
+  const targetOf = ({ backend, port }: Site): string => {
+    const found = backend?.spec?.ports?.find((one) => one.port === port || one.name === port);
+    return JSON.stringify([backend?.spec?.selector, found?.targetPort || found?.port]);
+  };
+  const published = new Set(sitesOf(objects).map(targetOf));
+  const services = objects.filter(({ kind }) => kind === "Service") as Service[];
+  // The order decides which of several names of one port is used.
+  const sites = services.toSorted((a, b) => (a.metadata.name < b.metadata.name ? -1 : 1)).flatMap((backend) => {
+    const service = backend.metadata.name;
+    return (backend.spec?.ports ?? [])
+      .filter(({ protocol = "TCP" }) => protocol === "TCP")
+      .slice(0, MAX_INTERNAL_PORTS)
+      .map(({ port }) => ({ service, port, host: `${service}:${port}`, path: "/", backend, isInternal: true }));
+  });
+  return [...Map.groupBy(sites, targetOf)].flatMap(([target, [first]]) => (published.has(target) ? [] : first!));
 }
 
 function publishedSites(service: Service): Site[] {
@@ -132,21 +160,38 @@ export function probesOf(pod: Pod, sites: readonly Site[]): Probe[] {
   const probes = sites.flatMap((site) => probeOf(site, pod, site.path) ?? []);
   return probes.map((one) =>
     check && one.port === probes[0]!.port
-      ? { ...one, path: check.path ?? one.path, expected: check.status, isDeclared: true }
+      ? { ...one, host: check.host, path: check.path ?? one.path, expected: check.status, isDeclared: true }
       : one,
   );
 }
 
+/** Whether a site has a port in place of a host name, and may have refused a request for that reason. */
+export const mayNeedHost = ({ host }: Address, status: number): boolean =>
+  host.includes(":") && WRONG_HOST.includes(status);
+
+/** Opens a site as a browser does. If it needs a host name that no route has, tries those that its pod suggests. */
+export async function visit(probe: Probe, sites: readonly Site[], send: Send): Promise<Visit> {
+  const isRefused = ({ grade, site, status }: Visit): boolean => grade === GRADE.refusal && mayNeedHost(site, status);
+  const first = await follow(probe, sites, send);
+  if (probe.host !== undefined || !isRefused(first)) return first;
+  for (const host of [...likelyHostNames(probe.pod), ...(probe.site.isInternal ? ["localhost"] : [])]) {
+    const next = await follow({ ...probe, host }, sites, send);
+    if (!isRefused(next)) return next;
+  }
+  return first;
+}
+
 /**
- * Opens a site as a browser does. It follows a redirect only to those of `sites` that lead to the same pod, since its
- * requests bypass NetworkPolicies and the restrictions of Ingresses. Any other redirect is an answer.
+ * Follows a redirect only to those of `sites` that lead to the same pod, since the requests bypass NetworkPolicies and
+ * the restrictions of Ingresses. Any other redirect is an answer.
  */
-export async function visit(first: Probe, sites: readonly Site[], send: Send): Promise<Visit> {
-  let probe = first;
+async function follow(first: Probe, sites: readonly Site[], send: Send): Promise<Visit> {
+  const own = first.host === undefined ? first.site : { ...first.site, host: first.host };
+  let probe: Probe = { ...first, site: own };
   for (let redirects = 0; ; redirects++) {
     const { status, location } = await send(probe);
     const isRedirect = location !== undefined && status >= 300 && status < 400 && status !== first.expected;
-    const next = isRedirect ? redirected(probe, location, sites) : undefined;
+    const next = isRedirect ? redirected(probe, location, [own, ...sites]) : undefined;
     if (next === undefined) return { ...first, status, grade: gradeOf(status, first.expected) };
     if (redirects === MAX_REDIRECTS) return { ...first, status, grade: GRADE.refusal };
     probe = next;

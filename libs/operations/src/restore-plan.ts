@@ -127,12 +127,16 @@ export function backupOfRevision(
   backups: readonly ProjectBackup[],
   revision: number,
 ): string | undefined {
-  const [own, next] = history.filter((one) => one.revision >= revision);
   const timeOf = ({ status }: ProjectBackup): string => status?.time ?? "";
-  // The numbers start again after `tri down`.
-  const isDuring = (time: string): boolean => own !== undefined && time >= own.time && (!next || time < next.time);
+  const all = history.flatMap((own, i) => (own.revision === revision ? { own, next: history[i + 1] } : []));
+  // After a rollback the data may still be that of a later revision. It counts once a new release has followed.
+  const periods = all.filter(({ next, own }) => !own.rollback || (own.outcome === "good" && next && !next.rollback));
   const fits = (one: ProjectBackup): boolean =>
-    one.metadata.name === next?.backup || (one.status?.revision === revision && isDuring(timeOf(one)));
+    (periods.length > 0 ? periods : all).some(({ next, own }) => {
+      // The numbers start again after `tri down`.
+      const isDuring = timeOf(one) >= own.time && (!next || timeOf(one) < next.time);
+      return one.metadata.name === next?.backup || (one.status?.revision === revision && isDuring);
+    });
   const found = backups.filter((one) => one.status?.phase === "Succeeded" && fits(one));
   return found.toSorted((a, b) => timeOf(a).localeCompare(timeOf(b))).at(-1)?.metadata.name;
 }

@@ -102,7 +102,7 @@ export function fileRequest(
 /** Returns the request that restores a revision. Throws NotFound if it has expired or is malformed. */
 export function rollbackRequest(deployed: Deployed, revision: number): ReleaseRequest {
   const { members, revisions, warnings } = deployed;
-  const found = revisions.find((one) => one.revision === revision);
+  const found = revisions.findLast((one) => one.revision === revision);
   if (!found) throw new TriremeError("NotFound", [`revision ${revision} is not available`, ...warnings].join("\n"));
   const version = withCurrentClasses(found.version, revisions.at(-1)!.version);
   const spec = { cause: `rollback to ${revision}`, rollbackTo: revision, removeOrphans: true, ...commitOf(found) };

@@ -48,8 +48,9 @@ import { isClaim } from "./deletions.ts";
 import { type Change, type Deployed, type Plan, type ReleaseRequest, createsNamespace, planOf } from "./plan.ts";
 import { desiredState } from "./revisions.ts";
 import { idOf, selectedObjects } from "./selection.ts";
+import { isRolledOut } from "./service-state.ts";
 import { readRecord, storeOf } from "./store.ts";
-import { runsAgain } from "./tasks.ts";
+import { inheritedTasks, planTasks, runsAgain } from "./tasks.ts";
 
 /** The errors that a repeated request would get as well. */
 export const REJECTIONS: readonly ErrorCode[] = ["BadRequest", "Forbidden", "Invalid", "RequestEntityTooLarge"];
@@ -248,13 +249,25 @@ export async function planRelease(
       break;
     }
     if (before?.kind === "Namespace") changes.push(changeOf(object, before, before));
-    else {
-      const change = member ? changeOf(object, member, member) : await planObject(api, asApplied(object), before);
-      changes.push(before && runsAgain(before, objects) ? { ...change, result: "replaced" } : change);
-    }
+    else changes.push(member ? changeOf(object, member, member) : await planObject(api, asApplied(object), before));
   }
   const denied = await podSecurityProblems(api, version.name, changes, createsNamespace(changes));
-  return planOf({ ...request, problems: [...request.problems, ...denied] }, changes);
+  return planOf({ ...request, problems: [...request.problems, ...denied] }, withTaskPlan(request, changes));
+}
+
+/** Marks the tasks that run again, and leaves out those that the release omits. */
+function withTaskPlan({ deployed: { members, project, revisions }, spec, version }: ReleaseRequest, changes: readonly Change[]): Change[] {
+  const target = revisions.findLast(({ revision }) => revision === spec.rollbackTo);
+  const completed = target ? (target.completedTasks ?? []) : inheritedTasks(revisions, version, members);
+  const { omitted, repeated } = planTasks({ objects: version.objects, dryRuns: changes, completed, due: project?.status?.dueTasks ?? [], isRollback: target !== undefined });
+  const objects = target ? [] : changes.map(({ object }) => object);
+  return changes.flatMap((change) => {
+    const { before, object } = change;
+    if (!isRolledOut(object)) return change;
+    if (omitted.includes(object.metadata.name)) return [];
+    const isRepeated = before && (repeated.includes(object.metadata.name) || runsAgain(before, objects));
+    return isRepeated ? { ...change, result: "replaced" } : change;
+  });
 }
 
 /** Dry-runs the objects of a new project together with their namespace. */

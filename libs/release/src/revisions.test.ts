@@ -37,3 +37,17 @@ it("keeps ten revisions and the last good one", () => {
   const kept = withoutExpired(history("a good", "b good", ...Array<string>(11).fill("c failed")));
   expect(kept.map(({ revision }) => revision)).toEqual([2, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13]);
 });
+
+it.each([
+  ["goes further back", "good", 1],
+  ["repeats one that has failed", "failed", 2],
+  ["repeats one that is under way", undefined, 2],
+])("a second rollback %s", (_, outcome, revision) => {
+  const earlier = history("a good", "b good", "c good", "d rejected");
+  expect(previousRevision([...earlier, { ...earlier[1]!, outcome } as Revision])?.revision).toBe(revision);
+});
+
+it("keeps the highest number through any number of rollbacks", () => {
+  const [first, second] = history("a good", "b rejected");
+  expect(withoutExpired([second!, ...Array<Revision>(10).fill(first!)])).toContain(second);
+});

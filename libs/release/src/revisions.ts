@@ -1,4 +1,4 @@
-import { type KubeObject, type ProjectRevision, jsonEqual } from "@trireme/api";
+import { type KubeObject, type Project, type ProjectRevision, jsonEqual } from "@trireme/api";
 import { parseJson } from "@trireme/base";
 import type { ProjectVersion } from "@trireme/compose";
 import { VERSION_OF, VOLUME_ANNOTATIONS } from "@trireme/contracts";
@@ -54,9 +54,19 @@ export function lastGoodRevision<T extends ProjectRevision>(history: readonly T[
   return history.findLast(({ outcome }) => outcome === "good");
 }
 
-/** Returns the newest good revision that differs from the latest. */
-export function previousRevision(history: readonly Revision[]): Revision | undefined {
-  return lastGoodRevision(history.filter(({ version }) => !isSameVersion(version, history.at(-1)!.version)));
+/** Returns the target of a rollback: the last good revision before the current one. An unfinished rollback repeats. */
+export function previousRevision<T extends ProjectRevision>(history: readonly T[]): T | undefined {
+  const current = history.at(-1);
+  const isEarlier = ({ digest, revision }: T): boolean =>
+    revision === current!.revision ? current!.outcome !== "good" : revision < current!.revision && digest !== current!.digest;
+  return lastGoodRevision(history.filter(isEarlier));
+}
+
+/** Returns the command that restores a revision with its data, if the release after it has taken a backup. */
+export function dataRollbackCommand({ metadata, status }: Project, revision: number): string | undefined {
+  const history = status?.revisions ?? [];
+  const isSaved = history.some((one, i) => one.revision === revision && history[i + 1]?.backup !== undefined);
+  return isSaved ? `tri rollback --data ${metadata.name} --to-revision ${revision}` : undefined;
 }
 
 /** Whether the latest revision has returned to a good version. The previous one is then not the one just replaced. */
@@ -66,9 +76,10 @@ export function hasReturned(history: readonly Revision[]): boolean {
   return first >= 0 && !history.slice(first).every(isLatest);
 }
 
-/** Drops the revisions beyond the limit, except for the last good one. */
+/** Drops the revisions beyond the limit, except for the last good one, and the highest, whose number must not recur. */
 export function withoutExpired(history: readonly ProjectRevision[]): ProjectRevision[] {
-  return history.filter((one, i) => i >= history.length - MAX_REVISIONS || one === lastGoodRevision(history));
+  const highest = history.toSorted((a, b) => a.revision - b.revision).at(-1);
+  return history.filter((one, i) => i >= history.length - MAX_REVISIONS || one === highest || one === lastGoodRevision(history));
 }
 
 const SERVER_METADATA = ["creationTimestamp", "generation", "managedFields", "resourceVersion", "uid"];

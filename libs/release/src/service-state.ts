@@ -6,6 +6,7 @@ import {
   type Pod,
   type ReplicaSet,
   type StatefulSet,
+  controllerOf,
   countsOf,
   findCondition,
   isConditionTrue,
@@ -47,6 +48,8 @@ interface Diagnosis {
   readonly isProbing?: boolean;
   /** Whether a standby copies its primary, which takes as long as the database is large. */
   readonly isCopying?: boolean;
+  /** The grace period of an old pod that must stop before the new one starts. */
+  readonly stopMs?: number;
   /** The container that is not ready. */
   readonly container?: { readonly pod: string; readonly name: string; readonly hasLog: boolean };
 }
@@ -97,9 +100,12 @@ const NO_NODES = {
 const PHASES: readonly Phase[] = ["failing", "starting", "waiting"];
 
 const RUNNING = "Running";
+const COMPLETED = "Completed";
 
 /** Whether a service is ready, and has neither completed nor been stopped. */
 export const isRunning = ({ status }: ServiceState): boolean => status === RUNNING;
+
+export const isCompleted = ({ status }: ServiceState): boolean => status === COMPLETED;
 
 /** Whether {@link serviceState} applies to an object. */
 export function isRolledOut({ apiVersion, kind = "" }: KubeObject): boolean {
@@ -138,7 +144,7 @@ export function serviceState(
     return { ...counts, container, phase: "failing", status: "Exited with code 0", failure: ENDED_AT_ONCE };
   }
   if (wanted > 0 && pods.length === wanted && pods.every(isPodCompleted))
-    return { ...counts, ready: wanted, phase: "ready", status: "Completed" };
+    return { ...counts, ready: wanted, phase: "ready", status: COMPLETED };
   if ((workload as Deployment).spec.paused === true) return { ...counts, phase: "ready", status: "Paused" };
   const isDone = rolloutState(kind, workload) === undefined && worst === undefined;
   if (standbyCountOf(workload) > 0 && wanted > 0) {
@@ -154,10 +160,19 @@ export function serviceState(
   if (isDone) return { ...counts, phase: "ready", status: counts.desired === 0 ? "Stopped" : RUNNING };
   const rejected = findCondition((workload as Deployment).status, "ReplicaFailure", "True");
   if (rejected !== undefined) return { ...counts, ...diagnoseRejection(workload, rejected.message ?? "") };
+  const stopMs = worst === undefined && pods.length < wanted ? gracePeriodOf(workload, dependents) : 0;
+  if (stopMs > 0) return { ...counts, phase: "starting", status: "Waiting for the old pod to stop", stopMs };
   const replaces = ((workload as Deployment).status?.replicas ?? 0) > wanted;
   const started = replaces ? "Replacing old pods" : "Started";
   const status = counts.startMs === undefined ? started : "Started, checking that it stays up";
   return { ...counts, ...(worst ?? { phase: "starting", status: pods.length === 0 ? "Starting" : status }) };
+}
+
+/** Returns the longest grace period of the terminating pods of a workload in milliseconds, or 0. */
+function gracePeriodOf(workload: KubeObject, { pods, replicaSets }: Dependents): number {
+  const owners = [workload, ...ownedBy(workload, replicaSets)].map(({ metadata }) => metadata.uid);
+  const own = pods.filter((pod) => owners.includes(controllerOf(pod)?.uid));
+  return 1000 * Math.max(0, ...own.map(({ metadata }) => metadata.deletionGracePeriodSeconds ?? 0));
 }
 
 function diagnoseRejection({ metadata }: KubeObject, status: string): Diagnosis {
@@ -190,7 +205,7 @@ function traitsOf(workload: KubeObject): Pick<ServiceState, "startMs" | "writesA
 /** A running Job counts as ready, because it may run forever, unless another service awaits its completion. */
 function jobState(job: Job, pods: readonly Pod[], worst: Diagnosis | undefined, isAwaited: boolean): ServiceState {
   const counts = { ready: job.status?.succeeded ?? 0, desired: job.spec.completions ?? 1 };
-  if (isConditionTrue(job.status, "Complete")) return { ...counts, phase: "ready", status: "Completed" };
+  if (isConditionTrue(job.status, "Complete")) return { ...counts, phase: "ready", status: COMPLETED };
   if (job.spec.suspend === true) return { ...counts, phase: "ready", status: "Suspended" };
   const failed = findCondition(job.status, "Failed", "True");
   if (failed) return { ...counts, status: jobFailure(job, pods), ...worst, phase: "failing", failure: FINAL };

@@ -204,7 +204,7 @@ function adoptedEntry({
     [secretName, digest, cause, commit ?? ""].every((text) => typeof text === "string" && text.length <= 253);
   if (!isWellFormed) throw new Error("a field has the wrong type");
   const entry = { revision, secretName, digest, cause, time: formatTime(Date.parse(time)), ...(commit && { commit }) };
-  return outcome === "good" || outcome === "failed" ? { ...entry, outcome } : entry;
+  return outcome === "good" || outcome === "failed" || outcome === "rejected" ? { ...entry, outcome } : entry;
 }
 
 /** What a cluster has recorded of a project. */

@@ -1,7 +1,11 @@
-/** Tasks that other services wait for with `service_completed_successfully`, such as migrations. Pure. */
-import { type KubeObject, claimsOf, isFailedJob, podSpecOf, podTemplateOf } from "@trireme/api";
+/** Services that run to completion, such as migrations. Pure. */
+import { type Job, type KubeObject, claimsOf, isConditionTrue, isFailedJob, jsonEqual, podSpecOf, podTemplateOf } from "@trireme/api";
+import type { ProjectVersion } from "@trireme/compose";
 import { DEPENDS_ON, type Dependency, VOLUME_ANNOTATIONS, parseDependencies } from "@trireme/contracts";
+import { isClaim } from "./deletions.ts";
 import { isFinished } from "./overrides.ts";
+import { type Revision, lastGoodRevision, storedForm } from "./revisions.ts";
+import { isRolledOut } from "./service-state.ts";
 
 export const dependenciesOf = (workload: KubeObject): Dependency[] =>
   parseDependencies(podTemplateOf(workload)?.metadata?.annotations?.[DEPENDS_ON] ?? "") ?? [];
@@ -27,8 +31,98 @@ export function isAwaited({ kind, metadata }: KubeObject, all: readonly KubeObje
  * a folder of the machine. Its definition does not show whether the folder has new migrations.
  */
 export function runsAgain(live: KubeObject, all: readonly KubeObject[]): boolean {
+  return isFailedJob(live) || (isFinished(live) && readsFolder(live, all));
+}
+
+function readsFolder(task: KubeObject, all: readonly KubeObject[]): boolean {
   const isMountedFolder = ({ metadata }: KubeObject): boolean =>
     metadata.annotations?.[VOLUME_ANNOTATIONS.folder] !== undefined &&
-    claimsOf(podSpecOf(live)).includes(metadata.name);
-  return isFailedJob(live) || (isFinished(live) && isAwaited(live, all) && all.some(isMountedFolder));
+    claimsOf(podSpecOf(task)).includes(metadata.name);
+  return isAwaited(task, all) && all.some(isMountedFolder);
+}
+
+/**
+ * Returns the tasks that have completed in the current or the last good revision, and still count as completed in
+ * `version`. A task does not if it has changed, or if one of its volumes among `members` is newer than that release.
+ */
+export function inheritedTasks(history: readonly Revision[], version: ProjectVersion, members: readonly KubeObject[]): string[] {
+  const bases = new Set([history.at(-1), lastGoodRevision(history)]);
+  return [...bases].flatMap((base) => unchangedTasks(base, version, members));
+}
+
+function unchangedTasks(base: Revision | undefined, version: ProjectVersion, members: readonly KubeObject[]): string[] {
+  if (base?.completedTasks === undefined) return [];
+  const specIn = ({ objects }: ProjectVersion, name: string) =>
+    (objects.find((one) => isRolledOut(one) && one.metadata.name === name) as Job | undefined)?.spec;
+  const stored = storedForm(version);
+  const endedAt = Date.parse(base.time) + 1000 * (base.durationSeconds ?? 0);
+  const newClaims = members.filter((one) => isClaim(one) && Date.parse(one.metadata.creationTimestamp ?? "") > endedAt);
+  return base.completedTasks.filter((name) => {
+    const spec = specIn(stored, name);
+    if (spec === undefined || !jsonEqual(spec, specIn(base.version, name))) return false;
+    return !newClaims.some(({ metadata }) => claimsOf(spec.template.spec).includes(metadata.name));
+  });
+}
+
+/** An object of a version, with its live form before and after a dry run. */
+interface DryRun {
+  readonly object: KubeObject;
+  readonly before?: KubeObject | undefined;
+  readonly after?: KubeObject | undefined;
+  readonly result: string;
+}
+
+/** What a release does with the tasks that have completed. It leaves all others as they are. */
+export interface TaskPlan {
+  /** They run again. */
+  readonly repeated: readonly string[];
+  /** They are not applied, and their workloads are deleted. The record of their completion remains. */
+  readonly omitted: readonly string[];
+  /** They have yet to run again, in this release or in a later one. */
+  readonly due: readonly string[];
+}
+
+export interface TaskFacts {
+  /** All objects of the version, and the dry runs of those that the release applies. */
+  readonly objects: readonly KubeObject[];
+  readonly dryRuns: readonly DryRun[];
+  readonly completed: readonly string[];
+  /** The tasks that earlier releases have left due. */
+  readonly due: readonly string[];
+  readonly isRollback: boolean;
+}
+
+/** A completed task runs again if a dependency gets new pods. A rollback omits each task that would run. */
+export function planTasks({ completed, dryRuns, due: earlier, isRollback, objects }: TaskFacts): TaskPlan {
+  const nameOf = ({ object }: DryRun): string => object.metadata.name;
+  const all = objects.filter((one) => isRolledOut(one) && [...completed, ...earlier].includes(one.metadata.name));
+  const names = all.map(({ metadata }) => metadata.name);
+  const workloads = dryRuns.filter(({ object }) => isRolledOut(object));
+  const tasks = workloads.filter((one) => names.includes(nameOf(one)));
+  const differing = tasks.filter((one) => !isGone(one) && getsNewPods(one)).map(nameOf);
+  const withFolder = tasks.filter(({ object }) => readsFolder(object, objects)).map(nameOf);
+  const own = [...earlier, ...(isRollback ? [] : [...differing, ...withFolder])];
+  const causes = [...own, ...workloads.filter((one) => !tasks.includes(one) && getsNewPods(one)).map(nameOf)];
+  const affected = new Set([...own, ...dependentsOf(causes, all)]);
+  if (isRollback) {
+    const wouldRun = (one: DryRun): boolean => affected.has(nameOf(one)) || getsNewPods(one) || isOpenJob(one.before!);
+    // An old migrator would refuse the data of its newer version.
+    const due = names.filter((name) => affected.has(name) && !differing.includes(name));
+    return { repeated: [], omitted: tasks.filter(wouldRun).map(nameOf), due };
+  }
+  return {
+    repeated: tasks.map(nameOf).filter((name) => affected.has(name)),
+    omitted: tasks.filter((one) => isGone(one) && !affected.has(nameOf(one))).map(nameOf),
+    due: names.filter((name) => affected.has(name)),
+  };
+}
+
+const isGone = ({ before }: DryRun): boolean => before === undefined || before.metadata.deletionTimestamp !== undefined;
+
+const isOpenJob = (live: KubeObject): boolean => live.kind === "Job" && !isConditionTrue((live as Job).status, "Complete");
+
+function getsNewPods(dryRun: DryRun): boolean {
+  const { after, before, result } = dryRun;
+  if (isGone(dryRun) || result === "replaced") return true;
+  return after !== undefined && !jsonEqual(podTemplateOf(before!), podTemplateOf(after));
 }

@@ -22,7 +22,7 @@ export interface Watched {
   readonly isUpdate: boolean;
   /** Whether it was not ready before the release, which does not change it. */
   readonly wasBroken?: boolean;
-  /** Whether it is a Job that the release has started, and that may have changed data. */
+  /** Whether it is a task that the release has started, and that may have changed data. */
   readonly hasRun?: boolean;
   /** When the service was last seen unready. */
   unreadyAt?: number;
@@ -30,6 +30,8 @@ export interface Watched {
   probingSince?: number | undefined;
   /** When a standby was last seen to copy its primary. */
   copyingAt?: number;
+  /** The longest grace period for which it has waited. */
+  stopMs?: number;
   /** When new lines last appeared in the log. */
   loggedAt?: number;
   /** The last lines of the log. */
@@ -64,9 +66,9 @@ export function evaluate<T extends Watched>(
   const databases = observed.filter(({ state }) => state.writesAlone && state.failure !== undefined);
   const blocked = dependentsAmong(observed, databases);
   const stateOf = (one: T): ServiceState => {
-    const { isCopying, phase, status } = one.state;
+    const { isCopying, phase, status, stopMs } = one.state;
     // A client takes a status that stays the same for a stalled controller.
-    if (isCopying) return { ...one.state, status: `${status} (${Math.floor(elapsedMs / 60_000)} min)` };
+    if (isCopying || (stopMs && elapsedMs >= 60_000)) return { ...one.state, status: `${status} (${Math.floor(elapsedMs / 60_000)} min)` };
     return phase === "starting" && blocked.includes(one) ? { ...one.state, ...WAITING } : one.state;
   };
   const services = observed.map((one) => ({ ...one, state: stateOf(one) }));
@@ -123,13 +125,14 @@ export function failedServices<T extends Watched>(services: readonly T[], now: n
   for (const service of services) {
     if (service.state.phase !== "ready") service.unreadyAt = now;
     if (service.state.isCopying) service.copyingAt = now;
+    if (service.state.stopMs) service.stopMs = Math.max(service.stopMs ?? 0, service.state.stopMs);
     service.probingSince = service.state.isProbing ? (service.probingSince ?? now) : undefined;
   }
   // A service may be unready or crash only because another is not up yet, so its time counts from then.
   const lastReadyAt = Math.max(...services.map(({ state, unreadyAt }) => (state.phase === "ready" && unreadyAt) || 0));
   const overdue = services.filter((service) => now >= startDeadline(service, lastReadyAt));
   const othersAreStarting = services.some(
-    (one) => one.state.phase === "starting" && one.failingSince === undefined && !overdue.includes(one),
+    (one) => isStarting(one.state) && one.failingSince === undefined && !overdue.includes(one),
   );
   return services.filter((service) => {
     const { failure } = service.state;
@@ -139,6 +142,9 @@ export function failedServices<T extends Watched>(services: readonly T[], now: n
     return now - service.failingSince >= failure.graceMs;
   });
 }
+
+/** A worker may finish its job for many minutes, which must not delay the failure of another service. */
+const isStarting = ({ phase, stopMs = 0 }: ServiceState): boolean => phase === "starting" && stopMs <= UPDATE_START_MS;
 
 /** Returns when a start times out. New log lines extend a first start, and the start of a volume's only writer. */
 function startDeadline({ state, isUpdate, probingSince, loggedAt = 0 }: Watched, lastReadyAt: number): number {
@@ -161,8 +167,9 @@ export function isBusy({ state, failingSince, loggedAt = -Infinity }: Watched, n
   return Boolean(state.isProbing && state.writesAlone) && failingSince === undefined && now - loggedAt < BUSY_MS;
 }
 
-/** Extends a timeout of at least the default to the longest start that the health checks allow. */
+/** Extends a timeout of at least the default to the longest stop and start that the services allow. */
 export function timeoutOf(services: readonly Watched[], timeoutMs: number): number {
   if (timeoutMs < DEFAULT_TIMEOUT_MS) return timeoutMs;
-  return Math.max(timeoutMs, ...services.map(({ state }) => (state.startMs ?? 0) + UPDATE_START_MS));
+  const stopMs = Math.max(0, ...services.map((one) => one.stopMs ?? 0));
+  return stopMs + Math.max(timeoutMs, ...services.map(({ state }) => (state.startMs ?? 0) + UPDATE_START_MS));
 }

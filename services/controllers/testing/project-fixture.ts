@@ -73,7 +73,7 @@ export function live(members: readonly KubeObject[], ...pods: Pod[]): Live {
 
 export const source = (revision: number) => ({ secretName: `v${revision}`, digest: `v${revision}` });
 
-export function entry(revision: number, outcome?: "good" | "failed"): ProjectRevision {
+export function entry(revision: number, outcome?: "good" | "failed" | "rejected"): ProjectRevision {
   return { ...source(revision), revision, time: "", cause: "apply", ...(outcome && { outcome }) };
 }
 

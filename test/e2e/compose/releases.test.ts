@@ -199,6 +199,37 @@ describe.concurrent("releases", { timeout: TIMEOUT_MS }, () => {
     expect(await expectExit(1, apply(name, project(good, "exit 3")))).toContain("Exited with code 3");
   });
 
+  it("stops a worker with its signal before the next starts, and sets up a changed broker again", async () => {
+    const name = "releases-worker";
+    const report = (text: string): string => `wget -q broker:8080/${text}`;
+    const project = (version: number, broker: number): object => ({
+      services: {
+        broker: busybox({
+          command: shell("exec httpd -f -vv -p 8080 -h /tmp"),
+          environment: { VERSION: broker },
+          "x-trireme": { ready_port: 8080 },
+        }),
+        topics: busybox({ command: shell(`${report("topic")}; true`), depends_on: { broker: { condition: "service_healthy" } } }),
+        worker: busybox({
+          command: shell(`trap 'sleep 3; ${report(`end${version}`)}; exit' USR1; ${report(`start${version}`)}; while :; do sleep 1; done`),
+          init: true,
+          stop_signal: "SIGUSR1",
+          stop_grace_period: "20s",
+          depends_on: { broker: { condition: "service_healthy" } },
+        }),
+      },
+    });
+    const received = async (): Promise<string> => {
+      const [{ metadata }] = await podsOf(name, "broker");
+      return (await kubectl("logs", "-n", name, metadata.name)).match(/topic|(?:start|end)\d/g)!.join(" ");
+    };
+    await expectExit(0, apply(name, project(1, 1)));
+    await expectExit(0, apply(name, project(2, 1)));
+    expect(await received()).toMatch(/end1 start2$/);
+    await expectExit(0, apply(name, project(2, 2)));
+    expect(await received()).toBe("topic");
+  });
+
   it("applies only the named services, and does not replace a worker by one that ends at once", async () => {
     const name = "releases-named";
     const project = (worker: string, other: string): object => ({

@@ -53,7 +53,7 @@ it("reverts down --volumes", async () => {
   expect((await tryKubectl(["get", "namespace", NAME])).stderr).toContain("not found");
   await triOk("undo", "-n", NAME, "--yes");
   expect(await state()).toBe("one image post file\n");
-  expect(await triOk("rollback", NAME, "--history")).toMatch(/apply .*good[^]*apply .*good[^]*undo .*good/);
+  expect(await triOk("rollback", NAME, "--history")).toMatch(/apply .*good[^]*apply .*rejected[^]*undo .*good/);
   const rows = (await triOk("history", "-n", NAME, "--limit", "5")).match(/tri \w+/g);
   expect(rows).toEqual(["tri apply", "tri apply", "tri undo", "tri down", "tri undo"]);
 }, 180_000);

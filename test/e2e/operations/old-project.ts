@@ -65,6 +65,6 @@ export async function adoptOldProject(project: OldProject): Promise<void> {
     await expectData(command, i + 2);
   }
   expect(await sh(project, "tri apply")).toContain("unchanged");
-  expect(await inside(project, "app", "wc -l </data/runs")).toBe("4\n");
+  expect(await inside(project, "app", "wc -l </data/runs")).toBe("3\n");
   await sh(project, "tri delete -f . --volumes");
 }

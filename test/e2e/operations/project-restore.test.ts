@@ -72,7 +72,7 @@ it("restores the volumes of both nodes, and one undo returns them", TIMEOUT, asy
 });
 
 it("backs up before a migration, returns code and data together, and undoes that", TIMEOUT, async () => {
-  expect(await apply("v2", "")).toMatch(/backup release-\S+ is taken/);
+  expect(await apply("v2", "")).toMatch(/backup before-release-\S+ is taken/);
   await write("third");
   await sh("tri rollback --data --yes");
   await holds("v1 second second v1");

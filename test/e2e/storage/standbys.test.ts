@@ -282,11 +282,12 @@ it("rolls back across the key, with the data only on request", TIMEOUT, async ()
     await db.with(2);
     await db.isWhole();
     await db.pause();
+    const left = (await db.sh(`tri rollback ${db.project} --history | tail -n 1`)).split(" ")[0];
     await db.sh(`tri rollback ${db.project} --data --yes`);
     expect(await db.rows()).toEqual(saved);
     db.acknowledged = saved;
     await db.isWhole();
-    await db.sh(`tri rollback ${db.project}`);
+    await db.sh(`tri rollback ${db.project} --to-revision ${left}`);
     await db.primary();
     await db.isWhole();
   });

@@ -79,16 +79,16 @@ it("shows the releases, and why the latest has failed", async () => {
   await shows("was rolled back to revision 1");
   await shows("code 1");
   expect(await tab.page.getByRole("list", { name: "Releases" }).innerText()).toMatch(
-    /3\s+good\s+automatic rollback to 1[^]*2\s+failed\s+web interface by admin.*\s+web: command changed[^]*1\s+good/,
+    /1\s+good\s+automatic rollback to 1[^]*2\s+failed\s+web interface by admin.*\s+web: command changed[^]*1\s+good/,
   );
 });
 
 it("removes a service that the file does not name only on request, and keeps its volume", async () => {
   await deploy({ services: { web: serving("two") } });
-  await shows("Succeeded: revision 4");
+  await shows("Succeeded: revision 3");
   expect(await members()).toEqual(["data", "web", "worker"]);
   await deploy({ services: { web: serving("two") } }, { removesOrphans: true });
-  await shows("Succeeded: revision 5");
+  await shows("Succeeded: revision 4");
   await eventually("the worker is gone", async () => expect(await members()).toEqual(["data", "web"]));
 });
 
@@ -97,14 +97,14 @@ it("rolls back the whole project", async () => {
   await button(`Roll back ${NAME} to revision 1`).click();
   await tab.page.getByText("Create StatefulSet worker").waitFor({ state: "attached" });
   await button("Roll back").click();
-  await shows("Succeeded: revision 6");
+  await shows("Succeeded: revision 1");
   expect(await members()).toEqual(["data", "web", "worker"]);
   await eventually("the first page is back", async () => expect(await fetchText(url)).toBe("one"));
 });
 
 it("refuses a rollback that would start a service without its data", async () => {
   await deploy({ services: { web: serving("one") } }, { removesOrphans: true });
-  await shows("Succeeded: revision 7");
+  await shows("Succeeded: revision 5");
   await kubectl("delete", "pvc", "data", "-n", NAME);
   await tab.open(RELEASES);
   await button(`Roll back ${NAME} to revision 1`).click();

@@ -120,7 +120,7 @@ describe.each(BROWSERS)("in %s", (browserName) => {
     await serves("busy ");
     await open("releases");
     expect(await tab.page.getByRole("list", { name: "Releases" }).innerText()).toMatch(
-      /Revision 4\s+good\s+automatic rollback to 2[^]*Revision 3\s+failed\s+edit in the web interface by admin.*\s+web: environment MODE changed\s+Revision 2/,
+      /Revision 2\s+good\s+automatic rollback to 2[^]*Revision 3\s+failed\s+edit in the web interface by admin.*\s+web: environment MODE changed\s+Revision 2/,
     );
     await check();
   });
@@ -130,7 +130,7 @@ describe.each(BROWSERS)("in %s", (browserName) => {
       await tab.open(page);
       const row = tab.page.getByRole("listitem").filter({ hasText: `admin released revision 3 of ${name}` });
       expect(await row.innerText()).toMatch(/web: environment MODE changed\s+failed, rollback to 2/);
-      expect(await tab.page.locator("main").innerText()).not.toMatch(/tri\.revision|env\[|revision 4 of/);
+      expect(await tab.page.locator("main").innerText()).not.toMatch(/tri\.revision|env\[|rolled back to/);
       await check();
     }
     expect(await triOk("history", "-n", name)).toMatch(/web: environment MODE changed \(failed, rollback to 2\)\n$/);
@@ -144,9 +144,9 @@ describe.each(BROWSERS)("in %s", (browserName) => {
       { Service: "web", Name: "LOGIN", Value: "shop:${DB_KEY}" },
       "web: environment LOGIN added",
     );
-    await shows("Succeeded: revision 5");
+    await shows("Succeeded: revision 4");
     await release("Change the secret DB_KEY", { Value: "second-value" }, "secret DB_KEY: changed");
-    await shows("Succeeded: revision 6");
+    await shows("Succeeded: revision 5");
     await serves("busy shop:second-value");
     expect(await triOk("secret", "list", "-n", name)).toContain("DB_KEY");
     expect(await button("Remove the secret DB_KEY").getAttribute("aria-disabled")).toBe("true");
@@ -155,7 +155,7 @@ describe.each(BROWSERS)("in %s", (browserName) => {
 
   it("serves a domain with HTTPS", async () => {
     await release("Add a domain", { Domain: host }, `web: hosts none -> ${host}`);
-    await shows("Succeeded: revision 7");
+    await shows("Succeeded: revision 6");
     const address = new URL(url).hostname;
     await eventually("the domain responds", async () =>
       expect(

@@ -90,9 +90,12 @@
       without: ""
 
 - file: services/controllers/src/workloads/project/verify.ts
-  destroys: what a version lacks, by declaring it good
+  destroys: what a version lacks, by declaring it good, and the workloads of omitted tasks
   test: services/controllers/src/workloads/project/verify.test.ts
   guards:
+    - it: only the workloads of omitted tasks
+      code: "isRolledOut(one) && release.omitted?.includes(one.metadata.name)"
+      without: "true"
     - it: the outcome of a workload
       code: "release.stamps?.[idOf(workload)] === stamp(workload)"
       without: "true"

@@ -1,16 +1,20 @@
+import { STOP_SIGNAL } from "@trireme/api";
 import { BACKUP_HOOKS, commandWithUsers } from "@trireme/contracts";
 import { splitWords } from "../load/short-syntax.ts";
 import { dnsLabel } from "../names.ts";
 import type { Value } from "../value.ts";
-import { type Service, annotationsOf, assign, quantityOf } from "./context.ts";
+import { type Context, type Service, annotationsOf, assign, quantityOf } from "./context.ts";
 import { literal, variablesOf } from "./environment.ts";
+import { signalNumber } from "./signals.ts";
 
 /** Docker's defaults. */
 const STOP_GRACE_SECONDS = 10;
 const CPU_PERIOD_MICROSECONDS = 100_000;
 
+const SIGTERM = 15;
+
 /** Converts the keys that describe the process of a container. */
-export function convertContainer(service: Service): void {
+export function convertContainer(context: Context, service: Service): void {
   const { container, note, pod, source } = service;
   const [entrypoint, command] = ["entrypoint", "command"].map((key) => wordsOf(service, key)?.map(literal));
   // Kubernetes treats an empty list like a missing one, so the command takes the place of an empty entrypoint.
@@ -32,7 +36,7 @@ export function convertContainer(service: Service): void {
   Object.assign(pod.annotations, annotationsOf(service, "labels"), annotationsOf(service, "annotations"));
   convertRuntime(service);
   convertResources(service);
-  convertHooks(service);
+  convertHooks(context, service);
   convertBackupCommands(service);
 }
 
@@ -115,20 +119,25 @@ function commandOf(hooks: readonly Hook[]): string[] | undefined {
   return steps.length > 1 ? ["/bin/sh", "-c", steps.map(({ line }) => line).join(" && ")] : hooks[0]?.words;
 }
 
-function convertHooks(service: Service): void {
-  const { container, note, pod, source } = service;
-  const preStop = hooksOf(service, "pre_stop");
-  const signal = source.given("stop_signal");
-  const name =
-    signal &&
-    (/^(?:SIG)?([A-Z\d+]+)$/.exec(signal.text.toUpperCase())?.[1] ?? signal.invalid("a signal such as SIGINT"));
-  if (name === "TERM") note("stop_signal", "honoured", "the default, unless the image sets another");
-  else if (name && (pod.spec.shareProcessNamespace || pod.spec.hostPID)) {
-    note("stop_signal", "ignored", "with init or pid, the main process is not PID 1");
-  } else if (name) {
-    const line = `kill -${name} 1 && sleep ${pod.spec.terminationGracePeriodSeconds}`;
-    preStop.push({ user: "", words: ["/bin/sh", "-c", line] });
+/** Returns the hook that sends `stop_signal` on other clusters, whose nodes ignore {@link STOP_SIGNAL}. */
+function convertStopSignal({ isPortable }: Context, { container, note, pod, source }: Service): Hook[] {
+  const given = source.given("stop_signal");
+  if (given === undefined) return [];
+  const signal = signalNumber(given);
+  pod.annotations[STOP_SIGNAL + container.name] = String(signal);
+  if (!isPortable || signal === SIGTERM) return [];
+  if (pod.spec.shareProcessNamespace || pod.spec.hostPID) {
+    note("stop_signal", "adapted", "only Trireme sends it: with init or pid, the main process is not PID 1");
+    return [];
   }
+  note("stop_signal", "adapted", "a preStop hook sends it, if the image has a shell");
+  const line = `kill -${signal} 1 && sleep ${pod.spec.terminationGracePeriodSeconds}`;
+  return [{ user: "", words: ["/bin/sh", "-c", line] }];
+}
+
+function convertHooks(context: Context, service: Service): void {
+  const { container } = service;
+  const preStop = [...hooksOf(service, "pre_stop"), ...convertStopSignal(context, service)];
   for (const [event, hooks] of Object.entries({ postStart: hooksOf(service, "post_start"), preStop })) {
     const command = commandOf(hooks);
     if (command) container.lifecycle = { ...container.lifecycle, [event]: { exec: { command } } };

@@ -9,7 +9,7 @@ import { convertContainer } from "./container.ts";
 import { Context, type Draft, type Service } from "./context.ts";
 import { checkData } from "./storage/data-checks.ts";
 import { convertDependencies, isReplicated, isScheduled, networkOwner, startOrder } from "./dependencies.ts";
-import { addServices, convertResolver } from "./discovery.ts";
+import { addServices, convertResolver, knownPorts } from "./discovery.ts";
 import { reportDifferences } from "./differences.ts";
 import { convertEnvironment } from "./environment.ts";
 import { convertKernelSettings } from "./host.ts";
@@ -52,7 +52,7 @@ export function convert(whole: Project, options: ConvertOptions): Conversion {
   for (const service of services) {
     convertImage(context, service);
     convertSecurity(context, service);
-    convertContainer(service);
+    convertContainer(context, service);
     convertHealthcheck(context, service, isHealed(whole, proxies, service.source));
     convertEnvironment(context, service);
     convertResolver(context, service);
@@ -158,7 +158,7 @@ function convertNetworking(context: Context, kinds: ReadonlyMap<Draft, WorkloadK
     if (context.isPortable) open.get(service.pod)!.push(...routed);
     for (const { isPrivate, protocol, target } of own)
       if (!isPrivate) open.get(service.pod)!.push({ port: target, protocol });
-    convertSiteCheck(service, routed.length + own.length > 0);
+    convertSiteCheck(service, knownPorts(context, service).length > 0);
     if (kinds.get(service.pod) === "Job") continue;
     probePorts(context, service, [...routed, ...service.source.list("ports").map(targetOf)]);
     convertRestart(context, service, routed);

@@ -4,6 +4,7 @@ import { MAX_PORTS } from "../load/short-syntax.ts";
 import { dnsLabel, serviceName } from "../names.ts";
 import type { Value } from "../value.ts";
 import { type Context, type Service, assign, hasHostAccess } from "./context.ts";
+import { edgesOf } from "./dependencies.ts";
 import { hostNamesOf } from "./host-names.ts";
 import { balancingOf, networkAnnotation } from "./networks.ts";
 import { type Port, containerPorts, distinctPorts, portName, tcp } from "./ports.ts";
@@ -21,7 +22,8 @@ export function addServices(context: Context, service: Service, routed: readonly
       .slice(0, MAX_PORTS)
       .map(({ port, protocol }) => ({ containerPort: port, protocol })),
   });
-  const ports = context.isPortable ? distinctPorts([...declared, ...mentionedPorts(context, names)]) : declared;
+  // A release checks the listed ports.
+  const ports = context.isPortable ? distinctPorts([...declared, ...mentionedPorts(context, names)]) : knownPorts(context, service);
   // Prefer a cluster IP, because proxies such as nginx resolve a name only once. On other clusters, a cluster IP
   // forwards only the listed ports.
   const isHeadless =
@@ -108,6 +110,39 @@ function mentionedPorts({ project }: Context, names: ReadonlyMap<string, string>
     const [, host = "", port] = /^([^:]+):([1-9]\d*)$/.exec(address) ?? [];
     return names.has(host) && Number(port) <= 65_535 ? tcp(Number(port)) : [];
   });
+}
+
+/** The forms in which a command or a healthcheck names a port of its own container. */
+const OWN_PORT = /(?:0\.0\.0\.0:|127\.0\.0\.1:|localhost:|\[::\]:|(?:^|[ =]):|--port[ =])([1-9]\d{1,4})\b/g;
+/** A client names the port of its server. */
+const OTHER_HOST = /(?:--host|-h)[ =](?!localhost)[a-z]/;
+const PROXY = /nginx|openresty|caddy|httpd|traefik|proxy|cloudflared|tunnel|gateway|frontend/;
+
+/** Returns the ports that a service declares, or else those on which it probably listens. */
+export function knownPorts(context: Context, service: Service): Port[] {
+  const { image, key, routed, source } = service;
+  const declared = distinctPorts([...routed.map(tcp), ...containerPorts(source)]);
+  if (declared.length > 0) return declared;
+  const lines = ["entrypoint", "command", "healthcheck.test"].map((name) => lineOf(source.get(name)));
+  const named = [...lines.filter((line) => !OTHER_HOST.test(line)).join(" ").matchAll(OWN_PORT)].map(([, port]) => port);
+  const chosen = source.given("x-trireme.ready_port")?.text;
+  // A worker often runs another command in the image of a server.
+  const hasOwnCommand = source.get("command") !== undefined || source.get("entrypoint") !== undefined;
+  const inherited = !hasOwnCommand || isProxied(context, key) ? (image?.ports ?? []) : [];
+  const own = [chosen, ...named].map(Number).filter((port) => port >= 1 && port <= 65_535);
+  return distinctPorts([...own.map(tcp), ...mentionedPorts(context, hostNamesOf(context, service)), ...inherited]);
+}
+
+const lineOf = (value: Value | undefined): string =>
+  [value, ...(value?.items ?? [])].map((one) => one?.text).join(" ");
+
+/** Whether the service is a reverse proxy, or one of the project depends on it. */
+export function isProxied({ project }: Context, key: string): boolean {
+  return [...project.services].some(
+    ([name, source]) =>
+      PROXY.test(`${name} ${source.get("image")?.text}`) &&
+      (name === key || edgesOf(project, source).some((edge) => edge.key === key)),
+  );
 }
 
 /** Converts the keys that configure the pod's own network and resolver. */

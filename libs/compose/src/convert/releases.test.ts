@@ -1,4 +1,4 @@
-import { HEALTH_PROBE, type Deployment } from "@trireme/api";
+import { HEALTH_PROBE, type Deployment, STOP_SIGNAL } from "@trireme/api";
 import { ON_SUCCESS, PROBE_PORTS, SERVE_UNREADY, START_SECONDS } from "@trireme/contracts";
 import { describe, expect, it } from "vitest";
 import { projectOf } from "../../testing/project.ts";
@@ -120,4 +120,32 @@ it.each([
   expect(web(keys, { ...CHECKED, ports: [{ port: 80, protocol: "TCP" }] }).annotations[`${ON_SUCCESS}web`]).toBe(
     expected,
   );
+});
+
+describe("workers", () => {
+  const EXPOSED = { ports: [{ port: 3000, protocol: "TCP" }] };
+
+  it.each([
+    ["command: beat", {}, "", "Recreate"],
+    ["command: beat", EXPOSED, "depends_on: [web]", "Recreate"],
+    ["", EXPOSED, "", "RollingUpdate"],
+    ["command: gunicorn -b 0.0.0.0:8000", {}, "", "RollingUpdate"],
+    ["command: serve", {}, "environment: [API=http://web:81]", "RollingUpdate"],
+    ["scale: 2", {}, "", "RollingUpdate"],
+    ["deploy: {update_config: {order: start-first}}", {}, "", "RollingUpdate"],
+  ])("the order of {%s} with the image %j beside {%s}", (keys, image, other, type) => {
+    expect(web(keys, image, other).spec.strategy?.type).toBe(type);
+  });
+
+  it.each([
+    ["SIGUSR1", "10"],
+    ["winch", "28"],
+    ["3", "3"],
+    ["SIGRTMIN+3", "37"],
+  ])("have the node send %s, also with init", (name, number) => {
+    const { annotations, lifecycle } = web(`stop_signal: "${name}", init: true`);
+    expect([annotations[`${STOP_SIGNAL}web`], lifecycle]).toEqual([number, undefined]);
+  });
+
+  it("reject an unknown signal", () => expect(() => web("stop_signal: SIGFOO")).toThrow("a signal such as"));
 });

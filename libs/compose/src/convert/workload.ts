@@ -11,12 +11,13 @@ import {
   withMembers,
   writtenVolumes,
 } from "@trireme/contracts";
-import { type StatefulSet } from "@trireme/api";
+import { SINGLETON, type StatefulSet } from "@trireme/api";
 import type { WorkloadKind } from "../conversion.ts";
 import { checksum } from "../names.ts";
 import type { Value } from "../value.ts";
 import { type Context, type Service, annotationsOf, unlessEmpty } from "./context.ts";
 import { awaitedConditions, edgesOf, isReplicated, isScheduled, replicasOf } from "./dependencies.ts";
+import { isProxied, knownPorts } from "./discovery.ts";
 import { isSecretVariable, variablesOf } from "./environment.ts";
 import { ownsData, ownsNode } from "./exclusive.ts";
 import { isDatabase } from "./images.ts";
@@ -116,7 +117,7 @@ function declaredKind(context: Context, service: Service): WorkloadKind | undefi
 
 /**
  * Lets a container that is not in a Job stay ended, unless its policy restarts it. The file does not show
- * whether a service without ports is a task or a worker, so both get a workload with rolling updates.
+ * whether a service without ports is a task or a worker, so both get a workload that keeps its pod.
  */
 export function convertRestart(context: Context, service: Service, routed: readonly Port[]): void {
   const { container, note, pod, source } = service;
@@ -262,17 +263,27 @@ function serverSpec(context: Context, service: Service, kind: WorkloadKind): obj
   const monitor = seconds("monitor") ?? MIN_READY_SECONDS;
   pod.annotations[WARM_UP_SECONDS] = String(monitor);
   const isExclusive = ownsNode(pod) || (writesAlone(context, service) && !isReplicated(source));
+  const isSingleton = kind === "Deployment" && !isExclusive && isSingleWorker(context, service);
+  if (isSingleton) pod.annotations[SINGLETON] = "true";
   return {
     // Omit replicas with an autoscaler, or each apply would reset them.
     replicas: kind === "DaemonSet" || source.get("x-trireme.autoscale") ? undefined : replicasOf(source),
     minReadySeconds: Math.max(monitor, seconds("delay") ?? 0) || undefined,
-    ...(kind === "Deployment" && { strategy: strategyOf(service, isExclusive) }),
+    ...(kind === "Deployment" && { strategy: strategyOf(service, isExclusive || isSingleton) }),
     ...(kind === "DaemonSet" && !isExclusive && { updateStrategy: rollingUpdate(1, false) }),
     // With the default policy, a pod that never becomes ready blocks the update that would repair it.
     ...(kind === "StatefulSet" && { serviceName: name, podManagementPolicy: "Parallel" }),
     volumeClaimTemplates: unlessEmpty(service.pod.claimTemplates),
     selector: { matchLabels: context.selector(service.pod) },
   };
+}
+
+/** Whether a service has one pod, and no sign of a port. A scheduler or a bot must not run twice, and has no visitors. */
+function isSingleWorker(context: Context, { pod, source }: Service): boolean {
+  if (isReplicated(source) || source.given("deploy.update_config.order")) return false;
+  const listens = (one: Service): boolean =>
+    knownPorts(context, one).length > 0 || isProxied(context, one.key);
+  return ![...context.services.values()].some((one) => one.pod === pod && listens(one));
 }
 
 function strategyOf({ source }: Service, isExclusive: boolean): object {

@@ -20,11 +20,18 @@ export const PROBE_HEADER = "trireme-probe";
 /** Whether a path has no escapes and no segment that starts with a dot. It then cannot leave the proxy of a pod. */
 export const isPlainPath = (path: string): boolean => /^(?=\/)(?:\/[\w~-][\w.~-]*)*\/?$/.test(path);
 
+interface SiteCheck {
+  readonly host: string | undefined;
+  readonly path: string | undefined;
+  readonly status: number | undefined;
+}
+
+/** A host needs a dot, so that a path without its slash is an error. */
+const SITE_CHECK = /^((?:[a-z\d-]{1,63}\.){1,8}[a-z\d-]{1,63})?(\/\S{0,255})?(?:(?:^| )([2-5]\d\d))?$/;
+
 /** Parses the annotation `trireme.dev/health-probe`. Returns false for no check, and undefined if it is malformed. */
-export function parseSiteCheck(
-  text = "",
-): { path: string | undefined; status: number | undefined } | false | undefined {
+export function parseSiteCheck(text = ""): SiteCheck | false | undefined {
   if (text === "false") return false;
-  const [whole, path, status] = /^(\/\S{0,255})?(?:(?:^| )([2-5]\d\d))?$/.exec(text) ?? [];
-  return whole && isPlainPath(path ?? "/") ? { path, status: Number(status) || undefined } : undefined;
+  const [whole, host, path, status] = SITE_CHECK.exec(text) ?? [];
+  return whole && isPlainPath(path ?? "/") ? { host, path, status: Number(status) || undefined } : undefined;
 }

@@ -1,5 +1,5 @@
-/** Containers that stay ended after they exit, as under docker compose. */
-import { type ContainerStatus, ON_FAILURE, ON_SUCCESS, type Pod } from "@trireme/api";
+/** Containers that stay ended after they exit, and that never run twice, as under docker compose. */
+import { type ContainerStatus, FENCING, ON_FAILURE, ON_SUCCESS, type Pod, SINGLETON } from "@trireme/api";
 
 /** Whether a container that has exited by itself with this code is neither restarted nor ready. */
 export function stopsAfter(pod: Pod, container: string, exitCode: number | undefined, restarts = 0): boolean {
@@ -22,3 +22,9 @@ export function isPodCompleted({ status }: Pod): boolean {
   const containers = status?.containerStatuses ?? [];
   return containers.length > 0 && containers.every(isContainerCompleted);
 }
+
+export const isSingleton = ({ metadata }: Pod): boolean => metadata.annotations?.[SINGLETON] === "true";
+
+/** Whether a singleton is replaced although it may still run. With fencing, the cluster waits for its end. */
+export const isLostSingleton = (pod: Pod, isLost: (node: string) => boolean): boolean =>
+  isSingleton(pod) && pod.metadata.annotations?.[FENCING] !== "true" && isLost(pod.spec.nodeName ?? "");

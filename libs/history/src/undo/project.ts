@@ -78,7 +78,8 @@ export async function planRelease(
   const skipServices = serviceNames(members).filter((one) => isOther(one) && !isAdded(one));
   const lost = touched("delete").filter(isOther);
   const restore = data && { restore: { name: data.name, spec: data.spec }, onFailure: "Keep" };
-  return release(current, { removeOrphans: true, ...(skipServices.length > 0 && { skipServices }), ...restore }, [
+  const scope = { rollbackTo: revision, removeOrphans: true, ...(skipServices.length > 0 && { skipServices }) };
+  return release(current, { ...scope, ...restore }, [
     `${name} returns to revision ${revision}. ${data?.loss ?? "Its volumes keep their present data."}`,
     ...lost.map((one) => `The service ${one} is not part of that revision, and does not come back.`),
   ]);

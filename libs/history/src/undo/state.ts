@@ -161,6 +161,7 @@ export function specFor({ spec }: Project, revision: ProjectRevision | undefined
     "changes",
     "commit",
     "restore",
+    "rollbackTo",
     "skipBackup",
   ];
   const kept = without(

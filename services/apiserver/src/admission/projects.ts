@@ -3,12 +3,15 @@ import {
   PROJECTCLONES,
   PROJECTRESTORES,
   PROJECTS,
+  PROVEN,
   type Pod,
   type Project,
   type ProjectSpec,
+  type ProjectStatus,
   type Resource,
   controllerOf,
   groupResource,
+  isConditionTrue,
 } from "@trireme/api";
 import { NAME_LABEL, SERVES_GATE } from "@trireme/contracts";
 import type { Authorizer } from "../auth/authorizer.ts";
@@ -33,6 +36,8 @@ const REQUEST_FIELDS = [
   "readOnlyFolders",
   "remove",
   "skipBackup",
+  "restore",
+  "rollbackTo",
 ] as const;
 
 /** The command line and the web interface replace the whole spec, with a new id of this form. */
@@ -112,7 +117,7 @@ export const projectRequests: AdmissionPlugin = {
   },
 };
 
-/** Adds {@link SERVES_GATE} to new pods of the services that a release verifies. In a template it would restart pods. */
+/** Marks the new pods of a release with {@link SERVES_GATE} and {@link PROVEN}. In a template they would restart pods. */
 export const servesGate: AdmissionPlugin = {
   name: "ServesGate",
   appliesTo: isCreateOf("pods"),
@@ -122,8 +127,21 @@ export const servesGate: AdmissionPlugin = {
     const owner = controllerOf(pod);
     if (owner === undefined || owner.kind === "Job") return pod;
     const project = cluster.peek(PROJECTS as Resource, namespace, namespace) as Project | undefined;
-    if (project?.spec.suspend || !project?.status?.gatedServices?.includes(labels?.[NAME_LABEL] ?? "")) return pod;
-    const others = (pod.spec.readinessGates ?? []).filter(({ conditionType }) => conditionType !== SERVES_GATE);
-    return { ...pod, spec: { ...pod.spec, readinessGates: [...others, { conditionType: SERVES_GATE }] } };
+    if (project?.status === undefined || project.spec.suspend) return pod;
+    const { status } = project;
+    const gated = status.gatedServices?.includes(labels?.[NAME_LABEL] ?? "") ? withGate(pod) : pod;
+    if (!repeatsGoodRevision(status)) return gated;
+    return { ...gated, metadata: { ...pod.metadata, annotations: { ...pod.metadata.annotations, [PROVEN]: "true" } } };
   },
 };
+
+function withGate(pod: Pod): Pod {
+  const others = (pod.spec.readinessGates ?? []).filter(({ conditionType }) => conditionType !== SERVES_GATE);
+  return { ...pod, spec: { ...pod.spec, readinessGates: [...others, { conditionType: SERVES_GATE }] } };
+}
+
+function repeatsGoodRevision(status: ProjectStatus): boolean {
+  const { revisions = [] } = status;
+  const wasGood = revisions.some(({ outcome, revision }) => outcome === "good" && revision === revisions.at(-1)!.revision);
+  return wasGood && !isConditionTrue(status, "Finished");
+}

@@ -1,4 +1,4 @@
-import { type Pod, formatTime } from "@trireme/api";
+import { PROVEN, type Pod, formatTime } from "@trireme/api";
 import { SERVE_UNREADY, WARM_UP_SECONDS } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { decideTraffic } from "./release-traffic.ts";
@@ -38,4 +38,11 @@ it.each([
   const traffic = decideTraffic(pods, NOW);
   expect([...traffic.serving].map(({ metadata }) => metadata.name).join(" ")).toBe(names);
   expect(traffic.changesInMs).toBe(changesInMs);
+});
+
+it("a pod of a good revision takes the traffic of one old pod while it warms up", () => {
+  const proven = pod("b", 0);
+  proven.metadata.annotations![PROVEN] = "true";
+  const { serving } = decideTraffic([pod("a1", 60), pod("a2", 60), proven], NOW);
+  expect([...serving].map(({ metadata }) => metadata.name)).toEqual(["a1", "b"]);
 });

@@ -1,4 +1,4 @@
-import { type Pod, controllerOf } from "@trireme/api";
+import { PROVEN, type Pod, controllerOf } from "@trireme/api";
 import { SERVE_UNREADY, WARM_UP_SECONDS, isPodCompleted } from "@trireme/contracts";
 import { isActive, isReady, msUntilAvailable } from "../shared/ownership.ts";
 
@@ -18,13 +18,17 @@ export function decideTraffic(pods: readonly Pod[], now: number): Traffic {
 
   const oldest = active.reduce((a, b) => (createdAt(b) < createdAt(a) ? b : a));
   const serving = new Set(ready);
+  const replaced = active.filter((pod) => releaseOf(pod) === releaseOf(oldest));
   let changesInMs: number | undefined;
   for (const pod of ready) {
     const seconds = Number(pod.metadata.annotations?.[WARM_UP_SECONDS]);
     if (!(seconds > 0) || releaseOf(pod) === releaseOf(oldest)) continue;
     const leftMs = msUntilAvailable(pod, Math.min(seconds, MAX_WARM_UP_SECONDS), now) ?? 0;
     if (leftMs === 0) continue;
-    serving.delete(pod);
+    // The old pod stays in reserve, and serves again if the new one fails.
+    const isProven = pod.metadata.annotations?.[PROVEN] === "true" && isActive(pod);
+    const idle = isProven ? replaced.pop() : pod;
+    if (idle !== undefined) serving.delete(idle);
     changesInMs = Math.min(changesInMs ?? leftMs, leftMs);
   }
   return { serving, changesInMs };

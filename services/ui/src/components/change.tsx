@@ -49,8 +49,13 @@ export function Outcome({
   text?: string | undefined;
   isRunning?: boolean;
 }) {
-  const tone = outcome === "good" ? "ok" : outcome === "failed" ? "warning" : isRunning ? "busy" : "idle";
+  const tone = outcome === "good" ? "ok" : outcome ? "warning" : isRunning ? "busy" : "idle";
   return <StatusLabel status={{ tone, label: printable(text ?? outcome ?? (isRunning ? "running" : "unknown")) }} />;
+}
+
+function describeRelease({ cause, revision, rollback }: ProjectRevision): string {
+  if (!rollback) return `released revision ${revision} of`;
+  return `rolled back ${cause.endsWith("with data") ? "code and data " : ""}to revision ${revision} of`;
 }
 
 /** One change, or the whole `entry` that starts with it. */
@@ -62,7 +67,7 @@ export function ChangeLine({ change, entry }: { change: Change; entry?: CommandE
   const namespace = changes.find((one) => one.object.namespace)?.object.namespace;
   const isCommand = isCommandId(id) || /^(?:tri|web) /.test(name);
   const [did, what] = revision
-    ? [`released revision ${revision.revision} of`, namespace]
+    ? [describeRelease(revision), namespace]
     : isCommand
       ? ["ran", name || "a release"]
       : [`${PAST[verb]} ${object.kind}`, object.name];

@@ -104,6 +104,9 @@ export class Oracle {
       const isGood = [...wanted].every(([service, image]) => this.lastGood?.get(service) === image);
       check(isGood && spec.deleteVolumes?.includes(uid!) === true, "no volume is deleted unasked", name);
       this.count("volumes deleted");
+    } else if (object.kind === "Job" && before === undefined) {
+      const isBack = this.project?.status?.phase === "RollingBack" || this.accepted.spec.rollbackTo !== undefined;
+      check(!isBack, "a rollback runs no task", name);
     } else if (object.kind === "Deployment" || object.kind === "StatefulSet") {
       if (after === undefined) this.proven.delete(name);
       if (actor === undefined) this.edited.add(name);
@@ -124,13 +127,14 @@ export class Oracle {
 
   private onPod(pod: api.Pod, before: api.Pod | undefined, serves: boolean): void {
     const name = pod.metadata.labels?.[NAME_LABEL] ?? "";
-    if (pod.status?.phase === "Succeeded") this.schema = Math.max(this.schema, schemaOf(imageOf(pod)));
+    if (pod.status?.phase === "Succeeded" || (serves && name in PORTS)) this.schema = Math.max(this.schema, schemaOf(imageOf(pod)));
     if (!(name in PORTS) || serves === (before !== undefined && isServing(before))) return;
     const invariant = "what serves is not replaced by what does not";
     if (serves) return check(this.answers(pod) || !this.isAnswered(name), invariant, `${imageOf(pod)} became ready`);
     const next = this.objects(api.DEPLOYMENTS).find(({ metadata }) => metadata.name === name)?.spec.template;
     if (this.expected === undefined || next === undefined || name !== "site") return;
     check(this.answers(next), invariant, `${imageOf(pod)} was stopped for ${imageOf(next)}`);
+    if (this.accepted.spec.rollbackTo !== undefined) return;
     const [task] = this.objects(api.JOBS);
     const isMigrated =
       api.isConditionTrue(task?.status, "Complete") &&
@@ -159,7 +163,8 @@ export class Oracle {
       return this.count(`superseded at ${step}`);
     }
     const good = (one?: Project) => (one?.status?.revisions ?? []).filter(({ outcome }) => outcome === "good");
-    for (const entry of good(project).filter(({ revision }) => !good(before).some((it) => it.revision === revision))) {
+    const keyOf = ({ generation, revision }: api.ProjectRevision): string => `${revision}/${generation}`;
+    for (const entry of good(project).filter((one) => !good(before).map(keyOf).includes(keyOf(one)))) {
       const earlier = this.services().filter((name) => this.lastGood?.has(name));
       this.lastGood = this.stored(entry);
       for (const [name, image] of this.lastGood) if (this.isServing(name, image)) this.proven.add(name);

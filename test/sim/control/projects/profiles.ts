@@ -28,6 +28,7 @@ export const COUNTED = [
   "Interrupted",
   "Suspended",
   "rollbacks undone",
+  "rollbacks requested",
   "stopped after a task",
   "volumes deleted",
   "services deleted",

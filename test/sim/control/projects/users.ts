@@ -4,9 +4,12 @@ import { projectStore } from "@trireme/client";
 import { COMPOSE_MANAGER } from "@trireme/contracts";
 import {
   type ProjectStore,
+  previousRevision,
+  readDeployed,
   readRecord,
   releaseProgress,
   revisionObjects,
+  rollbackRequest,
   selectedObjects,
   stopPatch,
   submitRelease,
@@ -92,25 +95,39 @@ export class Users {
     await client;
   }
 
-  /** Returns the rounds of a project with a migration: a good release, one that may fail, and the first file again. */
+  /** Returns the rounds of a project with a migration: a good release, one that may fail, and the first version again. */
   migrations(): (() => Promise<void>)[] {
     const { oracle, prng } = this.options;
     const front = pick(prng, ["web", "web", "site"]);
     const flawed = pick(prng, ["worker", "worker", "worker", "migrate", undefined]);
     const isBreaking = this.chance(0.7);
-    const fileOf = (tag: string): File => ({ migrate: tag, [front]: tag, worker: tag });
+    // Without a task, the site migrates as it starts.
+    const hasTask = front === "site" || flawed === "migrate" || this.chance(0.7);
+    const fileOf = (tag: string): File => ({ ...(hasTask && { migrate: tag }), [front]: tag, worker: tag });
     const first = fileOf(`${++this.serial}`);
     const tag = `${++this.serial}.${Number(isBreaking)}`;
     const second = { ...fileOf(tag), ...(flawed && { [flawed]: `${tag}-missing` }) };
-    const stays = flawed === "worker" && (isBreaking || front === "site");
+    const stays = flawed === "worker" && (isBreaking || hasTask);
     const round = (file: File, phase: string) => (): Promise<void> => {
       oracle.expected = phase;
       return this.apply({ ...this.command(file), isInline: true, spec: { removeOrphans: true } });
     };
     const rounds = [round(first, "Succeeded"), round(second, stays ? "Failed" : flawed ? "RolledBack" : "Succeeded")];
     // A service that stops first cannot be tried, so it would be the user who takes it down.
-    if (!isBreaking || flawed === "migrate" || front === "site") return rounds;
+    if ((flawed && !stays) || (isBreaking && front === "site")) return rounds;
+    if (!isBreaking || this.chance(0.5)) return [...rounds, () => this.rollBack(isBreaking ? "Failed" : "Succeeded")];
     return [...rounds, round(first, flawed ? "Failed" : "RolledBack")];
+  }
+
+  /** Requests a rollback as `tri rollback` does. It must end in this phase. */
+  private async rollBack(phase: string): Promise<void> {
+    const { cluster, count, oracle } = this.options;
+    const deployed = await readDeployed(cluster.client, NAMESPACE, this.store);
+    const { spec, version } = rollbackRequest(deployed, previousRevision(deployed.revisions)!.revision);
+    oracle.expected = phase;
+    count("rollbacks requested");
+    const submitted = await submitRelease(this.store, version, { ...spec, requestID: `${++this.serial}` });
+    await this.until(() => releaseProgress(submitted, oracle.project) === "finished");
   }
 
   /** Updates, adds, drops or renames a service. The flaw does not stay in the file. */

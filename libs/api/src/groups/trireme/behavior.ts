@@ -24,7 +24,7 @@ const INLINE_KINDS = MEMBER_KINDS.filter(({ kind }) => kind !== "Secret");
 function defaultProject(project: Project): void {
   const spec = (project.spec ??= {});
   spec.timeoutSeconds ??= 300;
-  spec.onFailure ||= spec.restore ? "Keep" : "RollBack";
+  spec.onFailure ||= spec.restore || spec.rollbackTo ? "Keep" : "RollBack";
 }
 
 function validateProject({ metadata: { name, namespace }, spec }: Project, problems: Problems): void {
@@ -94,7 +94,7 @@ function currentStatus({ metadata, status }: Project): Project["status"] {
 const projectPrinter = printer<Project>([
   NAME,
   text("Phase", "Phase of the latest release.", (project: Project) => currentStatus(project)?.phase ?? "Pending"),
-  text("Revision", "Latest revision.", ({ status }: Project) => orNone(status?.revisions?.at(-1)?.revision.toString())),
+  text("Revision", "Current revision.", ({ status }: Project) => orNone(status?.revisions?.at(-1)?.revision.toString())),
   text("Message", "Details of the phase.", (project: Project) => currentStatus(project)?.message ?? ""),
   AGE,
 ]);

@@ -67,6 +67,7 @@ export const ProjectRevision = trireme("ProjectRevision", {
   backup: str(11),
   durationSeconds: int32(12),
   rollback: bool(13),
+  completedTasks: list(17, "string"),
 });
 export interface ProjectRevision extends Infer<typeof ProjectRevision> {}
 
@@ -114,6 +115,9 @@ export const ProjectStatus = trireme("ProjectStatus", {
   release: anything(12),
   folders: list(13, ProjectFolder),
   rollbackRevision: int64(14).safe(),
+  uncheckedSites: list(15, "string"),
+  warnings: list(16, "string"),
+  dueTasks: list(17, "string"),
 });
 export interface ProjectStatus extends Infer<typeof ProjectStatus> {}
 

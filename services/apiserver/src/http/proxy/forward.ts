@@ -92,6 +92,8 @@ function send({ method, request, upgrade }: Exchange, connection: Duplex, target
     createConnection: () => connection,
     method,
     path: target.path + target.query,
+    // Browsers accept headers that end with a bare line feed. A probe relays neither headers nor a body.
+    insecureHTTPParser: upgrade === undefined && headerOf(request, PROBE_HEADER) !== undefined,
     headers,
     setHost: false,
   });

@@ -37,14 +37,13 @@ interface RollbackOptions extends ScopeOptions, WaitOptions {
   readonly dryRun?: boolean;
   readonly force?: boolean;
   readonly data?: boolean;
-  readonly backup?: boolean;
   readonly yes?: boolean;
 }
 
 const HELP = `
 A project returns to the services, variables, secrets, configs and images of one of its last 10
-revisions, and Jobs that differ run again. Without --data, volumes and bind mounts keep their content.
-The result is a new revision, so a second rollback undoes the first. Failed revisions are skipped.
+releases. No task runs again. Without --data, volumes and bind mounts keep their content.
+The revision that you leave is rejected, so a second rollback goes further back.
 
 Examples:
   tri rollback blog
@@ -60,7 +59,6 @@ export function rollbackCommand(): Command {
     .option("--to-revision <n>", "revision to return to", count(0))
     .option("--data", "also return the volumes to the last backup of that revision")
     .option("-y, --yes", "with --data, do not prompt for confirmation")
-    .option("--no-backup", "take no backup before a changed task or database image")
     .option("--history", "only list the revisions")
     .option("--dry-run", "only show the changes")
     .option(
@@ -106,16 +104,17 @@ async function rollBackProject(
   }
   const request = rollbackRequest(deployed, found.revision);
   const data = options.data ? await planData(access, name, history, found.revision) : undefined;
-  const spec = { ...request.spec, ...(data && { restore: { name: requestName("rollback"), spec: data.spec } }) };
+  const restore = data && { name: requestName("rollback"), spec: data.spec };
+  const spec = { ...request.spec, ...(restore && { restore, cause: `${request.spec.cause} with data` }) };
   const desired = { manifests: [], request: { ...request, spec, problems: [] } };
   const progress = createProgress();
-  const { backup, dryRun, timeout } = options;
+  const { dryRun, timeout } = options;
   if (!dryRun && !options.force) rejectProblems(request.problems, `revision ${found.revision} of ${name}`);
   if (data) await confirmRestore(data, options.yes || dryRun);
   if (dryRun) await printPlan(access.client, await planDeploy(access, desired, { progress }));
   else {
     printLine(`rolling back ${name} to revision ${found.revision}`);
-    await deploy(access, desired, { progress, timeoutMs: waitTimeout(options), timeout, backup, rollback: !data });
+    await deploy(access, desired, { progress, timeoutMs: waitTimeout(options), timeout, rollback: false });
   }
   if (!data && request.version.objects.some(isClaim)) progress.note(plainLine(unrestored(request.version)));
 }

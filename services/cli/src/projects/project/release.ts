@@ -105,8 +105,13 @@ async function awaitRelease(
   };
   const isOver = releaseProgress(submitted, applied) === "finished";
   const final = isOver ? applied : await follow(client, submitted, show);
-  const { phase, message: outcome = "", problems = [] } = final.status ?? {};
-  if (phase === "Succeeded") return tree.finish(rows(final), outcome);
+  const { phase, message: outcome = "", problems = [], warnings = [] } = final.status ?? {};
+  if (phase === "Succeeded") {
+    tree.finish(rows(final), outcome);
+    // A request without changes shows an earlier release, whose warnings were printed then.
+    if (final !== submitted) for (const text of warnings) printNote(plainLine(`warning: ${text}`));
+    return;
+  }
   tree.abandon(rows(final));
   throw failureOf(
     problems.map((one) => locatedProblem(one, manifests)),

@@ -131,7 +131,8 @@ export class Copier {
   async release(): Promise<void> {
     const { caches, client } = this.context;
     const { clone, mark } = this;
-    const version = await this.read((await this.revisions()).find((one) => one.revision === clone.status?.revision));
+    const entry = (await this.revisions()).findLast((one) => one.revision === clone.status?.revision);
+    const version = await this.read(entry);
     if (typeof version === "string") throw new TriremeError("Invalid", version);
     await this.isolate();
     const list = async (resource: ResourceRef) =>
@@ -155,7 +156,10 @@ export class Copier {
     const body = { metadata: { uid: clone.status?.namespaceUID, annotations: { [COPY_RESTORING]: null } } };
     await client.resource(NAMESPACES).patch(mark.name, { type: "merge", body });
     const timeoutSeconds = clone.spec.timeoutSeconds || CLONE_TIMEOUT_SECONDS;
-    await this.create(PROJECTS, projectManifest(mark.name, { source, cause, timeoutSeconds }));
+    // After a rollback, the data may have a schema that the revision's migrator refuses.
+    const isFilled = clone.status?.volumes?.some(({ snapshot }) => snapshot !== undefined);
+    const skipped = entry?.rollback && isFilled && { skipServices: entry.completedTasks ?? [] };
+    await this.create(PROJECTS, projectManifest(mark.name, { source, cause, timeoutSeconds, ...skipped }));
   }
 
   /** Gives the users of the project the same roles in the copy, for as long as they have them. */

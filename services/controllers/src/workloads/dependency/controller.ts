@@ -1,4 +1,4 @@
-import { type KubeObject, PODS, type Pod, findCondition, formatTime, keyOf, splitKey } from "@trireme/api";
+import { type KubeObject, PODS, type Pod, findCondition, formatTime, isConditionTrue, keyOf, splitKey } from "@trireme/api";
 import { ignoring } from "@trireme/base";
 import { DEPENDS_ON } from "@trireme/contracts";
 import {
@@ -25,13 +25,13 @@ export class DependencyController implements ReconcilerSpec {
   }
 
   watch(enqueue: (key: string) => void): () => void {
-    const { pods, jobs, deployments, statefulSets } = this.context.caches;
+    const { pods, jobs, deployments, projects, statefulSets } = this.context.caches;
     const enqueueGated = ({ object }: { readonly object: KubeObject }): void => {
       for (const pod of pods.byIndex(GATED, object.metadata.namespace ?? "")) enqueue(keyOf(pod));
     };
     return combineSubscriptions(
       pods.onChange((change) => (isGated(change.object) ? enqueue(change.key) : enqueueGated(change))),
-      ...[jobs, deployments, statefulSets].map((informer) => informer.onChange(enqueueGated)),
+      ...[jobs, deployments, projects, statefulSets].map((informer) => informer.onChange(enqueueGated)),
     );
   }
 
@@ -40,11 +40,18 @@ export class DependencyController implements ReconcilerSpec {
     const { namespace, name } = splitKey(key);
     const pod = pods.get(namespace, name);
     if (pod === undefined || !isGated(pod)) return;
+    const { spec, status } = this.context.caches.projects.list(namespace)[0] ?? {};
+    const { dueTasks = [], revisions = [], services = [] } = status ?? {};
+    const isFinished = isConditionTrue(status, "Finished");
+    const everCompleted = revisions.flatMap((one) => one.completedTasks ?? []);
     const state = {
       pods: pods.list(namespace),
       jobs: jobs.list(namespace),
       workloads: [...deployments.list(namespace), ...statefulSets.list(namespace)],
-      skipped: this.context.caches.projects.list(namespace)[0]?.spec?.skipServices,
+      skipped: spec?.skipServices,
+      // A release that has ended may have applied nothing.
+      completed: isFinished ? everCompleted : revisions.at(-1)?.completedTasks,
+      tasks: isFinished ? [] : [...everCompleted, ...dueTasks, ...services.flatMap(({ kind, name }) => (kind === "Job" ? name : []))],
     };
     const decision = decideGate(pod, state, this.context.clock.now());
     if (decision.type === "wait") {

@@ -39,6 +39,8 @@ it.each<[string, object, string[]]>([
   ["a primary", { pods: [member(PRIMARY_LABELS)] }, ["started", "healthy"]],
   ["a terminating pod", { pods: [{ ...ready, metadata: terminating }] }, []],
   ["a complete Job", { jobs: [job("Complete")] }, ["started", "healthy", "completed"]],
+  ["a recorded completion", { completed: ["db"] }, ["started", "healthy", "completed"]],
+  ["a recorded task that has failed since", { completed: ["db"], jobs: [job("Failed")] }, []],
   ["a failed Job", { jobs: [job("Failed")] }, []],
   ["a Job that is being replaced", { jobs: [{ ...job("Complete"), metadata: terminating }] }, []],
   ["an update that is not observed yet", update(1, 1), []],
@@ -97,4 +99,13 @@ it.each([
   const own = { metadata, spec: {}, status: { conditions: [{ type: "Progressing", reason }] } };
   const state = { pods: [], jobs: [], workloads: [own as never] };
   expect(decideGate({ metadata, spec: { containers: [] } }, state).type).toBe(type);
+});
+
+it("holds a task until its dependency has no old pod", () => {
+  const task = { metadata: { labels: { [NAME_LABEL]: "seed" }, annotations: { [DEPENDS_ON]: "db=healthy" } } };
+  const typeWith = (replicas: number, tasks: string[]) => {
+    const workloads = [{ metadata, spec: {}, status: { observedGeneration: 2, replicas, updatedReplicas: 1 } }];
+    return decideGate(task as unknown as Pod, { pods: [ready], jobs: [], workloads, tasks } as never).type;
+  };
+  expect([typeWith(2, ["seed"]), typeWith(1, ["seed"]), typeWith(2, [])]).toEqual(["wait", "release", "release"]);
 });

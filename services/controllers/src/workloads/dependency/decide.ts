@@ -1,4 +1,4 @@
-import { type Deployment, type Job, type KubeObject, type Pod, type StatefulSet, isConditionTrue } from "@trireme/api";
+import { type Deployment, type Job, type KubeObject, type Pod, type StatefulSet, findCondition, isConditionTrue } from "@trireme/api";
 import { DEPENDS_ON, type Dependency, NAME_LABEL, isMember, isPrimary, parseDependencies } from "@trireme/contracts";
 import { hasEnded } from "@trireme/release";
 import { isReady } from "../../shared/ownership.ts";
@@ -10,6 +10,10 @@ export interface DependencyState {
   readonly workloads: readonly (Deployment | StatefulSet)[];
   /** The services that the current release leaves out, as with `up --no-deps`. */
   readonly skipped?: readonly string[] | undefined;
+  /** The tasks that have completed in the current revision. They may have no workload. */
+  readonly completed?: readonly string[] | undefined;
+  /** The tasks of a release that is under way. */
+  readonly tasks?: readonly string[] | undefined;
 }
 
 export type GateDecision =
@@ -29,12 +33,16 @@ const STOPPED_GRACE_MS = 10_000;
 export function decideGate(pod: Pod, state: DependencyState, now = 0): GateDecision {
   const dependencies = parseDependencies(pod.metadata.annotations?.[DEPENDS_ON] ?? "");
   if (dependencies === undefined) return { type: "wait", message: `Annotation ${DEPENDS_ON} is malformed` };
-  const unmet = dependencies.filter((dependency) => !isMet(dependency, state, isReplacement(pod, state)));
+  // A task sets up the new version of a service, and must not reach an old pod.
+  const isTask = state.tasks?.includes(pod.metadata.labels?.[NAME_LABEL] ?? "");
+  const unmet = dependencies.filter(
+    (one) => !isMet(one, state, isReplacement(pod, state)) || (isTask && isUpdating(one.service, state, now)),
+  );
   if (unmet.length === 0) return { type: "release" };
   const list = unmet.map(({ service, condition }) => `${service} (${condition})`);
   const message = `Waiting for ${list.join(", ")}`;
   // As in compose, a service restarts without a dependency that is down for good.
-  if (!unmet.every(({ service }) => isDown(service, pod, state))) return { type: "wait", message };
+  if (!unmet.every(({ service }) => isDown(service, pod, state))) return { type: "wait", message, ...(isTask && { recheckMs: 1000 }) };
   const recheckMs = Date.parse(pod.metadata.creationTimestamp ?? "") + STOPPED_GRACE_MS - now;
   return recheckMs > 0 ? { type: "wait", message, recheckMs } : { type: "release" };
 }
@@ -62,11 +70,24 @@ function isMet({ service, condition }: Dependency, state: DependencyState, repla
     metadata.labels?.[NAME_LABEL] === service && metadata.deletionTimestamp === undefined;
   const jobs = state.jobs.filter(belongs);
   if (jobs.length > 0 && jobs.every(isComplete)) return true;
+  if (jobs.length === 0 && state.completed?.includes(service)) return true;
   // If the Job was cleaned up after its run, admit replacement pods, so that its dependents can recover.
   if (condition === "completed" && jobs.length === 0) return replaces;
   if (condition === "completed" || state.workloads.filter(belongs).some(isAboutToRestart)) return false;
   const serving = state.pods.filter((pod) => belongs(pod) && (!isMember(pod) || isPrimary(pod)));
   return serving.some(condition === "healthy" ? isReady : hasStarted);
+}
+
+/** A new pod that has not passed the check of its site after this time may need the task for that. */
+const CHECK_MS = 4000;
+
+/** Whether a service still has old pods, and its update makes progress. */
+function isUpdating(service: string, { pods, workloads }: DependencyState, now: number): boolean {
+  const belongs = ({ metadata }: KubeObject): boolean => metadata.labels?.[NAME_LABEL] === service;
+  const failsCheck = (pod: Pod): boolean =>
+    !isReady(pod) && now - Date.parse(findCondition(pod.status, "ContainersReady", "True")?.lastTransitionTime ?? "") > CHECK_MS;
+  const { status } = workloads.find(belongs) ?? {};
+  return (status?.replicas ?? 0) > (status?.updatedReplicas ?? 0) && !pods.filter(belongs).some(failsCheck);
 }
 
 /** Time within which a new StatefulSet creates its first pods. Its status does not show whether it was ever ready. */

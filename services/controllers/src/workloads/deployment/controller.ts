@@ -22,7 +22,7 @@ import {
 } from "../../shared/context.ts";
 import { Expectations, STALE_CACHE_REQUEUE_MS } from "../../shared/expectations.ts";
 import { Freshness, cacheOf } from "../../shared/freshness.ts";
-import { controllerOf, controllerReference, withKind } from "../../shared/ownership.ts";
+import { controllerOf, controllerReference, isLost, withKind } from "../../shared/ownership.ts";
 import { revisionOf } from "./annotations.ts";
 import { type DeploymentAction, decideDeployment } from "./decide.ts";
 import { replicasOf } from "./limits.ts";
@@ -60,6 +60,11 @@ export class DeploymentController implements ReconcilerSpec {
         const key = set === undefined ? undefined : controllerKey(set, DEPLOYMENTS);
         if (key !== undefined) enqueue(key);
       }),
+      this.context.caches.nodes.onChange(({ object, old }) => {
+        if (!isLost(object) || isLost(old)) return;
+        const waiting = this.context.caches.deployments.list().filter(({ spec }) => spec.strategy?.type === "Recreate");
+        for (const one of waiting) enqueue(keyOf(one));
+      }),
     );
   }
 
@@ -88,6 +93,7 @@ export class DeploymentController implements ReconcilerSpec {
         deployment,
         replicaSets: claimable(this.context.caches.replicaSets, deployment),
         podsOf: (set) => controlledBy(this.context.caches.pods, set),
+        isLost: (node) => isLost(this.context.caches.nodes.get("", node)),
       },
       this.context.clock.now(),
     );

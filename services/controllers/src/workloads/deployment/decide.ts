@@ -11,6 +11,7 @@ import {
   templatesEqual,
 } from "@trireme/api";
 import { DEPLOYMENTS } from "@trireme/api";
+import { isLostSingleton } from "@trireme/contracts";
 import { byAge, claim, controllerReference } from "../../shared/ownership.ts";
 import {
   REVISION,
@@ -34,6 +35,8 @@ export interface DeploymentObserved {
   readonly replicaSets: readonly ReplicaSet[];
   /** Returns the pods of a ReplicaSet, including terminating ones. */
   readonly podsOf: (replicaSet: ReplicaSet) => readonly Pod[];
+  /** Whether a node's agent no longer reports. */
+  readonly isLost?: (node: string) => boolean;
 }
 
 export type DeploymentAction =
@@ -119,9 +122,10 @@ function rollingUpdate(deployment: Deployment, newSet: ReplicaSet | undefined, o
 }
 
 function recreate(observed: DeploymentObserved, newSet: ReplicaSet | undefined, old: readonly ReplicaSet[]): Plan {
-  const { deployment } = observed;
+  const { deployment, isLost = () => false } = observed;
   const stopped = old.map((set) => withReplicas(set, 0, deployment));
-  const oldPodsRun = old.some((set) => observed.podsOf(set).some((pod) => !isPodTerminal(pod)));
+  const runs = (pod: Pod): boolean => !isPodTerminal(pod) && !isLostSingleton(pod, isLost);
+  const oldPodsRun = old.some((set) => observed.podsOf(set).some(runs));
   if (old.some((set) => replicasOf(set) > 0) || oldPodsRun) {
     // Two versions must never run concurrently: create the new set once the last old pod is gone.
     return { newSet, old: stopped, rolling: true };

@@ -27,6 +27,7 @@ import {
 } from "@trireme/release";
 import type { Attempt } from "./apply.ts";
 import { type Endpoint, distinctEndpoints } from "./endpoints.ts";
+import { withRevision, withRollback, withTasks } from "./history.ts";
 import {
   type Baseline,
   type Decision,
@@ -38,7 +39,6 @@ import {
   finish,
   isUnderWay,
   releaseIn,
-  withRevision,
 } from "./release.ts";
 import { type Live, stamp } from "./verify.ts";
 
@@ -58,13 +58,16 @@ export function inlineVersion({ metadata: { name }, spec }: Project): ProjectVer
   return { name, objects, inactive: [], pins: {} };
 }
 
-/** Whether a revision without an outcome is applied and running. `planned` is a dry run of its objects. */
-export function isProven(planned: readonly Attempt[], live: Live): boolean {
+/**
+ * Whether a revision that is not good yet is applied and running.
+ * `planned` is a dry run of its objects, and `servers` are the workloads that ran before it.
+ */
+export function isProven(planned: readonly Attempt[], live: Live, servers: readonly string[] = []): boolean {
   return planned.every(({ object, before, after, result }) => {
     if (before === undefined || !isRolledOut(before)) return result === "unchanged";
     const isApplied = result === "unchanged" || (after !== undefined && stamp(before) === stamp(after));
     const expected = (object as Deployment).spec.replicas === 0 ? ["Stopped"] : ["Running", "Completed"];
-    return isApplied && expected.includes(serviceState(before, live).status);
+    return isApplied && expected.includes(serviceState(before, live, { isServer: servers.includes(before.metadata.name) }).status);
   });
 }
 
@@ -117,24 +120,31 @@ export interface Request extends Moment {
   readonly version: ProjectVersion;
   readonly source: VersionSource;
   readonly skipped: readonly string[];
+  /** `spec.rollbackTo`, if that revision has the requested version. */
+  readonly rollbackTo?: number | undefined;
+  /** The tasks of the current revision that need not run again. */
+  readonly completedTasks?: readonly string[];
   readonly secrets: readonly Secret[];
   readonly live: Live;
   /** The endpoints that respond with a status below 500. */
   readonly working: readonly Endpoint[];
 }
 
+/** Returns the history with the requested release. A repetition of the current one adds no entry. */
+function withRequest(request: Request): ProjectRevision[] {
+  const { completedTasks = [], history, project, rollbackTo, source } = request;
+  const { author, changes, cause = "apply" } = project.spec;
+  const commit = commitOf(project.spec);
+  const entry = { ...source, ...commit, cause, ...(author && { author }), ...(changes && { changes }) };
+  if (history.at(-1)?.digest === source.digest)
+    return withTasks(history.with(-1, { ...history.at(-1)!, ...commit }), completedTasks);
+  if (rollbackTo === undefined) return withTasks(withRevision(history, entry, request), completedTasks);
+  return withRollback(history, rollbackTo, entry, request);
+}
+
 export function decideAccept(request: Request): Decision {
   const { project, history, good, version, source, skipped, now } = request;
-  const { author, changes, cause = "apply" } = project.spec;
-  const isRepeated = history.at(-1)?.digest === source.digest;
-  const commit = commitOf(project.spec);
-  const revisions = isRepeated
-    ? history.with(-1, { ...history.at(-1)!, ...commit })
-    : withRevision(
-        history,
-        { ...source, ...commit, cause, ...(author && { author }), ...(changes && { changes }) },
-        request,
-      );
+  const revisions = withRequest(request);
   const differing = good === undefined ? serviceNames(version.objects) : changedNames(good.version, version);
   const workloads = selectedObjects(version.objects, skipped).filter(isRolledOut);
   const broken = leftBroken(request);
@@ -157,6 +167,7 @@ export function decideAccept(request: Request): Decision {
     changed: [...new Set([...changed, ...Object.keys(restartTimes(request))])],
     stale,
     hasSuperseded: isUnderWay(project) || awaitsDeletions(project) || project.status?.phase === "RollingBack",
+    ...(request.rollbackTo !== undefined && { isRollback: true }),
     ...(project.spec.removeOrphans && { removesOrphans: true }),
   };
   const used = [...revisions, project.spec.source ?? source];
@@ -166,7 +177,7 @@ export function decideAccept(request: Request): Decision {
   const unused = request.secrets.filter((secret) => isOld(secret) && !used.some((one) => isPartOf(secret, one)));
   return {
     deletions: request.stepMs > REFUSED_MS ? [] : unused,
-    status: advance(request, release, { revisions, problems: [], services: [] }),
+    status: advance(request, release, { revisions, problems: [], services: [], warnings: [] }),
   };
 }
 

@@ -1,5 +1,6 @@
 /** The steps that check a version against the API, make room for it and apply it. Pure. */
 import { type Job, type KubeObject, type Pod, type ProjectProblem, controllerOf, isConditionTrue } from "@trireme/api";
+import { isPodCompleted } from "@trireme/contracts";
 import {
   asMember,
   conflicts,
@@ -9,6 +10,7 @@ import {
   isAwaited,
   isRolledOut,
   ownerOf,
+  planTasks,
   runsAgain,
   selectedObjects,
   serviceNames,
@@ -17,6 +19,7 @@ import {
 } from "@trireme/release";
 import { checkedSites, lostSites, servesAny } from "./endpoints.ts";
 import { fail } from "./failure.ts";
+import { completedTasksOf, unapplied, withRejection, withTasks } from "./history.ts";
 import { notDeleted, removedMembers } from "./prune.ts";
 import {
   type Decision,
@@ -26,8 +29,8 @@ import {
   type Release,
   advance,
   finish,
+  isReturn,
   timeBudget,
-  unapplied,
   withProblems,
 } from "./release.ts";
 import { stamp } from "./verify.ts";
@@ -65,7 +68,7 @@ const isAmong = (names: readonly string[] | undefined, object: KubeObject): bool
 
 /** Returns the objects that are applied now. */
 export const dueObjects = (state: InRelease): KubeObject[] =>
-  appliedObjects(state).filter((one) => !isAmong(state.release.held, one));
+  appliedObjects(state).filter((one) => !isAmong(state.release.held, one) && !isAmong(state.release.omitted, one));
 
 /** Whether this release has applied a workload before it came back to `Plan`. */
 const wasApplied = ({ release }: InRelease, workload: KubeObject): boolean =>
@@ -120,8 +123,12 @@ function heldWorkloads(planned: Attempted, members: readonly KubeObject[], repla
   return planned.attempts.some(stops) && tasks.some((name) => !waiting.includes(name)) ? waiting : [];
 }
 
-export function decidePlan(planned: Attempted & { readonly members: readonly KubeObject[] }): Decision {
-  const { attempts, members, project, release, version } = planned;
+interface Planned extends Attempted {
+  readonly members: readonly KubeObject[];
+}
+
+export function decidePlan(planned: Planned): Decision {
+  const { attempts, members, project, release } = planned;
   if (isRetried(planned)) return { recheckMs: RETRY_MS };
   const rejected = rejections(planned);
   const obstacles = [...rejected, ...orphanConflicts(planned, members)];
@@ -136,13 +143,43 @@ export function decidePlan(planned: Attempted & { readonly members: readonly Kub
       }),
     };
   }
+  const { revisions: stored = [] } = project.status ?? {};
+  const history = release.isRollback ? withRejection(stored) : stored;
+  const completed = completedTasksOf(history);
+  // A second plan must not repeat the tasks that this release has run.
+  const applied = attempts.flatMap(({ object }) => (wasApplied(planned, object) ? object.metadata.name : []));
+  const earlier = completed.filter((name) => !applied.includes(name));
+  const facts = { objects: planned.version.objects, dryRuns: attempts, due: project.status?.dueTasks ?? [] };
+  const { due, omitted, repeated } = planTasks({ ...facts, completed: earlier, isRollback: isReturn(release) });
+  // Any other workload gets new pods in place, since its deletion would wait for a node that is down.
+  const jobs = members.filter((one) => one.kind === "Job" && isAmong(repeated, one)).map(({ metadata }) => metadata.name);
+  const { gatedServices, ...next } = planWorkloads({
+    ...planned,
+    attempts: attempts.filter(({ object }) => !isAmong(omitted, object)),
+    release: {
+      ...release,
+      omitted,
+      changed: [...release.changed, ...repeated],
+      stale: [...(release.stale ?? []), ...jobs],
+    },
+  });
+  const stillCompleted = completed.filter((name) => !repeated.includes(name));
+  // The data may have been restored since the tasks of a newer revision ran.
+  const isForward = release.isRollback && !project.spec.restore && history.at(-1)!.revision > (history.at(-2)?.revision ?? Infinity);
+  const dueTasks = [...new Set([...due, ...(isForward ? omitted : [])])];
+  return { status: advance(planned, next, { dueTasks, gatedServices, revisions: withTasks(history, stillCompleted) }) };
+}
+
+/** Returns the next step of an accepted plan: which members go first, which workloads wait, and which are gated. */
+function planWorkloads(planned: Planned): Release & { readonly gatedServices: string[] } {
+  const { attempts, members, release, version } = planned;
   const objects = appliedObjects(planned);
   const arriving = attempts.flatMap(({ object, result }) => (result === "unchanged" ? [] : object));
   const replaced = attempts.flatMap(({ before, result }) => {
     // A claim is never replaced, since its data would be lost.
     if (before === undefined || before.kind === "PersistentVolumeClaim") return [];
     if (result === "unchanged" && wasApplied(planned, before)) return [];
-    const isRepeated = runsAgain(before, release.returnsTo === undefined ? objects : []);
+    const isRepeated = runsAgain(before, isReturn(release) ? [] : objects);
     const isStale = result === "unchanged" && isRolledOut(before) && release.stale?.includes(before.metadata.name);
     return result === "replaced" || isRepeated || isStale || before.metadata.deletionTimestamp ? before : [];
   });
@@ -164,7 +201,7 @@ export function decidePlan(planned: Attempted & { readonly members: readonly Kub
     .filter((one) => isRolledOut(one) && isGated(one))
     .flatMap((one) => ownerOf(one) ?? []);
   const step = obsolete.length > 0 ? "Clear" : "Apply";
-  return { status: advance(planned, { ...release, step, changed, obsolete, held }, { gatedServices }) };
+  return { ...release, step, changed, obsolete, held, gatedServices };
 }
 
 const obsoleteAmong = (members: readonly KubeObject[], release: Release): KubeObject[] =>
@@ -207,12 +244,15 @@ export function decideApply(applied: Attempted & { readonly pods: readonly Pod[]
   const stamps = Object.fromEntries(workloads.map(({ after }) => [idOf(after!), stamp(after!)]));
   // A changed workload replaces its pods by itself.
   const unchanged = workloads.flatMap(({ object, result }) => (result === "unchanged" ? object.metadata.name : []));
+  const { dueTasks: due = [] } = applied.project.status ?? {};
+  const isRepeated = (pod: Pod): boolean => isPodCompleted(pod) && due.includes(ownerOf(pod) ?? "");
+  const dueTasks = due.filter((name) => !workloads.some(({ object }) => object.metadata.name === name));
   const ended = pods.filter(
-    (pod) => hasEnded(pod) && controllerOf(pod)?.kind !== "Job" && unchanged.includes(ownerOf(pod) ?? ""),
+    (pod) => (hasEnded(pod) || isRepeated(pod)) && controllerOf(pod)?.kind !== "Job" && unchanged.includes(ownerOf(pod) ?? ""),
   );
   if (ended.length > 0 && applied.stepMs > UNAVAILABLE_MS + REFUSED_MS) return fail(applied, ended.map(notDeleted));
   return {
     deletions: ended,
-    status: advance(applied, { ...release, step: "Verify", stamps }),
+    status: advance(applied, { ...release, step: "Verify", stamps }, { dueTasks }),
   };
 }

@@ -8,6 +8,7 @@ import { decideBackup, decidePlanWithData, decideRestore } from "./data.ts";
 import { decideGates } from "./endpoints.ts";
 import { decideReturn, decideUnreadable } from "./failure.ts";
 import { decidePrune } from "./prune.ts";
+import { type Recovering, decideRecovery } from "./recovery.ts";
 import type { Decision } from "./release.ts";
 import { decideRemove } from "./remove.ts";
 import { type Tracked, decideVerify } from "./verify.ts";
@@ -15,6 +16,7 @@ import { type Tracked, decideVerify } from "./verify.ts";
 type Ended = Parameters<typeof decideGates>[0] & {
   readonly project: Project | undefined;
   readonly overdue?: Overdue | undefined;
+  readonly recovering?: Recovering | undefined;
 };
 
 const DECIDE = {
@@ -30,7 +32,8 @@ const DECIDE = {
   Verify: decideVerify,
   Return: decideReturn,
   Prune: decidePrune,
-  Done: (ended: Ended): Decision => ({ ...(ended.overdue && decideOverdue(ended.overdue)), ...decideGates(ended) }),
+  Done: (ended: Ended): Decision => ({
+ ...(ended.recovering && decideRecovery(ended.recovering)), ...(ended.overdue && decideOverdue(ended.overdue)), ...decideGates(ended) }),
 };
 
 export type Observation = {

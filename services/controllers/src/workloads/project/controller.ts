@@ -19,6 +19,7 @@ import { type Effect, type Message, PROJECT_BEHAVIOUR } from "./behaviour.ts";
 import { isGated } from "./endpoints.ts";
 import { Members } from "./members.ts";
 import { Observer } from "./observer.ts";
+import { mayRecover } from "./recovery.ts";
 import { currentStep } from "./release.ts";
 
 /** Indexes the pods with a closed readiness gate by namespace. */
@@ -79,7 +80,8 @@ export class ProjectController implements ReconcilerSpec {
 
   private hasWork(name: string): boolean {
     const { pods, projects } = this.context.caches;
-    return currentStep(projects.get(name, name)) !== "Done" || pods.byIndex(GATED, name).length > 0;
+    const project = projects.get(name, name);
+    return currentStep(project) !== "Done" || mayRecover(project) || pods.byIndex(GATED, name).length > 0;
   }
 
   private stop(name: string): void {

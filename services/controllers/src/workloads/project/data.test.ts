@@ -37,6 +37,7 @@ it("takes no backup if they are off, skipped or taken, or on the way back", () =
     plan(attempts, {}, {}, false),
     plan(attempts, { skipBackup: true }),
     plan(attempts, {}, { returnsTo: 1 }),
+    plan(attempts, {}, { isRollback: true }),
     plan(attempts, {}, { stamps: {} }),
   ];
   expect([...others, plan(attempts, {}, { data: { type: "Done" } })].map((one) => one?.step)).not.toContain("Plan");
@@ -50,7 +51,7 @@ it("applies nothing before the backup has succeeded, and records it", () => {
   expect([result(after("Failed")), after("Failed").status?.message]).toEqual(["Failed failed", "nothing was applied"]);
   expect(after("Failed").status?.problems?.[0]?.fix).toContain("--no-backup");
   expect(checkpoint(after("Succeeded"))?.data).toEqual({ type: "Done" });
-  expect(after("Succeeded").status?.revisions?.at(-1)?.backup).toMatch(/^release-2/);
+  expect(after("Succeeded").status?.revisions?.at(-1)?.backup).toMatch(/^before-release-/);
 });
 
 it("stops the changed services only for the switch of a restore, and applies the old code only after it", () => {

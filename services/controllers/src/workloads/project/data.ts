@@ -15,6 +15,7 @@ import { isDatabaseImage } from "@trireme/contracts";
 import { idOf, runsAgain } from "@trireme/release";
 import { type Attempt, appliedObjects, decidePlan } from "./apply.ts";
 import { fail } from "./failure.ts";
+import { unapplied } from "./history.ts";
 import { removedMembers } from "./prune.ts";
 import {
   type Decision,
@@ -25,9 +26,9 @@ import {
   advance,
   currentStep,
   finish,
+  isReturn,
   releaseIn,
   timeBudget,
-  unapplied,
   withProblems,
 } from "./release.ts";
 
@@ -37,8 +38,11 @@ type Planned = Parameters<typeof decidePlan>[0] & {
 };
 
 /** Whether applying an object may change the format of the data: it runs a task, or a database has a new image. */
-function mayMigrate({ object, before, result }: Attempt, objects: readonly KubeObject[]): boolean {
-  if (object.kind === "Job") return result !== "unchanged" || (before !== undefined && runsAgain(before, objects));
+function mayMigrate({ object, before, result }: Attempt, objects: readonly KubeObject[], next: Release): boolean {
+  const { name } = object.metadata;
+  if (next.omitted?.includes(name)) return false;
+  if (object.kind === "Job")
+    return result !== "unchanged" || next.stale?.includes(name) || (before !== undefined && runsAgain(before, objects));
   const imagesOf = (of: KubeObject) => podSpecOf(of)?.containers?.map(({ image }) => image) ?? [];
   const old = before && imagesOf(before);
   return old !== undefined && imagesOf(object).some((image) => isDatabaseImage(image) && !old.includes(image));
@@ -66,8 +70,8 @@ export function decidePlanWithData(planned: Planned): Decision {
   }
   const objects = appliedObjects(planned);
   const isFirst = release.baseline.services.length === 0;
-  if (!hasBackups || project.spec.skipBackup || isFirst || !attempts.some((one) => mayMigrate(one, objects)))
-    return decision;
+  if (!hasBackups || project.spec.skipBackup || isFirst || isReturn(release)) return decision;
+  if (!attempts.some((one) => mayMigrate(one, objects, next))) return decision;
   const message = "backing up the volumes before a changed task or database image";
   return { status: advance(planned, { ...release, data: { type: "Backup" } }, { message }) };
 }
@@ -76,7 +80,7 @@ export function decidePlanWithData(planned: Planned): Decision {
 export function dataRequest({ metadata, spec }: Project): ProjectBackup | ProjectRestore {
   const { name, uid = "", generation } = metadata;
   if (spec.restore === undefined)
-    return { metadata: { name: `release-${generation}-${uid.slice(0, 5)}` }, spec: { cause: "Release" } };
+    return { metadata: { name: `before-release-${uid.slice(0, 5)}${generation}` }, spec: { cause: "Release" } };
   const ownerReferences = [{ apiVersion: "trireme.dev/v1", kind: "Project", name, uid, controller: true }];
   return { metadata: { name: spec.restore.name, ownerReferences }, spec: spec.restore.spec ?? {} };
 }

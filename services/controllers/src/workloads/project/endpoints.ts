@@ -1,5 +1,5 @@
 /** The sites of a project during a release, and the gate that keeps visitors from a pod that does not answer. Pure. */
-import { type KubeObject, type Pod, type ProjectProblem, isConditionTrue, podTemplateOf } from "@trireme/api";
+import { type KubeObject, type Pod, type ProjectProblem, type ProjectStatus, isConditionTrue, podTemplateOf } from "@trireme/api";
 import { SERVES_GATE } from "@trireme/contracts";
 import {
   type Address,
@@ -9,11 +9,14 @@ import {
   type Probe,
   type Site,
   type Visit,
+  internalSitesOf,
   isUp,
   keyOfSite,
+  mayNeedHost,
   portOf,
   sitesOf,
 } from "@trireme/health";
+import { ownerOf } from "@trireme/release";
 
 /** A site that has responded without a server error. */
 export interface Endpoint extends Address {
@@ -41,9 +44,42 @@ function gradeBefore({ host, path, port, service }: Site, before: readonly Endpo
 export const requiredGrade = ({ isDeclared, site }: Probe, before: readonly Endpoint[]): Grade =>
   isDeclared ? GRADE.answer : gradeBefore(site, before);
 
+/** A release also checks the ports that only other services use. */
+export const releaseSites = (objects: readonly KubeObject[]): Site[] =>
+  [...sitesOf(objects), ...internalSitesOf(objects)].slice(0, MAX_SITES);
+
+/** An internal port may not serve HTTP, so it gets a request only if its service changes, or if it has responded. */
+export function dueSites(objects: readonly KubeObject[], changed: readonly string[], before: readonly Endpoint[] = []) {
+  const isDue = (site: Site): boolean =>
+    changed.includes(ownerOf(site.backend!) ?? "") || gradeBefore(site, before) > GRADE.silent;
+  return releaseSites(objects).filter((site) => !site.isInternal || isDue(site));
+}
+
 /** Returns the sites of a version that have responded before the release. */
 export const checkedSites = (objects: readonly KubeObject[], before: readonly Endpoint[]): Site[] =>
-  sitesOf(objects).filter((site) => gradeBefore(site, before) > GRADE.silent);
+  releaseSites(objects).filter((site) => gradeBefore(site, before) > GRADE.silent);
+
+export const HOST_KEY = "`x-trireme: {site_check: example.com}`";
+const addressOf = ({ host, path }: Address): string => host + path;
+
+/** Returns the sites of a version that are neither known to answer, nor reported as unchecked. */
+export function doubtfulSites(objects: readonly KubeObject[], before: readonly Endpoint[], status: ProjectStatus = {}) {
+  return sitesOf(objects).filter(
+    (site) => gradeBefore(site, before) < GRADE.answer && !status.uncheckedSites?.includes(addressOf(site)),
+  );
+}
+
+/** Warns of the sites that refuse their check. A broken version would probably refuse it in the same way. */
+export function reportUnchecked(visits: readonly Visit[], { uncheckedSites = [] }: ProjectStatus = {}): ProjectStatus {
+  const refused = visits.filter(({ grade }) => grade === GRADE.refusal);
+  if (refused.length === 0) return {};
+  const warnings = refused.map(({ pod, site, status }) => {
+    const fix = mayNeedHost(site, status) ? `its host with ${HOST_KEY}` : "a page with `x-trireme: {site_check: /PATH}`";
+    const service = ownerOf(pod) ?? site.service;
+    return `the site of ${service} is not checked, since ${addressOf(site)} responds with ${status}; name ${fix}`;
+  });
+  return { warnings, uncheckedSites: [...uncheckedSites, ...refused.map(({ site }) => addressOf(site))].slice(-MAX_SITES) };
+}
 
 export function servesAny(workload: KubeObject, sites: readonly Site[]): boolean {
   const template = podTemplateOf(workload);

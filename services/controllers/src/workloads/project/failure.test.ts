@@ -46,11 +46,11 @@ it("an unreadable version rolls back only a release that is under way", () => {
   expect([after("Verify"), after("Done")]).toEqual(["Return failed", "Failed"]);
 });
 
-it("a rollback is a new revision, without the services that were removed before", () => {
+it("a rollback keeps the number of its target, and lacks the services that were removed before", () => {
   const target = { ...entry(1, "good"), version: version(workload("web"), workload("removed")) };
   const decision = decideReturn({ ...releasing([]), target, members: [] });
   expect(checkpoint(decision)).toMatchObject({ source: source(1), returnsTo: 1, skipped: ["removed"] });
-  expect([result(decision), decision.status?.revisions?.at(-1)?.revision]).toEqual(["Plan", 3]);
+  expect([result(decision), decision.status?.revisions?.at(-1)?.revision]).toEqual(["Plan", 1]);
 });
 
 it("a rollback does not separate a service from its data", () => {
@@ -68,7 +68,8 @@ it.each([
 ])("a rollback that fails in %s", (_, working, expected) => {
   const remains = { source: source(2), revision: 2, working: ["web"], others: ["worker"], tasks: ["migrate"] };
   const state = releasing([], { source: source(1), returnsTo: 1, remains });
-  const decision = fail(state, [], {}, { working, others: [], tasks: [], untried: [] });
+  state.project.status!.revisions![1]!.backup = "b";
+  const decision = fail(state, [], {}, { working, others: [], tasks: [], serving: [] });
   expect(result(decision)).toBe(expected);
   const { stays = decision.status?.message, ...next } = checkpoint(decision)!;
   expect(stays).toMatch(/the task migrate .*`tri rollback --data shop --to-revision 1`/);
@@ -79,4 +80,16 @@ it("a good revision stays good if its repetition fails", () => {
   const state = releasing([]);
   const project = { ...state.project, status: { revisions: [entry(2, "good")] } };
   expect(result(fail({ ...state, project }, []))).toBe("Failed good");
+});
+
+it.each([
+  ["Keep", "Failed failed"],
+  ["RollBack", "Return failed"],
+])("a requested rollback that fails with %s offers nothing that would be refused", (onFailure, expected) => {
+  const state = releasing([], { source: source(1), isRollback: true }, { onFailure, rollbackTo: 1 });
+  const revisions = [entry(1, "good"), entry(2, "rejected"), { ...entry(1), rollback: true, generation: 2 }];
+  const decision = fail({ ...state, project: { ...state.project, status: { revisions } } }, []);
+  expect(result(decision)).toBe(expected);
+  expect(decision.status?.message).not.toContain("tri rollback");
+  expect(decision.status).not.toHaveProperty("rollbackRevision");
 });

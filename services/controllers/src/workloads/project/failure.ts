@@ -1,6 +1,7 @@
 /** Decides whether a failed release ends or is rolled back. Pure. */
 import type { KubeObject, ProjectProblem, ProjectRevision, ProjectStatus } from "@trireme/api";
-import { type Revision, lastGoodRevision, recoveryProblems, serviceNames } from "@trireme/release";
+import { type Revision, dataRollbackCommand, lastGoodRevision, recoveryProblems, serviceNames } from "@trireme/release";
+import { withOutcome, withRollback } from "./history.ts";
 import {
   type Decision,
   type InRelease,
@@ -12,16 +13,21 @@ import {
   finish,
   isUnderWay,
   releaseIn,
-  withOutcome,
   withProblems,
-  withRevision,
 } from "./release.ts";
 
 type Failing = Pick<InRelease, keyof Moment | "release">;
 
 /** Returns the revision that a failure could return to. */
 export function fallback({ project, release }: Pick<Failing, "project" | "release">): ProjectRevision | undefined {
-  const good = release.returnsTo === undefined ? lastGoodRevision(project.status?.revisions ?? []) : undefined;
+  const { revisions = [] } = project.status ?? {};
+  if (release.returnsTo !== undefined) return undefined;
+  // A rollback has rejected the revision that it leaves, so only its own request can permit a return.
+  if (release.isRollback) {
+    const isAdded = revisions.at(-1)?.generation === project.metadata.generation;
+    return isAdded && project.spec.onFailure === "RollBack" ? revisions.at(-2) : undefined;
+  }
+  const good = lastGoodRevision(revisions);
   return good?.digest === release.source.digest && !release.baseline.restartedAt ? undefined : good;
 }
 
@@ -30,8 +36,8 @@ export const rollsBack = (failing: Failing): boolean =>
 
 /** The state of the services when a release has failed. */
 export interface Aftermath extends Omit<Remains, "source" | "revision"> {
-  /** The working services that visitors need, and whose old version cannot be checked before it receives requests. */
-  readonly untried: readonly string[];
+  /** The changed services that already serve visitors, directly or behind another service. */
+  readonly serving: readonly string[];
 }
 
 /** Ends a release as failed, starts its rollback, or undoes a rollback that works less than the release did. */
@@ -39,7 +45,7 @@ export function fail(
   failing: Failing,
   found: readonly ProjectProblem[],
   change: ProjectStatus = {},
-  { untried, ...seen }: Aftermath = { working: [], others: [], tasks: [], untried: [] },
+  { serving, ...seen }: Aftermath = { working: [], others: [], tasks: [], serving: [] },
 ): Decision {
   const { project, release } = failing;
   const { changed, remains, source } = release;
@@ -47,9 +53,10 @@ export function fail(
   const failed = { ...change, revisions, problems: withProblems(project, found) };
   if (rollsBack(failing)) {
     const left = { ...seen, source, revision: revisions.at(-1)!.revision };
-    if (seen.tasks.length === 0 || untried.length === 0)
+    // The old version may pass its check on migrated data, and still fail its visitors.
+    if (seen.tasks.length === 0 || serving.length === 0)
       return { status: advance(failing, { ...release, step: "Return", remains: left }, failed) };
-    const why = `revision ${fallback(failing)!.revision} cannot be tried without interrupting ${untried.join(", ")}`;
+    const why = `visitors already get the new version of ${serving.join(", ")}`;
     return { status: finish(failing, "Failed", staying(failing, left, why), failed) };
   }
   // Only a rollback that has broken what worked is undone.
@@ -67,7 +74,7 @@ export function fail(
     stays: staying(failing, remains, `revision ${release.returnsTo} no longer works`),
   };
   const entry = { ...remains.source, cause: `return to ${remains.revision}`, outcome: "failed" } as const;
-  return { status: advance(failing, next, { ...failed, revisions: withRevision(revisions, entry, failing) }) };
+  return { status: advance(failing, next, { ...failed, revisions: withRollback(revisions, remains.revision, entry, failing) }) };
 }
 
 const staying = (failing: Failing, remains: Remains, why: string): string =>
@@ -77,7 +84,13 @@ function dataAdvice(failing: Failing, { tasks }: Remains): string {
   // After a failed return, the default of that command is a revision before the last good one.
   const revision = failing.release.returnsTo ?? fallback(failing)!.revision;
   const cause = tasks.length === 0 ? "the release" : `the task ${tasks.join(", ")}`;
-  return `; ${cause} may have changed the data: apply a corrected version, or return code and data to a backup with \`tri rollback --data ${failing.project.metadata.name} --to-revision ${revision}\``;
+  return `; ${cause} may have changed the data: ${remedies(failing, revision)}`;
+}
+
+/** Offers the data of a revision only if a release has saved it. */
+function remedies({ project }: Failing, revision: number): string {
+  const command = dataRollbackCommand(project, revision);
+  return `apply a corrected version${command ? `, or return code and data to a backup with \`${command}\`` : ""}`;
 }
 
 /** Returns the final status of a release that has failed and is not rolled back. */
@@ -89,11 +102,24 @@ export function leaveInPlace(failing: Failing, state: string, change: ProjectSta
     const advice = remains?.tasks.length ? dataAdvice(failing, remains) : `; see \`tri why -n ${name}\``;
     return finish(failing, "Failed", `the rollback to revision ${returnsTo} failed as well${advice}`, change);
   }
+  if (failing.release.isRollback) return finish(failing, "Failed", describeFailedRollback(failing, change), change);
   const good = fallback(failing);
   const waiting = held.length > 0 ? `; the next apply updates ${held.join(", ")}` : "";
   const advice = good ? `; \`tri rollback ${name} --to-revision ${good.revision}\` restores the last good version` : "";
   const offered = good && { rollbackRevision: good.revision };
   return finish(failing, "Failed", state + waiting + advice, { ...change, ...offered });
+}
+
+/** Names the version that the rollback has left only if a service that stops first is down without it. */
+function describeFailedRollback(failing: Failing, { services = [] }: ProjectStatus): string {
+  const { metadata, spec, status } = failing.project;
+  const [left, target] = [status!.revisions!.at(-2), status!.revisions!.at(-1)!];
+  const failed = `the rollback to revision ${target.revision} has failed`;
+  if (spec.restore !== undefined) return `${failed}; see \`tri why -n ${metadata.name}\``;
+  const { baseline, changed } = failing.release;
+  const isStopped = services.some(({ name, ready }) => ready === 0 && changed.includes(name) && baseline.running.includes(name));
+  const back = isStopped && left ? `; \`tri rollback ${metadata.name} --to-revision ${left.revision}\` starts what ran before` : "";
+  return `${failed}; ${remedies(failing, target.revision)}${back}`;
 }
 
 /** Ends a release whose version cannot be read, and rolls back an unfinished release that it supersedes. */
@@ -140,8 +166,9 @@ export function decideReturn(returning: Returning): Decision {
     returnsTo: revision,
     ...(remains && { remains }),
   };
-  const revisions = withRevision(
+  const revisions = withRollback(
     project.status?.revisions ?? [],
+    revision,
     { ...source, cause: `rollback to ${revision}` },
     returning,
   );

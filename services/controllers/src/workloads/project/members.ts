@@ -120,8 +120,8 @@ export class Members {
     await ignoring("NotFound", this.clientFor(object).delete(name, { preconditions: { uid }, propagationPolicy }));
   }
 
-  visit(probes: readonly Probe[], sites: readonly Site[]): Promise<Visit[]> {
-    return visitAll(probes, sites, sender(this.client, PROBE_TIMEOUT_MS));
+  visit(probes: readonly Probe[], sites: readonly Site[], timeoutMs = PROBE_TIMEOUT_MS): Promise<Visit[]> {
+    return visitAll(probes, sites, sender(this.client, timeoutMs));
   }
 
   /** Returns the body of a request that depends on a pod and its node, or undefined if it has failed. */

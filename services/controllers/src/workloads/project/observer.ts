@@ -3,6 +3,7 @@ import {
   DEPLOYMENTS,
   INGRESSES,
   JOBS,
+  type Pod,
   type Project,
   type ProjectRevision,
   SERVICES,
@@ -12,22 +13,26 @@ import {
 } from "@trireme/api";
 import { errorFrom, hasCode, ignoring } from "@trireme/base";
 import { type ProjectVersion, isPin } from "@trireme/compose";
-import { GRADE, type Visit, probesOf, sitesOf } from "@trireme/health";
+import { GRADE, type Visit, probesOf } from "@trireme/health";
 import {
   type ProjectStore,
   REJECTIONS,
   type Revision,
   type VersionSource,
+  changedNames,
   checkedVersion,
   decodeVersion,
   dueLogPath,
   historyEntries,
   idOf,
+  inheritedTasks,
   isPartOf,
+  isRolledOut,
   isSameVersion,
   lastGoodRevision,
   listVersionSecrets,
   readRecord,
+  serviceState,
   withCurrentClasses,
   writeVersion,
 } from "@trireme/release";
@@ -37,21 +42,25 @@ import { hasVersion, inlineVersion, isProven, leavesOrphan, withSkippedServices 
 import { type Overdue, appliedObjects, dueObjects, restartsOf } from "./apply.ts";
 import type { Memory, Observation } from "./behaviour.ts";
 import { isBackedUp, observeData } from "./data-observer.ts";
-import { awaitsAdmission, requiredGrade, workingEndpoints } from "./endpoints.ts";
+import { awaitsAdmission, doubtfulSites, dueSites, releaseSites, requiredGrade, workingEndpoints } from "./endpoints.ts";
 import { fallback } from "./failure.ts";
+import { withCompletions, withOutcome } from "./history.ts";
 import type { Members } from "./members.ts";
+import { type Recovering, looksRecovered, mayRecover } from "./recovery.ts";
 import {
   type InRelease,
   type Moment,
   type Release,
   awaitsDeletions,
   currentStep,
+  isReturn,
   releaseIn,
-  withOutcome,
 } from "./release.ts";
 import { type Live, type Tracked, dueProbes, trackedServices, withVisits } from "./verify.ts";
 
 const VERIFIED_KINDS = [DEPLOYMENTS, STATEFULSETS, DAEMONSETS, JOBS];
+/** A refusal is quick, and a port that does not serve HTTP must not delay each release. */
+const REFUSAL_MS = 1000;
 
 /**
  * Sends the requests of a project's present step, and returns their results. It reads from the API, because a stale
@@ -93,10 +102,25 @@ export class Observer {
     const { members } = this;
     const pods = await members.pods();
     const gated = pods.filter(awaitsAdmission);
-    const sites = gated.length === 0 ? [] : sitesOf(await members.list([INGRESSES, SERVICES]));
+    const before = project && releaseIn(project)?.baseline.endpoints;
+    const sites = gated.length === 0 ? [] : dueSites(await members.list([INGRESSES, SERVICES]), [], before);
     const probes = [...gated.flatMap((pod) => probesOf(pod, sites)), ...oldestProbes(sites, pods.filter(isPodReady))];
     const visits = await members.visit(probes, sites);
-    return { type: "Done", project, pods, visits, overdue: project && (await this.overdue(project)) };
+    const overdue = project && (await this.overdue(project));
+    const recovering = mayRecover(project) ? await this.recovering(project, pods) : undefined;
+    return { type: "Done", project, pods, visits, overdue, recovering };
+  }
+
+  private async recovering(project: Project, pods: readonly Pod[]): Promise<Recovering> {
+    const moment = { project, now: this.context.clock.now(), stepMs: 0 };
+    if (!looksRecovered(pods)) return { ...moment, proven: undefined };
+    const history = project.status?.revisions ?? [];
+    const secrets = await listVersionSecrets(this.store);
+    const live = await this.members.live();
+    const latest = await this.revision(secrets, history.at(-1));
+    const good = await this.revision(secrets, lastGoodRevision(history));
+    const hasRun = await this.hasRun(project, { latest, good }, live, await this.visitAll(project, live, []));
+    return { ...moment, proven: hasRun ? withCompletions(history, statesOf(live)) : undefined };
   }
 
   private async overdue(project: Project): Promise<Overdue | undefined> {
@@ -129,15 +153,16 @@ export class Observer {
     const isRestart = Boolean(project.spec.restartServices?.length);
     this.pins = isRestart ? [] : await this.listPins();
     const isRepeated = !isRestart && stored.at(-1)?.outcome === "good" && stored.at(-1)?.digest === given?.digest;
-    const visits = isRepeated ? [] : await this.visitAll(live);
     const latest = await this.revision(secrets, stored.at(-1));
     const earlier = await this.revision(secrets, lastGoodRevision(stored));
-    const isCredited =
-      latest &&
-      !leavesOrphan(latest.version, earlier?.version, live) &&
-      (await this.hasRun(project, latest, live, visits));
-    const history = isCredited ? withOutcome(stored, "good") : stored;
-    const good = isCredited ? await this.revision(secrets, history.at(-1)) : earlier;
+    const changed = [...(latest ? changedNames(latest.version, wanted) : []), ...(project.spec.restartServices ?? [])];
+    const visits = isRepeated ? [] : await this.visitAll(project, live, changed);
+    const isCredited = await this.hasRun(project, { latest, good: earlier }, live, visits);
+    const credited = isCredited ? withOutcome(stored, "good") : stored;
+    // A task that no service waits for may have completed after its release.
+    const history = credited.at(-1)?.outcome === "good" ? withCompletions(credited, statesOf(live)) : credited;
+    const current = latest && { ...history.at(-1)!, version: latest.version };
+    const good = isCredited ? current : earlier;
     const { version, skipped } = withSkippedServices(project, wanted, good?.version, live.members);
     const known = [latest, good, given && { ...given, version: wanted }].find(
       (one) => one && isSameVersion(one.version, version),
@@ -145,23 +170,47 @@ export class Observer {
     const source = known ? { secretName: known.secretName, digest: known.digest } : await this.write(version);
     if (typeof source === "string") return { type: "Unreadable", ...moment, reason: source };
     const working = workingEndpoints(visits);
-    return { type: "Accept", ...moment, history, good, version, source, skipped, secrets, live, working };
+    const rollbackTo = await this.rollbackTarget(project, history, secrets, wanted);
+    const completedTasks = inheritedTasks([good ?? [], current ?? []].flat(), version, live.members);
+    const request = { history, good, version, source, skipped, rollbackTo, completedTasks };
+    return { type: "Accept", ...moment, ...request, secrets, live, working };
   }
 
-  /** Whether the latest revision has no outcome, but runs well now. Its release was adopted, interrupted or slow. */
-  private async hasRun(project: Project, latest: Revision, live: Live, visits: readonly Visit[]): Promise<boolean> {
-    const isOpen = latest.outcome === undefined && (releaseIn(project)?.step ?? "Done") === "Done";
-    const before = releaseIn(project)?.baseline.endpoints ?? [];
-    const isFailure = (one: Visit): boolean => one.grade === GRADE.error || one.grade < requiredGrade(one, before);
-    if (!isOpen || visits.some(isFailure)) return false;
-    return isProven(await this.members.apply(latest.version.objects, { dryRun: true }), live);
+  /** A patch of the spec keeps `rollbackTo`, which must not make a new version skip its tasks. */
+  private async rollbackTarget(
+    { spec }: Project,
+    history: readonly ProjectRevision[],
+    secrets: readonly Secret[],
+    wanted: ProjectVersion,
+  ): Promise<number | undefined> {
+    const entry = history.findLast(({ revision }) => revision === spec.rollbackTo);
+    const target = await this.revision(secrets, entry);
+    return target && isSameVersion(withCurrentClasses(target.version, wanted), wanted) ? target.revision : undefined;
+  }
+
+  /** Whether the latest revision is not good yet, but runs well now. Its release was adopted, interrupted or slow. */
+  private async hasRun(
+    project: Project,
+    { latest, good }: Record<"latest" | "good", Revision | undefined>,
+    live: Live,
+    visits: readonly Visit[],
+  ): Promise<boolean> {
+    const { step = "Done", baseline, omitted = [] } = releaseIn(project) ?? {};
+    const isOpen = step === "Done" && (latest?.outcome === undefined || mayRecover(project));
+    if (latest === undefined || !isOpen || leavesOrphan(latest.version, good?.version, live)) return false;
+    const isFailure = (one: Visit): boolean =>
+      (one.grade === GRADE.error && !one.site.isInternal) || one.grade < requiredGrade(one, baseline?.endpoints ?? []);
+    if (visits.some(isFailure)) return false;
+    const objects = latest.version.objects.filter((one) => !isRolledOut(one) || !omitted.includes(one.metadata.name));
+    return isProven(await this.members.apply(objects, { dryRun: true }), live, baseline?.running);
   }
 
   /** A site without a response is not checked in the release, so it gets a second request. */
-  private async visitAll({ members, pods }: Live): Promise<Visit[]> {
-    const sites = sitesOf(members);
+  private async visitAll(project: Project, { members, pods }: Live, changed: readonly string[]): Promise<Visit[]> {
+    const { baseline, changed: unsettled = [] } = releaseIn(project) ?? {};
+    const sites = dueSites(members, [...changed, ...unsettled], baseline?.endpoints);
     const first = await this.members.visit(oldestProbes(sites, pods.filter(isPodReady)), sites);
-    const isSilent = ({ grade }: Visit): boolean => grade === GRADE.silent;
+    const isSilent = ({ grade, site }: Visit): boolean => grade === GRADE.silent && !site.isInternal;
     return [...first.filter((one) => !isSilent(one)), ...(await this.members.visit(first.filter(isSilent), sites))];
   }
 
@@ -197,17 +246,24 @@ export class Observer {
       case "Verify":
         return this.verify(state, tracked);
       default:
-        return {
-          type: "Prune",
-          ...state,
-          live: await members.live(),
-          controllerRevisions: await members.controllerRevisions(),
-          unusedPins: await this.unusedPins(),
-          folders: (moment.project.spec.readOnlyFolders ?? []).flatMap(
-            (name) => this.context.caches.volumes.get("", name) ?? [],
-          ),
-        };
+        return this.prune(state);
     }
+  }
+
+  private async prune(state: InRelease): Promise<Observation> {
+    const { project, release, version } = state;
+    const live = await this.members.live();
+    const isNew = release.changed.length > 0 && !isReturn(release);
+    const sites = isNew ? doubtfulSites(version.objects, release.baseline.endpoints, project.status) : [];
+    return {
+      type: "Prune",
+      ...state,
+      live,
+      visits: await this.members.visit(oldestProbes(sites, live.pods.filter(isPodReady)), sites, REFUSAL_MS),
+      controllerRevisions: await this.members.controllerRevisions(),
+      unusedPins: await this.unusedPins(),
+      folders: (project.spec.readOnlyFolders ?? []).flatMap((name) => this.context.caches.volumes.get("", name) ?? []),
+    };
   }
 
   /** A release must not depend on the list of images. */
@@ -228,7 +284,7 @@ export class Observer {
 
   private async verify(state: InRelease, tracked: readonly Tracked[]): Promise<Observation> {
     const verifying = { ...state, tracked, live: await this.members.live(VERIFIED_KINDS) };
-    const sites = sitesOf(state.version.objects);
+    const sites = releaseSites(state.version.objects);
     const visits = await this.members.visit(dueProbes(verifying), sites);
     const logs = trackedServices(verifying).map(async (one) => {
       const path = dueLogPath(withVisits(one, { ...verifying, visits }), state.stepMs);
@@ -268,3 +324,6 @@ export class Observer {
     });
   }
 }
+
+const statesOf = (live: Live) =>
+  live.members.filter(isRolledOut).map((workload) => ({ workload, state: serviceState(workload, live) }));

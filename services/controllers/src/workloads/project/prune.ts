@@ -14,8 +14,10 @@ import {
 } from "@trireme/api";
 import { isConverted, isVersion } from "@trireme/compose";
 import { COPY_LABEL, urlsOf } from "@trireme/contracts";
+import type { Visit } from "@trireme/health";
 import { idOf, isClaim, leavingMembers, serviceNames, unrestored, writtenBy } from "@trireme/release";
-import { type Decision, type InRelease, RECHECK_MS, REFUSED_MS, finish, timeBudget, withProblems } from "./release.ts";
+import { reportUnchecked } from "./endpoints.ts";
+import { type Decision, type InRelease, RECHECK_MS, REFUSED_MS, finish, isReturn, timeBudget, withProblems } from "./release.ts";
 import type { Live } from "./verify.ts";
 
 /** Returns the members that a release removes. A rollback removes the services that the failed release has added. */
@@ -62,6 +64,8 @@ export interface Pruning extends InRelease {
   readonly unusedPins?: readonly string[];
   /** The volumes that `spec.readOnlyFolders` names. They may be those of other projects. */
   readonly folders?: readonly PersistentVolume[];
+  /** Those of the sites that may only refuse. */
+  readonly visits?: readonly Visit[];
 }
 
 /** Returns the pods that killed imports and exports have left on some of the `removed` claims, which they would block. */
@@ -90,9 +94,10 @@ export function decidePrune(pruning: Pruning): Decision {
     return { status: finish(pruning, "Failed", "the latest revision is running", { problems }) };
   }
   const remaining = live.members.filter((one) => !removed.includes(one));
-  const record = inventory(remaining);
+  const record = { ...inventory(remaining), ...reportUnchecked(pruning.visits ?? [], project.status) };
+  const omitted = describeOmitted(pruning);
   if (release.returnsTo === undefined) {
-    const message = `revision ${project.status?.revisions?.at(-1)?.revision} is running`;
+    const message = `revision ${project.status?.revisions?.at(-1)?.revision} is running${omitted}`;
     // A clean-up that keeps failing must not hold up the release.
     const cleanUp = pruning.stepMs < timeoutMs + REFUSED_MS && {
       pins: pruning.unusedPins ?? [],
@@ -100,8 +105,15 @@ export function decidePrune(pruning: Pruning): Decision {
     };
     return { ...cleanUp, deletions, status: finish(pruning, "Succeeded", message, record) };
   }
-  const message = `${version.name} was rolled back to revision ${release.returnsTo}, which is running; ${unrestored(version)}`;
+  const message = `${version.name} was rolled back to revision ${release.returnsTo}, which is running; ${unrestored(version)}${omitted}`;
   return { deletions, status: finish(pruning, "RolledBack", message, record) };
+}
+
+function describeOmitted({ project, release }: InRelease): string {
+  if (!isReturn(release) || !release.omitted?.length) return "";
+  const { dueTasks = [] } = project.status ?? {};
+  const due = dueTasks.length > 0 ? `; the next apply runs ${dueTasks.join(", ")}` : "";
+  return `; tasks left out: ${release.omitted.join(", ")}${due}`;
 }
 
 /** Returns the project's own folders among the requested ones that no workload writes any longer. */

@@ -4,13 +4,12 @@ import {
   type Pod,
   type Project,
   type ProjectProblem,
-  type ProjectRevision,
   type ProjectStatus,
   findCondition,
   formatTime,
 } from "@trireme/api";
 import type { ProjectVersion } from "@trireme/compose";
-import { DEFAULT_TIMEOUT_MS, type Holdings, type VersionSource, commitOf, withoutExpired } from "@trireme/release";
+import { DEFAULT_TIMEOUT_MS, type Holdings, type VersionSource } from "@trireme/release";
 import type { Endpoint } from "./endpoints.ts";
 
 /**
@@ -42,7 +41,7 @@ export interface Remains {
   readonly working: readonly string[];
   /** The services that had failed, or were not applied. */
   readonly others: readonly string[];
-  /** The Jobs that it has started. */
+  /** The tasks that it has run to completion. */
   readonly tasks: readonly string[];
 }
 
@@ -69,7 +68,11 @@ export interface Release {
   readonly stamps?: Readonly<Record<string, string>>;
   /** The backup or restore within `Plan`. A restore switches once the workloads with the uids `stopping` are gone. */
   readonly data?: { readonly type: "Backup" | "Restore" | "Done"; readonly stopping?: readonly string[] };
-  /** Set during a rollback: the number of its target. */
+  /** Whether the spec requests a rollback. */
+  readonly isRollback?: boolean;
+  /** The completed tasks that are not applied. */
+  readonly omitted?: readonly string[];
+  /** Set during the rollback of a failed release: the number of its target. */
   readonly returnsTo?: number;
   /** The workloads that are not applied until the tasks that run now have completed. */
   readonly held?: readonly string[];
@@ -120,6 +123,9 @@ export const MAX_PROBLEMS = 20;
 
 export const releaseIn = (project: Project): Release | undefined => project.status?.release as Release | undefined;
 
+/** Whether a release returns to an earlier revision, on request or after a failure. It runs no task and takes no backup. */
+export const isReturn = ({ isRollback, returnsTo, stays }: Release): boolean => Boolean(isRollback ?? returnsTo ?? stays);
+
 /** Whether the last release may have applied objects, and its verdict or its rollback is still to come. */
 export const isUnderWay = (project: Project): boolean =>
   !["Prune", "Done"].includes(releaseIn(project)?.step ?? "Done");
@@ -160,7 +166,7 @@ export function advance(moment: Moment, release: Release, change: ProjectStatus 
   });
 }
 
-type FinalPhase = "Succeeded" | "RolledBack" | "Failed" | "Interrupted" | "Suspended" | "Removed";
+type FinalPhase = "Succeeded" | "RolledBack" | "Failed" | "Recovered" | "Interrupted" | "Suspended" | "Removed";
 
 /** Returns the final status. After a failure, new pods stay gated and the next release inherits the baseline. */
 export function finish(moment: Moment, phase: FinalPhase, message: string, change: ProjectStatus = {}): ProjectStatus {
@@ -181,47 +187,6 @@ export function withConditions({ project, now }: Moment, isFinished: boolean, st
     return { type, status: value, reason, message, observedGeneration, lastTransitionTime };
   });
   return { ...status, observedGeneration, conditions };
-}
-
-export function withRevision(
-  history: readonly ProjectRevision[],
-  entry: Omit<ProjectRevision, "revision" | "time">,
-  { project, now }: Moment,
-): ProjectRevision[] {
-  const { generation = 0 } = project.metadata;
-  // A return to a version also returns to its commit.
-  const commit = commitOf(history.findLast(({ digest }) => digest === entry.digest) ?? {});
-  return withoutExpired([
-    ...history,
-    { ...commit, ...entry, generation, revision: (history.at(-1)?.revision ?? 0) + 1, time: formatTime(now) },
-  ]);
-}
-
-/**
- * Sets the outcome of the latest revision. A good revision stays good, since a later failure has another cause. The
- * revision also gets its duration, if the release that has created it ends at `moment`.
- */
-export function withOutcome(
-  history: readonly ProjectRevision[] = [],
-  outcome: "good" | "failed",
-  moment?: Moment,
-): ProjectRevision[] {
-  const latest = history.at(-1);
-  if (latest === undefined || latest.outcome === "good") return [...history];
-  const isOwn = moment !== undefined && latest.generation === moment.project.metadata.generation;
-  const duration = isOwn && { durationSeconds: Math.max(1, Math.floor((moment.now - Date.parse(latest.time)) / 1000)) };
-  return history.with(-1, { ...duration, ...latest, outcome });
-}
-
-/**
- * Returns the history after a release that has applied nothing. A rollback with data then leaves no revision, because
- * an undo pairs the data from before a restore with the latest revision.
- */
-export function unapplied({ metadata, spec, status }: Project): ProjectRevision[] {
-  const earlier = status?.revisions?.slice(0, -1) ?? [];
-  const latest = status?.revisions?.at(-1);
-  const isReturn = latest?.generation === metadata.generation && earlier.some((one) => one.digest === latest?.digest);
-  return spec.restore !== undefined && isReturn ? earlier : withOutcome(status?.revisions, "failed");
 }
 
 export function withProblems({ status }: Project, problems: readonly ProjectProblem[]): ProjectProblem[] {

@@ -2,6 +2,7 @@
 import { type KubeObject, type Pod, type ProjectRevision, type Secret, podSpecOf } from "@trireme/api";
 import { ORPHANED_VOLUME, VOLUME_ANNOTATIONS } from "@trireme/contracts";
 import { isClaim, isPartOf, removalOf, serviceNames, stopOrder } from "@trireme/release";
+import { withTasksOf } from "./history.ts";
 import { copyPodsOf, notDeleted, pending } from "./prune.ts";
 import { type Decision, MAX_PROBLEMS, type Moment, RECHECK_MS, finish, withConditions } from "./release.ts";
 
@@ -18,7 +19,9 @@ export function decideRemove(removing: Removing): Decision {
   const { metadata, spec, status } = project;
   // The status comes first: its precondition fails if the request was replaced.
   if (status?.phase !== "Removing" || status.observedGeneration !== metadata.generation) {
-    const record = { phase: "Removing", message: "", revisions: [...history], folders: status?.folders ?? [] };
+    // As under docker compose, the next start runs the removed tasks.
+    const revisions = withTasksOf(history, spec.skipServices ?? []);
+    const record = { phase: "Removing", message: "", revisions, folders: status?.folders ?? [] };
     return { status: withConditions(removing, false, record) };
   }
   const { removed, anonymous } = removalOf(members, spec);

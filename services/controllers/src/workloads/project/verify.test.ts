@@ -9,6 +9,7 @@ import {
   READY,
   SERVICE,
   after,
+  deleted,
   job,
   live,
   member,
@@ -18,7 +19,7 @@ import {
   result,
   workload,
 } from "../../../testing/project-fixture.ts";
-import { type Endpoint, decideGates } from "./endpoints.ts";
+import { type Endpoint, decideGates, doubtfulSites, reportUnchecked } from "./endpoints.ts";
 import type { Release } from "./release.ts";
 import { type Probed, decideVerify, dueProbes, stamp } from "./verify.ts";
 
@@ -137,15 +138,42 @@ function releaseOf(all: readonly KubeObject[], pods: readonly Pod[], status: num
 }
 
 it.each([
-  ["starts first", "RollingUpdate", "Return failed"],
-  ["stops first", "Recreate", "Failed failed"],
-])("a worker fails after a migration, beside a working site that %s", (_, type, expected) => {
-  const all = [job("migrate", true), workload("web", {}, { strategy: { type } }), workload("worker")];
-  const decision = decideVerify(releaseOf(all, [pod("web"), pod("worker", BROKEN)], 200));
+  ["has the new version", ["web"], "Failed failed"],
+  ["is unchanged", [], "Return failed"],
+])("a worker fails after a migration, beside a working site that %s", (_, site, expected) => {
+  const all = [job("migrate", true), web, workload("worker")];
+  const changed = ["migrate", "worker", ...site];
+  const decision = decideVerify(releaseOf(all, [pod("web"), pod("worker", BROKEN)], 200, { changed }));
   expect(result(decision)).toBe(expected);
-  if (type === "Recreate")
-    expect(decision.status?.message).toMatch(/^revision 2 stays.* interrupting web; the task migrate .*--data/);
+  expect(decision.status?.revisions?.at(-1)?.completedTasks).toEqual(["migrate"]);
+  if (site.length > 0) expect(decision.status?.message).toMatch(/^revision 2 stays.* of web; the task migrate /);
   else expect(decision.status?.release).toMatchObject({ remains: { working: ["web"], others: ["worker"] } });
+});
+
+it("deletes only the workloads of omitted tasks", () => {
+  const state = releaseOf([web], [pod("web")], 200, { omitted: ["migrate"] });
+  const members = [web, job("migrate", false), job("seed", true), member("PersistentVolumeClaim", "migrate")];
+  expect(deleted(decideVerify({ ...state, live: { ...state.live, members } }))).toEqual(["Job/migrate"]);
+});
+
+it("checks a port that only another service uses", () => {
+  const internal = { ...SERVICE, spec: { selector: ofService("web").labels, ports: [{ port: 80 }] } };
+  const before = { ...ANSWERED, host: "web:80" };
+  expect(probe(gated, [500], before, [web, internal])).toContain("failed at 10");
+  expect(probe(gated, [0, 0, 200], before, [web, internal])).toBe("admitted at 2");
+});
+
+it("warns once of a site that only refuses", () => {
+  const [site] = doubtfulSites([SERVICE], []);
+  const status = reportUnchecked([visited(probesOf(pod("web"), [site!])[0]!, 400)]);
+  expect(status.warnings).toEqual([expect.stringMatching(/web is not checked.*site_check: example.com/)]);
+  expect([doubtfulSites([SERVICE], [], status), doubtfulSites([SERVICE], [ANSWERED])]).toEqual([[], []]);
+});
+
+it("extends the timeout by the grace period of a pod that must stop first", () => {
+  const stopping = pod("web", READY, {}, { deletionTimestamp: "x", deletionGracePeriodSeconds: 600 });
+  const state = observed(stopping, {}, { ...web, status: {} } as KubeObject);
+  expect([900_000, 901_000].map((stepMs) => result(decideVerify({ ...state, stepMs })))).toEqual(["Verify", "Return failed"]);
 });
 
 it("plans the held services once their task has completed", () => {

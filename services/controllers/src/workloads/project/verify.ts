@@ -2,7 +2,7 @@
 import { type Deployment, type KubeObject, RESTARTED_AT, podSpecOf } from "@trireme/api";
 import { fnv1a } from "@trireme/base";
 import { NAME_LABEL, isStopped } from "@trireme/contracts";
-import { GRADE, type Probe, type Visit, isUp, probesOf, sitesOf } from "@trireme/health";
+import { GRADE, type Probe, type Visit, isUp, mayNeedHost, probesOf } from "@trireme/health";
 import {
   type Dependents,
   type ServiceState,
@@ -12,6 +12,7 @@ import {
   dependentsOf,
   idOf,
   isAwaited,
+  isCompleted,
   isRolledOut,
   evaluate,
   runsAgain,
@@ -19,20 +20,22 @@ import {
   serviceProblem,
   serviceState,
   serviceStatus,
-  startsFirst,
   withLog,
 } from "@trireme/release";
 import { canonical } from "../../shared/canonical.ts";
-import { awaitsAdmission, checkedSites, requiredGrade, servesAny } from "./endpoints.ts";
+import { HOST_KEY, awaitsAdmission, checkedSites, releaseSites, requiredGrade, servesAny } from "./endpoints.ts";
 import { type Aftermath, fail, fallback, leaveInPlace, rollsBack } from "./failure.ts";
+import { withCompletions, withOutcome } from "./history.ts";
+import { pending } from "./prune.ts";
 import {
   type Decision,
   type InRelease,
   RECHECK_MS,
+  REFUSED_MS,
   advance,
   finish,
+  isReturn,
   timeBudget,
-  withOutcome,
   withProblems,
 } from "./release.ts";
 
@@ -83,7 +86,7 @@ const sitesIn = ({ release, version }: InRelease) => checkedSites(version.object
 /** Returns the workloads that still have their stamp, and the skipped workloads that may show their errors. */
 export function trackedServices(verifying: Verifying): Tracked[] {
   const { live, release, version } = verifying;
-  const { baseline, changed, returnsTo, skipped } = release;
+  const { baseline, changed, skipped } = release;
   const sites = sitesIn(verifying);
   const order = new Map(version.objects.map((one, i) => [idOf(one), i]));
   const rank = (workload: KubeObject): number => order.get(idOf(workload)) ?? order.size;
@@ -91,7 +94,7 @@ export function trackedServices(verifying: Verifying): Tracked[] {
   return workloads.flatMap((workload) => {
     const { name } = workload.metadata;
     // A rollback may return to a version in which the service was a task.
-    const isServer = returnsTo === undefined && changed.includes(name) && baseline.running.includes(name);
+    const isServer = !isReturn(release) && changed.includes(name) && baseline.running.includes(name);
     const role = { isServer, isAwaited: isAwaited(workload, version.objects), isUnchanged: !changed.includes(name) };
     const state = serviceState(workload, live, role);
     const isFront = skipped.includes(name) && state.phase === "ready" && servesAny(workload, sites);
@@ -104,7 +107,7 @@ export function trackedServices(verifying: Verifying): Tracked[] {
       workload,
       state,
       wasBroken,
-      hasRun: isRun && (state.ready > 0 || state.container?.hasLog === true),
+      hasRun: isRun ? state.ready > 0 || state.container?.hasLog === true : changed.includes(name) && isCompleted(state),
       isUpdate: workload.kind !== "Job" && baseline.services.includes(name),
     };
   });
@@ -115,7 +118,7 @@ export function dueProbes(verifying: Verifying): Probe[] {
   const { live, release, version } = verifying;
   const sampled = release.held?.length ? [] : trackedServices(verifying);
   const samples = sampled.flatMap(({ workload }) => currentPods(workload, live).find(isUp) ?? []);
-  const sites = sitesOf(version.objects);
+  const sites = releaseSites(version.objects);
   return [...new Set([...live.pods.filter(awaitsAdmission), ...samples])]
     .flatMap((pod) => probesOf(pod, sites))
     .filter((probe) => requiredGrade(probe, release.baseline.endpoints) > GRADE.silent);
@@ -148,7 +151,9 @@ function errorState({ path, pod, port, site, status }: Visit): Partial<ServiceSt
     };
   const graceMs = status >= 502 && status <= 504 ? GRACE_MS.unavailable : GRACE_MS.error;
   const check = status < 500 ? status : "PATH";
-  const fix = `correct the service, or set \`x-trireme: {site_check: ${check}}\` if this response is expected`;
+  const fix = mayNeedHost(site, status)
+    ? `correct the service; if it now requires a host name, name that with ${HOST_KEY}`
+    : `correct the service, or set \`x-trireme: {site_check: ${check}}\` if this response is expected`;
   return {
     phase: "failing",
     status: `HTTP ${status} at ${url}`,
@@ -158,7 +163,27 @@ function errorState({ path, pod, port, site, status }: Visit): Partial<ServiceSt
   };
 }
 
+/** Returns the input with the completed tasks in its status, so that each outcome records them. */
+function withCompletedTasks(probed: Probed): Probed {
+  const { project } = probed;
+  const revisions = withCompletions(project.status?.revisions ?? [], trackedServices(probed));
+  return { ...probed, project: { ...project, status: { ...project.status, revisions } } };
+}
+
+/**
+ * Returns the workloads of the omitted tasks. Before the apply, their deletion would start the pods of a failed release
+ * that wait for them. No step waits for their end, since their node may be down.
+ */
+function omittedTasks({ live, release, stepMs }: Probed): KubeObject[] {
+  const omitted = live.members.filter((one) => isRolledOut(one) && release.omitted?.includes(one.metadata.name));
+  return stepMs > REFUSED_MS ? [] : pending(omitted);
+}
+
 export function decideVerify(probed: Probed): Decision & { readonly tracked: readonly Tracked[] } {
+  return { ...decideOutcome(withCompletedTasks(probed)), deletions: omittedTasks(probed) };
+}
+
+function decideOutcome(probed: Probed): Decision & { readonly tracked: readonly Tracked[] } {
   const { live, logs, project, release, stepMs, version } = probed;
   const { held = [] } = release;
   const observed = trackedServices(probed).map((one) =>
@@ -236,12 +261,11 @@ function decideFailed(
       error?.status === 503 && state.container?.pod === error.pod.metadata.name && (state.writesAlone || hasWriter),
   );
   const objection = isInMaintenance ? "a service that responds with 503 may be migrating its data" : verdict.objection;
+  const target = release.isRollback ? project.spec.rollbackTo : release.returnsTo;
   const found = verdict.failed
     .map((one) => serviceProblem(one, verdict.isLate, !objection && rollsBack(probed)))
     // The place and the fix refer to the file, which is not that of an earlier revision.
-    .map((one) =>
-      release.returnsTo ? { id: one.id, message: `in revision ${release.returnsTo}, ${one.message}` } : one,
-    );
+    .map((one) => (target ? { id: one.id, message: `in revision ${target}, ${one.message}` } : one));
   if (objection === undefined) return fail(probed, found, { services }, aftermath(probed, tracked));
   const change = { services, problems: withProblems(project, found) };
   return { status: leaveInPlace(probed, `nothing was rolled back, because ${objection}`, change) };
@@ -251,20 +275,19 @@ function aftermath(probed: Probed, tracked: readonly Tracked[]): Aftermath {
   const { release, version } = probed;
   const namesOf = (some: readonly Tracked[]): string[] => some.map(({ workload }) => workload.metadata.name);
   const ready = tracked.filter(({ state }) => state.phase === "ready");
-  const working = ready.filter(({ workload }) => workload.kind !== "Job");
-  const sites = sitesIn(probed);
+  const working = ready.filter(({ state, workload }) => workload.kind !== "Job" && !isCompleted(state));
+  const sites = sitesIn(probed).filter(({ isInternal }) => !isInternal);
   const fronts = namesOf(working.filter(({ workload }) => servesAny(workload, sites)));
-  const untried = working.filter(({ workload }) => {
+  const serving = working.filter(({ workload }) => {
     const { name } = workload.metadata;
     if (!release.changed.includes(name)) return false;
-    if (fronts.includes(name)) return !startsFirst(workload);
-    return dependentsOf([name], version.objects).some((one) => fronts.includes(one));
+    return [name, ...dependentsOf([name], version.objects)].some((one) => fronts.includes(one));
   });
   const kept = serviceNames(ready.flatMap(({ workload }) => (isApplied(probed, workload) ? workload : [])));
   return {
     working: namesOf(working),
     others: [...new Set([...release.skipped, ...serviceNames(version.objects)])].filter((name) => !kept.includes(name)),
-    tasks: namesOf(tracked.filter(({ hasRun }) => hasRun)),
-    untried: namesOf(untried),
+    tasks: namesOf(ready.filter(({ hasRun }) => hasRun)),
+    serving: namesOf(serving),
   };
 }

@@ -1,4 +1,4 @@
-import type { Pod, ReplicaSet } from "@trireme/api";
+import { FENCING, type Pod, type ReplicaSet, SINGLETON } from "@trireme/api";
 import { createPrng } from "@trireme/base";
 import { describe, expect, it } from "vitest";
 import { decideReplicaSet, isMinorProgress, withReplicaFailure } from "./decide.ts";
@@ -215,4 +215,15 @@ it.each([
     decideReplicaSet({ replicaSet: set, pods, related: [], isLost: () => false }, NOW).actions;
   expect(actionsWith(pod("a", { deleting: true }))).toEqual(expected);
   expect(actionsWith(pod("a", { deleting: true, phase: "Failed" }))).toHaveLength(1);
+});
+
+it.each([
+  ["waits for its end", false, "false", []],
+  ["does not wait for a lost node", true, "false", ["create"]],
+  ["waits for a lost node that is fenced", true, "true", []],
+])("the replacement of a singleton %s", (_, isLost, fencing, expected) => {
+  const old = pod("old", { deleting: true });
+  old.metadata.annotations = { [SINGLETON]: "true", [FENCING]: fencing };
+  const { actions } = decideReplicaSet({ replicaSet: replicaSet(1), pods: [old], related: [], isLost: () => isLost }, NOW);
+  expect(actions.map(({ type }) => type)).toEqual(expected);
 });

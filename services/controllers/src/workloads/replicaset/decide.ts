@@ -6,7 +6,7 @@ import {
   findCondition,
 } from "@trireme/api";
 import { formatTime, isPodTerminal, labelSelectorMatches } from "@trireme/api";
-import { exclusiveVolumes } from "@trireme/contracts";
+import { exclusiveVolumes, isLostSingleton, isSingleton } from "@trireme/contracts";
 import { canonical } from "../../shared/canonical.ts";
 import { claim, isActive, isReady, msUntilAvailable } from "../../shared/ownership.ts";
 import { rankForDeletion } from "./rank.ts";
@@ -45,7 +45,7 @@ export function decideReplicaSet(observed: ReplicaSetObserved, now: number): Rep
   const { replicaSet } = observed;
   const { owned, adopt, release } = claim(replicaSet, replicaSet.spec.selector, observed.pods);
   const active = [...owned, ...adopt].filter(isActive);
-  const terminatingReplicas = owned.filter((pod) => !isActive(pod) && !isPodTerminal(pod)).length;
+  const terminating = owned.filter((pod) => !isActive(pod) && !isPodTerminal(pod));
   const actions: ReplicaSetAction[] = [
     ...adopt.filter(isActive).map((pod) => ({ type: "adopt" as const, pod })),
     ...release.map((pod) => ({ type: "release" as const, pod })),
@@ -53,8 +53,9 @@ export function decideReplicaSet(observed: ReplicaSetObserved, now: number): Rep
   if (replicaSet.metadata.deletionTimestamp === undefined) {
     const surplus = active.length - (replicaSet.spec.replicas ?? 1);
     // A pod writes its volumes until it has terminated.
-    const mustWait =
-      terminatingReplicas > 0 && replicaSet.spec.replicas === 1 && exclusiveVolumes(replicaSet).length > 0;
+    const isExclusive = (pod: Pod): boolean =>
+      exclusiveVolumes(replicaSet).length > 0 || (isSingleton(pod) && !isLostSingleton(pod, observed.isLost));
+    const mustWait = replicaSet.spec.replicas === 1 && terminating.some(isExclusive);
     if (surplus < 0 && !mustWait)
       actions.push({ type: "create", count: Math.min(-surplus, MAX_CHANGES_PER_RECONCILE) });
     if (surplus > 0) {
@@ -65,7 +66,7 @@ export function decideReplicaSet(observed: ReplicaSetObserved, now: number): Rep
   const { status, requeueAfterMs } = statusOf(replicaSet, active, observed.isLost, now);
   return {
     actions,
-    status: { ...status, terminatingReplicas },
+    status: { ...status, terminatingReplicas: terminating.length },
     ...(requeueAfterMs === undefined ? {} : { requeueAfterMs }),
   };
 }

@@ -1,8 +1,8 @@
 import { readFileSync } from "node:fs";
 import { release } from "node:os";
 import { join } from "node:path";
-import { type Container, type EphemeralContainer, type Pod, ULIMITS, formatUlimits, parseUlimits } from "@trireme/api";
-import { type Clock, TriremeError } from "@trireme/base";
+import { type Container, type EphemeralContainer, type Pod, STOP_SIGNAL, ULIMITS, formatUlimits, parseUlimits } from "@trireme/api";
+import { type Clock, TriremeError, ignoring } from "@trireme/base";
 import type { ContentStore, Cri } from "@trireme/cri";
 import type { ClusterSettings } from "@trireme/contracts";
 import { USERS } from "@trireme/machine";
@@ -36,6 +36,7 @@ import { hasPredecessor } from "../../model/predecessor.ts";
 
 /** Extra grace period after a preStop hook has used up the pod's grace period, as in kubelet. */
 const AFTER_HOOK_SECONDS = 2;
+const MAX_SIGNAL = 64;
 
 export interface ContainerRunnerOptions {
   readonly cri: Cri;
@@ -125,7 +126,11 @@ export class ContainerRunner {
       elapsed = await hooks.preStop(pod, running, runtime.sandboxes[0]?.ip ?? "", graceSeconds);
     }
     const remaining = elapsed === 0 ? graceSeconds : Math.max(AFTER_HOOK_SECONDS, graceSeconds - elapsed);
-    await cri.stopContainer(running.id, remaining);
+    const signal = Number(pod?.metadata.annotations?.[STOP_SIGNAL + running.name]);
+    const hasOwnSignal = remaining > 0 && Number.isInteger(signal) && signal >= 1 && signal <= MAX_SIGNAL;
+    // CRI sends only the signal of the image. Without a grace period, it kills what is left.
+    if (hasOwnSignal) await ignoring(["NotFound", "Timeout"], cri.signalAndWait(running.id, signal, remaining * 1000));
+    await cri.stopContainer(running.id, hasOwnSignal ? 0 : remaining);
     const stopped = await index.readContainer(running.id, running.sandboxId);
     return stopped ?? { ...running, state: "exited", finishedAt: clock.now(), exitCode: 137 };
   }

@@ -61,9 +61,9 @@ export function EditDialog({ title, settings, fields, plan, words, onClose }: Ed
         onClose={() => (isOver.current ? onClose() : planning.reset())}
       >
         {deployed.revisions
-          .filter(({ revision, author }) => revision > seen.revision && author)
-          .map(({ revision, author = "", cause, changes = [cause] }) => (
-            <Notice key={revision}>
+          .filter(({ generation = 0, author }) => generation > seen.generation && author)
+          .map(({ generation, author = "", cause, changes = [cause] }) => (
+            <Notice key={generation}>
               {printable(`Since this form was opened, ${formatUser(author)} has released: ${changes.join("; ")}.`)}
             </Notice>
           ))}

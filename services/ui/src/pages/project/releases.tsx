@@ -7,16 +7,17 @@ import { PROJECTS } from "../../model/kinds.ts";
 import type { Tone } from "../../model/status.ts";
 import { Rollback } from "../recovery/actions.tsx";
 
-const TONES: Partial<Record<string, Tone>> = { Succeeded: "ok", Suspended: "idle", Failed: "failed" };
+const TONES: Partial<Record<string, Tone>> = { Succeeded: "ok", Recovered: "ok", Suspended: "idle", Failed: "failed" };
 
 /** Shows the progress or the outcome of the latest release. */
 export function LatestRelease({ record: { metadata, status = {} } }: { record: Project }) {
-  const { observedGeneration, message, problems = [], services = [] } = status;
+  const { observedGeneration, message, problems = [], services = [], warnings = [] } = status;
   if (observedGeneration !== metadata.generation) return <Notice tone="busy">The release has not started yet.</Notice>;
   const latest = status.revisions?.at(-1);
   const isFinished = isConditionTrue(status, "Finished");
   const phase = (status.phase ?? "").replace("Back", " back");
   const details = [
+    ...warnings,
     ...problems.flatMap((one) => [one.message, one.fix ? `Fix: ${one.fix}` : []].flat()),
     ...(isFinished ? [] : services).map((one) => `${one.name}: ${one.status} (${one.ready}/${one.desired})`),
   ].join("\n");
@@ -33,6 +34,8 @@ export function Releases({ name, record }: { name: string; record: Project | und
   const revisions = (record?.status?.revisions ?? []).toReversed();
   if (revisions.length === 0) return <Empty title="The releases are listed from the next apply on." />;
   const latest = revisions[0]!;
+  const isOffered = (one: ProjectRevision): boolean =>
+    one === revisions.find(({ outcome = "good", revision }) => revision === one.revision && outcome === "good");
   const action = ({ revision, digest }: ProjectRevision) => (
     <DialogButton
       icon="undo"
@@ -47,8 +50,8 @@ export function Releases({ name, record }: { name: string; record: Project | und
   return (
     <Card title="Releases">
       <ol className="entries" aria-label="Releases">
-        {revisions.map((one) => (
-          <li key={one.revision} className="setting release">
+        {revisions.map((one, index) => (
+          <li key={`${one.revision}/${one.generation ?? index}/${one.cause}`} className="setting release">
             <div className="entry-text">
               <span className="row">
                 <strong>Revision {one.revision}</strong>
@@ -62,7 +65,7 @@ export function Releases({ name, record }: { name: string; record: Project | und
               ))}
             </ul>
             <span className="row">
-              {one === latest ? <span className="tag">latest</span> : one.outcome !== "failed" && action(one)}
+              {one === latest ? <span className="tag">current</span> : isOffered(one) && action(one)}
             </span>
           </li>
         ))}

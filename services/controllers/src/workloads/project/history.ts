@@ -1,0 +1,92 @@
+/** The changes to `status.revisions`: a log of releases, in which a rollback repeats the number of its target. Pure. */
+import { type KubeObject, type Project, type ProjectRevision, formatTime } from "@trireme/api";
+import { type ServiceState, commitOf, isCompleted, isRunning, withoutExpired } from "@trireme/release";
+import type { Moment } from "./release.ts";
+
+type History = readonly ProjectRevision[];
+type Entry = Omit<ProjectRevision, "revision" | "time">;
+
+/** Adds a release with the next number. */
+export function withRevision(history: History, entry: Entry, moment: Moment): ProjectRevision[] {
+  return withEntry(history, entry, Math.max(0, ...history.map(({ revision }) => revision)) + 1, moment);
+}
+
+/** Adds a return to a revision, whose tasks have completed before. */
+export function withRollback(history: History, revision: number, entry: Entry, moment: Moment): ProjectRevision[] {
+  const { completedTasks } = history.findLast((one) => one.revision === revision) ?? {};
+  return withEntry(history, { ...entry, rollback: true, ...(completedTasks && { completedTasks }) }, revision, moment);
+}
+
+function withEntry(history: History, entry: Entry, revision: number, { project, now }: Moment): ProjectRevision[] {
+  const { generation = 0 } = project.metadata;
+  // A return to a version also returns to its commit.
+  const commit = commitOf(history.findLast(({ digest }) => digest === entry.digest) ?? {});
+  return withoutExpired([...history, { ...commit, ...entry, generation, revision, time: formatTime(now) }]);
+}
+
+/** Rejects the version that the current rollback has left for an older one, under each number that it has had. */
+export function withRejection(history: History): ProjectRevision[] {
+  const [left, target] = [history.at(-2), history.at(-1)];
+  if (left === undefined || !target?.rollback) return [...history];
+  const isLeft = ({ digest, revision }: ProjectRevision): boolean =>
+    left.revision > target.revision && revision !== target.revision && (revision === left.revision || digest === left.digest);
+  return history.map((one) => (isLeft(one) ? { ...one, outcome: "rejected" } : one));
+}
+
+/** Sets the completed tasks of the current revision. */
+export function withTasks(history: History, names: readonly string[]): ProjectRevision[] {
+  return history.map((one) => (one === history.at(-1) ? entryWithTasks(one, names) : one));
+}
+
+/** Keeps only the completions of some services, in all revisions. */
+export function withTasksOf(history: History, services: readonly string[]): ProjectRevision[] {
+  return history.map((one) => entryWithTasks(one, services.filter((name) => one.completedTasks?.includes(name))));
+}
+
+function entryWithTasks({ completedTasks: _earlier, ...entry }: ProjectRevision, names: readonly string[]): ProjectRevision {
+  return names.length === 0 ? entry : { ...entry, completedTasks: [...new Set(names)].toSorted() };
+}
+
+export const completedTasksOf = (history: History = []): readonly string[] => history.at(-1)?.completedTasks ?? [];
+
+interface Observed {
+  readonly workload: KubeObject;
+  readonly state: ServiceState;
+}
+
+/** Records the completions among the workloads of the current revision. One that runs again is no longer a task. */
+export function withCompletions(history: History, services: readonly Observed[]): ProjectRevision[] {
+  const namesOf = (matches: (state: ServiceState) => boolean): string[] =>
+    services.flatMap(({ state, workload }) => (matches(state) ? workload.metadata.name : []));
+  const running = namesOf(isRunning);
+  const earlier = completedTasksOf(history).filter((name) => !running.includes(name));
+  return withTasks(history, [...earlier, ...namesOf(isCompleted)]);
+}
+
+/**
+ * Sets the outcome of the latest revision. A good revision stays good, since a later failure has another cause. The
+ * revision also gets its duration, if the release that has created it ends at `moment`.
+ */
+export function withOutcome(
+  history: History = [],
+  outcome: "good" | "failed",
+  moment?: Moment,
+): ProjectRevision[] {
+  const latest = history.at(-1);
+  if (latest === undefined || latest.outcome === "good") return [...history];
+  const isOwn = moment !== undefined && latest.generation === moment.project.metadata.generation;
+  const duration = isOwn && { durationSeconds: Math.max(1, Math.floor((moment.now - Date.parse(latest.time)) / 1000)) };
+  return history.with(-1, { ...duration, ...latest, outcome });
+}
+
+/**
+ * Returns the history after a release that has applied nothing. A rollback with data then leaves no revision, because
+ * an undo pairs the data from before a restore with the latest revision.
+ */
+export function unapplied({ metadata, spec, status }: Project): ProjectRevision[] {
+  const earlier = status?.revisions?.slice(0, -1) ?? [];
+  const latest = status?.revisions?.at(-1);
+  const isAdded = latest?.generation === metadata.generation && earlier.some((one) => one.digest === latest?.digest);
+  return spec.restore !== undefined && isAdded ? earlier : withOutcome(status?.revisions, "failed");
+}
+

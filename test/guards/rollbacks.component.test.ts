@@ -1,0 +1,91 @@
+/** Goal: a rollback runs no task and makes no number, and a task runs only if it or a dependency has changed. */
+import { writeFileSync } from "node:fs";
+import { JOBS, type Job, PODS, PROJECTS, type Project } from "@trireme/api";
+import { afterAll, beforeEach, expect, it } from "vitest";
+import { run, startCluster } from "./cluster.ts";
+
+const { client, enter, failing, stop } = await startCluster();
+afterAll(stop);
+
+let count = 0;
+let name: string;
+beforeEach(() => enter((name = `shop${++count}`)));
+
+function up(version: number, { db = "db1", web = `web${version}`, flags = "" } = {}): Promise<string> {
+  const services = {
+    db: { image: db },
+    migrate: { image: `task${version}`, depends_on: ["db"] },
+    web: { image: web, depends_on: { migrate: { condition: "service_completed_successfully" } } },
+  };
+  writeFileSync("compose.yaml", JSON.stringify({ services }));
+  return run(`tri apply ${flags}`.trim());
+}
+
+const projects = () => client.resource<Project>(PROJECTS, name);
+
+async function history(): Promise<string> {
+  const { revisions = [] } = (await projects().get(name)).status!;
+  return revisions.map(({ outcome, revision }) => `${revision} ${outcome}`).join(", ");
+}
+
+/** Returns the uid of the task's Job. */
+async function task(): Promise<string | undefined> {
+  const { items } = await client.resource<Job>(JOBS, name).list();
+  return items.find(({ metadata }) => !metadata.deletionTimestamp)?.metadata.uid;
+}
+
+it("leaves the task out, also when the old file follows, and never returns to the rejected version", async () => {
+  await up(1);
+  await up(2);
+  const output = await run("tri rollback");
+  expect(output).toContain("revision 1 is running; tasks left out: migrate");
+  expect(output).not.toContain("runs again");
+  await up(1);
+  expect([await task(), await history()]).toEqual([undefined, "1 good, 2 rejected, 1 good"]);
+  await expect(run("tri rollback")).rejects.toThrow("no previous revision");
+  await expect(up(3, { web: "bad" })).rejects.toThrow("rolled back to revision 1");
+  expect([await task(), await history()]).toEqual([undefined, "1 good, 2 rejected, 1 good, 3 failed, 1 good"]);
+});
+
+it("runs the tasks of a new version that a patch writes over a rollback", async () => {
+  await up(1);
+  await up(2);
+  const { source } = (await projects().get(name)).spec;
+  await run("tri rollback");
+  await projects().patch(name, { type: "merge", body: { spec: { source } } });
+  await expect.poll(history).toBe("1 good, 2 rejected, 1 good, 3 good");
+  expect(await task()).toBeDefined();
+});
+
+it("runs a task again for a new dependency, and not for a new dependent", async () => {
+  await up(1);
+  const first = await task();
+  await up(1, { web: "other" });
+  expect(await task()).toBe(first);
+  expect(await up(1, { web: "other", db: "db2" })).toContain("migrate: runs again");
+  expect([first, undefined]).not.toContain(await task());
+});
+
+it("leaves a task due for the next apply, if a rollback or a partial apply has replaced its dependency", async () => {
+  await up(1);
+  const first = await task();
+  await up(1, { db: "db2", flags: "db" });
+  expect(await task()).toBe(first);
+  await up(1, { db: "db2" });
+  expect([first, undefined]).not.toContain(await task());
+  expect(await run("tri rollback")).toContain("tasks left out: migrate; the next apply runs migrate");
+  await up(1);
+  expect(await task()).toBeDefined();
+});
+
+it("takes a release that stayed for good once it works", async () => {
+  await up(1);
+  failing.add("late");
+  await expect(up(2, { web: "late", flags: "--no-rollback" })).rejects.toThrow("stays in place");
+  failing.delete("late");
+  const pods = client.resource(PODS, name);
+  for (const { metadata } of (await pods.list({ labelSelector: "app.kubernetes.io/name=web" })).items)
+    await pods.delete(metadata.name);
+  await expect.poll(history).toBe("1 good, 2 good");
+  expect((await projects().get(name)).status).not.toHaveProperty("rollbackRevision");
+});
