@@ -85,12 +85,13 @@ it("records the commit, and a rollback returns to it", async () => {
   for (const folder of ["objects", "refs"]) mkdirSync(`.git/${folder}`, { recursive: true });
   const release = (image: string, digit: string): Promise<string> => {
     writeFileSync(".git/HEAD", `${digit.repeat(40)}\n`);
+    vi.stubEnv("GITHUB_HEAD_REF", `branch-${digit}`);
     return apply(`image: ${image}`).catch(String);
   };
   await release("v1", "a");
   await release("bad", "b");
   expect((await project()).status?.revisions?.map(({ commit }) => commit?.[0])).toEqual(["a", "b", "a"]);
-  expect(await run("tri rollback --history")).toMatch(/ b{12} +apply +failed/);
+  expect(await run("tri rollback --history")).toMatch(/ b{7} on branch-b +apply +failed.*\n.* a{7} on branch-a /);
 });
 
 it("a restart keeps the scale and adds no revision, and the old pods return if it fails", async () => {

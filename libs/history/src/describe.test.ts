@@ -47,6 +47,12 @@ it("describes a failed release and its rollback in one row", () => {
   expect(rows(APPLY)).toMatchObject([{ text: "web: environment MODE changed", outcome: "failed, rollback to 1" }]);
 });
 
+it("begins with the commit of a release", () => {
+  const entry = { ...revisions[1], commit: "1a2b3c4d5e", commitSubject: "Fix the cart", branch: "main" };
+  const project = { ...PROJECT, status: { revisions: [entry] } } as Project;
+  expect(rows(APPLY, [project])[0]!.text).toBe("Fix the cart (1a2b3c4 on main); web: environment MODE changed");
+});
+
 it("names the keys of the file once the revision has expired", () => {
   expect(rows(APPLY, [])).toMatchObject([{ text: "web: environment changed", outcome: undefined }]);
 });

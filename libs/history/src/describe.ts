@@ -1,14 +1,14 @@
 /** Describes an entry of the history in the words of `tri plan`. */
 import type { Project, ProjectRevision } from "@trireme/api";
 import { NAME_LABEL, STOPPED } from "@trireme/contracts";
-import { keyOfField, subjectOf } from "@trireme/release";
+import { describeCommit, keyOfField, subjectOf } from "@trireme/release";
 import type { Change, CommandEntry } from "./changes.ts";
 import { isByRelease, isOfProject, isOfRevision } from "./commands.ts";
 
 const LISTED = 4;
 
 export interface Description {
-  /** Such as `web: image 1 -> 2; cache: new`. */
+  /** Such as `web: image 1 -> 2; cache: new`, after the commit of a release. */
   readonly text: string;
   /** The revision that the command has requested, while its Project has it. */
   readonly revision: ProjectRevision | undefined;
@@ -43,7 +43,8 @@ export function describeEntry({ changes }: Pick<CommandEntry, "changes">, projec
   const lines = [...new Set([...planned, ...seen.map((one) => `${subjectOfChange(one)}: ${wordsOf(one)}`)])];
   const more = lines.length > LISTED ? ["…"] : [];
   const outcome = revision?.outcome && [revision.outcome, rollback?.cause ?? []].flat().join(", ");
-  return { text: [...lines.slice(0, LISTED), ...more].join("; "), revision, outcome };
+  const commit = revision?.commit ? [describeCommit(revision)] : [];
+  return { text: [...commit, ...lines.slice(0, LISTED), ...more].join("; "), revision, outcome };
 }
 
 function subjectOfChange(change: Change): string {

@@ -1,4 +1,4 @@
-import { type KubeObject, type ProjectRevision, jsonEqual } from "@trireme/api";
+import { type COMMIT_FIELDS, type KubeObject, type ProjectRevision, jsonEqual } from "@trireme/api";
 import { parseJson } from "@trireme/base";
 import type { ProjectVersion } from "@trireme/compose";
 import { VERSION_OF, VOLUME_ANNOTATIONS } from "@trireme/contracts";
@@ -81,8 +81,19 @@ export function desiredState(object: KubeObject): KubeObject {
   return copy;
 }
 
-/** Returns the field for a request that is derived from a revision. */
-export const commitOf = ({ commit }: Pick<ProjectRevision, "commit">) => (commit ? { commit } : {});
+export type Commit = Pick<ProjectRevision, (typeof COMMIT_FIELDS)[number]>;
+
+/** Returns all fields of a commit or none, so that a merge never combines the fields of two commits. */
+export function commitOf({ commit, commitSubject = "", branch = "" }: Commit): Commit {
+  return commit ? { commit, commitSubject, branch } : {};
+}
+
+/** Returns a text such as `Fix the cart (1a2b3c4 on main)`, or "" without a commit. It may have control characters. */
+export function describeCommit({ commit, commitSubject, branch }: Commit): string {
+  if (!commit) return "";
+  const origin = commit.slice(0, 7) + (branch ? ` on ${branch}` : "");
+  return commitSubject ? `${commitSubject} (${origin})` : origin;
+}
 
 /** Describes what a return to a version leaves as it is now: volumes, and the paths that it mounts from a machine. */
 export function unrestored({ objects }: ProjectVersion): string {

@@ -22,7 +22,7 @@ import {
 import { TriremeError, errorFrom, ignoring, parseJson } from "@trireme/base";
 import type { ProjectVersion } from "@trireme/compose";
 import { ADOPTED_REVISIONS } from "@trireme/contracts";
-import { MAX_REVISIONS, type Revision, storedForm } from "./revisions.ts";
+import { MAX_REVISIONS, type Revision, commitOf, storedForm } from "./revisions.ts";
 import { idOf } from "./selection.ts";
 import { type Codec, WEB_CODEC } from "./web-codec.ts";
 
@@ -189,21 +189,15 @@ export function historyEntries(
 }
 
 /** Returns the fields of an entry in a form that the status accepts. Throws if one is malformed. */
-function adoptedEntry({
-  revision,
-  secretName,
-  digest,
-  time,
-  cause,
-  commit,
-  outcome,
-}: ProjectRevision): ProjectRevision {
+function adoptedEntry(annotated: ProjectRevision): ProjectRevision {
+  const { revision, secretName, digest, time, cause, outcome } = annotated;
+  const commit = commitOf(annotated);
   const isWellFormed =
     /^[1-9]\d{0,14}$/.test(JSON.stringify(revision)) &&
     /^\d{4}-/.test(formatTime(Date.parse(time))) &&
-    [secretName, digest, cause, commit ?? ""].every((text) => typeof text === "string" && text.length <= 253);
+    [secretName, digest, cause, ...Object.values(commit)].every((text) => typeof text === "string" && text.length <= 253);
   if (!isWellFormed) throw new Error("a field has the wrong type");
-  const entry = { revision, secretName, digest, cause, time: formatTime(Date.parse(time)), ...(commit && { commit }) };
+  const entry = { revision, secretName, digest, cause, time: formatTime(Date.parse(time)), ...commit };
   return outcome === "good" || outcome === "failed" ? { ...entry, outcome } : entry;
 }
 

@@ -1,5 +1,5 @@
 /** Recognizes a request whose release would do nothing, so that a client need not submit it. Pure. */
-import { type KubeObject, type Project, type ProjectSpec, controllerOf, jsonEqual } from "@trireme/api";
+import { COMMIT_FIELDS, type KubeObject, type Project, type ProjectSpec, controllerOf, jsonEqual } from "@trireme/api";
 import { isVersion } from "@trireme/compose";
 import { hasEnded, startPatch, watchManagersOf } from "./overrides.ts";
 import type { Plan, ReleaseRequest } from "./plan.ts";
@@ -15,7 +15,7 @@ export function isRepeated({ deployed: { project, revisions }, spec, version }: 
   if (project?.status?.phase !== "Succeeded" || releaseProgress(project, project) !== "finished") return false;
   // The API omits empty lists and false.
   const stored = (value: unknown): unknown => (value === false || jsonEqual(value, []) ? undefined : value);
-  const keys = [...Object.keys(spec), "commit"] as (keyof ProjectSpec)[];
+  const keys = [...Object.keys(spec), ...COMMIT_FIELDS] as (keyof ProjectSpec)[];
   return (
     keys.every((key) => jsonEqual(stored(spec[key]), stored(project.spec[key]))) &&
     latest?.outcome === "good" &&

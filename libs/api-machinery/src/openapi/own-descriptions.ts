@@ -15,6 +15,8 @@ export const TRIREME_DESCRIPTIONS: Readonly<Record<string, string>> = {
   "ProjectSpec.remove":
     "With suspend: deletes the services except skipServices, the claims in deleteVolumes, and the revisions.",
   "ProjectSpec.commit": "Git commit from which the version was made.",
+  "ProjectSpec.commitSubject": "First line of the message of the commit.",
+  "ProjectSpec.branch": "Git branch from which the commit was released.",
   "ProjectSpec.restartServices": "Services whose Pods this release replaces, even if they are unchanged or skipped.",
   "ProjectSpec.readOnlyFolders": "PersistentVolumes of folders that become read-only once the release has succeeded.",
   "ProjectSpec.skipServices": "Services of the version that this release leaves unchanged.",
@@ -58,6 +60,8 @@ export const TRIREME_DESCRIPTIONS: Readonly<Record<string, string>> = {
   "ProjectRevision.changes": "The changes of the spec that requested the release.",
   "ProjectRevision.generation": "Generation of that spec. An automatic rollback has that of the failed release.",
   "ProjectRevision.commit": "Git commit from which the version was made.",
+  "ProjectRevision.commitSubject": "First line of the message of the commit.",
+  "ProjectRevision.branch": "Git branch from which the commit was released.",
   "ProjectRevision.author": "The user who requested the release.",
   "ProjectRevision.outcome": "Result of the release. Absent if not verified; rejected if a rollback has left it.",
   ProjectService: "State of a service during the latest release.",

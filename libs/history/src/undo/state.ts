@@ -1,5 +1,6 @@
 /** The part of an object that an undo compares and writes. */
 import {
+  COMMIT_FIELDS,
   type Job,
   type KubeObject,
   type PersistentVolumeClaim,
@@ -159,7 +160,7 @@ export function specFor({ spec }: Project, revision: ProjectRevision | undefined
     "restartServices",
     "readOnlyFolders",
     "changes",
-    "commit",
+    ...COMMIT_FIELDS,
     "restore",
     "skipBackup",
   ];

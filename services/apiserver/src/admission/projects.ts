@@ -1,4 +1,5 @@
 import {
+  COMMIT_FIELDS,
   PROJECTBACKUPS,
   PROJECTCLONES,
   PROJECTRESTORES,
@@ -28,7 +29,7 @@ const REQUEST_FIELDS = [
   "skipServices",
   "removeOrphans",
   "deleteVolumes",
-  "commit",
+  ...COMMIT_FIELDS,
   "restartServices",
   "readOnlyFolders",
   "remove",

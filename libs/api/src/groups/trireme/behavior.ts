@@ -12,7 +12,7 @@ import { IMAGE_BEHAVIOR } from "./image-behavior.ts";
 import { CHANNEL_BEHAVIOR } from "./notification-behavior.ts";
 import { MEMBER_KINDS, PROJECTS } from "./resources.ts";
 import { HEALTH_BEHAVIOR } from "./health-behavior.ts";
-import { MAX_CHANGES, MAX_CHANGE_LENGTH, MAX_TIMEOUT_SECONDS, type Project } from "./schema.ts";
+import { COMMIT_FIELDS, MAX_CHANGES, MAX_CHANGE_LENGTH, MAX_COMMIT_FIELD_LENGTH, MAX_TIMEOUT_SECONDS, type Project } from "./schema.ts";
 
 /** Bounds the texts that the status repeats. */
 const MAX_TEXT_LENGTH = 1024;
@@ -32,8 +32,11 @@ function validateProject({ metadata: { name, namespace }, spec }: Project, probl
     problems.invalid("metadata.name", name, `must be the name of its namespace, "${namespace}"`);
   }
   inRange("spec.timeoutSeconds", spec.timeoutSeconds, 1, MAX_TIMEOUT_SECONDS, problems);
-  for (const key of ["requestID", "cause", "commit"] as const) {
+  for (const key of ["requestID", "cause"] as const) {
     if ((spec[key] ?? "").length > MAX_TEXT_LENGTH) problems.tooLong(`spec.${key}`, MAX_TEXT_LENGTH);
+  }
+  for (const key of COMMIT_FIELDS) {
+    if ((spec[key] ?? "").length > MAX_COMMIT_FIELD_LENGTH) problems.tooLong(`spec.${key}`, MAX_COMMIT_FIELD_LENGTH);
   }
   for (const key of ["skipServices", "restartServices", "deleteVolumes", "readOnlyFolders"] as const) {
     const { length } = spec[key] ?? [];

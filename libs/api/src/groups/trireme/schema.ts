@@ -25,6 +25,10 @@ const ProjectRestoreTemplate = trireme.atomic("ProjectRestoreTemplate", {
 export const MAX_CHANGES = 12;
 export const MAX_CHANGE_LENGTH = 200;
 
+/** The fields of a spec and of a revision that describe its git commit, and the bound of each. */
+export const COMMIT_FIELDS = ["commit", "commitSubject", "branch"] as const;
+export const MAX_COMMIT_FIELD_LENGTH = 200;
+
 export const MAX_TIMEOUT_SECONDS = 86_400;
 
 export const ProjectSpec = trireme("ProjectSpec", {
@@ -50,6 +54,8 @@ export const ProjectSpec = trireme("ProjectSpec", {
   skipBackup: bool(20),
   restore: ref(21, ProjectRestoreTemplate),
   rollbackTo: int64(22).safe(),
+  commitSubject: str(23),
+  branch: str(24),
 });
 export interface ProjectSpec extends Infer<typeof ProjectSpec> {}
 
@@ -67,6 +73,8 @@ export const ProjectRevision = trireme("ProjectRevision", {
   backup: str(11),
   durationSeconds: int32(12),
   rollback: bool(13),
+  commitSubject: str(14),
+  branch: str(15),
 });
 export interface ProjectRevision extends Infer<typeof ProjectRevision> {}
 

@@ -13,6 +13,7 @@ import {
   type Deployed,
   type Revision,
   changedNames,
+  describeCommit,
   hasReturned,
   isClaim,
   previousRevision,
@@ -143,13 +144,14 @@ async function planData({ client }: Access, name: string, history: readonly Revi
 }
 
 function formatHistory(history: readonly Revision[]): string {
-  const rows = history.map(({ revision, time, author, cause, commit, version, outcome }, i) => {
+  const rows = history.map((entry, i) => {
+    const { revision, time, author, cause, version, outcome } = entry;
     const previous = history[i - 1]?.version;
     return [
       String(revision),
       time,
       author ?? "-",
-      plainLine(commit?.slice(0, 12) ?? "-"),
+      plainLine(describeCommit(entry) || "-"),
       cause,
       outcome ?? "unknown",
       previous === undefined ? "" : changedNames(previous, version).join(", "),

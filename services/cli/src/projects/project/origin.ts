@@ -4,8 +4,6 @@ import type { KubeObject, Project } from "@trireme/api";
 import type { Conversion } from "@trireme/compose";
 import { VOLUME_ANNOTATIONS } from "@trireme/contracts";
 import { type Origin, rivalOrigins, serviceNames, volumeUsers, withNames, withOrigin } from "@trireme/release";
-import { findProgram } from "@trireme/machine";
-import { tryProgram } from "@trireme/system";
 import { plainLine } from "../../shared/colour.ts";
 import { cliError } from "../../shared/errors/problem.ts";
 
@@ -32,15 +30,4 @@ export function claimOrigin(project: Project | undefined, members: readonly Kube
   throw cliError("conflict", plainLine(`the project ${name} has its ${shared} from the folder ${rival.folder}`), {
     fix: `give this project another name with \`name:\` in its file; if it is the same project, add -p ${name}`,
   });
-}
-
-/**
- * Returns the commit that a folder has checked out, if any. It does not look for uncommitted changes, since git would
- * run the programs of a configuration that a pod may have written.
- */
-export async function readCommit(folder: string): Promise<{ commit?: string }> {
-  const git = findProgram("git");
-  if (git === undefined) return {};
-  const { stdout } = await tryProgram([git, "-C", folder, "rev-parse", "--verify", "HEAD"], { timeout: 10_000 });
-  return /^[\da-f]{40,64}\n$/.test(stdout) ? { commit: stdout.trim() } : {};
 }

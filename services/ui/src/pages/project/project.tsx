@@ -27,7 +27,7 @@ import { projectLink, command, triCommand } from "../../model/links.ts";
 import { PROJECTS } from "../../model/kinds.ts";
 import { Notifications } from "../notifications/channels.tsx";
 import { Incidents } from "../recovery/incidents.tsx";
-import { LatestRelease, Releases } from "./releases.tsx";
+import { LatestRelease, LiveCommit, Releases } from "./releases.tsx";
 import { Rollout } from "./rollout.tsx";
 import { Summary } from "./summary.tsx";
 
@@ -186,6 +186,7 @@ function State({ project, record, projects }: Pick<View, "project" | "record"> &
     <>
       <Incidents incidents={incidents} />
       {record && !isHidden && <LatestRelease record={record} />}
+      {record && <LiveCommit record={record} />}
     </>
   );
 }

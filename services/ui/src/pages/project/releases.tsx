@@ -1,7 +1,7 @@
 import { type Project, type ProjectRevision, humanDuration, isConditionTrue } from "@trireme/api";
 import { DialogButton } from "../../components/action.tsx";
 import { Outcome } from "../../components/change.tsx";
-import { Age, Card, Empty, Notice } from "../../components/page.tsx";
+import { Age, Card, Empty, Facts, Notice } from "../../components/page.tsx";
 import { formatUser, printable } from "../../model/format.ts";
 import { PROJECTS } from "../../model/kinds.ts";
 import type { Tone } from "../../model/status.ts";
@@ -26,6 +26,24 @@ export function LatestRelease({ record: { metadata, status = {} } }: { record: P
       {status.phase === "Succeeded" && latest && <Origin of={latest} />}
       {details && <pre className="excerpt">{printable(details)}</pre>}
     </Notice>
+  );
+}
+
+/** Shows the commit that serves. During a release, and after one that has failed and stayed, pods may differ. */
+export function LiveCommit({ record: { spec, status } }: { record: Project }) {
+  const latest = status?.revisions?.at(-1);
+  if (spec.suspend || latest?.outcome !== "good" || !latest.commit) return null;
+  const { branch, commit, commitSubject, revision } = latest;
+  return (
+    <Card title={`Revision ${revision} is live`}>
+      <Facts
+        facts={{
+          Message: commitSubject && printable(commitSubject),
+          Commit: <code title={printable(commit)}>{printable(commit.slice(0, 7))}</code>,
+          Branch: branch && printable(branch),
+        }}
+      />
+    </Card>
   );
 }
 
@@ -54,6 +72,7 @@ export function Releases({ name, record }: { name: string; record: Project | und
                 <strong>Revision {one.revision}</strong>
                 <Outcome of={one} isRunning={one === latest && !isConditionTrue(record?.status, "Finished")} />
               </span>
+              {one.commitSubject && <span>{printable(one.commitSubject)}</span>}
               <Origin of={one} />
             </div>
             <ul>
@@ -72,7 +91,7 @@ export function Releases({ name, record }: { name: string; record: Project | und
 }
 
 function Origin({ of }: { of: ProjectRevision }) {
-  const { commit, durationSeconds, time } = of;
+  const { branch, commit, durationSeconds, time } = of;
   return (
     <span className="muted">
       {printable(describeCause(of))} · <Age of={time} ago />
@@ -81,6 +100,7 @@ function Origin({ of }: { of: ProjectRevision }) {
         <>
           {" · commit\u00a0"}
           <code title={printable(commit)}>{printable(commit.slice(0, 7))}</code>
+          {branch && ` on ${printable(branch)}`}
         </>
       )}
     </span>

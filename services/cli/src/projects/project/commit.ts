@@ -1,0 +1,28 @@
+import { MAX_COMMIT_FIELD_LENGTH } from "@trireme/api";
+import { findProgram } from "@trireme/machine";
+import type { Commit } from "@trireme/release";
+import { tryProgram } from "@trireme/system";
+import { plainLine } from "../../shared/colour.ts";
+
+/** CI systems check out a detached HEAD, and name its branch in a variable. That of a pull request comes first. */
+const BRANCH_VARIABLES = ["GITHUB_HEAD_REF", "GITHUB_REF_NAME", "CI_COMMIT_REF_NAME", "BRANCH_NAME"];
+
+/**
+ * Returns the commit that a folder has checked out, if any. A pod may have written the repository's configuration, so
+ * git must run none of its programs. That rules out `git status`, `git log`, and the fetch of a missing object.
+ */
+export async function readCommit(folder: string, variables = process.env): Promise<Commit> {
+  const program = findProgram("git");
+  if (program === undefined) return {};
+  const options = { env: { ...variables, GIT_ALLOW_PROTOCOL: "" }, timeout: 10_000 };
+  const git = async (...args: string[]) => (await tryProgram([program, "-C", folder, ...args], options)).stdout.trim();
+  const commit = await git("rev-parse", "--verify", "HEAD");
+  if (!/^[\da-f]{40,64}$/.test(commit)) return {};
+  const [object, head] = await Promise.all([git("cat-file", "commit", commit), git("symbolic-ref", "--short", "HEAD")]);
+  // An empty line ends the headers of a commit.
+  const commitSubject = boundedLine(/\n\n(.*)/.exec(object)?.[1]);
+  const branch = boundedLine(head || BRANCH_VARIABLES.map((name) => variables[name]).find(Boolean));
+  return { commit, ...(commitSubject && { commitSubject }), ...(branch && { branch }) };
+}
+
+const boundedLine = (text = ""): string => plainLine(text).slice(0, MAX_COMMIT_FIELD_LENGTH).toWellFormed().trim();
