@@ -1,8 +1,8 @@
-import type { Pod } from "@trireme/api";
-import { COMPOSE_MANAGER, ONE_OFF, PRIMARY_LABELS, scopeLabels } from "@trireme/contracts";
-import { expect, it } from "vitest";
+import type { Node, PersistentVolume, Pod } from "@trireme/api";
+import { COMPOSE_MANAGER, LOCAL_PATH_PROVISIONER, MAX_LOSS, NODE_SHUT_DOWN, ONE_OFF, PRIMARY_LABELS, scopeLabels } from "@trireme/contracts";
+import { describe, expect, it } from "vitest";
 import { claim } from "../shared/ownership.ts";
-import { endpointGroups } from "./pod-endpoints.ts";
+import { type EndpointSources, endpointGroups } from "./pod-endpoints.ts";
 
 const pod: Pod = {
   metadata: { name: "web-run", labels: { app: "web", [ONE_OFF]: "1" } },
@@ -54,4 +54,51 @@ it.each([
     now: 0,
   });
   expect(groups).toMatchObject([{ endpoints: [{ conditions: { ready: serving, serving } }] }]);
+});
+
+describe("a pod whose node has missed its heartbeats", () => {
+  const nodeWith = (status: string, reason = ""): Node => ({
+    metadata: { name: "n" },
+    status: { conditions: [{ type: "Ready", status, reason }] },
+  });
+  const podOn = (nodeName: string, status: string, reason = "", metadata = {}): Pod => ({
+    metadata: { name: nodeName, ...metadata },
+    spec: { nodeName, containers: [] },
+    status: { podIP: "10.244.0.5", conditions: [{ type: "Ready", status, reason }] },
+  });
+  const silent = (metadata = {}): Pod => podOn("silent", "False", "NodeNotReady", metadata);
+  const isServing = (change: Partial<EndpointSources>) =>
+    endpointGroups({
+      service: { metadata: { name: "web" }, spec: {} },
+      pods: [silent()],
+      nodeOf: (name) => nodeWith(name === "silent" ? "Unknown" : "True"),
+      lockOf: (name) => ({ metadata: { name } }),
+      now: 0,
+      ...change,
+    }).groups[0]!.endpoints[0]!.conditions!.serving;
+  const taints = [{ key: "node.kubernetes.io/out-of-service", effect: "NoExecute" }];
+  const annotations = { "pv.kubernetes.io/provisioned-by": LOCAL_PATH_PROVISIONER, [MAX_LOSS]: "2m" };
+  const volume: PersistentVolume = { metadata: { name: "v", annotations }, spec: {}, status: { phase: "Bound" } };
+
+  it.each<[string, Partial<EndpointSources>]>([
+    ["as the only pod", {}],
+    ["after its eviction", { pods: [silent({ deletionTimestamp: "2026-01-01T00:00:00Z" })] }],
+    ["while its replacement starts", { pods: [silent(), podOn("other", "False")] }],
+    ["until its returned agent has reported it", { nodeOf: () => nodeWith("True") }],
+  ])("serves %s", (_, change) => {
+    expect(isServing(change)).toBe(true);
+  });
+
+  it.each<[string, Partial<EndpointSources>]>([
+    ["beside a pod that serves", { pods: [silent(), podOn("other", "True")] }],
+    ["if it was not ready", { pods: [podOn("silent", "False", "ContainersNotReady")] }],
+    ["as a member of a database", { pods: [silent({ labels: scopeLabels("db-g1") })] }],
+    ["with a volume that continues elsewhere", { volumesOf: () => [volume] }],
+    ["after a shutdown", { nodeOf: () => nodeWith("Unknown", NODE_SHUT_DOWN) }],
+    ["on a node that reports a fault", { nodeOf: () => nodeWith("False") }],
+    ["on a node that is out of service", { nodeOf: () => ({ ...nodeWith("Unknown"), spec: { taints } }) }],
+    ["on a removed node", { nodeOf: () => undefined }],
+  ])("does not serve %s", (_, change) => {
+    expect(isServing(change)).toBe(false);
+  });
 });

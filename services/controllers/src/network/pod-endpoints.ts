@@ -3,14 +3,17 @@ import {
   type EndpointPort,
   type Endpoints,
   type Node,
+  type PersistentVolume,
   type Pod,
   type Service,
+  findCondition,
   isPodTerminal,
   isUnicastIpv4,
   parseIpv4,
   parsePort,
 } from "@trireme/api";
-import { ONE_OFF, TARGET_PORT, holderOf, isPrimary, isReleased, scopeLabelOf } from "@trireme/contracts";
+import { NODE_SHUT_DOWN, ONE_OFF, TARGET_PORT, holderOf, isOutOfService, isPodCompleted, isPrimary, isReleased, maxLossOf, scopeLabelOf } from "@trireme/contracts";
+import { volumesIn } from "../shared/failover.ts";
 import type { Informers } from "../shared/informers.ts";
 import { isLost } from "../shared/ownership.ts";
 import { decideTraffic } from "./release-traffic.ts";
@@ -25,6 +28,7 @@ export interface EndpointSources {
   readonly nodeOf: (name: string) => Node | undefined;
   /** Looks up the lock of a database in the Service's namespace. */
   readonly lockOf?: (scope: string) => Endpoints | undefined;
+  readonly volumesOf?: (pod: Pod) => readonly PersistentVolume[];
   readonly now: number;
 }
 
@@ -34,6 +38,7 @@ export function sourcesOf(caches: Informers, service: Service, now: number): End
     pods: podsOf(caches, service),
     nodeOf: (name) => caches.nodes.get("", name),
     lockOf: (scope) => caches.endpoints.get(service.metadata.namespace ?? "", scope),
+    volumesOf: (pod) => volumesIn(caches, pod),
     now,
   };
 }
@@ -50,7 +55,7 @@ export interface ServiceEndpoints {
  */
 export function endpointGroups(sources: EndpointSources): ServiceEndpoints {
   const { service, pods, nodeOf, now } = sources;
-  // Readiness is unknown if the node's agent no longer reports: send traffic elsewhere.
+  // Readiness is unknown if the node's agent no longer reports: send traffic elsewhere, if another pod serves.
   const reporting = pods.filter((pod) => !isLost(nodeOf(pod.spec.nodeName ?? "")));
   const { serving, changesInMs } = decideTraffic(reporting, now);
   const groups = new Map<string, { ports: EndpointPort[]; endpoints: Endpoint[] }>();
@@ -63,11 +68,26 @@ export function endpointGroups(sources: EndpointSources): ServiceEndpoints {
     if (ports.length === 0 && (service.spec.ports?.length ?? 0) > 0) continue;
     const key = JSON.stringify(ports);
     const group = groups.get(key) ?? { ports, endpoints: [] };
-    const isServing = servesByLock(sources, pod) ?? serving.has(pod);
+    const isServing = servesByLock(sources, pod) ?? (serving.size > 0 ? serving.has(pod) : isLastResort(sources, pod));
     group.endpoints.push(endpointOf(service, pod, address, nodeOf(pod.spec.nodeName ?? ""), isServing));
     groups.set(key, group);
   }
   return { groups: groups.size === 0 ? [{ ports: [], endpoints: [] }] : [...groups.values()], changesInMs };
+}
+
+/**
+ * Whether a pod was ready, and has only missed the heartbeats of its node, which may be busy. The proxies skip the pod
+ * if that node's kernel does not respond either.
+ */
+function isLastResort({ nodeOf, volumesOf }: EndpointSources, pod: Pod): boolean {
+  const { status, reason } = findCondition(pod.status, "Ready") ?? {};
+  const wasReady = (status === "True" || reason === "NodeNotReady") && !isPodCompleted(pod);
+  const node = nodeOf(pod.spec.nodeName ?? "");
+  if (!wasReady || node === undefined || isOutOfService(node)) return false;
+  const ofNode = findCondition(node.status, "Ready");
+  if (ofNode?.status === "False" || ofNode?.reason === NODE_SHUT_DOWN) return false;
+  // The data of these pods continues on another node, so their reads may be stale and their writes discarded.
+  return scopeLabelOf(pod) === undefined && !volumesOf?.(pod).some((volume) => maxLossOf(volume) !== undefined);
 }
 
 /**

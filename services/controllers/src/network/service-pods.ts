@@ -65,7 +65,7 @@ function selects(service: Service, pod: Pod): boolean {
 
 /** Serializes the pod fields that affect its endpoint, for change detection. */
 function endpointFields({ metadata, spec, status }: Pod): string {
-  const ready = findCondition(status, "Ready")?.status;
+  const ready = findCondition(status, "Ready");
   return JSON.stringify([
     metadata.labels,
     metadata.deletionTimestamp !== undefined,
@@ -73,7 +73,8 @@ function endpointFields({ metadata, spec, status }: Pod): string {
     spec.hostname,
     status?.podIP,
     status?.phase,
-    ready,
+    ready?.status,
+    ready?.reason,
     status?.containerStatuses?.map(({ state }) => state?.running?.startedAt),
   ]);
 }

@@ -38,11 +38,16 @@ export function isLost(node: Node | undefined): boolean {
   return node === undefined || outageOf(node) !== undefined;
 }
 
-/** Returns {@link volumeFence} according to the caches. */
-export function volumeFenceIn(caches: ControllerContext["caches"], pod: Pod): VolumeFence | undefined {
-  const volumes = claimNamesOf(pod)
+/** Returns the volumes of a pod according to the caches. */
+export function volumesIn(caches: ControllerContext["caches"], pod: Pod): PersistentVolume[] {
+  return claimNamesOf(pod)
     .flatMap((name) => caches.claims.get(pod.metadata.namespace ?? "", name)?.spec.volumeName ?? [])
     .flatMap((name) => caches.volumes.get("", name) ?? []);
+}
+
+/** Returns {@link volumeFence} according to the caches. */
+export function volumeFenceIn(caches: ControllerContext["caches"], pod: Pod): VolumeFence | undefined {
+  const volumes = volumesIn(caches, pod);
   if (!volumes.some(isSingleWriter)) return undefined;
   const { drivers, nodes, attachments } = caches;
   return volumeFence(pod, { volumes, drivers: drivers.list(), nodes: nodes.list(), attachments: attachments.list() });

@@ -46,6 +46,8 @@ export class LostNodes {
   private readonly options: LostNodesOptions;
   /** The names of the nodes that are being probed. */
   private readonly probed = new Set<string>();
+  private readonly deadNames = new Set<string>();
+  private listener: (() => void) | undefined;
   /** The peers of the next sweep, by name. */
   private readonly pending = new Map<string, Peer>();
   /** The Services of the next sweep, by port. */
@@ -74,6 +76,16 @@ export class LostNodes {
     this.stopped = true;
   }
 
+  /** The names of the nodes that are not ready, and whose kernel does not respond. */
+  get dead(): string[] {
+    return [...this.deadNames];
+  }
+
+  /** Sets the function that is called when {@link dead} changes. */
+  onChange(listener: () => void): void {
+    this.listener = listener;
+  }
+
   /** Resets the connections to former primaries. A frozen machine still acknowledges their packets. */
   resetFormerPrimaries(fronts: ReadonlyMap<string, Front>): void {
     for (const [key, front] of fronts) this.fronts.set(key, front);
@@ -83,6 +95,7 @@ export class LostNodes {
   private onNode(node: Node, old: Node | undefined, isDeleted: boolean): void {
     const { clock, node: own, nodes } = this.options;
     const { name } = node.metadata;
+    if (isDeleted || isNodeReady(node)) this.setDead(name, false);
     if (name !== own && (isDeleted || !isNodeReady(node)) && !this.probed.has(name)) void this.probe(node);
     if (old === undefined || !hasReturned(old, node)) return;
     // While this node was lost, the others have reset their ends.
@@ -100,12 +113,20 @@ export class LostNodes {
     const states = await Promise.all(PORTS.map((port) => probePort(address, port, SILENCE_MS)));
     const isSilent = states.every((state) => state === "silent");
     const current = nodes.get("", name);
+    this.setDead(name, isSilent && current !== undefined && !isNodeReady(current));
     if (isSilent && !wasSilent && !(current && isNodeReady(current))) this.request([node], true);
     clock.after(pauseMs, () => {
       this.probed.delete(name);
       const next = nodes.get("", name);
       if (next && !isNodeReady(next)) void this.probe(next, Math.min(2 * pauseMs, PAUSE_MS.max), isSilent);
     });
+  }
+
+  private setDead(name: string, isDead: boolean): void {
+    if (isDead === this.deadNames.has(name)) return;
+    if (isDead) this.deadNames.add(name);
+    else this.deadNames.delete(name);
+    this.listener?.();
   }
 
   private request(nodes: readonly Node[], isLost: boolean): void {

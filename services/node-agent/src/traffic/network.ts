@@ -56,7 +56,7 @@ export interface NetworkOptions {
   readonly settings: Pick<LiveConfig<ClusterSettings>, "current" | "onChange" | "synced">;
   readonly servers: { readonly servers: readonly { readonly address: string }[] };
   readonly drainer: Pick<Drainer, "applied">;
-  readonly lostNodes: Pick<LostNodes, "resetFormerPrimaries">;
+  readonly lostNodes: Pick<LostNodes, "dead" | "onChange" | "resetFormerPrimaries">;
   /** Watches Ingress TLS Secrets. */
   readonly watcher: ConfigWatcher;
   readonly tls: { readonly ca: Buffer };
@@ -207,6 +207,7 @@ export class Network {
       this.announcer.requestUpdate();
     });
     slices.onChange(() => this.proxy.requestUpdate());
+    this.options.lostNodes.onChange(() => this.proxy.requestUpdate());
     settings.onChange(() => {
       this.routes.requestUpdate();
       this.proxy.requestUpdate();
@@ -299,6 +300,7 @@ export class Network {
       loadBalancer: settings.current["services.load-balancer"],
       isExcluded: own !== undefined && isExcludedFromLoadBalancers(own),
       nodes: valid([...nodes.map(internalIpv4), address]),
+      deadNodes: this.options.lostNodes.dead,
       servers: valid(servers.servers.map((server) => parseIpv4(server.address))),
       ...(podCidr === undefined ? {} : { podCidr }),
       ...(address === undefined ? {} : { address }),

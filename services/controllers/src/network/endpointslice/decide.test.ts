@@ -100,10 +100,10 @@ describe("endpoints of a service", () => {
     expect(run(service(), [], [slice])).toEqual([]);
   });
 
-  it("are not ready if their node no longer reports", () => {
+  it("stay ready if their node no longer reports, and no other pod serves", () => {
     const lost: Node = { metadata: { name: "n1" }, status: { conditions: [{ type: "Ready", status: "Unknown" }] } };
     const slice = only(run(service(), [pod("a", "10.0.0.1")], [], lost), "create");
-    expect(slice.endpoints![0]!.conditions).toEqual({ ready: false, serving: false, terminating: false });
+    expect(slice.endpoints![0]!.conditions).toEqual({ ready: true, serving: true, terminating: false });
   });
 
   it("have a label if the Service is headless", () => {

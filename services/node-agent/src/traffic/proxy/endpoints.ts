@@ -54,6 +54,7 @@ export function endpointsOf(
       const text = endpoint.addresses?.[0];
       const pool = poolOf(endpoint);
       if (text === undefined || pool === undefined || (node !== undefined && endpoint.nodeName !== node)) continue;
+      if (network.deadNodes?.includes(endpoint.nodeName ?? "")) continue;
       const ip = parseIpv4(text);
       if (ip === undefined || !isUnicastIpv4(ip)) {
         report(slice, "EndpointAddressIgnored", `endpoint address ${JSON.stringify(text)} is not routable`);

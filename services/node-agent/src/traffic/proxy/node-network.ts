@@ -33,6 +33,8 @@ export interface NodeNetwork {
   readonly isExcluded?: boolean;
   readonly servers: readonly Ipv4[];
   readonly nodes: readonly Ipv4[];
+  /** The names of the nodes whose endpoints are skipped, so that clients get a reset instead of a timeout. */
+  readonly deadNodes?: readonly string[];
   /** The cluster ports of this machine that a Service may share, as `address . protocol . port`. */
   readonly freePorts?: readonly string[];
 }
