@@ -86,6 +86,31 @@ describe("alerts", () => {
   });
 });
 
+describe("a starved machine", () => {
+  const starved = machines({ node1: { status: { ...WELL, isCpuStarved: true } } });
+  const ready = new Map([node("node1"), node("node2")]);
+
+  it("raises no alert while all its parts respond", () => {
+    expect(cluster().run(600, starved).begun).toEqual([]);
+  });
+
+  it("is one alert, and the cause of each silence of its node and its server", () => {
+    const world = cluster().run(20, { ...starved, nodes: LOST });
+    const servers = [{ addresses: ["192.0.2.1"], hostname: "node1" }];
+    world.run(600, { nodes: ready }).run(20, { cluster: { servers, disks: new Map(), volumes: [] } });
+    expect(world.begun).toEqual(["cpu/node1", "node/node1<cpu/node1", "server/node1<cpu/node1"]);
+    expect(world.run(120, machines({ node1: {} })).report.alerts).toMatchObject([{ id: "server/node1" }]);
+  });
+
+  it("is reported as down once its monitor is silent too", () => {
+    const dead = machines({ node1: { status: undefined, isSilent: true, arePodsReachable: false } });
+    const world = cluster().run(20, { ...starved, nodes: LOST });
+    const { alerts } = world.run(60, dead).report;
+    expect(alerts).toMatchObject([{ summary: "node node1 is down" }, { id: "cpu/node1" }]);
+    expect(alerts![0]).not.toHaveProperty("cause");
+  });
+});
+
 describe("applications", () => {
   it("a database on a stalled disk degrades a site that still responds", () => {
     const clusterAlerts = alertsOf({ node1: STALLED });

@@ -6,13 +6,13 @@ import { isLost } from "./pod.ts";
 import { listed } from "./text.ts";
 
 /** The types of these alerts. A machine's faults are in this order, so that a cause precedes its effects. */
-export const EVIDENCE_TYPES = ["DiskFailing", "ClockWrong", "ProcessFailing", "NetworkBroken", "MachineUnchecked"];
+export const EVIDENCE_TYPES = ["DiskFailing", "ClockWrong", "ProcessFailing", "CpuStarved", "NetworkBroken", "MachineUnchecked"];
 
 /**
  * A path must be broken for three rounds of pings. The monitor has already waited for a stalled disk. A dead node can
  * count as ready until its Lease expires, for example if it is the only one.
  */
-const DELAY_MS = { clock: 10_000, process: 10_000, path: 12_000, silence: NODE_LEASE_MS };
+const DELAY_MS = { clock: 10_000, cpu: 10_000, process: 10_000, path: 12_000, silence: NODE_LEASE_MS };
 
 /** From 30 s, machines reject the events on the bus. Certificates are backdated by 10 minutes. */
 const SKEWS = [
@@ -36,6 +36,7 @@ export function evidenceFindings(context: Context, { servers }: ClusterFacts): F
   return [
     ...responding.flatMap(([name, { status }]) => statusFindings(name, status!, context.nodes.has(name))),
     ...clockFindings(responding),
+    ...responding.flatMap(([name, { status }]) => (status!.isCpuStarved ? { ...starvedCpu(name), delayMs: DELAY_MS.cpu } : [])),
     ...pathFindings(context),
     ...machines.flatMap(([name, { isSilent }]) => (isSilent && isUp(name) ? uncheckedFinding(name) : [])),
   ];
@@ -71,6 +72,23 @@ export function statusFindings(name: string, { disk, down, restarting }: Machine
     });
   }
   return findings;
+}
+
+export function starvedCpu(name: string): Omit<Alert, "since" | "cause"> {
+  return {
+    id: `cpu/${name}`,
+    type: "CpuStarved",
+    severity: "Warning",
+    summary: `the CPU of ${name} is overloaded`,
+    reason: "its processes wait for a core, and respond too late",
+    fix: `run \`top\` on ${name}, and stop or limit the busiest programs, or add cores`,
+  };
+}
+
+/** A starved CPU needs a person only once it causes another finding. Its alert then lasts as long as the load. */
+export function withoutHarmlessLoad({ raised }: Context, findings: readonly Finding[]): Finding[] {
+  const causes = new Set(findings.map(({ cause }) => cause));
+  return findings.filter(({ id, type }) => type !== "CpuStarved" || raised.has(id) || causes.has(id));
 }
 
 /** Compares each clock with the median, so the controller's own clock counts no more than any other. */
@@ -141,7 +159,7 @@ function uncheckedFinding(name: string): Finding {
 }
 
 /** The faults of a machine that explain the failure of its node or its server. */
-export const MACHINE_CAUSES = ["DiskFailing", "ClockWrong", "ProcessFailing"];
+export const MACHINE_CAUSES = ["DiskFailing", "ClockWrong", "ProcessFailing", "CpuStarved"];
 
 /** Returns the first fault of a machine that has one of the `types`. Their ids end with the names of machines. */
 export function faultOf<T extends Pick<Alert, "id" | "type">>(

@@ -1,5 +1,5 @@
 /** The verdict on health: how the controller decides it, and how clients show it. */
-export { EVIDENCE_TYPES, statusFindings } from "./evidence.ts";
+export { EVIDENCE_TYPES, starvedCpu, statusFindings } from "./evidence.ts";
 export {
   type Certificate,
   CLUSTER_NAMESPACE,

@@ -17,6 +17,7 @@ export interface MachineStatus {
   readonly restarting: readonly string[];
   /** Whether the pods' bridge is up. Only then does the gateway address of the pods respond to pings. */
   readonly hasPods: boolean;
+  readonly isCpuStarved?: boolean;
 }
 
 /** Requests a {@link MonitorResponse}. A repeated query sends no further pings. */

@@ -4,6 +4,7 @@ import { ONE_OFF } from "@trireme/contracts";
 import { assessApplication, urgencyOf } from "./application.ts";
 import { backupFindings, repositoryFindings, verificationFindings } from "./backups.ts";
 import { budgetFindings } from "./budget.ts";
+import { withoutHarmlessLoad } from "./evidence.ts";
 import type { Context, Finding, HealthFacts } from "./facts.ts";
 import { applicationsOf } from "./grouping.ts";
 import { jobFindings } from "./jobs.ts";
@@ -36,6 +37,8 @@ export interface Decision {
 const MAX = { applications: 300, services: 1000, alerts: 100, diagnoses: 30, text: 400 };
 /** How long a problem must be gone before its alert ends, so that a flapping problem keeps one alert. */
 const CLEAR_MS = 10_000;
+/** Load varies more slowly. During this time the alert is the cause of no other, so it hides no dead machine. */
+const CPU_CLEAR_MS = 120_000;
 /** Time constant of the latency's moving average. A lasting slowdown counts as usual after about 15 minutes. */
 const USUAL_MS = 3_600_000;
 /** How long a certificate may be due without a failed order. */
@@ -86,7 +89,7 @@ export function decideReport(facts: HealthFacts, previous: HealthReport | undefi
 function decideAlerts(context: Context, findings: readonly Finding[]): Alert[] {
   const { clusterAlerts, raised, restartedAt, timers } = context;
   const alerts = new Map<string, Omit<Finding, "delayMs"> & Pick<Alert, "since">>();
-  for (const { delayMs, hasNoGrace, ...finding } of findings) {
+  for (const { delayMs, hasNoGrace, ...finding } of withoutHarmlessLoad(context, findings)) {
     const { id } = finding;
     const isDue =
       raised.has(id) ||
@@ -94,8 +97,10 @@ function decideAlerts(context: Context, findings: readonly Finding[]): Alert[] {
     if (isDue)
       alerts.set(id, { ...finding, since: raised.get(id)?.since ?? finding.since ?? formatTime(timers.since(id)) });
   }
-  for (const [id, alert] of raised)
-    if (!alerts.has(id) && !timers.hasLasted(`over/${id}`, CLEAR_MS)) alerts.set(id, alert);
+  for (const [id, alert] of raised) {
+    const clearMs = alert.type === "CpuStarved" ? CPU_CLEAR_MS : CLEAR_MS;
+    if (!alerts.has(id) && !timers.hasLasted(`over/${id}`, clearMs)) alerts.set(id, alert);
+  }
   const known = new Set([...alerts.keys(), ...clusterAlerts.map(({ id }) => id)]);
   const rank = ({ id, severity, cause }: Alert): string => [cause !== undefined, severity, id].join();
   return [...alerts.values()]

@@ -21,6 +21,7 @@ export {
   terminateGroups,
   thawGroup,
 } from "./cgroups.ts";
+export { isCpuStarved } from "./cpu.ts";
 export {
   hasLostStore,
   storeDamage,

@@ -8,6 +8,7 @@ import {
   connectApiserver,
 } from "@trireme/apiserver";
 import { sleep, systemClock } from "@trireme/base";
+import { isCpuStarved } from "@trireme/machine";
 import { deliver } from "@trireme/notify";
 import type { Logger } from "@trireme/telemetry";
 import { runBackupJob, startBackupJob } from "./backup-job/client.ts";
@@ -69,6 +70,7 @@ export async function createControl(
   const file = hostDir && join(hostDir, "majority-lost.json");
   const outages = new OutageReporter({
     apiserver,
+    isCpuStarved,
     file,
     cluster: config.clusterName,
     deliver,

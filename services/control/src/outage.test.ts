@@ -21,7 +21,8 @@ let clock: ManualClock;
 let texts: string[];
 let revision: number;
 let probes: number;
-/** One letter per server: up, the leader, full, down, or a learner that is down. */
+let isStarved: boolean;
+/** One letter per server: up, the leader, full, with a silent store, down, or a learner that is down. */
 let states: string;
 
 function start(server: string): OutageReporter {
@@ -29,6 +30,7 @@ function start(server: string): OutageReporter {
     ({
       name: `s${i + 1}`,
       isLearner: state === "l",
+      ...(state === "s" && { version: "1" }),
       ...(RAFT[state] && { version: "1", raft: RAFT[state] }),
     }) as ServerStatus;
   const apiserver = {
@@ -40,7 +42,7 @@ function start(server: string): OutageReporter {
   } as OutageParts["apiserver"];
   const deliver: OutageParts["deliver"] = async (_, { text }) => void texts.push(text);
   const parts = { apiserver, deliver, clock, file: join(dir, server), cluster: "prod", log: silentLogger };
-  const reporter = new OutageReporter(parts);
+  const reporter = new OutageReporter({ ...parts, isCpuStarved: () => isStarved });
   reporter.start();
   return reporter;
 }
@@ -60,6 +62,7 @@ beforeEach(() => {
   texts = [];
   revision = 1;
   probes = 0;
+  isStarved = false;
 });
 afterEach(() => rmSync(dir, { recursive: true }));
 
@@ -103,6 +106,17 @@ it.each([
 ])("reports once why the Lease is not renewed among the servers %s", async (servers, cause) => {
   for (const server of ["s1", "s2"]) start(server);
   await run(600, servers);
+  expect(texts).toEqual([expect.stringMatching(cause)]);
+});
+
+it.each([
+  ["s", /the CPU of s1 is overloaded/],
+  ["udd", /the majority of the servers is lost/],
+  ["f", /the store has reached its quota/],
+])("names a starved CPU only if the servers %s have no other fault", async (servers, cause) => {
+  isStarved = true;
+  start("s1");
+  await run(60, servers);
   expect(texts).toEqual([expect.stringMatching(cause)]);
 });
 

@@ -18,7 +18,7 @@ import type { ConnectedApiserver } from "@trireme/apiserver";
 import { repeat, untilNextPeriod } from "@trireme/base";
 import { ELECTION_NAMESPACE, electionLeaseName } from "@trireme/controller";
 import { CLUSTER_CHANNELS, type ClusterStatus, isHeartbeat } from "@trireme/contracts";
-import { NO_CONTROLLERS, type Outage, lostMajority, rejectedWrites } from "@trireme/health";
+import { NO_CONTROLLERS, type Outage, lostMajority, rejectedWrites, starvedCpu } from "@trireme/health";
 import { writeIfChanged } from "@trireme/machine";
 import { Notifier, type NotifierParts } from "@trireme/notify";
 
@@ -36,8 +36,17 @@ function explain(status: ClusterStatus): { outage: Outage; reporter: string | un
   return { outage: outage ?? NO_CONTROLLERS, reporter: reporter?.name };
 }
 
+/** Returns the outage of a server with a starved CPU. Undefined if a disk, an alarm or another server may be the cause. */
+function explainByCpu(status: ClusterStatus): Outage | undefined {
+  const hasFault = status.servers.some(({ name, raft }) => (raft ? raft.diskHangs : name !== status.server));
+  if (hasFault || rejectedWrites(status)) return undefined;
+  const reason = "the store or the controllers do not respond in time; containers keep running, but nothing can change";
+  return { ...starvedCpu(status.server), severity: "Critical", reason };
+}
+
 export interface OutageParts extends NotifierParts {
   readonly apiserver: Pick<ConnectedApiserver, "cached" | "clusterStatus">;
+  readonly isCpuStarved: () => boolean;
   /** Keeps the sent messages across the restart that a recovery needs. */
   readonly file: string | undefined;
 }
@@ -96,8 +105,10 @@ export class OutageReporter {
       const { outage, reporter } = explain(status);
       this.checks = outage.id === this.cause ? this.checks + 1 : 1;
       this.cause = outage.id;
-      if (this.checks >= OUTAGE_CHECKS && reporter === status.server)
-        this.alert = { ...outage, since: formatTime(this.writtenAt) };
+      if (this.checks >= OUTAGE_CHECKS && reporter === status.server) {
+        const byCpu = this.parts.isCpuStarved() ? explainByCpu(status) : undefined;
+        this.alert = { ...(byCpu ?? outage), since: formatTime(this.writtenAt) };
+      }
     }
     // Without an alert, a report announces the end of the outage.
     const hasEnded = this.notifiers.size > 0 && this.checks === 0;
