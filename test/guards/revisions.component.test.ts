@@ -94,6 +94,12 @@ it("records the commit, and a rollback returns to it", async () => {
   expect(await run("tri rollback --history")).toMatch(/ b{7} on branch-b +apply +failed.*\n.* a{7} on branch-a /);
 });
 
+it("lists a scheduled service after a release, and rejects a misspelt project", async () => {
+  expect(await apply('image: v1, x-trireme: {schedule: "0 3 * * *"}')).toMatch(/web +0\/0 +Scheduled \(0 3 /);
+  await expect(run("tri ps -p sohp")).rejects.toThrow("there is no project sohp");
+  expect(await run("tri ps -p default")).toContain("No pods found");
+});
+
 it("a restart keeps the scale and adds no revision, and the old pods return if it fails", async () => {
   await apply("image: v1");
   await run("tri scale web=2");

@@ -3,7 +3,7 @@ import { EVENT_ACTIONS, isPinnedImageName, registryOf, stopsAfter } from "@trire
 import { amountsOf } from "@trireme/scheduling";
 import { type Diagnosis, type Fix, formatAmount, problem } from "./diagnosis.ts";
 import { type Facts, lastWarning, warningsOf } from "./facts.ts";
-import { changePod, complete, containerPatch, fixIn, fixesForFailure, sh } from "./fixes.ts";
+import { changePod, complete, containerPatch, fixIn, fixesForFailure, isOfCompose, sh } from "./fixes.ts";
 import { creationFailure, isPullFailure, probeFailure, withoutRuntimePrefix } from "./foreign-text.ts";
 
 /** One container of a pod. */
@@ -149,8 +149,9 @@ function diagnoseProbe(subject: Subject, field: ProbeField, outcome: string): Di
   const { httpGet, tcpSocket, grpc, exec } = probe;
   const request = httpGet === undefined ? "connects to" : `requests ${httpGet.path} on`;
   const action = exec ? `runs ${exec.command?.join(" ")}` : `${request} port ${(httpGet ?? tcpSocket ?? grpc)?.port}`;
-  return problem(pod, `${outcome}: the ${kind} probe of ${nameOf(subject)} fails`, {
-    details: [`the probe ${action}`, failure.trim()],
+  const check = isOfCompose(pod) ? (tcpSocket ? "port check" : "healthcheck") : `${kind} probe`;
+  return problem(pod, `${outcome}: the ${check} of ${nameOf(subject)} fails`, {
+    details: [`the check ${action}`, failure.trim()],
     fixes: [change(subject, description, "healthcheck", { [field]: patch })],
     log: { pod: pod.metadata.name, container: container.name, previous: false },
   });
@@ -163,11 +164,11 @@ function probeChange(
 ): [string, object] {
   const { reason } = probeFailure(failure);
   if (reason === "Timeout") {
-    return ["Give the probe more time", { timeoutSeconds: 5 * (probe.timeoutSeconds ?? 1) }];
+    return ["Give the check more time", { timeoutSeconds: 5 * (probe.timeoutSeconds ?? 1) }];
   }
   const action = (["httpGet", "tcpSocket", "grpc"] as const).find((key) => probe[key] !== undefined);
   if (action === undefined) {
-    return ["If the application works, correct the probe", { exec: { command: ["PROGRAM", "ARGUMENT"] } }];
+    return ["If the application works, correct the check", { exec: { command: ["PROGRAM", "ARGUMENT"] } }];
   }
   if (reason === "HttpStatus") {
     return ["If the application works, probe a path that returns 200", { httpGet: { path: "/PATH" } }];

@@ -1,6 +1,6 @@
 import { CONFIGMAPS, type KubeObject, NODES, PODS, type Pod } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
-import { DEPENDS_ON, NAME_LABEL, ON_SUCCESS } from "@trireme/contracts";
+import { DEPENDS_ON, NAME_LABEL, ON_SUCCESS, PART_OF_LABEL } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { diagnose } from "./diagnose.ts";
 import { type Facts, gatherFacts } from "./facts.ts";
@@ -91,6 +91,18 @@ it.each([
   const spec = { nodeName: "n", restartPolicy: "Always" };
   const ended = pod("api", spec, { containerStatuses }, { [`${ON_SUCCESS}app`]: onSuccess });
   expect(diagnose({ now: 0 }, PODS, ended).message).toBe(message);
+});
+
+it.each([
+  ["readiness probe", {}],
+  ["healthcheck", { [PART_OF_LABEL]: "shop" }],
+])("names a failing %s in the words of the pod's file", (check, labels) => {
+  const containers = [{ name: "app", readinessProbe: { exec: { command: ["false"] } } }];
+  const containerStatuses = [{ name: "app", state: { running: {} } }];
+  const unready = pod("api", { nodeName: "n", enableServiceLinks: false, containers }, { containerStatuses });
+  unready.metadata.labels = labels;
+  const event = { type: "Warning", involvedObject: { uid: "api" }, reason: "Unhealthy", message: "Readiness probe failed" };
+  expect(diagnose({ now: 0, events: [event] } as unknown as Facts, PODS, unready).message).toContain(`the ${check} of`);
 });
 
 it("rejects other resources", () => {

@@ -27,6 +27,11 @@ export function workloadOf(facts: Facts, pod: Pod): string {
   return owner === undefined ? referenceTo(pod) : `${owner.kind?.toLowerCase()}/${owner.name}`;
 }
 
+/** Detects a compose project: its namespace is named after it, and its pods disable service links. */
+export function isOfCompose({ metadata, spec }: Pod): boolean {
+  return metadata.labels?.[PART_OF_LABEL] === metadata.namespace && spec.enableServiceLinks === false;
+}
+
 /** A change to the spec of a pod. */
 export interface PodChange {
   readonly description: string;
@@ -40,9 +45,7 @@ export interface PodChange {
 export function changePod(facts: Facts, pod: Pod, { description, patch, composeKey }: PodChange): Fix {
   const { name, namespace, labels = {} } = pod.metadata;
   const workload = workloadOf(facts, pod);
-  // Detect a compose project: its namespace is named after it, and its pods disable service links.
-  const isCompose = labels[PART_OF_LABEL] === namespace && pod.spec.enableServiceLinks === false;
-  if (composeKey !== undefined && isCompose) {
+  if (composeKey !== undefined && isOfCompose(pod)) {
     const place = `services.${labels[NAME_LABEL]}.${composeKey}`;
     return { description: `${description} (${place} in the compose file)`, command: "tri apply -f compose.yaml" };
   }

@@ -54,5 +54,11 @@ export const COPY_TOOLS = `${COPY_FOLDER}/bin`;
  */
 export const USERS_NAMESPACE = "trireme-users";
 
+/** Returns the arguments of the `tri user add` that has created a user, or undefined for any other user. */
+export function projectUserOf(username: string): { readonly name: string; readonly project: string } | undefined {
+  const match = new RegExp(`^system:serviceaccount:${USERS_NAMESPACE}:user\\.([^.]+)\\.(.+)\\.[^.]+$`).exec(username);
+  return match ? { name: match[2]!, project: match[1]! } : undefined;
+}
+
 /** The source of an anonymous volume after `down`. As in Docker, no service mounts it again. */
 export const ORPHANED_VOLUME = "orphaned";

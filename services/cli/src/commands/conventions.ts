@@ -55,6 +55,7 @@ const COUNTERPARTS: Readonly<Record<string, string>> = {
 export function canonicalArguments(args: readonly string[], commands: readonly string[]): string[] {
   const [first = "help", ...rest] = args;
   if (["--version", "-V", "-v"].includes(first)) return ["version", ...rest];
+  if (first === "deploy") throw cliError("usage", "unknown command 'deploy'", { fix: "use `tri up`" });
   if (first === "compose") return composeArguments(rest, commands);
   if (!commands.includes(first)) rejectCounterpart(first);
   const [leading = "", value] = LEADING_OPTION.exec(first) ?? [];

@@ -62,3 +62,7 @@ it("maps the command lines of compose", () => {
   for (const line of ["compose create", "compose kill", "kill"])
     expect(() => canonical(line)).toThrow("docker compose");
 });
+
+it("advises `tri up` for `tri deploy`", async () => {
+  await expect(async () => canonical("-p shop deploy")).rejects.toMatchObject({ problems: [{ fix: "use `tri up`" }] });
+});

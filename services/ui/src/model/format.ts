@@ -1,5 +1,5 @@
 import { humanDuration } from "@trireme/api";
-import { USERS_NAMESPACE } from "@trireme/contracts";
+import { projectUserOf } from "@trireme/contracts";
 
 export function counted(count: number, noun: string, plural = `${noun}s`): string {
   return `${count.toLocaleString("en")} ${count === 1 ? noun : plural}`;
@@ -27,11 +27,9 @@ export function formatAge(time: number, now: number): string {
   return humanDuration(Math.max(0, now - time));
 }
 
-const PROJECT_USER = new RegExp(`^system:serviceaccount:${USERS_NAMESPACE}:user\\.[^.]+\\.(.+)\\.[^.]+$`);
-
 /** Returns the name that `tri user add` was given, or the name of another user without its prefix. */
 export function formatUser(user: string): string {
-  return PROJECT_USER.exec(user)?.[1] ?? (user.replace(/^system:serviceaccount:(kube-system:)?/, "") || "unknown");
+  return projectUserOf(user)?.name ?? (user.replace(/^system:serviceaccount:(kube-system:)?/, "") || "unknown");
 }
 
 // oxlint-disable no-control-regex

@@ -27,7 +27,7 @@ import {
   printNote,
 } from "../../kubectl/objects/output.ts";
 import { listWorkloads, selectPods } from "../../kubectl/objects/resolve.ts";
-import { type Scope, ignoreForbidden, listIn, narrowed, needsNamespaceColumn } from "../../kubectl/objects/scope.ts";
+import { type Scope, ignoreForbidden, listIn, narrowed, needsNamespaceColumn, requireProject } from "../../kubectl/objects/scope.ts";
 import { isRunning } from "../../kubectl/pods/containers.ts";
 import { type ScopeOptions, inScope, withScope } from "../options/scope-options.ts";
 
@@ -74,6 +74,7 @@ async function ps(scope: Scope, words: readonly string[], options: PsOptions): P
       ? readProblems(scope.client, listIn<HealthReport>(scope, HEALTHREPORTS, {}), painter(process.stderr))
       : [],
   ]);
+  if (all.length === 0) await requireProject(scope);
   const workloads = isListing ? [...targets, ...listed] : [];
   const idle = workloads.map(({ object }) => object).filter((one) => isStopped(one) || scheduleOf(one));
   const pods = all.filter(({ status }) => options.all || words.length > 0 || status?.phase !== "Succeeded");

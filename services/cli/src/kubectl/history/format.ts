@@ -1,5 +1,5 @@
 import { type KubeObject, type Project, humanDuration } from "@trireme/api";
-import { USERS_NAMESPACE } from "@trireme/contracts";
+import { projectUserOf } from "@trireme/contracts";
 import {
   type Change,
   type CommandEntry,
@@ -21,8 +21,8 @@ const MAX_DETAILED_STEPS = 3;
 
 /** Shortens the ServiceAccount of a user of `tri user add` to `NAME@PROJECT`. */
 export function shownUser(user: string): string {
-  const account = new RegExp(`^system:serviceaccount:${USERS_NAMESPACE}:user\\.([^.]+)\\.(.+)\\.[^.]+$`);
-  return user.replace(account, "$2@$1") || "<unknown>";
+  const account = projectUserOf(user);
+  return account ? `${account.name}@${account.project}` : user || "<unknown>";
 }
 
 function changesColumn({ text, revision, outcome }: ReturnType<typeof describeEntry>): string {

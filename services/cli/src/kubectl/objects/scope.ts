@@ -4,6 +4,7 @@ import type { ListOptions, ResourceRef } from "@trireme/client";
 import { PART_OF_LABEL } from "@trireme/contracts";
 import type { Access } from "../../shared/access/access.ts";
 import { currentProject } from "../../shared/compose/read.ts";
+import { cliError } from "../../shared/errors/problem.ts";
 
 /** The part of a cluster that a command works on. */
 export interface Scope {
@@ -93,6 +94,14 @@ async function findProjects(access: Access): Promise<Projects> {
     `The compose project "${current}" of this folder is not deployed. For another one, add -n ${names.join(" or -n ")}\n`,
   );
   return { names: [] };
+}
+
+/** Throws if an option names a project that does not exist. The API lists such a namespace as empty. */
+export async function requireProject({ client, isExplicit, namespace }: Scope): Promise<void> {
+  if (!isExplicit || namespace === undefined) return;
+  const list = await ignoreForbidden(client.resource<KubeObject>(NAMESPACES).list());
+  if (list === undefined || list.items.some(({ metadata }) => metadata.name === namespace)) return;
+  throw cliError("not-found", `there is no project ${namespace}`, { fix: "check the name; `tri ps -A` lists all projects" });
 }
 
 /** Returns a scope of exactly one namespace. */

@@ -1,5 +1,5 @@
 /** Requests a release from the project's controller, and follows it. */
-import { PROJECTS, type Project, type ProjectProblem } from "@trireme/api";
+import { PROJECTS, type Project, type ProjectProblem, scheduleOf } from "@trireme/api";
 import { hasCode, retryUntil } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import { ACCEPT_MS, maxSilenceMs, releaseProgress, supersededBy } from "@trireme/release";
@@ -106,12 +106,22 @@ async function awaitRelease(
   const isOver = releaseProgress(submitted, applied) === "finished";
   const final = isOver ? applied : await follow(client, submitted, show);
   const { phase, message: outcome = "", problems = [] } = final.status ?? {};
-  if (phase === "Succeeded") return tree.finish(rows(final), outcome);
+  if (phase === "Succeeded") return tree.finish([...rows(final), ...scheduledRows(namespace, manifests)], outcome);
   tree.abandon(rows(final));
   throw failureOf(
     problems.map((one) => locatedProblem(one, manifests)),
     outcome,
   );
+}
+
+/** A release does not wait for scheduled services, so its status omits them. */
+function scheduledRows(namespace: string, manifests: readonly ManifestObject[]): Row[] {
+  return manifests
+    .filter(({ object }) => object.kind === "CronJob")
+    .map(({ object }) => {
+      const status = `Scheduled (${scheduleOf(object)})`;
+      return { namespace, name: object.metadata.name, phase: "ready", ready: 0, desired: 0, status, urls: [] };
+    });
 }
 
 /** Returns the error for services that did not start. Only the first has its log and its fix, unless all are wanted. */

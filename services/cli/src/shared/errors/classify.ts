@@ -1,4 +1,5 @@
 import { type ErrorCode, type ErrorReason, type TriremeError, errorFrom, reasonOf } from "@trireme/base";
+import { USERS_NAMESPACE, projectUserOf } from "@trireme/contracts";
 import type { ErrorId } from "./catalogue.ts";
 import { CliError, type Problem, hasProblems } from "./problem.ts";
 
@@ -81,6 +82,8 @@ function classify(error: TriremeError): Problem {
     const renew = "run `tri cluster kubeconfig --renew` on a server or for the local cluster, or get a new kubeconfig";
     return { id: "unauthorized", message, fix: renew };
   }
+  const denial = projectDenial(message);
+  if (denial !== undefined) return denial;
   const [textId, pattern] = BY_TEXT.find(([, one]) => one.test(message)) ?? [];
   const known = textId ?? (reason && BY_REASON[reason]);
   if (known !== undefined) {
@@ -96,6 +99,19 @@ function classify(error: TriremeError): Problem {
   if (kind === "Config" && error.code === "BadRequest") return { id: "invalid-kubeconfig", message, fix, place: name };
   const list = `check the name and the namespace (-n); \`tri get ${kind} -A\` lists all`;
   return { id, message, fix: id === "not-found" ? list : fix, place: `${kind.toLowerCase()}/${name}` };
+}
+
+/** Restates the message of Kubernetes' authorizer for a user of one project who has addressed another. */
+function projectDenial(message: string): Problem | undefined {
+  const [, username = "", project] = /User "([^"]+)" cannot .* in the namespace "([\w-]+)"/.exec(message) ?? [];
+  const user = projectUserOf(username);
+  if (user === undefined || [user.project, "kube-system", USERS_NAMESPACE].includes(project!)) return undefined;
+  return {
+    id: "forbidden",
+    message: `${user.name} is a user of the project ${user.project}, and not of ${project}`,
+    fix: `use -p ${user.project}, or have an administrator run \`tri user add ${user.name} --project ${project}\``,
+    place: `project ${project}`,
+  };
 }
 
 /** Classifies an error without a specific code by its origin. Only a fault of this program is unexpected. */

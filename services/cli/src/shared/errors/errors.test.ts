@@ -40,6 +40,17 @@ it("advises `tri up` if a server on loopback is unreachable", () => {
   expect(problemsOf(new Error("connect ECONNREFUSED 127.0.0.1:9"))[0]?.fix).toContain("`tri up`");
 });
 
+it("advises `tri user add` to the user of another project", () => {
+  const user = "system:serviceaccount:trireme-users:user.staging.ci.73990d13";
+  const denied = (project: string) =>
+    problemsOf(new Error(`User "${user}" cannot get resource "pods" in API group "" in the namespace "${project}"`))[0];
+  expect(denied("shop")).toMatchObject({
+    message: "ci is a user of the project staging, and not of shop",
+    fix: expect.stringContaining("`tri user add ci --project shop`"),
+  });
+  for (const project of ["staging", "kube-system"]) expect(denied(project)?.fix).toBeUndefined();
+});
+
 it("separates the fix from the message, also after the API has carried the error", () => {
   const error = new TriremeError("Invalid", "no start; run 2 of 3", { fix: "read a.log" });
   const status = statusOf(error);
