@@ -71,7 +71,7 @@ function optionsOf({ series, marks, format, least = 4, binary }: ChartProps, ele
       },
       {
         ...axis,
-        size: 64,
+        size: 84,
         grid: { stroke: colour("line"), width: 1 },
         values: (_, ticks) => ticks.map(format),
         ...(binary && { incrs: POWERS_OF_TWO }),

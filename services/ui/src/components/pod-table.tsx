@@ -21,7 +21,7 @@ export function PodTable({
 }) {
   const measures = MEASURES.map(({ key, name, format }): Column<PodView> => ({
     name,
-    width: key === "cpu" ? "8rem" : "10rem",
+    width: key === "cpu" ? "12rem" : "10rem",
     className: "number optional",
     sortBy: ({ pod }) => usage?.get(pod.metadata.name)?.[key] ?? -1,
     cell({ pod }) {

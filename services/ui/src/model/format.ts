@@ -18,8 +18,7 @@ export function formatBytes(bytes: number): string {
 }
 
 export function formatCpu(millicores: number): string {
-  if (millicores < 1000) return `${Number(millicores.toFixed(millicores < 10 ? 1 : 0))}m`;
-  return counted(Number((millicores / 1000).toFixed(1)), "core");
+  return counted(Number((millicores / 1000).toFixed(millicores < 1000 ? 3 : 1)), "core");
 }
 
 /** The clock of the browser may be behind that of the servers, so a time in the future has the age 0. */

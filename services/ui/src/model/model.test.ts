@@ -6,7 +6,7 @@ import { projectsOf, podQueryOf } from "./projects.ts";
 import { previewDrain } from "./drain.ts";
 import { desiredOf, masked, mergePatch } from "./editing.ts";
 import { quorumOf, transitionsOf } from "./elections.ts";
-import { formatUser, printable } from "./format.ts";
+import { formatCpu, formatUser, printable } from "./format.ts";
 import { DEPLOYMENTS, PODS, pathOf } from "./kinds.ts";
 import { command } from "./links.ts";
 import { MAX_LINES, withLines } from "./log-tail.ts";
@@ -165,4 +165,8 @@ it("makes text from objects harmless in pages, commands and paths", () => {
     "/apis/apps/v1/namespaces/shop/deployments/a%2F..%2Fb%3F",
   ]);
   expect(formatUser("system:serviceaccount:trireme-users:user.shop.dana.1a2b3c4d")).toBe("dana");
+});
+
+it("shows CPU in cores", () => {
+  expect([23, 1000, 3840].map(formatCpu)).toEqual(["0.023 cores", "1 core", "3.8 cores"]);
 });

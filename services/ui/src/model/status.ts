@@ -17,7 +17,7 @@ export const isProblem = ({ tone }: Status): boolean => tone === "warning" || to
 const FAILURE = /BackOff|Err|OOMKilled|Invalid|Failed|Evicted|ExitCode|Signal|OutOf|Unknown|DeadlineExceeded/;
 
 export function podStatus(pod: Pod, now: number): Status {
-  const { outcome: label } = summarizePod(pod);
+  const label = summarizePod(pod).outcome.replace("SchedulingGated", "Waiting");
   if (label === "Terminating") return { tone: "ending", label };
   const { state, reason } = classifyPod(pod, deadlinesAt(now));
   if (state === "completed") return { tone: "idle", label: "Completed" };

@@ -16,12 +16,12 @@ export function ClusterPage({ tab = "servers" }: { tab?: string }) {
   const servers: readonly ServerStatus[] = data?.servers ?? [];
   const tabs: [label: string, command: string, content: ReactNode][] = [
     ["Servers", "tri status", <Servers servers={servers} transitions={transitions} />],
-    ["Actors", "tri status -o json", <Actors servers={servers} />],
     ["Certificates", "tri doctor", <Certificates servers={servers} />],
     ["Backups", "tri backup status", <Backups />],
     ["Notifications", "tri notify list", <Notifications />],
     ["Users", "tri user list", <Users />],
     ["Audit", "tri cluster audit", <AuditLog />],
+    ["Internals", "tri status -o json", <Actors servers={servers} />],
   ];
   const [, command, content] = tabs.find(([label]) => label.toLowerCase() === tab) ?? tabs[0]!;
   return (

@@ -11,6 +11,7 @@ import {
   type ServerStatus,
   USERS_NAMESPACE,
   USER_LABEL,
+  isBackedUpKind,
   isRefusal,
   snapshotsOf,
 } from "@trireme/contracts";
@@ -24,6 +25,7 @@ import { StatusLabel } from "../../components/status.tsx";
 import { type Column, Table, filtered } from "../../components/table.tsx";
 import { formatAge, formatUser, printable } from "../../model/format.ts";
 import { ACCOUNTS, CONFIGMAPS, VOLUMES } from "../../model/kinds.ts";
+import { ActionButton } from "../recovery/actions.tsx";
 
 interface Props {
   readonly servers: readonly ServerStatus[];
@@ -130,13 +132,17 @@ export function Backups() {
   const saved = Date.parse(settings?.metadata.annotations?.[CLUSTER_SAVED] ?? "");
   if (state === "loading") return <Loading />;
   const rows = [
-    { key: "The state of the cluster", time: Number.isNaN(saved) ? 0 : saved },
+    { key: "The state of the cluster", time: Number.isNaN(saved) ? 0 : saved, isIncluded: true, namespace: undefined },
     ...volumes.map((volume) => ({
       key: `Volume ${volume.spec.claimRef?.namespace}/${volume.spec.claimRef?.name}`,
       time: snapshotsOf(volume)[0]?.at ?? 0,
+      isIncluded: isBackedUpKind(volume),
+      namespace: volume.spec.claimRef?.namespace,
     })),
   ];
   const never = <StatusLabel status={{ tone: "warning", label: "Never" }} />;
+  const backUp = ({ isIncluded, key, namespace }: (typeof rows)[number]) =>
+    isIncluded && namespace && <ActionButton action={{ type: "backup", namespace }} text="Back up now" label={`Back up now: ${key}`} />;
   return (
     <>
       {!repository && settings?.data?.["backup.peers"] !== "on" && (
@@ -153,8 +159,9 @@ export function Backups() {
           [
             "Last backup",
             ({ time }) => time,
-            { width: "9rem", cell: ({ time }) => (time === 0 ? never : <Age of={time} ago />) },
+            { width: "9rem", cell: ({ isIncluded, time }) => (!isIncluded ? "Not included" : time === 0 ? never : <Age of={time} ago />) },
           ],
+          ["Actions", ({ key }) => key, { width: "9rem", className: "number optional", cell: backUp }],
         ]}
       />
     </>
@@ -172,15 +179,15 @@ export function Users() {
   if (state === "forbidden")
     return <Empty title={describeDenial({ verb: "list", kind: ACCOUNTS, namespace: USERS_NAMESPACE })} />;
   return (
+    <>
+    <Notice tone="idle">
+      <p>This adds a user who can change a single project:</p>
+      <Command text="tri user add NAME --project PROJECT" />
+    </Notice>
     <Listing
       label="Users"
       rows={items.filter(label(USER_LABEL)).map((item) => ({ ...item, key: item.metadata.name }))}
-      empty={
-        <Empty title="No project has users yet">
-          <p>This adds one who can change a single project:</p>
-          <Command text="tri user add NAME --project PROJECT" />
-        </Empty>
-      }
+      empty={<Empty title="No project has users yet" />}
       columns={[
         ["User", label(USER_LABEL)],
         ["Project", label(PROJECT_LABEL)],
@@ -188,6 +195,7 @@ export function Users() {
         ["Expires", expiry, { width: "8rem", cell: (user) => <Expiry time={expiry(user)} warnMs={7 * DAY_MS} /> }],
       ]}
     />
+    </>
   );
 }
 

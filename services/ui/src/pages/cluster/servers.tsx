@@ -54,7 +54,7 @@ export function Servers({
         </p>
         <p className="muted">
           A write is committed once {Math.floor(voters / 2) + 1} of {voters} have it on disk.
-          {leader && ` ${leader.name} leads in term ${leader.raft!.term}.`}
+          {leader && ` ${leader.name} leads since election ${leader.raft!.term}.`}
         </p>
       </div>
       <div className="nodes">
@@ -102,7 +102,7 @@ const STATES = {
 function Server({ server, runs }: { server: ServerStatus; runs: readonly string[] }) {
   const { name, address, version, raft, problem } = server;
   const state = raft?.role ?? (server.isSlow ? "slow" : "down");
-  const figures = { Term: raft?.term, Committed: raft?.commitIndex, Applied: raft?.appliedIndex };
+  const figures = { Election: raft?.term, Committed: raft?.commitIndex, Applied: raft?.appliedIndex };
   return (
     <section className={`card server ${state}`} aria-label={name}>
       <div className="card-head">

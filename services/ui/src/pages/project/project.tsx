@@ -89,7 +89,7 @@ export function ProjectPage({ namespace, name, tab = "summary" }: { namespace: s
       parent={PARENT}
       status={<StatusLabel status={project.status} pill />}
       command={triCommand(verb, namespace)}
-      actions={<StopButtons name={`all of ${name}`} workloads={project.workloads} />}
+      actions={["summary", "settings"].includes(tab) && <StopButtons name={`all of ${name}`} workloads={project.workloads} />}
       subtitle={<Subtitle of={project} />}
     >
       <Tabs

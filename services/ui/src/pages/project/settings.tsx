@@ -88,33 +88,37 @@ const serviceField = ({ services }: Settings): Field => ({
 
 function Variables({ settings }: { settings: Settings }) {
   const field: Field = { name: "Value", type: "lines", isOptional: true, hint: "${NAME} inserts the secret NAME." };
-  const rows = settings.services.flatMap(({ name: service, variables, edits }) =>
-    variables.map(({ name, value }): Row => {
-      const edit = { type: "variable", service, name } as const;
-      return {
-        name,
-        owner: service,
-        value: value === undefined ? "hidden" : <code>{printable(value)}</code>,
-        isEdited: edits.includes(`environment ${name}`),
-        actions: (
-          <>
-            <EditButton
-              title={`Change ${name} of ${service}`}
-              settings={settings}
-              fields={[{ ...field, initial: value, isOptional: value !== undefined }]}
-              plan={({ Value = "" }, seen) => planEdit(seen, { ...edit, value: Value })}
-            />
-            <EditButton
-              title={`Remove ${name} of ${service}`}
-              settings={settings}
-              fields={[]}
-              plan={(_, seen) => planEdit(seen, edit)}
-            />
-          </>
-        ),
-      };
-    }),
-  );
+  const all = settings.services.flatMap((service) => service.variables.map((one) => ({ ...one, service })));
+  const groups = Map.groupBy(all, ({ name, value }) => JSON.stringify([name, value]));
+  const rows = [...groups.values()].map((group): Row => {
+    const { name, value } = group[0]!;
+    const services = group.map(({ service }) => service.name);
+    const choice: Field[] = services.length > 1 ? [{ name: "Service", options: services }] : [];
+    const subject = `${name} of ${services.length > 1 ? "one service" : services[0]}`;
+    const editOf = (service = services[0]!) => ({ type: "variable", service, name }) as const;
+    return {
+      name,
+      owner: listed(services),
+      value: value === undefined ? "hidden" : <code>{printable(value)}</code>,
+      isEdited: group.some(({ service }) => service.edits.includes(`environment ${name}`)),
+      actions: (
+        <>
+          <EditButton
+            title={`Change ${subject}`}
+            settings={settings}
+            fields={[...choice, { ...field, initial: value, isOptional: value !== undefined }]}
+            plan={({ Service, Value = "" }, seen) => planEdit(seen, { ...editOf(Service), value: Value })}
+          />
+          <EditButton
+            title={`Remove ${subject}`}
+            settings={settings}
+            fields={choice}
+            plan={({ Service }, seen) => planEdit(seen, editOf(Service))}
+          />
+        </>
+      ),
+    };
+  });
   const add = (
     <EditButton
       title="Add a variable"

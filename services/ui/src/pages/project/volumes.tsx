@@ -1,5 +1,6 @@
-import { type ConfigMap, type PersistentVolume, type PersistentVolumeClaim } from "@trireme/api";
+import { type ConfigMap, type PersistentVolume, type PersistentVolumeClaim, type ProjectBackup } from "@trireme/api";
 import {
+  BACKUP_EXCLUDED,
   SETTINGS_CONFIGMAP,
   type VolumeSnapshot,
   clusterSettings,
@@ -21,7 +22,7 @@ import { Operation, WithCode } from "../../components/operation.tsx";
 import { Age, Card, Checkbox, Command, Empty, Facts, Loading, Notice, Problems } from "../../components/page.tsx";
 import { type Column, Table } from "../../components/table.tsx";
 import { formatBytes, listed, printable } from "../../model/format.ts";
-import { CLAIMS, CONFIGMAPS, RESTORES, VOLUMES } from "../../model/kinds.ts";
+import { BACKUPS, CLAIMS, CONFIGMAPS, RESTORES, VOLUMES } from "../../model/kinds.ts";
 import { command } from "../../model/links.ts";
 import { type ProjectView, referencedNames } from "../../model/projects.ts";
 import { ActionButton } from "../recovery/actions.tsx";
@@ -82,10 +83,12 @@ function Volume({ claim, volume, claims }: VolumeProps) {
   const request = replaceRequestOf(claim);
   const used = usedBytesOf(volume ?? claim);
   const folder = folderOf(claim);
+  const backups = useList(BACKUPS, { namespace }).items;
+  const isExcluded = claim.metadata.annotations?.[BACKUP_EXCLUDED] === "true";
   const columns: readonly Column<VolumeSnapshot>[] = [
     { name: "Age", cell: ({ at }) => <Age of={at} ago /> },
     { name: "Time", className: "optional", cell: ({ at }) => new Date(at).toLocaleString() },
-    { name: "Snapshot", className: "optional", cell: ({ id }) => <code>{printable(id)}</code> },
+    { name: "Backup", width: "40%", className: "optional", cell: ({ id }) => <Backup snapshot={id} of={backups} /> },
     { name: "Size", className: "number", cell: ({ bytes }) => (bytes === undefined ? "–" : formatBytes(bytes)) },
     {
       name: "Actions",
@@ -115,7 +118,7 @@ function Volume({ claim, volume, claims }: VolumeProps) {
       <Facts
         facts={{
           Used: used === undefined ? "not measured yet" : formatBytes(used),
-          "Last backup": snapshots[0] ? <Age of={snapshots[0].at} ago /> : "never",
+          "Last backup": snapshots[0] ? <Age of={snapshots[0].at} ago /> : isExcluded ? "not included" : "never",
           Node: (volume && homeOf(volume)) || undefined,
           Folder: folder && <code>{printable(folder)}</code>,
         }}
@@ -135,6 +138,19 @@ function Volume({ claim, volume, claims }: VolumeProps) {
       )}
       {chosen && <Restore claim={claim} claims={claims} snapshot={chosen} onClose={() => setChosen(undefined)} />}
     </Card>
+  );
+}
+
+/** Names the backup that has a snapshot, as `tri backup list` does. A snapshot can outlast that record. */
+function Backup({ snapshot, of }: { snapshot: string; of: readonly ProjectBackup[] }) {
+  const backup = of.find(({ status }) => status?.volumes?.some((one) => one.snapshot?.startsWith(snapshot)));
+  const revision = backup?.status?.revision;
+  const details = [backup?.spec.cause, revision && `data of revision ${revision}`].filter(Boolean).join(", ");
+  return (
+    <>
+      <code title={`Snapshot ${printable(snapshot)}`}>{printable(backup?.metadata.name ?? snapshot)}</code>{" "}
+      <span className="muted">{printable(details)}</span>
+    </>
   );
 }
 
