@@ -1,6 +1,5 @@
 import { readFileSync } from "node:fs";
 import { cpus, loadavg } from "node:os";
-import { ignoringSync } from "@trireme/base";
 
 /**
  * Both limits are averages of a minute. The load alone also counts tasks that wait for a disk. The share of the time in
@@ -8,9 +7,18 @@ import { ignoringSync } from "@trireme/base";
  */
 const STARVED = { loadPerCore: 10, waitingPercent: 80 };
 
-/** Whether far more tasks are runnable than this machine has cores. False on a kernel without pressure information. */
-export function isCpuStarved(): boolean {
-  const pressure = ignoringSync(["ENOENT", "ENOTSUP"], () => readFileSync("/proc/pressure/cpu", "utf8")) ?? "";
+/** Whether far more tasks are runnable than there are cores. `pressure` is the text of /proc/pressure/cpu. Pure. */
+export function isStarvedAt(load: number, cores: number, pressure: string): boolean {
   const waitingPercent = Number(/^some .*avg60=(\S+)/.exec(pressure)?.[1]);
-  return waitingPercent >= STARVED.waitingPercent && loadavg()[0]! >= STARVED.loadPerCore * cpus().length;
+  return waitingPercent >= STARVED.waitingPercent && load >= STARVED.loadPerCore * cores;
+}
+
+/** Returns {@link isStarvedAt} for this machine. Never throws. */
+export function isCpuStarved(): boolean {
+  try {
+    return isStarvedAt(loadavg()[0]!, cpus().length, readFileSync("/proc/pressure/cpu", "utf8"));
+  } catch {
+    // A kernel may lack, disable or hide the file. The effects of a load are then reported without their cause.
+    return false;
+  }
 }
