@@ -84,7 +84,6 @@ describe("a pod whose node has missed its heartbeats", () => {
     ["as the only pod", {}],
     ["after its eviction", { pods: [silent({ deletionTimestamp: "2026-01-01T00:00:00Z" })] }],
     ["while its replacement starts", { pods: [silent(), podOn("other", "False")] }],
-    ["until its returned agent has reported it", { nodeOf: () => nodeWith("True") }],
   ])("serves %s", (_, change) => {
     expect(isServing(change)).toBe(true);
   });
@@ -94,6 +93,7 @@ describe("a pod whose node has missed its heartbeats", () => {
     ["if it was not ready", { pods: [podOn("silent", "False", "ContainersNotReady")] }],
     ["as a member of a database", { pods: [silent({ labels: scopeLabels("db-g1") })] }],
     ["with a volume that continues elsewhere", { volumesOf: () => [volume] }],
+    ["on a node that has returned, and may have rebooted", { nodeOf: () => nodeWith("True") }],
     ["after a shutdown", { nodeOf: () => nodeWith("Unknown", NODE_SHUT_DOWN) }],
     ["on a node that reports a fault", { nodeOf: () => nodeWith("False") }],
     ["on a node that is out of service", { nodeOf: () => ({ ...nodeWith("Unknown"), spec: { taints } }) }],

@@ -85,7 +85,8 @@ function isLastResort({ nodeOf, volumesOf }: EndpointSources, pod: Pod): boolean
   const node = nodeOf(pod.spec.nodeName ?? "");
   if (!wasReady || node === undefined || isOutOfService(node)) return false;
   const ofNode = findCondition(node.status, "Ready");
-  if (ofNode?.status === "False" || ofNode?.reason === NODE_SHUT_DOWN) return false;
+  // A node that reports again may have rebooted, and given the address to another pod.
+  if (ofNode?.status !== "Unknown" || ofNode.reason === NODE_SHUT_DOWN) return false;
   // The data of these pods continues on another node, so their reads may be stale and their writes discarded.
   return scopeLabelOf(pod) === undefined && !volumesOf?.(pod).some((volume) => maxLossOf(volume) !== undefined);
 }

@@ -1,7 +1,7 @@
 import type { Node } from "@trireme/api";
 import { peerView } from "@trireme/contracts";
 import { expect, it } from "vitest";
-import { hasReturned } from "./lost-nodes.ts";
+import { hasReturned, isDead } from "./lost-nodes.ts";
 
 const node = (status: string, bootID?: string): Node =>
   peerView({
@@ -15,4 +15,12 @@ it("detects a node that is ready again, or that has rebooted before its loss was
   expect(hasReturned(node("True", "a"), node("Unknown", "a"))).toBe(false);
   // A new Node has no boot ID yet.
   expect(hasReturned(node("True"), node("True", "a"))).toBe(false);
+});
+
+it("counts a node as dead from a silence of its kernel until it is ready or removed", () => {
+  expect(isDead(node("Unknown"), false, false)).toBe(false);
+  expect(isDead(node("Unknown"), true, false)).toBe(true);
+  expect(isDead(node("Unknown"), false, true)).toBe(true);
+  expect(isDead(node("True"), true, true)).toBe(false);
+  expect(isDead(undefined, true, true)).toBe(false);
 });

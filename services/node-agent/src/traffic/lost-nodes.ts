@@ -39,6 +39,14 @@ export function hasReturned(old: Node, next: Node): boolean {
 }
 
 /**
+ * Whether a node is not ready, and its kernel has been silent since it was last ready. If it responds again it may have
+ * rebooted, and given the addresses of its pods to those of another project. Pure.
+ */
+export function isDead(node: Node | undefined, isSilent: boolean, wasDead: boolean): boolean {
+  return node !== undefined && !isNodeReady(node) && (isSilent || wasDead);
+}
+
+/**
  * Resets the connections with the pods of a node that is not ready and whose kernel does not respond. Either sign alone
  * would end working connections: a busy node misses heartbeats, and a short partition drops probes.
  */
@@ -76,7 +84,7 @@ export class LostNodes {
     this.stopped = true;
   }
 
-  /** The names of the nodes that are not ready, and whose kernel does not respond. */
+  /** The names of the nodes for which {@link isDead} holds. */
   get dead(): string[] {
     return [...this.deadNames];
   }
@@ -95,7 +103,7 @@ export class LostNodes {
   private onNode(node: Node, old: Node | undefined, isDeleted: boolean): void {
     const { clock, node: own, nodes } = this.options;
     const { name } = node.metadata;
-    if (isDeleted || isNodeReady(node)) this.setDead(name, false);
+    this.updateDead(name, isDeleted ? undefined : node, false);
     if (name !== own && (isDeleted || !isNodeReady(node)) && !this.probed.has(name)) void this.probe(node);
     if (old === undefined || !hasReturned(old, node)) return;
     // While this node was lost, the others have reset their ends.
@@ -113,7 +121,7 @@ export class LostNodes {
     const states = await Promise.all(PORTS.map((port) => probePort(address, port, SILENCE_MS)));
     const isSilent = states.every((state) => state === "silent");
     const current = nodes.get("", name);
-    this.setDead(name, isSilent && current !== undefined && !isNodeReady(current));
+    this.updateDead(name, current, isSilent);
     if (isSilent && !wasSilent && !(current && isNodeReady(current))) this.request([node], true);
     clock.after(pauseMs, () => {
       this.probed.delete(name);
@@ -122,10 +130,11 @@ export class LostNodes {
     });
   }
 
-  private setDead(name: string, isDead: boolean): void {
-    if (isDead === this.deadNames.has(name)) return;
-    if (isDead) this.deadNames.add(name);
-    else this.deadNames.delete(name);
+  private updateDead(name: string, node: Node | undefined, isSilent: boolean): void {
+    const wasDead = this.deadNames.has(name);
+    if (isDead(node, isSilent, wasDead) === wasDead) return;
+    if (wasDead) this.deadNames.delete(name);
+    else this.deadNames.add(name);
     this.listener?.();
   }
 

@@ -5,6 +5,7 @@
 import type { EndpointSlice, Service } from "@trireme/api";
 import { parseIpv4Cidr } from "@trireme/api";
 import { createPrng } from "@trireme/base";
+import { PRIMARY_LABELS } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { PartedTable, renderChanges } from "../network/nft-table.ts";
 import type { NodeNetwork } from "./node-network.ts";
@@ -19,6 +20,22 @@ const linesOf = (commands: string): string[] =>
     // The order of elements and of unrelated commands does not matter.
     .map((line) => line.replace(/{ (.*) }$/, (_, list: string) => list.split(", ").toSorted().join()))
     .toSorted();
+
+it.each([
+  ["drops the endpoints of a dead node", { app: "web" }, 0],
+  ["keeps a primary there while its slice has it", PRIMARY_LABELS, 1],
+])("%s", (_, selector, remaining) => {
+  const metadata = { name: "a", namespace: "shop", labels: { "kubernetes.io/service-name": "a" } };
+  const ports = [{ port: 80, protocol: "TCP" }];
+  const service = { metadata, spec: { clusterIP: "10.96.0.5", ports, selector } } as Service;
+  const endpoints = [{ addresses: ["10.244.1.2"], nodeName: "n2" }];
+  const slice = { metadata, addressType: "IPv4", ports, endpoints } as EndpointSlice;
+  const cache = new RuleCache();
+  const targets = (deadNodes: string[]) =>
+    cache.update([service], [slice], "n1", { ...network, deadNodes }, () => undefined).get("shop/a")![0]!.targets;
+  expect(targets([])).toHaveLength(1);
+  expect(targets(["n2"])).toHaveLength(remaining);
+});
 
 it("returns the same rules, faults and changes as a computation from all objects", () => {
   const prng = createPrng(1);

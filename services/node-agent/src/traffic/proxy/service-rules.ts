@@ -99,7 +99,9 @@ export function portRules(
       const number = parsePort(port.port);
       if (protocol === undefined || number === undefined) continue;
       if (!claims.takeClusterAddress(service, clusterIP, protocol, number)) continue;
-      const targets = preferredTargets(endpointsOf(own, port, network, report), nodeName, network.zone);
+      // The endpoint of a primary follows its lock, which it renews without the agent of its node.
+      const reachable = selectsPrimary(service) ? { ...network, deadNodes: [] } : network;
+      const targets = preferredTargets(endpointsOf(own, port, reachable, report), nodeName, network.zone);
       const local = (): Target[] =>
         endpointsOf(own, port, network, () => undefined, nodeName).map(({ target }) => target);
       // A terminating local pod does not take precedence over a ready one on another node.
