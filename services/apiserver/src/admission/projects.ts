@@ -1,4 +1,5 @@
 import {
+  COMMIT_FIELDS,
   PROJECTBACKUPS,
   PROJECTCLONES,
   PROJECTRESTORES,
@@ -31,7 +32,7 @@ const REQUEST_FIELDS = [
   "skipServices",
   "removeOrphans",
   "deleteVolumes",
-  "commit",
+  ...COMMIT_FIELDS,
   "restartServices",
   "readOnlyFolders",
   "remove",

@@ -39,6 +39,14 @@ export function hasReturned(old: Node, next: Node): boolean {
 }
 
 /**
+ * Whether a node is not ready, and its kernel has been silent since it was last ready. If it responds again it may have
+ * rebooted, and given the addresses of its pods to those of another project. Pure.
+ */
+export function isDead(node: Node | undefined, isSilent: boolean, wasDead: boolean): boolean {
+  return node !== undefined && !isNodeReady(node) && (isSilent || wasDead);
+}
+
+/**
  * Resets the connections with the pods of a node that is not ready and whose kernel does not respond. Either sign alone
  * would end working connections: a busy node misses heartbeats, and a short partition drops probes.
  */
@@ -46,6 +54,8 @@ export class LostNodes {
   private readonly options: LostNodesOptions;
   /** The names of the nodes that are being probed. */
   private readonly probed = new Set<string>();
+  private readonly deadNames = new Set<string>();
+  private listener: (() => void) | undefined;
   /** The peers of the next sweep, by name. */
   private readonly pending = new Map<string, Peer>();
   /** The Services of the next sweep, by port. */
@@ -74,6 +84,16 @@ export class LostNodes {
     this.stopped = true;
   }
 
+  /** The names of the nodes for which {@link isDead} holds. */
+  get dead(): string[] {
+    return [...this.deadNames];
+  }
+
+  /** Sets the function that is called when {@link dead} changes. */
+  onChange(listener: () => void): void {
+    this.listener = listener;
+  }
+
   /** Resets the connections to former primaries. A frozen machine still acknowledges their packets. */
   resetFormerPrimaries(fronts: ReadonlyMap<string, Front>): void {
     for (const [key, front] of fronts) this.fronts.set(key, front);
@@ -83,6 +103,7 @@ export class LostNodes {
   private onNode(node: Node, old: Node | undefined, isDeleted: boolean): void {
     const { clock, node: own, nodes } = this.options;
     const { name } = node.metadata;
+    this.updateDead(name, isDeleted ? undefined : node, false);
     if (name !== own && (isDeleted || !isNodeReady(node)) && !this.probed.has(name)) void this.probe(node);
     if (old === undefined || !hasReturned(old, node)) return;
     // While this node was lost, the others have reset their ends.
@@ -100,12 +121,21 @@ export class LostNodes {
     const states = await Promise.all(PORTS.map((port) => probePort(address, port, SILENCE_MS)));
     const isSilent = states.every((state) => state === "silent");
     const current = nodes.get("", name);
+    this.updateDead(name, current, isSilent);
     if (isSilent && !wasSilent && !(current && isNodeReady(current))) this.request([node], true);
     clock.after(pauseMs, () => {
       this.probed.delete(name);
       const next = nodes.get("", name);
       if (next && !isNodeReady(next)) void this.probe(next, Math.min(2 * pauseMs, PAUSE_MS.max), isSilent);
     });
+  }
+
+  private updateDead(name: string, node: Node | undefined, isSilent: boolean): void {
+    const wasDead = this.deadNames.has(name);
+    if (isDead(node, isSilent, wasDead) === wasDead) return;
+    if (wasDead) this.deadNames.delete(name);
+    else this.deadNames.add(name);
+    this.listener?.();
   }
 
   private request(nodes: readonly Node[], isLost: boolean): void {

@@ -27,7 +27,7 @@ import { projectLink, command, triCommand } from "../../model/links.ts";
 import { PROJECTS } from "../../model/kinds.ts";
 import { Notifications } from "../notifications/channels.tsx";
 import { Incidents } from "../recovery/incidents.tsx";
-import { LatestRelease, Releases } from "./releases.tsx";
+import { LatestRelease, LiveCommit, Releases } from "./releases.tsx";
 import { Rollout } from "./rollout.tsx";
 import { Summary } from "./summary.tsx";
 
@@ -89,7 +89,7 @@ export function ProjectPage({ namespace, name, tab = "summary" }: { namespace: s
       parent={PARENT}
       status={<StatusLabel status={project.status} pill />}
       command={triCommand(verb, namespace)}
-      actions={<StopButtons name={`all of ${name}`} workloads={project.workloads} />}
+      actions={["summary", "settings"].includes(tab) && <StopButtons name={`all of ${name}`} workloads={project.workloads} />}
       subtitle={<Subtitle of={project} />}
     >
       <Tabs
@@ -186,6 +186,7 @@ function State({ project, record, projects }: Pick<View, "project" | "record"> &
     <>
       <Incidents incidents={incidents} />
       {record && !isHidden && <LatestRelease record={record} />}
+      {record && <LiveCommit record={record} />}
     </>
   );
 }
