@@ -92,6 +92,18 @@ it("finds server errors without visitors within 35 s", async () => {
   ]);
 });
 
+it("records one event when an alert begins, and one when it ends", async () => {
+  await run(1);
+  for (const next of ["500", "503", "200"]) {
+    status = next;
+    await run(60);
+  }
+  expect(cluster.events).toEqual([
+    "HealthReport blog: ApplicationDown: web is down: it responds to / with HTTP 500",
+    "HealthReport blog: Resolved: web is down",
+  ]);
+});
+
 it("remembers that a site has answered, also while it has no pod", async () => {
   await run(1);
   cluster.remove(PODS, "blog", "web-1");

@@ -41,8 +41,10 @@ import {
   type Outcome,
   type ReconcilerSpec,
   combineSubscriptions,
+  recordEvent,
 } from "../../shared/context.ts";
 import { withKind } from "../../shared/ownership.ts";
+import { alertEvents } from "./alert-events.ts";
 import { Prober } from "./prober.ts";
 import { routesOf } from "./routes.ts";
 import { ServerSampler } from "./server-sampler.ts";
@@ -165,12 +167,20 @@ export class HealthController implements ReconcilerSpec {
     if (!jsonEqual([applications, alerts], [previous?.applications ?? [], previous?.alerts ?? []])) {
       const report = { metadata: previous?.metadata ?? { name: namespace, namespace }, applications, alerts };
       // The watch event of a conflicting write requeues the namespace.
-      await ignoring(["AlreadyExists", "Conflict", "NotFound"], this.write(withKind(HEALTHREPORTS, report)));
+      await ignoring(["AlreadyExists", "Conflict", "NotFound"], this.publish(withKind(HEALTHREPORTS, report), previous));
     }
     const periodMs = recheckMs(facts);
     // The sample wakes each server's processes, which costs least while their other periodic work runs.
     const delayMs = Math.min(wakeAt - facts.now, sample ? untilNextPeriod(this.context.clock, periodMs) : periodMs);
     return delayMs === Infinity ? undefined : { requeueAfterMs: Math.min(delayMs, 3_600_000) };
+  }
+
+  /** Records events only after the write, whose precondition shows that `previous` was not stale. */
+  private async publish(report: HealthReport, previous: HealthReport | undefined): Promise<void> {
+    await this.write(report);
+    for (const event of alertEvents(previous?.alerts ?? [], report.alerts ?? [])) {
+      recordEvent(this.context.events, report, event);
+    }
   }
 
   private async write(report: HealthReport): Promise<unknown> {
