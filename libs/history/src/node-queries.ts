@@ -13,10 +13,11 @@ export const MAX_RECORD_BYTES = 2 * 1024 * 1024;
 /** Maximum number of pods in a page of logs. */
 export const MAX_LISTED_PODS = 1000;
 
-/** The resolutions of usage, finest first. Each covers a little more than an hour or a day. */
+/** The resolutions of usage, finest first. Each covers a little more than an hour, a day or a week. */
 export const USAGE_RESOLUTIONS = [
   { stepMs: 15_000, steps: 256 },
   { stepMs: 300_000, steps: 290 },
+  { stepMs: 1_800_000, steps: 338 },
 ] as const;
 
 /** The times of the values of a usage series. `start` is a multiple of `stepMs`. */

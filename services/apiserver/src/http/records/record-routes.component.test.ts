@@ -158,10 +158,11 @@ it("adds up the traffic of all nodes, also of those without pods", async () => {
   });
 });
 
-it("uses fine steps for the last hour, and coarse ones for at most a day", () => {
+it("uses fine steps for the last hour, and coarse ones for at most a week", () => {
   const now = 1000 * HOUR;
   expect(gridOf({}, now)).toEqual({ start: now - HOUR, stepMs: 15_000, steps: 241 });
-  expect(gridOf({ since: 0 }, now)).toMatchObject({ stepMs: 300_000, steps: 290 });
+  expect(gridOf({ since: now - 24 * HOUR }, now)).toMatchObject({ stepMs: 300_000, steps: 289 });
+  expect(gridOf({ since: 0 }, now)).toMatchObject({ stepMs: 1_800_000, steps: 338 });
   expect(gridOf({ until: 0 }, now).steps).toBe(0);
 });
 

@@ -1,12 +1,10 @@
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { serialize } from "node:v8";
 import { HOSTNAME_LABEL, type Pod } from "@trireme/api";
 import type { Clock } from "@trireme/base";
 import type { Traffic } from "@trireme/bus";
 import { USED_BYTES } from "@trireme/contracts";
-import { USAGE_RESOLUTIONS } from "@trireme/history";
 import { silentLogger } from "@trireme/telemetry";
 import { afterAll, expect, it } from "vitest";
 import { UsageRecorder } from "./usage-recorder.ts";
@@ -37,7 +35,7 @@ function add(recorder: UsageRecorder, seconds: number, value: number, pod = "sho
 
 const query = (stepMs: number, steps: number, start = START) => ({ limit: 2000, grid: { start, stepMs, steps } });
 
-it("keeps the mean of CPU and the peak of memory at both resolutions, across a restart", async () => {
+it("keeps the mean of CPU and the peak of memory at each resolution, across a restart", async () => {
   const first = await open("restart");
   add(first, 0, 10);
   add(first, 2, 30);
@@ -101,14 +99,16 @@ it("hides the Services and claims of an earlier namespace with the same name", a
   expect(recorder.queryTraffic(query(15_000, 2)).series[1]?.requestsPerSecond).toEqual([0.1, null]);
 });
 
-it("reads the file of a release that kept only CPU and memory", async () => {
-  const rings = USAGE_RESOLUTIONS.map(({ stepMs, steps }) => {
-    const [cpuMillis, memoryBytes] = [5, 7].map((value) => new Float32Array(steps).fill(value));
-    return { stepMs, cpuMillis, memoryBytes, newest: START / stepMs, samples: 1 };
-  });
-  writeFileSync(join(dir, "earlier"), serialize({ format: 1, node: rings, pods: new Map() }));
-  const recorder = await open("earlier");
-  addTraffic(recorder, 15, { "shop/web": TRAFFIC });
-  expect(recorder.query({ ...query(15_000, 2), node: "*" }).series).toMatchObject([{ cpuMillicores: [5, 0] }]);
-  expect(recorder.queryTraffic(query(15_000, 2)).series).toHaveLength(1);
+it("keeps the usage of a removed pod for a week", async () => {
+  const daySeconds = 86_400;
+  const first = await open("week");
+  add(first, -8 * daySeconds, 1, "shop/expired");
+  add(first, -7 * daySeconds, 2, "shop/removed");
+  add(first, 0, 3);
+  await first.stop();
+  const recorder = await open("week");
+  const daysAgo = (days: number) => query(1_800_000, 1, START - days * daySeconds * 1000);
+  expect(recorder.query({ ...daysAgo(7), pod: "removed" }).series).toMatchObject([{ memoryBytes: [2] }]);
+  expect(recorder.query({ ...daysAgo(7), node: "*" }).series).toMatchObject([{ memoryBytes: [2] }]);
+  expect(recorder.query({ ...daysAgo(8), pod: "expired" }).series).toEqual([]);
 });

@@ -22,11 +22,11 @@ import { overBudget } from "./fair-share.ts";
 import { keptIdentityOf } from "./pod-identity.ts";
 import { type Fields, type Ring, addToRings, createRings, readRings } from "./usage-ring.ts";
 
-/** Maximum number of pods, and likewise of Services and of claims. Each takes about 2 KiB for each field. */
+/** Maximum number of pods, and likewise of Services and of claims. Each takes about 3.5 KiB for each field. */
 const MAX_SERIES = 1000;
 /** Interval between saves, which is the most that a crash of the agent loses. */
 const SAVE_MS = 300_000;
-const DAY_MS = 86_400_000;
+const WEEK_MS = 7 * 86_400_000;
 
 /** Memory has the maximum, since a limit applies to the peak. */
 const USAGE = { cpuMillis: "mean", memoryBytes: "max" } as const;
@@ -61,19 +61,19 @@ type SeriesMap<T> = Map<string, Series<keyof T & string>>;
 
 /** Saved in the format of `node:v8`, which later versions of Node can read. */
 interface State {
-  readonly format: 1;
+  readonly format: 2;
   readonly node: readonly Ring<keyof typeof USAGE>[];
   readonly pods: SeriesMap<typeof USAGE>;
   readonly services: SeriesMap<typeof TRAFFIC>;
   readonly claims: SeriesMap<typeof VOLUME>;
 }
 
-/** Keeps a day of the usage of the node, of its present and past pods and volumes, and of the requests through it. */
+/** Keeps a week of the usage of the node, of its present and past pods and volumes, and of the requests through it. */
 export class UsageRecorder {
   private readonly options: UsageRecorderOptions;
   private readonly saves = new Semaphore(1);
   private state: State = {
-    format: 1,
+    format: 2,
     node: createRings(USAGE),
     pods: new Map(),
     services: new Map(),
@@ -90,7 +90,7 @@ export class UsageRecorder {
     const { file, log } = this.options;
     try {
       const saved = deserialize(await readFile(file)) as State;
-      if (saved.format === this.state.format) this.state = { ...this.state, ...saved };
+      if (saved.format === this.state.format) this.state = saved;
     } catch (err) {
       if ((err as NodeJS.ErrnoException).code !== "ENOENT") log.warn("failed to read saved usage", { err });
     }
@@ -194,12 +194,12 @@ export class UsageRecorder {
     });
   }
 
-  /** Drops the series that ended more than a day ago, and saves the rest. Logs errors. */
+  /** Drops the series that ended more than a week ago, and saves the rest. Logs errors. */
   private save(): Promise<void> {
     const { clock, file, log } = this.options;
     const { claims, pods, services } = this.state;
     for (const all of [pods, services, claims]) {
-      for (const { time, uid } of all.values()) if (time < clock.now() - DAY_MS) all.delete(uid);
+      for (const { time, uid } of all.values()) if (time < clock.now() - WEEK_MS) all.delete(uid);
     }
     const write = async (): Promise<void> => {
       await mkdir(dirname(file), { recursive: true, mode: 0o700 });
