@@ -10,6 +10,12 @@ export const AGENT_RECORDS_PATH = "/records/";
 /** Maximum size of the lines or post-mortems in a response, as JSON. */
 export const MAX_RECORD_BYTES = 2 * 1024 * 1024;
 
+/**
+ * Timeouts of a search of logs. An agent returns the lines that it has found after `searchMs`. The apiserver waits
+ * `nodeMs` for them, since a busy machine also takes seconds to connect and to respond. A client waits for all nodes.
+ */
+export const LOG_TIMEOUTS = { searchMs: 15_000, nodeMs: 25_000, clientMs: 60_000 } as const;
+
 /** Maximum number of pods in a page of logs. */
 export const MAX_LISTED_PODS = 1000;
 

@@ -8,10 +8,10 @@ import type { PostToAgent } from "../images/agent-requests.ts";
 /** With responses of about 2 MiB, these bound a server's memory and its connections to each agent. Other queries wait. */
 const MAX_QUERIES = { total: 12, perGroup: 3 };
 const NODES_PER_QUERY = 8;
-/** Timeout of one node, which ends its search a second earlier. */
+/** Default timeout of one node. */
 const NODE_TIMEOUT_MS = 4000;
-/** No more nodes are called after this time. */
-const QUERY_TIMEOUT_MS = 15_000;
+/** No more nodes are called this long after the first ones may have timed out. */
+const LATER_CALLS_MS = 10_000;
 /** Maximum number and length of the problems that a node reports itself. */
 const MAX_NODE_PROBLEMS = 2;
 const MAX_PROBLEM_LENGTH = 200;
@@ -21,6 +21,7 @@ export interface FanOutRequest {
   readonly path: string;
   readonly query: NodeQuery;
   readonly nodes: readonly Node[];
+  readonly nodeTimeoutMs?: number | undefined;
   /** The user whose share of the concurrent queries is used. */
   readonly flow: string;
   readonly signal: AbortSignal;
@@ -43,14 +44,14 @@ export class FanOut {
   }
 
   private async callAll(request: FanOutRequest, merge: (response: unknown, node: string) => void): Promise<string[]> {
-    const { nodes, path, query, signal } = request;
-    const deadline = AbortSignal.timeout(QUERY_TIMEOUT_MS);
+    const { nodes, nodeTimeoutMs = NODE_TIMEOUT_MS, path, query, signal } = request;
+    const deadline = AbortSignal.timeout(nodeTimeoutMs + LATER_CALLS_MS);
     const body = JSON.stringify(query);
     const call = async (node: Node): Promise<readonly string[]> => {
       signal.throwIfAborted();
       if (isUnreachable(node)) return ["it is unreachable"];
       if (deadline.aborted) return ["the query timed out before this node was called"];
-      const timeout = AbortSignal.any([signal, AbortSignal.timeout(NODE_TIMEOUT_MS)]);
+      const timeout = AbortSignal.any([signal, AbortSignal.timeout(nodeTimeoutMs)]);
       try {
         // Connecting to an agent and the TLS handshake have longer timeouts of their own.
         const response = await untilAborted(this.post(node, AGENT_RECORDS_PATH + path, body, timeout), timeout);

@@ -1,6 +1,6 @@
 /** Goal: the routes authorize, call the right nodes and distrust their responses. Method: fake agents and caches. */
 import { NAMESPACES, NODES, type Resource } from "@trireme/api";
-import { type Clock, TriremeError } from "@trireme/base";
+import { type Clock, TriremeError, sleep } from "@trireme/base";
 import {
   LOGS_PATH,
   type NodeQuery,
@@ -54,7 +54,7 @@ function create(agents: Readonly<Record<string, object>>) {
     },
     async post({ metadata: { name } }: (typeof nodes)[number], _: string, body: string) {
       sent.set(name, JSON.parse(body));
-      if (name === "hung") await new Promise(() => undefined);
+      if (name === "slow") await sleep(4500);
       if (agents[name] instanceof Error) throw agents[name];
       return { ...EMPTY, ...agents[name] };
     },
@@ -97,12 +97,11 @@ it("merges logs without gaps, and reports the nodes that are missing", async () 
   expect(sent.has("down")).toBe(false);
 });
 
-it("does not wait for a node that never responds", { timeout: 30_000 }, async () => {
-  const { get } = create({ hung: {}, a: { lines: [line(1)] } });
-  expect(await get(LOGS_PATH, "", "admin")).toMatchObject({
-    lines: [line(1)],
-    problems: ['node "hung": it did not respond'],
-  });
+it("waits for the logs of a slow node, but not for its other records", { timeout: 30_000 }, async () => {
+  const { get } = create({ slow: { lines: [line(2)] }, a: { lines: [line(1)] } });
+  const [logs, postMortems] = await Promise.all([get(LOGS_PATH, "", "admin"), get(POST_MORTEMS_PATH, "", "admin")]);
+  expect(logs).toMatchObject({ lines: [line(1), line(2)], problems: [] });
+  expect(postMortems.problems).toEqual(['node "slow": it did not respond']);
 });
 
 it("hides an earlier namespace of the same name from all but administrators", async () => {

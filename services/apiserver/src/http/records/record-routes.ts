@@ -2,6 +2,7 @@ import { basename } from "node:path";
 import { NAMESPACES, NODES, type Node, PODS, type Pod } from "@trireme/api";
 import {
   LOGS_PATH,
+  LOG_TIMEOUTS,
   type NodeQuery,
   POST_MORTEMS_PATH,
   TRAFFIC_PATH,
@@ -45,6 +46,7 @@ interface RecordKind {
   readonly parse: (parameters: URLSearchParams) => NodeQuery;
   readonly permission: (query: NodeQuery) => Attributes;
   readonly merge: (query: NodeQuery) => Merge<object>;
+  readonly nodeTimeoutMs?: number;
   /** Set if a node may have records without having had a pod. */
   readonly isOnAllNodes?: boolean;
 }
@@ -66,7 +68,7 @@ export function recordRoutes(parts: RecordRoutesParts): Route[] {
   };
 
   const serve = async (kind: RecordKind, exchange: Exchange): Promise<void> => {
-    const { isOnAllNodes, merge, parse, path, permission } = kind;
+    const { isOnAllNodes, merge, nodeTimeoutMs, parse, path, permission } = kind;
     const { caller, response, signal } = exchange;
     const parsed = parse(exchange.query);
     const query = restricted(parsed, permission(parsed), exchange);
@@ -76,7 +78,8 @@ export function recordRoutes(parts: RecordRoutesParts): Route[] {
       ({ metadata: { name } }) => (node === "*" || node === name) && mayHave(name),
     );
     const merged = merge(query);
-    const request = { path: basename(path), query, nodes, flow: flowOf(caller.actor ?? caller.user).key, signal };
+    const flow = flowOf(caller.actor ?? caller.user).key;
+    const request = { path: basename(path), query, nodes, nodeTimeoutMs, flow, signal };
     sendJson(response, 200, merged.result(await fanOut.run(request, merged.add)));
   };
 
@@ -90,6 +93,7 @@ export function recordRoutes(parts: RecordRoutesParts): Route[] {
   const kinds: readonly RecordKind[] = [
     {
       path: LOGS_PATH,
+      nodeTimeoutMs: LOG_TIMEOUTS.nodeMs,
       parse: (parameters) => parseQuery(parameters, { default: 1000, max: 10_000 }),
       permission: logPermission,
       merge: (query) => mergeLogs(query, isBound, clock.now()),

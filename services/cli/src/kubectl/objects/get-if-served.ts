@@ -8,11 +8,12 @@ export async function getIfServed<T>(
   client: Pick<ApiClient, "raw">,
   path: string,
   query: Readonly<Record<string, Parameter>>,
+  options: { readonly timeoutMs?: number } = {},
 ): Promise<T | undefined> {
   const parameters = Object.entries(query).flatMap(([name, value]) =>
     [value ?? []].flat().map((one): [string, string] => [name, String(one)]),
   );
-  const { body, status } = await client.raw("GET", `${path}?${new URLSearchParams(parameters)}`);
+  const { body, status } = await client.raw("GET", `${path}?${new URLSearchParams(parameters)}`, options);
   if (status === 200) return parseJson(body.toString()) as T;
   const error = errorFromResponse(status, body);
   if (hasCode(error, "Forbidden") || hasCode(error, "NotFound")) return undefined;

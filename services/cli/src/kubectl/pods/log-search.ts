@@ -1,5 +1,5 @@
 import type { ApiClient } from "@trireme/client";
-import { LOGS_PATH, type LogLine, type LogPage, type LogQuery } from "@trireme/history";
+import { LOGS_PATH, LOG_TIMEOUTS, type LogLine, type LogPage, type LogQuery } from "@trireme/history";
 import { getIfServed } from "../objects/get-if-served.ts";
 
 const PAGE_LINES = 10_000;
@@ -21,7 +21,8 @@ export async function searchLogs(
   query: LogQuery,
   accepts: (line: LogLine) => boolean,
 ): Promise<Omit<LogPage, "truncated"> | undefined> {
-  const read = (until?: number) => getIfServed<LogPage>(client, LOGS_PATH, { ...query, until, limit: PAGE_LINES });
+  const read = (until?: number) =>
+    getIfServed<LogPage>(client, LOGS_PATH, { ...query, until, limit: PAGE_LINES }, { timeoutMs: LOG_TIMEOUTS.clientMs });
   let page = await read();
   if (page === undefined) return undefined;
   const { pods } = page;

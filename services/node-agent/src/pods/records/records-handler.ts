@@ -2,16 +2,13 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import type { TLSSocket } from "node:tls";
 import type { Node } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
-import { AGENT_RECORDS_PATH, type NodeQuery } from "@trireme/history";
+import { AGENT_RECORDS_PATH, LOG_TIMEOUTS, type NodeQuery } from "@trireme/history";
 import type { PathHandler } from "@trireme/telemetry";
 import { callerOf } from "../../cluster/peer-identity.ts";
 import { readBody, sendError, sendJson } from "../../cluster/http-json.ts";
 import { queryLogs, queryPostMortems } from "./archive-queries.ts";
 import type { PodArchive } from "./pod-archive.ts";
 import type { UsageRecorder } from "./usage-recorder.ts";
-
-/** Maximum duration of a search of logs. Shorter than the apiserver's timeout, so that partial results arrive. */
-const SEARCH_MS = 3000;
 
 export interface RecordsHandlerOptions {
   readonly archive: PodArchive;
@@ -34,7 +31,7 @@ export class RecordsHandler implements PathHandler {
         throw new TriremeError("Forbidden", "only apiservers may use this path");
       }
       const query = JSON.parse((await readBody(request)).toString()) as NodeQuery;
-      const timeout = AbortSignal.timeout(SEARCH_MS);
+      const timeout = AbortSignal.timeout(LOG_TIMEOUTS.searchMs);
       sendJson(response, await this.run(path, query, () => timeout.aborted || request.socket.destroyed));
     } catch (thrown) {
       sendError(response, thrown);
