@@ -4,7 +4,7 @@ import { errorFrom } from "@trireme/base";
 import type { LogLine, PodQuery } from "@trireme/history";
 import { isStopped } from "@trireme/contracts";
 import { Command, InvalidArgumentError, Option } from "commander";
-import { parseDuration } from "../../shared/access/duration.ts";
+import { parseDuration, parseMoment } from "../../shared/access/duration.ts";
 import { painter, plainLine } from "../../shared/colour.ts";
 import { cliError } from "../../shared/errors/problem.ts";
 import { follow } from "../../kubectl/objects/follow.ts";
@@ -27,6 +27,7 @@ interface LogsOptions extends ScopeOptions {
   readonly allContainers?: boolean;
   readonly since?: LogRequest["query"];
   readonly sinceTime?: LogRequest["query"];
+  readonly until?: number;
   readonly tail?: number;
   readonly timestamps?: boolean;
   readonly include?: RegExp[];
@@ -45,8 +46,11 @@ export function logsCommand(): Command {
     .addOption(new Option("--previous", "the logs from before the last restart").conflicts("follow"))
     .option("-c, --container <name>", "only this container")
     .option("--all-containers", "all containers of a single pod")
-    .option("--since <duration>", "only newer lines, also of past pods, e.g. 10m or 2026-01-02T13:00:00Z", parseSince)
+    .option("--since <time>", "only newer lines, also of past pods, e.g. 10m or 2026-01-02T13:00:00Z", parseSince)
     .addOption(new Option("--since-time <time>", "only lines after this time").argParser(parseSince).conflicts("since"))
+    .addOption(
+      new Option("--until <time>", "only older lines, also of past pods").argParser(parseMoment).conflicts("follow"),
+    )
     .option("--tail <lines>", "only the last lines of each container, or all", (text) =>
       ["all", "-1"].includes(text) ? -1 : count(0)(text),
     )
@@ -57,11 +61,21 @@ export function logsCommand(): Command {
     .option("--no-log-prefix", "omit the names of pods")
     .option("--no-color", "disable colour")
     .option("--max-log-requests <count>", "maximum number of logs that are read at the same time", count(1), 50);
-  return withScope(command, { all: true, selector: true }).action((words: string[], options: LogsOptions) =>
-    inScope(options, async (scope) => {
+  return withScope(command, { all: true, selector: true }).action((words: string[], options: LogsOptions) => {
+    if ((sinceOf(options) ?? -Infinity) > (options.until ?? Infinity)) {
+      throw cliError("usage", "--until is before --since", { fix: "swap them, as in `--since 12h --until 8h`" });
+    }
+    return inScope(options, async (scope) => {
       if (!(await searchPast(scope, words, options))) await logs(scope, words, options);
-    }),
-  );
+    });
+  });
+}
+
+/** Returns the start of the selected period, in milliseconds since the epoch. */
+function sinceOf(options: LogsOptions): number | undefined {
+  const period = options.since ?? options.sinceTime;
+  if (period === undefined) return undefined;
+  return period.sinceTime ? Date.parse(String(period.sinceTime)) : Date.now() - Number(period.sinceSeconds) * 1000;
 }
 
 /**
@@ -69,10 +83,10 @@ export function logsCommand(): Command {
  * logs of the present pods must be read instead, as by a caller who may not search.
  */
 async function searchPast(scope: Scope, words: readonly string[], options: LogsOptions): Promise<boolean> {
-  const period = options.since ?? options.sinceTime;
-  if (period === undefined || options.follow || options.previous || scope.selectors.fieldSelector) return false;
-  const { sinceSeconds, sinceTime } = period;
-  const since = sinceTime ? Date.parse(String(sinceTime)) : Date.now() - Number(sinceSeconds) * 1000;
+  const since = sinceOf(options);
+  const { until } = options;
+  if (since === undefined && until === undefined) return false;
+  if (options.follow || options.previous || scope.selectors.fieldSelector) return false;
   const { targets, missing } =
     words.length === 0 ? { targets: [], missing: [] } : await resolvePresentAndPast({ ...scope, selectors: {} }, words);
   const isSingle = targets.length === 1 && targets[0]!.resource === PODS && missing.length === 0;
@@ -81,7 +95,7 @@ async function searchPast(scope: Scope, words: readonly string[], options: LogsO
   const search = async (queries: readonly PodQuery[]) => {
     const pages = queries.map(({ labelSelector = [], ...query }) => {
       const selector = [...labelSelector, scope.selectors.labelSelector ?? []].flat().join();
-      const filters = { container, since: Math.max(0, Math.floor(since)), include: literalOf(options.include) };
+      const filters = { container, since: Math.max(0, since ?? 0), until, include: literalOf(options.include) };
       return searchLogs(scope.client, { ...query, ...filters, labelSelector: [selector] }, ({ text }) => {
         return isAccepted(options, text);
       });
@@ -206,17 +220,16 @@ function printers(options: LogsOptions, hasPrefix: boolean, pods: readonly Pod[]
     // Init containers do not widen the prefix column, because most print nothing.
     if (pod.spec.containers.some((one) => one.name === container)) width = Math.max(width, label.length);
     return async (line) => {
-      if (!isAccepted(options, line.text)) return;
+      if (!isAccepted(options, line.text) || Date.parse(line.time) > (options.until ?? Infinity)) return;
       await printLine(options, hasPrefix ? `${paint(colour, `${label.padEnd(width)} |`)} ` : "", line);
     };
   };
 }
 
 function parseSince(text: string): LogRequest["query"] {
-  const time = /^\d{4}-/.test(text) ? Date.parse(text) : Number.NaN;
-  return Number.isNaN(time)
-    ? { sinceSeconds: parseDuration(text) / 1000 }
-    : { sinceTime: new Date(time).toISOString() };
+  const time = parseMoment(text);
+  // A duration stays relative, since the clock of this machine may differ from those of the nodes.
+  return /^\d{4}-/.test(text) ? { sinceTime: new Date(time).toISOString() } : { sinceSeconds: parseDuration(text) / 1000 };
 }
 
 function collectPattern(text: string, previous: readonly RegExp[] = []): RegExp[] {

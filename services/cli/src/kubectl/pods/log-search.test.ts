@@ -19,6 +19,8 @@ it("reads all pages of a search, and returns each line once", async () => {
   });
   const found = await searchLogs(client, {}, ({ text }) => text !== "3");
   expect([found?.lines.map(({ text }) => text), found?.problems]).toEqual([["0", "1", "2", "4"], ["a node is down"]]);
+  const earlier = await searchLogs(client, { until: Date.parse(all[3]!.time) }, () => true);
+  expect(earlier?.lines.map(({ text }) => text)).toEqual(["0", "1", "2", "3"]);
 });
 
 it.each([403, 404])("returns nothing for the status %d", async (code) => {

@@ -4,21 +4,29 @@ import { InvalidArgumentError } from "commander";
 const UNITS: Readonly<Record<string, number>> = { s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 };
 const PART = /(\d{1,6})([smhd])/g;
 
-/** Parses a positive duration such as `90s`, `1h30m` or `2d` into milliseconds. Throws BadRequest. */
-export function parseDuration(text: string): number {
+/** Returns the milliseconds of a positive duration, or NaN. */
+function durationOf(text: string): number {
   const ms = [...text.matchAll(PART)].reduce(
     (sum, [, amount, unit = ""]) => sum + Number(amount) * (UNITS[unit] ?? 0),
     0,
   );
-  if (ms > 0 && text.replaceAll(PART, "") === "") return ms;
+  return ms > 0 && text.replaceAll(PART, "") === "" ? ms : Number.NaN;
+}
+
+/** Parses a positive duration such as `90s`, `1h30m` or `2d` into milliseconds. Throws BadRequest. */
+export function parseDuration(text: string): number {
+  const ms = durationOf(text);
+  if (!Number.isNaN(ms)) return ms;
   throw new TriremeError("BadRequest", `"${text}" must be a duration such as 90s, 30m, 1h or 2d`);
 }
 
 /** Parses a date, or a duration before now, into milliseconds since the epoch. */
 export function parseMoment(text: string): number {
-  const time = /^\d{4}-/.test(text) ? Date.parse(text) : Date.now() - parseDuration(text);
-  if (Number.isNaN(time)) throw new InvalidArgumentError("must be a time such as 2026-01-31T12:00:00Z");
-  return time;
+  const time = /^\d{4}-/.test(text) ? Date.parse(text) : Date.now() - durationOf(text);
+  if (!Number.isNaN(time)) return time;
+  throw new InvalidArgumentError(
+    'must be a duration such as 30m or 2d, or a time such as "2026-01-31 23:00" (local) or 2026-01-31T23:00:00Z',
+  );
 }
 
 /** Returns a signal that aborts after a `--timeout`. As in kubectl, zero means no timeout. */
