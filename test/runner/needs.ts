@@ -99,6 +99,7 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   "test/integration/test-control-plane.test.ts": [],
   "test/integration/testcontainers.test.ts": [...E2E, "dockerd", "prometheus"],
   "test/integration/tunnels.test.ts": [...CLUSTER, "wireguard-go"],
+  "test/integration/web-past.test.ts": BROWSER,
   "test/integration/encryption.test.ts": [...CLUSTER, "tcpdump", "wireguard-go"],
 
   "test/e2e/": E2E,

@@ -190,6 +190,7 @@ test/integration/systemd.test.ts: 1
 test/integration/test-control-plane.test.ts: 21
 test/integration/testcontainers.test.ts: unmeasured
 test/integration/tunnels.test.ts: 18
+test/integration/web-past.test.ts: unmeasured
 test/machines/address.test.ts: unmeasured
 test/machines/bare.test.ts: unmeasured
 test/machines/cluster.test.ts: unmeasured

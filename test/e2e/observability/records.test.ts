@@ -95,6 +95,7 @@ it("prints the log, the failure and the usage of applications that no longer exi
   expect(await triOk("logs", "web", "-n", NAMESPACE, "--since", "24h", "--include", "error")).toMatch(
     /^(?:web-\S+ \| error: no database\n)+$/,
   );
+  expect(await triOk("logs", "web", "-n", NAMESPACE, "--until", new Date().toISOString())).toContain("no database");
   expect(await triOk("why", "crashing", "-n", NAMESPACE)).toMatch(
     /^crashing no longer exists\n\n {2}Last failure: [^]*exit code 3[^]*log: last words/,
   );

@@ -11,25 +11,28 @@ import {
   POST_MORTEMS_PATH,
   type PodQuery,
   type PostMortemList,
+  type SeriesHistory,
+  USAGE_RESOLUTIONS,
   type UsageQuery,
   qualifiedResource,
 } from "@trireme/history";
 import { type Amounts, amountsOf, sum } from "../model/amounts.ts";
 import { type Kind, NODES, PODS, pathOf } from "../model/kinds.ts";
+import { type Range, boundsOf } from "../model/range.ts";
 import { type Permission, can, useCan, useScope } from "./access.ts";
 import { request } from "./http.ts";
 
-/** A query with `last` in place of `since`: that many milliseconds before each request. */
-type Recent<Q> = Omit<Q, "since"> & { readonly last?: number | undefined };
+/** A query with a range in place of its bounds, which are computed for each request. */
+type Ranged<Q> = Omit<Q, "since" | "until"> & { readonly range?: Range | undefined };
 
-function read<T>(path: string, { last, ...query }: Recent<object>, signal: AbortSignal): Promise<T> {
-  return request(path, { query: { ...query, since: last && Date.now() - last }, signal });
+function read<T>(path: string, { range, ...query }: Ranged<object>, signal: AbortSignal): Promise<T> {
+  return request(path, { query: { ...query, ...(range && boundsOf(range, Date.now())) }, signal });
 }
 
 /** Longer pages of the history are requested less often. */
 const LONG_PAGE = 200;
 
-export function useHistory(query: Recent<HistoryQuery>) {
+export function useHistory(query: Ranged<HistoryQuery>) {
   return useQuery({
     queryKey: [HISTORY_PATH, query],
     queryFn: ({ signal }) => read<HistoryPage>(HISTORY_PATH, query, signal),
@@ -46,7 +49,7 @@ export const logsOf = (namespace: string | undefined): Permission => ({
 });
 
 /** Without a namespace, reads those of all namespaces whose logs the user may read. Without a query, none. */
-export function usePostMortems(query: Recent<PodQuery> | undefined) {
+export function usePostMortems(query: Ranged<PodQuery> | undefined) {
   const scope = useScope();
   const namespaces =
     query === undefined ? [] : query.namespace !== undefined || scope.all ? [query.namespace] : scope.namespaces;
@@ -72,12 +75,23 @@ export function usePostMortems(query: Recent<PodQuery> | undefined) {
 
 const metricsOf = (kind: Kind): Kind => ({ ...kind, apiVersion: "metrics.k8s.io/v1beta1" });
 
+/** Reads again from the first value if nodes have finer steps from then on, so that a new project has a chart. */
+async function readSeries<T extends SeriesHistory<never>>(path: string, query: Ranged<UsageQuery>, signal: AbortSignal) {
+  const history = await read<T>(path, query, signal);
+  const columns = history.series.flatMap((one) => Object.values<unknown>(one)).filter((one) => Array.isArray(one));
+  const firsts = columns.map((values) => values.findIndex((value) => value !== null)).filter((at) => at >= 0);
+  if (firsts.length === 0 || typeof query.range !== "string") return history;
+  const since = history.start + Math.min(...firsts) * history.stepMs;
+  const hasFiner = USAGE_RESOLUTIONS.some(({ stepMs, steps }) => stepMs < history.stepMs && since > Date.now() - stepMs * steps);
+  return hasFiner ? read<T>(path, { ...query, range: { since, until: Date.now() } }, signal) : history;
+}
+
 /** Reads the history of usage, traffic or volumes, which need the same permission. */
-export function useSeries<T>(path: string, query: Recent<UsageQuery>, isWanted = true) {
+export function useSeries<T extends SeriesHistory<never>>(path: string, query: Ranged<UsageQuery>, isWanted = true) {
   const kind = metricsOf(query.node === undefined ? PODS : NODES);
   return useQuery({
     queryKey: [path, query],
-    queryFn: ({ signal }) => read<T>(path, query, signal),
+    queryFn: ({ signal }) => readSeries<T>(path, query, signal),
     enabled: useCan({ verb: "list", kind, namespace: query.namespace }) === true && isWanted,
     refetchInterval: 10_000,
     placeholderData: keepPreviousData,

@@ -1,6 +1,9 @@
+import type { ProjectRevision } from "@trireme/api";
 import { useEffect, useRef } from "react";
 import uPlot from "uplot";
 import { useStore } from "../api/store.ts";
+import { formatMoment, printable } from "../model/format.ts";
+import { type Bounds, PERIODS, spikeNear } from "../model/range.ts";
 import { isDark } from "./theme.ts";
 
 interface ChartProps {
@@ -15,9 +18,14 @@ interface ChartProps {
   readonly least?: number | undefined;
   /** Whether ticks are powers of two. */
   readonly binary: boolean;
+  /** Vertical lines. */
+  readonly releases?: readonly ProjectRevision[] | undefined;
+  /** Receives the time of a click. */
+  readonly onSelect?: ((bounds: Bounds) => void) | undefined;
 }
 
 const HEIGHT_PX = 200;
+const CLICK_TOLERANCE_PX = 6;
 const COLOURS = 6;
 const POWERS_OF_TWO = Array.from({ length: 44 }, (_, i) => 2 ** i);
 
@@ -28,9 +36,15 @@ export function Chart(props: ChartProps) {
   const data = [times, ...series.map(({ values }) => values), ...marks.map(({ value }) => times.map(() => value))];
   const names = [...series, ...marks].map(({ name }) => name).join();
   const dark = useStore(isDark);
+  // The plot outlives the properties that it was created with.
+  const latest = useRef(props);
+  latest.current = props;
   useEffect(() => {
     const element = parent.current!;
-    const own = (plot.current = new uPlot(optionsOf(props, element), data as uPlot.AlignedData, element));
+    const options = optionsOf(props, element);
+    options.hooks = { draw: [(drawn) => drawReleases(drawn, latest.current.releases ?? [], colourOf(element, "ending"))] };
+    const own = (plot.current = new uPlot(options, data as uPlot.AlignedData, element));
+    own.over.addEventListener("click", (event) => select(own, latest.current, event));
     const observer = new ResizeObserver(() => own.setSize({ width: element.clientWidth, height: HEIGHT_PX }));
     observer.observe(element);
     return () => {
@@ -39,22 +53,60 @@ export function Chart(props: ChartProps) {
     };
   }, [names, dark]);
   useEffect(() => plot.current?.setData(data as uPlot.AlignedData));
-  return <div className="chart" ref={parent} role="img" aria-label={label} />;
+  return <div className={props.onSelect ? "chart selectable" : "chart"} ref={parent} role="img" aria-label={label} />;
+}
+
+function select(plot: uPlot, { onSelect, series, times }: ChartProps, { clientX }: MouseEvent): void {
+  const left = clientX - plot.over.getBoundingClientRect().left;
+  const time = plot.posToVal(left, "x");
+  const values = series.map((one) => one.values);
+  onSelect?.(spikeNear(times, values, time, plot.posToVal(left + CLICK_TOLERANCE_PX, "x") - time));
+}
+
+/** Draws a line for each release. Its label runs along the line, and is omitted if it would cover another label. */
+function drawReleases(plot: uPlot, releases: readonly ProjectRevision[], colour: string): void {
+  const { bbox, ctx } = plot;
+  const { pxRatio } = uPlot;
+  let labelledAt = -Infinity;
+  for (const { commit = "", revision, time } of releases) {
+    const x = Math.round(plot.valToPos(Date.parse(time), "x", true));
+    if (x < bbox.left || x > bbox.left + bbox.width) continue;
+    ctx.save();
+    ctx.fillStyle = colour;
+    ctx.fillRect(x, bbox.top, pxRatio, bbox.height);
+    if (x - labelledAt > 14 * pxRatio) {
+      labelledAt = x;
+      ctx.font = `${11 * pxRatio}px Inter, sans-serif`;
+      ctx.textAlign = "right";
+      ctx.textBaseline = "bottom";
+      ctx.translate(x - pxRatio, bbox.top);
+      ctx.rotate(-Math.PI / 2);
+      ctx.fillText(`revision ${revision}  ${printable(commit.slice(0, 7))}`, 0, 0);
+    }
+    ctx.restore();
+  }
+}
+
+/** A canvas does not resolve variables. */
+function colourOf(element: HTMLElement, name: string): string {
+  element.style.outlineColor = `var(--${name})`;
+  return getComputedStyle(element).outlineColor;
+}
+
+/** Returns the day for a tick at midnight, and otherwise the time. */
+function formatTick(time: number, stepMs: number): string {
+  const date = new Date(time);
+  if (stepMs >= PERIODS["1h"] && date.getHours() === 0) return date.toLocaleDateString([], { weekday: "short", day: "numeric" });
+  return date.toLocaleTimeString([], { timeStyle: stepMs < 60_000 ? "medium" : "short", hourCycle: "h23" });
 }
 
 function optionsOf({ series, marks, format, least = 4, binary }: ChartProps, element: HTMLElement): uPlot.Options {
-  // A canvas does not resolve variables.
-  const colour = (name: string): string => {
-    element.style.outlineColor = `var(--${name})`;
-    return getComputedStyle(element).outlineColor;
-  };
+  const colour = (name: string): string => colourOf(element, name);
   const axis = { stroke: colour("muted"), font: "11px Inter, sans-serif", ticks: { show: false } };
   const value = (plot: uPlot, at: number | null, index: number, cursor: number | null): string => {
     const shown = cursor === null ? [...plot.data[index]!].findLast((one) => one !== null) : at;
     return shown === null || shown === undefined ? "–" : format(shown);
   };
-  const clock = (time: number, seconds: boolean): string =>
-    new Date(time).toLocaleTimeString([], { timeStyle: seconds ? "medium" : "short", hourCycle: "h23" });
   return {
     ms: 1,
     width: element.clientWidth,
@@ -67,7 +119,7 @@ function optionsOf({ series, marks, format, least = 4, binary }: ChartProps, ele
         size: 28,
         space: 80,
         grid: { show: false },
-        values: (_, ticks, __, ___, step) => ticks.map((one) => clock(one, step < 60_000)),
+        values: (_, ticks, __, ___, step) => ticks.map((one) => formatTick(one, step)),
       },
       {
         ...axis,
@@ -78,7 +130,7 @@ function optionsOf({ series, marks, format, least = 4, binary }: ChartProps, ele
       },
     ],
     series: [
-      { label: "Time", value: (_, at) => (at === null ? "latest" : clock(at, true)) },
+      { label: "Time", value: (_, at) => (at === null ? "latest" : formatMoment(at)) },
       ...series.map(({ name }, i) => ({
         label: name,
         value,

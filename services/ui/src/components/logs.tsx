@@ -1,55 +1,63 @@
-import { keepPreviousData, useQuery } from "@tanstack/react-query";
 import { useVirtualizer } from "@tanstack/react-virtual";
-import { LOGS_PATH, type LogLine, type LogPage, type LogQuery } from "@trireme/history";
+import type { ProjectRevision } from "@trireme/api";
+import type { LogLine, LogQuery } from "@trireme/history";
 import { type ReactNode, useEffect, useRef, useState } from "react";
-import { describeDenial, queries, useCan } from "../api/access.ts";
-import { request } from "../api/http.ts";
+import { describeDenial, useCan } from "../api/access.ts";
+import { searchAgain, useLog, useLogContext, useLogPods } from "../api/logs.ts";
 import { logsOf } from "../api/records.ts";
-import { counted, printable } from "../model/format.ts";
-import { resumeTime, withLines } from "../model/log-tail.ts";
-import { Button } from "./action.tsx";
-import { Checkbox, Empty, Loading, PERIODS, type Period, PeriodChoice, Problems, Search, Select } from "./page.tsx";
+import { counted, formatMoment, printable } from "../model/format.ts";
+import { readable } from "../model/log-text.ts";
+import { type Bounds, boundsOf } from "../model/range.ts";
+import { Button, Modal } from "./action.tsx";
+import { Checkbox, Empty, Loading, Problems, Search, Select } from "./page.tsx";
+import { RangeChoice, RangeReleases, useRange } from "./range.tsx";
 
-const PAGE_LINES = 2000;
 const TYPING_MS = 250;
 const COLOURS = 6;
 
-/** Reads the newest lines of a period, and then adds those that follow. */
-function useLog(query: LogQuery, period: Period, enabled: boolean) {
-  const queryKey = [LOGS_PATH, query, period];
-  return useQuery({
-    queryKey,
-    queryFn: async ({ signal }): Promise<LogPage> => {
-      const known = queries.getQueryData<LogPage>(queryKey);
-      const since = resumeTime(known?.lines ?? []) ?? Date.now() - PERIODS[period];
-      const page = await request<LogPage>(LOGS_PATH, { query: { ...query, since, limit: PAGE_LINES }, signal });
-      // If more than a page was written since the last request, starting again leaves no hidden gap.
-      if (known === undefined || page.truncated) return page;
-      return { ...page, lines: withLines(known.lines, page.lines), truncated: known.truncated };
-    },
-    enabled,
-    gcTime: 0,
-    structuralSharing: false,
-    refetchInterval: 1500,
-    placeholderData: keepPreviousData,
-  });
+/** Like `useState`, but the value is `fallback` while `scope` differs from the scope in which it was set. */
+function useScopedState<T>(scope: unknown, fallback: T, initial = fallback): [T, (value: T) => void] {
+  const key = JSON.stringify(scope);
+  const [state, setState] = useState({ key, value: initial });
+  return [state.key === key ? state.value : fallback, (value) => setState({ key, value })];
+}
+
+/** Reads the range of the address in pages, from the newest lines to the oldest. */
+function useLogPages(query: LogQuery, enabled: boolean) {
+  const range = useRange();
+  const [pages, setPages] = useScopedState<readonly Bounds[]>([query, range], []);
+  const { data, error, isPlaceholderData } = useLog(query, pages.at(-1) ?? range, enabled);
+  const showOlder = (): void => {
+    // Pages overlap by a millisecond, unless a whole page was written within it.
+    const until = Math.min(Date.parse(data!.lines[0]!.time), (pages.at(-1)?.until ?? Infinity) - 1);
+    setPages([...pages, { since: boundsOf(range, Date.now()).since, until }]);
+  };
+  const paging = (data?.truncated || pages.length > 0) && (
+    <>
+      <Button unless={isPlaceholderData ? "The search is running." : !data?.truncated && "This period has no older lines."} onClick={showOlder}>
+        Older lines
+      </Button>
+      <Button unless={pages.length === 0 && "This period has no newer lines."} onClick={() => setPages(pages.slice(0, -1))}>
+        Newer lines
+      </Button>
+    </>
+  );
+  return { data, error, isSearching: isPlaceholderData, paging };
 }
 
 interface LogsProps {
   readonly query: LogQuery;
   /** The pod to show first. */
   readonly pod?: string | undefined;
+  readonly releases?: readonly ProjectRevision[];
   readonly controls?: ReactNode;
 }
 
 /** The merged logs of present and past pods. */
-export function Logs({ query, pod: initial = "", controls }: LogsProps) {
-  // The choice of a pod belongs to one query.
-  const scope = JSON.stringify(query);
-  const [choice, setChoice] = useState({ scope, pod: initial });
-  const pod = choice.scope === scope ? choice.pod : "";
-  const setPod = (name: string): void => setChoice({ scope, pod: name });
-  const [period, setPeriod] = useState<Period>("24h");
+export function Logs({ query, pod: initial = "", releases = [], controls }: LogsProps) {
+  const range = useRange();
+  const [pod, setPod] = useScopedState<string>(query, "", initial);
+  const [opened, setOpened] = useState<LogLine>();
   const [typed, setTyped] = useState("");
   const [include, setInclude] = useState("");
   const [follow, setFollow] = useState(true);
@@ -58,23 +66,11 @@ export function Logs({ query, pod: initial = "", controls }: LogsProps) {
     return () => clearTimeout(timer);
   }, [typed]);
   const isAllowed = useCan(logsOf(query.namespace));
-  const { data, error } = useLog(
-    { ...query, pod: pod || query.pod, include: include || undefined },
-    period,
-    isAllowed === true,
-  );
-  const { data: all = [] } = useQuery({
-    queryKey: [LOGS_PATH, "pods", query, period],
-    // A request of its own, since the lines may be those of one pod, and of the last seconds.
-    queryFn: async ({ signal }) => {
-      const since = Date.now() - PERIODS[period];
-      return (await request<LogPage>(LOGS_PATH, { query: { ...query, since, limit: 1 }, signal })).pods;
-    },
-    enabled: isAllowed === true && query.pod === undefined,
-    refetchInterval: 10_000,
-    placeholderData: keepPreviousData,
-  });
+  const selected = { ...query, pod: pod || query.pod, include: include || undefined };
+  const { data, error, isSearching, paging } = useLogPages(selected, isAllowed === true);
+  const all = useLogPods(query, range, isAllowed === true && query.pod === undefined);
   if (isAllowed === false) return <Empty title={describeDenial(logsOf(query.namespace))} />;
+  const names = all.map(({ name }) => name);
   const pods = all.map(({ name, removedAt }) => [name, removedAt ? `${name} (removed)` : name] as const);
   return (
     <div className="stack">
@@ -84,12 +80,17 @@ export function Logs({ query, pod: initial = "", controls }: LogsProps) {
         {query.pod === undefined && (
           <Select label="Pod" value={pod} onChange={setPod} options={[["", `All pods (${pods.length})`], ...pods]} />
         )}
-        <PeriodChoice value={period} onChange={setPeriod} of={["15m", "1h", "24h", "168h"]} />
-        <Checkbox label="Follow" value={follow} onChange={setFollow} />
-        <span className="spacer" />
+        <RangeChoice />
+      </div>
+      <RangeReleases releases={releases} range={range} />
+      <div className="toolbar">
+        {paging}
         <span className="muted">
-          {data && `${data.truncated ? "The newest " : ""}${counted(data.lines.length, "line")}`}
+          {isSearching ? "Searching…" : data && `${counted(data.lines.length, "line")}. Click a line to see its context.`}
         </span>
+        <span className="spacer" />
+        <Checkbox label="Follow" value={follow} onChange={setFollow} />
+        {Boolean(error ?? data?.problems.length) && <Button onClick={searchAgain}>Search again</Button>}
         <Button unless={!data?.lines.length && "There are no lines."} onClick={() => download(data!.lines)}>
           Download
         </Button>
@@ -102,8 +103,9 @@ export function Logs({ query, pod: initial = "", controls }: LogsProps) {
           title={include ? `No line of this period contains “${include}”.` : "No lines were written in this period."}
         />
       ) : (
-        <Lines lines={data.lines} names={all.map(({ name }) => name)} follow={follow} setFollow={setFollow} />
+        <Lines lines={data.lines} names={names} follow={follow} setFollow={setFollow} onOpen={setOpened} />
       )}
+      {opened && <Context line={opened} query={query} names={names} releases={releases} onClose={() => setOpened(undefined)} />}
     </div>
   );
 }
@@ -114,9 +116,10 @@ interface LinesProps {
   readonly names: readonly string[];
   readonly follow: boolean;
   readonly setFollow: (follow: boolean) => void;
+  readonly onOpen: (line: LogLine) => void;
 }
 
-function Lines({ lines, names, follow, setFollow }: LinesProps) {
+function Lines({ lines, names, follow, setFollow, onOpen }: LinesProps) {
   const frame = useRef<HTMLDivElement>(null);
   const top = useRef(0);
   const list = useVirtualizer({
@@ -136,31 +139,90 @@ function Lines({ lines, names, follow, setFollow }: LinesProps) {
   return (
     <div className="log" ref={frame} role="region" aria-label="Log lines" tabIndex={0} onScroll={onScroll}>
       <div style={{ height }}>
-        {list.getVirtualItems().map(({ index, start }) => {
-          const { time, pod, container, text } = lines[index]!;
-          return (
-            <div
-              key={index}
-              className="log-line"
-              data-index={index}
-              ref={list.measureElement}
-              style={{ transform: `translateY(${start}px)` }}
-            >
-              <time title={time}>{new Date(time).toLocaleTimeString([], { hourCycle: "h23" })}</time>
-              <span
-                className={`log-pod series-${Math.max(0, names.indexOf(pod)) % COLOURS}`}
-                title={`${pod}/${container}`}
-              >
-                {pod.replace(/-[a-z\d]{8,10}(?=-[a-z\d]{5}$)/, "")}
-              </span>
-              <span className={/\b(error|fatal|panic)\b/i.test(text) ? "log-text failed" : "log-text"}>
-                {printable(text)}
-              </span>
-            </div>
-          );
-        })}
+        {list.getVirtualItems().map(({ index, start }) => (
+          <div
+            key={index}
+            className="log-row"
+            data-index={index}
+            ref={list.measureElement}
+            style={{ transform: `translateY(${start}px)` }}
+          >
+            <Line line={lines[index]!} names={names} onOpen={onOpen} />
+          </div>
+        ))}
       </div>
     </div>
+  );
+}
+
+function Line({ line, names, onOpen }: { line: LogLine; names: LinesProps["names"]; onOpen?: LinesProps["onOpen"] }) {
+  const { pod, container } = line;
+  const text = printable(readable(line.text));
+  const time = <time title={line.time}>{formatMoment(Date.parse(line.time))}</time>;
+  // A click also ends the selection of text.
+  const onClick = () => getSelection()?.type !== "Range" && onOpen?.(line);
+  return (
+    <div className="log-line" onClick={onClick}>
+      {onOpen ? (
+        <button type="button" aria-haspopup="dialog" onClick={() => onOpen(line)}>
+          {time}
+        </button>
+      ) : (
+        time
+      )}
+      <span className={`log-pod series-${Math.max(0, names.indexOf(pod)) % COLOURS}`} title={`${pod}/${container}`}>
+        {pod.replace(/-[a-z\d]{8,10}(?=-[a-z\d]{5}$)/, "")}
+      </span>
+      <span className={/\b(error|fatal|panic)\b/i.test(text) ? "log-text failed" : "log-text"}>{text}</span>
+    </div>
+  );
+}
+
+interface ContextProps extends Pick<LinesProps, "names"> {
+  readonly line: LogLine;
+  /** Selects all pods of the page. */
+  readonly query: LogQuery;
+  readonly releases: readonly ProjectRevision[];
+  readonly onClose: () => void;
+}
+
+const reveal = (element: HTMLElement | null): void => void element?.scrollIntoView({ block: "center" });
+
+/** The lines around a line, regardless of the search and the range. */
+function Context({ line, query, names, releases, onClose }: ContextProps) {
+  const [hasAll, setAll] = useState(false);
+  const { data, error } = useLogContext(hasAll ? query : { ...query, pod: line.pod, container: line.container }, line);
+  const time = Date.parse(line.time);
+  const render = (lines: readonly LogLine[]) => lines.map((one, at) => <Line key={at} line={one} names={names} />);
+  return (
+    <Modal wide title={`The log around ${formatMoment(time)}`} onClose={onClose}>
+      <div className="modal-body">
+        <RangeReleases releases={releases} range={{ since: time, until: time }} />
+        <Problems error={error} problems={data?.problems} />
+        <div className="log log-context" role="region" aria-label="Context" tabIndex={0}>
+          {data === undefined ? (
+            !error && <Loading />
+          ) : (
+            <>
+              {render(data.before)}
+              <div aria-current="true" ref={reveal}>
+                {render([line])}
+              </div>
+              {render(data.after)}
+            </>
+          )}
+        </div>
+        {readable(line.text) !== line.text && (
+          <details>
+            <summary>The line as JSON</summary>
+            <code className="log-text">{printable(line.text)}</code>
+          </details>
+        )}
+      </div>
+      <div className="modal-foot">
+        <Checkbox label="Lines of all containers" value={hasAll} onChange={setAll} />
+      </div>
+    </Modal>
   );
 }
 

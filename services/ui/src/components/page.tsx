@@ -1,6 +1,6 @@
 import { Link } from "@tanstack/react-router";
 import { errorFrom } from "@trireme/base";
-import { type ReactNode, useEffect, useId, useState } from "react";
+import { type ReactNode, useEffect, useState } from "react";
 import { useNow } from "../api/store.ts";
 import { formatAge, printable } from "../model/format.ts";
 import type { Tone } from "../model/status.ts";
@@ -46,11 +46,16 @@ export function Page({ title, parent, status, subtitle, actions, command, childr
   );
 }
 
+/** Tabs share the range of time, but no other parameter of the address. */
+function onlyRange(search: object): object {
+  return Object.fromEntries(Object.entries(search).filter(([name]) => name === "since" || name === "until"));
+}
+
 export function Tabs({ tabs }: { tabs: readonly { readonly to: string; readonly label: string }[] }) {
   return (
     <nav className="tabs" aria-label="Sections">
       {tabs.map(({ to, label }) => (
-        <Link key={to} to={to} activeOptions={{ exact: true, includeSearch: false }}>
+        <Link key={to} to={to} search={onlyRange} activeOptions={{ exact: true, includeSearch: false }}>
           {({ isActive }) => <span ref={isActive ? reveal : undefined}>{label}</span>}
         </Link>
       ))}
@@ -202,23 +207,5 @@ export function Checkbox({ label, value, onChange }: FieldProps<boolean>) {
       <input type="checkbox" checked={value} onChange={(event) => onChange(event.target.checked)} />
       {label}
     </label>
-  );
-}
-
-/** Periods in the notation of `--since`, and their lengths in milliseconds. */
-export const PERIODS = { "15m": 900_000, "1h": 3_600_000, "6h": 21_600_000, "24h": 86_400_000, "168h": 604_800_000 };
-export type Period = keyof typeof PERIODS;
-
-export function PeriodChoice({ value, onChange, of }: Omit<FieldProps<Period>, "label"> & { of: readonly Period[] }) {
-  const name = useId();
-  return (
-    <div className="segments" role="radiogroup" aria-label="Period">
-      {of.map((period) => (
-        <label key={period}>
-          <input type="radio" name={name} checked={period === value} onChange={() => onChange(period)} />
-          {period === "168h" ? "7d" : period}
-        </label>
-      ))}
-    </div>
   );
 }

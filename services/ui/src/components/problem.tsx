@@ -10,7 +10,7 @@ import { command as commandLine } from "../model/links.ts";
 import { type Status, isProblem } from "../model/status.ts";
 import { ChangeLine, ChangeLink } from "./change.tsx";
 import { Icon } from "./icon.tsx";
-import { Age, Command, PERIODS } from "./page.tsx";
+import { Age, Command } from "./page.tsx";
 
 const causesOf = (diagnosis: Diagnosis): Diagnosis[] => [diagnosis, ...diagnosis.causes.flatMap(causesOf)];
 const fixesOf = ({ causes, fixes }: Diagnosis): Fix[] => [...causes.flatMap(fixesOf), ...fixes];
@@ -52,7 +52,7 @@ export function WorkloadFailure({ workload, showsChange }: { workload: Workload;
   const { object, pods } = workload;
   const { namespace = "", name } = object.metadata;
   const [isOpen, setOpen] = useState(false);
-  const ended = usePostMortems({ namespace, ...podQueryOf([workload]), last: PERIODS["1h"] }).data?.items;
+  const ended = usePostMortems({ namespace, ...podQueryOf([workload]), range: "1h" }).data?.items;
   // A failure of an earlier revision does not explain this one.
   const revisions = new Set(
     pods.flatMap((one) =>

@@ -1,5 +1,5 @@
 import { Link, useNavigate } from "@tanstack/react-router";
-import type { Project } from "@trireme/api";
+import type { Project, ProjectRevision } from "@trireme/api";
 import {
   type Change,
   type CommandEntry,
@@ -10,19 +10,22 @@ import {
   type PostMortem,
   describeEntry,
   groupByCommand,
+  qualifiedResource,
 } from "@trireme/history";
 import { type ReactNode, useState } from "react";
 import { useList } from "../api/lists.ts";
 import { useHistory, usePostMortems } from "../api/records.ts";
 import { useNow } from "../api/store.ts";
-import { formatUser, printable } from "../model/format.ts";
-import { PODS, PROJECTS } from "../model/kinds.ts";
+import { formatMoment, formatUser, printable } from "../model/format.ts";
+import { PODS, PROJECTS, REPORTS } from "../model/kinds.ts";
 import { objectLink } from "../model/links.ts";
+import { PERIODS, type Range } from "../model/range.ts";
 import type { Tone } from "../model/status.ts";
 import { Button } from "./action.tsx";
 import { ChangeLine } from "./change.tsx";
-import { Age, Checkbox, Empty, Loading, PERIODS, type Period, PeriodChoice, Problems, Search } from "./page.tsx";
+import { Age, Checkbox, Empty, Loading, Problems, Search } from "./page.tsx";
 import { Evidence, describeEnd } from "./problem.tsx";
+import { RangeChoice, RangeReleases, useRange } from "./range.tsx";
 import { Shape } from "./status.tsx";
 import { filtered } from "./table.tsx";
 
@@ -40,25 +43,28 @@ interface TimelineProps {
   /** The pods whose post-mortems are shown. */
   readonly pods: PodQuery | undefined;
   readonly includes?: (entry: HistoryEntry) => boolean;
+  readonly releases?: readonly ProjectRevision[];
   /** Further controls. */
   readonly children?: ReactNode;
 }
 
-/** Changes, events and post-mortems on one axis, and as a list. */
-export function Timeline({ query, pods, includes = () => true, children }: TimelineProps) {
-  const [period, setPeriod] = useState<Period>("24h");
+/** Changes, alerts, events and post-mortems on one axis, and as a list. */
+export function Timeline({ query, pods, includes = () => true, releases = [], children }: TimelineProps) {
+  const range = useRange();
   const [filter, setFilter] = useState("");
   const [routine, setRoutine] = useState(false);
   const [count, setCount] = useState(PAGE);
-  const last = PERIODS[period];
-  const changes = useHistory({ ...query, type: "change", system: routine, last, limit: LIMIT });
-  const events = useHistory({ ...query, type: "event", last, limit: LIMIT });
-  const ends = usePostMortems(pods && { ...pods, last }).data;
+  const changes = useHistory({ ...query, type: "change", system: routine, range, limit: LIMIT });
+  const events = useHistory({ ...query, type: "event", range, limit: LIMIT });
+  // A request of its own, so that routine events do not displace alerts.
+  const alerts = useHistory({ resource: qualifiedResource(REPORTS), ...query, type: "event", range, limit: LIMIT });
+  const ends = usePostMortems(pods && { ...pods, range }).data;
   const projects = useList(PROJECTS).items;
   const entries = [changes, events].flatMap(({ data }) => data?.entries ?? []).filter(includes);
   const all: Item[] = [
     ...groupByCommand(entries).map((entry) => ({ ...entry.changes[0]!, id: entry.id, entry })),
-    ...entries.filter((entry) => entry.type === "event").filter((event) => routine || isNotable(event)),
+    ...entries.filter((entry) => entry.type === "event").filter((event) => !isAlert(event) && (routine || isNotable(event))),
+    ...(alerts.data?.entries ?? []).filter((entry) => entry.type === "event").filter(isAlert),
     ...(ends?.items ?? []).map((end) => ({
       ...end,
       type: "end" as const,
@@ -73,11 +79,12 @@ export function Timeline({ query, pods, includes = () => true, children }: Timel
       <div className="toolbar">
         <Search label="Filter the timeline" value={filter} onChange={setFilter} />
         {children}
-        <PeriodChoice value={period} onChange={setPeriod} of={["15m", "1h", "24h", "168h"]} />
+        <RangeChoice />
         <Checkbox label="Routine events and changes by controllers" value={routine} onChange={setRoutine} />
       </div>
+      <RangeReleases releases={releases} range={range} />
       <Problems
-        error={changes.error ?? events.error}
+        error={changes.error ?? events.error ?? alerts.error}
         problems={[...(changes.data?.problems ?? []), ...(ends?.problems ?? [])]}
       />
       {changes.isPending ? (
@@ -86,7 +93,7 @@ export function Timeline({ query, pods, includes = () => true, children }: Timel
         <Empty title={filter ? "Nothing matches the filter." : "Nothing has happened in this period."} />
       ) : (
         <div className="card">
-          <Axis items={items} />
+          <Axis items={items} range={range} />
           <ol className="entries" aria-label="Timeline">
             {groups.slice(0, count).map((group) => (
               <li key={group.at(-1)!.id}>
@@ -106,6 +113,9 @@ export function Timeline({ query, pods, includes = () => true, children }: Timel
   );
 }
 
+/** Whether an item is the start or the end of an alert. */
+const isAlert = (item: Item): boolean => item.type === "event" && item.object.kind === REPORTS.kind;
+
 /** The row of a release already shows its rollback. */
 const isNotable = ({ severity, object, reason }: EventEntry): boolean =>
   severity === "Warning" && !(object.kind === PROJECTS.kind && reason === "RolledBack");
@@ -120,14 +130,17 @@ function textOf(item: Item, projects: readonly Project[]): string {
 
 /** Repeated failures and events share one line. */
 function groupOf(item: Item): string {
-  if (item.type === "change") return item.id;
+  if (item.type === "change" || isAlert(item)) return item.id;
   return item.type === "end"
     ? `${item.namespace}/${item.pod}/${describeEnd(item)}`
     : `${item.object.uid}/${item.reason}/${item.message}`;
 }
 
-const toneOf = (item: Item): Tone =>
-  item.type === "end" ? "failed" : item.type === "change" ? "ok" : item.severity === "Warning" ? "warning" : "idle";
+function toneOf(item: Item): Tone {
+  if (item.type !== "event") return item.type === "end" ? "failed" : "ok";
+  if (item.severity === "Warning") return "warning";
+  return isAlert(item) ? "ok" : "idle";
+}
 
 function Line({ item, times }: { item: Item; times: number }) {
   if (item.type === "change") return <ChangeLine change={item} entry={item.entry} />;
@@ -147,6 +160,15 @@ function Line({ item, times }: { item: Item; times: number }) {
           </span>
           <Evidence of={item} />
         </div>
+      ) : isAlert(item) ? (
+        <div className="entry-text">
+          <span>
+            <strong>{item.severity === "Warning" ? "Alert" : "Resolved"}</strong>: {printable(item.message)}
+          </span>
+          <span className="muted">
+            {item.object.namespace} · {formatMoment(item.time)}
+          </span>
+        </div>
       ) : (
         <div className="entry-text">
           <span>
@@ -160,15 +182,17 @@ function Line({ item, times }: { item: Item; times: number }) {
   );
 }
 
-const LANES = { change: "Changes", end: "Failures", event: "Events" } as const;
+const LANES = { change: "Changes", alert: "Alerts", end: "Failures", event: "Events" } as const;
 /** The positions on a lane. Each shows its most recent item. */
 const SLOTS = 160;
 
 /** A picture of the list below it, which has the same items for the keyboard and for screen readers. */
-function Axis({ items }: { items: readonly Item[] }) {
+function Axis({ items, range }: { items: readonly Item[]; range: Range }) {
   const navigate = useNavigate();
-  const end = Math.max(useNow(5000) + 5000, items[0]!.time);
-  const start = Math.min(items.at(-1)!.time, end - 60_000);
+  const now = useNow(5000);
+  const isPeriod = typeof range === "string";
+  const end = Math.max(isPeriod ? now + 5000 : range.until, items[0]!.time);
+  const start = Math.min(items.at(-1)!.time, isPeriod ? end - 60_000 : range.since);
   const slotOf = ({ time }: Item): number => Math.round((SLOTS * (time - start)) / (end - start));
   const format = (time: number): string =>
     new Date(time).toLocaleString([], {
@@ -176,7 +200,7 @@ function Axis({ items }: { items: readonly Item[] }) {
       minute: "2-digit",
       hourCycle: "h23",
       ...(end - start < 600_000 && { second: "2-digit" }),
-      ...(end - start > PERIODS["24h"] && { weekday: "short" }),
+      ...(now - start > PERIODS["24h"] && { weekday: "short" }),
     });
   return (
     <div className="axis" aria-hidden="true">
@@ -186,7 +210,7 @@ function Axis({ items }: { items: readonly Item[] }) {
           <div>
             {[
               ...Map.groupBy(
-                items.filter((item) => item.type === type),
+                items.filter((item) => (isAlert(item) ? "alert" : item.type) === type),
                 slotOf,
               ),
             ].map(([slot, [item]]) => (
@@ -202,7 +226,7 @@ function Axis({ items }: { items: readonly Item[] }) {
                       : item!.reason
                 }
                 onClick={() =>
-                  type === "change" && void navigate({ to: ".", search: { change: item!.id }, resetScroll: false })
+                  type === "change" && void navigate({ to: ".", search: (search: object) => ({ ...search, change: item!.id }), resetScroll: false })
                 }
               >
                 <Shape tone={toneOf(item!)} />
@@ -215,7 +239,7 @@ function Axis({ items }: { items: readonly Item[] }) {
         {[0, 1, 2, 3].map((i) => (
           <span key={i}>{format(start + ((end - start) * i) / 4)}</span>
         ))}
-        <span>now</span>
+        <span>{isPeriod ? "now" : format(end)}</span>
       </div>
     </div>
   );

@@ -1,3 +1,4 @@
+import type { ProjectRevision } from "@trireme/api";
 import {
   type SeriesHistory,
   TRAFFIC_PATH,
@@ -13,12 +14,20 @@ import { useSeries } from "../api/records.ts";
 import { type Amounts, MEASURES } from "../model/amounts.ts";
 import { formatBytes } from "../model/format.ts";
 import { type Workload, referencedNames } from "../model/projects.ts";
+import type { Bounds, Range } from "../model/range.ts";
 import { trafficTo } from "../model/traffic.ts";
 import { Chart } from "./deferred.tsx";
-import { Card, Empty, Loading, PERIODS, type Period, Problems } from "./page.tsx";
+import { Card, Empty, Loading, Problems } from "./page.tsx";
 
 /** More lines cannot be distinguished. */
 const MAX_SERIES = 6;
+
+/** The axis of time that the charts of a page share. */
+export interface TimeAxis {
+  readonly range: Range;
+  readonly releases?: readonly ProjectRevision[];
+  readonly onSelect?: (bounds: Bounds) => void;
+}
 
 /** One chart, with a line for each series. */
 interface Measure<F extends string> {
@@ -42,7 +51,7 @@ const TRAFFIC = [
 const VOLUMES = [{ name: "Used space", field: "usedBytes", format: formatBytes }] as const;
 
 /** Returns undefined if there are too few values for a line. The first measure shows where a series has values. */
-function chartsOf<F extends string>(data: SeriesHistory<F>, measures: readonly Measure<F>[], period: Period) {
+function chartsOf<F extends string>(data: SeriesHistory<F>, measures: readonly Measure<F>[], axis: TimeAxis) {
   const valuesOf = (one: (typeof data.series)[number]) => one[measures[0]!.field];
   const count = Math.max(0, ...data.series.map((one) => valuesOf(one).length));
   const lastOf = (one: (typeof data.series)[number]): number => valuesOf(one).findLastIndex((value) => value !== null);
@@ -71,7 +80,9 @@ function chartsOf<F extends string>(data: SeriesHistory<F>, measures: readonly M
               )}
             </h3>
             <Chart
-              label={`${name} in the last ${period}`}
+              label={name}
+              releases={axis.releases}
+              onSelect={axis.onSelect}
               times={times}
               format={format}
               least={least}
@@ -88,14 +99,14 @@ function chartsOf<F extends string>(data: SeriesHistory<F>, measures: readonly M
 
 interface UsageProps {
   readonly query: UsageQuery;
-  readonly period: Period;
+  readonly axis: TimeAxis;
   /** Lines to compare with, by name. Zero is left out. */
   readonly marks: Readonly<Record<string, Amounts>>;
 }
 
 /** Charts of the CPU and memory of pods or nodes. */
-export function UsageCharts({ query, period, marks }: UsageProps) {
-  const { data, error, isLoading } = useSeries<UsageHistory>(USAGE_PATH, { ...query, last: PERIODS[period] });
+export function UsageCharts({ query, axis, marks }: UsageProps) {
+  const { data, error, isLoading } = useSeries<UsageHistory>(USAGE_PATH, { ...query, range: axis.range });
   if (isLoading) return <Loading />;
   if (data === undefined)
     return error ? <Problems error={error} /> : <Empty title="You have no permission to read usage." />;
@@ -105,28 +116,28 @@ export function UsageCharts({ query, period, marks }: UsageProps) {
     field: key === "cpu" ? ("cpuMillicores" as const) : ("memoryBytes" as const),
     marks: Object.entries(marks).flatMap(([mark, { [key]: value }]) => (value > 0 ? { name: mark, value } : [])),
   }));
-  return chartsOf(data, measures, period) ?? <Empty title="No usage has been measured yet." />;
+  return chartsOf(data, measures, axis) ?? <Empty title="No usage was measured in this period." />;
 }
 
 interface WorkloadsProps {
   readonly namespace: string;
   readonly workloads: readonly Workload[];
-  readonly period: Period;
+  readonly axis: TimeAxis;
 }
 
 /** A card with the requests that Ingresses route to the workloads. Absent if there were none. */
-export function RequestCharts({ namespace, workloads, period }: WorkloadsProps) {
+export function RequestCharts({ namespace, workloads, axis }: WorkloadsProps) {
   const names = trafficTo(workloads, useTraffic()).services.map(({ metadata }) => metadata.name);
-  const { data } = useSeries<TrafficHistory>(TRAFFIC_PATH, { namespace, last: PERIODS[period] }, names.length > 0);
-  const charts = data && chartsOf(only(data, names), TRAFFIC, period);
+  const { data } = useSeries<TrafficHistory>(TRAFFIC_PATH, { namespace, range: axis.range }, names.length > 0);
+  const charts = data && chartsOf(only(data, names), TRAFFIC, axis);
   return charts && <Card title="Requests">{charts}</Card>;
 }
 
 /** A card with the size of the workloads' volumes. Absent if none has been measured. */
-export function VolumeCharts({ namespace, workloads, period }: WorkloadsProps) {
+export function VolumeCharts({ namespace, workloads, axis }: WorkloadsProps) {
   const names = workloads.flatMap((one) => referencedNames(one).claims);
-  const { data } = useSeries<VolumeHistory>(VOLUME_USAGE_PATH, { namespace, last: PERIODS[period] }, names.length > 0);
-  const charts = data && chartsOf(only(data, names), VOLUMES, period);
+  const { data } = useSeries<VolumeHistory>(VOLUME_USAGE_PATH, { namespace, range: axis.range }, names.length > 0);
+  const charts = data && chartsOf(only(data, names), VOLUMES, axis);
   return charts && <Card title="Volumes">{charts}</Card>;
 }
 

@@ -27,6 +27,18 @@ export function formatAge(time: number, now: number): string {
   return humanDuration(Math.max(0, now - time));
 }
 
+const MOMENT = new Intl.DateTimeFormat([], {
+  month: "short",
+  day: "numeric",
+  hour: "2-digit",
+  minute: "2-digit",
+  second: "2-digit",
+  hourCycle: "h23",
+});
+
+/** Returns the local day and time, such as `31 Jan, 23:04:11`. */
+export const formatMoment = (time: number): string => (Number.isNaN(time) ? "–" : MOMENT.format(time));
+
 const PROJECT_USER = new RegExp(`^system:serviceaccount:${USERS_NAMESPACE}:user\\.[^.]+\\.(.+)\\.[^.]+$`);
 
 /** Returns the name that `tri user add` was given, or the name of another user without its prefix. */

@@ -1,4 +1,4 @@
-import { Link, useSearch } from "@tanstack/react-router";
+import { Link, useNavigate, useSearch } from "@tanstack/react-router";
 import { type Project, isConditionTrue } from "@trireme/api";
 import { applicationNameOf } from "@trireme/health";
 import type { HistoryEntry } from "@trireme/history";
@@ -7,12 +7,13 @@ import { useIncidents, useList, useProjects } from "../../api/lists.ts";
 import { Urls, describeSource } from "../../components/project-table.tsx";
 import { ObjectEditor, deferred } from "../../components/deferred.tsx";
 import { Logs } from "../../components/logs.tsx";
-import { Card, Loading, Notice, Page, type Period, PeriodChoice, Select, Tabs } from "../../components/page.tsx";
+import { Card, Loading, Notice, Page, Select, Tabs } from "../../components/page.tsx";
+import { RangeChoice, RangeReleases, useRange } from "../../components/range.tsx";
 import { Shell } from "../../components/shell.tsx";
 import { StatusLabel } from "../../components/status.tsx";
 import { StopButtons } from "../../components/workload-actions.tsx";
 import { Timeline } from "../../components/timeline.tsx";
-import { RequestCharts, UsageCharts, VolumeCharts } from "../../components/usage.tsx";
+import { RequestCharts, type TimeAxis, UsageCharts, VolumeCharts } from "../../components/usage.tsx";
 import { amountsOfPod } from "../../model/amounts.ts";
 import { affects } from "../../model/incidents.ts";
 import {
@@ -25,6 +26,7 @@ import {
 } from "../../model/projects.ts";
 import { projectLink, command, triCommand } from "../../model/links.ts";
 import { PROJECTS } from "../../model/kinds.ts";
+import { type Range, flagsOf, searchOf } from "../../model/range.ts";
 import { Notifications } from "../notifications/channels.tsx";
 import { Incidents } from "../recovery/incidents.tsx";
 import { LatestRelease, Releases } from "./releases.tsx";
@@ -56,6 +58,7 @@ export function ProjectPage({ namespace, name, tab = "summary" }: { namespace: s
   const records = useList(PROJECTS, { namespace });
   const record = records.items.find(({ metadata }) => metadata.name === name);
   const { pod, workload = "" }: { pod?: string; workload?: string } = useSearch({ strict: false });
+  const range = useRange();
   const [chosen, setChosen] = useState(workload);
   useEffect(() => void (workload && setChosen(workload)), [workload]);
   const isLoading = state === "loading" || records.state === "loading";
@@ -82,7 +85,7 @@ export function ProjectPage({ namespace, name, tab = "summary" }: { namespace: s
       options={isSingle ? options : [["", `All ${noun.toLowerCase()}s`], ...options]}
     />
   );
-  const { verb, content } = viewOf(tab, { project, record, workloads, selected, choice, pod });
+  const { verb, content } = viewOf(tab, { project, record, workloads, selected, choice, pod, range });
   return (
     <Page
       title={name}
@@ -115,20 +118,22 @@ interface View {
   readonly choice: ReactNode;
   /** The pod whose log a link has named. */
   readonly pod: string | undefined;
+  readonly range: Range;
 }
 
 /** Returns the content of a tab, and the arguments with which `tri` shows the same. */
 function viewOf(tab: string, view: View): { verb: readonly string[]; content: ReactNode } {
-  const { project, record, workloads, selected, choice, pod } = view;
+  const { project, record, workloads, selected, choice, pod, range } = view;
   const { namespace, name, source } = project;
+  const releases = record?.status?.revisions ?? [];
   const [first] = workloads;
   const targets = source === "compose" && !selected ? [name] : workloads.slice(0, MAX_WORKLOADS).map(referenceTo);
   switch (tab) {
     case "logs": {
       const query = { namespace, ...podQueryOf(workloads) };
       return {
-        verb: ["logs", ...targets, "--since", "24h"],
-        content: <Logs query={query} pod={pod} controls={choice} />,
+        verb: ["logs", ...targets, ...flagsOf(range)],
+        content: <Logs query={query} pod={pod} releases={releases} controls={choice} />,
       };
     }
     case "usage":
@@ -155,7 +160,7 @@ function viewOf(tab: string, view: View): { verb: readonly string[]; content: Re
       const pods = { namespace, ...podQueryOf(project.workloads) };
       return {
         verb: ["history"],
-        content: <Timeline query={{ namespace }} pods={pods} includes={concerns(project)} />,
+        content: <Timeline query={{ namespace }} pods={pods} includes={concerns(project)} releases={releases} />,
       };
     }
     case "notifications":
@@ -227,8 +232,15 @@ function concerns({ name, workloads }: ProjectView): (entry: HistoryEntry) => bo
   };
 }
 
-function Usage({ project: { namespace }, workloads, choice }: View) {
-  const [period, setPeriod] = useState<Period>("1h");
+function Usage({ project, record, workloads, choice, range }: View) {
+  const { namespace } = project;
+  const navigate = useNavigate();
+  const releases = record?.status?.revisions ?? [];
+  const axis: TimeAxis = {
+    range,
+    releases,
+    onSelect: (bounds) => void navigate({ to: projectLink(project, "logs"), search: searchOf(bounds) }),
+  };
   const marksOf = ({ object: { metadata }, template }: Workload) => {
     const pod = { metadata, spec: template.spec! };
     return { request: amountsOfPod(pod), limit: amountsOfPod(pod, "limits") };
@@ -237,15 +249,17 @@ function Usage({ project: { namespace }, workloads, choice }: View) {
     <>
       <div className="toolbar">
         {choice}
-        <PeriodChoice value={period} onChange={setPeriod} of={["15m", "1h", "6h", "24h"]} />
+        <RangeChoice />
+        <span className="muted">Click a chart to read the logs of that time.</span>
       </div>
-      <RequestCharts namespace={namespace} workloads={workloads} period={period} />
+      <RangeReleases releases={releases} range={range} />
+      <RequestCharts namespace={namespace} workloads={workloads} axis={axis} />
       {workloads.slice(0, MAX_WORKLOADS).map((workload) => (
         <Card key={workload.object.metadata.uid} title={workload.object.metadata.name}>
-          <UsageCharts query={{ namespace, ...podQueryOf([workload]) }} period={period} marks={marksOf(workload)} />
+          <UsageCharts query={{ namespace, ...podQueryOf([workload]) }} axis={axis} marks={marksOf(workload)} />
         </Card>
       ))}
-      <VolumeCharts namespace={namespace} workloads={workloads} period={period} />
+      <VolumeCharts namespace={namespace} workloads={workloads} axis={axis} />
     </>
   );
 }

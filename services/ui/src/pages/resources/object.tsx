@@ -12,6 +12,7 @@ import { Logs } from "../../components/logs.tsx";
 import { Empty, Loading, Notice, Page, Tabs } from "../../components/page.tsx";
 import { Shell } from "../../components/shell.tsx";
 import { StatusLabel } from "../../components/status.tsx";
+import { useRange } from "../../components/range.tsx";
 import { Timeline } from "../../components/timeline.tsx";
 import { WorkloadActions } from "../../components/workload-actions.tsx";
 import { type Kind, pathOf } from "../../model/kinds.ts";
@@ -24,6 +25,7 @@ import {
   objectLink,
   triCommand,
 } from "../../model/links.ts";
+import { flagsOf } from "../../model/range.ts";
 import { nodeStatus, podStatus } from "../../model/status.ts";
 import { NodeActions } from "../map/drain.tsx";
 import { Details, Revealed } from "./details.tsx";
@@ -50,6 +52,7 @@ function ObjectView({ kind, namespace, name, tab = "summary" }: Address & { kind
   // Of a Secret, only the metadata is watched.
   const [object] = useList(kind, { namespace, name, table: isSecret }).items;
   const now = useNow(10_000);
+  const range = useRange();
   const isMissing = row.state === "ready" && row.items.length === 0;
   const present = (content: (object: KubeObject) => ReactNode): ReactNode =>
     object ? content(object) : !isMissing && <Loading />;
@@ -64,7 +67,7 @@ function ObjectView({ kind, namespace, name, tab = "summary" }: Address & { kind
       ["describe", target],
       isMissing ? timeline : present((one) => <Details kind={kind} row={row} object={one} />),
     ],
-    id === "pods" && ["Logs", ["logs", target, "--since", "24h"], <Logs query={{ namespace, pod: name }} />],
+    id === "pods" && ["Logs", ["logs", target, ...flagsOf(range)], <Logs query={{ namespace, pod: name }} />],
     ["Timeline", ["history", target], timeline],
     [
       "YAML",

@@ -1,0 +1,69 @@
+/** The range of time that charts, logs and timelines share. Times are milliseconds since the epoch. */
+import type { ProjectRevision } from "@trireme/api";
+
+/** Periods in the notation of `--since`, and their lengths in milliseconds. */
+export const PERIODS = { "15m": 900_000, "1h": 3_600_000, "6h": 21_600_000, "24h": 86_400_000, "7d": 604_800_000 };
+export type Period = keyof typeof PERIODS;
+
+export interface Bounds {
+  readonly since: number;
+  readonly until: number;
+}
+
+/** A period ends now, and moves with the clock. */
+export type Range = Period | Bounds;
+
+const DEFAULT_PERIOD = "24h";
+
+type RangeSearch = Partial<Record<keyof Bounds, string>>;
+
+/** Reads the parameters of an address. Shortens a range to its last seven days, and ignores an invalid range. */
+export function parseRange({ since = "", until = "" }: RangeSearch): Range {
+  if (Object.hasOwn(PERIODS, since)) return since as Period;
+  const end = Date.parse(until);
+  const start = Math.max(Date.parse(since), end - PERIODS["7d"]);
+  return start >= 0 && start < end ? { since: start, until: end } : DEFAULT_PERIOD;
+}
+
+/** Returns the parameters of an address, which are also the options of `tri logs`. */
+export function searchOf(range: Range): RangeSearch {
+  if (typeof range === "string") return { since: range };
+  const format = (time: number): string => new Date(time).toISOString().replace(".000", "");
+  return { since: format(range.since), until: format(range.until) };
+}
+
+export function flagsOf(range: Range): string[] {
+  return Object.entries(searchOf(range)).flatMap(([name, value]) => [`--${name}`, value]);
+}
+
+/** A period has no `until`, since the clock of the browser may be behind those of the nodes. */
+export function boundsOf(range: Range, now: number): { readonly since: number; readonly until?: number } {
+  return typeof range === "string" ? { since: now - PERIODS[range] } : range;
+}
+
+/** A rate is the mean of the time before its sample, so its cause may precede its step. */
+const SAMPLE_LAG_MS = 60_000;
+
+/** Returns the time of the highest step within `toleranceMs` of a click. A spike may be narrower than a pixel. */
+export function spikeNear(
+  times: readonly number[],
+  series: readonly (readonly (number | null)[])[],
+  clicked: number,
+  toleranceMs: number,
+): Bounds {
+  const stepMs = times[1]! - times[0]!;
+  const [highest] = times
+    .map((time, at) => ({ time, height: Math.max(...series.map((values) => values[at] ?? 0)) }))
+    .filter(({ time }) => Math.abs(time - clicked) <= Math.max(toleranceMs, stepMs / 2))
+    .toSorted((a, b) => b.height - a.height || Math.abs(a.time - clicked) - Math.abs(b.time - clicked));
+  const time = highest?.time ?? Math.round(clicked);
+  return { since: time - SAMPLE_LAG_MS, until: time + stepMs };
+}
+
+/** Returns the releases that began in a range, after the last release before it. Both lists are oldest first. */
+export function releasesIn(all: readonly ProjectRevision[], range: Range, now: number): ProjectRevision[] {
+  const { since, until = Infinity } = boundsOf(range, now);
+  const begun = all.filter(({ time }) => Date.parse(time) <= until);
+  const previous = begun.findLastIndex(({ time }) => Date.parse(time) <= since);
+  return begun.slice(Math.max(0, previous));
+}
