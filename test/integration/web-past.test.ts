@@ -22,21 +22,21 @@ const HOUR = 3_600_000;
 const FAULT = Math.round(Date.now() / HOUR - 84) * HOUR + 60_000;
 const PROJECT = "/projects/shop/shop";
 
-function lineAt(afterMs: number, text: string, pod = "web-1"): LogLine {
+function lineAt(afterMs: number, text: string): LogLine {
   const time = new Date(FAULT + afterMs).toISOString().replace("Z", "000000Z");
-  return { time, pod, container: "web", stream: "stdout", text };
+  return { time, pod: "web-1", container: "web", stream: "stdout", text };
 }
 
 const LINES = [
   lineAt(0, "TypeError: total is undefined"),
   lineAt(1, "    at checkout (/app/cart.js:42:7)"),
-  lineAt(2, "POST /checkout 500"),
+  { ...lineAt(2, "failed request: POST /checkout 500 12ms"), pod: "web.ingress", container: "requests" },
   ...Array.from({ length: 2003 }, (_, n) => lineAt(500 * (n + 1), JSON.stringify({ level: 30, msg: "served", n }))),
 ];
 
-function logsOf({ since = 0, until = Infinity, include = "", limit, pod }: NodeQuery): LogPage {
+function logsOf({ since = 0, until = Infinity, include = "", limit, container }: NodeQuery): LogPage {
   const lines = LINES.filter(({ time }) => Date.parse(time) >= since && Date.parse(time) <= until).filter(
-    (line) => line.text.includes(include) && line.pod === (pod ?? line.pod),
+    (line) => line.text.includes(include) && line.container === (container ?? line.container),
   );
   const pods = [{ name: "web-1", node: "node1", removedAt: FAULT + HOUR }];
   return { lines: lines.slice(-limit), pods, truncated: lines.length > limit, problems: [] };

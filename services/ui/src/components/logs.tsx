@@ -1,3 +1,4 @@
+import { useSearch } from "@tanstack/react-router";
 import { useVirtualizer } from "@tanstack/react-virtual";
 import type { ProjectRevision } from "@trireme/api";
 import type { LogLine, LogQuery } from "@trireme/history";
@@ -6,6 +7,7 @@ import { describeDenial, useCan } from "../api/access.ts";
 import { searchAgain, useLog, useLogContext, useLogPods } from "../api/logs.ts";
 import { logsOf } from "../api/records.ts";
 import { counted, formatMoment, printable } from "../model/format.ts";
+import { REQUESTS } from "../model/log-tail.ts";
 import { readable } from "../model/log-text.ts";
 import { type Bounds, boundsOf } from "../model/range.ts";
 import { Button, Modal } from "./action.tsx";
@@ -57,6 +59,8 @@ interface LogsProps {
 export function Logs({ query, pod: initial = "", releases = [], controls }: LogsProps) {
   const range = useRange();
   const [pod, setPod] = useScopedState<string>(query, "", initial);
+  const linked: { container?: string } = useSearch({ strict: false });
+  const [isOfRequests, setOfRequests] = useState(linked.container === REQUESTS);
   const [opened, setOpened] = useState<LogLine>();
   const [typed, setTyped] = useState("");
   const [include, setInclude] = useState("");
@@ -66,18 +70,19 @@ export function Logs({ query, pod: initial = "", releases = [], controls }: Logs
     return () => clearTimeout(timer);
   }, [typed]);
   const isAllowed = useCan(logsOf(query.namespace));
-  const selected = { ...query, pod: pod || query.pod, include: include || undefined };
+  const source = isOfRequests ? { container: REQUESTS } : { pod: pod || query.pod };
+  const selected = { ...query, ...source, include: include || undefined };
   const { data, error, isSearching, paging } = useLogPages(selected, isAllowed === true);
   const all = useLogPods(query, range, isAllowed === true && query.pod === undefined);
   if (isAllowed === false) return <Empty title={describeDenial(logsOf(query.namespace))} />;
   const names = all.map(({ name }) => name);
-  const pods = all.map(({ name, removedAt }) => [name, removedAt ? `${name} (removed)` : name] as const);
+  const pods = all.filter(({ name }) => !name.endsWith(".ingress")).map(({ name, removedAt }) => [name, removedAt ? `${name} (removed)` : name] as const);
   return (
     <div className="stack">
       <div className="toolbar">
         <Search label="Search the logs" value={typed} onChange={setTyped} />
         {controls}
-        {query.pod === undefined && (
+        {query.pod === undefined && !isOfRequests && (
           <Select label="Pod" value={pod} onChange={setPod} options={[["", `All pods (${pods.length})`], ...pods]} />
         )}
         <RangeChoice />
@@ -89,6 +94,7 @@ export function Logs({ query, pod: initial = "", releases = [], controls }: Logs
           {isSearching ? "Searching…" : data && `${counted(data.lines.length, "line")}. Click a line to see its context.`}
         </span>
         <span className="spacer" />
+        {query.pod === undefined && <Checkbox label="Only failed and slow requests" value={isOfRequests} onChange={setOfRequests} />}
         <Checkbox label="Follow" value={follow} onChange={setFollow} />
         {Boolean(error ?? data?.problems.length) && <Button onClick={searchAgain}>Search again</Button>}
         <Button unless={!data?.lines.length && "There are no lines."} onClick={() => download(data!.lines)}>
@@ -99,15 +105,18 @@ export function Logs({ query, pod: initial = "", releases = [], controls }: Logs
       {data === undefined ? (
         !error && <Loading />
       ) : data.lines.length === 0 ? (
-        <Empty
-          title={include ? `No line of this period contains “${include}”.` : "No lines were written in this period."}
-        />
+        <Empty title={describeAbsence(selected)} />
       ) : (
         <Lines lines={data.lines} names={names} follow={follow} setFollow={setFollow} onOpen={setOpened} />
       )}
       {opened && <Context line={opened} query={query} names={names} releases={releases} onClose={() => setOpened(undefined)} />}
     </div>
   );
+}
+
+function describeAbsence({ container, include }: LogQuery): string {
+  if (include) return `No line of this period contains “${include}”.`;
+  return `No ${container === REQUESTS ? "failed or slow requests were logged" : "lines were written"} in this period.`;
 }
 
 interface LinesProps {
@@ -173,7 +182,7 @@ function Line({ line, names, onOpen }: { line: LogLine; names: LinesProps["names
       <span className={`log-pod series-${Math.max(0, names.indexOf(pod)) % COLOURS}`} title={`${pod}/${container}`}>
         {pod.replace(/-[a-z\d]{8,10}(?=-[a-z\d]{5}$)/, "")}
       </span>
-      <span className={/\b(error|fatal|panic)\b/i.test(text) ? "log-text failed" : "log-text"}>{text}</span>
+      <span className={/(error|exception)\b|\b(fatal|panic)\b/i.test(text) ? "log-text failed" : "log-text"}>{text}</span>
     </div>
   );
 }
@@ -190,7 +199,8 @@ const reveal = (element: HTMLElement | null): void => void element?.scrollIntoVi
 
 /** The lines around a line, regardless of the search and the range. */
 function Context({ line, query, names, releases, onClose }: ContextProps) {
-  const [hasAll, setAll] = useState(false);
+  // The cause of a failed request is in the lines of the pods.
+  const [hasAll, setAll] = useState(line.container === REQUESTS);
   const { data, error } = useLogContext(hasAll ? query : { ...query, pod: line.pod, container: line.container }, line);
   const time = Date.parse(line.time);
   const render = (lines: readonly LogLine[]) => lines.map((one, at) => <Line key={at} line={one} names={names} />);

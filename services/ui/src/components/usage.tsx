@@ -13,6 +13,7 @@ import { useTraffic } from "../api/lists.ts";
 import { useSeries } from "../api/records.ts";
 import { type Amounts, MEASURES } from "../model/amounts.ts";
 import { formatBytes } from "../model/format.ts";
+import { REQUESTS } from "../model/log-tail.ts";
 import { type Workload, referencedNames } from "../model/projects.ts";
 import type { Bounds, Range } from "../model/range.ts";
 import { trafficTo } from "../model/traffic.ts";
@@ -26,7 +27,7 @@ const MAX_SERIES = 6;
 export interface TimeAxis {
   readonly range: Range;
   readonly releases?: readonly ProjectRevision[];
-  readonly onSelect?: (bounds: Bounds) => void;
+  readonly onSelect?: (bounds: Bounds, container: string | undefined) => void;
 }
 
 /** One chart, with a line for each series. */
@@ -36,6 +37,8 @@ interface Measure<F extends string> {
   readonly format: (value: number) => string;
   /** The least value at the top of the axis. */
   readonly least?: number;
+  /** The container whose log explains a spike. All containers if unset. */
+  readonly container?: string;
   readonly marks?: readonly { readonly name: string; readonly value: number }[];
 }
 
@@ -45,7 +48,7 @@ const formatMs = (ms: number): string => (ms < 1000 ? `${short(ms)} ms` : `${sho
 
 const TRAFFIC = [
   { name: "Requests per second", field: "requestsPerSecond", format: short, least: 0.1 },
-  { name: "Errors (5xx) per second", field: "errorsPerSecond", format: short, least: 0.1 },
+  { name: "Errors (5xx) per second", field: "errorsPerSecond", format: short, least: 0.1, container: REQUESTS },
   { name: "Mean response time", field: "latencyMs", format: formatMs },
 ] as const;
 const VOLUMES = [{ name: "Used space", field: "usedBytes", format: formatBytes }] as const;
@@ -68,7 +71,7 @@ function chartsOf<F extends string>(data: SeriesHistory<F>, measures: readonly M
     <>
       <Problems problems={data.problems} />
       <div className="charts">
-        {measures.map(({ field, name, format, least, marks = [] }) => (
+        {measures.map(({ field, name, format, least, container, marks = [] }) => (
           <div key={field}>
             <h3>
               {name}
@@ -82,7 +85,7 @@ function chartsOf<F extends string>(data: SeriesHistory<F>, measures: readonly M
             <Chart
               label={name}
               releases={axis.releases}
-              onSelect={axis.onSelect}
+              onSelect={axis.onSelect && ((bounds) => axis.onSelect?.(bounds, container))}
               times={times}
               format={format}
               least={least}

@@ -239,7 +239,9 @@ function Usage({ project, record, workloads, choice, range }: View) {
   const axis: TimeAxis = {
     range,
     releases,
-    onSelect: (bounds) => void navigate({ to: projectLink(project, "logs"), search: searchOf(bounds) }),
+    onSelect(bounds, container) {
+      void navigate({ to: projectLink(project, "logs"), search: { ...searchOf(bounds), ...(container && { container }) } });
+    },
   };
   const marksOf = ({ object: { metadata }, template }: Workload) => {
     const pod = { metadata, spec: template.spec! };
