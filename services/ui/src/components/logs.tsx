@@ -6,6 +6,7 @@ import { type ReactNode, useEffect, useRef, useState } from "react";
 import { describeDenial, useCan } from "../api/access.ts";
 import { searchAgain, useLog, useLogContext, useLogPods } from "../api/logs.ts";
 import { logsOf } from "../api/records.ts";
+import { useNow } from "../api/store.ts";
 import { counted, formatMoment, printable } from "../model/format.ts";
 import { REQUESTS } from "../model/log-tail.ts";
 import { readable } from "../model/log-text.ts";
@@ -15,6 +16,8 @@ import { Checkbox, Empty, Loading, Problems, Search, Select } from "./page.tsx";
 import { RangeChoice, RangeReleases, useRange } from "./range.tsx";
 
 const TYPING_MS = 250;
+/** A running search is shown if its last result is older than this, or if it has none. */
+const LATE_MS = 5000;
 const COLOURS = 6;
 
 /** Like `useState`, but the value is `fallback` while `scope` differs from the scope in which it was set. */
@@ -28,7 +31,7 @@ function useScopedState<T>(scope: unknown, fallback: T, initial = fallback): [T,
 function useLogPages(query: LogQuery, enabled: boolean) {
   const range = useRange();
   const [pages, setPages] = useScopedState<readonly Bounds[]>([query, range], []);
-  const { data, error, isPlaceholderData } = useLog(query, pages.at(-1) ?? range, enabled);
+  const { data, dataUpdatedAt, error, isFetching, isPlaceholderData } = useLog(query, pages.at(-1) ?? range, enabled);
   const showOlder = (): void => {
     // Pages overlap by a millisecond, unless a whole page was written within it.
     const until = Math.min(Date.parse(data!.lines[0]!.time), (pages.at(-1)?.until ?? Infinity) - 1);
@@ -44,7 +47,8 @@ function useLogPages(query: LogQuery, enabled: boolean) {
       </Button>
     </>
   );
-  return { data, error, isSearching: isPlaceholderData, paging };
+  const isLate = useNow() - dataUpdatedAt > LATE_MS;
+  return { data, error, isSearching: isFetching && isLate, paging };
 }
 
 interface LogsProps {
@@ -91,7 +95,7 @@ export function Logs({ query, pod: initial = "", releases = [], controls }: Logs
       <div className="toolbar">
         {paging}
         <span className="muted">
-          {isSearching ? "Searching…" : data && `${counted(data.lines.length, "line")}. Click a line to see its context.`}
+          {isSearching ? "Waiting for the nodes…" : data && `${counted(data.lines.length, "line")}. Click a line to see its context.`}
         </span>
         <span className="spacer" />
         {query.pod === undefined && <Checkbox label="Only failed and slow requests" value={isOfRequests} onChange={setOfRequests} />}
@@ -182,7 +186,7 @@ function Line({ line, names, onOpen }: { line: LogLine; names: LinesProps["names
       <span className={`log-pod series-${Math.max(0, names.indexOf(pod)) % COLOURS}`} title={`${pod}/${container}`}>
         {pod.replace(/-[a-z\d]{8,10}(?=-[a-z\d]{5}$)/, "")}
       </span>
-      <span className={/(error|exception)\b|\b(fatal|panic)\b/i.test(text) ? "log-text failed" : "log-text"}>{text}</span>
+      <span className={/^failed request:|(error|exception)\b|\b(fatal|panic)\b/i.test(text) ? "log-text failed" : "log-text"}>{text}</span>
     </div>
   );
 }

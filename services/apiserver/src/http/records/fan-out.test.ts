@@ -19,3 +19,11 @@ it("serves another user while the queries of one wait for a node", async () => {
   response.resolve({ problems: [] } as never);
   expect((await Promise.all(queries)).flat()).toEqual([]);
 });
+
+it("reports a node that never responds, and releases the slots of its queries", async () => {
+  const fanOut = new FanOut(() => new Promise(() => undefined), silentLogger);
+  const { signal } = new AbortController();
+  const request = { path: "logs", flow: "user", nodes: [{ metadata: { name: "hung" } }], nodeTimeoutMs: 10, signal };
+  const queries = Array.from({ length: 4 }, () => fanOut.run(request as unknown as FanOutRequest, () => {}));
+  expect(await Promise.all(queries)).toEqual(queries.map(() => ['node "hung": it did not respond']));
+});
