@@ -4,13 +4,14 @@ import uPlot from "uplot";
 import { useStore } from "../api/store.ts";
 import { formatMoment, printable } from "../model/format.ts";
 import { type Bounds, PERIODS, spikeNear } from "../model/range.ts";
+import type { Series } from "../model/series.ts";
 import { isDark } from "./theme.ts";
 
 interface ChartProps {
   readonly label: string;
   /** Milliseconds since the epoch. */
   readonly times: readonly number[];
-  readonly series: readonly { readonly name: string; readonly values: readonly (number | null)[] }[];
+  readonly series: readonly Series[];
   /** Horizontal lines, such as a limit. */
   readonly marks: readonly { readonly name: string; readonly value: number }[];
   readonly format: (value: number) => string;

@@ -16,12 +16,10 @@ import { formatBytes } from "../model/format.ts";
 import { REQUESTS } from "../model/log-tail.ts";
 import { type Workload, referencedNames } from "../model/projects.ts";
 import type { Bounds, Range } from "../model/range.ts";
+import { linesOf } from "../model/series.ts";
 import { trafficTo } from "../model/traffic.ts";
 import { Chart } from "./deferred.tsx";
 import { Card, Empty, Loading, Problems } from "./page.tsx";
-
-/** More lines cannot be distinguished. */
-const MAX_SERIES = 6;
 
 /** The axis of time that the charts of a page share. */
 export interface TimeAxis {
@@ -57,31 +55,18 @@ const VOLUMES = [{ name: "Used space", field: "usedBytes", format: formatBytes }
 function chartsOf<F extends string>(data: SeriesHistory<F>, measures: readonly Measure<F>[], axis: TimeAxis) {
   const valuesOf = (one: (typeof data.series)[number]) => one[measures[0]!.field];
   const count = Math.max(0, ...data.series.map((one) => valuesOf(one).length));
-  const lastOf = (one: (typeof data.series)[number]): number => valuesOf(one).findLastIndex((value) => value !== null);
   const first = Math.min(
     ...data.series.map((one) => valuesOf(one).findIndex((value) => value !== null)).filter((at) => at >= 0),
   );
   if (!(count - first >= 2)) return undefined;
   const times = Array.from({ length: count }, (_, i) => data.start + i * data.stepMs).slice(first);
-  const shown = data.series
-    .toSorted((a, b) => lastOf(b) - lastOf(a))
-    .slice(0, MAX_SERIES)
-    .toSorted((a, b) => a.name.localeCompare(b.name));
   return (
     <>
       <Problems problems={data.problems} />
       <div className="charts">
         {measures.map(({ field, name, format, least, container, marks = [] }) => (
           <div key={field}>
-            <h3>
-              {name}
-              {shown.length < data.series.length && (
-                <span className="muted">
-                  {" "}
-                  · the latest {shown.length} of {data.series.length}
-                </span>
-              )}
-            </h3>
+            <h3>{name}</h3>
             <Chart
               label={name}
               releases={axis.releases}
@@ -91,7 +76,7 @@ function chartsOf<F extends string>(data: SeriesHistory<F>, measures: readonly M
               least={least}
               marks={marks}
               binary={format === formatBytes}
-              series={shown.map((one) => ({ name: one.name, values: one[field].slice(first) }))}
+              series={linesOf(data.series.map((one) => ({ name: one.name, values: one[field].slice(first) })))}
             />
           </div>
         ))}

@@ -4,6 +4,7 @@ import { expect, it } from "vitest";
 import { readContext } from "./log-tail.ts";
 import { readable } from "./log-text.ts";
 import { PERIODS, flagsOf, parseRange, releasesIn, searchOf, spikeNear } from "./range.ts";
+import { linesOf } from "./series.ts";
 
 const NOW = Date.parse("2026-01-10T12:00:00Z");
 const HOUR = PERIODS["1h"];
@@ -22,6 +23,12 @@ it("selects the highest step near a click, or the nearest of equal steps", () =>
   const times = [0, 1, 2, 3, 4].map((step) => step * HOUR);
   expect(spikeNear(times, [[9, null, 1, 5, 0]], 2 * HOUR, HOUR)).toEqual({ since: 3 * HOUR - 60_000, until: 4 * HOUR });
   expect(spikeNear(times, [[0, 0, 0, 0, 0]], 1.9 * HOUR, HOUR).until).toBe(3 * HOUR);
+});
+
+it("keeps the spike of an early pod among many", () => {
+  const present = ["c", "d", "e", "f", "g"].map((name) => ({ name, values: [null, null, 1] }));
+  const all = [{ name: "a", values: [9, null, null] }, { name: "b", values: [1, 2, null] }, ...present];
+  expect(linesOf(all)).toEqual([...present, { name: "highest of 2 others", values: [9, 2, null] }]);
 });
 
 it("lists the releases of a range, and the last release before it", () => {

@@ -140,7 +140,7 @@ function mergeSeries<F extends string>(
       start,
       stepMs,
       series: [...kept.values()].toSorted((a, b) => a.name.localeCompare(b.name)),
-      problems: isTruncated ? [...problems, `only the ${MAX_SERIES} most recent series are returned`] : problems,
+      problems: isTruncated ? [...problems, `only the ${MAX_SERIES} most recent series are returned; select a shorter period`] : problems,
     }),
   };
 }
