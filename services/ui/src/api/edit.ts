@@ -24,7 +24,7 @@ import { list, readSecrets, release, submit } from "./release.ts";
 /** What the forms of a project show. It has no secret value. */
 export interface Settings {
   readonly project: string;
-  readonly revision: number;
+  readonly generation: number;
   readonly services: readonly ServiceSettings[];
   /** `version` is the resourceVersion of its Secret. */
   readonly secrets: readonly {
@@ -42,7 +42,7 @@ export async function readSettings(project: string): Promise<Settings | string> 
   const secrets = managed.flatMap((one) =>
     secretsIn([one]).map((it) => ({ ...it, version: one.metadata.resourceVersion })),
   );
-  return { project, revision: base.revision, services: settingsOf(base.version.objects), secrets };
+  return { project, generation: base.generation ?? 0, services: settingsOf(base.version.objects), secrets };
 }
 
 /** A plan, and the function that carries it out and returns a message. */

@@ -1,6 +1,6 @@
 /** Goal: the routes authorize, call the right nodes and distrust their responses. Method: fake agents and caches. */
 import { NAMESPACES, NODES, type Resource } from "@trireme/api";
-import { type Clock, TriremeError } from "@trireme/base";
+import { type Clock, TriremeError, sleep } from "@trireme/base";
 import {
   LOGS_PATH,
   type NodeQuery,
@@ -54,7 +54,7 @@ function create(agents: Readonly<Record<string, object>>) {
     },
     async post({ metadata: { name } }: (typeof nodes)[number], _: string, body: string) {
       sent.set(name, JSON.parse(body));
-      if (name === "hung") await new Promise(() => undefined);
+      if (name === "slow") await sleep(4500);
       if (agents[name] instanceof Error) throw agents[name];
       return { ...EMPTY, ...agents[name] };
     },
@@ -97,12 +97,11 @@ it("merges logs without gaps, and reports the nodes that are missing", async () 
   expect(sent.has("down")).toBe(false);
 });
 
-it("does not wait for a node that never responds", { timeout: 30_000 }, async () => {
-  const { get } = create({ hung: {}, a: { lines: [line(1)] } });
-  expect(await get(LOGS_PATH, "", "admin")).toMatchObject({
-    lines: [line(1)],
-    problems: ['node "hung": it did not respond'],
-  });
+it("waits for the logs of a slow node, but not for its other records", { timeout: 30_000 }, async () => {
+  const { get } = create({ slow: { lines: [line(2)] }, a: { lines: [line(1)] } });
+  const [logs, postMortems] = await Promise.all([get(LOGS_PATH, "", "admin"), get(POST_MORTEMS_PATH, "", "admin")]);
+  expect(logs).toMatchObject({ lines: [line(1), line(2)], problems: [] });
+  expect(postMortems.problems).toEqual(['node "slow": it did not respond']);
 });
 
 it("hides an earlier namespace of the same name from all but administrators", async () => {
@@ -158,10 +157,11 @@ it("adds up the traffic of all nodes, also of those without pods", async () => {
   });
 });
 
-it("uses fine steps for the last hour, and coarse ones for at most a day", () => {
+it("uses fine steps for the last hour, and coarse ones for at most a week", () => {
   const now = 1000 * HOUR;
   expect(gridOf({}, now)).toEqual({ start: now - HOUR, stepMs: 15_000, steps: 241 });
-  expect(gridOf({ since: 0 }, now)).toMatchObject({ stepMs: 300_000, steps: 290 });
+  expect(gridOf({ since: now - 24 * HOUR }, now)).toMatchObject({ stepMs: 300_000, steps: 289 });
+  expect(gridOf({ since: 0 }, now)).toMatchObject({ stepMs: 1_800_000, steps: 338 });
   expect(gridOf({ until: 0 }, now).steps).toBe(0);
 });
 
