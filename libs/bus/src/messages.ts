@@ -103,6 +103,20 @@ export interface Traffic {
   readonly errors: number;
   /** Mean time until the response began. */
   readonly latencyMs: number;
+  /** The last {@link RECENT_MS} of the window, which distinguish lasting errors from a burst. */
+  readonly recent?: { readonly requests: number; readonly errors: number; readonly failingPaths: readonly string[] };
+}
+
+export const RECENT_MS = 6000;
+/** Limits on the failing paths of a Service. Visitors choose them, and alerts show them. */
+export const MAX_FAILING_PATH = 60;
+const MAX_FAILING_PATHS = 3;
+const FAILING_PATH = /^\/[\w./*-]*$/;
+
+/** Returns the most frequent paths, as many as a sample may have. */
+export function commonestPaths(paths: readonly string[]): string[] {
+  const groups = [...Map.groupBy(paths, (path) => path)].toSorted(([, a], [, b]) => b.length - a.length);
+  return groups.slice(0, MAX_FAILING_PATHS).map(([path]) => path);
 }
 
 /** The file system of a node's data directory. */
@@ -135,9 +149,18 @@ export const MAX_REQUESTS = 1e9;
 export const MAX_LATENCY_MS = 86_400_000;
 const SERVICE_KEY = /^[a-z0-9-]{1,63}\/[a-z0-9-]{1,63}$/;
 
+function isRecent(value: unknown): boolean {
+  if (!isRecord(value)) return false;
+  const { errors, failingPaths, requests } = value;
+  if (!isCount(errors) || !isCount(requests, errors) || requests > MAX_REQUESTS) return false;
+  if (!Array.isArray(failingPaths) || failingPaths.length > MAX_FAILING_PATHS) return false;
+  return failingPaths.every((path) => isText(path, MAX_FAILING_PATH) && FAILING_PATH.test(path));
+}
+
 function isTraffic(value: unknown): boolean {
   if (!isRecord(value)) return false;
-  const { errors, latencyMs, requests, windowMs } = value;
+  const { errors, latencyMs, recent, requests, windowMs } = value;
+  if (recent !== undefined && !isRecent(recent)) return false;
   if (!isCount(windowMs, 1) || !isCount(requests, 1) || !isCount(errors) || typeof latencyMs !== "number") return false;
   return errors <= requests && requests <= MAX_REQUESTS && latencyMs >= 0 && latencyMs <= MAX_LATENCY_MS;
 }

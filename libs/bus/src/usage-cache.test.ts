@@ -47,6 +47,7 @@ it("accepts samples of a node only from that node", async () => {
 });
 
 const ONE: Traffic = { windowMs: 30_000, requests: 30, errors: 3, latencyMs: 10 };
+const RECENT = { requests: 6, errors: 1, failingPaths: ["/a"] };
 const withTraffic = (node: string, traffic: Record<string, Traffic>): Sample => ({ ...sampleOf(node, 1), traffic });
 const services = (namespace: string, length: number): Record<string, Traffic> =>
   Object.fromEntries(
@@ -67,6 +68,16 @@ it("sums the traffic of the nodes' latest samples", () => {
   expect(cache.traffic("ns", "web")?.requests).toBe(90);
   cache.set(sampleOf("n3", 1));
   expect(["n1", "n2", "n3"].map((node) => cache.hasTrafficOf(node, "ns"))).toEqual([false, true, false]);
+});
+
+it("sums the recent traffic of the samples of the last 6 s", () => {
+  const clock = new ManualClock(0);
+  const cache = new UsageCache(clock);
+  for (const node of ["n1", "n2", "n3"]) {
+    clock.advance(3000);
+    cache.set(withTraffic(node, { "ns/web": { ...ONE, recent: RECENT } }));
+  }
+  expect(cache.recentTraffic("ns", "web")).toEqual({ requests: 12, errors: 2, failingPaths: ["/a"] });
 });
 
 it("reads only the samples that have a Service, of 1,000 nodes", () => {
@@ -97,6 +108,8 @@ it.each<object>([
   ...[{ errors: 31 }, { errors: -1 }, { requests: 2 ** 52 }, { requests: 0, errors: 0 }, { windowMs: 0 }]
     .concat([NaN, Infinity, -1, "1"].map((latencyMs) => ({ latencyMs })) as [])
     .map((change) => ({ traffic: { "ns/web": { ...ONE, ...change } } })),
+  { traffic: { "ns/web": { ...ONE, recent: { ...RECENT, errors: 7 } } } },
+  { traffic: { "ns/web": { ...ONE, recent: { ...RECENT, failingPaths: ["/ run this"] } } } },
   { trafficLimit: "1" },
   { disk: { usedBytes: 2, capacityBytes: 1 } },
   { disk: { usedBytes: -1, capacityBytes: 1 } },

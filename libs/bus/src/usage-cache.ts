@@ -2,7 +2,7 @@ import type { Clock } from "@trireme/base";
 import type { Registry } from "@trireme/telemetry";
 import type { Bus } from "./bus.ts";
 import { listen } from "./listen.ts";
-import { type PodUsage, type Sample, type Traffic, sampleCodec } from "./messages.ts";
+import { type PodUsage, RECENT_MS, type Sample, type Traffic, commonestPaths, sampleCodec } from "./messages.ts";
 import { hasAllTraffic } from "./sample-size.ts";
 import { ALL, nodeOfSubject } from "./subjects.ts";
 
@@ -93,6 +93,21 @@ export class UsageCache {
     if (requests === 0) return undefined;
     // The nodes' windows differ. With this one, `requests / windowMs` is the sum of their rates.
     return { windowMs: Math.round(requests / perMs), requests, errors, latencyMs: totalMs / requests };
+  }
+
+  /** Returns the latest part of {@link traffic}. Omits older samples, which successive readings would count twice. */
+  recentTraffic(namespace: string, service: string): Traffic["recent"] {
+    const key = `${namespace}/${service}`;
+    const oldestMs = this.clock.monotonic() - RECENT_MS;
+    const parts = [...(this.byService.get(key) ?? [])]
+      .filter(({ receivedMs }) => receivedMs > oldestMs)
+      .flatMap(({ sample }) => sample.traffic![key]!.recent ?? []);
+    if (parts.length === 0) return undefined;
+    return {
+      requests: parts.reduce((sum, { requests }) => sum + requests, 0),
+      errors: parts.reduce((sum, { errors }) => sum + errors, 0),
+      failingPaths: commonestPaths(parts.flatMap(({ failingPaths }) => failingPaths)),
+    };
   }
 
   /** Whether {@link traffic} includes all recent requests for a namespace through a node. */

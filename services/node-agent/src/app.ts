@@ -150,7 +150,7 @@ export class Agent {
     settings.onChange(() => policies.requestUpdate());
     const own = { client, config, informers, servers, settings, drainer, watcher, tls, events: proxyEvents };
     this.lostNodes = new LostNodes({ node, nodes: informers.nodes, cri, warn: this.warn, clock, log });
-    this.network = new Network({ ...shared, ...own, lostNodes: this.lostNodes });
+    this.network = new Network({ ...shared, ...own, lostNodes: this.lostNodes, archive: this.kubelet.archive });
     this.networkChecker = new NetworkChecker({ ...informers, config, tls, log });
     this.usage = new UsageRecorder({ ...informers, file: join(dir, "records/usage"), node, clock, log });
     const fits = (bytes: number): Promise<boolean> => hasRoom(dir, settings.current, bytes);

@@ -35,6 +35,7 @@ const proxy = new IngressProxy({
   network: () => ({ podCidrs: [], servers: [], nodes: [] }),
   settings: { current: clusterSettings({}), onChange: () => undefined, synced: Promise.resolve() },
   watcher: {} as never,
+  archive: { appendLogs: () => Promise.resolve() },
   events: { warning: (_, reason, message) => console.error(reason, message) },
   clock: systemClock,
   log: {

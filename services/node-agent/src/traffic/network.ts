@@ -21,7 +21,7 @@ import type { Logger } from "@trireme/telemetry";
 import type { NodeCache } from "../cluster/informers.ts";
 import { isHeartbeat } from "../model/heartbeats.ts";
 import type { Drainer } from "./drain/drainer.ts";
-import { IngressProxy } from "./ingress/ingress-proxy.ts";
+import { IngressProxy, type IngressProxyOptions } from "./ingress/ingress-proxy.ts";
 import type { AgentMetrics } from "../metrics.ts";
 import type { LiveConfig } from "../cluster/live-config.ts";
 import type { LostNodes } from "./lost-nodes.ts";
@@ -61,6 +61,7 @@ export interface NetworkOptions {
   readonly watcher: ConfigWatcher;
   readonly tls: { readonly ca: Buffer };
   readonly events: Pick<EventRecorder, "warning">;
+  readonly archive: IngressProxyOptions["archive"];
   readonly metrics: AgentMetrics;
   readonly clock: Clock;
   readonly log: Logger;
@@ -134,6 +135,7 @@ export class Network {
       settings,
       watcher,
       tls: options.tls,
+      archive: options.archive,
       events,
       clock,
       log,

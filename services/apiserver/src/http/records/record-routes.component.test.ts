@@ -1,5 +1,5 @@
 /** Goal: the routes authorize, call the right nodes and distrust their responses. Method: fake agents and caches. */
-import { NAMESPACES, NODES, type Resource } from "@trireme/api";
+import { INGRESSES, NAMESPACES, NODES, type Resource } from "@trireme/api";
 import { type Clock, TriremeError } from "@trireme/base";
 import {
   LOGS_PATH,
@@ -28,7 +28,7 @@ const line = (second: number, namespace = "shop") => {
 };
 
 /** `agents` are the responses by node. The node `down` has stopped its heartbeats, and the pod `web` is on `a`. */
-function create(agents: Readonly<Record<string, object>>) {
+function create(agents: Readonly<Record<string, object>>, ingresses: readonly object[] = []) {
   const time = { now: Date.parse(CREATED) };
   const sent = new Map<string, NodeQuery>();
   const web = { metadata: { namespace: "shop", name: "web", creationTimestamp: CREATED }, spec: { nodeName: "a" } };
@@ -42,7 +42,7 @@ function create(agents: Readonly<Record<string, object>>) {
   const routes = recordRoutes({
     cache: { subscribe: (_: unknown, listener: { onEvent: typeof onEvent }) => ({ onEvent } = listener) },
     objects: {
-      cachedIn: (resource: Resource) => (resource === NODES ? nodes : [web]),
+      cachedIn: (resource: Resource) => (resource === NODES ? nodes : resource === INGRESSES ? ingresses : [web]),
       cached: (at: { resource: Resource }) => ({
         object: at.resource === NAMESPACES ? { metadata: { creationTimestamp: CREATED } } : web,
       }),
@@ -129,6 +129,13 @@ it("calls only the nodes that had pods in a recent period", async () => {
     ["a", "b"],
     ["a", "b", "c"],
   ]);
+});
+
+it("calls all nodes for the logs of a namespace with an Ingress", async () => {
+  const { get, sent, time } = create({ a: {}, b: {} }, [{}]);
+  time.now += HOUR;
+  await get(LOGS_PATH, `namespace=shop&since=${time.now}`);
+  expect([...sent.keys()]).toEqual(["a", "b"]);
 });
 
 it("joins the usage of a pod's name, and lets a node report only its own", async () => {

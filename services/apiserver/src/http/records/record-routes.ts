@@ -1,5 +1,5 @@
 import { basename } from "node:path";
-import { NAMESPACES, NODES, type Node, PODS, type Pod } from "@trireme/api";
+import { INGRESSES, NAMESPACES, NODES, type Node, PODS, type Pod } from "@trireme/api";
 import {
   LOGS_PATH,
   type NodeQuery,
@@ -45,8 +45,8 @@ interface RecordKind {
   readonly parse: (parameters: URLSearchParams) => NodeQuery;
   readonly permission: (query: NodeQuery) => Attributes;
   readonly merge: (query: NodeQuery) => Merge<object>;
-  /** Set if a node may have records without having had a pod. */
-  readonly isOnAllNodes?: boolean;
+  /** Whether a node may have records without having had a pod. */
+  readonly isOnAllNodes?: (query: NodeQuery) => boolean;
 }
 
 /** Returns the routes for the logs, post-mortems, usage and traffic that nodes keep. */
@@ -71,7 +71,7 @@ export function recordRoutes(parts: RecordRoutesParts): Route[] {
     const parsed = parse(exchange.query);
     const query = restricted(parsed, permission(parsed), exchange);
     const { node = "*" } = query;
-    const mayHave = isOnAllNodes ? () => true : locations.filterFor(query);
+    const mayHave = isOnAllNodes?.(query) ? () => true : locations.filterFor(query);
     const nodes = ([...objects.cachedIn(NODES)] as Node[]).filter(
       ({ metadata: { name } }) => (node === "*" || node === name) && mayHave(name),
     );
@@ -85,7 +85,7 @@ export function recordRoutes(parts: RecordRoutesParts): Route[] {
   const ofNamespace = {
     parse: (parameters: URLSearchParams) => parseNamespaceQuery(parameters, clock.now()),
     permission: usagePermission,
-    isOnAllNodes: true,
+    isOnAllNodes: () => true,
   };
   const kinds: readonly RecordKind[] = [
     {
@@ -93,6 +93,8 @@ export function recordRoutes(parts: RecordRoutesParts): Route[] {
       parse: (parameters) => parseQuery(parameters, { default: 1000, max: 10_000 }),
       permission: logPermission,
       merge: (query) => mergeLogs(query, isBound, clock.now()),
+      // The ingress proxy of any node may have logged requests.
+      isOnAllNodes: ({ namespace }) => [...objects.cachedIn(INGRESSES, namespace)].length > 0,
     },
     {
       path: POST_MORTEMS_PATH,

@@ -157,3 +157,17 @@ it("keeps the last ten post-mortems of a pod, even when the disk is needed", asy
     references: [{ kind: "Secret", name: "db" }],
   });
 });
+
+it("finds an appended log by its labels after a restart, and keeps its newest 16 files", async () => {
+  const pod = podOf("web.ingress");
+  const append = (archive: PodArchive, text: string) => archive.appendLogs("requests", new Map([[pod, text]]));
+  const filler = entry(0, "x".repeat(1024)).repeat(1024);
+  const first = open();
+  for (let n = 0; n < 16; n++) await append(first, filler + entry(n, `line ${n}`));
+  const second = open();
+  for (const n of [16, 17]) await append(second, entry(n, `line ${n}`));
+  const query = { namespace: "shop", labelSelector: ["app=web"], include: "line", since: START, limit: 100 };
+  const { lines } = await queryLogs(second, query, () => false);
+  expect(lines.map(({ text }) => text)).toEqual(Array.from({ length: 17 }, (_, n) => `line ${n + 1}`));
+  expect(lines[0]).toMatchObject({ pod: "web.ingress", container: "requests" });
+});

@@ -1,5 +1,5 @@
 // oxlint-disable-next-line no-restricted-imports -- moves logs
-import { mkdir, readFile, rename, rm, stat } from "node:fs/promises";
+import { appendFile, mkdir, readFile, rename, rm, stat } from "node:fs/promises";
 import { join } from "node:path";
 import type { Pod } from "@trireme/api";
 import { type Clock, type Cutoff, Semaphore, parseJson } from "@trireme/base";
@@ -22,6 +22,8 @@ const MAX_POST_MORTEMS_PER_POD = 10;
 const TRIM_MS = 3_600_000;
 const DAY_MS = 86_400_000;
 const MIB = 1024 * 1024;
+/** The bounds of a log that the agent writes. A file expires as a whole, so it covers at most a day. */
+const APPENDED = { files: 16, fileBytes: MIB, fileMs: DAY_MS };
 
 const POD_FILE = "pod.json";
 /** `<container>_<attempt>` with the extension of a post-mortem, a log, or a rotated log. */
@@ -122,6 +124,13 @@ export class PodArchive {
   keepLog(uid: string, container: string, name: string): Promise<void> {
     const pod = this.present.get(uid);
     return this.change(async () => pod && this.move(pod, container, name));
+  }
+
+  /** Appends entries in the format of CRI to logs that no container writes. Their pods need not exist. */
+  appendLogs(container: string, entries: ReadonlyMap<Pod, string>): Promise<void> {
+    return this.change(async () => {
+      for (const [pod, text] of entries) await this.append(pod, container, text);
+    });
   }
 
   /** Writes the post-mortem of a container, unless it exists. */
@@ -242,6 +251,21 @@ export class PodArchive {
     archived.files.set(name, { uid, namespace, name, time, bytes });
   }
 
+  /** The attempt in the name of each file is the time of its creation. */
+  private async append(pod: Pod, container: string, text: string): Promise<void> {
+    const { namespace = "default", uid = "" } = pod.metadata;
+    const { files } = await this.save(pod);
+    const time = this.options.clock.now();
+    const newestFirst = (): ArchivedFile[] => [...files.values()].toSorted((a, b) => attemptOf(b) - attemptOf(a));
+    const [last] = newestFirst();
+    const hasRoom = last !== undefined && last.bytes < APPENDED.fileBytes && time < attemptOf(last) + APPENDED.fileMs;
+    const attempt = Math.max(Math.floor(time), last ? attemptOf(last) + 1 : 0);
+    const name = hasRoom ? last.name : `${container}_${attempt}.log`;
+    await appendFile(join(this.options.dir, uid, name), text);
+    files.set(name, { uid, namespace, name, time, bytes: (files.get(name)?.bytes ?? 0) + Buffer.byteLength(text) });
+    if (files.size > APPENDED.files) await this.remove(newestFirst().slice(APPENDED.files));
+  }
+
   private async save(pod: Pod): Promise<ArchivedPod> {
     const { clock, dir } = this.options;
     const { uid = "" } = pod.metadata;
@@ -318,6 +342,7 @@ export class PodArchive {
   }
 }
 
+const attemptOf = ({ name }: ArchivedFile): number => Number(FILE_NAME.exec(name)!.groups!["attempt"]);
 const isLog = ({ name }: ArchivedFile): boolean => !name.endsWith(".json");
 
 /** Returns undefined for a missing or corrupt file. */

@@ -8,6 +8,7 @@ import type { Logger } from "@trireme/telemetry";
 import { parseVariables } from "./counters.ts";
 import { certificateChanges, hasEntries, linesOf, partsOf } from "./live-changes.ts";
 import { CERTIFICATE_LIST, CONFIG_FILE, type ProxyFiles } from "./render.ts";
+import { RING, RING_BYTES } from "./request-lines.ts";
 import { type ServerState, parseServerState } from "./slots.ts";
 
 /** Command timeout. Commands only update in-memory state, so they complete quickly. */
@@ -64,6 +65,11 @@ export class Haproxy {
   async variables(names: readonly string[]): Promise<Map<string, number>> {
     const command = names.map((name) => `get var ${name}`).join(";");
     return parseVariables(await this.request(command, { maxOutput: names.length * MAX_VARIABLE_OUTPUT }));
+  }
+
+  /** Returns the lines of the latest failed and slow requests. Haproxy may add lines while it sends them. */
+  requests(): Promise<string> {
+    return this.request(`show events ${RING}`, { maxOutput: 4 * RING_BYTES });
   }
 
   async run(commands: readonly string[]): Promise<void> {

@@ -35,6 +35,7 @@ import { userListsOf } from "./basic-auth.ts";
 import { ConfigFiles, writeGroupFile } from "./config-files.ts";
 import { Haproxy } from "./haproxy.ts";
 import { type CertificateFile, MAX_CONNECTIONS, type ProxyFiles, proxyFiles } from "./render.ts";
+import { RequestLog, type RequestLogOptions } from "./request-log.ts";
 import { Secrets } from "./secrets.ts";
 import { type ServerState, assignNamespace, serverCommands } from "./slots.ts";
 import { TrafficReader } from "./traffic-reader.ts";
@@ -66,6 +67,7 @@ export interface IngressProxyOptions {
   readonly watcher: ConfigWatcher;
   readonly tls: { readonly ca: Buffer };
   readonly events: Pick<EventRecorder, "warning">;
+  readonly archive: RequestLogOptions["archive"];
   readonly clock: Clock;
   readonly log: Logger;
 }
@@ -96,7 +98,7 @@ export class IngressProxy {
   constructor(options: IngressProxyOptions) {
     this.options = options;
     this.haproxy = new Haproxy(options.dir);
-    this.traffic = new TrafficReader(this.haproxy, options.clock, options.log);
+    this.traffic = new TrafficReader(this.haproxy, options.clock, options.log, new RequestLog(this.haproxy, options));
     this.files = new ConfigFiles(options.dir);
     this.secrets = new Secrets(options.watcher, () => {
       this.rejected.clear();

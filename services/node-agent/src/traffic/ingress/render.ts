@@ -16,6 +16,7 @@ import { AUTH_FILE, AUTH_SCRIPT, externalAuthentication } from "./external-auth.
 import { PROXY_GID } from "../network/sources.ts";
 import { byVersion, digestOf, keepAlive, processSettings, textOf } from "./process.ts";
 import { limitSections, rateLimits } from "./rate-limits.ts";
+import { LOG_RULES, LOG_SETTINGS, RING_SECTION } from "./request-lines.ts";
 import { AMBIGUOUS, NORMALIZED_PATH, SITE, UNAMBIGUOUS_HOST, UNAMBIGUOUS_PATH, lookup, routeMaps } from "./routing.ts";
 import { shareRules } from "./shares.ts";
 import { type ServerState, type Slots, serverName } from "./slots.ts";
@@ -105,6 +106,7 @@ export function proxyFiles(
       ...userSections(users.values()),
       ...limitSections(plan.targets),
       ...CLIENTS_SECTION,
+      ...RING_SECTION,
       ...frontend(proxy),
       ...plan.targets.flatMap((target) =>
         backend(target, state, users.get(target.name), isWebTarget(target) ? web : undefined),
@@ -174,6 +176,7 @@ function frontend(proxy: ProxyAddress): string[] {
     `  bind ${address}:${httpsPort} ${tls}`,
     ...ipv6Ports.map((port) => `  bind [::]:${port} v6only${port === 443 ? ` ${tls}` : ""}`),
     "  option socket-stats",
+    ...LOG_SETTINGS,
     // For each namespace, the requests in progress and the rate of password checks.
     "  stick-table type string len 64 size 20k expire 1m store conn_cur,gpc0_rate(10s)",
     ...clientRules(trust, capacity),
@@ -254,6 +257,7 @@ function backend(
     ...cookie(options),
     ...rewrite(target),
     ...countingRules(target.service),
+    ...(target.service === undefined ? [] : LOG_RULES),
     ...(prefersLeastBusy(served.service) ? ["  balance leastconn"] : []),
     ...servers,
   ];

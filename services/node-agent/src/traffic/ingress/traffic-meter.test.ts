@@ -14,9 +14,12 @@ function meterOf(...readings: Reading[]): TrafficMeter {
   return meter;
 }
 
-it("reports the last 30 s", () => {
+it("reports the last 30 s, and the last 6 s", () => {
   const meter = meterOf(...Array.from({ length: 51 }, (_, n) => reading(1, 10 * n, n, 25_000 * n)));
-  expect(meter.window(100_000)).toEqual({ "n/web": { windowMs: 30_000, requests: 150, errors: 15, latencyMs: 2.5 } });
+  const recent = { requests: 30, errors: 3, failingPaths: [] };
+  expect(meter.window(102_000)).toEqual({
+    "n/web": { windowMs: 30_000, requests: 150, errors: 15, latencyMs: 2.5, recent },
+  });
   expect(meter.totals.get("n/web")).toEqual({ requests: 500, errors: 50, micros: 1_250_000 });
 });
 

@@ -1,9 +1,11 @@
-import { MAX_LATENCY_MS, MAX_REQUESTS, type Traffic } from "@trireme/bus";
+import { MAX_LATENCY_MS, MAX_REQUESTS, RECENT_MS, type Traffic } from "@trireme/bus";
 import type { Counts, Reading } from "./counters.ts";
 
 const WINDOW_MS = 30_000;
 /** Without a reading for this long, the traffic is unknown. */
 const STALE_MS = 15_000;
+/** A sample has the readings that the samples before it have started. This is half of their interval. */
+const LAG_MS = 1000;
 const NONE: Counts = { requests: 0, errors: 0, micros: 0 };
 
 /** The requests between two readings. */
@@ -53,22 +55,33 @@ export class TrafficMeter {
   }
 
   /** Returns the traffic of the Services with requests, or undefined if it is unknown. */
-  window(nowMs: number): Record<string, Traffic> | undefined {
+  window(nowMs: number, failingPaths?: (service: string) => string[] | undefined): Record<string, Traffic> | undefined {
     const first = this.steps[0];
     const last = this.steps.at(-1);
     if (first === undefined || last === undefined || nowMs - last.toMs > STALE_MS) return undefined;
     const windowMs = Math.max(1, Math.round(last.toMs - first.fromMs));
-    const sums = new Map<string, Counts>();
-    for (const { counts } of this.steps) for (const [key, step] of counts) sums.set(key, sum(sums.get(key), step));
+    const latest = sumsOf(this.steps.filter(({ toMs }) => toMs > nowMs - LAG_MS - RECENT_MS));
     const traffic: Record<string, Traffic> = {};
-    for (const [service, counts] of sums) {
-      const requests = Math.min(counts.requests, MAX_REQUESTS);
+    for (const [service, counts] of sumsOf(this.steps)) {
+      const { requests, errors } = bounded(counts);
       if (requests === 0) continue;
       const latencyMs = Math.min(Math.round(counts.micros / requests) / 1000, MAX_LATENCY_MS);
-      traffic[service] = { windowMs, requests, errors: Math.min(counts.errors, requests), latencyMs };
+      const recent = { ...bounded(latest.get(service) ?? NONE), failingPaths: failingPaths?.(service) ?? [] };
+      traffic[service] = { windowMs, requests, errors, latencyMs, recent };
     }
     return traffic;
   }
+}
+
+function sumsOf(steps: readonly Step[]): Map<string, Counts> {
+  const sums = new Map<string, Counts>();
+  for (const { counts } of steps) for (const [key, step] of counts) sums.set(key, sum(sums.get(key), step));
+  return sums;
+}
+
+function bounded(counts: Counts): Pick<Counts, "requests" | "errors"> {
+  const requests = Math.min(counts.requests, MAX_REQUESTS);
+  return { requests, errors: Math.min(counts.errors, requests) };
 }
 
 /** A counter decreases if a thread overwrites the additions of others, or if the wall clock is set back. */

@@ -8,7 +8,7 @@ import { connect } from "node:http2";
 import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import type { Ingress, Ipv4, Port, Service } from "@trireme/api";
+import type { Ingress, Ipv4, Pod, Port, Service } from "@trireme/api";
 import { ManualClock, systemClock } from "@trireme/base";
 import { NGINX_PREFIX, planIngresses } from "@trireme/contracts";
 import { createCa } from "@trireme/pki";
@@ -18,6 +18,7 @@ import { ConfigFiles } from "./config-files.ts";
 import type { Counts } from "./counters.ts";
 import { Haproxy } from "./haproxy.ts";
 import { type ProxyFiles, proxyFiles } from "./render.ts";
+import { RequestLog } from "./request-log.ts";
 import { assignSlots } from "./slots.ts";
 import { TrafficReader } from "./traffic-reader.ts";
 
@@ -36,6 +37,8 @@ let master: ChildProcess;
 const app = createServer(({ socket, url = "" }, response) => {
   if (url === "/reset") socket.destroy();
   else if (url === "/slow") setTimeout(() => response.end(), SLOW_MS);
+  else if (url === "/report") setTimeout(() => response.end(), 2100);
+  else if (url.startsWith("/orders/")) response.writeHead(500).end();
   else if (url !== "/hang") response.writeHead(Number(url.slice(1))).end();
 }).on("upgrade", (_, socket) => {
   const accept = hash("sha1", `${WEBSOCKET_KEY}258EAFA5-E914-47DA-95CA-C5AB0DC85B11`, "base64");
@@ -69,7 +72,7 @@ const plan = planIngresses(
   (namespace, name) =>
     ["missing", ""].includes(name)
       ? undefined
-      : ({ metadata: { name, namespace }, spec: { ports: [{ port: 80 }] } } as Service),
+      : ({ metadata: { name, namespace, uid: name }, spec: { selector: { app: name }, ports: [{ port: 80 }] } } as Service),
 );
 
 async function configure(capacity: number): Promise<ProxyFiles> {
@@ -197,6 +200,59 @@ it("reports the latency of one slow request after many fast ones", async () => {
   expect(Object.keys(traffic!)).toHaveLength(1);
   expect(traffic!["n/web"]!.latencyMs).toBeGreaterThan(SLOW_MS - 10);
   expect(traffic!["n/web"]!.latencyMs).toBeLessThan(elapsedMs + 10);
+});
+
+/** Returns a reader with a log of the requests from now on, and that log's lines without times. */
+function startLog() {
+  const lines: string[] = [];
+  const appendLogs = async (_: string, entries: ReadonlyMap<Pod, string>): Promise<void> => {
+    for (const [{ metadata }, text] of entries) {
+      const source = `${metadata.name} app=${metadata.labels?.["app"]}`;
+      for (const line of text.trim().split("\n"))
+        lines.push(line.replace(/^\S+\.\d{9}Z/, source).replace(/ \d+ms/, ""));
+    }
+  };
+  const log = new RequestLog(haproxy, { archive: { appendLogs }, clock: systemClock, log: silentLogger });
+  const logging = new TrafficReader(haproxy, clock, silentLogger, log);
+  logging.follow(plan.targets);
+  return { lines, log, logging };
+}
+
+it("logs failed and slow requests once, without queries, cookies or unprintable bytes", async () => {
+  const { lines, log, logging } = startLog();
+  await logging.read();
+  await Promise.all([
+    ...["/200", "/404", "/slow", "/report", "/reset"].map((path) => send("web", path)),
+    send("web", "/orders/17?token=secret", { cookie: "session=secret" }),
+    send("web", "/orders/18;jsessionid=secret"),
+    send("impatient", "/hang"),
+    send("empty", "/\u009B"),
+    send("closed", "/500"),
+  ]);
+  await expect.poll(() => logging.read().then(() => lines.length)).toBeGreaterThanOrEqual(6);
+  await log.read();
+  expect(lines.toSorted()).toEqual([
+    "empty.ingress app=empty stderr F failed request: GET /_ 503 (no pod accepted the connection)",
+    "web.ingress app=web stderr F failed request: GET /hang 504 (the pod did not respond in time)",
+    "web.ingress app=web stderr F failed request: GET /orders/17 500",
+    "web.ingress app=web stderr F failed request: GET /orders/18 500",
+    "web.ingress app=web stderr F failed request: GET /reset 502 (the pod closed the connection)",
+    "web.ingress app=web stdout F slow request: GET /report 200",
+  ]);
+  expect(logging.sample()?.["n/web"]?.recent?.failingPaths).toEqual(["/orders/*", "/reset", "/hang"]);
+  expect(await haproxy.requests()).not.toMatch(/ 40[34] /);
+});
+
+it("limits the logged requests of each Service", async () => {
+  const { lines, log } = startLog();
+  for (let n = 0; n < 25; n++) await send("web", "/500");
+  await send("empty", "/");
+  await send("web", "/slow");
+  await log.read();
+  expect(lines.slice(20)).toEqual([
+    "web.ingress app=web stdout F 5 more failed or slow requests are omitted",
+    expect.stringMatching(/^empty\.ingress /),
+  ]);
 });
 
 it("counts on after a reload and a restart", async () => {

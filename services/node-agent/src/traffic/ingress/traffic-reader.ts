@@ -4,6 +4,7 @@ import type { IngressPlan } from "@trireme/contracts";
 import type { Logger } from "@trireme/telemetry";
 import { type Counts, type Reading, type Variables, WORKER, variablesOf } from "./counters.ts";
 import type { Haproxy } from "./haproxy.ts";
+import type { RequestLog } from "./request-log.ts";
 import { TrafficMeter } from "./traffic-meter.ts";
 
 /** Minimum interval between readings while there are no requests. */
@@ -16,6 +17,7 @@ export class TrafficReader {
   private readonly haproxy: Pick<Haproxy, "variables">;
   private readonly clock: Clock;
   private readonly log: Logger;
+  private readonly requests: RequestLog | undefined;
   private meter = new TrafficMeter();
   /** Undefined until the Ingresses are known. */
   private services: ReadonlyMap<string, Variables> | undefined;
@@ -23,10 +25,11 @@ export class TrafficReader {
   private readAtMs = Number.NEGATIVE_INFINITY;
   private reading: Promise<void> | undefined;
 
-  constructor(haproxy: Pick<Haproxy, "variables">, clock: Clock, log: Logger) {
+  constructor(haproxy: Pick<Haproxy, "variables">, clock: Clock, log: Logger, requests?: RequestLog) {
     this.haproxy = haproxy;
     this.clock = clock;
     this.log = log;
+    this.requests = requests;
   }
 
   /** The counts since the agent started, by `<namespace>/<service>`. */
@@ -35,6 +38,7 @@ export class TrafficReader {
   }
 
   follow(targets: IngressPlan["targets"]): void {
+    this.requests?.follow(targets);
     const names = targets.flatMap(({ service }) => service ?? []);
     this.services = new Map(names.map((name) => [name, this.services?.get(name) ?? variablesOf(name)]));
     if (names.length === 0) this.meter = new TrafficMeter();
@@ -46,12 +50,14 @@ export class TrafficReader {
     if (this.services.size === 0) return {};
     const now = this.clock.monotonic();
     if (!this.meter.isIdle || now - this.readAtMs >= IDLE_GAP_MS) void this.read();
-    return this.meter.window(now);
+    return this.meter.window(now, (service) => this.requests?.failingPaths(service));
   }
 
   /** Reads the counters, or joins the reading in progress. Never rejects. */
   read(): Promise<void> {
     this.readAtMs = this.clock.monotonic();
+    // A stalled disk must not delay the counters.
+    void this.requests?.read();
     this.reading ??= this.readAll(this.services ?? new Map())
       .then((reading) => reading && this.meter.add(reading, this.clock.monotonic()))
       .catch((err: unknown) => this.log.debug("failed to read request counters", { err }))

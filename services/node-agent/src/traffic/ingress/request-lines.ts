@@ -1,0 +1,76 @@
+/** Haproxy writes failed and slow requests to a ring buffer. This file renders its rules and parses its lines. Pure. */
+import { MAX_FAILING_PATH } from "@trireme/bus";
+
+export const RING = "requests";
+/** Holds about 2,500 requests. All namespaces share it. */
+export const RING_BYTES = 256 * 1024;
+/** A request is slow if its response begins after this time. */
+const SLOW_MS = 2000;
+const MAX_PATH_BYTES = 200;
+
+export const RING_SECTION = [`ring ${RING}`, "  format raw", "  maxlen 1024", `  size ${RING_BYTES}`];
+
+/** The path has no query. It is encoded, so that no client can forge a line. */
+const PATH = `%[var(txn.original),bytes(0,${MAX_PATH_BYTES}),base64]`;
+const LINE = /^(\d{16}) (\S+) (-?\d{1,3}) (\S\S) (-|\d{1,15}) (\d{1,12}) (\S{1,20}) ([\w+/=]{1,300})$/gm;
+
+/** Lines of the frontend. Requests have the level `info` by default, which the ring omits. */
+export const LOG_SETTINGS = [
+  `  log ring@${RING} format raw daemon notice`,
+  `  log-format "%[date(0,us)] %b %ST %ts %[var(txn.micros)] %Ta %HM ${PATH}"`,
+];
+
+/** Follow the counting rules of a backend. The proxy's own responses skip `http-response`, so they are logged. */
+export const LOG_RULES = [
+  "  http-request set-log-level notice",
+  `  http-response set-log-level silent if { status lt 500 } { date(0,us),sub(txn.forwarded) lt ${SLOW_MS * 1000} }`,
+];
+
+/** By haproxy's termination state. */
+const CAUSES = new Map([
+  ["SC", "no pod accepted the connection"],
+  ["sC", "the connection to the pod timed out"],
+  ["SH", "the pod closed the connection"],
+  ["sH", "the pod did not respond in time"],
+  ["PH", "the response of the pod is invalid"],
+  ["CH", "the client closed the connection"],
+  ["CD", "the client closed the connection"],
+]);
+
+export interface LoggedRequest {
+  /** When it ended, in microseconds since the epoch. */
+  readonly micros: number;
+  readonly backend: string;
+  readonly path: string;
+  readonly hasFailed: boolean;
+  /** Its line in the log of the project. */
+  readonly text: string;
+}
+
+/** Returns the failed and slow requests that ended after `afterMicros`, oldest first. Skips malformed lines. */
+export function parseRequests(output: string, afterMicros: number): LoggedRequest[] {
+  const requests: LoggedRequest[] = [];
+  for (const [, time, backend, status, state, waitMicros, totalMs, method, encoded] of output.matchAll(LINE)) {
+    const micros = Number(time);
+    const hasResponse = waitMicros !== "-";
+    const hasFailed = hasResponse && Number(status) >= 500;
+    const ms = hasResponse ? Math.round(Number(waitMicros) / 1000) : Number(totalMs);
+    if (micros <= afterMicros || (!hasFailed && ms < SLOW_MS)) continue;
+    // Java's servers put session IDs after a semicolon.
+    const path = printable(Buffer.from(encoded!, "base64").toString("latin1").split(";", 1)[0]!);
+    const cause = CAUSES.has(state!) ? ` (${CAUSES.get(state!)})` : "";
+    const result = `${hasResponse ? status : "-"} ${ms}ms${cause}`;
+    const text = `${hasFailed ? "failed" : "slow"} request: ${printable(method!)} ${path} ${result}`;
+    requests.push({ micros, backend: backend!, path, hasFailed, text });
+  }
+  return requests.toSorted((a, b) => a.micros - b.micros);
+}
+
+const printable = (text: string): string => text.replaceAll(/[^!-~]/g, "_");
+
+/** Replaces each segment that is no short word by `*`, since it may be an ID or a token. */
+export function patternOf(path: string): string {
+  const segments = path.split("/").filter((one) => one !== "");
+  const words = segments.map((one) => (/^[A-Za-z][a-z_.-]{0,19}\d?$/.test(one) ? one : "*"));
+  return `/${words.join("/")}`.slice(0, MAX_FAILING_PATH);
+}
