@@ -14,6 +14,7 @@ import {
   PODS,
   PROJECTS,
   type Project,
+  ROLLBACK_ON_ERRORS,
   SECRETS,
   SERVICES,
   type Secret,
@@ -22,7 +23,8 @@ import {
 import { pollUntil } from "@trireme/base";
 import { projectStore } from "@trireme/client";
 import type { ProjectVersion } from "@trireme/compose";
-import { type InspectRequest, LOCAL_PATH_ROOT, STOPPED, WARM_UP_SECONDS } from "@trireme/contracts";
+import { type InspectRequest, LOCAL_PATH_ROOT, STOPPED, WARM_UP_SECONDS, projectUser } from "@trireme/contracts";
+import { releaseKeyOf } from "@trireme/health";
 import {
   WATCH_MANAGER,
   encodeVersion,
@@ -39,6 +41,7 @@ import {
 import { afterAll, beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
 import { planCompose } from "../../services/apiserver/src/compose/plan.ts";
 import { ADMIN } from "../../services/apiserver/testing/fixture.ts";
+import { RollbackController } from "../../services/controllers/src/cluster/health/rollback.ts";
 import { Members } from "../../services/controllers/src/workloads/project/members.ts";
 import { run, startCluster } from "./cluster.ts";
 
@@ -77,6 +80,44 @@ async function versionWith(image: string): Promise<ProjectVersion> {
   const { revisions } = await readRecord(store(), expect.unreachable);
   return JSON.parse(JSON.stringify(revisions[0]!.version).replaceAll('"image":"v1"', `"image":"${image}"`));
 }
+
+describe("a release that fails requests", () => {
+  /** Reconciles with caches in which the latest release of `project` has failed. Returns the warnings. */
+  async function blame(project: Project, optIn = "true"): Promise<string[]> {
+    const warnings: string[] = [];
+    const caches = {
+      projects: { get: () => project },
+      healthReports: { get: () => ({ probation: { release: releaseKeyOf(project), alert: {} } }) },
+      ingresses: { list: () => [{ metadata: { annotations: { [ROLLBACK_ON_ERRORS]: optIn } } }] },
+    };
+    const events = { warning: (_: unknown, reason: string, text: string) => warnings.push(`${reason}: ${text}`) };
+    await new RollbackController({ client, caches, events } as never).reconcile(name);
+    return warnings;
+  }
+
+  it("is rolled back only with the key, and only once", async () => {
+    await up({ web: "v1" });
+    await up({ web: "v2" });
+    const blamed = await projects().get(name);
+    await blame(blamed, "false");
+    expect(await settled()).toMatch(/; v2$/);
+    await blame(blamed);
+    expect(await settled()).toMatch(/^Succeeded;.*; v1$/);
+    await expect(blame(blamed)).rejects.toThrow("was requested first");
+    const returned = await projects().get(name);
+    expect(returned.spec).toMatchObject({ rollbackTo: 1, onFailure: "RollBack", author: projectUser(name) });
+    const revisions = returned.status!.revisions!.map((one) => ({ ...one, rollback: true }));
+    expect(await blame({ ...returned, status: { revisions } })).toEqual([]);
+    expect((await projects().get(name)).spec).toEqual(returned.spec);
+  });
+
+  it("stays if its rollback needs --force", async () => {
+    await up({ web: "v1, privileged: true" });
+    await up({ web: "v2" });
+    expect((await blame(await projects().get(name))).join()).toMatch(/^RollbackRefused: .* adds access to nodes/);
+    expect(await settled()).toBe("Succeeded; good good; v2");
+  });
+});
 
 describe("after a good release", () => {
   beforeEach(() => up({ web: "v1" }));

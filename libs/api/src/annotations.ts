@@ -210,6 +210,8 @@ export const AUTH_NAMESPACES = annotation("ingress.trireme.dev/auth-namespaces",
 export const OWN_TLS_ACME = annotation("trireme.dev/tls-acme", "Ingress", "user", "boolean", {
   clone: "keeps if allowed",
 });
+/** Rolls back a release of the project that fails clearly more requests than the release before it. */
+export const ROLLBACK_ON_ERRORS = annotation("trireme.dev/rollback-on-errors", "Ingress", "user", "boolean");
 /** The default backend applies only to the hosts in the rules of its Ingress. */
 export const OWN_HOSTS_ONLY = annotation("trireme.dev/own-hosts-only", "Ingress", "apiserver", "boolean");
 /** The Ingress was written for another class or a missing one, so its hosts were not checked against their owners. */

@@ -205,7 +205,15 @@ describe("releases", () => {
       /^the last release of blog was rolled back at \d\d:\d\d: "db did not start"$/,
     );
     expect(world.run(10, { project: project("Succeeded") }).report.alerts).toEqual([]);
-    expect(world.begun).toEqual(["release/blog"]);
+    expect(world.begun).toEqual(["release/blog/1"]);
+  });
+
+  it("each failed release has its own alert, with its own time", () => {
+    const conditions = [{ type: "Finished", status: "True", lastTransitionTime: at(600) }];
+    const second = project("RolledBack", { observedGeneration: 2, conditions });
+    const world = new World().run(600, { project: project("RolledBack") });
+    world.run(10, { project: { ...second, metadata: { name: "blog", generation: 2 } } });
+    expect(world.report.alerts).toMatchObject([{ id: "release/blog/2", since: at(600) }]);
   });
 
   it("a site that breaks soon after a good release has its rollback as the fix, also for a new leader", () => {
@@ -234,7 +242,7 @@ describe("releases", () => {
 
   it("a release that stays explains the outage that follows it, but no later one", () => {
     const failed = project("Failed", { problems });
-    expect(new World().run(20, { project: failed, pods: broken }).begun[1]).toBe("application/blog<release/blog");
+    expect(new World().run(20, { project: failed, pods: broken }).begun[1]).toBe("application/blog<release/blog/1");
     expect(new World().run(90, { project: failed }).run(20, { pods: broken }).begun[1]).toBe("application/blog");
   });
 });

@@ -3,6 +3,7 @@ import {
   HEALTH_STATES,
   type HealthState,
   type Pod,
+  type Probation,
   formatTime,
   isPodReady,
   podTemplateOf,
@@ -21,6 +22,7 @@ import { isProblem } from "./verdict.ts";
 
 export interface ApplicationContext extends Context {
   readonly previous: ApplicationHealth | undefined;
+  readonly probation: Probation | undefined;
   /** The usual latency of each route, in milliseconds. */
   readonly usualMs: ReadonlyMap<string, number>;
   /** Whether the cause of a problem may be diagnosed, which reads all pods of the namespace. */
@@ -33,7 +35,7 @@ interface Assessment extends Explanation {
   readonly service?: Service | undefined;
   /** The id of the symptom that the reason describes. */
   readonly symptom?: string | undefined;
-  /** Whether the state raises no alert. Set for a scheduled job, which has a separate alert. */
+  /** Whether the state raises no alert. Set for a scheduled job and for a release, which have separate alerts. */
   readonly isQuiet?: boolean;
   /** Whether it repeats the previous report. */
   readonly isKept?: boolean;
@@ -48,7 +50,8 @@ export function assessApplication(context: ApplicationContext, application: Appl
   const { name } = application;
   const { now, previous } = context;
   const services = application.workloads.map((workload) => assessService(context, workload));
-  const assessed = withFullBudget(context, withMachineFault(context, services, excused(context, name, services)));
+  const judged = withProbation(context, name, excused(context, name, services));
+  const assessed = withFullBudget(context, withMachineFault(context, services, judged));
   const { state, service, symptom } = assessed;
   const since = previous?.state === state ? previous.since : formatTime(now);
   const { reason, fix } = withSuspect(context, name, assessed, since);
@@ -100,6 +103,14 @@ function alertDelayMs(cause: Service | undefined, services: readonly Service[]):
     return MAINTENANCE_MS;
   // With healthy pods the problem comes from a route, whose symptoms have already been confirmed.
   return cause?.state === "Healthy" ? 0 : ALERT_DELAY_MS;
+}
+
+/** A release that fails requests explains the symptoms of a route, but hides neither an outage nor failing pods. */
+function withProbation({ namespace, probation }: ApplicationContext, name: string, assessed: Assessment): Assessment {
+  const { state, symptom } = assessed;
+  const isExplained = state === "Healthy" || (symptom !== undefined && state !== "Down");
+  if (probation?.alert === undefined || name !== namespace || !isExplained) return assessed;
+  return { state: "Degraded", reason: probation.alert.reason, fix: probation.alert.fix, isQuiet: true };
 }
 
 /** Neither a restart nor a rollback starts the pods of a project whose volumes exceed its budget. */

@@ -89,6 +89,11 @@ interface Disk {
   readonly capacityBytes: number;
 }
 
+export interface Counts {
+  readonly requests: number;
+  readonly errors: number;
+}
+
 /** A Service that visitors reach, through an Ingress or a published port. */
 export interface Route {
   readonly service: string;
@@ -97,6 +102,8 @@ export interface Route {
   readonly emptyIn?: string | undefined;
   /** The requests through the ingress proxies within about 30 s. */
   readonly traffic?: { readonly requests: number; readonly errors: number; readonly latencyMs: number } | undefined;
+  /** Those of the last 6 s. */
+  readonly recent?: (Counts & { readonly failingPaths: readonly string[] }) | undefined;
   readonly probes: readonly Probed[];
 }
 

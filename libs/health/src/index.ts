@@ -19,6 +19,7 @@ export {
   PINGS,
   parseMonitorMessage,
 } from "./monitor-protocol.ts";
+export { releaseKeyOf } from "./probation.ts";
 export { suspectRelease } from "./release.ts";
 export { type Memory, decideReport } from "./report.ts";
 export { NO_CONTROLLERS, type Outage, isOfControlPlane, lostMajority, rejectedWrites, serverOf } from "./servers.ts";

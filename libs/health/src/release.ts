@@ -1,4 +1,5 @@
 import { type Project, findCondition } from "@trireme/api";
+import { projectUser } from "@trireme/contracts";
 import { sh } from "@trireme/diagnosis";
 import { lastGoodRevision } from "@trireme/release";
 import type { Context, Finding } from "./facts.ts";
@@ -7,22 +8,26 @@ import { quoted } from "./text.ts";
 /** An outage that begins this soon after a failed release is its result. */
 const AFTERMATH_MS = 60_000;
 /** A problem that begins this soon after the start of a good release may be its result. */
-const PROBATION_MS = 900_000;
+export const PROBATION_MS = 900_000;
+
+/** Each request has its own alert, so that each failure sends a message. */
+const alertIdOf = ({ metadata }: Project): string => `release/${metadata.name}/${metadata.generation}`;
 
 function isFinished({ metadata, status }: Project): boolean {
   return status?.observedGeneration === metadata.generation && findCondition(status, "Finished")?.status === "True";
 }
 
 /** Whether a release of an application is under way. It reports its own failure. */
-export function isReleasing({ project }: Context, application: string): boolean {
+export function isReleasing({ project }: Pick<Context, "project">, application: string): boolean {
   return project?.metadata.name === application && !isFinished(project);
 }
 
 /** Returns the id of the alert for the failed release that has left an application broken since `since`. */
 export function releaseCause({ project, raised }: Context, application: string, since: string): string | undefined {
-  const id = `release/${application}`;
   if (project?.metadata.name !== application) return undefined;
-  if (!isFinished(project)) return raised.get(`application/${application}`)?.cause === id ? id : undefined;
+  const { cause } = raised.get(`application/${application}`) ?? {};
+  if (!isFinished(project)) return cause?.startsWith("release/") ? cause : undefined;
+  const id = alertIdOf(project);
   const failedAt = Date.parse(findCondition(project.status, "Finished")?.lastTransitionTime ?? "");
   return project.status?.phase === "Failed" && Date.parse(since) <= failedAt + AFTERMATH_MS ? id : undefined;
 }
@@ -43,9 +48,16 @@ export function releaseFindings({ project, raised }: Context): Finding[] {
   if (project === undefined || project.spec.suspend) return [];
   const { name } = project.metadata;
   const { phase, problems = [], message, rollbackRevision } = project.status ?? {};
-  const id = `release/${name}`;
-  const before = raised.get(id);
+  const id = alertIdOf(project);
+  const [before] = [...raised.values()]
+    .filter(({ type }) => type === "ReleaseFailed")
+    .toSorted((a, b) => b.since.localeCompare(a.since));
   if (!isFinished(project) || phase === "Interrupted") return before ? [{ ...before, delayMs: 0 }] : [];
+  // The cluster itself has requested this rollback, so the failure still needs a person.
+  if (before && phase === "Succeeded" && project.spec.author === projectUser(name)) {
+    const fix = sh`tri logs --since ${project.status?.revisions?.at(-2)?.time ?? before.since} -n ${name}`;
+    return [{ ...before, summary: `the last release of ${name} was rolled back`, fix, delayMs: 0 }];
+  }
   if (phase !== "Failed" && phase !== "RolledBack") return [];
   return [
     {

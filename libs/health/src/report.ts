@@ -1,4 +1,4 @@
-import { type Alert, type ApplicationHealth, type HealthReport, formatTime } from "@trireme/api";
+import { type Alert, type ApplicationHealth, type HealthReport, type Probation, formatTime } from "@trireme/api";
 import { sh } from "@trireme/diagnosis";
 import { ONE_OFF } from "@trireme/contracts";
 import { assessApplication, urgencyOf } from "./application.ts";
@@ -10,6 +10,7 @@ import { jobFindings } from "./jobs.ts";
 import { machineFindings } from "./machines.ts";
 import { orphanFindings } from "./folders.ts";
 import { maxLossFindings } from "./max-loss.ts";
+import { type TrafficMemory, decideProbation } from "./probation.ts";
 import { releaseFindings } from "./release.ts";
 import { MIN_REQUESTS } from "./routes.ts";
 import { serverFindings } from "./servers.ts";
@@ -21,12 +22,14 @@ export interface Memory {
   readonly timers: ReadonlyMap<string, number>;
   /** The moving average of each route's latency, in milliseconds. */
   readonly usualMs: ReadonlyMap<string, number>;
+  readonly traffic: TrafficMemory | undefined;
   readonly at: number;
 }
 
 export interface Decision {
   readonly applications: ApplicationHealth[];
   readonly alerts: Alert[];
+  readonly probation: Probation | undefined;
   readonly memory: Memory;
   /** When the report changes even if the facts do not. Infinity if never. */
   readonly wakeAt: number;
@@ -58,8 +61,9 @@ export function decideReport(facts: HealthFacts, previous: HealthReport | undefi
   const mayDiagnose = (): boolean => diagnoses++ < MAX.diagnoses;
   const pods = facts.pods.filter(({ metadata }) => metadata.labels?.[ONE_OFF] === undefined);
   const applications = applicationsOf([...facts.workloads, ...pods]);
+  const { probation, memory: traffic } = decideProbation(context, previous, memory?.traffic);
   const assessed = applications.map((one) =>
-    assessApplication({ ...context, previous: before.get(one.name), usualMs, mayDiagnose }, one),
+    assessApplication({ ...context, previous: before.get(one.name), usualMs, mayDiagnose, probation }, one),
   );
   const machines = cluster ? machineFindings(context, cluster) : [];
   const alerts = decideAlerts(context, [
@@ -67,6 +71,7 @@ export function decideReport(facts: HealthFacts, previous: HealthReport | undefi
     ...(cluster ? [...repositoryFindings(context, cluster), ...serverFindings(context, cluster, machines)] : []),
     ...(cluster ? orphanFindings(context) : []),
     ...releaseFindings(context),
+    ...(probation?.alert ? [{ ...probation.alert, delayMs: 0 }] : []),
     ...assessed.flatMap(({ findings }) => findings),
     ...applications.flatMap(({ workloads }) => workloads.flatMap((workload) => jobFindings(context, workload))),
     ...backupFindings(context),
@@ -78,7 +83,9 @@ export function decideReport(facts: HealthFacts, previous: HealthReport | undefi
   return {
     applications: withinBounds(assessed.map(({ health }) => health)),
     alerts,
-    memory: { timers: timers.started, usualMs, at: now },
+    // A report without applications may be deleted.
+    probation: applications.length > 0 ? probation : undefined,
+    memory: { timers: timers.started, usualMs, traffic, at: now },
     wakeAt: timers.wakeAt,
   };
 }

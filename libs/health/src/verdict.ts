@@ -45,7 +45,7 @@ export function sentenceOf(
 
 /** Returns the summary of a problem for a reader of several projects. */
 export function summaryWithProject({ id, namespace, summary }: Pick<Problem, "id" | "namespace" | "summary">): string {
-  const isNamed = [`application/${namespace}`, `release/${namespace}`, "backups/verification"].includes(id);
+  const isNamed = id.startsWith("release/") || [`application/${namespace}`, "backups/verification"].includes(id);
   return isNamed || namespace === CLUSTER_NAMESPACE ? summary : `in ${namespace}, ${summary}`;
 }
 
@@ -104,11 +104,13 @@ export function verdictOf(reports: readonly HealthReport[]): Verdict {
   return { state, summary: summary || "no application is running", problems };
 }
 
-/** Whether the only problem of an application is a scheduled job that has an alert. */
+/** Whether the only problem of an application is a release or a scheduled job that has an alert. */
 function isRepeated(
-  { namespace, services = [] }: ApplicationHealth & { namespace: string },
+  { namespace, reason, services = [] }: ApplicationHealth & { namespace: string },
   alerts: readonly Problem[],
 ): boolean {
+  const releases = alerts.filter((one) => one.namespace === namespace && one.id.startsWith("release/"));
+  if (reason !== undefined && releases.some((one) => one.reason === reason)) return true;
   const [only, ...others] = services.filter(({ state }) => isProblem(state));
   if (only?.kind !== "CronJob" || others.length > 0) return false;
   return alerts.some((one) => one.namespace === namespace && one.id === `job/${only.name}`);

@@ -109,10 +109,11 @@ export class World {
     const end = this.facts.now + 1000 * seconds;
     this.facts = { ...this.facts, ...change };
     for (let now = this.facts.now; now <= end;) {
-      const { applications, alerts, memory, wakeAt } = decideReport({ ...this.facts, now }, this.report, this.memory);
+      const decision = decideReport({ ...this.facts, now }, this.report, this.memory);
+      const { applications, alerts, probation, memory, wakeAt } = decision;
       for (const { id, cause } of alerts)
         if (!this.report.alerts?.some((one) => one.id === id)) this.begun.push(cause ? `${id}<${cause}` : id);
-      this.report = { ...this.report, applications, alerts };
+      this.report = { metadata: this.report.metadata, applications, alerts, ...(probation && { probation }) };
       this.memory = memory;
       now = wakeAt;
     }

@@ -148,7 +148,9 @@ function followSent(
 
 /** Returns the state of a problem whose alert is gone. An application that was deleted or stopped has not recovered. */
 function outcomeOf({ namespace, id }: Sent, reports: readonly HealthReport[]): "lasting" | "removed" | "recovered" {
-  const applications = reports.find(({ metadata }) => metadata.name === namespace)?.applications ?? [];
+  const { alerts = [], applications = [] } = reports.find(({ metadata }) => metadata.name === namespace) ?? {};
+  // A second failed release replaces the first, and does not resolve it.
+  if (id.startsWith("release/") && alerts.some((one) => one.id.startsWith("release/"))) return "removed";
   const running = applications.filter(({ state }) => state !== "Stopped");
   if (!id.startsWith("application/")) {
     return running.length > 0 || namespace === CLUSTER_NAMESPACE ? "recovered" : "removed";

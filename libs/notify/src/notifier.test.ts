@@ -80,6 +80,12 @@ it.each([BLOG, CRASH])("reports an effect that outlasts its cause", async (effec
   expect(await run(600, blog("Healthy"))).toEqual(['Resolved: the alert "blog is down" has ended']);
 });
 
+it("sends each failed release, and resolves only the last", async () => {
+  expect(await run(600, blog("Healthy", alert("release/blog/1", "first")))).toEqual(["first"]);
+  expect(await run(600, blog("Healthy", alert("release/blog/2", "second")))).toEqual(["second"]);
+  expect(await run(600, blog("Healthy"))).toEqual(['Resolved: the alert "second" has ended']);
+});
+
 it("reports a cause that returns while one of its earlier effects lasts", async () => {
   await run(60, blog("Down", BLOG));
   expect(await run(60, cluster(NODE), blog("Down", BLOG))).toEqual(["node1 is lost; blog is down"]);

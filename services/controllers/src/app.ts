@@ -37,6 +37,7 @@ import { GenerationController } from "./storage/generation/controller.ts";
 import { GarbageCollector } from "./cluster/garbage/controller.ts";
 import { HealthController } from "./cluster/health/controller.ts";
 import { watchMonitors } from "./cluster/health/monitors.ts";
+import { RollbackController } from "./cluster/health/rollback.ts";
 import { AutoscalerController } from "./workloads/horizontalpodautoscaler/controller.ts";
 import { type Informers, createInformers } from "./shared/informers.ts";
 import { IngressController } from "./network/ingress/controller.ts";
@@ -244,6 +245,7 @@ function createReconcilers(
         hasMonitors ? watchMonitors(contextOf("health-controller"), listener) : () => undefined,
     }),
     new IngressController(contextOf("ingress-controller")),
+    new RollbackController(contextOf("project-controller")),
     new DisruptionController(contextOf("disruption-controller", "controllermanager")),
     new AutoscalerController(contextOf("horizontal-pod-autoscaler"), { custom, usage }),
     ...createVolumeControllers(contextOf("persistent-volume-binder", "persistentvolume-controller")),

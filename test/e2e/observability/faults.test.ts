@@ -220,7 +220,7 @@ describe.concurrent("faults of projects", LONG, () => {
     const web = published();
     await ok(project("docs", { web }));
     expect((await tri(project("docs", { web: { ...web, ...site("mistyped on;") } }))).stderr).toContain("rolled back");
-    const incident = await reported("docs/release/docs", /the last release of docs was rolled back at/);
+    const incident = await reported("docs/release/docs/2", /the last release of docs was rolled back at/);
     const shown = await type(incident.fix);
     await ok(project("docs", { web: { ...web, ...site("worker_processes 1;") } }));
     await onCall.resolved(incident);

@@ -1,4 +1,4 @@
-import { type Ingress, type KubeObject, podSpecOf, toBase64 } from "@trireme/api";
+import { type Ingress, type KubeObject, ROLLBACK_ON_ERRORS, podSpecOf, toBase64 } from "@trireme/api";
 import { HOST_VARIABLE, HTPASSWD_KEY, NGINX_PREFIX, PROXY_PREFIX } from "@trireme/contracts";
 import { checksum, sortedByKey } from "../names.ts";
 import type { Context, Service } from "./context.ts";
@@ -119,6 +119,13 @@ function ruleOf({ backend, host, path, rewrite, type }: ServedRoute): object {
   return { host: host || undefined, http: { paths: [{ ...match, backend: { service } }] } };
 }
 
+function rollbackAnnotation({ project: { root }, report }: Context, hasRoutes: boolean): Record<string, string> {
+  const key = "x-trireme.rollback_on_errors";
+  if (!root.isTrue(key)) return {};
+  if (!hasRoutes) report.noteFor("", root)(key, "ignored", "only requests for a host are counted; add x-trireme.host");
+  return { [ROLLBACK_ON_ERRORS]: "true" };
+}
+
 /** Adds an Ingress for each service and set of annotations, since annotations apply to all rules of an Ingress. */
 function addObjects(context: Context, routes: readonly ServedRoute[]): void {
   const isProtected = routes.some((route) => protectionOf(route) !== "");
@@ -127,6 +134,7 @@ function addObjects(context: Context, routes: readonly ServedRoute[]): void {
   const secureHosts = (some: readonly Route[]): string[] => [
     ...new Set(some.flatMap(({ host, scheme }) => (scheme === "https" && host) || [])),
   ];
+  const rollback = rollbackAnnotation(context, routes.length > 0);
   const certified = new Set<string>();
   const ingresses = [...Map.groupBy(routes, ({ backend }) => backend.service)].flatMap(([service, own]) => {
     const sorted = own.toSorted((a, b) => a.path.length - b.path.length);
@@ -156,7 +164,7 @@ function addObjects(context: Context, routes: readonly ServedRoute[]): void {
       );
     const others = secureHosts(group).filter((host) => !hosts.includes(host));
     context.add("Ingress", name, service, {
-      annotations: { ...(hosts.length > 0 && { [TLS_ACME]: "true" }), ...annotationsOf(route, routes) },
+      annotations: { ...(hosts.length > 0 && { [TLS_ACME]: "true" }), ...annotationsOf(route, routes), ...rollback },
       spec: { ingressClassName, tls: tlsOf(service.name, hosts, others), rules: group.map(ruleOf) },
     });
   }

@@ -1,4 +1,4 @@
-import { HEALTH_PROBE, type Deployment } from "@trireme/api";
+import { HEALTH_PROBE, type Deployment, ROLLBACK_ON_ERRORS } from "@trireme/api";
 import { ON_SUCCESS, PROBE_PORTS, SERVE_UNREADY, START_SECONDS } from "@trireme/contracts";
 import { describe, expect, it } from "vitest";
 import { projectOf } from "../../testing/project.ts";
@@ -120,4 +120,14 @@ it.each([
   expect(web(keys, { ...CHECKED, ports: [{ port: 80, protocol: "TCP" }] }).annotations[`${ON_SUCCESS}web`]).toBe(
     expected,
   );
+});
+
+it("marks the Ingresses for an automatic rollback, and reports that a published port has none", () => {
+  const converted = (keys: string, isOn: boolean): string => {
+    const text = `services: {web: {image: app, ports: [80], ${keys}}}\nx-trireme: {rollback_on_errors: ${isOn}}`;
+    return JSON.stringify(convert(projectOf(text, {}), { target: "trireme" }));
+  };
+  expect(converted("x-trireme: {host: a.test}", true)).toContain(`"${ROLLBACK_ON_ERRORS}":"true"`);
+  expect(converted("x-trireme: {host: a.test}", false)).not.toContain(ROLLBACK_ON_ERRORS);
+  expect(converted("", true)).toContain("only requests for a host are counted");
 });

@@ -284,6 +284,7 @@ export const PROJECT = object({
   include: honoured("added to the project", listOf(INCLUDE)),
   models: ignored("it needs the Docker engine"),
   "x-trireme": object({
+    rollback_on_errors: honoured("a release that fails clearly more requests is rolled back"),
     backup: honoured("false excludes all volumes from backups, and `verify: false` from their verification", {
       ...object({ verify: text }),
       types: ["mapping", "scalar"],

@@ -9,5 +9,6 @@ export const PROJECT_RULES: readonly PolicyRule[] = [
   ruleFor("get", "", "pods/log", "pods/proxy"),
   ruleFor("get list", "apps", "controllerrevisions", "replicasets"),
   ruleFor("delete list", IMAGES_RESOURCE.group, IMAGES_RESOURCE.resource),
-  ruleFor("get", PROJECTS.group, PROJECTS.resource),
+  // An automatic rollback replaces the spec.
+  ruleFor("get patch", PROJECTS.group, PROJECTS.resource),
 ];

@@ -140,15 +140,17 @@ function entryOf(problem: Problem, { projects, records, reports }: Facts, losses
   const [node] = impaired.flatMap((one) => lostNodeOf(one, losses) ?? []);
   const cause = alert?.cause ?? (node && `node/${node}`);
   const record = records.find(({ metadata }) => metadata.namespace === problem.namespace);
+  // A release that fails only the requests of visitors has succeeded, so its status has no problems.
+  const isInStatus = type === "release" && record?.status?.phase !== "Succeeded";
   const volumes = type === "node" ? losses.get(name) : undefined;
   return {
     ...problem,
     cause,
     project,
     workloads: impaired.slice(0, MAX_WORKLOADS),
-    record: type === "release" ? record : undefined,
+    record: isInStatus ? record : undefined,
     suspect:
-      project && type !== "release" && !cause
+      project && !isInStatus && !cause
         ? suspectRelease({ project: record }, project.name, problem.since)
         : undefined,
     lost: volumes && { node: name, volumes },

@@ -1,5 +1,5 @@
 /** The verdict on health. `kubectl explain healthreport` describes the fields. */
-import { type Infer, int32, list, packageOf, ref, str, time } from "../../schema/message.ts";
+import { type Infer, int32, int64, list, packageOf, ref, str, time } from "../../schema/message.ts";
 import { ObjectMeta } from "../../schema/meta.ts";
 
 const trireme = packageOf("dev.trireme.v1", "trireme.dev", "v1");
@@ -46,9 +46,25 @@ export const Alert = trireme("Alert", {
 });
 export interface Alert extends Infer<typeof Alert> {}
 
+export const TrafficBaseline = trireme("TrafficBaseline", {
+  service: str(1).neverOmitted().always(),
+  requests: int64(2).safe().neverOmitted().always(),
+  errors: int64(3).safe().neverOmitted().always(),
+});
+export interface TrafficBaseline extends Infer<typeof TrafficBaseline> {}
+
+export const Probation = trireme("Probation", {
+  release: str(1),
+  baselines: list(2, TrafficBaseline),
+  failedService: str(3),
+  alert: ref(4, Alert),
+});
+export interface Probation extends Infer<typeof Probation> {}
+
 export const HealthReport = trireme.kind("HealthReport", {
   metadata: ref(1, ObjectMeta).always(),
   applications: list(2, ApplicationHealth),
   alerts: list(3, Alert),
+  probation: ref(8, Probation),
 });
 export interface HealthReport extends Infer<typeof HealthReport> {}

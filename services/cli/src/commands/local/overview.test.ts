@@ -2,7 +2,7 @@ import type { HealthReport } from "@trireme/api";
 import { expect, it } from "vitest";
 import { formatMachines, formatProjects } from "./overview.ts";
 
-it("lists each project with its worst state and its first URLs", () => {
+it("lists each project with its worst state, its requests and its first URLs", () => {
   const report = (name: string, ...states: string[]): HealthReport => ({
     metadata: { name },
     applications: states.map((state) => ({ name, state, since: "" })),
@@ -12,6 +12,13 @@ it("lists each project with its worst state and its first URLs", () => {
     "PROJECT   STATUS    URL",
     "shop      Down      a, b, c and 1 more",
     "wiki      Stopped",
+    "",
+  ]);
+  const web = { namespace: "shop", name: "web", requestsPerSecond: [4, 6, null], errorsPerSecond: [0, 1, null] };
+  expect(formatProjects(reports, () => [], [{ ...web, latencyMs: [] }]).split("\n")).toEqual([
+    "PROJECT   STATUS    REQUESTS   ERRORS   URL",
+    "shop      Down      300/min    10.0%",
+    "wiki      Stopped   -          -",
     "",
   ]);
 });

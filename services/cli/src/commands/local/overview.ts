@@ -1,12 +1,16 @@
 /** The projects and the machines in the text of `tri status`. */
-import { HEALTHREPORTS, type HealthReport, PODS, type Pod } from "@trireme/api";
+import { HEALTHREPORTS, type HealthReport, INGRESSES, PODS, type Pod } from "@trireme/api";
 import { verdictOf } from "@trireme/health";
+import { TRAFFIC_PATH, type TrafficHistory } from "@trireme/history";
 import type { Access } from "../../shared/access/access.ts";
 import { podUrls } from "../../kubectl/manifests/pod-urls.ts";
-import { createScope, listIn } from "../../kubectl/objects/scope.ts";
+import { getIfServed } from "../../kubectl/objects/get-if-served.ts";
+import { createScope, ignoreForbidden, listIn } from "../../kubectl/objects/scope.ts";
 import { formatTable } from "../../shared/table.ts";
 
 const MAX_URLS = 3;
+/** The period of the requests and errors. */
+const TRAFFIC_MS = 60_000;
 /** Of more machines, only those with a remark are named. */
 const MAX_NAMES = 8;
 
@@ -16,22 +20,47 @@ export interface Machine {
   readonly remarks: readonly (string | false)[];
 }
 
-/** Returns a table of all projects, or of one, with their states and URLs. Returns "" if there are none. */
+/** Returns a table of all projects, or of one, with their states, requests and URLs. Returns "" if there are none. */
 export async function readProjects(client: Access["client"], namespace: string | undefined): Promise<string> {
   const scope = createScope(
     { client, ca: undefined, namespace: "default" },
     { namespace, allNamespaces: namespace === undefined },
   );
-  const [reports, pods, urlsOf] = await Promise.all([
+  const readTraffic = async (): Promise<TrafficHistory | undefined> => {
+    // The query calls every node, and only Ingresses count requests.
+    if (!(await ignoreForbidden(listIn(scope, INGRESSES)))?.length) return undefined;
+    return getIfServed<TrafficHistory>(client, TRAFFIC_PATH, { namespace, since: Date.now() - TRAFFIC_MS });
+  };
+  const [reports, pods, urlsOf, traffic] = await Promise.all([
     listIn<HealthReport>(scope, HEALTHREPORTS),
     listIn<Pod>(scope, PODS),
     podUrls(scope),
+    readTraffic(),
   ]);
   const byProject = Map.groupBy(pods, ({ metadata }) => metadata.namespace);
-  return formatProjects(reports, (name) => (byProject.get(name) ?? []).flatMap(urlsOf));
+  return formatProjects(reports, (name) => (byProject.get(name) ?? []).flatMap(urlsOf), traffic?.series);
 }
 
-export function formatProjects(reports: readonly HealthReport[], urlsOf: (project: string) => string[]): string {
+/** Returns the rate of a project's requests, and the share that has failed. */
+function trafficCells(traffic: TrafficHistory["series"], project: string): string[] {
+  const own = traffic.filter(({ namespace }) => namespace === project);
+  if (own.length === 0) return ["-", "-"];
+  const requests = own.reduce((sum, one) => sum + meanOf(one.requestsPerSecond), 0);
+  const errors = own.reduce((sum, one) => sum + meanOf(one.errorsPerSecond), 0);
+  return [`${Math.round(60 * requests)}/min`, requests === 0 ? "-" : `${((100 * errors) / requests).toFixed(1)}%`];
+}
+
+function meanOf(values: readonly (number | null)[]): number {
+  const measured = values.filter((value) => value !== null);
+  return measured.reduce((sum, value) => sum + value / measured.length, 0);
+}
+
+export function formatProjects(
+  reports: readonly HealthReport[],
+  urlsOf: (project: string) => string[],
+  traffic: TrafficHistory["series"] = [],
+): string {
+  const ifCounted = (cells: string[]): string[] => (traffic.length > 0 ? cells : []);
   const rows = reports.flatMap((report) => {
     const { applications = [], metadata } = report;
     if (applications.length === 0) return [];
@@ -40,9 +69,11 @@ export function formatProjects(reports: readonly HealthReport[], urlsOf: (projec
     const state = isStopped ? "Stopped" : verdictOf([{ ...report, alerts: [] }]).state;
     const urls = [...new Set(urlsOf(metadata.name))];
     const more = urls.length > MAX_URLS ? ` and ${urls.length - MAX_URLS} more` : "";
-    return [[metadata.name, state, urls.slice(0, MAX_URLS).join(", ") + more]];
+    const counts = ifCounted(trafficCells(traffic, metadata.name));
+    return [[metadata.name, state, ...counts, urls.slice(0, MAX_URLS).join(", ") + more]];
   });
-  return rows.length === 0 ? "" : formatTable([["PROJECT", "STATUS", "URL"], ...rows]);
+  const header = ["PROJECT", "STATUS", ...ifCounted(["REQUESTS", "ERRORS"]), "URL"];
+  return rows.length === 0 ? "" : formatTable([header, ...rows]);
 }
 
 /** Returns a line for the servers, one for the nodes, and `last`, which is a label and a value. */

@@ -51,7 +51,7 @@ beforeEach(() => {
     return { status: 200, headers: {}, body: Buffer.from(status) };
   };
   Object.assign(cluster.context.client, { raw });
-  const usage = { node: () => undefined, traffic: () => undefined };
+  const usage = { node: () => undefined, traffic: () => undefined, recentTraffic: () => undefined };
   const watchEvidence: HealthSources["watchEvidence"] = (listener) => {
     report = listener;
     return () => undefined;

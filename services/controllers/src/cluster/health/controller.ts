@@ -48,7 +48,7 @@ import { routesOf } from "./routes.ts";
 import { ServerSampler } from "./server-sampler.ts";
 
 export interface HealthSources {
-  readonly usage: Pick<UsageCache, "node" | "traffic">;
+  readonly usage: Pick<UsageCache, "node" | "recentTraffic" | "traffic">;
   readonly certificates: (namespace: string) => readonly Certificate[];
   /** Passes the evidence of all machines to a listener, until the returned function is called. */
   readonly watchEvidence: (listener: (evidence: ReadonlyMap<string, Evidence>) => void) => () => void;
@@ -162,8 +162,10 @@ export class HealthController implements ReconcilerSpec {
     // Copies of projects raise no alerts.
     const alerts = copyMarkOf({ metadata }) === undefined ? found.alerts : [];
     this.memories.set(namespace, memory);
-    if (!jsonEqual([applications, alerts], [previous?.applications ?? [], previous?.alerts ?? []])) {
-      const report = { metadata: previous?.metadata ?? { name: namespace, namespace }, applications, alerts };
+    const { probation } = found;
+    const isSame = jsonEqual([applications, alerts], [previous?.applications ?? [], previous?.alerts ?? []]);
+    if (!isSame || !jsonEqual(probation, previous?.probation)) {
+      const report = { metadata: previous?.metadata ?? { name: namespace, namespace }, applications, alerts, ...(probation && { probation }) };
       // The watch event of a conflicting write requeues the namespace.
       await ignoring(["AlreadyExists", "Conflict", "NotFound"], this.write(withKind(HEALTHREPORTS, report)));
     }

@@ -7,7 +7,7 @@ import type { Prober } from "./prober.ts";
 
 export interface RouteSources {
   readonly caches: Informers;
-  readonly usage: Pick<UsageCache, "traffic">;
+  readonly usage: Pick<UsageCache, "recentTraffic" | "traffic">;
   readonly prober: Prober;
   readonly evidence: ReadonlyMap<string, Evidence>;
 }
@@ -29,7 +29,8 @@ export function routesOf(sources: RouteSources, namespace: string, onChange: () 
     const { selector = {} } = spec ?? {};
     if (metadata === undefined || Object.keys(selector).length === 0) return [];
     const emptyIn = own.some(hasPods) ? undefined : (applicationNameOf(metadata) ?? service);
-    return { service, selector, emptyIn, traffic: usage.traffic(namespace, service) };
+    const recent = usage.recentTraffic(namespace, service);
+    return { service, selector, emptyIn, recent, traffic: usage.traffic(namespace, service) };
   });
   const isProject = caches.projects.get(namespace, namespace) !== undefined;
   const probed = sites.filter(

@@ -179,7 +179,7 @@ function viewOf(tab: string, view: View): { verb: readonly string[]; content: Re
 function State({ project, record, projects }: Pick<View, "project" | "record"> & { projects: readonly ProjectView[] }) {
   const incidents = useIncidents(projects).filter((one) => affects(one, project));
   const isSettled = isConditionTrue(record?.status, "Finished");
-  const hasCard = incidents.some(({ lead }) => lead.id === `release/${project.name}`);
+  const hasCard = incidents.some(({ lead }) => lead.id.startsWith(`release/${project.name}/`));
   // A green notice below a red card would contradict it.
   const isHidden = isSettled && (record?.status?.phase === "Succeeded" ? incidents.length > 0 : hasCard);
   return (
