@@ -177,6 +177,23 @@ describe("responses", () => {
     expect([world.state, world.begun]).toEqual(["Down: web responds to / with HTTP 500", []]);
   });
 
+  it("a lasting fault before the pods degrades the application that it leads to", () => {
+    const fault = { object: "ingress/web", message: "expired", services: ["web"] };
+    const world = new World().run(20, { routeFaults: [fault] });
+    expect(world.state).toBe("Healthy");
+    expect(world.run(30).changeLeader().run(1).state).toBe('Degraded: requests fail at ingress/web: "expired"');
+    expect(world.report.alerts).toMatchObject([{ fix: "tri why ingress/web -n blog" }]);
+    expect(world.run(60, { routeFaults: [{ ...fault, services: ["other"] }] }).state).toBe("Healthy");
+  });
+
+  it("a missing certificate counts once its order has failed, with one alert", () => {
+    const routeFaults = [{ object: "ingress/web", message: "not found", services: ["web"], ordered: "tls" }];
+    const world = new World().run(60, { routeFaults });
+    expect(world.state).toBe("Healthy");
+    world.run(10, { certificates: [{ secret: "tls", ingress: "web", hosts: ["a.test"], error: "refused" }] });
+    expect([world.run(60).state, world.begun]).toEqual([expect.stringMatching(/^Degraded/), ["certificate/tls"]]);
+  });
+
   it("a burst of errors raises no alert", () => {
     const world = new World().run(30, { routes: [route([200], traffic(500, 500))] });
     expect(world.run(5, { routes: [route([500])] }).run(60, { routes: [route([200])] }).begun).toEqual([]);

@@ -18,6 +18,7 @@ import { explain, explainByMachine, isDatabase, subjectOf } from "./reason.ts";
 import { isReleasing, releaseCause, suspectRelease } from "./release.ts";
 import { symptomOf } from "./routes.ts";
 import { type Service, assessService } from "./service.ts";
+import { quoted } from "./text.ts";
 import { isProblem } from "./verdict.ts";
 
 export interface ApplicationContext extends Context {
@@ -35,7 +36,7 @@ interface Assessment extends Explanation {
   readonly service?: Service | undefined;
   /** The id of the symptom that the reason describes. */
   readonly symptom?: string | undefined;
-  /** Whether the state raises no alert. Set for a scheduled job and for a release, which have separate alerts. */
+  /** Whether the state raises no alert. Scheduled jobs, releases and certificates have separate alerts. */
   readonly isQuiet?: boolean;
   /** Whether it repeats the previous report. */
   readonly isKept?: boolean;
@@ -45,12 +46,15 @@ interface Assessment extends Explanation {
 const ALERT_DELAY_MS = 15_000;
 /** By this time after the start of the leading server, each node has reported or counts as lost. */
 const BOOT_MS = 60_000;
+/** An Ingress may be applied before its Service or its Secret. */
+const ROUTE_FAULT_MS = 30_000;
 
 export function assessApplication(context: ApplicationContext, application: Application) {
   const { name } = application;
   const { now, previous } = context;
   const services = application.workloads.map((workload) => assessService(context, workload));
-  const judged = withProbation(context, name, excused(context, name, services));
+  const ofPods = withProbation(context, name, excused(context, name, services));
+  const judged = ofPods.state === "Healthy" ? (routeFaultOf(context, name, services) ?? ofPods) : ofPods;
   const assessed = withFullBudget(context, withMachineFault(context, services, judged));
   const { state, service, symptom } = assessed;
   const since = previous?.state === state ? previous.since : formatTime(now);
@@ -111,6 +115,25 @@ function withProbation({ namespace, probation }: ApplicationContext, name: strin
   const isExplained = state === "Healthy" || (symptom !== undefined && state !== "Down");
   if (probation?.alert === undefined || name !== namespace || !isExplained) return assessed;
   return { state: "Degraded", reason: probation.alert.reason, fix: probation.alert.fix, isQuiet: true };
+}
+
+/** Such a fault only degrades an application, since other routes may work, or another proxy may have a certificate. */
+function routeFaultOf(context: ApplicationContext, name: string, services: readonly Service[]): Assessment | undefined {
+  const { namespace, previous, raised, routeFaults, routes, timers } = context;
+  const isOwn = (route: Route): boolean => services.some((one) => serves(one, route));
+  const fault = routeFaults
+    // An order may still be under way. Without an issuer, the default certificate is expected.
+    .filter(({ ordered }) => ordered === undefined || raised.has(`certificate/${ordered}`))
+    .find((one) => one.application === name || routes.some((it) => one.services.includes(it.service) && isOwn(it)));
+  if (fault === undefined) return undefined;
+  const isConfirmed = !isReleasing(context, name) && timers.hasLasted(`route/${name}`, ROUTE_FAULT_MS);
+  if (!isConfirmed && previous?.state !== "Degraded") return undefined;
+  return {
+    state: "Degraded",
+    reason: `requests fail at ${fault.object}: ${quoted(fault.message)}`,
+    fix: sh`tri why ${fault.object} -n ${namespace}`,
+    isQuiet: fault.ordered !== undefined,
+  };
 }
 
 /** Neither a restart nor a rollback starts the pods of a project whose volumes exceed its budget. */

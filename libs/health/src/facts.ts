@@ -42,6 +42,7 @@ export interface HealthFacts {
   readonly backups: readonly ProjectBackup[];
   readonly clones: readonly ProjectClone[];
   readonly routes: readonly Route[];
+  readonly routeFaults: readonly RouteFault[];
   readonly certificates: readonly Certificate[];
   readonly nodes: ReadonlyMap<string, Node>;
   /** By the name of a server or node. */
@@ -114,6 +115,18 @@ export interface Probed {
   readonly visits: readonly Pick<Visit, "status" | "grade">[];
   /** A lower grade is a failure. It is `silent` if the site has never responded, since it may have another protocol. */
   readonly required: Grade;
+}
+
+/** A fault that stops visitors before they reach a pod. The controller's own requests bypass it. */
+export interface RouteFault {
+  /** As `KIND/NAME`: an Ingress, or the Service of a published port. */
+  readonly object: string;
+  readonly message: string;
+  /** The application of the object, and the Services that it leads to. */
+  readonly application?: string | undefined;
+  readonly services: readonly string[];
+  /** Set if the fault is a certificate that the cluster orders itself: the name of its Secret. */
+  readonly ordered?: string | undefined;
 }
 
 /** An ACME certificate that is missing, or due for renewal. */

@@ -7,6 +7,7 @@ export {
   type HealthFacts,
   type Probed,
   type Route,
+  type RouteFault,
   type ServerSample,
 } from "./facts.ts";
 export { HELM_RELEASE, applicationNameOf, applicationsOf } from "./grouping.ts";

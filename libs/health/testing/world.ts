@@ -87,6 +87,7 @@ export class World {
     events: [],
     backups: [],
     clones: [],
+    routeFaults: [],
     certificates: [],
     clusterAlerts: [],
     routes: [route([200])],

@@ -214,6 +214,8 @@ function createReconcilers(
   usage: UsageCache,
   { clusterName = "", hasMonitors, serviceCidr, rootCa }: ControllersOptions,
 ): readonly ReconcilerSpec[] {
+  const balancers = new LoadBalancerController(contextOf("service-controller"));
+  const ingresses = new IngressController(contextOf("ingress-controller"));
   const acme = new AcmeController(contextOf("acme-controller"));
   return [
     new DeploymentController(contextOf("deployment-controller")),
@@ -236,15 +238,17 @@ function createReconcilers(
     new NamespaceController(contextOf("namespace-controller")),
     new ClusterDnsController(contextOf("cluster-dns-controller"), serviceCidr),
     new MonitoringController(contextOf("monitoring-controller")),
-    new LoadBalancerController(contextOf("service-controller")),
+    balancers,
     acme,
     new HealthController(contextOf("health-controller"), {
       usage,
       certificates: (namespace) => acme.overdue(namespace),
+      ingressFaults: (namespace) => ingresses.faultsOf(namespace),
+      isPending: (service) => balancers.isPending(service),
       watchEvidence: (listener) =>
         hasMonitors ? watchMonitors(contextOf("health-controller"), listener) : () => undefined,
     }),
-    new IngressController(contextOf("ingress-controller")),
+    ingresses,
     new RollbackController(contextOf("project-controller")),
     new DisruptionController(contextOf("disruption-controller", "controllermanager")),
     new AutoscalerController(contextOf("horizontal-pod-autoscaler"), { custom, usage }),

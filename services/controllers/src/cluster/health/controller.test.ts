@@ -22,6 +22,7 @@ let controller: HealthController;
 let queued: string[];
 let probes: string[];
 let status: string;
+let isPending: boolean;
 let report: Parameters<HealthSources["watchEvidence"]>[0];
 
 function putPod(annotations = {}): void {
@@ -46,6 +47,7 @@ beforeEach(() => {
   queued = [];
   probes = [];
   status = "200";
+  isPending = false;
   const raw = async (_: string, path: string) => {
     probes.push(path);
     return { status: 200, headers: {}, body: Buffer.from(status) };
@@ -56,7 +58,8 @@ beforeEach(() => {
     report = listener;
     return () => undefined;
   };
-  controller = new HealthController(cluster.context, { usage, certificates: () => [], watchEvidence });
+  const faults = { ingressFaults: () => [], isPending: () => isPending };
+  controller = new HealthController(cluster.context, { usage, certificates: () => [], watchEvidence, ...faults });
   controller.watch((key) => queued.push(key));
   cluster.put(NAMESPACES, { metadata: { name: "blog" } });
   cluster.put(NODES, { metadata: { name: "node1" }, status: READY } as KubeObject);
@@ -82,6 +85,12 @@ it("writes a report only when it changes, probes rarely, and deletes an empty re
   cluster.remove(PODS, "blog", "web-1");
   cluster.remove(DEPLOYMENTS, "blog", "web");
   expect(await run(2)).toBeUndefined();
+});
+
+it("degrades an application whose published port is not open", async () => {
+  isPending = true;
+  cluster.remove(PROJECTS, "blog", "blog");
+  expect((await run(35))?.applications).toMatchObject([{ state: "Degraded", fix: "tri why service/web -n blog" }]);
 });
 
 it("finds server errors without visitors within 35 s", async () => {

@@ -44,10 +44,10 @@ import {
 } from "../../shared/context.ts";
 import { withKind } from "../../shared/ownership.ts";
 import { Prober } from "./prober.ts";
-import { routesOf } from "./routes.ts";
+import { type FaultSources, routeFaultsOf, routesOf } from "./routes.ts";
 import { ServerSampler } from "./server-sampler.ts";
 
-export interface HealthSources {
+export interface HealthSources extends FaultSources {
   readonly usage: Pick<UsageCache, "node" | "recentTraffic" | "traffic">;
   readonly certificates: (namespace: string) => readonly Certificate[];
   /** Passes the evidence of all machines to a listener, until the returned function is called. */
@@ -218,6 +218,7 @@ export class HealthController implements ReconcilerSpec {
       backups: caches.backups.list(namespace),
       clones: caches.clones.list(namespace),
       routes: routesOf({ caches, usage, prober, evidence }, namespace, () => this.enqueue(namespace)),
+      routeFaults: routeFaultsOf(caches, this.sources, namespace),
       certificates: certificates(namespace),
       nodes,
       evidence,
@@ -236,10 +237,10 @@ export class HealthController implements ReconcilerSpec {
   }
 }
 
-function recheckMs({ certificates, cluster, events, routes, volumes }: HealthFacts): number {
+function recheckMs({ certificates, cluster, events, routeFaults, routes, volumes }: HealthFacts): number {
   if (routes.some(({ probes }) => probes.some(({ required, visits }) => visits.some(({ grade }) => grade < required))))
     return RECHECK_MS.failing;
-  if (cluster !== undefined || routes.length > 0 || certificates.length > 0) return RECHECK_MS.samples;
+  if (cluster !== undefined || routes.length + routeFaults.length + certificates.length > 0) return RECHECK_MS.samples;
   return volumes.length + events.length > 0 ? RECHECK_MS.other : Infinity;
 }
 

@@ -1,6 +1,7 @@
-import { INGRESSES, type KubeObject, type Pod, SERVICES, isPodReady, podTemplateOf } from "@trireme/api";
+import { INGRESSES, type KubeObject, type Pod, SERVICES, type Service, isPodReady, podTemplateOf } from "@trireme/api";
 import type { UsageCache } from "@trireme/bus";
-import { type Evidence, type Route, type Site, applicationNameOf, portOf, sitesOf } from "@trireme/health";
+import { INGRESS_SERVICE, type IngressProblem, managedIngresses } from "@trireme/contracts";
+import { type Evidence, type Route, type RouteFault, type Site, applicationNameOf, portOf, sitesOf } from "@trireme/health";
 import type { Informers } from "../../shared/informers.ts";
 import { withKind } from "../../shared/ownership.ts";
 import type { Prober } from "./prober.ts";
@@ -41,4 +42,38 @@ export function routesOf(sources: RouteSources, namespace: string, onChange: () 
   const reachable = probed.length === 0 ? [] : pods.filter(mayProbe);
   const results = prober.results(namespace, { sites: probed, pods: reachable }, onChange);
   return routes.map((route) => ({ ...route, probes: results.filter(({ service }) => service === route.service) }));
+}
+
+/** The latest results of the controllers of Ingresses and of load balancers. */
+export interface FaultSources {
+  readonly ingressFaults: (namespace: string) => readonly (IngressProblem & Pick<RouteFault, "ordered">)[];
+  readonly isPending: (service: Service) => boolean;
+}
+
+/** Each is compared with each application. */
+const MAX_FAULTS = 32;
+
+/** Returns the faults of a namespace's routes. Omits why a port is pending, since that may name another tenant. */
+export function routeFaultsOf(caches: Informers, sources: FaultSources, namespace: string): RouteFault[] {
+  const { ingressFaults, isPending } = sources;
+  const proxy = caches.services.get(INGRESS_SERVICE.namespace, INGRESS_SERVICE.name);
+  const unbound = proxy && isPending(proxy) ? caches.ingresses.list(namespace) : [];
+  const faults: { object: KubeObject; message: string; ordered?: string | undefined }[] = [
+    ...caches.services
+      .list(namespace)
+      .filter(isPending)
+      .map((one) => ({ object: withKind(SERVICES, one), message: "a published port is not open" })),
+    ...managedIngresses(unbound, caches.ingressClasses.list()).map((one) => {
+      return { object: withKind(INGRESSES, one), message: "the ports of the ingress proxy are not open" };
+    }),
+    ...ingressFaults(namespace).map((one) => ({ ...one, object: withKind(INGRESSES, one.ingress) })),
+  ];
+  return faults.slice(0, MAX_FAULTS).flatMap(({ object, message, ordered }) => {
+    const { kind, metadata } = object;
+    const services = sitesOf([object]).map(({ service }) => service);
+    // An Ingress that only redirects needs no Service.
+    if (kind === INGRESSES.kind && services.length === 0) return [];
+    const application = applicationNameOf(metadata);
+    return { object: `${kind!.toLowerCase()}/${metadata.name}`, message, application, services, ordered };
+  });
 }

@@ -1,5 +1,6 @@
 import { CONFIGMAPS, INGRESSCLASSES, INGRESSES, type KubeObject, type Resource, SECRETS } from "@trireme/api";
 import { SETTINGS_CONFIGMAP } from "@trireme/contracts";
+import { createCa } from "@trireme/pki";
 import { expect, it, vi } from "vitest";
 import { FakeCluster } from "../../../testing/fake-api.ts";
 import { IngressController } from "./controller.ts";
@@ -28,6 +29,14 @@ it("checks the Secret of an Ingress again after each change, and ignores other S
     expect.stringContaining("Secret tls: not found"),
     expect.stringContaining("Secret tls: tls.crt and tls.key are not a valid"),
   ]);
+  const { cert, key } = await createCa("shop.test");
+  enqueuesAfter(SECRETS, { ...named("tls"), data: { "tls.crt": btoa(cert), "tls.key": btoa(key) } });
+  await controller.reconcile();
+  expect(controller.faultsOf("shop")).toEqual([]);
+  cluster.clock.advance(200 * 365 * 86_400_000);
+  cluster.deliver();
+  await controller.reconcile();
+  expect(controller.faultsOf("shop")).toMatchObject([{ message: "Secret tls: its certificate has expired" }]);
 });
 
 it("the Service has node ports only while another controller provides the load balancer", async () => {

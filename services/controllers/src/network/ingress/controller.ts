@@ -1,3 +1,4 @@
+import { X509Certificate } from "node:crypto";
 import { INGRESSES, type Ingress, SERVICES, type Service, keyOf } from "@trireme/api";
 import { ignoring } from "@trireme/base";
 import {
@@ -35,6 +36,9 @@ import {
 /** All Ingresses are reconciled together, since they share hosts and one Service. */
 const KEY = "all";
 
+/** `ordered` is the name of an unusable Secret whose certificate the cluster orders itself. */
+type Problem = IngressProblem & { readonly ordered?: string };
+
 /**
  * Maintains the ingress proxy Service while any managed Ingress exists, publishes its addresses in each Ingress's
  * status, and emits events for configuration problems. The node agents configure the proxies.
@@ -46,6 +50,7 @@ export class IngressController implements ReconcilerSpec {
   private readonly endpoints: SelectorlessServices;
   /** Keys of the problems already reported as of the last reconciliation. */
   private reported: ReadonlySet<string> = new Set();
+  private faults: ReadonlyMap<string | undefined, readonly Problem[]> = new Map();
 
   constructor(context: ControllerContext) {
     this.context = context;
@@ -75,6 +80,11 @@ export class IngressController implements ReconcilerSpec {
     );
   }
 
+  /** Returns the problems of a namespace that fail requests, as of the last reconciliation. */
+  faultsOf(namespace: string): readonly Problem[] {
+    return this.faults.get(namespace) ?? [];
+  }
+
   async reconcile(): Promise<Outcome | void> {
     const { caches, client, clock } = this.context;
     const { namespace, name } = INGRESS_SERVICE;
@@ -82,7 +92,10 @@ export class IngressController implements ReconcilerSpec {
     const service = caches.services.get(namespace, name);
     const serviceOf = withApiService((inNamespace, of) => caches.services.get(inNamespace, of));
     const plan = planIngresses(managed, serviceOf);
-    this.report([...plan.problems, ...this.missingClasses(), ...(await this.unusableSecrets(managed, plan))]);
+    const problems = [...plan.problems, ...(await this.unusableSecrets(managed, plan))];
+    const faults = problems.filter(({ reason }) => reason !== "AnnotationIgnored");
+    this.faults = Map.groupBy(faults, ({ ingress }) => ingress.metadata.namespace);
+    this.report([...problems, ...this.missingClasses()]);
     const published = managed.filter((ingress) => !awaitsBackend(ingress, serviceOf, clock.now()));
     for (const ingress of staleIngresses(published, service)) {
       const api = client.resource<Ingress>(INGRESSES, ingress.metadata.namespace);
@@ -133,17 +146,16 @@ export class IngressController implements ReconcilerSpec {
   private async unusableSecrets(
     ingresses: readonly Ingress[],
     { certificates }: IngressPlan,
-  ): Promise<IngressProblem[]> {
+  ): Promise<Problem[]> {
     const bySecret = new Map(certificates.map((one) => [`${one.namespace}/${one.secret}`, one]));
-    const problems: IngressProblem[] = [];
-    for (const { namespace, secret } of bySecret.values()) {
+    const problems: Problem[] = [];
+    for (const { isAutomatic, namespace, secret } of bySecret.values()) {
       const data = (await readSecret(this.context, namespace, secret))?.data;
-      const text = (key: string): string => Buffer.from(data?.[key] ?? "", "base64").toString();
-      if (data !== undefined && servingPair(text("tls.crt"), text("tls.key")) !== undefined) continue;
-      const reason = data === undefined ? "not found" : "tls.crt and tls.key are not a valid certificate and key pair";
-      const message = `Secret ${secret}: ${reason}; its hosts use the default certificate`;
+      const defect = certificateDefect(data, this.context.clock.now());
+      if (defect === undefined) continue;
+      const problem = { reason: "CertificateUnavailable", message: `Secret ${secret}: ${defect}` };
       const users = ingresses.filter((one) => one.metadata.namespace === namespace && usesSecret(one, secret));
-      problems.push(...users.map((ingress) => ({ ingress, reason: "CertificateUnavailable", message })));
+      problems.push(...users.map((ingress) => ({ ingress, ...problem, ...(isAutomatic && { ordered: secret }) })));
     }
     return problems;
   }
@@ -160,6 +172,16 @@ export class IngressController implements ReconcilerSpec {
     }
     this.reported = reported;
   }
+}
+
+/** Expiry needs no timer, since the periodic status of any node causes a reconciliation. */
+function certificateDefect(data: Readonly<Record<string, string>> | undefined, now: number): string | undefined {
+  const result = "its hosts use the default certificate";
+  if (data === undefined) return `not found; ${result}`;
+  const text = (key: string): string => Buffer.from(data[key] ?? "", "base64").toString();
+  const pair = servingPair(text("tls.crt"), text("tls.key"));
+  if (pair === undefined) return `tls.crt and tls.key are not a valid certificate and key pair; ${result}`;
+  return now > Date.parse(new X509Certificate(pair.cert).validTo) ? "its certificate has expired" : undefined;
 }
 
 function usesSecret({ spec }: Ingress, name: string): boolean {

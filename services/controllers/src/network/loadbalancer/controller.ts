@@ -95,6 +95,11 @@ export class LoadBalancerController implements ReconcilerSpec {
     return reasons.size > 0 ? { requeueAfterMs: RETRY_MS } : undefined;
   }
 
+  /** Whether a Service lacks its address or one of its ports. */
+  isPending(service: Service): boolean {
+    return this.reported.has(service.metadata.uid ?? keyOf(service));
+  }
+
   private report(reasons: ReadonlyMap<Service, string>): void {
     const reported = new Map<string, string>();
     for (const [service, reason] of reasons) {
