@@ -8,7 +8,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { sleep } from "@trireme/base";
 import { TRAFFIC_PATH, VOLUME_USAGE_PATH } from "@trireme/history";
-import { afterAll, beforeAll, expect, it } from "vitest";
+import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
 import { type Any, type NodeStatus, ensureCluster, getJson, kubectl, leaveNamespace, triOk } from "../cluster.ts";
 import { eventually, within } from "../process.ts";
 
@@ -34,9 +34,9 @@ volumes: { data: {} }
 const dir = mkdtempSync(join(tmpdir(), "traffic-"));
 let nodes: readonly NodeStatus[];
 
-function send({ address }: NodeStatus, path: string): Promise<number | undefined> {
+function send({ address }: NodeStatus, path: string, host = HOST): Promise<number | undefined> {
   return new Promise((resolve, reject) => {
-    request({ host: address, path, headers: { host: HOST }, agent: false, signal: AbortSignal.timeout(10_000) })
+    request({ host: address, path, headers: { host }, agent: false, signal: AbortSignal.timeout(10_000) })
       .on("response", (response) => resolve(response.resume().statusCode))
       .on("error", reject)
       .end();
@@ -105,3 +105,48 @@ it("records the size of a volume", async () => {
     expect(Math.round(Math.max(...(await seriesOf(VOLUME_USAGE_PATH, "data")).usedBytes) / 2 ** 20)).toBe(3);
   });
 }, 180_000);
+
+/** Releases a shop whose front page works, and whose orders get `status`. */
+function releaseShop(name: string, status: string): Promise<unknown> {
+  const order = String.raw`#!/bin/sh\nprintf "Status: ${status}\\r\\n\\r\\n"\n`;
+  const script = `busybox mkdir -p /tmp/cgi-bin; cd /tmp; echo shop >index.html; printf '${order}' >cgi-bin/order
+    busybox chmod +x cgi-bin/order; exec busybox httpd -f -p 8080`;
+  const web = {
+    image: "trireme.local/hello:1",
+    entrypoint: ["sh", "-ec", script],
+    stop_grace_period: "1s",
+    "x-trireme": { host: `${name}.example`, port: 8080, https: false },
+  };
+  const file = join(dir, "compose.shop.yaml");
+  writeFileSync(file, JSON.stringify({ name, services: { web }, "x-trireme": { rollback_on_errors: true } }));
+  return triOk("apply", "-f", file);
+}
+
+it("rolls back a release that fails one path, names the path, and logs its requests", async () => {
+  const name = "orders";
+  const visit = (path: string) => send(nodes[0]!, path, `${name}.example`);
+  const order = () => visit("/cgi-bin/order?card=secret");
+  onTestFinished(async () => void (await leaveNamespace(name)));
+  await releaseShop(name, "200 OK");
+  await eventually("the shop serves", async () => expect(await order()).toBe(200));
+  /** Sends about 20 requests per second, of which a fifth are orders. Returns the status of the order. */
+  const browse = async (): Promise<number | undefined> => {
+    await Promise.all([...Array.from({ length: 4 }, () => visit("/")), sleep(250)]);
+    return order();
+  };
+  for (let n = 0; n < 100; n++) await browse();
+  await releaseShop(name, "500 Error");
+  await eventually("orders fail", async () => expect(await order()).toBe(500));
+  await expect.poll(browse, { interval: 1, timeout: 90_000 }).toBe(200);
+  await eventually("the alert reports the rollback", async () => {
+    expect((await getJson("healthreport", name, "-n", name)).alerts).toMatchObject([
+      {
+        summary: "the last release of orders was rolled back",
+        reason: expect.stringMatching(/release of revision 2.* at \/cgi-bin\/order$/),
+      },
+    ]);
+  });
+  expect(await triOk("logs", "web", "--since", "5m", "-n", name)).toMatch(
+    /^web\.ingress +\| failed request: GET \/cgi-bin\/order 500 \d+ms$/m,
+  );
+}, 240_000);

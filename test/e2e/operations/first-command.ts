@@ -26,7 +26,7 @@ export async function checkFirstCommand(mounts: string, output: "pipe" | "termin
   expect(await sh(`curl -fsS -m 30 ${url}`)).toMatch(/^web-/);
   await eventually("the status is healthy and short", async () => {
     const status = await shown("./tri status");
-    expect(status.join("\n")).toMatch(new RegExp(`^demo +Healthy +${url}$[^]*\\(leader\\)[^]*^kubeconfig +/`, "m"));
+    expect(status.join("\n")).toMatch(new RegExp(`^demo +Healthy[ -]+${url}$[^]*\\(leader\\)[^]*^kubeconfig +/`, "m"));
     expect(status.length, status.join("\n")).toBeLessThanOrEqual(12);
   });
   expect(await sh("ip -n tri-typed-fabric link show uplink")).toContain("LOWER_UP");

@@ -1,6 +1,6 @@
 import { INGRESSES, type KubeObject, type Pod, SERVICES, type Service, isPodReady, podTemplateOf } from "@trireme/api";
 import type { UsageCache } from "@trireme/bus";
-import { INGRESS_SERVICE, type IngressProblem, managedIngresses } from "@trireme/contracts";
+import { INGRESS_SERVICE, type IngressProblem, copyMarkOf, managedIngresses } from "@trireme/contracts";
 import { type Evidence, type Route, type RouteFault, type Site, applicationNameOf, portOf, sitesOf } from "@trireme/health";
 import type { Informers } from "../../shared/informers.ts";
 import { withKind } from "../../shared/ownership.ts";
@@ -56,6 +56,8 @@ const MAX_FAULTS = 32;
 /** Returns the faults of a namespace's routes. Omits why a port is pending, since that may name another tenant. */
 export function routeFaultsOf(caches: Informers, sources: FaultSources, namespace: string): RouteFault[] {
   const { ingressFaults, isPending } = sources;
+  // A copy of a project gets no certificates by default.
+  if (copyMarkOf(caches.namespaces.get("", namespace)) !== undefined) return [];
   const proxy = caches.services.get(INGRESS_SERVICE.namespace, INGRESS_SERVICE.name);
   const unbound = proxy && isPending(proxy) ? caches.ingresses.list(namespace) : [];
   const faults: { object: KubeObject; message: string; ordered?: string | undefined }[] = [

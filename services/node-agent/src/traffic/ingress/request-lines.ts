@@ -5,7 +5,7 @@ export const RING = "requests";
 /** Holds about 2,500 requests. All namespaces share it. */
 export const RING_BYTES = 256 * 1024;
 /** A request is slow if its response begins after this time. */
-const SLOW_MS = 2000;
+export const SLOW_MS = 2000;
 const MAX_PATH_BYTES = 200;
 
 export const RING_SECTION = [`ring ${RING}`, "  format raw", "  maxlen 1024", `  size ${RING_BYTES}`];
@@ -50,7 +50,9 @@ export interface LoggedRequest {
 /** Returns the failed and slow requests that ended after `afterMicros`, oldest first. Skips malformed lines. */
 export function parseRequests(output: string, afterMicros: number): LoggedRequest[] {
   const requests: LoggedRequest[] = [];
-  for (const [, time, backend, status, state, waitMicros, totalMs, method, encoded] of output.matchAll(LINE)) {
+  // Most of a full ring precedes the last known line.
+  const unread = output.slice(output.indexOf(`\n${afterMicros} `) + 1);
+  for (const [, time, backend, status, state, waitMicros, totalMs, method, encoded] of unread.matchAll(LINE)) {
     const micros = Number(time);
     const hasResponse = waitMicros !== "-";
     const hasFailed = hasResponse && Number(status) >= 500;

@@ -10,6 +10,8 @@ import { type LoggedRequest, parseRequests, patternOf } from "./request-lines.ts
 const MAX_LINES = 20;
 /** How long a path counts as failing. */
 const FAILING_MS = 20_000;
+/** Minimum interval between warnings. */
+const WARN_MS = 60_000;
 
 export interface RequestLogOptions {
   /** Stores entries in the format of CRI as the log of a container. Never rejects. */
@@ -27,6 +29,7 @@ export class RequestLog {
   private lastMicros: number;
   /** The failed paths of the recent readings, by `<namespace>/<service>`. */
   private failures: readonly { readonly at: number; readonly paths: ReadonlyMap<string, string[]> }[] = [];
+  private warnedAt = Number.NEGATIVE_INFINITY;
   private reading: Promise<void> | undefined;
 
   constructor(haproxy: Pick<Haproxy, "requests">, options: RequestLogOptions) {
@@ -47,9 +50,16 @@ export class RequestLog {
   /** Stores the new requests, or joins the reading in progress. Never rejects. */
   read(): Promise<void> {
     this.reading ??= this.store()
-      .catch((err: unknown) => this.options.log.debug("failed to read request log", { err }))
+      .catch((err: unknown) => this.warn(err))
       .finally(() => (this.reading = undefined));
     return this.reading;
+  }
+
+  private warn(err: unknown): void {
+    const { clock, log } = this.options;
+    if (clock.monotonic() < this.warnedAt + WARN_MS) return;
+    this.warnedAt = clock.monotonic();
+    log.warn("failed to read request log", { err });
   }
 
   private async store(): Promise<void> {

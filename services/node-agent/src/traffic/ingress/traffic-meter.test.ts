@@ -23,6 +23,16 @@ it("reports the last 30 s, and the last 6 s", () => {
   expect(meter.totals.get("n/web")).toEqual({ requests: 500, errors: 50, micros: 1_250_000 });
 });
 
+it("needs the log only within 30 s after an error or a slow response", () => {
+  const after = (...readings: Reading[]): boolean => meterOf(reading(1, 0), ...readings).mayHaveLogged;
+  expect([reading(1, 9), reading(1, 9, 1), reading(1, 9, 0, 2e6)].map((one) => after(one))).toEqual([
+    false,
+    true,
+    true,
+  ]);
+  expect(after(...Array.from({ length: 16 }, () => reading(1, 9, 1)))).toBe(false);
+});
+
 it("takes no step back, and ignores a worker that has been replaced", () => {
   const meter = meterOf(reading(1, 900), reading(1, 899), reading(2, 3), reading(1, 905), reading(2, 4));
   expect(meter.totals.get("n/web")?.requests).toBe(4);

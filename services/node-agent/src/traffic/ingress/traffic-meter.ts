@@ -1,5 +1,6 @@
 import { MAX_LATENCY_MS, MAX_REQUESTS, RECENT_MS, type Traffic } from "@trireme/bus";
 import type { Counts, Reading } from "./counters.ts";
+import { SLOW_MS } from "./request-lines.ts";
 
 const WINDOW_MS = 30_000;
 /** Without a reading for this long, the traffic is unknown. */
@@ -27,6 +28,12 @@ export class TrafficMeter {
   /** Whether the window has no requests. */
   get isIdle(): boolean {
     return this.steps.length > 0 && this.steps.every(({ counts }) => counts.size === 0);
+  }
+
+  /** Whether the window may have a failed or slow request. Haproxy logs it only once its response has ended. */
+  get mayHaveLogged(): boolean {
+    const isSuspect = ({ errors, micros }: Counts): boolean => errors > 0 || micros >= SLOW_MS * 1000;
+    return this.steps.some(({ counts }) => [...counts.values()].some(isSuspect));
   }
 
   /** The first reading is only a baseline, since the worker may be far older than the agent. */

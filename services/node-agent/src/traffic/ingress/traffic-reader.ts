@@ -56,13 +56,17 @@ export class TrafficReader {
   /** Reads the counters, or joins the reading in progress. Never rejects. */
   read(): Promise<void> {
     this.readAtMs = this.clock.monotonic();
-    // A stalled disk must not delay the counters.
-    void this.requests?.read();
     this.reading ??= this.readAll(this.services ?? new Map())
-      .then((reading) => reading && this.meter.add(reading, this.clock.monotonic()))
+      .then((reading) => reading && this.add(reading))
       .catch((err: unknown) => this.log.debug("failed to read request counters", { err }))
       .finally(() => (this.reading = undefined));
     return this.reading;
+  }
+
+  private add(reading: Reading): void {
+    this.meter.add(reading, this.clock.monotonic());
+    // A stalled disk must not delay the counters.
+    if (this.meter.mayHaveLogged) void this.requests?.read();
   }
 
   /** Returns undefined if the worker has no counters, or has been replaced meanwhile. */
