@@ -177,6 +177,23 @@ describe("responses", () => {
     expect([world.state, world.begun]).toEqual(["Down: web responds to / with HTTP 500", []]);
   });
 
+  it("a lasting fault before the pods degrades the application that it leads to", () => {
+    const fault = { object: "ingress/web", message: "expired", services: ["web"] };
+    const world = new World().run(20, { routeFaults: [fault] });
+    expect(world.state).toBe("Healthy");
+    expect(world.run(30).changeLeader().run(1).state).toBe('Degraded: requests fail at ingress/web: "expired"');
+    expect(world.report.alerts).toMatchObject([{ fix: "tri why ingress/web -n blog" }]);
+    expect(world.run(60, { routeFaults: [{ ...fault, services: ["other"] }] }).state).toBe("Healthy");
+  });
+
+  it("a missing certificate counts once its order has failed, with one alert", () => {
+    const routeFaults = [{ object: "ingress/web", message: "not found", services: ["web"], ordered: "tls" }];
+    const world = new World().run(60, { routeFaults });
+    expect(world.state).toBe("Healthy");
+    world.run(10, { certificates: [{ secret: "tls", ingress: "web", hosts: ["a.test"], error: "refused" }] });
+    expect([world.run(60).state, world.begun]).toEqual([expect.stringMatching(/^Degraded/), ["certificate/tls"]]);
+  });
+
   it("a burst of errors raises no alert", () => {
     const world = new World().run(30, { routes: [route([200], traffic(500, 500))] });
     expect(world.run(5, { routes: [route([500])] }).run(60, { routes: [route([200])] }).begun).toEqual([]);
@@ -205,7 +222,15 @@ describe("releases", () => {
       /^the last release of blog was rolled back at \d\d:\d\d: "db did not start"$/,
     );
     expect(world.run(10, { project: project("Succeeded") }).report.alerts).toEqual([]);
-    expect(world.begun).toEqual(["release/blog"]);
+    expect(world.begun).toEqual(["release/blog/1"]);
+  });
+
+  it("each failed release has its own alert, with its own time", () => {
+    const conditions = [{ type: "Finished", status: "True", lastTransitionTime: at(600) }];
+    const second = project("RolledBack", { observedGeneration: 2, conditions });
+    const world = new World().run(600, { project: project("RolledBack") });
+    world.run(10, { project: { ...second, metadata: { name: "blog", generation: 2 } } });
+    expect(world.report.alerts).toMatchObject([{ id: "release/blog/2", since: at(600) }]);
   });
 
   it("a site that breaks soon after a good release has its rollback as the fix, also for a new leader", () => {
@@ -234,7 +259,7 @@ describe("releases", () => {
 
   it("a release that stays explains the outage that follows it, but no later one", () => {
     const failed = project("Failed", { problems });
-    expect(new World().run(20, { project: failed, pods: broken }).begun[1]).toBe("application/blog<release/blog");
+    expect(new World().run(20, { project: failed, pods: broken }).begun[1]).toBe("application/blog<release/blog/1");
     expect(new World().run(90, { project: failed }).run(20, { pods: broken }).begun[1]).toBe("application/blog");
   });
 });

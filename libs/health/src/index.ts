@@ -7,6 +7,7 @@ export {
   type HealthFacts,
   type Probed,
   type Route,
+  type RouteFault,
   type ServerSample,
 } from "./facts.ts";
 export { HELM_RELEASE, applicationNameOf, applicationsOf } from "./grouping.ts";
@@ -19,6 +20,7 @@ export {
   PINGS,
   parseMonitorMessage,
 } from "./monitor-protocol.ts";
+export { releaseKeyOf } from "./probation.ts";
 export { suspectRelease } from "./release.ts";
 export { type Memory, decideReport } from "./report.ts";
 export { NO_CONTROLLERS, type Outage, isOfControlPlane, lostMajority, rejectedWrites, serverOf } from "./servers.ts";

@@ -46,11 +46,11 @@ import {
 import { withKind } from "../../shared/ownership.ts";
 import { alertEvents } from "./alert-events.ts";
 import { Prober } from "./prober.ts";
-import { routesOf } from "./routes.ts";
+import { type FaultSources, routeFaultsOf, routesOf } from "./routes.ts";
 import { ServerSampler } from "./server-sampler.ts";
 
-export interface HealthSources {
-  readonly usage: Pick<UsageCache, "node" | "traffic">;
+export interface HealthSources extends FaultSources {
+  readonly usage: Pick<UsageCache, "node" | "recentTraffic" | "traffic">;
   readonly certificates: (namespace: string) => readonly Certificate[];
   /** Passes the evidence of all machines to a listener, until the returned function is called. */
   readonly watchEvidence: (listener: (evidence: ReadonlyMap<string, Evidence>) => void) => () => void;
@@ -164,8 +164,10 @@ export class HealthController implements ReconcilerSpec {
     // Copies of projects raise no alerts.
     const alerts = copyMarkOf({ metadata }) === undefined ? found.alerts : [];
     this.memories.set(namespace, memory);
-    if (!jsonEqual([applications, alerts], [previous?.applications ?? [], previous?.alerts ?? []])) {
-      const report = { metadata: previous?.metadata ?? { name: namespace, namespace }, applications, alerts };
+    const { probation } = found;
+    const isSame = jsonEqual([applications, alerts], [previous?.applications ?? [], previous?.alerts ?? []]);
+    if (!isSame || !jsonEqual(probation, previous?.probation)) {
+      const report = { metadata: previous?.metadata ?? { name: namespace, namespace }, applications, alerts, ...(probation && { probation }) };
       // The watch event of a conflicting write requeues the namespace.
       await ignoring(["AlreadyExists", "Conflict", "NotFound"], this.publish(withKind(HEALTHREPORTS, report), previous));
     }
@@ -226,6 +228,7 @@ export class HealthController implements ReconcilerSpec {
       backups: caches.backups.list(namespace),
       clones: caches.clones.list(namespace),
       routes: routesOf({ caches, usage, prober, evidence }, namespace, () => this.enqueue(namespace)),
+      routeFaults: routeFaultsOf(caches, this.sources, namespace),
       certificates: certificates(namespace),
       nodes,
       evidence,
@@ -244,10 +247,10 @@ export class HealthController implements ReconcilerSpec {
   }
 }
 
-function recheckMs({ certificates, cluster, events, routes, volumes }: HealthFacts): number {
+function recheckMs({ certificates, cluster, events, routeFaults, routes, volumes }: HealthFacts): number {
   if (routes.some(({ probes }) => probes.some(({ required, visits }) => visits.some(({ grade }) => grade < required))))
     return RECHECK_MS.failing;
-  if (cluster !== undefined || routes.length > 0 || certificates.length > 0) return RECHECK_MS.samples;
+  if (cluster !== undefined || routes.length + routeFaults.length + certificates.length > 0) return RECHECK_MS.samples;
   return volumes.length + events.length > 0 ? RECHECK_MS.other : Infinity;
 }
 
