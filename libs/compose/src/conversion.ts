@@ -18,7 +18,7 @@ export interface ConvertOptions {
   readonly machineAddress?: string | undefined;
   /** Set if the result only identifies a project to remove. Keys that the cluster cannot provide are then no error. */
   readonly isRemoval?: boolean | undefined;
-  /** Set if a client has sent the files. Keys that need its machine, such as `build`, are then errors. */
+  /** Set if a client has sent the files. Keys that need its machine, such as a bind mount, are then errors. */
   readonly isSent?: boolean | undefined;
   /** The images of the services, by their key in the file. Undefined if no cluster has inspected them. */
   readonly images?: ReadonlyMap<string, ImageInfo> | undefined;

@@ -89,10 +89,14 @@ export function locationOf(value: Value): string {
   return isRemote && !value.text.split("/").includes("..") ? value.text : value.path();
 }
 
-export function buildOf({ isPortable, project }: Context, { name, note, source }: Service, image: string): Build[] {
+export function buildOf({ isPortable, isSent, project }: Context, { name, note, source }: Service, image: string): Build[] {
   const build = source.get("build");
   const context = buildContext(source);
   if (build === undefined || context === undefined) return [];
+  if (isSent) {
+    note("build", "adapted", `nothing is built; the image ${image} is used`);
+    return [];
+  }
   if (isPortable) note("build", "adapted", `the cluster needs the image ${image}: build and push it first`);
   const flag = (option: string, value?: Value): string[] => (value ? [`--${option}=${value.text}`] : []);
   // The builder follows links in the paths that it is given, though not in the content of a context.

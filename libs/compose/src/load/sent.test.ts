@@ -60,8 +60,13 @@ it.each(["/etc/a", "../a", "a/../../b", "", "."])("rejects a file with the path 
   expect(() => converted(web(""), { [path]: "" })).toThrow("invalid path");
 });
 
+it("uses the image of a service with a build, and refuses a build without one", () => {
+  const { builds, images } = converted(web("build: {context: ../app, args: {A: b}}"));
+  expect([builds, images]).toMatchObject([[], [{ image: "web" }]]);
+  expect(() => converted("services: {web: {build: .}}")).toThrow("services.web.build: the cluster builds no image");
+});
+
 it.each([
-  ["build: .", "services.web.build: the cluster builds no image"],
   ["volumes: [./conf:/etc/conf]", "services.web.volumes[0]: ./conf of the client's machine cannot be written"],
   ["volumes: [./large:/large:ro]", "services.web.volumes[0]: ./large has more than 1 MiB"],
 ])("refuses %s with its line and a fix", (keys, message) => {
