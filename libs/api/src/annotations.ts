@@ -133,6 +133,13 @@ export const EDITED = annotation("trireme.dev/edited", "workload", "client", "li
 export const JOB_DEFINITION = annotation("trireme.dev/definition", "Job", "client", "checksum");
 /** Marks the objects that `tri compose convert` prints. Objects of `tri apply` do not store it. */
 export const CONVERTED = annotation("trireme.dev/converted", "any kind", "client", "boolean");
+/**
+ * The service as which a project releases an object of a manifest: a workload's name, or `KIND/NAME`. A new pod with it
+ * receives no traffic for 6 seconds, as long as a pod of an earlier release serves.
+ */
+export const MANIFEST_SERVICE = annotation("trireme.dev/manifest", "any kind", ["apiserver", "controller"], "text");
+/** No release or rollback deletes the object, because `Deploy` has taken it over or because it owns claims. */
+export const NEVER_PRUNED = annotation("trireme.dev/never-pruned", "any kind", "apiserver", "boolean");
 /** Changes with the pod's Secrets and ConfigMaps, which starts a rollout. */
 export const CONFIG_CHECKSUM = annotation("trireme.dev/config-checksum", "Pod", "client", "checksum");
 /**
@@ -158,7 +165,7 @@ export const TARGET_PORT = annotation("target-port.trireme.dev/", "Pod", "client
 /** The earlier `status.revisions` of a Project that is created again, which it adopts. */
 export const ADOPTED_REVISIONS = annotation("trireme.dev/revisions", "Project", "client", "JSON");
 /** The records of requests to the gRPC method `Deploy`, by which a server resumes them. */
-export const REQUESTS = annotation("trireme.dev/requests", ["Project", "Lease"], "apiserver", "JSON", {
+export const REQUESTS = annotation("trireme.dev/requests", "Project", "apiserver", "JSON", {
   history: "omits",
   undo: "drops",
   clone: "drops",

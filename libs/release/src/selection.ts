@@ -3,7 +3,7 @@
  * the others, and the result is then narrowed. Pure.
  */
 import { type KubeObject, podSpecOf } from "@trireme/api";
-import { type Conversion, type ProjectVersion, ownerOf, serviceName, usedBy } from "@trireme/compose";
+import { type Conversion, type ProjectVersion, isFromManifest, ownerOf, serviceName, usedBy } from "@trireme/compose";
 
 export { ownerOf };
 
@@ -26,9 +26,10 @@ export function selectedObjects(objects: readonly KubeObject[], skipped: readonl
   return objects.filter((one) => !dropped.includes(one));
 }
 
-/** Returns the names of the services that have a workload among `objects`. */
+/** Returns the names of the services that have a workload, or an object of a manifest, among `objects`. */
 export function serviceNames(objects: readonly KubeObject[]): string[] {
-  return [...new Set(objects.flatMap((object) => (podSpecOf(object) && ownerOf(object)) ?? []))];
+  const services = objects.filter((object) => podSpecOf(object) !== undefined || isFromManifest(object));
+  return [...new Set(services.flatMap((object) => ownerOf(object) ?? []))];
 }
 
 /** Removes what only the skipped services need, and lists them as inactive. */

@@ -98,6 +98,7 @@ export interface Outcome {
 export function releaseOutcome(project: Project): Outcome | undefined {
   if (releaseProgress(project, project) !== "finished") return undefined;
   const { phase, message = "", problems = [], revisions = [] } = project.status!;
+  if (phase === "Removed") return { type: "Succeeded", message, problems };
   // A rollback adds a revision to the same generation, and a repeated version adds none.
   const { revision } =
     revisions.findLast(

@@ -1,5 +1,6 @@
 /** Tasks that other services wait for with `service_completed_successfully`, such as migrations. Pure. */
 import { type KubeObject, claimsOf, isFailedJob, podSpecOf, podTemplateOf } from "@trireme/api";
+import { isFromManifest } from "@trireme/compose";
 import { DEPENDS_ON, type Dependency, VOLUME_ANNOTATIONS, parseDependencies } from "@trireme/contracts";
 import { isFinished } from "./overrides.ts";
 
@@ -15,8 +16,9 @@ export function dependentsOf(names: readonly string[], all: readonly KubeObject[
   return [...found];
 }
 
-/** Whether `object` is a Job whose completion one of `all` waits for. */
+/** Whether `object` is a Job whose completion one of `all` waits for. Each Job of a manifest must complete. */
 export function isAwaited({ kind, metadata }: KubeObject, all: readonly KubeObject[]): boolean {
+  if (kind === "Job" && isFromManifest({ metadata })) return true;
   const waits = (other: KubeObject): boolean =>
     dependenciesOf(other).some((it) => it.condition === "completed" && it.service === metadata.name);
   return kind === "Job" && all.some((other) => other.metadata.namespace === metadata.namespace && waits(other));

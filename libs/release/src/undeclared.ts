@@ -6,15 +6,14 @@ import { type Ingress, type KubeObject, type ProjectProblem, podSpecOf } from "@
 import { type Conversion, type Member, isAmong, isConverted, isVolume, usedBy } from "@trireme/compose";
 import { VOLUME_ANNOTATIONS, exclusiveVolumes } from "@trireme/contracts";
 import { writtenBy } from "./deletions.ts";
-import { ownerOf } from "./selection.ts";
+import { ownerOf, serviceNames } from "./selection.ts";
 
 type Files = Pick<Conversion, "declared" | "objects">;
 
 /** Returns the names of the deployed services that the files lack. */
 export function undeclaredServices(members: readonly Member[], { declared }: Files): string[] {
-  const workloads = members.filter((one) => isConverted(one) && podSpecOf(one.object) !== undefined);
-  const names = workloads.flatMap(({ object }) => ownerOf(object) ?? []);
-  return [...new Set(names)].filter((name) => !declared.services.includes(name));
+  const released = members.filter(isConverted).map(({ object }) => object);
+  return serviceNames(released).filter((name) => !declared.services.includes(name));
 }
 
 /** Returns the undeclared services with all that they use, and the volumes that the files lack. */

@@ -1,5 +1,7 @@
 /** Describes the services that a wait follows, for the status of a Project and for the terminal. */
 import { type KubeObject, type ProjectProblem, type ProjectService, podSpecOf } from "@trireme/api";
+import { isFromManifest } from "@trireme/compose";
+import { isReleased } from "@trireme/contracts";
 import { runtimeFailure } from "@trireme/diagnosis";
 import type { Watched } from "./verdict.ts";
 
@@ -62,7 +64,12 @@ export function serviceProblem(
   const goal = kind === "Job" ? "complete" : "start";
   const message = [`${name} did not ${goal}: ${shownLine(status, MAX_MESSAGE_LENGTH)}`, ...tail].join("\n");
   if (id !== "not-ready") return { id, message, kind, name, field: imageField(workload, container?.name) };
-  const usual = `${isUndone ? "" : `see \`tri why ${name} -n ${namespace}\`; then `}correct the service and run \`tri up\` again`;
+  const why = isUndone ? "" : `see \`tri why ${name} -n ${namespace}\`; then `;
+  if (isFromManifest(workload) || (!isReleased(workload) && state.startMs === undefined)) {
+    const fix = failure?.fix ?? `${why}correct the manifest${isLate ? " or raise the timeout," : ""} and deploy it again`;
+    return { id, message, kind, name, field: "metadata.name", fix };
+  }
+  const usual = `${why}correct the service and run \`tri up\` again`;
   const slow = state.isRunningJob
     ? `follow it with \`tri logs ${name} -f -n ${namespace}\`, or run \`tri up\` again with a longer --timeout`
     : undefined;

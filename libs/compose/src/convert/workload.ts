@@ -1,6 +1,7 @@
 import {
   CONFIG_CHECKSUM,
   JOB_DEFINITION,
+  OBSERVATION_SECONDS,
   ON_FAILURE,
   ON_SUCCESS,
   POD_HOSTNAME,
@@ -23,8 +24,6 @@ import { isDatabase } from "./images.ts";
 import { pinToRelease } from "./old-pods.ts";
 import { type Port, containerPorts } from "./ports.ts";
 
-/** How long a new pod must stay ready. The API truncates times to seconds, so this guarantees five. */
-const MIN_READY_SECONDS = 6;
 /** Replaces any number of pods in two steps. */
 const DEFAULT_SURGE = "50%";
 
@@ -259,7 +258,7 @@ function jobSpec({ container, note, pod, source }: Service): object {
 function serverSpec(context: Context, service: Service, kind: WorkloadKind): object {
   const { name, pod, source } = service;
   const seconds = (key: string): number | undefined => source.given(`deploy.update_config.${key}`)?.seconds();
-  const monitor = seconds("monitor") ?? MIN_READY_SECONDS;
+  const monitor = seconds("monitor") ?? OBSERVATION_SECONDS;
   pod.annotations[WARM_UP_SECONDS] = String(monitor);
   const isExclusive = ownsNode(pod) || (writesAlone(context, service) && !isReplicated(source));
   return {

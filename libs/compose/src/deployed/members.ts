@@ -3,7 +3,9 @@ import { type KubeObject, type Secret, type StatefulSet, claimsOf, podSpecOf } f
 import {
   COMPOSE_MANAGER,
   MANIFEST_MANAGER,
+  MANIFEST_SERVICE,
   NAME_LABEL,
+  NEVER_PRUNED,
   PART_OF_LABEL,
   SECRET_LABEL,
   VERSION_OF,
@@ -36,11 +38,16 @@ export function orphansOf<T extends Member>(
   // Volumes, configs and secrets belong to no service. Keep them while an inactive service refers to them.
   const objects = members.map(({ object }) => object);
   const kept = usedBy(objects, (name) => inactive.includes(name));
-  const isWanted = (one: Member): boolean => isAmong(one, desired) || isExternalVolume(one, desired) || isManifest(one);
+  const isWanted = (one: Member): boolean => isAmong(one, desired) || isExternalVolume(one, desired) || isManifest(one) || isNeverPruned(one);
   return members.filter((one) => isConverted(one) && !isWanted(one) && !kept.includes(one.object) && !isVersion(one));
 }
 
-export const ownerOf = ({ metadata }: KubeObject): string | undefined => metadata.labels?.[NAME_LABEL];
+export const ownerOf = ({ metadata }: KubeObject): string | undefined =>
+  metadata.annotations?.[MANIFEST_SERVICE] ?? metadata.labels?.[NAME_LABEL];
+
+/** Whether a project releases an object from a manifest, and not from a compose file. */
+export const isFromManifest = ({ metadata }: KubeObject): boolean =>
+  metadata.annotations?.[MANIFEST_SERVICE] !== undefined;
 
 /** Returns the objects of some services, with the claims, configs and secrets that they refer to. */
 export function usedBy(objects: readonly KubeObject[], isService: (name: string) => boolean): KubeObject[] {
@@ -55,6 +62,8 @@ export function usedBy(objects: readonly KubeObject[], isService: (name: string)
     kind !== "Namespace" && (references.has(JSON.stringify(name)) || prefixes.some((one) => name.startsWith(one)));
   return objects.filter((object) => (ownerOf(object) === undefined ? isReferenced(object) : own.includes(object)));
 }
+
+const isNeverPruned = ({ object }: Member): boolean => object.metadata.annotations?.[NEVER_PRUNED] !== undefined;
 
 /** Whether a manifest has taken a member over from the compose file. */
 function isManifest({ object: { metadata } }: Member): boolean {

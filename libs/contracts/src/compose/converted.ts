@@ -1,10 +1,12 @@
 /** Lets the output of `tri compose convert` be applied over a project that `tri apply` has made. */
 import { CONVERTED, type KubeObject } from "@trireme/api";
 
-/** The field manager of `tri apply` for compose projects. It distinguishes their objects from others with the same labels. */
+/** The field manager of releases, whatever their source. It distinguishes their objects from others with the same labels. */
 export const COMPOSE_MANAGER = "tri-compose";
 /** The field manager of the manifests that `tri` applies. */
 export const MANIFEST_MANAGER = "tri";
+/** The default field manager of the gRPC method Apply. */
+export const APPLY_MANAGER = "trireme";
 
 /** Whether an update applies converted output over an object of `tri apply`. */
 export function isConvertedOver(object: KubeObject, old: KubeObject | undefined): boolean {

@@ -8,6 +8,9 @@ export function projectOfUser(user: string): string | undefined {
   return user.startsWith(PROJECT_USER) ? user.slice(PROJECT_USER.length) : undefined;
 }
 
+/** How long a new pod of a release must stay ready. The API truncates times to seconds, so this guarantees five. */
+export const OBSERVATION_SECONDS = 6;
+
 /** The readiness gate of new pods of a Project's `status.gatedServices`. The project controller sets its condition. */
 export const SERVES_GATE = "trireme.dev/serves";
 

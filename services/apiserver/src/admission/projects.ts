@@ -10,7 +10,8 @@ import {
   controllerOf,
   groupResource,
 } from "@trireme/api";
-import { NAME_LABEL, SERVES_GATE } from "@trireme/contracts";
+import { SERVES_GATE } from "@trireme/contracts";
+import { ownerOf } from "@trireme/release";
 import type { Authorizer } from "../auth/authorizer.ts";
 import { PROJECT_RULES } from "../auth/project-user.ts";
 import { describeRules, uncovered } from "../auth/rbac/cover.ts";
@@ -118,11 +119,11 @@ export const servesGate: AdmissionPlugin = {
   appliesTo: isCreateOf("pods"),
   mutate({ cluster, object }) {
     const pod = object as Pod;
-    const { namespace = "", labels } = pod.metadata;
+    const { namespace = "" } = pod.metadata;
     const owner = controllerOf(pod);
     if (owner === undefined || owner.kind === "Job") return pod;
     const project = cluster.peek(PROJECTS as Resource, namespace, namespace) as Project | undefined;
-    if (project?.spec.suspend || !project?.status?.gatedServices?.includes(labels?.[NAME_LABEL] ?? "")) return pod;
+    if (project?.spec.suspend || !project?.status?.gatedServices?.includes(ownerOf(pod) ?? "")) return pod;
     const others = (pod.spec.readinessGates ?? []).filter(({ conditionType }) => conditionType !== SERVES_GATE);
     return { ...pod, spec: { ...pod.spec, readinessGates: [...others, { conditionType: SERVES_GATE }] } };
   },

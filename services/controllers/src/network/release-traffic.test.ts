@@ -1,5 +1,5 @@
 import { type Pod, formatTime } from "@trireme/api";
-import { SERVE_UNREADY, WARM_UP_SECONDS } from "@trireme/contracts";
+import { MANIFEST_SERVICE, SERVE_UNREADY, WARM_UP_SECONDS } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { decideTraffic } from "./release-traffic.ts";
 
@@ -23,6 +23,14 @@ function pod(name: string, age: number, change: { ready?: false; deleted?: true;
     },
   } as unknown as Pod;
 }
+
+it("warms up the new pod of a released manifest, but no other pod", () => {
+  const servingWith = (annotations: Record<string, string>): number => {
+    const pods = [pod("a", 60), pod("b", 2)].map((one) => ({ ...one, metadata: { ...one.metadata, annotations } }));
+    return decideTraffic(pods, NOW).serving.size;
+  };
+  expect([servingWith({ [MANIFEST_SERVICE]: "web" }), servingWith({})]).toEqual([1, 2]);
+});
 
 it.each([
   ["the first release serves at once", [pod("a", 0)], "a", undefined],

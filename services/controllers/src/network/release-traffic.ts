@@ -1,5 +1,5 @@
 import { type Pod, controllerOf } from "@trireme/api";
-import { SERVE_UNREADY, WARM_UP_SECONDS, isPodCompleted } from "@trireme/contracts";
+import { MANIFEST_SERVICE, OBSERVATION_SECONDS, SERVE_UNREADY, WARM_UP_SECONDS, isPodCompleted } from "@trireme/contracts";
 import { isActive, isReady, msUntilAvailable } from "../shared/ownership.ts";
 
 export interface Traffic {
@@ -20,7 +20,7 @@ export function decideTraffic(pods: readonly Pod[], now: number): Traffic {
   const serving = new Set(ready);
   let changesInMs: number | undefined;
   for (const pod of ready) {
-    const seconds = Number(pod.metadata.annotations?.[WARM_UP_SECONDS]);
+    const seconds = warmUpSeconds(pod);
     if (!(seconds > 0) || releaseOf(pod) === releaseOf(oldest)) continue;
     const leftMs = msUntilAvailable(pod, Math.min(seconds, MAX_WARM_UP_SECONDS), now) ?? 0;
     if (leftMs === 0) continue;
@@ -29,6 +29,9 @@ export function decideTraffic(pods: readonly Pod[], now: number): Traffic {
   }
   return { serving, changesInMs };
 }
+
+const warmUpSeconds = ({ metadata: { annotations = {} } }: Pod): number =>
+  MANIFEST_SERVICE in annotations ? OBSERVATION_SECONDS : Number(annotations[WARM_UP_SECONDS]);
 
 /** Keeps the delay of a requeue within the range of a timer. */
 const MAX_WARM_UP_SECONDS = 86_400;

@@ -8,7 +8,6 @@ import {
   RESTARTED_AT,
   podTemplateOf,
 } from "@trireme/api";
-import { parseJson } from "@trireme/base";
 import type { ProjectVersion } from "@trireme/compose";
 import { CONFIG_CHECKSUM, NAME_LABEL, PART_OF_LABEL, isStopped } from "@trireme/contracts";
 import {
@@ -24,6 +23,8 @@ import {
   selectedObjects,
   serviceNames,
   serviceState,
+  withObservation,
+  withoutNulls,
 } from "@trireme/release";
 import type { Attempt } from "./apply.ts";
 import { type Endpoint, distinctEndpoints } from "./endpoints.ts";
@@ -48,12 +49,12 @@ const SHARED_KINDS = new Set(["ConfigMap", "PersistentVolumeClaim"]);
 
 /** Returns the version of `spec.objects`. An object without a service's label belongs to the service of its name. */
 export function inlineVersion({ metadata: { name }, spec }: Project): ProjectVersion {
-  // An empty key in YAML is null, which the API takes as unset.
-  const given = parseJson(JSON.stringify(spec.objects, (_, value: unknown) => value ?? undefined)) as KubeObject[];
+  const given = withoutNulls(spec.objects as unknown[]) as KubeObject[];
   const objects = given.map((object) => {
     const owner = SHARED_KINDS.has(object.kind ?? "") ? {} : { [NAME_LABEL]: object.metadata.name };
     const labels = { ...owner, ...object.metadata.labels, [PART_OF_LABEL]: name };
-    return { ...object, metadata: { namespace: name, ...object.metadata, labels } };
+    const member = { ...object, metadata: { namespace: name, ...object.metadata, labels } };
+    return withObservation(member, object.metadata.labels?.[NAME_LABEL] ?? object.metadata.name);
   });
   return { name, objects, inactive: [], pins: {} };
 }

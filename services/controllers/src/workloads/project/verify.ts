@@ -1,7 +1,7 @@
 /** The step that evaluates an applied version. Pure. */
 import { type Deployment, type KubeObject, RESTARTED_AT, podSpecOf } from "@trireme/api";
 import { fnv1a } from "@trireme/base";
-import { NAME_LABEL, isStopped } from "@trireme/contracts";
+import { isStopped } from "@trireme/contracts";
 import { GRADE, type Probe, type Visit, isUp, probesOf, sitesOf } from "@trireme/health";
 import {
   type Dependents,
@@ -14,6 +14,7 @@ import {
   isAwaited,
   isRolledOut,
   evaluate,
+  ownerOf,
   runsAgain,
   serviceNames,
   serviceProblem,
@@ -173,7 +174,7 @@ export function decideVerify(probed: Probed): Decision & { readonly tracked: rea
   const failed = failedVisits(probed).map(({ pod }) => pod);
   // The sites of a service that has left the file are not checked.
   const names = serviceNames(version.objects);
-  const checked = live.pods.filter((pod) => names.includes(pod.metadata.labels?.[NAME_LABEL] ?? ""));
+  const checked = live.pods.filter((pod) => names.includes(ownerOf(pod) ?? ""));
   const admitted = checked.filter((pod) => awaitsAdmission(pod) && !failed.includes(pod));
   return {
     tracked,
