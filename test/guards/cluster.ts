@@ -150,7 +150,7 @@ export async function startCluster() {
     await server.stop();
     clock.stop();
   };
-  return { client, enter, failing, pipeline: server.pipeline, server, stop };
+  return { client, clock, enter, failing, pipeline: server.pipeline, server, stop };
 }
 
 /** Runs a command line without quotes, such as `tri get pods`. Returns its output, or throws it after a failure. */

@@ -37,7 +37,7 @@ import {
   writeVersion,
 } from "@trireme/release";
 import { afterAll, beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
-import { planCompose } from "../../services/apiserver/src/compose/plan.ts";
+import { planRequest } from "../../services/apiserver/src/compose/plan.ts";
 import { ADMIN } from "../../services/apiserver/testing/fixture.ts";
 import { Members } from "../../services/controllers/src/workloads/project/members.ts";
 import { run, startCluster } from "./cluster.ts";
@@ -348,7 +348,7 @@ function planSent(file: string, files: Record<string, Buffer>) {
   };
   const call = { caller: ADMIN, signal: new AbortController().signal, turn: () => undefined };
   const compose = { file, files, variables: {}, profiles: [] };
-  return planCompose({ pipeline, images }, call, { namespace: name, compose, dryRun: false });
+  return planRequest({ pipeline, images }, call, { namespace: name, compose, dryRun: false });
 }
 
 it("refuses a sent file that differs from the folder that the service mounts", async () => {

@@ -33,7 +33,6 @@ Configuration, caches and credentials that are generated again:
 
 Logs, events and histories, which expire by design:
   - services/apiserver/src/{audit/log-files,history/archive,history/recorder,history/segments,relay/event-expiry}.ts
-  - services/apiserver/src/deploy/records.ts
   - libs/release/src/pins.ts
   - services/cli/src/projects/project/pins.ts
   - services/node-agent/src/pods/records/{pod-archive,usage-recorder}.ts

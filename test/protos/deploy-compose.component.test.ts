@@ -3,12 +3,13 @@ import { promisify } from "node:util";
 import { PROJECTS, type Project } from "@trireme/api";
 import { Compose, Result_Outcome as Outcome } from "@trireme/proto/trireme/api/v1/deploy";
 import type { WhyRequest, WhyResponse } from "@trireme/proto/trireme/api/v1/manifest";
+import { idOf, listMembers } from "@trireme/release";
 import { afterAll, describe, expect, it, vi } from "vitest";
 import { ProjectImages } from "../../services/apiserver/src/http/images/project-images.ts";
 import { run } from "../guards/cluster.ts";
 import { startDeployCluster, until } from "./deploy-fixture.ts";
 
-const { client, manifests, stop, tenant } = await startDeployCluster();
+const { admin, client, manifests, stop, tenant } = await startDeployCluster();
 afterAll(stop);
 
 // An agent would inspect the images.
@@ -23,6 +24,7 @@ function compose(IMAGE: string, variables: Record<string, string> = { IMAGE }) {
   return { source: { $case: "compose", value } } as const;
 }
 
+const MAP = { apiVersion: "v1", kind: "ConfigMap", metadata: { name: "map" } };
 const projects = (name: string) => client.resource<Project>(PROJECTS, name);
 
 describe.concurrent("Deploy", () => {
@@ -48,9 +50,29 @@ describe.concurrent("Deploy", () => {
       for (const request of [requests[i]!, { requestId: `${i}` }])
         expect(await deploy(request).ended).toMatchObject({ code, result, accepted: { changes: [] } });
     }
-    for (const source of [compose("two").source, { $case: "manifest", value: "{}" } as const])
+    for (const source of [compose("two").source, { $case: "manifest", value: JSON.stringify(MAP) } as const])
       expect((await deploy({ requestId: "0", source }).ended).code).toBe("ALREADY_EXISTS");
     expect((await projects("shop").get("shop")).metadata.generation).toBe(4);
+  });
+
+  it("takes the project's name from the file unless the request has one, and returns its URLs", async () => {
+    const file = "services: {web: {image: one, build: ., x-trireme: {host: alpha.test, port: 80}}}";
+    const named = { file: `name: alpha\n${file}` };
+    await expect(admin.deploy({ compose: { file } })).rejects.toThrow("namespace: Required value");
+    expect(await admin.deploy({ compose: named, namespace: "beta", dryRun: true })).toMatchObject({ namespace: "beta" });
+    const urls = [expect.stringMatching(/^https?:..alpha.test.$/)];
+    expect(await admin.deploy({ compose: named })).toMatchObject({ namespace: "alpha", urls });
+  });
+
+  it("shares a project with a manifest, and neither deletes the objects of the other", async () => {
+    const { deploy } = await tenant("mixed");
+    const members = async () => (await listMembers(client, "mixed")).map(idOf).toSorted();
+    await deploy(compose("one")).ended;
+    const expected = [...(await members()), "ConfigMap/map"].toSorted();
+    await admin.deploy({ namespace: "mixed", manifest: MAP });
+    expect(await members()).toEqual(expected);
+    expect((await deploy(compose("two")).ended).code).toBe("OK");
+    expect(await members()).toEqual(expected);
   });
 
   it("continues without its client, and is superseded by a later request or a deletion", async () => {

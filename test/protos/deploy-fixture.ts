@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { type ClientReadableStream, Metadata, credentials, status } from "@grpc/grpc-js";
 import { type KubeObject, NAMESPACES, ROLEBINDINGS } from "@trireme/api";
 import { pollUntil } from "@trireme/base";
+import { connect } from "@trireme/grpc-client";
 import {
   type Accepted,
   DeployRequest,
@@ -60,8 +61,11 @@ export async function startDeployCluster() {
   const channel = [`127.0.0.1:${server.ports.grpc}`, credentials.createSsl(ca, key, cert)] as const;
   const deploys = new DeployServiceClient(...channel);
   const manifests = new ManifestServiceClient(...channel);
+  const admin = connect({ servers: [channel[0]], ca, key, cert, timeoutMs: 30_000, heartbeatTimeoutMs: 60_000 });
   return {
     ...cluster,
+    /** The published client, with the rights of an administrator. */
+    admin,
     manifests,
     /** Creates a namespace. Its calls are those of the user of the same name, who has only the role `edit` in it. */
     async tenant(namespace: string) {
@@ -78,6 +82,7 @@ export async function startDeployCluster() {
       };
     },
     async stop() {
+      admin.close();
       deploys.close();
       manifests.close();
       await cluster.stop();

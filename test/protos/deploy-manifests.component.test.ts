@@ -5,19 +5,24 @@ import {
   type Deployment,
   JOBS,
   type Job,
-  LEASES,
+  PERSISTENTVOLUMECLAIMS,
   PODS,
+  PROJECTS,
   type Pod,
   ROLEBINDINGS,
+  SECRETS,
+  SERVICEACCOUNTS,
+  formatTime,
 } from "@trireme/api";
 import { Status } from "@trireme/proto/google/rpc/status";
 import { Result_Outcome as Outcome } from "@trireme/proto/trireme/api/v1/deploy";
 import { ApplyFailure } from "@trireme/proto/trireme/api/v1/manifest";
+import { idOf, listMembers, projectManifest } from "@trireme/release";
 import { afterAll, describe, expect, it } from "vitest";
 import { sendTo } from "../../services/apiserver/testing/server-fixture.ts";
 import { type Stream, startDeployCluster, until } from "./deploy-fixture.ts";
 
-const { client, server, stop, tenant } = await startDeployCluster();
+const { admin, client, clock, server, stop, tenant } = await startDeployCluster();
 afterAll(stop);
 
 const manifest = (...items: object[]) =>
@@ -34,22 +39,153 @@ const deployments = (namespace: string) => client.resource<Deployment>(DEPLOYMEN
 const imageIn = async (namespace: string) =>
   (await deployments(namespace).get("web")).spec.template.spec!.containers[0]!.image;
 const untilWatching = (stream: Stream) => until(() => stream.progress.at(-1)?.workloads.length === 1);
+const membersIn = async (namespace: string) => (await listMembers(client, namespace)).map(idOf).toSorted();
+
+const core = (kind: string, name: string, content: object = {}) => ({ apiVersion: "v1", kind, metadata: { name }, ...content });
+const within = <T extends { metadata: object }>(namespace: string, object: T): T => ({ ...object, metadata: { ...object.metadata, namespace } });
+const CLAIM = core("PersistentVolumeClaim", "data", {
+  spec: { accessModes: ["ReadWriteOnce"], resources: { requests: { storage: "1Mi" } } },
+});
+
+/** Runs the pod with the image `slow` as a container without a probe that exits after 3 s. */
+async function exitAfterThreeSeconds(namespace: string): Promise<void> {
+  const pods = client.resource<Pod>(PODS, namespace);
+  const find = async () => (await pods.list()).items.find(({ spec }) => spec.containers[0]!.image === "slow");
+  const { name } = ((await until(find)) as Pod).metadata;
+  const report = (ready: boolean, container: object) => {
+    const conditions = [{ type: "Ready", status: ready ? "True" : "False", lastTransitionTime: formatTime(clock.now()) }];
+    const containerStatuses = [{ name: "web", image: "slow", imageID: "", ready, ...container }];
+    const body = { status: { phase: "Running", conditions, containerStatuses } };
+    return pods.patch(name, { type: "merge", subresource: "status", body });
+  };
+  const startedAt = clock.now();
+  await report(true, { restartCount: 0, state: { running: { startedAt: formatTime(startedAt) } } });
+  await until(() => clock.now() >= startedAt + 3000);
+  const lastState = { terminated: { exitCode: 1 } };
+  await report(false, { restartCount: 2, state: { waiting: { reason: "CrashLoopBackOff" } }, lastState });
+}
+
+describe.concurrent("a version without a probe that exits after 3 s", () => {
+  const releases = {
+    deploy: (namespace: string, object: object) => admin.deploy({ namespace, manifest: object }),
+    async inline(namespace: string, object: object) {
+      await admin.apply(projectManifest(namespace, { objects: [{ ...object }] }));
+      await admin.wait(PROJECTS, namespace, { namespace });
+    },
+  };
+
+  it.each(["deploy", "inline"] as const)("is rolled back, and the old pod stays: %s", async (namespace) => {
+    await tenant(namespace);
+    const pods = async () => (await client.resource<Pod>(PODS, namespace).list()).items;
+    await releases[namespace](namespace, web("one"));
+    const old = await pods();
+    expect(Object.keys(old[0]!.metadata.labels!).toSorted()).toEqual(["app", "pod-template-hash"]);
+    const ended = releases[namespace](namespace, web("slow")).catch((error: unknown) => error);
+    await exitAfterThreeSeconds(namespace);
+    const problem = { message: "web did not start: Exited with code 1", fix: "correct the manifest and deploy it again" };
+    expect(await ended).toMatchObject({ outcome: "rolledBack", problems: [problem] });
+    expect(await pods()).toEqual(old);
+  });
+});
+
+describe.concurrent("the project of a manifest", () => {
+  it("leaves the objects of another manifest as they are, also those of the same name", async () => {
+    const { deploy } = await tenant("two");
+    const service = core("Service", "web", { spec: { ports: [{ port: 80 }] } });
+    await deploy(manifest(web("one"), core("ConfigMap", "unused"), core("Secret", "key"))).ended;
+    await admin.apply(web("applied"), { namespace: "two" });
+    expect((await deploy(manifest(web("one", {}, "api"), service)).ended).code).toBe("OK");
+    const { result } = await deploy(manifest(web("bad", {}, "api"), core("ConfigMap", "added"), CLAIM)).ended;
+    expect(result!.outcome).toBe(Outcome.ROLLED_BACK);
+    expect((await membersIn("two")).join(" ")).toBe(
+      "ConfigMap/unused Deployment/api Deployment/web PersistentVolumeClaim/data Secret/key Service/web",
+    );
+    expect(await imageIn("two")).toBe("applied");
+    await expect(admin.apply(web("two", {}, "api"), { namespace: "two", fieldManager: "kubectl" })).rejects.toThrow("conflict");
+  });
+
+  it("never deletes a workload that it has taken over", async () => {
+    const { deploy } = await tenant("taken");
+    const { uid } = (await deployments("taken").create(web("one") as Deployment)).metadata;
+    await deploy(manifest(core("ConfigMap", "map"))).ended;
+    const { accepted, code } = await deploy(manifest(core("ConfigMap", "map"), web("bad"))).ended;
+    expect([code, accepted!.warnings]).toEqual(["FAILED_PRECONDITION", [expect.stringContaining("takes this object over")]]);
+    await deploy(manifest(web("two"))).ended;
+    await admin.rollback({ namespace: "taken", revision: 1 });
+    expect((await deployments("taken").get("web")).metadata.uid).toBe(uid);
+  });
+
+  it("replaces no workload for another selector or kind", async () => {
+    const { deploy } = await tenant("fixed");
+    await deploy(manifest(web("one"))).ended;
+    const selecting = { ...web("one", {}, "other"), metadata: { name: "web" } };
+    expect((await deploy(manifest(selecting)).ended).details).toContain("immutable");
+    expect((await deploy(manifest({ ...web("one"), kind: "DaemonSet" })).ended).details).toContain("would delete Deployment/web");
+  });
+
+  it("is the namespace of its workloads, and other objects are applied beside it", async () => {
+    const objects = [within("named", web("one")), within("named", core("ServiceAccount", "web")), core("Secret", "beside")];
+    await expect(admin.deploy({ manifest: [...objects, web("one")] })).rejects.toThrow("but the project is named");
+    const { namespace, warnings } = await admin.deploy({ manifest: objects });
+    expect([namespace, warnings.length, await membersIn("named")]).toEqual(["named", 2, ["Deployment/web"]]);
+    await client.resource(SERVICEACCOUNTS, "named").get("web");
+    await client.resource(SECRETS, "default").get("beside");
+  });
+
+  it("gives its caller no rights", async () => {
+    const { deploy } = await tenant("limited");
+    for (const object of [within("default", core("ConfigMap", "map")), core("ResourceQuota", "quota")])
+      expect((await deploy(manifest(web("one"), object)).ended).code).toBe("PERMISSION_DENIED");
+    expect((await client.resource(PROJECTS, "limited").list()).items).toEqual([]);
+  });
+
+  it("is rolled back once for each request", async () => {
+    const namespace = "back";
+    await admin.deploy({ namespace, manifest: web("one") });
+    await expect(admin.rollback({ namespace })).rejects.toThrow("no earlier good revision");
+    await admin.deploy({ namespace, manifest: web("two") });
+    const { requestId } = await admin.rollback({ namespace });
+    expect(await imageIn(namespace)).toBe("one");
+    await admin.deploy({ namespace, manifest: web("three") });
+    await admin.rollback({ namespace, requestId });
+    expect(await imageIn(namespace)).toBe("three");
+  });
+
+  it("is removed with its volumes only on request", async () => {
+    const namespace = "removed";
+    await expect(admin.remove({ namespace })).rejects.toMatchObject({ code: "NotFound" });
+    await admin.deploy({ namespace, manifest: [web("one"), core("Secret", "key"), CLAIM] });
+    expect((await admin.remove({ namespace })).warnings).toEqual(["the volume data is kept"]);
+    expect(await membersIn(namespace)).toEqual(["PersistentVolumeClaim/data"]);
+    await admin.remove({ namespace, deleteVolumes: true });
+    expect((await client.resource(PERSISTENTVOLUMECLAIMS, namespace).list()).items).toEqual([]);
+  });
+
+  it("keeps a StatefulSet that would delete its claims", async () => {
+    const namespace = "owner";
+    const spec = { replicas: 0, persistentVolumeClaimRetentionPolicy: { whenDeleted: "Delete" } };
+    await admin.deploy({ namespace, manifest: core("ConfigMap", "map") });
+    await admin.deploy({ namespace, manifest: { ...web("one", spec), kind: "StatefulSet" } });
+    await admin.rollback({ namespace });
+    await expect(admin.remove({ namespace })).rejects.toThrow("StatefulSet/web would delete its claims");
+  });
+});
 
 describe.concurrent("Deploy", () => {
   it("ends with the outcome of its own request, also after later ones", async () => {
     const { deploy } = await tenant("own");
     const good = await deploy(manifest(web("one"))).ended;
-    expect(good).toMatchObject({ code: "OK", result: { outcome: Outcome.SUCCEEDED, revision: 0n } });
+    expect(good).toMatchObject({ code: "OK", result: { outcome: Outcome.SUCCEEDED, revision: 1n } });
     expect(good.accepted).toMatchObject({ namespace: "own", changes: ["deployment.apps/web created (own)"] });
     expect(good.cases.join(" ")).toMatch(/^(progress )*accepted (progress )+result$/);
     expect(good.progress.at(-1)!.workloads).toMatchObject([{ kind: "Deployment", name: "web", ready: 1, desired: 1 }]);
     const bad = await deploy({ requestId: "bad", ...manifest(web("bad")) }).ended;
     expect(bad).toMatchObject({ code: "FAILED_PRECONDITION", details: expect.stringContaining("exec format error") });
     expect(bad.result).toMatchObject({
-      outcome: Outcome.FAILED,
+      outcome: Outcome.ROLLED_BACK,
       problems: [{ id: "wrong-architecture", name: "web" }],
     });
-    expect(await imageIn("own")).toBe("bad");
+    expect(await imageIn("own")).toBe("one");
     await deploy(manifest(web("three"))).ended;
     const again = await deploy({ requestId: good.accepted!.requestId, ...manifest(web("one")) }).ended;
     expect(again).toMatchObject({ code: "OK", accepted: { changes: [] }, result: good.result });
@@ -58,30 +194,13 @@ describe.concurrent("Deploy", () => {
     expect(await imageIn("own")).toBe("three");
   });
 
-  it("is superseded by a change of its template or its replicas, but not by an autoscaler", async () => {
-    const { deploy } = await tenant("later");
-    const scale = (replicas: number) =>
-      deployments("later").patch("web", { type: "merge", body: { spec: { replicas } } });
-    const first = deploy(manifest(web("slow")));
-    await untilWatching(first);
-    await scale(2);
-    await until(() => first.progress.at(-1)!.workloads[0]!.desired === 2);
-    const second = deploy(manifest(web("slow", { replicas: 3, paused: false })));
-    await untilWatching(second);
-    await scale(1);
-    expect(await second.ended).toMatchObject({ code: "ABORTED", result: { outcome: Outcome.SUPERSEDED } });
-    expect(first.result).toBeUndefined();
-    await deploy(manifest(web("two"))).ended;
-    expect(await first.ended).toMatchObject({ code: "ABORTED", details: expect.stringContaining("web was changed") });
-  });
-
   it("keeps its timeout when it is resumed", async () => {
     const { deploy } = await tenant("slow");
     const first = deploy({ requestId: "a", timeoutSeconds: 1, ...manifest(web("slow")) });
     await untilWatching(first);
     first.cancel();
     const { code, details } = await deploy({ requestId: "a", timeoutSeconds: 600 }).ended;
-    expect([code, details]).toEqual(["FAILED_PRECONDITION", "web did not start: Starting; the rollout has timed out"]);
+    expect([code, details]).toEqual(["FAILED_PRECONDITION", "web did not start: Starting; the release stays in place"]);
   });
 
   it.each([
@@ -105,10 +224,7 @@ describe.concurrent("Deploy", () => {
     await pods.patch(name, { type: "merge", subresource: "status", body: { status: { phase } } });
     expect([(await deploying.ended).code, (await waiting.ended).code]).toEqual([code, code]);
     const { metadata } = await client.resource<Job>(JOBS, namespace).get("job");
-    expect([metadata.annotations, metadata.managedFields!.map((one) => one.manager)]).toEqual([
-      undefined,
-      expect.arrayContaining(["tri"]),
-    ]);
+    expect(metadata.managedFields!.map((one) => one.manager)).toContain("tri-compose");
   });
 
   it("writes nothing for a dry run or an invalid request", async () => {
@@ -126,7 +242,7 @@ describe.concurrent("Deploy", () => {
       const { accepted, code: actual } = await deploy(request).ended;
       expect([actual, accepted]).toEqual([code, undefined]);
     }
-    for (const resource of [DEPLOYMENTS, LEASES])
+    for (const resource of [DEPLOYMENTS, PROJECTS, SECRETS])
       expect((await client.resource(resource, "dry").list()).items).toEqual([]);
   });
 
@@ -178,7 +294,7 @@ describe.concurrent("Wait", () => {
     await deploy(manifest(web("one"))).ended;
     expect(await waiting.ended).toMatchObject({ code: "OK", result: { outcome: Outcome.SUCCEEDED } });
     expect((await wait("apps", "deployments", "web", { condition: "Available" }).ended).code).toBe("OK");
-    await deploy(manifest(web("bad"))).ended;
+    await admin.apply(web("bad"), { namespace: "latest" });
     const failed = await wait("apps", "deployments", "web").ended;
     expect(failed).toMatchObject({ code: "FAILED_PRECONDITION", result: { outcome: Outcome.FAILED } });
   });
@@ -203,6 +319,6 @@ describe.concurrent("Wait", () => {
     await deployments("gone").delete("web");
     for (const { ended } of waits)
       expect(await ended).toMatchObject({ code: "NOT_FOUND", details: 'Deployment "web" was deleted' });
-    expect((await deploying.ended).code).toBe("ABORTED");
+    expect((await deploying.ended).details).toContain("deleted during the release");
   });
 });

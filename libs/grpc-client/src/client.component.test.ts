@@ -194,20 +194,21 @@ describe.concurrent("deploy", () => {
   it("resumes with its request ID after a dead server, and reports each progress once", async (test) => {
     const requests: string[] = [];
     const deploy: Handlers["deploy"] = (call) => {
-      const isFirst = requests.push(`${call.request.requestId} ${call.request.source?.$case ?? "follow"}`) === 1;
+      const { namespace, requestId, source } = call.request;
+      const isFirst = requests.push(`${requestId} ${namespace}/${source?.$case ?? "follow"}`) === 1;
       send(call, "progress", {});
-      send(call, "accepted", { changes: isFirst ? ["create web"] : [] });
+      send(call, "accepted", { namespace: "named", changes: isFirst ? ["create web"] : [] });
       send(call, "progress", { message: "starting" });
       if (!isFirst) send(call, "result", SUCCEEDED);
     };
     const { client, killCurrent } = await cluster(test, 2, { deploy });
     const steps: string[] = [];
     const result = await client.deploy({
-      ...RELEASE,
+      compose: RELEASE.compose,
       onProgress: ({ message }) => steps.push(message) && killCurrent(),
     });
     expect(result).toMatchObject({ changes: ["create web"], revision: 3 });
-    expect(requests).toEqual([`${result.requestId} compose`, `${result.requestId} follow`]);
+    expect(requests).toEqual([`${result.requestId} /compose`, `${result.requestId} named/follow`]);
     expect(steps).toEqual(["starting"]);
   });
 

@@ -18,7 +18,7 @@ import { apply } from "./apply.ts";
 import { StatusError } from "./errors.ts";
 import { exec } from "./exec.ts";
 import { logs, toBigInt } from "./logs.ts";
-import { deploy, wait } from "./rollout.ts";
+import { deploy, remove, rollback, wait } from "./rollout.ts";
 import type { Transport } from "./transport.ts";
 import type { GrpcClient, KubeObject, Resource, ResourceClient } from "./types.ts";
 import { type Collection, list, pages, watch } from "./watch.ts";
@@ -50,7 +50,9 @@ export function createClient(transport: Transport, namespace: string): GrpcClien
     },
     resource: (resource, chosen = "") => resourceClient(transport, { resource, namespace: chosen }),
     apply: (manifest, options = {}) => apply(transport, options.namespace ?? namespace, manifest, options),
-    deploy: (options) => deploy(transport, options.namespace ?? namespace, options),
+    deploy: (options) => deploy(transport, namespace, options),
+    rollback: (options) => rollback(transport, options),
+    remove: (options) => remove(transport, options),
     wait: (resource, name, options = {}) => wait(transport, refOf(resource, name, options.namespace), options),
     async why(resource, name, options = {}) {
       const request = { object: refOf(resource, name, options.namespace) };

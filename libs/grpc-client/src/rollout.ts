@@ -1,12 +1,15 @@
 import { randomUUID } from "node:crypto";
 import { isDeepStrictEqual } from "node:util";
-import { status } from "@grpc/grpc-js";
+import { type CallOptions, type ClientReadableStream, type Metadata, status } from "@grpc/grpc-js";
 import {
   type Accepted,
   DeployRequest,
   type DeployResponse,
+  type DeployServiceClient,
+  RemoveRequest,
   type Result,
   Result_Outcome,
+  RollbackRequest,
   WaitRequest,
 } from "@trireme/proto/trireme/api/v1/deploy";
 import type { ObjectRef } from "@trireme/proto/trireme/api/v1/manifest";
@@ -14,49 +17,72 @@ import { manifestText } from "./apply.ts";
 import { RolloutError, StatusError } from "./errors.ts";
 import { isTransient } from "./status-error.ts";
 import type { Transport } from "./transport.ts";
-import type { DeployOptions, DeployResult, Progress, RolloutOptions, WaitOptions } from "./types.ts";
+import type { DeployOptions, DeployResult, Progress, ReleaseOptions, RemoveOptions, RollbackOptions, RolloutOptions, WaitOptions } from "./types.ts";
 
 const OUTCOMES: Readonly<Record<number, RolloutError["outcome"]>> = {
   [Result_Outcome.ROLLED_BACK]: "rolledBack",
   [Result_Outcome.SUPERSEDED]: "superseded",
 };
 
-export async function deploy(transport: Transport, namespace: string, options: DeployOptions): Promise<DeployResult> {
-  const { timeoutSeconds, signal, dryRun = false } = options;
+type Start = (
+  deploys: DeployServiceClient,
+  request: Pick<DeployRequest, "requestId" | "namespace" | "timeoutSeconds" | "dryRun">,
+  metadata: Metadata,
+  options: CallOptions,
+) => ClientReadableStream<DeployResponse>;
+
+export async function deploy(transport: Transport, defaultNamespace: string, options: DeployOptions): Promise<DeployResult> {
+  const source = sourceOf(options);
+  return release(transport, "deploy", options, (deploys, request, ...rest) =>
+    deploys.deploy(DeployRequest.fromPartial({ ...request, source, defaultNamespace }), ...rest),
+  );
+}
+
+export async function rollback(transport: Transport, options: RollbackOptions): Promise<DeployResult> {
+  const revision = BigInt(options.revision ?? 0);
+  return release(transport, "roll back", options, (deploys, request, ...rest) =>
+    deploys.rollback(RollbackRequest.fromPartial({ ...request, revision }), ...rest),
+  );
+}
+
+export function remove(transport: Transport, options: RemoveOptions): Promise<DeployResult> {
+  // The text "false" of a variable must not delete data.
+  const deleteVolumes = options.deleteVolumes === true;
+  return release(transport, "remove", options, (deploys, request, ...rest) =>
+    deploys.remove(RemoveRequest.fromPartial({ ...request, deleteVolumes }), ...rest),
+  );
+}
+
+async function release(transport: Transport, verb: string, options: ReleaseOptions, start: Start): Promise<DeployResult> {
+  const { namespace = "", timeoutSeconds, signal, dryRun = false } = options;
   // With an empty ID, the server would execute each attempt.
   const requestId = options.requestId || randomUUID();
-  const what = `deploy ${namespace}`;
-  const request = DeployRequest.fromPartial({
-    requestId,
-    namespace,
-    source: sourceOf(options),
-    timeoutSeconds,
-    dryRun,
-  });
+  const what = `${verb} ${namespace}`.trim();
   const report = progressReporter(options);
   let attempts = 0;
   let accepted: Accepted | undefined;
   const messages = transport.stream(what, { signal, hasHeartbeats: true }, ({ deploys }, ...rest) => {
     attempts += 1;
+    if (accepted === undefined) return start(deploys, { requestId, namespace, timeoutSeconds, dryRun }, ...rest);
     // Without its source, a request is not executed again even if its project has been deleted meanwhile.
-    return deploys.deploy(accepted === undefined ? request : { ...request, source: undefined }, ...rest);
+    return deploys.deploy(DeployRequest.fromPartial({ requestId, namespace: accepted.namespace }), ...rest);
   });
-  const resultOf = (message: string, revision: number): DeployResult => {
-    const { changes = [], warnings = [] } = accepted ?? {};
-    return { requestId, namespace, changes, warnings, message, revision };
+  const resultOf = ({ message = "", revision = 0n, urls = [] }: Partial<Result>): DeployResult => {
+    const { namespace: project = namespace, changes = [], warnings = [] } = accepted ?? {};
+    return { requestId, namespace: project, changes, warnings, message, revision: Number(revision), urls };
   };
   try {
     for await (const { event } of messages) {
       if (event?.$case === "accepted") accepted ??= event.value;
       if (dryRun && accepted !== undefined) break;
       const result = report(event, requestId);
-      if (result !== undefined) return resultOf(result.message, Number(result.revision));
+      if (result !== undefined) return resultOf(result);
     }
-    return resultOf("", 0);
+    return resultOf({});
   } catch (cause) {
     if (!(cause instanceof StatusError) || attempts === 0 || dryRun) throw cause;
     if (accepted === undefined && isRejection(cause, attempts)) throw cause;
-    const message = `${cause.message}; the outcome of request ${requestId} is not known: deploy with this ID again`;
+    const message = `${cause.message}; the outcome of request ${requestId} is not known: ${verb} with this ID again`;
     const code = cause.code === "Cancelled" ? "Cancelled" : "Unknown";
     throw new StatusError(code, message, { grpcCode: cause.grpcCode, requestId, cause });
   }

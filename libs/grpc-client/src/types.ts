@@ -67,10 +67,14 @@ export interface GrpcClient {
   /** Applies objects by server-side apply, and does not wait. A failure has the details in `objects`. */
   apply(manifest: Manifest, options?: ApplyOptions): Promise<Applied[]>;
   /**
-   * Applies a manifest or releases a compose file, and resolves once it has rolled out. Resumes on another server.
+   * Releases a manifest or a compose file, and resolves once it has rolled out. Resumes on another server.
    * Rejects with a `RolloutError` if the rollout has failed, and with the code `Unknown` if its outcome is not known.
    */
   deploy(options: DeployOptions): Promise<DeployResult>;
+  /** Returns a whole project to an earlier revision. Resumes and rejects as `deploy` does. */
+  rollback(options: RollbackOptions): Promise<DeployResult>;
+  /** Removes a whole project, by default without its volumes. Resumes and rejects as `deploy` does. */
+  remove(options: RemoveOptions): Promise<DeployResult>;
   /** Resolves once an object has rolled out, or has a condition. Rejects with a `RolloutError` if it does not. */
   wait(resource: Resource, name: string, options?: WaitOptions): Promise<void>;
   /** Explains the state of an object, as `tri why` does. */
@@ -146,7 +150,7 @@ export interface Compose {
 }
 
 export interface RolloutOptions {
-  /** The compose project, or the namespace of the objects. Default: the namespace of the client. */
+  /** The project or namespace. Default: the one that the compose file or manifest names, or that of the client. */
   readonly namespace?: string | undefined;
   /** How long the rollout may take before the server reports a failure. Default: 300. */
   readonly timeoutSeconds?: number | undefined;
@@ -156,14 +160,29 @@ export interface RolloutOptions {
   readonly onProgress?: ((progress: Progress) => void) | undefined;
 }
 
-/** Has `manifest` or `compose`. With only `requestId`, the call follows that earlier request. */
-export interface DeployOptions extends RolloutOptions {
-  readonly manifest?: Manifest | undefined;
-  readonly compose?: Compose | undefined;
+export interface ReleaseOptions extends RolloutOptions {
   /** A request ID is executed at most once. Default: a random UUID. */
   readonly requestId?: string | undefined;
   /** Returns the changes, and writes nothing. */
   readonly dryRun?: boolean | undefined;
+}
+
+/** Has `manifest` or `compose`. With only `requestId`, the call follows that earlier request. */
+export interface DeployOptions extends ReleaseOptions {
+  readonly manifest?: Manifest | undefined;
+  readonly compose?: Compose | undefined;
+}
+
+export interface RollbackOptions extends ReleaseOptions {
+  readonly namespace: string;
+  /** Default: the previous good revision. */
+  readonly revision?: number | undefined;
+}
+
+export interface RemoveOptions extends ReleaseOptions {
+  readonly namespace: string;
+  /** Also deletes the volumes of the compose file and the claims that the manifests list, with their data. */
+  readonly deleteVolumes?: boolean | undefined;
 }
 
 export interface DeployResult {
@@ -173,8 +192,10 @@ export interface DeployResult {
   readonly changes: readonly string[];
   readonly warnings: readonly string[];
   readonly message: string;
-  /** The project's revision for this request. 0 for manifests and dry runs. */
+  /** The project's revision for this request. 0 for removals and dry runs. */
   readonly revision: number;
+  /** The URLs of the project's hosts and published ports. */
+  readonly urls: readonly string[];
 }
 
 export interface WaitOptions extends RolloutOptions {

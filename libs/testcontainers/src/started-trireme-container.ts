@@ -113,12 +113,13 @@ export class StartedTriremeContainer extends AbstractStartedContainer {
   }
 
   /**
-   * Applies a manifest, given as its text or as objects, and waits until its workloads have rolled out. Returns the
-   * application of `namespace`, which also applies to objects without one.
+   * Releases a manifest, given as its text or as objects, and waits until its workloads have rolled out. They must share
+   * a namespace. Returns the application of `namespace`, which also applies to objects without one.
    */
-  apply(manifest: Manifest, { namespace = "default", timeoutMs = ROLLOUT_MS } = {}): Promise<Application> {
+  apply(manifest: Manifest, options: { namespace?: string; timeoutMs?: number } = {}): Promise<Application> {
+    const { namespace, timeoutMs = ROLLOUT_MS } = options;
     const timeoutSeconds = Math.ceil(timeoutMs / 1000);
-    return this.#rollOut(namespace, this.#client.deploy({ manifest, namespace, timeoutSeconds }));
+    return this.#rollOut(namespace ?? "default", this.#client.deploy({ manifest, namespace, timeoutSeconds }));
   }
 
   /** Returns the server that leads the store. Waits for an election, and rejects if none succeeds within a minute. */

@@ -3,6 +3,8 @@
  * certificate.
  */
 import { Metadata, type ServiceError, credentials } from "@grpc/grpc-js";
+import { sleep } from "@trireme/base";
+import { PODS, connect } from "@trireme/grpc-client";
 import {
   type ApplyResponse,
   ApplyResult_Outcome as Outcome,
@@ -126,6 +128,35 @@ describe("the API in gRPC", () => {
     watch.cancel();
     expect(broken).toEqual([]);
   });
+
+  it("fails the Deploy of a manifest without a probe that exits after 3 s, and the old pods serve on", async () => {
+    const { ca, cert, key } = await adminCredentials();
+    await using deployer = connect({ servers: (await status()).servers.map((one) => one.endpoints.grpc), ca, cert, key });
+    const good = `${MANIFEST.replaceAll("by-grpc", "released")}---
+apiVersion: v1
+kind: Service
+metadata: { name: released, namespace: ${NS} }
+spec: { type: NodePort, selector: { app: released }, ports: [{ port: 8080 }] }
+`;
+    const pods = async (): Promise<string[]> => {
+      const { items } = await deployer.resource(PODS, NS).list({ labelSelector: "app=released" });
+      return items.flatMap(({ metadata }) => (metadata.deletionTimestamp ? [] : metadata.name));
+    };
+    const { urls } = await deployer.deploy({ manifest: good });
+    expect(urls).toEqual([expect.stringMatching(/^http:\/\/[\d.]+:\d+\/$/)]);
+    const old = await pods();
+    const bad = good.replace("name: c,", 'name: c, command: [sh, -c, "sleep 3; exit 1"],');
+    const ended = deployer.deploy({ manifest: bad }).catch((error: unknown) => error);
+    do {
+      // Each request has a new connection, which may go to any endpoint.
+      const response = await fetch(urls[0]!, { headers: { connection: "close" }, signal: AbortSignal.timeout(10_000) });
+      expect(response.status, await response.text()).toBe(200);
+    } while ((await Promise.race([ended, sleep(200)])) === undefined);
+    expect(await ended).toMatchObject({ outcome: "rolledBack", problems: [{ name: "released" }] });
+    expect(await pods()).toEqual(old);
+    await deployer.remove({ namespace: NS });
+    expect(await pods()).toEqual([]);
+  }, 180_000);
 
   it("reports an unknown field and applies no object of the manifest", async () => {
     const manifest = MANIFEST.replaceAll("by-grpc", "half").replace("replicas: 2", "replica: 2");

@@ -266,3 +266,25 @@
     - it: starts no second service
       code: shared === undefined
       without: "true"
+
+- file: services/apiserver/src/compose/requests.ts
+  destroys: the claims of a project that a client of gRPC removes
+  test: test/protos/deploy-manifests.component.test.ts
+  guards:
+    - it: with its volumes only on request
+      code: "deletesVolumes ? volumes"
+      without: "true ? volumes"
+    - it: a StatefulSet that would delete its claims
+      code: owners.length > 0
+      without: "false"
+
+- file: libs/release/src/prepare/manifests.ts
+  destroys: objects that a manifest has taken over, and the claims of a StatefulSet
+  test: test/protos/deploy-manifests.component.test.ts
+  guards:
+    - it: a workload that it has taken over
+      code: "isTakenOver || "
+      without: ""
+    - it: a StatefulSet that would delete its claims
+      code: " || ownsClaims(object)"
+      without: ""

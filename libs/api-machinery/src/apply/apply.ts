@@ -10,7 +10,7 @@ import {
   valueAt,
 } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
-import { COMPOSE_MANAGER, UNDO_MANAGER, isConvertedOver } from "@trireme/contracts";
+import { APPLY_MANAGER, COMPOSE_MANAGER, UNDO_MANAGER, isConvertedOver } from "@trireme/contracts";
 import { compare } from "./compare.ts";
 import { atomicPaths, checkDistinct, fieldElement, fieldsWithin, formatPath, objectShape } from "./field-set.ts";
 import { type FieldTree, LEAF, difference, intersection, isEmpty, pathsIn, sameTree, union } from "./field-tree.ts";
@@ -109,7 +109,10 @@ export function serverSideApply<T extends KubeObject>(request: ApplyRequest<T>):
   const { changed, removed } = compare(shape, ownable(live), ownable(merged));
   if (!request.force) {
     // `tri apply` and converted output are two forms of one compose file, so the latter may take over its fields.
-    const rivals = others.filter((other) => !YIELDING.includes(other.manager) || !isConvertedOver(applied, live));
+    const rivals = others
+      .filter((other) => !YIELDING.includes(other.manager) || !isConvertedOver(applied, live))
+      // Apply and Deploy are calls of one client. With one manager, Apply would remove the labels of the project.
+      .filter((other) => other.manager !== COMPOSE_MANAGER || manager !== APPLY_MANAGER);
     checkConflicts(rivals, lastApplied ? difference(changed, fieldsInEffect(shape, lastApplied, live)) : changed);
   }
   const lost = union(changed, removed);

@@ -11,6 +11,7 @@ import {
   servedForm,
 } from "@trireme/api";
 import { TriremeError, errorFrom, ignoring } from "@trireme/base";
+import { APPLY_MANAGER } from "@trireme/contracts";
 import type { RequestPipeline } from "../pipeline/pipeline.ts";
 import { deepEqual } from "../registry/equality.ts";
 import { type Caller, type NamedTarget, versionsOf } from "../request/request.ts";
@@ -33,7 +34,7 @@ export interface ManifestOptions {
   /** The namespace of objects that have none. Default: "default". */
   readonly namespace?: string | undefined;
   /** Default: "trireme". */
-  readonly fieldManager?: string | undefined;
+  readonly fieldManager?: string | ((object: KubeObject) => string) | undefined;
   readonly force?: boolean | undefined;
 }
 
@@ -52,8 +53,8 @@ export interface ObjectChange {
 export interface ManifestPlan {
   /** In the order of the manifest. */
   readonly changes: readonly ObjectChange[];
-  /** Applies the objects, and returns the actual changes in the same order. Throws {@link ManifestError}. */
-  write(): Promise<ObjectChange[]>;
+  /** Applies all or some objects, and returns the actual changes in the same order. Throws {@link ManifestError}. */
+  write(isWritten?: (object: KubeObject) => boolean): Promise<ObjectChange[]>;
 }
 
 export interface ObjectError {
@@ -95,7 +96,13 @@ export async function planManifest(
   const applier = new Applier(pipeline, call, options);
   const ordered = inWriteOrder(objects);
   const changes = await applier.validate(ordered);
-  return { changes: changes.toSorted(byIndex), write: async () => (await applier.write(ordered)).toSorted(byIndex) };
+  return {
+    changes: changes.toSorted(byIndex),
+    async write(isWritten = () => true) {
+      const written = await applier.write(ordered.filter(([, object]) => isWritten(object)));
+      return written.toSorted(byIndex);
+    },
+  };
 }
 
 const byIndex = (a: { readonly index: number }, b: { readonly index: number }): number => a.index - b.index;
@@ -187,9 +194,10 @@ class Applier {
       throw new TriremeError("BadRequest", `no matches for kind "${body.kind}" in version "${body.apiVersion}"`);
     }
     const { caller } = this.call;
-    const { fieldManager, force } = this.options;
+    const { fieldManager: given, force } = this.options;
+    const fieldManager = typeof given === "function" ? given(body) : given || APPLY_MANAGER;
     const mayGet = await this.pipeline.access.allows(caller.user, "get", target);
-    const patch = { type: "apply", body, fieldManager: fieldManager || "trireme", force: force === true } as const;
+    const patch = { type: "apply", body, fieldManager, force: force === true } as const;
     const { object, previous, stored, warnings } = await api.patch(caller, target, patch);
     const old = previous?.object;
     const version = target.served ?? target.resource;

@@ -1,6 +1,9 @@
-/** Child process that plans the releases of compose files, started by `plan.ts`. */
+/** Child process that plans releases, started by `plan.ts`. */
+import { sentName } from "@trireme/compose";
 import { serveJobs } from "../yaml/serve-jobs.ts";
-import { type PlanJob, planJob } from "./planner.ts";
+import { type Job, planJob } from "./planner.ts";
 import { connectReads, settle } from "./reads.ts";
 
-serveJobs((job: PlanJob, ask) => settle(planJob(connectReads(ask), job)));
+serveJobs(async (job: Job, ask) =>
+  "nameOf" in job ? { value: sentName(job.nameOf) } : settle(planJob(connectReads(ask), job)),
+);

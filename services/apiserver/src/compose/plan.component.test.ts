@@ -17,7 +17,7 @@ import { ADMIN, callerNamed, startPipeline } from "../../testing/fixture.ts";
 import { readManifest } from "../apply/manifest.ts";
 import { apiAs } from "../pipeline/caller-api.ts";
 import type { Caller } from "../request/request.ts";
-import { type ComposeRequest, planCompose } from "./plan.ts";
+import { type PlanRequest, planRequest } from "./plan.ts";
 
 const fixture = await startPipeline();
 afterAll(() => fixture.stop());
@@ -39,11 +39,11 @@ const images = {
 function plan(
   namespace: string,
   file: string,
-  { caller = ADMIN, report, ...rest }: Partial<Compose> & Pick<ComposeRequest, "report"> & { caller?: Caller } = {},
+  { caller = ADMIN, report, ...rest }: Partial<Compose> & Pick<PlanRequest, "report"> & { caller?: Caller } = {},
 ) {
   const compose = { file, variables: {}, files: {}, profiles: [], ...rest };
   const call = { caller, signal: new AbortController().signal, turn: () => undefined };
-  return planCompose({ pipeline, images }, call, { namespace, compose, dryRun: false, ...(report && { report }) });
+  return planRequest({ pipeline, images }, call, { namespace, compose, dryRun: false, ...(report && { report }) });
 }
 
 const web = (keys = "", image = "web"): string => `services:\n  web:\n    image: ${image}\n    ${keys}`;
@@ -187,7 +187,7 @@ it("inspects three images at a time", async () => {
   const file = `services: {${["a", "b", "c", "d", "e"].map((name) => `${name}: {image: ${name}}`).join()}}`;
   const call = { caller: ADMIN, signal: new AbortController().signal, turn: () => undefined };
   const request = { namespace: "many", compose: { file, variables: {}, files: {}, profiles: [] }, dryRun: true };
-  await planCompose({ pipeline, images: { ...images, inspect } }, call, request);
+  await planRequest({ pipeline, images: { ...images, inspect } }, call, request);
   expect(most).toBe(3);
 });
 

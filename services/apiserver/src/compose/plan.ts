@@ -1,5 +1,5 @@
 /**
- * The release of a compose file that a client has sent. The plan is made in a child process, which also decodes the
+ * The release that a client of gRPC has requested. The plan is made in a child process, which also decodes the
  * project's history: both are a tenant's input. This process only serves its reads, and writes the result.
  */
 import { type Api, type KubeObject, type Project, type ProjectSpec, SELFSUBJECTACCESSREVIEWS } from "@trireme/api";
@@ -22,19 +22,19 @@ import { apiAs } from "../pipeline/caller-api.ts";
 import type { Caller } from "../request/request.ts";
 import { JobProcess, programBeside } from "../yaml/job-process.ts";
 import { type ImageParts, PlanImages } from "./images.ts";
-import type { PlanJob, Planned } from "./planner.ts";
+import type { Job, PlanJob, Planned } from "./planner.ts";
 import { type Reads, type Settled, serveReads, unwrap } from "./reads.ts";
 
 /** The first round lists the images. Only a concurrent release or pull changes the list, and causes a third. */
 const MAX_ROUNDS = 4;
 
-const planner = new JobProcess<PlanJob, Settled<Planned>>({
+const planner = new JobProcess<Job, Settled<unknown>>({
   program: programBeside(import.meta.url, "compose"),
   maxWaitingPerUser: 16,
-  exceeded: (limit) => `the compose project takes too much ${limit} to plan; split it, or use \`tri up\``,
+  exceeded: (limit) => `the project takes too much ${limit} to plan; split it, or use \`tri up\``,
 });
 
-/** The call for which a compose file is planned. */
+/** The call for which a release is planned. */
 export interface ComposeCall {
   readonly caller: Caller;
   readonly signal: AbortSignal;
@@ -42,16 +42,12 @@ export interface ComposeCall {
   turn(): Promise<void> | undefined;
 }
 
-export interface ComposeRequest {
-  readonly namespace: string;
-  readonly compose: Compose;
-  /** A dry run pins no image, and must not be submitted. */
-  readonly dryRun: boolean;
+export type PlanRequest = PlanJob & {
   /** Receives the steps that take long, such as the pull of an image. */
   readonly report?: (message: string) => void;
-}
+};
 
-export interface ComposePlan {
+export interface ReleasePlan {
   /** One line for each change, as `tri plan` prints it. */
   readonly changes: string[];
   /** `submit` may add to them. */
@@ -63,18 +59,24 @@ export interface ComposePlan {
   submit(spec: Partial<ProjectSpec>): Promise<Project>;
 }
 
+/** Returns the project name that a compose file or its variables set. */
+export async function declaredName({ caller, signal }: ComposeCall, compose: Compose): Promise<string | undefined> {
+  const settled = await planner.run({ nameOf: compose }, caller.actor ?? caller.user, undefined, signal);
+  return unwrap(settled) as string | undefined;
+}
+
 /**
- * Plans the release of a compose project as `tri up` does, with the caller's rights. Changes no object of the project.
+ * Plans a release or a removal as the command line does, with the caller's rights. Changes no object of the project.
  * Throws BadRequest or Forbidden with a cause for each problem, RequestEntityTooLarge and TooManyRequests at a limit,
  * and ServiceUnavailable if no node can inspect an image.
  */
-export async function planCompose(parts: ImageParts, call: ComposeCall, request: ComposeRequest): Promise<ComposePlan> {
+export async function planRequest(parts: ImageParts, call: ComposeCall, request: PlanRequest): Promise<ReleasePlan> {
   const { namespace } = request;
-  if (dnsLabel(namespace) !== namespace) {
+  if ("compose" in request && dnsLabel(namespace) !== namespace) {
     const fix = "use at most 52 lower case letters, digits and hyphens";
     throw new TriremeError("BadRequest", `namespace: "${namespace}" is not the name of a project`, { fix });
   }
-  const { changes, created, secrets, spec: planned, warnings, ...volumes } = await plan(parts, call, request);
+  const { changes, secrets, spec: planned, storage, warnings } = await plan(parts, call, request);
   return {
     changes,
     warnings,
@@ -83,15 +85,15 @@ export async function planCompose(parts: ImageParts, call: ComposeCall, request:
       throwIfCancelled(call);
       const api = apiAs(parts.pipeline, call.caller, () => call.turn());
       const create = async (kind: string): Promise<void> => {
-        for (const object of created) if (object.kind === kind) await applyObject(api, asApplied(object));
+        for (const object of storage?.created ?? []) if (object.kind === kind) await applyObject(api, asApplied(object));
       };
-      const readOnlyFolders = await createVolumes(api, volumes, create, (text) => warnings.push(text));
+      const readOnlyFolders = storage ? await createVolumes(api, storage, create, (text) => warnings.push(text)) : [];
       const store = storeOf(api, namespace);
       await writeParts(store, secrets);
       const defaults = { timeoutSeconds: DEFAULT_TIMEOUT_MS / 1000, onFailure: "RollBack", readOnlyFolders };
-      await deletePulled(api, namespace);
+      if (storage) await deletePulled(api, namespace);
       // The last write, so that a call does not fail although its release runs.
-      return writeSpec(store, { ...planned, ...defaults, ...spec });
+      return writeSpec(store, { ...defaults, ...planned, ...spec });
     },
   };
 }
@@ -99,7 +101,7 @@ export async function planCompose(parts: ImageParts, call: ComposeCall, request:
 async function plan(
   parts: ImageParts,
   call: ComposeCall,
-  { report = () => {}, ...job }: ComposeRequest,
+  { report = () => {}, ...job }: PlanRequest,
 ): Promise<Planned> {
   const { caller, signal } = call;
   const images = new PlanImages(parts, caller, { namespace: job.namespace, signal });
@@ -119,7 +121,7 @@ async function plan(
     const settled = await planner
       .run(job, caller.actor ?? caller.user, answer, signal)
       .finally(() => throwIfCancelled(call));
-    if (images.isComplete) return unwrap(settled);
+    if (images.isComplete) return unwrap(settled) as Planned;
     if (round === MAX_ROUNDS)
       throw new TriremeError("ServiceUnavailable", `other releases keep changing the images of ${job.namespace}`);
     await images.inspectWanted(report);

@@ -1,15 +1,12 @@
 /** Plans the release of a compose file with the functions of `tri up`. Runs in a child process. */
 import { randomUUID } from "node:crypto";
 import { type Api, type KubeObject, SECRETS, type Secret } from "@trireme/api";
-import { TriremeError } from "@trireme/base";
 import { type Conversion, convert, isApplied, loadSent, locatorOf, remarksOf, storedSecretsOf } from "@trireme/compose";
 import { SECRET_LABEL } from "@trireme/contracts";
 import {
   type Plan,
   changesNothing,
-  decodeVersion,
   differencesOf,
-  encodeVersion,
   findPortConflicts,
   idOf,
   importObstacles,
@@ -27,18 +24,32 @@ import {
 import type { Compose } from "@trireme/proto/trireme/api/v1/deploy";
 import { type Problem, Wording, bounded, located, refuse } from "./wording.ts";
 import { type Reads, apiOver } from "./reads.ts";
+import { type PlannedRequest, encodeChecked, planMembers, planRemoval, planRollback } from "./requests.ts";
 
-export interface PlanJob {
+interface Scope {
   readonly namespace: string;
-  readonly compose: Compose;
+  /** A dry run pins no image, and must not be submitted. */
   readonly dryRun: boolean;
 }
 
-export type Planned = Awaited<ReturnType<typeof planned>>;
+type ComposeJob = Scope & { readonly compose: Compose };
+
+export type PlanJob =
+  | ComposeJob
+  | (Scope & { readonly members: readonly KubeObject[] })
+  | (Scope & { readonly rollbackTo: number })
+  | (Scope & { readonly removal: { readonly deleteVolumes: boolean } });
+
+export type Job = PlanJob | { readonly nameOf: Compose };
+
+export interface Planned extends PlannedRequest {
+  /** What a compose file needs before its release. */
+  readonly storage?: Awaited<ReturnType<typeof planCompose>>["storage"];
+}
 
 /** Returns the lines for the caller, and the objects that request the release. Throws if it must not be requested. */
 export async function planJob(reads: Reads, job: PlanJob): Promise<Planned> {
-  const wording = new Wording(job.compose);
+  const wording = new Wording("compose" in job ? job.compose : { file: "" });
   try {
     const { changes, warnings, ...release } = await planned(reads, job);
     return { ...release, changes: bounded(changes), warnings: wording.lines(warnings) };
@@ -47,16 +58,19 @@ export async function planJob(reads: Reads, job: PlanJob): Promise<Planned> {
   }
 }
 
-async function planned(reads: Reads, job: PlanJob) {
+function planned(reads: Reads, job: PlanJob): Promise<Planned> {
   const api = apiOver(reads);
-  const store = storeOf(api, job.namespace);
+  if ("compose" in job) return planCompose(api, reads, job);
+  if ("members" in job) return planMembers(api, job.namespace, job.members);
+  if ("rollbackTo" in job) return planRollback(api, job.namespace, job.rollbackTo);
+  return planRemoval(api, job.namespace, job.removal.deleteVolumes);
+}
+
+async function planCompose(api: Api, reads: Reads, job: ComposeJob) {
   const { plan, warnings } = await planOfFiles(api, reads, job);
   refuse(await problemsOf(api, plan));
   const { conversion, version } = plan;
-  const { source, secrets } = await encodeVersion(store, version);
-  // The controller reads a version in the same way.
-  const decoded = await decodeVersion(store, secrets, source);
-  if (typeof decoded === "string") throw new TriremeError("BadRequest", `the project cannot be released: ${decoded}`);
+  const { source, secrets } = await encodeChecked(api, version);
   if (conversion!.volumes.length > 0) warnings.push(...(await missingBackups(api, Date.now(), [job.namespace])));
   // The server needs no file's content other than in `secrets`.
   const withoutFiles = (objects: readonly KubeObject[]): KubeObject[] =>
@@ -66,13 +80,15 @@ async function planned(reads: Reads, job: PlanJob) {
     warnings: [...warnings, ...plan.cautions],
     spec: { ...specOf(plan, randomUUID()), source },
     secrets,
+    storage: {
     created: withoutFiles(plan.changes.flatMap(({ object, result }) => (result === "created" ? object : []))),
     version: { name: version.name, objects: withoutFiles(version.objects) },
     conversion: { name: version.name, objects: withoutFiles(conversion!.objects), volumes: conversion!.volumes },
+    },
   };
 }
 
-async function planOfFiles(api: Api, reads: Reads, { compose, dryRun, namespace }: PlanJob) {
+async function planOfFiles(api: Api, reads: Reads, { compose, dryRun, namespace }: ComposeJob) {
   const { items: all } = await api.resource<Secret>(SECRETS, namespace).list();
   const managed = all.filter(({ metadata }) => metadata.labels?.[SECRET_LABEL] !== undefined);
   const { project, unreadFiles } = loadSent(compose, namespace, storedSecretsOf(all, managed));

@@ -1,33 +1,50 @@
-/** Requests with a compose file. The Project records them, and its controller decides their outcomes. */
+/** The Project records the requests, and its controller decides their outcomes. */
 import { randomUUID } from "node:crypto";
 import { PROJECTS, type Project, type Resource } from "@trireme/api";
-import { TriremeError } from "@trireme/base";
-import type { Compose, Progress } from "@trireme/proto/trireme/api/v1/deploy";
+import { TriremeError, ignoring } from "@trireme/base";
+import type { Progress } from "@trireme/proto/trireme/api/v1/deploy";
 import { type Outcome, maxSilenceMs, releaseOutcome, releaseProgress } from "@trireme/release";
-import { planCompose } from "../compose/plan.ts";
+import { type ReleasePlan, planRequest } from "../compose/plan.ts";
 import { apiAs } from "../pipeline/caller-api.ts";
 import { requestsOf, specRequestId } from "../registry/kinds/projects.ts";
+import type { Fence } from "../request/request.ts";
+import { keyOfObject } from "../storage/keys.ts";
 import { type DeployCall, type DeployParts, followObject } from "./follow.ts";
-import type { Execution, Request } from "./request.ts";
+import { type ManifestWriter, planManifestRelease } from "./manifest-plan.ts";
+import type { Request, Source } from "./request.ts";
 
-/** Returns the digest of the release with the request's ID, if there is one. Throws NotFound or Forbidden. */
+type Writer = Omit<ManifestWriter, "fence">;
+
+/** Returns the Project, and the digest of its release with the request's ID, if they exist. Throws Forbidden. */
 export async function findRelease({ pipeline }: DeployParts, call: DeployCall, { key, namespace }: Request) {
-  const project = await apiAs(pipeline, call.caller).resource<Project>(PROJECTS, namespace).get(namespace);
-  return requestsOf(project).find((one) => one.key === key)?.digest;
+  const projects = apiAs(pipeline, call.caller).resource<Project>(PROJECTS, namespace);
+  const project = await ignoring("NotFound", projects.get(namespace));
+  return { project, digest: requestsOf(project).find((one) => one.key === key)?.digest };
 }
 
-/** Plans and submits a release. Throws AlreadyExists if another call has submitted the request meanwhile. */
-export async function startRelease(
-  parts: DeployParts,
-  call: DeployCall,
-  request: Request,
-  compose: Compose,
-): Promise<Execution> {
-  const { namespace, dryRun, timeoutMs } = request;
-  const report = (message: string): void => call.report({ message, workloads: [] });
-  const plan = await planCompose(parts, call, { namespace, compose, dryRun, report });
+/** Plans and submits a release. Throws AlreadyExists or Fenced if another call has submitted the request meanwhile. */
+export async function startRelease(parts: DeployParts, call: Writer, request: Request, source: Source) {
+  const { dryRun, timeoutMs } = request;
+  const plan = await planOf(parts, call, request, source);
   if (!dryRun) await plan.submit({ requestID: specRequestId(request, randomUUID()), timeoutSeconds: timeoutMs / 1000 });
-  return { changes: plan.changes, warnings: plan.warnings, follow: () => followRelease(parts, call, request) };
+  return { changes: plan.changes, warnings: plan.warnings };
+}
+
+function planOf(parts: DeployParts, call: Writer, request: Request, source: Source): Promise<ReleasePlan> {
+  const { namespace, dryRun } = request;
+  if (source.$case === "manifest")
+    return planManifestRelease(parts, { ...call, fence: () => fenceOf(parts, call, request) }, request, source.value);
+  const report = (message: string): void => call.report({ message, workloads: [] });
+  const content = source.$case === "compose" ? { compose: source.value } : source.value;
+  return planRequest(parts, call, { ...content, namespace, dryRun, report });
+}
+
+/** Returns a fence that holds until the next write of the Project. */
+async function fenceOf(parts: DeployParts, call: DeployCall, request: Request): Promise<Fence> {
+  const { project, digest } = await findRelease(parts, call, request);
+  if (digest !== undefined) throw new TriremeError("AlreadyExists", "another call has executed this request");
+  const key = keyOfObject(PROJECTS as Resource, request.namespace, request.namespace);
+  return { election: `tri-deploy-${request.key}`, key, revision: Number(project?.metadata.resourceVersion ?? 0) };
 }
 
 /** Reports the release of a recorded request until it has ended. Throws Timeout if the controller does not act. */
@@ -48,7 +65,7 @@ export function followRelease(parts: DeployParts, call: DeployCall, { key, names
   });
 }
 
-export const superseded = (message: string): Outcome => ({ type: "Superseded", message, problems: [] });
+const superseded = (message: string): Outcome => ({ type: "Superseded", message, problems: [] });
 
 /** Describes the release of the present spec. */
 export function progressOf(project: Project): Progress {

@@ -4,7 +4,7 @@ import { type Outcome, releaseOutcome } from "@trireme/release";
 import type { NamedTarget } from "../request/request.ts";
 import { type DeployCall, type DeployParts, followObject } from "./follow.ts";
 import { progressOf } from "./projects.ts";
-import { WORKLOADS, followWorkloads } from "./workloads.ts";
+import { WORKLOADS, followWorkload } from "./workloads.ts";
 
 /**
  * Waits for a condition of an object, or for its rollout if `condition` is empty. Throws NotFound once the object is
@@ -17,7 +17,7 @@ export async function wait(
   condition: string,
   timeoutMs: number,
 ): Promise<Outcome> {
-  const { resource, namespace = "", name } = target;
+  const { resource, name } = target;
   const { kind } = resource;
   if (condition === "" && resource !== PROJECTS && !WORKLOADS.includes(resource))
     throw new TriremeError("BadRequest", `a ${kind} has no rollout`, { fix: "name a condition" });
@@ -27,10 +27,7 @@ export async function wait(
     const details = { group: resource.group, kind: resource.resource, name };
     throw new TriremeError("NotFound", `${kind} "${name}" was deleted`, { details });
   };
-  if (condition === "" && resource !== PROJECTS) {
-    const check = (_: unknown, live: KubeObject | undefined): undefined => void existing(live);
-    return followWorkloads(parts, call, { workloads: [{ kind, namespace, name }], elapsedMs: 0, timeoutMs, check });
-  }
+  if (condition === "" && resource !== PROJECTS) return followWorkload(parts, call, target, timeoutMs, existing);
   const deadline = parts.clock.monotonic() + timeoutMs;
   return followObject(parts, call, target, (live): Outcome | undefined => {
     const object = existing(live);

@@ -1,5 +1,5 @@
 import type { ServerWritableStream } from "@grpc/grpc-js";
-import { TriremeError, repeat, untilAborted } from "@trireme/base";
+import { TriremeError, ignoring, repeat, untilAborted } from "@trireme/base";
 import {
   type DeployResponse,
   type DeployServiceServer,
@@ -11,8 +11,10 @@ import {
 import type { Outcome } from "@trireme/release";
 import { execute } from "../deploy/deploy.ts";
 import type { DeployCall } from "../deploy/follow.ts";
-import { readRequest, timeoutMsOf } from "../deploy/request.ts";
+import { type Message, readRequest, timeoutMsOf } from "../deploy/request.ts";
+import { readUrls } from "../deploy/urls.ts";
 import { wait } from "../deploy/wait.ts";
+import { apiAs } from "../pipeline/caller-api.ts";
 import type { GrpcParts } from "./call-authenticator.ts";
 import type { CallContext, CallHandler } from "./call-handler.ts";
 import { objectTargetOf } from "./targets.ts";
@@ -29,20 +31,39 @@ const OUTCOMES = {
   Superseded: Result_Outcome.SUPERSEDED,
 } as const;
 
+type Stream<T> = Pick<ServerWritableStream<unknown, T>, "write" | "writableNeedDrain">;
+
 /** Returns the methods of `trireme.api.v1.DeployService`. */
 export function deployService(parts: GrpcParts, calls: CallHandler): DeployServiceServer {
+  const release = (context: CallContext, stream: Stream<DeployResponse>, message: Message): Promise<void> =>
+    reporting(parts, context, stream, async (call) => {
+      // Parsing a source costs as much as a write.
+      const leaveSeat = call.admit("mutating");
+      const request = await readRequest(call, message).finally(leaveSeat);
+      const { changes, warnings, follow } = await execute(parts, call, request);
+      call.signal.throwIfAborted();
+      const { id: requestId, namespace } = request;
+      const value = { requestId, namespace, changes: [...changes], warnings: [...warnings] };
+      stream.write({ event: { $case: "accepted", value } });
+      if (request.dryRun) return undefined;
+      const outcome = await follow();
+      if (outcome.type !== "Succeeded") return outcome;
+      // A caller that only follows a request may lack the rights.
+      const urls = await ignoring("Forbidden", readUrls(apiAs(parts.pipeline, call.caller, call.turn), namespace));
+      return { ...outcome, urls };
+    });
   return {
-    deploy: calls.stream("deploy", (context, stream) =>
-      reporting(parts, context, stream, async (call) => {
-        const request = readRequest(stream.request);
-        const { changes, warnings, follow } = await execute(parts, call, request);
-        call.signal.throwIfAborted();
-        const { id: requestId, namespace } = request;
-        const value = { requestId, namespace, changes: [...changes], warnings: [...warnings] };
-        stream.write({ event: { $case: "accepted", value } } satisfies DeployResponse);
-        return request.dryRun ? undefined : follow();
-      }),
-    ),
+    deploy: calls.stream("deploy", (context, stream) => release(context, stream, stream.request)),
+    rollback: calls.stream("rollback", (context, stream) => {
+      const { revision, ...message } = stream.request;
+      const source = { $case: "rollback", value: { rollbackTo: Number(revision) } } as const;
+      return release(context, stream, { ...message, source });
+    }),
+    remove: calls.stream("remove", (context, stream) => {
+      const { deleteVolumes, ...message } = stream.request;
+      const source = { $case: "remove", value: { removal: { deleteVolumes } } } as const;
+      return release(context, stream, { ...message, source });
+    }),
     wait: calls.stream("wait", (context, stream) =>
       reporting(parts, context, stream, async (call) => {
         const { object, condition, timeoutSeconds } = stream.request;
@@ -62,8 +83,8 @@ export function deployService(parts: GrpcParts, calls: CallHandler): DeployServi
 async function reporting(
   { clock, readiness }: GrpcParts,
   context: CallContext,
-  stream: Pick<ServerWritableStream<unknown, WaitResponse>, "write" | "writableNeedDrain">,
-  run: (call: DeployCall) => Promise<Outcome | undefined>,
+  stream: Stream<WaitResponse>,
+  run: (call: DeployCall) => Promise<(Outcome & { readonly urls?: string[] | undefined }) | undefined>,
 ): Promise<void> {
   const ended = new AbortController();
   const { signal } = ended;
@@ -98,8 +119,8 @@ async function reporting(
   };
   const outcome = await untilAborted(run({ ...context, signal, turn, report }), signal).finally(cancel);
   if (outcome === undefined) return;
-  const { type, message, revision = 0, problems } = outcome;
-  const value = Result.fromPartial({ outcome: OUTCOMES[type], message, revision, problems: [...problems] });
+  const { type, message, revision = 0, problems, urls = [] } = outcome;
+  const value = Result.fromPartial({ outcome: OUTCOMES[type], message, revision, problems: [...problems], urls });
   stream.write({ event: { $case: "result", value } });
   if (type === "Superseded") throw new TriremeError("Conflict", message);
   // A status may be truncated, so the cause comes first, without its log.

@@ -402,14 +402,14 @@ export class Registry {
   }
 
   private effects(
-    { user, isRecorder }: Caller,
+    { user }: Caller,
     at: Location,
     next: KubeObject | undefined,
     current: KubeObject | undefined,
     observed: Observed,
   ): Effects {
     const { ranges, clock, rootCa } = this.parts;
-    return withEffects(next, current, { at, user, isRecorder, ranges, observed, nowMs: clock.now(), rootCa: rootCa() });
+    return withEffects(next, current, { at, user, ranges, observed, nowMs: clock.now(), rootCa: rootCa() });
   }
 }
 

@@ -23,8 +23,6 @@ export interface Caller {
   readonly permissions?: (() => Promise<{ readonly allowed: boolean }>)[];
   /** Returns the credentials whose revocation ends a token that this caller requests. */
   readonly requesters?: () => readonly Requester[];
-  /** Set while this server writes the record of a request of Deploy for the caller. Clients cannot set it. */
-  readonly isRecorder?: boolean;
   /** Begins the audit of one operation. Set for calls that may consist of several. */
   readonly audit?: (verb: string, target: Target, query?: URLSearchParams) => OperationAudit;
 }

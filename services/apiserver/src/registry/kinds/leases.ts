@@ -1,18 +1,14 @@
-import { type Lease, REQUESTS } from "@trireme/api";
+import type { Lease } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
 import { mayUseFence } from "../../request/policy.ts";
 import { fenceKey } from "../../storage/keys.ts";
 import { electionOfLease } from "../fence.ts";
 import type { Effects } from "../object-store.ts";
-import { withRequests } from "./projects.ts";
 import type { Strategy, StrategyContext } from "./strategy.ts";
 
 export const leases: Strategy<Lease> = {
   createsOnUpdate: true,
   isWrittenOften: true,
-  // Deploy trusts its record, also for a caller with more rights than the users of the namespace.
-  beforeWrite: (next, current, { isRecorder }) =>
-    isRecorder ? next : withRequests(next, current?.metadata.annotations?.[REQUESTS]),
   effects: fenceEffects,
 };
 

@@ -1,11 +1,11 @@
 /** A Project records the requests of Deploy, in the transactions that replace its spec. */
-import { type KubeObject, type Project, REQUESTS } from "@trireme/api";
+import { type Project, REQUESTS } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
 import { type Outcome, abridged, releaseOutcome, supersededBy } from "@trireme/release";
 import type { Strategy } from "./strategy.ts";
 
 /** deploy.proto states this number. */
-export const RECORDED_REQUESTS = 20;
+const RECORDED_REQUESTS = 20;
 
 /** The hashes of a request's ID and of its source, as 32 hexadecimal digits each. */
 export interface RequestHashes {
@@ -40,7 +40,7 @@ export const projects: Strategy<Project> = {
 };
 
 /** Replaces the records that a client has sent. */
-export function withRequests<T extends KubeObject>(next: T, value: string | undefined): T {
+function withRequests(next: Project, value: string | undefined): Project {
   const { [REQUESTS]: sent, ...others } = next.metadata.annotations ?? {};
   if (sent === value) return next;
   return { ...next, metadata: { ...next.metadata, annotations: { ...others, ...(value && { [REQUESTS]: value }) } } };

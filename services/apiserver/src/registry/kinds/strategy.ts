@@ -7,8 +7,6 @@ import type { Effects, Location, Observed } from "../object-store.ts";
 export interface StrategyContext {
   readonly at: Location;
   readonly user: User;
-  /** See `Caller`. */
-  readonly isRecorder?: boolean | undefined;
   readonly nowMs: number;
   readonly ranges: AllocationRanges;
   readonly observed: Observed;

@@ -1,0 +1,90 @@
+/** Plans the requests that have no compose file. Runs in a child process, since it decodes the project's history. */
+import { randomUUID } from "node:crypto";
+import type { Api, KubeObject, ProjectSpec, Secret } from "@trireme/api";
+import { TriremeError } from "@trireme/base";
+import { type ProjectVersion, isConverted, isExternalVolume } from "@trireme/compose";
+import {
+  asMember,
+  decodeVersion,
+  encodeVersion,
+  idOf,
+  isClaim,
+  manifestRequest,
+  ownsClaims,
+  planRelease,
+  previousRevision,
+  readDeployed,
+  removalOf,
+  rollbackRequest,
+  specOf,
+  storeOf,
+} from "@trireme/release";
+import { refuse } from "./wording.ts";
+
+/** The lines for the caller, and the objects that request a release. */
+export interface PlannedRequest {
+  readonly changes: string[];
+  readonly warnings: string[];
+  readonly spec: ProjectSpec;
+  /** Those of the version. */
+  readonly secrets: readonly Secret[];
+}
+
+/** Returns the Secrets of a version. Throws BadRequest if the controller could not read them. */
+export async function encodeChecked(api: Api, version: ProjectVersion) {
+  const store = storeOf(api, version.name);
+  const { source, secrets } = await encodeVersion(store, version);
+  const decoded = await decodeVersion(store, secrets, source);
+  if (typeof decoded === "string") throw new TriremeError("BadRequest", `the project cannot be released: ${decoded}`);
+  return { source, secrets };
+}
+
+/** The server has validated the objects, and describes their changes. */
+export async function planMembers(api: Api, name: string, objects: readonly KubeObject[]): Promise<PlannedRequest> {
+  const deployed = await readDeployed(api, name);
+  const { problems, spec, version } = manifestRequest(deployed, name, objects, randomUUID());
+  refuse(problems);
+  const { source, secrets } = await encodeChecked(api, version);
+  const origins = deployed.project?.spec.origins ?? [];
+  return { changes: [], warnings: [...deployed.warnings], spec: { ...spec, origins, source }, secrets };
+}
+
+/** `revision` is 0 for the previous good one. Throws NotFound if there is no such revision. */
+export async function planRollback(api: Api, name: string, revision: number): Promise<PlannedRequest> {
+  const deployed = await readDeployed(api, name);
+  const target = revision || previousRevision(deployed.revisions)?.revision;
+  if (target === undefined) throw new TriremeError("NotFound", `${name} has no earlier good revision`);
+  const plan = await planRelease(api, rollbackRequest(deployed, target));
+  refuse(plan.obstacles.map((message) => ({ id: "conflict", message })));
+  const { source, secrets } = await encodeChecked(api, plan.version);
+  return {
+    changes: plan.differences.map(({ subject, text }) => `${subject}: ${text}`),
+    warnings: [...plan.cautions],
+    spec: { ...specOf(plan, randomUUID()), source, onFailure: "Keep" },
+    secrets,
+  };
+}
+
+/** Throws NotFound if there is no such project. */
+export async function planRemoval(api: Api, name: string, deletesVolumes: boolean): Promise<PlannedRequest> {
+  const { claims, members, project, revisions } = await readDeployed(api, name);
+  const released = members.filter((object) => isConverted({ object }));
+  if (project === undefined && released.length === 0) throw new TriremeError("NotFound", `there is no project "${name}"`);
+  const latest = revisions.at(-1)?.version.objects ?? [];
+  const volumes = released.filter((one) => isClaim(one) && !isExternalVolume(asMember(one), latest));
+  const deleteVolumes = deletesVolumes ? volumes.map(({ metadata }) => metadata.uid!) : [];
+  const spec = { origins: project?.spec.origins ?? [], cause: "down", suspend: true, remove: true, deleteVolumes };
+  const { removed } = removalOf(members, spec);
+  const owners = removed.filter(ownsClaims);
+  if (!deletesVolumes && owners.length > 0) {
+    const fix = "set persistentVolumeClaimRetentionPolicy.whenDeleted to Retain, or request the deletion of volumes";
+    refuse(owners.map((one) => ({ id: "data-at-risk", message: `${idOf(one)} would delete its claims`, fix })));
+  }
+  const kept = claims.filter(({ metadata }) => !deleteVolumes.includes(metadata.uid!) && !metadata.ownerReferences);
+  return {
+    changes: removed.map((one) => `${idOf(one)}: removed`),
+    warnings: kept.map(({ metadata }) => `the volume ${metadata.name} is kept`),
+    spec,
+    secrets: [],
+  };
+}
