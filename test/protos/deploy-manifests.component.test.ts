@@ -104,6 +104,28 @@ describe.concurrent("the project of a manifest", () => {
     await expect(admin.apply(web("two", {}, "api"), { namespace: "two", fieldManager: "kubectl" })).rejects.toThrow("conflict");
   });
 
+  it("releases five manifests that arrive at once", async () => {
+    const { deploy } = await tenant("five");
+    const names = ["a", "b", "c", "d", "e"];
+    const ends = await Promise.all(names.map((name) => deploy(manifest(web("one", {}, name), core("ConfigMap", "map"))).ended));
+    expect(ends.map(({ code }) => code)).toEqual(names.map(() => "OK"));
+    expect(await membersIn("five")).toEqual(["ConfigMap/map", ...names.map((name) => `Deployment/${name}`)]);
+  });
+
+  it("keeps all of four old pods during a failed release", async () => {
+    const { deploy } = await tenant("four");
+    await deploy(manifest(web("one", { replicas: 4 }))).ended;
+    const { items } = await client.resource(PODS, "four").list();
+    expect((await deploy(manifest(web("bad", { replicas: 4 }))).ended).result!.outcome).toBe(Outcome.ROLLED_BACK);
+    expect((await client.resource(PODS, "four").list()).items).toEqual(items);
+  });
+
+  it("warns that it replaces the label of another application", async () => {
+    const metadata = { name: "map", labels: { "app.kubernetes.io/part-of": "shop" } };
+    const { warnings } = await admin.deploy({ manifest: core("ConfigMap", "map", { metadata }), dryRun: true });
+    expect(warnings).toEqual([expect.stringContaining('"default" replaces "shop"')]);
+  });
+
   it("never deletes a workload that it has taken over", async () => {
     const { deploy } = await tenant("taken");
     const { uid } = (await deployments("taken").create(web("one") as Deployment)).metadata;
@@ -212,7 +234,8 @@ describe.concurrent("Deploy", () => {
     const map = { apiVersion: "v1", kind: "ConfigMap", metadata: { name: "map" }, data: { a: "1" } };
     await client.resource(CONFIGMAPS, namespace).create({ ...map, data: { a: "0" } } as never);
     const template = { spec: { restartPolicy: "Never", containers: [{ name: "job", image: "job" }] } };
-    const job = { apiVersion: "batch/v1", kind: "Job", metadata: { name: "job" }, spec: { backoffLimit: 0, template } };
+    const spec = { backoffLimit: 0, template, ttlSecondsAfterFinished: 0 };
+    const job = { apiVersion: "batch/v1", kind: "Job", metadata: { name: "job" }, spec };
     const untilRunning = (stream: Stream) =>
       until(() => stream.progress.at(-1)?.workloads[0]?.status.includes("running"));
     const deploying = deploy(manifest(map, job));
@@ -223,8 +246,7 @@ describe.concurrent("Deploy", () => {
     const { name } = (await pods.list()).items[0]!.metadata;
     await pods.patch(name, { type: "merge", subresource: "status", body: { status: { phase } } });
     expect([(await deploying.ended).code, (await waiting.ended).code]).toEqual([code, code]);
-    const { metadata } = await client.resource<Job>(JOBS, namespace).get("job");
-    expect(metadata.managedFields!.map((one) => one.manager)).toContain("tri-compose");
+    await until(async () => (await client.resource<Job>(JOBS, namespace).list()).items.length === 0);
   });
 
   it("writes nothing for a dry run or an invalid request", async () => {

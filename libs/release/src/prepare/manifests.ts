@@ -42,7 +42,11 @@ export function withObservation(object: KubeObject, service: string): KubeObject
   // A new pod can wait for its traffic only while an old one runs. Other templates stay, so that no database restarts.
   const overlaps = startsFirst(object) && minReadySeconds >= OBSERVATION_SECONDS;
   const template = overlaps ? annotated(spec.template, MANIFEST_SERVICE, service) : spec.template;
-  return { ...workload, spec: { ...spec, minReadySeconds, template } } as KubeObject;
+  // By default, Kubernetes stops a quarter of the old pods before any new one is available.
+  const defaults = object.kind === "Deployment" && { strategy: { rollingUpdate: { maxSurge: "25%", maxUnavailable: 0 } } };
+  // `kubectl create --dry-run` prints an empty strategy.
+  const hasStrategy = Object.keys(spec.strategy ?? {}).length > 0;
+  return { ...workload, spec: { ...spec, ...(!hasStrategy && defaults), minReadySeconds, template } } as KubeObject;
 }
 
 /**

@@ -47,16 +47,17 @@ export type PlanRequest = PlanJob & {
   readonly report?: (message: string) => void;
 };
 
-export interface ReleasePlan {
+export interface ReleasePlan extends Pick<Planned, "mustWait"> {
   /** One line for each change, as `tri plan` prints it. */
   readonly changes: string[];
   /** `submit` may add to them. */
   readonly warnings: string[];
   /**
    * Creates the namespace and the new volumes, stores the version, and replaces the spec of the Project. `spec`
-   * overrides fields such as `requestID` and `timeoutSeconds`. The release then needs no client.
+   * overrides fields such as `requestID` and `timeoutSeconds`. The release then needs no client. `write` may add
+   * a precondition.
    */
-  submit(spec: Partial<ProjectSpec>): Promise<Project>;
+  submit(spec: Partial<ProjectSpec>, write?: typeof writeSpec): Promise<Project>;
 }
 
 /** Returns the project name that a compose file or its variables set. */
@@ -76,11 +77,12 @@ export async function planRequest(parts: ImageParts, call: ComposeCall, request:
     const fix = "use at most 52 lower case letters, digits and hyphens";
     throw new TriremeError("BadRequest", `namespace: "${namespace}" is not the name of a project`, { fix });
   }
-  const { changes, secrets, spec: planned, storage, warnings } = await plan(parts, call, request);
+  const { changes, mustWait, secrets, spec: planned, storage, warnings } = await plan(parts, call, request);
   return {
     changes,
     warnings,
-    async submit(spec) {
+    mustWait,
+    async submit(spec, write = writeSpec) {
       assert(!request.dryRun, "a dry run must not be submitted");
       throwIfCancelled(call);
       const api = apiAs(parts.pipeline, call.caller, () => call.turn());
@@ -93,7 +95,7 @@ export async function planRequest(parts: ImageParts, call: ComposeCall, request:
       const defaults = { timeoutSeconds: DEFAULT_TIMEOUT_MS / 1000, onFailure: "RollBack", readOnlyFolders };
       if (storage) await deletePulled(api, namespace);
       // The last write, so that a call does not fail although its release runs.
-      return writeSpec(store, { ...defaults, ...planned, ...spec });
+      return write(store, { ...defaults, ...planned, ...spec });
     },
   };
 }

@@ -24,7 +24,7 @@ import {
 import type { Compose } from "@trireme/proto/trireme/api/v1/deploy";
 import { type Problem, Wording, bounded, located, refuse } from "./wording.ts";
 import { type Reads, apiOver } from "./reads.ts";
-import { type PlannedRequest, encodeChecked, planMembers, planRemoval, planRollback } from "./requests.ts";
+import { type Members, type PlannedRequest, encodeChecked, planMembers, planRemoval, planRollback } from "./requests.ts";
 
 interface Scope {
   readonly namespace: string;
@@ -36,7 +36,7 @@ type ComposeJob = Scope & { readonly compose: Compose };
 
 export type PlanJob =
   | ComposeJob
-  | (Scope & { readonly members: readonly KubeObject[] })
+  | (Scope & Members)
   | (Scope & { readonly rollbackTo: number })
   | (Scope & { readonly removal: { readonly deleteVolumes: boolean } });
 
@@ -61,7 +61,7 @@ export async function planJob(reads: Reads, job: PlanJob): Promise<Planned> {
 function planned(reads: Reads, job: PlanJob): Promise<Planned> {
   const api = apiOver(reads);
   if ("compose" in job) return planCompose(api, reads, job);
-  if ("members" in job) return planMembers(api, job.namespace, job.members);
+  if ("members" in job) return planMembers(api, job.namespace, job);
   if ("rollbackTo" in job) return planRollback(api, job.namespace, job.rollbackTo);
   return planRemoval(api, job.namespace, job.removal.deleteVolumes);
 }

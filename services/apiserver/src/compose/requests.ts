@@ -9,13 +9,16 @@ import {
   encodeVersion,
   idOf,
   isClaim,
+  listVersionSecrets,
   manifestRequest,
+  ownerOf,
   ownsClaims,
   planRelease,
   previousRevision,
   readDeployed,
   removalOf,
   rollbackRequest,
+  selectedObjects,
   specOf,
   storeOf,
 } from "@trireme/release";
@@ -28,6 +31,8 @@ export interface PlannedRequest {
   readonly spec: ProjectSpec;
   /** Those of the version. */
   readonly secrets: readonly Secret[];
+  /** Set if the running release must end first. The request is then planned again. */
+  readonly mustWait?: boolean | undefined;
 }
 
 /** Returns the Secrets of a version. Throws BadRequest if the controller could not read them. */
@@ -39,8 +44,26 @@ export async function encodeChecked(api: Api, version: ProjectVersion) {
   return { source, secrets };
 }
 
+export interface Members {
+  readonly members: readonly KubeObject[];
+  /** The spec of a release that has not ended. */
+  readonly running: ProjectSpec | undefined;
+}
+
+/** Whether `objects` include all that a running release applies, so that none of it is left without an outcome. */
+async function covers(api: Api, name: string, objects: readonly KubeObject[], running: ProjectSpec): Promise<boolean> {
+  const store = storeOf(api, name);
+  const version = running.source && (await decodeVersion(store, await listVersionSecrets(store), running.source));
+  if (typeof version !== "object") return false;
+  const applied = selectedObjects(version.objects, running.skipServices ?? []).filter((one) => ownerOf(one));
+  const ids = new Set(objects.map(idOf));
+  return applied.length > 0 && applied.every((one) => ids.has(idOf(one)));
+}
+
 /** The server has validated the objects, and describes their changes. */
-export async function planMembers(api: Api, name: string, objects: readonly KubeObject[]): Promise<PlannedRequest> {
+export async function planMembers(api: Api, name: string, { members: objects, running }: Members): Promise<PlannedRequest> {
+  if (running !== undefined && !(await covers(api, name, objects, running)))
+    return { changes: [], warnings: [], spec: {}, secrets: [], mustWait: true };
   const deployed = await readDeployed(api, name);
   const { problems, spec, version } = manifestRequest(deployed, name, objects, randomUUID());
   refuse(problems);

@@ -82,9 +82,10 @@ async function freeze(namespace: string, source: Source, writes: number) {
   };
 }
 
-/** A project cannot hold these objects, so the server writes them. */
-function manifest(value: string): Source {
-  const items = ["a", "b"].map((name) => ({ apiVersion: "v1", kind: "ServiceAccount", metadata: { name, labels: { value } } }));
+/** A project cannot hold ServiceAccounts, so the server writes them. */
+function manifest(value: string, map = "map"): Source {
+  const accounts = ["a", "b"].map((name) => ({ apiVersion: "v1", kind: "ServiceAccount", metadata: { name, labels: { value } } }));
+  const items = [...accounts, { apiVersion: "v1", kind: "ConfigMap", metadata: { name: map } }];
   return { $case: "manifest", value: JSON.stringify({ kind: "List", items }) };
 }
 
@@ -106,10 +107,19 @@ describe.concurrent("a manifest", () => {
     expect(await valuesIn(name)).toEqual(["2", "2"]);
   });
 
-  it("backs off while other requests write the Project, and then fails as unavailable", async () => {
+  it("waits for the release of another manifest until its timeout", async () => {
+    await send(second, "busy", manifest("1"));
+    const sent = send(second, "busy", manifest("2", "other"), { requestId: "two", speed: 10_000 });
+    await expect(sent).rejects.toThrow("timed out waiting for another release of busy");
+    expect(await valuesIn("busy")).toEqual(["1", "1"]);
+  });
+
+  it("backs off while the Project keeps changing, and then fails as unavailable", async () => {
+    await send(second, "contested", manifest("0"), { requestId: "zero" });
     const delays: number[] = [];
     gates.set("contested", async (key) => {
-      if (key.includes("serviceaccounts")) await writeSpec(storeOf(api, "contested"), { requestID: `${delays.length}` });
+      const body = { metadata: { labels: { round: `${delays.length}` } } };
+      if (key.includes("serviceaccounts")) await api.resource(PROJECTS, "contested").patch("contested", { type: "merge", body });
     });
     const after: Clock["after"] = (ms, run) => {
       delays.push(ms);
@@ -119,7 +129,7 @@ describe.concurrent("a manifest", () => {
     const request = { requestId: "one", namespace: "contested", source: manifest("1"), dryRun: false };
     const sent = execute({ ...parts, clock: { ...parts.clock, after } }, call, await readRequest(call, request));
     await expect(sent).rejects.toMatchObject({ code: "ServiceUnavailable" });
-    expect([delays, await valuesIn("contested")]).toEqual([[500, 1000, 1500], []]);
+    expect([delays, await valuesIn("contested")]).toEqual([[500, 1000, 1500], ["0", "0"]]);
   });
 
   it("has the namespace of its client and 300 s by default, and at most a day", async () => {
@@ -139,9 +149,9 @@ describe.concurrent("a manifest", () => {
       return () => void released.push(seat);
     };
     const { follow } = await send(second, "default", manifest("1"), { admit, speed: 10_000 });
-    expect(released).toEqual(["mutating", "bufferedBytes", "bufferedBytes"]);
+    expect(released).toEqual(["mutating", "bufferedBytes", "bufferedBytes", "bufferedBytes"]);
     await expect(follow()).rejects.toMatchObject({ code: "Timeout" });
-    expect(taken.slice(3)).toEqual(["longRunning"]);
+    expect(taken.slice(4)).toEqual(["longRunning"]);
     expect(released).toEqual(taken);
   });
 });

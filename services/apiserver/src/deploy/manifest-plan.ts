@@ -1,16 +1,19 @@
 /** Turns a manifest into the release of a project. */
-import { type KubeObject, NAMESPACES, PROJECTS, builtInKindOf, groupResource, shorten } from "@trireme/api";
+import { type KubeObject, NAMESPACES, PROJECTS, type Project, builtInKindOf, groupResource, shorten } from "@trireme/api";
 import { TriremeError, ignoring } from "@trireme/base";
 import { isReservedName } from "@trireme/compose";
-import { APPLY_MANAGER, COMPOSE_MANAGER, MANIFEST_SERVICE } from "@trireme/contracts";
+import { APPLY_MANAGER, COMPOSE_MANAGER, MANIFEST_SERVICE, PART_OF_LABEL } from "@trireme/contracts";
 import {
   asApplied,
   checkedVersion,
   idOf,
   isRolledOut,
   manifestMember,
+  projectManifest,
   readLive,
   recordedChanges,
+  releaseOutcome,
+  replaceSpec,
   withoutNulls,
 } from "@trireme/release";
 import { type ManifestCall, type ObjectChange, planManifest } from "../apply/plan.ts";
@@ -22,6 +25,8 @@ import type { DeployCall, DeployParts } from "./follow.ts";
 import type { Manifest, Request } from "./request.ts";
 
 export interface ManifestWriter extends DeployCall, Pick<ManifestCall, "buffer"> {
+  /** The Project before the plan, if it exists. */
+  readonly current: Project | undefined;
   /** Returns a fence that holds at most until the request is recorded. Throws AlreadyExists if it is recorded. */
   fence(): Promise<Fence>;
 }
@@ -51,20 +56,26 @@ export async function planManifestRelease(
   const validated = await planManifest(parts.pipeline, writer, objects, options);
   // A manifest may repeat an object.
   const distinct = [...new Map([...members].map((one) => [idOf(one), one])).values()];
-  const plan = await planRequest(parts, call, { namespace: project, dryRun, members: distinct });
+  const { current } = call;
+  const running = current && !dryRun && releaseOutcome(current) === undefined ? current.spec : undefined;
+  const plan = await planRequest(parts, call, { namespace: project, dryRun, members: distinct, running });
   const isMember = ({ index }: ObjectChange): boolean => members.has(objects[index]!);
   const changed = validated.changes.filter(({ result }) => result !== "unchanged");
   const warnings = validated.changes.flatMap((one) =>
-    [...one.warnings, ...cautionsOf(one, isMember(one))].map((text) => `${nameOf(one)}: ${text}`),
+    [...one.warnings, ...cautionsOf(one, manifest.objects[one.index], isMember(one))].map((text) => `${nameOf(one)}: ${text}`),
   );
   return {
     changes: bounded(changed.map(describeChange)),
     warnings: bounded([...warnings, ...plan.warnings]),
+    mustWait: plan.mustWait,
     async submit(spec) {
       fence = await call.fence();
       await validated.write((object) => !members.has(object));
       const differences = changed.filter(isMember).map((one) => ({ subject: nameOf(one), text: one.result }));
-      return plan.submit({ ...spec, changes: recordedChanges(differences) });
+      // After another request, the list of skipped services would be stale.
+      return plan.submit({ ...spec, changes: recordedChanges(differences) }, (store, whole) =>
+        current ? replaceSpec(store, whole, current) : store.projects.create(projectManifest(project, whole)),
+      );
     },
   };
 }
@@ -99,11 +110,16 @@ async function placeObjects({ pipeline }: DeployParts, call: DeployCall, project
 
 const refusal = (message: string, fix: string): TriremeError => new TriremeError("BadRequest", message, { fix });
 
-function cautionsOf({ before, result, target }: ObjectChange, isMember: boolean): string[] {
+function cautionsOf({ before, result, target }: ObjectChange, given: KubeObject | undefined, isMember: boolean): string[] {
   if (result === "unchanged" || target.resource === NAMESPACES) return [];
   if (!isMember) return ["a project cannot hold this object, so it is neither observed, rolled back nor removed"];
-  const isTakenOver = before !== undefined && before.metadata.annotations?.[MANIFEST_SERVICE] === undefined;
-  return isTakenOver ? ["the manifest takes this object over; a failure of this release may not restore it"] : [];
+  const cautions: string[] = [];
+  if (before !== undefined && before.metadata.annotations?.[MANIFEST_SERVICE] === undefined)
+    cautions.push("the manifest takes this object over; a failure of this release may not restore it");
+  const label = given?.metadata.labels?.[PART_OF_LABEL] ?? before?.metadata.labels?.[PART_OF_LABEL];
+  if (label !== undefined && label !== target.namespace)
+    cautions.push(`the label ${PART_OF_LABEL} names the project, so "${target.namespace}" replaces "${label}"`);
+  return cautions;
 }
 
 function nameOf({ target: { resource, name } }: ObjectChange): string {

@@ -22,10 +22,14 @@ export async function findRelease({ pipeline }: DeployParts, call: DeployCall, {
   return { project, digest: requestsOf(project).find((one) => one.key === key)?.digest };
 }
 
-/** Plans and submits a release. Throws AlreadyExists or Fenced if another call has submitted the request meanwhile. */
+/**
+ * Plans and submits a release. Returns undefined if the running release must end first. Throws AlreadyExists, Conflict or
+ * Fenced if another call has written the Project meanwhile.
+ */
 export async function startRelease(parts: DeployParts, call: Writer, request: Request, source: Source) {
   const { dryRun, timeoutMs } = request;
   const plan = await planOf(parts, call, request, source);
+  if (plan.mustWait) return undefined;
   if (!dryRun) await plan.submit({ requestID: specRequestId(request, randomUUID()), timeoutSeconds: timeoutMs / 1000 });
   return { changes: plan.changes, warnings: plan.warnings };
 }
@@ -45,6 +49,20 @@ async function fenceOf(parts: DeployParts, call: DeployCall, request: Request): 
   if (digest !== undefined) throw new TriremeError("AlreadyExists", "another call has executed this request");
   const key = keyOfObject(PROJECTS as Resource, request.namespace, request.namespace);
   return { election: `tri-deploy-${request.key}`, key, revision: Number(project?.metadata.resourceVersion ?? 0) };
+}
+
+/** Waits until the release of `running` has ended or is replaced. Throws Conflict at `deadline`, a monotonic time. */
+export async function awaitRelease(parts: DeployParts, call: DeployCall, running: Project, deadline: number) {
+  const { name, generation } = running.metadata;
+  const target = { resource: PROJECTS as Resource, namespace: name, name };
+  call.report({ message: `waiting for another release of ${name}`, workloads: [] });
+  await followObject(parts, call, target, (project: Project | undefined) => {
+    if (parts.clock.monotonic() > deadline) {
+      const fix = "send the request again, or raise its timeout";
+      throw new TriremeError("Conflict", `timed out waiting for another release of ${name}`, { fix });
+    }
+    return project === undefined || project.metadata.generation !== generation || releaseOutcome(project);
+  });
 }
 
 /** Reports the release of a recorded request until it has ended. Throws Timeout if the controller does not act. */

@@ -1,4 +1,4 @@
-import { JOBS, type Job, type JobCondition, type Pod } from "@trireme/api";
+import { JOBS, type Job, type JobCondition, MANIFEST_SERVICE, type Pod, findCondition } from "@trireme/api";
 import { ignoring } from "@trireme/base";
 import type { ControllerContext } from "../../shared/context.ts";
 import { withKind } from "../../shared/ownership.ts";
@@ -7,6 +7,9 @@ import { PodController, type SyncResult } from "../pod-controller.ts";
 import { decideJob } from "./decide.ts";
 import { podOf } from "./pod.ts";
 import { finalizersOf } from "./tracking.ts";
+
+/** How often an expired Job checks for the end of its release. */
+const RELEASE_RECHECK_MS = 500;
 
 /** Runs each Job's pods until enough have succeeded or too many have failed. */
 export class JobController extends PodController<Job> {
@@ -26,11 +29,20 @@ export class JobController extends PodController<Job> {
       if (action.type !== "track" && action.type !== "untrack") return;
       await this.patchMetadata(job, action.pod, { finalizers: finalizersOf(action.pod, action.type === "track") });
     });
-    if (actions.some(({ type }) => type === "expire") && this.mayDestroy(job)) await this.expire(job);
+    const isExpired = actions.some(({ type }) => type === "expire");
+    if (isExpired && this.isInRelease(job)) return { status, failure: finalizerError, requeueAfterMs: RELEASE_RECHECK_MS };
+    if (isExpired && this.mayDestroy(job)) await this.expire(job);
     const missing = actions.filter((action) => action.type === "create");
     const createError = await this.createPods(job, missing, (pod) => podOf(job, pod, this.context.prng));
     const deleteError = finalizerError ?? (await this.deletePods(job, actions));
     return { status, failure: createError ?? deleteError, requeueAfterMs };
+  }
+
+  /** A release needs the Job of a manifest until its verdict. */
+  private isInRelease({ metadata: { annotations = {}, namespace = "" } }: Job): boolean {
+    if (!(MANIFEST_SERVICE in annotations)) return false;
+    const project = this.context.caches.projects.get(namespace, namespace);
+    return findCondition(project?.status, "Finished", "False") !== undefined;
   }
 
   private async expire({ metadata: { name, namespace, uid } }: Job): Promise<void> {
