@@ -28,7 +28,7 @@ export async function writeSpec({ name, projects }: ProjectStore, spec: ProjectS
 }
 
 /** Replaces the spec of `planned`. Throws Conflict if another request has replaced it first. */
-async function replaceSpec({ name, projects }: ProjectStore, spec: ProjectSpec, planned: Project): Promise<Project> {
+export async function replaceSpec({ name, projects }: ProjectStore, spec: ProjectSpec, planned: Project): Promise<Project> {
   const { uid, generation } = planned.metadata;
   const body = [
     { op: "test", path: "/metadata/uid", value: uid },
@@ -98,6 +98,7 @@ export interface Outcome {
 export function releaseOutcome(project: Project): Outcome | undefined {
   if (releaseProgress(project, project) !== "finished") return undefined;
   const { phase, message = "", problems = [], revisions = [] } = project.status!;
+  if (phase === "Removed") return { type: "Succeeded", message, problems };
   // An automatic rollback adds an entry to the same generation, and a repeated version adds none.
   const { revision } =
     revisions.findLast(

@@ -14,7 +14,8 @@ import {
   groupResource,
   isConditionTrue,
 } from "@trireme/api";
-import { NAME_LABEL, SERVES_GATE } from "@trireme/contracts";
+import { SERVES_GATE } from "@trireme/contracts";
+import { ownerOf } from "@trireme/release";
 import type { Authorizer } from "../auth/authorizer.ts";
 import { PROJECT_RULES } from "../auth/project-user.ts";
 import { describeRules, uncovered } from "../auth/rbac/cover.ts";
@@ -124,13 +125,13 @@ export const servesGate: AdmissionPlugin = {
   appliesTo: isCreateOf("pods"),
   mutate({ cluster, object }) {
     const pod = object as Pod;
-    const { namespace = "", labels } = pod.metadata;
+    const { namespace = "" } = pod.metadata;
     const owner = controllerOf(pod);
     if (owner === undefined || owner.kind === "Job") return pod;
     const project = cluster.peek(PROJECTS as Resource, namespace, namespace) as Project | undefined;
     if (project?.status === undefined || project.spec.suspend) return pod;
     const { status } = project;
-    const gated = status.gatedServices?.includes(labels?.[NAME_LABEL] ?? "") ? withGate(pod) : pod;
+    const gated = status.gatedServices?.includes(ownerOf(pod) ?? "") ? withGate(pod) : pod;
     if (!repeatsGoodRevision(status)) return gated;
     return { ...gated, metadata: { ...pod.metadata, annotations: { ...pod.metadata.annotations, [PROVEN]: "true" } } };
   },
