@@ -24,6 +24,7 @@ import type { ProjectVersion } from "@trireme/compose";
 import { ADOPTED_REVISIONS } from "@trireme/contracts";
 import { MAX_REVISIONS, type Revision, commitOf, storedForm } from "./revisions.ts";
 import { idOf } from "./selection.ts";
+import { MAX_RECORDED_TASKS } from "./tasks.ts";
 import { type Codec, WEB_CODEC } from "./web-codec.ts";
 
 /** The Project and the Secrets of one project. */
@@ -200,7 +201,7 @@ function adoptedEntry(annotated: ProjectRevision): ProjectRevision {
   return {
     revision, secretName, digest, cause, time: formatTime(Date.parse(time)), ...commit,
     ...(rollback === true && { rollback }),
-    ...(completedTasks.length > 0 && { completedTasks: [...completedTasks].slice(0, MAX_OBJECTS) }),
+    ...(completedTasks.length > 0 && { completedTasks: [...completedTasks].slice(0, MAX_RECORDED_TASKS) }),
     ...((outcome === "good" || outcome === "failed" || outcome === "rejected") && { outcome }),
   };
 }

@@ -7,6 +7,9 @@ import { isFinished } from "./overrides.ts";
 import { type Revision, lastGoodRevision, storedForm } from "./revisions.ts";
 import { isRolledOut } from "./service-state.ts";
 
+/** Each revision in the status lists its completed tasks. Any further ones depend on their workloads alone. */
+export const MAX_RECORDED_TASKS = 100;
+
 export const dependenciesOf = (workload: KubeObject): Dependency[] =>
   parseDependencies(podTemplateOf(workload)?.metadata?.annotations?.[DEPENDS_ON] ?? "") ?? [];
 
@@ -22,9 +25,17 @@ export function dependentsOf(names: readonly string[], all: readonly KubeObject[
 /** Whether `object` is a Job whose completion one of `all` waits for. Each Job of a manifest must complete. */
 export function isAwaited({ kind, metadata }: KubeObject, all: readonly KubeObject[]): boolean {
   if (kind === "Job" && isFromManifest({ metadata })) return true;
-  const waits = (other: KubeObject): boolean =>
-    dependenciesOf(other).some((it) => it.condition === "completed" && it.service === metadata.name);
-  return kind === "Job" && all.some((other) => other.metadata.namespace === metadata.namespace && waits(other));
+  return kind === "Job" && awaitedAmong(all).has(`${metadata.namespace}/${metadata.name}`);
+}
+
+/** Callers test each of up to 1,000 Jobs against one list, in a process that all projects share. */
+const AWAITED = new WeakMap<readonly KubeObject[], ReadonlySet<string>>();
+
+function awaitedAmong(all: readonly KubeObject[]): ReadonlySet<string> {
+  const keysOf = (one: KubeObject): string[] =>
+    dependenciesOf(one).flatMap((it) => (it.condition === "completed" ? `${one.metadata.namespace}/${it.service}` : []));
+  if (!AWAITED.has(all)) AWAITED.set(all, new Set(all.flatMap(keysOf)));
+  return AWAITED.get(all)!;
 }
 
 /**

@@ -60,7 +60,8 @@ export async function forwardRequest(exchange: Exchange, connection: Duplex, pat
   }
   const { response, head } = answer;
   if (host !== undefined) {
-    if (response.headers.location !== undefined) exchange.response.setHeader("location", response.headers.location);
+    const { location = "" } = response.headers;
+    if (/^\P{Cc}+$/u.test(location)) exchange.response.setHeader("location", location);
     return void exchange.response.end(String(response.statusCode));
   }
   if (head === undefined) return sendResponse(exchange, response, path);
@@ -92,7 +93,7 @@ function send({ method, request, upgrade }: Exchange, connection: Duplex, target
     createConnection: () => connection,
     method,
     path: target.path + target.query,
-    // Browsers accept headers that end with a bare line feed. A probe relays neither headers nor a body.
+    // Browsers accept headers that end with a bare line feed. A probe relays only a status and a location.
     insecureHTTPParser: upgrade === undefined && headerOf(request, PROBE_HEADER) !== undefined,
     headers,
     setHost: false,

@@ -1,6 +1,6 @@
 /** The changes to `status.revisions`: a log of releases, in which a rollback repeats the number of its target. Pure. */
 import { type KubeObject, type Project, type ProjectRevision, formatTime } from "@trireme/api";
-import { type ServiceState, commitOf, isCompleted, isRunning, withoutExpired } from "@trireme/release";
+import { MAX_RECORDED_TASKS, type ServiceState, commitOf, isCompleted, isRunning, withoutExpired } from "@trireme/release";
 import type { Moment } from "./release.ts";
 
 type History = readonly ProjectRevision[];
@@ -44,7 +44,7 @@ export function withTasksOf(history: History, services: readonly string[]): Proj
 }
 
 function entryWithTasks({ completedTasks: _earlier, ...entry }: ProjectRevision, names: readonly string[]): ProjectRevision {
-  return names.length === 0 ? entry : { ...entry, completedTasks: [...new Set(names)].toSorted() };
+  return names.length === 0 ? entry : { ...entry, completedTasks: [...new Set(names)].toSorted().slice(0, MAX_RECORDED_TASKS) };
 }
 
 export const completedTasksOf = (history: History = []): readonly string[] => history.at(-1)?.completedTasks ?? [];

@@ -3,7 +3,6 @@ import {
   DEPLOYMENTS,
   INGRESSES,
   JOBS,
-  type Pod,
   type Project,
   type ProjectRevision,
   SERVICES,
@@ -46,7 +45,7 @@ import { awaitsAdmission, doubtfulSites, dueSites, releaseSites, requiredGrade, 
 import { fallback } from "./failure.ts";
 import { withCompletions, withOutcome } from "./history.ts";
 import type { Members } from "./members.ts";
-import { type Recovering, looksRecovered, mayRecover } from "./recovery.ts";
+import { PROOF_MS, type Recovering, mayRecover } from "./recovery.ts";
 import {
   type InRelease,
   type Moment,
@@ -77,6 +76,8 @@ export class Observer {
    * version. After a failover they stay until the next release.
    */
   private pins: readonly string[] = [];
+  /** Monotonic milliseconds. */
+  private nextProofAt = 0;
 
   constructor(store: ProjectStore, members: Members, context: ControllerContext) {
     this.store = store;
@@ -107,16 +108,20 @@ export class Observer {
     const probes = [...gated.flatMap((pod) => probesOf(pod, sites)), ...oldestProbes(sites, pods.filter(isPodReady))];
     const visits = await members.visit(probes, sites);
     const overdue = project && (await this.overdue(project));
-    const recovering = mayRecover(project) ? await this.recovering(project, pods) : undefined;
+    const recovering = mayRecover(project) ? await this.recovering(project) : undefined;
     return { type: "Done", project, pods, visits, overdue, recovering };
   }
 
-  private async recovering(project: Project, pods: readonly Pod[]): Promise<Recovering> {
-    const moment = { project, now: this.context.clock.now(), stepMs: 0 };
-    if (!looksRecovered(pods)) return { ...moment, proven: undefined };
+  private async recovering(project: Project): Promise<Recovering> {
+    const { clock } = this.context;
+    const moment = { project, now: clock.now(), stepMs: 0, proven: undefined };
+    if (clock.monotonic() < this.nextProofAt) return moment;
+    this.nextProofAt = clock.monotonic() + PROOF_MS;
+    const live = await this.members.live();
+    const { stamps = {} } = releaseIn(project)!;
+    if (statesOf(live).some(({ state, workload }) => idOf(workload) in stamps && state.phase !== "ready")) return moment;
     const history = project.status?.revisions ?? [];
     const secrets = await listVersionSecrets(this.store);
-    const live = await this.members.live();
     const latest = await this.revision(secrets, history.at(-1));
     const good = await this.revision(secrets, lastGoodRevision(history));
     const hasRun = await this.hasRun(project, { latest, good }, live, await this.visitAll(project, live, []));

@@ -1,11 +1,10 @@
 /** A failed release that stays in place can still become good, as after a slow start. Pure. */
-import { type Pod, type Project, type ProjectRevision, controllerOf, isPodReady } from "@trireme/api";
-import { isActive } from "../../shared/ownership.ts";
+import { type Project, type ProjectRevision } from "@trireme/api";
 import { withOutcome } from "./history.ts";
 import { type Decision, type Moment, finish, releaseIn } from "./release.ts";
 
-/** A site can recover without an event. */
-const RECHECK_MS = 15_000;
+/** The interval between proofs. A site can recover without an event, and events must not multiply the cost. */
+export const PROOF_MS = 15_000;
 
 /** Whether the current revision was applied, has failed, and is not good yet. */
 export function mayRecover(project: Project | undefined): project is Project {
@@ -15,10 +14,6 @@ export function mayRecover(project: Project | undefined): project is Project {
   return outcome === "failed" && stamps !== undefined && returnsTo === undefined;
 }
 
-/** Whether the pods of all services are ready. Until then, the requests for a proof are not worth their cost. */
-export const looksRecovered = (pods: readonly Pod[]): boolean =>
-  pods.every((pod) => !isActive(pod) || isPodReady(pod) || (controllerOf(pod)?.kind ?? "Job") === "Job");
-
 export interface Recovering extends Moment {
   /** The history with the completed tasks, if the revision runs well now. */
   readonly proven: readonly ProjectRevision[] | undefined;
@@ -26,7 +21,7 @@ export interface Recovering extends Moment {
 
 /** Deletes nothing, since the user was told that the release had failed. The next release prunes. */
 export function decideRecovery(recovering: Recovering): Decision {
-  if (recovering.proven === undefined) return { recheckMs: RECHECK_MS };
+  if (recovering.proven === undefined) return { recheckMs: PROOF_MS };
   const revisions = withOutcome(recovering.proven, "good");
   const message = `revision ${revisions.at(-1)!.revision} is running, and became healthy after its release had failed`;
   return { status: finish(recovering, "Recovered", message, { revisions, problems: [], services: [] }) };

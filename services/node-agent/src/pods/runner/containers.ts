@@ -128,11 +128,22 @@ export class ContainerRunner {
     const remaining = elapsed === 0 ? graceSeconds : Math.max(AFTER_HOOK_SECONDS, graceSeconds - elapsed);
     const signal = Number(pod?.metadata.annotations?.[STOP_SIGNAL + running.name]);
     const hasOwnSignal = remaining > 0 && Number.isInteger(signal) && signal >= 1 && signal <= MAX_SIGNAL;
-    // CRI sends only the signal of the image. Without a grace period, it kills what is left.
-    if (hasOwnSignal) await ignoring(["NotFound", "Timeout"], cri.signalAndWait(running.id, signal, remaining * 1000));
-    await cri.stopContainer(running.id, hasOwnSignal ? 0 : remaining);
+    if (hasOwnSignal) await this.stopWith(signal, running.id, remaining);
+    else await cri.stopContainer(running.id, remaining);
     const stopped = await index.readContainer(running.id, running.sandboxId);
     return stopped ?? { ...running, state: "exited", finishedAt: clock.now(), exitCode: 137 };
+  }
+
+  /** CRI sends only the signal of the image. It kills what is left, and stops the container if the signal fails. */
+  private async stopWith(signal: number, id: string, graceSeconds: number): Promise<void> {
+    const { cri } = this.options;
+    try {
+      await ignoring(["NotFound", "Timeout"], cri.signalAndWait(id, signal, graceSeconds * 1000));
+    } catch (thrown) {
+      await cri.stopContainer(id, graceSeconds);
+      throw thrown;
+    }
+    await cri.stopContainer(id, 0);
   }
 
   private async create(pod: Pod, facts: PodFacts, step: StepOf<"startContainer">): Promise<string> {
