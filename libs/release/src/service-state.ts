@@ -23,6 +23,7 @@ import {
   withoutRuntimePrefix,
 } from "@trireme/diagnosis";
 import {
+  SINGLETON,
   START_SECONDS,
   WARM_UP_SECONDS,
   isCopying,
@@ -198,7 +199,7 @@ function traitsOf(workload: KubeObject): Pick<ServiceState, "startMs" | "writesA
   return {
     startMs: WARM_UP_SECONDS in annotations ? (Number(annotations[START_SECONDS]) || 0) * 1000 : undefined,
     // A member that waits for a primary keeps logging, so its log shows no progress.
-    writesAlone: standbyCountOf(workload) === 0 && !startsFirst(workload) && hasData,
+    writesAlone: standbyCountOf(workload) === 0 && !startsFirst(workload) && hasData && !(SINGLETON in annotations),
   };
 }
 

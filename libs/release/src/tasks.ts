@@ -111,7 +111,8 @@ export function planTasks({ completed, dryRuns, due: earlier, isRollback, object
   const names = all.map(({ metadata }) => metadata.name);
   const workloads = dryRuns.filter(({ object }) => isRolledOut(object));
   const tasks = workloads.filter((one) => names.includes(nameOf(one)));
-  const differing = tasks.filter((one) => !isGone(one) && getsNewPods(one)).map(nameOf);
+  // As with kubectl, a manifest creates a Job again that has expired or was deleted.
+  const differing = tasks.filter((one) => (isGone(one) ? isRollback || isFromManifest(one.object) : getsNewPods(one))).map(nameOf);
   const withFolder = tasks.filter(({ object }) => readsFolder(object, objects)).map(nameOf);
   const own = [...earlier, ...(isRollback ? [] : [...differing, ...withFolder])];
   const causes = [...own, ...workloads.filter((one) => !tasks.includes(one) && getsNewPods(one)).map(nameOf)];

@@ -59,7 +59,7 @@ export const TRIREME_DESCRIPTIONS: Readonly<Record<string, string>> = {
   "ProjectRevision.secretName": "Name of the Secret with the version.",
   "ProjectRevision.digest": "sha256:HEX of the inflated JSON in the Secret.",
   "ProjectRevision.time": "Start of the release.",
-  "ProjectRevision.durationSeconds": "Time from the start of the release to its first outcome.",
+  "ProjectRevision.durationSeconds": "Time from the start of the release to its outcome.",
   "ProjectRevision.cause": "Reason for the release.",
   "ProjectRevision.changes": "The changes of the spec that requested the release.",
   "ProjectRevision.generation": "Generation of that spec. An automatic rollback has that of the failed release.",

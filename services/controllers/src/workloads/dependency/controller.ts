@@ -1,4 +1,4 @@
-import { type KubeObject, PODS, type Pod, findCondition, formatTime, isConditionTrue, keyOf, splitKey } from "@trireme/api";
+import { type KubeObject, PODS, type Pod, findCondition, formatTime, keyOf, splitKey } from "@trireme/api";
 import { ignoring } from "@trireme/base";
 import { DEPENDS_ON } from "@trireme/contracts";
 import {
@@ -8,7 +8,7 @@ import {
   combineSubscriptions,
 } from "../../shared/context.ts";
 import { STALE_CACHE_REQUEUE_MS } from "../../shared/expectations.ts";
-import { decideGate, isGated } from "./decide.ts";
+import { decideGate, isGated, releaseStateOf } from "./decide.ts";
 
 /** Indexes gated pods by namespace. */
 const GATED = "gated";
@@ -40,18 +40,12 @@ export class DependencyController implements ReconcilerSpec {
     const { namespace, name } = splitKey(key);
     const pod = pods.get(namespace, name);
     if (pod === undefined || !isGated(pod)) return;
-    const { spec, status } = this.context.caches.projects.list(namespace)[0] ?? {};
-    const { dueTasks = [], revisions = [], services = [] } = status ?? {};
-    const isFinished = isConditionTrue(status, "Finished");
-    const everCompleted = revisions.flatMap((one) => one.completedTasks ?? []);
+    const [project] = this.context.caches.projects.list(namespace);
     const state = {
       pods: pods.list(namespace),
       jobs: jobs.list(namespace),
       workloads: [...deployments.list(namespace), ...statefulSets.list(namespace)],
-      skipped: spec?.skipServices,
-      // A release that has ended may have applied nothing.
-      completed: isFinished ? everCompleted : revisions.at(-1)?.completedTasks,
-      tasks: isFinished ? [] : [...everCompleted, ...dueTasks, ...services.flatMap(({ kind, name }) => (kind === "Job" ? name : []))],
+      ...(project && releaseStateOf(project)),
     };
     const decision = decideGate(pod, state, this.context.clock.now());
     if (decision.type === "wait") {

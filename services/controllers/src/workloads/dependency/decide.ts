@@ -1,7 +1,8 @@
-import { type Deployment, type Job, type KubeObject, type Pod, type StatefulSet, findCondition, isConditionTrue } from "@trireme/api";
+import { type Deployment, type Job, type KubeObject, type Pod, type Project, type StatefulSet, findCondition, isConditionTrue } from "@trireme/api";
 import { DEPENDS_ON, type Dependency, NAME_LABEL, isMember, isPrimary, parseDependencies } from "@trireme/contracts";
 import { hasEnded } from "@trireme/release";
 import { isReady } from "../../shared/ownership.ts";
+import { releaseIn } from "../project/release.ts";
 
 /** The objects in the namespace of a gated pod. */
 export interface DependencyState {
@@ -14,6 +15,20 @@ export interface DependencyState {
   readonly completed?: readonly string[] | undefined;
   /** The tasks of a release that is under way. */
   readonly tasks?: readonly string[] | undefined;
+}
+
+export function releaseStateOf(project: Project): Pick<DependencyState, "completed" | "skipped" | "tasks"> {
+  const { dueTasks = [], revisions = [], services = [] } = project.status ?? {};
+  const everCompleted = revisions.flatMap((one) => one.completedTasks ?? []);
+  const jobs = services.flatMap(({ kind, name }) => (kind === "Job" ? name : []));
+  const isFinished = isConditionTrue(project.status, "Finished");
+  // If a release has failed before its apply, the pods are those of an earlier revision.
+  const isUnapplied = project.status?.phase === "Failed" && releaseIn(project)?.stamps === undefined;
+  return {
+    skipped: project.spec?.skipServices,
+    completed: isUnapplied ? everCompleted : revisions.at(-1)?.completedTasks,
+    tasks: isFinished ? [] : [...everCompleted, ...dueTasks, ...jobs],
+  };
 }
 
 export type GateDecision =
@@ -36,7 +51,7 @@ export function decideGate(pod: Pod, state: DependencyState, now = 0): GateDecis
   // A task sets up the new version of a service, and must not reach an old pod.
   const isTask = state.tasks?.includes(pod.metadata.labels?.[NAME_LABEL] ?? "");
   const unmet = dependencies.filter(
-    (one) => !isMet(one, state, isReplacement(pod, state)) || (isTask && isUpdating(one.service, state, now)),
+    (one) => !isMet(one, state, isReplacement(pod, state)) || (isTask && isUpdating(one, state, now)),
   );
   if (unmet.length === 0) return { type: "release" };
   const list = unmet.map(({ service, condition }) => `${service} (${condition})`);
@@ -78,14 +93,17 @@ function isMet({ service, condition }: Dependency, state: DependencyState, repla
   return serving.some(condition === "healthy" ? isReady : hasStarted);
 }
 
-/** A new pod that has not passed the check of its site after this time may need the task for that. */
+/** A new pod that meets the condition, and is still not ready after this time, may need the task for that. */
 const CHECK_MS = 4000;
 
 /** Whether a service still has old pods, and its update makes progress. */
-function isUpdating(service: string, { pods, workloads }: DependencyState, now: number): boolean {
+function isUpdating({ condition, service }: Dependency, { pods, workloads }: DependencyState, now: number): boolean {
   const belongs = ({ metadata }: KubeObject): boolean => metadata.labels?.[NAME_LABEL] === service;
-  const failsCheck = (pod: Pod): boolean =>
-    !isReady(pod) && now - Date.parse(findCondition(pod.status, "ContainersReady", "True")?.lastTransitionTime ?? "") > CHECK_MS;
+  const metAt = ({ status }: Pod) =>
+    condition === "healthy"
+      ? findCondition(status, "ContainersReady", "True")?.lastTransitionTime
+      : status?.containerStatuses?.[0]?.state?.running?.startedAt;
+  const failsCheck = (pod: Pod): boolean => !isReady(pod) && now - Date.parse(metAt(pod) ?? "") > CHECK_MS;
   const { status } = workloads.find(belongs) ?? {};
   return (status?.replicas ?? 0) > (status?.updatedReplicas ?? 0) && !pods.filter(belongs).some(failsCheck);
 }

@@ -19,7 +19,7 @@ import {
 } from "@trireme/release";
 import { checkedSites, lostSites, servesAny } from "./endpoints.ts";
 import { fail } from "./failure.ts";
-import { completedTasksOf, unapplied, withRejection, withTasks } from "./history.ts";
+import { completedTasksOf, unapplied, withRejection } from "./history.ts";
 import { notDeleted, removedMembers } from "./prune.ts";
 import {
   type Decision,
@@ -145,12 +145,16 @@ export function decidePlan(planned: Planned): Decision {
   }
   const { revisions: stored = [] } = project.status ?? {};
   const history = release.isRollback ? withRejection(stored) : stored;
-  const completed = completedTasksOf(history);
   // A second plan must not repeat the tasks that this release has run.
   const applied = attempts.flatMap(({ object }) => (wasApplied(planned, object) ? object.metadata.name : []));
-  const earlier = completed.filter((name) => !applied.includes(name));
-  const facts = { objects: planned.version.objects, dryRuns: attempts, due: project.status?.dueTasks ?? [] };
-  const { due, omitted, repeated } = planTasks({ ...facts, completed: earlier, isRollback: isReturn(release) });
+  const isEarlier = (name: string): boolean => !applied.includes(name);
+  const { due, omitted, repeated } = planTasks({
+    objects: planned.version.objects,
+    dryRuns: attempts,
+    completed: completedTasksOf(history).filter(isEarlier),
+    due: (project.status?.dueTasks ?? []).filter(isEarlier),
+    isRollback: isReturn(release),
+  });
   // Any other workload gets new pods in place, since its deletion would wait for a node that is down.
   const jobs = members.filter((one) => one.kind === "Job" && isAmong(repeated, one)).map(({ metadata }) => metadata.name);
   const { gatedServices, ...next } = planWorkloads({
@@ -163,11 +167,10 @@ export function decidePlan(planned: Planned): Decision {
       stale: [...(release.stale ?? []), ...jobs],
     },
   });
-  const stillCompleted = completed.filter((name) => !repeated.includes(name));
   // The data may have been restored since the tasks of a newer revision ran.
   const isForward = release.isRollback && !project.spec.restore && history.at(-1)!.revision > (history.at(-2)?.revision ?? Infinity);
   const dueTasks = [...new Set([...due, ...(isForward ? omitted : [])])];
-  return { status: advance(planned, next, { dueTasks, gatedServices, revisions: withTasks(history, stillCompleted) }) };
+  return { status: advance(planned, next, { dueTasks, gatedServices, revisions: history }) };
 }
 
 /** Returns the next step of an accepted plan: which members go first, which workloads wait, and which are gated. */
@@ -244,15 +247,16 @@ export function decideApply(applied: Attempted & { readonly pods: readonly Pod[]
   const stamps = Object.fromEntries(workloads.map(({ after }) => [idOf(after!), stamp(after!)]));
   // A changed workload replaces its pods by itself.
   const unchanged = workloads.flatMap(({ object, result }) => (result === "unchanged" ? object.metadata.name : []));
-  const { dueTasks: due = [] } = applied.project.status ?? {};
+  const due = workloads.flatMap(({ object }) =>
+    isAmong(applied.project.status?.dueTasks, object) && !wasApplied(applied, object) ? object.metadata.name : [],
+  );
   const isRepeated = (pod: Pod): boolean => isPodCompleted(pod) && due.includes(ownerOf(pod) ?? "");
-  const dueTasks = due.filter((name) => !workloads.some(({ object }) => object.metadata.name === name));
   const ended = pods.filter(
     (pod) => (hasEnded(pod) || isRepeated(pod)) && controllerOf(pod)?.kind !== "Job" && unchanged.includes(ownerOf(pod) ?? ""),
   );
   if (ended.length > 0 && applied.stepMs > UNAVAILABLE_MS + REFUSED_MS) return fail(applied, ended.map(notDeleted));
   return {
     deletions: ended,
-    status: advance(applied, { ...release, step: "Verify", stamps }, { dueTasks }),
+    status: advance(applied, { ...release, step: "Verify", stamps }),
   };
 }

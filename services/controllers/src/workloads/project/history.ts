@@ -76,7 +76,7 @@ export function withOutcome(
   if (latest === undefined || latest.outcome === "good") return [...history];
   const isOwn = moment !== undefined && latest.generation === moment.project.metadata.generation;
   const duration = isOwn && { durationSeconds: Math.max(1, Math.floor((moment.now - Date.parse(latest.time)) / 1000)) };
-  return history.with(-1, { ...duration, ...latest, outcome });
+  return history.with(-1, { ...latest, ...duration, outcome });
 }
 
 /**

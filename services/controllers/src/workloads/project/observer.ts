@@ -31,6 +31,7 @@ import {
   lastGoodRevision,
   listVersionSecrets,
   readRecord,
+  serviceNames,
   serviceState,
   withCurrentClasses,
   writeVersion,
@@ -200,13 +201,14 @@ export class Observer {
     live: Live,
     visits: readonly Visit[],
   ): Promise<boolean> {
-    const { step = "Done", baseline, omitted = [] } = releaseIn(project) ?? {};
+    const { step = "Done", baseline } = releaseIn(project) ?? {};
     const isOpen = step === "Done" && (latest?.outcome === undefined || mayRecover(project));
     if (latest === undefined || !isOpen || leavesOrphan(latest.version, good?.version, live)) return false;
     const isFailure = (one: Visit): boolean =>
       (one.grade === GRADE.error && !one.site.isInternal) || one.grade < requiredGrade(one, baseline?.endpoints ?? []);
     if (visits.some(isFailure)) return false;
-    const objects = latest.version.objects.filter((one) => !isRolledOut(one) || !omitted.includes(one.metadata.name));
+    const completed = (latest.completedTasks ?? []).filter((name) => !serviceNames(live.members).includes(name));
+    const objects = latest.version.objects.filter((one) => !isRolledOut(one) || !completed.includes(one.metadata.name));
     return isProven(await this.members.apply(objects, { dryRun: true }), live, baseline?.running);
   }
 

@@ -22,7 +22,7 @@ export interface Recovering extends Moment {
 /** Deletes nothing, since the user was told that the release had failed. The next release prunes. */
 export function decideRecovery(recovering: Recovering): Decision {
   if (recovering.proven === undefined) return { recheckMs: PROOF_MS };
-  const revisions = withOutcome(recovering.proven, "good");
+  const revisions = withOutcome(recovering.proven, "good", recovering);
   const message = `revision ${revisions.at(-1)!.revision} is running, and became healthy after its release had failed`;
   return { status: finish(recovering, "Recovered", message, { revisions, problems: [], services: [] }) };
 }

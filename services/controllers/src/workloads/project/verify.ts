@@ -167,8 +167,11 @@ function errorState({ path, pod, port, site, status }: Visit): Partial<ServiceSt
 /** Returns the input with the completed tasks in its status, so that each outcome records them. */
 function withCompletedTasks(probed: Probed): Probed {
   const { project } = probed;
-  const revisions = withCompletions(project.status?.revisions ?? [], trackedServices(probed));
-  return { ...probed, project: { ...project, status: { ...project.status, revisions } } };
+  const tracked = trackedServices(probed);
+  const revisions = withCompletions(project.status?.revisions ?? [], tracked);
+  const done = tracked.flatMap(({ state, workload }) => (state.phase === "ready" ? workload.metadata.name : []));
+  const dueTasks = project.status?.dueTasks?.filter((name) => !done.includes(name));
+  return { ...probed, project: { ...project, status: { ...project.status, revisions, ...(dueTasks && { dueTasks }) } } };
 }
 
 /**
