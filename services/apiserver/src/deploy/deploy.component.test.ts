@@ -136,6 +136,7 @@ describe.concurrent("a manifest", () => {
     const request = { requestId: "a".repeat(128), namespace: "", source: manifest("1"), dryRun: false };
     const read = (options: object) => readRequest(callOf(first, {})[1], { ...request, ...options });
     expect(await read({})).toMatchObject({ namespace: "default", timeoutMs: 300_000 });
+    expect((await read({})).source!.value).toEqual({ text: request.source!.value, namespace: "default" });
     expect(await read({ defaultNamespace: "shop" })).toMatchObject({ namespace: "shop" });
     expect(await read({ timeoutSeconds: 86_400 })).toMatchObject({ timeoutMs: 86_400_000 });
     await expect(read({ timeoutSeconds: 86_401 })).rejects.toThrow("timeout_seconds");

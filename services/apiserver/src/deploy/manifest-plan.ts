@@ -16,6 +16,7 @@ import {
   replaceSpec,
   withoutNulls,
 } from "@trireme/release";
+import { readManifest } from "../apply/manifest.ts";
 import { type ManifestCall, type ObjectChange, planManifest } from "../apply/plan.ts";
 import { type ReleasePlan, planRequest } from "../compose/plan.ts";
 import { bounded } from "../compose/wording.ts";
@@ -39,8 +40,10 @@ export async function planManifestRelease(
   parts: DeployParts,
   call: ManifestWriter,
   { namespace: project, dryRun }: Request,
-  manifest: Manifest,
+  source: Manifest,
 ): Promise<ReleasePlan> {
+  const parsed = await readManifest(Buffer.from(source.text), call.caller.user);
+  const manifest = { objects: parsed, namespace: source.namespace };
   const { objects, members } = await placeObjects(parts, call, project, manifest);
   const { permissions: _permissions, ...caller } = call.caller;
   let fence: Fence | undefined;
@@ -80,8 +83,12 @@ export async function planManifestRelease(
   };
 }
 
+interface Parsed extends Pick<Manifest, "namespace"> {
+  readonly objects: readonly KubeObject[];
+}
+
 /** Returns the objects in the order of the manifest, with the project's namespace if that is missing. */
-async function placeObjects({ pipeline }: DeployParts, call: DeployCall, project: string, manifest: Manifest) {
+async function placeObjects({ pipeline }: DeployParts, call: DeployCall, project: string, manifest: Parsed) {
   if (isReservedName(project)) throw refusal(`${project} is a namespace of the cluster itself`, "use Apply and Wait");
   const api = apiAs(pipeline, call.caller, call.turn);
   const objects: KubeObject[] = [];

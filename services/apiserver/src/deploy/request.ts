@@ -1,5 +1,5 @@
 import { createHash, randomUUID } from "node:crypto";
-import { type KubeObject, MAX_TIMEOUT_SECONDS, dnsLabelProblems, shorten } from "@trireme/api";
+import { MAX_TIMEOUT_SECONDS, dnsLabelProblems, shorten } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
 import type { Compose, DeployRequest } from "@trireme/proto/trireme/api/v1/deploy";
 import { DEFAULT_TIMEOUT_MS, type Outcome, isRolledOut } from "@trireme/release";
@@ -10,7 +10,8 @@ import type { RequestHashes } from "../registry/kinds/projects.ts";
 const MAX_ID_LENGTH = 128;
 
 export interface Manifest {
-  readonly objects: readonly KubeObject[];
+  /** A request lasts as long as its stream, and parsed objects can be far larger than their text. */
+  readonly text: string;
   /** The namespace of the objects that have none. */
   readonly namespace: string;
 }
@@ -64,9 +65,9 @@ async function readSource(call: ComposeCall, message: Message): Promise<Pick<Req
   const fallback = given || defaultNamespace || "default";
   if (source === undefined) return { namespace: fallback, source };
   if (source.$case === "manifest") {
-    const objects = await readManifest(Buffer.from(source.value), call.caller.user);
+    const objects = given ? [] : await readManifest(Buffer.from(source.value), call.caller.user);
     const first = objects.find(isRolledOut) ?? objects.find(({ metadata }) => metadata.namespace);
-    const value = { objects, namespace: fallback };
+    const value = { text: source.value, namespace: fallback };
     return { namespace: given || first?.metadata.namespace || fallback, source: { $case: "manifest", value } };
   }
   const named = given || (source.$case === "compose" && (await declaredName(call, source.value)));

@@ -37,6 +37,8 @@ type Stream<T> = Pick<ServerWritableStream<unknown, T>, "write" | "writableNeedD
 export function deployService(parts: GrpcParts, calls: CallHandler): DeployServiceServer {
   const release = (context: CallContext, stream: Stream<DeployResponse>, message: Message): Promise<void> =>
     reporting(parts, context, stream, async (call) => {
+      // All users share one planner. Only Deploy has passed this check before its message was read.
+      await parts.pipeline.access.authorizeAnyWrite(call.caller.user);
       // Parsing a source costs as much as a write.
       const leaveSeat = call.admit("mutating");
       const request = await readRequest(call, message).finally(leaveSeat);
