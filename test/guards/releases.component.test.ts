@@ -91,7 +91,9 @@ describe("a release that fails requests", () => {
       ingresses: { list: () => [{ metadata: { annotations: { [ROLLBACK_ON_ERRORS]: optIn } } }] },
     };
     const events = { warning: (_: unknown, reason: string, text: string) => warnings.push(`${reason}: ${text}`) };
-    await new RollbackController({ client, caches, events } as never).reconcile(name);
+    const controller = new RollbackController({ client, caches, events } as never);
+    await controller.reconcile(name);
+    if (warnings.length > 0) await controller.reconcile(name);
     return warnings;
   }
 
@@ -111,10 +113,10 @@ describe("a release that fails requests", () => {
     expect((await projects().get(name)).spec).toEqual(returned.spec);
   });
 
-  it("stays if its rollback needs --force", async () => {
+  it("stays if its rollback needs --force, with one warning", async () => {
     await up({ web: "v1, privileged: true" });
     await up({ web: "v2" });
-    expect((await blame(await projects().get(name))).join()).toMatch(/^RollbackRefused: .* adds access to nodes/);
+    expect(await blame(await projects().get(name))).toEqual([expect.stringMatching(/^RollbackRefused: .* adds access/)]);
     expect(await settled()).toBe("Succeeded; good good; v2");
   });
 });

@@ -13,6 +13,8 @@ import { listed } from "./text.ts";
 const READING_MS = 6000;
 /** Time constant with which older requests lose their weight in the usual share. */
 const USUAL_MS = 3_600_000;
+/** A reading counts as at most this many requests in the usual share, so that one flood does not replace it. */
+const MAX_WEIGHT = 100;
 /** A failure ends after this time at the latest, since a site without visitors cannot disprove it. */
 const FAILURE_MS = 86_400_000;
 /** The odds of an error that are clearly worse: `factor` times the usual odds, plus `margin`. */
@@ -104,7 +106,11 @@ function usualCounts(routes: readonly Route[], { usual }: TrafficMemory): Map<st
     const { requests, errors } = usual.get(service) ?? NONE;
     const weight = recent.requests > 0 ? 1 - READING_MS / USUAL_MS : 1;
     if (requests + recent.requests === 0) continue;
-    counts.set(service, { requests: weight * requests + recent.requests, errors: weight * errors + recent.errors });
+    const scale = Math.min(1, MAX_WEIGHT / recent.requests);
+    counts.set(service, {
+      requests: weight * requests + scale * recent.requests,
+      errors: weight * errors + scale * recent.errors,
+    });
   }
   return counts;
 }

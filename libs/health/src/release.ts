@@ -34,8 +34,8 @@ export function releaseCause({ project, raised }: Context, application: string, 
 
 /** Returns the good release that a problem has followed, the revision `before` it, and the command that undoes it. */
 export function suspectRelease({ project }: Pick<Context, "project">, application: string, since: string) {
-  if (project?.metadata.name !== application || project.status?.phase !== "Succeeded") return undefined;
-  const { revisions = [] } = project.status;
+  const { phase, revisions = [] } = project?.status ?? {};
+  if (project?.metadata.name !== application || (phase !== "Succeeded" && phase !== "Recovered")) return undefined;
   const latest = revisions.at(-1);
   const before = latest?.rollback ? undefined : previousRevision(revisions);
   const afterMs = Date.parse(since) - Date.parse(latest?.time ?? "");

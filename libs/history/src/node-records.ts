@@ -36,6 +36,9 @@ export interface LogQuery extends PodQuery {
   readonly limit?: number | undefined;
 }
 
+/** The failed and slow requests of a Service are the log of this container, in a pod with its name and this suffix. */
+export const REQUEST_LOG = { container: "requests", podSuffix: ".ingress" } as const;
+
 export interface LogLine {
   /** RFC 3339 in UTC with nine fractional digits, so that times sort as text. */
   readonly time: string;

@@ -141,7 +141,7 @@ function entryOf(problem: Problem, { projects, records, reports }: Facts, losses
   const cause = alert?.cause ?? (node && `node/${node}`);
   const record = records.find(({ metadata }) => metadata.namespace === problem.namespace);
   // A release that fails only the requests of visitors has succeeded, so its status has no problems.
-  const isInStatus = type === "release" && record?.status?.phase !== "Succeeded";
+  const isInStatus = type === "release" && !["Succeeded", "Recovered"].includes(record?.status?.phase ?? "");
   const volumes = type === "node" ? losses.get(name) : undefined;
   return {
     ...problem,

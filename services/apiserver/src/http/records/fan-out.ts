@@ -22,6 +22,8 @@ export interface FanOutRequest {
   readonly query: NodeQuery;
   readonly nodes: readonly Node[];
   readonly nodeTimeoutMs?: number | undefined;
+  /** A node for which it returns false has the default timeout. */
+  readonly hadPod?: (node: string) => boolean;
   /** The user whose share of the concurrent queries is used. */
   readonly flow: string;
   readonly signal: AbortSignal;
@@ -51,7 +53,8 @@ export class FanOut {
       signal.throwIfAborted();
       if (isUnreachable(node)) return ["it is unreachable"];
       if (deadline.aborted) return ["the query timed out before this node was called"];
-      const timeout = AbortSignal.any([signal, AbortSignal.timeout(nodeTimeoutMs)]);
+      const timeoutMs = request.hadPod?.(node.metadata.name) === false ? NODE_TIMEOUT_MS : nodeTimeoutMs;
+      const timeout = AbortSignal.any([signal, AbortSignal.timeout(timeoutMs)]);
       try {
         // Connecting to an agent and the TLS handshake have longer timeouts of their own.
         const response = await untilAborted(this.post(node, AGENT_RECORDS_PATH + path, body, timeout), timeout);

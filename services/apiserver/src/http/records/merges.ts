@@ -11,6 +11,7 @@ import {
   type NodeQuery,
   type PostMortem,
   type PostMortemList,
+  REQUEST_LOG,
   type SeriesHistory,
   type TrafficHistory,
   type UsageHistory,
@@ -31,12 +32,19 @@ export interface Merge<T> {
 /** Returns whether a pod exists and is bound to the node. */
 export type IsBound = (namespace: string, pod: string, node: string) => boolean;
 
-export function mergeLogs(query: NodeQuery, isBound: IsBound, now: number): Merge<LogPage> {
+/** Returns the part of a page that a node can have without a selected pod. */
+function requestsOf(page: LogPage): LogPage {
+  const { container, podSuffix } = REQUEST_LOG;
+  const lines = page.lines.filter((one) => one.container === container && one.pod.endsWith(podSuffix));
+  return { ...page, lines, pods: page.pods.filter(({ name }) => name.endsWith(podSuffix)) };
+}
+
+export function mergeLogs(query: NodeQuery, isBound: IsBound, hadPod: (node: string) => boolean, now: number): Merge<LogPage> {
   const newest = new NewestLines(query.limit);
   let pods: LogPage["pods"] = [];
   return {
     add(response, node) {
-      const page = response as LogPage;
+      const page = hadPod(node) ? (response as LogPage) : requestsOf(response as LogPage);
       const lines = inNamespace(query, page.lines).map(({ container, namespace, pod, stream, text, time }) => {
         check(areTexts(container, namespace, pod, stream, text, time) && LINE_TIME.test(time));
         return { time, namespace, pod, container, stream, text };

@@ -55,6 +55,7 @@ function create(agents: Readonly<Record<string, object>>, ingresses: readonly ob
     async post({ metadata: { name } }: (typeof nodes)[number], _: string, body: string) {
       sent.set(name, JSON.parse(body));
       if (name === "slow") await sleep(4500);
+      if (name === "hung") await new Promise(() => undefined);
       if (agents[name] instanceof Error) throw agents[name];
       return { ...EMPTY, ...agents[name] };
     },
@@ -130,11 +131,12 @@ it("calls only the nodes that had pods in a recent period", async () => {
   ]);
 });
 
-it("calls all nodes for the logs of a namespace with an Ingress", async () => {
-  const { get, sent, time } = create({ a: {}, b: {} }, [{}]);
+it("accepts only logged requests from a node without a pod, and waits less for it", { timeout: 15_000 }, async () => {
+  const request = { ...line(2), pod: "web.ingress", container: "requests" };
+  const forged = [line(3), { ...line(4), container: "requests" }];
+  const { get, time } = create({ a: { lines: [line(1)] }, b: { lines: [request, ...forged] }, hung: {} }, [{}]);
   time.now += HOUR;
-  await get(LOGS_PATH, `namespace=shop&since=${time.now}`);
-  expect([...sent.keys()]).toEqual(["a", "b"]);
+  expect((await get(LOGS_PATH, `namespace=shop&since=${time.now}`)).lines).toEqual([line(1), request]);
 });
 
 it("joins the usage of a pod's name, and lets a node report only its own", async () => {

@@ -45,7 +45,7 @@ interface RecordKind {
   readonly path: string;
   readonly parse: (parameters: URLSearchParams) => NodeQuery;
   readonly permission: (query: NodeQuery) => Attributes;
-  readonly merge: (query: NodeQuery) => Merge<object>;
+  readonly merge: (query: NodeQuery, hadPod: (node: string) => boolean) => Merge<object>;
   readonly nodeTimeoutMs?: number;
   /** Whether a node may have records without having had a pod. */
   readonly isOnAllNodes?: (query: NodeQuery) => boolean;
@@ -73,13 +73,14 @@ export function recordRoutes(parts: RecordRoutesParts): Route[] {
     const parsed = parse(exchange.query);
     const query = restricted(parsed, permission(parsed), exchange);
     const { node = "*" } = query;
-    const mayHave = isOnAllNodes?.(query) ? () => true : locations.filterFor(query);
+    const hadPod = locations.filterFor(query);
+    const mayHave = isOnAllNodes?.(query) ? () => true : hadPod;
     const nodes = ([...objects.cachedIn(NODES)] as Node[]).filter(
       ({ metadata: { name } }) => (node === "*" || node === name) && mayHave(name),
     );
-    const merged = merge(query);
+    const merged = merge(query, hadPod);
     const flow = flowOf(caller.actor ?? caller.user).key;
-    const request = { path: basename(path), query, nodes, nodeTimeoutMs, flow, signal };
+    const request = { path: basename(path), query, nodes, nodeTimeoutMs, hadPod, flow, signal };
     sendJson(response, 200, merged.result(await fanOut.run(request, merged.add)));
   };
 
@@ -96,7 +97,7 @@ export function recordRoutes(parts: RecordRoutesParts): Route[] {
       nodeTimeoutMs: LOG_TIMEOUTS.nodeMs,
       parse: (parameters) => parseQuery(parameters, { default: 1000, max: 10_000 }),
       permission: logPermission,
-      merge: (query) => mergeLogs(query, isBound, clock.now()),
+      merge: (query, hadPod) => mergeLogs(query, isBound, hadPod, clock.now()),
       // The ingress proxy of any node may have logged requests.
       isOnAllNodes: ({ namespace }) => [...objects.cachedIn(INGRESSES, namespace)].length > 0,
     },

@@ -1,45 +1,74 @@
-import { ROLLBACK_ON_ERRORS } from "@trireme/api";
+import { type Project, ROLLBACK_ON_ERRORS } from "@trireme/api";
 import { projectStore } from "@trireme/client";
 import { projectUser } from "@trireme/contracts";
 import { releaseKeyOf } from "@trireme/health";
-import { previousRevision, readDeployed, rollbackRequest, submitRelease } from "@trireme/release";
+import {
+  type Revision,
+  decodeVersion,
+  listVersionSecrets,
+  previousRevision,
+  readMembers,
+  rollbackRequest,
+  submitRelease,
+} from "@trireme/release";
 import type { ControllerContext, ReconcilerSpec } from "../../shared/context.ts";
+import { rollbackRisk } from "./rollback-risks.ts";
 
 /** Rolls back a release that has failed its probation, if the project has opted in. Queue keys are projects. */
 export class RollbackController implements ReconcilerSpec {
   readonly name = "rollback";
   readonly workers = 1;
   private readonly context: ControllerContext;
+  /** The release of each project whose rollback was refused, while the project has a probation. */
+  private readonly refused = new Map<string, string | undefined>();
 
   constructor(context: ControllerContext) {
     this.context = context;
   }
 
   watch(enqueue: (key: string) => void): () => void {
-    return this.context.caches.healthReports.onChange(({ object }) => {
-      if (object.probation?.alert) enqueue(object.metadata.name);
+    this.refused.clear();
+    return this.context.caches.healthReports.onChange(({ object: { metadata, probation }, type }) => {
+      if (type === "deleted" || probation === undefined) this.refused.delete(metadata.name);
+      else if (probation.alert) enqueue(metadata.name);
     });
   }
 
   async reconcile(name: string): Promise<void> {
     const { caches, events } = this.context;
-    const { alert, release } = caches.healthReports.get(name, name)?.probation ?? {};
+    const { alert, failedService, release } = caches.healthReports.get(name, name)?.probation ?? {};
     const project = caches.projects.get(name, name);
     if (alert === undefined || project === undefined || releaseKeyOf(project) !== release) return;
     if (!caches.ingresses.list(name).some((one) => one.metadata.annotations?.[ROLLBACK_ON_ERRORS] === "true")) return;
     const { generation, revision, rollback } = project.status!.revisions!.at(-1)!;
     // Any later request prevails. The rollback is such a request too, so it is not repeated.
-    if (rollback || generation !== project.metadata.generation) return;
+    if (rollback || generation !== project.metadata.generation || this.refused.get(name) === release) return;
+    const refusal = await this.rollBack(project, failedService);
+    if (refusal === undefined) return;
+    this.refused.set(name, release);
+    events.warning(project, "RollbackRefused", `revision ${revision} is not rolled back: ${refusal}`);
+  }
+
+  /** Requests the rollback, or returns the reason against it. Throws Conflict if the spec has changed meanwhile. */
+  private async rollBack(project: Project, failedService: string | undefined): Promise<string | undefined> {
+    const { generation, name } = project.metadata;
+    const { origins = [], skipServices: skipped = [], timeoutSeconds } = project.spec;
+    const entries = project.status!.revisions!;
+    const previous = previousRevision(entries);
+    if (previous === undefined) return "there is no good revision before it";
     const client = this.context.client.as(projectUser(name));
     const store = projectStore(client, name);
-    const deployed = await readDeployed(client, name, store);
-    const target = previousRevision(deployed.revisions);
-    const request = target && rollbackRequest(deployed, target.revision);
-    if (request === undefined || request.problems.length > 0) {
-      const reason = request?.problems[0]?.message ?? "there is no good revision before it";
-      return events.warning(project, "RollbackRefused", `revision ${revision} is not rolled back: ${reason}`);
+    const [secrets, { claims, members }] = await Promise.all([listVersionSecrets(store), readMembers(client, name)]);
+    const revisions: Revision[] = [];
+    for (const entry of [previous, entries.at(-1)!]) {
+      const version = await decodeVersion(store, secrets, entry);
+      if (typeof version === "string") return `revision ${entry.revision} cannot be read: ${version}`;
+      revisions.push({ ...entry, version });
     }
-    const { origins = [], timeoutSeconds } = project.spec;
+    const request = rollbackRequest({ project, revisions, claims, members, warnings: [] }, previous.revision);
+    const facts = { target: revisions[0]!, current: revisions[1]!, members, failedService, skipped };
+    const refusal = request.problems[0]?.message ?? rollbackRisk(facts);
+    if (refusal !== undefined) return refusal;
     const spec = {
       ...request.spec,
       requestID: `tri-rollback-${generation}`,
@@ -49,5 +78,6 @@ export class RollbackController implements ReconcilerSpec {
       ...(timeoutSeconds && { timeoutSeconds }),
     };
     await submitRelease(store, request.version, spec, project);
+    return undefined;
   }
 }

@@ -2,6 +2,8 @@
 interface Charged {
   readonly namespace: string;
   readonly time: number;
+  /** Whether it is removed before the other records of its namespace. */
+  readonly isExpendable?: boolean;
 }
 
 /**
@@ -12,7 +14,8 @@ export function overBudget<T extends Charged>(records: readonly T[], budget: num
   const sum = (some: readonly T[]): number => some.reduce((total, record) => total + cost(record), 0);
   let excess = sum(records) - budget;
   if (excess <= 0) return [];
-  const newestFirst = records.toSorted((a, b) => b.time - a.time);
+  const rank = ({ isExpendable }: T): number => (isExpendable ? 1 : 0);
+  const newestFirst = records.toSorted((a, b) => rank(a) - rank(b) || b.time - a.time);
   const shares = [...Map.groupBy(newestFirst, ({ namespace }) => namespace).values()].map((own) => ({
     own,
     used: sum(own),

@@ -171,3 +171,11 @@ it("finds an appended log by its labels after a restart, and keeps its newest 16
   expect(lines.map(({ text }) => text)).toEqual(Array.from({ length: 17 }, (_, n) => `line ${n + 1}`));
   expect(lines[0]).toMatchObject({ pod: "web.ingress", container: "requests" });
 });
+
+it("removes the logs of requests before older logs of pods", async () => {
+  const archive = open({ "logs.keep-mib": "1" }, 1000);
+  write(podOf("web"), "0.log", entry(0, "crash"));
+  await end(archive, podOf("web"));
+  await archive.appendLogs("requests", new Map([[podOf("web.ingress"), entry(1, "x".repeat(1024)).repeat(1024)]]));
+  expect(await texts(archive)).toEqual(["crash"]);
+});

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import type { Pod } from "@trireme/api";
 import { type Clock, type Cutoff, Semaphore, parseJson } from "@trireme/base";
 import type { ClusterSettings } from "@trireme/contracts";
-import { type PodIdentity, type PostMortem, identityOf } from "@trireme/history";
+import { type PodIdentity, type PostMortem, REQUEST_LOG, identityOf } from "@trireme/history";
 import { replaceFile } from "@trireme/system";
 import type { Logger } from "@trireme/telemetry";
 import { namesIn } from "../../runtime/logs/log-files.ts";
@@ -52,6 +52,8 @@ interface ArchivedFile {
   /** When the log was last written, or the post-mortem. */
   readonly time: number;
   readonly bytes: number;
+  /** Set for the logs of requests, with which any visitor could displace those of crashes. */
+  readonly isExpendable?: boolean;
 }
 
 /** The content of {@link POD_FILE}. */
@@ -262,7 +264,8 @@ export class PodArchive {
     const attempt = Math.max(Math.floor(time), last ? attemptOf(last) + 1 : 0);
     const name = hasRoom ? last.name : `${container}_${attempt}.log`;
     await appendFile(join(this.options.dir, uid, name), text);
-    files.set(name, { uid, namespace, name, time, bytes: (files.get(name)?.bytes ?? 0) + Buffer.byteLength(text) });
+    const bytes = (files.get(name)?.bytes ?? 0) + Buffer.byteLength(text);
+    files.set(name, { uid, namespace, name, time, bytes, isExpendable: true });
     if (files.size > APPENDED.files) await this.remove(newestFirst().slice(APPENDED.files));
   }
 
@@ -336,7 +339,8 @@ export class PodArchive {
     const files = new Map<string, ArchivedFile>();
     for (const name of (await namesIn(dir)).filter((one) => FILE_NAME.test(one))) {
       const { mtimeMs: time, size: bytes } = await stat(join(dir, name));
-      files.set(name, { uid, namespace: saved.identity.namespace, name, time, bytes });
+      const isExpendable = name.startsWith(`${REQUEST_LOG.container}_`);
+      files.set(name, { uid, namespace: saved.identity.namespace, name, time, bytes, isExpendable });
     }
     this.archived.set(uid, { saved, files });
   }

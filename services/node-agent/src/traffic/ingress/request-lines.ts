@@ -58,8 +58,7 @@ export function parseRequests(output: string, afterMicros: number): LoggedReques
     const hasFailed = hasResponse && Number(status) >= 500;
     const ms = hasResponse ? Math.round(Number(waitMicros) / 1000) : Number(totalMs);
     if (micros <= afterMicros || (!hasFailed && ms < SLOW_MS)) continue;
-    // Java's servers put session IDs after a semicolon.
-    const path = printable(Buffer.from(encoded!, "base64").toString("latin1").split(";", 1)[0]!);
+    const path = withoutTokens(printable(Buffer.from(encoded!, "base64").toString("latin1")));
     const cause = CAUSES.has(state!) ? ` (${CAUSES.get(state!)})` : "";
     const result = `${hasResponse ? status : "-"} ${ms}ms${cause}`;
     const text = `${hasFailed ? "failed" : "slow"} request: ${printable(method!)} ${path} ${result}`;
@@ -69,6 +68,11 @@ export function parseRequests(output: string, afterMicros: number): LoggedReques
 }
 
 const printable = (text: string): string => text.replaceAll(/[^!-~]/g, "_");
+
+/** Masks long segments with a digit, and drops the parameters in which Java's servers put session IDs. */
+function withoutTokens(path: string): string {
+  return path.split(";", 1)[0]!.replaceAll(/[^/]{20,}/g, (segment) => (/\d/.test(segment) ? "*" : segment));
+}
 
 /** Replaces each segment that is no short word by `*`, since it may be an ID or a token. */
 export function patternOf(path: string): string {

@@ -2,6 +2,7 @@ import type { Pod, Service } from "@trireme/api";
 import type { Clock } from "@trireme/base";
 import { commonestPaths } from "@trireme/bus";
 import type { IngressPlan, IngressTarget } from "@trireme/contracts";
+import { REQUEST_LOG } from "@trireme/history";
 import type { Logger } from "@trireme/telemetry";
 import type { Haproxy } from "./haproxy.ts";
 import { type LoggedRequest, parseRequests, patternOf } from "./request-lines.ts";
@@ -80,14 +81,14 @@ export class RequestLog {
     }
     const at = clock.monotonic();
     this.failures = [...this.failures.filter((one) => one.at > at - FAILING_MS), { at, paths }];
-    if (entries.size > 0) await archive.appendLogs("requests", entries);
+    if (entries.size > 0) await archive.appendLogs(REQUEST_LOG.container, entries);
   }
 }
 
 /** Returns the pod under which the requests are stored. A search for the pods of the Service also selects it. */
 function sourceOf({ metadata, spec }: Service): Pod {
   const labels = { ...metadata.labels, ...spec.selector };
-  return { metadata: { ...metadata, name: `${metadata.name}.ingress`, labels }, spec: { containers: [] } };
+  return { metadata: { ...metadata, name: metadata.name + REQUEST_LOG.podSuffix, labels }, spec: { containers: [] } };
 }
 
 function formatEntries(requests: readonly LoggedRequest[], omitted: number): string {

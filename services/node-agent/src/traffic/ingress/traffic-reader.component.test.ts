@@ -223,7 +223,7 @@ it("logs failed and slow requests once, without queries, cookies or unprintable 
   await logging.read();
   await Promise.all([
     ...["/200", "/404", "/slow", "/report", "/reset"].map((path) => send("web", path)),
-    send("web", "/orders/17?token=secret", { cookie: "session=secret" }),
+    send("web", "/orders/0123456789abcdefghij?token=secret", { cookie: "session=secret" }),
     send("web", "/orders/18;jsessionid=secret"),
     send("impatient", "/hang"),
     send("empty", "/\u009B"),
@@ -234,7 +234,7 @@ it("logs failed and slow requests once, without queries, cookies or unprintable 
   expect(lines.toSorted()).toEqual([
     "empty.ingress app=empty stderr F failed request: GET /_ 503 (no pod accepted the connection)",
     "web.ingress app=web stderr F failed request: GET /hang 504 (the pod did not respond in time)",
-    "web.ingress app=web stderr F failed request: GET /orders/17 500",
+    "web.ingress app=web stderr F failed request: GET /orders/* 500",
     "web.ingress app=web stderr F failed request: GET /orders/18 500",
     "web.ingress app=web stderr F failed request: GET /reset 502 (the pod closed the connection)",
     "web.ingress app=web stdout F slow request: GET /report 200",
