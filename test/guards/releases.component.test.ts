@@ -116,7 +116,9 @@ describe("a release that fails requests", () => {
   it("stays if its rollback needs --force, with one warning", async () => {
     await up({ web: "v1, privileged: true" });
     await up({ web: "v2" });
-    expect(await blame(await projects().get(name))).toEqual([expect.stringMatching(/^RollbackRefused: .* adds access/)]);
+    expect(await blame(await projects().get(name))).toEqual([
+      expect.stringMatching(/^RollbackRefused: .* adds access/),
+    ]);
     expect(await settled()).toBe("Succeeded; good good; v2");
   });
 });
@@ -332,7 +334,9 @@ it("fails with --detach if the controller cannot apply an object", async () => {
   await submit({ name, objects: services, inactive: [] });
   await settled();
   await client.resource(SERVICES, name).delete("a");
-  await expect(run(`tri rollback ${name} --to-revision 1 --detach`)).rejects.toThrow("the rollback to revision 1 has failed");
+  await expect(run(`tri rollback ${name} --to-revision 1 --detach`)).rejects.toThrow(
+    "the rollback to revision 1 has failed",
+  );
 });
 
 it("a release starts a stopped service, and removes the additions of watch", async () => {

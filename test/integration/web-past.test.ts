@@ -8,7 +8,14 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { formatTime } from "@trireme/api";
 import { LOGIN_CODES_PATH, NAME_LABEL, PART_OF_LABEL } from "@trireme/contracts";
-import { LOGS_PATH, type LogLine, type LogPage, type NodeQuery, TRAFFIC_PATH, type TrafficHistory } from "@trireme/history";
+import {
+  LOGS_PATH,
+  type LogLine,
+  type LogPage,
+  type NodeQuery,
+  TRAFFIC_PATH,
+  type TrafficHistory,
+} from "@trireme/history";
 import type { Browser, Page } from "playwright-core";
 import { afterAll, afterEach, beforeAll, expect, it } from "vitest";
 import { buildUi } from "../../deploy/bundles/ui.ts";

@@ -59,7 +59,9 @@ describe.concurrent("Deploy", () => {
     const file = "services: {web: {image: one, build: ., x-trireme: {host: alpha.test, port: 80}}}";
     const named = { file: `name: alpha\n${file}` };
     await expect(admin.deploy({ compose: { file } })).rejects.toThrow("namespace: Required value");
-    expect(await admin.deploy({ compose: named, namespace: "beta", dryRun: true })).toMatchObject({ namespace: "beta" });
+    expect(await admin.deploy({ compose: named, namespace: "beta", dryRun: true })).toMatchObject({
+      namespace: "beta",
+    });
     const urls = [expect.stringMatching(/^https?:..alpha.test.$/)];
     expect(await admin.deploy({ compose: named })).toMatchObject({ namespace: "alpha", urls });
   });

@@ -41,8 +41,16 @@ const imageIn = async (namespace: string) =>
 const untilWatching = (stream: Stream) => until(() => stream.progress.at(-1)?.workloads.length === 1);
 const membersIn = async (namespace: string) => (await listMembers(client, namespace)).map(idOf).toSorted();
 
-const core = (kind: string, name: string, content: object = {}) => ({ apiVersion: "v1", kind, metadata: { name }, ...content });
-const within = <T extends { metadata: object }>(namespace: string, object: T): T => ({ ...object, metadata: { ...object.metadata, namespace } });
+const core = (kind: string, name: string, content: object = {}) => ({
+  apiVersion: "v1",
+  kind,
+  metadata: { name },
+  ...content,
+});
+const within = <T extends { metadata: object }>(namespace: string, object: T): T => ({
+  ...object,
+  metadata: { ...object.metadata, namespace },
+});
 const CLAIM = core("PersistentVolumeClaim", "data", {
   spec: { accessModes: ["ReadWriteOnce"], resources: { requests: { storage: "1Mi" } } },
 });
@@ -53,7 +61,9 @@ async function exitAfterThreeSeconds(namespace: string): Promise<void> {
   const find = async () => (await pods.list()).items.find(({ spec }) => spec.containers[0]!.image === "slow");
   const { name } = ((await until(find)) as Pod).metadata;
   const report = (ready: boolean, container: object) => {
-    const conditions = [{ type: "Ready", status: ready ? "True" : "False", lastTransitionTime: formatTime(clock.now()) }];
+    const conditions = [
+      { type: "Ready", status: ready ? "True" : "False", lastTransitionTime: formatTime(clock.now()) },
+    ];
     const containerStatuses = [{ name: "web", image: "slow", imageID: "", ready, ...container }];
     const body = { status: { phase: "Running", conditions, containerStatuses } };
     return pods.patch(name, { type: "merge", subresource: "status", body });
@@ -82,7 +92,10 @@ describe.concurrent("a version without a probe that exits after 3 s", () => {
     expect(Object.keys(old[0]!.metadata.labels!).toSorted()).toEqual(["app", "pod-template-hash"]);
     const ended = releases[namespace](namespace, web("slow")).catch((error: unknown) => error);
     await exitAfterThreeSeconds(namespace);
-    const problem = { message: "web did not start: Exited with code 1", fix: "correct the manifest and deploy it again" };
+    const problem = {
+      message: "web did not start: Exited with code 1",
+      fix: "correct the manifest and deploy it again",
+    };
     expect(await ended).toMatchObject({ outcome: "rolledBack", problems: [problem] });
     expect(await pods()).toEqual(old);
   });
@@ -101,13 +114,17 @@ describe.concurrent("the project of a manifest", () => {
       "ConfigMap/unused Deployment/api Deployment/web PersistentVolumeClaim/data Secret/key Service/web",
     );
     expect(await imageIn("two")).toBe("applied");
-    await expect(admin.apply(web("two", {}, "api"), { namespace: "two", fieldManager: "kubectl" })).rejects.toThrow("conflict");
+    await expect(admin.apply(web("two", {}, "api"), { namespace: "two", fieldManager: "kubectl" })).rejects.toThrow(
+      "conflict",
+    );
   });
 
   it("releases five manifests that arrive at once", async () => {
     const { deploy } = await tenant("five");
     const names = ["a", "b", "c", "d", "e"];
-    const ends = await Promise.all(names.map((name) => deploy(manifest(web("one", {}, name), core("ConfigMap", "map"))).ended));
+    const ends = await Promise.all(
+      names.map((name) => deploy(manifest(web("one", {}, name), core("ConfigMap", "map"))).ended),
+    );
     expect(ends.map(({ code }) => code)).toEqual(names.map(() => "OK"));
     expect(await membersIn("five")).toEqual(["ConfigMap/map", ...names.map((name) => `Deployment/${name}`)]);
   });
@@ -131,7 +148,10 @@ describe.concurrent("the project of a manifest", () => {
     const { uid } = (await deployments("taken").create(web("one") as Deployment)).metadata;
     await deploy(manifest(core("ConfigMap", "map"))).ended;
     const { accepted, code } = await deploy(manifest(core("ConfigMap", "map"), web("bad"))).ended;
-    expect([code, accepted!.warnings]).toEqual(["FAILED_PRECONDITION", [expect.stringContaining("takes this object over")]]);
+    expect([code, accepted!.warnings]).toEqual([
+      "FAILED_PRECONDITION",
+      [expect.stringContaining("takes this object over")],
+    ]);
     await deploy(manifest(web("two"))).ended;
     await admin.rollback({ namespace: "taken", revision: 1 });
     expect((await deployments("taken").get("web")).metadata.uid).toBe(uid);
@@ -142,11 +162,17 @@ describe.concurrent("the project of a manifest", () => {
     await deploy(manifest(web("one"))).ended;
     const selecting = { ...web("one", {}, "other"), metadata: { name: "web" } };
     expect((await deploy(manifest(selecting)).ended).details).toContain("immutable");
-    expect((await deploy(manifest({ ...web("one"), kind: "DaemonSet" })).ended).details).toContain("would delete Deployment/web");
+    expect((await deploy(manifest({ ...web("one"), kind: "DaemonSet" })).ended).details).toContain(
+      "would delete Deployment/web",
+    );
   });
 
   it("is the namespace of its workloads, and other objects are applied beside it", async () => {
-    const objects = [within("named", web("one")), within("named", core("ServiceAccount", "web")), core("Secret", "beside")];
+    const objects = [
+      within("named", web("one")),
+      within("named", core("ServiceAccount", "web")),
+      core("Secret", "beside"),
+    ];
     await expect(admin.deploy({ manifest: [...objects, web("one")] })).rejects.toThrow("but the project is named");
     const { namespace, warnings } = await admin.deploy({ manifest: objects });
     expect([namespace, warnings.length, await membersIn("named")]).toEqual(["named", 2, ["Deployment/web"]]);

@@ -101,7 +101,12 @@ it.each([
   const containerStatuses = [{ name: "app", state: { running: {} } }];
   const unready = pod("api", { nodeName: "n", enableServiceLinks: false, containers }, { containerStatuses });
   unready.metadata.labels = labels;
-  const event = { type: "Warning", involvedObject: { uid: "api" }, reason: "Unhealthy", message: "Readiness probe failed" };
+  const event = {
+    type: "Warning",
+    involvedObject: { uid: "api" },
+    reason: "Unhealthy",
+    message: "Readiness probe failed",
+  };
   expect(diagnose({ now: 0, events: [event] } as unknown as Facts, PODS, unready).message).toContain(`the ${check} of`);
 });
 

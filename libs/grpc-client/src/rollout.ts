@@ -17,7 +17,16 @@ import { manifestText } from "./apply.ts";
 import { RolloutError, StatusError } from "./errors.ts";
 import { isTransient } from "./status-error.ts";
 import type { Transport } from "./transport.ts";
-import type { DeployOptions, DeployResult, Progress, ReleaseOptions, RemoveOptions, RollbackOptions, RolloutOptions, WaitOptions } from "./types.ts";
+import type {
+  DeployOptions,
+  DeployResult,
+  Progress,
+  ReleaseOptions,
+  RemoveOptions,
+  RollbackOptions,
+  RolloutOptions,
+  WaitOptions,
+} from "./types.ts";
 
 const OUTCOMES: Readonly<Record<number, RolloutError["outcome"]>> = {
   [Result_Outcome.ROLLED_BACK]: "rolledBack",
@@ -31,7 +40,11 @@ type Start = (
   options: CallOptions,
 ) => ClientReadableStream<DeployResponse>;
 
-export async function deploy(transport: Transport, defaultNamespace: string, options: DeployOptions): Promise<DeployResult> {
+export async function deploy(
+  transport: Transport,
+  defaultNamespace: string,
+  options: DeployOptions,
+): Promise<DeployResult> {
   const source = sourceOf(options);
   return release(transport, "deploy", options, (deploys, request, ...rest) =>
     deploys.deploy(DeployRequest.fromPartial({ ...request, source, defaultNamespace }), ...rest),
@@ -53,7 +66,12 @@ export function remove(transport: Transport, options: RemoveOptions): Promise<De
   );
 }
 
-async function release(transport: Transport, verb: string, options: ReleaseOptions, start: Start): Promise<DeployResult> {
+async function release(
+  transport: Transport,
+  verb: string,
+  options: ReleaseOptions,
+  start: Start,
+): Promise<DeployResult> {
   const { namespace = "", timeoutSeconds, signal, dryRun = false } = options;
   // With an empty ID, the server would execute each attempt.
   const requestId = options.requestId || randomUUID();

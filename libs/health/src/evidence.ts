@@ -6,7 +6,14 @@ import { isLost } from "./pod.ts";
 import { listed } from "./text.ts";
 
 /** The types of these alerts. A machine's faults are in this order, so that a cause precedes its effects. */
-export const EVIDENCE_TYPES = ["DiskFailing", "ClockWrong", "ProcessFailing", "CpuStarved", "NetworkBroken", "MachineUnchecked"];
+export const EVIDENCE_TYPES = [
+  "DiskFailing",
+  "ClockWrong",
+  "ProcessFailing",
+  "CpuStarved",
+  "NetworkBroken",
+  "MachineUnchecked",
+];
 
 /**
  * A path must be broken for three rounds of pings. The monitor has already waited for a stalled disk. A dead node can
@@ -36,7 +43,9 @@ export function evidenceFindings(context: Context, { servers }: ClusterFacts): F
   return [
     ...responding.flatMap(([name, { status }]) => statusFindings(name, status!, context.nodes.has(name))),
     ...clockFindings(responding),
-    ...responding.flatMap(([name, { status }]) => (status!.isCpuStarved ? { ...starvedCpu(name), delayMs: DELAY_MS.cpu } : [])),
+    ...responding.flatMap(([name, { status }]) =>
+      status!.isCpuStarved ? { ...starvedCpu(name), delayMs: DELAY_MS.cpu } : [],
+    ),
     ...pathFindings(context),
     ...machines.flatMap(([name, { isSilent }]) => (isSilent && isUp(name) ? uncheckedFinding(name) : [])),
   ];

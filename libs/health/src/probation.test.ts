@@ -142,6 +142,8 @@ it("keeps the alert after an automatic rollback, and ends it after one by hand",
 
 it("names the rollback of a release that has recovered, despite one flood of errors before it", () => {
   const world = new World().run(0, { project: released(), routes: routesWith({ requests: 1e9, errors: 1e9 }) });
-  world.run(1800, WORKING).run(60, { project: project("Recovered", { revisions: [FIRST, entry(2, 1800)] }), ...FAILING });
+  world
+    .run(1800, WORKING)
+    .run(60, { project: project("Recovered", { revisions: [FIRST, entry(2, 1800)] }), ...FAILING });
   expect(world.report.alerts).toMatchObject([{ fix: "tri rollback blog --to-revision 1" }]);
 });

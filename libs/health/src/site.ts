@@ -95,13 +95,15 @@ export function internalSitesOf(objects: readonly KubeObject[]): Site[] {
   const published = new Set(sitesOf(objects).map(targetOf));
   const services = objects.filter(({ kind }) => kind === "Service") as Service[];
   // The order decides which of several names of one port is used.
-  const sites = services.toSorted((a, b) => (a.metadata.name < b.metadata.name ? -1 : 1)).flatMap((backend) => {
-    const service = backend.metadata.name;
-    return (backend.spec?.ports ?? [])
-      .filter(({ protocol = "TCP" }) => protocol === "TCP")
-      .slice(0, MAX_INTERNAL_PORTS)
-      .map(({ port }) => ({ service, port, host: `${service}:${port}`, path: "/", backend, isInternal: true }));
-  });
+  const sites = services
+    .toSorted((a, b) => (a.metadata.name < b.metadata.name ? -1 : 1))
+    .flatMap((backend) => {
+      const service = backend.metadata.name;
+      return (backend.spec?.ports ?? [])
+        .filter(({ protocol = "TCP" }) => protocol === "TCP")
+        .slice(0, MAX_INTERNAL_PORTS)
+        .map(({ port }) => ({ service, port, host: `${service}:${port}`, path: "/", backend, isInternal: true }));
+    });
   return [...Map.groupBy(sites, targetOf)].flatMap(([target, [first]]) => (published.has(target) ? [] : first!));
 }
 

@@ -256,10 +256,19 @@ export async function planRelease(
 }
 
 /** Marks the tasks that run again, and leaves out those that the release omits. */
-function withTaskPlan({ deployed: { members, project, revisions }, spec, version }: ReleaseRequest, changes: readonly Change[]): Change[] {
+function withTaskPlan(
+  { deployed: { members, project, revisions }, spec, version }: ReleaseRequest,
+  changes: readonly Change[],
+): Change[] {
   const target = revisions.findLast(({ revision }) => revision === spec.rollbackTo);
   const completed = target ? (target.completedTasks ?? []) : inheritedTasks(revisions, version, members);
-  const { omitted, repeated } = planTasks({ objects: version.objects, dryRuns: changes, completed, due: project?.status?.dueTasks ?? [], isRollback: target !== undefined });
+  const { omitted, repeated } = planTasks({
+    objects: version.objects,
+    dryRuns: changes,
+    completed,
+    due: project?.status?.dueTasks ?? [],
+    isRollback: target !== undefined,
+  });
   const objects = target ? [] : changes.map(({ object }) => object);
   return changes.flatMap((change) => {
     const { before, object } = change;

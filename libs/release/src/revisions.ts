@@ -58,7 +58,9 @@ export function lastGoodRevision<T extends ProjectRevision>(history: readonly T[
 export function previousRevision<T extends ProjectRevision>(history: readonly T[]): T | undefined {
   const current = history.at(-1);
   const isEarlier = ({ digest, revision }: T): boolean =>
-    revision === current!.revision ? current!.outcome !== "good" : revision < current!.revision && digest !== current!.digest;
+    revision === current!.revision
+      ? current!.outcome !== "good"
+      : revision < current!.revision && digest !== current!.digest;
   return lastGoodRevision(history.filter(isEarlier));
 }
 
@@ -79,7 +81,9 @@ export function hasReturned(history: readonly Revision[]): boolean {
 /** Drops the revisions beyond the limit, except for the last good one, and the highest, whose number must not recur. */
 export function withoutExpired(history: readonly ProjectRevision[]): ProjectRevision[] {
   const highest = history.toSorted((a, b) => a.revision - b.revision).at(-1);
-  return history.filter((one, i) => i >= history.length - MAX_REVISIONS || one === highest || one === lastGoodRevision(history));
+  return history.filter(
+    (one, i) => i >= history.length - MAX_REVISIONS || one === highest || one === lastGoodRevision(history),
+  );
 }
 
 const SERVER_METADATA = ["creationTimestamp", "generation", "managedFields", "resourceVersion", "uid"];

@@ -196,10 +196,17 @@ function adoptedEntry(annotated: ProjectRevision): ProjectRevision {
   const isWellFormed =
     /^[1-9]\d{0,14}$/.test(JSON.stringify(revision)) &&
     /^\d{4}-/.test(formatTime(Date.parse(time))) &&
-    [secretName, digest, cause, ...Object.values(commit), ...completedTasks].every((text) => typeof text === "string" && text.length <= 253);
+    [secretName, digest, cause, ...Object.values(commit), ...completedTasks].every(
+      (text) => typeof text === "string" && text.length <= 253,
+    );
   if (!isWellFormed) throw new Error("a field has the wrong type");
   return {
-    revision, secretName, digest, cause, time: formatTime(Date.parse(time)), ...commit,
+    revision,
+    secretName,
+    digest,
+    cause,
+    time: formatTime(Date.parse(time)),
+    ...commit,
     ...(rollback === true && { rollback }),
     ...(completedTasks.length > 0 && { completedTasks: [...completedTasks].slice(0, MAX_RECORDED_TASKS) }),
     ...((outcome === "good" || outcome === "failed" || outcome === "rejected") && { outcome }),

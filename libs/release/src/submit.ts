@@ -28,7 +28,11 @@ export async function writeSpec({ name, projects }: ProjectStore, spec: ProjectS
 }
 
 /** Replaces the spec of `planned`. Throws Conflict if another request has replaced it first. */
-export async function replaceSpec({ name, projects }: ProjectStore, spec: ProjectSpec, planned: Project): Promise<Project> {
+export async function replaceSpec(
+  { name, projects }: ProjectStore,
+  spec: ProjectSpec,
+  planned: Project,
+): Promise<Project> {
   const { uid, generation } = planned.metadata;
   const body = [
     { op: "test", path: "/metadata/uid", value: uid },

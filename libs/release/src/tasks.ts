@@ -1,5 +1,14 @@
 /** Services that run to completion, such as migrations. Pure. */
-import { type Job, type KubeObject, claimsOf, isConditionTrue, isFailedJob, jsonEqual, podSpecOf, podTemplateOf } from "@trireme/api";
+import {
+  type Job,
+  type KubeObject,
+  claimsOf,
+  isConditionTrue,
+  isFailedJob,
+  jsonEqual,
+  podSpecOf,
+  podTemplateOf,
+} from "@trireme/api";
 import { type ProjectVersion, isFromManifest } from "@trireme/compose";
 import { DEPENDS_ON, type Dependency, VOLUME_ANNOTATIONS, parseDependencies } from "@trireme/contracts";
 import { isClaim } from "./deletions.ts";
@@ -33,7 +42,9 @@ const AWAITED = new WeakMap<readonly KubeObject[], ReadonlySet<string>>();
 
 function awaitedAmong(all: readonly KubeObject[]): ReadonlySet<string> {
   const keysOf = (one: KubeObject): string[] =>
-    dependenciesOf(one).flatMap((it) => (it.condition === "completed" ? `${one.metadata.namespace}/${it.service}` : []));
+    dependenciesOf(one).flatMap((it) =>
+      it.condition === "completed" ? `${one.metadata.namespace}/${it.service}` : [],
+    );
   if (!AWAITED.has(all)) AWAITED.set(all, new Set(all.flatMap(keysOf)));
   return AWAITED.get(all)!;
 }
@@ -57,7 +68,11 @@ function readsFolder(task: KubeObject, all: readonly KubeObject[]): boolean {
  * Returns the tasks that have completed in the current or the last good revision, and still count as completed in
  * `version`. A task does not if it has changed, or if one of its volumes among `members` is newer than that release.
  */
-export function inheritedTasks(history: readonly Revision[], version: ProjectVersion, members: readonly KubeObject[]): string[] {
+export function inheritedTasks(
+  history: readonly Revision[],
+  version: ProjectVersion,
+  members: readonly KubeObject[],
+): string[] {
   const bases = new Set([history.at(-1), lastGoodRevision(history)]);
   return [...bases].flatMap((base) => unchangedTasks(base, version, members));
 }
@@ -112,7 +127,9 @@ export function planTasks({ completed, dryRuns, due: earlier, isRollback, object
   const workloads = dryRuns.filter(({ object }) => isRolledOut(object));
   const tasks = workloads.filter((one) => names.includes(nameOf(one)));
   // As with kubectl, a manifest creates a Job again that has expired or was deleted.
-  const differing = tasks.filter((one) => (isGone(one) ? isRollback || isFromManifest(one.object) : getsNewPods(one))).map(nameOf);
+  const differing = tasks
+    .filter((one) => (isGone(one) ? isRollback || isFromManifest(one.object) : getsNewPods(one)))
+    .map(nameOf);
   const withFolder = tasks.filter(({ object }) => readsFolder(object, objects)).map(nameOf);
   const own = [...earlier, ...(isRollback ? [] : [...differing, ...withFolder])];
   const causes = [...own, ...workloads.filter((one) => !tasks.includes(one) && getsNewPods(one)).map(nameOf)];
@@ -132,7 +149,8 @@ export function planTasks({ completed, dryRuns, due: earlier, isRollback, object
 
 const isGone = ({ before }: DryRun): boolean => before === undefined || before.metadata.deletionTimestamp !== undefined;
 
-const isOpenJob = (live: KubeObject): boolean => live.kind === "Job" && !isConditionTrue((live as Job).status, "Complete");
+const isOpenJob = (live: KubeObject): boolean =>
+  live.kind === "Job" && !isConditionTrue((live as Job).status, "Complete");
 
 function getsNewPods(dryRun: DryRun): boolean {
   const { after, before, result } = dryRun;

@@ -68,7 +68,8 @@ export function evaluate<T extends Watched>(
   const stateOf = (one: T): ServiceState => {
     const { isCopying, phase, status, stopMs } = one.state;
     // A client takes a status that stays the same for a stalled controller.
-    if (isCopying || (stopMs && elapsedMs >= 60_000)) return { ...one.state, status: `${status} (${Math.floor(elapsedMs / 60_000)} min)` };
+    if (isCopying || (stopMs && elapsedMs >= 60_000))
+      return { ...one.state, status: `${status} (${Math.floor(elapsedMs / 60_000)} min)` };
     return phase === "starting" && blocked.includes(one) ? { ...one.state, ...WAITING } : one.state;
   };
   const services = observed.map((one) => ({ ...one, state: stateOf(one) }));

@@ -66,7 +66,8 @@ export function serviceProblem(
   if (id !== "not-ready") return { id, message, kind, name, field: imageField(workload, container?.name) };
   const why = isUndone ? "" : `see \`tri why ${name} -n ${namespace}\`; then `;
   if (isFromManifest(workload) || (!isReleased(workload) && state.startMs === undefined)) {
-    const fix = failure?.fix ?? `${why}correct the manifest${isLate ? " or raise the timeout," : ""} and deploy it again`;
+    const fix =
+      failure?.fix ?? `${why}correct the manifest${isLate ? " or raise the timeout," : ""} and deploy it again`;
     return { id, message, kind, name, field: "metadata.name", fix };
   }
   const usual = `${why}correct the service and run \`tri up\` again`;

@@ -131,7 +131,12 @@ describe("the API in gRPC", () => {
 
   it("fails the Deploy of a manifest without a probe that exits after 3 s, and the old pods serve on", async () => {
     const { ca, cert, key } = await adminCredentials();
-    await using deployer = connect({ servers: (await status()).servers.map((one) => one.endpoints.grpc), ca, cert, key });
+    await using deployer = connect({
+      servers: (await status()).servers.map((one) => one.endpoints.grpc),
+      ca,
+      cert,
+      key,
+    });
     const good = `${MANIFEST.replaceAll("by-grpc", "released")}---
 apiVersion: v1
 kind: Service

@@ -209,9 +209,14 @@ describe.concurrent("releases", { timeout: TIMEOUT_MS }, () => {
           environment: { VERSION: broker },
           "x-trireme": { ready_port: 8080 },
         }),
-        topics: busybox({ command: shell(`${report("topic")}; true`), depends_on: { broker: { condition: "service_healthy" } } }),
+        topics: busybox({
+          command: shell(`${report("topic")}; true`),
+          depends_on: { broker: { condition: "service_healthy" } },
+        }),
         worker: busybox({
-          command: shell(`trap 'sleep 3; ${report(`end${version}`)}; exit' USR1; ${report(`start${version}`)}; while :; do sleep 1; done`),
+          command: shell(
+            `trap 'sleep 3; ${report(`end${version}`)}; exit' USR1; ${report(`start${version}`)}; while :; do sleep 1; done`,
+          ),
           init: true,
           stop_signal: "SIGUSR1",
           stop_grace_period: "20s",

@@ -151,7 +151,9 @@ export function checkEssentialKeys(context: Context, { source }: Service): void 
 export function checkSentKeys(context: Context, service: Service): void {
   const { source } = service;
   if (source.given("image") === undefined)
-    source.get("build")?.fail("the cluster builds no image", "push the image and name it with `image`, or use `tri up`", "key");
+    source
+      .get("build")
+      ?.fail("the cluster builds no image", "push the image and name it with `image`, or use `tri up`", "key");
   for (const mount of source.list("volumes")) {
     const path = boundPath(context, mount);
     if (path === undefined || isNodePath(context, service, path)) continue;

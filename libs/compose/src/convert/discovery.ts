@@ -23,7 +23,9 @@ export function addServices(context: Context, service: Service, routed: readonly
       .map(({ port, protocol }) => ({ containerPort: port, protocol })),
   });
   // A release checks the listed ports.
-  const ports = context.isPortable ? distinctPorts([...declared, ...mentionedPorts(context, names)]) : knownPorts(context, service);
+  const ports = context.isPortable
+    ? distinctPorts([...declared, ...mentionedPorts(context, names)])
+    : knownPorts(context, service);
   // Prefer a cluster IP, because proxies such as nginx resolve a name only once. On other clusters, a cluster IP
   // forwards only the listed ports.
   const isHeadless =
@@ -124,7 +126,12 @@ export function knownPorts(context: Context, service: Service): Port[] {
   const declared = distinctPorts([...routed.map(tcp), ...containerPorts(source)]);
   if (declared.length > 0) return declared;
   const lines = ["entrypoint", "command", "healthcheck.test"].map((name) => lineOf(source.get(name)));
-  const named = [...lines.filter((line) => !OTHER_HOST.test(line)).join(" ").matchAll(OWN_PORT)].map(([, port]) => port);
+  const named = [
+    ...lines
+      .filter((line) => !OTHER_HOST.test(line))
+      .join(" ")
+      .matchAll(OWN_PORT),
+  ].map(([, port]) => port);
   const chosen = source.given("x-trireme.ready_port")?.text;
   // A worker often runs another command in the image of a server.
   const hasOwnCommand = source.get("command") !== undefined || source.get("entrypoint") !== undefined;
@@ -133,8 +140,7 @@ export function knownPorts(context: Context, service: Service): Port[] {
   return distinctPorts([...own.map(tcp), ...mentionedPorts(context, hostNamesOf(context, service)), ...inherited]);
 }
 
-const lineOf = (value: Value | undefined): string =>
-  [value, ...(value?.items ?? [])].map((one) => one?.text).join(" ");
+const lineOf = (value: Value | undefined): string => [value, ...(value?.items ?? [])].map((one) => one?.text).join(" ");
 
 /** Whether the service is a reverse proxy, or one of the project depends on it. */
 export function isProxied({ project }: Context, key: string): boolean {

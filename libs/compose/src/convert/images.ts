@@ -89,7 +89,11 @@ export function locationOf(value: Value): string {
   return isRemote && !value.text.split("/").includes("..") ? value.text : value.path();
 }
 
-export function buildOf({ isPortable, isSent, project }: Context, { name, note, source }: Service, image: string): Build[] {
+export function buildOf(
+  { isPortable, isSent, project }: Context,
+  { name, note, source }: Service,
+  image: string,
+): Build[] {
   const build = source.get("build");
   const context = buildContext(source);
   if (build === undefined || context === undefined) return [];

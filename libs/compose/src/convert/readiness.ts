@@ -54,7 +54,8 @@ export function convertSiteCheck({ note, pod, source }: Service, hasSite: boolea
   const given = source.given("x-trireme.site_check");
   if (given === undefined) return;
   const text = given.text === "none" ? "false" : given.text;
-  if (parseSiteCheck(text) === undefined) given.invalid('any of a host, a path and a status, such as "example.com/login 401", or none');
+  if (parseSiteCheck(text) === undefined)
+    given.invalid('any of a host, a path and a status, such as "example.com/login 401", or none');
   if (hasSite) pod.annotations[HEALTH_PROBE] = text;
   else note("x-trireme.site_check", "ignored", "the service has no known port; add it to expose");
 }

@@ -1,7 +1,8 @@
 import type { Value } from "../value.ts";
 
 /** The signals 1 to 31 of Linux on amd64 and arm64, as in signal(7). */
-const NAMES = `HUP INT QUIT ILL TRAP ABRT BUS FPE KILL USR1 SEGV USR2 PIPE ALRM TERM STKFLT CHLD CONT STOP TSTP TTIN TTOU
+const NAMES =
+  `HUP INT QUIT ILL TRAP ABRT BUS FPE KILL USR1 SEGV USR2 PIPE ALRM TERM STKFLT CHLD CONT STOP TSTP TTIN TTOU
 URG XCPU XFSZ VTALRM PROF WINCH IO PWR SYS`.split(/\s/);
 /** The range of glibc, which Docker uses too. */
 const REAL_TIME: Readonly<Record<string, number>> = { RTMIN: 34, RTMAX: 64 };

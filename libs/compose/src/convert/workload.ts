@@ -280,8 +280,7 @@ function serverSpec(context: Context, service: Service, kind: WorkloadKind): obj
 /** Whether a service has one pod, and no sign of a port. A scheduler or a bot must not run twice, and has no visitors. */
 function isSingleWorker(context: Context, { pod, source }: Service): boolean {
   if (isReplicated(source) || source.given("deploy.update_config.order")) return false;
-  const listens = (one: Service): boolean =>
-    knownPorts(context, one).length > 0 || isProxied(context, one.key);
+  const listens = (one: Service): boolean => knownPorts(context, one).length > 0 || isProxied(context, one.key);
   return ![...context.services.values()].some((one) => one.pod === pod && listens(one));
 }
 

@@ -38,7 +38,8 @@ export function orphansOf<T extends Member>(
   // Volumes, configs and secrets belong to no service. Keep them while an inactive service refers to them.
   const objects = members.map(({ object }) => object);
   const kept = usedBy(objects, (name) => inactive.includes(name));
-  const isWanted = (one: Member): boolean => isAmong(one, desired) || isExternalVolume(one, desired) || isManifest(one) || isNeverPruned(one);
+  const isWanted = (one: Member): boolean =>
+    isAmong(one, desired) || isExternalVolume(one, desired) || isManifest(one) || isNeverPruned(one);
   return members.filter((one) => isConverted(one) && !isWanted(one) && !kept.includes(one.object) && !isVersion(one));
 }
 

@@ -24,7 +24,10 @@ export const ownsClaims = (object: KubeObject): boolean =>
   (object as Partial<StatefulSet>).spec?.persistentVolumeClaimRetentionPolicy?.whenDeleted === "Delete";
 
 function annotated<T extends Pick<Deployment["spec"]["template"], "metadata">>(object: T, key: string, value: string) {
-  return { ...object, metadata: { ...object.metadata, annotations: { ...object.metadata?.annotations, [key]: value } } };
+  return {
+    ...object,
+    metadata: { ...object.metadata, annotations: { ...object.metadata?.annotations, [key]: value } },
+  };
 }
 
 /**
@@ -43,7 +46,9 @@ export function withObservation(object: KubeObject, service: string): KubeObject
   const overlaps = startsFirst(object) && minReadySeconds >= OBSERVATION_SECONDS;
   const template = overlaps ? annotated(spec.template, MANIFEST_SERVICE, service) : spec.template;
   // By default, Kubernetes stops a quarter of the old pods before any new one is available.
-  const defaults = object.kind === "Deployment" && { strategy: { rollingUpdate: { maxSurge: "25%", maxUnavailable: 0 } } };
+  const defaults = object.kind === "Deployment" && {
+    strategy: { rollingUpdate: { maxSurge: "25%", maxUnavailable: 0 } },
+  };
   // `kubectl create --dry-run` prints an empty strategy.
   const hasStrategy = Object.keys(spec.strategy ?? {}).length > 0;
   return { ...workload, spec: { ...spec, ...(!hasStrategy && defaults), minReadySeconds, template } } as KubeObject;

@@ -144,6 +144,8 @@ function withGate(pod: Pod): Pod {
 
 function repeatsGoodRevision(status: ProjectStatus): boolean {
   const { revisions = [] } = status;
-  const wasGood = revisions.some(({ outcome, revision }) => outcome === "good" && revision === revisions.at(-1)!.revision);
+  const wasGood = revisions.some(
+    ({ outcome, revision }) => outcome === "good" && revision === revisions.at(-1)!.revision,
+  );
   return wasGood && !isConditionTrue(status, "Finished");
 }

@@ -87,7 +87,8 @@ export async function planRequest(parts: ImageParts, call: ComposeCall, request:
       throwIfCancelled(call);
       const api = apiAs(parts.pipeline, call.caller, () => call.turn());
       const create = async (kind: string): Promise<void> => {
-        for (const object of storage?.created ?? []) if (object.kind === kind) await applyObject(api, asApplied(object));
+        for (const object of storage?.created ?? [])
+          if (object.kind === kind) await applyObject(api, asApplied(object));
       };
       const readOnlyFolders = storage ? await createVolumes(api, storage, create, (text) => warnings.push(text)) : [];
       const store = storeOf(api, namespace);

@@ -24,7 +24,14 @@ import {
 import type { Compose } from "@trireme/proto/trireme/api/v1/deploy";
 import { type Problem, Wording, bounded, located, refuse } from "./wording.ts";
 import { type Reads, apiOver } from "./reads.ts";
-import { type Members, type PlannedRequest, encodeChecked, planMembers, planRemoval, planRollback } from "./requests.ts";
+import {
+  type Members,
+  type PlannedRequest,
+  encodeChecked,
+  planMembers,
+  planRemoval,
+  planRollback,
+} from "./requests.ts";
 
 interface Scope {
   readonly namespace: string;
@@ -81,9 +88,9 @@ async function planCompose(api: Api, reads: Reads, job: ComposeJob) {
     spec: { ...specOf(plan, randomUUID()), source },
     secrets,
     storage: {
-    created: withoutFiles(plan.changes.flatMap(({ object, result }) => (result === "created" ? object : []))),
-    version: { name: version.name, objects: withoutFiles(version.objects) },
-    conversion: { name: version.name, objects: withoutFiles(conversion!.objects), volumes: conversion!.volumes },
+      created: withoutFiles(plan.changes.flatMap(({ object, result }) => (result === "created" ? object : []))),
+      version: { name: version.name, objects: withoutFiles(version.objects) },
+      conversion: { name: version.name, objects: withoutFiles(conversion!.objects), volumes: conversion!.volumes },
     },
   };
 }

@@ -61,7 +61,11 @@ async function covers(api: Api, name: string, objects: readonly KubeObject[], ru
 }
 
 /** The server has validated the objects, and describes their changes. */
-export async function planMembers(api: Api, name: string, { members: objects, running }: Members): Promise<PlannedRequest> {
+export async function planMembers(
+  api: Api,
+  name: string,
+  { members: objects, running }: Members,
+): Promise<PlannedRequest> {
   if (running !== undefined && !(await covers(api, name, objects, running)))
     return { changes: [], warnings: [], spec: {}, secrets: [], mustWait: true };
   const deployed = await readDeployed(api, name);
@@ -92,7 +96,8 @@ export async function planRollback(api: Api, name: string, revision: number): Pr
 export async function planRemoval(api: Api, name: string, deletesVolumes: boolean): Promise<PlannedRequest> {
   const { claims, members, project, revisions } = await readDeployed(api, name);
   const released = members.filter((object) => isConverted({ object }));
-  if (project === undefined && released.length === 0) throw new TriremeError("NotFound", `there is no project "${name}"`);
+  if (project === undefined && released.length === 0)
+    throw new TriremeError("NotFound", `there is no project "${name}"`);
   const latest = revisions.at(-1)?.version.objects ?? [];
   const volumes = released.filter((one) => isClaim(one) && !isExternalVolume(asMember(one), latest));
   const deleteVolumes = deletesVolumes ? volumes.map(({ metadata }) => metadata.uid!) : [];

@@ -1,12 +1,5 @@
 /** Goal: a request is executed at most once, wherever its server stops. No controllers run. */
-import {
-  type KubeObject,
-  PROJECTS,
-  type Project,
-  REQUESTS,
-  type Resource,
-  SERVICEACCOUNTS,
-} from "@trireme/api";
+import { type KubeObject, PROJECTS, type Project, REQUESTS, type Resource, SERVICEACCOUNTS } from "@trireme/api";
 import { type Clock, systemClock } from "@trireme/base";
 import type { InspectRequest } from "@trireme/contracts";
 import type { DeployRequest } from "@trireme/proto/trireme/api/v1/deploy";
@@ -61,7 +54,12 @@ function callOf({ pipeline }: Fixture, { speed = 1, admit = () => () => {} }: Op
   ] as const;
 }
 
-async function send(server: Fixture, namespace: string, source: Source, { requestId = "one", ...options }: Options = {}) {
+async function send(
+  server: Fixture,
+  namespace: string,
+  source: Source,
+  { requestId = "one", ...options }: Options = {},
+) {
   const { timeoutSeconds } = options;
   const [parts, call] = callOf(server, options);
   return execute(parts, call, await readRequest(call, { requestId, namespace, source, timeoutSeconds, dryRun: false }));
@@ -84,7 +82,11 @@ async function freeze(namespace: string, source: Source, writes: number) {
 
 /** A project cannot hold ServiceAccounts, so the server writes them. */
 function manifest(value: string, map = "map"): Source {
-  const accounts = ["a", "b"].map((name) => ({ apiVersion: "v1", kind: "ServiceAccount", metadata: { name, labels: { value } } }));
+  const accounts = ["a", "b"].map((name) => ({
+    apiVersion: "v1",
+    kind: "ServiceAccount",
+    metadata: { name, labels: { value } },
+  }));
   const items = [...accounts, { apiVersion: "v1", kind: "ConfigMap", metadata: { name: map } }];
   return { $case: "manifest", value: JSON.stringify({ kind: "List", items }) };
 }
@@ -119,7 +121,8 @@ describe.concurrent("a manifest", () => {
     const delays: number[] = [];
     gates.set("contested", async (key) => {
       const body = { metadata: { labels: { round: `${delays.length}` } } };
-      if (key.includes("serviceaccounts")) await api.resource(PROJECTS, "contested").patch("contested", { type: "merge", body });
+      if (key.includes("serviceaccounts"))
+        await api.resource(PROJECTS, "contested").patch("contested", { type: "merge", body });
     });
     const after: Clock["after"] = (ms, run) => {
       delays.push(ms);
@@ -129,7 +132,10 @@ describe.concurrent("a manifest", () => {
     const request = { requestId: "one", namespace: "contested", source: manifest("1"), dryRun: false };
     const sent = execute({ ...parts, clock: { ...parts.clock, after } }, call, await readRequest(call, request));
     await expect(sent).rejects.toMatchObject({ code: "ServiceUnavailable" });
-    expect([delays, await valuesIn("contested")]).toEqual([[500, 1000, 1500], ["0", "0"]]);
+    expect([delays, await valuesIn("contested")]).toEqual([
+      [500, 1000, 1500],
+      ["0", "0"],
+    ]);
   });
 
   it("has the namespace of its client and 300 s by default, and at most a day", async () => {

@@ -1,5 +1,13 @@
 /** Turns a manifest into the release of a project. */
-import { type KubeObject, NAMESPACES, PROJECTS, type Project, builtInKindOf, groupResource, shorten } from "@trireme/api";
+import {
+  type KubeObject,
+  NAMESPACES,
+  PROJECTS,
+  type Project,
+  builtInKindOf,
+  groupResource,
+  shorten,
+} from "@trireme/api";
 import { TriremeError, ignoring } from "@trireme/base";
 import { isReservedName } from "@trireme/compose";
 import { APPLY_MANAGER, COMPOSE_MANAGER, MANIFEST_SERVICE, PART_OF_LABEL } from "@trireme/contracts";
@@ -65,7 +73,9 @@ export async function planManifestRelease(
   const isMember = ({ index }: ObjectChange): boolean => members.has(objects[index]!);
   const changed = validated.changes.filter(({ result }) => result !== "unchanged");
   const warnings = validated.changes.flatMap((one) =>
-    [...one.warnings, ...cautionsOf(one, manifest.objects[one.index], isMember(one))].map((text) => `${nameOf(one)}: ${text}`),
+    [...one.warnings, ...cautionsOf(one, manifest.objects[one.index], isMember(one))].map(
+      (text) => `${nameOf(one)}: ${text}`,
+    ),
   );
   return {
     changes: bounded(changed.map(describeChange)),
@@ -117,7 +127,11 @@ async function placeObjects({ pipeline }: DeployParts, call: DeployCall, project
 
 const refusal = (message: string, fix: string): TriremeError => new TriremeError("BadRequest", message, { fix });
 
-function cautionsOf({ before, result, target }: ObjectChange, given: KubeObject | undefined, isMember: boolean): string[] {
+function cautionsOf(
+  { before, result, target }: ObjectChange,
+  given: KubeObject | undefined,
+  isMember: boolean,
+): string[] {
   if (result === "unchanged" || target.resource === NAMESPACES) return [];
   if (!isMember) return ["a project cannot hold this object, so it is neither observed, rolled back nor removed"];
   const cautions: string[] = [];

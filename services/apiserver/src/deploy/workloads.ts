@@ -71,7 +71,11 @@ export function followWorkload(
     if (verdict.type === "wait") return undefined;
     if (verdict.type !== "failed") return { type: "Succeeded", message: "the rollout has succeeded", problems: [] };
     const problem = serviceProblem(withLog(service, await readLog(parts, call, service), now), verdict.isLate, false);
-    return { type: "Failed", message: `the rollout has ${verdict.isLate ? "timed out" : "failed"}`, problems: [problem] };
+    return {
+      type: "Failed",
+      message: `the rollout has ${verdict.isLate ? "timed out" : "failed"}`,
+      problems: [problem],
+    };
   });
 }
 

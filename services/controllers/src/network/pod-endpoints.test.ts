@@ -1,5 +1,13 @@
 import type { Node, PersistentVolume, Pod } from "@trireme/api";
-import { COMPOSE_MANAGER, LOCAL_PATH_PROVISIONER, MAX_LOSS, NODE_SHUT_DOWN, ONE_OFF, PRIMARY_LABELS, scopeLabels } from "@trireme/contracts";
+import {
+  COMPOSE_MANAGER,
+  LOCAL_PATH_PROVISIONER,
+  MAX_LOSS,
+  NODE_SHUT_DOWN,
+  ONE_OFF,
+  PRIMARY_LABELS,
+  scopeLabels,
+} from "@trireme/contracts";
 import { describe, expect, it } from "vitest";
 import { claim } from "../shared/ownership.ts";
 import { type EndpointSources, endpointGroups } from "./pod-endpoints.ts";

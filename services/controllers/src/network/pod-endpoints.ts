@@ -12,7 +12,18 @@ import {
   parseIpv4,
   parsePort,
 } from "@trireme/api";
-import { NODE_SHUT_DOWN, ONE_OFF, TARGET_PORT, holderOf, isOutOfService, isPodCompleted, isPrimary, isReleased, maxLossOf, scopeLabelOf } from "@trireme/contracts";
+import {
+  NODE_SHUT_DOWN,
+  ONE_OFF,
+  TARGET_PORT,
+  holderOf,
+  isOutOfService,
+  isPodCompleted,
+  isPrimary,
+  isReleased,
+  maxLossOf,
+  scopeLabelOf,
+} from "@trireme/contracts";
 import { volumesIn } from "../shared/failover.ts";
 import type { Informers } from "../shared/informers.ts";
 import { isLost } from "../shared/ownership.ts";

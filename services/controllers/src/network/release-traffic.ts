@@ -1,5 +1,11 @@
 import { PROVEN, type Pod, controllerOf } from "@trireme/api";
-import { MANIFEST_SERVICE, OBSERVATION_SECONDS, SERVE_UNREADY, WARM_UP_SECONDS, isPodCompleted } from "@trireme/contracts";
+import {
+  MANIFEST_SERVICE,
+  OBSERVATION_SECONDS,
+  SERVE_UNREADY,
+  WARM_UP_SECONDS,
+  isPodCompleted,
+} from "@trireme/contracts";
 import { isActive, isReady, msUntilAvailable } from "../shared/ownership.ts";
 
 export interface Traffic {

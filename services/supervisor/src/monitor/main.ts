@@ -59,7 +59,12 @@ function sample(): void {
 
 const socket = createSocket({ type: "udp4", recvBufferSize: RECEIVE_BYTES });
 const responder = new Responder({
-  status: () => ({ disk: disks.fault, ...failingProcesses(histories), hasPods: POD_BRIDGE in networkInterfaces(), isCpuStarved: isCpuStarved() }),
+  status: () => ({
+    disk: disks.fault,
+    ...failingProcesses(histories),
+    hasPods: POD_BRIDGE in networkInterfaces(),
+    isCpuStarved: isCpuStarved(),
+  }),
   isServer: (from) => from === address || from.startsWith("127.") || servers.some((one) => one.address === from),
   isInPodNetwork: (peer) => ipv4Contains(podCidr, parseIpv4(peer)!),
   isAnnounced,

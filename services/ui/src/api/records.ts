@@ -76,13 +76,19 @@ export function usePostMortems(query: Ranged<PodQuery> | undefined) {
 const metricsOf = (kind: Kind): Kind => ({ ...kind, apiVersion: "metrics.k8s.io/v1beta1" });
 
 /** Reads again from the first value if nodes have finer steps from then on, so that a new project has a chart. */
-async function readSeries<T extends SeriesHistory<never>>(path: string, query: Ranged<UsageQuery>, signal: AbortSignal) {
+async function readSeries<T extends SeriesHistory<never>>(
+  path: string,
+  query: Ranged<UsageQuery>,
+  signal: AbortSignal,
+) {
   const history = await read<T>(path, query, signal);
   const columns = history.series.flatMap((one) => Object.values<unknown>(one)).filter((one) => Array.isArray(one));
   const firsts = columns.map((values) => values.findIndex((value) => value !== null)).filter((at) => at >= 0);
   if (firsts.length === 0 || typeof query.range !== "string") return history;
   const since = history.start + Math.min(...firsts) * history.stepMs;
-  const hasFiner = USAGE_RESOLUTIONS.some(({ stepMs, steps }) => stepMs < history.stepMs && since > Date.now() - stepMs * steps);
+  const hasFiner = USAGE_RESOLUTIONS.some(
+    ({ stepMs, steps }) => stepMs < history.stepMs && since > Date.now() - stepMs * steps,
+  );
   return hasFiner ? read<T>(path, { ...query, range: { since, until: Date.now() } }, signal) : history;
 }
 

@@ -43,7 +43,9 @@ export function Chart(props: ChartProps) {
   useEffect(() => {
     const element = parent.current!;
     const options = optionsOf(props, element);
-    options.hooks = { draw: [(drawn) => drawReleases(drawn, latest.current.releases ?? [], colourOf(element, "ending"))] };
+    options.hooks = {
+      draw: [(drawn) => drawReleases(drawn, latest.current.releases ?? [], colourOf(element, "ending"))],
+    };
     const own = (plot.current = new uPlot(options, data as uPlot.AlignedData, element));
     own.over.addEventListener("click", (event) => select(own, latest.current, event));
     const observer = new ResizeObserver(() => own.setSize({ width: element.clientWidth, height: HEIGHT_PX }));
@@ -97,7 +99,8 @@ function colourOf(element: HTMLElement, name: string): string {
 /** Returns the day for a tick at midnight, and otherwise the time. */
 function formatTick(time: number, stepMs: number): string {
   const date = new Date(time);
-  if (stepMs >= PERIODS["1h"] && date.getHours() === 0) return date.toLocaleDateString([], { weekday: "short", day: "numeric" });
+  if (stepMs >= PERIODS["1h"] && date.getHours() === 0)
+    return date.toLocaleDateString([], { weekday: "short", day: "numeric" });
   return date.toLocaleTimeString([], { timeStyle: stepMs < 60_000 ? "medium" : "short", hourCycle: "h23" });
 }
 

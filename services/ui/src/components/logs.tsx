@@ -39,10 +39,16 @@ function useLogPages(query: LogQuery, enabled: boolean) {
   };
   const paging = (data?.truncated || pages.length > 0) && (
     <>
-      <Button unless={isPlaceholderData ? "The search is running." : !data?.truncated && "This period has no older lines."} onClick={showOlder}>
+      <Button
+        unless={isPlaceholderData ? "The search is running." : !data?.truncated && "This period has no older lines."}
+        onClick={showOlder}
+      >
         Older lines
       </Button>
-      <Button unless={pages.length === 0 && "This period has no newer lines."} onClick={() => setPages(pages.slice(0, -1))}>
+      <Button
+        unless={pages.length === 0 && "This period has no newer lines."}
+        onClick={() => setPages(pages.slice(0, -1))}
+      >
         Newer lines
       </Button>
     </>
@@ -80,7 +86,9 @@ export function Logs({ query, pod: initial = "", releases = [], controls }: Logs
   const all = useLogPods(query, range, isAllowed === true && query.pod === undefined);
   if (isAllowed === false) return <Empty title={describeDenial(logsOf(query.namespace))} />;
   const names = all.map(({ name }) => name);
-  const pods = all.filter(({ name }) => !name.endsWith(".ingress")).map(({ name, removedAt }) => [name, removedAt ? `${name} (removed)` : name] as const);
+  const pods = all
+    .filter(({ name }) => !name.endsWith(".ingress"))
+    .map(({ name, removedAt }) => [name, removedAt ? `${name} (removed)` : name] as const);
   return (
     <div className="stack">
       <div className="toolbar">
@@ -95,10 +103,14 @@ export function Logs({ query, pod: initial = "", releases = [], controls }: Logs
       <div className="toolbar">
         {paging}
         <span className="muted">
-          {isSearching ? "Waiting for the nodes…" : data && `${counted(data.lines.length, "line")}. Click a line to see its context.`}
+          {isSearching
+            ? "Waiting for the nodes…"
+            : data && `${counted(data.lines.length, "line")}. Click a line to see its context.`}
         </span>
         <span className="spacer" />
-        {query.pod === undefined && <Checkbox label="Only failed and slow requests" value={isOfRequests} onChange={setOfRequests} />}
+        {query.pod === undefined && (
+          <Checkbox label="Only failed and slow requests" value={isOfRequests} onChange={setOfRequests} />
+        )}
         <Checkbox label="Follow" value={follow} onChange={setFollow} />
         {Boolean(error ?? data?.problems.length) && <Button onClick={searchAgain}>Search again</Button>}
         <Button unless={!data?.lines.length && "There are no lines."} onClick={() => download(data!.lines)}>
@@ -113,7 +125,9 @@ export function Logs({ query, pod: initial = "", releases = [], controls }: Logs
       ) : (
         <Lines lines={data.lines} names={names} follow={follow} setFollow={setFollow} onOpen={setOpened} />
       )}
-      {opened && <Context line={opened} query={query} names={names} releases={releases} onClose={() => setOpened(undefined)} />}
+      {opened && (
+        <Context line={opened} query={query} names={names} releases={releases} onClose={() => setOpened(undefined)} />
+      )}
     </div>
   );
 }
@@ -186,7 +200,13 @@ function Line({ line, names, onOpen }: { line: LogLine; names: LinesProps["names
       <span className={`log-pod series-${Math.max(0, names.indexOf(pod)) % COLOURS}`} title={`${pod}/${container}`}>
         {pod.replace(/-[a-z\d]{8,10}(?=-[a-z\d]{5}$)/, "")}
       </span>
-      <span className={/^failed request:|(error|exception)\b|\b(fatal|panic)\b/i.test(text) ? "log-text failed" : "log-text"}>{text}</span>
+      <span
+        className={
+          /^failed request:|(error|exception)\b|\b(fatal|panic)\b/i.test(text) ? "log-text failed" : "log-text"
+        }
+      >
+        {text}
+      </span>
     </div>
   );
 }

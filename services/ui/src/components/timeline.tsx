@@ -63,7 +63,9 @@ export function Timeline({ query, pods, includes = () => true, releases = [], ch
   const entries = [changes, events].flatMap(({ data }) => data?.entries ?? []).filter(includes);
   const all: Item[] = [
     ...groupByCommand(entries).map((entry) => ({ ...entry.changes[0]!, id: entry.id, entry })),
-    ...entries.filter((entry) => entry.type === "event").filter((event) => !isAlert(event) && (routine || isNotable(event))),
+    ...entries
+      .filter((entry) => entry.type === "event")
+      .filter((event) => !isAlert(event) && (routine || isNotable(event))),
     ...(alerts.data?.entries ?? []).filter((entry) => entry.type === "event").filter(isAlert),
     ...(ends?.items ?? []).map((end) => ({
       ...end,
@@ -226,7 +228,12 @@ function Axis({ items, range }: { items: readonly Item[]; range: Range }) {
                       : item!.reason
                 }
                 onClick={() =>
-                  type === "change" && void navigate({ to: ".", search: (search: object) => ({ ...search, change: item!.id }), resetScroll: false })
+                  type === "change" &&
+                  void navigate({
+                    to: ".",
+                    search: (search: object) => ({ ...search, change: item!.id }),
+                    resetScroll: false,
+                  })
                 }
               >
                 <Shape tone={toneOf(item!)} />

@@ -150,9 +150,7 @@ function entryOf(problem: Problem, { projects, records, reports }: Facts, losses
     workloads: impaired.slice(0, MAX_WORKLOADS),
     record: isInStatus ? record : undefined,
     suspect:
-      project && !isInStatus && !cause
-        ? suspectRelease({ project: record }, project.name, problem.since)
-        : undefined,
+      project && !isInStatus && !cause ? suspectRelease({ project: record }, project.name, problem.since) : undefined,
     lost: volumes && { node: name, volumes },
   };
 }

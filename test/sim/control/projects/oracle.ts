@@ -127,7 +127,8 @@ export class Oracle {
 
   private onPod(pod: api.Pod, before: api.Pod | undefined, serves: boolean): void {
     const name = pod.metadata.labels?.[NAME_LABEL] ?? "";
-    if (pod.status?.phase === "Succeeded" || (serves && name in PORTS)) this.schema = Math.max(this.schema, schemaOf(imageOf(pod)));
+    if (pod.status?.phase === "Succeeded" || (serves && name in PORTS))
+      this.schema = Math.max(this.schema, schemaOf(imageOf(pod)));
     if (!(name in PORTS) || serves === (before !== undefined && isServing(before))) return;
     const invariant = "what serves is not replaced by what does not";
     if (serves) return check(this.answers(pod) || !this.isAnswered(name), invariant, `${imageOf(pod)} became ready`);

@@ -12,7 +12,14 @@ import { IMAGE_BEHAVIOR } from "./image-behavior.ts";
 import { CHANNEL_BEHAVIOR } from "./notification-behavior.ts";
 import { MEMBER_KINDS, PROJECTS } from "./resources.ts";
 import { HEALTH_BEHAVIOR } from "./health-behavior.ts";
-import { COMMIT_FIELDS, MAX_CHANGES, MAX_CHANGE_LENGTH, MAX_COMMIT_FIELD_LENGTH, MAX_TIMEOUT_SECONDS, type Project } from "./schema.ts";
+import {
+  COMMIT_FIELDS,
+  MAX_CHANGES,
+  MAX_CHANGE_LENGTH,
+  MAX_COMMIT_FIELD_LENGTH,
+  MAX_TIMEOUT_SECONDS,
+  type Project,
+} from "./schema.ts";
 
 /** Bounds the texts that the status repeats. */
 const MAX_TEXT_LENGTH = 1024;
@@ -97,7 +104,9 @@ function currentStatus({ metadata, status }: Project): Project["status"] {
 const projectPrinter = printer<Project>([
   NAME,
   text("Phase", "Phase of the latest release.", (project: Project) => currentStatus(project)?.phase ?? "Pending"),
-  text("Revision", "Current revision.", ({ status }: Project) => orNone(status?.revisions?.at(-1)?.revision.toString())),
+  text("Revision", "Current revision.", ({ status }: Project) =>
+    orNone(status?.revisions?.at(-1)?.revision.toString()),
+  ),
   text("Message", "Details of the phase.", (project: Project) => currentStatus(project)?.message ?? ""),
   AGE,
 ]);

@@ -39,7 +39,12 @@ function requestsOf(page: LogPage): LogPage {
   return { ...page, lines, pods: page.pods.filter(({ name }) => name.endsWith(podSuffix)) };
 }
 
-export function mergeLogs(query: NodeQuery, isBound: IsBound, hadPod: (node: string) => boolean, now: number): Merge<LogPage> {
+export function mergeLogs(
+  query: NodeQuery,
+  isBound: IsBound,
+  hadPod: (node: string) => boolean,
+  now: number,
+): Merge<LogPage> {
   const newest = new NewestLines(query.limit);
   let pods: LogPage["pods"] = [];
   return {
@@ -148,7 +153,9 @@ function mergeSeries<F extends string>(
       start,
       stepMs,
       series: [...kept.values()].toSorted((a, b) => a.name.localeCompare(b.name)),
-      problems: isTruncated ? [...problems, `only the ${MAX_SERIES} most recent series are returned; select a shorter period`] : problems,
+      problems: isTruncated
+        ? [...problems, `only the ${MAX_SERIES} most recent series are returned; select a shorter period`]
+        : problems,
     }),
   };
 }

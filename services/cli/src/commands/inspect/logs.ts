@@ -229,7 +229,9 @@ function printers(options: LogsOptions, hasPrefix: boolean, pods: readonly Pod[]
 function parseSince(text: string): LogRequest["query"] {
   const time = parseMoment(text);
   // A duration stays relative, since the clock of this machine may differ from those of the nodes.
-  return /^\d{4}-/.test(text) ? { sinceTime: new Date(time).toISOString() } : { sinceSeconds: parseDuration(text) / 1000 };
+  return /^\d{4}-/.test(text)
+    ? { sinceTime: new Date(time).toISOString() }
+    : { sinceSeconds: parseDuration(text) / 1000 };
 }
 
 function collectPattern(text: string, previous: readonly RegExp[] = []): RegExp[] {

@@ -27,7 +27,14 @@ import {
   printNote,
 } from "../../kubectl/objects/output.ts";
 import { listWorkloads, selectPods } from "../../kubectl/objects/resolve.ts";
-import { type Scope, ignoreForbidden, listIn, narrowed, needsNamespaceColumn, requireProject } from "../../kubectl/objects/scope.ts";
+import {
+  type Scope,
+  ignoreForbidden,
+  listIn,
+  narrowed,
+  needsNamespaceColumn,
+  requireProject,
+} from "../../kubectl/objects/scope.ts";
 import { isRunning } from "../../kubectl/pods/containers.ts";
 import { type ScopeOptions, inScope, withScope } from "../options/scope-options.ts";
 

@@ -101,7 +101,9 @@ export async function requireProject({ client, isExplicit, namespace }: Scope): 
   if (!isExplicit || namespace === undefined) return;
   const list = await ignoreForbidden(client.resource<KubeObject>(NAMESPACES).list());
   if (list === undefined || list.items.some(({ metadata }) => metadata.name === namespace)) return;
-  throw cliError("not-found", `there is no project ${namespace}`, { fix: "check the name; `tri ps -A` lists all projects" });
+  throw cliError("not-found", `there is no project ${namespace}`, {
+    fix: "check the name; `tri ps -A` lists all projects",
+  });
 }
 
 /** Returns a scope of exactly one namespace. */

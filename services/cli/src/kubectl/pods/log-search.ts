@@ -22,7 +22,12 @@ export async function searchLogs(
   accepts: (line: LogLine) => boolean,
 ): Promise<Omit<LogPage, "truncated"> | undefined> {
   const read = (until: number | undefined) =>
-    getIfServed<LogPage>(client, LOGS_PATH, { ...query, until, limit: PAGE_LINES }, { timeoutMs: LOG_TIMEOUTS.clientMs });
+    getIfServed<LogPage>(
+      client,
+      LOGS_PATH,
+      { ...query, until, limit: PAGE_LINES },
+      { timeoutMs: LOG_TIMEOUTS.clientMs },
+    );
   let page = await read(query.until);
   if (page === undefined) return undefined;
   const { pods } = page;

@@ -167,9 +167,17 @@ export class HealthController implements ReconcilerSpec {
     const { probation } = found;
     const isSame = jsonEqual([applications, alerts], [previous?.applications ?? [], previous?.alerts ?? []]);
     if (!isSame || !jsonEqual(probation, previous?.probation)) {
-      const report = { metadata: previous?.metadata ?? { name: namespace, namespace }, applications, alerts, ...(probation && { probation }) };
+      const report = {
+        metadata: previous?.metadata ?? { name: namespace, namespace },
+        applications,
+        alerts,
+        ...(probation && { probation }),
+      };
       // The watch event of a conflicting write requeues the namespace.
-      await ignoring(["AlreadyExists", "Conflict", "NotFound"], this.publish(withKind(HEALTHREPORTS, report), previous));
+      await ignoring(
+        ["AlreadyExists", "Conflict", "NotFound"],
+        this.publish(withKind(HEALTHREPORTS, report), previous),
+      );
     }
     const periodMs = recheckMs(facts);
     // The sample wakes each server's processes, which costs least while their other periodic work runs.

@@ -1,7 +1,15 @@
 import { INGRESSES, type KubeObject, type Pod, SERVICES, type Service, isPodReady, podTemplateOf } from "@trireme/api";
 import type { UsageCache } from "@trireme/bus";
 import { INGRESS_SERVICE, type IngressProblem, copyMarkOf, managedIngresses } from "@trireme/contracts";
-import { type Evidence, type Route, type RouteFault, type Site, applicationNameOf, portOf, sitesOf } from "@trireme/health";
+import {
+  type Evidence,
+  type Route,
+  type RouteFault,
+  type Site,
+  applicationNameOf,
+  portOf,
+  sitesOf,
+} from "@trireme/health";
 import type { Informers } from "../../shared/informers.ts";
 import { withKind } from "../../shared/ownership.ts";
 import type { Prober } from "./prober.ts";

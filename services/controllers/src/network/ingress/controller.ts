@@ -143,10 +143,7 @@ export class IngressController implements ReconcilerSpec {
     });
   }
 
-  private async unusableSecrets(
-    ingresses: readonly Ingress[],
-    { certificates }: IngressPlan,
-  ): Promise<Problem[]> {
+  private async unusableSecrets(ingresses: readonly Ingress[], { certificates }: IngressPlan): Promise<Problem[]> {
     const bySecret = new Map(certificates.map((one) => [`${one.namespace}/${one.secret}`, one]));
     const problems: Problem[] = [];
     for (const { isAutomatic, namespace, secret } of bySecret.values()) {

@@ -1,4 +1,13 @@
-import { type Deployment, type Job, type KubeObject, type Pod, type Project, type StatefulSet, findCondition, isConditionTrue } from "@trireme/api";
+import {
+  type Deployment,
+  type Job,
+  type KubeObject,
+  type Pod,
+  type Project,
+  type StatefulSet,
+  findCondition,
+  isConditionTrue,
+} from "@trireme/api";
 import { DEPENDS_ON, type Dependency, NAME_LABEL, isMember, isPrimary, parseDependencies } from "@trireme/contracts";
 import { hasEnded } from "@trireme/release";
 import { isReady } from "../../shared/ownership.ts";
@@ -57,7 +66,8 @@ export function decideGate(pod: Pod, state: DependencyState, now = 0): GateDecis
   const list = unmet.map(({ service, condition }) => `${service} (${condition})`);
   const message = `Waiting for ${list.join(", ")}`;
   // As in compose, a service restarts without a dependency that is down for good.
-  if (!unmet.every(({ service }) => isDown(service, pod, state))) return { type: "wait", message, ...(isTask && { recheckMs: 1000 }) };
+  if (!unmet.every(({ service }) => isDown(service, pod, state)))
+    return { type: "wait", message, ...(isTask && { recheckMs: 1000 }) };
   const recheckMs = Date.parse(pod.metadata.creationTimestamp ?? "") + STOPPED_GRACE_MS - now;
   return recheckMs > 0 ? { type: "wait", message, recheckMs } : { type: "release" };
 }

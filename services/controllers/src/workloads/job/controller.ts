@@ -30,7 +30,8 @@ export class JobController extends PodController<Job> {
       await this.patchMetadata(job, action.pod, { finalizers: finalizersOf(action.pod, action.type === "track") });
     });
     const isExpired = actions.some(({ type }) => type === "expire");
-    if (isExpired && this.isInRelease(job)) return { status, failure: finalizerError, requeueAfterMs: RELEASE_RECHECK_MS };
+    if (isExpired && this.isInRelease(job))
+      return { status, failure: finalizerError, requeueAfterMs: RELEASE_RECHECK_MS };
     if (isExpired && this.mayDestroy(job)) await this.expire(job);
     const missing = actions.filter((action) => action.type === "create");
     const createError = await this.createPods(job, missing, (pod) => podOf(job, pod, this.context.prng));

@@ -68,7 +68,10 @@ export function isProven(planned: readonly Attempt[], live: Live, servers: reado
     if (before === undefined || !isRolledOut(before)) return result === "unchanged";
     const isApplied = result === "unchanged" || (after !== undefined && stamp(before) === stamp(after));
     const expected = (object as Deployment).spec.replicas === 0 ? ["Stopped"] : ["Running", "Completed"];
-    return isApplied && expected.includes(serviceState(before, live, { isServer: servers.includes(before.metadata.name) }).status);
+    return (
+      isApplied &&
+      expected.includes(serviceState(before, live, { isServer: servers.includes(before.metadata.name) }).status)
+    );
   });
 }
 

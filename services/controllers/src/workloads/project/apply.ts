@@ -156,7 +156,9 @@ export function decidePlan(planned: Planned): Decision {
     isRollback: isReturn(release),
   });
   // Any other workload gets new pods in place, since its deletion would wait for a node that is down.
-  const jobs = members.filter((one) => one.kind === "Job" && isAmong(repeated, one)).map(({ metadata }) => metadata.name);
+  const jobs = members
+    .filter((one) => one.kind === "Job" && isAmong(repeated, one))
+    .map(({ metadata }) => metadata.name);
   const { gatedServices, ...next } = planWorkloads({
     ...planned,
     attempts: attempts.filter(({ object }) => !isAmong(omitted, object)),
@@ -168,7 +170,8 @@ export function decidePlan(planned: Planned): Decision {
     },
   });
   // The data may have been restored since the tasks of a newer revision ran.
-  const isForward = release.isRollback && !project.spec.restore && history.at(-1)!.revision > (history.at(-2)?.revision ?? Infinity);
+  const isForward =
+    release.isRollback && !project.spec.restore && history.at(-1)!.revision > (history.at(-2)?.revision ?? Infinity);
   const dueTasks = [...new Set([...due, ...(isForward ? omitted : [])])];
   return { status: advance(planned, next, { dueTasks, gatedServices, revisions: history }) };
 }
@@ -252,7 +255,8 @@ export function decideApply(applied: Attempted & { readonly pods: readonly Pod[]
   );
   const isRepeated = (pod: Pod): boolean => isPodCompleted(pod) && due.includes(ownerOf(pod) ?? "");
   const ended = pods.filter(
-    (pod) => (hasEnded(pod) || isRepeated(pod)) && controllerOf(pod)?.kind !== "Job" && unchanged.includes(ownerOf(pod) ?? ""),
+    (pod) =>
+      (hasEnded(pod) || isRepeated(pod)) && controllerOf(pod)?.kind !== "Job" && unchanged.includes(ownerOf(pod) ?? ""),
   );
   if (ended.length > 0 && applied.stepMs > UNAVAILABLE_MS + REFUSED_MS) return fail(applied, ended.map(notDeleted));
   return {

@@ -33,7 +33,10 @@ const DECIDE = {
   Return: decideReturn,
   Prune: decidePrune,
   Done: (ended: Ended): Decision => ({
- ...(ended.recovering && decideRecovery(ended.recovering)), ...(ended.overdue && decideOverdue(ended.overdue)), ...decideGates(ended) }),
+    ...(ended.recovering && decideRecovery(ended.recovering)),
+    ...(ended.overdue && decideOverdue(ended.overdue)),
+    ...decideGates(ended),
+  }),
 };
 
 export type Observation = {

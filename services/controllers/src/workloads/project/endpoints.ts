@@ -1,5 +1,12 @@
 /** The sites of a project during a release, and the gate that keeps visitors from a pod that does not answer. Pure. */
-import { type KubeObject, type Pod, type ProjectProblem, type ProjectStatus, isConditionTrue, podTemplateOf } from "@trireme/api";
+import {
+  type KubeObject,
+  type Pod,
+  type ProjectProblem,
+  type ProjectStatus,
+  isConditionTrue,
+  podTemplateOf,
+} from "@trireme/api";
 import { SERVES_GATE } from "@trireme/contracts";
 import {
   type Address,
@@ -74,11 +81,16 @@ export function reportUnchecked(visits: readonly Visit[], { uncheckedSites = [] 
   const refused = visits.filter(({ grade }) => grade === GRADE.refusal);
   if (refused.length === 0) return {};
   const warnings = refused.map(({ pod, site, status }) => {
-    const fix = mayNeedHost(site, status) ? `its host with ${HOST_KEY}` : "a page with `x-trireme: {site_check: /PATH}`";
+    const fix = mayNeedHost(site, status)
+      ? `its host with ${HOST_KEY}`
+      : "a page with `x-trireme: {site_check: /PATH}`";
     const service = ownerOf(pod) ?? site.service;
     return `the site of ${service} is not checked, since ${addressOf(site)} responds with ${status}; name ${fix}`;
   });
-  return { warnings, uncheckedSites: [...uncheckedSites, ...refused.map(({ site }) => addressOf(site))].slice(-MAX_SITES) };
+  return {
+    warnings,
+    uncheckedSites: [...uncheckedSites, ...refused.map(({ site }) => addressOf(site))].slice(-MAX_SITES),
+  };
 }
 
 export function servesAny(workload: KubeObject, sites: readonly Site[]): boolean {

@@ -74,7 +74,9 @@ export function fail(
     stays: staying(failing, remains, `revision ${release.returnsTo} no longer works`),
   };
   const entry = { ...remains.source, cause: `return to ${remains.revision}`, outcome: "failed" } as const;
-  return { status: advance(failing, next, { ...failed, revisions: withRollback(revisions, remains.revision, entry, failing) }) };
+  return {
+    status: advance(failing, next, { ...failed, revisions: withRollback(revisions, remains.revision, entry, failing) }),
+  };
 }
 
 const staying = (failing: Failing, remains: Remains, why: string): string =>
@@ -117,8 +119,13 @@ function describeFailedRollback(failing: Failing, { services = [] }: ProjectStat
   const failed = `the rollback to revision ${target.revision} has failed`;
   if (spec.restore !== undefined) return `${failed}; see \`tri why -n ${metadata.name}\``;
   const { baseline, changed } = failing.release;
-  const isStopped = services.some(({ name, ready }) => ready === 0 && changed.includes(name) && baseline.running.includes(name));
-  const back = isStopped && left ? `; \`tri rollback ${metadata.name} --to-revision ${left.revision}\` starts what ran before` : "";
+  const isStopped = services.some(
+    ({ name, ready }) => ready === 0 && changed.includes(name) && baseline.running.includes(name),
+  );
+  const back =
+    isStopped && left
+      ? `; \`tri rollback ${metadata.name} --to-revision ${left.revision}\` starts what ran before`
+      : "";
   return `${failed}; ${remedies(failing, target.revision)}${back}`;
 }
 

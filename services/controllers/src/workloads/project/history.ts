@@ -1,6 +1,13 @@
 /** The changes to `status.revisions`: a log of releases, in which a rollback repeats the number of its target. Pure. */
 import { type KubeObject, type Project, type ProjectRevision, formatTime } from "@trireme/api";
-import { MAX_RECORDED_TASKS, type ServiceState, commitOf, isCompleted, isRunning, withoutExpired } from "@trireme/release";
+import {
+  MAX_RECORDED_TASKS,
+  type ServiceState,
+  commitOf,
+  isCompleted,
+  isRunning,
+  withoutExpired,
+} from "@trireme/release";
 import type { Moment } from "./release.ts";
 
 type History = readonly ProjectRevision[];
@@ -29,7 +36,9 @@ export function withRejection(history: History): ProjectRevision[] {
   const [left, target] = [history.at(-2), history.at(-1)];
   if (left === undefined || !target?.rollback) return [...history];
   const isLeft = ({ digest, revision }: ProjectRevision): boolean =>
-    left.revision > target.revision && revision !== target.revision && (revision === left.revision || digest === left.digest);
+    left.revision > target.revision &&
+    revision !== target.revision &&
+    (revision === left.revision || digest === left.digest);
   return history.map((one) => (isLeft(one) ? { ...one, outcome: "rejected" } : one));
 }
 
@@ -40,11 +49,21 @@ export function withTasks(history: History, names: readonly string[]): ProjectRe
 
 /** Keeps only the completions of some services, in all revisions. */
 export function withTasksOf(history: History, services: readonly string[]): ProjectRevision[] {
-  return history.map((one) => entryWithTasks(one, services.filter((name) => one.completedTasks?.includes(name))));
+  return history.map((one) =>
+    entryWithTasks(
+      one,
+      services.filter((name) => one.completedTasks?.includes(name)),
+    ),
+  );
 }
 
-function entryWithTasks({ completedTasks: _earlier, ...entry }: ProjectRevision, names: readonly string[]): ProjectRevision {
-  return names.length === 0 ? entry : { ...entry, completedTasks: [...new Set(names)].toSorted().slice(0, MAX_RECORDED_TASKS) };
+function entryWithTasks(
+  { completedTasks: _earlier, ...entry }: ProjectRevision,
+  names: readonly string[],
+): ProjectRevision {
+  return names.length === 0
+    ? entry
+    : { ...entry, completedTasks: [...new Set(names)].toSorted().slice(0, MAX_RECORDED_TASKS) };
 }
 
 export const completedTasksOf = (history: History = []): readonly string[] => history.at(-1)?.completedTasks ?? [];
@@ -67,11 +86,7 @@ export function withCompletions(history: History, services: readonly Observed[])
  * Sets the outcome of the latest revision. A good revision stays good, since a later failure has another cause. The
  * revision also gets its duration, if the release that has created it ends at `moment`.
  */
-export function withOutcome(
-  history: History = [],
-  outcome: "good" | "failed",
-  moment?: Moment,
-): ProjectRevision[] {
+export function withOutcome(history: History = [], outcome: "good" | "failed", moment?: Moment): ProjectRevision[] {
   const latest = history.at(-1);
   if (latest === undefined || latest.outcome === "good") return [...history];
   const isOwn = moment !== undefined && latest.generation === moment.project.metadata.generation;
@@ -89,4 +104,3 @@ export function unapplied({ metadata, spec, status }: Project): ProjectRevision[
   const isAdded = latest?.generation === metadata.generation && earlier.some((one) => one.digest === latest?.digest);
   return spec.restore !== undefined && isAdded ? earlier : withOutcome(status?.revisions, "failed");
 }
-

@@ -42,7 +42,14 @@ import { hasVersion, inlineVersion, isProven, leavesOrphan, withSkippedServices 
 import { type Overdue, appliedObjects, dueObjects, restartsOf } from "./apply.ts";
 import type { Memory, Observation } from "./behaviour.ts";
 import { isBackedUp, observeData } from "./data-observer.ts";
-import { awaitsAdmission, doubtfulSites, dueSites, releaseSites, requiredGrade, workingEndpoints } from "./endpoints.ts";
+import {
+  awaitsAdmission,
+  doubtfulSites,
+  dueSites,
+  releaseSites,
+  requiredGrade,
+  workingEndpoints,
+} from "./endpoints.ts";
 import { fallback } from "./failure.ts";
 import { withCompletions, withOutcome } from "./history.ts";
 import type { Members } from "./members.ts";
@@ -120,7 +127,8 @@ export class Observer {
     this.nextProofAt = clock.monotonic() + PROOF_MS;
     const live = await this.members.live();
     const { stamps = {} } = releaseIn(project)!;
-    if (statesOf(live).some(({ state, workload }) => idOf(workload) in stamps && state.phase !== "ready")) return moment;
+    if (statesOf(live).some(({ state, workload }) => idOf(workload) in stamps && state.phase !== "ready"))
+      return moment;
     const history = project.status?.revisions ?? [];
     const secrets = await listVersionSecrets(this.store);
     const latest = await this.revision(secrets, history.at(-1));

@@ -17,7 +17,16 @@ import { COPY_LABEL, urlsOf } from "@trireme/contracts";
 import type { Visit } from "@trireme/health";
 import { idOf, isClaim, leavingMembers, serviceNames, unrestored, writtenBy } from "@trireme/release";
 import { reportUnchecked } from "./endpoints.ts";
-import { type Decision, type InRelease, RECHECK_MS, REFUSED_MS, finish, isReturn, timeBudget, withProblems } from "./release.ts";
+import {
+  type Decision,
+  type InRelease,
+  RECHECK_MS,
+  REFUSED_MS,
+  finish,
+  isReturn,
+  timeBudget,
+  withProblems,
+} from "./release.ts";
 import type { Live } from "./verify.ts";
 
 /** Returns the members that a release removes. A rollback removes the services that the failed release has added. */

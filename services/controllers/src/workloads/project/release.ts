@@ -124,7 +124,8 @@ export const MAX_PROBLEMS = 20;
 export const releaseIn = (project: Project): Release | undefined => project.status?.release as Release | undefined;
 
 /** Whether a release returns to an earlier revision, on request or after a failure. It runs no task and takes no backup. */
-export const isReturn = ({ isRollback, returnsTo, stays }: Release): boolean => Boolean(isRollback ?? returnsTo ?? stays);
+export const isReturn = ({ isRollback, returnsTo, stays }: Release): boolean =>
+  Boolean(isRollback ?? returnsTo ?? stays);
 
 /** Whether the last release may have applied objects, and its verdict or its rollback is still to come. */
 export const isUnderWay = (project: Project): boolean =>

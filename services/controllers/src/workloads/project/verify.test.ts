@@ -173,7 +173,10 @@ it("warns once of a site that only refuses", () => {
 it("extends the timeout by the grace period of a pod that must stop first", () => {
   const stopping = pod("web", READY, {}, { deletionTimestamp: "x", deletionGracePeriodSeconds: 600 });
   const state = observed(stopping, {}, { ...web, status: {} } as KubeObject);
-  expect([900_000, 901_000].map((stepMs) => result(decideVerify({ ...state, stepMs })))).toEqual(["Verify", "Return failed"]);
+  expect([900_000, 901_000].map((stepMs) => result(decideVerify({ ...state, stepMs })))).toEqual([
+    "Verify",
+    "Return failed",
+  ]);
 });
 
 it("plans the held services once their task has completed", () => {

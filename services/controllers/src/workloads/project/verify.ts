@@ -108,7 +108,9 @@ export function trackedServices(verifying: Verifying): Tracked[] {
       workload,
       state,
       wasBroken,
-      hasRun: isRun ? state.ready > 0 || state.container?.hasLog === true : changed.includes(name) && isCompleted(state),
+      hasRun: isRun
+        ? state.ready > 0 || state.container?.hasLog === true
+        : changed.includes(name) && isCompleted(state),
       isUpdate: workload.kind !== "Job" && baseline.services.includes(name),
     };
   });
@@ -171,7 +173,10 @@ function withCompletedTasks(probed: Probed): Probed {
   const revisions = withCompletions(project.status?.revisions ?? [], tracked);
   const done = tracked.flatMap(({ state, workload }) => (state.phase === "ready" ? workload.metadata.name : []));
   const dueTasks = project.status?.dueTasks?.filter((name) => !done.includes(name));
-  return { ...probed, project: { ...project, status: { ...project.status, revisions, ...(dueTasks && { dueTasks }) } } };
+  return {
+    ...probed,
+    project: { ...project, status: { ...project.status, revisions, ...(dueTasks && { dueTasks }) } },
+  };
 }
 
 /**

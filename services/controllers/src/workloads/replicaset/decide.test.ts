@@ -224,6 +224,9 @@ it.each([
 ])("the replacement of a singleton %s", (_, isLost, fencing, expected) => {
   const old = pod("old", { deleting: true });
   old.metadata.annotations = { [SINGLETON]: "true", [FENCING]: fencing };
-  const { actions } = decideReplicaSet({ replicaSet: replicaSet(1), pods: [old], related: [], isLost: () => isLost }, NOW);
+  const { actions } = decideReplicaSet(
+    { replicaSet: replicaSet(1), pods: [old], related: [], isLost: () => isLost },
+    NOW,
+  );
   expect(actions.map(({ type }) => type)).toEqual(expected);
 });

@@ -1,7 +1,15 @@
 import { readFileSync } from "node:fs";
 import { release } from "node:os";
 import { join } from "node:path";
-import { type Container, type EphemeralContainer, type Pod, STOP_SIGNAL, ULIMITS, formatUlimits, parseUlimits } from "@trireme/api";
+import {
+  type Container,
+  type EphemeralContainer,
+  type Pod,
+  STOP_SIGNAL,
+  ULIMITS,
+  formatUlimits,
+  parseUlimits,
+} from "@trireme/api";
 import { type Clock, TriremeError, ignoring } from "@trireme/base";
 import type { ContentStore, Cri } from "@trireme/cri";
 import type { ClusterSettings } from "@trireme/contracts";

@@ -72,7 +72,10 @@ const plan = planIngresses(
   (namespace, name) =>
     ["missing", ""].includes(name)
       ? undefined
-      : ({ metadata: { name, namespace, uid: name }, spec: { selector: { app: name }, ports: [{ port: 80 }] } } as Service),
+      : ({
+          metadata: { name, namespace, uid: name },
+          spec: { selector: { app: name }, ports: [{ port: 80 }] },
+        } as Service),
 );
 
 async function configure(capacity: number): Promise<ProxyFiles> {

@@ -142,7 +142,10 @@ export function Backups() {
   ];
   const never = <StatusLabel status={{ tone: "warning", label: "Never" }} />;
   const backUp = ({ isIncluded, key, namespace }: (typeof rows)[number]) =>
-    isIncluded && namespace && <ActionButton action={{ type: "backup", namespace }} text="Back up now" label={`Back up now: ${key}`} />;
+    isIncluded &&
+    namespace && (
+      <ActionButton action={{ type: "backup", namespace }} text="Back up now" label={`Back up now: ${key}`} />
+    );
   return (
     <>
       {!repository && settings?.data?.["backup.peers"] !== "on" && (
@@ -159,7 +162,11 @@ export function Backups() {
           [
             "Last backup",
             ({ time }) => time,
-            { width: "9rem", cell: ({ isIncluded, time }) => (!isIncluded ? "Not included" : time === 0 ? never : <Age of={time} ago />) },
+            {
+              width: "9rem",
+              cell: ({ isIncluded, time }) =>
+                !isIncluded ? "Not included" : time === 0 ? never : <Age of={time} ago />,
+            },
           ],
           ["Actions", ({ key }) => key, { width: "9rem", className: "number optional", cell: backUp }],
         ]}
@@ -180,21 +187,21 @@ export function Users() {
     return <Empty title={describeDenial({ verb: "list", kind: ACCOUNTS, namespace: USERS_NAMESPACE })} />;
   return (
     <>
-    <Notice tone="idle">
-      <p>This adds a user who can change a single project:</p>
-      <Command text="tri user add NAME --project PROJECT" />
-    </Notice>
-    <Listing
-      label="Users"
-      rows={items.filter(label(USER_LABEL)).map((item) => ({ ...item, key: item.metadata.name }))}
-      empty={<Empty title="No project has users yet" />}
-      columns={[
-        ["User", label(USER_LABEL)],
-        ["Project", label(PROJECT_LABEL)],
-        ["Role", label(ROLE_LABEL), { className: "optional" }],
-        ["Expires", expiry, { width: "8rem", cell: (user) => <Expiry time={expiry(user)} warnMs={7 * DAY_MS} /> }],
-      ]}
-    />
+      <Notice tone="idle">
+        <p>This adds a user who can change a single project:</p>
+        <Command text="tri user add NAME --project PROJECT" />
+      </Notice>
+      <Listing
+        label="Users"
+        rows={items.filter(label(USER_LABEL)).map((item) => ({ ...item, key: item.metadata.name }))}
+        empty={<Empty title="No project has users yet" />}
+        columns={[
+          ["User", label(USER_LABEL)],
+          ["Project", label(PROJECT_LABEL)],
+          ["Role", label(ROLE_LABEL), { className: "optional" }],
+          ["Expires", expiry, { width: "8rem", cell: (user) => <Expiry time={expiry(user)} warnMs={7 * DAY_MS} /> }],
+        ]}
+      />
     </>
   );
 }

@@ -92,7 +92,9 @@ export function ProjectPage({ namespace, name, tab = "summary" }: { namespace: s
       parent={PARENT}
       status={<StatusLabel status={project.status} pill />}
       command={triCommand(verb, namespace)}
-      actions={["summary", "settings"].includes(tab) && <StopButtons name={`all of ${name}`} workloads={project.workloads} />}
+      actions={
+        ["summary", "settings"].includes(tab) && <StopButtons name={`all of ${name}`} workloads={project.workloads} />
+      }
       subtitle={<Subtitle of={project} />}
     >
       <Tabs
@@ -241,7 +243,10 @@ function Usage({ project, record, workloads, choice, range }: View) {
     range,
     releases,
     onSelect(bounds, container) {
-      void navigate({ to: projectLink(project, "logs"), search: { ...searchOf(bounds), ...(container && { container }) } });
+      void navigate({
+        to: projectLink(project, "logs"),
+        search: { ...searchOf(bounds), ...(container && { container }) },
+      });
     },
   };
   const marksOf = ({ object: { metadata }, template }: Workload) => {

@@ -124,7 +124,11 @@ function NodeDetails({ node }: { node: Node }) {
   return (
     <>
       <Card title="Usage in the last day">
-        <UsageCharts query={{ node: node.metadata.name }} axis={{ range: "24h" }} marks={{ allocatable: allocatableOf(node) }} />
+        <UsageCharts
+          query={{ node: node.metadata.name }}
+          axis={{ range: "24h" }}
+          marks={{ allocatable: allocatableOf(node) }}
+        />
       </Card>
       <Card title="Pods">
         {pods.length === 0 ? (
