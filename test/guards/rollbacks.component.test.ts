@@ -85,7 +85,7 @@ it("takes a release that stayed for good once it works", async () => {
   failing.delete("late");
   const pods = client.resource(PODS, name);
   for (const { metadata } of (await pods.list({ labelSelector: "app.kubernetes.io/name=web" })).items)
-    await pods.delete(metadata.name);
+    await pods.delete(metadata.name!);
   await expect.poll(history, { timeout: 40_000 }).toBe("1 good, 2 good");
   expect((await projects().get(name)).status).not.toHaveProperty("rollbackRevision");
 });

@@ -126,7 +126,7 @@ it("rolls back a release that fails one path, names the path, and logs its reque
   const name = "orders";
   const visit = (path: string) => send(nodes[0]!, path, `${name}.example`);
   const order = () => visit("/cgi-bin/order?card=secret");
-  onTestFinished(async () => void (await leaveNamespace(name)));
+  onTestFinished(() => leaveNamespace(name));
   await releaseShop(name, "200 OK");
   await eventually("the shop serves", async () => expect(await order()).toBe(200));
   /** Sends about 20 requests per second, of which a fifth are orders. Returns the status of the order. */

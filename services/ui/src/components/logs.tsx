@@ -1,14 +1,13 @@
 import { useSearch } from "@tanstack/react-router";
 import { useVirtualizer } from "@tanstack/react-virtual";
 import type { ProjectRevision } from "@trireme/api";
-import type { LogLine, LogQuery } from "@trireme/history";
+import { type LogLine, type LogQuery, REQUEST_LOG } from "@trireme/history";
 import { type ReactNode, useEffect, useRef, useState } from "react";
 import { describeDenial, useCan } from "../api/access.ts";
 import { searchAgain, useLog, useLogContext, useLogPods } from "../api/logs.ts";
 import { logsOf } from "../api/records.ts";
 import { useNow } from "../api/store.ts";
 import { counted, formatMoment, printable } from "../model/format.ts";
-import { REQUESTS } from "../model/log-tail.ts";
 import { readable } from "../model/log-text.ts";
 import { type Bounds, boundsOf } from "../model/range.ts";
 import { Button, Modal } from "./action.tsx";
@@ -70,7 +69,7 @@ export function Logs({ query, pod: initial = "", releases = [], controls }: Logs
   const range = useRange();
   const [pod, setPod] = useScopedState<string>(query, "", initial);
   const linked: { container?: string } = useSearch({ strict: false });
-  const [isOfRequests, setOfRequests] = useState(linked.container === REQUESTS);
+  const [isOfRequests, setOfRequests] = useState(linked.container === REQUEST_LOG.container);
   const [opened, setOpened] = useState<LogLine>();
   const [typed, setTyped] = useState("");
   const [include, setInclude] = useState("");
@@ -80,7 +79,7 @@ export function Logs({ query, pod: initial = "", releases = [], controls }: Logs
     return () => clearTimeout(timer);
   }, [typed]);
   const isAllowed = useCan(logsOf(query.namespace));
-  const source = isOfRequests ? { container: REQUESTS } : { pod: pod || query.pod };
+  const source = isOfRequests ? { container: REQUEST_LOG.container } : { pod: pod || query.pod };
   const selected = { ...query, ...source, include: include || undefined };
   const { data, error, isSearching, paging } = useLogPages(selected, isAllowed === true);
   const all = useLogPods(query, range, isAllowed === true && query.pod === undefined);
@@ -134,7 +133,7 @@ export function Logs({ query, pod: initial = "", releases = [], controls }: Logs
 
 function describeAbsence({ container, include }: LogQuery): string {
   if (include) return `No line of this period contains “${include}”.`;
-  return `No ${container === REQUESTS ? "failed or slow requests were logged" : "lines were written"} in this period.`;
+  return `No ${container === REQUEST_LOG.container ? "failed or slow requests were logged" : "lines were written"} in this period.`;
 }
 
 interface LinesProps {
@@ -219,12 +218,12 @@ interface ContextProps extends Pick<LinesProps, "names"> {
   readonly onClose: () => void;
 }
 
-const reveal = (element: HTMLElement | null): void => void element?.scrollIntoView({ block: "center" });
+const reveal = (element: HTMLElement | null): void => element?.scrollIntoView({ block: "center" });
 
 /** The lines around a line, regardless of the search and the range. */
 function Context({ line, query, names, releases, onClose }: ContextProps) {
   // The cause of a failed request is in the lines of the pods.
-  const [hasAll, setAll] = useState(line.container === REQUESTS);
+  const [hasAll, setAll] = useState(line.container === REQUEST_LOG.container);
   const { data, error } = useLogContext(hasAll ? query : { ...query, pod: line.pod, container: line.container }, line);
   const time = Date.parse(line.time);
   const render = (lines: readonly LogLine[]) => lines.map((one, at) => <Line key={at} line={one} names={names} />);

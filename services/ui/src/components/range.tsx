@@ -15,7 +15,10 @@ export function RangeChoice() {
   const navigate = useNavigate();
   const range = useRange();
   const choose = (next: Range): void => {
-    const search = ({ until: _, ...rest }: { until?: string }) => ({ ...rest, ...searchOf(next) });
+    const search = (current: object) => ({
+      ...Object.fromEntries(Object.entries(current).filter(([key]) => key !== "until")),
+      ...searchOf(next),
+    });
     void navigate({ to: ".", search, resetScroll: false });
   };
   return (

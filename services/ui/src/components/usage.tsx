@@ -8,12 +8,12 @@ import {
   type UsageQuery,
   VOLUME_USAGE_PATH,
   type VolumeHistory,
+  REQUEST_LOG,
 } from "@trireme/history";
 import { useTraffic } from "../api/lists.ts";
 import { useSeries } from "../api/records.ts";
 import { type Amounts, MEASURES } from "../model/amounts.ts";
 import { formatBytes } from "../model/format.ts";
-import { REQUESTS } from "../model/log-tail.ts";
 import { type Workload, referencedNames } from "../model/projects.ts";
 import type { Bounds, Range } from "../model/range.ts";
 import { linesOf } from "../model/series.ts";
@@ -46,7 +46,13 @@ const formatMs = (ms: number): string => (ms < 1000 ? `${short(ms)} ms` : `${sho
 
 const TRAFFIC = [
   { name: "Requests per second", field: "requestsPerSecond", format: short, least: 0.1 },
-  { name: "Errors (5xx) per second", field: "errorsPerSecond", format: short, least: 0.1, container: REQUESTS },
+  {
+    name: "Errors (5xx) per second",
+    field: "errorsPerSecond",
+    format: short,
+    least: 0.1,
+    container: REQUEST_LOG.container,
+  },
   { name: "Mean response time", field: "latencyMs", format: formatMs },
 ] as const;
 const VOLUMES = [{ name: "Used space", field: "usedBytes", format: formatBytes }] as const;

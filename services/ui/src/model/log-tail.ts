@@ -1,9 +1,6 @@
 import type { LogLine, LogPage } from "@trireme/history";
 import type { Bounds } from "./range.ts";
 
-/** The container of the proxy's log of failed and slow requests. Its pod, `SERVICE.ingress`, does not exist. */
-export const REQUESTS = "requests";
-
 /** The most lines that a page keeps. */
 export const MAX_LINES = 10_000;
 

@@ -12,7 +12,7 @@ export const images: readonly ImageRecipe[] = [
   {
     name: "trireme.local/knex:1",
     layers: [...withNode, { from: "files", copy: { "app/node_modules": modules } }],
-    config: { env: ["PATH=/usr/bin"] },
+    config: { entrypoint: [], env: ["PATH=/usr/bin"] },
   },
   {
     name: "trireme.local/alembic:1",
@@ -20,6 +20,6 @@ export const images: readonly ImageRecipe[] = [
       ...withNode.slice(0, 2),
       { from: "debian", packages: ["python3-alembic", "python3-psycopg2"], without: ["dpkg", "debconf"] },
     ],
-    config: { env: ["PATH=/usr/bin"] },
+    config: { entrypoint: [], env: ["PATH=/usr/bin"] },
   },
 ];

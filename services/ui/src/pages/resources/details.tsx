@@ -98,7 +98,7 @@ export function Details({ kind, object, row }: { kind: Kind; object: KubeObject;
         <Card title="Usage in the last hour">
           <UsageCharts
             query={{ namespace: metadata.namespace, pod: metadata.name }}
-            period="1h"
+            axis={{ range: "1h" }}
             marks={{ request: amountsOfPod(object as Pod), limit: amountsOfPod(object as Pod, "limits") }}
           />
         </Card>
