@@ -1,11 +1,11 @@
 import { STOP_SIGNAL } from "@trireme/api";
 import { BACKUP_HOOKS, commandWithUsers } from "@trireme/contracts";
 import { splitWords } from "../load/short-syntax.ts";
+import { signalNumber } from "../load/signals.ts";
 import { dnsLabel } from "../names.ts";
 import type { Value } from "../value.ts";
 import { type Context, type Service, annotationsOf, assign, quantityOf } from "./context.ts";
 import { literal, variablesOf } from "./environment.ts";
-import { signalNumber } from "./signals.ts";
 
 /** Docker's defaults. */
 const STOP_GRACE_SECONDS = 10;

@@ -83,7 +83,7 @@ describe("the only writer of a volume", () => {
   const MANY = "x-trireme: {writers: many}";
 
   it.each([FIRST, MANY])("starts first with %s", (key) => {
-    expect(web(`volumes: [data:/d], ${key}`)).toMatchObject({
+    expect(web(`expose: [80], volumes: [data:/d], ${key}`)).toMatchObject({
       kind: "Deployment",
       spec: { strategy: { rollingUpdate: { maxUnavailable: 0 } } },
     });
@@ -147,7 +147,7 @@ describe("workers", () => {
     expect([annotations[`${STOP_SIGNAL}web`], lifecycle]).toEqual([number, undefined]);
   });
 
-  it("reject an unknown signal", () => expect(() => web("stop_signal: SIGFOO")).toThrow("a signal such as"));
+  it("reject an unknown signal", () => expect(() => web("stop_signal: SIGFOO")).toThrow('invalid value "SIGFOO"'));
 });
 
 it("marks the Ingresses for an automatic rollback, and reports that a published port has none", () => {

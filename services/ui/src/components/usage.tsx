@@ -1,5 +1,6 @@
 import type { ProjectRevision } from "@trireme/api";
 import {
+  REQUEST_LOG,
   type SeriesHistory,
   TRAFFIC_PATH,
   type TrafficHistory,
@@ -8,7 +9,6 @@ import {
   type UsageQuery,
   VOLUME_USAGE_PATH,
   type VolumeHistory,
-  REQUEST_LOG,
 } from "@trireme/history";
 import { useTraffic } from "../api/lists.ts";
 import { useSeries } from "../api/records.ts";

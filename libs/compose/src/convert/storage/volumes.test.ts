@@ -216,7 +216,7 @@ describe.each([
   ["other machines", undefined],
 ])("configuration on %s", (_, machine) => {
   const edited = (mount: string, file: string): [Conversion, Conversion] => {
-    const services = { web: `volumes: [${mount}]` };
+    const services = { web: `expose: [80], volumes: [${mount}]` };
     const files = { "etc/app.yml": "a", [file]: "1" };
     const after = applied(services, { machine, files });
     return [after, applied(services, { machine, after, files: { ...files, [file]: "2" } })];

@@ -115,7 +115,8 @@ export function leaveInPlace(failing: Failing, state: string, change: ProjectSta
 /** Names the version that the rollback has left only if a service that stops first is down without it. */
 function describeFailedRollback(failing: Failing, { services = [] }: ProjectStatus): string {
   const { metadata, spec, status } = failing.project;
-  const [left, target] = [status!.revisions!.at(-2), status!.revisions!.at(-1)!];
+  const left = status!.revisions!.at(-2);
+  const target = status!.revisions!.at(-1)!;
   const failed = `the rollback to revision ${target.revision} has failed`;
   if (spec.restore !== undefined) return `${failed}; see \`tri why -n ${metadata.name}\``;
   const { baseline, changed } = failing.release;

@@ -33,7 +33,8 @@ function withEntry(history: History, entry: Entry, revision: number, { project, 
 
 /** Rejects the version that the current rollback has left for an older one, under each number that it has had. */
 export function withRejection(history: History): ProjectRevision[] {
-  const [left, target] = [history.at(-2), history.at(-1)];
+  const left = history.at(-2);
+  const target = history.at(-1);
   if (left === undefined || !target?.rollback) return [...history];
   const isLeft = ({ digest, revision }: ProjectRevision): boolean =>
     left.revision > target.revision &&

@@ -25,6 +25,7 @@ import {
   finish,
   isReturn,
   timeBudget,
+  pending,
   withProblems,
 } from "./release.ts";
 import type { Live } from "./verify.ts";
@@ -85,9 +86,6 @@ export function copyPodsOf(removed: readonly KubeObject[], pods: readonly Pod[])
       metadata.labels?.[COPY_LABEL] !== undefined && claimsOf(spec).some((name) => claims.includes(name)),
   );
 }
-
-export const pending = (objects: readonly KubeObject[]) =>
-  objects.filter(({ metadata }) => !metadata.deletionTimestamp);
 
 export function decidePrune(pruning: Pruning): Decision {
   const { live, project, release, version } = pruning;

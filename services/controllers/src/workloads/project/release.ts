@@ -121,6 +121,10 @@ const MIN_ROLLBACK_MS = 120_000;
 const MIN_WATCH_MS = 30_000;
 export const MAX_PROBLEMS = 20;
 
+/** Returns the objects whose deletion has not been requested yet. */
+export const pending = (objects: readonly KubeObject[]): KubeObject[] =>
+  objects.filter(({ metadata }) => !metadata.deletionTimestamp);
+
 export const releaseIn = (project: Project): Release | undefined => project.status?.release as Release | undefined;
 
 /** Whether a release returns to an earlier revision, on request or after a failure. It runs no task and takes no backup. */

@@ -3,8 +3,8 @@ import { type KubeObject, type Pod, type ProjectRevision, type Secret, podSpecOf
 import { ORPHANED_VOLUME, VOLUME_ANNOTATIONS } from "@trireme/contracts";
 import { isClaim, isPartOf, removalOf, serviceNames, stopOrder } from "@trireme/release";
 import { withTasksOf } from "./history.ts";
-import { copyPodsOf, notDeleted, pending } from "./prune.ts";
-import { type Decision, MAX_PROBLEMS, type Moment, RECHECK_MS, finish, withConditions } from "./release.ts";
+import { copyPodsOf, notDeleted } from "./prune.ts";
+import { type Decision, MAX_PROBLEMS, type Moment, RECHECK_MS, finish, pending, withConditions } from "./release.ts";
 
 export interface Removing extends Moment {
   readonly history: readonly ProjectRevision[];

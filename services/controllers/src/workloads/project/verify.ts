@@ -27,7 +27,6 @@ import { canonical } from "../../shared/canonical.ts";
 import { HOST_KEY, awaitsAdmission, checkedSites, releaseSites, requiredGrade, servesAny } from "./endpoints.ts";
 import { type Aftermath, fail, fallback, leaveInPlace, rollsBack } from "./failure.ts";
 import { withCompletions, withOutcome } from "./history.ts";
-import { pending } from "./prune.ts";
 import {
   type Decision,
   type InRelease,
@@ -36,6 +35,7 @@ import {
   advance,
   finish,
   isReturn,
+  pending,
   timeBudget,
   withProblems,
 } from "./release.ts";
