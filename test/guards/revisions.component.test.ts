@@ -101,7 +101,7 @@ it("lists a scheduled service after a release, and rejects a misspelt project", 
 });
 
 it("a restart keeps the scale and adds no revision, and the old pods return if it fails", async () => {
-  await apply("image: v1");
+  await apply("image: v1, expose: [80]");
   await run("tri scale web=2");
   await run("tri restart web");
   const { replicas, template } = (await web()).spec;

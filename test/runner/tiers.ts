@@ -47,7 +47,6 @@ const SLOW_COMPONENTS = [
   "services/state-store/testing/etcd-script",
   "test/faults/aborted-requests",
   "test/protos/deploy-compose",
-  "test/protos/deploy-manifests",
   "test/runner/main",
   "test/runner/reporter",
 ].map((name) => `${name}.component.test.ts`);

@@ -229,13 +229,15 @@ it("logs failed and slow requests once, without queries, cookies or unprintable 
     send("web", "/orders/0123456789abcdefghij?token=secret", { cookie: "session=secret" }),
     send("web", "/orders/18;jsessionid=secret"),
     send("impatient", "/hang"),
+    send("empty", "/%9B"),
+    // Haproxy rejects the raw byte.
     send("empty", "/\u009B"),
     send("closed", "/500"),
   ]);
   await expect.poll(() => logging.read().then(() => lines.length)).toBeGreaterThanOrEqual(6);
   await log.read();
   expect(lines.toSorted()).toEqual([
-    "empty.ingress app=empty stderr F failed request: GET /_ 503 (no pod accepted the connection)",
+    "empty.ingress app=empty stderr F failed request: GET /%9B 503 (no pod accepted the connection)",
     "web.ingress app=web stderr F failed request: GET /hang 504 (the pod did not respond in time)",
     "web.ingress app=web stderr F failed request: GET /orders/* 500",
     "web.ingress app=web stderr F failed request: GET /orders/18 500",
