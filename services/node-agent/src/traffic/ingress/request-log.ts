@@ -72,8 +72,10 @@ export class RequestLog {
     this.lastMicros = requests.at(-1)?.micros ?? Math.min(this.lastMicros, nowMicros);
     const entries = new Map<Pod, string>();
     const paths = new Map<string, string[]>();
-    for (const [service, own] of Map.groupBy(requests, (one) => this.targets.get(one.backend)?.backend?.service)) {
-      if (service?.metadata.uid === undefined) continue;
+    const serviceOf = ({ backend }: LoggedRequest) => this.targets.get(backend)?.backend?.service;
+    for (const [uid, own] of Map.groupBy(requests, (one) => serviceOf(one)?.metadata.uid)) {
+      if (uid === undefined) continue;
+      const service = serviceOf(own[0]!)!;
       const kept = own.toSorted((a, b) => Number(b.hasFailed) - Number(a.hasFailed)).slice(0, MAX_LINES);
       const failed = kept.flatMap(({ hasFailed, path }) => (hasFailed ? patternOf(path) : []));
       paths.set(`${service.metadata.namespace}/${service.metadata.name}`, failed);
