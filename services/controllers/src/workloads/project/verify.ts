@@ -1,5 +1,5 @@
 /** The step that evaluates an applied version. Pure. */
-import { type Deployment, type KubeObject, RESTARTED_AT, podSpecOf } from "@trireme/api";
+import { type Deployment, type KubeObject, RESTARTED_AT, isPodReady, podSpecOf } from "@trireme/api";
 import { fnv1a } from "@trireme/base";
 import { isStopped } from "@trireme/contracts";
 import { GRADE, type Probe, type Visit, isUp, mayNeedHost, probesOf } from "@trireme/health";
@@ -280,19 +280,26 @@ function decideFailed(
   return { status: leaveInPlace(probed, `nothing was rolled back, because ${objection}`, change) };
 }
 
+/** Whether the new pods of a service are ready and answer, and only have to stay so. They may have migrated data. */
+function isUnderObservation({ state, workload }: Tracked, live: Live): boolean {
+  const pods = currentPods(workload, live);
+  return state.phase === "starting" && !state.isProbing && pods.length > 0 && pods.every(isPodReady);
+}
+
 function aftermath(probed: Probed, tracked: readonly Tracked[]): Aftermath {
   const { release, version } = probed;
   const namesOf = (some: readonly Tracked[]): string[] => some.map(({ workload }) => workload.metadata.name);
   const ready = tracked.filter(({ state }) => state.phase === "ready");
-  const working = ready.filter(({ state, workload }) => workload.kind !== "Job" && !isCompleted(state));
+  const started = tracked.filter((one) => ready.includes(one) || isUnderObservation(one, probed.live));
+  const working = started.filter(({ state, workload }) => workload.kind !== "Job" && !isCompleted(state));
   const sites = sitesIn(probed).filter(({ isInternal }) => !isInternal);
   const fronts = namesOf(working.filter(({ workload }) => servesAny(workload, sites)));
-  const serving = working.filter(({ workload }) => {
+  const serving = working.filter(({ state, workload }) => {
     const { name } = workload.metadata;
-    if (!release.changed.includes(name)) return false;
+    if (state.phase !== "ready" || !release.changed.includes(name)) return false;
     return [name, ...dependentsOf([name], version.objects)].some((one) => fronts.includes(one));
   });
-  const kept = serviceNames(ready.flatMap(({ workload }) => (isApplied(probed, workload) ? workload : [])));
+  const kept = serviceNames(started.flatMap(({ workload }) => (isApplied(probed, workload) ? workload : [])));
   return {
     working: namesOf(working),
     others: [...new Set([...release.skipped, ...serviceNames(version.objects)])].filter((name) => !kept.includes(name)),
