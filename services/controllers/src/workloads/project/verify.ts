@@ -67,6 +67,8 @@ export interface Probed extends Verifying {
 const SETTLE_MS = 2_000;
 /** How long a wrong response must last. A proxy responds with 502 to 504 while the program behind it starts. */
 const GRACE_MS = { error: 10_000, unavailable: 60_000 };
+/** How long a rollback waits for the removal of pods that never started. A Deployment without a ready pod keeps them. */
+const SCALE_DOWN_MS = 15_000;
 const SILENCE_FIX =
   "make the program listen on this port of 0.0.0.0, or correct the port; if it only needs more time, raise healthcheck.start_period.\n" +
   "If the port no longer serves HTTP, set `x-trireme: {site_check: none}`";
@@ -180,12 +182,15 @@ function withCompletedTasks(probed: Probed): Probed {
 }
 
 /**
- * Returns the workloads of the omitted tasks. Before the apply, their deletion would start the pods of a failed release
- * that wait for them. No step waits for their end, since their node may be down.
+ * Returns the workloads of the omitted tasks, once no pod of the failed release waits for them. Their deletion would
+ * start that pod. No step waits for their end, since their node may be down.
  */
 function omittedTasks({ live, release, stepMs }: Probed): KubeObject[] {
-  const omitted = live.members.filter((one) => isRolledOut(one) && release.omitted?.includes(one.metadata.name));
-  return stepMs > REFUSED_MS ? [] : pending(omitted);
+  const workloads = live.members.filter(isRolledOut);
+  const current = new Set(workloads.flatMap((one) => currentPods(one, live)));
+  const waiting = live.pods.filter((pod) => pod.spec.schedulingGates?.length && !current.has(pod));
+  if (stepMs > REFUSED_MS || (pending(waiting).length > 0 && stepMs < SCALE_DOWN_MS)) return [];
+  return pending(workloads.filter(({ metadata }) => release.omitted?.includes(metadata.name)));
 }
 
 export function decideVerify(probed: Probed): Decision & { readonly tracked: readonly Tracked[] } {
