@@ -157,6 +157,8 @@ export const SECRET_LABEL = label("trireme.dev/secret", "Secret", "client", "boo
 export const WARM_UP_SECONDS = annotation("trireme.dev/warm-up-seconds", "Pod", "client", "integer");
 /** Marks a pod of a rollback or a restart. While it warms up, it receives the traffic of a pod that it replaces. */
 export const PROVEN = annotation("trireme.dev/proven", "Pod", "controller", "boolean");
+/** Marks the replacement of a pod that has completed. Its containers count as completed, and do not start. */
+export const COMPLETED = annotation("trireme.dev/completed", "Pod", "controller", "boolean");
 /** The only pod of a Deployment is replaced once it has stopped, or once its node is lost. */
 export const SINGLETON = annotation("trireme.dev/singleton", "Pod", "client", "boolean");
 /** The seconds that the pod's health checks allow for its start. */

@@ -199,6 +199,29 @@ describe.concurrent("releases", { timeout: TIMEOUT_MS }, () => {
     expect(await expectExit(1, apply(name, project(good, "exit 3")))).toContain("Exited with code 3");
   });
 
+  it.each(["Deployment", "StatefulSet"])(
+    "repeats the task of a %s for a restart, but not for a new pod",
+    async (kind) => {
+      const name = `releases-${kind.toLowerCase()}`;
+      const services = {
+        db: busybox({ command: shell("exec httpd -f -vv -p 8080 -h /tmp"), "x-trireme": { ready_port: 8080 } }),
+        seed: busybox({
+          command: shell("wget -q db:8080/seed; true"),
+          depends_on: { db: { condition: "service_healthy" } },
+          "x-trireme": { kind },
+        }),
+      };
+      const runs = async () => (await triOk("logs", "-n", name, "db")).match(/url:\/seed/g)?.length;
+      await expectExit(0, apply(name, { services }));
+      await triOk("delete", "pod", (await podsOf(name, "seed"))[0].metadata.name, "-n", name);
+      await expect.poll(() => triOk("ps", "-n", name), { timeout: 60_000 }).toMatch(/seed .*Completed/);
+      await expectExit(0, tri(["logs", "-n", name]));
+      expect(await runs()).toBe(1);
+      await triOk("restart", "seed", "-n", name);
+      expect(await runs()).toBe(2);
+    },
+  );
+
   it("stops a worker with its signal before the next starts, and sets up a changed broker again", async () => {
     const name = "releases-worker";
     const report = (text: string): string => `wget -q broker:8080/${text}`;

@@ -94,7 +94,7 @@
   test: services/controllers/src/workloads/project/verify.test.ts
   guards:
     - it: only the workloads of omitted tasks
-      code: "isRolledOut(one) && release.omitted?.includes(one.metadata.name)"
+      code: "release.omitted?.includes(metadata.name)"
       without: "true"
     - it: the outcome of a workload
       code: "release.stamps?.[idOf(workload)] === stamp(workload)"

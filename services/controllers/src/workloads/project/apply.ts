@@ -1,5 +1,14 @@
 /** The steps that check a version against the API, make room for it and apply it. Pure. */
-import { type Job, type KubeObject, type Pod, type ProjectProblem, controllerOf, isConditionTrue } from "@trireme/api";
+import {
+  COMPLETED,
+  type Job,
+  type KubeObject,
+  type Pod,
+  type ProjectProblem,
+  controllerOf,
+  isConditionTrue,
+  restartPatch,
+} from "@trireme/api";
 import { isPodCompleted } from "@trireme/contracts";
 import {
   asMember,
@@ -250,17 +259,30 @@ export function decideApply(applied: Attempted & { readonly pods: readonly Pod[]
   const stamps = Object.fromEntries(workloads.map(({ after }) => [idOf(after!), stamp(after!)]));
   // A changed workload replaces its pods by itself.
   const unchanged = workloads.flatMap(({ object, result }) => (result === "unchanged" ? object.metadata.name : []));
-  const due = workloads.flatMap(({ object }) =>
-    isAmong(applied.project.status?.dueTasks, object) && !wasApplied(applied, object) ? object.metadata.name : [],
-  );
-  const isRepeated = (pod: Pod): boolean => isPodCompleted(pod) && due.includes(ownerOf(pod) ?? "");
   const ended = pods.filter(
-    (pod) =>
-      (hasEnded(pod) || isRepeated(pod)) && controllerOf(pod)?.kind !== "Job" && unchanged.includes(ownerOf(pod) ?? ""),
+    (pod) => hasEnded(pod) && controllerOf(pod)?.kind !== "Job" && unchanged.includes(ownerOf(pod) ?? ""),
   );
-  if (ended.length > 0 && applied.stepMs > UNAVAILABLE_MS + REFUSED_MS) return fail(applied, ended.map(notDeleted));
+  const repeated = repeatedTasks(applied, pods);
+  const pending = [...ended.map(notDeleted), ...repeated.map(notRestarted)];
+  if (pending.length > 0 && applied.stepMs > UNAVAILABLE_MS + REFUSED_MS) return fail(applied, pending);
   return {
+    patches: repeated.map((object) => ({ object, body: restartPatch(release.startedAt) })),
     deletions: ended,
     status: advance(applied, { ...release, step: "Verify", stamps }),
   };
 }
+
+/** Returns the unchanged workloads that have completed, and are due again. The plan has already replaced such Jobs. */
+function repeatedTasks(applied: Attempted, pods: readonly Pod[]): KubeObject[] {
+  const completed = pods.filter((pod) => isPodCompleted(pod) || pod.metadata.annotations?.[COMPLETED] === "true");
+  const names = completed.flatMap((pod) => ownerOf(pod) ?? []);
+  return applied.attempts.flatMap(({ after, object, result }) => {
+    const isDue = isAmong(applied.project.status?.dueTasks, object) && !wasApplied(applied, object);
+    return isDue && result === "unchanged" && object.kind !== "Job" && isAmong(names, object) ? after! : [];
+  });
+}
+
+const notRestarted = (workload: KubeObject): ProjectProblem => ({
+  ...notDeleted(workload),
+  message: `${idOf(workload)} was not restarted`,
+});

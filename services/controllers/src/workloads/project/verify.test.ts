@@ -156,6 +156,13 @@ it("deletes only the workloads of omitted tasks", () => {
   expect(deleted(decideVerify({ ...state, live: { ...state.live, members } }))).toEqual(["Job/migrate"]);
 });
 
+it("keeps an omitted task while a pod of the failed release waits for it", () => {
+  const state = releaseOf([web], [pod("web")], 200, { omitted: ["migrate"] });
+  const waiting = pod("failed", {}, { schedulingGates: [{ name: "gate" }] });
+  const live = { ...state.live, members: [web, job("migrate", false)], pods: [waiting] };
+  expect([0, 20_000].map((stepMs) => deleted(decideVerify({ ...state, live, stepMs })))).toEqual([[], ["Job/migrate"]]);
+});
+
 it("checks a port that only another service uses", () => {
   const internal = { ...SERVICE, spec: { selector: ofService("web").labels, ports: [{ port: 80 }] } };
   const before = { ...ANSWERED, host: "web:80" };

@@ -13,6 +13,7 @@ import { BoundedMap } from "@trireme/base";
 import type { Informer } from "@trireme/controller";
 import { type ControllerContext, controlledBy, controllerKey, siblingsOf } from "../../shared/context.ts";
 import { controllerReference } from "../../shared/ownership.ts";
+import { inheritCompletion, withCompletion } from "../completion.ts";
 import { PodController, type PodOwner, type SyncResult } from "../pod-controller.ts";
 import { decideReplicaSet, isMinorProgress, withReplicaFailure } from "./decide.ts";
 import { podFromTemplate } from "./pod-from-template.ts";
@@ -45,13 +46,13 @@ abstract class ReplicasController<T extends PodOwner> extends PodController<T> {
     const owner = { name, namespace, reference: controllerReference(this.kind, object) };
     const missing = actions.flatMap((action) => (action.type === "create" ? Array.from({ length: action.count }) : []));
     const createError = await this.createPods(object, missing, () =>
-      podFromTemplate(owner, replicaSet.spec.template, prng),
+      inheritCompletion(podFromTemplate(owner, replicaSet.spec.template, prng), replicaSet),
     );
     const deleteError = await this.deletePods(object, actions);
     const failure = deleteError ?? createError;
     const reason = deleteError === undefined ? "FailedCreate" : "FailedDelete";
     const condition = failure && ({ reason, message: failure.message } as const);
-    const next = withReplicaFailure(status, condition, clock.now());
+    const next = withReplicaFailure(withCompletion(status, replicaSet, pods, clock.now()), condition, clock.now());
     const delayMs = this.statusDelayMs(replicaSet, next);
     if (delayMs === 0) return { status: next, failure, requeueAfterMs };
     return { status: replicaSet.status!, failure, requeueAfterMs: delayMs };

@@ -15,6 +15,7 @@ import { replicatedClaimOf, standbysNameOf } from "@trireme/contracts";
 import { type ControllerContext, combineSubscriptions } from "../../shared/context.ts";
 import { controllerOf, controllerReference, withKind } from "../../shared/ownership.ts";
 import { inParallel } from "../../shared/parallel.ts";
+import { inheritCompletion, withCompletion } from "../completion.ts";
 import { PodController, type SyncResult } from "../pod-controller.ts";
 import {
   REVISION_LABEL,
@@ -66,7 +67,8 @@ export class StatefulSetController extends PodController<StatefulSet> {
       if (action.type === "delete") await this.deletePod(set, action.pod);
       if (action.type === "create") await this.create(set, action.ordinal, action.revision);
     });
-    return { status, failure, requeueAfterMs };
+    const updated = pods.filter(({ metadata }) => metadata.labels?.[REVISION_LABEL] === updateRevision);
+    return { status: withCompletion(status, set, updated, this.context.clock.now()), failure, requeueAfterMs };
   }
 
   private async updateRevisions(set: StatefulSet, pods: readonly Pod[]): Promise<void> {
@@ -93,7 +95,8 @@ export class StatefulSetController extends PodController<StatefulSet> {
     }
     try {
       for (const claim of claims) await this.ensureClaim(set, claim, ordinal);
-      await this.createPod(set, podOf(set, await this.templateFor(set, revision), ordinal, revision));
+      const pod = podOf(set, await this.templateFor(set, revision), ordinal, revision);
+      await this.createPod(set, inheritCompletion(pod, set));
     } catch (thrown) {
       const error = errorFrom(thrown);
       // AlreadyExists: the previous pod with this name is not in the cache. Retry without emitting an event.

@@ -1,9 +1,14 @@
-import type { ContainerStatus, Pod } from "@trireme/api";
+import { COMPLETED, type ContainerStatus, type Pod } from "@trireme/api";
 import { isContainerCompleted, onSuccessOf, stopsAfter } from "@trireme/contracts";
 import type { ContainerFact, PodFacts } from "../facts.ts";
 
 /** Returns the reported status of a container that has completed. It outlasts the sandbox, and thus a reboot. */
-export function reportedCompletion({ status }: Pod, name: string): ContainerStatus | undefined {
+export function reportedCompletion({ metadata, spec, status }: Pod, name: string): ContainerStatus | undefined {
+  if (metadata.annotations?.[COMPLETED] === "true") {
+    const { image = "" } = spec.containers.find((one) => one.name === name) ?? {};
+    const terminated = { exitCode: 0, reason: "Completed", message: "completed in an earlier pod" };
+    return { name, image, imageID: "", ready: true, restartCount: 0, state: { terminated }, lastState: {} };
+  }
   return status?.containerStatuses?.find((one) => one.name === name && isContainerCompleted(one));
 }
 

@@ -1,4 +1,4 @@
-import type { Container, Pod } from "@trireme/api";
+import { COMPLETED, type Container, type Pod } from "@trireme/api";
 import { ON_FAILURE, ON_SUCCESS } from "@trireme/contracts";
 import { describe, expect, it } from "vitest";
 import { crashDelayMs, restartOf } from "./crash-delay.ts";
@@ -532,6 +532,7 @@ describe("a container that stays ended after success", () => {
     ["restarts if a probe has killed it", { containers: [done], killing: { "c-0": NOW } }, "startContainer"],
     ["restarts if it stopped with its sandbox", { containers: [done], sandboxes: rebooted }, "startContainer"],
     ["does not run again after a reboot", { pod: completed, sandboxes: rebooted }, "wait"],
+    ["does not run in a replacement", { pod: pod({}, { annotations: { [COMPLETED]: "true" } }) }, "wait"],
   ])("%s", (_, change, type) => expect(nextStep(facts({ pod: task, ...change }), NOW).type).toBe(type));
 });
 
