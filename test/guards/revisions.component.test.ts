@@ -89,6 +89,7 @@ it("records the commit, and a rollback returns to it", async () => {
     return apply(`image: ${image}`).catch(String);
   };
   await release("v1", "a");
+  await release("v1", "c");
   await release("bad", "b");
   expect((await project()).status?.revisions?.map(({ commit }) => commit?.[0])).toEqual(["a", "b", "a"]);
   expect(await run("tri rollback --history")).toMatch(/ b{7} on branch-b +apply +failed.*\n.* a{7} on branch-a /);

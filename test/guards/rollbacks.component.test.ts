@@ -39,6 +39,7 @@ it("leaves the task out, also when the old file follows, and never returns to th
   await up(2);
   const output = await run("tri rollback");
   expect(output).toContain("revision 1 is running; tasks left out: migrate");
+  expect(output).toContain("the task migrate of revision 2 may have changed the data");
   expect(output).not.toContain("runs again");
   await up(1);
   expect([await task(), await history()]).toEqual([undefined, "1 good, 2 rejected, 1 good"]);

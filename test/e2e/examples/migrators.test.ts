@@ -90,7 +90,7 @@ it.concurrent.each([
   await unnoticed(() => deploy(COMPATIBLE));
   const output = await unnoticed(() => type("rollback"));
   expect(output).toContain("revision 1 is running; tasks left out: migrate");
-  expect(output).not.toContain("backup");
+  expect(output).not.toContain("backing up");
   // The file follows, as after `git revert`.
   await unnoticed(() => deploy(FIRST));
   expect(await page("/order")).toBe(FIRST.name);
@@ -103,4 +103,7 @@ it.concurrent.each([
   await type(`${/`tri (rollback --data .*)`/.exec(refusal)![1]} --yes`);
   expect(await eventually("the site serves", () => page("/count"))).toBe(saved);
   expect(await page("/order")).toBe(FIRST.name);
+  // The restore has undone the migration, so it runs again.
+  await type("rollback --to-revision 3");
+  expect(await page("/order")).toBe(INCOMPATIBLE.name);
 });

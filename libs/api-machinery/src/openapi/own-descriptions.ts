@@ -55,6 +55,7 @@ export const TRIREME_DESCRIPTIONS: Readonly<Record<string, string>> = {
   ProjectRevision: "A released version.",
   "ProjectRevision.revision": "Number of the revision. A rollback repeats the number of its target.",
   "ProjectRevision.rollback": "Whether the release has returned to an earlier revision.",
+  "ProjectRevision.restored": "Whether the release has also returned the volumes to a backup.",
   "ProjectRevision.completedTasks": "The services that have run to completion. They need no workload afterwards.",
   "ProjectRevision.secretName": "Name of the Secret with the version.",
   "ProjectRevision.digest": "sha256:HEX of the inflated JSON in the Secret.",

@@ -76,6 +76,7 @@ export const ProjectRevision = trireme("ProjectRevision", {
   commitSubject: str(14),
   branch: str(15),
   completedTasks: list(16, "string"),
+  restored: bool(17),
 });
 export interface ProjectRevision extends Infer<typeof ProjectRevision> {}
 

@@ -154,3 +154,16 @@ it.each([
   const decision = accept({ ...request, history: [entry(3, outcome)], live: live([web], pod("web", status)) });
   expect(checkpoint(decision)).toMatchObject(expected);
 });
+
+it.each([
+  [false, ["migrate", "seed"]],
+  [true, ["seed"]],
+])("returns to a newer revision with its tasks only if a restore has undone them: %s", (restored, completed) => {
+  const history = [
+    entry(1, "good"),
+    { ...entry(2, "good"), completedTasks: ["migrate", "seed"] },
+    { ...entry(1, "good"), rollback: true, restored },
+  ];
+  const { status } = accept({ history, source: source(2), rollbackTo: 2, completedTasks: ["seed"] });
+  expect(status?.revisions?.at(-1)?.completedTasks).toEqual(completed);
+});

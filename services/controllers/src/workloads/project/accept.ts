@@ -28,7 +28,7 @@ import {
 } from "@trireme/release";
 import type { Attempt } from "./apply.ts";
 import { type Endpoint, distinctEndpoints } from "./endpoints.ts";
-import { withRevision, withRollback, withTasks } from "./history.ts";
+import { hasOlderData, withRevision, withRollback, withTasks } from "./history.ts";
 import {
   type Baseline,
   type Decision,
@@ -134,16 +134,17 @@ export interface Request extends Moment {
   readonly working: readonly Endpoint[];
 }
 
-/** Returns the history with the requested release. A repetition of the current one adds no entry. */
+/** Returns the history with the requested release. A repetition of the current one adds no entry, and keeps its commit. */
 function withRequest(request: Request): ProjectRevision[] {
   const { completedTasks = [], history, project, rollbackTo, source } = request;
   const { author, changes, cause = "apply" } = project.spec;
   const commit = commitOf(project.spec);
   const entry = { ...source, ...commit, cause, ...(author && { author }), ...(changes && { changes }) };
   if (history.at(-1)?.digest === source.digest)
-    return withTasks(history.with(-1, { ...history.at(-1)!, ...commit }), completedTasks);
+    return withTasks(history.with(-1, { ...history.at(-1)!, ...commit, ...commitOf(history.at(-1)!) }), completedTasks);
   if (rollbackTo === undefined) return withTasks(withRevision(history, entry, request), completedTasks);
-  return withRollback(history, rollbackTo, entry, request);
+  const revisions = withRollback(history, rollbackTo, entry, request);
+  return hasOlderData(history, rollbackTo) && !project.spec.restore ? withTasks(revisions, completedTasks) : revisions;
 }
 
 export function decideAccept(request: Request): Decision {

@@ -122,7 +122,11 @@ export function decideBackup(state: Awaiting<ProjectBackup>): Decision {
 export function decideRestore(state: Awaiting<ProjectRestore> & { readonly members: readonly KubeObject[] }): Decision {
   const { members, release } = state;
   const { phase, step, message = "" } = statusOf(state);
-  if (phase === "Succeeded") return { status: advance(state, resumed(state), { message }) };
+  if (phase === "Succeeded") {
+    const history = state.project.status?.revisions ?? [];
+    const revisions = history.map((one) => (one === history.at(-1) ? { ...one, restored: true } : one));
+    return { status: advance(state, resumed(state), { message, revisions }) };
+  }
   const hasStopped = step === "Waiting" || step === "Switching";
   const stopped = "the services that differ are stopped; run the command again, or `tri up`";
   if (phase === "Failed") {

@@ -89,6 +89,18 @@ function dataAdvice(failing: Failing, { tasks }: Remains): string {
   return `; ${cause} may have changed the data: ${remedies(failing, revision)}`;
 }
 
+/** Warns if a rollback has left old code on data that a newer task may have migrated. Its check may not show that. */
+export function migrationWarnings(state: Failing): string[] {
+  const { project, release } = state;
+  const { dueTasks = [], revisions = [] } = project.status ?? {};
+  const [left, target] = revisions.slice(-2);
+  if (!release.isRollback || target === undefined || target.restored || left!.revision <= target.revision) return [];
+  const tasks = release.omitted?.filter((name) => left!.completedTasks?.includes(name) && !dueTasks.includes(name));
+  if (!tasks?.length) return [];
+  const cause = `the task ${tasks.join(", ")} of revision ${left!.revision} may have changed the data`;
+  return [`${cause}; if revision ${target.revision} fails on it, ${remedies(state, target.revision)}`];
+}
+
 /** Offers the data of a revision only if a release has saved it. */
 function remedies({ project }: Failing, revision: number): string {
   const command = dataRollbackCommand(project, revision);

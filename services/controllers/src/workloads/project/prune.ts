@@ -17,6 +17,7 @@ import { COPY_LABEL, urlsOf } from "@trireme/contracts";
 import type { Visit } from "@trireme/health";
 import { idOf, isClaim, leavingMembers, serviceNames, unrestored, writtenBy } from "@trireme/release";
 import { reportUnchecked } from "./endpoints.ts";
+import { migrationWarnings } from "./failure.ts";
 import {
   type Decision,
   type InRelease,
@@ -101,7 +102,11 @@ export function decidePrune(pruning: Pruning): Decision {
     return { status: finish(pruning, "Failed", "the latest revision is running", { problems }) };
   }
   const remaining = live.members.filter((one) => !removed.includes(one));
-  const record = { ...inventory(remaining), ...reportUnchecked(pruning.visits ?? [], project.status) };
+  const record = {
+    ...inventory(remaining),
+    warnings: migrationWarnings(pruning),
+    ...reportUnchecked(pruning.visits ?? [], project.status),
+  };
   const omitted = describeOmitted(pruning);
   if (release.returnsTo === undefined) {
     const message = `revision ${project.status?.revisions?.at(-1)?.revision} is running${omitted}`;
