@@ -94,7 +94,7 @@ it.each<[string, (seed: number) => Visitors["share"]]>([
 
 const WORKING = { routes: routesWith({ requests: 30, errors: 0 }) };
 const FAILING = { routes: routesWith({ requests: 30, errors: 3 }) };
-const SECOND = entry(2, 300, { backup: "before-2" });
+const SECOND = entry(2, 300, { backup: "before-2", commit: "1a2b3c4d", commitSubject: "Add tax" });
 const ROLLED_BACK = released({ ...SECOND, outcome: "rejected" }, entry(1, 400, { generation: 3, rollback: true }));
 
 /** Returns a project whose second release has ended under a new leader. */
@@ -108,7 +108,9 @@ it("raises one alert with the release, the paths and the rollback, until request
   const world = afterRelease().run(30, FAILING);
   expect(verdictOf([world.report]).problems).toMatchObject([
     {
-      reason: "after the release of revision 2, the failed requests of web rose from 0 % to 10 %, mostly at /order",
+      reason:
+        "after the release of revision 2, the failed requests of web rose from 0 % to 10 %, mostly at /order; " +
+        'its commit is "Add tax (1a2b3c4)"',
       fix: "tri rollback blog --to-revision 1",
     },
   ]);
@@ -134,7 +136,7 @@ it("keeps the alert after an automatic rollback, and ends it after one by hand",
   const after = (author: string): World =>
     afterRelease()
       .run(30, FAILING)
-      .run(60, { project: { ...ROLLED_BACK, spec: { author } }, ...WORKING });
+      .run(2, { project: { ...ROLLED_BACK, spec: { author } }, ...WORKING });
   const { state, report } = after(projectUser("blog"));
   expect([state, report.alerts]).toMatchObject(["Healthy", [{ summary: "the last release of blog was rolled back" }]]);
   expect(after("ann").report.alerts).toEqual([]);

@@ -4,10 +4,10 @@
  */
 import { type Alert, type ApplicationHealth, type Probation, type Project, formatTime } from "@trireme/api";
 import { isStopped } from "@trireme/contracts";
-import { dataRollbackCommand } from "@trireme/release";
+import { dataRollbackCommand, describeCommit } from "@trireme/release";
 import type { Context, Counts, Route } from "./facts.ts";
 import { PROBATION_MS, isReleasing, suspectRelease } from "./release.ts";
-import { listed } from "./text.ts";
+import { listed, quoted } from "./text.ts";
 
 /** The period that `Route.recent` covers. */
 const READING_MS = 6000;
@@ -166,7 +166,9 @@ function withVerdict(
 
 function alertOf(context: ProbationContext, probation: Probation, service: string, suspicion: Suspicion): Alert {
   const { namespace, now, project } = context;
-  const { revision, rollback } = project!.status!.revisions!.at(-1)!;
+  const latest = project!.status!.revisions!.at(-1)!;
+  const { revision, rollback } = latest;
+  const commit = latest.commit ? `; its commit is ${quoted(describeCommit(latest))}` : "";
   const share = ({ requests, errors }: Counts): string => `${Math.round((100 * errors) / requests)} %`;
   const event = `the ${rollback ? "rollback to" : "release of"} revision ${revision}`;
   const change = `from ${share(baselineOf(probation, service)!)} to ${share(suspicion)}`;
@@ -177,7 +179,7 @@ function alertOf(context: ProbationContext, probation: Probation, service: strin
     severity: "Warning",
     since: formatTime(now),
     summary: `revision ${revision} of ${namespace} began to fail requests`,
-    reason: `after ${event}, the failed requests of ${service} rose ${change}${paths}`,
+    reason: `after ${event}, the failed requests of ${service} rose ${change}${paths}${commit}`,
     fix: fixOf(context),
   };
 }

@@ -40,8 +40,12 @@ export interface Decision {
 const MAX = { applications: 300, services: 1000, alerts: 100, diagnoses: 30, text: 400 };
 /** How long a problem must be gone before its alert ends, so that a flapping problem keeps one alert. */
 const CLEAR_MS = 10_000;
-/** Load varies more slowly. During this time the alert is the cause of no other, so it hides no dead machine. */
-const CPU_CLEAR_MS = 120_000;
+const CLEAR_MS_BY_TYPE: Readonly<Record<string, number>> = {
+  // Load varies more slowly. During this time the alert is the cause of no other, so it hides no dead machine.
+  CpuStarved: 120_000,
+  // A release does not flap, and the next one would take over an alert that has ended.
+  ReleaseFailed: 0,
+};
 /** Time constant of the latency's moving average. A lasting slowdown counts as usual after about 15 minutes. */
 const USUAL_MS = 3_600_000;
 /** How long a certificate may be due without a failed order. */
@@ -105,7 +109,7 @@ function decideAlerts(context: Context, findings: readonly Finding[]): Alert[] {
       alerts.set(id, { ...finding, since: raised.get(id)?.since ?? finding.since ?? formatTime(timers.since(id)) });
   }
   for (const [id, alert] of raised) {
-    const clearMs = alert.type === "CpuStarved" ? CPU_CLEAR_MS : CLEAR_MS;
+    const clearMs = CLEAR_MS_BY_TYPE[alert.type] ?? CLEAR_MS;
     if (!alerts.has(id) && !timers.hasLasted(`over/${id}`, clearMs)) alerts.set(id, alert);
   }
   const known = new Set([...alerts.keys(), ...clusterAlerts.map(({ id }) => id)]);

@@ -54,3 +54,9 @@ it("a pod of a good revision takes the traffic of one old pod while it warms up"
   const { serving } = decideTraffic([pod("a1", 60), pod("a2", 60), proven], NOW);
   expect([...serving].map(({ metadata }) => metadata.name)).toEqual(["a1", "b"]);
 });
+
+it("the only old pod gets no traffic between the warm-up of a good revision and its deletion", () => {
+  const proven = pod("b", 7);
+  proven.metadata.annotations![PROVEN] = "true";
+  expect([...decideTraffic([pod("a", 60), proven], NOW).serving]).toEqual([proven]);
+});

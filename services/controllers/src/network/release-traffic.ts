@@ -29,10 +29,11 @@ export function decideTraffic(pods: readonly Pod[], now: number): Traffic {
   for (const pod of ready) {
     const seconds = warmUpSeconds(pod);
     if (!(seconds > 0) || releaseOf(pod) === releaseOf(oldest)) continue;
-    const leftMs = msUntilAvailable(pod, Math.min(seconds, MAX_WARM_UP_SECONDS), now) ?? 0;
+    const isProven = pod.metadata.annotations?.[PROVEN] === "true" && isActive(pod);
+    const extra = isProven && pods.length === 2 ? REMOVAL_SECONDS : 0;
+    const leftMs = msUntilAvailable(pod, Math.min(seconds + extra, MAX_WARM_UP_SECONDS), now) ?? 0;
     if (leftMs === 0) continue;
     // The old pod stays in reserve, and serves again if the new one fails.
-    const isProven = pod.metadata.annotations?.[PROVEN] === "true" && isActive(pod);
     const idle = isProven ? replaced.pop() : pod;
     if (idle !== undefined) serving.delete(idle);
     changesInMs = Math.min(changesInMs ?? leftMs, leftMs);
@@ -43,6 +44,8 @@ export function decideTraffic(pods: readonly Pod[], now: number): Traffic {
 const warmUpSeconds = ({ metadata: { annotations = {} } }: Pod): number =>
   MANIFEST_SERVICE in annotations ? OBSERVATION_SECONDS : Number(annotations[WARM_UP_SECONDS]);
 
+/** The only old pod is deleted soon after the warm-up of a rollback. Until then, it must not get visitors again. */
+const REMOVAL_SECONDS = 5;
 /** Keeps the delay of a requeue within the range of a timer. */
 const MAX_WARM_UP_SECONDS = 86_400;
 

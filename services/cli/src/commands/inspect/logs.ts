@@ -180,7 +180,10 @@ async function logs(scope: Scope, words: readonly string[], options: LogsOptions
     maxStreams: options.maxLogRequests,
     printerFor: printers(options, options.logPrefix && (options.prefix === true || !isSingle), pods),
   };
-  if (pods.length === 0) printNote(options.follow ? "Waiting for pods." : "No pods found.");
+  if (pods.length === 0)
+    printNote(
+      options.follow ? "Waiting for pods." : "No pods found. --since 24h also searches the logs of earlier pods.",
+    );
   if (!options.follow) {
     const readable = refs.filter((ref) => (previous ? statusOfContainer(ref)?.lastState?.terminated : instanceOf(ref)));
     const main = refs.filter(({ pod, container }) => pod.spec.containers.some(({ name }) => name === container));
