@@ -283,6 +283,7 @@ function repeatedTasks(applied: Attempted, pods: readonly Pod[]): KubeObject[] {
 }
 
 const notRestarted = (workload: KubeObject): ProjectProblem => ({
-  ...notDeleted(workload),
+  id: "conflict",
   message: `${idOf(workload)} was not restarted`,
+  fix: "`tri rollout restart` of the object shows the reason; then apply again",
 });
