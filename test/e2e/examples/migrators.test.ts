@@ -88,9 +88,10 @@ it.concurrent.each([
   await deploy(FIRST);
   await eventually("the site serves", () => page("/order"));
   await unnoticed(() => deploy(COMPATIBLE));
-  const output = await unnoticed(() => type("rollback"));
-  expect(output).toContain("revision 1 is running; tasks left out: migrate");
-  expect(output).not.toContain("backing up");
+  await unnoticed(() => type("rollback"));
+  const { message, revisions } = JSON.parse(await type(`get project ${name} -o json`)).status;
+  expect(message).toBe("revision 1 is running; tasks left out: migrate");
+  expect(revisions.map((one: object) => "backup" in one)).toEqual([false, true, false]);
   // The file follows, as after `git revert`.
   await unnoticed(() => deploy(FIRST));
   expect(await page("/order")).toBe(FIRST.name);
