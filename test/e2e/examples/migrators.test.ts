@@ -98,6 +98,8 @@ it.concurrent.each([
 
   const saved = await page("/count");
   await deploy(INCOMPATIBLE);
+  // Alembic prints nothing without a logger.
+  if (name === "knex") expect(await type("logs migrate --since 1h")).toMatch(/Batch 1[^]*Batch 2[^]*Batch 3/);
   const refusal = await unnoticed(() => type("rollback").catch(String));
   expect(refusal).toMatch(/HTTP 500[^]*the rollback to revision 1 has failed/);
   expect(await page("/order")).toBe(INCOMPATIBLE.name);

@@ -139,7 +139,7 @@ it("rolls back a release that fails one path, names the path, and logs its reque
   await eventually("orders fail", async () => expect(await order()).toBe(500));
   await expect.poll(browse, { interval: 1, timeout: 90_000 }).toBe(200);
   await eventually("the alert reports the rollback", async () => {
-    expect((await getJson("healthreport", name, "-n", name)).alerts).toMatchObject([
+    expect(JSON.parse(await triOk("get", "healthreport", name, "-n", name, "-o", "json")).alerts).toMatchObject([
       {
         summary: "the last release of orders was rolled back",
         reason: expect.stringMatching(/release of revision 2.* at \/cgi-bin\/order$/),
@@ -149,4 +149,5 @@ it("rolls back a release that fails one path, names the path, and logs its reque
   expect(await triOk("logs", "web", "--since", "5m", "-n", name)).toMatch(
     /^web\.ingress +\| failed request: GET \/cgi-bin\/order 500 \d+ms$/m,
   );
+  expect(await triOk("logs", "-c", "requests", "-n", name)).toContain("failed request: GET /cgi-bin/order");
 }, 240_000);

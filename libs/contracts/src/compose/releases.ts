@@ -1,5 +1,15 @@
 /** Containers that stay ended after they exit, and that never run twice, as under docker compose. */
-import { type ContainerStatus, FENCING, ON_FAILURE, ON_SUCCESS, type Pod, SINGLETON } from "@trireme/api";
+import {
+  type ContainerStatus,
+  type Deployment,
+  FENCING,
+  type KubeObject,
+  type LabelSelector,
+  ON_FAILURE,
+  ON_SUCCESS,
+  type Pod,
+  SINGLETON,
+} from "@trireme/api";
 
 /** Whether a container that has exited by itself with this code is neither restarted nor ready. */
 export function stopsAfter(pod: Pod, container: string, exitCode: number | undefined, restarts = 0): boolean {
@@ -21,6 +31,15 @@ export function isContainerCompleted({ ready, state }: ContainerStatus): boolean
 export function isPodCompleted({ status }: Pod): boolean {
   const containers = status?.containerStatuses ?? [];
   return containers.length > 0 && containers.every(isContainerCompleted);
+}
+
+/** Selects the present and past pods of a workload. Each run of a task is a new Job, with a selector of its own. */
+export function lastingSelectorOf(workload: KubeObject): LabelSelector | undefined {
+  const { name } = workload.metadata;
+  const { selector, template } = (workload as Partial<Deployment>).spec ?? {};
+  const labels = template?.metadata?.labels ?? {};
+  const isJob = labels["job-name"] === name;
+  return isJob ? { matchLabels: { "job-name": name } } : selector;
 }
 
 export const isSingleton = ({ metadata }: Pod): boolean => metadata.annotations?.[SINGLETON] === "true";

@@ -14,7 +14,14 @@ import {
   referenceKey,
   referencesOf,
 } from "@trireme/api";
-import { COMPOSE_MANAGER, exclusiveVolumes, isDatabaseImage, isStopped, standbyCountOf } from "@trireme/contracts";
+import {
+  COMPOSE_MANAGER,
+  exclusiveVolumes,
+  isDatabaseImage,
+  isStopped,
+  lastingSelectorOf,
+  standbyCountOf,
+} from "@trireme/contracts";
 import { HELM_RELEASE, applicationsOf } from "@trireme/health";
 import { qualifiedResource } from "@trireme/history";
 import { CRONJOBS, DAEMONSETS, DEPLOYMENTS, JOBS, type Kind, PODS, STATEFULSETS } from "./kinds.ts";
@@ -138,7 +145,7 @@ export const referenceTo = ({ kind, object }: Pick<Workload, "kind" | "object">)
 /** Returns the query that selects the present and past pods of workloads. */
 export function podQueryOf(workloads: readonly Workload[]): { labelSelector?: string[]; pod?: string } {
   const selectors = workloads.map(({ object, template }) => {
-    const { selector } = (object as Partial<Deployment>).spec ?? {};
+    const selector = lastingSelectorOf(object);
     return formatLabelSelector(selector ?? { matchLabels: template.metadata?.labels ?? {} });
   });
   const labelSelector = [...new Set(selectors.filter((one) => one !== ""))];

@@ -1,7 +1,7 @@
 import { once } from "node:events";
 import { PODS, type Pod, containersOf } from "@trireme/api";
 import { errorFrom } from "@trireme/base";
-import type { LogLine, PodQuery } from "@trireme/history";
+import { type LogLine, type PodQuery, REQUEST_LOG } from "@trireme/history";
 import { isStopped } from "@trireme/contracts";
 import { Command, InvalidArgumentError, Option } from "commander";
 import { parseDuration, parseMoment } from "../../shared/access/duration.ts";
@@ -85,7 +85,9 @@ function sinceOf(options: LogsOptions): number | undefined {
 async function searchPast(scope: Scope, words: readonly string[], options: LogsOptions): Promise<boolean> {
   const since = sinceOf(options);
   const { until } = options;
-  if (since === undefined && until === undefined) return false;
+  // No pod has this container.
+  const isOfProxy = options.container === REQUEST_LOG.container;
+  if (since === undefined && until === undefined && !isOfProxy) return false;
   if (options.follow || options.previous || scope.selectors.fieldSelector) return false;
   const { targets, missing } =
     words.length === 0 ? { targets: [], missing: [] } : await resolvePresentAndPast({ ...scope, selectors: {} }, words);
@@ -170,6 +172,8 @@ async function logs(scope: Scope, words: readonly string[], options: LogsOptions
     containersOf(pod).flatMap(({ name }) => (name === (only ?? name) ? [{ pod, container: name }] : []));
   const refs = pods.flatMap(refsOf);
   if (pods.length > 0 && refs.length === 0) {
+    if (only === REQUEST_LOG.container && !options.follow)
+      return printNote("No failed or slow requests found. Only the requests for a host are logged.");
     const names = new Set(pods.flatMap(containersOf).map(({ name }) => name));
     throw cliError("not-found", `no container "${only}"`, { fix: `use one of: ${[...names].join(", ")}` });
   }
@@ -232,9 +236,7 @@ function printers(options: LogsOptions, hasPrefix: boolean, pods: readonly Pod[]
 function parseSince(text: string): LogRequest["query"] {
   const time = parseMoment(text);
   // A duration stays relative, since the clock of this machine may differ from those of the nodes.
-  return /^\d{4}-/.test(text)
-    ? { sinceTime: new Date(time).toISOString() }
-    : { sinceSeconds: parseDuration(text) / 1000 };
+  return /[-:]/.test(text) ? { sinceTime: new Date(time).toISOString() } : { sinceSeconds: parseDuration(text) / 1000 };
 }
 
 function collectPattern(text: string, previous: readonly RegExp[] = []): RegExp[] {

@@ -1,7 +1,7 @@
-import { type Deployment, type Service, formatLabelSelector } from "@trireme/api";
+import { type Service, formatLabelSelector } from "@trireme/api";
 import { hasCode } from "@trireme/base";
 import { serviceName } from "@trireme/compose";
-import { ONE_OFF } from "@trireme/contracts";
+import { ONE_OFF, lastingSelectorOf } from "@trireme/contracts";
 import type { PodQuery } from "@trireme/history";
 import { ignoreNotFound } from "../../shared/access/access.ts";
 import { type Target, findResource, parseReferences, resolveAll } from "../objects/resolve.ts";
@@ -27,7 +27,7 @@ export function podQueryOf({ resource: { group, kind }, object }: Target): PodQu
   const isByLabels = kind === "Service" || kind === "ReplicationController";
   if (!isByLabels && !["apps", "batch", "policy"].includes(group)) return undefined;
   const selector = formatLabelSelector(
-    isByLabels ? { matchLabels: (object as Service).spec?.selector ?? {} } : (object as Deployment).spec?.selector,
+    isByLabels ? { matchLabels: (object as Service).spec?.selector ?? {} } : lastingSelectorOf(object),
   );
   return selector === "" ? undefined : { namespace, labelSelector: [`${selector},!${ONE_OFF}`] };
 }

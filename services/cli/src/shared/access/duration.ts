@@ -20,12 +20,22 @@ export function parseDuration(text: string): number {
   throw new TriremeError("BadRequest", `"${text}" must be a duration such as 90s, 30m, 1h or 2d`);
 }
 
-/** Parses a date, or a duration before now, into milliseconds since the epoch. */
+/** Returns the last moment at which the local clock showed a time such as `23:00`, or NaN. */
+function lastTimeOf(text: string): number {
+  const now = new Date();
+  const [, hours, minutes, seconds = 0] = /^([01]?\d|2[0-3]):([0-5]\d)(?::([0-5]\d))?$/.exec(text) ?? [];
+  const on = (day: number): number =>
+    new Date(now.getFullYear(), now.getMonth(), day, Number(hours), Number(minutes), Number(seconds)).getTime();
+  const today = on(now.getDate());
+  return today > now.getTime() ? on(now.getDate() - 1) : today;
+}
+
+/** Parses a date, a time of day, or a duration before now, into milliseconds since the epoch. */
 export function parseMoment(text: string): number {
-  const time = /^\d{4}-/.test(text) ? Date.parse(text) : Date.now() - durationOf(text);
+  const time = /^\d{4}-/.test(text) ? Date.parse(text) : lastTimeOf(text) || Date.now() - durationOf(text);
   if (!Number.isNaN(time)) return time;
   throw new InvalidArgumentError(
-    'must be a duration such as 30m or 2d, or a time such as "2026-01-31 23:00" (local) or 2026-01-31T23:00:00Z',
+    'must be a duration such as 30m or 2d, or a time such as 23:00, "2026-01-31 23:00" (local) or 2026-01-31T23:00:00Z',
   );
 }
 
