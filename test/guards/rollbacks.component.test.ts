@@ -43,7 +43,8 @@ it("leaves the task out, also when the old file follows, and never returns to th
   expect(output).not.toContain("runs again");
   await up(1);
   expect([await task(), await history()]).toEqual([undefined, "1 good, 2 rejected, 1 good"]);
-  await expect(run("tri rollback")).rejects.toThrow("no previous revision");
+  await expect(run("tri rollback")).rejects.toThrow("no good revision before revision 1");
+  expect(await run("tri rollback --to-revision 2 --dry-run")).toMatch(/would roll back[^]*has rejected revision 2/);
   await expect(up(3, { web: "bad" })).rejects.toThrow("rolled back to revision 1");
   expect([await task(), await history()]).toEqual([undefined, "1 good, 2 rejected, 1 good, 3 failed, 1 good"]);
 });

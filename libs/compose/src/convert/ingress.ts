@@ -2,6 +2,7 @@ import { type Ingress, type KubeObject, ROLLBACK_ON_ERRORS, podSpecOf, toBase64 
 import { HOST_VARIABLE, HTPASSWD_KEY, NGINX_PREFIX, PROXY_PREFIX } from "@trireme/contracts";
 import { checksum, sortedByKey } from "../names.ts";
 import type { Context, Service } from "./context.ts";
+import { awaitedConditions } from "./dependencies.ts";
 import { containerPorts } from "./ports.ts";
 import { caddyRoutes } from "./proxies/caddy.ts";
 import type { Proxy } from "./proxies/detect.ts";
@@ -119,10 +120,21 @@ function ruleOf({ backend, host, path, rewrite, type }: ServedRoute): object {
   return { host: host || undefined, http: { paths: [{ ...match, backend: { service } }] } };
 }
 
-function rollbackAnnotation({ project: { root }, report }: Context, hasRoutes: boolean): Record<string, string> {
+function rollbackAnnotation(context: Context, hasRoutes: boolean): Record<string, string> {
+  const { root } = context.project;
   const key = "x-trireme.rollback_on_errors";
   if (!root.isTrue(key)) return {};
-  if (!hasRoutes) report.noteFor("", root)(key, "ignored", "only requests for a host are counted; add x-trireme.host");
+  const note = context.report.noteFor("", root);
+  const services = [...context.services.values()];
+  const task = services.find((one) => awaitedConditions(context, one).has("completed"));
+  const checksPath = services.some(({ source }) => source.given("x-trireme.site_check")?.text.includes("/"));
+  if (!hasRoutes) note(key, "ignored", "only requests for a host are counted; add x-trireme.host");
+  else if (task !== undefined && !checksPath)
+    note(
+      key,
+      "ignored",
+      `if ${task.key} runs in a release; add x-trireme.site_check with a path that reads the database`,
+    );
   return { [ROLLBACK_ON_ERRORS]: "true" };
 }
 

@@ -159,3 +159,17 @@ it("marks the Ingresses for an automatic rollback, and reports that a published 
   expect(converted("x-trireme: {host: a.test}", false)).not.toContain(ROLLBACK_ON_ERRORS);
   expect(converted("", true)).toContain("only requests for a host are counted");
 });
+
+it.each([
+  ["", true],
+  ["site_check: /orders", false],
+])("warns that a migration prevents automatic rollbacks without a checked path: %s", (keys, warns) => {
+  const text = `x-trireme: {rollback_on_errors: true}
+services:
+  migrate: {image: app}
+  web:
+    image: app
+    depends_on: {migrate: {condition: service_completed_successfully}}
+    x-trireme: {host: a.test, port: 80, ${keys}}`;
+  expect(JSON.stringify(convert(projectOf(text, {}), { target: "trireme" })).includes("if migrate runs")).toBe(warns);
+});

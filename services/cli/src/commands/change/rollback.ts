@@ -75,7 +75,9 @@ export function rollbackCommand(): Command {
         return void process.stdout.write(formatHistory(record.revisions));
       if (record?.revisions.length)
         return rollBackProject(access, name, await readProjectState(access.client, name), options);
-      const fix = "see `tri get projects -A`; a workload outside a project has `tri rollout undo`";
+      const fix = /^\d+$/.test(name)
+        ? `to select a revision, use --to-revision ${name}`
+        : "see `tri get projects -A`; a workload outside a project has `tri rollout undo`";
       throw cliError("not-found", `there is no project "${name}" with a history`, { fix });
     });
   });
@@ -96,9 +98,11 @@ async function rollBackProject(
   const history = deployed.revisions;
   const { toRevision = 0 } = options;
   if (options.data) rejectRepetition(name, deployed, toRevision);
-  const found = toRevision === 0 ? previousRevision(history) : history.find(({ revision }) => revision === toRevision);
+  const found =
+    toRevision === 0 ? previousRevision(history) : history.findLast(({ revision }) => revision === toRevision);
   if (found === undefined) {
-    const wanted = toRevision === 0 ? "previous revision" : `revision ${toRevision}`;
+    const wanted =
+      toRevision === 0 ? `good revision before revision ${history.at(-1)!.revision}` : `revision ${toRevision}`;
     throw cliError("not-found", `project ${name} has no ${wanted}`, {
       fix: `see \`tri rollback ${name} --history\``,
     });
@@ -112,11 +116,12 @@ async function rollBackProject(
   const { dryRun, timeout } = options;
   if (!dryRun && !options.force) rejectProblems(request.problems, `revision ${found.revision} of ${name}`);
   if (data) await confirmRestore(data, options.yes || dryRun);
+  const commit = found.commit ? `: ${describeCommit(found)}` : "";
+  printLine(plainLine(`${dryRun ? "would roll" : "rolling"} back ${name} to revision ${found.revision}${commit}`));
+  if (found.outcome === "rejected")
+    progress.note(`warning: an earlier rollback has rejected revision ${found.revision}`);
   if (dryRun) await printPlan(access.client, await planDeploy(access, desired, { progress }));
-  else {
-    printLine(`rolling back ${name} to revision ${found.revision}`);
-    await deploy(access, desired, { progress, timeoutMs: waitTimeout(options), timeout, rollback: false });
-  }
+  else await deploy(access, desired, { progress, timeoutMs: waitTimeout(options), timeout, rollback: false });
   if (!data && request.version.objects.some(isClaim)) progress.note(plainLine(unrestored(request.version)));
 }
 
