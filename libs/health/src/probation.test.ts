@@ -132,6 +132,13 @@ it("compares a rollback with the time before the failed release, and offers its 
   expect(fix).toMatch(/^release a corrected version; or `tri rollback --data blog --to-revision 1`/);
 });
 
+it("offers no data from before an earlier migration, on which the old code has worked since", () => {
+  const again = [entry(3, 500, { outcome: "rejected" }), entry(1, 600, { generation: 5, rollback: true })];
+  const later = released(...ROLLED_BACK.status!.revisions!.slice(1), ...again);
+  const { alerts } = afterRelease().run(600, FAILING).run(40, { project: later }).report;
+  expect(alerts).toMatchObject([{ fix: "release a corrected version" }]);
+});
+
 it("keeps the alert after an automatic rollback, and ends it after one by hand", () => {
   const after = (author: string): World =>
     afterRelease()

@@ -64,11 +64,11 @@ export function previousRevision<T extends ProjectRevision>(history: readonly T[
   return lastGoodRevision(history.filter(isEarlier));
 }
 
-/** Returns the command that restores a revision with its data, if the release after it has taken a backup. */
+/** Returns the command that restores a revision with its data, if the last release that replaced it has taken a backup. */
 export function dataRollbackCommand({ metadata, status }: Project, revision: number): string | undefined {
   const history = status?.revisions ?? [];
-  const isSaved = history.some((one, i) => one.revision === revision && history[i + 1]?.backup !== undefined);
-  return isSaved ? `tri rollback --data ${metadata.name} --to-revision ${revision}` : undefined;
+  const next = history.findLast((one, i) => history[i - 1]?.revision === revision && !one.rollback);
+  return next?.backup ? `tri rollback --data ${metadata.name} --to-revision ${revision}` : undefined;
 }
 
 /** Whether the latest revision has returned to a good version. The previous one is then not the one just replaced. */
