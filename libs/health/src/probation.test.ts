@@ -139,6 +139,15 @@ it("offers no data from before an earlier migration, on which the old code has w
   expect(alerts).toMatchObject([{ fix: "release a corrected version" }]);
 });
 
+it.each([
+  ["has not helped", [entry(3, 350)]],
+  ["was rolled back", [entry(3, 340, { outcome: "failed" }), entry(2, 350, { generation: 3, rollback: true })]],
+])("offers the revision before the faulty one, if a correction %s", (_, later) => {
+  const corrected = released({ ...SECOND, failedRequests: true }, ...later);
+  const { alerts } = afterRelease().run(30, FAILING).run(40, { project: corrected }).report;
+  expect(alerts).toMatchObject([{ fix: "tri rollback blog --to-revision 1" }]);
+});
+
 it("keeps the alert after an automatic rollback, and ends it after one by hand", () => {
   const after = (author: string): World =>
     afterRelease()

@@ -4,7 +4,7 @@
  */
 import { type Alert, type ApplicationHealth, type Probation, type Project, formatTime } from "@trireme/api";
 import { isStopped } from "@trireme/contracts";
-import { dataRollbackCommand, describeCommit } from "@trireme/release";
+import { dataRollbackCommand, describeCommit, previousRevision } from "@trireme/release";
 import type { Context, Counts, Route } from "./facts.ts";
 import { PROBATION_MS, isReleasing, suspectRelease } from "./release.ts";
 import { listed, quoted } from "./text.ts";
@@ -191,6 +191,10 @@ function fixOf(context: ProbationContext): string {
   const { revision, rollback, time } = revisions.at(-1)!;
   const forward = "release a corrected version";
   if (!rollback) return suspectRelease(context, namespace, time)?.fix ?? forward;
+  // A failed correction returns to the revision that it should have repaired.
+  const hasFailedBefore = revisions.some((one) => one.revision === revision && !one.rollback && one.failedRequests);
+  const older = hasFailedBefore ? previousRevision(revisions) : undefined;
+  if (older !== undefined) return `tri rollback ${namespace} --to-revision ${older.revision}`;
   const command = dataRollbackCommand(project!, revision);
   if (command === undefined || project!.spec.restore !== undefined) return forward;
   return `${forward}; or \`${command}\` also restores the data of that revision, and discards all later writes`;

@@ -54,13 +54,17 @@ export function lastGoodRevision<T extends ProjectRevision>(history: readonly T[
   return history.findLast(({ outcome }) => outcome === "good");
 }
 
-/** Returns the target of a rollback: the last good revision before the current one. An unfinished rollback repeats. */
+/**
+ * Returns the target of a rollback: the last good revision before the current one that did not fail requests when it
+ * last ran. An unfinished rollback repeats.
+ */
 export function previousRevision<T extends ProjectRevision>(history: readonly T[]): T | undefined {
   const current = history.at(-1);
+  const hasFailed = (revision: number) => history.findLast((one) => one.revision === revision)!.failedRequests;
   const isEarlier = ({ digest, revision }: T): boolean =>
     revision === current!.revision
       ? current!.outcome !== "good"
-      : revision < current!.revision && digest !== current!.digest;
+      : revision < current!.revision && digest !== current!.digest && !hasFailed(revision);
   return lastGoodRevision(history.filter(isEarlier));
 }
 

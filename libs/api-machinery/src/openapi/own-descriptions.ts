@@ -56,6 +56,7 @@ export const TRIREME_DESCRIPTIONS: Readonly<Record<string, string>> = {
   "ProjectRevision.revision": "Number of the revision. A rollback repeats the number of its target.",
   "ProjectRevision.rollback": "Whether the release has returned to an earlier revision.",
   "ProjectRevision.restored": "Whether the release has also returned the volumes to a backup.",
+  "ProjectRevision.failedRequests": "Whether it was failing requests when the next release began.",
   "ProjectRevision.completedTasks": "The services that have run to completion. They need no workload afterwards.",
   "ProjectRevision.secretName": "Name of the Secret with the version.",
   "ProjectRevision.digest": "sha256:HEX of the inflated JSON in the Secret.",

@@ -77,6 +77,7 @@ export const ProjectRevision = trireme("ProjectRevision", {
   branch: str(15),
   completedTasks: list(16, "string"),
   restored: bool(17),
+  failedRequests: bool(18),
 });
 export interface ProjectRevision extends Infer<typeof ProjectRevision> {}
 

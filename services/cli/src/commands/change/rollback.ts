@@ -157,7 +157,7 @@ function formatHistory(history: readonly Revision[]): string {
       author ?? "-",
       plainLine(describeCommit(entry) || "-"),
       cause,
-      outcome ?? "unknown",
+      outcome === "good" && entry.failedRequests ? "failed requests" : (outcome ?? "unknown"),
       previous === undefined ? "" : changedNames(previous, version).join(", "),
     ];
   });

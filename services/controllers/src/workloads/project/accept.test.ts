@@ -167,3 +167,8 @@ it.each([
   const { status } = accept({ history, source: source(2), rollbackTo: 2, completedTasks: ["seed"] });
   expect(status?.revisions?.at(-1)?.completedTasks).toEqual(completed);
 });
+
+it("marks a revision that fails requests when the next one begins", () => {
+  const { status } = accept({ history: [entry(1, "good"), entry(2, "good")], failsRequests: true });
+  expect(status?.revisions?.map(({ failedRequests }) => failedRequests)).toEqual([undefined, true, undefined]);
+});

@@ -128,6 +128,8 @@ export interface Request extends Moment {
   readonly rollbackTo?: number | undefined;
   /** The tasks of the current revision that need not run again. */
   readonly completedTasks?: readonly string[];
+  /** Whether the current revision has failed its probation. */
+  readonly failsRequests?: boolean;
   readonly secrets: readonly Secret[];
   readonly live: Live;
   /** The endpoints that respond with a status below 500. */
@@ -142,8 +144,11 @@ function withRequest(request: Request): ProjectRevision[] {
   const entry = { ...source, ...commit, cause, ...(author && { author }), ...(changes && { changes }) };
   if (history.at(-1)?.digest === source.digest)
     return withTasks(history.with(-1, { ...history.at(-1)!, ...commit, ...commitOf(history.at(-1)!) }), completedTasks);
-  if (rollbackTo === undefined) return withTasks(withRevision(history, entry, request), completedTasks);
-  const revisions = withRollback(history, rollbackTo, entry, request);
+  const past = history.map((one) =>
+    request.failsRequests && one === history.at(-1) ? { ...one, failedRequests: true } : one,
+  );
+  if (rollbackTo === undefined) return withTasks(withRevision(past, entry, request), completedTasks);
+  const revisions = withRollback(past, rollbackTo, entry, request);
   return hasOlderData(history, rollbackTo) && !project.spec.restore ? withTasks(revisions, completedTasks) : revisions;
 }
 

@@ -12,7 +12,7 @@ import {
 } from "@trireme/api";
 import { errorFrom, hasCode, ignoring } from "@trireme/base";
 import { type ProjectVersion, isPin } from "@trireme/compose";
-import { GRADE, type Visit, probesOf } from "@trireme/health";
+import { GRADE, type Visit, probesOf, releaseKeyOf } from "@trireme/health";
 import {
   type ProjectStore,
   REJECTIONS,
@@ -186,7 +186,9 @@ export class Observer {
     const working = workingEndpoints(visits);
     const rollbackTo = await this.rollbackTarget(project, history, secrets, wanted);
     const completedTasks = inheritedTasks([good ?? [], current ?? []].flat(), version, live.members);
-    const request = { history, good, version, source, skipped, rollbackTo, completedTasks };
+    const { probation } = this.context.caches.healthReports.get(store.name, store.name) ?? {};
+    const failsRequests = probation?.alert !== undefined && probation.release === releaseKeyOf(project);
+    const request = { history, good, version, source, skipped, rollbackTo, completedTasks, failsRequests };
     return { type: "Accept", ...moment, ...request, secrets, live, working };
   }
 
