@@ -93,3 +93,14 @@ it.each([
   expect(decision.status?.message).not.toContain("tri rollback");
   expect(decision.status).not.toHaveProperty("rollbackRevision");
 });
+
+it.each([
+  ["web", "`tri rollback --data shop --to-revision 1`"],
+  ["redis", "revision 1 is applied, but redis does not work; see `tri why -n shop`"],
+])("a requested rollback offers older data only for a service that it has changed: %s", (name, text) => {
+  const state = releasing([], { source: source(1), isRollback: true, changed: ["web"] }, { onFailure: "Keep" });
+  const revisions = [entry(1, "good"), { ...entry(2, "rejected"), backup: "b" }, { ...entry(1), rollback: true }];
+  const services = [{ name, kind: "Deployment", phase: "starting", ready: 1, desired: 1, status: "" }];
+  const { status } = fail({ ...state, project: { ...state.project, status: { revisions } } }, [], { services });
+  expect(status?.message).toContain(text);
+});

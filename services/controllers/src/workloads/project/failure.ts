@@ -130,8 +130,13 @@ function describeFailedRollback(failing: Failing, { services = [] }: ProjectStat
   const left = status!.revisions!.at(-2);
   const target = status!.revisions!.at(-1)!;
   const failed = `the rollback to revision ${target.revision} has failed`;
-  if (spec.restore !== undefined) return `${failed}; see \`tri why -n ${metadata.name}\``;
+  const why = `see \`tri why -n ${metadata.name}\``;
+  if (spec.restore !== undefined) return `${failed}; ${why}`;
   const { baseline, changed } = failing.release;
+  // Older data does not repair a service that the rollback has left as it was, such as one on a lost node.
+  const unready = services.flatMap(({ name, phase }) => (phase === "ready" ? [] : name));
+  if (unready.length > 0 && !unready.some((name) => changed.includes(name)))
+    return `revision ${target.revision} is applied, but ${unready.join(", ")} does not work; ${why}`;
   const isStopped = services.some(
     ({ name, ready }) => ready === 0 && changed.includes(name) && baseline.running.includes(name),
   );
