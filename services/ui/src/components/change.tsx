@@ -18,7 +18,7 @@ import { type ReactNode, useState } from "react";
 import { send } from "../api/http.ts";
 import { useList } from "../api/lists.ts";
 import { desiredOf, masked } from "../model/editing.ts";
-import { counted, formatUser, printable } from "../model/format.ts";
+import { counted, formatMoment, formatUser, printable } from "../model/format.ts";
 import { PROJECTS } from "../model/kinds.ts";
 import { command, objectLink } from "../model/links.ts";
 import { Button, Confirm, Modal } from "./action.tsx";
@@ -41,7 +41,7 @@ export function ChangeLink({ id, className, children }: { id: string; className?
 
 /** The outcome of a revision. `text` replaces its word. */
 export function Outcome({
-  of: { outcome },
+  of: { failedRequests, outcome: stored },
   text,
   isRunning,
 }: {
@@ -49,6 +49,7 @@ export function Outcome({
   text?: string | undefined;
   isRunning?: boolean;
 }) {
+  const outcome = failedRequests ? "failed requests" : stored;
   const tone = outcome === "good" ? "ok" : outcome ? "warning" : isRunning ? "busy" : "idle";
   return <StatusLabel status={{ tone, label: printable(text ?? outcome ?? (isRunning ? "running" : "unknown")) }} />;
 }
@@ -120,7 +121,7 @@ export function ChangeDialog({ id, onClose }: { id: string; onClose: () => void 
         <>
           <div className="modal-body">
             <p className="muted">
-              By <strong title={user}>{formatUser(user)}</strong> on {new Date(time).toLocaleString()}
+              By <strong title={user}>{formatUser(user)}</strong> on {formatMoment(time)}
               {object.namespace && ` in ${object.namespace}`}.{" "}
               {verb !== "delete" && !data.entry && <Link to={objectLink(object, object)}>Show it as it is now</Link>}
             </p>

@@ -66,27 +66,27 @@ function select(plot: uPlot, { onSelect, series, times }: ChartProps, { clientX 
   onSelect?.(spikeNear(times, values, time, plot.posToVal(left + CLICK_TOLERANCE_PX, "x") - time));
 }
 
-/** Draws a line for each release. Its label runs along the line, and is omitted if it would cover another label. */
+/** Draws a line for each release. Its label stands in the time in which the release ran, if there is room. */
 function drawReleases(plot: uPlot, releases: readonly ProjectRevision[], colour: string): void {
   const { bbox, ctx } = plot;
   const { pxRatio } = uPlot;
-  let labelledAt = -Infinity;
-  for (const { commit = "", revision, time } of releases) {
+  let nextX = Infinity;
+  for (const { commit = "", revision, rollback, time } of releases.toReversed()) {
     const x = Math.round(plot.valToPos(Date.parse(time), "x", true));
     if (x < bbox.left || x > bbox.left + bbox.width) continue;
     ctx.save();
     ctx.fillStyle = colour;
     ctx.fillRect(x, bbox.top, pxRatio, bbox.height);
-    if (x - labelledAt > 14 * pxRatio) {
-      labelledAt = x;
+    if (nextX - x > 12 * pxRatio) {
       ctx.font = `${11 * pxRatio}px Inter, sans-serif`;
       ctx.textAlign = "right";
-      ctx.textBaseline = "bottom";
-      ctx.translate(x - pxRatio, bbox.top);
+      ctx.textBaseline = "top";
+      ctx.translate(x + 2 * pxRatio, bbox.top);
       ctx.rotate(-Math.PI / 2);
-      ctx.fillText(`revision ${revision}  ${printable(commit.slice(0, 7))}`, 0, 0);
+      ctx.fillText(`${rollback ? "rollback to" : "revision"} ${revision}  ${printable(commit.slice(0, 7))}`, 0, 0);
     }
     ctx.restore();
+    nextX = x;
   }
 }
 

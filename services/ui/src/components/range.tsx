@@ -89,7 +89,7 @@ export function RangeReleases({ releases, range }: { releases: readonly ProjectR
   if (shown.length === 0) return undefined;
   return (
     <ol className="range-releases" aria-label="Releases of this time">
-      {shown.map(({ commit, commitSubject = "", outcome, revision, rollback, time }, index) => (
+      {shown.map(({ commit, commitSubject = "", failedRequests, outcome, revision, rollback, time }, index) => (
         <li key={index}>
           <strong>
             {rollback ? "Rollback to revision" : "Revision"} {revision}
@@ -97,6 +97,7 @@ export function RangeReleases({ releases, range }: { releases: readonly ProjectR
           {commit && <code title={printable(commit)}>{printable(commit.slice(0, 7))}</code>} {printable(commitSubject)}{" "}
           <span className="muted">
             released {formatMoment(Date.parse(time))}
+            {failedRequests && ", failed requests"}
             {outcome !== undefined && outcome !== "good" && `, ${outcome}`}
           </span>
         </li>

@@ -38,6 +38,16 @@ it("lists the releases of a range, and the last release before it", () => {
   expect([numbersIn(2.5, 3.5), numbersIn(0, 2), numbersIn(0, 0.5), numbersIn(5, 6)]).toEqual([[2, 3], [1, 2], [], [4]]);
 });
 
+it("lists both versions for a moment during a release", () => {
+  const all = [1, 2].map((revision) => ({
+    revision,
+    durationSeconds: 20,
+    time: new Date(revision * HOUR).toISOString(),
+  }));
+  const moment = 2 * HOUR + 10_000;
+  expect(releasesIn(all as ProjectRevision[], { since: moment, until: moment }, NOW)).toEqual(all);
+});
+
 it("finds the lines around a line of a busy log", async () => {
   const all = Array.from({ length: 5000 }, (_, n) => ({ time: new Date(NOW + n * 10).toISOString() }) as LogLine);
   const context = await readContext(all[500]!, async ({ since, until }) => {

@@ -60,10 +60,12 @@ export function spikeNear(
   return { since: time - SAMPLE_LAG_MS, until: time + stepMs };
 }
 
-/** Returns the releases that began in a range, after the last release before it. Both lists are oldest first. */
+/** Returns the releases whose pods ran in a range, oldest first. Old pods run until the next release has ended. */
 export function releasesIn(all: readonly ProjectRevision[], range: Range, now: number): ProjectRevision[] {
   const { since, until = Infinity } = boundsOf(range, now);
   const begun = all.filter(({ time }) => Date.parse(time) <= until);
-  const previous = begun.findLastIndex(({ time }) => Date.parse(time) <= since);
+  const previous = begun.findLastIndex(
+    ({ durationSeconds = 0, time }) => Date.parse(time) + 1000 * durationSeconds <= since,
+  );
   return begun.slice(Math.max(0, previous));
 }
