@@ -120,8 +120,9 @@ async function rollBackProject(
   printLine(plainLine(`${dryRun ? "would roll" : "rolling"} back ${name} to revision ${found.revision}${commit}`));
   if (found.outcome === "rejected")
     progress.note(`warning: an earlier rollback has rejected revision ${found.revision}`);
-  if (dryRun) await printPlan(access.client, await planDeploy(access, desired, { progress }));
-  else await deploy(access, desired, { progress, timeoutMs: waitTimeout(options), timeout, rollback: false });
+  if (!dryRun) await deploy(access, desired, { progress, timeoutMs: waitTimeout(options), timeout, rollback: false });
+  else if (data && found === history.at(-1)) printLine("That revision is the current one, so only its data changes.");
+  else await printPlan(access.client, await planDeploy(access, desired, { progress }));
   if (!data && request.version.objects.some(isClaim)) progress.note(plainLine(unrestored(request.version)));
 }
 
