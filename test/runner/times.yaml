@@ -48,6 +48,7 @@ test/e2e/control-plane/bus.test.ts: 16
 test/e2e/control-plane/elections.test.ts: 8
 test/e2e/control-plane/raft.test.ts: 11
 test/e2e/examples/blog.test.ts: unmeasured
+test/e2e/examples/migrators.test.ts: 268
 test/e2e/examples/operator.test.ts: unmeasured
 test/e2e/examples/orders.test.ts: unmeasured
 test/e2e/examples/shop.test.ts: unmeasured
@@ -190,7 +191,7 @@ test/integration/systemd.test.ts: 1
 test/integration/test-control-plane.test.ts: 21
 test/integration/testcontainers.test.ts: unmeasured
 test/integration/tunnels.test.ts: 18
-test/integration/web-past.test.ts: unmeasured
+test/integration/web-past.test.ts: 29
 test/machines/address.test.ts: unmeasured
 test/machines/bare.test.ts: unmeasured
 test/machines/cluster.test.ts: unmeasured
