@@ -216,6 +216,7 @@ describe.concurrent("releases", { timeout: TIMEOUT_MS }, () => {
       await triOk("delete", "pod", (await podsOf(name, "seed"))[0].metadata.name, "-n", name);
       await expect.poll(() => triOk("ps", "-n", name), { timeout: 60_000 }).toMatch(/seed .*Completed/);
       await expectExit(0, tri(["logs", "-n", name]));
+      expect(await triOk("logs", "seed", "-n", name)).toContain("404");
       expect(await runs()).toBe(1);
       await triOk("restart", "seed", "-n", name);
       expect(await runs()).toBe(2);

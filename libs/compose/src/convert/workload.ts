@@ -124,7 +124,10 @@ export function convertRestart(context: Context, service: Service, routed: reado
   if (source.isTrue("x-trireme.restart_unhealthy") && container.livenessProbe === undefined)
     note("x-trireme.restart_unhealthy", "ignored", "the service has no healthcheck");
   if (policy === "always") return;
-  pod.annotations[ON_SUCCESS + container.name] = routed.length > 0 || isServer(context, service) ? "stop" : "complete";
+  // With another command, the image of a database may run one of its clients.
+  const runsDatabase = isDatabase(source) && container.command === undefined && container.args === undefined;
+  const keepsRunning = routed.length > 0 || runsDatabase || isServer(context, service);
+  pod.annotations[ON_SUCCESS + container.name] = keepsRunning ? "stop" : "complete";
   if (policy !== "on-failure" && !context.isPortable) pod.annotations[ON_FAILURE + container.name] = "stop";
   if (policy === undefined) return;
   if (context.isPortable) note(key, "adapted", "other clusters always restart it; for a task, set x-trireme.kind: Job");

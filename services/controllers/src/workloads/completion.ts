@@ -4,6 +4,7 @@
  */
 import {
   COMPLETED,
+  ON_SUCCESS,
   type Pod,
   type ReplicaSet,
   type ReplicaSetCondition,
@@ -22,6 +23,12 @@ const CONDITION = "Completed";
 const hasCompleted = ({ metadata, status }: Owner): boolean =>
   status?.observedGeneration === metadata.generation && isConditionTrue(status, CONDITION);
 
+/** A node writes the status of its pods, and must not be able to end a server for good. */
+function mayComplete({ spec: { template } }: Owner): boolean {
+  const { annotations = {} } = template?.metadata ?? {};
+  return template?.spec?.containers.every(({ name }) => annotations[ON_SUCCESS + name] === "complete") ?? false;
+}
+
 /** Adds the condition to the next status, or removes it. `pods` have the current template. */
 export function withCompletion<T extends { readonly conditions?: ReplicaSetCondition[] }>(
   status: T,
@@ -34,7 +41,7 @@ export function withCompletion<T extends { readonly conditions?: ReplicaSetCondi
   const completed = pods.filter(
     (pod) => isPodCompleted(pod) && isActive(pod) && controllerOf(pod)?.uid === owner.metadata.uid,
   );
-  if (completed.length === 0 || completed.length !== owner.spec.replicas)
+  if (completed.length === 0 || completed.length !== owner.spec.replicas || !mayComplete(owner))
     return others === undefined ? status : { ...status, conditions: others };
   const condition = { type: CONDITION, status: "True", lastTransitionTime: formatTime(now) };
   return { ...status, conditions: [...(others ?? []), condition] };

@@ -1,5 +1,5 @@
 import { once } from "node:events";
-import { PODS, type Pod, containersOf } from "@trireme/api";
+import { COMPLETED, PODS, type Pod, containersOf } from "@trireme/api";
 import { errorFrom } from "@trireme/base";
 import { type LogLine, type PodQuery, REQUEST_LOG } from "@trireme/history";
 import { isStopped } from "@trireme/contracts";
@@ -85,7 +85,7 @@ function sinceOf(options: LogsOptions): number | undefined {
 async function searchPast(scope: Scope, words: readonly string[], options: LogsOptions): Promise<boolean> {
   const since = sinceOf(options);
   const { until } = options;
-  // No pod has this container.
+  // Only a search finds the lines of the proxy.
   const isOfProxy = options.container === REQUEST_LOG.container;
   if (since === undefined && until === undefined && !isOfProxy) return false;
   if (options.follow || options.previous || scope.selectors.fieldSelector) return false;
@@ -162,8 +162,9 @@ async function printLine(options: LogsOptions, prefix: string, line: Pick<LogLin
 
 async function logs(scope: Scope, words: readonly string[], options: LogsOptions): Promise<void> {
   const { targets, pods, matches } = await selectPods(scope, words);
-  // As in compose, a stopped service keeps its log.
-  const stopped = pods.length > 0 ? [] : targets.filter(({ object }) => isStopped(object));
+  // As in compose, a stopped or completed service keeps its log.
+  const hasOwnLog = pods.some(({ metadata }) => metadata.annotations?.[COMPLETED] !== "true");
+  const stopped = hasOwnLog ? [] : targets.filter(({ object }) => pods.length > 0 || isStopped(object));
   const [created] = stopped.flatMap(({ object }) => object.metadata.creationTimestamp ?? []).toSorted();
   if (created && (await searchPast(scope, words, { sinceTime: { sinceTime: created }, ...options }))) return;
   const isSingle = targets.length === 1 && targets[0]?.resource === PODS && !options.allContainers;

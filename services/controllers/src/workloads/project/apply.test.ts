@@ -154,3 +154,11 @@ it("replaces a stale workload, unless it changes anyway", () => {
   const decision = decidePlan({ ...releasing([], { stale: ["web", "api"] }), attempts, members: [] });
   expect(checkpoint(decision)?.obsolete).toEqual(["Deployment/web"]);
 });
+
+it("restarts a due task whose pod is missing, but not one that still runs", () => {
+  const state = releasing([]);
+  const project = { ...state.project, status: { ...state.project.status, dueTasks: ["evicted", "running"] } };
+  const attempts = ["evicted", "running", "done"].map((name) => attempt(workload(name), "unchanged"));
+  const { patches } = decideApply({ ...state, project, attempts, pods: [pod("running")] });
+  expect(patches?.map(({ object }) => object.metadata.name)).toEqual(["evicted"]);
+});

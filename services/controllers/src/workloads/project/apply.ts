@@ -274,11 +274,11 @@ export function decideApply(applied: Attempted & { readonly pods: readonly Pod[]
 
 /** Returns the unchanged workloads that have completed, and are due again. The plan has already replaced such Jobs. */
 function repeatedTasks(applied: Attempted, pods: readonly Pod[]): KubeObject[] {
-  const completed = pods.filter((pod) => isPodCompleted(pod) || pod.metadata.annotations?.[COMPLETED] === "true");
-  const names = completed.flatMap((pod) => ownerOf(pod) ?? []);
+  const open = pods.filter((pod) => !isPodCompleted(pod) && pod.metadata.annotations?.[COMPLETED] !== "true");
+  const running = open.flatMap((pod) => ownerOf(pod) ?? []);
   return applied.attempts.flatMap(({ after, object, result }) => {
     const isDue = isAmong(applied.project.status?.dueTasks, object) && !wasApplied(applied, object);
-    return isDue && result === "unchanged" && object.kind !== "Job" && isAmong(names, object) ? after! : [];
+    return isDue && result === "unchanged" && object.kind !== "Job" && !isAmong(running, object) ? after! : [];
   });
 }
 
