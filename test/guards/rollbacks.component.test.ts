@@ -49,6 +49,14 @@ it("leaves the task out, also when the old file follows, and never returns to th
   expect([await task(), await history()]).toEqual([undefined, "1 good, 2 rejected, 1 good, 3 failed, 1 good"]);
 });
 
+it("skips a revision that has failed requests, but not with its data", async () => {
+  for (const version of [1, 2, 3]) await up(version);
+  const body = [{ op: "add", path: "/status/revisions/1/failedRequests", value: true }];
+  await projects().patch(name, { type: "json", subresource: "status", body });
+  expect(await run("tri rollback --dry-run")).toMatch(/2 was failing requests, and is skipped\n.* to revision 1/);
+  await expect(run("tri rollback --data --yes")).rejects.toThrow("--to-revision 2 or 1");
+});
+
 it("runs the tasks of a new version that a patch writes over a rollback", async () => {
   await up(1);
   await up(2);

@@ -46,7 +46,7 @@ import {
 } from "@trireme/contracts";
 import { isClaim } from "./deletions.ts";
 import { type Change, type Deployed, type Plan, type ReleaseRequest, createsNamespace, planOf } from "./plan.ts";
-import { desiredState } from "./revisions.ts";
+import { desiredState, hasOlderData } from "./revisions.ts";
 import { idOf, selectedObjects } from "./selection.ts";
 import { isRolledOut } from "./service-state.ts";
 import { readRecord, storeOf } from "./store.ts";
@@ -261,7 +261,8 @@ function withTaskPlan(
   changes: readonly Change[],
 ): Change[] {
   const target = revisions.findLast(({ revision }) => revision === spec.rollbackTo);
-  const completed = target ? (target.completedTasks ?? []) : inheritedTasks(revisions, version, members);
+  const hasItsData = target !== undefined && (spec.restore !== undefined || !hasOlderData(revisions, target.revision));
+  const completed = hasItsData ? (target.completedTasks ?? []) : inheritedTasks(revisions, version, members);
   const { omitted, repeated } = planTasks({
     objects: version.objects,
     dryRuns: changes,

@@ -68,10 +68,17 @@ export function previousRevision<T extends ProjectRevision>(history: readonly T[
   return lastGoodRevision(history.filter(isEarlier));
 }
 
+/** Whether the data has returned to an older revision since `revision` last ran. That has undone its tasks. */
+export function hasOlderData(history: readonly ProjectRevision[], revision: number): boolean {
+  const later = history.slice(history.findLastIndex((one) => one.revision === revision) + 1);
+  const restore = later.findLastIndex(({ restored }) => restored);
+  return restore >= 0 && later.slice(restore).every((one) => one.revision < revision);
+}
+
 /** Returns the command that restores a revision with its data, if the last release that replaced it has taken a backup. */
 export function dataRollbackCommand({ metadata, status }: Project, revision: number): string | undefined {
   const history = status?.revisions ?? [];
-  const next = history.findLast((one, i) => history[i - 1]?.revision === revision && !one.rollback);
+  const next = history.findLast((one, i) => history[i - 1]?.revision === revision && (!one.rollback || one.backup));
   return next?.backup ? `tri rollback --data ${metadata.name} --to-revision ${revision}` : undefined;
 }
 

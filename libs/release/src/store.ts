@@ -208,6 +208,8 @@ function adoptedEntry(annotated: ProjectRevision): ProjectRevision {
     time: formatTime(Date.parse(time)),
     ...commit,
     ...(rollback === true && { rollback }),
+    ...(annotated.restored === true && { restored: true }),
+    ...(annotated.failedRequests === true && { failedRequests: true }),
     ...(completedTasks.length > 0 && { completedTasks: [...completedTasks].slice(0, MAX_RECORDED_TASKS) }),
     ...((outcome === "good" || outcome === "failed" || outcome === "rejected") && { outcome }),
   };

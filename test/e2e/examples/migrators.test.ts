@@ -107,6 +107,7 @@ it.concurrent.each([
   expect(await eventually("the site serves", () => page("/count"))).toBe(saved);
   expect(await page("/order")).toBe(FIRST.name);
   // The restore has undone the migration, so it runs again.
-  await type("rollback --to-revision 3");
+  expect(await type("rollback --to-revision 3")).toContain("migrate:");
+  expect(JSON.parse(await type(`get project ${name} -o json`)).status.revisions.at(-1)).toHaveProperty("backup");
   expect(await page("/order")).toBe(INCOMPATIBLE.name);
 });

@@ -107,6 +107,7 @@ async function rollBackProject(
       fix: `see \`tri rollback ${name} --history\``,
     });
   }
+  if (toRevision === 0) reportSkipped(history, found, options);
   const request = rollbackRequest(deployed, found.revision);
   const data = options.data ? await planData(access, name, history, found.revision) : undefined;
   const restore = data && { name: requestName("rollback"), spec: data.spec };
@@ -116,14 +117,23 @@ async function rollBackProject(
   const { dryRun, timeout } = options;
   if (!dryRun && !options.force) rejectProblems(request.problems, `revision ${found.revision} of ${name}`);
   if (data) await confirmRestore(data, options.yes || dryRun);
-  const commit = found.commit ? `: ${describeCommit(found)}` : "";
-  printLine(plainLine(`${dryRun ? "would roll" : "rolling"} back ${name} to revision ${found.revision}${commit}`));
+  printLine(`${dryRun ? "would roll" : "rolling"} back ${name} to revision ${found.revision}`);
+  if (found.commit) printLine(plainLine(`commit: ${describeCommit(found)}`));
   if (found.outcome === "rejected")
     progress.note(`warning: an earlier rollback has rejected revision ${found.revision}`);
   if (!dryRun) await deploy(access, desired, { progress, timeoutMs: waitTimeout(options), timeout, rollback: false });
   else if (data && found === history.at(-1)) printLine("That revision is the current one, so only its data changes.");
   else await printPlan(access.client, await planDeploy(access, desired, { progress }));
   if (!data && request.version.objects.some(isClaim)) progress.note(plainLine(unrestored(request.version)));
+}
+
+/** Any visitor can cause failed requests, so they must not decide how much data a rollback discards. */
+function reportSkipped(history: readonly Revision[], target: Revision, { data }: RollbackOptions): void {
+  const { revision } = previousRevision(history.map((one) => ({ ...one, failedRequests: false })))!;
+  if (revision === target.revision) return;
+  const cause = `revision ${revision} was failing requests`;
+  if (data) throw cliError("conflict", cause, { fix: `choose with --to-revision ${revision} or ${target.revision}` });
+  printLine(`${cause}, and is skipped`);
 }
 
 /** After a rollback the previous revision is one further back, so a repeated command would lose more data. */

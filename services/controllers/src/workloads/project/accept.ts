@@ -15,6 +15,7 @@ import {
   type VersionSource,
   changedNames,
   commitOf,
+  hasOlderData,
   holdingsBefore,
   isPartOf,
   isRolledOut,
@@ -28,7 +29,7 @@ import {
 } from "@trireme/release";
 import type { Attempt } from "./apply.ts";
 import { type Endpoint, distinctEndpoints } from "./endpoints.ts";
-import { hasOlderData, withRevision, withRollback, withTasks } from "./history.ts";
+import { withRevision, withRollback, withTasks } from "./history.ts";
 import {
   type Baseline,
   type Decision,

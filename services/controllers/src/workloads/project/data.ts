@@ -12,7 +12,7 @@ import {
   podSpecOf,
 } from "@trireme/api";
 import { isDatabaseImage } from "@trireme/contracts";
-import { idOf, runsAgain } from "@trireme/release";
+import { hasOlderData, idOf, runsAgain } from "@trireme/release";
 import { type Attempt, appliedObjects, decidePlan } from "./apply.ts";
 import { fail } from "./failure.ts";
 import { unapplied } from "./history.ts";
@@ -48,6 +48,11 @@ function mayMigrate({ object, before, result }: Attempt, objects: readonly KubeO
   return old !== undefined && imagesOf(object).some((image) => isDatabaseImage(image) && !old.includes(image));
 }
 
+/** A return runs only the tasks that a restore has undone. */
+function mayRunTasks({ project: { spec, status }, release }: InRelease): boolean {
+  return !isReturn(release) || hasOlderData(status?.revisions?.slice(0, -1) ?? [], spec.rollbackTo ?? 0);
+}
+
 /** Returns the decision of {@link decidePlan}, unless the plan is accepted and a backup or a restore is due first. */
 export function decidePlanWithData(planned: Planned): Decision {
   const { attempts, hasBackups, members, project, release } = planned;
@@ -70,7 +75,7 @@ export function decidePlanWithData(planned: Planned): Decision {
   }
   const objects = appliedObjects(planned);
   const isFirst = release.baseline.services.length === 0;
-  if (!hasBackups || project.spec.skipBackup || isFirst || isReturn(release)) return decision;
+  if (!hasBackups || project.spec.skipBackup || isFirst || !mayRunTasks(planned)) return decision;
   if (!attempts.some((one) => mayMigrate(one, objects, next))) return decision;
   const message = "backing up the volumes before a changed task or database image";
   return { status: advance(planned, { ...release, data: { type: "Backup" } }, { message }) };

@@ -90,12 +90,15 @@ function dataAdvice(failing: Failing, { tasks }: Remains): string {
 }
 
 /** Warns if a rollback has left old code on data that a newer task may have migrated. Its check may not show that. */
-export function migrationWarnings(state: Failing): string[] {
+export function migrationWarnings(state: InRelease): string[] {
   const { project, release } = state;
   const { dueTasks = [], revisions = [] } = project.status ?? {};
   const [left, target] = revisions.slice(-2);
   if (!release.isRollback || target === undefined || target.restored || left!.revision <= target.revision) return [];
-  const tasks = release.omitted?.filter((name) => left!.completedTasks?.includes(name) && !dueTasks.includes(name));
+  const own = serviceNames(state.version.objects);
+  const differs = (name: string) =>
+    !own.includes(name) || (release.omitted?.includes(name) && !dueTasks.includes(name));
+  const tasks = left!.completedTasks?.filter(differs);
   if (!tasks?.length) return [];
   const cause = `the task ${tasks.join(", ")} of revision ${left!.revision} may have changed the data`;
   return [`${cause}; if revision ${target.revision} fails on it, ${remedies(state, target.revision)}`];
@@ -136,7 +139,7 @@ function describeFailedRollback(failing: Failing, { services = [] }: ProjectStat
   // Older data does not repair a service that the rollback has left as it was, such as one on a lost node.
   const unready = services.flatMap(({ name, phase }) => (phase === "ready" ? [] : name));
   if (unready.length > 0 && !unready.some((name) => changed.includes(name)))
-    return `revision ${target.revision} is applied, but ${unready.join(", ")} does not work; ${why}`;
+    return `revision ${target.revision} is applied, but ${unready.join(", ")} did not become ready; ${why}`;
   const isStopped = services.some(
     ({ name, ready }) => ready === 0 && changed.includes(name) && baseline.running.includes(name),
   );

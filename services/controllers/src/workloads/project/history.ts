@@ -31,13 +31,6 @@ function withEntry(history: History, entry: Entry, revision: number, { project, 
   return withoutExpired([...history, { ...commit, ...entry, generation, revision, time: formatTime(now) }]);
 }
 
-/** Whether the data has returned to an older revision since `revision` last ran. That has undone its tasks. */
-export function hasOlderData(history: History, revision: number): boolean {
-  const later = history.slice(history.findLastIndex((one) => one.revision === revision) + 1);
-  const restore = later.findLastIndex(({ restored }) => restored);
-  return restore >= 0 && later.slice(restore).every((one) => one.revision < revision);
-}
-
 /** Rejects the version that the current rollback has left for an older one, under each number that it has had. */
 export function withRejection(history: History): ProjectRevision[] {
   const left = history.at(-2);
