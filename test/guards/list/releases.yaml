@@ -94,8 +94,8 @@
   test: services/controllers/src/workloads/project/verify.test.ts
   guards:
     - it: only the workloads of omitted tasks
-      code: "release.omitted?.includes(metadata.name)"
-      without: "true"
+      code: "omittedAmong(live.members, release)"
+      without: live.members
     - it: the outcome of a workload
       code: "release.stamps?.[idOf(workload)] === stamp(workload)"
       without: "true"

@@ -25,8 +25,9 @@ import {
   REFUSED_MS,
   finish,
   isReturn,
-  timeBudget,
+  omittedAmong,
   pending,
+  timeBudget,
   withProblems,
 } from "./release.ts";
 import type { Live } from "./verify.ts";
@@ -96,7 +97,8 @@ export function decidePrune(pruning: Pruning): Decision {
   // The Services, policies and volumes of a workload outlast its pods.
   if (workloads.length > 0 && pruning.stepMs < timeoutMs)
     return { deletions: pending(workloads), recheckMs: RECHECK_MS };
-  const deletions = pending([...removed, ...unusedFiles(pruning), ...copyPodsOf(removed, live.pods)]);
+  const tasks = omittedAmong(live.members, release);
+  const deletions = pending([...removed, ...tasks, ...unusedFiles(pruning), ...copyPodsOf(removed, live.pods)]);
   if (deletions.length > 0 && pruning.stepMs > timeoutMs + REFUSED_MS) {
     const problems = withProblems(project, deletions.map(notDeleted));
     return { status: finish(pruning, "Failed", "the latest revision is running", { problems }) };

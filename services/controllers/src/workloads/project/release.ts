@@ -9,7 +9,7 @@ import {
   formatTime,
 } from "@trireme/api";
 import type { ProjectVersion } from "@trireme/compose";
-import { DEFAULT_TIMEOUT_MS, type Holdings, type VersionSource } from "@trireme/release";
+import { DEFAULT_TIMEOUT_MS, type Holdings, type VersionSource, isRolledOut } from "@trireme/release";
 import type { Endpoint } from "./endpoints.ts";
 
 /**
@@ -124,6 +124,10 @@ export const MAX_PROBLEMS = 20;
 /** Returns the objects whose deletion has not been requested yet. */
 export const pending = (objects: readonly KubeObject[]): KubeObject[] =>
   objects.filter(({ metadata }) => !metadata.deletionTimestamp);
+
+/** Returns the workloads of the tasks that a release leaves out. */
+export const omittedAmong = (members: readonly KubeObject[], { omitted }: Release): KubeObject[] =>
+  members.filter((one) => isRolledOut(one) && omitted?.includes(one.metadata.name));
 
 export const releaseIn = (project: Project): Release | undefined => project.status?.release as Release | undefined;
 

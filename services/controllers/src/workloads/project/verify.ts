@@ -35,6 +35,7 @@ import {
   advance,
   finish,
   isReturn,
+  omittedAmong,
   pending,
   timeBudget,
   withProblems,
@@ -185,12 +186,13 @@ function withCompletedTasks(probed: Probed): Probed {
  * Returns the workloads of the omitted tasks, once no pod of the failed release waits for them. Their deletion would
  * start that pod. No step waits for their end, since their node may be down.
  */
-function omittedTasks({ live, release, stepMs }: Probed): KubeObject[] {
-  const workloads = live.members.filter(isRolledOut);
+function omittedTasks({ live, release, stepMs, version }: Probed): KubeObject[] {
+  const desired = new Set(version.objects.filter(isRolledOut).map(idOf));
+  const workloads = live.members.filter((one) => desired.has(idOf(one)));
   const current = new Set(workloads.flatMap((one) => currentPods(one, live)));
   const waiting = live.pods.filter((pod) => pod.spec.schedulingGates?.length && !current.has(pod));
   if (stepMs > REFUSED_MS || (pending(waiting).length > 0 && stepMs < SCALE_DOWN_MS)) return [];
-  return pending(workloads.filter(({ metadata }) => release.omitted?.includes(metadata.name)));
+  return pending(omittedAmong(live.members, release));
 }
 
 export function decideVerify(probed: Probed): Decision & { readonly tracked: readonly Tracked[] } {
