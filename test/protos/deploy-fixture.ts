@@ -12,6 +12,8 @@ import {
   DeployServiceClient,
   type Progress,
   type Result,
+  RemoveRequest,
+  RollbackRequest,
   WaitRequest,
 } from "@trireme/proto/trireme/api/v1/deploy";
 import { ManifestServiceClient } from "@trireme/proto/trireme/api/v1/manifest";
@@ -75,6 +77,10 @@ export async function startDeployCluster() {
       return {
         deploy: (request: Partial<DeployRequest>) =>
           collect(deploys.deploy(DeployRequest.fromPartial({ namespace, ...request }), as(namespace))),
+        rollback: (request: Partial<RollbackRequest>) =>
+          collect(deploys.rollback(RollbackRequest.fromPartial({ namespace, ...request }), as(namespace))),
+        remove: (request: Partial<RemoveRequest>) =>
+          collect(deploys.remove(RemoveRequest.fromPartial({ namespace, ...request }), as(namespace))),
         wait(group: string, resource: string, name: string, options: Partial<WaitRequest> = {}) {
           const object = { resource: { group, version: "v1", resource }, namespace, name };
           return collect(deploys.wait(WaitRequest.fromPartial({ object, ...options }), as(namespace)));

@@ -187,6 +187,19 @@ describe.concurrent("the project of a manifest", () => {
     expect((await client.resource(PROJECTS, "limited").list()).items).toEqual([]);
   });
 
+  it("is neither rolled back nor removed by another tenant, or by a user without a role", async () => {
+    const namespace = "guarded";
+    for (const image of ["one", "two"]) await admin.deploy({ namespace, manifest: web(image) });
+    const { remove, rollback } = await tenant("stranger");
+    for (const call of [rollback, remove]) expect((await call({ namespace }).ended).code).toBe("PERMISSION_DENIED");
+    await client.resource(ROLEBINDINGS, "stranger").delete("edit");
+    for (const call of [rollback, remove])
+      await until(async () =>
+        (await call({ namespace }).ended).details.includes("cannot patch or update any resource"),
+      );
+    expect(await imageIn(namespace)).toBe("two");
+  });
+
   it("is rolled back once for each request", async () => {
     const namespace = "back";
     await admin.deploy({ namespace, manifest: web("one") });
