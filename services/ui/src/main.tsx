@@ -12,7 +12,6 @@ import { ProjectsPage } from "./pages/projects.tsx";
 import { ClusterPage } from "./pages/cluster/cluster.tsx";
 import { Crash, Layout, NotFound } from "./pages/layout.tsx";
 import { LoginPage } from "./pages/login.tsx";
-import { MapPage } from "./pages/map/map.tsx";
 import { OverviewPage } from "./pages/overview.tsx";
 import { KindsPage, ListPage } from "./pages/resources/list.tsx";
 import { ObjectPage } from "./pages/resources/object.tsx";
@@ -24,7 +23,7 @@ const PAGES: Record<string, (params: never) => ReactNode> = {
   "/projects": ProjectsPage,
   "/projects/$namespace/$name/{-$tab}": ProjectPage,
   "/deploy": deferred(async () => (await import("./pages/deploy/deploy.tsx")).DeployPage),
-  "/map/{-$tab}": MapPage,
+  "/map/{-$tab}": deferred(async () => (await import("./pages/map/map.tsx")).MapPage),
   "/timeline": TimelinePage,
   "/cluster/{-$tab}": ClusterPage,
   "/resources": KindsPage,
