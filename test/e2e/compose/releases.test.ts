@@ -214,7 +214,9 @@ describe.concurrent("releases", { timeout: TIMEOUT_MS }, () => {
       const runs = async () => (await triOk("logs", "-n", name, "db")).match(/url:\/seed/g)?.length;
       await expectExit(0, apply(name, { services }));
       await triOk("delete", "pod", (await podsOf(name, "seed"))[0].metadata.name, "-n", name);
-      await expect.poll(() => triOk("ps", "-n", name), { timeout: 60_000 }).toMatch(/seed .*Completed/);
+      await eventually("the new pod has completed", async () => {
+        expect(await triOk("ps", "-n", name)).toMatch(/seed .*Completed/);
+      });
       await expectExit(0, tri(["logs", "-n", name]));
       expect(await triOk("logs", "seed", "-n", name)).toContain("404");
       expect(await runs()).toBe(1);

@@ -20,8 +20,8 @@ const ROUND_MS = 200_000;
 /** The time for pods to follow the end of a release and of the faults. */
 const SETTLE_MS = 15_000;
 
-const { pods, deployments, replicaSets, statefulSets, claims } = OBSERVED;
-const WATCHED = [PROJECTS, pods, deployments, replicaSets, statefulSets, claims] as readonly Resource[];
+const { pods, deployments, replicaSets, statefulSets, jobs, claims } = OBSERVED;
+const WATCHED = [PROJECTS, pods, deployments, replicaSets, statefulSets, jobs, claims] as readonly Resource[];
 
 export const playSeed: PlaySeed = (seed, recorder) => {
   const time = new VirtualTime(EPOCH_MS);
