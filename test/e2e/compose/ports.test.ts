@@ -82,6 +82,22 @@ it("shows a pod the address of its client, and serves at all nodes", async () =>
     await expect.poll(() => clientFrom(node, "[::1]:8496"), { timeout: 30_000 }).toMatch(/^192\.88\.99\./);
 });
 
+it("serves at a further address of a node, unless a program has bound that address", async () => {
+  const node = nodes[0]!;
+  const further = node.address.replace(/\d+$/, "222");
+  const ip = (verb: string) => must("ip", ["-n", node.netns, "address", verb, `${further}/32`, "dev", "eth0"]);
+  await ip("add");
+  onTestFinished(async () => void (await ip("delete")));
+  expect(await clientOf(`${further}:8496`)).toMatch(/^[\d.]+$/);
+  expect(await clientFrom(node, `${further}:8496`), "from the node itself").toMatch(/^[\d.]+$/);
+
+  const script = `require("node:http").createServer((_, response) => response.end("owner")).listen(8496, "${further}")`;
+  const program = spawn("nsenter", [`--net=/run/netns/${node.netns}`, process.execPath, "-e", script]);
+  onTestFinished(() => void program.kill());
+  await expect.poll(() => clientOf(`${further}:8496`), { timeout: 30_000 }).toBe("owner");
+  expect(await clientOf(`${node.address}:8496`)).toMatch(/^[\d.]+$/);
+});
+
 it("serves a port on 127.0.0.1 to this machine through all nodes", async () => {
   const done = await apply(PEER, `services:\n  web: {${SERVER}, ports: ["127.0.0.1:8495:8080"]}`);
   expect(done).toMatchObject({ code: 0 });

@@ -34,7 +34,7 @@ export const MAX_HOST_LISTENERS = 256;
 export const MAX_HOST_ADDRESSES = 32;
 
 export interface HostSockets {
-  /** The IPv4 addresses of the machine, without loopback. */
+  /** The IPv4 addresses of the machine, without loopback. The first is its address in the cluster. */
   readonly addresses: readonly string[];
   /** The sockets of programs other than Trireme. */
   readonly listeners: readonly Listener[];
@@ -137,8 +137,8 @@ export function hostSocketsOf({ metadata }: Node): HostSockets | undefined {
 }
 
 /**
- * Returns the listener that a port would take traffic from. A port on 0.0.0.0 occupies only 127.0.0.1 and the given
- * addresses of the node, so it can be published beside systemd-resolved on 127.0.0.53.
+ * Returns the listener that a port would take traffic from. A port on 0.0.0.0 needs only 127.0.0.1 and the given
+ * addresses of the node. A program keeps any other address that it has bound, as systemd-resolved does 127.0.0.53.
  */
 export function listenerOn(
   wanted: BoundPort,

@@ -30,7 +30,7 @@ import { ServiceProxy } from "./proxy.ts";
 import type { ConfigWatcher } from "../cluster/config-watch.ts";
 import { VirtualIp } from "./address/virtual-ip.ts";
 import { Announcer } from "./network/announcer.ts";
-import { HostSocketsWatcher, freePorts } from "./network/host-sockets.ts";
+import { HostSocketsWatcher, foreignPorts, freePorts } from "./network/host-sockets.ts";
 import { conflist, writeConflist } from "./network/pod-network.ts";
 import { Routes, readLinks } from "./network/routes.ts";
 import { Tunnels } from "./network/tunnels.ts";
@@ -295,6 +295,7 @@ export class Network {
       [...new Set(values.filter((value) => value !== undefined))].toSorted();
     const ip = parseIpv4(settings.current["network.virtual-ip"]);
     const slice = informers.slices.get("default", "kubernetes");
+    const sockets = this.sockets.current;
     return {
       ...(ip && { virtualIp: { ip, servers: apiTargets(slice, address, settings.current["network.virtual-ip-api"]) } }),
       podCidrs: valid([...nodes.map((node) => parseIpv4Cidr(node.spec?.podCIDR)), podCidr]),
@@ -307,7 +308,11 @@ export class Network {
       ...(podCidr === undefined ? {} : { podCidr }),
       ...(address === undefined ? {} : { address }),
       ...(externalAddress === undefined ? {} : { externalAddress }),
-      ...(this.sockets.current === undefined ? {} : { freePorts: freePorts(this.sockets.current) }),
+      ...(sockets && {
+        addresses: valid(sockets.addresses.map((one) => parseIpv4(one))),
+        freePorts: freePorts(sockets),
+        foreignPorts: foreignPorts(sockets),
+      }),
       ...(zone === undefined ? {} : { zone }),
     };
   }

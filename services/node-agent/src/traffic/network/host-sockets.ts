@@ -4,6 +4,7 @@ import { type Clock, untilNextPeriod } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import type { Informer } from "@trireme/controller";
 import {
+  type BoundPort,
   HOST_SOCKETS,
   type HostSockets,
   type Listener,
@@ -28,12 +29,20 @@ export function foreignListeners(all: readonly Listener[], address: string, isSe
   });
 }
 
+const keyOf = ({ address, port, protocol }: BoundPort): string => `${address} . ${protocol} . ${port}`;
+
 /** Returns the shareable ports on which no other program listens, as `address . protocol . port`. Pure. */
 export function freePorts({ addresses, listeners }: HostSockets): string[] {
   return addresses
     .flatMap((address) => SHAREABLE_PORTS.map((one) => ({ ...one, address })))
     .filter((wanted) => !listeners.some((one) => overlaps(one, wanted)))
-    .map(({ address, port, protocol }) => `${address} . ${protocol} . ${port}`);
+    .map(keyOf);
+}
+
+/** Returns the ports that programs have bound on one of the machine's further addresses, like {@link freePorts}. Pure. */
+export function foreignPorts({ addresses, listeners }: HostSockets): string[] {
+  const further = addresses.slice(1);
+  return listeners.filter(({ address }) => further.includes(address)).map(keyOf);
 }
 
 export interface HostSocketsOptions {

@@ -1,7 +1,7 @@
 import type { EndpointSlice, Ipv4, Ipv4Cidr, Service } from "@trireme/api";
 import { HOST_IP } from "@trireme/contracts";
 import { expect, it } from "vitest";
-import { foreignListeners, freePorts } from "../network/host-sockets.ts";
+import { foreignListeners, foreignPorts, freePorts } from "../network/host-sockets.ts";
 import { relayedPorts } from "./ipv6-ports.ts";
 import { loopbackRoutes } from "./loopback-ports.ts";
 import { serviceTable } from "./render.ts";
@@ -26,6 +26,31 @@ const network = {
 it("shares a cluster port only on request, on the node's own address, and not with sshd", () => {
   const addressesOf = (one: Service) => portRules([one], [], "n1", network)[0]!.loadBalancerIPs;
   expect([service(53), service(53, ""), service(22), service(6443)].map(addressesOf)).toEqual([[OWN], [], [], []]);
+});
+
+it("publishes a port on all addresses only if the load balancer has it on the node's address", () => {
+  const slice: EndpointSlice = {
+    metadata: { name: "web", namespace: "default", labels: { "kubernetes.io/service-name": "web" } },
+    addressType: "IPv4",
+    ports: [{ port: 80 }],
+    endpoints: [{ addresses: ["10.244.1.2"] }],
+  };
+  const published = (one: Service): string[] => [
+    ...serviceTable(portRules([one], [slice], "n1", network)).sets.get("service-published-ports")!.elements,
+  ];
+  expect(published(service(80))).toEqual(["tcp . 80 : goto ext/10.96.0.10/tcp/80"]);
+  expect(published(service(22)), "sshd has the port").toEqual([]);
+  const pooled = { ...service(80), status: { loadBalancer: { ingress: [{ ip: "172.30.0.200" }] } } };
+  expect(published(pooled), "an address of the pool").toEqual([]);
+  const restricted = service(80);
+  restricted.spec.loadBalancerSourceRanges = ["192.0.2.0/24"];
+  expect(published(restricted), "source ranges apply").toEqual(["tcp . 80 : goto lb/10.96.0.10/tcp/80"]);
+});
+
+it("leaves a further address to the program that has bound it", () => {
+  const on = (address: string) => ({ protocol: "tcp", address, port: 80, program: "" });
+  const sockets = { addresses: [OWN, "10.8.0.1"], listeners: [OWN, "0.0.0.0", "127.0.0.53", "10.8.0.1"].map(on) };
+  expect(foreignPorts(sockets)).toEqual(["10.8.0.1 . tcp . 80"]);
 });
 
 it("keeps the cluster's DNS reachable while a Service on port 53 has no pods", () => {

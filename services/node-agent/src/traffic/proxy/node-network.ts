@@ -15,6 +15,8 @@ import { isInPool } from "@trireme/contracts";
 export interface NodeNetwork {
   /** Address of this node. */
   readonly address?: Ipv4;
+  /** All addresses of this machine, without those of loopback and of the pod network. */
+  readonly addresses?: readonly Ipv4[];
   /** Public address that NAT translates to `address`. */
   readonly externalAddress?: Ipv4;
   /** Zone of this node. */
@@ -37,6 +39,8 @@ export interface NodeNetwork {
   readonly deadNodes?: readonly string[];
   /** The cluster ports of this machine that a Service may share, as `address . protocol . port`. */
   readonly freePorts?: readonly string[];
+  /** The ports that other programs have bound on one further address of this machine, in the same form. */
+  readonly foreignPorts?: readonly string[];
 }
 
 export const NO_NETWORK: NodeNetwork = { podCidrs: [], servers: [], nodes: [] };

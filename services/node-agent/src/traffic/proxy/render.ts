@@ -168,6 +168,7 @@ const isShared = ({ port, protocol }: PortRule): boolean => isShareablePort(prot
 function servicePorts(rules: readonly PortRule[]): [string, NftSet][] {
   const addresses: string[] = [];
   const nodePorts: string[] = [];
+  const published: string[] = [];
   const fallbacks: string[] = [];
   const refused: string[] = [];
   const refusedPorts: string[] = [];
@@ -182,6 +183,7 @@ function servicePorts(rules: readonly PortRule[]): [string, NftSet][] {
     if (isOpen) {
       addresses.push(...externalIPs.map((ip) => `${keyOf(ip)} : goto ${external}`));
       addresses.push(...loadBalancerIPs.map((ip) => `${keyOf(ip)} : goto ${balanced}`));
+      if (rule.isOnAllAddresses) published.push(`${protocol} . ${port} : goto ${balanced}`);
     } else if (!isShared(rule)) {
       refused.push(...[...externalIPs, ...loadBalancerIPs].map((ip) => `${keyOf(ip)} : goto refuse`));
     }
@@ -193,6 +195,7 @@ function servicePorts(rules: readonly PortRule[]): [string, NftSet][] {
     verdictMap("service-addresses", BY_ADDRESS, addresses),
     verdictMap("service-fallbacks", "ipv4_addr", fallbacks),
     verdictMap("service-node-ports", BY_PORT, nodePorts),
+    verdictMap("service-published-ports", BY_PORT, published),
     verdictMap("refused-addresses", BY_ADDRESS, refused),
     verdictMap("refused-node-ports", BY_PORT, refusedPorts),
   ];
@@ -200,6 +203,7 @@ function servicePorts(rules: readonly PortRule[]): [string, NftSet][] {
 
 const ADDRESS_KEY = "ip daddr . meta l4proto . th dport";
 const LOCAL = "fib daddr type local ip daddr != 127.0.0.0/8";
+const TO_PUBLISHED_PORT = `${LOCAL} ${ADDRESS_KEY} != @foreign-ports meta l4proto . th dport vmap @service-published-ports`;
 
 /** Returns the rules that forward the API's ports of the virtual IP. Another server must reply through this node. */
 function apiRules({ ip, servers }: NonNullable<NodeNetwork["virtualIp"]>, own: Ipv4 | undefined): string[] {
@@ -239,6 +243,7 @@ function filters(toApi: readonly string[]): [string, NftChain][] {
       "th dport != 22 ip daddr @machines ip saddr @pod-cidrs return",
       "th dport != 22 ip daddr @machines ip saddr @machines return",
       `${ADDRESS_KEY} vmap @service-addresses`,
+      TO_PUBLISHED_PORT,
     ),
     chain(
       "services",
@@ -251,6 +256,7 @@ function filters(toApi: readonly string[]): [string, NftChain][] {
       `${ADDRESS_KEY} vmap @service-addresses`,
       "ip daddr vmap @service-fallbacks",
       `${LOCAL} meta l4proto . th dport vmap @service-node-ports`,
+      TO_PUBLISHED_PORT,
     ),
     baseChain("filter-input", "filter hook input priority filter", ...input),
     baseChain("filter-forward", "filter hook forward priority filter", ...closed, ...rejected),
@@ -331,7 +337,8 @@ function outsiders({ podCidrs }: NodeNetwork): [string, NftSet] {
 }
 
 /** Returns the sets of ports that Services cannot take over, and that are closed to pods. */
-function closedPorts({ address, freePorts = [], podCidrs, servers, nodes }: NodeNetwork): [string, NftSet][] {
+function closedPorts(network: NodeNetwork): [string, NftSet][] {
+  const { address, foreignPorts = [], freePorts = [], podCidrs, servers, nodes } = network;
   const each = (machines: readonly Ipv4[], ports: readonly string[]): string[] =>
     machines.flatMap((ip) => ports.map((port) => `${ip} . ${port}`));
   const isServer = address !== undefined && servers.includes(address);
@@ -348,6 +355,7 @@ function closedPorts({ address, freePorts = [], podCidrs, servers, nodes }: Node
   return [
     set("cluster-ports", BY_PORT, CLUSTER_PORTS.map(textOf)),
     set("free-ports", BY_ADDRESS, freePorts),
+    set("foreign-ports", BY_ADDRESS, foreignPorts),
     set("machines", "ipv4_addr", [...servers, ...nodes]),
     set("private-ports", BY_ADDRESS, [...each(servers, serverPorts), ...each(ofNodes, nodePorts)]),
     set("own-private-ports", BY_PORT, [...nodePorts, ...(isServer ? serverPorts : [])]),

@@ -30,6 +30,8 @@ export interface PortRule {
   readonly nodePort?: Port;
   readonly externalIPs: readonly Ipv4[];
   readonly loadBalancerIPs: readonly Ipv4[];
+  /** Set if the load balancer has the port on this node's address, and therefore on all addresses of the machine. */
+  readonly isOnAllAddresses?: true;
   /** The load balancer IPs that are from the pool. A node has such an address only to announce it. */
   readonly poolIPs?: readonly Ipv4[];
   /** Source CIDRs allowed to reach the load balancer IPs. Undefined allows all sources. */
@@ -108,16 +110,18 @@ export function portRules(
       const isTarget = ({ ip }: Target): boolean => targets.some((one) => one.ip === ip);
       const preferred = hasHostIp(service) ? local().filter(isTarget) : [];
       const nodePort = claims.takeNodePort(service, protocol, port.nodePort);
+      const take = (ip: Ipv4): boolean => claims.takeExternalPort(service, ip, protocol, number);
+      const external = externalIPs.filter(take);
+      const balanced = isAllocated(service, port) ? loadBalancerIPs.filter(take) : [];
       out.push({
         key: `${key}:${port.name ?? ""}`,
         protocol,
         clusterIP,
         port: number,
         ...(nodePort === undefined ? {} : { nodePort }),
-        externalIPs: externalIPs.filter((ip) => claims.takeExternalPort(service, ip, protocol, number)),
-        loadBalancerIPs: loadBalancerIPs.filter(
-          (ip) => isAllocated(service, port) && claims.takeExternalPort(service, ip, protocol, number),
-        ),
+        externalIPs: external,
+        loadBalancerIPs: balanced,
+        ...(balanced.some((ip) => ip === network.address) && { isOnAllAddresses: true }),
         ...(poolIPs.length === 0 ? {} : { poolIPs }),
         ...(sourceRanges === undefined ? {} : { sourceRanges }),
         affinitySeconds: affinityOf(service),

@@ -86,12 +86,15 @@ function untranslatedFlows(before: readonly PortRule[], after: readonly PortRule
  */
 export function primaryFronts(rules: readonly PortRule[], network: NodeNetwork): Map<string, Front> {
   const fronts = new Map<string, Front>();
+  const own = network.addresses ?? (network.address === undefined ? [] : [network.address]);
   for (const rule of rules.filter(({ hasPrimary, protocol }) => hasPrimary && protocol === "tcp")) {
     const backends = allTargets(rule).map(({ ip }) => ip);
+    const external = new Set([...rule.externalIPs, ...rule.loadBalancerIPs, ...(rule.isOnAllAddresses ? own : [])]);
+    const { nodePort } = rule;
     const addresses = [
       { ip: rule.clusterIP },
-      ...[...rule.externalIPs, ...rule.loadBalancerIPs].map((ip) => ({ ip, port: rule.port })),
-      ...(rule.nodePort && network.address ? [{ ip: network.address, port: rule.nodePort }] : []),
+      ...[...external].map((ip) => ({ ip, port: rule.port })),
+      ...(nodePort === undefined ? [] : own.map((ip) => ({ ip, port: nodePort }))),
     ];
     if (backends.length > 0) fronts.set(rule.key, { addresses, backends });
   }
@@ -128,6 +131,7 @@ function destinationsOf(rules: readonly PortRule[]): ReadonlyMap<string, Destina
     const all = allTargets(rule);
     add(rule.clusterIP, rule.port, rule.targets);
     for (const ip of [...rule.externalIPs, ...rule.loadBalancerIPs]) add(ip, rule.port, all);
+    if (rule.isOnAllAddresses) add(undefined, rule.port, all);
     if (rule.nodePort !== undefined) add(undefined, rule.nodePort, all);
   }
   return out;
