@@ -6,11 +6,12 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { builderOf } from "@trireme/cli";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { ROOT } from "../e2e/cluster.ts";
+import { buildShopImages } from "../e2e/operations/shop/build.ts";
 import { type Shell, followPage, outputOf } from "../e2e/page.ts";
-import { must, within } from "../e2e/process.ts";
+import { buildPostgresImages } from "../e2e/postgres/build.ts";
+import { within } from "../e2e/process.ts";
 import { type Lab, type TestMachine, openLab, provideWireguard } from "./lab.ts";
 import { install } from "./release.ts";
 
@@ -20,7 +21,7 @@ const NAMES = ["node1", "node2", "node3", "node4"];
 
 let lab: Lab, laptop: TestMachine, machines: TestMachine[];
 let issuer: ChildProcess | undefined;
-let archive: string, directory: string;
+let archives: string[], directory: string;
 
 const shell: Shell = (script, input = "") => laptop.run(`set -e; cd shop\n${script}`, { input, timeoutMs: LONG_MS });
 const sh = (script: string): Promise<string> => outputOf(shell, script);
@@ -29,10 +30,7 @@ const curl = ({ address }: TestMachine): string =>
   `curl -fsS -m 20 --cacert root.pem --resolve ${HOST}:443:${address} https://${HOST}`;
 
 beforeAll(async () => {
-  process.env.TRIREME_ROOT = ROOT;
-  const [builder, ...args] = builderOf(join(ROOT, "test/e2e/operations/shop"));
-  await must(builder!, args, { timeoutMs: LONG_MS });
-  archive = `${args.at(-1)}/images.tar`;
+  archives = [await buildPostgresImages(), await buildShopImages()];
   lab = await openLab("guides");
   machines = await Promise.all(NAMES.map((name) => lab.container(name)));
   await Promise.all(machines.map(provideWireguard));
@@ -62,7 +60,7 @@ it("serves the shop with a trusted certificate on each of three machines", () =>
     suites: ["machines"],
     replace: { "--acme-email": `--acme-directory ${directory} --acme-ca ca.pem --acme-email` },
     after: {
-      "Create the cluster": () => sh(`tri image push ${archive}`),
+      "Create the cluster": () => sh(archives.map((archive) => `tri image push ${archive}`).join("\n")),
       "Deploy the application": async () => {
         for (const machine of machines.slice(0, 3)) await until("it serves", () => sh(curl(machine)));
         expect(await sh(`${curl(machines[0]!)} -X POST`)).toBe("version 2, orders: 1\n");

@@ -7,6 +7,8 @@ export type Need = ProgramName | "account" | "root" | "containers";
 const CLUSTER: readonly Need[] = ["containers", ...CLUSTER_PROGRAMS];
 /** A cluster with the programs of the helpers in test/e2e. kubectl is downloaded as a zip file. */
 const E2E: readonly Need[] = [...CLUSTER, "curl", "etcdctl", "openssl", "ps", "ss", "strace", "unzip"];
+/** The images of PostgreSQL are built on a Debian root. */
+const POSTGRES: readonly Need[] = [...E2E, "debootstrap"];
 const STORES: readonly Need[] = ["containers", "etcdctl", "ip", "nft", "strace"];
 const BROWSER: readonly Need[] = ["chromium", "/usr/share/fonts/truetype/dejavu/DejaVuSans.ttf"];
 const LAB: readonly Need[] = [...E2E, "debootstrap", "git", "pebble", "rclone", "restic", "rsync", "ssh"];
@@ -107,6 +109,7 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   "test/e2e/clients/client-libraries.test.ts": [...E2E, "/usr/bin/python3"],
   "test/e2e/compose/images.test.ts": [...E2E, "docker-registry"],
   "test/e2e/examples/blog.test.ts": [...E2E, ...BROWSER],
+  "test/e2e/examples/migrators.test.ts": [...POSTGRES, "rclone", "restic", "rsync"],
   "test/e2e/examples/shop.test.ts": [...E2E, "pebble", "rclone", "restic", "rsync"],
   "test/e2e/observability/faults.test.ts": [...E2E, AIOSMTPD, "mkfs.ext4", "pebble", "rclone", "restic", "rsync"],
   "test/e2e/observability/notifications.test.ts": [...E2E, ...BROWSER, AIOSMTPD],
@@ -117,8 +120,8 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   "test/e2e/operations/bucket.test.ts": [...E2E, ...VERSIONED_BUCKET, "rsync"],
   "test/e2e/operations/private-mounts.test.ts": [...E2E, "mount", "slirp4netns"],
   "test/e2e/operations/failover.test.ts": [...E2E, ...CEPH_PROGRAMS],
-  "test/e2e/operations/guides.test.ts": [...E2E, "mount", "rclone", "restic", "rsync"],
-  "test/e2e/operations/patroni.test.ts": [...E2E, "pg_ctlcluster"],
+  "test/e2e/operations/guides.test.ts": [...POSTGRES, "mount", "rclone", "restic", "rsync"],
+  "test/e2e/operations/patroni.test.ts": [...POSTGRES, "pg_ctlcluster"],
   "test/e2e/operations/upgrade.test.ts": [...E2E, "git", "rclone", "restic", "rsync"],
   "test/e2e/operations/system-runtime.test.ts": [...E2E, ...SYSTEM_RUNTIME, "mount", "slirp4netns"],
   "test/e2e/operations/tutorial.test.ts": [...E2E, "mount", "slirp4netns"],
@@ -137,8 +140,8 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
     "rsync",
     "sqlite3",
   ],
-  "test/e2e/workloads/members.test.ts": [...E2E, "pg_ctlcluster"],
-  "test/e2e/storage/standbys.test.ts": [...E2E, "pg_ctlcluster", "rclone", "restic", "rsync"],
+  "test/e2e/workloads/members.test.ts": [...POSTGRES, "pg_ctlcluster"],
+  "test/e2e/storage/standbys.test.ts": [...POSTGRES, "pg_ctlcluster", "rclone", "restic", "rsync"],
   "test/e2e/web/": [...E2E, ...BROWSER, "firefox-esr", "pebble", "rclone", "restic", "rsync"],
 
   "test/containers/": [...E2E, "dockerd"],

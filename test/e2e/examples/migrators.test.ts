@@ -8,6 +8,7 @@ import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { ownCluster } from "../cluster.ts";
 import { fetchText, openLoop } from "../http.ts";
+import { buildPostgresImages } from "../postgres/build.ts";
 import { eventually, must } from "../process.ts";
 import { type Application, type Version, alembic, knex } from "./migrators/applications.ts";
 
@@ -33,7 +34,7 @@ function composeFile(name: string, port: number, { files, migrate, serve }: Appl
   };
   const services = {
     db: {
-      image: "trireme.local/postgres:15",
+      image: "postgres:15",
       restart: "always",
       environment: { POSTGRES_PASSWORD: "shop" },
       volumes: ["data:/var/lib/postgresql/data"],
@@ -57,6 +58,7 @@ beforeAll(async () => {
   await must("npm", ["install", "--prefix", HOME, "--ignore-scripts", "--no-bin-links", "knex@3.1.0", "pg@8.23.1"]);
   await tri("up --servers 1 --nodes 2");
   await tri(`image push ${join(import.meta.dirname, "migrators")}`);
+  await tri(`image push ${await buildPostgresImages()}`);
   await tri("backup enable");
 }, TIMEOUT_MS);
 

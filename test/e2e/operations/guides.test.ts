@@ -3,13 +3,13 @@
  * shop/. The guides continue from the first one, so the tests depend on each other.
  */
 import { mkdtempSync, rmSync } from "node:fs";
-import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { CLUSTER, ROOT } from "../cluster.ts";
 import { type Shell, followPage, outputOf } from "../page.ts";
-import { buildPostgresImages, hasPostgres17 } from "../postgres/build.ts";
+import { buildPostgresImages } from "../postgres/build.ts";
 import { within } from "../process.ts";
 import { SHARED_MOUNTS, openMachine } from "./closed-machine.ts";
+import { buildShopImages } from "./shop/build.ts";
 
 const LONG_MS = 900_000;
 
@@ -26,10 +26,11 @@ const shows = (version: number, orders: number, host?: string) => async () =>
   expect(await visit(host)).toBe(`version ${version}, orders: ${orders}\n`);
 
 beforeAll(async () => {
-  const archive = await buildPostgresImages(join(import.meta.dirname, "shop"));
+  const archive = await buildPostgresImages([15, 17]);
   folder = mkdtempSync("/var/tmp/trireme-guides-");
   machine = await openMachine(SHARED_MOUNTS, `${CLUSTER.slice(0, 14)}-guide`);
   await sh(`tri local up --offline --servers 1 --nodes 3; tri image push ${archive}`);
+  await sh(`tri image push ${await buildShopImages()}`);
 }, LONG_MS);
 
 afterAll(async () => {
@@ -94,7 +95,7 @@ describe("the guides", { timeout: LONG_MS }, () => {
     });
   });
 
-  it.skipIf(!hasPostgres17)("upgrade PostgreSQL with its rows, and go back", async () => {
+  it("upgrade PostgreSQL with its rows, and go back", async () => {
     const runs = async (major: number): Promise<void> => {
       expect(await sql("show server_version")).toMatch(new RegExp(`^${major}\\.`));
       await shows(2, 1)();
@@ -128,7 +129,7 @@ describe("the guides", { timeout: LONG_MS }, () => {
       replace: {
         "ssh -t root@node2 tri node recover node1": `tri node recover ${node} --yes`,
         "curl -s https://shop.example.com": "curl -sk https://shop.localhost",
-        ...(hasPostgres17 && { "shop/data": "shop/data17" }),
+        "shop/data": "shop/data17",
       },
     });
     await shows(2, 2)();

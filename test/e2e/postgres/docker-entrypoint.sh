@@ -16,11 +16,11 @@ export POSTGRES_DB="${POSTGRES_DB:-$POSTGRES_USER}"
 mkdir -p "$PGDATA"
 chmod 700 "$PGDATA" || true
 if [ "$(id -u)" = 0 ]; then
-  busybox find "$PGDATA" /var/run/postgresql ! -user postgres -exec busybox chown postgres {} +
-  exec busybox su -m postgres -c 'exec "$0" "$@"' -- "$0" "$@"
+  find "$PGDATA" /var/run/postgresql ! -user postgres -exec chown postgres {} +
+  exec gosu postgres "$0" "$@"
 fi
 
-sql() { psql -h /var/run/postgresql -v ON_ERROR_STOP=1 --username="$POSTGRES_USER" --no-password --no-psqlrc "$@"; }
+sql() { psql -v ON_ERROR_STOP=1 --username="$POSTGRES_USER" --no-password --no-psqlrc "$@"; }
 
 initialize() {
   if [ -z "$POSTGRES_PASSWORD" ] && [ "${POSTGRES_HOST_AUTH_METHOD:-}" != trust ]; then
@@ -34,11 +34,9 @@ initialize() {
       export LD_PRELOAD=libnss_wrapper.so NSS_WRAPPER_PASSWD=/dev/shm/passwd NSS_WRAPPER_GROUP=/etc/group
     fi
     echo "${POSTGRES_PASSWORD:-unused}" >/dev/shm/password
-    eval "initdb --username=\"\$POSTGRES_USER\" --pwfile=/dev/shm/password -E UTF8 --no-locale ${POSTGRES_INITDB_ARGS:-}"
+    eval "initdb --username=\"\$POSTGRES_USER\" --pwfile=/dev/shm/password ${POSTGRES_INITDB_ARGS:-}"
     rm -f /dev/shm/password /dev/shm/passwd
   )
-  # The official image has the first two in its postgresql.conf.sample, or compiled in. These images have no LLVM.
-  printf '%s\n' "listen_addresses = '*'" "unix_socket_directories = '/var/run/postgresql'" "jit = off" >>"$PGDATA/postgresql.conf"
   shift
   echo "host all all all ${POSTGRES_HOST_AUTH_METHOD:-$(postgres -C password_encryption "$@")}" >>"$PGDATA/pg_hba.conf"
 

@@ -10,7 +10,7 @@ import { sleep } from "@trireme/base";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { CLUSTER, ROOT, kubectlPath } from "../cluster.ts";
 import { followPage } from "../page.ts";
-import { buildPostgresImages, hasPostgres17 } from "../postgres/build.ts";
+import { type Major, buildPostgresImages, volumeOf } from "../postgres/build.ts";
 import { must, run, within } from "../process.ts";
 import { IS_EXHAUSTIVE } from "../schedule.ts";
 
@@ -33,12 +33,12 @@ class Database {
   readonly project: string;
   /** The rows that the database must have. */
   acknowledged: number[] = [];
-  private readonly major: number;
+  private readonly major: Major;
   private readonly folder: string;
   private lastRow = 0;
   private writing: { readonly stop: AbortController; readonly ended: Promise<unknown> } | undefined;
 
-  constructor(major: number) {
+  constructor(major: Major) {
     this.major = major;
     this.project = `pg${major}`;
     this.folder = join(work, this.project);
@@ -57,7 +57,7 @@ class Database {
       command: "postgres -c shared_buffers=16MB",
       environment: { POSTGRES_USER: "app", POSTGRES_PASSWORD: "secret" },
       ports: [`${15_400 + this.major}:5432`],
-      volumes: ["data:/var/lib/postgresql/data", "./init.sql:/docker-entrypoint-initdb.d/init.sql:ro"],
+      volumes: [`data:${volumeOf(this.major)}`, "./init.sql:/docker-entrypoint-initdb.d/init.sql:ro"],
       // This hook fails in a standby.
       "x-trireme": { standbys, backup: { before: "psql -U app -c 'delete from rows where id < 0'" } },
     };
@@ -121,9 +121,9 @@ class Database {
   }
 }
 
-const MAJORS = hasPostgres17 ? [15, 17] : [15];
-/** operations/three-machines runs the older version. */
-const databases = (IS_EXHAUSTIVE ? MAJORS : MAJORS.slice(-1)).map((major) => new Database(major));
+/** Other tests run version 15. */
+const MAJORS: readonly Major[] = IS_EXHAUSTIVE ? [17, 18] : [17];
+const databases = MAJORS.map((major) => new Database(major));
 
 /** Runs a step for all databases, and lets all end before it throws. */
 async function each<T>(step: (db: Database, index: number) => Promise<T>): Promise<T[]> {
@@ -144,7 +144,7 @@ async function failOver(): Promise<void> {
 }
 
 beforeAll(async () => {
-  await sh(`tri up --servers 1 --nodes 3; tri image load ${await buildPostgresImages()}`);
+  await sh(`tri up --servers 1 --nodes 3; tri image load ${await buildPostgresImages(MAJORS)}`);
   await sh("mkdir backups; tri backup enable ./backups --schedule none");
   kubectl = `${await kubectlPath()} --kubeconfig $(tri kubeconfig)`;
 }, TIMEOUT.timeout);
@@ -179,7 +179,7 @@ it("adopts a database with data, and sends commands to its primary", TIMEOUT, as
     expect(await db.sh("tri apply")).toContain("unchanged");
     await expect(db.sh("tri scale db=1")).rejects.toThrow("cannot be scaled");
     expect(await db.sh("tri logs db --tail 1")).toMatch(/^db-2 +\|/m);
-    expect(await db.sh("tri run --rm db ls /var/lib/postgresql/data")).not.toContain("PG_VERSION");
+    expect(await db.sh("tri run --rm db find /var/lib/postgresql -maxdepth 3")).not.toContain("PG_VERSION");
   });
 });
 

@@ -1,14 +1,12 @@
 import { relative } from "node:path";
 import { images as blog } from "../../../../deploy/examples/blog/images.ts";
 import type { ImageRecipe } from "../../../../deploy/images/recipe.ts";
-import { postgresImages } from "../../postgres/images.ts";
 
 const withNode = blog.find(({ name }) => name.includes("backend"))!.layers.slice(0, -1);
 /** The test installs knex there. */
 const modules = relative(import.meta.dirname, process.env["KNEX_MODULES"]!);
 
 export const images: readonly ImageRecipe[] = [
-  { ...postgresImages(import.meta.dirname)[0]!, name: "trireme.local/postgres:15" },
   {
     name: "trireme.local/knex:1",
     layers: [...withNode, { from: "files", copy: { "app/node_modules": modules } }],

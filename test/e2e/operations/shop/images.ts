@@ -1,17 +1,13 @@
-/** The images that the guides name, from packages. shop.sh says how the versions of the application differ. */
+/** The application that the guides name, from packages. shop.sh says how its versions differ. */
 import { images as blog } from "../../../../deploy/examples/blog/images.ts";
 import type { ImageRecipe, LayerRecipe } from "../../../../deploy/images/recipe.ts";
-import { postgresImages } from "../../postgres/images.ts";
 
 const PROGRAM = "app/cgi-bin/index.cgi";
 const debian = blog.at(-1)!.layers.slice(0, -1);
 const program: LayerRecipe = { from: "files", copy: { [PROGRAM]: "shop.sh" }, executable: [PROGRAM] };
 
-export const images: readonly ImageRecipe[] = [
-  ...postgresImages(import.meta.dirname),
-  ...[1, 2, 3, 4].map((version) => ({
-    name: `registry.example.com/shop:${version}`,
-    layers: [...debian, program],
-    config: { entrypoint: [`/${PROGRAM}`], env: ["PATH=/usr/lib/postgresql/15/bin:/usr/bin", `VERSION=${version}`] },
-  })),
-];
+export const images: readonly ImageRecipe[] = [1, 2, 3, 4].map((version) => ({
+  name: `registry.example.com/shop:${version}`,
+  layers: [...debian, program],
+  config: { entrypoint: [`/${PROGRAM}`], env: ["PATH=/usr/lib/postgresql/15/bin:/usr/bin", `VERSION=${version}`] },
+}));
