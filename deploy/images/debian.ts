@@ -110,10 +110,10 @@ export function openDebianArchive(dir: string, log: (text: string) => void, arch
   };
 }
 
-/** Returns one program of a package, without installing it. `dir` and `arch` are those of {@link openDebianArchive}. */
-export function downloadProgram(dir: string, name: string, program: string, arch?: string): Buffer {
+/** Returns one program of a package, without installing it. `dir` is that of {@link openDebianArchive}. */
+export function downloadProgram(dir: string, name: string, program: string): Buffer {
   try {
-    const archive = openDebianArchive(dir, (text) => process.stderr.write(`  ${text} (${arch ?? name})\n`), arch);
+    const archive = openDebianArchive(dir, (text) => process.stderr.write(`  ${text} (${name})\n`));
     const files = archive.files([name]);
     archive.fetch([name], files);
     const entry = archive.unpack(files.get(name)!, []).find(({ path }) => path.endsWith(`bin/${program}`));

@@ -4,6 +4,7 @@ import { chmodSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "nod
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, describe, expect, it, vi } from "vitest";
+import { findBusybox } from "./busybox.ts";
 import { packImages } from "./image.ts";
 import { pauseBinary, pauseImage } from "./pause.ts";
 import { packTar } from "./tar.ts";
@@ -16,6 +17,13 @@ function extract(archive: Buffer): string {
   execFileSync("tar", ["-x", "-C", into], { input: archive });
   return into;
 }
+
+it("reads the applets that busybox lists", () => {
+  const { content, applets } = findBusybox();
+  writeFileSync(join(dir, "busybox"), content, { mode: 0o755 });
+  const listed = execFileSync(join(dir, "busybox"), ["--list"], { encoding: "utf8" }).trim().split("\n");
+  expect(applets).toEqual(listed.filter((name) => name !== "busybox"));
+});
 
 describe("packTar", () => {
   it("writes archives that tar reads: files, modes, directories, links", async () => {

@@ -1,5 +1,4 @@
 /** Builds the image of the kit from Debian's packages. As a program, it writes this machine's to `.build/patroni`. */
-import { hash } from "node:crypto";
 // oxlint-disable-next-line no-restricted-imports -- renames a folder
 import { existsSync, globSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, statSync } from "node:fs";
 import { basename, join } from "node:path";
@@ -9,9 +8,9 @@ import { runProgram } from "@trireme/system";
 import { writeImages } from "../images/archive.ts";
 import { neededLibraries } from "../images/elf.ts";
 import { ARCHITECTURES, type Image, layerOf } from "../images/image.ts";
-import { debianMirror, download } from "../runtime/download.ts";
-import { type FetchedRuntime, describePin, unpack } from "../runtime/fetch.ts";
+import { type DescribedPackage, describePin, unpack } from "../runtime/fetch.ts";
 import type { Architecture, PinnedPackage } from "../runtime/lock.ts";
+import { downloadPin } from "../runtime/sources.ts";
 import { readPins } from "./packages.ts";
 
 const ROOT = join(import.meta.dirname, "../..");
@@ -41,9 +40,11 @@ const NOTICES: Readonly<Record<string, string>> = {
   "libpython3.13-stdlib": "libpython3.13-minimal",
 };
 
+const COMMON_LICENSES = ["Apache-2.0", "GPL-2", "GPL-3", "LGPL-2.1", "LGPL-3", "MPL-2.0"];
+
 export interface Kit {
   readonly image: Image;
-  readonly packages: FetchedRuntime["packages"];
+  readonly packages: readonly DescribedPackage[];
 }
 
 /** Downloads, verifies and unpacks the pinned packages, unless that is done. Throws within a bounded time. */
@@ -70,13 +71,25 @@ export async function buildKit(arch: Architecture): Promise<Kit> {
     }
   }
   const config = { entrypoint: ["/kit/busybox", "sh", "-c", INSTALL] };
-  const noticeOf = (name: string): string =>
-    `The image ${PATRONI_IMAGE} contains unmodified files of this package of Debian, which also has their source.\n\n` +
-    readFileSync(available.get(`usr/share/doc/${NOTICES[name] ?? name}/copyright`)!, "utf8");
   return {
     image: { name: PATRONI_IMAGE, layers: [await layerOf(files)], config },
-    packages: pins.map((pin) => describePin(pin, arch, noticeOf(pin.name))),
+    packages: pins.map((pin) => describePin(pin, arch, noticeOf(pin.name, available))),
   };
+}
+
+/** `available` maps the paths in all packages to files. base-files is pinned only for its texts of licences. */
+function noticeOf(name: string, available: ReadonlyMap<string, string>): string {
+  const read = (path: string): string => readFileSync(available.get(`usr/share/${path}`)!, "utf8");
+  if (name === "base-files") {
+    const texts = COMMON_LICENSES.map((license) => read(`common-licenses/${license}`));
+    return ["The notices of Debian's packages refer to these files of /usr/share/common-licenses.\n", ...texts].join(
+      "\n",
+    );
+  }
+  return (
+    `The image ${PATRONI_IMAGE} contains unmodified files of this package of Debian, which also has their source.\n\n` +
+    read(`doc/${NOTICES[name] ?? name}/copyright`)
+  );
 }
 
 /** Returns the relative and the full path of each file below a folder, sorted. Follows links within the folder. */
@@ -87,8 +100,6 @@ function filesIn(folder: string): [string, string][] {
     .filter(([, path]) => statSync(path, { throwIfNoEntry: false })?.isFile());
 }
 
-let mirror: string | undefined;
-
 /** Returns the folder with the files of a package. Concurrent calls are safe. */
 async function fetchPackage(pin: PinnedPackage): Promise<string> {
   const folder = join(CACHE, pin.sha256);
@@ -98,9 +109,7 @@ async function fetchPackage(pin: PinnedPackage): Promise<string> {
   const dir = join(work, "files");
   try {
     mkdirSync(dir);
-    const bytes = await download(pin.source.replace(/^debian:/, (mirror ??= debianMirror())), `${dir}.download`);
-    if (hash("sha256", bytes) !== pin.sha256) throw new Error(`${basename(pin.source)} lacks the pinned SHA-256`);
-    await unpack(pin, bytes, dir);
+    await unpack(pin, await downloadPin(pin, `${dir}.download`), dir);
     // Such links lead to files of this machine.
     await runProgram(["find", dir, "-lname", "/*", "-delete"]);
     if (!existsSync(folder)) renameSync(dir, folder);
@@ -120,7 +129,9 @@ export async function writeKit(): Promise<void> {
 
 if (import.meta.main) {
   await writeKit().catch((thrown: unknown) => {
-    console.error(`error: ${errorFrom(thrown).message}\nfix: if Debian has replaced the file, run ./tri dev runtime`);
+    console.error(
+      `error: ${errorFrom(thrown).message}\nfix: check the network, or renew the pins with ./tri dev runtime`,
+    );
     process.exitCode = 1;
   });
 }

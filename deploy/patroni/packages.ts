@@ -16,6 +16,7 @@ const BY_LICENSE: Readonly<Record<string, string>> = {
   "LGPL-2.1-or-later": "libc6 libkeyutils1",
   "LGPL-3.0-or-later": "python3-psycopg2",
   "GPL-2.0-only": "busybox-static",
+  "GPL-2.0-or-later": "base-files",
   "GPL-3.0-or-later WITH GCC-exception-3.1": "libgcc-s1 gcc-14-base",
   "Apache-2.0": "libssl3t64",
   "OLDAP-2.8": "libldap2",
@@ -29,11 +30,11 @@ export function readPins(arch: Architecture): PinnedPackage[] {
   return Object.entries(BY_LICENSE).flatMap(([license, names]) =>
     names.split(/\s+/).map((name) => {
       const line = lines.find((one) => one.startsWith(`${arch} ${name} `));
-      const [, , version = "0", source = "debian:", sha256 = ""] = line?.split(" ") ?? [];
-      return { name, version, source, sha256, license, files: [], needs: [] };
+      const [, , version = "0", sha256 = "", first = "debian:", ...others] = line?.split(" ") ?? [];
+      return { name, version, sources: [first, ...others], sha256, license, files: [], needs: [] };
     }),
   );
 }
 
-export const formatPin = (arch: string, { name, sha256, source, version }: PinnedPackage): string =>
-  `${arch} ${name} ${version} ${source} ${sha256}\n`;
+export const formatPin = (arch: string, { name, sha256, sources, version }: PinnedPackage): string =>
+  `${arch} ${name} ${version} ${sha256} ${sources.join(" ")}\n`;

@@ -1,49 +1,24 @@
-// `node build.ts [--no-npm] [--optional-runtime] DIR VERSION ARCH...` writes the files of a release to DIR, from the
-// bundles in `.build`.
+// `node build.ts [--no-npm] DIR VERSION ARCH...` writes the files of a release to DIR, from the bundles in `.build`.
+// Without an architecture, it writes only the clients, and downloads nothing.
 import { readFileSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { gzipSync } from "node:zlib";
 import { builtinImages } from "../images/builtin.ts";
-import { findBusybox } from "../images/busybox.ts";
+import { PINNED_BUSYBOX, busyboxOf } from "../images/busybox.ts";
 import { ARCHITECTURES, type Image, imageDigest, packImages } from "../images/image.ts";
 import { KIT_FOLDER, buildKit } from "../patroni/build.ts";
-import { fetchRuntime } from "../runtime/fetch.ts";
-import type { Architecture } from "../runtime/lock.ts";
+import { type Architecture, pinsOf } from "../runtime/lock.ts";
 import { INPUTS, ROOT, readBundle, readCommit, readNode, readText, runCli } from "./checkout.ts";
 import { type Build, DESCRIPTION, packArchive, packDeb, packNpm, renderScript } from "./formats.ts";
-import {
-  type Component,
-  busyboxComponent,
-  librariesIn,
-  nodeComponent,
-  renderBom,
-  renderLicenses,
-} from "./materials.ts";
+import { type Component, librariesIn, nodeComponent, renderBom, renderLicenses } from "./materials.ts";
 import { type FileEntry, below, fileEntry, sha256, writeAtomically } from "./pack.ts";
 import { type Runtime, packageComponent, readRuntime } from "./runtime.ts";
 
-const options = { "no-npm": { type: "boolean" }, "optional-runtime": { type: "boolean" } } as const;
+const options = { "no-npm": { type: "boolean" } } as const;
 const { values, positionals } = parseArgs({ options, allowPositionals: true });
 const [out, version, ...architectures] = positionals;
 if (out === undefined || version === undefined) throw new Error("usage: node build.ts [OPTIONS] DIR VERSION ARCH...");
-
-/** Returns the runtime of all architectures or of none, because they share install.sh. */
-async function readRuntimes(): Promise<Map<string, Runtime>> {
-  const fetching = architectures.map(async (arch) => [arch, await fetchRuntime(arch as Architecture)] as const);
-  const fallback = "the machines get their distribution's containerd, runc and nats-server";
-  const fetched = await optional(Promise.all(fetching), fallback);
-  return new Map(fetched?.map(([arch, runtime]) => [arch, readRuntime(runtime)]));
-}
-
-/** With --optional-runtime, a failed download only warns of its consequence. */
-function optional<T>(downloading: Promise<T>, consequence: string): Promise<T | undefined> {
-  return downloading.catch((thrown: unknown) => {
-    if (values["optional-runtime"] !== true) throw thrown;
-    process.stderr.write(`warning: ${consequence}: ${(thrown as Error).message.split("\n")[0]}\n`);
-    return undefined;
-  });
-}
 
 async function imageFiles(folder: string, images: readonly Image[], nodeArch: string): Promise<FileEntry[]> {
   const digests = images.map((image) => `${image.name} ${imageDigest(image, nodeArch)}\n`);
@@ -53,8 +28,7 @@ async function imageFiles(folder: string, images: readonly Image[], nodeArch: st
   ];
 }
 
-const runtimes = await readRuntimes();
-const build: Build = { version, ...readCommit(), hasRuntime: runtimes.size > 0 };
+const build: Build = { version, ...readCommit() };
 
 const copy = (path: string): FileEntry => fileEntry(path, readFileSync(join(ROOT, path)));
 const filesIn = (folder: string, pattern: RegExp): string[] =>
@@ -106,24 +80,28 @@ const portable = [
 ];
 
 const components = [...libraries];
-for (const arch of architectures) {
+/** The part `core` of each architecture. */
+const runtimes = new Map<string, Runtime>();
+for (const arch of architectures as Architecture[]) {
   const nodeArch = Object.keys(ARCHITECTURES).find((name) => ARCHITECTURES[name] === arch)!;
-  const node = readNode(nodeArch);
-  const busybox = findBusybox(nodeArch);
-  const runtime = runtimes.get(arch);
-  const patroni = await optional(buildKit(arch as Architecture), "the machines cannot run standbys");
+  const node = await readNode(nodeArch);
+  const core = await readRuntime(pinsOf(arch, "core"), arch, "core");
+  const backup = await readRuntime(pinsOf(arch, "backup"), arch, "backup");
+  runtimes.set(arch, core);
+  const busybox = busyboxOf(Buffer.from(core.files.find(({ path }) => path === PINNED_BUSYBOX)!.content));
+  const patroni = await buildKit(arch);
   const programs = [
     nodeComponent(node),
-    busyboxComponent(busybox, arch),
-    ...(runtime?.components ?? []),
-    ...(patroni?.packages.map(packageComponent) ?? []),
+    ...core.components,
+    ...backup.components,
+    ...patroni.packages.map(packageComponent),
   ];
   const own = [
     fileEntry("THIRD-PARTY-LICENSES", renderLicenses([...programs, ...libraries])),
     ...(await imageFiles(".build/images", await builtinImages(nodeArch, busybox), nodeArch)),
-    ...(patroni === undefined ? [] : await imageFiles(KIT_FOLDER, [patroni.image], nodeArch)),
+    ...(await imageFiles(KIT_FOLDER, [patroni.image], nodeArch)),
     fileEntry("node", node.binary, 0o755),
-    ...below("runtime", runtime?.files ?? []),
+    ...below("runtime", [...core.files, ...backup.files]),
   ];
   const files = withManifest([...portable, ...own], arch);
   write(`trireme-${version}-linux-${arch}.tar.gz`, await packArchive(files, build));
@@ -155,7 +133,7 @@ if (values["no-npm"] !== true) {
   );
 
   const { buildLibrary } = await import("./npm.ts");
-  const [client, kit] = await Promise.all([buildLibrary("grpc-client"), buildLibrary("testcontainers")]);
+  const client = await buildLibrary("grpc-client");
   // The files of google/protobuf come with each compiler.
   const protos = ["proto/trireme/api/v1", "proto/google/rpc", "proto/grpc/health/v1"].flatMap((folder) =>
     filesIn(folder, /\.proto$/),
@@ -166,6 +144,10 @@ if (values["no-npm"] !== true) {
     [...client.files, ...["LICENSE", ...protos].map(copy)],
     librariesIn([], client.sources),
   );
+}
+if (values["no-npm"] !== true && architectures.length > 0) {
+  const { buildLibrary } = await import("./npm.ts");
+  const kit = await buildLibrary("testcontainers");
   // As in a checkout.
   const runtimeFiles = [...runtimes].flatMap(([arch, { files }]) => below(`.tools/runtime-${arch}`, files));
   await writeNpm(

@@ -1,9 +1,9 @@
 // Reads the inputs of a release from the checkout.
 import { execFileSync } from "node:child_process";
-import { createHash } from "node:crypto";
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { type NpmPin, readLock } from "../runtime/lock.ts";
+import { downloadPin, npmPin } from "../runtime/sources.ts";
 import { type FileEntry, fileEntry } from "./pack.ts";
 
 export const ROOT = join(import.meta.dirname, "../..");
@@ -41,22 +41,20 @@ export interface NodePackage extends NpmPin {
 }
 
 /** Returns Node for `arch`, a value of `process.arch`. The first call downloads it and verifies the pinned checksum. */
-export function readNode(arch: string): NodePackage {
+export async function readNode(arch: string): Promise<NodePackage> {
   const pin = Object.values(readLock().npmPackages).find(({ name }) => name === `node-linux-${arch}`)!;
   const dir = join(CACHE, `${pin.name}-${pin.version}`);
-  if (!existsSync(dir)) downloadNode(pin, dir);
+  if (!existsSync(dir)) await downloadNode(pin, dir);
   return { ...pin, binary: readFileSync(`${dir}/bin/node`), license: readFileSync(`${dir}/LICENSE`, "utf8") };
 }
 
-function downloadNode({ name, version, sha512: pinned }: NpmPin, dir: string): void {
-  process.stderr.write(`  downloading ${name} ${version}\n`);
+async function downloadNode(pin: NpmPin, dir: string): Promise<void> {
+  process.stderr.write(`  downloading ${pin.name} ${pin.version}\n`);
   mkdirSync(CACHE, { recursive: true });
   const cwd = mkdtempSync(`${dir}.`);
   try {
-    execFileSync("npm", ["pack", "--loglevel=error", "--prefer-offline", `${name}@${version}`], { cwd });
-    const file = `${cwd}/${name}-${version}.tgz`;
-    const sum = createHash("sha512").update(readFileSync(file)).digest("hex");
-    if (sum !== pinned) throw new Error(`${name} ${version} has the SHA-512 ${sum}, not the pinned ${pinned}`);
+    const file = `${cwd}/node.tgz`;
+    await downloadPin(npmPin(pin), file);
     execFileSync("tar", ["-xzf", file, "--no-same-owner", "package/bin/node", "package/LICENSE"], { cwd });
     // Another build may have been faster.
     if (!existsSync(dir)) renameSync(`${cwd}/package`, dir);

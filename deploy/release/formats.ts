@@ -15,37 +15,31 @@ import {
 
 export const DESCRIPTION = "A container orchestrator with the Kubernetes API";
 
-/** Packages that provide the same programs. Docker's containerd.io conflicts with Debian's containerd and runc. */
-const ALTERNATIVES: Readonly<Record<string, string>> = {
-  containerd: "containerd.io",
-  runc: "containerd.io",
-  "busybox-static": "busybox | iputils-arping",
-};
+/** Packages that provide the same programs. */
+const ALTERNATIVES: Readonly<Record<string, string>> = { "busybox-static": "busybox | iputils-arping" };
+const REQUIRED = distributionPrograms(true);
 /** For the network of a local cluster, and for backups. */
-const RECOMMENDED: readonly ProgramName[] = ["slirp4netns", "rclone", "restic", "rsync"];
+const RECOMMENDED: readonly ProgramName[] = ["slirp4netns", "rsync"];
 /** The libraries that Node and the runtime link. */
 const LIBRARIES = [`libc6 (>= ${GLIBC})`, "libgcc-s1", "libseccomp2", "libstdc++6"];
 /** The programs whose Debian packages start a service. */
-const SERVICES: readonly ProgramName[] = ["containerd", "haproxy", "nats-server"];
+const SERVICES: readonly ProgramName[] = ["haproxy"];
 
 export interface Build {
   readonly version: string;
   readonly commit: string;
   /** The time of all files, in seconds. */
   readonly time: number;
-  /** Whether it contains the pinned runtime. Otherwise it depends on the distribution's. */
-  readonly hasRuntime: boolean;
 }
 
 /** Reads a shell script of this folder and fills in its placeholders. `checksums` has the format of SHA256SUMS. */
 export function renderScript(path: string, build: Build, checksums = ""): string {
-  const required = distributionPrograms(build.hasRuntime);
   const entry = (name: ProgramName): string =>
     `${PACKAGES[name]}:${rpmPackage(PACKAGES[name])}:${name === "busybox" ? "arping busybox" : name}`;
   return readText(`deploy/release/${path}`)
     .replace("@SERVICES@", () => readText("deploy/release/files/services.sh").trim())
-    .replace("@UNITS@", required.filter((name) => SERVICES.includes(name)).join(" "))
-    .replace("@PACKAGES@", required.map(entry).join("\n"))
+    .replace("@UNITS@", SERVICES.join(" "))
+    .replace("@PACKAGES@", REQUIRED.map(entry).join("\n"))
     .replace("@RECOMMENDED@", RECOMMENDED.map(entry).join("\n"))
     .replace("@CHECKSUMS@", checksums.trim())
     .replace("@GLIBC@", GLIBC)
@@ -101,7 +95,7 @@ function renderControl(build: Build, arch: string, files: readonly FileEntry[]):
     Architecture: arch,
     Maintainer: "The Trireme authors <root@localhost>",
     "Installed-Size": Math.ceil(files.reduce((sum, { content }) => sum + content.length, 0) / 1024),
-    Depends: [...LIBRARIES, ...names(distributionPrograms(build.hasRuntime))].join(", "),
+    Depends: [...LIBRARIES, ...names(REQUIRED)].join(", "),
     Recommends: names(RECOMMENDED).join(", "),
     Section: "admin",
     Priority: "optional",

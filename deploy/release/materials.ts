@@ -1,9 +1,7 @@
 // The third-party code in a release: its licences, and the bill of materials.
 import { readFileSync, readdirSync } from "node:fs";
 import { join } from "node:path";
-import type { Busybox } from "../images/busybox.ts";
 import { INPUTS, type NodePackage, ROOT, readText } from "./checkout.ts";
-import { sha256 } from "./pack.ts";
 
 export interface Component {
   readonly type: "library" | "application";
@@ -52,25 +50,8 @@ export function nodeComponent({ name, version, sha512, license }: NodePackage): 
   };
 }
 
-/** `arch` is Debian's name of the architecture. */
-export function busyboxComponent({ content }: Busybox, arch: string): Component {
-  const version = /BusyBox v\S+ \(\w+ ([^)]+)\)/.exec(content.toString("latin1"))?.[1];
-  if (version === undefined) throw new Error("a release needs the busybox of Debian's package busybox-static");
-  return {
-    type: "application",
-    name: "busybox-static",
-    version,
-    purl: `pkg:deb/debian/busybox-static@${encodeURIComponent(version)}?arch=${arch}`,
-    license: "GPL-2.0-only",
-    hash: { alg: "SHA-256", content: sha256(content) },
-    notice:
-      `The built-in images contain Debian's unmodified binary. Its source is Debian's source package busybox ${version}.\n\n` +
-      readFileSync("/usr/share/common-licenses/GPL-2", "utf8"),
-  };
-}
-
 export function renderLicenses(components: readonly Component[]): string {
-  const sections = components.map(
+  const sections = distinct(components).map(
     ({ name, version, license, notice }) => `${"=".repeat(80)}\n${name} ${version} (${license})\n\n${notice.trim()}\n`,
   );
   return `Trireme contains the following software of others.\n\n${sections.join("\n")}`;

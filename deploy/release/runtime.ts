@@ -1,8 +1,17 @@
 // The pinned runtime as a part of a release.
-import { readFileSync, statSync } from "node:fs";
-import { runtimeFiles } from "@trireme/machine";
+import { readFileSync } from "node:fs";
+import { RUNTIME_PARTS, type RuntimePart } from "@trireme/machine";
 import { checkEscapes } from "../../services/cli/src/shared/doctor/escapes.ts";
-import type { FetchedRuntime } from "../runtime/fetch.ts";
+import {
+  type DescribedPackage,
+  describePin,
+  filesOf,
+  installPins,
+  isInstalled,
+  runtimeFolder,
+} from "../runtime/fetch.ts";
+import type { Architecture, PinnedPackage } from "../runtime/lock.ts";
+import { CACHE } from "./checkout.ts";
 import type { Component } from "./materials.ts";
 import { type FileEntry, fileEntry } from "./pack.ts";
 
@@ -15,17 +24,25 @@ export interface Runtime {
   readonly components: readonly Component[];
 }
 
-/** Reads the files of a runtime. Throws if `tri doctor` would warn of an escape in it. */
-export function readRuntime({ folder, packages }: FetchedRuntime): Runtime {
-  const escapes = packages.flatMap(({ name, version }) => checkEscapes(name, version)).map(({ message }) => message);
+/** Returns a part of the runtime. Runs none of its programs. Throws if `tri doctor` would warn of an escape in it. */
+export async function readRuntime(
+  pins: readonly PinnedPackage[],
+  arch: Architecture,
+  part: RuntimePart,
+): Promise<Runtime> {
+  const escapes = pins.flatMap(({ name, version }) => checkEscapes(name, version)).map(({ message }) => message);
   if (escapes.length > 0) throw new Error(`${escapes.join("\n")}\nfix: pin a newer version with ./tri dev runtime`);
-  const files = runtimeFiles(folder).map((name) => {
-    const path = `${folder}/${name}`;
-    return fileEntry(name, readFileSync(path), statSync(path).mode & 0o100 ? 0o755 : 0o644);
-  });
-  return { files, components: packages.map(packageComponent) };
+  // The checkout's own folder may get only programs that have run on this machine.
+  const folder = isInstalled(pins, runtimeFolder(arch), part) ? runtimeFolder(arch) : `${CACHE}/runtime-${arch}`;
+  await installPins(pins, folder, { part });
+  const read = (name: string): Buffer => readFileSync(`${folder}/${name}`);
+  const names = [RUNTIME_PARTS[part], ...pins.flatMap(filesOf)];
+  return {
+    files: names.map((name) => fileEntry(name, read(name), /\.(?:json|license)$/.test(name) ? 0o644 : 0o755)),
+    components: pins.map((pin) => packageComponent(describePin(pin, arch, read(`${pin.name}.license`).toString()))),
+  };
 }
 
-export function packageComponent({ licenseText, sha256, ...identity }: FetchedRuntime["packages"][number]): Component {
+export function packageComponent({ licenseText, sha256, ...identity }: DescribedPackage): Component {
   return { type: "application", ...identity, hash: { alg: "SHA-256", content: sha256 }, notice: licenseText };
 }

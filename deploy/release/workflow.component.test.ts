@@ -62,7 +62,7 @@ it("publishes to npm with provenance and without a stored token, from one job", 
 it("builds npm packages that name the repository of their provenance", async () => {
   vi.stubEnv("GITHUB_REPOSITORY", "example/trireme");
   onTestFinished(() => void vi.unstubAllEnvs());
-  const input = await packNpm({}, [], { version: "1.0.0", commit: "", time: 0, hasRuntime: false });
+  const input = await packNpm({}, [], { version: "1.0.0", commit: "", time: 0 });
   const manifest = execFileSync("tar", ["-xzOf", "-", "package/package.json"], { input, encoding: "utf8" });
   expect(JSON.parse(manifest)).toMatchObject({ repository: { url: "git+https://github.com/example/trireme.git" } });
 });

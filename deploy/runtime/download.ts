@@ -11,12 +11,19 @@ const APT_TIMEOUT_MS = 30_000;
 /** A download fails unless it grows by this many bytes in each period. 50 MB thus end within nine minutes. */
 const MIN_GROWTH_BYTES = 1_000_000;
 const PERIOD_MS = 10_000;
-/** Ends an endless response. The largest package has 30 MB. */
+/** Ends an endless response. The largest package has 60 MB. */
 const MAX_BYTES = 200_000_000;
 const POLL_MS = 100;
 
-/** Returns the mirror of Debian that apt uses, or else the public one. Ends with a slash. */
+let mirrorOfApt: string | undefined;
+
+/** Returns the mirror of Debian in TRIREME_DEBIAN_MIRROR, or else apt's, or else the public one. Ends with a slash. */
 export function debianMirror(): string {
+  const chosen = process.env["TRIREME_DEBIAN_MIRROR"];
+  return chosen ? chosen.replace(/\/?$/, "/") : (mirrorOfApt ??= findMirror());
+}
+
+function findMirror(): string {
   const { ID, VERSION_CODENAME } = existsSync(APT_HELPER) ? parseEnv(readFileSync("/etc/os-release", "utf8")) : {};
   if (ID !== "debian") return DEFAULT_MIRROR;
   const first = (...filters: string[]): string => {

@@ -1,52 +1,70 @@
-/** Provides the pinned runtime in a folder. As a program, it does so for this machine, and prints why it has failed. */
-import { hash } from "node:crypto";
-// oxlint-disable-next-line no-restricted-imports -- moves synced files; `replaceFile` renames a file that is still open
-import { existsSync, mkdirSync, readFileSync, readdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
+/** Provides the pinned runtime in a folder. `node fetch.ts [PART]` does so for this machine, and prints why it failed. */
+import {
+  chmodSync,
+  existsSync,
+  mkdirSync,
+  readFileSync,
+  readdirSync,
+  // oxlint-disable-next-line no-restricted-imports -- moves synced files; `replaceFile` renames a file that is still open
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
 import { basename, dirname, resolve } from "node:path";
 import { errorFrom } from "@trireme/base";
-import { runtimeFiles } from "@trireme/machine";
+import { RUNTIME_PARTS, type RuntimePart } from "@trireme/machine";
 import { replaceFile, runProgram, syncDirectory, tryProgramSync } from "@trireme/system";
-import { debianMirror, download } from "./download.ts";
 import { importClassicStrtol } from "./glibc.ts";
-import { type Architecture, type PinnedPackage, installedPath, readLock } from "./lock.ts";
+import { type Architecture, type PinnedPackage, installedPath, pinsOf } from "./lock.ts";
+import { downloadPin } from "./sources.ts";
 
-export interface FetchedRuntime {
-  /** Has the programs, the text of each licence as `NAME.license`, and `pins.json`, which marks it as complete. */
-  readonly folder: string;
-  readonly packages: readonly (Pick<PinnedPackage, "name" | "version" | "license" | "sha256"> & {
-    readonly licenseText: string;
-    readonly purl: string;
-  })[];
+export interface DescribedPackage extends Pick<PinnedPackage, "name" | "version" | "license" | "sha256"> {
+  readonly licenseText: string;
+  readonly purl: string;
 }
 
 export interface InstallOptions {
-  /** Defaults to {@link debianMirror}. */
-  readonly mirror?: string;
+  /** The default is `core`. The files of the other part stay in the folder. */
+  readonly part?: RuntimePart;
   /** The period in which a download must make progress. */
   readonly periodMs?: number;
   /** Whether the programs are for this machine. They are then rejected unless they run. */
   readonly isNative?: boolean;
 }
 
-const PINS = "pins.json";
 const PROGRAM_TIMEOUT_MS = 300_000;
 const NATIVE = process.platform === "linux" ? process.arch.replace("x64", "amd64") : undefined;
 
 /** The Apache licence requires a notice of changes. */
 const PATCH_NOTICE = "\nChanged by Trireme: the program imports strtol in place of __isoc23_strtol.\n";
 
+/** Returns the folder from which this checkout runs the programs. */
+export const runtimeFolder = (arch: Architecture): string =>
+  resolve(import.meta.dirname, `../../.tools/runtime-${arch}`);
+
 /** Downloads, verifies and unpacks the pinned programs, unless that is done. Throws within a bounded time. */
-export async function fetchRuntime(arch: Architecture): Promise<FetchedRuntime> {
-  const folder = resolve(import.meta.dirname, `../../.tools/runtime-${arch}`);
-  const pins = readLock()[arch];
-  await installPins(pins, folder, { isNative: arch === NATIVE });
-  const packages = pins.map((pin) => describePin(pin, arch, readFileSync(`${folder}/${pin.name}.license`, "utf8")));
-  return { folder, packages };
+export function fetchRuntime(arch: Architecture, part: RuntimePart = "core"): Promise<void> {
+  return installPins(pinsOf(arch, part), runtimeFolder(arch), { part, isNative: arch === NATIVE });
+}
+
+/** Returns the paths of a pin's programs and of the text of its licence, in the folder of the runtime. */
+export function filesOf(pin: PinnedPackage): string[] {
+  return [...pin.files.map((file) => installedPath(pin, file)), `${pin.name}.license`];
+}
+
+function installedPins(folder: string, part: RuntimePart): PinnedPackage[] {
+  const path = `${folder}/${RUNTIME_PARTS[part]}`;
+  return existsSync(path) ? (JSON.parse(readFileSync(path, "utf8")) as PinnedPackage[]) : [];
+}
+
+export function isInstalled(pins: readonly PinnedPackage[], folder: string, part: RuntimePart): boolean {
+  return JSON.stringify(installedPins(folder, part)) === JSON.stringify(pins);
 }
 
 /** Returns the entry of a package in the bill of materials. */
-export function describePin(pin: PinnedPackage, arch: string, licenseText: string): FetchedRuntime["packages"][number] {
-  const { name, version, license, sha256, source } = pin;
+export function describePin(pin: PinnedPackage, arch: string, licenseText: string): DescribedPackage {
+  const { name, version, license, sha256 } = pin;
+  const source = pin.sources[0]!;
   const release = `${name}@${encodeURIComponent(version)}`;
   const purl = source.startsWith("debian:")
     ? `pkg:deb/debian/${release}?arch=${arch}`
@@ -61,38 +79,37 @@ export function describePin(pin: PinnedPackage, arch: string, licenseText: strin
 export async function installPins(
   pins: readonly PinnedPackage[],
   folder: string,
-  { mirror, periodMs, isNative = false }: InstallOptions = {},
+  { part = "core", periodMs, isNative = false }: InstallOptions = {},
 ): Promise<void> {
-  const stamp = JSON.stringify(pins);
-  if (existsSync(`${folder}/${PINS}`) && readFileSync(`${folder}/${PINS}`, "utf8") === stamp) return;
+  if (isInstalled(pins, folder, part)) return;
   const work = createWorkFolder(folder);
   const staged = `${work}/staged`;
   const unpacking: Promise<unknown>[] = [];
   try {
     mkdirSync(staged);
-    mirror ??= debianMirror();
     // One download at a time, so that each has the whole bandwidth. Unpacking runs beside the next one.
     for (const pin of pins) {
       const dir = `${work}/${pin.name}`;
       mkdirSync(dir);
-      const bytes = await download(pin.source.replace(/^debian:/, mirror), `${dir}.download`, periodMs);
-      if (hash("sha256", bytes) !== pin.sha256)
-        throw new Error(`${basename(pin.source)} does not have the pinned SHA-256`);
+      const bytes = await downloadPin(pin, `${dir}.download`, periodMs);
       const unpacked = stage(pin, bytes, dir, staged);
       unpacking.push(unpacked);
       unpacked.catch(() => undefined); // Awaited below.
     }
     await Promise.all(unpacking);
     if (isNative) for (const pin of pins) checkRuns(`${staged}/${installedPath(pin, pin.files[0]!)}`);
-    const names = runtimeFiles(staged);
+    const names = pins.flatMap(filesOf);
     const folders = new Set(names.map((name) => dirname(`${folder}/${name}`)));
-    for (const path of folders) mkdirSync(path, { recursive: true });
+    for (const path of folders) {
+      mkdirSync(path, { recursive: true });
+      // With any umask, since processes of other users run restic.
+      chmodSync(path, 0o755);
+    }
     for (const name of names) renameSync(`${staged}/${name}`, `${folder}/${name}`);
-    // A name with a leading dot is a temporary file of a concurrent call.
-    const obsolete = runtimeFiles(folder).filter((name) => ![...names, PINS].includes(name) && !name.startsWith("."));
-    for (const name of obsolete) rmSync(`${folder}/${name}`, { force: true });
+    const earlier = installedPins(folder, part).flatMap(filesOf);
+    for (const name of earlier) if (!names.includes(name)) rmSync(`${folder}/${name}`, { force: true });
     for (const path of folders) await syncDirectory(path);
-    await replaceFile(`${folder}/${PINS}`, stamp, { mode: 0o644 });
+    await replaceFile(`${folder}/${RUNTIME_PARTS[part]}`, JSON.stringify(pins), { mode: 0o644 });
   } finally {
     await Promise.allSettled(unpacking);
     rmSync(work, { recursive: true });
@@ -105,11 +122,20 @@ function createWorkFolder(folder: string): string {
   mkdirSync(parent, { recursive: true });
   for (const name of readdirSync(parent)) {
     const pid = name.startsWith(`${basename(folder)}.`) ? /\.(\d+)$/.exec(name)?.[1] : undefined;
-    const isStale = pid !== undefined && (pid === `${process.pid}` || !existsSync(`/proc/${pid}`));
+    const isStale = pid !== undefined && (pid === `${process.pid}` || !hasProcess(Number(pid)));
     if (isStale) rmSync(`${parent}/${name}`, { recursive: true, force: true });
   }
   mkdirSync(`${folder}.${process.pid}`);
   return `${folder}.${process.pid}`;
+}
+
+/** macOS has no /proc. */
+function hasProcess(pid: number): boolean {
+  try {
+    return process.kill(pid, 0);
+  } catch (thrown) {
+    return (thrown as NodeJS.ErrnoException).code !== "ESRCH";
+  }
 }
 
 /** Unpacks a download in `dir`, and writes its programs and its licence to `staged`. */
@@ -129,12 +155,13 @@ async function stage(pin: PinnedPackage, bytes: Buffer, dir: string, staged: str
 }
 
 /** Unpacks `bytes`, which the file `DIR.download` also holds, into the existing folder `dir`. */
-export async function unpack({ source, files }: PinnedPackage, bytes: Buffer, dir: string): Promise<void> {
+export async function unpack({ sources, files }: PinnedPackage, bytes: Buffer, dir: string): Promise<void> {
+  const source = sources[0]!;
   const archive = `${dir}.download`;
   const options = { timeout: PROGRAM_TIMEOUT_MS };
   if (!/\.(deb|tgz|tar\.\w+)$/.test(source)) return writeFileSync(`${dir}/${files[0]}`, bytes);
   if (source.endsWith(".deb")) {
-    // A minimal Debian has no xz, and other systems have no dpkg.
+    // A minimal Debian has no xz, and other systems have no dpkg. The tar of macOS reads xz by itself.
     if (existsSync("/usr/bin/dpkg-deb")) return void (await runProgram(["dpkg-deb", "-x", archive, dir], options));
     writeFileSync(archive, dataOfDeb(bytes));
   }
@@ -151,12 +178,12 @@ export function dataOfDeb(deb: Buffer, at = 8): Buffer {
 
 /** Throws if a program does not start, for example because glibc is too old. */
 function checkRuns(path: string): void {
-  const { code, stderr } = tryProgramSync([path, "--version"], { timeout: PROGRAM_TIMEOUT_MS });
+  const { code, stderr } = tryProgramSync([path, "--help"], { timeout: PROGRAM_TIMEOUT_MS });
   if (code !== 0) throw new Error(`${basename(path)} does not run on this machine: ${stderr.split("\n")[0]}`);
 }
 
 if (import.meta.main) {
-  await fetchRuntime(NATIVE as Architecture).catch((thrown: unknown) => {
+  await fetchRuntime(NATIVE as Architecture, process.argv[2] as RuntimePart | undefined).catch((thrown: unknown) => {
     console.error(errorFrom(thrown).message);
     process.exitCode = 1;
   });

@@ -1,14 +1,19 @@
 /** The format of lock.json, which pins the programs that Trireme ships. See README.md. */
 import { readFileSync } from "node:fs";
 import { basename, join } from "node:path";
+import type { RuntimePart } from "@trireme/machine";
 
 export type Architecture = "amd64" | "arm64";
 
 export interface PinnedPackage {
   readonly name: string;
   readonly version: string;
-  /** The URL of a .deb, a tar archive or a program, or `debian:PATH` for a file below a mirror of Debian. */
-  readonly source: string;
+  /** The default is `core`. */
+  readonly part?: RuntimePart;
+  /** The suite of Debian from which it is renewed, if not that of the others. */
+  readonly suite?: string;
+  /** As in sources.ts. The end of the first one shows whether the file is a .deb, a tar archive or a program. */
+  readonly sources: readonly string[];
   readonly sha256: string;
   /** An SPDX expression. */
   readonly license: string;
@@ -44,4 +49,8 @@ export const LOCK_FILE = `${import.meta.dirname}/lock.json`;
 
 export function readLock(): Lock {
   return JSON.parse(readFileSync(LOCK_FILE, "utf8")) as Lock;
+}
+
+export function pinsOf(arch: Architecture, part: RuntimePart): PinnedPackage[] {
+  return readLock()[arch].filter((pin) => (pin.part ?? "core") === part);
 }

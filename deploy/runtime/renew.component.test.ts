@@ -9,7 +9,7 @@ import { afterAll, expect, it, onTestFinished, vi } from "vitest";
 import { checkEscapes } from "../../services/cli/src/shared/doctor/escapes.ts";
 import { needsOf } from "./glibc.ts";
 import { readLock } from "./lock.ts";
-import { readIndex, readRelease, renewed, renewedFromNpm } from "./renew.ts";
+import { readIndex, readRelease, renewed, renewedFromNpm, withSnapshot } from "./renew.ts";
 
 const dir = mkdtempSync(`${tmpdir()}/renew-`);
 afterAll(() => rmSync(dir, { recursive: true }));
@@ -36,13 +36,36 @@ it("rejects an index without a signature, or with another checksum than the sign
 });
 
 it("takes the newest version, but no older one, and keeps a pin by URL", () => {
-  const pin = { ...readLock().amd64[0]!, name: "runc", version: "1.9-1", source: "debian:old" };
+  const pin = {
+    ...readLock().amd64[0]!,
+    name: "runc",
+    version: "1.9-1",
+    sources: ["debian:old", "https://archive.example/old"],
+  };
   const index = (...versions: string[]): string =>
     versions.map((one) => `Package: runc\nVersion: ${one}\nFilename: pool/${one}\nSHA256: ${one}\n`).join("\n");
-  expect(renewed(pin, index("1.10-1", "1.10~rc1-1"))).toMatchObject({ source: "debian:pool/1.10-1", sha256: "1.10-1" });
+  expect(renewed(pin, index("1.10-1", "1.10~rc1-1"))).toMatchObject({
+    sources: ["debian:pool/1.10-1"],
+    sha256: "1.10-1",
+  });
   expect(renewed(pin, index("1.8-1"))).toBe(pin);
-  expect(renewed({ ...pin, source: "https://runc.example/runc" }, index("2-1")).version).toBe("1.9-1");
+  expect(renewed({ ...pin, sources: ["https://runc.example/runc"] }, index("2-1")).version).toBe("1.9-1");
   expect(() => renewed(pin, "Package: runc-dev\n")).toThrow("no package runc");
+});
+
+it("adds the address of a renewed file in the snapshot archive, once", async () => {
+  writeFileSync(`${dir}/new.deb`, "abc");
+  vi.stubEnv("TRIREME_DEBIAN_MIRROR", `file://${dir}`);
+  onTestFinished(() => void vi.unstubAllEnvs());
+  const pin = await withSnapshot(
+    { ...readLock().amd64[0]!, sources: ["debian:new.deb"], sha256: hash("sha256", "abc") },
+    work(),
+  );
+  expect(pin.sources).toEqual([
+    "debian:new.deb",
+    "https://snapshot.debian.org/file/a9993e364706816aba3e25717850c26c9cd0d89d",
+  ]);
+  expect(await withSnapshot(pin, work())).toBe(pin);
 });
 
 it("takes the newest Node of the same major version, and keeps the checksum of the pinned one", async () => {

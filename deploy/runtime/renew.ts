@@ -1,6 +1,6 @@
 /** `tri dev runtime`: pins the versions that Debian and npm have now, and prints the changes. See README.md. */
 import { hash } from "node:crypto";
-import { mkdirSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { gunzipSync } from "node:zlib";
 import { errorFrom } from "@trireme/base";
@@ -10,6 +10,7 @@ import { debianMirror, download } from "./download.ts";
 import { installPins } from "./fetch.ts";
 import { needsOf } from "./glibc.ts";
 import { LOCK_FILE, type NpmPin, type PinnedPackage, installedPath, readLock } from "./lock.ts";
+import { downloadPin, snapshotUrl } from "./sources.ts";
 
 const KEYRING = "/usr/share/keyrings/debian-archive-keyring.gpg";
 
@@ -37,7 +38,7 @@ export async function readIndex(suiteUrl: string, release: string, arch: string,
 
 /** Returns a pin with the newest version of an index. A pin by URL stays, and so does a newer one. */
 export function renewed(pin: PinnedPackage, index: string): PinnedPackage {
-  if (!pin.source.startsWith("debian:")) return pin;
+  if (!pin.sources[0]!.startsWith("debian:")) return pin;
   const entries = index.split("\n\n").filter((entry) => entry.startsWith(`Package: ${pin.name}\n`));
   if (entries.length === 0) throw new Error(`the suite has no package ${pin.name}`);
   return entries.reduce((newest, entry) => {
@@ -45,8 +46,30 @@ export function renewed(pin: PinnedPackage, index: string): PinnedPackage {
     const version = field("Version");
     // An outdated or replayed index must not bring a fixed hole back.
     if (tryProgramSync(["dpkg", "--compare-versions", version, "gt", newest.version]).code !== 0) return newest;
-    return { ...newest, version, source: `debian:${field("Filename")}`, sha256: field("SHA256") };
+    return { ...newest, version, sources: [`debian:${field("Filename")}`], sha256: field("SHA256") };
   }, pin);
+}
+
+/** Adds the permanent source to a pin of Debian that lacks it. The index has no SHA-1, so this downloads the file. */
+export async function withSnapshot(pin: PinnedPackage, work: string): Promise<PinnedPackage> {
+  if (!pin.sources.at(-1)!.startsWith("debian:")) return pin;
+  return { ...pin, sources: [...pin.sources, snapshotUrl(await downloadPin(pin, `${work}/package`))] };
+}
+
+const indexes = new Map<string, string>();
+
+/** Returns a pin with the newest version of a suite. Downloads each index once. */
+async function renewedFromDebian(pin: PinnedPackage, suite: string, arch: string, work: string) {
+  const key = `${suite} ${arch}`;
+  if (!indexes.has(key)) {
+    const suiteUrl = `${debianMirror()}dists/${suite}`;
+    const dir = mkdtempSync(`${work}/index-`);
+    const release = await readRelease(suiteUrl, dir);
+    const validUntil = /^Valid-Until: (.*)/m.exec(release)?.[1] ?? "";
+    if (Date.parse(validUntil) < Date.now()) console.error(`warning: the index of ${key} has expired: ${validUntil}`);
+    indexes.set(key, await readIndex(suiteUrl, release, arch, dir));
+  }
+  return withSnapshot(renewed(pin, indexes.get(key)!), work);
 }
 
 /** Returns a pin with the registry's newest release of the same major version. */
@@ -75,10 +98,6 @@ function withNeeds(pin: PinnedPackage, folder: string): PinnedPackage {
 }
 
 async function renew(suite: string, work: string): Promise<string[]> {
-  const suiteUrl = `${debianMirror()}dists/${suite}`;
-  const release = await readRelease(suiteUrl, work);
-  const validUntil = /^Valid-Until: (.*)/m.exec(release)?.[1] ?? "";
-  if (Date.parse(validUntil) < Date.now()) console.error(`warning: the mirror's index has expired: ${validUntil}`);
   const lock: Record<string, PinnedPackage[]> = {};
   const changes: string[] = [];
   const { npmPackages: oldPackages, ...runtimes } = readLock();
@@ -88,8 +107,8 @@ async function renew(suite: string, work: string): Promise<string[]> {
     changes.push(describeChange(old.name, old.version, npmPackages[key].version));
   }
   for (const [arch, before] of Object.entries(runtimes)) {
-    const index = await readIndex(suiteUrl, release, arch, work);
-    const pins = before.map((pin) => renewed(pin, index));
+    const pins: PinnedPackage[] = [];
+    for (const pin of before) pins.push(await renewedFromDebian(pin, pin.suite ?? suite, arch, work));
     await installPins(pins, `${work}/${arch}`);
     lock[arch] = pins.map((pin) => withNeeds(pin, `${work}/${arch}`));
     for (const [at, { name, version }] of pins.entries()) {
@@ -103,17 +122,13 @@ async function renew(suite: string, work: string): Promise<string[]> {
 
 /** Pins the packages of Patroni's kit, which come from a stable suite. */
 async function renewKit(work: string): Promise<string[]> {
-  mkdirSync(work);
-  const suiteUrl = `${debianMirror()}dists/${SUITE}`;
-  const release = await readRelease(suiteUrl, work);
   const lines: string[] = [];
   const changes: string[] = [];
   for (const arch of ["amd64", "arm64"] as const) {
-    const index = await readIndex(suiteUrl, release, arch, work);
     for (const old of readPins(arch)) {
-      const pin = renewed(old, index);
+      const pin = await renewedFromDebian(old, SUITE, arch, work);
       lines.push(formatPin(arch, pin));
-      if (pin !== old) changes.push(`${arch} ${pin.name} ${old.version} -> ${pin.version}`);
+      if (pin.version !== old.version) changes.push(`${arch} ${pin.name} ${old.version} -> ${pin.version}`);
     }
   }
   await replaceFile(PINS_FILE, lines.join(""), { mode: 0o644 });
@@ -123,7 +138,7 @@ async function renewKit(work: string): Promise<string[]> {
 if (import.meta.main) {
   const work = mkdtempSync(`${tmpdir()}/trireme-runtime-`);
   try {
-    console.log([...(await renew(process.argv[2]!, work)), ...(await renewKit(`${work}/kit`))].join("\n"));
+    console.log([...(await renew(process.argv[2]!, work)), ...(await renewKit(work))].join("\n"));
   } catch (thrown) {
     console.error(`error: ${errorFrom(thrown).message}`);
     process.exitCode = 1;

@@ -5,8 +5,9 @@
 import { hash, randomBytes } from "node:crypto";
 import { once } from "node:events";
 import * as fs from "node:fs";
-import type { IncomingMessage } from "node:http";
+import * as http from "node:http";
 import { request } from "node:https";
+import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { backupOwnerOf, clusterSettings } from "@trireme/contracts";
@@ -27,7 +28,18 @@ const NOW = Math.floor(Date.now() / 1000) * 1000;
 const work = fs.mkdtempSync(join(tmpdir(), "trireme-bucket-"));
 const cacheDir = join(work, "cache");
 const s3 = await startS3();
-const bucket = `http://127.0.0.1:${s3.port}/backups`;
+/** Like Cloudflare's R2, it reports a version of each upload, and rejects a request for a version. */
+const proxy = http.createServer((incoming, response) => {
+  const { method, url: path, headers } = incoming;
+  if (path!.includes("versionId=")) return void response.writeHead(501).end();
+  const forwarded = http.request({ host: "127.0.0.1", port: s3.port, method, path, headers }, (answer) => {
+    const version = method === "PUT" ? { "x-amz-version-id": "1" } : {};
+    answer.pipe(response.writeHead(answer.statusCode!, { ...answer.headers, ...version }));
+  });
+  incoming.pipe(forwarded.on("error", (error) => response.destroy(error)));
+});
+await once(proxy.listen(0, "127.0.0.1"), "listening");
+const bucket = `http://127.0.0.1:${(proxy.address() as AddressInfo).port}/backups`;
 const root = `s3:${bucket}`;
 const secret = { ...S3_KEYS, RESTIC_PASSWORD: "secret" };
 const first = await startGateway(`${work}/1`, root, secret);
@@ -54,12 +66,13 @@ async function send(method: string, file: string, body = Buffer.alloc(0)): Promi
   const headers = { [WRITER_HEADER]: "stolen", "content-length": body.length };
   const path = `/repositories/volumes/${CLAIM}/${file}`;
   const sent = request({ ...second.target, auth: `append:${CLAIM}`, method, headers, agent: false, path }).end(body);
-  return ((await once(sent, "response")) as [IncomingMessage])[0].resume().statusCode;
+  return ((await once(sent, "response")) as [http.IncomingMessage])[0].resume().statusCode;
 }
 
 fs.mkdirSync(join(work, "files"));
 afterAll(async () => {
   await Promise.all([first.stop(), second.stop(), s3.stop()]);
+  proxy.close().closeAllConnections();
   fs.rmSync(work, { recursive: true });
 });
 

@@ -24,6 +24,9 @@ function selectOrExit(words: readonly string[]): Selection {
   }
 }
 
+// As in vitest.config.ts. A pin that the mirror lacks then fails, and is not requested from an archive.
+process.env.TRIREME_OFFLINE = "1";
+
 const { stages, isStrict, resumes, savesTimes } = selectOrExit(process.argv.slice(2));
 const record = new TestRecord(ROOT);
 const remainder = (step: Step) => resume(step, (item) => (resumes ? outcomeOf(record.runsOf(step, item)) : undefined));

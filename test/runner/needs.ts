@@ -22,6 +22,7 @@ const PYOPENSSL = "/usr/lib/python3/dist-packages/OpenSSL";
  * suite that is one script. Only the longest matching key applies.
  */
 export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
+  "deploy/images/images.component.test.ts": ["busybox"],
   "deploy/patroni/kit.component.test.ts": ["containers", "mount"],
   "deploy/release/install.component.test.ts": [...SSH, "curl"],
   "deploy/release/workflow.component.test.ts": [...SSH, "shellcheck"],
@@ -147,6 +148,7 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   "test/machines/": LAB,
   "test/machines/laptop.test.ts": [...LAB, "dnsmasq", "slirp4netns"],
   "test/machines/npm.test.ts": ["git"],
+  "test/machines/pins.test.ts": ["bsdtar", "containers", "curl", "git", "mount"],
   "test/machines/release.test.ts": [...LAB, "qemu-aarch64"],
   "test/machines/three-machines.test.ts": [...LAB, "nmap", "prometheus"],
   "test/machines/virtual-": [...LAB, "mkfs.ext4", "qemu-system-x86_64"],

@@ -205,6 +205,7 @@ test/machines/laptop.test.ts: unmeasured
 test/machines/lost-machines.test.ts: unmeasured
 test/machines/npm.test.ts: unmeasured
 test/machines/packages.test.ts: unmeasured
+test/machines/pins.test.ts: unmeasured
 test/machines/recovery.test.ts: 561
 test/machines/release.test.ts: unmeasured
 test/machines/rented.test.ts: unmeasured

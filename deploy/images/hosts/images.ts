@@ -108,7 +108,7 @@ function runtimeLayer(isWanted: (name: string) => boolean, fallback: DebianLayer
 }
 
 const serverRuntime = runtimeLayer((name) => name.startsWith("nats-server"), serverPackages);
-const nodeRuntime = runtimeLayer((name) => !name.startsWith("nats-server"), runtimePackages);
+const nodeRuntime = runtimeLayer((name) => /^(?:cni\/|container|ctr|runc)/.test(name), runtimePackages);
 
 /** Links that update-alternatives would create. */
 const alternatives: FilesLayer = {

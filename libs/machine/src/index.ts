@@ -154,6 +154,8 @@ export {
   versionOf,
 } from "./required-programs.ts";
 export {
+  RUNTIME_PARTS,
+  type RuntimePart,
   keepsSystemRuntime,
   pinnedRuntime,
   recordRuntime,

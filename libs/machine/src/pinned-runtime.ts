@@ -1,8 +1,15 @@
-/** Chooses between the system's containerd, runc, CNI plugins and nats-server, and those of deploy/runtime/lock.json. */
+/** Chooses between the system's containerd, runc, restic and other programs, and those of deploy/runtime/lock.json. */
 import { existsSync, readdirSync, rmSync } from "node:fs";
 import { join, relative } from "node:path";
 import { TriremeError } from "@trireme/base";
 import { writeChanged } from "@trireme/pki";
+
+/**
+ * The parts of the pinned runtime, each with the file that lists its pins once it is complete. They share a folder. A
+ * checkout downloads `backup`, which has restic and rclone, only when it needs them.
+ */
+export const RUNTIME_PARTS = { core: "pins.json", backup: "backup-pins.json" } as const;
+export type RuntimePart = keyof typeof RUNTIME_PARTS;
 
 /** Returns where a release has the pinned runtime, and where a checkout has it. */
 export function runtimeFolders(): [release: string, checkout: string] {
@@ -21,7 +28,7 @@ export function runtimeSetting(): "pinned" | "system" | undefined {
 /** Returns the folder of the pinned runtime, or undefined if the system's programs are in use. */
 export function pinnedRuntime(): string | undefined {
   if (process.env["TRIREME_RUNTIME"] === "system" || process.platform !== "linux") return undefined;
-  return runtimeFolders().find((folder) => existsSync(`${folder}/pins.json`));
+  return runtimeFolders().find((folder) => existsSync(`${folder}/${RUNTIME_PARTS.core}`));
 }
 
 /** Returns the relative paths of the files in a runtime's folder, sorted. */

@@ -2,6 +2,7 @@
 import { existsSync, readFileSync, realpathSync } from "node:fs";
 import { dirname, isAbsolute, join } from "node:path";
 import { tryProgramSync } from "@trireme/system";
+import { pinnedRuntime } from "../pinned-runtime.ts";
 import { findProgram } from "../required-programs.ts";
 import type { ChildSpec, Sandbox } from "./supervisor-spec.ts";
 
@@ -87,7 +88,8 @@ function neededBy(program: string, bundles: string | undefined): string[] {
     resolved(program),
     join(resolved(program), "../../lib"),
     bundles,
-    // The control process prunes the backups on nodes with it.
+    // The control process prunes backups with restic, which a checkout may add to its runtime later.
+    pinnedRuntime(),
     findProgram("restic"),
     dirname(resolved(RESOLV_CONF)),
     ...CA_VARIABLES.map((name) => process.env[name]),

@@ -4,7 +4,7 @@ import { tryProgram } from "@trireme/system";
 import { cliError } from "../shared/errors/problem.ts";
 import type { Progress } from "../shared/progress.ts";
 import { maySetUp } from "./checkout.ts";
-import { type ProgramName, RUNTIME_PROGRAMS, debianPackages } from "./packages.ts";
+import { BACKUP_PROGRAMS, type ProgramName, RUNTIME_PROGRAMS, debianPackages } from "./packages.ts";
 import { provideRuntime } from "./runtime.ts";
 import { runStep } from "./step.ts";
 
@@ -64,9 +64,14 @@ export function canInstall(): boolean {
  * packages. Removes none. Throws if that is impossible or fails. Does nothing in a release or a systemd unit, which
  * only check their programs.
  */
-export async function installPrograms(programs: readonly ProgramName[], progress: Progress): Promise<void> {
+export async function installPrograms(
+  programs: readonly ProgramName[],
+  progress: Progress,
+  { withBackup = programs.some((program) => BACKUP_PROGRAMS.includes(program)) } = {},
+): Promise<void> {
   const others = programs.filter((program) => !RUNTIME_PROGRAMS.includes(program));
-  if (others.length < programs.length) await Promise.all([provideRuntime(progress), installPackages(others, progress)]);
+  if (others.length < programs.length)
+    await Promise.all([provideRuntime(progress, { withBackup }), installPackages(others, progress)]);
   await installPackages(programs, progress);
 }
 

@@ -13,6 +13,7 @@ export const PACKAGES = {
   "/usr/share/fonts/truetype/dejavu/DejaVuSans.ttf": "fonts-dejavu-core",
   age: "age",
   aws: "awscli",
+  bsdtar: "libarchive-tools",
   busybox: "busybox-static",
   "ceph-crash": "ceph-base",
   "ceph-fuse": "ceph-fuse",
@@ -100,8 +101,17 @@ export const CLUSTER_PROGRAMS: readonly ProgramName[] = [
   ...SERVER_PROGRAMS,
 ];
 
-/** Those of CLUSTER_PROGRAMS that the pinned runtime provides. */
-export const RUNTIME_PROGRAMS: readonly ProgramName[] = ["containerd", "runc", "host-local", "nats-server"];
+/** The programs of the pinned runtime's part `backup`. */
+export const BACKUP_PROGRAMS: readonly ProgramName[] = ["rclone", "restic"];
+
+/** The programs that the pinned runtime provides. */
+export const RUNTIME_PROGRAMS: readonly ProgramName[] = [
+  "containerd",
+  "runc",
+  "host-local",
+  "nats-server",
+  ...BACKUP_PROGRAMS,
+];
 
 /** Returns the programs that a machine gets from its distribution, depending on whether it has the pinned runtime. */
 export function distributionPrograms(hasRuntime: boolean): ProgramName[] {

@@ -14,15 +14,17 @@ function write(path: string, text: string): void {
   writeFileSync(path, text, { mode: 0o755 });
 }
 
-const pin = (pins: string): void =>
+function pin(version: string): void {
+  const pins = [{ version }, { version, part: "backup" }];
   write(`${root}/deploy/runtime/lock.json`, JSON.stringify({ amd64: pins, arm64: pins }));
+}
 const attempts = (): number => readFileSync(`${root}/attempts`).length;
 
 /** Returns the lines that a new command prints. */
-async function provide(setting?: string): Promise<string[]> {
+async function provide(setting?: string, withBackup = false): Promise<string[]> {
   vi.stubEnv("TRIREME_RUNTIME", setting);
   const notes: string[] = [];
-  await provideRuntime({ ...createProgress(() => undefined), note: (text) => void notes.push(text) });
+  await provideRuntime({ ...createProgress(() => undefined), note: (text) => void notes.push(text) }, { withBackup });
   return notes;
 }
 
@@ -51,12 +53,20 @@ it("falls back with one line, and tries again only after a day, for other pins o
 });
 
 it("keeps an earlier download if renewed pins are unavailable", async () => {
-  write(`${folder}/pins.json`, '"first"');
+  write(`${folder}/pins.json`, '[{"version":"first"}]');
   write(`${folder}/runc`, "");
   expect([await provide(), attempts()]).toEqual([[], 0]);
   pin("second");
   expect(await provide()).toEqual([expect.stringContaining("earlier download")]);
   expect(findProgram("runc")).toBe(`${folder}/runc`);
+});
+
+it("downloads restic and rclone only on request or to renew them, and prints the warnings of a download", async () => {
+  write(`${root}/deploy/runtime/fetch.ts`, "console.error(`warning: ${process.argv[2]}`);");
+  expect(await provide()).toEqual(["warning: core"]);
+  expect(await provide(undefined, true)).toEqual(["warning: core", "warning: backup"]);
+  write(`${folder}/backup-pins.json`, "[]");
+  expect(await provide()).toEqual(["warning: core", "warning: backup"]);
 });
 
 it("downloads nothing for the system's runtime, and rejects an unknown one", async () => {

@@ -1,17 +1,27 @@
 /** Chooses the runtime of a command, and downloads the pinned one into a checkout. See deploy/runtime/README.md. */
 import { existsSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { ignoringSync } from "@trireme/base";
-import { pinnedRuntime, runtimeFolders, runtimeSetting, searchPath } from "@trireme/machine";
+import {
+  RUNTIME_PARTS,
+  type RuntimePart,
+  pinnedRuntime,
+  runtimeFolders,
+  runtimeSetting,
+  searchPath,
+} from "@trireme/machine";
 import { tryProgram } from "@trireme/system";
 import { cliError } from "../shared/errors/problem.ts";
 import { repoRoot } from "../shared/host/programs.ts";
 import type { Progress } from "../shared/progress.ts";
 import { maySetUp } from "./checkout.ts";
+import { noteWarnings } from "./step.ts";
 
 /** A failed download is repeated only after this time, for other pins, or with TRIREME_RUNTIME=pinned. */
 const RETRY_AFTER_MS = 24 * 3_600_000;
 
 const USING_SYSTEM = "using the system's containerd, runc, CNI plugins and nats-server";
+
+const TITLES = { core: "the pinned runtime", backup: "the pinned restic and rclone" };
 
 interface Lock {
   readonly npmPackages: { readonly "Linux x86_64": { readonly version: string } };
@@ -36,11 +46,14 @@ export function useSystemRuntime(): void {
 /**
  * Downloads the pinned runtime into a checkout, unless it is current or the system's is chosen. After a failure it
  * prints one line, and keeps an earlier download or chooses the system's. It throws only with TRIREME_RUNTIME=pinned.
+ * restic and rclone are downloaded only `withBackup`, and then renewed with the other programs.
  */
-export async function provideRuntime(progress: Progress): Promise<void> {
+export async function provideRuntime(progress: Progress, { withBackup = false } = {}): Promise<void> {
   if (!maySetUp() || process.platform !== "linux") return;
   if (runtimeSetting() === "system") return progress.note(`${USING_SYSTEM}; TRIREME_RUNTIME=pinned changes that`);
-  const reason = await download(progress);
+  let reason = await download("core", progress);
+  if (withBackup || existsSync(`${runtimeFolders()[1]}/${RUNTIME_PARTS.backup}`))
+    reason ??= await download("backup", progress);
   process.env.PATH = searchPath();
   if (reason === undefined) return;
   if (pinnedRuntime() !== undefined) {
@@ -57,21 +70,25 @@ export async function provideRuntime(progress: Progress): Promise<void> {
 }
 
 /** Returns why the checkout does not have the programs that its lock file pins. */
-async function download(progress: Progress): Promise<string | undefined> {
+async function download(part: RuntimePart, progress: Progress): Promise<string | undefined> {
   const [, folder] = runtimeFolders();
-  const pins = JSON.stringify(readLock()[process.arch.replace("x64", "amd64")]) as string | undefined;
-  if (pins === undefined) return `none are pinned for ${process.arch}`;
+  const all = readLock()[process.arch.replace("x64", "amd64")] as readonly { part?: RuntimePart }[] | undefined;
+  if (all === undefined) return `none are pinned for ${process.arch}`;
+  const pins = JSON.stringify(all.filter((pin) => (pin.part ?? "core") === part));
   const read = (path: string): string => (existsSync(path) ? readFileSync(path, "utf8") : "");
-  if (read(`${folder}/pins.json`) === pins) return undefined;
+  if (read(`${folder}/${RUNTIME_PARTS[part]}`) === pins) return undefined;
   const record = `${folder}.failed`;
-  const [failedPins, failure] = read(record).split("\n");
-  const isRecent = failedPins === pins && Date.now() - statSync(record).mtimeMs < RETRY_AFTER_MS;
+  // An offline attempt skips the archive.
+  const attempt = `${pins} ${process.env.TRIREME_OFFLINE ?? ""}`;
+  const [failedAttempt, failure] = read(record).split("\n");
+  const isRecent = failedAttempt === attempt && Date.now() - statSync(record).mtimeMs < RETRY_AFTER_MS;
   if (isRecent && runtimeSetting() === undefined) return `${failure} (TRIREME_RUNTIME=pinned tries again)`;
-  const command = [process.execPath, `${repoRoot()}/deploy/runtime/fetch.ts`];
-  const { code, stderr } = await progress.step("download the pinned runtime", () => tryProgram(command));
+  const command = [process.execPath, `${repoRoot()}/deploy/runtime/fetch.ts`, part];
+  const { code, stderr } = await progress.step(`download ${TITLES[part]}`, () => tryProgram(command));
+  const [cause] = noteWarnings(stderr, progress);
   if (code === 0) return undefined;
-  const reason = `failed to download the pinned runtime: ${stderr.trim().split("\n")[0] || `exit code ${code}`}`;
+  const reason = `failed to download ${TITLES[part]}: ${cause || `exit code ${code}`}`;
   // In a checkout that this user cannot write, each attempt fails at once.
-  ignoringSync(["EACCES", "ENOENT", "ENOSPC", "EROFS"], () => writeFileSync(record, `${pins}\n${reason}`));
+  ignoringSync(["EACCES", "ENOENT", "ENOSPC", "EROFS"], () => writeFileSync(record, `${attempt}\n${reason}`));
   return reason;
 }

@@ -16,6 +16,14 @@ const CAUSES: readonly (readonly [ErrorId, RegExp])[] = [
 /** For these causes, one line does not suffice. */
 const WITH_OUTPUT: ReadonlySet<ErrorId> = new Set(["packages-conflict", "download-failed", "setup-failed"]);
 
+/** Prints the warnings in the output of a program, and returns its other lines. */
+export function noteWarnings(output: string, progress: Progress): string[] {
+  const lines = output.trim().split("\n");
+  const warnings = lines.filter((line) => line.startsWith("warning: "));
+  for (const line of warnings) progress.note(line);
+  return lines.filter((line) => !warnings.includes(line));
+}
+
 /** Runs a program that installs or builds something. Throws an error that is classified by its output. */
 export function runStep(
   name: string,
@@ -25,7 +33,7 @@ export function runStep(
 ): Promise<void> {
   return progress.step(name, async () => {
     const { code, stdout, stderr } = await tryProgram(command, options);
-    if (code === 0) return;
+    if (code === 0) return void noteWarnings(stderr, progress);
     const lines = `${stdout}${stderr}`.trim().split("\n");
     const [id, pattern] = CAUSES.find(([, one]) => lines.some((line) => one.test(line))) ?? ["setup-failed"];
     if (WITH_OUTPUT.has(id)) for (const line of lines) progress.note(line);

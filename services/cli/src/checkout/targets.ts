@@ -54,7 +54,7 @@ export const TARGETS = {
   },
   images: {
     title: "images",
-    sources: ["deploy/images"],
+    sources: ["deploy/images", "deploy/runtime/lock.json"],
     output: ".build/images",
     script: ["deploy/images/build.ts", ".build/images"],
   },

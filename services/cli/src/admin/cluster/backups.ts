@@ -3,9 +3,10 @@ import { OWN_CLUSTER, change } from "./actions.ts";
 import type { Target } from "./machines.ts";
 import type { Session } from "./session.ts";
 
-const INSTALL = `command -v restic && command -v rclone && command -v rsync && exit
+/** A release contains restic and rclone. */
+const INSTALL = `command -v rsync && exit
 apt-get update
-DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends restic rclone rsync`;
+DEBIAN_FRONTEND=noninteractive apt-get install -y --no-install-recommends rsync`;
 
 /** Enables the backups between machines, of which the first is a server. Returns the output of the command. */
 export async function enableBackups({ connect, progress }: Session, targets: readonly Target[]): Promise<string> {

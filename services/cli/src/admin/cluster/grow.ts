@@ -140,7 +140,7 @@ async function releaseFor(
   const version = (server?.facts.host && server.facts.version) ?? own;
   const lacking = machines.filter((machine) => version === undefined || needsRelease(machine, version));
   if (lacking.length === 0) return undefined;
-  return openRelease(options, lacking, progress, "optional");
+  return openRelease(options, lacking, progress);
 }
 
 async function checkRelease(

@@ -60,14 +60,12 @@ const FILE_NAME = /^trireme[-_](?<version>\d[\w.+~-]*?)(?:-linux-|_)(?<arch>amd6
 
 /**
  * Returns the release at `path`. Without a path, builds it from this checkout or packs this installation. Throws if
- * there is none, or if a checksum or the signature is wrong. Only new machines can do without the pinned `runtime`: an
- * upgrade would replace it by an older one.
+ * there is none, or if a checksum or the signature is wrong.
  */
 export async function openRelease(
   { release: path, key }: ReleaseOptions,
   machines: readonly Machine[],
   progress: Progress,
-  runtime: "required" | "optional" = "required",
 ): Promise<Release> {
   const architectures = [...new Set(machines.map(({ facts }) => facts.arch))];
   if (path !== undefined && key !== undefined) {
@@ -89,7 +87,6 @@ export async function openRelease(
   const installed = installedRelease();
   if (installed === undefined) {
     const flags = [...architectures.map((arch) => `--arch=${arch}`), `--out=${dir}`];
-    if (runtime === "optional") flags.push("--optional-runtime");
     const onLine = (line: string): void => void (line.startsWith("warning: ") && progress.note(line));
     await progress.step("build the release", () =>
       runProgram([`${root}/tri`, "dev", "release", "--no-npm", ...flags], { onLine }),

@@ -95,7 +95,7 @@ function devCommand(): Command {
   );
   command.addCommand(
     new Command("runtime")
-      .description("pin the newest Node, containerd, runc, CNI plugins, nats-server and packages of Patroni")
+      .description("pin the newest Node, programs of the runtime and packages of Patroni")
       .option("--suite <name>", "the suite of Debian", "testing")
       .action(async ({ suite }: { suite: string }) => {
         await installPrograms(["gpgv"], createProgress());

@@ -18,7 +18,7 @@ interface ReleaseOptions {
   readonly sign?: string;
   readonly as: string;
   readonly npm: boolean;
-  readonly optionalRuntime?: true;
+  readonly clients?: true;
 }
 
 function versionOption(): Option {
@@ -37,27 +37,31 @@ export function releaseCommand(): Command {
     .addOption(new Option("--arch <arch...>", "architectures (default: all)").choices(ARCHITECTURES))
     .option("--out <dir>", "the folder for the files (default: .build/release)")
     .option("--no-npm", "skip the npm packages, which machines do not need")
-    .option("--optional-runtime", "depend on the distribution's runtime if the pinned one cannot be downloaded")
+    .addOption(
+      new Option(
+        "--clients",
+        "build only the npm packages of tri and of the gRPC client, without a download",
+      ).conflicts(["arch", "npm"]),
+    )
     .option("--sign <key>", "sign SHA256SUMS with this ssh key: a private one, or a public one of ssh-agent")
     .addOption(versionOption())
-    .action(async ({ arch = ARCHITECTURES, out, sign, as, npm, optionalRuntime }: ReleaseOptions) => {
-      await installPrograms(["busybox", "git"], createProgress());
+    .action(async ({ arch = ARCHITECTURES, out, sign, as, npm, clients }: ReleaseOptions) => {
+      await installPrograms(["git"], createProgress());
       const dir = resolve(out ?? join(repoRoot(), ".build/release"));
       const builder = join(repoRoot(), "deploy/release/build.ts");
       const args = [
         builder,
         ...(npm ? [] : ["--no-npm"]),
-        ...(optionalRuntime ? ["--optional-runtime"] : []),
         dir,
         as,
-        ...ARCHITECTURES.filter((one) => arch.includes(one)),
+        ...(clients ? [] : ARCHITECTURES.filter((one) => arch.includes(one))),
       ];
       rmSync(join(dir, "SHA256SUMS.sig"), { force: true });
       if (tryProgramSync([process.execPath, ...args], { stdio: "inherit" }).code !== 0)
         throw cliError("setup-failed", "failed to build the release; see above", { place: builder });
       if (sign !== undefined) signRelease(dir, sign);
       // Only a complete release is published.
-      if (!npm) return;
+      if (!npm || clients) return;
       const verdict = join(repoRoot(), "test/runner/verdict.ts");
       if (tryProgramSync([process.execPath, verdict], { stdio: ["ignore", 2, 2] }).code !== 0)
         throw cliError("setup-failed", "failed to read the record of the tests; see above", { place: verdict });

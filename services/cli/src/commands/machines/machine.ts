@@ -184,7 +184,8 @@ export async function setUp(
   const runsPods = isNode({ role, withNode: withNode ?? file?.withNode });
   if (runsPods && file === undefined) requirePrivileges("a node");
   const programs = runsPods ? CLUSTER_PROGRAMS : SERVER_PROGRAMS;
-  await installPrograms(programs, progress);
+  // Another machine may enable backups.
+  await installPrograms(programs, progress, { withBackup: true });
   // A service starts without the installation of missing packages.
   if (install) await keepPrograms(programs, progress);
   if (runsPods) ensureBuilt("images");

@@ -2,20 +2,22 @@ import { createHash } from "node:crypto";
 import { existsSync, globSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { Readable } from "node:stream";
-import { runtimeFiles } from "@trireme/machine";
+import { RUNTIME_PARTS, runtimeFiles } from "@trireme/machine";
 import { tryProgram } from "@trireme/system";
 import { pack } from "tar-stream";
 import { cliError } from "../../shared/errors/problem.ts";
 import { repoRoot } from "../../shared/host/programs.ts";
 import { installedRelease } from "../../shared/host/release.ts";
 import type { Progress } from "../../shared/progress.ts";
-import { debianPackages, distributionPrograms } from "../../checkout/packages.ts";
+import { BACKUP_PROGRAMS, debianPackages, distributionPrograms } from "../../checkout/packages.ts";
 import { pinnedNodeVersion, provideRuntime } from "../../checkout/runtime.ts";
 import { INSIDE, docker, proxyVariables } from "./container.ts";
 
-function packagesFor(hasRuntime: boolean): string[] {
-  const programs = distributionPrograms(hasRuntime);
-  const others = debianPackages([...programs, "mount", "rclone", "restic", "rsync", "slirp4netns"]);
+/** `runtime` is the folder of the pinned runtime. */
+function packagesFor(runtime: string | undefined): string[] {
+  const programs = distributionPrograms(runtime !== undefined);
+  if (runtime === undefined || !existsSync(`${runtime}/${RUNTIME_PARTS.backup}`)) programs.push(...BACKUP_PROGRAMS);
+  const others = debianPackages([...programs, "mount", "rsync", "slirp4netns"]);
   return [...others, "kmod", "libseccomp2", "tini"];
 }
 
@@ -47,10 +49,11 @@ function readContext(): [name: string, content: Buffer][] {
 export async function ensureImage(repository: string, progress: Progress): Promise<string> {
   const base = process.env.TRIREME_BASE_IMAGE || `node:${pinnedNodeVersion()}-bookworm-slim`;
   const files = readContext();
-  await provideRuntime(progress);
+  await provideRuntime(progress, { withBackup: true });
   const runtime = await findRuntime();
   const digest = createHash("sha256").update(base);
-  if (runtime !== undefined) digest.update(readFileSync(`${runtime}/pins.json`));
+  const lists = runtime === undefined ? [] : Object.values(RUNTIME_PARTS).map((name) => `${runtime}/${name}`);
+  for (const path of lists.filter(existsSync)) digest.update(readFileSync(path));
   // images.txt has the digest of its archive.
   for (const [name, content] of files) if (!name.endsWith(".tar")) digest.update(name).update(content);
   const image = `${repository}:${digest.digest("hex").slice(0, 12)}`;
@@ -61,7 +64,7 @@ export async function ensureImage(repository: string, progress: Progress): Promi
   const context = pack();
   for (const [name, content] of files) context.entry({ name, mode: 0o755 }, content);
   context.finalize();
-  const packages = packagesFor(runtime !== undefined).join(" ");
+  const packages = packagesFor(runtime).join(" ");
   const args = [`PACKAGES=${packages}`, `BASE=${base}`, ...proxyVariables().usable];
   const command = ["docker", "build", "--force-rm", `--tag=${image}`, ...args.map((one) => `--build-arg=${one}`), "-"];
   await progress.step("docker build", async () => {

@@ -43,6 +43,7 @@ import { publishedUrls, withAddresses } from "../../kubectl/manifests/urls.ts";
 import { printLine, printNote } from "../../kubectl/objects/output.ts";
 import { type Progress, progressMode } from "../../shared/progress.ts";
 import { ensureBuilt } from "../../checkout/checkout.ts";
+import { localClusterOf } from "../../lab/local/api.ts";
 import { backupWarnings } from "../volumes/backup-notice.ts";
 import { type Fill, type FillOptions, fillVolumes, planFills, withPendingMark } from "./fill.ts";
 import { checkSharedMounts } from "./mounts.ts";
@@ -139,7 +140,9 @@ export async function deploy(access: Access, desired: DesiredState, options: Dep
   const { client } = access;
   const { progress, timeoutMs } = options;
   const { changes, plan } = await planDeploy(access, desired, options);
-  if (changes.some(({ manifest }) => JSON.stringify(manifest.object).includes(PATRONI_IMAGE))) ensureBuilt("patroni");
+  const hasStandbys = changes.some(({ manifest }) => JSON.stringify(manifest.object).includes(PATRONI_IMAGE));
+  // Other clusters have the kit of their release.
+  if (hasStandbys && localClusterOf(access) !== undefined) ensureBuilt("patroni");
   const spec = plan && (await prepareRelease(client, plan, changes, options));
   if (plan !== undefined && options.export !== undefined) return exportRelease(client, plan, options.export, spec!);
   const others = changes.filter((one) => !isProjectChange(one));
