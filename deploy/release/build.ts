@@ -108,7 +108,7 @@ for (const arch of architectures as Architecture[]) {
   write(`trireme_${version}_${arch}.deb`, await packDeb(files, arch, build));
   components.push(...programs);
 }
-write("install.sh", Buffer.from(renderScript("files/install.sh", build, sums.join(""))));
+if (architectures.length > 0) write("install.sh", Buffer.from(renderScript("files/install.sh", build, sums.join(""))));
 
 /** `contained` are the libraries whose code is in the files. */
 async function writeNpm(name: string, fields: object, files: readonly FileEntry[], contained: readonly Component[]) {
