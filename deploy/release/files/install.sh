@@ -24,7 +24,7 @@ RECOMMENDED="@RECOMMENDED@"
 PREFIX=/usr/local
 TARGET=$PREFIX/lib/trireme
 # Twice the size of a release, because an upgrade unpacks the new one before it deletes the old one.
-NEEDED_MB=850
+NEEDED_MB=950
 
 PATH=$PATH:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 export DEBIAN_FRONTEND=noninteractive LC_ALL=C TRIREME_INSTALLER=1

@@ -13,7 +13,9 @@ export const STALE_LOCK_MS = 10 * 60_000;
 /** The time without progress after which restic is killed. Writing a pack to a slow disk shows none. */
 const STALL_MS = { reading: 15_000, other: 60_000 };
 /** restic prints this question for an unreachable repository too. */
-const MISSING = /(?:does not exist|no such file or directory)\.?(?:\n|\\n)Is there a repository at/;
+const NO_CONFIG = /(?:does not exist|no such file or directory)\.?(?:\n|\\n)Is there a repository at/;
+/** Current releases of restic would repeat this request for 15 minutes. `restic init` creates the bucket. */
+const NO_BUCKET = /^Stat\(<config\/>\) returned error, retrying .*: The specified bucket does not exist/;
 const LOCKED = "repository is already locked";
 const WRONG_PASSWORD = /wrong password/;
 /** The exit code of a backup that has saved a snapshot without some files. */
@@ -146,7 +148,7 @@ export class Repository {
   /** Throws if the repository exists and cannot be opened, for example with a wrong password. */
   async exists(): Promise<boolean> {
     const { code, stderr } = await this.start(["cat", "config", "--no-lock"]);
-    if (code === 0 || MISSING.test(stderr)) return code === 0;
+    if (code === 0 || isMissing(stderr)) return code === 0;
     const reason = WRONG_PASSWORD.test(stderr) ? "WrongPassword" : "RepositoryUnusable";
     throw new TriremeError("InternalError", `restic cannot open the repository: ${stderr.trim()}`, { reason });
   }
@@ -169,7 +171,7 @@ export class Repository {
     if (rereadsAll) args.push("--force");
     if (options.omits) args.push(`--exclude=${options.omits}`);
     let outcome = await this.startUnlocked(args, access);
-    if (outcome.code !== 0 && outcome.code !== PARTIAL && MISSING.test(outcome.stderr)) {
+    if (outcome.code !== 0 && outcome.code !== PARTIAL && isMissing(outcome.stderr)) {
       await this.create();
       outcome = await this.start(args, access);
     }
@@ -201,7 +203,7 @@ export class Repository {
   async list(ids: readonly string[] = []): Promise<readonly Snapshot[]> {
     const args = ["snapshots", "--json", "--no-lock", ...ids.slice(0, MAX_IDS)];
     const outcome = await this.start(args);
-    if (outcome.code !== 0 && MISSING.test(outcome.stderr)) return [];
+    if (outcome.code !== 0 && isMissing(outcome.stderr)) return [];
     if (outcome.code !== 0 || (ids.length === 0 && /could not load snap|^Ignoring ""/m.test(outcome.stderr)))
       throw failure(args, outcome);
     const listed = (JSON.parse(outcome.stdout) ?? []) as { id: string; time: string; tags?: string[] }[];
@@ -324,7 +326,7 @@ export class Repository {
 
   private async spawn(command: readonly string[], defaultStallMs: number, cwd = "/"): Promise<Outcome> {
     const { signal = new AbortController().signal, stallMs = defaultStallMs } = this.options;
-    const outcome = await runWatched(command, { cwd, env: this.env, stallMs, signal });
+    const outcome = await runWatched(command, { cwd, env: this.env, stallMs, signal, endsOn: NO_BUCKET });
     if (!outcome.isStalled) return outcome;
     throw new TriremeError(
       "Timeout",
@@ -338,6 +340,10 @@ export class Repository {
 function timeArgument(at: number): string {
   const fraction = String(Math.floor(performance.now() / 100) % 1e9).padStart(9, "0");
   return `${new Date(at).toISOString().slice(0, 19).replace("T", " ")}.${fraction}`;
+}
+
+function isMissing(stderr: string): boolean {
+  return NO_CONFIG.test(stderr) || NO_BUCKET.test(stderr);
 }
 
 /** The errors of a partial backup contain file names, which a pod can choose. */

@@ -18,6 +18,8 @@ interface WatchOptions {
   readonly env: NodeJS.ProcessEnv;
   /** The process is killed after an interval of this length without progress. */
   readonly stallMs: number;
+  /** The process is killed if the first text on its standard error matches. */
+  readonly endsOn?: RegExp;
   readonly signal: AbortSignal;
 }
 
@@ -34,7 +36,10 @@ export function dependent(command: readonly string[]): readonly string[] {
 }
 
 /** Runs a program that may be slow but must not hang. After an abort, throws its reason once the process has ended. */
-export async function runWatched(command: readonly string[], { stallMs, ...options }: WatchOptions): Promise<Outcome> {
+export async function runWatched(
+  command: readonly string[],
+  { stallMs, endsOn, ...options }: WatchOptions,
+): Promise<Outcome> {
   let isStalled = false;
   const onStart = (child: ChildProcess): void => {
     let before = 0;
@@ -43,6 +48,7 @@ export async function runWatched(command: readonly string[], { stallMs, ...optio
       if (work - before < PROGRESS_BYTES) isStalled = child.kill("SIGKILL");
       before = work;
     }, stallMs);
+    child.stderr?.once("data", (text) => endsOn?.test(String(text)) && child.kill("SIGKILL"));
     child.on("close", () => clearInterval(watchdog));
   };
   const result = await tryProgram(dependent(command), {
