@@ -106,6 +106,8 @@ const portable = [
 ];
 
 const components = [...libraries];
+/** The files of all architectures, for the test kit. Its image has a Node of its own. */
+const trees: FileEntry[] = [];
 for (const arch of architectures) {
   const nodeArch = Object.keys(ARCHITECTURES).find((name) => ARCHITECTURES[name] === arch)!;
   const node = readNode(nodeArch);
@@ -129,6 +131,7 @@ for (const arch of architectures) {
   write(`trireme-${version}-linux-${arch}.tar.gz`, await packArchive(files, build));
   write(`trireme_${version}_${arch}.deb`, await packDeb(files, arch, build));
   components.push(...programs);
+  trees.push(...below(`linux-${arch}`, own).filter(({ path }) => path !== `linux-${arch}/node`));
 }
 write("install.sh", Buffer.from(renderScript("files/install.sh", build, sums.join(""))));
 
@@ -166,12 +169,10 @@ if (values["no-npm"] !== true) {
     [...client.files, ...["LICENSE", ...protos].map(copy)],
     librariesIn([], client.sources),
   );
-  // As in a checkout.
-  const runtimeFiles = [...runtimes].flatMap(([arch, { files }]) => below(`.tools/runtime-${arch}`, files));
   await writeNpm(
     "trireme-testcontainers",
     { ...kit.manifest, description: `${DESCRIPTION}: a Testcontainers module` },
-    [...kit.files, ...common, ...programFiles, ...runtimeFiles],
+    [...kit.files, ...portable, ...trees],
     [...librariesIn(bundles, kit.sources), ...[...runtimes.values()].flatMap((runtime) => runtime.components)],
   );
 }

@@ -1,4 +1,4 @@
-/** Provides the pinned runtime in a folder. As a program, it does so for this machine, and prints why it has failed. */
+/** Provides the pinned runtime in a folder. `node fetch.ts [ARCH]` does so, and prints why it has failed. */
 import { hash } from "node:crypto";
 // oxlint-disable-next-line no-restricted-imports -- moves synced files; `replaceFile` renames a file that is still open
 import { existsSync, mkdirSync, readFileSync, readdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
@@ -156,7 +156,7 @@ function checkRuns(path: string): void {
 }
 
 if (import.meta.main) {
-  await fetchRuntime(NATIVE as Architecture).catch((thrown: unknown) => {
+  await fetchRuntime((process.argv[2] ?? NATIVE) as Architecture).catch((thrown: unknown) => {
     console.error(errorFrom(thrown).message);
     process.exitCode = 1;
   });

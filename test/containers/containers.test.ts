@@ -85,7 +85,7 @@ it.each(SELECTED)("$name", async ({ action, hosts: select }) => {
     cluster.servers.find((one) => one !== leader)!,
   );
   const before = await within(RECOVERY_MS, "each container runs once", runningContainers);
-  const traffic = app.sendRequests("web", { timeoutMs: 5_000 });
+  const traffic = app.sendRequests("web", { timeoutMs: 5_000, recoveryMs: 500 });
 
   await cluster[action](...hosts);
   await waitUntilReachable(hosts, false);

@@ -10,4 +10,5 @@ export const ALONE = [
   "store-etcdctl",
   "store-raft",
   "testcontainers",
+  "testcontainers-data",
 ].map((name) => `test/integration/${name}.test.ts`);

@@ -7,14 +7,14 @@ import { once } from "node:events";
 import { copyFileSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { PODS } from "@trireme/grpc-client";
-import { type Application, type StartedTriremeContainer, TriremeContainer } from "@trireme/testcontainers";
+import { type Application, PODS, type StartedTriremeContainer, TriremeContainer } from "@trireme/testcontainers";
 import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
 import { type Docker, startDocker } from "../containers/docker.ts";
 import { ROOT } from "../e2e/cluster.ts";
 import { must, within } from "../e2e/process.ts";
 
 const PATIENT = { timeoutMs: 180_000 };
+const BRIEF = { recoveryMs: 500 };
 const FILES = {
   Dockerfile: `FROM scratch
 COPY busybox /bin/busybox
@@ -61,7 +61,7 @@ afterAll(async () => {
 
 it("deploys with variables, builds and images of the engine, and serves while the test blocks", async () => {
   shop = await cluster.deploy(join(dir, "compose.yaml"), { variables: { TEXT: "hello" } });
-  const traffic = shop.sendRequests("blog");
+  const traffic = shop.sendRequests("blog", BRIEF);
   await shop.waitUntilHealthy(PATIENT);
   expect(await traffic.stop()).toMatchObject({ endedInOutage: false });
   expect(execFileSync("curl", ["-fsS", "-m20", await shop.getUrl("web")], { encoding: "utf8" })).toBe("hello\n");
@@ -70,6 +70,7 @@ it("deploys with variables, builds and images of the engine, and serves while th
 it("rejects with the cause of a failed release, an unknown name or a missing port", async () => {
   await expect(cluster.deploy(join(dir, "broken.yaml"), { projectName: "broken" })).rejects.toThrow("no database");
   await expect(cluster.kill("node9")).rejects.toThrow('no host "node9"');
+  await expect(cluster.stall("node1")).rejects.toThrow("withDisks()");
   await expect(shop.nodeOf("wbe")).rejects.toThrow("it has blog, web");
   const applied = await cluster.apply(MANIFEST);
   expect(cluster.nodes).toContain(await applied.nodeOf("hello"));
@@ -100,7 +101,7 @@ it.each([
   ["freeze", "thaw"],
   ["partition", "heal"],
 ] as const)("moves a service after %s, and uses the node again after %s", async (fault, end) => {
-  const traffic = shop.sendRequests("web");
+  const traffic = shop.sendRequests("web", BRIEF);
   const node = await shop.nodeOf("web");
   await cluster[fault](node);
   await shop.waitUntilHealthy(PATIENT);

@@ -76,6 +76,11 @@ it("passes the test of the guide, and leaves nothing", async () => {
   expect(await ok(LEFTOVERS)).toBe(before);
 });
 
+it("has built an image with the pinned runtime and Patroni's kit", async () => {
+  const files = "/opt/trireme/runtime/containerd /opt/trireme/.build/patroni/images.tar";
+  await ok(`docker run --rm --network=none --entrypoint=ls $(docker images -q trireme.local/cluster) ${files}`);
+});
+
 it("fails with the cause for a service that cannot move, and leaves the timeline and the logs", async () => {
   const images = await ok("docker images -q");
   await ok("cat >compose.yaml", `${COMPOSE}    volumes: ["data:/data"]\nvolumes: { data: {} }\n`);

@@ -44,7 +44,12 @@ export const BEFORE_RELEASE = {
 
 /** Slow files whose subject also has a test in an earlier tier, or is neither data nor access. */
 export const IN_ROTATION = {
-  integration: paths("integration", ["kubectl-decodes", "repositories-versioned", "testcontainers"]),
+  integration: paths("integration", [
+    "kubectl-decodes",
+    "repositories-versioned",
+    "testcontainers",
+    "testcontainers-data",
+  ]),
   e2e: paths("e2e", [
     "clients/grpc-guide",
     "clients/kubectl-verbs",

@@ -189,6 +189,7 @@ test/integration/store-etcdctl.test.ts: 9
 test/integration/store-raft.test.ts: 28
 test/integration/systemd.test.ts: 1
 test/integration/test-control-plane.test.ts: 21
+test/integration/testcontainers-data.test.ts: unmeasured
 test/integration/testcontainers.test.ts: unmeasured
 test/integration/tunnels.test.ts: 18
 test/integration/web-past.test.ts: 29

@@ -10,6 +10,8 @@ import { startVisitors, visit } from "./visitors.ts";
 
 /** Requests may fail for this long after the kill. */
 const MAX_DISRUPTION_MS = 30_000;
+/** An outage has ended once no request has failed for this long. A single success may come from a working pod. */
+const RECOVERY_MS = 5000;
 
 const LEADER = "etcd_server_is_leader == 1";
 const DOWN = 'up{job=~"apiserver|kubelet"} == 0';
@@ -62,7 +64,8 @@ try {
     const { items } = await pods.list({ fieldSelector: `spec.nodeName!=${node},status.phase=Running` });
     return items.length === 3 && (await shows(AVAILABLE, "3"));
   });
-  await sleep(5000);
+  await sleep(RECOVERY_MS);
+  await until("requests no longer fail", async () => visitors.servedMs() >= RECOVERY_MS);
 } finally {
   console.log("\nWhat Prometheus saw, in seconds since the kill");
   for (const query of [LEADER, DOWN, NOT_READY, AVAILABLE]) {
@@ -76,5 +79,5 @@ console.log(`What the visitors saw\n  ${failedAt.length} of ${sent} requests fai
 if (failedAt.length > 0)
   console.log(`  the last of them was sent ${(disruptionMs / 1000).toFixed(1)} s after the kill`);
 assert(disruptionMs < MAX_DISRUPTION_MS, "requests failed for too long");
-assert(await visit(url), "the site does not respond");
+assert(visitors.servedMs() >= RECOVERY_MS, "requests fail again");
 console.log("\nThe cluster held.\n");

@@ -12,11 +12,19 @@ export function visit(url: string): Promise<boolean> {
 /** Sends ten requests per second, whether or not the earlier ones have a response. */
 export function startVisitors(url: string) {
   const visits: Promise<{ sentAt: number; isOk: boolean }>[] = [];
+  let lastFailureAt = 0;
   const timer = setInterval(() => {
     const sentAt = Date.now();
-    visits.push(visit(url).then((isOk) => ({ sentAt, isOk })));
+    visits.push(
+      visit(url).then((isOk) => {
+        if (!isOk) lastFailureAt = Date.now();
+        return { sentAt, isOk };
+      }),
+    );
   }, 100);
   return {
+    /** Returns the time since the last failure. */
+    servedMs: (): number => Date.now() - lastFailureAt,
     /** Returns the number of requests, and the times at which the failed ones were sent. */
     async stop(): Promise<{ sent: number; failedAt: number[] }> {
       clearInterval(timer);

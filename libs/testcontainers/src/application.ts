@@ -13,7 +13,7 @@ import {
   podTemplateOf,
 } from "@trireme/api";
 import { errorFrom, pollUntil } from "@trireme/base";
-import { urlsOf } from "@trireme/contracts";
+import { isPrimary, urlsOf } from "@trireme/contracts";
 import type { GrpcClient } from "@trireme/grpc-client";
 import { type Hosts, obstacleOf, servingPods } from "./health.ts";
 import type { Session } from "./session.ts";
@@ -22,7 +22,7 @@ import { type RequestOptions, type Target, type Traffic, Visitor } from "./traff
 /** A compose project, or the workloads of a namespace. A service is a Deployment, a StatefulSet or a DaemonSet. */
 export interface Application {
   readonly namespace: string;
-  /** Returns the node of a ready pod of the service, the first by name. Rejects if there is none. */
+  /** Returns the node of a ready pod of the service: its primary, or the first by name. Rejects if there is none. */
   nodeOf(service: string): Promise<string>;
   /** Returns the URL on 127.0.0.1 of a service's published port or Ingress. An Ingress also needs its `Host` header. */
   getUrl(service: string, port?: number): Promise<string>;
@@ -30,7 +30,8 @@ export interface Application {
   sendRequests(service: string, options?: RequestOptions): Traffic;
   /**
    * Waits until the cluster reports the application as healthy, each service has all its pods on hosts without a fault,
-   * and the requests that are being sent succeed. Rejects with the cause after `timeoutMs`, by default 60 s.
+   * and the requests that are being sent have all succeeded for their `recoveryMs`. Rejects with the cause after
+   * `timeoutMs`, by default 60 s.
    */
   waitUntilHealthy(options?: { readonly timeoutMs?: number }): Promise<void>;
 }
@@ -44,7 +45,7 @@ export class RunningApplication implements Application {
   readonly #client: GrpcClient;
   readonly #session: Session;
   readonly #hosts: Hosts;
-  readonly #visitors = new Map<Visitor, string>();
+  readonly #visitors = new Set<Visitor>();
 
   constructor(namespace: string, client: GrpcClient, session: Session, hosts: Hosts) {
     this.namespace = namespace;
@@ -55,9 +56,8 @@ export class RunningApplication implements Application {
 
   async nodeOf(service: string): Promise<string> {
     const [workload, pods] = await Promise.all([this.#workload(service), this.#list(PODS)]);
-    const [node] = servingPods(workload, pods, this.#hosts)
-      .map(({ spec }) => spec.nodeName!)
-      .toSorted();
+    const serving = servingPods(workload, pods, this.#hosts);
+    const node = serving.find(isPrimary)?.spec.nodeName ?? serving.map(({ spec }) => spec.nodeName!).toSorted()[0];
     if (node === undefined) throw this.#session.timeline.failure(`${service} has no ready pod on a working node`);
     return node;
   }
@@ -67,15 +67,14 @@ export class RunningApplication implements Application {
   }
 
   sendRequests(service: string, options: RequestOptions = {}): Traffic {
-    const note = (text: string): void => this.#session.timeline.note(`requests to ${service} ${text}`);
-    const visitor = new Visitor(this.#target(service, options), options, note);
-    this.#visitors.set(visitor, service);
+    const visitor = new Visitor(service, this.#target(service, options), options, this.#session.timeline);
+    this.#visitors.add(visitor);
     return visitor;
   }
 
   /** Stops all requests. Their errors belong to the callers of `Traffic.stop`. */
   async stopRequests(): Promise<void> {
-    await Promise.allSettled([...this.#visitors.keys()].map((one) => one.stop()));
+    await Promise.allSettled([...this.#visitors].map((one) => one.stop()));
   }
 
   async waitUntilHealthy({ timeoutMs = 60_000 } = {}): Promise<void> {
@@ -103,10 +102,7 @@ export class RunningApplication implements Application {
       this.#workloads(),
       this.#list(PODS),
     ]);
-    const failures = [...this.#visitors].flatMap(([visitor, service]) => {
-      const obstacle = visitor.obstacleSince(since);
-      return obstacle === undefined ? [] : `requests to ${service} fail: ${obstacle}`;
-    });
+    const failures = [...this.#visitors].flatMap((one) => (one.isStopped ? [] : (one.obstacleSince(since) ?? [])));
     return obstacleOf({ report, workloads, pods, leases }, this.#hosts) ?? failures[0];
   }
 

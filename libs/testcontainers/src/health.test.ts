@@ -46,6 +46,8 @@ it.each<[Action[], string | undefined]>([
   [["cut"], LACKING],
   [["freeze", "thaw"], undefined],
   [["cut", "heal"], undefined],
+  [["stall"], LACKING],
+  [["stall", "cut", "heal"], undefined],
   [["freeze", "cut", "heal"], LACKING],
   [["freeze", "start"], LACKING],
   [["kill", "start"], LACKING],

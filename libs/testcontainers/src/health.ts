@@ -8,7 +8,7 @@ import {
   labelSelectorMatches,
 } from "@trireme/api";
 
-export type Action = "kill" | "start" | "freeze" | "thaw" | "cut" | "heal";
+export type Action = "kill" | "start" | "freeze" | "thaw" | "cut" | "stall" | "heal";
 
 /** What a test has done to a host. Times are milliseconds of the cluster's clock. */
 export interface HostState {
@@ -27,14 +27,14 @@ export interface Observed {
   readonly leases: readonly Lease[];
 }
 
-const ENDS: Partial<Record<Action, Action>> = { start: "kill", thaw: "freeze", heal: "cut" };
+const ENDS: Partial<Record<Action, readonly Action[]>> = { start: ["kill"], thaw: ["freeze"], heal: ["cut", "stall"] };
 
 export function afterAction(state: HostState | undefined, action: Action, now: number): HostState {
   const { faults = [], killedAt } = state ?? {};
   const ended = ENDS[action];
   // A boot ends all faults.
   const isBoot = action === "start" && faults.includes("kill");
-  const left = ended === undefined ? [...faults, action] : faults.filter((one) => one !== ended && !isBoot);
+  const left = ended === undefined ? [...faults, action] : faults.filter((one) => !ended.includes(one) && !isBoot);
   return { faults: left, changedAt: now, killedAt: action === "kill" ? now : killedAt };
 }
 

@@ -19,6 +19,7 @@ export interface Shape {
   readonly servers: number;
   readonly nodes: number;
   readonly offline?: true;
+  readonly diskBytes?: number;
 }
 
 const program = (bundle: string): string[] => [process.execPath, "--", join(findRoot(), ".build", bundle)];

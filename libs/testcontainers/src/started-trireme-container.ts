@@ -39,16 +39,18 @@ export class StartedTriremeContainer extends AbstractStartedContainer {
   readonly nodes: readonly string[];
   readonly #session: Session;
   readonly #client: GrpcClient;
+  readonly #hasDisks: boolean;
   readonly #hosts = new Map<string, HostState>();
   readonly #applications = new Map<string, RunningApplication>();
   #stopped: Promise<StoppedTestContainer> | undefined;
 
   /** Use `TriremeContainer.start`. */
-  constructor(container: StartedTestContainer, session: Session, { servers, nodes }: Shape) {
+  constructor(container: StartedTestContainer, session: Session, { servers, nodes, diskBytes }: Shape) {
     super(container);
     this.servers = numbered("server", servers);
     this.nodes = numbered("node", nodes);
     this.#session = session;
+    this.#hasDisks = diskBytes !== undefined;
     this.#client = connect({ kubeconfig: session.kubeconfig });
   }
 
@@ -135,7 +137,7 @@ export class StartedTriremeContainer extends AbstractStartedContainer {
     return name;
   }
 
-  /** Cuts the power of hosts. Their peers receive no reset. */
+  /** Cuts the power of hosts. Their peers receive no reset. Only with `withDisks()`, unsynced writes are lost. */
   kill(...hosts: string[]): Promise<void> {
     return this.#act("kill", hosts);
   }
@@ -160,7 +162,13 @@ export class StartedTriremeContainer extends AbstractStartedContainer {
     return this.#act("cut", hosts);
   }
 
-  /** Ends the partition of hosts. */
+  /** Blocks all writes to the disks of hosts. Needs `withDisks()`. */
+  stall(...hosts: string[]): Promise<void> {
+    if (!this.#hasDisks) return Promise.reject(new Error("the hosts have no disks to stall: add withDisks()"));
+    return this.#act("stall", hosts);
+  }
+
+  /** Ends the partition and the stall of hosts. */
   heal(...hosts: string[]): Promise<void> {
     return this.#act("heal", hosts);
   }

@@ -9,6 +9,7 @@ type Respond = (response: ServerResponse) => unknown;
 
 const serve: Respond = (response) => response.end("ok");
 const OUTAGE_MS = 200;
+const TIMELINE = { note: () => undefined, failure: (message: string) => new Error(message) };
 
 /** Returns a visitor of a site whose behavior the test can replace. */
 async function visit(respond: Respond, timeoutMs = 20_000) {
@@ -17,10 +18,12 @@ async function visit(respond: Respond, timeoutMs = 20_000) {
   onTestFinished(() => server.close().closeAllConnections());
   await once(server, "listening");
   const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}/`;
-  const visitor = new Visitor(Promise.resolve({ url }), { intervalMs: 10, timeoutMs }, () => undefined);
-  const until = (obstacle: string | undefined) => {
+  const visitor = new Visitor("web", Promise.resolve({ url }), { intervalMs: 10, timeoutMs, recoveryMs: 50 }, TIMELINE);
+  const until = (error: string | undefined) => {
     const since = performance.now();
-    return expect.poll(() => visitor.obstacleSince(since), { interval: 5 }).toBe(obstacle);
+    return expect
+      .poll(() => visitor.obstacleSince(since), { interval: 5 })
+      .toBe(error && `requests to web fail: ${error}`);
   };
   return { site, visitor, until };
 }
@@ -38,6 +41,22 @@ it.each([true, false])("measures an outage, also if it lasts until the stop: %s"
   expect(report.longestOutageMs).toBeGreaterThanOrEqual(OUTAGE_MS);
   expect(report.longestOutageMs).toBeLessThan(Infinity);
   expect(await visitor.stop()).toEqual(report);
+});
+
+it.each<[string, Respond]>([
+  ["status 403", (response) => response.writeHead(403).end()],
+  ["timeout", () => undefined],
+])("reports one outage while every other request fails with %s", async (error, fail) => {
+  let count = 0;
+  const { site, visitor } = await visit((response) => (count++ % 2 === 0 ? serve : fail)(response), 1_000);
+  const startedAt = performance.now();
+  await expect(visitor.waitUntilServed({ timeoutMs: 2_000 })).rejects.toThrow("requests to web fail");
+  const brokenMs = performance.now() - startedAt;
+  site.respond = serve;
+  await visitor.waitUntilServed();
+  const report = await visitor.stop();
+  expect(report).toMatchObject({ endedInOutage: false, errors: { [error]: expect.any(Number) } });
+  expect(report.longestOutageMs).toBeGreaterThan(brokenMs / 2);
 });
 
 it("counts the time in which requests hang, although they succeed after the stop", async () => {
@@ -62,7 +81,7 @@ it.each<[string, Respond]>([
 });
 
 it("rejects instead of reporting no outage if it could send nothing", async () => {
-  const visitor = new Visitor(Promise.reject(new Error("no port")), {}, () => undefined);
-  await expect.poll(() => visitor.obstacleSince(performance.now())).toBe("no port");
+  const visitor = new Visitor("web", Promise.reject(new Error("no port")), {}, TIMELINE);
+  await expect.poll(() => visitor.obstacleSince(performance.now())).toContain("no port");
   await expect(visitor.stop()).rejects.toThrow("no port");
 });

@@ -1,6 +1,8 @@
 import { get as getHttp } from "node:http";
 import { get as getHttps } from "node:https";
-import { errorFrom } from "@trireme/base";
+import { errorFrom, pollUntil } from "@trireme/base";
+import { Outages, type Visit } from "./outages.ts";
+import type { Timeline } from "./timeline.ts";
 
 export interface RequestOptions {
   /** Default: `/`, or the path of the service's Ingress. */
@@ -11,6 +13,8 @@ export interface RequestOptions {
   readonly intervalMs?: number;
   /** A request fails unless its whole response arrives within this time. Default: 2000. */
   readonly timeoutMs?: number;
+  /** An outage ends only if all requests then succeed for this time. Default: 5000. */
+  readonly recoveryMs?: number;
 }
 
 /** What visitors got. A request succeeds with a complete response whose status is below 400. */
@@ -19,11 +23,11 @@ export interface TrafficReport {
   readonly sent: number;
   readonly failed: number;
   /**
-   * The longest time without a successful response, between `sendRequests` and `stop`. Without any failure it is about
-   * the interval. Infinity if no request has succeeded.
+   * The longest outage between `sendRequests` and `stop`. Successes that a failure follows within `recoveryMs` belong
+   * to the outage. Without any failure, it is the longest wait for a response. Infinity if no request has succeeded.
    */
   readonly longestOutageMs: number;
-  /** Whether the last request has failed. The outage then continues, and was counted until `stop`. */
+  /** Whether a request has failed within `recoveryMs` before `stop`. That outage was counted until `stop`. */
   readonly endedInOutage: boolean;
   /** The number of failures for each cause, such as "status 502", "timeout" or "ECONNRESET". */
   readonly errors: Readonly<Record<string, number>>;
@@ -31,6 +35,11 @@ export interface TrafficReport {
 
 /** Requests that are being sent. */
 export interface Traffic extends AsyncDisposable {
+  /**
+   * Waits until all requests have succeeded for `recoveryMs`, even if the application lacks a replica or a standby.
+   * Rejects with the last failure after `timeoutMs`, by default 60 s.
+   */
+  waitUntilServed(options?: { readonly timeoutMs?: number }): Promise<void>;
   /** Stops sending, and waits for the requests in flight. Rejects if the service has no published HTTP port. */
   stop(): Promise<TrafficReport>;
 }
@@ -41,52 +50,71 @@ export interface Target {
   readonly host?: string | undefined;
 }
 
+const POLL_MS = 50;
+
 /** Sends requests to one target, each on a new connection. Times are milliseconds of `performance.now()`. */
 export class Visitor implements Traffic {
-  readonly #note: (text: string) => void;
+  readonly #service: string;
+  readonly #timeline: Pick<Timeline, "note" | "failure">;
+  readonly #recoveryMs: number;
+  readonly #outages: Outages;
   readonly #started: Promise<void>;
-  readonly #inFlight = new Set<Promise<void>>();
   readonly #errors: Record<string, number> = {};
+  /** Resolves once all requests that were sent have been recorded, in that order. */
+  #recorded = Promise.resolve();
   #timer: NodeJS.Timeout | undefined;
+  #startError: string | undefined;
   #sent = 0;
-  #servedAt = performance.now();
   #stoppedAt = Infinity;
-  #longestMs = 0;
-  /** The last request that was sent, of those that have ended. */
-  #latest: { readonly sentAt: number; readonly error: string | undefined } | undefined;
 
-  constructor(target: Promise<Target>, options: RequestOptions, note: (text: string) => void) {
-    const { intervalMs = 100, timeoutMs = 2_000 } = options;
-    this.#note = note;
+  constructor(
+    service: string,
+    target: Promise<Target>,
+    { intervalMs = 100, timeoutMs = 2_000, recoveryMs = 5_000 }: RequestOptions,
+    timeline: Pick<Timeline, "note" | "failure">,
+  ) {
+    this.#service = service;
+    this.#timeline = timeline;
+    this.#recoveryMs = recoveryMs;
+    this.#outages = new Outages(performance.now(), recoveryMs);
     this.#started = target.then((resolved) => {
-      const send = (): void => {
-        const request = this.#send(resolved, timeoutMs).finally(() => this.#inFlight.delete(request));
-        this.#inFlight.add(request);
-      };
-      send();
-      this.#timer = setInterval(send, intervalMs).unref();
+      this.#send(resolved, timeoutMs);
+      this.#timer = setInterval(() => this.#send(resolved, timeoutMs), intervalMs).unref();
     });
-    this.#started.catch((thrown: unknown) => (this.#latest = { sentAt: Infinity, error: errorFrom(thrown).message }));
+    this.#started.catch((thrown: unknown) => (this.#startError = errorFrom(thrown).message));
   }
 
-  /** Returns why the requests since `time` do not show a working site, unless they do or have been stopped. */
+  get isStopped(): boolean {
+    return this.#stoppedAt < Infinity;
+  }
+
+  /** Returns why the requests since `time` do not show a working site, or undefined if they do. */
   obstacleSince(time: number): string | undefined {
-    if (this.#stoppedAt < Infinity) return undefined;
-    return this.#latest && this.#latest.sentAt > time ? this.#latest.error : "no response yet";
+    if (this.#outages.isServedSince(time)) return undefined;
+    const error = this.#startError ?? this.#outages.error;
+    const problem = error === undefined ? `have not succeeded for ${this.#recoveryMs} ms yet` : `fail: ${error}`;
+    return `requests to ${this.#service} ${problem}`;
+  }
+
+  async waitUntilServed({ timeoutMs = 60_000 } = {}): Promise<void> {
+    const since = performance.now();
+    await this.#started;
+    if (this.isStopped) throw this.#timeline.failure(`the requests to ${this.#service} have been stopped`);
+    if (await pollUntil(() => this.#outages.isServedSince(since), { intervalMs: POLL_MS, timeoutMs })) return;
+    throw this.#timeline.failure(`after ${timeoutMs} ms, ${this.obstacleSince(since)}`);
   }
 
   async stop(): Promise<TrafficReport> {
     this.#stoppedAt = Math.min(this.#stoppedAt, performance.now());
     await this.#started;
     clearInterval(this.#timer);
-    await Promise.all(this.#inFlight);
+    await this.#recorded;
     const failed = Object.values(this.#errors).reduce((sum, count) => sum + count, 0);
-    const longestMs = Math.ceil(Math.max(this.#longestMs, this.#stoppedAt - this.#servedAt));
     return {
       sent: this.#sent,
       failed,
-      longestOutageMs: failed === this.#sent ? Infinity : longestMs,
-      endedInOutage: this.#latest?.error !== undefined,
+      longestOutageMs: failed === this.#sent ? Infinity : Math.ceil(this.#outages.longestUntil(this.#stoppedAt)),
+      endedInOutage: this.#outages.error !== undefined,
       errors: this.#errors,
     };
   }
@@ -95,18 +123,25 @@ export class Visitor implements Traffic {
     await this.stop();
   }
 
-  async #send(target: Target, timeoutMs: number): Promise<void> {
+  #send(target: Target, timeoutMs: number): void {
     this.#sent += 1;
     const sentAt = performance.now();
-    const error = await visit(target, timeoutMs);
-    if (error === undefined) {
-      const now = Math.min(performance.now(), this.#stoppedAt);
-      this.#longestMs = Math.max(this.#longestMs, now - this.#servedAt);
-      this.#servedAt = now;
-    } else this.#errors[error] = (this.#errors[error] ?? 0) + 1;
-    if (this.#latest && this.#latest.sentAt > sentAt) return;
-    if (!this.#latest || this.#latest.error !== error) this.#note(error === undefined ? "succeed" : `fail: ${error}`);
-    this.#latest = { sentAt, error };
+    const ended = visit(target, timeoutMs).then((error) => ({
+      sentAt,
+      endedAt: Math.min(performance.now(), this.#stoppedAt),
+      error,
+    }));
+    this.#recorded = this.#recorded.then(async () => this.#record(await ended));
+  }
+
+  #record(ended: Visit): void {
+    if (ended.error !== undefined) this.#errors[ended.error] = (this.#errors[ended.error] ?? 0) + 1;
+    const before = this.#outages.error;
+    this.#outages.add(ended);
+    const { error } = this.#outages;
+    if (error === before) return;
+    const change = error === undefined ? `have succeeded for ${this.#recoveryMs} ms` : `fail: ${error}`;
+    this.#timeline.note(`requests to ${this.#service} ${change}`);
   }
 }
 

@@ -8,6 +8,8 @@ const MODULES = "/lib/modules";
 const STARTUP_MS = 300_000;
 /** How long a new container waits for its session. */
 const ATTACH_SECONDS = 60;
+/** A process that waits for a stalled disk cannot be killed, so the container could not end. */
+const RESUME_DISKS = "node /opt/trireme/.build/docker.mjs resume local";
 
 /** A cluster in one privileged container. Each host has its own network namespace and processes. */
 export class TriremeContainer extends GenericContainer {
@@ -20,7 +22,7 @@ export class TriremeContainer extends GenericContainer {
     super(image ?? REPOSITORY);
     this.#hasOwnImage = image !== undefined;
     // The container ends with its session and is then removed, so it needs no reaper.
-    this.withEntrypoint(["tini", "--", "sh", "-c", `sleep ${ATTACH_SECONDS}; flock ${LOCK} true`])
+    this.withEntrypoint(["tini", "--", "sh", "-c", `sleep ${ATTACH_SECONDS}; flock ${LOCK} true; ${RESUME_DISKS}`])
       .withAutoCleanup(false)
       .withPrivilegedMode()
       .withTmpFs({ "/run": "exec", "/tmp": "exec" })
@@ -46,6 +48,17 @@ export class TriremeContainer extends GenericContainer {
   /** Sets the number of nodes, which run the pods. Default: 1. */
   withNodes(nodes: number): this {
     this.#shape = { ...this.#shape, nodes };
+    return this;
+  }
+
+  /**
+   * Gives each host an ext4 disk of its own, which takes only the space that is written. `kill` then loses what was not
+   * synced, and `stall` works. The engine's kernel needs loop devices.
+   */
+  withDisks(gibibytes = 8): this {
+    if (!Number.isInteger(gibibytes) || gibibytes < 1)
+      throw new RangeError(`the size of a disk must be a whole number of GiB, at least 1, not ${gibibytes}`);
+    this.#shape = { ...this.#shape, diskBytes: gibibytes * 2 ** 30 };
     return this;
   }
 

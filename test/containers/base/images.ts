@@ -14,7 +14,7 @@ export const images: readonly ImageRecipe[] = [
       ...programLayers(import.meta.dirname),
       {
         from: "debian",
-        packages: ["bash", "ca-certificates", "coreutils", "dash", "rsync", "slirp4netns"],
+        packages: ["bash", "ca-certificates", "coreutils", "dash", "e2fsprogs", "perl-base", "rsync", "slirp4netns"],
         without: INSTALLERS,
       },
       { from: "files", texts: { "usr/bin/dpkg": DPKG }, executable: ["usr/bin/dpkg"] },

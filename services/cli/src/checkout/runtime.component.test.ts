@@ -2,7 +2,7 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, utimesSync, writeFileSync
 import { tmpdir } from "node:os";
 import { dirname } from "node:path";
 import { findProgram, runtimeFolders } from "@trireme/machine";
-import { afterEach, beforeEach, expect, it, vi } from "vitest";
+import { afterEach, beforeEach, expect, it, onTestFinished, vi } from "vitest";
 import { createProgress } from "../shared/progress.ts";
 import { provideRuntime } from "./runtime.ts";
 
@@ -57,6 +57,21 @@ it("keeps an earlier download if renewed pins are unavailable", async () => {
   pin("second");
   expect(await provide()).toEqual([expect.stringContaining("earlier download")]);
   expect(findProgram("runc")).toBe(`${folder}/runc`);
+});
+
+it("downloads on a Mac only for the Linux of a Docker engine, and keeps those programs off its PATH", async () => {
+  const { platform } = process;
+  onTestFinished(() => void Object.defineProperty(process, "platform", { value: platform }));
+  Object.defineProperty(process, "platform", { value: "darwin" });
+  write(`${root}/deploy/runtime/fetch.ts`, `require("fs").appendFileSync("${root}/attempts", process.argv[2]);`);
+  write(`${root}/.tools/runtime-arm64/pins.json`, '"earlier"');
+  await provide();
+  await provideRuntime(
+    createProgress(() => undefined),
+    "arm64",
+  );
+  expect(readFileSync(`${root}/attempts`, "utf8")).toBe("arm64");
+  expect(process.env.PATH).not.toContain(root);
 });
 
 it("downloads nothing for the system's runtime, and rejects an unknown one", async () => {

@@ -1,7 +1,7 @@
 /** Chooses the runtime of a command, and downloads the pinned one into a checkout. See deploy/runtime/README.md. */
 import { existsSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { ignoringSync } from "@trireme/base";
-import { pinnedRuntime, runtimeFolders, runtimeSetting, searchPath } from "@trireme/machine";
+import { runtimeSetting, searchPath } from "@trireme/machine";
 import { tryProgram } from "@trireme/system";
 import { cliError } from "../shared/errors/problem.ts";
 import { repoRoot } from "../shared/host/programs.ts";
@@ -27,6 +27,12 @@ export function pinnedNodeVersion(): string {
   return readLock().npmPackages["Linux x86_64"].version;
 }
 
+function nativeArch(): string | undefined {
+  return process.platform === "linux" ? process.arch.replace("x64", "amd64") : undefined;
+}
+
+const folderOf = (arch: string): string => `${repoRoot()}/.tools/runtime-${arch}`;
+
 /** Makes this process and its children use the system's runtime. */
 export function useSystemRuntime(): void {
   process.env.TRIREME_RUNTIME = "system";
@@ -36,14 +42,15 @@ export function useSystemRuntime(): void {
 /**
  * Downloads the pinned runtime into a checkout, unless it is current or the system's is chosen. After a failure it
  * prints one line, and keeps an earlier download or chooses the system's. It throws only with TRIREME_RUNTIME=pinned.
+ * `arch` is that of the Linux that runs it: by default this machine, and none on other systems.
  */
-export async function provideRuntime(progress: Progress): Promise<void> {
-  if (!maySetUp() || process.platform !== "linux") return;
+export async function provideRuntime(progress: Progress, arch = nativeArch()): Promise<void> {
+  if (!maySetUp() || arch === undefined) return;
   if (runtimeSetting() === "system") return progress.note(`${USING_SYSTEM}; TRIREME_RUNTIME=pinned changes that`);
-  const reason = await download(progress);
+  const reason = await download(progress, arch);
   process.env.PATH = searchPath();
   if (reason === undefined) return;
-  if (pinnedRuntime() !== undefined) {
+  if (existsSync(`${folderOf(arch)}/pins.json`)) {
     return progress.note(`using the runtime of an earlier download: ${reason}`);
   }
   if (runtimeSetting() === "pinned") {
@@ -57,17 +64,17 @@ export async function provideRuntime(progress: Progress): Promise<void> {
 }
 
 /** Returns why the checkout does not have the programs that its lock file pins. */
-async function download(progress: Progress): Promise<string | undefined> {
-  const [, folder] = runtimeFolders();
-  const pins = JSON.stringify(readLock()[process.arch.replace("x64", "amd64")]) as string | undefined;
-  if (pins === undefined) return `none are pinned for ${process.arch}`;
+async function download(progress: Progress, arch: string): Promise<string | undefined> {
+  const folder = folderOf(arch);
+  const pins = JSON.stringify(readLock()[arch]) as string | undefined;
+  if (pins === undefined) return `none are pinned for ${arch}`;
   const read = (path: string): string => (existsSync(path) ? readFileSync(path, "utf8") : "");
   if (read(`${folder}/pins.json`) === pins) return undefined;
   const record = `${folder}.failed`;
   const [failedPins, failure] = read(record).split("\n");
   const isRecent = failedPins === pins && Date.now() - statSync(record).mtimeMs < RETRY_AFTER_MS;
   if (isRecent && runtimeSetting() === undefined) return `${failure} (TRIREME_RUNTIME=pinned tries again)`;
-  const command = [process.execPath, `${repoRoot()}/deploy/runtime/fetch.ts`];
+  const command = [process.execPath, `${repoRoot()}/deploy/runtime/fetch.ts`, arch];
   const { code, stderr } = await progress.step("download the pinned runtime", () => tryProgram(command));
   if (code === 0) return undefined;
   const reason = `failed to download the pinned runtime: ${stderr.trim().split("\n")[0] || `exit code ${code}`}`;

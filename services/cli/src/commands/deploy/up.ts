@@ -1,6 +1,8 @@
 import { isQuantity, parseQuantity } from "@trireme/api";
+import { PATRONI_IMAGE } from "@trireme/contracts";
 import { Command, InvalidArgumentError, Option } from "commander";
 import { quote } from "../../admin/cluster/ssh.ts";
+import { ensureBuilt } from "../../checkout/checkout.ts";
 import { printReport } from "../../shared/compose/report.ts";
 import { upInDocker } from "../../lab/docker/driver.ts";
 import { cliError } from "../../shared/errors/problem.ts";
@@ -124,6 +126,9 @@ async function run(source: Source, options: UpOptions & ApplyOptions, destinatio
   const deploys = destination !== undefined && omission === undefined;
   if (deploys) progress.note(destination.note);
   if (isVerbose() || (found === undefined && driver !== "native")) progress.note(line);
+  // The image of the container must already contain the kit, which a checkout builds only on demand.
+  const objects = [conversion?.objects, source.manifests.map(({ object }) => object)];
+  if (driver === "docker" && JSON.stringify(objects).includes(PATRONI_IMAGE)) ensureBuilt("patroni");
   const archives = await withClusterLock(options.cluster, async () => {
     const folders = deploys ? permittedFolders(source.imageFolders, options, progress) : [];
     const started =

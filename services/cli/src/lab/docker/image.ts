@@ -15,15 +15,22 @@ import { INSIDE, docker, proxyVariables } from "./container.ts";
 
 function packagesFor(hasRuntime: boolean): string[] {
   const programs = distributionPrograms(hasRuntime);
-  const others = debianPackages([...programs, "mount", "rclone", "restic", "rsync", "slirp4netns"]);
+  const others = debianPackages([...programs, "mkfs.ext4", "mount", "rclone", "restic", "rsync", "slirp4netns"]);
   return [...others, "kmod", "libseccomp2", "tini"];
 }
 
+/** Returns the folder that has the files of an architecture. The test kit has one for each. */
+function treeOf(arch: string): string {
+  const own = join(repoRoot(), `linux-${arch}`);
+  return existsSync(own) ? own : repoRoot();
+}
+
 /** Returns the folder of the pinned runtime for the engine, or undefined if the image gets Debian's. */
-async function findRuntime(): Promise<string | undefined> {
+function findRuntime(arch: string): string | undefined {
   if (process.env.TRIREME_RUNTIME === "system") return undefined;
-  const [arch] = await docker("version", "--format={{.Server.Arch}}");
-  const folder = join(repoRoot(), installedRelease()?.arch === arch ? "runtime" : `.tools/runtime-${arch}`);
+  const tree = treeOf(arch);
+  const isRelease = tree !== repoRoot() || installedRelease()?.arch === arch;
+  const folder = join(tree, isRelease ? "runtime" : `.tools/runtime-${arch}`);
   return existsSync(`${folder}/pins.json`) ? folder : undefined;
 }
 
@@ -31,24 +38,29 @@ async function findRuntime(): Promise<string | undefined> {
 const LOG_LINES = 15;
 
 /** Returns the files of the build context, by name. */
-function readContext(): [name: string, content: Buffer][] {
-  const patterns = ["*.{js,mjs}", "cli/*.mjs", "ui/**/*.*", "patroni/images.{tar,txt}"];
-  const bundles = globSync(patterns, { cwd: join(repoRoot(), ".build") }).toSorted();
-  const sources = {
-    Dockerfile: "deploy/images/hosts/local.Dockerfile",
-    "root/usr/local/bin/start-host": "deploy/images/hosts/start.sh",
-    "root/usr/local/bin/tri": "deploy/images/hosts/tri.sh",
-    ...Object.fromEntries(bundles.map((file) => [`root${INSIDE.bundles}/${file}`, `.build/${file}`])),
-  };
-  return Object.entries(sources).map(([name, source]) => [name, readFileSync(join(repoRoot(), source))]);
+function readContext(arch: string): [name: string, content: Buffer][] {
+  const built = (root: string, ...patterns: string[]): [string, string][] =>
+    globSync(patterns, { cwd: join(root, ".build") })
+      .toSorted()
+      .map((file) => [`root${INSIDE.bundles}/${file}`, join(root, ".build", file)]);
+  const hosts = join(repoRoot(), "deploy/images/hosts");
+  const sources: [string, string][] = [
+    ["Dockerfile", `${hosts}/local.Dockerfile`],
+    ["root/usr/local/bin/start-host", `${hosts}/start.sh`],
+    ["root/usr/local/bin/tri", `${hosts}/tri.sh`],
+    ...built(repoRoot(), "*.{js,mjs}", "cli/*.mjs", "ui/**/*.*"),
+    ...built(treeOf(arch), "patroni/images.{tar,txt}"),
+  ];
+  return sources.map(([name, source]) => [name, readFileSync(source)]);
 }
 
 /** Builds the container's image unless it exists, and returns its name. The tag is a digest of the inputs. */
 export async function ensureImage(repository: string, progress: Progress): Promise<string> {
   const base = process.env.TRIREME_BASE_IMAGE || `node:${pinnedNodeVersion()}-bookworm-slim`;
-  const files = readContext();
-  await provideRuntime(progress);
-  const runtime = await findRuntime();
+  const [arch = ""] = await docker("version", "--format={{.Server.Arch}}");
+  const files = readContext(arch);
+  await provideRuntime(progress, arch);
+  const runtime = findRuntime(arch);
   const digest = createHash("sha256").update(base);
   if (runtime !== undefined) digest.update(readFileSync(`${runtime}/pins.json`));
   // images.txt has the digest of its archive.

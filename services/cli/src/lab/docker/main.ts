@@ -7,6 +7,7 @@ import { writePrivateFile } from "@trireme/pki";
 import { reportFailure } from "../../shared/errors/report.ts";
 import { choosePlan } from "../local/choose-plan.ts";
 import type { ClusterPlan } from "../local/cluster-plan.ts";
+import { resumeDisk } from "../local/faults/disk.ts";
 import { withClusterLock } from "../local/guards.ts";
 import { balancerConfigOf } from "../local/processes.ts";
 import { findCluster, readCluster, writeShape } from "../local/state.ts";
@@ -32,13 +33,14 @@ const ACTIONS: Readonly<Record<string, (argument: string) => Promise<unknown>>> 
     const input = createInterface(process.stdin).on("close", () => process.exit(1));
     const [line] = (await once(input, "line")) as [string];
     const { shape, auths } = JSON.parse(line) as UpRequest;
-    const { servers, nodes, small, combined = 1, offline, httpsPort, grpcPort } = shape;
+    const { servers, nodes, small, combined = 1, diskBytes, offline, httpsPort, grpcPort } = shape;
     const options = {
       cluster,
       servers,
       nodes,
       small,
       combined,
+      diskSize: diskBytes,
       offline,
       online: !offline || undefined,
       driver: "native",
@@ -55,6 +57,10 @@ const ACTIONS: Readonly<Record<string, (argument: string) => Promise<unknown>>> 
     const { dir, shape } = readCluster(cluster);
     const files = CLIENT_FILES.map((file) => readFileSync(`${dir}/${file}`, "utf8"));
     return print(JSON.stringify({ shape, files }));
+  },
+
+  async resume(cluster) {
+    for (const { disk } of findCluster(cluster)?.hosts ?? []) if (disk !== undefined) await resumeDisk(disk);
   },
 
   tunnel(cluster) {

@@ -11,14 +11,14 @@ import { type ClusterShape, kubeconfigPath, planCluster } from "../local/cluster
 import { balancerConfigOf } from "../local/processes.ts";
 import { STATE_ROOT, tryLock } from "../local/state.ts";
 import { createProgress } from "../../shared/progress.ts";
-import { INSIDE, docker } from "./container.ts";
+import { GUEST, INSIDE, docker } from "./container.ts";
 import { startInContainer } from "./driver.ts";
 import { notifyParent, openTunnel, serveProxy, writePorts } from "./forwarder.ts";
 import { ensureImage } from "./image.ts";
 import { type Tunnel, portOf } from "./tunnel.ts";
 
 /** The argument of the action `session` of main.ts. */
-export interface SessionRequest extends Pick<ClusterShape, "servers" | "nodes" | "offline"> {
+export interface SessionRequest extends Pick<ClusterShape, "servers" | "nodes" | "offline" | "diskBytes"> {
   readonly container: string;
   /** A file in the container. The container runs while it is locked. */
   readonly lock: string;
@@ -54,6 +54,7 @@ export async function runSession(request: SessionRequest): Promise<void> {
   try {
     if (process.connected) await Promise.race([once(process, "disconnect"), serve(request)]);
   } finally {
+    await resumeDisks(request).catch((thrown: unknown) => reportFailure(thrown, "resuming the disks"));
     await saveLogs(request).catch((thrown: unknown) => reportFailure(thrown, "saving the logs"));
     rmSync(request.temporary, { recursive: true, force: true });
     await docker("rm", "--force", "--volumes", request.container);
@@ -69,11 +70,12 @@ function serve(request: SessionRequest): Promise<never> {
 }
 
 async function start(request: SessionRequest, tunnel: Tunnel, fail: (error: unknown) => void): Promise<void> {
-  const { container, servers, nodes } = request;
+  const { container, servers, nodes, diskBytes } = request;
   const offline = isOffline(request, process.env.TRIREME_OFFLINE) || undefined;
   const httpsPort = await listenForApi(tunnel);
   const ports = { httpsPort, grpcPort: httpsPort + 1 };
-  const draft = planCluster({ name: CLUSTER, container, index: 1, servers, nodes, offline, ...ports }, STATE_ROOT);
+  const shape = { name: CLUSTER, container, index: 1, servers, nodes, diskBytes, offline, ...ports };
+  const draft = planCluster(shape, STATE_ROOT);
   // The tunnel must run first: start.sh moves all processes to another cgroup, and would miss one that is starting.
   await new Promise((resolve) => {
     tunnel
@@ -95,6 +97,11 @@ async function listenForApi(tunnel: Tunnel): Promise<number> {
     return server;
   });
   return portOf(https);
+}
+
+/** Docker cannot remove a container whose processes wait for a stalled disk. */
+async function resumeDisks({ container, diskBytes }: SessionRequest): Promise<void> {
+  if (diskBytes !== undefined) await docker("exec", container, ...GUEST, "resume", CLUSTER);
 }
 
 async function saveLogs({ container, logs }: SessionRequest): Promise<void> {

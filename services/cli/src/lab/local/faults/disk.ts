@@ -28,6 +28,16 @@ const FILLER = "filler";
 /** The ioctl EXT4_IOC_SHUTDOWN with EXT4_GOING_FLAGS_NOLOGFLUSH. Node has no ioctl, and perl is essential in Debian. */
 const SHUT_DOWN = 'open(DIR, "<", $ARGV[0]) and ioctl(DIR, 0x8004587d, $flags = pack("I", 2)) or die "$!\\n"';
 
+/**
+ * Prints a new loop device for an image. A container's /dev has only the devices that existed at its start, so there the
+ * kernel's own /dev is used, and the device file is created.
+ */
+const ATTACH = `
+  if findmnt --types devtmpfs /dev >/dev/null; then exec losetup --find --show "$1"; fi
+  device=$(unshare --mount sh -ec 'mount -t devtmpfs devtmpfs /dev; losetup --find --show "$0"' "$1")
+  [ -e $device ] || mknod -m 600 $device b $(tr : ' ' </sys/block/\${device#/dev/}/dev)
+  echo $device`;
+
 /** Mounts a disk unless it is mounted. Creates a missing image, which takes only the space that is written. */
 export async function attachDisk(disk: Disk): Promise<void> {
   if (isAttached(disk)) return;
@@ -41,7 +51,7 @@ export async function attachDisk(disk: Disk): Promise<void> {
 
 /** `mount -o loop` would reuse the device of a file system that has lost power. This device ends with its mount. */
 async function mount({ image, dir }: Disk): Promise<void> {
-  const script = `device=$(losetup --find --show "$1"); trap 'losetup --detach $device' EXIT
+  const script = `device=$(${ATTACH}); trap 'losetup --detach $device' EXIT
     mount -o noinit_itable $device "$2"; chmod 700 "$2"; rm -df "$2/lost+found"`;
   await runProgram(["sh", "-ec", script, "sh", image, dir], { name: `mount ${image}` });
 }
