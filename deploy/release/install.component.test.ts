@@ -15,17 +15,19 @@ import { signRelease } from "../../services/cli/src/commands/develop/release.ts"
 const FILE = "trireme-1.0.0-linux-amd64.tar.gz";
 const SCRIPT = readFileSync(`${import.meta.dirname}/files/install.sh`, "utf8")
   .replace("@VERSION@", "1.0.0")
-  .replace("@SERVICES@", "disable_new_services() { :; }")
+  .replace("@SERVICES@", "block_new_services() { :; }; disable_new_services() { :; }")
   .replace("@CHECKSUMS@", "")
   .replaceAll(/@[A-Z]+@/g, "dash:dash:sh")
   .replace(/^main "/m, 'check_machine() { arch=amd64; }; keep_packages() { :; }; sync() { :; }; main "');
+
+const PATHS = /\/etc\/trireme|\/usr\/local|\/usr\/lib\/trireme|\/var\/lib|\/proc\/self/g;
 
 let dir: string;
 const sh = (script: string) => spawnSync("sh", ["-ec", script], { cwd: dir, encoding: "utf8" });
 
 beforeEach(() => {
   dir = mkdtempSync(`${tmpdir()}/trireme-install-`);
-  writeFileSync(`${dir}/install.sh`, SCRIPT.replaceAll(/\/etc\/trireme|\/usr\/local|\/usr\/lib\/trireme/g, `${dir}$&`));
+  writeFileSync(`${dir}/install.sh`, SCRIPT.replaceAll(PATHS, `${dir}$&`));
   const built = sh(`mkdir -p trireme/.build trireme/share
     printf '"version": "1.0.0"\n"arch": "amd64"\n' >trireme/release.json
     echo 'touch ran' >trireme/install.sh
@@ -145,6 +147,38 @@ it("installs missing packages with dnf, by their names there, and labels the lau
     sed -i 's/has dpkg-query/false/; s/^PACKAGES=.*/PACKAGES="conntrack:conntrack-tools:absent"/' install.sh
     sh install.sh ${FILE}`);
   expect(done.stdout).toMatch(/^dnf install -y \S+ conntrack-tools\n[^]*^chcon -t bin_t \S+\/tri\n.* is installed\n$/m);
+});
+
+describe("beside other installers", () => {
+  /** dpkg runs, and has a lock, until the file `done` exists. One package is missing. */
+  const BUSY = `mkdir -p bin var/lib/dpkg/updates; PATH=$PWD/bin:$PATH; touch var/lib/dpkg/updates/0000
+    printf '#!/bin/sh\\necho apt-get $1 $(ls var/lib/dpkg/updates)' >bin/apt-get; touch bin/dpkg-query; chmod +x bin/*
+    sed -i 's/^PACKAGES=.*/PACKAGES="a:a:absent"/' install.sh
+    finish='touch locked; until [ -e done ]; do sleep 0.1; done; rm var/lib/dpkg/updates/*'
+    timeout 100 flock var/lib/dpkg/lock sh -c "$finish" >/dev/null 2>&1 &
+    until [ -e locked ]; do sleep 0.1; done`;
+
+  it("does not call a running dpkg interrupted, and waits for it", () => {
+    const done = sh(`${BUSY}; sh install.sh --check
+      sh install.sh ${FILE} | while read -r line; do echo "$line"; touch done; done`);
+    expect(done.stdout).toMatch(/can be installed.*\nWaiting for another .*\napt-get update\n[^]* is installed\n$/);
+  });
+
+  it("fails if dpkg does not end in time", () => {
+    const done = sh(`${BUSY}; trap 'touch done; wait' EXIT
+      sed -i 's/^WAIT_SECONDS=.*/WAIT_SECONDS=1/' install.sh; sh install.sh ${FILE}`);
+    expect(done).toMatchObject({ status: 1, stderr: expect.stringContaining("has been installing packages") });
+  });
+
+  it.each([
+    ["/user.slice/session-1.scope", true],
+    ["/system.slice/cloud-final.service", false],
+  ])("in the cgroup %s, waits for cloud-init: %s", (cgroup, waits) => {
+    const done = sh(`mkdir -p bin proc/self; echo 0::${cgroup} >proc/self/cgroup; PATH=$PWD/bin:$PATH
+      printf '#!/bin/sh\\necho status: running; [ -z "$2" ] || touch waited' >bin/cloud-init; chmod +x bin/*
+      sh install.sh ${FILE}`);
+    expect([done.status, existsSync(`${dir}/waited`)]).toEqual([0, waits]);
+  });
 });
 
 it("warns of a signature or file that it does not verify", () => {

@@ -25,6 +25,8 @@ PREFIX=/usr/local
 TARGET=$PREFIX/lib/trireme
 # Twice the size of a release, because an upgrade unpacks the new one before it deletes the old one.
 NEEDED_MB=600
+# How long cloud-init, and then another installation, may take.
+WAIT_SECONDS=300
 
 PATH=$PATH:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 export DEBIAN_FRONTEND=noninteractive LC_ALL=C TRIREME_INSTALLER=1
@@ -59,7 +61,7 @@ missing_packages() {
 # dnf removes no package unless it gets --allowerasing, and starts no service.
 add_packages() {
   case $manager in
-    apt) apt-get install -q -y --no-install-recommends --no-remove -o DPkg::Lock::Timeout=300 "$@" ;;
+    apt) apt-get install -q -y --no-install-recommends --no-remove -o DPkg::Lock::Timeout=$WAIT_SECONDS "$@" ;;
     dnf) dnf install -y --setopt=install_weak_deps=False "$@" ;;
     *) false ;;
   esac </dev/null
@@ -83,13 +85,37 @@ check_machine() {
   [ "$free" -ge $NEEDED_MB ] || fail "/usr has $free MB free, and $NEEDED_MB MB are needed" "free space"
 }
 
+is_apt_busy() { lslocks --noheadings --notruncate --output PATH | grep -qE '^/var/lib/(dpkg|apt/lists)/lock'; }
+
+# A new machine installs packages during its first minutes. apt itself does not wait for the lock of its lists.
+wait_for_other_installers() {
+  # cloud-init does not finish while it runs this script.
+  if has cloud-init && ! grep -q '/cloud-[a-z-]*\.service' /proc/self/cgroup && cloud-init status | grep -q running; then
+    echo "Waiting for cloud-init"
+    # Its failures need not concern Trireme.
+    timeout $WAIT_SECONDS cloud-init status --wait >/dev/null || echo "warning: cloud-init has not succeeded" >&2
+  fi
+  has_apt || return 0
+  waited=0
+  while is_apt_busy; do
+    [ $waited != 0 ] || echo "Waiting for another installation of packages"
+    [ $waited != $WAIT_SECONDS ] ||
+      fail "another program has been installing packages for $WAIT_SECONDS seconds" "wait until it ends, and run this command again"
+    sleep 1
+    waited=$((waited + 1))
+  done
+}
+
 check_packages() {
   missing=$(missing_packages "$PACKAGES")
   missing=${missing% }
   [ -n "$missing" ] || return 0
   [ -n "$manager" ] || fail "missing packages: $missing" "install the equivalent packages of your distribution (these are Debian's names)"
   has_apt || return 0
-  if [ -n "$(ls /var/lib/dpkg/updates)" ]; then fail "the package manager was interrupted" "run: dpkg --configure -a"; fi
+  # dpkg also has files there while it runs.
+  if ! is_apt_busy && [ -n "$(ls /var/lib/dpkg/updates)" ]; then
+    fail "the package manager was interrupted" "run: dpkg --configure -a"
+  fi
   # Other failures are not final: the package lists may be out of date.
   # shellcheck disable=SC2086 # a list of words
   removed=$(apt-get install --simulate --no-install-recommends $missing 2>/dev/null | sed -n 's/^Remv \([^ ]*\).*/\1/p' | xargs)
@@ -327,6 +353,7 @@ main() {
     hand_over
     return
   fi
+  [ -n "$only_check" ] || wait_for_other_installers
   check_packages
   if [ -z "$only_check$file" ]; then file=$(default_file); fi
   if [ -n "$file" ]; then

@@ -1,6 +1,7 @@
 import { existsSync } from "node:fs";
 import { findCniFolder, findProgram } from "@trireme/machine";
 import { tryProgram } from "@trireme/system";
+import { type System, readSystem, rpmPackage } from "../shared/doctor/programs.ts";
 import { cliError } from "../shared/errors/problem.ts";
 import type { Progress } from "../shared/progress.ts";
 import { maySetUp } from "./checkout.ts";
@@ -22,8 +23,13 @@ const UNITS: Readonly<Record<string, string>> = {
 /**
  * Installs the packages in its arguments without starting their services, and disables those in UNITS. It is one
  * script, so that it cleans up even if this process is killed. A policy file may be left from a power failure.
+ * It first waits up to five minutes for another installation, whose services the policy must not block.
  */
 export const INSTALL = `
+for _ in $(seq 300); do
+  lslocks --noheadings --notruncate --output PATH | grep -qE '^/var/lib/(dpkg|apt/lists)/lock' || break
+  sleep 1
+done
 policy=/usr/sbin/policy-rc.d
 if [ ! -e $policy ] || grep -q 'Written by tri' $policy; then
   trap 'rm -f $policy' EXIT
@@ -74,12 +80,7 @@ async function installPackages(programs: readonly ProgramName[], progress: Progr
   const packages = maySetUp() ? debianPackages(missingPrograms(programs)) : [];
   if (packages.length === 0) return;
   const names = packages.join(" ");
-  if (!hasApt()) {
-    throw cliError("missing-program", `missing packages: ${names}`, {
-      place: "this machine",
-      fix: "install the equivalent packages of your distribution (these are Debian's names)",
-    });
-  }
+  if (!hasApt()) throw missingWithoutApt(packages, readSystem());
   if (!canInstall()) {
     throw cliError("needs-root", `missing packages: ${names}`, {
       place: `user ${process.getuid?.()}`,
@@ -93,6 +94,18 @@ async function installPackages(programs: readonly ProgramName[], progress: Progr
   // Failures are classified by their English messages.
   const env = { ...process.env, DEBIAN_FRONTEND: "noninteractive", LC_ALL: "C", UNITS: units.join(" ") };
   await runStep(`apt-get install ${names}`, ["sh", "-ec", INSTALL, "sh", ...packages], progress, { env });
+}
+
+/** Returns the error for Debian packages that are missing on another distribution. */
+export function missingWithoutApt(packages: readonly string[], { packageManager }: System): Error {
+  const place = "this machine";
+  if (packageManager !== "dnf") {
+    const fix = "install the equivalent packages of your distribution (these are Debian's names)";
+    return cliError("missing-program", `missing packages: ${packages.join(" ")}`, { place, fix });
+  }
+  // A checkout needs busybox itself, and not only its arping.
+  const names = packages.map((name) => (name === "busybox-static" ? "busybox" : rpmPackage(name))).join(" ");
+  return cliError("missing-program", `missing packages: ${names}`, { place, fix: `run as root: dnf install ${names}` });
 }
 
 /** Marks packages as manually installed. After the removal of Trireme's .deb, `apt autoremove` would remove them. */

@@ -5,7 +5,7 @@ import { dirname, join } from "node:path";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { createProgress } from "../shared/progress.ts";
 import { isStale, stampFile } from "./targets.ts";
-import { INSTALL } from "./install.ts";
+import { INSTALL, missingWithoutApt } from "./install.ts";
 import { runStep } from "./step.ts";
 
 let root: string;
@@ -185,6 +185,7 @@ describe("the installation of packages", () => {
   /** Returns the calls of apt-get and systemctl, each with the exit code of the policy at that time. */
   function install(): string {
     for (const name of ["apt-get", "systemctl"]) write(`bin/${name}`, '#!/bin/sh\n./policy-rc.d; echo "$? $*" >>calls');
+    if (!existsSync(join(root, "bin/lslocks"))) write("bin/lslocks", "#!/bin/sh");
     const env = { PATH: `${root}/bin:${process.env.PATH}`, UNITS: "etcd" };
     const args = ["-ec", INSTALL.replaceAll("/usr/sbin", "."), "sh", "etcd-server"];
     expect(spawnSync("sh", args, { cwd: root, env }).status).toBe(0);
@@ -194,6 +195,17 @@ describe("the installation of packages", () => {
   it("removes no package, and neither starts nor enables a service", () => {
     expect(install()).toMatch(/^101 install .*--no-remove etcd-server\n101 disable etcd$/m);
     expect(existsSync(join(root, "policy-rc.d"))).toBe(false);
+  });
+
+  it("waits for another installation, and blocks none of its services", () => {
+    const lock = "echo /var/lib/dpkg/lock-frontend";
+    write("bin/lslocks", `#!/bin/sh\nif [ ! -e calls ]; then ${lock}; fi\necho "locks $(ls | grep -c policy)" >>calls`);
+    expect(install()).toMatch(/^locks 0\nlocks 0\n101 update/);
+  });
+
+  it("names the packages of dnf", () => {
+    const error = missingWithoutApt(["conntrack", "busybox-static"], { packageManager: "dnf", hasSystemd: true });
+    expect(error).toMatchObject({ problems: [{ fix: "run as root: dnf install conntrack-tools busybox" }] });
   });
 
   it("keeps the administrator's policy", () => {

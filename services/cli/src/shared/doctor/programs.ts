@@ -18,6 +18,9 @@ const RPM_PACKAGES: Readonly<Record<string, string>> = {
   conntrack: "conntrack-tools",
   iproute2: "iproute",
   iptables: "iptables-nft",
+  mount: "util-linux",
+  "openssh-client": "openssh-clients",
+  procps: "procps-ng",
 };
 
 export function rpmPackage(debianPackage: string): string {
