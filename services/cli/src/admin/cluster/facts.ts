@@ -37,7 +37,8 @@ export interface Facts {
   readonly interfaces: readonly string[];
   readonly routes: readonly Route[];
   readonly listeners: readonly Listener[];
-  readonly firewall: "ufw" | "firewalld" | undefined;
+  /** Set if the machine denies connections by default. */
+  readonly firewall: "ufw" | "firewalld" | "iptables" | undefined;
   /** The installed release. */
   readonly version: string | undefined;
   readonly installedAs: "deb" | "archive" | undefined;
@@ -74,6 +75,7 @@ ip -o -4 address show scope global | sed s/^/interface=/
 ss -Hltnp | sed s/^/listener=/
 ufw status | grep -qx 'Status: active' && echo firewall=ufw
 systemctl -q is-active firewalld && echo firewall=firewalld
+iptables -w -S INPUT | grep -qE '^-(P INPUT|A INPUT -j) (DROP|REJECT)' && echo firewall=iptables
 systemctl -q is-active trireme-server trireme-agent && echo running=
 has tri && echo "version=$(tri version --client </dev/null)"
 [ -e /usr/lib/trireme/release.json ] && echo kind=deb

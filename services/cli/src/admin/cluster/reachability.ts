@@ -4,6 +4,7 @@
  */
 import { PORTS } from "@trireme/machine";
 import type { Problem } from "../../shared/errors/problem.ts";
+import type { Facts } from "./facts.ts";
 import type { Machine, Member } from "./machines.ts";
 import { quote } from "./ssh.ts";
 
@@ -58,8 +59,8 @@ export function checkReachability(
  * Returns the scripts that open a server's API for a joining machine and close it again. The machine is not a member
  * yet, so the server's own rules do not cover it. The rule is not saved.
  */
-export function joinRule(firewall: "ufw" | "firewalld", source: string): { add: string; remove: string } {
-  if (firewall === "ufw") {
+export function joinRule(firewall: NonNullable<Facts["firewall"]>, source: string): { add: string; remove: string } {
+  if (firewall !== "firewalld") {
     const rule = `INPUT -s ${quote(source)} -p tcp --dport ${PORTS.https} -m comment --comment trireme-join -j ACCEPT`;
     const exists = `iptables -w -C ${rule} 2>/dev/null`;
     return { add: `${exists} || iptables -w -I ${rule}`, remove: `! ${exists} || iptables -w -D ${rule}` };
