@@ -17,6 +17,12 @@ it("installs units for this checkout, which leave the containers of a server's n
   expect(unitsOf(server, ROOT).has(`${unit}.d/with-node.conf`)).toBe(false);
 });
 
+it("exempts the units from needrestart, only if the machine has it", () => {
+  const path = "/etc/needrestart/conf.d/trireme.conf";
+  expect(unitsOf(server, ROOT, true).get(path)).toContain("override_rc");
+  expect(unitsOf(server, ROOT, false).has(path)).toBe(false);
+});
+
 it("does not store the join token", () => {
   const env = serviceEnvironment(server, { PATH: "/bin", TRIREME_TOKEN: "secret" });
   expect(env).toEqual({ PATH: "/bin", TRIREME_DATA_DIR: "/data", TRIREME_CGROUP: "/trireme" });

@@ -11,6 +11,7 @@ import { type Environment, environmentPath, readServiceEnvironment } from "../..
 /** Exists if systemd is the init system; see sd_booted(3). */
 export const SYSTEMD_RUNNING = "/run/systemd/system";
 export const UNITS_DIR = "/etc/systemd/system";
+export const NEEDRESTART_FILE = "/etc/needrestart/conf.d/trireme.conf";
 /** Variables that the service needs to find Node.js and to reach registries. */
 const INHERITED = /^(PATH|HOME|SSL_CERT_(FILE|DIR)|NODE_EXTRA_CA_CERTS|(HTTPS?|NO)_PROXY)$/i;
 /** Options that the data directory stores. In the environment file, they would override those of a later `--install`. */
@@ -21,14 +22,15 @@ const POLL_MS = 100;
 
 const commandOf = ({ role }: Machine): string => (role === "server" ? "server" : "agent");
 
-/** Returns the systemd units of a machine by path, for the checkout or release in `root`. */
-export function unitsOf(host: Machine, root: string): Map<string, string> {
+/** Returns the systemd units of a machine and their settings by path, for the checkout or release in `root`. */
+export function unitsOf(host: Machine, root: string, hasNeedrestart = false): Map<string, string> {
   const unit = `trireme-${commandOf(host)}.service`;
-  const sources = new Map([[unit, unit]]);
-  if (host.withNode) sources.set(`${unit}.d/with-node.conf`, "with-node.conf");
+  const sources = new Map([[`${UNITS_DIR}/${unit}`, unit]]);
+  if (host.withNode) sources.set(`${UNITS_DIR}/${unit}.d/with-node.conf`, "with-node.conf");
+  if (hasNeedrestart) sources.set(NEEDRESTART_FILE, "needrestart.conf");
   const read = (name: string): string =>
     readFileSync(`${root}/deploy/systemd/${name}`, "utf8").replaceAll("/opt/trireme", root);
-  return new Map([...sources].map(([path, name]) => [`${UNITS_DIR}/${path}`, read(name)]));
+  return new Map([...sources].map(([path, name]) => [path, read(name)]));
 }
 
 /** Returns the environment of the service. It has no join token: everything else is in the data directory. */
@@ -121,7 +123,7 @@ export async function updateUnits(host: Machine): Promise<void> {
 }
 
 async function writeUnits(host: Machine): Promise<void> {
-  for (const [path, text] of unitsOf(host, repoRoot())) {
+  for (const [path, text] of unitsOf(host, repoRoot(), existsSync(dirname(NEEDRESTART_FILE)))) {
     mkdirSync(dirname(path), { recursive: true });
     await replaceFile(path, text, { mode: 0o644 });
   }

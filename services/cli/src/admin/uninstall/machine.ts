@@ -18,7 +18,7 @@ import {
 } from "@trireme/machine";
 import { runProgram } from "@trireme/system";
 import { isSandbox, removeCniResults, removeDeadShimSockets } from "../../lab/local/runtime-leftovers.ts";
-import { SYSTEMD_RUNNING, UNITS_DIR } from "../machine/install.ts";
+import { NEEDRESTART_FILE, SYSTEMD_RUNNING, UNITS_DIR } from "../machine/install.ts";
 import { CONFIG_DIR } from "../../shared/service-settings.ts";
 
 /** The data directory of a server or node, and the parent cgroup of its pods. */
@@ -63,7 +63,7 @@ export async function stopUnits(): Promise<string[]> {
 export async function removeUnits(groups: readonly string[]): Promise<void> {
   for (const group of groups) await destroyCgroup(group);
   const paths = UNITS.flatMap((unit) => [`${UNITS_DIR}/${unit}`, `${UNITS_DIR}/${unit}.d`]).filter(existsSync);
-  for (const path of [...paths, CONFIG_DIR, "/var/lib/systemd/timers/stamp-trireme-backup.timer"]) {
+  for (const path of [...paths, CONFIG_DIR, NEEDRESTART_FILE, "/var/lib/systemd/timers/stamp-trireme-backup.timer"]) {
     rmSync(path, { recursive: true, force: true });
   }
   if (paths.length === 0 || !existsSync(SYSTEMD_RUNNING)) return;
