@@ -43,7 +43,7 @@ export async function readDocker(): Promise<DockerState | undefined> {
   if (listed !== undefined && listed.code !== 0 && /permission denied/i.test(listed.stderr)) {
     throw cliError("needs-root", "this user may not read the volumes of Docker, which may hold data", {
       place: "docker volume ls",
-      fix: "run this command with `sudo -E`",
+      fix: "run this command with `sudo --preserve-env=HOME,KUBECONFIG`",
     });
   }
   if (listed?.code !== 0) return undefined;

@@ -119,7 +119,8 @@ function unreadable(place: string, cause: unknown): unknown {
     return cliError("copy-failed", `the name of ${place} is not valid UTF-8`, { place, fix: "rename the file" });
   if (code === "ENOENT" || code === "ENOTDIR" || code === "ELOOP") return changed(place);
   if (code !== "EACCES" && code !== "EPERM") return cause;
-  const fix = "run this command with `sudo -E`; files that a container wrote often belong to another user";
+  const fix =
+    "run this command with `sudo --preserve-env=HOME,KUBECONFIG`; a container's files often belong to another user";
   return cliError("needs-root", `${place} is not readable`, { place, fix, cause });
 }
 
