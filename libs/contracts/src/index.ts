@@ -21,7 +21,7 @@ export * from "./images/databases.ts";
 export * from "./nodes/disk-pressure.ts";
 export * from "./notifications/channels.ts";
 export * from "./notifications/destination.ts";
-export { proxyVariables } from "./settings/proxy-variables.ts";
+export { onlyProxyVariables, proxyVariables } from "./settings/proxy-variables.ts";
 export * from "./restore-gap.ts";
 export * from "./volumes/generations.ts";
 export * from "./volumes/standbys.ts";

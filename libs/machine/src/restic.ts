@@ -3,6 +3,7 @@ import { mkdir } from "node:fs/promises";
 import { hostname } from "node:os";
 import { join } from "node:path";
 import { type ErrorReason, TriremeError } from "@trireme/base";
+import { onlyProxyVariables } from "@trireme/contracts";
 import { type ConfinedMount, confined } from "./confinement.ts";
 import { findProgram } from "./required-programs.ts";
 import { type RestoreBase, movePaths, unchangedPaths } from "./unchanged-files.ts";
@@ -139,6 +140,8 @@ export class Repository {
       TZ: "UTC",
       RESTIC_CACHE_DIR: this.cacheDir,
       RESTIC_REPOSITORY: this.location,
+      // All other repositories are within the cluster.
+      ...(root.startsWith("s3:") && onlyProxyVariables(process.env)),
       ...Object.fromEntries(known),
     };
   }

@@ -9,3 +9,8 @@ export function proxyVariables(env: Environment): Environment {
   }
   return completed;
 }
+
+/** Returns only the variables that select an HTTP proxy, for a program that gets no others. */
+export function onlyProxyVariables(env: Environment): Environment {
+  return Object.fromEntries(Object.entries(env).filter(([name]) => /^(?:https?|no)_proxy$/i.test(name)));
+}

@@ -1,5 +1,6 @@
 import { Readable } from "node:stream";
 import { Semaphore, TriremeError } from "@trireme/base";
+import { onlyProxyVariables } from "@trireme/contracts";
 import { Rclone, type RcloneResponse, dependent } from "@trireme/machine";
 import { tryProgram } from "@trireme/system";
 import type { Logger } from "@trireme/telemetry";
@@ -45,7 +46,7 @@ export class Bucket implements Storage {
   constructor(root: string, credentials: Readonly<Record<string, string>>, log: Logger) {
     const { env, remote } = remoteOf(root, credentials);
     this.remote = remote;
-    this.env = { PATH: process.env["PATH"], HOME: "/", ...env };
+    this.env = { PATH: process.env["PATH"], HOME: "/", ...onlyProxyVariables(process.env), ...env };
     this.server = new Rclone([...LIMITS, remote], log, this.env);
   }
 

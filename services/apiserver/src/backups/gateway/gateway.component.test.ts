@@ -7,9 +7,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { REPOSITORIES_PATH } from "@trireme/contracts";
-import { UNTIL_HEADER, WRITER_HEADER } from "@trireme/machine";
+import { Repository, UNTIL_HEADER, WRITER_HEADER } from "@trireme/machine";
 import { silentLogger } from "@trireme/telemetry";
-import { afterAll, beforeEach, expect, it, vi } from "vitest";
+import { afterAll, beforeEach, expect, it, onTestFinished, vi } from "vitest";
 import { startGateway } from "../../../testing/gateway.ts";
 import { Bucket, remoteOf } from "./bucket.ts";
 
@@ -108,6 +108,22 @@ it("a bucket that cannot be read is not reported as empty", async () => {
   const bucket = new Bucket("s3:http://127.0.0.1:1/a", {}, silentLogger);
   vi.unstubAllEnvs();
   await expect(bucket.read("volumes/shop/db/config")).rejects.toThrow("cannot read the bucket: AccessDenied");
+});
+
+it("rclone and restic reach a bucket through the server's proxy", async () => {
+  for (const name of ["rclone", "restic"])
+    fs.writeFileSync(join(work, name), '#!/bin/sh\necho "through $https_proxy." >&2; exit 1', { mode: 0o755 });
+  vi.stubEnv("PATH", `${work}:${process.env["PATH"]}`).stubEnv("TRIREME_RUNTIME", "system");
+  vi.stubEnv("https_proxy", "proxy:3128");
+  onTestFinished(() => void vi.unstubAllEnvs());
+  const credentials = new Map([["RESTIC_PASSWORD", Buffer.from("secret")]]);
+  const restic = (location: string) => new Repository({ root: location, path: "a", credentials, cacheDir: work });
+  const bucket = new Bucket("s3:http://127.0.0.1:1/a", {}, silentLogger);
+  const direct = restic("s3:http://127.0.0.1:1/a");
+  const peer = restic("rest:http://127.0.0.1:1");
+  await expect(bucket.list("a")).rejects.toThrow("through proxy:3128.");
+  await expect(direct.exists()).rejects.toThrow("through proxy:3128.");
+  await expect(peer.exists()).rejects.toThrow("through .");
 });
 
 it.each([
