@@ -111,6 +111,16 @@ describe("Traefik's routers", () => {
     expect(converted({ web: labelled(HOST_RULE, ...labels) }).routes).toEqual([`${scheme}://a.test/ web:80`]);
   });
 
+  it.each([
+    ["dnsChallenge.provider=ovh", ["r.a.tls.certresolver=LE"], [], 1],
+    ["dnsChallenge=true", [], ["--entrypoints.websecure.http.tls.certresolver=le"], 1],
+    ["httpChallenge.entrypoint=web", ["r.a.tls.certresolver=le"], [], 0],
+  ])("warns of a resolver with %s only for the DNS challenge", (challenge, labels, flags, count) => {
+    const proxy = traefik(`--certificatesresolvers.le.acme.${challenge}`, ...flags);
+    const { ignored } = converted({ proxy, web: labelled(HOST_RULE, ...labels) });
+    expect(ignored.filter((reason) => reason.includes("DNS challenge"))).toHaveLength(count);
+  });
+
   it("takes the port from the labels, or else the lowest of the image", () => {
     const imagesWith = (...ports: number[]) => ({
       images: new Map([

@@ -212,11 +212,12 @@ class Traefik {
     );
     const definition = this.serviceOf(router, service);
     const routes = entryPoints.flatMap(([scheme, entryPoint]) => {
-      if (scheme === "https")
-        this.checkTls(
-          origin,
-          options.text("tls.options") ?? this.options.text(`entrypoints.${entryPoint}.http.tls.options`),
-        );
+      const tls = (key: string): string | undefined =>
+        options.text(`tls.${key}`) ?? this.options.text(`entrypoints.${entryPoint}.http.tls.${key}`);
+      if (scheme === "https") {
+        this.checkTls(origin, tls("options"));
+        this.checkResolver(origin, tls("certresolver"));
+      }
       const names = [...this.options.list(`entrypoints.${entryPoint}.http.middlewares`), ...own];
       const isUnknown = names.some((name) => this.definitionOf(name.toLowerCase()).names.length === 0);
       if (isUnknown && hasTwin)
@@ -300,6 +301,17 @@ class Traefik {
       origin,
       `its TLS options ${reference} may require client certificates, which the ingress proxy lacks`,
       "remove tls.options; use basicauth or ipallowlist to restrict access",
+    );
+  }
+
+  /** Warns of a DNS challenge, which is mostly chosen for a host that the issuer cannot reach. */
+  private checkResolver({ note }: Origin, name: string | undefined): void {
+    if (name === undefined || !this.options.has(`certificatesresolvers.${name.toLowerCase()}.acme.dnschallenge`))
+      return;
+    note(
+      "ignored",
+      `the DNS challenge of ${name} is not supported, so its hosts get certificates only if the issuer reaches them ` +
+        "on port 80, and never for a wildcard",
     );
   }
 
