@@ -3,6 +3,7 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { type SweepResult, pruneOffSite, runGateway } from "@trireme/apiserver";
 import { errorFrom } from "@trireme/base";
+import { onlyProxyVariables } from "@trireme/contracts";
 import { runProgram } from "@trireme/system";
 import { createLogger } from "@trireme/telemetry";
 import type { BackupJob } from "./client.ts";
@@ -21,7 +22,7 @@ async function run(job: BackupJob, dir: string, signal: AbortSignal): Promise<Sw
     return { problems: [], removed: [] };
   }
   const args = [join(import.meta.dirname, "cli.mjs"), "cluster", "backup", `--data-dir=${dir}/`];
-  const env = { PATH: process.env["PATH"], TRIREME_NO_BUILD: "1" };
+  const env = { PATH: process.env["PATH"], TRIREME_NO_BUILD: "1", ...onlyProxyVariables(process.env) };
   await runProgram([process.execPath, ...args], { name: "tri cluster backup", env, timeout: SAVE_TIMEOUT_MS, signal });
   return { problems: [], removed: [] };
 }
