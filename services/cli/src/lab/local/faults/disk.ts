@@ -33,7 +33,7 @@ const SHUT_DOWN = 'open(DIR, "<", $ARGV[0]) and ioctl(DIR, 0x8004587d, $flags = 
  * kernel's own /dev is used, and the device file is created.
  */
 const ATTACH = `
-  if findmnt --types devtmpfs /dev >/dev/null; then exec losetup --find --show "$1"; fi
+  if [ "$(df --output=fstype /dev | tail -n 1)" = devtmpfs ]; then exec losetup --find --show "$1"; fi
   device=$(unshare --mount sh -ec 'mount -t devtmpfs devtmpfs /dev; losetup --find --show "$0"' "$1")
   [ -e $device ] || mknod -m 600 $device b $(tr : ' ' </sys/block/\${device#/dev/}/dev)
   echo $device`;
