@@ -13,7 +13,7 @@ import { INPUTS, ROOT, readBundle, readCommit, readNode, readText, runCli } from
 import { type Build, DESCRIPTION, packArchive, packDeb, packNpm, renderScript } from "./formats.ts";
 import { type Component, librariesIn, nodeComponent, renderBom, renderLicenses } from "./materials.ts";
 import { type FileEntry, below, fileEntry, sha256, writeAtomically } from "./pack.ts";
-import { type Runtime, packageComponent, readRuntime } from "./runtime.ts";
+import { packageComponent, readRuntime } from "./runtime.ts";
 
 const options = { "no-npm": { type: "boolean" } } as const;
 const { values, positionals } = parseArgs({ options, allowPositionals: true });
@@ -80,22 +80,18 @@ const portable = [
 ];
 
 const components = [...libraries];
-/** The part `core` of each architecture. */
-const runtimes = new Map<string, Runtime>();
+/** The files of all architectures, for the test kit. Its image has a Node of its own. */
+const trees: FileEntry[] = [];
+const treeComponents: Component[] = [];
 for (const arch of architectures as Architecture[]) {
   const nodeArch = Object.keys(ARCHITECTURES).find((name) => ARCHITECTURES[name] === arch)!;
   const node = await readNode(nodeArch);
   const core = await readRuntime(pinsOf(arch, "core"), arch, "core");
   const backup = await readRuntime(pinsOf(arch, "backup"), arch, "backup");
-  runtimes.set(arch, core);
   const busybox = busyboxOf(Buffer.from(core.files.find(({ path }) => path === PINNED_BUSYBOX)!.content));
   const patroni = await buildKit(arch);
-  const programs = [
-    nodeComponent(node),
-    ...core.components,
-    ...backup.components,
-    ...patroni.packages.map(packageComponent),
-  ];
+  const packages = [...core.components, ...backup.components, ...patroni.packages.map(packageComponent)];
+  const programs = [nodeComponent(node), ...packages];
   const own = [
     fileEntry("THIRD-PARTY-LICENSES", renderLicenses([...programs, ...libraries])),
     ...(await imageFiles(".build/images", await builtinImages(nodeArch, busybox), nodeArch)),
@@ -107,6 +103,8 @@ for (const arch of architectures as Architecture[]) {
   write(`trireme-${version}-linux-${arch}.tar.gz`, await packArchive(files, build));
   write(`trireme_${version}_${arch}.deb`, await packDeb(files, arch, build));
   components.push(...programs);
+  trees.push(...below(`linux-${arch}`, own).filter(({ path }) => path !== `linux-${arch}/node`));
+  treeComponents.push(...packages);
 }
 if (architectures.length > 0) write("install.sh", Buffer.from(renderScript("files/install.sh", build, sums.join(""))));
 
@@ -148,13 +146,11 @@ if (values["no-npm"] !== true) {
 if (values["no-npm"] !== true && architectures.length > 0) {
   const { buildLibrary } = await import("./npm.ts");
   const kit = await buildLibrary("testcontainers");
-  // As in a checkout.
-  const runtimeFiles = [...runtimes].flatMap(([arch, { files }]) => below(`.tools/runtime-${arch}`, files));
   await writeNpm(
     "trireme-testcontainers",
     { ...kit.manifest, description: `${DESCRIPTION}: a Testcontainers module` },
-    [...kit.files, ...common, ...programFiles, ...runtimeFiles],
-    [...librariesIn(bundles, kit.sources), ...[...runtimes.values()].flatMap((runtime) => runtime.components)],
+    [...kit.files, ...portable, ...trees],
+    [...librariesIn(bundles, kit.sources), ...treeComponents],
   );
 }
 write(`trireme-${version}.cdx.json`, Buffer.from(renderBom(version, build.commit, build.time, components)));

@@ -1,4 +1,4 @@
-/** Provides the pinned runtime in a folder. `node fetch.ts [PART]` does so for this machine, and prints why it failed. */
+/** Provides the pinned runtime in a folder. `node fetch.ts [PART] [ARCH]` does so, and prints why it has failed. */
 import {
   chmodSync,
   existsSync,
@@ -183,7 +183,8 @@ function checkRuns(path: string): void {
 }
 
 if (import.meta.main) {
-  await fetchRuntime(NATIVE as Architecture, process.argv[2] as RuntimePart | undefined).catch((thrown: unknown) => {
+  const [part, arch = NATIVE] = process.argv.slice(2);
+  await fetchRuntime(arch as Architecture, part as RuntimePart | undefined).catch((thrown: unknown) => {
     console.error(errorFrom(thrown).message);
     process.exitCode = 1;
   });

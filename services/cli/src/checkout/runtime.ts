@@ -1,14 +1,7 @@
 /** Chooses the runtime of a command, and downloads the pinned one into a checkout. See deploy/runtime/README.md. */
 import { existsSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { ignoringSync } from "@trireme/base";
-import {
-  RUNTIME_PARTS,
-  type RuntimePart,
-  pinnedRuntime,
-  runtimeFolders,
-  runtimeSetting,
-  searchPath,
-} from "@trireme/machine";
+import { RUNTIME_PARTS, type RuntimePart, runtimeSetting, searchPath } from "@trireme/machine";
 import { tryProgram } from "@trireme/system";
 import { cliError } from "../shared/errors/problem.ts";
 import { repoRoot } from "../shared/host/programs.ts";
@@ -37,6 +30,12 @@ export function pinnedNodeVersion(): string {
   return readLock().npmPackages["Linux x86_64"].version;
 }
 
+function nativeArch(): string | undefined {
+  return process.platform === "linux" ? process.arch.replace("x64", "amd64") : undefined;
+}
+
+const folderOf = (arch: string): string => `${repoRoot()}/.tools/runtime-${arch}`;
+
 /** Makes this process and its children use the system's runtime. */
 export function useSystemRuntime(): void {
   process.env.TRIREME_RUNTIME = "system";
@@ -46,17 +45,21 @@ export function useSystemRuntime(): void {
 /**
  * Downloads the pinned runtime into a checkout, unless it is current or the system's is chosen. After a failure it
  * prints one line, and keeps an earlier download or chooses the system's. It throws only with TRIREME_RUNTIME=pinned.
- * restic and rclone are downloaded only `withBackup`, and then renewed with the other programs.
+ * restic and rclone are downloaded only `withBackup`, and then renewed with the other programs. `arch` is that of the
+ * Linux that runs them: by default this machine, and none on other systems.
  */
-export async function provideRuntime(progress: Progress, { withBackup = false } = {}): Promise<void> {
-  if (!maySetUp() || process.platform !== "linux") return;
+export async function provideRuntime(
+  progress: Progress,
+  { withBackup = false, arch = nativeArch() } = {},
+): Promise<void> {
+  if (!maySetUp() || arch === undefined) return;
   if (runtimeSetting() === "system") return progress.note(`${USING_SYSTEM}; TRIREME_RUNTIME=pinned changes that`);
-  let reason = await download("core", progress);
-  if (withBackup || existsSync(`${runtimeFolders()[1]}/${RUNTIME_PARTS.backup}`))
-    reason ??= await download("backup", progress);
+  let reason = await download("core", arch, progress);
+  if (withBackup || existsSync(`${folderOf(arch)}/${RUNTIME_PARTS.backup}`))
+    reason ??= await download("backup", arch, progress);
   process.env.PATH = searchPath();
   if (reason === undefined) return;
-  if (pinnedRuntime() !== undefined) {
+  if (existsSync(`${folderOf(arch)}/${RUNTIME_PARTS.core}`)) {
     return progress.note(`using the runtime of an earlier download: ${reason}`);
   }
   if (runtimeSetting() === "pinned") {
@@ -70,10 +73,10 @@ export async function provideRuntime(progress: Progress, { withBackup = false } 
 }
 
 /** Returns why the checkout does not have the programs that its lock file pins. */
-async function download(part: RuntimePart, progress: Progress): Promise<string | undefined> {
-  const [, folder] = runtimeFolders();
-  const all = readLock()[process.arch.replace("x64", "amd64")] as readonly { part?: RuntimePart }[] | undefined;
-  if (all === undefined) return `none are pinned for ${process.arch}`;
+async function download(part: RuntimePart, arch: string, progress: Progress): Promise<string | undefined> {
+  const folder = folderOf(arch);
+  const all = readLock()[arch] as readonly { part?: RuntimePart }[] | undefined;
+  if (all === undefined) return `none are pinned for ${arch}`;
   const pins = JSON.stringify(all.filter((pin) => (pin.part ?? "core") === part));
   const read = (path: string): string => (existsSync(path) ? readFileSync(path, "utf8") : "");
   if (read(`${folder}/${RUNTIME_PARTS[part]}`) === pins) return undefined;
@@ -83,7 +86,7 @@ async function download(part: RuntimePart, progress: Progress): Promise<string |
   const [failedAttempt, failure] = read(record).split("\n");
   const isRecent = failedAttempt === attempt && Date.now() - statSync(record).mtimeMs < RETRY_AFTER_MS;
   if (isRecent && runtimeSetting() === undefined) return `${failure} (TRIREME_RUNTIME=pinned tries again)`;
-  const command = [process.execPath, `${repoRoot()}/deploy/runtime/fetch.ts`, part];
+  const command = [process.execPath, `${repoRoot()}/deploy/runtime/fetch.ts`, part, arch];
   const { code, stderr } = await progress.step(`download ${TITLES[part]}`, () => tryProgram(command));
   const [cause] = noteWarnings(stderr, progress);
   if (code === 0) return undefined;
