@@ -1,9 +1,13 @@
 """Patroni's access to the API, changed so that the loss of one server, or of their majority, demotes no primary."""
+from patroni.dcs import kubernetes
 from patroni.dcs.kubernetes import K8sClient, Kubernetes, KubernetesError, ObjectCache, k8s_config
 from patroni.ha import Ha
 from urllib3.exceptions import ReadTimeoutError
 
 from override import override
+from settings import ACCOUNT
+
+kubernetes.SERVICE_TOKEN_FILENAME = str(ACCOUNT / "token")
 
 # A frozen server keeps a watch open and silent. The lock changes in each cycle, whereas idle pods do not.
 LOCK_SILENCE_SECONDS = 7

@@ -2,12 +2,14 @@
 import getopt
 import hashlib
 import os
+import re
 import subprocess
 import sys
 from pathlib import Path
 
 KIT = Path(__file__).parent
 RUN = KIT.parent / "run"
+ACCOUNT = KIT.parent / "account"
 PGDATA = Path(os.environ["PGDATA"])
 ROLE = "trireme_standbys"
 
@@ -38,6 +40,8 @@ SHORT_OPTIONS = {"-B": "shared_buffers", "-N": "max_connections", "-D": "data_di
 SWITCHES = {"-i": "listen_addresses=*", "-l": "ssl=on"}
 # A standby that is further behind copies the primary again.
 MIN_WAL_KEEP_MB = 512
+# Bounds the member's report, which is written every few seconds.
+MAX_ALTERED = 40
 
 
 def parse_arguments(arguments):
@@ -86,6 +90,16 @@ def server_parameters(given):
     }
 
 
+def altered_parameters(key):
+    """Returns the parameters that ALTER SYSTEM has set, each with a keyed hash, since a value may be a secret."""
+    try:
+        text = (PGDATA / "postgresql.auto.conf").read_bytes()
+    except FileNotFoundError:
+        return {}
+    values = sorted(dict(re.findall(rb"^([\w.]+) = (.*)$", text, re.MULTILINE)).items())[:MAX_ALTERED]
+    return {name.decode(): hashlib.blake2s(key.encode() + value, digest_size=4).hexdigest() for name, value in values}
+
+
 def patroni_settings(member, given):
     """Returns Patroni's local configuration. `member` has the pod's variables TRIREME_MEMBER_*."""
     login = {"username": ROLE, "password": member["PASSWORD"]}
@@ -99,6 +113,7 @@ def patroni_settings(member, given):
         "restapi": {"listen": "0.0.0.0:8008", "connect_address": f"{member['IP']}:8008", "authentication": rest_login},
         "kubernetes": {
             "namespace": member["NAMESPACE"],
+            "cacert": str(ACCOUNT / "ca.crt"),
             "labels": {},
             "scope_label": "trireme.dev/scope",
             "role_label": "trireme.dev/patroni-role",

@@ -177,7 +177,12 @@ export function fileMounts(
     return { name, file, mountPath };
   });
   // Secrets share one projected volume, unless another mount targets the secrets folder.
-  const others = [...source.list("volumes"), ...source.list("configs")].map((item) => item.get("target")?.text ?? "");
+  // In many images `/var/run` links to `/run`.
+  const others = [
+    ...[...source.list("volumes"), ...source.list("configs")].map((item) => item.get("target")?.text ?? ""),
+    ...source.list("tmpfs").map(({ text }) => text),
+    ...[...shared, ...files].flatMap(({ mountPath }) => (mountPath.startsWith(SECRETS_FOLDER) ? [] : mountPath)),
+  ];
   const canProject =
     kind === "Secret" &&
     !shared.some(({ mountPath }) => mountPath.startsWith(SECRETS_FOLDER)) &&

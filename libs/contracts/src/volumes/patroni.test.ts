@@ -29,6 +29,13 @@ describe("memberTemplate", () => {
     expect(memberOf({}).readinessProbe).toMatchObject({ httpGet: { path: "/ready", port: 8008 } });
   });
 
+  it("mounts nothing outside /.trireme, where it could collide with a mount of the user", () => {
+    const { spec } = memberTemplate(templateOf({}), "db", "db");
+    expect(spec!.automountServiceAccountToken).toBe(false);
+    const paths = spec!.containers[0]!.volumeMounts!.map(({ mountPath }) => mountPath);
+    expect(paths).toEqual(["/.trireme/kit", "/.trireme/run", "/.trireme/account"]);
+  });
+
   it("restarts a member after any exit, and turns fencing off", () => {
     const annotations = { "on-failure.trireme.dev/db": "stop", "on-success.trireme.dev/db": "stop", own: "1" };
     const { metadata } = memberTemplate(templateOf({}, annotations), "db", "db");

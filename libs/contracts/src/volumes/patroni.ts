@@ -10,6 +10,7 @@ import {
   REPLICATED_CLAIM,
   SCOPE_LABEL,
   SEED,
+  type Volume,
 } from "@trireme/api";
 import { standbysNameOf } from "./standbys.ts";
 
@@ -47,6 +48,12 @@ const INSTALLER: Container = {
   },
 };
 
+/** The usual place of a token is inside the read-only `/run/secrets` of `secrets:`, since `/var/run` links to `/run`. */
+const ACCOUNT: Volume = {
+  name: `${PREFIX}-account`,
+  projected: { sources: [{ serviceAccountToken: { path: "token" } }, { configMap: { name: "kube-root-ca.crt" } }] },
+};
+
 const FIELDS = {
   NAME: "metadata.name",
   NAMESPACE: "metadata.namespace",
@@ -68,7 +75,7 @@ export function memberTemplate(template: PodTemplateSpec, workload: string, name
     spec: {
       ...spec,
       serviceAccountName: standbysNameOf(workload),
-      automountServiceAccountToken: true,
+      automountServiceAccountToken: false,
       terminationGracePeriodSeconds: Math.max(MIN_GRACE_SECONDS, Number(spec?.terminationGracePeriodSeconds ?? 0)),
       initContainers: [...(spec?.initContainers ?? []), INSTALLER],
       containers: spec!.containers.map((one) => (one.name === name ? memberContainer(one, workload) : one)),
@@ -76,6 +83,7 @@ export function memberTemplate(template: PodTemplateSpec, workload: string, name
         ...(spec?.volumes ?? []),
         { name: PREFIX, emptyDir: {} },
         { name: `${PREFIX}-run`, emptyDir: { medium: "Memory" } },
+        ACCOUNT,
       ],
     },
   };
@@ -101,6 +109,7 @@ function memberContainer({ livenessProbe: _dropped, ...container }: Container, w
       ...volumeMounts,
       { name: PREFIX, mountPath: KIT, readOnly: true },
       { name: `${PREFIX}-run`, mountPath: "/.trireme/run" },
+      { name: ACCOUNT.name, mountPath: "/.trireme/account", readOnly: true },
     ],
     ...(startupProbe?.exec && { startupProbe: onPrimary(startupProbe) }),
     readinessProbe: {
@@ -126,7 +135,6 @@ export function plainTemplate<T extends PodTemplateSpec>(template: T): T {
     },
     spec: {
       ...rest,
-      automountServiceAccountToken: false,
       initContainers: usersOwn(spec.initContainers),
       containers: spec.containers.map((one) => (isMemberContainer(one) ? plainContainer(one) : one)),
       volumes: usersOwn(spec.volumes),

@@ -1,6 +1,6 @@
 import { type KubeObject, PERSISTENTVOLUMECLAIMS, podSpecOf } from "@trireme/api";
 import { isConverted, serviceName } from "@trireme/compose";
-import { IMPORT_READ_ONLY } from "@trireme/contracts";
+import { IMPORT_READ_ONLY, withoutMembers } from "@trireme/contracts";
 import { DEFAULT_TIMEOUT_MS, differencesOf } from "@trireme/release";
 import type { Access } from "../../shared/access/access.ts";
 import { currentProject, readProject, requireProjectFiles } from "../../shared/compose/read.ts";
@@ -25,7 +25,7 @@ export async function refreshFiles(access: Access, targets: readonly Target[]): 
   const { items } = await client.resource<KubeObject>(PERSISTENTVOLUMECLAIMS, project).list();
   const large = items.flatMap(({ metadata }) => (metadata.annotations?.[IMPORT_READ_ONLY] ? metadata.name : []));
   const names = own.flatMap(({ object }) =>
-    podSpecOf(object)?.volumes?.some(
+    podSpecOf(withoutMembers(object))?.volumes?.some(
       (one) =>
         one.configMap ?? one.secret ?? one.projected ?? large.includes(one.persistentVolumeClaim?.claimName ?? ""),
     )

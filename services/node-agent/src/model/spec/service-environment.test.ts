@@ -1,5 +1,5 @@
 import type { Pod, Service } from "@trireme/api";
-import { PART_OF_LABEL } from "@trireme/contracts";
+import { PART_OF_LABEL, REPLICATED_CLAIM } from "@trireme/contracts";
 import { describe, expect, it } from "vitest";
 import { serviceEnvironment } from "./service-environment.ts";
 
@@ -52,6 +52,18 @@ describe("serviceEnvironment", () => {
       serviceEnvironment({ ...pod({ enableServiceLinks: false, automountServiceAccountToken }), metadata }, services)
         .size;
     expect([sizeWith(false), sizeWith(true)]).toEqual([0, 8]);
+  });
+
+  it("has the API for a member of a database, which mounts its token itself", () => {
+    const metadata = {
+      name: "db-0",
+      namespace: "shop",
+      labels: { [PART_OF_LABEL]: "shop" },
+      annotations: { [REPLICATED_CLAIM]: "data" },
+      ownerReferences: [{ apiVersion: "apps/v1", kind: "StatefulSet", name: "db", uid: "u", controller: true }],
+    };
+    const member = { ...pod({ enableServiceLinks: false, automountServiceAccountToken: false }), metadata };
+    expect(serviceEnvironment(member, services).has("KUBERNETES_SERVICE_HOST")).toBe(true);
   });
 
   it("contains only the API without service links, unless the namespace has a Service `kubernetes`", () => {

@@ -1,4 +1,5 @@
 import type { Pod, Service } from "@trireme/api";
+import { isMember } from "@trireme/contracts";
 import { isComposePod } from "./run-as.ts";
 
 /** The `kubernetes` Service, whose environment variables are injected in all namespaces. */
@@ -7,10 +8,10 @@ const API_SERVICE = { namespace: "default", name: "kubernetes" };
 /**
  * Returns the Service environment variables, as kubelet does: for the `kubernetes` Service and, unless
  * `enableServiceLinks` is false, for all Services in the pod's namespace. A compose service without a token gets none,
- * since programs detect Kubernetes by them. Pure.
+ * since programs detect Kubernetes by them. A member of a database mounts its token itself. Pure.
  */
 export function serviceEnvironment(pod: Pod, services: readonly Service[]): Map<string, string> {
-  if (isComposePod(pod) && pod.spec.automountServiceAccountToken === false) return new Map();
+  if (isComposePod(pod) && pod.spec.automountServiceAccountToken === false && !isMember(pod)) return new Map();
   const chosen = new Map<string, Service>();
   for (const service of services) {
     const { namespace = "default", name } = service.metadata;
