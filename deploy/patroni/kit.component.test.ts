@@ -25,6 +25,9 @@ function inside(command: readonly string[], variables: readonly string[] = []): 
 const sh = (script: string, ...variables: string[]): string => inside(["sh", "-ec", script], variables);
 const python = (code: string): string =>
   inside([
+    `${KIT}/tini`,
+    "-s",
+    "--",
     `${KIT}/python`,
     "-c",
     `import sys; sys.path.append("${KIT}"); from types import SimpleNamespace as Fake\n${code}`,
@@ -174,4 +177,70 @@ for code in (1, 0):
     print(data.Bootstrap(Fake(cancellable=Fake(call=call))).basebackup("", {}, {}), data.is_complete())`);
   expect(output).toBe("1 False\n0 True\n");
   expect(readdirSync(`${root}/data/pg`)).toEqual(["new"]);
+});
+
+it("probes the volume with a file that has no name", () => {
+  sh("mkdir $PGDATA");
+  const output = python(`
+import disk
+watchdog = disk.DiskWatchdog(None)
+watchdog.ticks = 1
+disk.threading.Thread(target=watchdog.write, daemon=True).start()
+while watchdog.ticks and not watchdog.error:
+    disk.time.sleep(0.01)
+print(watchdog.error, disk.os.listdir(disk.PGDATA))`);
+  expect(output).toBe("None []\n");
+});
+
+it("ends a running member after a ttl without a write, and kills the server before it releases the lock", () => {
+  const output = python(`
+import disk, subprocess
+server = subprocess.Popen(["${KIT}/busybox", "sleep", "100"])
+def release(_):
+    print("released after", watchdog.ticks, "ticks and signal", -server.wait(30), flush=True)
+    return True
+def tick(_):
+    postgresql.state = "running" if watchdog.ticks >= copy_ticks else "creating replica"
+postgresql, copy_ticks = Fake(state="creating replica"), 39
+watchdog = disk.DiskWatchdog(Fake(postgresql=postgresql, ha=Fake(is_leader=bool), dcs=Fake(delete_leader=release)))
+disk.time = Fake(sleep=tick)
+watchdog.watch()
+print("still running")`);
+  expect(output).toBe(
+    "the volume completes no write, ending the member: its disk has stalled\nreleased after 40 ticks and signal 9\n",
+  );
+});
+
+/** Python for a member whose recovery starts in segment 0x1FE, and a primary whose oldest segment is `oldest`. */
+const WAL = `
+import data, wal
+control = {"Bytes per WAL segment": "16777216", wal.REDO: "1/FE000028", "Minimum recovery ending location": "0/0"}
+wal.oldest_segment = lambda *_: oldest
+`;
+
+it("finds the WAL gone only if a segment that recovery needs is neither here nor on the primary", () => {
+  sh("mkdir -p $PGDATA/pg_wal; cd $PGDATA/pg_wal; touch 0000000100000001000000FE 0000000200000001000000FF");
+  const isGone = `${WAL}for oldest in (0x1F0, 0x200, 0x201): print(wal.is_gone_for_standby(control, {}))`;
+  expect(python(isGone)).toBe("False\nFalse\nTrue\n");
+  sh("echo 'START WAL LOCATION: 1/FD000028 (file 0000000100000001000000FD)' >$PGDATA/backup_label");
+  expect(python(isGone)).toBe("False\nTrue\nTrue\n");
+});
+
+it("discards the data in place of a rewind only if the primary lacks the WAL since they diverged", () => {
+  sh("mkdir $PGDATA");
+  const output = python(`
+from patroni.postgresql.rewind import Rewind
+Rewind.pg_rewind = lambda *_: True
+${WAL}
+data.logging.disable()
+for oldest in (0x1FE, 0x1FF):
+    postgresql = Fake(controldata=lambda: control, configure_server_parameters=bool)
+    print(Rewind.pg_rewind(Fake(_postgresql=postgresql), {}), data.is_complete())`);
+  expect(output).toBe("True True\nFalse False\n");
+});
+
+it("reports the parameters of ALTER SYSTEM without their values", () => {
+  sh(`mkdir $PGDATA; printf "# a = 1\\nwork_mem = '9MB'\\napp.key = 'secret'\\n" >$PGDATA/postgresql.auto.conf`);
+  const output = python("import settings; print(settings.altered_parameters('k'))");
+  expect(output).toMatch(/^\{'app\.key': '[0-9a-f]{8}', 'work_mem': '[0-9a-f]{8}'\}\n$/);
 });

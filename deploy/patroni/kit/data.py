@@ -12,6 +12,7 @@ from patroni.postgresql.bootstrap import Bootstrap
 from patroni.postgresql.misc import fsync_dir
 from patroni.postgresql.rewind import Rewind
 
+import wal
 from override import override
 from settings import KIT, PGDATA, ROLE
 
@@ -86,7 +87,11 @@ def remove_data_directory(_original, self):
 
 @override(Rewind)
 def pg_rewind(original, self, connection):
+    is_futile = wal.is_gone_for_rewind(self._postgresql.controldata(), connection)
     mark_incomplete()
+    if is_futile:
+        log.warning("the primary has removed the WAL that a rewind needs, copying it instead")
+        return False
     succeeded = original(self, connection)
     if succeeded:
         mark_complete()

@@ -20,6 +20,8 @@ from patroni.postgresql.sync import SyncHandler
 import data
 import lock
 import settings
+import wal
+from disk import DiskWatchdog
 from override import override
 from settings import KIT, PGDATA, ROLE, RUN, SHARED
 
@@ -38,8 +40,15 @@ STUCK_CHECKS = {"running": 3, "other": 60}
 class Member(Patroni):
     def __init__(self, config):
         self.has_led = False
+        self.altered = None
         super().__init__(config)
         threading.Thread(target=self.supervise, daemon=True).start()
+        DiskWatchdog(self).start()
+
+    @property
+    def tags(self):
+        """Patroni adds them to the member's report, where libs/contracts/src/volumes/member-workload.ts reads them."""
+        return {**super().tags, "altered": self.altered}
 
     def ensure_unique_name(self, cluster):
         """Runs before PostgreSQL. The original takes any pod at this member's earlier address for a duplicate."""
@@ -48,7 +57,8 @@ class Member(Patroni):
         if cluster.initialize is None and data.is_complete():
             if MEMBER["SEED"] != "true":
                 sys.exit("error: standbys: only the data of the seed may start a generation")
-            data.prepare_seed(GIVEN)
+            # Patroni starts the seed as a standby, which refuses WAL that was written with wal_level=minimal.
+            data.prepare_seed({**GIVEN, **settings.server_parameters(GIVEN)})
 
     def apply_dynamic_configuration(self, cluster):
         """Without a section `bootstrap`, Patroni never runs initdb."""
@@ -85,9 +95,10 @@ class Member(Patroni):
         while True:
             try:
                 lock.discover_servers(self.dcs)
+                self.altered = settings.altered_parameters(MEMBER["PASSWORD"]) if data.is_complete() else None
                 previous, position = position, self.stalled_position()
                 checks = checks + 1 if position is not None and position == previous else 0
-                if position is not None and checks >= STUCK_CHECKS[position[0]]:
+                if position is not None and (checks >= STUCK_CHECKS[position[0]] or self.is_wal_gone()):
                     log.warning("standby cannot stream, copying the primary: %s", self.ha.reinitialize() or "started")
                     checks = 0
             except Exception as error:
@@ -104,6 +115,14 @@ class Member(Patroni):
         if status.get("replication_state") == "streaming" or not data.can_copy_from(self.postgresql, cluster.leader):
             return None
         return ("running", status.get("xlog_location")) if status.get("state") == "running" else ("other", None)
+
+    def is_wal_gone(self):
+        primary = self.dcs.cluster.leader.conn_kwargs(self.postgresql.config.superuser)
+        try:
+            return wal.is_gone_for_standby(self.postgresql.controldata(), primary)
+        except Exception as error:
+            log.warning("failed to compare the WAL with the primary's: %r", error)
+            return False
 
     def setup_signal_handlers(self):
         super().setup_signal_handlers()

@@ -41,9 +41,16 @@ async function sql({ address }: Server, ...statements: string[]): Promise<string
 function apply(maxConnections: number): Promise<string> {
   const db = {
     image: "postgres:15",
-    command: `postgres -c shared_buffers=16MB -N ${maxConnections}`,
+    // The kit must raise the last two, also for the first start.
+    command: `postgres -c shared_buffers=16MB -N ${maxConnections} -c wal_level=minimal -c max_wal_senders=0`,
+    secrets: ["password"],
     // A nested folder, as in version 18, and a variable that would override the members' password.
-    environment: { POSTGRES_USER: "app", POSTGRES_PASSWORD: "secret", PGDATA: "/data/15/docker", PGPASSWORD: "secret" },
+    environment: {
+      PGDATA: "/data/15/docker",
+      PGPASSWORD: "secret",
+      POSTGRES_USER: "app",
+      POSTGRES_PASSWORD_FILE: "/run/secrets/password",
+    },
     // It fails on a standby.
     healthcheck: { test: "psql -U app -c 'select txid_current()'" },
     user: "4321:4321",
@@ -54,7 +61,13 @@ function apply(maxConnections: number): Promise<string> {
     volumes: ["data:/data"],
     "x-trireme": { standbys: 2 },
   };
-  writeFileSync(join(work, "compose.yaml"), JSON.stringify({ name: "kit", services: { db }, volumes: { data: {} } }));
+  const project = {
+    name: "kit",
+    services: { db },
+    volumes: { data: {} },
+    secrets: { password: { content: "secret" } },
+  };
+  writeFileSync(join(work, "compose.yaml"), JSON.stringify(project));
   return sh("tri up");
 }
 
@@ -92,8 +105,19 @@ async function whileStopped(pids: readonly number[], during: () => Promise<void>
   await during().finally(() => pids.forEach((pid) => process.kill(pid, "SIGCONT")));
 }
 
+const folderOn = (host: string): string => `$(dirname $(find /var/lib/trireme/${NAME}/hosts/${host} -name pg_wal))`;
+
+/** Writes some segments through `entry`, and deletes those before the last checkpoint on the primary's machine. */
+async function removeOldWal(entry: Server, primary: string): Promise<void> {
+  const write = ["insert into rows default values", "select pg_switch_wal()"];
+  await sql(entry, ...write, ...write, ...write, "checkpoint", "insert into rows default values");
+  const current = await sql(entry, "select redo_wal_file from pg_control_checkpoint()");
+  await sh(`cd ${folderOn(primary)}/pg_wal; for file in 0???????????????????????; do
+    [[ ! $file < ${current} ]] || rm $file; done`);
+}
+
 beforeAll(async () => {
-  await sh(`tri up --small --servers 3; tri image load ${await buildPostgresImages()}`);
+  await sh(`tri up --small --servers 3 --disk-size 8Gi; tri image load ${await buildPostgresImages()}`);
   const metadata = { name: "kit", annotations: { "trireme.dev/user-namespaces": "true" } };
   writeFileSync(join(work, "namespace.json"), JSON.stringify({ apiVersion: "v1", kind: "Namespace", metadata }));
   await sh("tri apply -f namespace.json");
@@ -153,18 +177,52 @@ it("elects no former primary that lacks the commits of its successor", TIMEOUT, 
   await sh(`tri local start ${second}`);
 });
 
+it("replaces a primary whose disk has stalled, and takes it back as a standby", TIMEOUT, async () => {
+  const [first, other] = await members();
+  const insert = "insert into rows default values returning id";
+  const id = await sql(first!, insert);
+  await sh(`tri local stall ${first!.name}`);
+  try {
+    await within(WAIT_MS, "a standby takes over", () => sql(other!, insert));
+    await within(WAIT_MS, "status names the fix", async () => {
+      expect(await sh("tri status || true")).toContain(`switch ${first!.name} off`);
+    });
+  } finally {
+    await sh(`tri local heal ${first!.name}`);
+  }
+  const [next] = await members();
+  expect(next!.name).not.toBe(first!.name);
+  expect(await sql(next!, `select count(*) from rows where id = ${id}`)).toBe("1");
+});
+
+it("warns of an ALTER SYSTEM until it is reset", TIMEOUT, async () => {
+  const [primary] = await members();
+  const isWarned = async () => (await sh("tri status || true")).includes("a restart changes work_mem");
+  await sql(primary!, "alter system set work_mem = '9MB'");
+  await within(WAIT_MS, "status warns", async () => expect(await isWarned()).toBe(true));
+  await sql(primary!, "alter system reset work_mem");
+  await within(WAIT_MS, "the warning ends", async () => expect(await isWarned()).toBe(false));
+});
+
+it("copies the primary without a rewind if a former primary returns after its WAL is gone", TIMEOUT, async () => {
+  const [former, other] = await members();
+  await sh(`tri local kill ${former!.name}`);
+  await within(WAIT_MS, "a standby takes over", () => sql(other!, "insert into rows default values"));
+  const [, name] = /Running \(primary\).* (server\d)/.exec(await sh("tri ps db -o wide || true"))!;
+  await removeOldWal(other!, name!);
+  await sh(`tri local start ${former!.name}`);
+  await members();
+  expect(await sh(`tri logs ${former!.pod}`)).toContain("has removed the WAL that a rewind needs");
+});
+
 it("copies the primary again after an interrupted copy, and when the WAL is gone", TIMEOUT, async () => {
   const [primary, interrupted, late] = await members();
-  const folder = ({ name }: Server): string => `$(dirname $(find /var/lib/trireme/${NAME}/hosts/${name} -name pg_wal))`;
   await sh(`tri local kill ${late!.name}`);
-  const write = ["insert into rows default values", "select pg_switch_wal()"];
-  await sql(primary!, ...write, ...write, "checkpoint", "insert into rows default values");
-  const current = await sql(primary!, "select redo_wal_file from pg_control_checkpoint()");
-  await sh(`cd ${folder(primary!)}/pg_wal; for file in 0???????????????????????; do
-    [[ ! $file < ${current} ]] || rm $file; done; cd ${work}; tri local start ${late!.name}`);
+  await removeOldWal(primary!, primary!.name);
+  await sh(`tri local start ${late!.name}`);
   await members();
 
-  await sh(`tri local kill ${interrupted!.name}; data=${folder(interrupted!)}
+  await sh(`tri local kill ${interrupted!.name}; data=${folderOn(interrupted!.name)}
     mkfifo $data/.incomplete; rm -r $data/base/*; tri local start ${interrupted!.name}`);
   await members();
   const count = await sql(primary!, "select count(*) from rows");
