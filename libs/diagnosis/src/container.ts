@@ -1,6 +1,7 @@
 import type { Container, ContainerStatus, Pod } from "@trireme/api";
 import { EVENT_ACTIONS, isPinnedImageName, registryOf, stopsAfter } from "@trireme/contracts";
 import { amountsOf } from "@trireme/scheduling";
+import { diagnoseMember } from "./database.ts";
 import { type Diagnosis, type Fix, formatAmount, problem } from "./diagnosis.ts";
 import { type Facts, lastWarning, warningsOf } from "./facts.ts";
 import { changePod, complete, containerPatch, fixIn, fixesForFailure, isOfCompose, sh } from "./fixes.ts";
@@ -27,6 +28,8 @@ export function diagnoseContainer(subject: Subject): Diagnosis {
   const { facts, pod, container, status } = subject;
   const { waiting, running, terminated } = status?.state ?? {};
   if (isPullFailure(waiting?.reason) || waiting?.reason === "ImageInspectError") return diagnosePull(subject);
+  const member = running && !subject.isInit ? diagnoseMember(pod, container.name) : undefined;
+  if (member !== undefined) return member;
   const probe = status?.started === false ? "startupProbe" : "readinessProbe";
   const failingProbe = running === undefined ? undefined : diagnoseProbe(subject, probe, "is not ready");
   const exit = terminated ?? status?.lastState?.terminated;

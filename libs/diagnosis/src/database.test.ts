@@ -1,9 +1,10 @@
-import { type KubeObject, PODS, SERVICES, STATEFULSETS } from "@trireme/api";
+import { HOSTNAME_LABEL, type KubeObject, PODS, SERVICES, STATEFULSETS } from "@trireme/api";
 import { PRIMARY_LABELS, REPLICATED_CLAIM } from "@trireme/contracts";
 import { type ClusterObjects, clusterOf } from "@trireme/scheduling";
 import { expect, it } from "vitest";
 import { diagnose } from "./diagnose.ts";
 import type { Facts } from "./facts.ts";
+import { diagnoseLostVolume } from "./lost-volume.ts";
 
 const annotations = { [REPLICATED_CLAIM]: "data" };
 const ownerReferences = [{ kind: "StatefulSet", name: "db", uid: "s", controller: true }];
@@ -92,4 +93,39 @@ it.each([
   const cluster = clusterOf({ nodes, pods, volumes, claims } as unknown as ClusterObjects);
   const { message, fixes } = diagnose({ now: 0, nodes, pods, cluster } as unknown as Facts, PODS, pods[2]!);
   expect([message, fixes.map(({ command }) => command)]).toEqual([`does not fit on any node: ${reason}`, commands]);
+});
+
+it.each([
+  ["starting", false, "replays its WAL, and accepts no connections yet"],
+  ["creating replica", false, "copies the primary"],
+  ["running", false, "does not stream from a primary"],
+  ["crashed", true, "has not started PostgreSQL"],
+  ["running", true, 'is not ready: the readiness probe of container "db" fails'],
+])("explains a member that is %s by its state, unless it is the running primary (%s)", (state, isPrimary, message) => {
+  const { metadata } = factsOf([state]).pods![0]!;
+  const pod = {
+    kind: "Pod",
+    metadata: { ...metadata, uid: "p", labels: isPrimary ? PRIMARY_LABELS : {} },
+    spec: { nodeName: "n0", containers: [{ name: "db", readinessProbe: { exec: { command: ["ready"] } } }] },
+    status: { phase: "Running", containerStatuses: [{ name: "db", ready: false, state: { running: {} } }] },
+  };
+  const involvedObject = { uid: "p" };
+  const events = [
+    { metadata: {}, involvedObject, type: "Warning", reason: "Unhealthy", message: "Readiness probe failed: " },
+  ];
+  expect(diagnose({ now: 0, events } as unknown as Facts, PODS, pod).message).toBe(message);
+});
+
+it("names the standbys that have a part of the rows of a lost primary", () => {
+  const members = [{ node: "n0", hasCopy: true }, { node: "n1" }, {}];
+  const volume = {
+    metadata: { name: "pv", labels: { [HOSTNAME_LABEL]: "n0" } },
+    spec: { claimRef: { namespace: "shop" }, local: { path: "/pv" } },
+    status: { data: { copies: { standbys: { id: "g", workload: "db", phase: "Running", members } } } },
+  };
+  const claim = { metadata: { name: "data" }, spec: { volumeName: "pv" } };
+  expect(diagnoseLostVolume({ now: 0, nodes: [], volumes: [volume] } as unknown as Facts, claim)!.details).toEqual([
+    "it has no backup, so its only complete copy is on the disk of n0: /pv",
+    expect.stringMatching(/^db-1 had not caught up, .* `tri exec -T -n shop db-1 -- pg_dumpall /),
+  ]);
 });

@@ -1,9 +1,16 @@
 /** The members of a StatefulSet with standbys, judged as one database. */
 import { type Node, type PersistentVolume, type Pod, type StatefulSet, isPodReady } from "@trireme/api";
-import { isRecord, tryParseJson } from "@trireme/base";
-import { MEMBER_STATUS, generationOf, isPrimary, replicatedClaimOf, standbyNodesOf } from "@trireme/contracts";
+import {
+  generationOf,
+  isMember,
+  isPrimary,
+  memberReportOf,
+  replicatedClaimOf,
+  standbyNodesOf,
+} from "@trireme/contracts";
 import { type Diagnosis, problem } from "./diagnosis.ts";
 import { type Facts, named, ownedBy } from "./facts.ts";
+import { fixIn, sh } from "./fixes.ts";
 
 export interface Shortfall {
   /** Whether the database accepts no write. A commit needs the primary and one standby. */
@@ -41,10 +48,30 @@ export function diagnoseDatabase(facts: Facts, set: StatefulSet, replicas: Diagn
   return { ...replicas, message, details };
 }
 
+/** By the state that Patroni reports. */
+const MEMBER_PROBLEMS = new Map([
+  ["creating replica", "copies the primary"],
+  ["starting", "replays its WAL, and accepts no connections yet"],
+  ["running", "does not stream from a primary"],
+]);
+
+/**
+ * Explains a member whose container runs and is not ready. Its probe only repeats its state. Returns undefined for
+ * other pods, and for a running primary, which fails the user's own healthcheck.
+ */
+export function diagnoseMember(pod: Pod, container: string): Diagnosis | undefined {
+  const { state = "" } = memberReportOf(pod);
+  if (!isMember(pod) || (isPrimary(pod) && state === "running")) return undefined;
+  const { name } = pod.metadata;
+  return problem(pod, MEMBER_PROBLEMS.get(state) ?? "has not started PostgreSQL", {
+    fixes: [fixIn(pod, "A member repairs itself while there is a primary; follow it", sh`tri logs pod/${name} -f`)],
+    log: { pod: name, container, previous: false },
+  });
+}
+
 function stateOf(pod: Pod, isWorking: boolean): string {
   if (isWorking) return isPrimary(pod) ? "primary" : "standby";
-  const report = tryParseJson(pod.metadata.annotations?.[MEMBER_STATUS] ?? "");
-  const state = isRecord(report) ? report["state"] : undefined;
-  const reported = typeof state === "string" && /^[a-z ]{1,40}$/.test(state) ? `; its last report was "${state}"` : "";
+  const { state } = memberReportOf(pod);
+  const reported = state === undefined ? "" : `; its last report was "${state}"`;
   return `${isPrimary(pod) ? "has the lock, but is not ready" : "not ready"}${reported}`;
 }

@@ -60,7 +60,12 @@ function costOf(given: object, lost?: string[]): string | undefined {
     servers: [{ name: "s", ready: true }],
     ...given,
   };
-  return describeLosses(lossesOf(facts as unknown as LossFacts, lost))[1]?.replace("  shop  ", "");
+  return (
+    describeLosses(lossesOf(facts as unknown as LossFacts, lost))
+      .slice(1)
+      .join("\n")
+      .replaceAll("  shop  ", "") || undefined
+  );
 }
 
 it.each([
@@ -132,6 +137,16 @@ it.each([
   ["all data: volume data on n1", withStandbys(true, false, false), undefined],
   ["all data: volume data on n1", THREE, ["n1", "n2", "n3"]],
 ])("with standbys, a loss costs %s", (cost, facts, lost) => expect(costOf(facts, lost)).toBe(cost));
+
+it("adds the outages to a loss of data while a server is down", () => {
+  const cache = pod("cache", "n3", { volumes: [{ name: "v", hostPath: { path: "/srv" } }] });
+  const costWith = (ready: boolean) => {
+    const servers = ["n1", "n2", "n3"].map((name) => ({ name, ready: ready || name !== "n3" }));
+    return costOf({ ...THREE, pods: [...THREE.pods, cache], servers });
+  };
+  expect(costWith(true)).toBe("all data: /srv on n3");
+  expect(costWith(false)).toMatch(/^all data: \/srv on n3\nan outage: .*db on n1 \(too few servers remain\)/);
+});
 
 it("states the max_loss of a volume whose copy is fresh and survives", () => {
   const withRecord = (more: object) =>

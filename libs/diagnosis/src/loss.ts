@@ -47,7 +47,10 @@ export async function gatherLossFacts(
   return Object.keys(RESOURCES).every((key) => key in lists) ? ({ ...lists, servers, now } as LossFacts) : undefined;
 }
 
-/** Returns the worst cost for each namespace if the nodes `lost` fail together, or by default if any one node fails. */
+/**
+ * Returns the worst cost for each namespace if the nodes `lost` fail together, or by default if any one node fails.
+ * While a machine is down, an outage follows a loss of data, since it may hit services that usually fail over.
+ */
 export function lossesOf(facts: LossFacts, lost?: readonly string[]): Loss[] {
   const untied = facts.volumes.map((volume) => {
     const { nodeAffinity: _, ...spec } = volume.spec;
@@ -70,17 +73,21 @@ export function lossesOf(facts: LossFacts, lost?: readonly string[]): Loss[] {
     ...pods.map(({ metadata }): Loss => ({ namespace: metadata.namespace!, cost: "nothing", causes: [] })),
   ];
   const terminating = facts.namespaces.flatMap(({ metadata }) => (metadata.deletionTimestamp ? metadata.name : []));
+  const isDegraded = !facts.servers.every(({ ready }) => ready) || !facts.nodes.every(api.isNodeReady);
   return [...Map.groupBy(found, ({ namespace }) => namespace)]
     .filter(([namespace]) => namespace !== "kube-system" && !terminating.includes(namespace))
-    .map(([namespace, all]) => {
-      const cost = COSTS.find((one) => all.some((loss) => loss.cost === one))!;
-      const causes = new Set(all.flatMap((loss) => (loss.cost === cost ? loss.causes : [])));
-      return { namespace, cost, causes: [...causes].toSorted() };
-    })
+    .flatMap(([namespace, all]) =>
+      COSTS.filter((cost) => all.some((loss) => loss.cost === cost))
+        .filter((cost, index) => index === 0 || (isDegraded && cost === "an outage"))
+        .map((cost) => {
+          const causes = new Set(all.flatMap((loss) => (loss.cost === cost ? loss.causes : [])));
+          return { namespace, cost, causes: [...causes].toSorted() };
+        }),
+    )
     .toSorted((a, b) => COSTS.indexOf(a.cost) - COSTS.indexOf(b.cost) || (a.namespace < b.namespace ? -1 : 1));
 }
 
-/** Returns a heading and a line for each namespace. The lines contain text from objects. */
+/** Returns a heading and a line for each loss. The lines contain text from objects. */
 export function describeLosses(losses: readonly Loss[], lost: readonly string[] = ["one node"]): string[] {
   const width = Math.max(0, ...losses.map(({ namespace }) => namespace.length));
   const lines = losses.map(({ causes, cost, namespace }) => {

@@ -6,6 +6,7 @@ import {
   copyRestoreCommand,
   epochCheckProblem,
   freshCopyOf,
+  partialCopiesOf,
   snapshotsOf,
 } from "@trireme/contracts";
 import { claimNamesOf, hostnameOf } from "@trireme/scheduling";
@@ -50,8 +51,11 @@ export function diagnoseLostVolume(facts: Facts, claim: PersistentVolumeClaim): 
   }
   const last = snapshotsOf(volume).find(({ holder }) => holder !== home);
   if (last === undefined) {
+    const { path } = volume.spec.local ?? volume.spec.hostPath ?? {};
+    const partial = partialCopiesOf(volume);
     const details = [
-      `it has no backup, so its only copy is on the disk of ${home}: ${(volume.spec.local ?? volume.spec.hostPath)?.path}`,
+      `it has no backup, so its only ${partial ? "complete copy" : "copy"} is on the disk of ${home}: ${path}`,
+      ...(partial ? [partial] : []),
       ...alsoStuck,
     ];
     const rejoin = {

@@ -6,6 +6,7 @@ import {
   copyRecordOf,
   copyRestoreCommand,
   homeOf,
+  partialCopiesOf,
   protectingSnapshots,
 } from "@trireme/contracts";
 import { awaitFinished, requestName } from "./follow.ts";
@@ -167,10 +168,12 @@ export async function markLost(client: Api, volumes: readonly api.PersistentVolu
 
 export function unsavedProblem(volume: api.PersistentVolume): Problem {
   const { claimRef, hostPath, local } = volume.spec;
+  const partial = partialCopiesOf(volume);
+  const copy = `its only ${partial ? "complete copy" : "copy"} is ${(local ?? hostPath)?.path} on ${homeOf(volume)}`;
   return {
     id: "not-found",
     place: claimKeyOf(volume),
-    message: `the volume has no backup; its only copy is ${(local ?? hostPath)?.path} on ${homeOf(volume)}`,
+    message: `the volume has no backup; ${copy}${partial ? `. ${partial}` : ""}`,
     fix:
       `join ${homeOf(volume)} again with that folder. To start without the data, run\n` +
       `\`tri delete pvc ${claimRef?.name} -n ${claimRef?.namespace}\`, and apply the project again`,

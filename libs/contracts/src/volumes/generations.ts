@@ -80,6 +80,17 @@ export function standbyNodesOf(volume: PersistentVolume): string[] {
   return (generationOf(volume)?.members ?? []).flatMap((one) => (one?.hasCopy && one.node !== home ? one.node : []));
 }
 
+/** Returns a sentence on the standbys that have never caught up, if there are any. They may still answer queries. */
+export function partialCopiesOf(volume: PersistentVolume): string | undefined {
+  const { members = [], workload } = generationOf(volume) ?? {};
+  const isPartial = (place: MemberPlace | null): boolean => !!place && !place.hasCopy && place.node !== homeOf(volume);
+  const pods = members.flatMap((place, ordinal) => (isPartial(place) ? `${workload}-${ordinal}` : []));
+  if (pods.length === 0) return undefined;
+  const exec = `tri exec -T -n ${volume.spec.claimRef?.namespace} ${pods[0]}`;
+  const dump = `${exec} -- pg_dumpall -h /.trireme/run -U trireme_standbys >dump.sql`;
+  return `${pods.join(" and ")} had not caught up, but may have older rows; save them with \`${dump}\``;
+}
+
 /** A node's folder of a volume. */
 interface NodeFolder {
   readonly node: string;

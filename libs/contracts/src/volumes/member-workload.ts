@@ -54,11 +54,27 @@ export function withoutMembers<T extends KubeObject>(object: T): T {
   return { ...object, spec: { ...spec, replicas: spec.replicas && 1, template: plainTemplate(spec.template) } };
 }
 
-/** Whether Patroni reports that a member takes a base backup of its primary. */
-export function isCopying({ metadata }: KubeObject): boolean {
-  const report = tryParseJson(metadata.annotations?.[MEMBER_STATUS] ?? "");
-  return isRecord(report) && report["state"] === "creating replica";
+export interface MemberReport {
+  /** Patroni's word for the state of PostgreSQL, such as `starting` or `running`. */
+  readonly state: string | undefined;
+  /** A hash of each parameter that `ALTER SYSTEM` has set on this member. Undefined while it has no data. */
+  readonly altered: ReadonlyMap<string, unknown> | undefined;
 }
+
+/** Returns the last report of a member. A superuser of the database can write it, so only plain words are kept. */
+export function memberReportOf({ metadata }: KubeObject): MemberReport {
+  const report = tryParseJson(metadata.annotations?.[MEMBER_STATUS] ?? "");
+  const { state, tags } = isRecord(report) ? report : {};
+  const altered = isRecord(tags) ? tags["altered"] : undefined;
+  const isName = ([name]: [string, unknown]): boolean => /^[\w.]{1,127}$/.test(name);
+  return {
+    state: typeof state === "string" && /^[a-z ]{1,40}$/.test(state) ? state : undefined,
+    altered: isRecord(altered) ? new Map(Object.entries(altered).filter(isName)) : undefined,
+  };
+}
+
+/** Whether Patroni reports that a member takes a base backup of its primary. */
+export const isCopying = (pod: KubeObject): boolean => memberReportOf(pod).state === "creating replica";
 
 /** Returns the labels by which Services select a pod, or some pod of a template. One member will be the primary. */
 export function selectableLabelsOf({ metadata }: Pick<PodTemplateSpec, "metadata">): Readonly<Record<string, string>> {
