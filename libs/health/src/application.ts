@@ -14,10 +14,10 @@ import { budgetFindings } from "./budget.ts";
 import type { Context, Explanation, Finding, Route } from "./facts.ts";
 import type { Application } from "./grouping.ts";
 import { MAINTENANCE_MS } from "./pod.ts";
-import { explain, explainByMachine, isDatabase, subjectOf } from "./reason.ts";
+import { explain, explainByMachine, subjectOf } from "./reason.ts";
 import { isReleasing, releaseCause, suspectRelease } from "./release.ts";
 import { symptomOf } from "./routes.ts";
-import { type Service, assessService } from "./service.ts";
+import { type Service, assessService, isDatabase } from "./service.ts";
 import { quoted } from "./text.ts";
 import { isProblem } from "./verdict.ts";
 

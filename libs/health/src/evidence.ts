@@ -57,13 +57,14 @@ export function statusFindings(name: string, { disk, down, restarting }: Machine
   if (disk !== undefined) {
     const [state, result] = DISK_TEXTS[disk.fault];
     const cleanUp = isNode ? "tri volume ls" : `free space on the disk of ${name}`;
+    const repair = `switch ${name} off if other machines can take over, and repair its disk`;
     findings.push({
       id: `disk/${name}`,
       type: "DiskFailing",
       severity: "Critical",
       summary: `the disk of ${name} ${state}`,
       reason: `a write to ${disk.folder === "run" ? "its data directory" : `its folder ${disk.folder}`} ${result}`,
-      fix: disk.fault === "Full" ? cleanUp : `repair the disk of ${name}; \`dmesg\` on it shows the kernel's errors`,
+      fix: disk.fault === "Full" ? cleanUp : `${repair}; \`dmesg\` on it shows the kernel's errors`,
       delayMs: 0,
     });
   }

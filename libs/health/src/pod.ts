@@ -55,6 +55,14 @@ function awaitsDrainedNode({ nodes, timers }: Context, pod: Pod, name: string): 
   return !timers.hasPassed(timers.timeOf(findCondition(status, "Ready")?.lastTransitionTime) + MAINTENANCE_MS);
 }
 
+/** Whether a pod has a volume on its node's disk, and that disk completes no write. The pod may stay ready. */
+export function cannotWrite(context: Context, pod: Pod): boolean {
+  const { disk } = context.evidence.get(pod.spec.nodeName ?? "")?.status ?? {};
+  // A database can still commit on a full disk, in the files that it has.
+  if (disk === undefined || disk.fault === "Full" || !["run", "local-path"].includes(disk.folder)) return false;
+  return volumesOf(context, pod).some((volume) => pinnedNodeOf(volume) !== undefined);
+}
+
 export function isLost({ nodes }: Context, name: string): boolean {
   const node = nodes.get(name);
   return node === undefined || !isNodeReady(node);

@@ -1,18 +1,11 @@
 /** Reduces the diagnosis of a service to one clause and one command. */
-import { type Deployment, type KubeObject, PODS, isConditionTrue, podSpecOf, resourceForKind } from "@trireme/api";
+import { type Deployment, type KubeObject, PODS, isConditionTrue, resourceForKind } from "@trireme/api";
 import { type Diagnosis, diagnose, sh } from "@trireme/diagnosis";
-import { isDatabaseImage } from "@trireme/contracts";
 import { faultOf } from "./evidence.ts";
 import type { Context, Explanation } from "./facts.ts";
 import { pinnedNodeOf, podState, volumesOf } from "./pod.ts";
-import { type Service, hasStandbys } from "./service.ts";
+import { type Service, isDatabase } from "./service.ts";
 import { quoted } from "./text.ts";
-
-export function isDatabase({ name, workload }: Service): boolean {
-  const containers = podSpecOf(workload.object)?.containers ?? [];
-  if (hasStandbys(workload.object)) return true;
-  return /^(?:db|database)$/.test(name) || [name, ...containers.map(({ image }) => image)].some(isDatabaseImage);
-}
 
 /** Returns the words for a service in a sentence about its application. */
 export function subjectOf(service: Service, services: readonly Service[]): string {

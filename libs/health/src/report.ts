@@ -15,6 +15,7 @@ import { type TrafficMemory, decideProbation } from "./probation.ts";
 import { releaseFindings } from "./release.ts";
 import { MIN_REQUESTS } from "./routes.ts";
 import { serverFindings } from "./servers.ts";
+import { settingsFindings } from "./standbys.ts";
 import { bounded, listed, quoted } from "./text.ts";
 import { Timers } from "./timers.ts";
 
@@ -81,6 +82,7 @@ export function decideReport(facts: HealthFacts, previous: HealthReport | undefi
     ...(probation?.alert ? [{ ...probation.alert, delayMs: 0 }] : []),
     ...assessed.flatMap(({ findings }) => findings),
     ...applications.flatMap(({ workloads }) => workloads.flatMap((workload) => jobFindings(context, workload))),
+    ...applications.flatMap(({ workloads }) => workloads.flatMap(settingsFindings)),
     ...backupFindings(context),
     ...maxLossFindings(context),
     ...verificationFindings(context),

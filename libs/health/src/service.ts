@@ -10,13 +10,14 @@ import {
   countsOf,
   findCondition,
   finishedCondition,
+  podSpecOf,
 } from "@trireme/api";
 import { isFuture } from "@trireme/base";
 import { type Shortfall, isVolumeFailing, shortfallOf } from "@trireme/diagnosis";
-import { isStopped, replicatedClaimOf } from "@trireme/contracts";
+import { isDatabaseImage, isPrimary, isStopped, replicatedClaimOf, standbyNodesOf } from "@trireme/contracts";
 import type { Context } from "./facts.ts";
 import type { Workload } from "./grouping.ts";
-import { lostNodeOf, podState } from "./pod.ts";
+import { cannotWrite, lostNodeOf, podState, volumesOf } from "./pod.ts";
 import { isReleasing } from "./release.ts";
 
 /** The health of a workload. */
@@ -31,6 +32,8 @@ export interface Service extends ServiceHealth {
 
 /** How long a workload may lack pods: `ending` while an old pod terminates, `other` e.g. if a quota rejects them. */
 const LACKING_MS = { ending: 300_000, other: 30_000 };
+/** How long a new primary may wait for standbys that start with it. */
+const STANDBYS_START_MS = 20_000;
 
 export function assessService(context: Context, workload: Workload): Service {
   const { object, pods, jobs } = workload;
@@ -75,9 +78,14 @@ export function failedRunOf({ status }: CronJob, jobs: readonly Job[], now: numb
     : undefined;
 }
 
-function assessReplicas(context: Context, { object, pods }: Workload) {
+function assessReplicas(context: Context, workload: Workload) {
+  const { object, pods } = workload;
   const desired = object.kind === "Pod" ? 1 : countsOf(object.kind!, object).wanted;
-  const byState = Object.groupBy(pods, (pod) => podState(context, pod));
+  const byState = Object.groupBy(pods, (pod) => {
+    const state = podState(context, pod);
+    const seemsToWork = ["serving", "unstable", "unknown"].includes(state);
+    return seemsToWork && cannotWrite(context, pod) && isDatabase({ workload }) ? "failing" : state;
+  });
   const { serving = [], unstable = [], completed = [], starting = [], failing = [], lost = [], unknown = [] } = byState;
   const ready = Math.min(desired, serving.length + unstable.length + completed.length);
   const shortfall = hasStandbys(object) ? shortfallOf([...serving, ...unstable, ...unknown], desired) : undefined;
@@ -101,11 +109,26 @@ function assessReplicas(context: Context, { object, pods }: Workload) {
   if (findCondition((object as Deployment).status, "Progressing")?.reason === "ProgressDeadlineExceeded")
     return result(impaired);
   // Members that are all ready and have no primary are not starting.
-  if (shortfall) return result(shortfall.isDown && ready < desired ? "Starting" : impaired);
+  if (shortfall?.isDown && ready < desired && !commitsWait(context, object, serving)) return result("Starting");
+  if (shortfall) return result(impaired);
   return result(ready === 0 ? "Starting" : "Healthy");
 }
 
-export const hasStandbys = (object: KubeObject): boolean =>
+/** Whether commits hang on a primary without a streaming standby. They do once the first standby has streamed. */
+function commitsWait(context: Context, { metadata }: KubeObject, serving: readonly Pod[]): boolean {
+  const volumes = serving.filter(isPrimary).flatMap((pod) => volumesOf(context, pod));
+  const isStrict = volumes.some((volume) => standbyNodesOf(volume).length > 0);
+  return isStrict && context.timers.hasLasted(`standbys/${metadata.uid}`, STANDBYS_START_MS);
+}
+
+export function isDatabase({ workload: { object } }: Pick<Service, "workload">): boolean {
+  const { name } = object.metadata;
+  const containers = podSpecOf(object)?.containers ?? [];
+  if (hasStandbys(object)) return true;
+  return /^(?:db|database)$/.test(name) || [name, ...containers.map(({ image }) => image)].some(isDatabaseImage);
+}
+
+const hasStandbys = (object: KubeObject): boolean =>
   object.kind === "StatefulSet" && replicatedClaimOf(object as StatefulSet) !== undefined;
 
 /** Returns a ready pod whose mounted volume fails. */

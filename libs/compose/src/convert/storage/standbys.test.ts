@@ -31,7 +31,7 @@ interface Case extends Partial<ConvertOptions> {
   readonly top?: object;
 }
 
-function objectsOf({ config, db, others, top, ...options }: Case = {}): readonly KubeObject[] {
+function conversionOf({ config, db, others, top, ...options }: Case = {}) {
   const services = { db: { image: "postgres:17", volumes: [DATA], "x-trireme": { standbys: 2 }, ...db }, ...others };
   const project = projectOf(
     JSON.stringify({ services, volumes: { data: {}, more: {} }, ...top }),
@@ -41,8 +41,10 @@ function objectsOf({ config, db, others, top, ...options }: Case = {}): readonly
     { secrets: [] },
   );
   const image = imageInfoOf({ reference: "postgres:17", architectures: [], config: { ...CONFIG, ...config } });
-  return convert(project, { target: "trireme", images: new Map([["db", image]]), ...options }).objects;
+  return convert(project, { target: "trireme", images: new Map([["db", image]]), ...options });
 }
+
+const objectsOf = (given?: Case): readonly KubeObject[] => conversionOf(given).objects;
 
 const all = <T>(objects: readonly KubeObject[], kind: string): T[] => objects.filter((one) => one.kind === kind) as T[];
 const setOf = (objects: readonly KubeObject[]): StatefulSet => all<StatefulSet>(objects, "StatefulSet")[0]!;
@@ -101,6 +103,25 @@ it("lets the web interface edit the variables of the file, and no others", () =>
   expect(settingsOf(objects)).toMatchObject([{ variables: [], secrets: [] }]);
   const edited = withEdit({ objects }, { type: "variable", service: "db", name: "Z", value: "1" }, []);
   expect(setOf(edited).spec).toEqual(setOf(objectsOf({ db: { environment: { Z: "1" } } })).spec);
+});
+
+it.each([
+  ["-c synchronous_commit=off", 1],
+  ["postgres --synchronous-commit=LOCAL", 1],
+  ["-c synchronous_commit=off -c synchronous_commit=remote_apply", 0],
+])("warns if commits wait for no standby: %s", (command, count) => {
+  const { warnings } = conversionOf({ db: { command } });
+  expect(warnings.filter((one) => one.includes("a failover can lose acknowledged rows"))).toHaveLength(count);
+});
+
+it.each([
+  [{ secrets: ["a"] }, true],
+  [{ secrets: ["a", { source: "a", target: "/var/run/secrets/b" }] }, false],
+  [{ secrets: ["a"], tmpfs: ["/run/secrets/cache"] }, false],
+])("mounts /run/secrets as a read-only folder only if no other mount is inside it: %j", (db, isFolder) => {
+  const objects = objectsOf({ db, top: { secrets: { a: { file: "init/a.sql" } } } });
+  const { volumeMounts = [] } = podSpecOf(setOf(objects))!.containers[0]!;
+  expect(volumeMounts.some(({ mountPath }) => mountPath === "/run/secrets")).toBe(isFolder);
 });
 
 const classes = [{ metadata: { name: "ceph" }, provisioner: "rbd.csi.ceph.com" }];

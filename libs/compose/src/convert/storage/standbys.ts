@@ -47,6 +47,7 @@ export function convertStandbys(context: Context, service: Service): void {
   if (containerPorts(source).some(({ port }) => port === PATRONI_PORT))
     source.require(KEY).fail(`the members need port ${PATRONI_PORT} for themselves`, "remove it from ports and expose");
   convertCommand(service);
+  checkCommits(context, service);
   const claim = dataClaim(context, service);
   checkClaim(context, service, claim);
   checkMajor(context, service, claim);
@@ -84,6 +85,15 @@ function convertCommand({ container, image, source }: Service): void {
   // The kit becomes the container's command, and needs those of the image.
   if (container.command === undefined && entrypoint !== undefined) container.command = entrypoint.map(literal);
   container.args ??= command.map(literal);
+}
+
+function checkCommits({ warnings }: Context, { container, key }: Service): void {
+  const values = container.args?.flatMap((word) => /^(?:-c|--)?synchronous[_-]commit=(.*)/i.exec(word)?.[1] ?? []);
+  const value = values?.at(-1) ?? "on";
+  if (/^(?:off|local|false|no|0)$/i.test(value))
+    warnings.add(
+      `${key} has synchronous_commit=${value}, so a failover can lose acknowledged rows; remove that option`,
+    );
 }
 
 /** Returns the claim with PGDATA. Fails if the service has another one, or writes a path of its node. */
