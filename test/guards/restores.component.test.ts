@@ -86,24 +86,23 @@ it("a rollback with data shows what is lost, and needs a confirmation", async ()
   expect((await project()).spec.restore).toBeUndefined();
 });
 
-it("a recovery refuses a ready node, and rolls back no surviving volume unasked", async () => {
+it("a recovery refuses a ready node, and shows what is lost", async () => {
   expect(await recover({ node: "node1" })).toMatchObject({
     reason: "Refused",
     message: expect.stringContaining("is ready"),
   });
-  expect(await recover({ node: "lost" })).toMatchObject({
-    reason: "Refused",
-    message: expect.stringContaining("shop/uploads"),
-  });
   await expect(run("tri node recover lost")).rejects.toThrow(
-    /shop\/uploads .*loses[^]*--keep-surviving[^]*not confirmed/,
+    /uploads stays[^]*--restore-surviving .*shop\/uploads[^]*not confirmed/,
+  );
+  await expect(run("tri node recover lost --restore-surviving")).rejects.toThrow(
+    /shop\/uploads .*loses[^]*not confirmed/,
   );
   await nodes.get("lost");
   expect(await restores()).toEqual([]);
 });
 
-it("a recovery needs no client, and reports the restore that has failed", async () => {
-  const status = await recover({ node: "lost", survivingVolumes: "Keep" });
+it("a recovery needs no client, rolls back no surviving volume unasked, and reports the restore that has failed", async () => {
+  const status = await recover({ node: "lost" });
   expect(status).toMatchObject({ reason: "Incomplete", problems: [{ id: "backup-failed", name: "shop/db" }] });
   expect(await restores()).toMatchObject([{ spec: { volumes: ["db"], nodes: { db: "node1" }, mixInstants: true } }]);
   expect((await volumes.get("db")).metadata.annotations).toHaveProperty([VOLUME_HAS_DATA]);
@@ -115,7 +114,7 @@ it("a recovery ends although the lost node has listed a snapshot that no restore
   await volumes.patch("db", recordPatch({}, { copies: { snapshots } }));
   const claims = client.resource<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, "shop");
   await expect.poll(async () => JSON.stringify(await claims.get("db")), WAIT).toContain("forged..");
-  expect(await recover({ node: "lost", survivingVolumes: "Keep" })).toMatchObject({
+  expect(await recover({ node: "lost" })).toMatchObject({
     reason: "Incomplete",
     projects: [{ restore: { backup: "forged.." } }],
     problems: [{ id: "backup-failed", name: "shop/db" }],

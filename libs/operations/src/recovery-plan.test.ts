@@ -97,7 +97,7 @@ it("counts a terminating pod only if its replacement does not exist yet", () => 
 });
 
 /** `db` is lost. Each volume has snapshots of these hours, and it is five o'clock. */
-function recover(hours: Record<string, number[]>, keepsSurvivors = false, homeOfUploads = "small", holder?: string) {
+function recover(hours: Record<string, number[]>, restoresSurvivors = true, homeOfUploads = "small", holder?: string) {
   const volumes = Object.entries(hours).map(([name, own]) =>
     volume(name, name === "uploads" ? homeOfUploads : "lost", {
       snapshots: own.map((hour) => ({
@@ -109,10 +109,20 @@ function recover(hours: Record<string, number[]>, keepsSurvivors = false, homeOf
     }),
   );
   const lost = volumes.filter(({ metadata }) => metadata.name !== "uploads");
-  return planProjects([{ volumes: lost, node: "large" }], factsOf(volumes), keepsSurvivors, 5 * 3600_000)[0]!;
+  return planProjects([{ volumes: lost, node: "large" }], factsOf(volumes), restoresSurvivors, 5 * 3600_000)[0]!;
 }
 
-it("returns the surviving volumes to the instant of the lost ones, and shows that", () => {
+it("keeps the data of surviving volumes, and names those that can return to the backup", () => {
+  expect(recover({ db: [4, 2], uploads: [3, 2] }, false)).toEqual({
+    name: "shop",
+    restore: { backup: "db4", volumes: ["db"], nodes: { db: "large" }, mixInstants: true },
+    survivors: ["shop/uploads"],
+    rows: [["shop/db", "60m old", "large"]],
+    warnings: [expect.stringContaining("the data of uploads stays")],
+  });
+});
+
+it("returns the surviving volumes to the instant of the lost ones on request, and shows that", () => {
   expect(recover({ db: [4, 2], uploads: [3, 2] })).toEqual({
     name: "shop",
     restore: { backup: "db2", volumes: ["db", "uploads"], nodes: { db: "large" } },
@@ -126,12 +136,11 @@ it("returns the surviving volumes to the instant of the lost ones, and shows tha
 });
 
 it.each([
-  ["they are kept on request", recover({ db: [2], uploads: [2] }, true)],
   ["the backups have no common instant", recover({ db: [2], uploads: [3] })],
-  ["only the lost node held their copies", recover({ db: [2], uploads: [2] }, false, "small", "lost")],
+  ["only the lost node held their copies", recover({ db: [2], uploads: [2] }, true, "small", "lost")],
   ["the set lacks one", recover({ db: [2], uploads: [] })],
-  ["their node is gone as well", recover({ db: [2], uploads: [2] }, false, "gone")],
-])("leaves the surviving volumes, with a warning, if %s", (_, { restore, survivors, warnings }) => {
+  ["their node is gone as well", recover({ db: [2], uploads: [2] }, true, "gone")],
+])("leaves the surviving volumes despite a request, with a warning, if %s", (_, { restore, survivors, warnings }) => {
   expect([restore.volumes, restore.mixInstants, survivors]).toEqual([["db"], true, []]);
   expect(warnings).toEqual([expect.stringContaining("the data of uploads stays")]);
 });
@@ -177,11 +186,13 @@ describe("a volume with standbys", () => {
   });
 
   it("does not return to the backup of a lost volume, or of a restored cluster", () => {
-    const facts = factsOf([volume("files", "lost", SAVED), replicated("small", "lost", "large")]);
-    const [plan] = planProjects([{ volumes: [facts.volumes[0]!], node: "small" }], facts, false, 0);
-    expect(plan!.restore.volumes).toEqual(["files"]);
-    expect(volumesLostWithCluster(facts, (name) => name === "small")).toEqual([]);
-    expect(names(volumesLostWithCluster(facts, () => true))).toEqual(["db", "files"]);
+    const database = replicated("small", "lost", "large");
+    const facts = factsOf([volume("files", "lost", SAVED), volume("uploads", "small", SAVED), database]);
+    const [plan] = planProjects([{ volumes: [facts.volumes[0]!], node: "small" }], facts, true, 0);
+    // The uploads stay with the rows that name them.
+    expect([plan!.restore.volumes, plan!.survivors]).toEqual([["files"], []]);
+    expect(names(volumesLostWithCluster(facts, (name) => name === "small"))).toEqual(["uploads"]);
+    expect(names(volumesLostWithCluster(facts, () => true))).toEqual(["db", "files", "uploads"]);
   });
 
   it("is restored on a node that fits its first member", () => {

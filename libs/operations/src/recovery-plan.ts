@@ -197,7 +197,7 @@ export function placeVolumes(volumes: readonly PersistentVolume[], facts: Recove
 export interface ProjectPlan {
   readonly name: string;
   readonly restore: ProjectRestoreSpec & { readonly volumes: string[] };
-  /** The volumes that have outlasted the loss, and return to the backup as well. Each is `NAMESPACE/CLAIM`. */
+  /** The volumes that have outlasted the loss, and can return to the backup on request. Each is `NAMESPACE/CLAIM`. */
   readonly survivors: readonly string[];
   /** For each volume: its name, the age of its backup, and its node. */
   readonly rows: readonly (readonly string[])[];
@@ -205,17 +205,17 @@ export interface ProjectPlan {
 }
 
 /**
- * Returns the restore of each namespace that has lost volumes. A surviving volume can refer to data that the backup
- * lacks, and can lack data that the backup refers to. So it returns to the same backup, unless `keepsSurvivors`.
+ * Returns the restore of each namespace that has lost volumes. Surviving volumes keep their data, which may then not
+ * match the restored data. With `restoresSurvivors`, they return to the same backup if all of them can.
  */
 export function planProjects(
   sets: readonly VolumeSet[],
   facts: RecoveryFacts,
-  keepsSurvivors: boolean,
+  restoresSurvivors: boolean,
   now: number,
 ): ProjectPlan[] {
   const placed = sets.flatMap(({ volumes, node }) => volumes.map((volume) => ({ volume, node })));
-  const isReachable = ({ spec }: PersistentVolumeClaim): boolean => {
+  const canReturn = ({ spec }: PersistentVolumeClaim): boolean => {
     const volume = facts.volumes.find(({ metadata }) => metadata.name === spec.volumeName);
     // Standbys exist so that the loss of a node costs no commit.
     if (volume === undefined || generationOf(volume) !== undefined) return false;
@@ -229,18 +229,21 @@ export function planProjects(
     const homes = own.map(({ volume }) => homeOf(volume));
     const whole = selectSet(claims, backups, {}, homes);
     const covered = whole.volumes.filter(({ claim }) => nodes.has(claim.metadata.name));
-    const others = whole.volumes.filter((one) => !covered.includes(one) && isReachable(one.claim));
-    const isWhole = whole.id !== undefined && covered.length === nodes.size && others.length > 0 && !keepsSurvivors;
-    const set = isWhole
-      ? { ...whole, volumes: [...covered, ...others] }
-      : selectSet(claims, backups, { volumes: [...nodes.keys()] }, homes);
+    const others = whole.volumes.filter((one) => !covered.includes(one));
+    const isWhole =
+      whole.id !== undefined && covered.length === nodes.size && others.every((one) => canReturn(one.claim));
+    const survivors = isWhole ? others.map(({ claim }) => `${name}/${claim.metadata.name}`) : [];
+    const set =
+      restoresSurvivors && survivors.length > 0
+        ? { ...whole, volumes: [...covered, ...others] }
+        : selectSet(claims, backups, { volumes: [...nodes.keys()] }, homes);
     const volumes = set.volumes.map(({ claim }) => claim.metadata.name);
     const mix = describeMix(claims, set);
     const backup = set.id === undefined ? {} : { backup: set.id };
     return {
       name,
       restore: { ...backup, volumes, nodes: Object.fromEntries(nodes), ...(mix.length > 0 && { mixInstants: true }) },
-      survivors: volumes.flatMap((claim) => (nodes.has(claim) ? [] : `${name}/${claim}`)),
+      survivors,
       rows: set.volumes.map(({ claim: { metadata }, snapshot }) => [
         `${name}/${metadata.name}`,
         snapshot ? `${humanDuration(now - snapshot.at)} old` : "unknown",

@@ -61,15 +61,16 @@ export async function planRecovery(client: Api, wanted: api.NodeRecoverySpec): P
   const { saved = [], unsaved = [] } = Object.groupBy(lost, (one) =>
     protectingSnapshots(one, Infinity)[0] ? "saved" : "unsaved",
   );
-  const plans = planProjects(placeVolumes(saved, facts, to), facts, survivingVolumes === "Keep", Date.now());
+  const plans = planProjects(placeVolumes(saved, facts, to), facts, survivingVolumes === "Restore", Date.now());
   const survivors = plans.flatMap((one) => one.survivors);
+  const losesSurvivors = survivingVolumes === "Restore" && survivors.length > 0;
   const users = [...lost.map(({ spec }) => spec.claimRef), ...pods.map(({ metadata }) => metadata)];
   const namespaces = new Set([...users.map((one) => one?.namespace ?? ""), ...earlier.map((one) => one.name)]);
   return {
     isServer,
     survivors,
     unsaved,
-    spec: { ...wanted, ...(survivors.length > 0 && { survivingVolumes: "Restore" }) },
+    spec: { ...wanted, survivingVolumes: losesSurvivors ? "Restore" : "Keep" },
     projects: [...namespaces].map((namespace) => {
       const restore = plans.find((one) => one.name === namespace)?.restore;
       return { name: namespace, ...(restore && { restore }) };
@@ -87,7 +88,7 @@ export async function planRecovery(client: Api, wanted: api.NodeRecoverySpec): P
     consequence:
       `This removes ${isServer ? "server" : "node"} ${name} from the cluster.` +
       (saved.length > 0 ? " What was written after these copies is lost." : "") +
-      (survivors.length > 0 ? ` That includes the surviving ${survivors.join(", ")}, so that the data matches.` : "") +
+      (losesSurvivors ? ` That includes the surviving ${survivors.join(", ")}, so that the data matches.` : "") +
       (unsaved.length > 0 ? ` The services of ${unsaved.map(claimKeyOf).join(", ")} stay down.` : ""),
   };
 }

@@ -148,7 +148,7 @@ describe("backups", { timeout: 40 * MINUTE_MS }, () => {
     await within(2 * MINUTE_MS, "the folder's project is down", async () => {
       expect(await tri("why")).toMatch(new RegExp(`orders is down[^]*tri node recover ${lost}`));
     });
-    await tri(`node recover ${lost} --yes`);
+    await tri(`node recover ${lost} --restore-surviving --yes`);
     expect(await audit()).toEqual(expect.arrayContaining(rows));
   });
 });

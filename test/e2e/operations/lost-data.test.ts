@@ -94,8 +94,8 @@ it("recovers from the loss of a node, except for a volume without a copy", { tim
   await ok(advised(await exits(1, `${command} --yes`), "tri delete pvc"));
   await ok(advised(await ok("tri apply -f late"), "tri backup now"));
   await ok(`${command} --yes`);
-  // The folder has outlasted the node, and returns to the instant of the others.
-  expect(await read()).toBe("first\n".repeat(3));
+  // The folder has outlasted the node, and keeps its newer data.
+  expect(await read()).toBe("first\nfirst\nsecond\n");
 });
 
 it("keeps the newer data of a node that outlasts the servers", { timeout: WAIT_MS }, async () => {

@@ -80,11 +80,11 @@ it("backs up before a migration, returns code and data together, and undoes that
   await holds("v2 third third v2");
 });
 
-it("returns the surviving database to the instant of the lost uploads", TIMEOUT, async () => {
+it("returns the surviving database to the instant of the lost uploads on request", TIMEOUT, async () => {
   await sh("tri backup now");
   await write("unsaved");
   await sh("tri host kill node2");
   await within(TIMEOUT.timeout, "the node is lost", () => sh("tri get node node2 | grep NotReady"));
-  expect(await sh("tri node recover node2 --yes")).toMatch(/shop\/rows .*loses its newer data/);
+  expect(await sh("tri node recover node2 --restore-surviving --yes")).toMatch(/shop\/rows .*loses its newer data/);
   await holds("v2 third third v2");
 });

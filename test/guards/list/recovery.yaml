@@ -20,12 +20,22 @@
     - it: keeps the volumes that have outlasted the cluster
       code: "isGone || isMissing(home, path)"
       without: "true"
-- file: services/controllers/src/storage/restore/recovery.ts
-  destroys: a node, and what was written to the volumes of its projects after their last backup
+    - it: keeps the data of surviving volumes
+      code: "restoresSurvivors && "
+      without: ""
+- file: libs/operations/src/recovery.ts
+  destroys: what was written to the intact volumes of a project after their last backup
   test: test/guards/restores.component.test.ts
   guards:
     - it: rolls back no surviving volume unasked
-      code: spec.survivingVolumes !== "Restore"
+      code: 'survivingVolumes === "Restore", Date'
+      without: "true, Date"
+- file: services/controllers/src/storage/restore/recovery.ts
+  destroys: a node, and what was written to its volumes after their last backup
+  test: test/guards/restores.component.test.ts
+  guards:
+    - it: a recovery refuses a ready node
+      code: "thrown instanceof ProblemError"
       without: "false"
 - file: services/cli/src/admin/recovery/images.ts
   destroys: the backups of pushed images

@@ -48,6 +48,13 @@ export const BUGS: readonly Bug<Profile>[] = [
     "STANDBY",
   ),
   bug(
+    "take intact volumes back in a recovery",
+    "node recovery",
+    "operations/src/recovery-plan.ts",
+    "restoresSurvivors && survivors.length > 0",
+    "survivors.length > 0",
+  ),
+  bug(
     "switch a part of a restore before the others",
     "restore",
     `${CONTROLLERS}/restore/decide.ts`,

@@ -128,7 +128,12 @@ const OPERATIONS: Record<OperationName, Operation> = {
     loseHome(world, project, "power");
     const { machine } = world.lost!;
     await settle(world);
-    const plan = await planRecovery(client, { node: machine.name });
+    const restoresAll = world.context.prng.int(0, 3) === 0;
+    const wanted = { node: machine.name, ...(restoresAll && { survivingVolumes: "Restore" as const }) };
+    // Without the option, the user gives up only the data on the lost machine, whatever the plan says.
+    const isGivenUp = ([claim]: Contents[number]): boolean =>
+      restoresAll || ledger.last.get(claim)?.machine === machine;
+    const plan = await planRecovery(client, wanted);
     if (plan.unsaved.length > 0) throw failure("a volume has no backup, so the user waits for the machine");
     world.context.note(`USER: ${plan.consequence}`);
     machine.powerOff();
@@ -139,8 +144,9 @@ const OPERATIONS: Record<OperationName, Operation> = {
     // After a failure, the user repeats the command, as its message says.
     const recover = async (): Promise<void> => {
       await pollUntil(() => servers.objects(api.NODERECOVERIES).every(isFinished), PATIENT);
-      const next = await planRecovery(client, { node: machine.name });
-      for (const { name, restore: spec } of next.projects) if (spec) ledger.allow(backupContents(world, name, spec));
+      const next = await planRecovery(client, wanted);
+      for (const { name, restore: spec } of next.projects)
+        if (spec) ledger.allow(backupContents(world, name, spec).filter(isGivenUp));
       await runRecovery(client, next, quiet);
     };
     await retryUntil(recover, { intervalMs: 20_000, timeoutMs: 300_000, retryIf: () => true });

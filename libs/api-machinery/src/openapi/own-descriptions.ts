@@ -202,7 +202,7 @@ export const TRIREME_DESCRIPTIONS: Readonly<Record<string, string>> = {
   "NodeRecoverySpec.node": "A node that is not ready, or was removed.",
   "NodeRecoverySpec.to": "The node for all lost volumes. Default: nodes that can run their pods.",
   "NodeRecoverySpec.survivingVolumes":
-    "Whether a project's other volumes return to the same backup, or keep their newer data. Required if there are any.",
+    "Whether a project's other volumes return to the same backup, or keep their newer data. Default: Keep.",
   NodeRecoveryStatus: "Progress and result of the recovery. Written by the controller.",
   "NodeRecoveryStatus.phase": "Absent until the recovery starts.",
   "NodeRecoveryStatus.reason": "Refused if nothing was changed, or Incomplete if the machine is removed.",

@@ -92,7 +92,7 @@ export async function restoreData(access: Access, cluster: RestoredCluster, prog
     volumes.every((one) => snapshotsOf(one).length > 0) ? "listed" : "unlisted",
   );
   for (const some of [listed, ...unlisted.map((set) => [set])]) {
-    const restores = planProjects(some, facts, true, Date.now()).map((plan) => restoreNewest(client, plan, progress));
+    const restores = planProjects(some, facts, false, Date.now()).map((plan) => restoreNewest(client, plan, progress));
     problems.push(...(await Promise.all(restores)).flat());
   }
   problems.push(...lost.filter((volume) => !isBackedUpKind(volume)).map(unsavedProblem));

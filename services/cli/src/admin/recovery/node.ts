@@ -29,7 +29,8 @@ export async function recoverNode(access: Access, options: RecoverOptions): Prom
   const plan = await progress.step(`check whether ${name} is down`, () => planRecovery(client, spec));
   if (plan.rows.length > 0) process.stdout.write(formatTable([["VOLUME", "NEWEST COPY", "NEW NODE"], ...plan.rows]));
   plan.warnings.forEach(printLine);
-  if (plan.survivors.length > 0) printLine("--keep-surviving keeps the newer data, which may then not match the rest");
+  if (plan.survivors.length > 0 && plan.spec.survivingVolumes === "Keep")
+    printLine(`--restore-surviving also returns ${plan.survivors.join(", ")} to that backup, and discards newer data`);
   await options.confirm(plan.consequence);
   await runRecovery(client, plan, printLine, () => leaveStore(access, name, plan.isServer, options));
   await awaitWorkloads(access, progress, new Set(plan.projects.map((one) => one.name)));

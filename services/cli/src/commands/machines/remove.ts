@@ -55,12 +55,12 @@ export function nodeCommands(): Command[] {
 const RECOVER_HELP = `
 Shows each volume of the node with the age of its newest copy, and prompts. The cluster then removes
 the machine and restores its volumes on other nodes, even if the command is interrupted. The other
-volumes of each project return to the same backup, so that rows and files match. The command waits
-for the services, and exits with 1 if a volume has no copy.`;
+volumes keep their data, so rows and files may not match. The command waits for the services, and
+exits with 1 if a volume has no copy.`;
 
 interface RecoverOptions extends AccessOptions {
   readonly to?: string;
-  readonly keepSurviving: boolean;
+  readonly restoreSurviving: boolean;
   readonly yes: boolean;
 }
 
@@ -69,7 +69,7 @@ function recoverNodeCommand(): Command {
     .description("continue without a lost machine, from the backups of its volumes")
     .argument("<node>", "a node that is not ready, or was removed")
     .option("--to <node>", "the node for all volumes (default: nodes that can run their pods)")
-    .option("--keep-surviving", "keep the newer data of the other volumes, which may then not match", false)
+    .option("--restore-surviving", "return the intact volumes of a project to the same backup", false)
     .option("-y, --yes", "do not ask for confirmation", false)
     .addHelpText("after", RECOVER_HELP);
   return withAccess(command).action((node: string, options: RecoverOptions) =>
@@ -78,7 +78,7 @@ function recoverNodeCommand(): Command {
         spec: {
           node,
           ...(options.to && { to: options.to }),
-          ...(options.keepSurviving && { survivingVolumes: "Keep" }),
+          ...(options.restoreSurviving && { survivingVolumes: "Restore" }),
         },
         serverDir: isServer(options.dataDir) ? options.dataDir : undefined,
         confirm: options.yes ? async () => {} : confirm,

@@ -85,11 +85,7 @@ export class RecoveryController implements ReconcilerSpec {
   }
 
   private async plan({ spec }: NodeRecovery): Promise<NodeRecoveryStatus> {
-    const { projects, survivors, unsaved } = await planRecovery(this.context.client, spec);
-    if (survivors.length > 0 && spec.survivingVolumes !== "Restore") {
-      const message = `the recovery would discard the newer data of ${survivors.join(", ")}`;
-      return refused({ id: "conflict", message, fix: "set spec.survivingVolumes to Restore or Keep" });
-    }
+    const { projects, unsaved } = await planRecovery(this.context.client, spec);
     const problems = unsaved.map(unsavedProblem).map(stored).slice(0, MAX_PROBLEMS);
     return {
       phase: "Removing",

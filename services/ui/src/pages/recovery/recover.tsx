@@ -11,12 +11,16 @@ import { command } from "../../model/links.ts";
 
 export function Recover({ name, onClose }: { name: string; onClose: () => void }) {
   const [to, setTo] = useState("");
-  const [keeps, setKeeps] = useState(false);
+  const [restores, setRestores] = useState(false);
   const ready = useList(NODES).items.filter(isNodeReady);
   const { data: plan, error } = useQuery({
-    queryKey: ["recover", name, to, keeps],
+    queryKey: ["recover", name, to, restores],
     queryFn: () =>
-      planRecovery(operationsApi(), { node: name, ...(to && { to }), ...(keeps && { survivingVolumes: "Keep" }) }),
+      planRecovery(operationsApi(), {
+        node: name,
+        ...(to && { to }),
+        ...(restores && { survivingVolumes: "Restore" }),
+      }),
     // The plan must not change under its reader.
     staleTime: Infinity,
     gcTime: 0,
@@ -33,7 +37,7 @@ export function Recover({ name, onClose }: { name: string; onClose: () => void }
       danger
       title={`Recover ${name}`}
       verb="Recover"
-      command={command("tri", "node", "recover", name, to !== "" && `--to=${to}`, keeps && "--keep-surviving")}
+      command={command("tri", "node", "recover", name, to !== "" && `--to=${to}`, restores && "--restore-surviving")}
       unless={plan === undefined && "There is no plan."}
       meanwhile="The recovery is running. It continues if you close the page."
       run={async (api, print) => {
@@ -56,11 +60,11 @@ export function Recover({ name, onClose }: { name: string; onClose: () => void }
           ))}
         </>
       )}
-      {(keeps || Boolean(plan?.survivors.length)) && (
+      {(restores || Boolean(plan?.survivors.length)) && (
         <Checkbox
-          label="Keep the newer data of the surviving volumes, which may then not match the rest"
-          value={keeps}
-          onChange={setKeeps}
+          label="Return the intact volumes to the same backup, and discard their newer data"
+          value={restores}
+          onChange={setRestores}
         />
       )}
       {ready.length > 1 && (
