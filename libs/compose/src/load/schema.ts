@@ -252,7 +252,7 @@ const VOLUME = object({
   "x-trireme": object({
     ...all("size storage_class", honoured("PersistentVolumeClaim")),
     backup: honoured("false excludes the volume from backups"),
-    max_loss: honoured("the volume continues from a copy of at most this age if its node is lost"),
+    max_loss: honoured("the volume continues from a copy of at most this age if its node is lost, or none"),
   }),
 });
 
@@ -284,6 +284,7 @@ export const PROJECT = object({
   include: honoured("added to the project", listOf(INCLUDE)),
   models: ignored("it needs the Docker engine"),
   "x-trireme": object({
+    max_loss: honoured("applies to each volume that has neither its own max_loss nor standbys"),
     rollback_on_errors: honoured("a release that fails clearly more requests is rolled back"),
     backup: honoured("false excludes all volumes from backups, and `verify: false` from their verification", {
       ...object({ verify: text }),

@@ -163,4 +163,36 @@ describe("max_loss", () => {
   ])("refuses {%s} with %s", (services, volume, message) => {
     expect(() => applied(services, [LOCAL], volume)).toThrow(message);
   });
+
+  it("of a project covers each volume that can have it, and warns of the others", () => {
+    const project = projectOf(`
+x-trireme: {max_loss: 2m}
+services:
+  db: {image: postgres:17, volumes: [rows:/var/lib/postgresql/data], x-trireme: {standbys: 2}}
+  redis: {image: redis, volumes: [queue:/data, /anonymous]}
+  web: {image: app, volumes: [own:/own, waits:/waits, unsaved:/unsaved, disk:/disk, foreign:/foreign]}
+volumes:
+  rows: {}
+  queue: {}
+  own: {x-trireme: {max_loss: 1h}}
+  waits: {x-trireme: {max_loss: none}}
+  unsaved: {x-trireme: {backup: false}}
+  disk: {x-trireme: {storage_class: disk}}
+  foreign: {external: true}`);
+    const conversion = convert(project, { target: "trireme", classes: [LOCAL, { ...DISK, metadata: { name: "disk" } }] });
+    const limits = claimsIn(conversion).map(({ metadata }) => [metadata.name, metadata.annotations?.[MAX_LOSS]]);
+    expect(Object.fromEntries(limits)).toStrictEqual({
+      rows: undefined,
+      queue: "2m",
+      "redis-anonymous": "2m",
+      own: "1h",
+      waits: undefined,
+      unsaved: "2m",
+      disk: undefined,
+    });
+    expect(conversion.warnings.filter((one) => one.includes("max_loss"))).toEqual([
+      "max_loss has no effect on the volume disk, which is not of Trireme's class local-path",
+      "max_loss has no effect on the volume foreign, which is external",
+    ]);
+  });
 });
