@@ -37,8 +37,16 @@ const FAULTS: Record<FaultName, Fault> = {
     world.revive(victim);
   },
   async "frozen agent"(world, victim, ms) {
-    world.agents.get(victim.name)!.process.pause(ms);
-    await sleep(ms);
+    const { prng } = world.context;
+    // The agent of an overloaded machine runs for moments, in which some of its requests complete.
+    const isOverloaded = prng.int(0, 2) === 0;
+    for (let leftMs = ms; leftMs > 0;) {
+      const pauseMs = isOverloaded ? Math.min(leftMs, prng.int(3000, 20_000)) : ms;
+      world.agents.get(victim.name)!.process.pause(pauseMs);
+      const periodMs = pauseMs + prng.int(1, 200);
+      await sleep(periodMs);
+      leftMs -= periodMs;
+    }
   },
   async "network cut"(_, victim, ms) {
     victim.cuts += 1;

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { HOSTNAME_LABEL, type PersistentVolume, type Pod } from "@trireme/api";
-import { ManualClock, TriremeError } from "@trireme/base";
+import { ManualClock, TriremeError, sleepOn } from "@trireme/base";
 import * as x from "@trireme/contracts";
 import { silentLogger } from "@trireme/telemetry";
 import { expect, it, onTestFinished } from "vitest";
@@ -31,6 +31,10 @@ class World {
     status: { phase: "Bound" },
   };
   failing: "" | "requests" | "writes" | "responses" = "";
+  /** How long each request takes. */
+  latencyMs = 0;
+  /** The time that has passed while the agent ran no code. */
+  stalledMs = 0;
   hasSynced = true;
   armed: { deadline: number; groups: readonly string[] } | undefined;
   /** When the watchdog first killed the pod, in seconds. */
@@ -47,12 +51,18 @@ class World {
     return x.freshCopyOf(this.volume) !== undefined;
   }
 
+  get now(): number {
+    return this.clock.monotonic() + this.stalledMs;
+  }
+
   startAgent(): VolumeFences {
     const read = async () => {
+      if (this.latencyMs > 0) await sleepOn(this.clock, this.latencyMs);
       if (this.failing === "requests") throw new Error("unreachable");
       return { items: [this.volume], resourceVersion: this.volume.metadata.resourceVersion };
     };
     const patch = async (_: string, { body: { metadata, status } }: { body: PersistentVolume }) => {
+      if (this.latencyMs > 0) await sleepOn(this.clock, this.latencyMs);
       if (this.failing === "writes") throw new Error("no majority");
       if (metadata.resourceVersion !== this.volume.metadata.resourceVersion)
         throw new TriremeError("Conflict", "stale");
@@ -77,7 +87,7 @@ class World {
         groups: () => this.armed?.groups ?? [],
         revive() {},
       }),
-      uptime: () => this.clock.monotonic(),
+      uptime: () => this.now,
     } as unknown as VolumeFencesOptions);
     fences.start();
     return fences;
@@ -94,7 +104,7 @@ class World {
   }
 
   copy(ageMs = 0, volume = this.volume): Promise<void> {
-    return this.fences.extend(volume, COPY, this.clock.monotonic() - ageMs);
+    return this.fences.extend(volume, COPY, this.now - ageMs);
   }
 
   async pass(seconds: number): Promise<void> {
@@ -115,7 +125,7 @@ class World {
   }
 
   private arm(next: World["armed"]): void {
-    const now = this.clock.monotonic();
+    const { now } = this;
     if (this.armed?.groups.includes("app") && this.armed.deadline <= now) this.killedAt ??= now / 1000;
     this.armed = next;
   }
@@ -144,6 +154,39 @@ it("kills nothing if the control plane is away for a minute, or if copies fail",
   await world.fences.fail(world.volume, "no room");
   expect([world.killedAt, world.isFresh]).toEqual([undefined, false]);
   expect(x.copyRecordOf(world.volume)).toMatchObject({ copy: COPY, problem: "no room" });
+});
+
+it("kills nothing on a machine whose requests take 15 s, once its copies are late", async () => {
+  const world = new World();
+  world.latencyMs = 15_000;
+  await Promise.all([world.copy(), world.pass(35)]);
+  expect(world.isFresh).toBe(true);
+  await world.pass(200);
+  expect([world.killedAt, world.isFresh]).toEqual([undefined, false]);
+});
+
+it("kills nothing on a machine whose agent runs only every 30 s", async () => {
+  const world = new World();
+  await world.copy();
+  for (let i = 0; i < 5; i++) {
+    world.stalledMs += 29_000;
+    await world.pass(1);
+  }
+  expect([world.killedAt, world.isFresh]).toEqual([undefined, false]);
+});
+
+it("keeps the guarantee of an overloaded machine while its copies are in time, and its deadline", async () => {
+  const world = new World();
+  for (let i = 0; i < 5; i++) {
+    await world.copy();
+    world.stalledMs += 29_000;
+    await world.pass(1);
+    expect(world.isFresh).toBe(true);
+  }
+  await world.copy();
+  world.failing = "requests";
+  await world.pass(130);
+  expect([world.isFresh, world.killedAt]).toEqual([true, 150 + 118]);
 });
 
 it("keeps the fence while it can read its record, but not withdraw it", async () => {

@@ -30,6 +30,11 @@ const TICK_MS = 1000;
 const KILL_MS = 2000;
 /** The part of `max_loss` before the deadline in which the node withdraws a fence that no copy has extended. */
 const WITHDRAW_SHARE = 1 / 6;
+/**
+ * A tick or a request that takes `slowMs` indicates an overloaded machine, whose withdrawal may take long. For `forMs`
+ * after it, `share` replaces {@link WITHDRAW_SHARE}.
+ */
+const OVERLOAD = { slowMs: 3000, forMs: 120_000, share: 1 / 2 };
 /** How long a stopping agent, or the start of a container, waits for a withdrawal. */
 const WITHDRAW_MS = 3000;
 
@@ -51,8 +56,8 @@ interface Fence {
   /** `VOLUME_NAMESPACE_CLAIM`. */
   readonly folder: string;
   readonly watchdog: ReturnType<VolumeFencesOptions["watchdog"]>;
-  /** In milliseconds since boot. Undefined for the fence of an earlier agent, which is only withdrawn. */
-  times?: { readonly deadline: number; readonly withdrawAt: number };
+  /** The deadline is in milliseconds since boot. Undefined for the fence of an earlier agent, which is only withdrawn. */
+  times?: { readonly deadline: number; readonly fenceMs: number };
   isWithdrawing?: boolean;
 }
 
@@ -69,6 +74,7 @@ export class VolumeFences {
   private readonly writes = new KeyedMutex();
   private cancel: (() => void) | undefined;
   private isStopping = false;
+  private overloadedUntil = -Infinity;
 
   constructor(options: VolumeFencesOptions) {
     this.options = options;
@@ -102,9 +108,8 @@ export class VolumeFences {
       if (!isSame || fenceMs === undefined || this.isStopping)
         throw new TriremeError("Conflict", "the volume has changed during the copy");
       const deadline = takenAt + fenceMs - KILL_MS;
-      const times = { deadline, withdrawAt: deadline - fenceMs * WITHDRAW_SHARE };
-      if (this.options.uptime() >= times.withdrawAt)
-        return this.writeUnfenced(live, { copy, problem: "a copy takes too long" });
+      const times = { deadline, fenceMs };
+      if (this.isDue({ times })) return this.writeUnfenced(live, { copy, problem: "a copy takes too long" });
       const fence = this.fences.get(name) ?? (await this.create(live, times));
       if (fence.times === undefined) throw new TriremeError("Conflict", "the fence of an earlier agent still stands");
       if (deadline < fence.times.deadline) fence.times = times;
@@ -185,8 +190,10 @@ export class VolumeFences {
 
   private schedule(): void {
     if (this.isStopping || this.fences.size === 0) return;
+    const scheduledAt = this.options.uptime();
     this.cancel ??= this.options.clock.after(TICK_MS, () => {
       this.cancel = undefined;
+      this.noteDelay(scheduledAt);
       for (const [name, fence] of this.fences) {
         try {
           this.check(name, fence);
@@ -215,8 +222,20 @@ export class VolumeFences {
     return this.options.uptime() >= (times?.deadline ?? -Infinity);
   }
 
-  private isDue({ times }: Fence): boolean {
-    return this.isStopping || this.options.uptime() >= (times?.withdrawAt ?? -Infinity);
+  private isDue({ times }: Pick<Fence, "times">): boolean {
+    if (this.isStopping || times === undefined) return true;
+    const now = this.options.uptime();
+    return now >= times.deadline - times.fenceMs * (now < this.overloadedUntil ? OVERLOAD.share : WITHDRAW_SHARE);
+  }
+
+  private noteDelay(startedAt: number): void {
+    const now = this.options.uptime();
+    if (now - startedAt >= OVERLOAD.slowMs) this.overloadedUntil = now + OVERLOAD.forMs;
+  }
+
+  private timed<T>(request: Promise<T>): Promise<T> {
+    const sentAt = this.options.uptime();
+    return request.finally(() => this.noteDelay(sentAt));
   }
 
   /** Does not throw. The next check repeats a failed attempt. */
@@ -238,7 +257,7 @@ export class VolumeFences {
   /** Reads a volume whose record this node may change. A failover relies on the record until it has ended. */
   private async read(name: string): Promise<PersistentVolume> {
     const { client, node } = this.options;
-    const view = await readVolume(client, name);
+    const view = await this.timed(readVolume(client, name));
     if (view === undefined) throw new TriremeError("NotFound", "the volume was deleted");
     if (isPinnedElsewhere(view.volume, node) || activeReplacementOf(view.volume)?.isFailover)
       throw new TriremeError("Conflict", "the volume is continuing on another node");
@@ -258,6 +277,6 @@ export class VolumeFences {
   private async write({ metadata: { name, resourceVersion } }: PersistentVolume, record: CopyRecord): Promise<void> {
     const fresh = replacing(CopyRecord, { ...record, revision: Number(resourceVersion) });
     const patch = recordPatch({ resourceVersion }, { copies: { fresh } });
-    await this.options.client.resource<PersistentVolume>(PERSISTENTVOLUMES).patch(name, patch);
+    await this.timed(this.options.client.resource<PersistentVolume>(PERSISTENTVOLUMES).patch(name, patch));
   }
 }
