@@ -17,7 +17,7 @@ function factsOf(roles: readonly string[]): Facts {
       labels: { app: "db", ...(role === "primary" && PRIMARY_LABELS) },
       annotations: { ...annotations, status: JSON.stringify({ state: role }) },
     },
-    spec: { nodeName: `n${i}`, containers: [] },
+    spec: { nodeName: role === "pending" ? "" : `n${i}`, containers: [] },
     status: { conditions: [{ type: "Ready", status: /^(?:primary|standby)$/.test(role) ? "True" : "False" }] },
   }));
   return { now: 0, pods } as unknown as Facts;
@@ -36,6 +36,11 @@ it.each([
   [["standby", "primary", "stopped"], false, "lacks a standby"],
 ])("judges the members %j as one database", (roles, healthy, message) => {
   expect(why(...roles)).toMatchObject({ healthy, message });
+});
+
+it("proposes to remove the standbys only if none of them has a node", () => {
+  expect(why("primary", "pending", "pending")?.fixes[0]?.description).toContain("`standbys: 0`");
+  expect(why("primary", "pending", "stopped")?.fixes).toEqual([]);
 });
 
 it("lists the members, and names those that do not work as causes", () => {

@@ -2,7 +2,7 @@
 import { type Node, type PersistentVolume, type Pod, type StatefulSet, isPodReady } from "@trireme/api";
 import { isRecord, tryParseJson } from "@trireme/base";
 import { MEMBER_STATUS, generationOf, isPrimary, replicatedClaimOf, standbyNodesOf } from "@trireme/contracts";
-import { type Diagnosis, problem } from "./diagnosis.ts";
+import { type Diagnosis, type Fix, problem } from "./diagnosis.ts";
 import { type Facts, named, ownedBy } from "./facts.ts";
 
 export interface Shortfall {
@@ -25,6 +25,11 @@ export function hasStandbyAmong(volume: PersistentVolume, nodes: readonly Node[]
   return nodes.some(({ metadata }) => names.includes(metadata.name));
 }
 
+const WITHOUT_STANDBYS: Fix = {
+  description: "To accept commits on one node, set `standbys: 0` for the service in its compose file, and run",
+  command: "tri up",
+};
+
 /** Rewords the diagnosis of a set's replicas, and adds a line for each member. */
 export function diagnoseDatabase(facts: Facts, set: StatefulSet, replicas: Diagnosis): Diagnosis {
   const claim = replicatedClaimOf(set);
@@ -36,7 +41,10 @@ export function diagnoseDatabase(facts: Facts, set: StatefulSet, replicas: Diagn
   const details = pods
     .map((pod) => `${pod.metadata.name} on ${pod.spec.nodeName || "no node"}: ${stateOf(pod, working.includes(pod))}`)
     .toSorted();
-  if (shortfall !== undefined) return problem(set, shortfall.message, { causes: replicas.causes, details });
+  // The removal of the standbys waits for each member that has a node.
+  const isAlone = shortfall?.isDown && working.some(isPrimary) && pods.filter(({ spec }) => spec.nodeName).length === 1;
+  const fixes = isAlone ? [WITHOUT_STANDBYS] : [];
+  if (shortfall !== undefined) return problem(set, shortfall.message, { causes: replicas.causes, details, fixes });
   const message = replicas.healthy ? `has a primary and ${working.length - 1} streaming standbys` : replicas.message;
   return { ...replicas, message, details };
 }

@@ -1,7 +1,7 @@
 import { TriremeError } from "@trireme/base";
 import { TOKEN_SECRET_TYPE, hostRecordName } from "@trireme/pki";
 import { expect, it } from "vitest";
-import { removeLostMachine } from "./machines.ts";
+import { awaitNodeVerdict, removeLostMachine } from "./machines.ts";
 import type { Api } from "./port.ts";
 
 type Stored = { metadata: { name: string; labels?: object }; [field: string]: unknown };
@@ -50,4 +50,22 @@ it("cordons a lost node first, so that no pod is placed there during its removal
   const { api, writes, patches } = setUp();
   await removeLostMachine(api, "lost", () => {});
   expect([writes[0], patches[0]]).toEqual(["patch nodes/lost", { spec: { unschedulable: true } }]);
+});
+
+it.each([
+  ["is lost", ["True 1", "True 1", "Unknown 1"]],
+  ["renews its Lease", ["True 1", "True 1", "True 2"]],
+])("waits until a Ready node %s", async (_, states) => {
+  let reads = 0;
+  const state = (): string[] => states[Math.max(0, reads - 1)]!.split(" ");
+  const resources: Record<string, () => object> = {
+    leases: () => ({ spec: { renewTime: state()[1] } }),
+    nodes() {
+      reads += 1;
+      return { status: { conditions: [{ type: "Ready", status: state()[0] }] } };
+    },
+  };
+  const resource = (ref: { resource: string }) => ({ get: async () => resources[ref.resource]!() });
+  await awaitNodeVerdict({ resource } as unknown as Api, "n");
+  expect(reads).toBe(states.length);
 });

@@ -15,6 +15,7 @@ import {
   type Pod,
   SECRETS,
   type Secret,
+  isNodeReady,
 } from "@trireme/api";
 import { ignoring, pollUntil } from "@trireme/base";
 import { SETTINGS_CONFIGMAP, clusterSettings, holdsVolumes, isUnfenceable } from "@trireme/contracts";
@@ -25,6 +26,8 @@ const NAMESPACE = "kube-system";
 /** The time that the other servers may need to notice a dead one. */
 const DETECTION_MS = 60_000;
 const RETRY_MS = 500;
+/** A new leader of the controllers needs an election, and then gives each node the time of a Lease. */
+const NODE_DETECTION_MS = 120_000;
 
 /** As in @trireme/pki, which does not run in browsers. */
 const hostRecordName = (host: string): string => `trireme-host-${host}`;
@@ -90,6 +93,22 @@ async function deletePodsOn(client: Api, node: string, note: Print): Promise<Pod
     } else await ignoring("NotFound", client.resource<Pod>(PODS, namespace).delete(name, { gracePeriodSeconds: 0 }));
   }
   return writers;
+}
+
+/**
+ * Waits until a Ready node renews its Lease, or is no longer Ready. A dead node stays Ready for a while, and for longest
+ * after a restart of all servers, as in `tri server recover`.
+ */
+export async function awaitNodeVerdict(client: Api, name: string): Promise<void> {
+  const leases = client.resource<Lease>(LEASES, "kube-node-lease");
+  const renewTime = async () => (await ignoring("NotFound", leases.get(name)))?.spec.renewTime;
+  const first = await renewTime();
+  if (first === undefined) return;
+  const isDecided = async (): Promise<boolean> => {
+    const node = await ignoring("NotFound", client.resource<Node>(NODES).get(name));
+    return node === undefined || !isNodeReady(node) || (await renewTime()) !== first;
+  };
+  await pollUntil(isDecided, { intervalMs: RETRY_MS, timeoutMs: NODE_DETECTION_MS });
 }
 
 export async function apiserverEndpoints(client: Api): Promise<EndpointSlice> {

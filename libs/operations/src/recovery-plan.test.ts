@@ -4,6 +4,7 @@ import { BIND_COMPLETED } from "@trireme/scheduling";
 import { describe, expect, it } from "vitest";
 import {
   type RecoveryFacts,
+  lostCommitWarnings,
   placeVolumes,
   planProjects,
   standbyWarnings,
@@ -171,7 +172,7 @@ describe("a volume with standbys", () => {
     ["gone lost away", 1, 0],
   ])("on %s is restored only if no other node has a copy", (nodes, lost, warnings) => {
     const facts = factsOf([replicated(...nodes.split(" "))]);
-    const risks = standbyWarnings("lost", facts).filter((line) => line.includes("newest commits"));
+    const risks = lostCommitWarnings("lost", facts);
     expect([volumesLostWith("lost", facts).length, risks.length]).toEqual([lost, warnings]);
   });
 
@@ -183,6 +184,12 @@ describe("a volume with standbys", () => {
     expect(standbyWarnings("lost", { ...facts, nodes: [...facts.nodes, node("free", "1")] } as RecoveryFacts)).toEqual(
       [],
     );
+  });
+
+  it("names the way back to commits if one member is left", () => {
+    const nodes = [node("lost", "1", "Unknown"), node("small", "1"), node("large", "1", "Unknown")];
+    const facts = { ...factsOf([replicated("small", "lost", "large")]), nodes } as RecoveryFacts;
+    expect(standbyWarnings("lost", facts)).toEqual([expect.stringMatching(/accepts no commit.*`standbys: 0`/)]);
   });
 
   it("does not return to the backup of a lost volume, or of a restored cluster", () => {

@@ -264,20 +264,29 @@ export function sharedFolderWarnings(volumes: readonly PersistentVolume[]): stri
     );
 }
 
-/**
- * Returns a warning for each database that loses the two members which may alone have its newest commits, and for each
- * that has no node left for this member.
- */
+const hasMemberOn = (volume: PersistentVolume, name: string): boolean =>
+  generationOf(volume)?.members.some((one) => one?.node === name) === true;
+
+/** Returns a warning for each database that loses the two members which may alone have its newest commits. */
+export function lostCommitWarnings(name: string, facts: RecoveryFacts): string[] {
+  return facts.volumes.flatMap((volume) => {
+    if (!hasMemberOn(volume, name)) return [];
+    const left = copiesOf(volume, facts, name);
+    if (left.includes(homeOf(volume)) || left.length === 0 || left.length > generationOf(volume)!.members.length - 2)
+      return [];
+    const source = `its standby on ${left.join(" or ")}`;
+    return `warning: ${claimKeyOf(volume)} continues from ${source}, which may lack the newest commits`;
+  });
+}
+
+/** Returns a warning for each database that has no node left for this member. A commit needs two members. */
 export function standbyWarnings(name: string, facts: RecoveryFacts): string[] {
   const others = facts.nodes.filter(({ metadata }) => metadata.name !== name);
-  return facts.volumes.flatMap((volume) => {
-    const left = copiesOf(volume, facts, name);
-    const { members = [] } = generationOf(volume) ?? {};
-    if (!members.some((one) => one?.node === name)) return [];
-    const isAtRisk = !left.includes(homeOf(volume)) && left.length > 0 && left.length <= members.length - 2;
-    return [
-      ...(isAtRisk ? [`continues from its standby on ${left.join(" or ")}, which may lack the newest commits`] : []),
-      ...(others.length < members.length ? ["lacks a standby until you add a node"] : []),
-    ].map((text) => `warning: ${claimKeyOf(volume)} ${text}`);
-  });
+  const effect =
+    others.filter(isNodeReady).length < 2
+      ? "accepts no commit until it has a second node; or recover each lost node, set `standbys: 0`, and run `tri up`"
+      : "lacks a standby until you add a node";
+  return facts.volumes
+    .filter((volume) => hasMemberOn(volume, name) && others.length < generationOf(volume)!.members.length)
+    .map((volume) => `warning: ${claimKeyOf(volume)} ${effect}`);
 }

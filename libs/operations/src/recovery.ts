@@ -15,6 +15,7 @@ import {
   type ProjectPlan,
   type RecoveryFacts,
   isTerminating,
+  lostCommitWarnings,
   placeVolumes,
   planProjects,
   sharedFolderWarnings,
@@ -83,6 +84,7 @@ export async function planRecovery(client: Api, wanted: api.NodeRecoverySpec): P
       ...plans.flatMap(({ warnings }) => warnings),
       ...sharedFolderWarnings(saved),
       ...lost.flatMap(copyWarning),
+      ...lostCommitWarnings(name, facts),
       ...standbyWarnings(name, facts),
     ],
     consequence:

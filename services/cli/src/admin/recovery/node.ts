@@ -2,7 +2,7 @@
 import type { NodeRecoverySpec } from "@trireme/api";
 import { errorFrom } from "@trireme/base";
 import { knownServers, readHostFile } from "@trireme/machine";
-import { type Problem, planRecovery, runRecovery } from "@trireme/operations";
+import { type Problem, awaitNodeVerdict, planRecovery, runRecovery } from "@trireme/operations";
 import { readTrusted } from "@trireme/pki";
 import type { Access } from "../../shared/access/access.ts";
 import { removeFromStore } from "../../shared/access/remove.ts";
@@ -26,7 +26,10 @@ export async function recoverNode(access: Access, options: RecoverOptions): Prom
   const { client } = access;
   const { progress, spec } = options;
   const name = spec.node;
-  const plan = await progress.step(`check whether ${name} is down`, () => planRecovery(client, spec));
+  const plan = await progress.step(`check whether ${name} is down`, async () => {
+    await awaitNodeVerdict(client, name);
+    return planRecovery(client, spec);
+  });
   if (plan.rows.length > 0) process.stdout.write(formatTable([["VOLUME", "NEWEST COPY", "NEW NODE"], ...plan.rows]));
   plan.warnings.forEach(printLine);
   if (plan.survivors.length > 0 && plan.spec.survivingVolumes === "Keep")
