@@ -92,7 +92,7 @@ it("a recovery refuses a ready node, and shows what is lost", async () => {
     message: expect.stringContaining("is ready"),
   });
   await expect(run("tri node recover lost")).rejects.toThrow(
-    /uploads stays[^]*--restore-surviving .*shop\/uploads[^]*not confirmed/,
+    /uploads stays[^]*shop\/uploads .*--restore-surviving[^]*not confirmed/,
   );
   await expect(run("tri node recover lost --restore-surviving")).rejects.toThrow(
     /shop\/uploads .*loses[^]*not confirmed/,

@@ -82,6 +82,7 @@ it("recovers from the loss of the database's machine, and replaces it", async ()
     suites: ["e2e", "machines"],
     replace: {
       "node2 tri node recover node1": `${survivor!.name} tri node recover ${node} --yes`,
+      "--replace node1": `--replace ${node}`,
       [`curl -s https://${HOST}`]: curl(survivor!),
     },
   });

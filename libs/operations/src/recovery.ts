@@ -32,6 +32,8 @@ export interface RecoveryPlan extends Pick<ProjectPlan, "survivors" | "rows" | "
   /** The namespaces of the services that the machine has run. */
   readonly projects: readonly api.NodeRecoveryProject[];
   readonly unsaved: readonly api.PersistentVolume[];
+  /** Whether the recovery gives up data that only the machine may have. */
+  readonly losesData: boolean;
   /** The question before the recovery. */
   readonly consequence: string;
 }
@@ -49,16 +51,17 @@ export async function planRecovery(client: Api, wanted: api.NodeRecoverySpec): P
   );
   const record = await readMachineRecord(client, name);
   const isServer = record?.data?.["role"] === "server";
-  // A server that runs no pods has no Node, whose condition would show that it is lost.
-  const isRemoved = record === undefined && [...lost, ...earlier, ...pods].length > 0;
-  if (!isRemoved && !facts.nodes.some(({ metadata }) => metadata.name === name)) {
-    throw problemError("not-found", `the cluster has no node "${name}"`, { fix: "see `tri get nodes`" });
-  }
   if (isServer && (await keepsServing(client, record.data?.["address"]))) {
     throw problemError("conflict", `server "${name}" still serves the API, so its machine is not lost`, {
       fix: "run `tri doctor` on it",
     });
   }
+  // A server that runs no pods has no Node, whose condition would show that it is lost.
+  const isRemoved = record === undefined && [...lost, ...earlier, ...pods].length > 0;
+  if (!isRemoved && !facts.nodes.some(({ metadata }) => metadata.name === name)) {
+    throw problemError("not-found", `the cluster has no node "${name}"`, { fix: "see `tri get nodes`" });
+  }
+  const lostCommits = lostCommitWarnings(name, facts);
   const { saved = [], unsaved = [] } = Object.groupBy(lost, (one) =>
     protectingSnapshots(one, Infinity)[0] ? "saved" : "unsaved",
   );
@@ -71,6 +74,7 @@ export async function planRecovery(client: Api, wanted: api.NodeRecoverySpec): P
     isServer,
     survivors,
     unsaved,
+    losesData: lost.length + lostCommits.length > 0,
     spec: { ...wanted, survivingVolumes: losesSurvivors ? "Restore" : "Keep" },
     projects: [...namespaces].map((namespace) => {
       const restore = plans.find((one) => one.name === namespace)?.restore;
@@ -84,7 +88,7 @@ export async function planRecovery(client: Api, wanted: api.NodeRecoverySpec): P
       ...plans.flatMap(({ warnings }) => warnings),
       ...sharedFolderWarnings(saved),
       ...lost.flatMap(copyWarning),
-      ...lostCommitWarnings(name, facts),
+      ...lostCommits,
       ...standbyWarnings(name, facts),
     ],
     consequence:

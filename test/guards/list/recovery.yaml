@@ -74,6 +74,19 @@
     - it: node recover removes a node only after a confirmation
       code: "options.yes ?"
       without: "true ?"
+- file: services/cli/src/admin/cluster/replace.ts
+  destroys: a machine's membership, and what was written to its volumes after their last backup
+  test: test/guards/replace.component.test.ts
+  guards:
+    - it: refuses a machine that responds
+      code: "if (member !== undefined) await refuseResponding"
+      without: "if (false) await refuseResponding"
+    - it: discards data only after a confirmation
+      code: "plan?.losesData"
+      without: "false"
+    - it: does not remove a successor of the same name
+      code: "stored?.successor === target.destination"
+      without: "false"
 - file: services/cli/src/shared/access/remove.ts
   destroys: the membership of a machine
   test: test/guards/commands.component.test.ts

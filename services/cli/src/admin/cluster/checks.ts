@@ -87,7 +87,7 @@ export function checkIdentities(machines: readonly Machine[], members: readonly 
         found.push(problem(machine, `${other.destination} is also named "${name}"`, rename));
     }
     for (const other of members.filter((one) => (one.name === name || one.address === address) && !isSelf(one))) {
-      const remove = `if that machine is lost, run \`tri cluster remove ${other.name} --force\` first`;
+      const remove = `if that machine is lost, run \`tri cluster add ${destination} --replace ${other.name}\``;
       const message = `the cluster already has a ${other.role} "${other.name}" at ${other.address}`;
       found.push(problem(machine, message, other.address === address ? remove : `${rename}; ${remove}`));
     }

@@ -34,14 +34,16 @@ interface Plan {
   readonly release: Release | undefined;
 }
 
-/** Adds machines to an existing cluster, or else creates one on the first of them. */
+/** Adds machines to an existing cluster, or else creates one on the first of them. `prepare` follows the checks. */
 export async function grow(
   session: Session,
   targets: readonly Target[],
   options: GrowOptions,
   existing?: OpenCluster,
+  prepare?: () => Promise<void>,
 ): Promise<Grown> {
   const plan = await checkAll(session, targets, options, existing);
+  await prepare?.();
   await execute(session, plan, options);
   const server = session.connect(plan.server.destination);
   await recordDestinations(server, plan.machines);

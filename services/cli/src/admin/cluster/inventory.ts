@@ -17,8 +17,8 @@ import { OWN_CLUSTER } from "./actions.ts";
 import type { Machine, Member } from "./machines.ts";
 import { type Remote, quote } from "./ssh.ts";
 
-const NAMESPACE = "kube-system";
-const WAIT = {
+export const NAMESPACE = "kube-system";
+export const WAIT = {
   intervalMs: 500,
   timeoutMs: 120_000,
   // A server that has just joined or restarted may cause an election.
@@ -32,7 +32,7 @@ export interface OpenCluster {
   readonly members: readonly Member[];
 }
 
-async function list<T>(server: Remote, ...args: string[]): Promise<T[]> {
+export async function list<T>(server: Remote, ...args: string[]): Promise<T[]> {
   return (JSON.parse(await server.run(`tri get ${quote(...args, "-o", "json", OWN_CLUSTER)}`)) as { items: T[] }).items;
 }
 
@@ -61,14 +61,19 @@ export async function readSettings(server: Remote): Promise<NonNullable<ConfigMa
 /** Records the destinations of machines, for later commands. */
 export async function recordDestinations(server: Remote, machines: readonly Member[]): Promise<void> {
   if (machines.length === 0) return;
-  const documents = machines.map(({ name, destination }) => {
+  const records = machines.map(({ name, destination }) => {
     const metadata = {
       name: hostRecordName(name),
       namespace: NAMESPACE,
       annotations: { [SSH_ANNOTATION]: destination },
     };
-    return JSON.stringify({ apiVersion: "v1", kind: "ConfigMap", metadata });
+    return { apiVersion: "v1", kind: "ConfigMap", metadata };
   });
+  await applyObjects(server, records);
+}
+
+export async function applyObjects(server: Remote, objects: readonly object[]): Promise<void> {
+  const documents = objects.map((object) => JSON.stringify(object));
   await server.run(`printf %s ${quote(documents.join("\n---\n"))} | tri apply -f - ${OWN_CLUSTER}`);
 }
 

@@ -41,6 +41,11 @@ export function destinationOf({ destination, address }: Member): string {
   return destination ?? `root@${address}`;
 }
 
+/** Finds a member by its name, address or destination. */
+export function findMember(members: readonly Member[], word: string): Member | undefined {
+  return members.find((one) => [one.name, one.address, destinationOf(one)].includes(word));
+}
+
 /** What determines the addresses of a new machine. */
 export interface Surroundings {
   /** The value of `--network`. */

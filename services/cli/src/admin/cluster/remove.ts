@@ -8,7 +8,7 @@ import { checkIsMember, checkRemoval } from "./checks.ts";
 import { writeContext } from "./context.ts";
 import type { Facts } from "./facts.ts";
 import { type OpenCluster, readMembers } from "./inventory.ts";
-import { type Machine, type Member, destinationOf } from "./machines.ts";
+import { type Machine, type Member, destinationOf, findMember } from "./machines.ts";
 import { type Session, UNCHANGED, failOn, forEach, inspect } from "./session.ts";
 import { quote } from "./ssh.ts";
 
@@ -114,7 +114,7 @@ async function findLeaving(
   word: string,
   { force }: RemoveOptions,
 ): Promise<Leaving> {
-  const member = members.find((one) => [one.name, one.address, destinationOf(one)].includes(word));
+  const member = findMember(members, word);
   const destination = member === undefined ? word : destinationOf(member);
   const { results, problems } = await inspect(session, isSshDestination(destination) ? [{ destination }] : []);
   const facts = results[0]?.facts;

@@ -9,14 +9,18 @@ import { removeFromStore } from "../../shared/access/remove.ts";
 import { localClusterOf } from "../../lab/local/api.ts";
 import { printLine } from "../../kubectl/objects/output.ts";
 import type { Progress } from "../../shared/progress.ts";
-import { formatTable } from "../../shared/table.ts";
 import { backupWarnings } from "../../projects/volumes/backup-notice.ts";
+import { formatPlanJson, printPlan } from "./plan-output.ts";
 import { awaitWorkloads } from "./steps.ts";
 
 export interface RecoverOptions {
   readonly spec: NodeRecoverySpec;
   /** The data directory of this machine, if it is a server. */
   readonly serverDir: string | undefined;
+  /** If set, only the plan is printed, in this format. */
+  readonly dryRun: "json" | "text" | undefined;
+  /** Whether to wait for the services. */
+  readonly waits: boolean;
   /** Throws unless the user agrees. */
   readonly confirm: (consequence: string) => Promise<void>;
   readonly progress: Progress;
@@ -30,12 +34,12 @@ export async function recoverNode(access: Access, options: RecoverOptions): Prom
     await awaitNodeVerdict(client, name);
     return planRecovery(client, spec);
   });
-  if (plan.rows.length > 0) process.stdout.write(formatTable([["VOLUME", "NEWEST COPY", "NEW NODE"], ...plan.rows]));
-  plan.warnings.forEach(printLine);
-  if (plan.survivors.length > 0 && plan.spec.survivingVolumes === "Keep")
-    printLine(`--restore-surviving also returns ${plan.survivors.join(", ")} to that backup, and discards newer data`);
+  if (options.dryRun === "json") return void process.stdout.write(formatPlanJson(plan));
+  printPlan(plan);
+  if (options.dryRun === "text") return printLine(plan.consequence);
   await options.confirm(plan.consequence);
   await runRecovery(client, plan, printLine, () => leaveStore(access, name, plan.isServer, options));
+  if (!options.waits) return printLine(`${name} is removed`);
   await awaitWorkloads(access, progress, new Set(plan.projects.map((one) => one.name)));
   printLine(`${name} is removed, and its services run on other nodes`);
   for (const line of await backupWarnings(client)) progress.note(line);

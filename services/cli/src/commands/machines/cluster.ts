@@ -8,6 +8,7 @@ import { type GrowOptions, type Grown, grow } from "../../admin/cluster/grow.ts"
 import { type Target, destinationOf, parseTarget } from "../../admin/cluster/machines.ts";
 import { type ClusterSelection, openCluster } from "../../admin/cluster/open.ts";
 import { type RemoveOptions, remove } from "../../admin/cluster/remove.ts";
+import { replace } from "../../admin/cluster/replace.ts";
 import type { Session } from "../../admin/cluster/session.ts";
 import { withSsh } from "../../admin/cluster/ssh.ts";
 import { upgrade } from "../../admin/cluster/upgrade.ts";
@@ -20,7 +21,7 @@ import { formatTable } from "../../shared/table.ts";
 import { kubeconfigFiles } from "../options/access-options.ts";
 import { collect } from "../options/cluster-option.ts";
 import { cloudProviderOption } from "./machine.ts";
-import { prompt } from "../options/confirm.ts";
+import { confirm, prompt } from "../options/confirm.ts";
 
 type Options = GrowOptions & AcmeOptions & ClusterSelection & RemoveOptions & { node?: string[]; kubeconfig?: string };
 
@@ -28,6 +29,11 @@ const MACHINE_HELP = `
 A machine is a destination for ssh: USER@HOST, ssh://USER@HOST:PORT or an alias of ~/.ssh/config. The
 user is root, or has sudo without a password. NAME=DESTINATION sets a name other than the host name.
 All machines are checked before one is changed. An interrupted command can be repeated.`;
+
+const REPLACE_HELP = `
+With --replace, the lost machine is recovered as by \`tri node recover\`, and removed. If that discards
+data, the command shows the plan and prompts. The new machine gets the role and the labels of the lost
+one, and the command waits until each database has its standbys. A machine that responds is refused.`;
 
 /** The subcommands of `cluster` that work through ssh. */
 export function clusterCommands(): Command[] {
@@ -71,13 +77,21 @@ function createCommand(): Command {
 function addCommand(): Command {
   const command = new Command("add")
     .description("add machines to a cluster")
-    .argument("[machine...]", "servers, which also run pods");
-  return withSelection(withMachineOptions(command)).action((servers: string[], options: Options) => {
+    .argument("[machine...]", "servers, which also run pods")
+    .option("--replace <name>", "a lost machine, whose place the new one takes")
+    .option("-y, --yes", "with --replace, do not ask for confirmation", false);
+  withSelection(withMachineOptions(command)).addHelpText("after", REPLACE_HELP);
+  return command.action((servers: string[], options: Options & { replace?: string; yes: boolean }) => {
     const targets = targetsOf(servers, options);
     if (targets.length === 0) throw cliError("usage", "name a machine, or a node with --node");
-    return inSession(options, async (session) =>
-      describe(await grow(session, targets, options, await openCluster(session, options))),
-    );
+    const lost = options.replace;
+    if (lost !== undefined && targets.length > 1) throw cliError("usage", "with --replace, name one new machine");
+    return inSession(options, async (session) => {
+      const cluster = await openCluster(session, options, lost === undefined ? [] : [lost]);
+      if (lost === undefined) return describe(await grow(session, targets, options, cluster));
+      const wanted = { lost, target: targets[0]!, confirm: options.yes ? async () => {} : confirm };
+      return describe(await replace(session, cluster, wanted, options));
+    });
   });
 }
 

@@ -1,6 +1,6 @@
 import { TriremeError } from "@trireme/base";
 import { knownServers, readHostFile } from "@trireme/machine";
-import { Command } from "commander";
+import { Command, Option } from "commander";
 import { removeNode, removeServer } from "../../shared/access/remove.ts";
 import { createProgress } from "../../shared/progress.ts";
 import { recoverNode } from "../../admin/recovery/node.ts";
@@ -61,6 +61,9 @@ exits with 1 if a volume has no copy.`;
 interface RecoverOptions extends AccessOptions {
   readonly to?: string;
   readonly restoreSurviving: boolean;
+  readonly dryRun: boolean;
+  readonly output?: "json";
+  readonly wait: boolean;
   readonly yes: boolean;
 }
 
@@ -70,6 +73,9 @@ function recoverNodeCommand(): Command {
     .argument("<node>", "a node that is not ready, or was removed")
     .option("--to <node>", "the node for all volumes (default: nodes that can run their pods)")
     .option("--restore-surviving", "return the intact volumes of a project to the same backup", false)
+    .option("--dry-run", "only show the plan", false)
+    .addOption(new Option("-o, --output <format>", "print the plan as json; implies --dry-run").choices(["json"]))
+    .option("--no-wait", "wait for the volumes, but not for the services")
     .option("-y, --yes", "do not ask for confirmation", false)
     .addHelpText("after", RECOVER_HELP);
   return withAccess(command).action((node: string, options: RecoverOptions) =>
@@ -81,6 +87,8 @@ function recoverNodeCommand(): Command {
           ...(options.restoreSurviving && { survivingVolumes: "Restore" }),
         },
         serverDir: isServer(options.dataDir) ? options.dataDir : undefined,
+        dryRun: options.output ?? (options.dryRun ? "text" : undefined),
+        waits: options.wait,
         confirm: options.yes ? async () => {} : confirm,
         progress: createProgress(),
       }),
