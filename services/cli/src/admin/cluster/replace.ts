@@ -1,8 +1,9 @@
 /** `add --replace`: recovers and removes a lost machine, and joins another in its place. */
 import type { ConfigMap, Node, NodeRecovery, StatefulSet } from "@trireme/api";
-import { ignoring, pollUntil } from "@trireme/base";
+import { hasCode, ignoring, pollUntil } from "@trireme/base";
 import { replicatedClaimOf } from "@trireme/contracts";
 import type { HostRole } from "@trireme/pki";
+import { problemsOf } from "../../shared/errors/classify.ts";
 import { CliError, type Problem, cliError } from "../../shared/errors/problem.ts";
 import { type ShownPlan, printPlan } from "../recovery/plan-output.ts";
 import { OWN_CLUSTER, change } from "./actions.ts";
@@ -10,7 +11,7 @@ import { checkIsMember } from "./checks.ts";
 import { type GrowOptions, type Grown, grow } from "./grow.ts";
 import { NAMESPACE, type OpenCluster, WAIT, applyObjects, list, readMembers } from "./inventory.ts";
 import { type Member, type Target, destinationOf, findMember } from "./machines.ts";
-import { INCOMPLETE, type Session, failOn, forEach, inspect } from "./session.ts";
+import { INCOMPLETE, type Session, UNCHANGED, failOn, forEach, inspect } from "./session.ts";
 import { type Remote, quote } from "./ssh.ts";
 
 /** A new standby copies its whole database. */
@@ -76,9 +77,19 @@ export async function planReplacement(
   if (member !== undefined) await refuseResponding(session, cluster, member);
   else if (stored === undefined) await requireRecovered(server, cluster, name);
   const legacy = member ? await legacyOf(server, member) : (stored ?? { role: target.role, labels: {} });
-  const output = await ignoring("NotFound", server.run(`${recoverCommand(name)} --dry-run --output=json`));
-  const plan = output === undefined ? undefined : (JSON.parse(output) as ShownPlan);
-  return { name, member, plan, legacy, target: { ...target, role: legacy.role } };
+  return { name, member, plan: await readPlan(server, name), legacy, target: { ...target, role: legacy.role } };
+}
+
+async function readPlan(server: Remote, name: string): Promise<ShownPlan | undefined> {
+  try {
+    return JSON.parse(await server.run(`${recoverCommand(name)} --dry-run --output=json`)) as ShownPlan;
+  } catch (thrown) {
+    if (hasCode(thrown, "NotFound")) return undefined;
+    // The store admits no server while one is down, so the new machine cannot provide its room before the removal.
+    const fix = `run \`tri cluster remove ${name} --force\`, add the new machine, and run \`tri node recover ${name}\``;
+    const problems = problemsOf(thrown).map((one) => (one.id === "not-ready" ? { ...one, fix } : one));
+    throw new CliError(problems, { outcome: UNCHANGED, cause: thrown });
+  }
 }
 
 /** A machine that the cluster cannot reach may still have the newest data. */
