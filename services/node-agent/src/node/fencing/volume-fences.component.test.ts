@@ -158,6 +158,7 @@ it("kills nothing if the control plane is away for a minute, or if copies fail",
 
 it("kills nothing on a machine whose requests take 15 s, once its copies are late", async () => {
   const world = new World();
+  await world.copy();
   world.latencyMs = 15_000;
   await Promise.all([world.copy(), world.pass(35)]);
   expect(world.isFresh).toBe(true);
