@@ -1,5 +1,5 @@
 /**
- * Goal: `cluster add --replace` removes only a lost machine, discards data only after a confirmation, and can be repeated.
+ * Goal: `cluster add --replace` removes only a lost machine, prompts before it discards data, and can be repeated.
  * Method: the commands that it sends to a server run in this process. The test joins the new machine by its objects.
  */
 import { writeFileSync } from "node:fs";

@@ -101,7 +101,7 @@ it("a recovery refuses a ready node, and shows what is lost", async () => {
   expect(await restores()).toEqual([]);
 });
 
-it("a recovery needs no client, rolls back no surviving volume unasked, and reports the restore that has failed", async () => {
+it("a recovery needs no client, rolls back no surviving volume unasked, and reports a failure", async () => {
   const status = await recover({ node: "lost" });
   expect(status).toMatchObject({ reason: "Incomplete", problems: [{ id: "backup-failed", name: "shop/db" }] });
   expect(await restores()).toMatchObject([{ spec: { volumes: ["db"], nodes: { db: "node1" }, mixInstants: true } }]);

@@ -96,7 +96,7 @@ async function deletePodsOn(client: Api, node: string, note: Print): Promise<Pod
 }
 
 /**
- * Waits until a Ready node renews its Lease, or is no longer Ready. A dead node stays Ready for a while, and for longest
+ * Waits until a Ready node renews its Lease, or is no longer Ready. A dead node stays Ready for a while, and longest
  * after a restart of all servers, as in `tri server recover`.
  */
 export async function awaitNodeVerdict(client: Api, name: string): Promise<void> {

@@ -179,7 +179,10 @@ volumes:
   unsaved: {x-trireme: {backup: false}}
   disk: {x-trireme: {storage_class: disk}}
   foreign: {external: true}`);
-    const conversion = convert(project, { target: "trireme", classes: [LOCAL, { ...DISK, metadata: { name: "disk" } }] });
+    const conversion = convert(project, {
+      target: "trireme",
+      classes: [LOCAL, { ...DISK, metadata: { name: "disk" } }],
+    });
     const limits = claimsIn(conversion).map(({ metadata }) => [metadata.name, metadata.annotations?.[MAX_LOSS]]);
     expect(Object.fromEntries(limits)).toStrictEqual({
       rows: undefined,

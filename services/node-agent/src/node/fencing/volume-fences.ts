@@ -56,7 +56,7 @@ interface Fence {
   /** `VOLUME_NAMESPACE_CLAIM`. */
   readonly folder: string;
   readonly watchdog: ReturnType<VolumeFencesOptions["watchdog"]>;
-  /** The deadline is in milliseconds since boot. Undefined for the fence of an earlier agent, which is only withdrawn. */
+  /** `deadline` counts from the boot. Undefined for the fence of an earlier agent, which is only withdrawn. */
   times?: { readonly deadline: number; readonly fenceMs: number };
   isWithdrawing?: boolean;
 }
