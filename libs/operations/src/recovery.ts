@@ -16,6 +16,7 @@ import {
   type ProjectPlan,
   type RecoveryFacts,
   isTerminating,
+  lostCommitWarnings,
   placeVolumes,
   planProjects,
   sharedFolderWarnings,
@@ -32,6 +33,8 @@ export interface RecoveryPlan extends Pick<ProjectPlan, "survivors" | "rows" | "
   /** The namespaces of the services that the machine has run. */
   readonly projects: readonly api.NodeRecoveryProject[];
   readonly unsaved: readonly api.PersistentVolume[];
+  /** Whether the recovery gives up data that only the machine may have. */
+  readonly losesData: boolean;
   /** The question before the recovery. */
   readonly consequence: string;
 }
@@ -49,28 +52,31 @@ export async function planRecovery(client: Api, wanted: api.NodeRecoverySpec): P
   );
   const record = await readMachineRecord(client, name);
   const isServer = record?.data?.["role"] === "server";
-  // A server that runs no pods has no Node, whose condition would show that it is lost.
-  const isRemoved = record === undefined && [...lost, ...earlier, ...pods].length > 0;
-  if (!isRemoved && !facts.nodes.some(({ metadata }) => metadata.name === name)) {
-    throw problemError("not-found", `the cluster has no node "${name}"`, { fix: "see `tri get nodes`" });
-  }
   if (isServer && (await keepsServing(client, record.data?.["address"]))) {
     throw problemError("conflict", `server "${name}" still serves the API, so its machine is not lost`, {
       fix: "run `tri doctor` on it",
     });
   }
+  // A server that runs no pods has no Node, whose condition would show that it is lost.
+  const isRemoved = record === undefined && [...lost, ...earlier, ...pods].length > 0;
+  if (!isRemoved && !facts.nodes.some(({ metadata }) => metadata.name === name)) {
+    throw problemError("not-found", `the cluster has no node "${name}"`, { fix: "see `tri get nodes`" });
+  }
+  const lostCommits = lostCommitWarnings(name, facts);
   const { saved = [], unsaved = [] } = Object.groupBy(lost, (one) =>
     protectingSnapshots(one, Infinity)[0] ? "saved" : "unsaved",
   );
-  const plans = planProjects(placeVolumes(saved, facts, to), facts, survivingVolumes === "Keep", Date.now());
+  const plans = planProjects(placeVolumes(saved, facts, to), facts, survivingVolumes === "Restore", Date.now());
   const survivors = plans.flatMap((one) => one.survivors);
+  const losesSurvivors = survivingVolumes === "Restore" && survivors.length > 0;
   const users = [...lost.map(({ spec }) => spec.claimRef), ...pods.map(({ metadata }) => metadata)];
   const namespaces = new Set([...users.map((one) => one?.namespace ?? ""), ...earlier.map((one) => one.name)]);
   return {
     isServer,
     survivors,
     unsaved,
-    spec: { ...wanted, ...(survivors.length > 0 && { survivingVolumes: "Restore" }) },
+    losesData: lost.length + lostCommits.length > 0,
+    spec: { ...wanted, survivingVolumes: losesSurvivors ? "Restore" : "Keep" },
     projects: [...namespaces].map((namespace) => {
       const restore = plans.find((one) => one.name === namespace)?.restore;
       return { name: namespace, ...(restore && { restore }) };
@@ -83,12 +89,13 @@ export async function planRecovery(client: Api, wanted: api.NodeRecoverySpec): P
       ...plans.flatMap(({ warnings }) => warnings),
       ...sharedFolderWarnings(saved),
       ...lost.flatMap(copyWarning),
+      ...lostCommits,
       ...standbyWarnings(name, facts),
     ],
     consequence:
       `This removes ${isServer ? "server" : "node"} ${name} from the cluster.` +
       (saved.length > 0 ? " What was written after these copies is lost." : "") +
-      (survivors.length > 0 ? ` That includes the surviving ${survivors.join(", ")}, so that the data matches.` : "") +
+      (losesSurvivors ? ` That includes the surviving ${survivors.join(", ")}, so that the data matches.` : "") +
       (unsaved.length > 0 ? ` The services of ${unsaved.map(claimKeyOf).join(", ")} stay down.` : ""),
   };
 }

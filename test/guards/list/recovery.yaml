@@ -20,12 +20,22 @@
     - it: keeps the volumes that have outlasted the cluster
       code: "isGone || isMissing(home, path)"
       without: "true"
-- file: services/controllers/src/storage/restore/recovery.ts
-  destroys: a node, and what was written to the volumes of its projects after their last backup
+    - it: keeps the data of surviving volumes
+      code: "restoresSurvivors && "
+      without: ""
+- file: libs/operations/src/recovery.ts
+  destroys: what was written to the intact volumes of a project after their last backup
   test: test/guards/restores.component.test.ts
   guards:
     - it: rolls back no surviving volume unasked
-      code: spec.survivingVolumes !== "Restore"
+      code: 'survivingVolumes === "Restore", Date'
+      without: "true, Date"
+- file: services/controllers/src/storage/restore/recovery.ts
+  destroys: a node, and what was written to its volumes after their last backup
+  test: test/guards/restores.component.test.ts
+  guards:
+    - it: a recovery refuses a ready node
+      code: "thrown instanceof ProblemError"
       without: "false"
 - file: services/cli/src/admin/recovery/images.ts
   destroys: the backups of pushed images
@@ -64,6 +74,19 @@
     - it: node recover removes a node only after a confirmation
       code: "options.yes ?"
       without: "true ?"
+- file: services/cli/src/admin/cluster/replace.ts
+  destroys: a machine's membership, and what was written to its volumes after their last backup
+  test: test/guards/replace.component.test.ts
+  guards:
+    - it: refuses a machine that responds
+      code: "if (member !== undefined) await refuseResponding"
+      without: "if (false) await refuseResponding"
+    - it: discards data only after a confirmation
+      code: "plan?.losesData"
+      without: "false"
+    - it: does not remove a successor of the same name
+      code: "stored?.successor === target.destination"
+      without: "false"
 - file: services/cli/src/shared/access/remove.ts
   destroys: the membership of a machine
   test: test/guards/commands.component.test.ts
