@@ -67,7 +67,8 @@ describe("image garbage collection", () => {
           }),
       },
       records,
-      pushed: { names: () => [] },
+      pushed: { names: () => [], spare: () => [] },
+      settings: { current: { "nodes.eviction-hard": "nodefs.available<10%" } },
       pods: () => [{ metadata: { name: "p" }, spec: { containers: [{ name: "c", image: used }] } }],
       node: () => ({ metadata: { name: "n1" } }),
       readDisk: async () => ({ total: 100, free }),
@@ -83,6 +84,7 @@ describe("image garbage collection", () => {
     free = 16;
     await collector.collect();
     expect(await names()).toContain(last);
+    await expect(collector.checkRoom(7)).rejects.toThrow('does not fit on the disk of node "n1"');
 
     // With the registry down, the image could not be pulled again, so it must be kept.
     await registry.stop();

@@ -3,6 +3,7 @@
 import { createHash } from "node:crypto";
 import type { Node } from "@trireme/api";
 import { systemClock as clock } from "@trireme/base";
+import { heldImageName } from "@trireme/contracts";
 import { ContentStore, type Cri, createCri } from "@trireme/cri";
 import { BlobUploads, PushedImages } from "@trireme/node-agent";
 import { silentLogger as log } from "@trireme/telemetry";
@@ -57,6 +58,7 @@ describe("pushed images", () => {
       get current() {
         return listed;
       },
+      spare: [],
       start: (onChange: () => void) => void listeners.push(onChange),
       stop: () => undefined,
       confirmRemoval: async (name: string) => !listed.has(name),
@@ -70,7 +72,8 @@ describe("pushed images", () => {
       log,
       quarantine: { run: (_namespace, _image, call) => call() },
       syncBlobs: async () => undefined,
-      hasDiskPressure: () => false,
+      room: { makeRoom: async () => undefined },
+      projectOf: (namespace) => namespace,
     });
     images.start();
     return { host, cri, store, images };
@@ -124,6 +127,29 @@ describe("pushed images", () => {
     // Removing an image triggers containerd's garbage collection, which the layer must survive.
     other.host.ctr("images", "rm", "--sync", "local.test/busybox:1");
     expect(await other.store.info(digestOf(layer))).toMatchObject({ size: layer.length });
+  });
+
+  it("copies the index of a pulled image, and only the manifest for the node's platform", async () => {
+    const entry = (architecture: string, digest: string) => ({ digest, platform: { os: "linux", architecture } });
+    const own = entry(process.arch.replace("x64", "amd64"), lease);
+    const index = Buffer.from(JSON.stringify({ manifests: [entry("s390x", digestOf(Buffer.from("absent"))), own] }));
+    const digest = digestOf(index);
+    await source.store.createLease(digest);
+    await new BlobUploads(source.store, clock).append({
+      digest,
+      lease: digest,
+      offset: 0,
+      size: index.length,
+      data: index,
+    });
+    const name = heldImageName("shop", `app@${digest}`);
+    setList([...listed, [name, digest]]);
+    await source.images.provide(name);
+    expect(await other.images.provide(name)).toHaveProperty("id", digestOf(config));
+    expect(await other.images.provide(name)).toHaveProperty("copied", false);
+    // A node that joins later needs the index too.
+    await other.store.collectGarbage();
+    expect(await other.store.info(digest)).toMatchObject({ size: index.length });
   });
 
   it("removes an image that is no longer in the list", async () => {

@@ -21,6 +21,7 @@ export const BEFORE_RELEASE = {
     "compose/ports",
     "compose/users",
     "failures/fencing",
+    "failures/images",
     "failures/kill-matrix",
     "operations/join",
     "operations/lost-data",

@@ -106,6 +106,7 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   "test/e2e/": E2E,
   "test/e2e/clients/client-libraries.test.ts": [...E2E, "/usr/bin/python3"],
   "test/e2e/compose/images.test.ts": [...E2E, "docker-registry"],
+  "test/e2e/failures/images.test.ts": [...E2E, "docker-registry"],
   "test/e2e/examples/blog.test.ts": [...E2E, ...BROWSER],
   "test/e2e/examples/shop.test.ts": [...E2E, "pebble", "rclone", "restic", "rsync"],
   "test/e2e/observability/faults.test.ts": [...E2E, AIOSMTPD, "mkfs.ext4", "pebble", "rclone", "restic", "rsync"],

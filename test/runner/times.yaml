@@ -55,6 +55,7 @@ test/e2e/examples/shop.test.ts: unmeasured
 test/e2e/failures/fencing.test.ts: 122
 test/e2e/failures/full-store.test.ts: unmeasured
 test/e2e/failures/healing.test.ts: 68
+test/e2e/failures/images.test.ts: unmeasured
 test/e2e/failures/kill-matrix.test.ts: 71
 test/e2e/failures/lost-server.test.ts: 63
 test/e2e/failures/silence.test.ts: unmeasured

@@ -40,7 +40,7 @@ export async function addPushedImage(client: ImageListClient, image: string, dig
     await objects.create({ metadata: { name }, spec } as PushedImage);
   } catch (thrown) {
     if (!hasCode(thrown, "AlreadyExists")) throw thrown;
-    await objects.patch(name, { type: "merge", body: { spec: { ...spec, kept: null } } });
+    await objects.patch(name, { type: "merge", body: { spec: { ...spec, kept: null, spare: null } } });
   }
 }
 

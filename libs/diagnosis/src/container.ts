@@ -20,7 +20,13 @@ type ProbeField = "readinessProbe" | "livenessProbe" | "startupProbe";
 
 /** Exit codes after SIGTERM and SIGKILL, and of a process that handles SIGTERM. */
 const STOPPED_CODES = [143, 137, 0];
-const PULL_ACTIONS = new Set<string>([EVENT_ACTIONS.pullImage, EVENT_ACTIONS.authenticate, EVENT_ACTIONS.refreshImage]);
+const PULL_ACTIONS = new Set<string>([
+  EVENT_ACTIONS.pullImage,
+  EVENT_ACTIONS.authenticate,
+  EVENT_ACTIONS.awaitRateLimit,
+  EVENT_ACTIONS.trustRegistry,
+  EVENT_ACTIONS.refreshImage,
+]);
 
 /** Explains why a container is not ready. */
 export function diagnoseContainer(subject: Subject): Diagnosis {
@@ -64,6 +70,14 @@ function diagnosePull(subject: Subject): Diagnosis {
       details: [message],
       fixes: [],
     });
+  const title = `cannot pull the image ${image} of ${nameOf(subject)}`;
+  const login = sh`tri login ${registryOf(image)} -u USER`;
+  // The message names the setting.
+  if (failed?.action === EVENT_ACTIONS.trustRegistry) return problem(pod, title, { details: [message], fixes: [] });
+  if (failed?.action === EVENT_ACTIONS.awaitRateLimit) {
+    const fix = fixIn(pod, "Store a login for a higher limit, which new pods use", login);
+    return problem(pod, title, { details: [message], fixes: [fix] });
+  }
   const fixes = [
     change(subject, "If the name of the image is wrong, correct it", "image", { image: "IMAGE" }),
     // A pinned name exists only in the cluster.
@@ -72,13 +86,12 @@ function diagnosePull(subject: Subject): Diagnosis {
       : { description: "Or, if you built it on this machine, push it", command: sh`tri image push ${image}` },
   ];
   if (failed?.action === EVENT_ACTIONS.authenticate) {
-    const login = sh`tri login ${registryOf(image)} -u USER`;
     fixes.push(fixIn(pod, "Or, if it is private, store a login, which new pods use", login));
   }
   if (failed?.action === EVENT_ACTIONS.refreshImage) {
     fixes.unshift(change(subject, "Use the image on the node", "pull_policy", { imagePullPolicy: "IfNotPresent" }));
   }
-  return problem(pod, `cannot pull the image ${image} of ${nameOf(subject)}`, { details: [message], fixes });
+  return problem(pod, title, { details: [message], fixes });
 }
 
 /** Explains the latest exit of a container. */

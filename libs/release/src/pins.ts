@@ -13,6 +13,7 @@ import {
 } from "@trireme/compose";
 import { runtimeFailure } from "@trireme/diagnosis";
 import {
+  EVENT_ACTIONS,
   type InspectRequest,
   type Inspection,
   type ProjectImageList,
@@ -69,17 +70,17 @@ export async function pinImages(services: readonly ServiceImage[], options: PinO
   const { architectures, images } = options.list;
   const queue = [...Map.groupBy(services, ({ image }) => image).values()];
   const results = new Map<string, Pin | ImageProblem | undefined>();
+  const warnings: string[] = [];
   const work = async (): Promise<void> => {
     for (let users = queue.shift(); users !== undefined; users = queue.shift()) {
       const service = users.find(({ pull }) => pull === "always") ?? users[0]!;
-      const result = platformProblem(service, architectures) ?? (await inspectImage(service, options));
+      const result = platformProblem(service, architectures) ?? (await inspectImage(service, options, warnings));
       results.set(service.image, result);
     }
   };
   await Promise.all(Array.from({ length: PARALLEL }, work));
   const pins = new Map<ServiceImage, Pin>();
   const problems = new Set<ImageProblem>();
-  const warnings: string[] = [];
   for (const service of services) {
     const result = results.get(service.image);
     if (result === undefined) continue;
@@ -110,7 +111,11 @@ export async function pinImages(services: readonly ServiceImage[], options: PinO
   return { pins, problems: [...problems], warnings };
 }
 
-async function inspectImage(service: ServiceImage, options: PinOptions): Promise<Pin | ImageProblem | undefined> {
+async function inspectImage(
+  service: ServiceImage,
+  options: PinOptions,
+  warnings: string[],
+): Promise<Pin | ImageProblem | undefined> {
   const { architecture, image, key, place } = service;
   const known = options.known.get(image);
   const isUnbuilt = options.isPlan && options.isBuilt?.(image);
@@ -126,13 +131,29 @@ async function inspectImage(service: ServiceImage, options: PinOptions): Promise
     const fix = "a node must read its volumes first: see `tri status`, then try again";
     return { id: "not-ready", message, place, fix };
   }
+  if ("notHeld" in result)
+    warnings.push(`a failover may need the registry, since the nodes cannot copy ${image}: ${result.notHeld}`);
   if (result.status === "unchanged") return known;
   if (result.status === "found") return { ...result.image, image };
   if (isUnbuilt) return undefined;
   const id = runtimeFailure(result.message) === "WrongArchitecture" ? "wrong-architecture" : "image-not-found";
-  const login = { fix: `if the name is right, run \`tri login ${registryOf(image)} -u USER\`` };
+  const fix = pullFix(registryOf(image), result.action);
   const message = `the image ${image} of ${key} is not available: ${result.message}`;
-  return { id, message, place, ...(result.needsLogin && login) };
+  return { id, message, place, ...(fix && { fix }) };
+}
+
+function pullFix(registry: string, action: string | undefined): string | undefined {
+  const login = `run \`tri login ${registry} -u USER\``;
+  switch (action) {
+    case EVENT_ACTIONS.authenticate:
+      return `if the name is right, ${login}`;
+    case EVENT_ACTIONS.awaitRateLimit:
+      return `${login} unless the project has a login, or try again later`;
+    case EVENT_ACTIONS.trustRegistry:
+      return "correct the registry's certificate, or have an administrator change images.registries with `tri cluster set`";
+    default:
+      return undefined;
+  }
 }
 
 function platformProblem(service: ServiceImage, nodes: readonly string[], found?: Pin): ImageProblem | undefined {

@@ -117,7 +117,11 @@ export class Agent {
     this.peerIdentity = tls;
     const file = join(dir, "pushed-images.json");
     const resolve: ImageSharingOptions["resolve"] = (...request) => this.kubelet.puller.resolve(...request);
-    const connections = { client, criSocket, cri, tls, quarantine: this.quarantine };
+    const room: ImageSharingOptions["room"] = {
+      makeRoom: (bytes, purpose) => this.kubelet.collector.makeRoom(bytes, purpose),
+      checkRoom: (bytes) => this.kubelet.collector.checkRoom(bytes),
+    };
+    const connections = { client, criSocket, cri, tls, room, quarantine: this.quarantine };
     this.images = new ImageSharing({ ...shared, ...informers, ...connections, node, dir, file, resolve, projectOf });
     const { images } = this.images;
     this.tenants = new Tenants({ ...informers, file: join(dir, "tenants.json"), log });

@@ -108,7 +108,7 @@ export interface KubeletOptions {
   readonly plugins?: readonly VolumePlugin[];
   readonly cri: Cri;
   readonly drainer: Pick<Drainer, "drain">;
-  readonly images: Pick<PushedImages, "includes" | "names" | "provide">;
+  readonly images: Pick<PushedImages, "includes" | "names" | "provide" | "spare">;
   readonly policies: PolicyGate;
   readonly ports: Pick<BridgePorts, "bind">;
   /** Removes the data of deleted claims until `isEnough` returns true. */
@@ -132,6 +132,7 @@ export class Kubelet {
   readonly prober: Prober;
   readonly pauses: PodPauses;
   readonly puller: ImagePuller;
+  readonly collector: ImageCollector;
   readonly settings: LiveConfig<ClusterSettings>;
   readonly evictions: EvictionManager;
   readonly cgroups: PodCgroups;
@@ -145,7 +146,6 @@ export class Kubelet {
   private readonly options: KubeletOptions;
   private readonly tenants: TenantSource;
   private readonly pullRecords: PullRecords;
-  private readonly collector: ImageCollector;
   private readonly live: LiveFiles;
   private readonly logFiles: LogFiles;
   private readonly rotation: LogRotation;
@@ -184,6 +184,7 @@ export class Kubelet {
       ...options,
       records: this.pullRecords,
       pushed: options.images,
+      settings: this.settings,
       pods: () => api.pods.list(),
       node: () => api.nodes.get("", name),
     });

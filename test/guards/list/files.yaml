@@ -138,8 +138,8 @@
   test: services/node-agent/src/pods/images/collectable-images.test.ts
   guards:
     - it: an image
-      code: for (const name of state.pushed) needed.add(name);
-      without: ""
+      code: "!state.spare.includes(name)"
+      without: "false"
     - it: an image
       code: record.access.has(repositoryOf(one))
       without: "true"

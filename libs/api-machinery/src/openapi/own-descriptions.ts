@@ -86,10 +86,11 @@ export const TRIREME_DESCRIPTIONS: Readonly<Record<string, string>> = {
   "ProjectProblem.field": "Path of the affected field.",
   "ProjectProblem.fix": "Suggested fix.",
 
-  PushedImage: "An image that was pushed to the nodes. Nodes delete the pushed images that have no such object.",
+  PushedImage: "A pushed or pulled image that all nodes hold. Nodes delete the pushed images that have no such object.",
   PushedImageSpec: "The name and the content of the image.",
   "PushedImageSpec.image": "Full name of the image. One below NAMESPACE.trireme.local belongs to that namespace.",
-  "PushedImageSpec.digest": "Digest of the manifest.",
+  "PushedImageSpec.digest": "Digest of the manifest, or of the index of a pulled image.",
+  "PushedImageSpec.spare": "Whether only older revisions use the image. A node deletes it when its disk is short.",
   "PushedImageSpec.kept":
     "Set while the image's namespace is deleted. Only the undo of the deletion returns the image.",
   KeptImage: "The deletion of an image's namespace.",

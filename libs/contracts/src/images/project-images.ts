@@ -36,15 +36,20 @@ export interface InspectedImage {
 
 /** The response of `inspect`. While it is `pending`, the client repeats the request. */
 export type Inspection =
-  | { readonly status: "found"; readonly image: InspectedImage }
-  | { readonly status: "unchanged" }
+  | ({ readonly status: "found"; readonly image: InspectedImage } & Resolved)
+  | ({ readonly status: "unchanged" } & Resolved)
   | Unresolved;
+
+interface Resolved {
+  /** Why the nodes cannot copy a pulled image from each other. */
+  readonly notHeld?: string;
+}
 
 interface Unresolved {
   readonly status: "pending" | "missing";
   readonly message: string;
-  /** Whether the registry has refused the pull. */
-  readonly needsLogin?: boolean;
+  /** The step of the pull that has failed: one of `EVENT_ACTIONS`. */
+  readonly action?: string | undefined;
 }
 
 /** An apiserver's request to an agent. */
@@ -71,7 +76,7 @@ export type NodeInspection = NodeImage | Unresolved;
 
 /** The response of `list`. */
 export interface ProjectImageList {
-  readonly images: readonly { readonly name: string; readonly digest: string }[];
+  readonly images: readonly { readonly name: string; readonly digest: string; readonly spare?: boolean }[];
   /** The architectures of the cluster's nodes. */
   readonly architectures: readonly string[];
 }
@@ -93,6 +98,7 @@ export function projectImageName(namespace: string, image: string): string {
 }
 
 const PINNED = /-sha256\.[0-9a-f]{12}$/;
+const PULLED = /:pulled-sha256\.[0-9a-f]{64}$/;
 
 /**
  * Returns the name that keeps one version of a pushed image for a namespace, such as
@@ -105,8 +111,23 @@ export function pinnedImageName(namespace: string, image: string, digest: string
   return `${namespace}${PROJECT_DOMAIN}/${name}:${tag.slice(0, 100)}-${suffix}`;
 }
 
+/**
+ * Returns the name under which the nodes hold the image of a pin. For a pulled image it is like
+ * `shop.trireme.local/postgres:pulled-sha256.DIGEST`, while pods keep the reference of the registry.
+ */
+export function heldImageName(namespace: string, reference: string): string {
+  const [name = "", digest] = referenceOf(reference).split("/").at(-1)!.split("@");
+  return digest === undefined ? reference : `${namespace}${PROJECT_DOMAIN}/${name}:pulled-${digest.replace(":", ".")}`;
+}
+
+/** Whether a name holds an image that a namespace has pulled from a registry. */
+export function isPulledImageName(image: string): boolean {
+  return projectOfImage(image) !== undefined && PULLED.test(image);
+}
+
+/** Whether a name keeps one version of an image for the revisions of a project. */
 export function isPinnedImageName(image: string): boolean {
-  return projectOfImage(image) !== undefined && PINNED.test(image);
+  return projectOfImage(image) !== undefined && (PINNED.test(image) || PULLED.test(image));
 }
 
 /** Whether an image is part of Trireme. Each node has the version of its own release and architecture. */

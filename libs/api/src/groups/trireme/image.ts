@@ -1,5 +1,5 @@
 /** Images that were pushed to the nodes. `kubectl explain pushedimage` describes the fields. */
-import { type Infer, packageOf, ref, str, time } from "../../schema/message.ts";
+import { type Infer, bool, packageOf, ref, str, time } from "../../schema/message.ts";
 import { ObjectMeta } from "../../schema/meta.ts";
 
 const trireme = packageOf("dev.trireme.v1", "trireme.dev", "v1");
@@ -13,6 +13,7 @@ export const PushedImageSpec = trireme("PushedImageSpec", {
   image: str(1).neverOmitted().always(),
   digest: str(2).neverOmitted().always(),
   kept: ref(3, KeptImage),
+  spare: bool(4),
 });
 export interface PushedImageSpec extends Infer<typeof PushedImageSpec> {}
 

@@ -47,6 +47,10 @@ export function imageRoutes(access: Pick<AccessControl, "authorizeAttributes">, 
       images.commit(request, tagOf(exchange), parameter(exchange, "digest")),
     ),
     route("remove", "delete", (request, exchange) => images.remove(request, tagOf(exchange))),
+    // Nodes may delete a spare image.
+    route("mark", "delete", (request, exchange) =>
+      images.mark(request, tagOf(exchange), parameter(exchange, "spare") === "true"),
+    ),
   ];
 }
 

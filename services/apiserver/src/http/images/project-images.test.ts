@@ -1,7 +1,7 @@
 import { createHash } from "node:crypto";
 import type { Node, Resource } from "@trireme/api";
 import { type ErrorCode, ManualClock, TriremeError } from "@trireme/base";
-import type { InspectRequest, NodeImage, NodeInspectRequest } from "@trireme/contracts";
+import { type InspectRequest, type NodeImage, type NodeInspectRequest, heldImageName } from "@trireme/contracts";
 import { silentLogger as log } from "@trireme/telemetry";
 import { describe, expect, it } from "vitest";
 import { ProjectImages, type ProjectImagesParts } from "./project-images.ts";
@@ -36,6 +36,8 @@ interface Cluster {
 
 function create({ nodes, runsOn, listed = {} }: Cluster) {
   const sent: string[] = [];
+  const installed: string[] = [];
+  const added: string[] = [];
   const statusOf = (name: string) => ({
     conditions: [{ type: "Ready", status: name === "down" ? "False" : "True" }],
     nodeInfo: { architecture: name === "arm" ? "arm64" : "amd64" },
@@ -50,20 +52,22 @@ function create({ nodes, runsOn, listed = {} }: Cluster) {
     }),
   };
   const post = async ({ metadata: { name } }: Node, path: string, body: string) => {
+    if (path.startsWith("/images/")) return void installed.push(name);
     expect(path).toContain("namespace=shop&uid=u");
-    const { policy, secrets } = JSON.parse(body) as NodeInspectRequest;
+    const { image, policy, secrets } = JSON.parse(body) as NodeInspectRequest;
     const local = nodes[name]!;
     sent.push(`${name} ${policy}${secrets.length > 0 ? " with secrets" : ""}`);
-    if (local === "") return policy === "Never" ? { status: "missing", message: "" } : NEWEST;
+    const isInRegistry = !image.includes("@") || image.endsWith(rootOf(NEWEST));
+    if (local === "") return policy !== "Never" && isInRegistry ? NEWEST : { status: "missing", message: "not found" };
     if ("fails" in local) throw new TriremeError(local.fails, name);
     return local;
   };
-  const list = { read: async () => new Map(Object.entries(listed)) };
+  const list = { read: async () => new Map(Object.entries(listed)), add: async (name: string) => added.push(name) };
   const parts = { objects, list, post, clock: new ManualClock(), log };
   const images = new ProjectImages(parts as unknown as ProjectImagesParts);
   const inspect = (wanted: Partial<InspectRequest> = {}) =>
     images.inspect(REQUEST, { image: "db:1", pull: "missing", dryRun: true, ...wanted });
-  return { inspect, sent };
+  return { images, inspect, sent, added, installed };
 }
 
 describe("an inspection", () => {
@@ -100,6 +104,47 @@ describe("an inspection", () => {
     for (const wanted of [{ known, pull: "always" }, { known: `other:1@${rootOf(ONE)}` }] as const) {
       await expect(inspect(wanted)).rejects.toThrow("no node of the cluster is Ready");
     }
+  });
+});
+
+describe("a pulled image", () => {
+  const reference = `db:1@${rootOf(NEWEST)}`;
+  const held = heldImageName("shop", reference);
+  const apply = { dryRun: false };
+
+  it("is copied to all nodes after two have pulled it, but not for a plan", async () => {
+    const { inspect, added, installed, sent } = create({ nodes: { a: "", b: "", c: "" } });
+    await inspect();
+    expect(added).toEqual([]);
+    expect(await inspect(apply)).toEqual({ status: "found", image: expect.objectContaining({ reference }) });
+    expect(sent.slice(-2)).toEqual(["a IfNotPresent with secrets", "b IfNotPresent with secrets"]);
+    expect([added, installed.toSorted()]).toEqual([[held], ["a", "b", "c"]]);
+  });
+
+  it("is held by the first apply after a pull, and needs no node from then on", async () => {
+    const { inspect, added } = create({ nodes: { a: "", b: "" } });
+    expect(await inspect({ ...apply, known: reference })).toEqual({ status: "unchanged" });
+    expect(added).toEqual([held]);
+    const later = create({ nodes: {}, listed: { [held]: rootOf(NEWEST) } });
+    expect(await later.inspect({ ...apply, known: reference })).toEqual({ status: "unchanged" });
+  });
+
+  it("is not held for a namespace that only claims to have pulled it", async () => {
+    const { inspect, added } = create({ nodes: { a: "", b: "" } });
+    const result = await inspect({ ...apply, known: `db:1@${rootOf(ONE)}` });
+    expect([result, added]).toEqual([{ status: "unchanged", notHeld: "not found" }, []]);
+  });
+
+  it.each([{ b: "" }, { down: "" }] as const)("is not held on the word of one node, case %#", async (others) => {
+    const evil = pulled("evil");
+    const { inspect, added } = create({ nodes: { stolen: evil, ...others } });
+    expect(await inspect(apply)).toHaveProperty("notHeld");
+    expect(await inspect({ ...apply, known: `db:1@${rootOf(evil)}` })).toHaveProperty("notHeld");
+    expect(added).toEqual([]);
+  });
+
+  it("cannot be replaced by a push", async () => {
+    await expect(create({ nodes: { a: "" } }).images.commit(REQUEST, held, rootOf(EVIL))).rejects.toThrow("reserved");
   });
 });
 

@@ -12,7 +12,7 @@ import {
   isNodeReady,
   podImages,
 } from "@trireme/api";
-import { type Clock, TriremeError, hasCode, within } from "@trireme/base";
+import { type Clock, TriremeError, errorFrom, hasCode, within } from "@trireme/base";
 import { runtimeFailure } from "@trireme/diagnosis";
 import {
   IMAGES_PATH,
@@ -23,7 +23,9 @@ import {
   type NodeInspection,
   PROJECT_IMAGES_PATH,
   type ProjectImageList,
+  heldImageName,
   isBuiltInImage,
+  isPulledImageName,
   pinnedImageName,
   projectImageName,
   projectOfImage,
@@ -61,7 +63,7 @@ export interface ProjectRequest {
 
 export interface ProjectImagesParts {
   readonly objects: Pick<ObjectStore, "cachedIn" | "cachedOrFresh">;
-  readonly list: Pick<PushedList, "add" | "of" | "read" | "remove">;
+  readonly list: Pick<PushedList, "add" | "mark" | "of" | "read" | "remove">;
   readonly post: PostToAgent;
   readonly clock: Clock;
   readonly log: Logger;
@@ -95,6 +97,10 @@ export class ProjectImages {
     await this.parts.list.remove(name);
   }
 
+  mark({ namespace }: ProjectRequest, image: string, spare: boolean): Promise<void> {
+    return this.parts.list.mark(projectImageName(namespace, image), spare);
+  }
+
   /** Resolves a name in the order of an agent: the namespace's images, the cluster's, the node's, the registry. */
   async inspect(request: ProjectRequest, wanted: InspectRequest): Promise<Inspection> {
     const { namespace } = request;
@@ -111,17 +117,23 @@ export class ProjectImages {
       const answer = await this.first(this.readyNodes(), (node) => this.inspectOn(node, request, body));
       return this.pin(request, wanted, answer);
     }
-    const isByDigest = known?.includes("@") && (known === image || known.startsWith(`${image}@`));
-    if (isByDigest && pull !== "always") return { status: "unchanged" };
+    if (known?.includes("@") && (known === image || known.startsWith(`${image}@`)) && pull !== "always") {
+      if (wanted.dryRun === true || listed.has(heldImageName(namespace, known))) return { status: "unchanged" };
+      return this.hold(request, wanted, known, { status: "unchanged" });
+    }
     // A loaded image has its name only on the nodes that loaded it. Its pinned version outlasts them.
     const isPinned = known !== undefined && listed.has(known) && projectOfImage(known) === namespace;
     const present = pull === "always" && !isBuiltInImage(image) ? [] : await this.lookUp(request, wanted);
     // Only the node says that it has pulled an image, so a pulled one must not hide a loaded one.
     const loaded = present.filter(({ result }) => isLoaded(result));
     if (loaded.length > 0) return this.selectLoaded(request, wanted, loaded, isPinned);
-    const result = present[0]?.result ?? (await this.pull(request, wanted));
+    const source = present[0] ?? (await this.pull(request, wanted));
+    const { result } = source;
     if (result.status === "missing" && isPinned && pull !== "always") return { status: "unchanged" };
-    return result.status === "found" ? { status: "found", image: result.image } : result;
+    if (result.status !== "found") return result;
+    const found = { status: "found", image: result.image } as const;
+    if (wanted.dryRun === true || !result.image.reference.includes("@")) return found;
+    return this.hold(request, wanted, result.image.reference, found, source);
   }
 
   /** Announces the blobs of an image. The first Ready node receives all pushes, since it has the earlier layers. */
@@ -137,8 +149,10 @@ export class ProjectImages {
 
   /** Names an uploaded image. Returns the number of nodes that have it. */
   async commit(request: ProjectRequest, image: string, digest: string): Promise<{ readonly nodes: number }> {
+    const name = projectImageName(request.namespace, image);
+    if (isPulledImageName(name)) throw new TriremeError("BadRequest", `the tag of ${image} is reserved for pulls`);
     const { node } = await this.first(this.readyNodes(), (one) => this.send(one, request, "commit", "", { digest }));
-    return { nodes: await this.install(request, projectImageName(request.namespace, image), digest, node) };
+    return { nodes: await this.install(request, name, digest, node) };
   }
 
   /**
@@ -160,7 +174,12 @@ export class ProjectImages {
     return (await Promise.all(answers)).flat();
   }
 
-  private async pull(request: ProjectRequest, { architecture, image, pull }: InspectRequest): Promise<Verified> {
+  /** Pulls on the first of `nodes` that is reachable and has an architecture of the image. */
+  private async pull(
+    request: ProjectRequest,
+    { architecture, image, pull }: InspectRequest,
+    nodes = this.readyNodes(architecture),
+  ): Promise<Answer<Verified>> {
     const policy = POLICIES[isBuiltInImage(image) ? "missing" : pull];
     const body = { image, policy, secrets: await this.pullSecrets(request.namespace) };
     const pullOn = async (node: Node): Promise<Verified> => {
@@ -168,12 +187,55 @@ export class ProjectImages {
       if (result.status === "found" && isLoaded(result)) throw anotherImage(node, image);
       return result;
     };
-    let result: Verified | undefined;
-    for (const same of Map.groupBy(this.readyNodes(architecture), architectureOf).values()) {
-      ({ result } = await this.first(same, pullOn));
-      if (result.status !== "missing" || runtimeFailure(result.message) !== "WrongArchitecture") break;
+    let answer: Answer<Verified> | undefined;
+    for (const same of Map.groupBy(nodes, architectureOf).values()) {
+      answer = await this.first(same, pullOn);
+      if (answer.result.status !== "missing" || runtimeFailure(answer.result.message) !== "WrongArchitecture") break;
     }
-    return result!;
+    return answer!;
+  }
+
+  /**
+   * Lists a pulled image for the namespace, so that all nodes copy it. A failure only adds `notHeld` to the result,
+   * since pods can still pull the image. `first` is the answer of a node that has it.
+   */
+  private async hold(
+    request: ProjectRequest,
+    wanted: InspectRequest,
+    reference: string,
+    resolved: Extract<Inspection, { status: "found" | "unchanged" }>,
+    first?: Answer<Verified>,
+  ): Promise<Inspection> {
+    try {
+      const { node, result } = await this.confirm(request, wanted, reference, first);
+      if (result.status !== "found")
+        return result.status === "pending" ? result : { ...resolved, notHeld: result.message };
+      await this.install(request, heldImageName(request.namespace, reference), reference.split("@")[1]!, node);
+      return resolved;
+    } catch (thrown) {
+      request.signal.throwIfAborted();
+      return { ...resolved, notHeld: errorFrom(thrown).message };
+    }
+  }
+
+  /**
+   * Finds or pulls a digest with the access of the namespace. If a node has resolved it from a tag, a second node must
+   * get it from the registry too. Otherwise, one compromised node could make up an image that the others copy and run.
+   */
+  private async confirm(
+    request: ProjectRequest,
+    wanted: InspectRequest,
+    reference: string,
+    first: Answer<Verified> | undefined,
+  ): Promise<Answer<Verified>> {
+    const exact = { ...wanted, image: reference, pull: wanted.pull === "never" ? "never" : "missing" } as const;
+    const present = first === undefined ? await this.lookUp(request, exact) : [first];
+    const source = present[0] ?? (await this.pull(request, exact));
+    const isTrusted = present.length > 1 || wanted.image === reference || this.nodes().length === 1;
+    if (isTrusted || source.result.status !== "found") return source;
+    const others = this.readyNodes().filter(({ metadata }) => metadata.name !== source.node.metadata.name);
+    if (others.length === 0) throw new TriremeError("ServiceUnavailable", "no second node is Ready to pull it");
+    return this.pull(request, exact, others);
   }
 
   /**

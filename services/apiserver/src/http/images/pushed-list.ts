@@ -9,8 +9,20 @@ import {
   jsonEqual,
 } from "@trireme/api";
 import { type Clock, type Cutoff, Semaphore, TriremeError, ignoring } from "@trireme/base";
-import { type ImageListClient, addPushedImage, listPushedImages, removePushedImage } from "@trireme/client";
-import { type ClusterSettings, copyMarkOf, namespaceIdentity, projectOfImage } from "@trireme/contracts";
+import {
+  type ImageListClient,
+  addPushedImage,
+  listPushedImages,
+  pushedImageKey,
+  removePushedImage,
+} from "@trireme/client";
+import {
+  type ClusterSettings,
+  type ProjectImageList,
+  copyMarkOf,
+  namespaceIdentity,
+  projectOfImage,
+} from "@trireme/contracts";
 import type { Logger } from "@trireme/telemetry";
 import type { RequestPipeline } from "../../pipeline/pipeline.ts";
 import { APISERVER } from "../../request/user.ts";
@@ -50,17 +62,17 @@ interface Sweep {
  */
 function swept(spec: PushedImageSpec, writtenAt: number, sweep: Sweep): PushedImageSpec | undefined {
   const { deleted, expiredUntil, namespaceNamed, now } = sweep;
-  const { image, digest } = spec;
-  const project = projectOfImage(image) ?? "";
-  let { kept } = spec;
+  const { kept: earlier, ...image } = spec;
+  const project = projectOfImage(spec.image) ?? "";
+  let kept = earlier;
   if (kept === undefined && deleted?.namespace.metadata.name === project && writtenAt < deleted.revision) {
     if (copyMarkOf(deleted.namespace)) return undefined;
     kept = { since: formatTime(now), namespaceUID: namespaceIdentity(deleted.namespace) };
   }
   if (kept === undefined) return spec;
   const live = namespaceNamed(project);
-  if (live !== undefined) return namespaceIdentity(live) === kept.namespaceUID ? { image, digest } : undefined;
-  return Date.parse(kept.since) > expiredUntil ? { image, digest, kept } : undefined;
+  if (live !== undefined) return namespaceIdentity(live) === kept.namespaceUID ? image : undefined;
+  return Date.parse(kept.since) > expiredUntil ? { ...image, kept } : undefined;
 }
 
 /** Reads and writes the PushedImages of namespaces, which their users may not access. */
@@ -91,9 +103,10 @@ export class PushedList {
     return new Map(usable.map(({ image, digest }) => [image, digest]));
   }
 
-  async of(namespace: string): Promise<{ readonly name: string; readonly digest: string }[]> {
-    const own = [...(await this.read())].filter(([name]) => projectOfImage(name) === namespace);
-    return own.map(([name, digest]) => ({ name, digest }));
+  async of(namespace: string): Promise<ProjectImageList["images"]> {
+    const all = await listPushedImages(this.client);
+    const own = all.filter(({ image, kept }) => kept === undefined && projectOfImage(image) === namespace);
+    return own.map(({ image, digest, spare }) => ({ name: image, digest, ...(spare && { spare }) }));
   }
 
   /** Throws BadRequest if the name is too long, and Forbidden if the namespace has reached its limit. */
@@ -108,6 +121,11 @@ export class PushedList {
       throw new TriremeError("Forbidden", `exceeded quota: namespace "${namespace}" has ${MAX_NAMES} images`, { fix });
     }
     await addPushedImage(this.client, name, digest);
+  }
+
+  /** Throws NotFound. */
+  async mark(name: string, spare: boolean): Promise<void> {
+    await this.client.resource(PUSHEDIMAGES).patch(pushedImageKey(name), { type: "merge", body: { spec: { spare } } });
   }
 
   remove(name: string): Promise<void> {

@@ -2,10 +2,10 @@
 import { createHash } from "node:crypto";
 import { mkdir, open, readFile, rm, stat, statfs, writeFile } from "node:fs/promises";
 import { join } from "node:path";
-import { NODES, type Node, isNodeReady } from "@trireme/api";
+import { NODES, type Node, type PushedImageSpec, isNodeReady } from "@trireme/api";
 import { TriremeError, errorFrom, hasCode } from "@trireme/base";
 import { listPushedImages } from "@trireme/client";
-import { IMAGES_PATH } from "@trireme/contracts";
+import { IMAGES_PATH, isPulledImageName } from "@trireme/contracts";
 import type { Repository, Snapshot } from "@trireme/machine";
 import type { Access } from "../../shared/access/access.ts";
 import type { Problem } from "../../shared/errors/problem.ts";
@@ -19,6 +19,9 @@ const MAX_MANIFEST_BYTES = 8 * 1024 * 1024;
 const DAY_MS = 86_400_000;
 
 type Descriptor = Pick<Blob, "digest" | "size">;
+
+/** A registry has a pulled image, and the nodes may have deleted a spare one. */
+const isEssential = ({ image, spare }: PushedImageSpec): boolean => !spare && !isPulledImageName(image);
 
 /** Returns the snapshots of images that are no longer listed, and older than `keepDays`. Pure. */
 export function expiredImages(
@@ -42,7 +45,8 @@ export async function saveImages(
   keepDays: number,
   oldestState: number,
 ): Promise<Problem[]> {
-  const names = new Map((await listPushedImages(client)).map(({ image, digest }) => [digest, image]));
+  const listed = await listPushedImages(client);
+  const names = new Map(listed.filter(isEssential).map(({ image, digest }) => [digest, image]));
   const nodes = (await client.resource<Node>(NODES).list()).items.filter(isNodeReady);
   const saved = await repository.list();
   const problems: Problem[] = [];
@@ -60,7 +64,7 @@ export async function saveImages(
   }
   const expired = expiredImages(
     saved,
-    [...names.keys()],
+    listed.map(({ digest }) => digest),
     keepDays,
     Math.min(Date.now(), oldestState + keepDays * DAY_MS),
   );
@@ -80,7 +84,7 @@ export async function restoreImages(repository: Repository, folder: string, opti
     await progress.step(`read ${name}`, () => repository.restore(snapshot.id, folder));
     await pushImage(await imageIn(folder, digest), name, { ...options, isListed: true });
   };
-  for (const { image: name, digest } of await listPushedImages(client)) {
+  for (const { image: name, digest } of (await listPushedImages(client)).filter(isEssential)) {
     // The lost nodes of the restored cluster are still among its members, and are not ready.
     await installImage(client, nodes[0]!.metadata.name, name, digest)
       .catch((thrown: unknown) =>

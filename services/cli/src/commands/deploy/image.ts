@@ -109,7 +109,7 @@ function describe(name: string, { failures, layers, nodes, sentBytes, sentLayers
 }
 
 function listCommand(): Command {
-  const command = new Command("ls").description("list pushed images, with the digests of their manifests");
+  const command = new Command("ls").description("list the images that all nodes hold, with their digests");
   return withScope(command).action(async (options: ScopeOptions) => {
     const images = await withClient(options, async (access) => {
       const own = await (await projectImages(access, options))?.list();

@@ -72,6 +72,23 @@ describe("ImageArchive", () => {
   });
 
   it.each([
+    ["its subject", { annotations: { "io.containerd.manifest.subject": digestOf("image") } }, "application/json"],
+    ["its platform", { platform: { architecture: "unknown", os: "unknown" } }, "application/json"],
+    ["its layers", {}, "application/vnd.in-toto+json"],
+  ])("skips an attestation in index.json, which it recognizes by %s", async (_, fields, mediaType) => {
+    const image = blob({ config: blob({ architecture: "amd64" }), layers: [blob("layer")] });
+    const attestation = blob({ config: blob({ architecture: "unknown" }), layers: [{ ...blob("{}"), mediaType }] });
+    const annotations = { "io.containerd.image.name": "shop:1" };
+    write("index.json", {
+      manifests: [
+        { ...image, annotations },
+        { ...attestation, ...fields },
+      ],
+    });
+    expect(await read("gnu")).toMatchObject([{ names: ["shop:1"], manifest: { digest: image.digest } }]);
+  });
+
+  it.each([
     ["has no manifest", () => write("file", "x"), "neither index.json (OCI) nor manifest.json"],
     [
       "is incomplete",

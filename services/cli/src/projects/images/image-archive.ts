@@ -75,6 +75,7 @@ export class ImageArchive {
       const { manifests } = (await this.json("index.json")) as Index;
       const found = new Map<string, ArchivedImage>();
       for (const one of manifests) {
+        if (await this.isAttestation(one)) continue;
         const image = await this.ociImage(one, architectures);
         const names = [...(found.get(image.manifest.digest)?.names ?? []), ...namesOf(one)];
         found.set(image.manifest.digest, { ...image, names });
@@ -86,6 +87,13 @@ export class ImageArchive {
     }
     const images = (await this.json("manifest.json")) as readonly DockerImage[];
     return Promise.all(images.map((image) => this.dockerImage(image, architectures)));
+  }
+
+  /** Docker 29 lists the attestations and signatures of a pulled image beside it. */
+  private async isAttestation({ annotations = {}, digest, platform }: Descriptor): Promise<boolean> {
+    if ("io.containerd.manifest.subject" in annotations || platform?.os === "unknown") return true;
+    const { layers = [] } = (await this.json(pathOf(digest))) as { readonly layers?: readonly Descriptor[] };
+    return layers.some(({ mediaType }) => mediaType === "application/vnd.in-toto+json");
   }
 
   private async ociImage(target: Descriptor, architectures: readonly string[]): Promise<ArchivedImage> {

@@ -73,7 +73,7 @@ export async function pushImage(image: ArchivedImage, name: string, options: Pus
   checkPushName(name);
   const { config, layers, manifest } = image;
   const blobs = new Map([...layers, config, manifest].map((blob) => [blob.digest, blob]));
-  const { found, failures } = await findMissing([...blobs.keys()], manifest.digest, options);
+  const { found, failures } = await findMissing([...blobs.values()], manifest.digest, options);
   const sizeOf = ({ lacks }: NodeContent): number =>
     Object.keys(lacks).reduce((sum, digest) => sum + (blobs.get(digest)?.size ?? 0), 0);
   const [target, ...others] = found.toSorted((a, b) => sizeOf(a) - sizeOf(b));
@@ -112,19 +112,20 @@ export function installImage(client: ApiClient, node: string, name: string, dige
   return post(client, node, `images?name=${encodeURIComponent(name)}&digest=${digest}`, "", COPY_MS);
 }
 
-/** Returns the blobs that each Ready node lacks. */
+/** Returns the blobs that each Ready node lacks. A node without room for them is a failure. */
 async function findMissing(
-  digests: readonly string[],
+  blobs: readonly Blob[],
   lease: string,
   { client, nodes }: PushOptions,
 ): Promise<{ readonly found: readonly NodeContent[]; readonly failures: NodeFailure[] }> {
+  const announced = JSON.stringify(blobs.map(({ digest, size }) => ({ digest, size })));
   const found: NodeContent[] = [];
   const failures: NodeFailure[] = [];
   const check = async (node: Node): Promise<void> => {
     const { name } = node.metadata;
     try {
       if (!isNodeReady(node)) throw new TriremeError("ServiceUnavailable", "not Ready");
-      found.push({ node: name, lacks: await post(client, name, `blobs?lease=${lease}`, JSON.stringify(digests)) });
+      found.push({ node: name, lacks: await post(client, name, `blobs?lease=${lease}`, announced) });
     } catch (thrown) {
       failures.push({ node: name, reason: errorFrom(thrown).message });
     }

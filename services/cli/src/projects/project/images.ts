@@ -40,7 +40,7 @@ export async function resolveImages(
       inspect: (request) => api.inspect(request, progress),
       isBuilt: (image) => builds.some((one) => one.image === image),
     });
-    for (const warning of warnings) progress.note(`warning: ${warning}`);
+    for (const warning of warnings) progress.note(`warning: ${printable(warning)}`);
     if (problems.length === 0) return pins;
     const located = problems.map((one) => ({ ...one, message: printable(one.message), place: shownPlace(one.place) }));
     throw new CliError(located, { outcome: "nothing was changed" });

@@ -140,7 +140,7 @@ export const INPUT_ERRORS = {
   },
   "image-not-found": {
     code: "NotFound",
-    title: "an image does not exist",
+    title: "an image is not available",
     fix: "check the name and the tag; send an image of your own with `tri image push NAME`",
     details:
       "Nodes pull an image from its registry unless it was pushed into the cluster; they do not share the " +

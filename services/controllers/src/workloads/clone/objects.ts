@@ -16,7 +16,7 @@ import {
   podTemplateOf,
 } from "@trireme/api";
 import { isRecord, parseJson } from "@trireme/base";
-import type { ProjectVersion } from "@trireme/compose";
+import { type ProjectVersion, isPin } from "@trireme/compose";
 import {
   COPY_MARK,
   COPY_RESTORING,
@@ -29,6 +29,7 @@ import {
   VOLUME_ANNOTATIONS,
   adaptedToCopy,
   confined,
+  heldImageName,
   isPinnedImageName,
   isPublicService,
   isRestriction,
@@ -243,7 +244,8 @@ export function neededBy<T extends KubeObject>(version: ProjectVersion, kind: st
 
 /** Returns the pushed images of a copy: the project's tags and the version's pins. */
 export function imagesFor(mark: CopyMark, version: ProjectVersion, all: readonly PushedImageSpec[]): PushedImageSpec[] {
-  const named = stringsIn(version);
+  const references = Object.values(version.pins ?? {}).filter(isPin);
+  const named = new Set([...stringsIn(version), ...references.map((pin) => heldImageName(mark.source, pin.reference))]);
   return all
     .filter(({ image, kept }) => projectOfImage(image) === mark.source && kept === undefined)
     .filter(({ image }) => !isPinnedImageName(image) || named.has(image))

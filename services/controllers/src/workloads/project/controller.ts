@@ -129,7 +129,7 @@ export class ProjectController implements ReconcilerSpec {
     const { admitted = [], deletions = [], status } = decision;
     for (const { object, body } of decision.patches ?? []) await members.patch(object, body);
     for (const object of deletions) await members.delete(object);
-    for (const name of decision.pins ?? []) await members.removePin(name);
+    for (const change of decision.pins ?? []) await members.changePin(change);
     for (const name of decision.readOnlyFolders ?? []) {
       const body = { metadata: { annotations: { [READ_ONLY_FOLDER]: "true" } } };
       await ignoring("NotFound", client.resource(PERSISTENTVOLUMES).patch(name, { type: "merge", body }));

@@ -30,6 +30,7 @@ import {
 import { NO_RESPONSE, sender, visitAll } from "../../shared/visits.ts";
 import type { Attempt } from "./apply.ts";
 import type { Live } from "./verify.ts";
+import type { ListedPins, PinChange } from "./pins.ts";
 
 const MAX_MESSAGE_LENGTH = 2000;
 const PROBE_TIMEOUT_MS = 5_000;
@@ -103,14 +104,15 @@ export class Members {
     return body === undefined ? object : this.clientFor(object).patch(object.metadata.name, { type: "merge", body });
   }
 
-  /** Returns the pinned versions of the project's pushed images. */
-  async pins(): Promise<string[]> {
+  /** Returns the pinned versions of the project's images. */
+  async pins(): Promise<ListedPins> {
     const { images } = (await this.postImages("list")) as ProjectImageList;
-    return images.map(({ name }) => name).filter(isPinnedImageName);
+    return images.filter(({ name }) => isPinnedImageName(name));
   }
 
-  async removePin(name: string): Promise<void> {
-    await ignoring("NotFound", this.postImages("remove", name));
+  async changePin({ name, to }: PinChange): Promise<void> {
+    if (to === "unused") await ignoring("NotFound", this.postImages("remove", { name }));
+    else await ignoring("NotFound", this.postImages("mark", { name, spare: String(to === "spare") }));
   }
 
   /** A workload is deleted in the foreground, so that it exists for as long as its pods do. */
@@ -130,9 +132,9 @@ export class Members {
     return response?.status === 200 ? response.body.toString() : undefined;
   }
 
-  private async postImages(operation: string, name?: string): Promise<unknown> {
+  private async postImages(operation: string, query: Readonly<Record<string, string>> = {}): Promise<unknown> {
     this.signal.throwIfAborted();
-    const path = `${IMAGE_API_PATH}/${operation}${queryString({ namespace: this.name, name })}`;
+    const path = `${IMAGE_API_PATH}/${operation}${queryString({ ...query, namespace: this.name })}`;
     const { status, body } = await this.client.raw("POST", path);
     if (status >= 400) throw errorFromResponse(status, body);
     return parseJson(body.toString());

@@ -11,7 +11,7 @@ import {
   isPodReady,
 } from "@trireme/api";
 import { errorFrom, hasCode, ignoring } from "@trireme/base";
-import { type ProjectVersion, isPin } from "@trireme/compose";
+import type { ProjectVersion } from "@trireme/compose";
 import { GRADE, type Visit, probesOf, releaseKeyOf } from "@trireme/health";
 import {
   type ProjectStore,
@@ -42,6 +42,7 @@ import { hasVersion, inlineVersion, isProven, leavesOrphan, withSkippedServices 
 import { type Overdue, appliedObjects, dueObjects, restartsOf } from "./apply.ts";
 import type { Memory, Observation } from "./behaviour.ts";
 import { isBackedUp, observeData } from "./data-observer.ts";
+import { type ListedPins, type PinChange, pinChanges } from "./pins.ts";
 import {
   awaitsAdmission,
   doubtfulSites,
@@ -83,7 +84,7 @@ export class Observer {
    * The pinned images when the present release began. Later ones may belong to an apply that has yet to submit its
    * version. After a failover they stay until the next release.
    */
-  private pins: readonly string[] = [];
+  private pins: ListedPins = [];
   /** Monotonic milliseconds. */
   private nextProofAt = 0;
 
@@ -154,7 +155,7 @@ export class Observer {
     if (project.spec.remove) {
       const members = await this.members.list();
       const pods = await this.members.pods();
-      return { type: "Remove", ...moment, history: stored, secrets, members, pods };
+      return { type: "Remove", ...moment, history: stored, secrets, members, pods, pins: await this.listPins() };
     }
     if (project.spec.suspend || !hasVersion(project)) return { type: "Suspend", ...moment, history: stored };
     const given = project.spec.source;
@@ -278,13 +279,13 @@ export class Observer {
       live,
       visits: await this.members.visit(oldestProbes(sites, live.pods.filter(isPodReady)), sites, REFUSAL_MS),
       controllerRevisions: await this.members.controllerRevisions(),
-      unusedPins: await this.unusedPins(),
+      pins: await this.pinChanges(),
       folders: (project.spec.readOnlyFolders ?? []).flatMap((name) => this.context.caches.volumes.get("", name) ?? []),
     };
   }
 
   /** A release must not depend on the list of images. */
-  private listPins(): Promise<string[]> {
+  private listPins(): Promise<ListedPins> {
     return this.members.pins().catch((err: unknown) => {
       if (hasCode(err, "Fenced")) throw err;
       this.context.log.warn("failed to list pinned images", { project: this.store.name, err });
@@ -292,11 +293,12 @@ export class Observer {
     });
   }
 
-  private async unusedPins(): Promise<readonly string[]> {
+  private async pinChanges(): Promise<readonly PinChange[]> {
     if (this.pins.length === 0) return [];
     const { revisions } = await readRecord(this.store, () => {});
-    const used = revisions.flatMap(({ version }) => Object.values(version.pins ?? {})).filter(isPin);
-    return (this.pins = this.pins.filter((name) => !used.some(({ reference }) => reference === name)));
+    const changes = pinChanges(this.store.name, this.pins, revisions);
+    this.pins = this.pins.filter(({ name }) => changes.some((one) => one.name === name));
+    return changes;
   }
 
   private async verify(state: InRelease, tracked: readonly Tracked[]): Promise<Observation> {

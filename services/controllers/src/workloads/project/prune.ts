@@ -18,6 +18,7 @@ import type { Visit } from "@trireme/health";
 import { idOf, isClaim, leavingMembers, serviceNames, unrestored, writtenBy } from "@trireme/release";
 import { reportUnchecked } from "./endpoints.ts";
 import { migrationWarnings } from "./failure.ts";
+import type { PinChange } from "./pins.ts";
 import {
   type Decision,
   type InRelease,
@@ -72,8 +73,7 @@ export const notDeleted = (object: KubeObject): ProjectProblem => ({
 export interface Pruning extends InRelease {
   readonly live: Live;
   readonly controllerRevisions: readonly KubeObject[];
-  /** The pinned images that no revision uses. */
-  readonly unusedPins?: readonly string[];
+  readonly pins?: readonly PinChange[];
   /** The volumes that `spec.readOnlyFolders` names. They may be those of other projects. */
   readonly folders?: readonly PersistentVolume[];
   /** Those of the sites that may only refuse. */
@@ -110,17 +110,16 @@ export function decidePrune(pruning: Pruning): Decision {
     ...reportUnchecked(pruning.visits ?? [], project.status),
   };
   const omitted = describeOmitted(pruning);
+  // A clean-up that keeps failing must not hold up the release.
+  const mayCleanUp = pruning.stepMs < timeoutMs + REFUSED_MS;
+  const pins = mayCleanUp ? (pruning.pins ?? []) : [];
   if (release.returnsTo === undefined) {
     const message = `revision ${project.status?.revisions?.at(-1)?.revision} is running${omitted}`;
-    // A clean-up that keeps failing must not hold up the release.
-    const cleanUp = pruning.stepMs < timeoutMs + REFUSED_MS && {
-      pins: pruning.unusedPins ?? [],
-      readOnlyFolders: unwrittenFolders(pruning, remaining),
-    };
+    const cleanUp = mayCleanUp && { pins, readOnlyFolders: unwrittenFolders(pruning, remaining) };
     return { ...cleanUp, deletions, status: finish(pruning, "Succeeded", message, record) };
   }
   const message = `${version.name} was rolled back to revision ${release.returnsTo}, which is running; ${unrestored(version)}${omitted}`;
-  return { deletions, status: finish(pruning, "RolledBack", message, record) };
+  return { pins, deletions, status: finish(pruning, "RolledBack", message, record) };
 }
 
 function describeOmitted({ project, release }: InRelease): string {

@@ -11,6 +11,7 @@ import {
 import type { ProjectVersion } from "@trireme/compose";
 import { DEFAULT_TIMEOUT_MS, type Holdings, type VersionSource, isRolledOut } from "@trireme/release";
 import type { Endpoint } from "./endpoints.ts";
+import type { PinChange } from "./pins.ts";
 
 /**
  * A release runs through these steps in order, and repeats those from `Plan` for the workloads that it has held back.
@@ -86,8 +87,7 @@ export interface Decision {
   readonly deletions?: readonly KubeObject[];
   /** Merge patches of members, sent before the deletions. */
   readonly patches?: readonly { readonly object: KubeObject; readonly body: object }[];
-  /** The pinned images to remove. */
-  readonly pins?: readonly string[];
+  readonly pins?: readonly PinChange[];
   /** The names of the PersistentVolumes that become read-only. */
   readonly readOnlyFolders?: readonly string[];
   /** The pods whose readiness gate opens. */

@@ -3,6 +3,7 @@ import { type KubeObject, type Pod, type ProjectRevision, type Secret, podSpecOf
 import { ORPHANED_VOLUME, VOLUME_ANNOTATIONS } from "@trireme/contracts";
 import { isClaim, isPartOf, removalOf, serviceNames, stopOrder } from "@trireme/release";
 import { withTasksOf } from "./history.ts";
+import type { ListedPins } from "./pins.ts";
 import { copyPodsOf, notDeleted } from "./prune.ts";
 import { type Decision, MAX_PROBLEMS, type Moment, RECHECK_MS, finish, pending, withConditions } from "./release.ts";
 
@@ -12,6 +13,7 @@ export interface Removing extends Moment {
   readonly secrets: readonly Secret[];
   readonly members: readonly KubeObject[];
   readonly pods: readonly Pod[];
+  readonly pins?: ListedPins;
 }
 
 export function decideRemove(removing: Removing): Decision {
@@ -37,11 +39,16 @@ export function decideRemove(removing: Removing): Decision {
     hasOthers ? [] : secrets.filter(isEarlier),
   ];
   const due = stages.find(({ length }) => length > 0) ?? [];
+  const isLate = stepMs > spec.timeoutSeconds! * 1000;
   if (due.length + anonymous.length === 0) {
+    // The images serve the next start for as long as the disks have room.
+    const held = hasOthers || isLate ? [] : (removing.pins ?? []).filter(({ spare }) => !spare);
+    const pins = held.map(({ name }) => ({ name, to: "spare" }) as const);
     const volumes = members.filter(isClaim).map((one) => one.metadata.name);
-    return { status: finish(removing, "Removed", "the services are removed", { revisions: [...history], volumes }) };
+    const record = { revisions: [...history], volumes };
+    return { pins, status: finish(removing, "Removed", "the services are removed", record) };
   }
-  if (stepMs > spec.timeoutSeconds! * 1000) {
+  if (isLate) {
     const problems = [...due, ...anonymous].slice(0, MAX_PROBLEMS).map((one) => ({
       ...notDeleted(one),
       fix: `see \`tri describe ${one.kind} ${one.metadata.name} -n ${metadata.name}\`, then run \`tri down\` again`,

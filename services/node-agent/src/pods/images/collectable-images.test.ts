@@ -46,11 +46,34 @@ describe("collectableImages", () => {
       containers: [],
       pods: [],
       pushed: [],
+      spare: [],
       recordOf: () => record,
       now: 600_000,
       ...change,
     };
     expect(collectableImages(state).map(({ id }) => id)).toEqual(isCollectable ? ["sha256:1"] : []);
+  });
+
+  it("returns spare images last, oldest first, unless a pod or another name needs them", () => {
+    const nameOf = (version: string): string => `shop.trireme.local/web:${version}`;
+    const pushedImage = (...versions: string[]): Image => ({
+      ...image,
+      id: versions[0]!,
+      repoTags: versions.map(nameOf),
+      repoDigests: [],
+    });
+    const spare = ["older", "old", "restored", "tagged"].map(nameOf);
+    const images = [pushedImage("old"), pushedImage("older"), pushedImage("restored"), pushedImage("tagged", "latest")];
+    const found = collectableImages({
+      images: [...images, image],
+      containers: [],
+      pods: [podWith(nameOf("restored"))],
+      pushed: [...spare, nameOf("latest")],
+      spare,
+      recordOf: (id) => (id === image.id ? record : undefined),
+      now: 600_000,
+    });
+    expect(found.map(({ id }) => id)).toEqual([image.id, "older", "old"]);
   });
 });
 

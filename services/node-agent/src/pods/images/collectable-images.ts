@@ -13,7 +13,7 @@ const MIN_AGE_MS = 120_000;
 /** An image that may be removed. */
 export interface CollectableImage {
   readonly id: string;
-  /** Repo digest with which the image can be pulled again. Undefined for a dangling image. */
+  /** Repo digest with which the image can be pulled again. Undefined for a dangling or spare image. */
   readonly name: string | undefined;
   readonly bytes: bigint;
 }
@@ -27,35 +27,41 @@ export function bytesToFree(
   return Math.ceil(total * (1 - LOW) - free);
 }
 
-/** Returns the unused images that are dangling or were pulled by the agent, least recently used first. */
+/**
+ * Returns the unused images that are dangling or were pulled by the agent, least recently used first. The spare images
+ * follow, since no registry has them.
+ */
 export function collectableImages(state: {
   readonly images: readonly Image[];
   readonly containers: readonly Container[];
   readonly pods: readonly Pod[];
-  /** Names of pushed images. They are never collected, because other nodes may need to copy them from this node. */
+  /** Names of listed images. Only the spare ones are collected: other nodes may need to copy the rest from this node. */
   readonly pushed: Iterable<string>;
+  /** Oldest first. */
+  readonly spare: readonly string[];
   readonly recordOf: (id: string) => PullRecord | undefined;
   readonly now: number;
 }): readonly CollectableImage[] {
   const needed = new Set(
     state.containers.flatMap((one) => [one.imageRef, one.image?.image ?? "", ...volumeImagesOf(one)]),
   );
-  for (const name of state.pushed) needed.add(name);
+  for (const name of state.pushed) if (!state.spare.includes(name)) needed.add(name);
   for (const image of state.pods.flatMap(podImages)) needed.add(referenceOf(image));
-  const found: (CollectableImage & { readonly usedAt: number })[] = [];
+  const found: (CollectableImage & { readonly rank: number; readonly usedAt: number })[] = [];
   for (const { id, pinned, repoDigests, repoTags, size } of state.images) {
-    if (!pinned && repoTags.length + repoDigests.length === 0 && !needed.has(id)) {
-      found.push({ id, name: undefined, bytes: size, usedAt: 0 });
+    if (pinned || [id, ...repoTags, ...repoDigests].some((one) => needed.has(one))) continue;
+    const rank = Math.max(-1, ...repoTags.map((one) => state.spare.indexOf(one)));
+    const names = [...repoTags, ...repoDigests].filter((one) => !state.spare.includes(one));
+    if (names.length === 0) {
+      found.push({ id, name: undefined, bytes: size, rank, usedAt: 0 });
       continue;
     }
     const record = state.recordOf(id);
     const [name] = repoDigests;
-    const names = [...repoTags, ...repoDigests];
-    if (pinned || record === undefined || name === undefined || state.now - record.usedAt < MIN_AGE_MS) continue;
-    if ([id, ...names].some((one) => needed.has(one))) continue;
+    if (record === undefined || name === undefined || state.now - record.usedAt < MIN_AGE_MS) continue;
     // A name with no pull record for its repository means that the image was loaded manually, so keep it.
     if (!names.every((one) => record.access.has(repositoryOf(one)))) continue;
-    found.push({ id, name, bytes: size, usedAt: record.usedAt });
+    found.push({ id, name, bytes: size, rank, usedAt: record.usedAt });
   }
-  return found.toSorted((a, b) => a.usedAt - b.usedAt);
+  return found.toSorted((a, b) => a.rank - b.rank || a.usedAt - b.usedAt);
 }

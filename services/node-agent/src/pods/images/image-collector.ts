@@ -2,10 +2,11 @@ import { statfs } from "node:fs/promises";
 import type { Node, Pod } from "@trireme/api";
 import { type Clock, errorFrom, hasCode, repeat } from "@trireme/base";
 import type { Cri, Image } from "@trireme/cri";
-import { registryOf } from "@trireme/contracts";
+import { type ClusterSettings, evictionThresholds, registryOf } from "@trireme/contracts";
 import type { Logger } from "@trireme/telemetry";
 import type { PodEvents } from "../../model/lifecycle/messages.ts";
 import { type CollectableImage, bytesToFree, collectableImages } from "./collectable-images.ts";
+import { type DiskRoom, type DiskSpace, type Purpose, requireRoom } from "./disk-room.ts";
 import { REJECTED } from "./pull-advice.ts";
 import type { PullRecords } from "./pull-records.ts";
 import type { PushedImages } from "./pushed-images.ts";
@@ -13,16 +14,11 @@ import type { PushedImages } from "./pushed-images.ts";
 /** Interval between checks, as in kubelet. */
 const INTERVAL_MS = 300_000;
 
-/** Size and free space of a file system, in bytes. */
-export interface DiskSpace {
-  readonly total: number;
-  readonly free: number;
-}
-
 export interface ImageCollectorOptions {
   readonly cri: Pick<Cri, "imageFsInfo" | "listContainers" | "listImages" | "pullImage" | "removeImage">;
   readonly records: PullRecords;
-  readonly pushed: Pick<PushedImages, "names">;
+  readonly pushed: Pick<PushedImages, "names" | "spare">;
+  readonly settings: { readonly current: Pick<ClusterSettings, "nodes.eviction-hard"> };
   /** The pods that are bound to this node. */
   readonly pods: () => readonly Pod[];
   readonly node: () => Node | undefined;
@@ -33,7 +29,7 @@ export interface ImageCollectorOptions {
 }
 
 /** Removes unused images while the disk is almost full, least recently used first. */
-export class ImageCollector {
+export class ImageCollector implements DiskRoom {
   private readonly options: ImageCollectorOptions;
   private readonly stopping = new AbortController();
 
@@ -52,23 +48,41 @@ export class ImageCollector {
     this.stopping.abort();
   }
 
-  /** Removes images until enough space is free. */
-  async collect(): Promise<void> {
+  async makeRoom(bytes: number, purpose?: Purpose): Promise<void> {
+    if (bytes === 0) return;
+    await this.collect(bytes);
+    await this.checkRoom(bytes, purpose);
+  }
+
+  async checkRoom(bytes: number, purpose: Purpose = "stock"): Promise<void> {
+    const { node, settings } = this.options;
+    const disk = await this.readDisk();
+    const thresholds = evictionThresholds(settings.current["nodes.eviction-hard"]);
+    requireRoom({ node: node()?.metadata.name ?? "", disk, thresholds, bytes, purpose });
+  }
+
+  /** Removes images until enough space is free, and stays free after `incoming` bytes are written. */
+  async collect(incoming = 0): Promise<void> {
     const { clock, cri, events, log, node, records } = this.options;
     const listedAt = clock.now();
     const images = await cri.listImages();
     await records.prune(new Set(images.map(({ id }) => id)), listedAt);
-    const needed = bytesToFree(await this.readDisk());
-    if (needed === 0) return;
+    const lacking = async (threshold: "high" | "low"): Promise<number> => {
+      const { free, total } = await this.readDisk();
+      return bytesToFree({ total, free: free - incoming }, threshold);
+    };
+    if ((await lacking("high")) === 0) return;
     const unreachable = new Set<string>();
     for (const image of await this.findCollectable(images)) {
       if (!(await this.isReturnable(image, unreachable))) continue;
       await cri.removeImage(image.id);
       log.info("removed unused image", { image: image.name ?? image.id, bytes: image.bytes });
       // The runtime frees unshared layers synchronously, so disk usage is already up to date.
-      if (bytesToFree(await this.readDisk(), "low") === 0) return;
+      if ((await lacking("low")) === 0) return;
     }
-    const missing = bytesToFree(await this.readDisk(), "low");
+    // The caller reports an image that does not fit.
+    if (incoming > 0) return;
+    const missing = await lacking("low");
     const message = `Failed to garbage collect required amount of images: ${missing} bytes could not be freed. Images that are in use, were loaded manually or are not in a registry are kept.`;
     const object = node();
     if (object !== undefined) events.warning(object, "FreeDiskSpaceFailed", message);
@@ -81,6 +95,7 @@ export class ImageCollector {
       containers: await cri.listContainers(),
       pods: pods(),
       pushed: pushed.names(),
+      spare: pushed.spare(),
       recordOf: (id) => records.get(id),
       now: clock.now(),
     });

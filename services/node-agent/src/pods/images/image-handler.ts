@@ -9,8 +9,9 @@ import { type NodeInspectRequest, isImageName } from "@trireme/contracts";
 import { callerOf } from "../../cluster/peer-identity.ts";
 import { readBody, sendError, sendJson } from "../../cluster/http-json.ts";
 import type { BlobUploads } from "./blob-uploads.ts";
+import type { DiskRoom } from "./disk-room.ts";
 import type { ImageInspector } from "./image-inspector.ts";
-import { type Blob, isDigest } from "./manifest.ts";
+import { type Blob, isDigest, spaceFor } from "./manifest.ts";
 import type { ProjectUploads } from "./project-uploads.ts";
 import { type PushedImages, SHARED, isShared } from "./pushed-images.ts";
 
@@ -23,6 +24,7 @@ export interface ImageHandlerOptions {
   readonly projects: ProjectUploads;
   readonly inspector: ImageInspector;
   readonly images: PushedImages;
+  readonly room: DiskRoom;
   readonly nodes: { get(namespace: string, name: string): Node | undefined };
 }
 
@@ -31,7 +33,7 @@ export interface ImageHandlerOptions {
  * is the digest of the image's manifest.
  *
  * - `GET blobs/DIGEST?offset=N`: downloads a blob of a pushed image. Also open to other nodes.
- * - `POST blobs?lease=DIGEST` with a list of digests: returns the bytes received so far for each missing blob.
+ * - `POST blobs?lease=DIGEST` with a list of digests and sizes: returns the bytes received of each missing blob.
  * - `POST blobs/DIGEST?lease=DIGEST&offset=N&size=N`: uploads a chunk and returns the bytes received so far.
  * - `POST images?name=NAME&digest=DIGEST`: installs a registered pushed image on this node.
  */
@@ -89,7 +91,7 @@ export class ImageHandler {
   }
 
   private async route(path: string, request: IncomingMessage, response: ServerResponse): Promise<void> {
-    const { images, uploads } = this.options;
+    const { images, room, uploads } = this.options;
     const { searchParams: query } = new URL(request.url ?? "/", "https://node");
     const [collection, digest] = path.split("/");
     const caller = callerOf(request.socket as TLSSocket, this.options.nodes);
@@ -106,7 +108,7 @@ export class ImageHandler {
       return sendJson(response, await images.expect(name, digestOf(query, "digest")));
     }
     const lease = digestOf(query, "lease");
-    if (path === "blobs") return sendJson(response, await this.findMissing(body, lease));
+    if (path === "blobs") return sendJson(response, await this.findMissing(parseBlobs(body), lease));
     if (collection !== "blobs" || !isDigest(digest ?? null))
       throw new TriremeError("NotFound", `no such path: ${path}`);
     const part = {
@@ -116,18 +118,19 @@ export class ImageHandler {
       size: numberOf(query, "size"),
       data: body,
     };
+    await room.checkRoom(body.length);
     sendJson(response, { offset: await uploads.append(part) });
   }
 
   /** Returns the upload offset of each missing blob. Blobs that are already present are leased and marked as shared. */
-  private async findMissing(body: Buffer, lease: string): Promise<Record<string, number>> {
-    const digests: unknown = JSON.parse(body.toString());
-    const isValid = Array.isArray(digests) && digests.length <= MAX_DIGESTS && digests.every(isDigest);
-    if (!isValid) throw new TriremeError("BadRequest", `the body must be a list of at most ${MAX_DIGESTS} digests`);
-    const { store, uploads } = this.options;
+  private async findMissing(blobs: readonly Blob[], lease: string): Promise<Record<string, number>> {
+    const { room, store, uploads } = this.options;
+    const absent: Blob[] = [];
+    for (const blob of blobs) if ((await store.info(blob.digest)) === undefined) absent.push(blob);
+    await room.makeRoom(spaceFor(absent));
     await store.createLease(lease);
     const missing: Record<string, number> = {};
-    for (const digest of digests as string[]) {
+    for (const { digest } of blobs) {
       const offset = await uploads.received(digest, lease);
       if (offset !== undefined) missing[digest] = offset;
       // Share the blob with peers, because the client does not upload blobs that exist on any node.

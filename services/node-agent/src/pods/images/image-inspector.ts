@@ -1,14 +1,8 @@
 import { type Clock, TriremeError, errorFrom, hasCode, within } from "@trireme/base";
 import type { ContentStore, Cri } from "@trireme/cri";
-import {
-  EVENT_ACTIONS,
-  type NodeInspectRequest,
-  type NodeInspection,
-  referenceOf,
-  repositoryOf,
-} from "@trireme/contracts";
+import { type NodeInspectRequest, type NodeInspection, referenceOf, repositoryOf } from "@trireme/contracts";
 import type { ImagePuller } from "./image-puller.ts";
-import { isDigest, readJsonBlob, readSmallBlob } from "./manifest.ts";
+import { MAX_INDEXES, isDigest, readJsonBlob, readSmallBlob } from "./manifest.ts";
 import { describeDownloads } from "./pull-progress.ts";
 import type { PushedImages } from "./pushed-images.ts";
 
@@ -21,8 +15,7 @@ const KEEP_MS = 15_000;
 /** Maximum number of inspections of one namespace that pull or copy an image. */
 const MAX_RUNNING = 4;
 
-/** Limits on nested indexes, and on the entries of each. They bound the search for a manifest. */
-const MAX_INDEXES = 2;
+/** Limit on the entries of an index, which bounds the search for a manifest. */
 const MAX_MANIFESTS = 100;
 
 export interface ImageInspectorOptions {
@@ -98,13 +91,13 @@ export class ImageInspector {
     if (typeof found === "string") return this.describe(image, found);
     // The runtime is restarting, which says nothing about the image.
     if (found.reason === "ImageInspectError") throw new TriremeError("ServiceUnavailable", found.message);
-    const login = found.action === EVENT_ACTIONS.authenticate && { needsLogin: true };
-    return { status: "missing", message: found.message, ...login };
+    return { status: "missing", message: found.message, action: found.action };
   }
 
   private async describe(image: string, id: string): Promise<NodeInspection> {
     const { cri, store } = this.options;
-    const target = (await store.manifestOf(referenceOf(image)))?.digest;
+    // A node that has copied a pulled image does not have the registry's name for it.
+    const target = image.split("@")[1] ?? (await store.manifestOf(referenceOf(image)))?.digest;
     if (target === undefined) return { status: "missing", message: `"${image}" is not the name of an image` };
     // The ID of an image is the digest of its configuration.
     const path = await this.pathTo(id, target, MAX_INDEXES);

@@ -1,6 +1,7 @@
 import { PUSHEDIMAGES, type PushedImage } from "@trireme/api";
 import type { Clock } from "@trireme/base";
 import { type ApiClient, isPushedImage } from "@trireme/client";
+import { isPulledImageName } from "@trireme/contracts";
 import { type Informer, createInformer, listWatchOf } from "@trireme/controller";
 import { StateFile } from "@trireme/system";
 import type { Logger } from "@trireme/telemetry";
@@ -18,6 +19,8 @@ export interface ImageListOptions {
 export class ImageList {
   /** The manifest digests by full name. Each change replaces the map. */
   current: ReadonlyMap<string, string>;
+  /** The images that this node need not hold, oldest first. Empty until the watch has synced. */
+  spare: readonly string[] = [];
   private readonly options: ImageListOptions;
   private readonly cache: StateFile;
   private readonly objects: Informer<PushedImage>;
@@ -45,6 +48,11 @@ export class ImageList {
       isQueued = false;
       if (!this.objects.hasSynced) return;
       this.watched = new Map(this.objects.list().map(({ spec }) => [spec.image, spec.digest]));
+      this.spare = this.objects
+        .list()
+        .filter(({ spec }) => spec.spare || (spec.kept !== undefined && isPulledImageName(spec.image)))
+        .toSorted((a, b) => createdAt(a) - createdAt(b))
+        .map(({ spec }) => spec.image);
       this.set([...this.current, ...this.watched]);
       onChange();
     };
@@ -73,3 +81,5 @@ export class ImageList {
       .catch((err: unknown) => log.warn("failed to cache pushed images", { file, err }));
   }
 }
+
+const createdAt = ({ metadata }: PushedImage): number => Date.parse(metadata.creationTimestamp ?? "");

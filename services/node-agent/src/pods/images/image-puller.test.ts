@@ -1,5 +1,6 @@
 import type { Pod } from "@trireme/api";
 import { ManualClock, TriremeError } from "@trireme/base";
+import { heldImageName } from "@trireme/contracts";
 import { silentLogger } from "@trireme/telemetry";
 import { beforeEach, describe, expect, it } from "vitest";
 import type { ContainerFact, ImageFact } from "../../model/facts.ts";
@@ -7,6 +8,8 @@ import { ImagePuller } from "./image-puller.ts";
 import { PullRecords } from "./pull-records.ts";
 
 const pod: Pod = { metadata: { name: "p", namespace: "ns", uid: "u" }, spec: { containers: [] } };
+const PINNED = `app:1@sha256:${"a".repeat(64)}`;
+const HELD = heldImageName("ns", PINNED);
 const settle = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
 describe("ImagePuller", () => {
@@ -61,7 +64,7 @@ describe("ImagePuller", () => {
       nodeCredentials: (image) => (image.startsWith("private") ? [{ username: "node", password: "expired" }] : []),
       records: new PullRecords({ path: "", save: async () => undefined }, clock, silentLogger),
       pushed: {
-        includes: (name) => name.startsWith("pushed"),
+        includes: (name) => name.startsWith("pushed") || name === HELD,
         provide: async (name) => {
           const id = pushed.get(name);
           if (id === undefined) throw new TriremeError("NotFound", "no other node has it");
@@ -185,6 +188,22 @@ describe("ImagePuller", () => {
     pushed.set("pushed:latest", "sha256:1");
     expect(await ensure("pushed:latest", 0, policy)).toEqual({ state: "present", ref: "sha256:1" });
     expect(calls).toEqual([]);
+  });
+
+  it("copies a pulled image that the nodes hold for the namespace, and pulls it for any other", async () => {
+    pushed.set(HELD, "sha256:1");
+    expect(await ensure(PINNED)).toEqual({ state: "present", ref: "sha256:1" });
+    expect(calls).toEqual([]);
+    void puller.resolve("other", PINNED, "IfNotPresent", []);
+    await settle();
+    expect(calls).toEqual([PINNED]);
+    expect(await puller.resolve("other", HELD, "IfNotPresent", [])).toHaveProperty("reason", "ErrImagePull");
+  });
+
+  it("pulls a held image that no node has", async () => {
+    void ensure(PINNED);
+    await settle();
+    expect(calls).toEqual([PINNED]);
   });
 
   it("requests no registry for a pushed image that no node has, and keeps restarting its containers", async () => {

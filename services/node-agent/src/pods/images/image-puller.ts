@@ -1,7 +1,14 @@
 import type { Pod, Secret } from "@trireme/api";
 import { type Clock, type TriremeError, backoffDelay, errorFrom, hasCode, untilAborted } from "@trireme/base";
 import type { Cri } from "@trireme/cri";
-import { EVENT_ACTIONS, PATRONI_IMAGE, isImageName, projectImageName, projectOfImage } from "@trireme/contracts";
+import {
+  EVENT_ACTIONS,
+  PATRONI_IMAGE,
+  heldImageName,
+  isImageName,
+  projectImageName,
+  projectOfImage,
+} from "@trireme/contracts";
 import { Shares } from "@trireme/overload";
 import type { ContainerFact, ImageFact } from "../../model/facts.ts";
 import type { PodEvents } from "../../model/lifecycle/messages.ts";
@@ -145,6 +152,12 @@ export class ImagePuller {
     const own = projectImageName(namespace, image);
     if (owner !== undefined || pushed.includes(own)) return this.findPushed(pod, own, containers, events);
     if (pushed.includes(image)) return this.findPushed(pod, image, containers, events);
+    // The namespace has pulled this digest before, so it needs neither credentials nor the registry.
+    const held = heldImageName(namespace, image);
+    if (pushed.includes(held)) {
+      const found = await this.findPushed(pod, held, containers, events, image);
+      if (typeof found === "string") return found;
+    }
     let local: LocalImage | undefined;
     try {
       if (policy !== "Always") local = await this.findLocal(image, containers);
@@ -185,23 +198,24 @@ export class ImagePuller {
   }
 
   /**
-   * Resolves a pushed image. It is never pulled from a registry, whatever the pull policy, because a third party could
-   * own the same name there.
+   * Resolves a listed image. It is never pulled from a registry, whatever the pull policy, because a third party could
+   * own the same name there. Events call it `shown`.
    */
   private async findPushed(
     pod: Pod,
     image: string,
     containers: readonly ContainerFact[],
     events: PodEvents,
+    shown = image,
   ): Promise<string | Failure> {
     const { clock, pushed } = this.options;
     const requestedAt = clock.monotonic();
     try {
-      const { copied, id } = await pushed.provide(image);
+      const { copied, id } = await pushed.provide(image, "pod");
       const took = seconds(clock.monotonic() - requestedAt);
       const message = copied
-        ? `Successfully copied pushed image "${image}" from other nodes in ${took}`
-        : `Container image "${image}" already present on machine`;
+        ? `Successfully copied image "${shown}" from other nodes in ${took}`
+        : `Container image "${shown}" already present on machine`;
       events.normal(pod, "Pulled", message);
       return id;
     } catch (error) {

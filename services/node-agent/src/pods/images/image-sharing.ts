@@ -1,4 +1,4 @@
-import { type Node, isConditionTrue } from "@trireme/api";
+import type { Node } from "@trireme/api";
 import { ContentStore, type Cri } from "@trireme/cri";
 import { IMAGES_PATH, PROJECT_IMAGES_PATH } from "@trireme/contracts";
 import { blobFolderOf } from "@trireme/machine";
@@ -6,6 +6,7 @@ import { syncDirectory } from "@trireme/system";
 import type { ServingTls } from "@trireme/pki";
 import type { PathHandler } from "@trireme/telemetry";
 import { BlobUploads } from "./blob-uploads.ts";
+import type { DiskRoom } from "./disk-room.ts";
 import { ImageHandler } from "./image-handler.ts";
 import { ImageInspector } from "./image-inspector.ts";
 import { ImageList, type ImageListOptions } from "./image-list.ts";
@@ -21,6 +22,7 @@ export interface ImageSharingOptions extends ImageListOptions {
   readonly criSocket: string;
   readonly cri: Pick<Cri, "imageStatus" | "listContainers" | "listDownloads">;
   readonly quarantine: PushedImagesOptions["quarantine"];
+  readonly room: DiskRoom;
   readonly resolve: ImagePuller["resolve"];
   readonly nodes: { get(namespace: string, name: string): Node | undefined; list(): readonly Node[] };
   readonly projectOf: (namespace: string) => string;
@@ -36,19 +38,18 @@ export class ImageSharing {
   private readonly uploads: BlobUploads;
 
   constructor(options: ImageSharingOptions) {
-    const { clock, criSocket, nodes } = options;
+    const { clock, criSocket, nodes, room } = options;
     const store = new ContentStore(criSocket);
     this.store = store;
     this.uploads = new BlobUploads(store, clock);
-    const hasDiskPressure = (): boolean => isConditionTrue(nodes.get("", options.node)?.status, "DiskPressure");
     const syncBlobs = (): Promise<void> => syncDirectory(blobFolderOf(options));
     const list = new ImageList(options);
     const peers = new Peers(options);
-    this.images = new PushedImages({ ...options, store, syncBlobs, hasDiskPressure, list, peers });
+    this.images = new PushedImages({ ...options, store, syncBlobs, list, peers });
     const { images, uploads } = this;
     this.projects = new ProjectUploads({ ...options, store, images });
     const inspector = new ImageInspector({ ...options, store, images });
-    const handler = new ImageHandler({ store, uploads, projects: this.projects, inspector, images, nodes });
+    const handler = new ImageHandler({ store, uploads, projects: this.projects, inspector, images, nodes, room });
     this.handlers = [
       { prefix: IMAGES_PATH, handle: handler.handle.bind(handler) },
       { prefix: PROJECT_IMAGES_PATH, handle: handler.handleProject.bind(handler) },

@@ -1,6 +1,6 @@
 import { createHash } from "node:crypto";
 import { gzipSync, zstdCompressSync } from "node:zlib";
-import { ManualClock } from "@trireme/base";
+import { ManualClock, TriremeError } from "@trireme/base";
 import { projectImageName } from "@trireme/contracts";
 import { beforeEach, expect, it } from "vitest";
 import { ProjectUploads, type ProjectUploadsOptions } from "./project-uploads.ts";
@@ -16,6 +16,7 @@ const manifestOf = (fields = {}): Buffer =>
 let clock: ManualClock;
 let listed: [name: string, digest: string][];
 let uploads: ProjectUploads;
+let freeBytes: number;
 
 beforeEach(() => {
   const blobs = new Map<string, { content: Buffer; size: number; labels: object }>();
@@ -34,6 +35,7 @@ beforeEach(() => {
   const store = {
     openWriter,
     createLease: () => undefined,
+    deleteLease: () => undefined,
     info: (digest: string) => blobs.get(digest),
     label: (digest: string, labels: object) => Object.assign(blobs.get(digest)!.labels, labels),
     read: (digest: string) => [blobs.get(digest)!.content],
@@ -41,8 +43,13 @@ beforeEach(() => {
   listed = [];
   clock = new ManualClock();
   const projectOf = (namespace: string): string => namespace.replace(/-copy$/, "");
+  freeBytes = Infinity;
+  const checkRoom = async (bytes: number): Promise<void> => {
+    if (bytes > freeBytes) throw new TriremeError("Forbidden", "no room");
+  };
   uploads = new ProjectUploads({
     store,
+    room: { checkRoom, makeRoom: checkRoom },
     images: { entries: () => listed },
     projectOf,
     clock,
@@ -143,4 +150,22 @@ it("limits the leases of a namespace", async () => {
   await uploads.begin("shop", "shop", "lease-0", []);
   clock.advance(25 * 60 * 60 * 1000);
   await uploads.begin("shop", "shop", "another", []);
+});
+
+it("refuses a push that does not fit together with its unpacked files, or once the disk has filled", async () => {
+  freeBytes = 2 * layer.length - 1;
+  await expect(uploads.begin("shop", "owner", "lease", [blobOf(layer)])).rejects.toThrow("no room");
+  freeBytes += 1;
+  await uploads.begin("shop", "owner", "lease", [blobOf(layer)]);
+  freeBytes = 0;
+  await expect(uploads.append("owner", digestOf(layer), 0, layer)).rejects.toThrow("no room");
+});
+
+it("refuses a small layer whose unpacked files do not fit", async () => {
+  freeBytes = 50_000;
+  const files = Buffer.alloc(100_000);
+  const own = Buffer.from(JSON.stringify({ rootfs: { diff_ids: [digestOf(files)] } }));
+  const manifest = manifestOf({ config: blobOf(own), layers: [blobOf(gzipSync(files))] });
+  await send("owner", own, gzipSync(files), manifest);
+  await expect(uploads.commit("owner", digestOf(manifest))).rejects.toThrow("no room");
 });

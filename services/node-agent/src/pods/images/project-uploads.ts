@@ -1,14 +1,13 @@
 import { type Hash, createHash } from "node:crypto";
 import { type Clock, TriremeError, ignoring } from "@trireme/base";
 import type { ContentStore } from "@trireme/cri";
-import { projectOfImage } from "@trireme/contracts";
+import { isPulledImageName, projectOfImage } from "@trireme/contracts";
 import { BlobUploads } from "./blob-uploads.ts";
-import { type Blob, readManifest } from "./manifest.ts";
+import type { DiskRoom } from "./disk-room.ts";
+import { type Blob, MAX_PROJECT_GIB, blobSizes, readManifest, spaceFor } from "./manifest.ts";
 import { type PushedImages, SHARED } from "./pushed-images.ts";
 import { verifyImage } from "./verify-image.ts";
 
-/** Maximum size of the distinct blobs of the images and unfinished pushes of a project and its copies, in GiB. */
-const MAX_GIB = 20;
 /** Maximum number of blobs in a namespace's unfinished pushes. */
 const MAX_PENDING = 2000;
 /** Maximum number of a namespace's unfinished pushes. Each has a lease in containerd, even if it has no blobs. */
@@ -37,6 +36,7 @@ interface Project {
 export interface ProjectUploadsOptions {
   readonly store: ContentStore;
   readonly images: Pick<PushedImages, "entries">;
+  readonly room: DiskRoom;
   /** Returns the project in whose limit a namespace counts. */
   readonly projectOf: (namespace: string) => string;
   readonly clock: Clock;
@@ -58,7 +58,7 @@ export class ProjectUploads {
 
   /** Announces the blobs of an image. Returns the offset of each that must be sent. Throws Forbidden above the limits. */
   async begin(namespace: string, uid: string, lease: string, blobs: readonly Blob[]): Promise<Record<string, number>> {
-    const { clock, projectOf, store } = this.options;
+    const { clock, projectOf, room, store } = this.options;
     const owner = projectOf(namespace);
     const stored = await this.storedBlobs((one) => one === namespace);
     const counted = await this.storedBlobs((one) => projectOf(one) === owner);
@@ -66,6 +66,7 @@ export class ProjectUploads {
     for (const { digest } of blobs) if (stored.get(digest)) await store.label(digest, { [ownerLabel(uid)]: "true" });
     const missing: Blob[] = [];
     for (const blob of blobs) if (!(await this.owns(uid, blob.digest))) missing.push(blob);
+    await room.makeRoom(spaceFor(missing));
     const { leases, pending, uploads } = this.uploadsOf(uid, owner);
     if (!leases.has(lease) && leases.size >= MAX_LEASES) {
       const reason = `namespace "${namespace}" has left ${MAX_LEASES} pushes unfinished within a day`;
@@ -79,10 +80,13 @@ export class ProjectUploads {
       ...unfinished.flatMap(([digest, { size }]) => (counted.get(digest) === size ? [] : size)),
       ...added.map(({ size }) => size),
     ];
-    if (sizes.reduce((sum, size) => sum + size, 0) > MAX_GIB * 2 ** 30 || pending.size + added.length > MAX_PENDING) {
+    if (
+      sizes.reduce((sum, size) => sum + size, 0) > MAX_PROJECT_GIB * 2 ** 30 ||
+      pending.size + added.length > MAX_PENDING
+    ) {
       throw new TriremeError(
         "Forbidden",
-        `exceeded quota: the images of namespace "${owner}", its clones and their unfinished pushes of the last day are limited to ${MAX_GIB} GiB`,
+        `exceeded quota: the images of namespace "${owner}", its clones and their unfinished pushes of the last day are limited to ${MAX_PROJECT_GIB} GiB`,
         { fix: "remove images with `tri image rm`" },
       );
     }
@@ -108,7 +112,9 @@ export class ProjectUploads {
 
   /** Appends a part of an announced blob, and returns the offset at which to continue. */
   async append(uid: string, digest: string, offset: number, data: Buffer): Promise<number> {
-    const { store } = this.options;
+    const { room, store } = this.options;
+    // Concurrent pushes have all seen the same free space.
+    await room.checkRoom(data.length);
     const { pending, uploads } = this.projects.get(uid) ?? {};
     const upload = pending?.get(digest);
     if (upload === undefined || uploads === undefined) throw interrupted(digest);
@@ -154,13 +160,17 @@ export class ProjectUploads {
   }
 
   private async verify(uid: string, digest: string): Promise<void> {
-    const { store } = this.options;
+    const { room, store } = this.options;
     if (!(await this.owns(uid, digest))) throw interrupted(digest);
     const { manifest } = await readManifest(store, digest);
     if (manifest.layers.length > MAX_PENDING) throw new TriremeError("Invalid", "the image has too many layers");
     const digests = [digest, ...[manifest.config, ...manifest.layers].map((blob) => blob.digest)];
     for (const one of digests) if (!(await this.owns(uid, one))) throw interrupted(one);
-    await verifyImage(store, digest, manifest);
+    const unpackedBytes = await verifyImage(store, digest, manifest);
+    await room.makeRoom(unpackedBytes).catch(async (thrown: unknown) => {
+      await store.deleteLease(digest);
+      throw thrown;
+    });
     for (const one of digests) await store.label(one, SHARED);
   }
 
@@ -169,20 +179,13 @@ export class ProjectUploads {
     return ownerLabel(uid) in labels;
   }
 
-  /** Returns the sizes of the blobs of these namespaces' images on this node, by digest. */
-  private async storedBlobs(isCounted: (namespace: string) => boolean): Promise<Map<string, number>> {
+  /** Returns the sizes of the blobs of these namespaces' pushed images on this node, by digest. */
+  private storedBlobs(isCounted: (namespace: string) => boolean): Promise<Map<string, number>> {
     const { images, store } = this.options;
-    const sizes = new Map<string, number>();
-    for (const [name, digest] of images.entries()) {
-      if (!isCounted(projectOfImage(name) ?? "") || sizes.has(digest) || !(await store.info(digest))) continue;
-      const { manifest, size } = await readManifest(store, digest);
-      sizes.set(digest, size);
-      for (const blob of [manifest.config, ...manifest.layers]) {
-        // The size in a manifest is not trusted.
-        if (!sizes.has(blob.digest)) sizes.set(blob.digest, (await store.info(blob.digest))?.size ?? 0);
-      }
-    }
-    return sizes;
+    const manifests = [...images.entries()].flatMap(([name, digest]) =>
+      isCounted(projectOfImage(name) ?? "") && !isPulledImageName(name) ? digest : [],
+    );
+    return blobSizes(store, manifests);
   }
 
   /** Returns the uploads of a namespace, after removing the expired ones of all. */

@@ -15,11 +15,18 @@ export interface PullFailure {
   readonly given: readonly string[];
 }
 
+const SETTING = "the setting images.registries";
+
 /** Matches containerd's registry authentication errors. */
 export const REJECTED = /\b40[13]\b|unauthorized|forbidden|authorization failed|failed to authorize|access denied/i;
 
+/** Matches a registry's rate limit, which is lowest without a login. */
+const RATE_LIMITED = /429 Too Many Requests|toomanyrequests/i;
+
 /** Returns the action for the event of a failed pull. */
-export function pullAction({ error, isLocal, used }: PullFailure): string {
+export function pullAction({ image, error, isLocal, used }: PullFailure): string {
+  if (RATE_LIMITED.test(error.message)) return EVENT_ACTIONS.awaitRateLimit;
+  if (tlsAdvice(registryOf(image), error.message) !== undefined) return EVENT_ACTIONS.trustRegistry;
   if (REJECTED.test(error.message) && (used.length > 0 || !isLocal)) return EVENT_ACTIONS.authenticate;
   return isLocal ? EVENT_ACTIONS.refreshImage : EVENT_ACTIONS.pullImage;
 }
@@ -29,6 +36,12 @@ export function pullAdvice({ image, error, isLocal, used, usedNode, given }: Pul
   const registry = registryOf(image);
   const isRejected = REJECTED.test(error.message);
   const login = `run \`tri login ${registry}\``;
+  if (RATE_LIMITED.test(error.message)) {
+    const fix = used.length > 0 ? "try again later" : `${login} for a higher limit`;
+    return `Registry ${registry} limits the rate of pulls: ${fix}, or add a mirror to ${SETTING}`;
+  }
+  const tls = tlsAdvice(registry, error.message);
+  if (tls !== undefined) return tls;
   if (isRejected && used.length > 0) {
     return `Registry ${registry} rejected the credentials of Secret ${quoted(used)}: check its user name and password`;
   }
@@ -43,6 +56,17 @@ export function pullAdvice({ image, error, isLocal, used, usedNode, given }: Pul
   return hasCode(error, "NotFound")
     ? "Check the name and the tag, or push the image to the nodes with `tri image push`"
     : "Check the name and that the registry can be reached, or push the image to the nodes with `tri image push`";
+}
+
+/** The messages are those of Go's TLS and HTTP clients. */
+function tlsAdvice(registry: string, message: string): string | undefined {
+  if (message.includes("x509: certificate signed by unknown authority"))
+    return `The nodes do not trust the CA of registry ${registry}: add the line "${registry}" and the CA's certificate to ${SETTING}`;
+  if (message.includes("x509: "))
+    return `The certificate of registry ${registry} is not valid: check its names, its expiry and the node's clock`;
+  if (message.includes("server gave HTTP response to HTTPS client"))
+    return `Registry ${registry} has no TLS: to permit that, add the line "http://${registry}" to ${SETTING}`;
+  return undefined;
 }
 
 const quoted = (names: readonly string[]): string => names.map((name) => `"${name}"`).join(", ");

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import type { Node } from "@trireme/api";
 import { ManualClock, TriremeError } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
-import { projectImageName } from "@trireme/contracts";
+import { heldImageName, projectImageName } from "@trireme/contracts";
 import { silentLogger as log } from "@trireme/telemetry";
 import { expect, it, onTestFinished, vi } from "vitest";
 import { ImageQuarantine } from "../../runtime/image-quarantine.ts";
@@ -44,6 +44,8 @@ function setUp(names = ["docker.io/library/shop:1"]) {
     openWriter,
     namesWith: async () => names,
     untag: vi.fn(),
+    info: vi.fn(async (_digest: string): Promise<{ size: number } | undefined> => undefined),
+    listImages: async () => names.slice(1).map((name) => ({ name, digest: digestOf(manifest) })),
     read: (digest: string) => [blobOf(digest)],
   };
   const peers = {
@@ -65,6 +67,7 @@ function setUp(names = ["docker.io/library/shop:1"]) {
   const get = vi.fn(async (_name: string): Promise<object> => ({}));
   const api = { get, list: async () => ({ items: [], resourceVersion: "1" }), watch };
   const list = new ImageList({ client: { resource: () => api } as unknown as ApiClient, file, clock, log });
+  const room = { makeRoom: vi.fn(async (_bytes: number) => {}) };
   const options = {
     cri,
     store,
@@ -74,10 +77,11 @@ function setUp(names = ["docker.io/library/shop:1"]) {
     list,
     quarantine: new ImageQuarantine({ kills: () => 0, clock }),
     syncBlobs: async () => {},
-    hasDiskPressure: () => false,
+    room,
+    projectOf: (namespace: string) => namespace,
   };
   const images = new PushedImages(options as unknown as PushedImagesOptions);
-  return { images, clock, get, list, peers, relist, store, written };
+  return { images, clock, get, list, peers, relist, room, store, written };
 }
 
 it("limits the bytes that a peer can send for a blob, and continues with the next peer", async () => {
@@ -138,4 +142,36 @@ it.each([
     throw new TriremeError("NotFound", "status 404");
   };
   await expect(images.provide("shop:1")).rejects.toMatchObject({ code });
+});
+
+it("copies no blob of an image that does not fit", async () => {
+  const { images, room, written } = setUp();
+  room.makeRoom.mockRejectedValue(new TriremeError("Forbidden", "no room"));
+  await expect(images.provide("shop:1")).rejects.toThrow("no room");
+  expect([room.makeRoom.mock.lastCall![0], written.at(-1)]).toEqual([2 * config.length, manifest.length]);
+});
+
+it("does not copy a spare image in the background", async () => {
+  const names = ["old", "new"].map((tag) => projectImageName("shop", `app:${tag}`));
+  const { images, clock, list, store } = setUp(names);
+  images.start();
+  await new Promise(setImmediate);
+  list.spare = [names[0]!];
+  clock.advance(10_000);
+  await vi.waitFor(() => expect(store.tag).toHaveBeenCalled(), 10_000);
+  expect(store.tag.mock.calls.map(([name]) => name)).toEqual([names[1]]);
+});
+
+it.each([
+  ["shop", "at most 20 GiB"],
+  ["other", undefined],
+])("counts the pulled images of %s against the limit of shop: %s", async (project, refusal) => {
+  const names = [
+    heldImageName("shop", `new@${digestOf(manifest)}`),
+    heldImageName(project, `old@${digestOf(manifest)}`),
+  ];
+  const { images, store } = setUp(names);
+  store.info.mockResolvedValue({ size: 21 * 1024 * MIB });
+  const failure = await images.provide(names[0]!).then(() => undefined, String);
+  expect(failure).toEqual(refusal && expect.stringContaining(refusal));
 });

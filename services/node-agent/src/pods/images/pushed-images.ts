@@ -1,17 +1,29 @@
 import { type Clock, TriremeError, errorFrom, hasCode, pollUntil } from "@trireme/base";
 import type { ContentStore, Cri } from "@trireme/cri";
-import { projectOfImage, referenceOf } from "@trireme/contracts";
+import { isPulledImageName, projectOfImage, referenceOf } from "@trireme/contracts";
 import { Shares } from "@trireme/overload";
 import type { Logger } from "@trireme/telemetry";
 import { volumeImagesOf } from "../../model/containers.ts";
 import type { ImageQuarantine } from "../../runtime/image-quarantine.ts";
+import type { DiskRoom, Purpose } from "./disk-room.ts";
 import type { ImageList } from "./image-list.ts";
-import { MAX_JSON_BYTES, readManifest, referenceLabels } from "./manifest.ts";
+import {
+  type Blob,
+  MAX_INDEXES,
+  MAX_JSON_BYTES,
+  MAX_PROJECT_GIB,
+  blobSizes,
+  platformEntry,
+  readManifest,
+  referenceLabels,
+  spaceFor,
+  totalSize,
+} from "./manifest.ts";
 import type { Peers } from "./peers.ts";
 
 /**
- * containerd label that marks pushed images and their blobs. Other nodes may copy only labeled blobs. Pulled blobs are
- * not labeled, since they may be private.
+ * containerd label that marks listed images and their blobs. Other nodes may copy only labeled blobs, so the pulls of
+ * pods outside a project stay on their nodes.
  */
 const PUSHED = "trireme.io/pushed";
 export const SHARED = { [PUSHED]: "true" };
@@ -42,8 +54,10 @@ export interface PushedImagesOptions {
   readonly peers: Pick<Peers, "list" | "names" | "read">;
   /** Makes the names of all blobs durable. */
   readonly syncBlobs: () => Promise<void>;
-  readonly hasDiskPressure: () => boolean;
-  readonly list: Pick<ImageList, "confirmRemoval" | "current" | "start" | "stop">;
+  readonly room: Pick<DiskRoom, "makeRoom">;
+  /** Returns the project in whose limit a namespace counts. */
+  readonly projectOf: (namespace: string) => string;
+  readonly list: Pick<ImageList, "confirmRemoval" | "current" | "spare" | "start" | "stop">;
   readonly clock: Clock;
   readonly log: Logger;
 }
@@ -55,7 +69,7 @@ export interface ProvidedImage {
   readonly copied: boolean;
 }
 
-/** Manages images that were pushed to the nodes. Missing images are copied from other nodes. */
+/** Holds the listed images, which were pushed, or pulled for a project. Missing images are copied from other nodes. */
 export class PushedImages {
   private readonly options: PushedImagesOptions;
   private readonly list: PushedImagesOptions["list"];
@@ -98,6 +112,11 @@ export class PushedImages {
     return this.list.current.keys();
   }
 
+  /** Returns the full names of the images that only older revisions use, oldest first. */
+  spare(): readonly string[] {
+    return this.list.spare;
+  }
+
   /** Returns the full name and the manifest digest of each pushed image. */
   entries(): Iterable<[string, string]> {
     return this.list.current.entries();
@@ -112,20 +131,22 @@ export class PushedImages {
 
   /**
    * Ensures a pushed image is on this node, copying it from peers if it is missing or outdated. Throws NotFound if every
-   * other node lacks it, and ServiceUnavailable if one may have it.
+   * other node lacks it, ServiceUnavailable if one may have it, and Forbidden if it does not fit.
    */
-  async provide(image: string): Promise<ProvidedImage> {
+  async provide(image: string, purpose: Purpose = "stock"): Promise<ProvidedImage> {
     const { cri, quarantine, store } = this.options;
     const name = referenceOf(image);
     const digest = this.list.current.get(name);
     if (digest === undefined) throw new TriremeError("NotFound", `image "${image}" was not pushed`);
-    if ((await store.manifestOf(name))?.digest === digest) {
+    const target = (await store.manifestOf(name))?.digest;
+    // The name of a pulled image contains its digest, which may be that of an index.
+    if (target === digest || (target !== undefined && isPulledImageName(name))) {
       const found = await cri.imageStatus(name);
       if (found !== undefined) return { id: found.id, copied: false };
     }
     const key = `${name}@${digest}`;
     const project = projectOfImage(name) ?? "";
-    const copy = () => quarantine.run(project, key, () => this.copy(name, digest));
+    const copy = () => quarantine.run(project, key, () => this.copy(name, digest, purpose));
     const running = this.copies.get(key) ?? this.turns.run(project, copy).finally(() => this.copies.delete(key));
     this.copies.set(key, running);
     return { id: await running, copied: true };
@@ -140,7 +161,8 @@ export class PushedImages {
     if (listed === this.replicated) return true;
     let isComplete = true;
     for (const image of listed.keys()) {
-      if (this.stopped || this.options.hasDiskPressure()) return false;
+      if (this.stopped) return false;
+      if (this.list.spare.includes(image)) continue;
       try {
         await this.provide(image);
       } catch (thrown) {
@@ -165,19 +187,23 @@ export class PushedImages {
     this.isCleanupQueued = true;
   }
 
-  /** Removes images that are no longer in the list, once no container uses them. */
+  /**
+   * Removes images that are no longer in the list, once no container uses them. A spare pulled image also loses its
+   * name, and so leaves the limit of its project. Its blobs stay until the disk is short.
+   */
   private async removeUnlisted(): Promise<void> {
     const { clock, cri, log, store } = this.options;
     this.isCleanupQueued = false;
     try {
       for (const name of this.list.current.keys()) await this.list.confirmRemoval(name);
       for (const name of await store.namesWith(PUSHED)) {
-        if (this.list.current.has(name)) continue;
+        const isReleased = isPulledImageName(name) && this.list.spare.includes(name);
+        if (this.list.current.has(name) && !isReleased) continue;
         const image = await cri.imageStatus(name);
         const containers = await cri.listContainers();
         if (containers.some((one) => image && [one.imageRef, ...volumeImagesOf(one)].includes(image.id))) continue;
         // The list lacks an image if its cache was lost.
-        if (!(await this.list.confirmRemoval(name))) continue;
+        if (!isReleased && !(await this.list.confirmRemoval(name))) continue;
         await store.untag(name);
         log.info("removed pushed image", { image: name });
       }
@@ -188,23 +214,58 @@ export class PushedImages {
     if (!this.stopped) this.cancel = clock.after(CLEANUP_MS, () => this.requestCleanup());
   }
 
-  /** Copies an image from peers and returns its ID. */
-  private async copy(name: string, digest: string): Promise<string> {
-    const { cri, log, store } = this.options;
-    await store.createLease(digest);
-    await this.fetch(digest, MAX_JSON_BYTES, digest);
+  /** Copies an image from peers and returns its ID. Each blob has the digest of the next, starting with the listed one. */
+  private async copy(name: string, root: string, purpose: Purpose): Promise<string> {
+    const { cri, log, room, store } = this.options;
+    await store.createLease(root);
+    const { digest, indexes } = await this.fetchManifest(name, root);
     const { manifest, size } = await readManifest(store, digest);
     const blobs = [manifest.config, ...manifest.layers];
-    for (const blob of blobs) await this.fetch(blob.digest, blob.size, digest);
+    if (isPulledImageName(name)) await this.checkLimit(name, blobs);
+    const missing: Blob[] = [];
+    for (const blob of blobs) if ((await store.info(blob.digest)) === undefined) missing.push(blob);
+    await room.makeRoom(spaceFor(missing), purpose);
+    for (const blob of blobs) await this.fetch(blob.digest, blob.size, root);
     await this.options.syncBlobs();
     for (const blob of blobs) await store.label(blob.digest, SHARED);
-    await store.label(digest, { ...SHARED, ...referenceLabels(manifest) });
+    for (const index of indexes) await store.label(index, SHARED);
+    await store.label(digest, { ...SHARED, ...referenceLabels(manifest, indexes) });
     await store.tag(name, { mediaType: manifest.mediaType, digest, size: BigInt(size) }, SHARED);
     const id = manifest.config.digest;
     await this.until(`the runtime lists ${name}`, async () => (await cri.imageStatus(name))?.id === id);
-    await store.deleteLease(digest);
+    await store.deleteLease(root);
     log.info("installed pushed image", { image: name, digest });
     return id;
+  }
+
+  /** Copies the manifest for this node, and the indexes that lead to it. A pushed image has none. */
+  private async fetchManifest(name: string, root: string): Promise<{ digest: string; indexes: string[] }> {
+    const indexes: string[] = [];
+    for (let digest = root; indexes.length <= MAX_INDEXES;) {
+      await this.fetch(digest, MAX_JSON_BYTES, root);
+      const entry = isPulledImageName(name) ? await platformEntry(this.options.store, digest) : undefined;
+      if (entry === undefined) return { digest, indexes };
+      indexes.push(digest);
+      digest = entry;
+    }
+    throw new TriremeError("Invalid", `the image has more than ${MAX_INDEXES} nested indexes`);
+  }
+
+  /** Throws Forbidden if the pulled images of a project would exceed its limit with the blobs of the image `name`. */
+  private async checkLimit(name: string, blobs: readonly Blob[]): Promise<void> {
+    const { projectOf, store } = this.options;
+    const ownerOf = (image: string): string => projectOf(projectOfImage(image)!);
+    const own = (await store.listImages()).filter(
+      (one) => isPulledImageName(one.name) && ownerOf(one.name) === ownerOf(name),
+    );
+    const stored = await blobSizes(
+      store,
+      own.map(({ digest }) => digest),
+    );
+    const added = totalSize(blobs.filter(({ digest }) => !stored.has(digest)));
+    if (stored.values().reduce((sum, size) => sum + size, added) <= MAX_PROJECT_GIB * 2 ** 30) return;
+    const reason = `a node holds at most ${MAX_PROJECT_GIB} GiB of pulled images for "${ownerOf(name)}" and its clones`;
+    throw new TriremeError("Forbidden", `exceeded quota: ${reason}`);
   }
 
   /** Copies a blob from another node, unless this node has it. */
@@ -233,9 +294,9 @@ export class PushedImages {
         await writer.close();
       }
     }
-    if (failures.size === 0) throw new TriremeError("NotFound", `no other node has ${digest} of the pushed image`);
+    if (failures.size === 0) throw new TriremeError("NotFound", `no other node has ${digest} of the image`);
     const nodes = [...failures].slice(0, LISTED_NODES).map(([name, reason]) => `${name}: ${reason}`);
-    const message = `${digest} of the pushed image is unavailable (${nodes.join("; ")})`;
+    const message = `${digest} of the image is unavailable (${nodes.join("; ")})`;
     throw new TriremeError("ServiceUnavailable", message);
   }
 

@@ -4,7 +4,7 @@ import { pipeline } from "node:stream/promises";
 import { constants, createGunzip, createZstdDecompress } from "node:zlib";
 import { TriremeError, errorFrom } from "@trireme/base";
 import type { ContentStore } from "@trireme/cri";
-import { type Manifest, readJsonBlob } from "./manifest.ts";
+import { type Blob, type Manifest, readJsonBlob } from "./manifest.ts";
 
 /** An index is not accepted, since it could refer to the manifest of another namespace. */
 const MANIFEST_TYPES = [
@@ -26,8 +26,9 @@ type Store = Pick<ContentStore, "info" | "label" | "read">;
 /**
  * Throws Invalid unless an image consists of the blobs in its manifest. containerd finds unpacked layers by the digests
  * in the configuration, and reads the blobs only if it has none. A configuration could thus name another image's layers.
+ * Returns the unpacked size of the compressed layers that it has read for the first time.
  */
-export async function verifyImage(store: Store, digest: string, manifest: Manifest): Promise<void> {
+export async function verifyImage(store: Store, digest: string, manifest: Manifest): Promise<number> {
   const { config, layers, mediaType } = manifest;
   if (!MANIFEST_TYPES.includes(mediaType)) throw invalid("the manifest must describe one image for one platform");
   checkKeys(await readJsonBlob(store, digest), ["config", "layers"]);
@@ -37,10 +38,14 @@ export async function verifyImage(store: Store, digest: string, manifest: Manife
   checkKeys(content?.rootfs, ["diff_ids"]);
   const ids = content?.rootfs?.diff_ids;
   if (!Array.isArray(ids) || ids.length !== layers.length) throw invalid("its configuration must list each layer");
+  let unpacked = 0;
   for (const [i, layer] of layers.entries()) {
-    if (ids[i] === layer.digest || ids[i] === (await diffIdOf(store, layer))) continue;
-    throw invalid(`the layer ${layer.digest} does not match its configuration`);
+    if (ids[i] === layer.digest) continue;
+    const { id, bytesRead } = await diffIdOf(store, layer);
+    if (ids[i] !== id) throw invalid(`the layer ${layer.digest} does not match its configuration`);
+    unpacked += bytesRead;
   }
+  return unpacked;
 }
 
 /** Go matches JSON keys regardless of case, so containerd could read another value than the verified one. */
@@ -50,15 +55,15 @@ function checkKeys(value: unknown, names: readonly string[]): void {
   if (other !== undefined) throw invalid(`the key "${other}" is ambiguous`);
 }
 
-async function diffIdOf(store: Store, layer: Manifest["layers"][number]): Promise<string> {
+async function diffIdOf(store: Store, layer: Blob): Promise<{ readonly id: string; readonly bytesRead: number }> {
   const { digest, mediaType } = layer;
   const cached = (await store.info(digest))?.labels[DIFF_ID];
-  if (cached !== undefined) return cached;
+  if (cached !== undefined) return { id: cached, bytesRead: 0 };
   const hash = createHash("sha256");
   const decompress = String(mediaType).endsWith("zstd") ? createZstdDecompress(ZSTD) : createGunzip();
+  let size = 0;
   try {
     await pipeline(Readable.from(store.read(digest)), decompress, async (chunks: AsyncIterable<Buffer>) => {
-      let size = 0;
       for await (const chunk of chunks) {
         size += chunk.length;
         if (size > MAX_LAYER_BYTES) throw invalid(`the layer ${digest} exceeds ${MAX_LAYER_BYTES} bytes`);
@@ -74,7 +79,7 @@ async function diffIdOf(store: Store, layer: Manifest["layers"][number]): Promis
   }
   const id = `sha256:${hash.digest("hex")}`;
   await store.label(digest, { [DIFF_ID]: id });
-  return id;
+  return { id, bytesRead: size };
 }
 
 function invalid(reason: string, fix?: string): TriremeError {
