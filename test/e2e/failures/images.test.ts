@@ -31,7 +31,7 @@ async function archiveOf(name: string, version: string, bytes = 0): Promise<stri
     { type: "file", path: "version", content: Buffer.from(version) },
     { type: "file", path: "filler", content: randomBytes(bytes) },
   ]);
-  const image = { name, layers: [...hello!.layers, own], config: hello!.config };
+  const image = { name, layers: [...hello!.layers, own], config: { ...hello!.config, user: "0:0" } };
   writeFileSync(join(dir, "image.tar"), await packImages([image], process.arch));
   return join(dir, "image.tar");
 }
@@ -68,7 +68,7 @@ it("removes older images before a disk fills, and refuses a push that does not f
   // Each version takes 40 MiB on a node, and 80 MiB where it has run. The last 100 MiB are reserved.
   const fillers = folders.map((folder) => join(folder, "../other-data"));
   for (const [i, folder] of folders.entries())
-    await must("fallocate", ["-l", String(freeBytes(folder) - 360 * MIB), fillers[i]!]);
+    await must("fallocate", ["-l", String(freeBytes(folder) - 380 * MIB), fillers[i]!]);
   for (let version = 1; version <= 7; version++) {
     await tri(`image push -n built ${await archiveOf("app:1", String(version), 40 * MIB)}`);
     await apply("built", "app:1");
@@ -107,7 +107,8 @@ it("starts the only pod of a dead node on a node that has never reached the regi
   const { spec } = await readyPod("shop");
   await expect(apply("other", spec.containers[0].image)).rejects.toThrow("image-not-found");
 
-  await tri(`host kill ${old.map(({ name }) => name).join(" ")}`);
+  await tri(`cordon ${old.map(({ name }) => name).join(" ")}`);
+  await tri(`host kill ${spec.nodeName}`);
   await until("the pod did not move", async () => (await readyPod("shop"))?.spec.nodeName === added.name);
   expect(await versionOf("shop")).toBe("2");
   await tri("rollback shop");

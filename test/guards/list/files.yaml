@@ -140,6 +140,9 @@
     - it: an image
       code: "!state.spare.includes(name)"
       without: "false"
+    - it: returns spare images last
+      code: needed.add(referenceOf(image))
+      without: image
     - it: an image
       code: record.access.has(repositoryOf(one))
       without: "true"

@@ -157,6 +157,17 @@
       code: writePrivateFile(join(this.dir, `sa-${nameOf(this.signing)}.pub`), retired);
       without: ""
 
+- file: services/controllers/src/workloads/project/pins.ts
+  destroys: the pushed images of revisions
+  test: services/controllers/src/workloads/project/pins.test.ts
+  guards:
+    - it: holds the images of the running and the previous revision
+      code: ", previousRevision(revisions)]"
+      without: "]"
+    - it: holds the images of the running and the previous revision
+      code: used.has(name)
+      without: "false"
+
 - file: services/apiserver/src/http/images/pushed-list.ts
   destroys: the images of deleted namespaces
   test: services/apiserver/src/http/images/pushed-list.test.ts

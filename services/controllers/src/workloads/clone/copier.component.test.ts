@@ -128,7 +128,9 @@ it("refuses to copy a project without a good release", async () => {
 });
 
 it("admits pods only once the copy has its isolation, policies and Secrets", async () => {
-  const version = { name: "blog", objects: [], inactive: [] };
+  const pulled = `db:pulled-sha256.${"1".repeat(64)}`;
+  const db = { image: "db:1", reference: `db:1@sha256:${"1".repeat(64)}`, architectures: [], config: {} };
+  const version = { name: "blog", objects: [], inactive: [], pins: { db } };
   const { source, secrets } = await encodeVersion(projectStore(context.client, "blog"), version);
   for (const secret of secrets) cluster.put(api.SECRETS, secret);
   put(api.PROJECTS, "blog/blog", { status: { revisions: [{ ...source, revision: 1 }] } });
@@ -137,6 +139,7 @@ it("admits pods only once the copy has its isolation, policies and Secrets", asy
   for (const image of [
     "blog.trireme.local/web:1",
     "blog.trireme.local/web:1-sha256.111111111111",
+    `blog.trireme.local/${pulled}`,
     "shop.trireme.local/web:1",
   ])
     put(api.PUSHEDIMAGES, pushedImageKey(image), { spec: { image, digest: "d" } });
@@ -147,6 +150,7 @@ it("admits pods only once the copy has its isolation, policies and Secrets", asy
     "create NetworkPolicy copy/own",
     "create Secret copy/pull",
     `create PushedImage /${pushedImageKey("copy.trireme.local/web:1")}`,
+    `create PushedImage /${pushedImageKey(`copy.trireme.local/${pulled}`)}`,
     expect.stringContaining("create Secret copy/tri.revision."),
     "patch Namespace /copy",
     "create Project copy/copy",

@@ -36,6 +36,12 @@ it("deletes no claim in a rollback", () => {
   expect([deleted(decision), result(decision)]).toEqual([[], "RolledBack"]);
 });
 
+it("releases the image of a failed release after its rollback", () => {
+  const pins = [{ name: "web:2", to: "spare" }] as const;
+  const state = { ...releasing([], { returnsTo: 1 }), live: live([]), controllerRevisions: [], pins };
+  expect(decidePrune(state).pins).toEqual(pins);
+});
+
 it("keeps the members that the version refers to", () => {
   const state = releasing([workload("db", mounts("a")), workload("web", reads("a"))], {}, { deleteVolumes });
   expect(deleted(prune(state, [claim("a"), member("ConfigMap", "a"), member("ConfigMap", "b")]))).toEqual([

@@ -47,3 +47,9 @@ it("fails if a member outlasts the timeout", () => {
     "Deployment/web was not deleted",
   ]);
 });
+
+it("marks the images as spare, unless a service remains", () => {
+  const pins = [{ name: "web:1", digest: "" }];
+  expect(remove([], {}, { pins }).pins).toEqual([{ name: "web:1", to: "spare" }]);
+  expect(remove([workload("other")], { skipServices: ["other"] }, { pins }).pins).toEqual([]);
+});
