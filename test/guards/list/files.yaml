@@ -138,8 +138,11 @@
   test: services/node-agent/src/pods/images/collectable-images.test.ts
   guards:
     - it: an image
-      code: for (const name of state.pushed) needed.add(name);
-      without: ""
+      code: "!state.spare.includes(name)"
+      without: "false"
+    - it: returns spare images last
+      code: needed.add(referenceOf(image))
+      without: image
     - it: an image
       code: record.access.has(repositoryOf(one))
       without: "true"
