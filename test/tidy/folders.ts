@@ -43,7 +43,7 @@ const FOLDER_LAYERS: Readonly<Record<string, Layers>> = {
   // `tri server` and `tri agent` (admin/machine) work without the local cluster (lab).
   "services/cli": [
     ["commands"],
-    ["admin/recovery", "projects/watch"],
+    ["admin/recovery", "admin/verify", "projects/watch"],
     ["kubectl/history", "projects/project", "admin/uninstall"],
     [
       "admin/backup",

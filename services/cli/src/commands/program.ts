@@ -85,6 +85,11 @@ export const FAMILIES: readonly Family[] = [
     names: ["create", "add", "remove", "upgrade"],
     load: async () => (await import("./machines/cluster.ts")).clusterCommands(),
   },
+  {
+    noun: "cluster",
+    names: ["verify"],
+    load: async () => [(await import("./machines/verify.ts")).verifyClusterCommand()],
+  },
   { noun: "cluster", names: ["set"], load: async () => [(await import("./machines/settings.ts")).setCommand()] },
   { noun: "cluster", names: ["backup"], load: async () => [(await import("./data/backup.ts")).backupCommand()] },
   { noun: "cluster", names: ["restore"], load: async () => [(await import("./data/restore.ts")).restoreCommand()] },

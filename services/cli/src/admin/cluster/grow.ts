@@ -11,6 +11,7 @@ import { type EncryptionOptions, applyEncryption, checkEncryption } from "./encr
 import { type OpenCluster, readMembers, recordDestinations, waitForNodes } from "./inventory.ts";
 import { type Machine, type Member, type Target, identify } from "./machines.ts";
 import { type ServerOptions, type Start, needsRelease, startOf } from "./plan.ts";
+import { checkPodNetwork } from "./pod-network.ts";
 import { type Peer, checkReachability, joinRule, reachabilityScript } from "./reachability.ts";
 import { type Release, type ReleaseOptions, checkHasFile, checkTrust, fileFor, openRelease } from "./release.ts";
 import { INCOMPLETE, type Session, UNCHANGED, dialledAddress, failOn, forEach, inspect } from "./session.ts";
@@ -57,6 +58,7 @@ export async function grow(
   const write = () => writeContext(session, plan.server, cluster, members, existing === undefined);
   const context = await session.progress.step("write the kubeconfig", write);
   await session.progress.step("nodes ready", () => waitForNodes(server, plan.machines));
+  await session.progress.step("check the pod network", () => checkPodNetwork(session, cluster, plan.machines));
   return { members, context };
 }
 

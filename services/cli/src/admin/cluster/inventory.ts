@@ -38,7 +38,11 @@ async function list<T>(server: Remote, ...args: string[]): Promise<T[]> {
 
 /** Returns the machines, servers first. */
 export async function readMembers(server: Remote): Promise<Member[]> {
-  const records = await list<ConfigMap>(server, "configmaps", "-n", NAMESPACE, "-l", HOST_LABEL);
+  return membersOf(await list<ConfigMap>(server, "configmaps", "-n", NAMESPACE, "-l", HOST_LABEL));
+}
+
+/** Returns the machines of these host records, servers first. */
+export function membersOf(records: readonly ConfigMap[]): Member[] {
   const members = records.map(({ metadata, data }): Member => {
     const { role, address } = data as unknown as HostData;
     if (parseIpv4(address) === undefined)

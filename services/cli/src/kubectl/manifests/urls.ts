@@ -173,6 +173,8 @@ function localPorts(plan: ClusterPlan): Readonly<Record<string, number>> {
 
 interface Answer {
   readonly scheme: string;
+  /** The status code, if the response was HTTP. */
+  readonly status?: number | undefined;
 }
 
 /** Many NAT routers do not forward a connection from the inside to their own public address. */
@@ -190,7 +192,7 @@ async function probeBehindNat(
  * Returns the URL scheme that a server responds to, or undefined if it does not respond. Any status code counts, except
  * from an ingress proxy that has not loaded the route yet.
  */
-async function probe(
+export async function probe(
   { scheme, host, path = "/" }: PublishedUrl,
   { address, port }: Endpoint,
 ): Promise<Answer | undefined> {
@@ -208,7 +210,7 @@ async function probe(
     const tls = { ...options, servername: host ?? "", rejectUnauthorized: false };
     const request = scheme === "https" ? getHttps(tls) : getHttp(options);
     request.on("response", (response) => {
-      const answer = { scheme };
+      const answer = { scheme, status: response.statusCode };
       if (response.statusCode !== 404) resolve(answer);
       response.once("data", (part: Buffer) => resolve(String(part) === NO_INGRESS_TEXT ? undefined : answer));
       response.on("close", () => resolve(answer));

@@ -16,12 +16,21 @@ export function ok(check: string, message: string): CheckResult {
   return { level: "ok", check, message };
 }
 
+/** Returns the result of a check that did not run. */
+export function skip(check: string, reason: string): CheckResult {
+  return { level: "skip", check, message: reason };
+}
+
 export function fail(check: string, message: string, remedy: string, command?: string): CheckResult {
   return { level: "fail", check, message, remedy, command };
 }
 
 export function warn(check: string, message: string, remedy: string, command?: string): CheckResult {
   return { level: "warn", check, message, remedy, command };
+}
+
+export function hasFailure(results: readonly CheckResult[]): boolean {
+  return results.some(({ level }) => level === "fail");
 }
 
 export function formatResult({ level, check, message, remedy, command }: CheckResult): string {

@@ -1,0 +1,149 @@
+/** The TCP ports of the machines, as seen from this computer. */
+import { once } from "node:events";
+import { connect } from "node:net";
+import { networkInterfaces } from "node:os";
+import { INGRESSES, type Ingress, MEMBER_PORTS } from "@trireme/api";
+import { pollUntil } from "@trireme/base";
+import { PORT_CONFLICT } from "@trireme/contracts";
+import { PORTS } from "@trireme/machine";
+import { hasPublicAddress } from "../../shared/addresses/encryption.ts";
+import { type CheckResult, fail, ok, skip, warn } from "../../shared/doctor/result.ts";
+import { probe } from "../../kubectl/manifests/urls.ts";
+import { parseResponse } from "../../lab/local/api.ts";
+import type { Cluster, VerifiedMachine } from "./cluster.ts";
+import { PROJECT, WEB } from "./project.ts";
+
+export const INGRESS_CHECK = "ports 80 and 443";
+const HOST = `${PROJECT}.invalid`;
+const SCHEMES = { http: 80, https: 443 } as const;
+const SSH_PORT = 22;
+/** Many networks answer DNS themselves, at any address. */
+const DNS_PORT = 53;
+
+/** Covers two retransmissions of a SYN. */
+const CONNECT_MS = 4_000;
+/** The nodes start their proxies for the cluster's first Ingress. */
+const PROXY_START = { intervalMs: 500, timeoutMs: 30_000 };
+
+export interface Scan {
+  readonly machine: Pick<VerifiedMachine, "name" | "role" | "publicAddress">;
+  /** The ports that accept a connection. */
+  readonly open: readonly number[];
+}
+
+/** Whether the command runs on this machine. */
+export function isThisComputer({ address }: VerifiedMachine): boolean {
+  return Object.values(networkInterfaces()).some((all) => all?.some((one) => one.address === address));
+}
+
+/** Checks the API and the internal ports. A local cluster admits this computer to all its ports. */
+export async function checkPorts({ machines }: Cluster, isLocal: boolean): Promise<CheckResult[]> {
+  const scans = await Promise.all(machines.filter(({ isReady }) => isReady).map(scan));
+  return judgeScans(scans, !isLocal && !machines.some(isThisComputer));
+}
+
+async function scan(machine: VerifiedMachine): Promise<Scan> {
+  const internal = [
+    ...(machine.role === "server" ? MEMBER_PORTS.server : []),
+    ...(machine.node ? MEMBER_PORTS.node : []),
+  ];
+  const tcp = internal.filter(({ port, protocol }) => protocol === "tcp" && port !== DNS_PORT).map(({ port }) => port);
+  const ports = [SSH_PORT, PORTS.https, ...tcp];
+  const accepted = await Promise.all(ports.map((port) => accepts(machine.publicAddress, port)));
+  return { machine, open: ports.filter((_, index) => accepted[index]) };
+}
+
+async function accepts(host: string, port: number): Promise<boolean> {
+  const socket = connect({ host, port });
+  const [result] = await Promise.allSettled([once(socket, "connect", { signal: AbortSignal.timeout(CONNECT_MS) })]);
+  socket.destroy();
+  return result.status === "fulfilled";
+}
+
+/** Pure. */
+export function judgeScans(scans: readonly Scan[], isOutsider: boolean): CheckResult[] {
+  return [judgeApi(scans), ...judgeInternal(scans, isOutsider)];
+}
+
+const namesOf = (scans: readonly Scan[]): string =>
+  scans.map(({ machine }) => `${machine.name} (${machine.publicAddress})`).join(", ");
+
+function judgeApi(scans: readonly Scan[]): CheckResult {
+  const servers = scans.filter(({ machine }) => machine.role === "server");
+  const closed = servers.filter(({ open }) => !open.includes(PORTS.https));
+  if (closed.length === 0) return ok("API port", `port ${PORTS.https} of each server is open to this computer`);
+  const message = `port ${PORTS.https} of ${namesOf(closed)} is closed to this computer`;
+  const remedy = `allow TCP port ${PORTS.https} from this computer in the firewalls of your provider and of the machine`;
+  // An API that is closed on all servers is a supported choice: tri then connects through ssh.
+  if (closed.length === servers.length) return warn("API port", message, `for kubectl, ${remedy}`);
+  return fail("API port", message, `${remedy}, so that any server can take over`);
+}
+
+function judgeInternal(scans: readonly Scan[], isOutsider: boolean): CheckResult[] {
+  const check = "internal ports";
+  if (!isOutsider) return [skip(check, "the cluster admits this computer, so it cannot act as an outsider")];
+  const { reached = [], silent = [] } = Object.groupBy(scans, ({ open }) => (open.length > 0 ? "reached" : "silent"));
+  const failures = reached.flatMap((one) => {
+    const exposed = one.open.filter((port) => port !== SSH_PORT && port !== PORTS.https);
+    if (exposed.length === 0) return [];
+    const remedy = "run `tri doctor` on the machine: its line `perimeter` shows which addresses it admits";
+    return [fail(check, `${namesOf([one])} accepts connections from this computer at ${exposed.join(", ")}`, remedy)];
+  });
+  const isClosed = failures.length === 0 && reached.length > 0;
+  return [
+    ...(isClosed ? [ok(check, `the cluster's own TCP ports are closed on ${namesOf(reached)}`)] : failures),
+    ...(silent.length > 0 ? [skip(check, `this computer reaches neither ssh nor the API of ${namesOf(silent)}`)] : []),
+  ];
+}
+
+/** Publishes the project under a host name that no DNS has, and requests it at each address of the Ingress. */
+export async function checkIngress(cluster: Cluster): Promise<CheckResult[]> {
+  const check = INGRESS_CHECK;
+  const { client, machines, signal } = cluster;
+  const backend = { service: { name: WEB, port: { number: 80 } } };
+  const rules = [{ host: HOST, http: { paths: [{ path: "/", pathType: "Exact" as const, backend }] } }];
+  const body = { metadata: { name: WEB }, spec: { ingressClassName: "trireme", rules } };
+  const path = `/apis/networking.k8s.io/v1/namespaces/${PROJECT}/ingresses?dryRun=All`;
+  const dryRun = await client.raw("POST", path, { body });
+  parseResponse(dryRun);
+  if (String(dryRun.headers["warning"]).includes(PORT_CONFLICT))
+    return [skip(check, "another project or a program of the machines uses them")];
+  await client.resource<Ingress>(INGRESSES, PROJECT).create(body);
+  let last: IngressState = { addresses: [], silent: [] };
+  const responds = async (): Promise<boolean> => {
+    last = await requestIngress(cluster);
+    return last.addresses.length > 0 && last.silent.length === 0;
+  };
+  if (await pollUntil(responds, { ...PROXY_START, signal }))
+    return [ok(check, `the project responds to this computer at ${last.addresses.join(", ")}`)];
+  const { addresses, silent } = last;
+  if (addresses.length === 0)
+    return [fail(check, "the Ingress has got no address", "see `tri status`, and the setting services.load-balancer")];
+  const scans = await Promise.all(machines.map(scan));
+  if (!hasPublicAddress(addresses) && scans.every(({ open }) => open.length === 0))
+    return [skip(check, `this computer is not in the network of ${addresses.join(", ")}`)];
+  const isShared = silent.every((one) => one.startsWith(`${cluster.settings["network.virtual-ip"]}:`));
+  const remedy = isShared
+    ? "your provider does not deliver the virtual IP to its holder: see `--address-hook` of `tri cluster create`"
+    : "allow TCP ports 80 and 443 from everywhere in your provider's firewall";
+  return [fail(check, `the project does not respond to this computer at ${silent.join(", ")}`, remedy)];
+}
+
+interface IngressState {
+  readonly addresses: readonly string[];
+  /** Each `address:port` at which the project does not respond. */
+  readonly silent: readonly string[];
+}
+
+/** Requests the project once at each address that its Ingress has now. */
+export async function requestIngress({ client }: Cluster): Promise<IngressState> {
+  const { status } = await client.resource<Ingress>(INGRESSES, PROJECT).get(WEB);
+  const addresses = status?.loadBalancer?.ingress?.flatMap(({ hostname, ip }) => ip ?? hostname ?? []) ?? [];
+  const requests = addresses.flatMap((address) =>
+    Object.entries(SCHEMES).map(async ([scheme, port]) => {
+      const answer = await probe({ scheme, host: HOST, port }, { address, port });
+      return answer?.status === 200 ? [] : `${address}:${port}`;
+    }),
+  );
+  return { addresses, silent: (await Promise.all(requests)).flat() };
+}
