@@ -43,6 +43,7 @@ Logs, events and histories, which expire by design:
 Pods with their temporary volumes, and other objects without data:
   - libs/controller/src/drain.ts
   - libs/operations/src/follow.ts
+  - services/cli/src/admin/verify/pull.ts
   - services/controllers/src/storage/restore/controller.ts
   - libs/contracts/src/notifications/channels.ts
   - services/cli/src/commands/team/notify.ts

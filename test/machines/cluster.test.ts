@@ -142,6 +142,23 @@ it("works from the laptop through ssh while the API's port is closed", async () 
   expect(await ok("tri ps -n built")).toMatch(/app.*Running/);
 });
 
+it("fails with the cause while the tunnel between two machines is blocked", async () => {
+  // No check of the node itself traces this hook, so it acts like a provider's firewall.
+  const chain = `type filter hook ingress device eth0 priority 0; ip saddr ${b.address} udp dport { 4789, 51871 } drop`;
+  await a.ok(`nft 'table netdev provider { chain port { ${chain}; }; }'`);
+  const { code, stderr } = await asUser(create());
+  await a.ok("nft delete table netdev provider");
+  expect(stderr).toMatch(/a: pod to pod on b: .*timed out[^]*must carry UDP 4789/);
+  expect(code).toBe(1);
+});
+
+it("verifies the cluster, and takes the context's first server out through ssh", async () => {
+  const output = await ok("tri cluster verify --offline --machine a --yes");
+  expect(output).toMatch(/^warn +API port/m);
+  for (const check of ["internal ports", "MTU", "ports 80 and 443", "without a", "return of a", "clean-up"])
+    expect(output).toMatch(new RegExp(`^ok +${check}  `, "m"));
+});
+
 it("changes nothing when it is repeated", async () => {
   for (const machine of [a, b, c]) await machine.ok("ufw allow 6443/tcp");
   const before = await storePids();

@@ -29,6 +29,7 @@ export const BEFORE_RELEASE = {
     "operations/restore",
     "operations/stolen-server",
     "operations/upgrade",
+    "operations/verify",
     "security/budget",
     "security/overload",
     "security/shares",

@@ -102,6 +102,7 @@ test/e2e/operations/three-machines.test.ts: 408
 test/e2e/operations/three-machines.test.ts --exhaustive: unmeasured
 test/e2e/operations/tutorial.test.ts: unmeasured
 test/e2e/operations/upgrade.test.ts: 306
+test/e2e/operations/verify.test.ts: unmeasured
 test/e2e/pods/conformance.test.ts: 45
 test/e2e/pods/images.test.ts: unmeasured
 test/e2e/pods/into-the-pod.test.ts: 17

@@ -167,3 +167,14 @@
     - it: returns to the restored namespace
       code: Date.parse(kept.since) > expiredUntil
       without: "false"
+
+- file: services/cli/src/admin/verify/project.ts
+  destroys: the namespace trireme-verify
+  test: test/guards/verify.component.test.ts
+  guards:
+    - it: leaves a user's namespace
+      code: found.metadata.labels?.[OWN_LABEL] === undefined
+      without: "false"
+    - it: cannot remove the new one
+      code: "{ preconditions: { uid } }"
+      without: "{}"

@@ -1,4 +1,4 @@
-import { replaceFileSync } from "@trireme/system";
+import { writeFileSync } from "node:fs";
 import { Command, Option } from "commander";
 import { withSsh } from "../../admin/cluster/ssh.ts";
 import { PROJECT } from "../../admin/verify/project.ts";
@@ -76,7 +76,7 @@ async function verify(access: Access, options: Options): Promise<void> {
     return one;
   });
   printLine(`\n${summaryOf(verification.results)}`);
-  await withPlace(file, () => replaceFileSync(file, verification.report(started)));
+  await withPlace(file, () => writeFileSync(file, verification.report(started)));
   printLine(`The report is in ${file}. It has the names and addresses of the machines, and no secrets.`);
   if (hasFailure(verification.results) || interruption.signal.aborted) process.exitCode = EXIT.failed;
 }
