@@ -5,7 +5,7 @@
  */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
-import { appendFileSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { appendFileSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { localCtrFlags } from "@trireme/machine";
 import { afterAll, beforeAll, expect, it } from "vitest";
@@ -108,6 +108,7 @@ it("ends a cut without any process", async () => {
 }, 120_000);
 
 it("passes all checks after a crashed run, and spares a user's project", { timeout: 2 * RUN_MS }, async () => {
+  mkdirSync(`${dir}/backups`);
   await tri("backup enable");
   await tri(`backup enable ${dir}/backups`);
   const crashed = verify("laptop", "--no-outage");
@@ -150,7 +151,7 @@ it("names each fault of a provider, and writes a report without secrets", { time
   const expected = [
     /^fail +paths +no packet passes between the pods of server1 and server2\n.*allow UDP port 4789/m,
     /^fail +MTU +packets of more than 1350 bytes are lost between the pods of server1 and server3, server2 and server3.*\n.*carries 1400/m,
-    new RegExp(`^fail +ports 80 and 443 .* at .*${three}:443.*\n.*provider's firewall`, "m"),
+    new RegExp(`^fail +ports 80 and 443 +closed to this computer: ${three}:443\n.*provider's firewall`, "m"),
     /^fail +API port +port 6443 of server3 \S+ is closed.*\n.*allow TCP port 6443/m,
     /^fail +internal ports +server2 \S+ accepts connections from this computer at 2379/m,
     /^fail +pull +server2 cannot pull .*\n.*provider's firewall/m,
@@ -163,7 +164,7 @@ it("names each fault of a provider, and writes a report without secrets", { time
   expect(report()).toContain(one);
   const secrets = (await get("secrets -A")).flatMap(({ data = {} }) => Object.values<string>(data));
   expect(secrets).toContain(btoa(PASSWORD));
-  const keys = readFileSync(`${dir}/kubeconfig`, "utf8").match(/\S{100,}/g)!;
+  const keys = readFileSync(`${dir}/kubeconfig`, "utf8").match(/[\w+/=]{100,}/g)!;
   const long = [...secrets, ...keys].filter(({ length }) => length > 16);
   for (const secret of long) for (const form of [secret, atob(secret)]) expect(report()).not.toContain(form);
 });

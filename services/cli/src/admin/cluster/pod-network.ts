@@ -26,7 +26,7 @@ export async function checkPodNetwork(session: Session, cluster: string, machine
 }
 
 /** Returns one problem for each cause, with the failed paths that precede it. Pure. */
-export function networkProblems(results: readonly CheckResult[]): Problem[] {
+function networkProblems(results: readonly CheckResult[]): Problem[] {
   const problems: Problem[] = [];
   let lines: string[] = [];
   for (const { check, command, message, remedy } of results.filter(({ level }) => level === "fail")) {

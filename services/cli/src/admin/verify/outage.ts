@@ -8,7 +8,7 @@ import { cliError } from "../../shared/errors/problem.ts";
 import { type Cluster, type VerifiedMachine, readMachines, readyNodes } from "./cluster.ts";
 import { CUT_SECONDS } from "./cut.ts";
 import { requestService } from "./paths.ts";
-import { isThisComputer, requestIngress } from "./ports.ts";
+import { formatEndpoints, isThisComputer, requestIngress } from "./ports.ts";
 import { PROJECT, WEB, readyPod } from "./project.ts";
 
 /** Ends before the cut does. */
@@ -126,7 +126,7 @@ async function projectFailure(
   if (!hasIngress) return undefined;
   const { addresses, silent } = await requestIngress(cluster);
   if (addresses.length === 0) return "the Ingress has no address";
-  return silent.length === 0 ? undefined : `the project does not respond at ${silent.join(", ")}`;
+  return silent.length === 0 ? undefined : `the project does not respond at ${formatEndpoints(silent)}`;
 }
 
 /** Repeats an attempt until it neither throws nor returns a failure. Returns the last failure after the timeout. */
@@ -138,7 +138,9 @@ async function settle(
   let failure: string | undefined;
   const succeeds = async (): Promise<boolean> => {
     const signal = AbortSignal.any([cluster.signal, AbortSignal.timeout(ATTEMPT_MS)]);
-    failure = await untilAborted(attempt({ ...cluster, signal }), signal).catch((thrown) => errorFrom(thrown).message);
+    failure = await untilAborted(attempt({ ...cluster, signal }), signal).catch((thrown: unknown) =>
+      signal.aborted ? `the API or a pod has not responded in ${ATTEMPT_MS / 1000} s` : errorFrom(thrown).message,
+    );
     return failure === undefined;
   };
   await pollUntil(succeeds, { ...timing, signal: cluster.signal });

@@ -1,5 +1,6 @@
 /** Packets between the project's pods: small ones, full-size ones, and requests to its Service. */
 import { type Pod, VXLAN_PORT, WIREGUARD_PORT } from "@trireme/api";
+import { errorFrom } from "@trireme/base";
 import { type CheckResult, fail, ok, skip } from "../../shared/doctor/result.ts";
 import type { Cluster } from "./cluster.ts";
 import { PROJECT, WEB, runIn } from "./project.ts";
@@ -49,8 +50,17 @@ export async function checkPaths(cluster: Cluster, all: readonly Pod[]): Promise
   const results = judgePaths(paths, cluster.settings["network.encryption"]);
   if (all.length > pods.length) results.push(skip("paths", `${all.length - pods.length} more nodes were not checked`));
   if (paths.some(({ largest }) => largest === 0)) return [...results, skip("Service", "it needs all paths")];
-  await Promise.all(pods.map((pod) => requestService(cluster, pod)));
-  return [...results, ok("Service", "the pod of each node resolves the Service's name, and gets responses")];
+  return [...results, await checkService(cluster, pods)];
+}
+
+async function checkService(cluster: Cluster, pods: readonly Pod[]): Promise<CheckResult> {
+  try {
+    await Promise.all(pods.map((pod) => requestService(cluster, pod)));
+    return ok("Service", "the pod of each node resolves the Service's name, and gets responses");
+  } catch (thrown) {
+    const remedy = "correct the other failures first; otherwise see dns.log and agent.log of that node";
+    return fail("Service", errorFrom(thrown).message, remedy);
+  }
 }
 
 /** Sends so many requests from a pod that a broken endpoint is likely to get one. Throws if one fails. */

@@ -8,7 +8,7 @@ import { PORT_CONFLICT } from "@trireme/contracts";
 import { PORTS } from "@trireme/machine";
 import { hasPublicAddress } from "../../shared/addresses/encryption.ts";
 import { type CheckResult, fail, ok, skip, warn } from "../../shared/doctor/result.ts";
-import { probe } from "../../kubectl/manifests/urls.ts";
+import { type Endpoint, probe } from "../../kubectl/manifests/urls.ts";
 import { parseResponse } from "../../lab/local/api.ts";
 import type { Cluster, VerifiedMachine } from "./cluster.ts";
 import { PROJECT, WEB } from "./project.ts";
@@ -48,7 +48,7 @@ async function scan(machine: VerifiedMachine): Promise<Scan> {
     ...(machine.node ? MEMBER_PORTS.node : []),
   ];
   const tcp = internal.filter(({ port, protocol }) => protocol === "tcp" && port !== DNS_PORT).map(({ port }) => port);
-  const ports = [SSH_PORT, PORTS.https, ...tcp];
+  const ports = [SSH_PORT, PORTS.https, ...tcp].toSorted((a, b) => a - b);
   const accepted = await Promise.all(ports.map((port) => accepts(machine.publicAddress, port)));
   return { machine, open: ports.filter((_, index) => accepted[index]) };
 }
@@ -98,7 +98,6 @@ function judgeInternal(scans: readonly Scan[], isOutsider: boolean): CheckResult
 
 /** Publishes the project under a host name that no DNS has, and requests it at each address of the Ingress. */
 export async function checkIngress(cluster: Cluster): Promise<CheckResult[]> {
-  const check = INGRESS_CHECK;
   const { client, machines, signal } = cluster;
   const backend = { service: { name: WEB, port: { number: 80 } } };
   const rules = [{ host: HOST, http: { paths: [{ path: "/", pathType: "Exact" as const, backend }] } }];
@@ -107,7 +106,7 @@ export async function checkIngress(cluster: Cluster): Promise<CheckResult[]> {
   const dryRun = await client.raw("POST", path, { body });
   parseResponse(dryRun);
   if (String(dryRun.headers["warning"]).includes(PORT_CONFLICT))
-    return [skip(check, "another project or a program of the machines uses them")];
+    return [skip(INGRESS_CHECK, "another project or a program of the machines uses them")];
   await client.resource<Ingress>(INGRESSES, PROJECT).create(body);
   let last: IngressState = { addresses: [], silent: [] };
   const responds = async (): Promise<boolean> => {
@@ -115,24 +114,44 @@ export async function checkIngress(cluster: Cluster): Promise<CheckResult[]> {
     return last.addresses.length > 0 && last.silent.length === 0;
   };
   if (await pollUntil(responds, { ...PROXY_START, signal }))
-    return [ok(check, `the project responds to this computer at ${last.addresses.join(", ")}`)];
+    return [ok(INGRESS_CHECK, `the project responds to this computer at ${last.addresses.join(", ")}`)];
   const { addresses, silent } = last;
   if (addresses.length === 0)
-    return [fail(check, "the Ingress has got no address", "see `tri status`, and the setting services.load-balancer")];
+    return [
+      fail(INGRESS_CHECK, "the Ingress has got no address", "see `tri status`, and the setting services.load-balancer"),
+    ];
   const scans = await Promise.all(machines.map(scan));
   if (!hasPublicAddress(addresses) && scans.every(({ open }) => open.length === 0))
-    return [skip(check, `this computer is not in the network of ${addresses.join(", ")}`)];
-  const isShared = silent.every((one) => one.startsWith(`${cluster.settings["network.virtual-ip"]}:`));
-  const remedy = isShared
+    return [skip(INGRESS_CHECK, `this computer is not in the network of ${addresses.join(", ")}`)];
+  const accepted = await Promise.all(silent.map(({ address, port }) => accepts(address, port)));
+  const closed = silent.filter((_, index) => !accepted[index]);
+  return [ingressFailure(silent, closed, cluster.settings["network.virtual-ip"])];
+}
+
+/** The firewall is blamed only for ports that accept no connection: a broken path also keeps a proxy silent. Pure. */
+export function ingressFailure(
+  silent: readonly Endpoint[],
+  closed: readonly Endpoint[],
+  virtualIp: string | undefined,
+): CheckResult {
+  if (closed.length === 0) {
+    const message = `${formatEndpoints(silent)} accept connections, but the project does not respond there`;
+    return fail(INGRESS_CHECK, message, "correct the other failures first; otherwise see ingress.log of that node");
+  }
+  const remedy = closed.every(({ address }) => address === virtualIp)
     ? "your provider does not deliver the virtual IP to its holder: see `--address-hook` of `tri cluster create`"
     : "allow TCP ports 80 and 443 from everywhere in your provider's firewall";
-  return [fail(check, `the project does not respond to this computer at ${silent.join(", ")}`, remedy)];
+  return fail(INGRESS_CHECK, `closed to this computer: ${formatEndpoints(closed)}`, remedy);
+}
+
+export function formatEndpoints(endpoints: readonly Endpoint[]): string {
+  return endpoints.map(({ address, port }) => `${address}:${port}`).join(", ");
 }
 
 interface IngressState {
   readonly addresses: readonly string[];
-  /** Each `address:port` at which the project does not respond. */
-  readonly silent: readonly string[];
+  /** Where the project does not respond. */
+  readonly silent: readonly Endpoint[];
 }
 
 /** Requests the project once at each address that its Ingress has now. */
@@ -142,7 +161,7 @@ export async function requestIngress({ client }: Cluster): Promise<IngressState>
   const requests = addresses.flatMap((address) =>
     Object.entries(SCHEMES).map(async ([scheme, port]) => {
       const answer = await probe({ scheme, host: HOST, port }, { address, port });
-      return answer?.status === 200 ? [] : `${address}:${port}`;
+      return answer?.status === 200 ? [] : [{ address, port }];
     }),
   );
   return { addresses, silent: (await Promise.all(requests)).flat() };

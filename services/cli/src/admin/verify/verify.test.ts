@@ -6,7 +6,7 @@ import { type CheckResult, fail } from "../../shared/doctor/result.ts";
 import type { VerifiedMachine } from "./cluster.ts";
 import { candidatesOf } from "./outage.ts";
 import { judgePaths } from "./paths.ts";
-import { judgeScans } from "./ports.ts";
+import { ingressFailure, judgeScans } from "./ports.ts";
 import { isInside } from "./pull.ts";
 import { formatReport } from "./report.ts";
 
@@ -42,6 +42,14 @@ describe("ports", () => {
   it("may be closed to the API on all servers, but not on some", () => {
     expect(judge([22], [22])).toEqual(["warn API port", "ok internal ports"]);
     expect(judge([22, 6443], [22])).toEqual(["fail API port", "ok internal ports"]);
+  });
+
+  it("are blamed on the firewall only if they accept no connection", () => {
+    const open = { address: "192.0.2.1", port: 80 };
+    const closed = { address: "192.0.2.2", port: 443 };
+    expect(ingressFailure([open, closed], [closed], "").message).toBe("closed to this computer: 192.0.2.2:443");
+    expect(ingressFailure([open], [], "").remedy).not.toContain("firewall");
+    expect(ingressFailure([closed], [closed], closed.address).remedy).toContain("--address-hook");
   });
 
   it("do not count as closed on a machine that is out of reach", () => {

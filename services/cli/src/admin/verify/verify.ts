@@ -84,7 +84,8 @@ export class Verification {
         ? ok("machines", `ready: ${machines.map(({ name }) => name).join(", ")}`)
         : fail("machines", `not ready: ${down.join(", ")}`, "see `tri status`, and run `tri doctor` on the machine"),
       ...checkControlPlane(await readVerdict(client, undefined)),
-      ...(await checkMachines(client)),
+      // An alert, such as that of a busy CPU, explains a failure of the other checks, but is none itself.
+      ...(await checkMachines(client)).map((alert): CheckResult => ({ ...alert, level: "warn" })),
     ];
   }
 
@@ -164,10 +165,15 @@ export class Verification {
     if (signal.aborted) return;
     const deadline = AbortSignal.any([signal, AbortSignal.timeout(STEP_MS)]);
     const run = (): Promise<CheckResult[]> =>
-      untilAborted(check(), deadline).catch((thrown: unknown) => this.resultsOf(name, thrown));
+      untilAborted(check(), deadline).catch((thrown: unknown) => {
+        const isLate = deadline.aborted && !signal.aborted;
+        if (isLate) return [fail(name, `it has not ended in ${STEP_MS / 60_000} minutes`, "see `tri status`")];
+        return this.resultsOf(name, thrown);
+      });
     this.add(...(await this.session.progress.step(name, run, "verify")));
   }
 
+  /** Like {@link step}, for work that must not be abandoned. */
   private async record(name: string, work: () => Promise<CheckResult[]>): Promise<void> {
     this.add(...(await work().catch((thrown: unknown) => this.resultsOf(name, thrown))));
   }

@@ -39,7 +39,7 @@ export interface PublishedUrls {
 }
 
 /** The address and port at which this machine reaches a URL. */
-interface Endpoint {
+export interface Endpoint {
   readonly address: string;
   readonly port: number;
 }
