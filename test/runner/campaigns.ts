@@ -30,6 +30,7 @@ export const BEFORE_RELEASE = {
     "operations/restore",
     "operations/stolen-server",
     "operations/upgrade",
+    "operations/verify",
     "security/budget",
     "security/overload",
     "security/shares",
