@@ -46,6 +46,7 @@ const ranHook = (machine: TestMachine, address = ADDRESS): Promise<void> =>
 
 beforeAll(async () => {
   lab = await openLab("address");
+  await lab.switch.allow(ADDRESS, NEXT);
   [a, b, c, d] = await Promise.all([lab.container("a"), lab.container("b"), lab.container("c"), lab.container("d")]);
   await Promise.all([a, b, c, d].map(install));
   await Promise.all([a, b, c, d].map(provideWireguard));

@@ -15,7 +15,8 @@ fi
 
 # The kernel deletes the link of an earlier boot asynchronously.
 ip -n "$lab" link del dev "$name" 2>/dev/null || true
-ip link add eth0 address "$mac" type veth peer name "$name" netns "$lab"
+# Without segmentation offload, the switch sees the true size of each frame.
+ip link add eth0 address "$mac" gso_max_segs 1 type veth peer name "$name" netns "$lab"
 nsenter --net="/run/netns/$lab" ip link set dev "$name" master switch up
 
 mount -t overlay overlay -o "lowerdir=$cache/root,upperdir=$dir/upper,workdir=$dir/work" "$root"
@@ -24,7 +25,7 @@ mount -t overlay overlay -o "lowerdir=$cache/root,upperdir=$dir/upper,workdir=$d
 mount --bind "$dir/var" "$root/var"
 mount --bind -o ro "$cache/packages" "$root/srv/packages"
 # A folder that all machines of the lab mount, and that outlasts them.
-mkdir -p "$dir/../shared" "$root/srv/shared"
+mkdir -p "$root/srv/shared"
 mount --bind "$dir/../shared" "$root/srv/shared"
 mkdir -p "$root$checkout"
 mount --bind -o ro "$checkout" "$root$checkout"

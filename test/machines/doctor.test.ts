@@ -225,6 +225,7 @@ async function moveTo(address: string): Promise<void> {
 it("finds a changed address", async () => {
   // A running machine would follow the address before `doctor` reports it.
   await machine.ok("systemctl stop trireme-server");
+  await lab.switch.allow("192.0.2.99");
   await moveTo("192.0.2.99");
   await cure(/^fail +address +192.0.2.11 is no longer on any interface/m);
   await machine.ok("systemctl stop trireme-server");

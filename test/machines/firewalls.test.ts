@@ -166,7 +166,8 @@ beforeAll(async () => {
   await onEach([a, b, c], `${apt("ufw")} && ufw allow 22,80,443/tcp && ufw --force enable`);
   await a.ok(`ip address add ${IPV6.a}/64 dev eth0 nodad`);
   await a.ok(`systemd-run systemd-socket-activate --listen ${OWN_PORT} --accept --inetd true`);
-  // A neighbour can route packets for the cluster's ranges to a node.
+  // A neighbour can route packets for the cluster's ranges to a node. The switch must not hide the responses.
+  await lab.switch.allow("10.244.0.0/16", "10.96.0.0/16");
   await lab.ok(`set -e
     ip address add ${IPV6.lab}/64 dev switch nodad
     for range in 10.244.0.0/16 10.96.0.0/16; do ip route add $range via ${a.address}; done

@@ -1,13 +1,16 @@
-/** Machines with Debian, systemd and sshd on a closed network. */
+/** Machines with Debian, systemd and sshd on a closed network, which is as strict as that of a cloud. */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { closeSync, mkdirSync, openSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { cgroupRoots, createCgroup, killGroup, removeCgroup, removeEmptyCgroup } from "@trireme/machine";
 import { type Finished, type RunOptions, must, run } from "../e2e/process.ts";
+import { startRegistry } from "./registry.ts";
+import { MTU, Switch } from "./switch.ts";
 
-/** A documentation network (RFC 5737). */
+/** Documentation networks (RFC 5737). */
 const NETWORK = "192.0.2";
+const SECOND_NETWORK = "198.51.100";
 const FIRST_MACHINE = 11;
 const LABS_CGROUP = "/trireme-labs";
 /** The weight of the tests themselves; see cpu-share.ts. */
@@ -40,7 +43,9 @@ export class Lab extends Shell {
   readonly sshKey: string;
   /** Output of debian-root.sh. */
   readonly cache: string;
+  readonly switch: Switch = new Switch(this);
   #machines = 0;
+  #stopRegistry: (() => Promise<void>) | undefined;
 
   constructor(name: string, cache: string) {
     super();
@@ -71,14 +76,25 @@ export class Lab extends Shell {
 
   async #start(name: string, script: string): Promise<TestMachine> {
     const machine = new TestMachine(this, name, FIRST_MACHINE + this.#machines++, script);
+    await this.switch.connect(machine);
     await machine.boot();
     return machine;
   }
 
+  /** Serves the images of OCI archives to the machines as Docker Hub and registry.example.com, until a machine dies. */
+  async startRegistry(archives: readonly string[], machines: readonly TestMachine[]): Promise<void> {
+    this.#stopRegistry = await startRegistry(this, archives, machines);
+  }
+
+  async stopRegistry(): Promise<void> {
+    await this.#stopRegistry?.();
+  }
+
   /** Removes the machines and the network. */
   async close(): Promise<void> {
+    this.switch.close();
     await killGroup(this.cgroup);
-    // The shared connections of ssh.
+    // The registry, and the shared connections of ssh.
     await run("sh", ["-c", `ip netns pids ${this.netns} | xargs -r kill -KILL; ip netns del ${this.netns}`]);
     await must("rm", ["-rf", "--one-file-system", this.dir], { timeoutMs: COMMAND_MS });
     removeCgroup(this.cgroup);
@@ -91,14 +107,11 @@ export async function openLab(name: string, suite: "bookworm" | "trixie" = "trix
   const cache = await must(join(import.meta.dirname, "debian-root.sh"), [suite], { timeoutMs: ROOT_MS });
   const lab = new Lab(name, cache.trim());
   await lab.close();
-  mkdirSync(lab.dir);
+  mkdirSync(`${lab.dir}/shared`, { recursive: true });
   await must("ssh-keygen", ["-q", "-t", "ed25519", "-N", "", "-f", lab.sshKey]);
   await must("ip", ["netns", "add", lab.netns]);
-  await lab.ok(`set -e
-    ip link set lo up
-    ip link add switch address 02:54:52:00:00:01 type bridge forward_delay 0
-    ip addr add ${lab.address}/24 dev switch
-    ip link set switch up`);
+  await lab.ok("ip link set lo up");
+  await lab.switch.create([lab.address, `${SECOND_NETWORK}.1`]);
   return lab;
 }
 
@@ -106,6 +119,9 @@ export async function openLab(name: string, suite: "bookworm" | "trixie" = "trix
 export class TestMachine extends Shell {
   readonly name: string;
   readonly address: string;
+  /** In another subnet on the same interface, like the address to which DigitalOcean delivers a reserved IP. */
+  readonly secondAddress: string;
+  readonly mac: string;
   readonly #lab: Lab;
   readonly #dir: string;
   readonly #cgroup: string;
@@ -116,16 +132,26 @@ export class TestMachine extends Shell {
     super();
     this.name = name;
     this.address = `${NETWORK}.${number}`;
+    this.secondAddress = `${SECOND_NETWORK}.${number}`;
+    this.mac = `02:54:52:00:00:${number}`;
     this.#lab = lab;
     this.#dir = `${lab.dir}/${name}`;
     this.#cgroup = `${lab.cgroup}/${name}`;
-    const mac = `02:54:52:00:00:${number}`;
-    this.#bootCommand = [join(import.meta.dirname, script), lab.cache, this.#dir, this.#cgroup, lab.netns, name, mac];
+    this.#bootCommand = [
+      join(import.meta.dirname, script),
+      lab.cache,
+      this.#dir,
+      this.#cgroup,
+      lab.netns,
+      name,
+      this.mac,
+    ];
     for (const folder of ["root", "work"]) mkdirSync(`${this.#dir}/${folder}`, { recursive: true });
     const files = {
       "etc/hostname": `${name}\n`,
       "etc/hosts": `127.0.0.1 localhost\n127.0.1.1 ${name}\n`,
       "etc/systemd/network/eth0.network": `[Match]\nName=eth0\n[Network]\nAddress=${this.address}/24\nGateway=${lab.address}\nDNS=${lab.address}\n`,
+      "etc/systemd/network/eth0.network.d/cloud.conf": `[Link]\nMTUBytes=${MTU}\n[Network]\nAddress=${this.secondAddress}/24\n`,
       "root/.ssh/authorized_keys": readFileSync(`${lab.sshKey}.pub`, "utf8"),
     };
     for (const [path, text] of Object.entries(files)) {
@@ -162,8 +188,9 @@ export class TestMachine extends Shell {
     }
   }
 
-  /** Cuts the power. A virtual machine loses the writes that it has not synced. */
+  /** Stops the lab's registry, and cuts the power. A virtual machine loses the writes that it has not synced. */
   async kill(): Promise<void> {
+    await this.#lab.stopRegistry();
     const exited = this.#exited();
     await killGroup(this.#cgroup);
     await exited;

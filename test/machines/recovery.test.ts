@@ -100,6 +100,7 @@ const commandOf = (finding: string): string => /\$ (.*)/.exec(finding)![1]!;
 
 beforeAll(async () => {
   lab = await openLab("recovery");
+  await lab.switch.allow(SPARE);
   [a, b, c] = await Promise.all([lab.container("a"), lab.container("b"), lab.container("c")]);
   await Promise.all([a, b, c].map(install));
   await a.ok(`ip addr add ${SPARE}/24 dev eth0 && tri server --with-node --address ${SPARE} --install`);

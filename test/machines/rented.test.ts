@@ -69,6 +69,7 @@ async function failure(machine: TestMachine, command: string): Promise<string> {
 
 beforeAll(async () => {
   lab = await openLab("rented");
+  await lab.switch.allow(MOVED.a, MOVED.b);
   [a, b] = await Promise.all([lab.container("a"), lab.container("b")]);
   await Promise.all([a, b].map(install));
   await lab.ok(`set -e

@@ -92,6 +92,8 @@ const expectHealthy = (): Promise<void> =>
 
 beforeAll(async () => {
   lab = await openLab("three");
+  // The switch must not hide the responses of pods, cluster IPs and the private host.
+  await lab.switch.allow(VIRTUAL_IP, "10.0.0.0/8");
   [a, b, c] = await Promise.all([lab.container("a"), lab.container("b"), lab.container("c")]);
   await lab.ok(`ip address add ${STRANGER}/32 dev switch; ip address add ${NEIGHBOUR}/24 dev switch`);
   await Promise.all([a, b, c].map(install));
@@ -190,6 +192,7 @@ it("admits a machine that joins, also at a new address, and not its previous add
   await reachesPod();
   // The previous address stays the source of the machine's routes.
   const address = "192.0.2.24";
+  await lab.switch.allow(address);
   await d.ok(`ip address add ${address}/24 dev eth0; tri agent --address ${address} --install`);
   await eventually("the rules", () => b.ok(`! nft list set ip trireme-perimeter machines | grep -F ${d.address}`));
   await reachesPod();
@@ -209,6 +212,7 @@ it("takes the virtual IP from a machine that was removed while it was cut off", 
 
 it("admits a server at a new address", async () => {
   const address = "192.0.2.23";
+  await lab.switch.allow(address);
   await c.ok(`ip address add ${address}/24 dev eth0; tri server --address ${address} --install`);
   await waitUntilServing(address);
   expect(await scan(STRANGER, c, address)).toEqual([...SITE, ...API, ...OF_OWNER].toSorted());

@@ -145,6 +145,7 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   "test/containers/checks.test.ts": [],
 
   "test/machines/": LAB,
+  "test/machines/lab.test.ts": [...LAB, "docker-registry"],
   "test/machines/laptop.test.ts": [...LAB, "dnsmasq", "slirp4netns"],
   "test/machines/npm.test.ts": ["git"],
   "test/machines/release.test.ts": [...LAB, "qemu-aarch64"],

@@ -201,6 +201,7 @@ test/machines/doctor.test.ts: unmeasured
 test/machines/encryption.test.ts: unmeasured
 test/machines/firewalls.test.ts: unmeasured
 test/machines/guides.test.ts: unmeasured
+test/machines/lab.test.ts: unmeasured
 test/machines/laptop.test.ts: unmeasured
 test/machines/lost-machines.test.ts: unmeasured
 test/machines/npm.test.ts: unmeasured
