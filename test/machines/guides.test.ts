@@ -1,68 +1,34 @@
 /**
  * Goal: the guides for real machines do what they say. Method: follow their pages on a laptop, against bare machines
- * with the names of the pages. The tests depend on each other.
+ * with the names of the pages. The tests depend on each other. replacement.test.ts lets any one machine die.
  */
-import { type ChildProcess, spawn } from "node:child_process";
-import { once } from "node:events";
-import { readFileSync } from "node:fs";
-import { join } from "node:path";
-import { builderOf } from "@trireme/cli";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { ROOT } from "../e2e/cluster.ts";
 import { type Shell, followPage, outputOf } from "../e2e/page.ts";
-import { must, within } from "../e2e/process.ts";
-import { type Lab, type TestMachine, openLab, provideWireguard } from "./lab.ts";
-import { install } from "./release.ts";
+import { within } from "../e2e/process.ts";
+import { type Lab, type TestMachine, openLab } from "./lab.ts";
+import { HOST, NAMES, prepareReader, visit } from "./reader.ts";
 
-const LONG_MS = 800_000;
-const HOST = "shop.example.com";
-const NAMES = ["node1", "node2", "node3", "node4"];
+let lab: Lab, machines: readonly TestMachine[], shell: Shell;
+let images: string, acmeOptions: string;
 
-let lab: Lab, laptop: TestMachine, machines: TestMachine[];
-let issuer: ChildProcess | undefined;
-let archive: string, directory: string;
-
-const shell: Shell = (script, input = "") => laptop.run(`set -e; cd shop\n${script}`, { input, timeoutMs: LONG_MS });
 const sh = (script: string): Promise<string> => outputOf(shell, script);
 const until = (what: string, check: () => Promise<unknown>): Promise<unknown> => within(300_000, what, check);
-const curl = ({ address }: TestMachine): string =>
-  `curl -fsS -m 20 --cacert root.pem --resolve ${HOST}:443:${address} https://${HOST}`;
+const curl = ({ address }: TestMachine): string => visit(address);
 
 beforeAll(async () => {
-  process.env.TRIREME_ROOT = ROOT;
-  const [builder, ...args] = builderOf(join(ROOT, "test/e2e/operations/shop"));
-  await must(builder!, args, { timeoutMs: LONG_MS });
-  archive = `${args.at(-1)}/images.tar`;
   lab = await openLab("guides");
-  machines = await Promise.all(NAMES.map((name) => lab.container(name)));
-  await Promise.all(machines.map(provideWireguard));
-  laptop = await lab.container("laptop");
-  await install(laptop);
-  await laptop.ok("umask 077; cat >.ssh/id_ed25519", { input: readFileSync(lab.sshKey, "utf8") });
-  for (const { name, address } of machines) {
-    await laptop.ok(`echo ${address} ${name} >>/etc/hosts; ssh-keyscan -t ed25519 ${name} >>.ssh/known_hosts`);
-  }
-  const [, compose] = /```yaml\n([^]*?)```/.exec(readFileSync(join(ROOT, "docs/guides/web-application.md"), "utf8"))!;
-  await laptop.ok("mkdir shop; cat >shop/compose.yaml", { input: compose! });
-  const command = [join(import.meta.dirname, "issuer.ts"), lab.address, machines[1]!.address, lab.dir];
-  issuer = spawn("nsenter", [`--net=/run/netns/${lab.netns}`, process.execPath, ...command], {
-    stdio: ["ignore", "pipe", "inherit"],
-  });
-  directory = String(await once(issuer.stdout!, "data"));
-  for (const name of ["ca.pem", "root.pem"]) await laptop.put(`${lab.dir}/${name}`, `shop/${name}`);
+  ({ machines, shell, images, acmeOptions } = await prepareReader(lab));
 });
 
-afterAll(async () => {
-  issuer?.kill();
-  await lab.close();
-});
+afterAll(() => lab?.close());
 
 it("serves the shop with a trusted certificate on each of three machines", () =>
   followPage("docs/guides/three-machines.md", shell, {
     suites: ["machines"],
-    replace: { "--acme-email": `--acme-directory ${directory} --acme-ca ca.pem --acme-email` },
+    only: ["Create the cluster", "Deploy the application", "Check the backups"],
+    replace: { "--acme-email": `${acmeOptions} --acme-email` },
     after: {
-      "Create the cluster": () => sh(`tri image push ${archive}`),
+      "Create the cluster": () => sh(`tri image push ${images}`),
       "Deploy the application": async () => {
         for (const machine of machines.slice(0, 3)) await until("it serves", () => sh(curl(machine)));
         expect(await sh(`${curl(machines[0]!)} -X POST`)).toBe("version 2, orders: 1\n");

@@ -149,6 +149,7 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   "test/machines/laptop.test.ts": [...LAB, "dnsmasq", "slirp4netns"],
   "test/machines/npm.test.ts": ["git"],
   "test/machines/release.test.ts": [...LAB, "qemu-aarch64"],
+  "test/machines/replacement.test.ts": [...LAB, "docker-registry"],
   "test/machines/three-machines.test.ts": [...LAB, "nmap", "prometheus"],
   "test/machines/virtual-": [...LAB, "mkfs.ext4", "qemu-system-x86_64"],
 
