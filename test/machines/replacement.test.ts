@@ -52,6 +52,8 @@ let lab: Lab, reader: Reader, hook: string;
 let machines: readonly TestMachine[];
 /** The machine that dies, with the primary, the cache and the other projects. */
 let lost: TestMachine;
+/** Deploys the shop with its additions so far. */
+let up = "tri up -f compose.yaml";
 let ledger: Ledger;
 /** The writes that the restore has discarded. */
 let discarded: readonly number[] = [];
@@ -74,7 +76,8 @@ function follow(...only: string[]): Promise<void> {
 
 /** Adds a file to the shop's project. */
 async function add(name: keyof typeof ADDITIONS): Promise<void> {
-  await sh(`cat >${name}.yaml; sed -i '/^COMPOSE_FILE=/s/$/:${name}.yaml/' .env`, ADDITIONS[name]);
+  await sh(`cat >${name}.yaml`, ADDITIONS[name]);
+  up += ` -f ${name}.yaml`;
 }
 
 async function machineOfPrimary(): Promise<TestMachine> {
@@ -157,20 +160,17 @@ it("deploys the shop from the registry, and checks its backups", async () => {
 it("adds uploads away from the database, and a cache and two projects beside it", async () => {
   const [db] = await podsOf("db");
   lost = machines.find(({ name }) => name === db.spec.nodeName)!;
-  await sh("echo COMPOSE_FILE=compose.yaml >>.env");
   await sh("cat >ledger.sh", readFileSync(join(import.meta.dirname, "ledger.sh"), "utf8"));
   await add("uploads");
-  await deployOn(
-    machines.filter((machine) => machine !== lost),
-    "tri up",
-  );
+  const survivors = machines.filter((machine) => machine !== lost);
+  await deployOn(survivors, up);
   await add("cache");
   await sh(`tri image push /srv/shared/${PUSHED.name}.tar`);
   for (const { name, image, port } of [PULLED, PUSHED]) {
     const project = { services: { web: { image, ports: [`${port}:8080`], restart: "unless-stopped" } } };
     await sh(`mkdir ../${name}; cat >../${name}/compose.yaml`, JSON.stringify(project));
   }
-  await deployOn([lost], `for project in shop ${PULLED.name} ${PUSHED.name}; do cd ../$project; tri up; done`);
+  await deployOn([lost], `${up}; cd ../${PULLED.name}; tri up; cd ../${PUSHED.name}; tri up`);
 });
 
 it("gives the cluster one address, the database standbys, and the other volumes a limit", async () => {
@@ -178,7 +178,7 @@ it("gives the cluster one address, the database standbys, and the other volumes 
   ledger = new Ledger(lab, FLOATING_IP);
   await ledger.nextWrite();
   await add("keys");
-  await type("tri up");
+  await type(up);
   await expectHealthy();
   await expectNoLoss();
 });
@@ -206,7 +206,7 @@ it("goes on without a command and without the registry when the primary's machin
 });
 
 it("releases the web service while the machine is down", async () => {
-  await type("echo WEB_RELEASE=2 >>.env; tri up");
+  await type(`WEB_RELEASE=2 ${up}`);
   expect(await ledger.read("release")).toBe("2");
   await expectNoLoss();
 });
@@ -217,8 +217,8 @@ it("releases a change of the database too, or refuses it before anything stops",
       ({ metadata, status }) => `${metadata.uid} ${status.containerStatuses?.[0].containerID}`,
     );
   const before = await containers();
-  const { code, stdout } = await reader.shell("WEB_RELEASE=3 DB_RELEASE=3 tri up 2>&1");
-  process.stdout.write(`$ tri up\n${stdout}\n`);
+  const { code, stdout } = await reader.shell(`WEB_RELEASE=3 DB_RELEASE=3 ${up} 2>&1`);
+  process.stdout.write(`$ ${up}\n${stdout}\n`);
   if (code !== 0) expect(await containers()).toEqual(before);
   expect(await ledger.read("release")).toBe(code === 0 ? "3" : "2");
   await expectNoLoss();
