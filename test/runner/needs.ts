@@ -153,10 +153,12 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   "test/containers/checks.test.ts": [],
 
   "test/machines/": LAB,
+  "test/machines/lab.test.ts": [...LAB, "docker-registry"],
   "test/machines/laptop.test.ts": [...LAB, "dnsmasq", "slirp4netns"],
   "test/machines/npm.test.ts": ["git"],
   "test/machines/pins.test.ts": ["bsdtar", "containers", "curl", "git", "mount"],
   "test/machines/release.test.ts": [...LAB, "qemu-aarch64"],
+  "test/machines/replacement.test.ts": [...LAB, "docker-registry"],
   "test/machines/three-machines.test.ts": [...LAB, "nmap", "prometheus"],
   "test/machines/virtual-": [...LAB, "mkfs.ext4", "qemu-system-x86_64"],
 

@@ -204,6 +204,7 @@ test/machines/doctor.test.ts: unmeasured
 test/machines/encryption.test.ts: unmeasured
 test/machines/firewalls.test.ts: unmeasured
 test/machines/guides.test.ts: unmeasured
+test/machines/lab.test.ts: unmeasured
 test/machines/laptop.test.ts: unmeasured
 test/machines/lost-machines.test.ts: unmeasured
 test/machines/npm.test.ts: unmeasured
@@ -212,6 +213,7 @@ test/machines/pins.test.ts: unmeasured
 test/machines/recovery.test.ts: 561
 test/machines/release.test.ts: unmeasured
 test/machines/rented.test.ts: unmeasured
+test/machines/replacement.test.ts: unmeasured
 test/machines/testcontainers.test.ts: unmeasured
 test/machines/three-machines.test.ts: 482
 test/machines/virtual-laptop.test.ts: unmeasured
