@@ -62,6 +62,7 @@ export const IN_ROTATION = {
     "examples/orders",
     "examples/shop",
     "failures/full-store",
+    "failures/machine-down",
     "failures/silence",
     "failures/wrong-clock",
     "network/rollouts-under-load",

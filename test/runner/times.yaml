@@ -58,6 +58,7 @@ test/e2e/failures/healing.test.ts: 68
 test/e2e/failures/images.test.ts: unmeasured
 test/e2e/failures/kill-matrix.test.ts: 71
 test/e2e/failures/lost-server.test.ts: 63
+test/e2e/failures/machine-down.test.ts: unmeasured
 test/e2e/failures/silence.test.ts: unmeasured
 test/e2e/failures/wrong-clock.test.ts: unmeasured
 test/e2e/local-cluster/purge.test.ts: 6

@@ -26,6 +26,7 @@ export * from "./selection.ts";
 export * from "./service-state.ts";
 export * from "./stop.ts";
 export * from "./store.ts";
+export * from "./stranded.ts";
 export * from "./submit.ts";
 export * from "./summary.ts";
 export * from "./tasks.ts";

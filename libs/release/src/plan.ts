@@ -48,6 +48,8 @@ export interface ReleaseRequest {
   readonly manifests?: readonly KubeObject[];
   /** Whether to delete the volumes that have left the version. */
   readonly deletesVolumes?: boolean | undefined;
+  /** Whether the plan only prepares a one-off pod, and replaces no other. */
+  readonly isOneOff?: boolean;
 }
 
 export interface Change extends ObjectChange {

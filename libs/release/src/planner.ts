@@ -11,6 +11,7 @@ import {
   PERSISTENTVOLUMECLAIMS,
   PODS,
   type PersistentVolumeClaim,
+  type Pod,
   type PodLike,
   type ProjectProblem,
   type ResourceName,
@@ -50,6 +51,7 @@ import { desiredState, hasOlderData } from "./revisions.ts";
 import { idOf, selectedObjects } from "./selection.ts";
 import { isRolledOut } from "./service-state.ts";
 import { readRecord, storeOf } from "./store.ts";
+import { nodeDownProblems } from "./stranded.ts";
 import { inheritedTasks, planTasks, runsAgain } from "./tasks.ts";
 
 /** The errors that a repeated request would get as well. */
@@ -252,7 +254,16 @@ export async function planRelease(
     else changes.push(member ? changeOf(object, member, member) : await planObject(api, asApplied(object), before));
   }
   const denied = await podSecurityProblems(api, version.name, changes, createsNamespace(changes));
-  return planOf({ ...request, problems: [...request.problems, ...denied] }, withTaskPlan(request, changes));
+  const planned = withTaskPlan(request, changes);
+  const blocked = request.isOneOff ? [] : await blockedByNodes(api, request, planned);
+  return planOf({ ...request, problems: [...request.problems, ...denied, ...blocked] }, planned);
+}
+
+async function blockedByNodes(api: Api, { deployed, spec, version }: ReleaseRequest, changes: readonly Change[]) {
+  const { members } = deployed;
+  if (members.length === 0 || changes.every(({ result }) => result === "unchanged")) return [];
+  const { items: pods } = await api.resource<Pod>(PODS, version.name).list();
+  return nodeDownProblems({ members, pods }, changes, { isRollback: spec.rollbackTo !== undefined });
 }
 
 /** Marks the tasks that run again, and leaves out those that the release omits. */

@@ -120,6 +120,8 @@ describe("a database with standbys", () => {
   const standby = { status: ready };
   const failed = probing({ lastState: { terminated: { exitCode: 1 } } });
   const conditions = [{ type: "PodScheduled", status: "False", reason: "Unschedulable", message: "no node" }];
+  const unreachable = [{ type: "Ready", status: "False", reason: "NodeNotReady" }];
+  const lost = { status: { phase: "Running", conditions: unreachable } };
   const nodeless = { status: { phase: "Pending", conditions } };
 
   it.each<[string, { status: object }[], boolean?]>([
@@ -129,12 +131,14 @@ describe("a database with standbys", () => {
     ["starting / Started, not healthy yet", [primary, standby, { annotations, status: failed } as never]],
     ["ready / Running, but a standby is missing", [primary, standby, { status: probing() }], true],
     ["ready / Running, but a standby is missing", [primary, standby, nodeless]],
+    ["ready / Running, but a standby is missing: node node2 is down", [primary, standby, lost]],
+    ["waiting / Waiting for node node1, which is down", [primary, lost, lost]],
     ["failing / Unschedulable: no node", [primary, nodeless, nodeless]],
     ["starting / Started, not healthy yet", [primary, { status: probing() }, { status: probing() }], true],
-  ])("is %s", (expected, members, isUnchanged = false) => {
+  ])("is %s", (expected, members, mayLackStandby = false) => {
     const pods = members.map(({ status, ...metadata }, i) => ({
-      metadata: { name: `db-${i}`, ownerReferences: [{ uid: "db" }], ...metadata },
-      spec: {},
+      metadata: { name: `db-${i}`, ownerReferences: [{ uid: "db", controller: true }], ...metadata },
+      spec: { nodeName: `node${i}` },
       status,
     }));
     const count = members.filter(({ status }) => status === ready).length;
@@ -144,7 +148,7 @@ describe("a database with standbys", () => {
       spec: { replicas: 3, selector: { matchLabels: { [STANDBYS_LABEL]: "2" } }, template: {} },
       status: { replicas: 3, updatedReplicas: 3, readyReplicas: count, availableReplicas: count },
     };
-    const state = serviceState(set, { pods, replicaSets: [] } as unknown as Dependents, { isUnchanged });
+    const state = serviceState(set, { pods, replicaSets: [] } as unknown as Dependents, { mayLackStandby });
     expect(`${state.phase} / ${state.status}`).toBe(expected);
   });
 });

@@ -27,6 +27,8 @@ import {
   START_SECONDS,
   WARM_UP_SECONDS,
   isCopying,
+  isDisposable,
+  isOnLostNode,
   isPodCompleted,
   isPrimary,
   standbyCountOf,
@@ -121,16 +123,37 @@ export interface Role {
   readonly isServer?: boolean;
   /** Whether another service waits for its completion. */
   readonly isAwaited?: boolean;
-  /** Whether the release leaves it as it is. A database may then lack a standby, as while a node is down. */
-  readonly isUnchanged?: boolean;
+  /** Whether a database may lack a standby for any reason, since the release is not the cause. */
+  readonly mayLackStandby?: boolean;
+  /** Whether the release returns to a version. A database that lacks a node may then be updated later. */
+  readonly isReturn?: boolean;
 }
 
+/** Whether a member of a database waits for its node, which may be down, cordoned or removed. */
+export const awaitsNode = (pod: Pod): boolean => isOnLostNode(pod) || classifyPod(pod).reason === "Unschedulable";
+
+/** Returns the state of an unfinished database that serves, and lacks only standbys. */
+function degradedState(database: KubeObject, dependents: Dependents, role: Role): Diagnosis | undefined {
+  const members = ownedBy(database, dependents.pods);
+  const serving = members.filter(isPodReady);
+  if (serving.length < 2 || !serving.some(isPrimary)) return undefined;
+  const missing = members.filter(awaitsNode);
+  const lacksNodes = missing.length > 0 && serving.length + missing.length === standbyCountOf(database) + 1;
+  if (!lacksNodes && !role.mayLackStandby) return undefined;
+  const node = missing.find(isOnLostNode)?.spec.nodeName;
+  const cause = `a standby is missing${node ? `: node ${node} is down` : ""}`;
+  const current = currentPods(database, dependents);
+  if (serving.every((pod) => current.includes(pod))) return { phase: "ready", status: `Running, but ${cause}` };
+  if (role.mayLackStandby || role.isReturn)
+    return { phase: "ready", status: `Running, but not updated while ${cause}` };
+  return { phase: "starting", status: `Not updated while ${cause}`, fix: nodeFix(node) };
+}
+
+const nodeFix = (node = "the member's node"): string => `start or replace ${node}, and run the command again`;
+
 /** Summarizes a Deployment, StatefulSet, DaemonSet or Job. Pure. */
-export function serviceState(
-  workload: KubeObject,
-  dependents: Dependents,
-  { isServer, isAwaited = false, isUnchanged = false }: Role = {},
-): ServiceState {
+export function serviceState(workload: KubeObject, dependents: Dependents, role: Role = {}): ServiceState {
+  const { isServer, isAwaited = false } = role;
   const pods = currentPods(workload, dependents);
   const [worst] = pods
     .flatMap((pod) => diagnose(pod) ?? [])
@@ -149,19 +172,21 @@ export function serviceState(
   if ((workload as Deployment).spec.paused === true) return { ...counts, phase: "ready", status: "Paused" };
   const isDone = rolloutState(kind, workload) === undefined && worst === undefined;
   if (standbyCountOf(workload) > 0 && wanted > 0) {
-    const serving = pods.filter(isPodReady);
-    const hasPrimary = serving.some(isPrimary);
+    const hasPrimary = pods.filter(isPodReady).some(isPrimary);
     if (isDone && !hasPrimary) return { ...counts, phase: "starting", status: "Electing a primary", isProbing: true };
-    // A member waits for its own node, which may be down, cordoned or removed.
-    const nodeless = pods.filter((pod) => classifyPod(pod).reason === "Unschedulable");
-    const lacksNodes = nodeless.length > 0 && serving.length + nodeless.length === wanted;
-    if (!isDone && hasPrimary && (isUnchanged || lacksNodes) && serving.length > 1)
-      return { ...counts, phase: "ready", status: "Running, but a standby is missing" };
+    const degraded = isDone ? undefined : degradedState(workload, dependents, role);
+    if (degraded !== undefined) return { ...counts, ...degraded };
   }
   if (isDone) return { ...counts, phase: "ready", status: counts.desired === 0 ? "Stopped" : RUNNING };
   const rejected = findCondition((workload as Deployment).status, "ReplicaFailure", "True");
   if (rejected !== undefined) return { ...counts, ...diagnoseRejection(workload, rejected.message ?? "") };
-  const stopMs = worst === undefined && pods.length < wanted ? gracePeriodOf(workload, dependents) : 0;
+  const all = allPods(workload, dependents);
+  const node = all.find((pod) => isOnLostNode(pod) && !isDisposable(pod))?.spec.nodeName;
+  const lacksOnlyNode =
+    pods.filter(isPodReady).length < wanted && pods.every((pod) => isPodReady(pod) || awaitsNode(pod));
+  if (node !== undefined && lacksOnlyNode && !startsFirst(workload))
+    return { ...counts, phase: "waiting", status: `Waiting for node ${node}, which is down`, fix: nodeFix(node) };
+  const stopMs = worst === undefined && pods.length < wanted ? gracePeriodOf(all) : 0;
   if (stopMs > 0) return { ...counts, phase: "starting", status: "Waiting for the old pod to stop", stopMs };
   const replaces = ((workload as Deployment).status?.replicas ?? 0) > wanted;
   const started = replaces ? "Replacing old pods" : "Started";
@@ -169,11 +194,15 @@ export function serviceState(
   return { ...counts, ...(worst ?? { phase: "starting", status: pods.length === 0 ? "Starting" : status }) };
 }
 
-/** Returns the longest grace period of the terminating pods of a workload in milliseconds, or 0. */
-function gracePeriodOf(workload: KubeObject, { pods, replicaSets }: Dependents): number {
+/** Returns the pods of all templates of a workload, also those that terminate. */
+function allPods(workload: KubeObject, { pods, replicaSets }: Dependents): Pod[] {
   const owners = [workload, ...ownedBy(workload, replicaSets)].map(({ metadata }) => metadata.uid);
-  const own = pods.filter((pod) => owners.includes(controllerOf(pod)?.uid));
-  return 1000 * Math.max(0, ...own.map(({ metadata }) => metadata.deletionGracePeriodSeconds ?? 0));
+  return pods.filter((pod) => owners.includes(controllerOf(pod)?.uid));
+}
+
+/** Returns the longest grace period of the terminating pods in milliseconds, or 0. */
+function gracePeriodOf(pods: readonly Pod[]): number {
+  return 1000 * Math.max(0, ...pods.map(({ metadata }) => metadata.deletionGracePeriodSeconds ?? 0));
 }
 
 function diagnoseRejection({ metadata }: KubeObject, status: string): Diagnosis {

@@ -14,7 +14,7 @@ import {
 } from "@trireme/api";
 import { ProblemError, ignoring } from "@trireme/base";
 import { isConverted } from "@trireme/compose";
-import { DEPENDS_ON, NAME_LABEL, RESTARTS_WITH, isStopped, parseDependencies } from "@trireme/contracts";
+import { DEPENDS_ON, NAME_LABEL, RESTARTS_WITH, isOnLostNode, isStopped, parseDependencies } from "@trireme/contracts";
 import { hasEnded, isFinished, startPatch, stopPatch } from "./overrides.ts";
 import { asApplied } from "./planner.ts";
 import { DEFAULT_TIMEOUT_MS } from "./verdict.ts";
@@ -100,25 +100,28 @@ export async function stopWorkloads(api: Api, targets: readonly Held[], options:
       for (const name of runs) await remove(api, JOBS, metadata.namespace, name);
       const selector =
         runs.length > 0 ? `job-name in (${runs.join()})` : formatLabelSelector((object as Deployment).spec.selector);
-      if (selector !== "") await waitUntilStopped(api, object, selector, options);
-      options.report?.(`${metadata.name}: ${isFinished(object) ? "has already ended" : "stopped"}`);
+      const [node] = selector === "" ? [] : await waitUntilStopped(api, object, selector, options);
+      const rest = node === undefined ? "" : `, but node ${node} is down and has not confirmed the end of its pod`;
+      options.report?.(`${metadata.name}: ${isFinished(object) ? "has already ended" : `stopped${rest}`}`);
     });
     await Promise.all(stopping);
   }
 }
 
+/** Returns the nodes that are down and still have a pod of the workload. It does not wait for those. */
 async function waitUntilStopped(
   api: Api,
   workload: KubeObject,
   labelSelector: string,
   options: StopOptions,
-): Promise<void> {
+): Promise<string[]> {
   const { sleep, timeoutMs = DEFAULT_TIMEOUT_MS } = options;
   const { name, namespace } = workload.metadata;
   for (let waitedMs = 0; ; waitedMs += POLL_MS) {
     const { items } = await api.resource<Pod>(PODS, namespace).list({ labelSelector });
-    const left = items.filter(delaysStop).map(({ metadata }) => metadata.name);
-    if (left.length === 0) return;
+    const running = items.filter(delaysStop);
+    const left = running.flatMap((pod) => (isOnLostNode(pod) ? [] : pod.metadata.name));
+    if (left.length === 0) return running.map(({ spec }) => spec.nodeName!);
     if (waitedMs >= timeoutMs) {
       const fix = `see \`tri why ${name} -n ${namespace}\``;
       const message = `${name} has not stopped yet: ${left.join(", ")} still running`;

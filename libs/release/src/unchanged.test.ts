@@ -54,6 +54,7 @@ async function planned(deployed: Released, text = FILE, commit?: string): Promis
       kind === "Namespace"
         ? { kind, metadata: { name } }
         : deployed.members.find((one) => one.kind === kind && one.metadata.name === name),
+    list: async () => ({ items: [] }),
     patch: async (_: string, { body }: { body: KubeObject }) => {
       if (kind !== "Pod") dryRuns.push(kind);
       return body;

@@ -21,7 +21,7 @@
       code: "spec.removeOrphans === true"
       without: "true"
     - it: its pods before its policy
-      code: "workloads.length > 0"
+      code: "awaited.length > 0"
       without: "false"
     - it: keeps a skipped service
       code: "[...release.skipped]"

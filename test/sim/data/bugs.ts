@@ -13,6 +13,27 @@ function bug(name: string, profile: Profile, file: string, from: string, to: str
 /** Every bug that the simulation of users' data must be able to find. */
 export const BUGS: readonly Bug<Profile>[] = [
   bug(
+    "begin a release that needs a machine that is down",
+    "degraded release",
+    "controllers/src/workloads/project/apply.ts",
+    ", ...blockedByNodes(planned)",
+    "",
+  ),
+  bug(
+    "hold the dependents of a database until a member has restarted",
+    "degraded release",
+    "controllers/src/workloads/dependency/decide.ts",
+    "belongs(one) && standbyCountOf(one) === 0",
+    "belongs(one)",
+  ),
+  bug(
+    "wait in a rollback for the update of a database that lacks a member",
+    "degraded release",
+    "release/src/service-state.ts",
+    "role.mayLackStandby || role.isReturn",
+    "role.mayLackStandby",
+  ),
+  bug(
     "place the groups of a failover one by one",
     "failover",
     `${CONTROLLERS}/restore/failover.ts`,

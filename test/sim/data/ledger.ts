@@ -4,7 +4,13 @@ import { type Inode, rowsIn } from "./machine/disk.ts";
 import type { Container, Machine } from "./machine/machine.ts";
 import { type Row, type Rows, describeRows, includes } from "./machine/rows.ts";
 
-type Rule = "no row is lost unannounced" | "one writer" | "one instant" | "all that fits runs" | "reports are true";
+type Rule =
+  | "no row is lost unannounced"
+  | "one writer"
+  | "one instant"
+  | "all that fits runs"
+  | "a refusal stops nothing"
+  | "reports are true";
 
 export const violation = (rule: Rule, details: string): Error => new Error(`violated "${rule}": ${details}`);
 

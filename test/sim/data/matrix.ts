@@ -1,6 +1,7 @@
 /** The lengths of both lists have no common divisor, so consecutive seeds begin with all pairs in turn. */
 export const OPERATIONS = [
   "release",
+  "degraded release",
   "change of standbys",
   "backup",
   "restore",

@@ -10,7 +10,7 @@ import {
   requestName,
   runRecovery,
 } from "@trireme/operations";
-import { releaseOutcome, submitRelease } from "@trireme/release";
+import { type ReleaseRequest, readDeployed, releaseOutcome, rollbackRequest, submitRelease } from "@trireme/release";
 import { pick } from "../control/scenario.ts";
 import { type Consent, violation } from "./ledger.ts";
 import { rowsIn } from "./machine/disk.ts";
@@ -43,6 +43,33 @@ const OPERATIONS: Record<OperationName, Operation> = {
   async release(world, project, begin) {
     for (const service of project.services) service.version += 1;
     begin(8 * project.services.length);
+    await release(world, project);
+  },
+
+  async "degraded release"(world, _, begin) {
+    const { project, service: database } = world.services().find(({ service }) => service.name === "db") ?? {};
+    if (!project || !database) throw failure("no project has a database");
+    const upgrade = (steps: number): void => {
+      for (const service of project.services) service.version += steps;
+    };
+    world.bringBack();
+    await settle(world);
+    database.protection = "standbys";
+    project.services[0]!.dependsOn = database;
+    const earlier = await release(world, project);
+    upgrade(1);
+    await release(world, project);
+    await settle(world);
+    world.lose(pick(world.context.prng, world.machines), pick(world.context.prng, ["power", "network"]));
+    await settle(world);
+    upgrade(1);
+    await expectRefusal(world, project);
+    upgrade(-2);
+    const deployed = await readDeployed(world.client, project.name, projectStore(world.client, project.name));
+    const { message, type } = await request(world, rollbackRequest(deployed, earlier));
+    if (type !== "Succeeded") throw violation("all that fits runs", `a rollback waits for a machine: ${message}`);
+    project.services[0]!.version += 1;
+    begin(8);
     await release(world, project);
   },
 
@@ -196,15 +223,38 @@ export async function perform(
   }
 }
 
-export async function release({ client, servers }: World, project: Project): Promise<void> {
+/** Returns the number of the revision. */
+export async function release(world: World, project: Project): Promise<number> {
   const version = convertProject(project);
-  await ignoring("AlreadyExists", client.resource(api.NAMESPACES).create(version.objects[0]!));
-  await submitRelease(projectStore(client, project.name), version, {
+  await ignoring("AlreadyExists", world.client.resource(api.NAMESPACES).create(version.objects[0]!));
+  const outcome = await request(world, { version, spec: {} });
+  if (outcome.type !== "Succeeded") throw failure(outcome.message);
+  return outcome.revision!;
+}
+
+async function request({ client, servers }: World, { spec, version }: Pick<ReleaseRequest, "spec" | "version">) {
+  await submitRelease(projectStore(client, version.name), version, {
+    ...spec,
     requestID: requestName("up"),
     timeoutSeconds: 60,
   });
-  const outcome = await pollUntil(() => releaseOutcome(servers.objects(api.PROJECTS, project.name)[0]!), PATIENT);
-  if (outcome.type !== "Succeeded") throw failure(outcome.message);
+  return pollUntil(() => releaseOutcome(servers.objects(api.PROJECTS, version.name)[0]!), PATIENT);
+}
+
+/** Requests a release that needs the machine that is down. It must name that machine, and replace no pod. */
+async function expectRefusal(world: World, project: Project): Promise<void> {
+  const pods = (): string =>
+    world.servers
+      .objects(api.PODS, project.name)
+      .filter(api.isPodReady)
+      .map(({ metadata }) => metadata.uid)
+      .join();
+  const before = pods();
+  const { message, problems, type } = await request(world, { version: convertProject(project), spec: {} });
+  const { name } = world.lost!.machine;
+  if (pods() !== before) throw violation("a refusal stops nothing", `the release has replaced pods: ${message}`);
+  if (type !== "Failed" || !problems.some((one) => one.message.includes(name)))
+    throw violation("reports are true", `the release does not name ${name}: ${message}`);
 }
 
 /** Returns other nodes for the volumes that wait for a machine that is down, as a user names them with `--node`. */

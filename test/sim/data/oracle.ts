@@ -46,7 +46,8 @@ function isServed({ context, ledger }: World, claim: string): boolean {
 function* problems(world: World): Generator<Error> {
   const { lost, servers } = world;
   for (const { claims, project, service } of world.services()) {
-    if (!claims.every((claim) => isServed(world, claim)) && !mayWait(world, project, claims))
+    const needed = [...claims, ...(service.dependsOn ? claimsOf(project, service.dependsOn) : [])];
+    if (!claims.every((claim) => isServed(world, claim)) && !mayWait(world, project, needed))
       yield violation("all that fits runs", `${project.name}/${service.name} does not write`);
     for (const claim of lost === undefined ? claims : []) {
       const volume = world.volumeOf(claim)!;

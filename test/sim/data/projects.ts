@@ -14,6 +14,7 @@ export interface Service {
   readonly isFenced: boolean;
   protection: "none" | "max_loss" | "standbys";
   version: number;
+  dependsOn?: Service;
 }
 
 export interface Project {
@@ -55,11 +56,12 @@ export function generateProjects(prng: Prng, hasDatabase: boolean): Project[] {
 
 function composeFile({ services }: Project): string {
   const file = { services: {} as Record<string, object>, volumes: {} as Record<string, object> };
-  for (const { isFenced, memory, name, protection, version, volumes } of services) {
+  for (const { dependsOn, isFenced, memory, name, protection, version, volumes } of services) {
     file.services[name] = {
       image: name === "db" ? `postgres:17.${version}` : `${name}:${version}`,
       restart: "always",
       volumes: volumes.map((volume) => `${volume}:/var/lib/${name === "db" ? "postgresql" : name}/${volume}`),
+      ...(dependsOn && { depends_on: [dependsOn.name] }),
       ...(isFenced && { annotations: { [FENCING]: "true" } }),
       ...(memory > 0 && { mem_reservation: `${memory}g` }),
       ...(protection === "standbys" && { "x-trireme": { standbys: 2 } }),

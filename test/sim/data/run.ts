@@ -23,6 +23,7 @@ const OPERATION_MS = 900_000;
 const CONCURRENT = ["backup", "release"] as const;
 /** The operations that must succeed if the user repeats them after a fault. A clone may lack the memory. */
 const REPEATABLE: readonly OperationName[] = ["release", "backup", "restore", "undo", "move"];
+const NEED_DATABASE: readonly OperationName[] = ["degraded release", "change of standbys"];
 /** The objects of a new cluster. */
 const DEFAULTS = objects.filter(
   ({ kind, metadata }) => kind !== "Node" && ![metadata.name, metadata.namespace].includes(NAMESPACE),
@@ -60,10 +61,8 @@ class Run {
           this.trigger.strike(running.getStore() && currentProcess().machine);
       },
     };
-    this.world = new World(
-      this.context,
-      generateProjects(prng, operationOf(seed) === "change of standbys" || this.chance(0.4)),
-    );
+    const hasDatabase = NEED_DATABASE.includes(operationOf(seed)) || this.chance(0.4);
+    this.world = new World(this.context, generateProjects(prng, hasDatabase));
   }
 
   async play(): Promise<void> {

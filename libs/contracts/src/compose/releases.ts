@@ -9,6 +9,8 @@ import {
   ON_SUCCESS,
   type Pod,
   SINGLETON,
+  controllerOf,
+  findCondition,
 } from "@trireme/api";
 
 /** Whether a container that has exited by itself with this code is neither restarted nor ready. */
@@ -47,3 +49,13 @@ export const isSingleton = ({ metadata }: Pod): boolean => metadata.annotations?
 /** Whether a singleton is replaced although it may still run. With fencing, the cluster waits for its end. */
 export const isLostSingleton = (pod: Pod, isLost: (node: string) => boolean): boolean =>
   isSingleton(pod) && pod.metadata.annotations?.[FENCING] !== "true" && isLost(pod.spec.nodeName ?? "");
+
+/** Whether a pod was ready when its node stopped reporting. It may still run there. */
+export const isOnLostNode = ({ status }: Pod): boolean => findCondition(status, "Ready")?.reason === "NodeNotReady";
+
+/** Whether nothing depends on the end of a pod: it has no data and no identity, and does not request fencing. */
+export function isDisposable(pod: Pod): boolean {
+  const { kind = "" } = controllerOf(pod) ?? {};
+  const hasData = pod.spec.volumes?.some((one) => one.persistentVolumeClaim ?? one.ephemeral ?? one.hostPath);
+  return ["DaemonSet", "ReplicaSet"].includes(kind) && !hasData && pod.metadata.annotations?.[FENCING] !== "true";
+}

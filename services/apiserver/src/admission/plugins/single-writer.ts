@@ -4,6 +4,10 @@ import {
   type HorizontalPodAutoscaler,
   type KubeObject,
   NODES,
+  PERSISTENTVOLUMECLAIMS,
+  PERSISTENTVOLUMES,
+  type PersistentVolume,
+  type PersistentVolumeClaim,
   type Node,
   type Pod,
   type Resource,
@@ -21,6 +25,7 @@ import {
   WARM_UP_SECONDS,
   WRITERS,
   exclusiveVolumes,
+  generationOf,
   isDatabaseImage,
   replicatedClaimOf,
 } from "@trireme/contracts";
@@ -88,11 +93,20 @@ function checkStatefulSet(request: AdmissionRequest): readonly string[] {
     );
   if (before !== undefined) return [];
   const count = ([...cluster.list(NODES as Resource)] as Node[]).filter((node) => fits(set, node)).length;
-  if (count > standbys) return [];
+  // After `tri down`, a database that has lost a node starts again with the members that it has.
+  if (count > standbys || (count > 1 && memberCountOf(request, claim) === standbys + 1)) return [];
   throw refuse(
     `a primary and ${standbys} standbys need ${standbys + 1} nodes, but only ${count} can run them`,
     "add a node, widen deploy.placement, or remove x-trireme.standbys",
   );
+}
+
+/** Returns the number of members that the volume of a claim has recorded. */
+function memberCountOf({ cluster, object }: AdmissionRequest, claimName: string): number {
+  const claim = cluster.peek(PERSISTENTVOLUMECLAIMS as Resource, object.metadata.namespace, claimName);
+  const name = (claim as PersistentVolumeClaim | undefined)?.spec.volumeName;
+  const volume = name && cluster.peek(PERSISTENTVOLUMES as Resource, undefined, name);
+  return (volume && generationOf(volume as PersistentVolume)?.members.length) || 0;
 }
 
 /** A node that is down or cordoned counts, so that a database can be deployed again while one of its nodes is. */

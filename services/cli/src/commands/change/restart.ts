@@ -1,8 +1,9 @@
 import { randomUUID } from "node:crypto";
+import { PODS, type Pod } from "@trireme/api";
 import { ignoring } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import { isConverted } from "@trireme/compose";
-import { startStopped, storeOf, submitRestart, withRestartedDependents } from "@trireme/release";
+import { nodeDownProblems, startStopped, storeOf, submitRestart, withRestartedDependents } from "@trireme/release";
 import { Command } from "commander";
 import { printLine } from "../../kubectl/objects/output.ts";
 import { type Target, listWorkloads, nameOf, resolveAll, wholeProject } from "../../kubectl/objects/resolve.ts";
@@ -10,7 +11,7 @@ import { hasRollouts, rejectPaused, restartRollout, withRollouts } from "../../k
 import { createScope } from "../../kubectl/objects/scope.ts";
 import { readHistory } from "../../projects/project/history.ts";
 import { waitForServices } from "../../projects/project/progress/wait.ts";
-import { followRelease } from "../../projects/project/release.ts";
+import { followRelease, rejectProblems } from "../../projects/project/release.ts";
 import { withClient } from "../options/access-options.ts";
 import { type WaitOptions, waitTimeout, withWaitOptions } from "../options/deploy-options.ts";
 import { type ScopeOptions, withScope } from "../options/scope-options.ts";
@@ -26,17 +27,27 @@ export function restartCommand(): Command {
         const scope = createScope(access, options);
         const found =
           words.length === 0 ? await wholeProject(scope) : await resolveAll(scope, words, { wholeKinds: false });
-        const all = withRestartedDependents(
-          withRollouts(found, words),
-          await listWorkloads({ ...scope, selectors: {} }),
-        ).filter(hasRollouts);
+        const workloads = await listWorkloads({ ...scope, selectors: {} });
+        const all = withRestartedDependents(withRollouts(found, words), workloads).filter(hasRollouts);
         for (const target of all) rejectPaused(target);
+        await rejectBlocked(scope.client, all.filter(isConverted), workloads);
         const released = await refreshFiles(access, all);
         const left = all.filter(({ object }) => !released.includes(object.metadata.name));
         for (const group of Map.groupBy(left, (one) => isConverted(one) && one.object.metadata.namespace).values())
           await restart(scope.client, group, options);
       }),
   );
+}
+
+/** Throws if a service cannot get new pods while a node is down. The controller checks only releases. */
+async function rejectBlocked(client: ApiClient, services: readonly Target[], all: readonly Target[]): Promise<void> {
+  for (const [project, own] of Map.groupBy(services, ({ object }) => object.metadata.namespace)) {
+    const members = all.flatMap(({ object }) => (object.metadata.namespace === project ? object : []));
+    const { items: pods } = await client.resource<Pod>(PODS, project).list();
+    rejectProblems(
+      nodeDownProblems({ members, pods }, [], { restarted: own.map(({ object }) => object.metadata.name) }),
+    );
+  }
 }
 
 /** Restarts services of one project, or workloads of none. */

@@ -13,7 +13,7 @@ import {
 import { parseJson } from "@trireme/base";
 import { serviceName } from "@trireme/compose";
 import { NAME_LABEL, VOLUME_ANNOTATIONS, isStopped } from "@trireme/contracts";
-import { DEFAULT_TIMEOUT_MS, listMembers, restartEnded } from "@trireme/release";
+import { DEFAULT_TIMEOUT_MS, listMembers, oneOffProblems, restartEnded } from "@trireme/release";
 import type { Access } from "../../shared/access/access.ts";
 import { currentProject, readProject, requireProjectFiles, selectServices } from "../../shared/compose/read.ts";
 import { cliError } from "../../shared/errors/problem.ts";
@@ -25,6 +25,7 @@ import { createProgress } from "../../shared/progress.ts";
 import { planDeploy, provideVolumes } from "../../projects/project/deploy.ts";
 import { planFills } from "../../projects/project/fill.ts";
 import { prepareDeploy } from "../../projects/project/prepare.ts";
+import { rejectProblems } from "../../projects/project/release.ts";
 import { readSource } from "../../projects/project/source.ts";
 import { mountsOf } from "../../projects/volumes/mounts.ts";
 import { type FileOptions, deployFiles } from "../options/deploy-options.ts";
@@ -85,7 +86,11 @@ export async function planOneOff(
   const request = desired.request!;
   const { objects } = request.conversion!;
   const conversion = { ...request.conversion!, objects: objects.filter(({ kind = "" }) => !UNUSED.has(kind)) };
-  const planned = await planDeploy(access, { request: { ...request, conversion }, manifests: [] }, options);
+  const planned = await planDeploy(
+    access,
+    { request: { ...request, conversion, isOneOff: true }, manifests: [] },
+    options,
+  );
   const changes = planned.changes.filter(({ result }) => result !== "deleted");
   const target = changes.find(
     ({ manifest: { object } }) => podSpecOf(object) && object.metadata.name === serviceName(key),
@@ -93,6 +98,8 @@ export async function planOneOff(
   if (target === undefined) throw cliError("usage", `service ${key} has no pod of its own`, { fix: "use `tri exec`" });
   const live = liveOf(key);
   const create: OneOff["create"] = async (pod, submit) => {
+    const { items: pods } = await client.resource<Pod>(PODS, project.name).list();
+    rejectProblems(oneOffProblems({ members, pods }, pod));
     // The deployed version may write a folder that the file now mounts read-only, so its backups continue.
     const version = { ...request.version, objects: [...request.version.objects, ...members] };
     const plan = { version, changes, conversion };

@@ -1,11 +1,12 @@
-import { NODES, type Node, keyOf } from "@trireme/api";
+import { NODES, type Node, PODS, type Pod, controllerOf, isPodReady, keyOf } from "@trireme/api";
 import { errorFrom, hasCode, sleep } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import { type DrainEvent, type DrainOptions, drainNode, podsToDrain, setUnschedulable } from "@trireme/controller";
-import { isMember, isPrimary } from "@trireme/contracts";
+import { isMember, isPrimary, standbysNameOf } from "@trireme/contracts";
+import { awaitsNode } from "@trireme/release";
 import { Command, InvalidArgumentError, Option } from "commander";
 import { parseDuration } from "../../shared/access/duration.ts";
-import { CliError, cliError } from "../../shared/errors/problem.ts";
+import { CliError, type Problem, cliError } from "../../shared/errors/problem.ts";
 import { formatForecast } from "../../admin/forecast/format.ts";
 import { runForecast } from "../../admin/forecast/run.ts";
 import { type AccessOptions, withAccess, withClient } from "../options/access-options.ts";
@@ -107,14 +108,15 @@ async function cordon(client: ApiClient, nodes: string[], verb: string, { dryRun
 
 async function drain(client: ApiClient, nodes: string[], options: DrainFlags): Promise<void> {
   for (const node of nodes) {
-    const { refusals } = await podsToDrain(client, node, options);
+    const { pods, refusals } = await podsToDrain(client, node, options);
     const fix = `add the flag; \`tri node simulate drain ${node}\` shows the consequences`;
-    const problems = refusals.map((message) => ({
-      id: "invalid-request" as const,
+    const problems = refusals.map((message): Problem => ({
+      id: "invalid-request",
       message,
       place: `node/${node}`,
       fix,
     }));
+    if (!options.disableEviction) problems.push(...(await neededMembers(client, pods)));
     if (problems.length > 0) throw new CliError(problems, { outcome: "nothing was changed" });
   }
   try {
@@ -138,6 +140,26 @@ async function drain(client: ApiClient, nodes: string[], options: DrainFlags): P
     }
     print(`node/${node} drained${isDryRun ? " (dry run)" : ""}`);
   }
+}
+
+/** Reports the members whose database already lacks a node. The drain would stop the other pods, and then never end. */
+async function neededMembers(client: ApiClient, pods: readonly Pod[]): Promise<Problem[]> {
+  const problems: Problem[] = [];
+  for (const member of pods.filter((pod) => isMember(pod) && isPodReady(pod))) {
+    const { name, uid } = controllerOf(member)!;
+    const { items } = await client.resource<Pod>(PODS, member.metadata.namespace).list();
+    const missing = items.find((pod) => controllerOf(pod)?.uid === uid && awaitsNode(pod));
+    if (missing === undefined) continue;
+    const { nodeName } = missing.spec;
+    const cause = `${missing.metadata.name} ${nodeName ? `is on node ${nodeName}, which is down` : "has no node"}`;
+    problems.push({
+      id: "node-down",
+      message: `the disruption budget ${standbysNameOf(name)} keeps pod ${keyOf(member)}: ${cause}`,
+      place: `node/${member.spec.nodeName}`,
+      fix: "start, uncordon or replace the node of that member first",
+    });
+  }
+  return problems;
 }
 
 function describe(event: DrainEvent): string {

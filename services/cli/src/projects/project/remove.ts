@@ -3,7 +3,9 @@ import {
   BUILT_IN,
   type KubeObject,
   NAMESPACES,
+  PODS,
   PERSISTENTVOLUMECLAIMS,
+  type Pod,
   type ProjectSpec,
   RESOURCES,
   podSpecOf,
@@ -14,6 +16,7 @@ import {
   asApplied,
   deletePulled,
   listMembers,
+  removalProblems,
   serviceNames,
   storeOf,
   undeclaredMembers,
@@ -63,6 +66,9 @@ export async function removeProject(
   const targets = own.filter((one) => !kept.includes(one));
   const claims = objectsOf(targets.filter(isVolume));
   const skipServices = undeclaredServices(undeclared, conversion);
+  const { items: pods } = await client.resource<Pod>(PODS, name).list();
+  const blocked = removalProblems({ members: objectsOf(targets), pods }).map((one) => locatedProblem(one, []));
+  if (blocked.length > 0) throw new CliError(blocked, { outcome: "nothing was removed" });
   // The controller does not know the objects that kubectl has applied from `tri compose convert`.
   const foreign = targets.filter((one) => !isConverted(one) && !isVolume(one));
   await deleteTargets(client, foreign, { ...deletion, propagationPolicy: "Foreground" });

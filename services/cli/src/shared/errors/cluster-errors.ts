@@ -190,6 +190,14 @@ export const CLUSTER_ERRORS = {
       "The name is already in use, another client changed the object at the same time, or the operation is not " +
       "possible in the current state.",
   },
+  "node-down": {
+    code: "Conflict",
+    title: "the command needs a node that is down",
+    fix: "start or replace the node that `tri status` names",
+    details:
+      "The command would replace or remove a pod that waits for its node, or restart a database that lacks a member. " +
+      "It was refused before anything stopped. Other services can still be changed, and `tri rollback` works.",
+  },
   "undo-refused": {
     code: "Conflict",
     title: "the change cannot be undone",

@@ -1,5 +1,13 @@
 import type { Pod } from "@trireme/api";
-import { DEPENDS_ON, NAME_LABEL, ON_FAILURE, PRIMARY_LABELS, REPLICATED_CLAIM, STOPPED } from "@trireme/contracts";
+import {
+  DEPENDS_ON,
+  NAME_LABEL,
+  ON_FAILURE,
+  PRIMARY_LABELS,
+  REPLICATED_CLAIM,
+  STANDBYS_LABEL,
+  STOPPED,
+} from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { type DependencyState, decideGate } from "./decide.ts";
 
@@ -99,6 +107,26 @@ it.each([
   const own = { metadata, spec: {}, status: { conditions: [{ type: "Progressing", reason }] } };
   const state = { pods: [], jobs: [], workloads: [own as never] };
   expect(decideGate({ metadata, spec: { containers: [] } }, state).type).toBe(type);
+});
+
+it("lets the primary of a database that is not updated yet meet a dependency, but not that of a task", () => {
+  const spec = { selector: { matchLabels: { [STANDBYS_LABEL]: "2" } } };
+  const workloads = [{ kind: "StatefulSet", metadata, spec, status: { observedGeneration: 2, replicas: 3 } }];
+  const state = { pods: [member(PRIMARY_LABELS)], workloads, changed: ["db"] };
+  const states = [state, { ...state, tasks: [""] }, { ...state, tasks: [""], changed: [] }];
+  expect(states.map((one) => decide("db=healthy", one).type)).toEqual(["release", "wait", "release"]);
+});
+
+it("does not wait in a rollback for a service on a node that is down", () => {
+  const lost = {
+    metadata: { ...metadata, ownerReferences: [{ controller: true }] },
+    spec: { nodeName: "node3" },
+    status: { phase: "Running", conditions: [{ type: "Ready", status: "False", reason: "NodeNotReady" }] },
+  };
+  const spec = { selector: { matchLabels: metadata.labels } };
+  const state = { pods: [lost], workloads: [{ apiVersion: "apps/v1", kind: "StatefulSet", metadata, spec }] };
+  const types = [false, true].map((isReturning) => decide("db=healthy", { ...state, isReturning }, 10_000).type);
+  expect(types).toEqual(["wait", "release"]);
 });
 
 it("holds a task until its dependency has no old pod", () => {

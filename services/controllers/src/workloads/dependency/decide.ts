@@ -8,10 +8,18 @@ import {
   findCondition,
   isConditionTrue,
 } from "@trireme/api";
-import { DEPENDS_ON, type Dependency, NAME_LABEL, isMember, isPrimary, parseDependencies } from "@trireme/contracts";
-import { hasEnded } from "@trireme/release";
+import {
+  DEPENDS_ON,
+  type Dependency,
+  NAME_LABEL,
+  isMember,
+  isPrimary,
+  parseDependencies,
+  standbyCountOf,
+} from "@trireme/contracts";
+import { hasEnded, unavailableWorkloads } from "@trireme/release";
 import { isReady } from "../../shared/ownership.ts";
-import { releaseIn } from "../project/release.ts";
+import { isReturn, releaseIn } from "../project/release.ts";
 
 /** The objects in the namespace of a gated pod. */
 export interface DependencyState {
@@ -24,19 +32,26 @@ export interface DependencyState {
   readonly completed?: readonly string[] | undefined;
   /** The tasks of a release that is under way. */
   readonly tasks?: readonly string[] | undefined;
+  /** The workloads that the last release changes. */
+  readonly changed?: readonly string[] | undefined;
+  /** Whether a rollback is under way. */
+  readonly isReturning?: boolean;
 }
 
-export function releaseStateOf(project: Project): Pick<DependencyState, "completed" | "skipped" | "tasks"> {
+export function releaseStateOf(project: Project): Omit<DependencyState, "jobs" | "pods" | "workloads"> {
   const { dueTasks = [], revisions = [], services = [] } = project.status ?? {};
   const everCompleted = revisions.flatMap((one) => one.completedTasks ?? []);
   const jobs = services.flatMap(({ kind, name }) => (kind === "Job" ? name : []));
   const isFinished = isConditionTrue(project.status, "Finished");
+  const release = releaseIn(project);
   // If a release has failed before its apply, the pods are those of an earlier revision.
-  const isUnapplied = project.status?.phase === "Failed" && releaseIn(project)?.stamps === undefined;
+  const isUnapplied = project.status?.phase === "Failed" && release?.stamps === undefined;
   return {
     skipped: project.spec?.skipServices,
     completed: isUnapplied ? everCompleted : revisions.at(-1)?.completedTasks,
     tasks: isFinished ? [] : [...everCompleted, ...dueTasks, ...jobs],
+    changed: release?.changed,
+    isReturning: !isFinished && release !== undefined && isReturn(release),
   };
 }
 
@@ -65,8 +80,9 @@ export function decideGate(pod: Pod, state: DependencyState, now = 0): GateDecis
   if (unmet.length === 0) return { type: "release" };
   const list = unmet.map(({ service, condition }) => `${service} (${condition})`);
   const message = `Waiting for ${list.join(", ")}`;
-  // As in compose, a service restarts without a dependency that is down for good.
-  if (!unmet.every(({ service }) => isDown(service, pod, state)))
+  // As in compose, a service restarts without a dependency that is down for good. A rollback waits for no node either.
+  const lost = state.isReturning ? unavailableWorkloads({ members: state.workloads, pods: state.pods }) : undefined;
+  if (!unmet.every(({ service }) => lost?.has(service) || isDown(service, pod, state)))
     return { type: "wait", message, ...(isTask && { recheckMs: 1000 }) };
   const recheckMs = Date.parse(pod.metadata.creationTimestamp ?? "") + STOPPED_GRACE_MS - now;
   return recheckMs > 0 ? { type: "wait", message, recheckMs } : { type: "release" };
@@ -98,7 +114,9 @@ function isMet({ service, condition }: Dependency, state: DependencyState, repla
   if (jobs.length === 0 && state.completed?.includes(service)) return true;
   // If the Job was cleaned up after its run, admit replacement pods, so that its dependents can recover.
   if (condition === "completed" && jobs.length === 0) return replaces;
-  if (condition === "completed" || state.workloads.filter(belongs).some(isAboutToRestart)) return false;
+  // A database with standbys serves during its update, which waits for as long as it lacks a member.
+  const mayStop = state.workloads.filter((one) => belongs(one) && standbyCountOf(one) === 0);
+  if (condition === "completed" || mayStop.some(isAboutToRestart)) return false;
   const serving = state.pods.filter((pod) => belongs(pod) && (!isMember(pod) || isPrimary(pod)));
   return serving.some(condition === "healthy" ? isReady : hasStarted);
 }
@@ -107,14 +125,21 @@ function isMet({ service, condition }: Dependency, state: DependencyState, repla
 const CHECK_MS = 4000;
 
 /** Whether a service still has old pods, and its update makes progress. */
-function isUpdating({ condition, service }: Dependency, { pods, workloads }: DependencyState, now: number): boolean {
+function isUpdating({ condition, service }: Dependency, state: DependencyState, now: number): boolean {
+  const { changed, pods, workloads } = state;
   const belongs = ({ metadata }: KubeObject): boolean => metadata.labels?.[NAME_LABEL] === service;
   const metAt = ({ status }: Pod) =>
     condition === "healthy"
       ? findCondition(status, "ContainersReady", "True")?.lastTransitionTime
       : status?.containerStatuses?.[0]?.state?.running?.startedAt;
   const failsCheck = (pod: Pod): boolean => !isReady(pod) && now - Date.parse(metAt(pod) ?? "") > CHECK_MS;
-  const { status } = workloads.find(belongs) ?? {};
+  const workload = workloads.find(belongs);
+  if (workload !== undefined && standbyCountOf(workload) > 0) {
+    // A rollback may have left the update of a database for the return of a node.
+    if (changed?.includes(service) === false) return false;
+    if (isAboutToRestart(workload)) return true;
+  }
+  const { status } = workload ?? {};
   return (status?.replicas ?? 0) > (status?.updatedReplicas ?? 0) && !pods.filter(belongs).some(failsCheck);
 }
 

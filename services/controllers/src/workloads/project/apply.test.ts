@@ -1,9 +1,10 @@
 import type { KubeObject } from "@trireme/api";
-import { ON_SUCCESS } from "@trireme/contracts";
+import { ON_SUCCESS, PART_OF_LABEL } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import {
   ANSWERED,
   BASELINE,
+  READY,
   SERVICE,
   after,
   job,
@@ -28,7 +29,7 @@ const attempt = (object: KubeObject, outcome: Attempt["result"]): Attempt => ({
 it("replaces a workload with an immutable change, but never a claim", () => {
   const objects = [web, member("PersistentVolumeClaim", "data"), workload("other")];
   const attempts = objects.map((one, i) => attempt(one, i < 2 ? "replaced" : "changed"));
-  expect(checkpoint(decidePlan({ ...releasing(objects), attempts, members: objects }))).toMatchObject({
+  expect(checkpoint(decidePlan({ pods: [], ...releasing(objects), attempts, members: objects }))).toMatchObject({
     step: "Clear",
     obsolete: ["Deployment/web"],
   });
@@ -38,7 +39,7 @@ it("removes a service before the verdict only if it is in the way", () => {
   const next = workload("new", { hostNetwork: true });
   const members = [web, workload("old", { hostNetwork: true })];
   const state = releasing([next], {}, { removeOrphans: true });
-  const decision = decidePlan({ ...state, attempts: [attempt(next, "changed")], members });
+  const decision = decidePlan({ pods: [], ...state, attempts: [attempt(next, "changed")], members });
   expect(checkpoint(decision)?.obsolete).toEqual(["Deployment/old"]);
 });
 
@@ -49,7 +50,9 @@ it.each([
   ["unavailable", 60_000, false, "Failed failed"],
 ] as const)("a dry run that is %s after %i ms; supersedes: %s", (outcome, stepMs, hasSuperseded, expected) => {
   const attempts = [{ ...attempt(web, outcome), message: "no" }];
-  expect(result(decidePlan({ ...releasing([web], { hasSuperseded }), stepMs, attempts, members: [] }))).toBe(expected);
+  expect(result(decidePlan({ pods: [], ...releasing([web], { hasSuperseded }), stepMs, attempts, members: [] }))).toBe(
+    expected,
+  );
 });
 
 it.each([
@@ -59,12 +62,12 @@ it.each([
   ["in a rollback", web, { returnsTo: 1 }, ["web"]],
 ])("the gate of a published service %s", (_, object, change, gated) => {
   const state = releasing([object, SERVICE], { baseline: { ...BASELINE, endpoints: [ANSWERED] }, ...change });
-  expect(decidePlan({ ...state, attempts: [], members: [] }).status?.gatedServices).toEqual(gated);
+  expect(decidePlan({ pods: [], ...state, attempts: [], members: [] }).status?.gatedServices).toEqual(gated);
 });
 
 it("applies nothing if a site would lose its endpoints", () => {
   const mistyped = { ...SERVICE, spec: { type: "LoadBalancer", selector: { app: "typo" }, ports: [{ port: 80 }] } };
-  const { status } = decidePlan({ ...releasing([web, mistyped]), attempts: [], members: [web, SERVICE] });
+  const { status } = decidePlan({ pods: [], ...releasing([web, mistyped]), attempts: [], members: [web, SERVICE] });
   expect(status).toMatchObject({ phase: "Failed", problems: [{ message: expect.stringContaining("no endpoints") }] });
 });
 
@@ -74,7 +77,7 @@ it("holds a service that stops first until each task before it has completed", (
   let state = releasing(objects);
   const passes = [1, 2, 3].map(() => {
     const attempts = objects.map((one) => attempt(one, "changed"));
-    state = { ...state, release: checkpoint(decidePlan({ ...state, attempts, members: objects }))! };
+    state = { ...state, release: checkpoint(decidePlan({ pods: [], ...state, attempts, members: objects }))! };
     const due = dueObjects(state).map((one) => attempt(one, "changed"));
     state = { ...state, release: checkpoint(decideApply({ ...state, attempts: due, pods: [] }))! };
     return due.map(({ object }) => object.metadata.name).join(" ");
@@ -87,7 +90,8 @@ it("holds a service that stops first for a completed task only if that task runs
   const stopping = after("seed", workload("web", {}, { strategy: { type: "Recreate" } }));
   const heldWith = (before: KubeObject) => {
     const attempts = [{ ...attempt(task, "unchanged"), before }, attempt(stopping, "changed")];
-    return checkpoint(decidePlan({ ...releasing([task, stopping]), attempts, members: [before, stopping] }))?.held;
+    return checkpoint(decidePlan({ pods: [], ...releasing([task, stopping]), attempts, members: [before, stopping] }))
+      ?.held;
   };
   const terminating = { ...task, metadata: { ...task.metadata, deletionTimestamp: "2026-01-01T00:00:00Z" } };
   expect([heldWith(task), heldWith(terminating)]).toEqual([[], ["web"]]);
@@ -96,14 +100,33 @@ it("holds a service that stops first for a completed task only if that task runs
 it("clears only the planned objects, and applies nothing until they are gone", () => {
   const state = releasing([web], { obsolete: ["Deployment/old"] });
   const members = [web, workload("old")];
-  expect(decideClear({ ...state, members })).toEqual({ deletions: [members[1]], recheckMs: expect.any(Number) });
-  expect(result(decideClear({ ...state, members, stepMs: 301_000 }))).toBe("Return failed");
-  expect(result(decideClear({ ...state, members: [member("Deployment", "old", { uid: "later" })] }))).toBe("Apply");
+  expect(decideClear({ pods: [], ...state, members })).toEqual({
+    deletions: [members[1]],
+    abandoned: [],
+    recheckMs: expect.any(Number),
+  });
+  expect(result(decideClear({ pods: [], ...state, members, stepMs: 301_000 }))).toBe("Return failed");
+  expect(result(decideClear({ pods: [], ...state, members: [member("Deployment", "old", { uid: "later" })] }))).toBe(
+    "Apply",
+  );
+});
+
+it("deletes by force only a terminating pod without data on a node that is down", () => {
+  const lost = { conditions: [{ type: "Ready", status: "False", reason: "NodeNotReady" }] };
+  const terminating = { labels: { [PART_OF_LABEL]: "shop" }, deletionGracePeriodSeconds: 10 };
+  const pods = [
+    pod("stateless", lost, {}, terminating),
+    pod("reachable", READY, {}, terminating),
+    pod("writer", lost, { volumes: [{ persistentVolumeClaim: { claimName: "data" } }] }, terminating),
+    pod("tolerating", lost, {}, { labels: terminating.labels }),
+  ];
+  const state = releasing([web], { obsolete: ["Deployment/web"] });
+  expect(decideClear({ ...state, members: [web], pods }).abandoned).toEqual([pods[0]]);
 });
 
 it("continues a rollback that has timed out on a deletion, once the workload is gone", () => {
   const state = releasing([web], { step: "Clear", obsolete: ["Deployment/web"], returnsTo: 1 });
-  const failed = decideClear({ ...state, members: [web], stepMs: 301_000 });
+  const failed = decideClear({ pods: [], ...state, members: [web], stepMs: 301_000 });
   expect(failed.status?.phase).toBe("Failed");
   const later = { ...state, release: checkpoint(failed)!, now: 9e6 };
   expect(decideOverdue({ ...later, members: [web] })).toEqual({ recheckMs: expect.any(Number) });
@@ -134,6 +157,7 @@ it("starts no renamed database beside the old one, whichever client requests it"
   const results = [false, true].map((removeOrphans) =>
     result(
       decidePlan({
+        pods: [],
         ...releasing([db("new")], {}, { removeOrphans }),
         attempts: [attempt(db("new"), "changed")],
         members: [db("old")],
@@ -151,7 +175,7 @@ it("rolls back if an object is rejected after its dry run has passed", () => {
 it("replaces a stale workload, unless it changes anyway", () => {
   const same = [web, member("Service", "web"), workload("db")].map((one) => attempt(one, "unchanged"));
   const attempts = [...same, attempt(workload("api"), "changed")];
-  const decision = decidePlan({ ...releasing([], { stale: ["web", "api"] }), attempts, members: [] });
+  const decision = decidePlan({ pods: [], ...releasing([], { stale: ["web", "api"] }), attempts, members: [] });
   expect(checkpoint(decision)?.obsolete).toEqual(["Deployment/web"]);
 });
 

@@ -18,6 +18,7 @@ import {
   idOf,
   isAwaited,
   isRolledOut,
+  nodeDownProblems,
   ownerOf,
   planTasks,
   runsAgain,
@@ -36,6 +37,7 @@ import {
   RECHECK_MS,
   REFUSED_MS,
   type Release,
+  abandonedAmong,
   advance,
   finish,
   isReturn,
@@ -134,6 +136,15 @@ function heldWorkloads(planned: Attempted, members: readonly KubeObject[], repla
 
 interface Planned extends Attempted {
   readonly members: readonly KubeObject[];
+  readonly pods: readonly Pod[];
+}
+
+/** Only the first plan of a request can refuse it before anything has stopped. */
+function blockedByNodes(planned: Planned): ProjectProblem[] {
+  const { attempts, release } = planned;
+  if (release.obsolete ?? release.data ?? release.returnsTo ?? release.stays) return [];
+  const restarted = [...restartsOf(planned).keys()];
+  return nodeDownProblems(planned, attempts, { isRollback: release.isRollback === true, restarted });
 }
 
 export function decidePlan(planned: Planned): Decision {
@@ -141,7 +152,8 @@ export function decidePlan(planned: Planned): Decision {
   if (isRetried(planned)) return { recheckMs: RETRY_MS };
   const rejected = rejections(planned);
   const obstacles = [...rejected, ...orphanConflicts(planned, members)];
-  if (rejected.length === 0) obstacles.push(...lostSites(members, membersAfter(planned, members)));
+  if (rejected.length === 0)
+    obstacles.push(...lostSites(members, membersAfter(planned, members)), ...blockedByNodes(planned));
   if (obstacles.length > 0) {
     if (release.returnsTo !== undefined || release.hasSuperseded || release.stamps || release.stays)
       return fail(planned, obstacles);
@@ -223,8 +235,8 @@ const obsoleteAmong = (members: readonly KubeObject[], release: Release): KubeOb
   members.filter(({ metadata }) => release.obsolete?.includes(metadata.uid!));
 
 /** A renamed database must stop before its successor opens the same volume. */
-export function decideClear(observed: InRelease & { readonly members: readonly KubeObject[] }): Decision {
-  const { members, release } = observed;
+export function decideClear(observed: InRelease & Pick<Planned, "members" | "pods">): Decision {
+  const { members, pods, release } = observed;
   const left = obsoleteAmong(members, release);
   if (left.length === 0) return { status: advance(observed, { ...release, step: "Apply", obsolete: [] }) };
   const { elapsedMs, timeoutMs } = timeBudget(observed);
@@ -233,7 +245,8 @@ export function decideClear(observed: InRelease & { readonly members: readonly K
       observed,
       left.map((one) => ({ id: "not-ready", message: `${idOf(one)} is still terminating`, fix: TERMINATING_FIX })),
     );
-  return { deletions: left.filter(({ metadata }) => !metadata.deletionTimestamp), recheckMs: RECHECK_MS };
+  const deletions = left.filter(({ metadata }) => !metadata.deletionTimestamp);
+  return { deletions, abandoned: abandonedAmong(pods), recheckMs: RECHECK_MS };
 }
 
 /** A release that has ended before the members that it replaces were gone. */

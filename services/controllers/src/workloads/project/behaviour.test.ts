@@ -4,7 +4,7 @@ import { READY, member, pod, releasing, workload } from "../../../testing/projec
 import { type Effect, type Message, type Observation, PROJECT_BEHAVIOUR, type State } from "./behaviour.ts";
 
 const gated = pod("web", READY, { readinessGates: [{ conditionType: SERVES_GATE }] });
-const clearing = { type: "Clear", ...releasing([], { obsolete: ["Deployment/old"] }) } as const;
+const clearing = { type: "Clear", pods: [], ...releasing([], { obsolete: ["Deployment/old"] }) } as const;
 const OBSERVATIONS: Record<string, Observation> = {
   complete: { ...clearing, members: [] },
   waiting: { ...clearing, members: [workload("old")] },
@@ -13,6 +13,7 @@ const OBSERVATIONS: Record<string, Observation> = {
     ...releasing([member("Ingress", "web", {}, { spec: { rules: 1 } })]),
     attempts: [],
     members: [],
+    pods: [],
     hasBackups: false,
   },
   done: { type: "Done", project: undefined, pods: [gated, pod("db")], visits: [] },

@@ -129,6 +129,7 @@ export class ProjectController implements ReconcilerSpec {
     const { admitted = [], deletions = [], status } = decision;
     for (const { object, body } of decision.patches ?? []) await members.patch(object, body);
     for (const object of deletions) await members.delete(object);
+    for (const pod of decision.abandoned ?? []) await members.abandon(pod);
     for (const change of decision.pins ?? []) await members.changePin(change);
     for (const name of decision.readOnlyFolders ?? []) {
       const body = { metadata: { annotations: { [READ_ONLY_FOLDER]: "true" } } };

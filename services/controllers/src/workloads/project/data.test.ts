@@ -18,7 +18,7 @@ function plan(attempts: Attempt[], spec: ProjectSpec = {}, change: Partial<Relea
     { step: "Plan", ...change },
     spec,
   );
-  return checkpoint(decidePlanWithData({ ...state, attempts, members, hasBackups }));
+  return checkpoint(decidePlanWithData({ ...state, attempts, members, pods: [], hasBackups }));
 }
 
 it.each([

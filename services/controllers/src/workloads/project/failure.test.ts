@@ -104,3 +104,16 @@ it.each([
   const { status } = fail({ ...state, project: { ...state.project, status: { revisions } } }, [], { services });
   expect(status?.message).toContain(text);
 });
+
+it.each([
+  [0, "Return failed"],
+  [1, "Failed failed"],
+])("a requested rollback that leaves a service with %i ready pods: %s", (ready, expected) => {
+  const change = { source: source(1), isRollback: true, baseline: { ...BASELINE, running: ["web"] } };
+  const state = releasing([], change, { onFailure: "Keep", rollbackTo: 1 });
+  const revisions = [entry(1, "good"), entry(2, "rejected"), { ...entry(1), rollback: true, generation: 2 }];
+  const services = [{ name: "web", kind: "Deployment", phase: "failing", ready, desired: 1, status: "" }];
+  expect(result(fail({ ...state, project: { ...state.project, status: { revisions } } }, [], { services }))).toBe(
+    expected,
+  );
+});

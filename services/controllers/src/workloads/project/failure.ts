@@ -22,10 +22,12 @@ type Failing = Pick<InRelease, keyof Moment | "release">;
 export function fallback({ project, release }: Pick<Failing, "project" | "release">): ProjectRevision | undefined {
   const { revisions = [] } = project.status ?? {};
   if (release.returnsTo !== undefined) return undefined;
-  // A rollback has rejected the revision that it leaves, so only its own request can permit a return.
+  // A rollback has rejected the revision that it leaves, so only its own request or an outage permits a return.
   if (release.isRollback) {
     const isAdded = revisions.at(-1)?.generation === project.metadata.generation;
-    return isAdded && project.spec.onFailure === "RollBack" ? revisions.at(-2) : undefined;
+    return isAdded && (project.spec.onFailure === "RollBack" || release.step === "Return")
+      ? revisions.at(-2)
+      : undefined;
   }
   const good = lastGoodRevision(revisions);
   return good?.digest === release.source.digest && !release.baseline.restartedAt ? undefined : good;
@@ -33,6 +35,18 @@ export function fallback({ project, release }: Pick<Failing, "project" | "releas
 
 export const rollsBack = (failing: Failing): boolean =>
   failing.project.spec.onFailure !== "Keep" && !failing.release.stays && fallback(failing) !== undefined;
+
+/** Whether a release has left a service that ran before without a ready pod. */
+function hasStoppedService({ release: { baseline, changed } }: Failing, { services = [] }: ProjectStatus): boolean {
+  return services.some(({ name, ready }) => ready === 0 && changed.includes(name) && baseline.running.includes(name));
+}
+
+/** Whether a requested rollback is undone, since it has caused an outage. The later version needs the later data. */
+function undoesRollback(failing: Failing, change: ProjectStatus): boolean {
+  const { project, release } = failing;
+  if (!release.isRollback || project.spec.restore !== undefined || !hasStoppedService(failing, change)) return false;
+  return fallback({ project, release: { ...release, step: "Return" } }) !== undefined;
+}
 
 /** The state of the services when a release has failed. */
 export interface Aftermath extends Omit<Remains, "source" | "revision"> {
@@ -51,7 +65,7 @@ export function fail(
   const { changed, remains, source } = release;
   const revisions = withOutcome(project.status?.revisions, "failed", failing);
   const failed = { ...change, revisions, problems: withProblems(project, found) };
-  if (rollsBack(failing)) {
+  if (rollsBack(failing) || (seen.tasks.length === 0 && undoesRollback(failing, change))) {
     const left = { ...seen, source, revision: revisions.at(-1)!.revision };
     // The old version may pass its check on migrated data, and still fail its visitors.
     if (seen.tasks.length === 0 || serving.length === 0)
@@ -135,16 +149,13 @@ function describeFailedRollback(failing: Failing, { services = [] }: ProjectStat
   const failed = `the rollback to revision ${target.revision} has failed`;
   const why = `see \`tri why -n ${metadata.name}\``;
   if (spec.restore !== undefined) return `${failed}; ${why}`;
-  const { baseline, changed } = failing.release;
+  const { changed } = failing.release;
   // Older data does not repair a service that the rollback has left as it was, such as one on a lost node.
   const unready = services.flatMap(({ name, phase }) => (phase === "ready" ? [] : name));
   if (unready.length > 0 && !unready.some((name) => changed.includes(name)))
     return `revision ${target.revision} is applied, but ${unready.join(", ")} did not become ready; ${why}`;
-  const isStopped = services.some(
-    ({ name, ready }) => ready === 0 && changed.includes(name) && baseline.running.includes(name),
-  );
   const back =
-    isStopped && left
+    hasStoppedService(failing, { services }) && left
       ? `; \`tri rollback ${metadata.name} --to-revision ${left.revision}\` starts what ran before`
       : "";
   return `${failed}; ${remedies(failing, target.revision)}${back}`;

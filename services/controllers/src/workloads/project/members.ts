@@ -122,6 +122,12 @@ export class Members {
     await ignoring("NotFound", this.clientFor(object).delete(name, { preconditions: { uid }, propagationPolicy }));
   }
 
+  async abandon(pod: Pod): Promise<void> {
+    this.signal.throwIfAborted();
+    const options = { preconditions: { uid: pod.metadata.uid! }, gracePeriodSeconds: 0 };
+    await ignoring("NotFound", this.client.resource(PODS, this.name).delete(pod.metadata.name, options));
+  }
+
   visit(probes: readonly Probe[], sites: readonly Site[], timeoutMs = PROBE_TIMEOUT_MS): Promise<Visit[]> {
     return visitAll(probes, sites, sender(this.client, timeoutMs));
   }

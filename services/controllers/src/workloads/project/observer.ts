@@ -250,10 +250,11 @@ export class Observer {
           ...state,
           attempts: await members.apply(appliedObjects(state), { dryRun: true }),
           members: await members.list(),
+          pods: await members.pods(),
           hasBackups: isBackedUp(this.context, this.store.name),
         };
       case "Clear":
-        return { type: "Clear", ...state, members: await members.list() };
+        return { type: "Clear", ...state, members: await members.list(), pods: await members.pods() };
       case "Apply":
         return {
           type: "Apply",

@@ -15,7 +15,16 @@ import {
 import { isConverted, isVersion } from "@trireme/compose";
 import { COPY_LABEL, urlsOf } from "@trireme/contracts";
 import type { Visit } from "@trireme/health";
-import { idOf, isClaim, leavingMembers, serviceNames, unrestored, writtenBy } from "@trireme/release";
+import {
+  idOf,
+  isClaim,
+  leavingMembers,
+  nodeDownWarnings,
+  serviceNames,
+  strandedWorkloads,
+  unrestored,
+  writtenBy,
+} from "@trireme/release";
 import { reportUnchecked } from "./endpoints.ts";
 import { migrationWarnings } from "./failure.ts";
 import type { PinChange } from "./pins.ts";
@@ -24,6 +33,7 @@ import {
   type InRelease,
   RECHECK_MS,
   REFUSED_MS,
+  abandonedAmong,
   finish,
   isReturn,
   omittedAmong,
@@ -94,9 +104,11 @@ export function decidePrune(pruning: Pruning): Decision {
   const removed = removedMembers(pruning, live.members);
   const workloads = removed.filter((one) => podSpecOf(one) !== undefined);
   const { timeoutMs } = timeBudget(pruning);
-  // The Services, policies and volumes of a workload outlast its pods.
-  if (workloads.length > 0 && pruning.stepMs < timeoutMs)
-    return { deletions: pending(workloads), recheckMs: RECHECK_MS };
+  // The Services, policies and volumes of a workload outlast its pods, unless their node is down.
+  const stranded = strandedWorkloads(live);
+  const awaited = workloads.filter(({ metadata }) => !metadata.deletionTimestamp || !stranded.has(metadata.name));
+  if (awaited.length > 0 && pruning.stepMs < timeoutMs)
+    return { deletions: pending(workloads), abandoned: abandonedAmong(live.pods), recheckMs: RECHECK_MS };
   const tasks = omittedAmong(live.members, release);
   const deletions = pending([...removed, ...tasks, ...unusedFiles(pruning), ...copyPodsOf(removed, live.pods)]);
   if (deletions.length > 0 && pruning.stepMs > timeoutMs + REFUSED_MS) {
@@ -106,7 +118,7 @@ export function decidePrune(pruning: Pruning): Decision {
   const remaining = live.members.filter((one) => !removed.includes(one));
   const record = {
     ...inventory(remaining),
-    warnings: migrationWarnings(pruning),
+    warnings: [...migrationWarnings(pruning), ...nodeDownWarnings({ ...live, members: remaining })],
     ...reportUnchecked(pruning.visits ?? [], project.status),
   };
   const omitted = describeOmitted(pruning);

@@ -9,6 +9,7 @@ import {
   formatTime,
 } from "@trireme/api";
 import type { ProjectVersion } from "@trireme/compose";
+import { PART_OF_LABEL, isDisposable, isOnLostNode } from "@trireme/contracts";
 import { DEFAULT_TIMEOUT_MS, type Holdings, type VersionSource, isRolledOut } from "@trireme/release";
 import type { Endpoint } from "./endpoints.ts";
 import type { PinChange } from "./pins.ts";
@@ -85,6 +86,8 @@ export interface Release {
 export interface Decision {
   /** Deleted before the status is written, each with its uid as a precondition. */
   readonly deletions?: readonly KubeObject[];
+  /** The pods that are deleted without the confirmation of their node. */
+  readonly abandoned?: readonly Pod[];
   /** Merge patches of members, sent before the deletions. */
   readonly patches?: readonly { readonly object: KubeObject; readonly body: object }[];
   readonly pins?: readonly PinChange[];
@@ -124,6 +127,14 @@ export const MAX_PROBLEMS = 20;
 /** Returns the objects whose deletion has not been requested yet. */
 export const pending = (objects: readonly KubeObject[]): KubeObject[] =>
   objects.filter(({ metadata }) => !metadata.deletionTimestamp);
+
+/** Returns the project's terminating pods on nodes that are down, if nothing depends on their end. */
+export function abandonedAmong(pods: readonly Pod[]): Pod[] {
+  const terminating = pods.filter(
+    ({ metadata }) => metadata.labels?.[PART_OF_LABEL] && metadata.deletionGracePeriodSeconds,
+  );
+  return terminating.filter((pod) => isOnLostNode(pod) && isDisposable(pod));
+}
 
 /** Returns the workloads of the tasks that a release leaves out. */
 export const omittedAmong = (members: readonly KubeObject[], { omitted }: Release): KubeObject[] =>

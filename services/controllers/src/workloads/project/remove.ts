@@ -5,7 +5,16 @@ import { isClaim, isPartOf, removalOf, serviceNames, stopOrder } from "@trireme/
 import { withTasksOf } from "./history.ts";
 import type { ListedPins } from "./pins.ts";
 import { copyPodsOf, notDeleted } from "./prune.ts";
-import { type Decision, MAX_PROBLEMS, type Moment, RECHECK_MS, finish, pending, withConditions } from "./release.ts";
+import {
+  type Decision,
+  MAX_PROBLEMS,
+  type Moment,
+  RECHECK_MS,
+  abandonedAmong,
+  finish,
+  pending,
+  withConditions,
+} from "./release.ts";
 
 export interface Removing extends Moment {
   readonly history: readonly ProjectRevision[];
@@ -61,6 +70,7 @@ export function decideRemove(removing: Removing): Decision {
   return {
     patches: anonymous.map((object) => ({ object, body })),
     deletions,
+    abandoned: abandonedAmong(pods),
     recheckMs: deletions.length > 0 ? 1 : RECHECK_MS,
   };
 }

@@ -43,6 +43,21 @@ it.each([
   expect(result(decideVerify(observed(pod("web"), {}, current)))).toBe(expected);
 });
 
+it.each<[Partial<Release>, string]>([
+  [{ changed: [] }, "Prune good"],
+  [{ isRollback: true }, "Prune good"],
+  [{}, "Verify"],
+])("waits for a volume on a node that is down only to prove a change: %j", (change, expected) => {
+  const volumes = [{ name: "v", persistentVolumeClaim: { claimName: "data" } }];
+  const spec = { selector: { matchLabels: ofService("web").labels }, strategy: { type: "Recreate" } };
+  const stranded = { ...workload("web", {}, spec), status: {} };
+  const conditions = [{ type: "Ready", status: "False", reason: "NodeNotReady" }];
+  const lost = pod("web", { conditions }, { nodeName: "node3", volumes });
+  const decision = decideVerify(observed(lost, change, stranded));
+  expect(result(decision)).toBe(expected);
+  if (expected === "Verify") expect(decision.status?.services?.[0]?.status).toContain("node node3");
+});
+
 it("requires a running service to keep running, except in a rollback", () => {
   const terminated = { exitCode: 0, startedAt: "2026-01-01T00:00:00Z", finishedAt: "2026-01-01T00:00:01Z" };
   const ended = pod("web", { ...READY, containerStatuses: [{ name: "c", ready: true, state: { terminated } }] });

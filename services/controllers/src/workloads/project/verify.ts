@@ -21,6 +21,8 @@ import {
   serviceProblem,
   serviceState,
   serviceStatus,
+  strandedWorkloads,
+  unavailableWorkloads,
   withLog,
 } from "@trireme/release";
 import { canonical } from "../../shared/canonical.ts";
@@ -32,6 +34,7 @@ import {
   type InRelease,
   RECHECK_MS,
   REFUSED_MS,
+  abandonedAmong,
   advance,
   finish,
   isReturn,
@@ -87,6 +90,15 @@ const isApplied = ({ release }: InRelease, workload: KubeObject): boolean =>
 
 const sitesIn = ({ release, version }: InRelease) => checkedSites(version.objects, release.baseline.endpoints);
 
+/** Returns the workloads that wait for a node that is down, and that the release does not have to prove. */
+function leftWaiting({ live, release }: Verifying): string[] {
+  const stranded = strandedWorkloads(live);
+  // A rollback starts a service that has worked, although its dependency waits.
+  const isLeft = (name: string): boolean => stranded.has(name) || release.baseline.unready.includes(name);
+  const waiting = [...stranded.keys(), ...unavailableWorkloads(live).keys()];
+  return waiting.filter((name) => !release.changed.includes(name) || (isReturn(release) && isLeft(name)));
+}
+
 /** Returns the workloads that still have their stamp, and the skipped workloads that may show their errors. */
 export function trackedServices(verifying: Verifying): Tracked[] {
   const { live, release, version } = verifying;
@@ -95,12 +107,18 @@ export function trackedServices(verifying: Verifying): Tracked[] {
   const order = new Map(version.objects.map((one, i) => [idOf(one), i]));
   const rank = (workload: KubeObject): number => order.get(idOf(workload)) ?? order.size;
   const workloads = live.members.filter(isRolledOut).toSorted((a, b) => rank(a) - rank(b));
+  const waiting = leftWaiting(verifying);
   return workloads.flatMap((workload) => {
     const { name } = workload.metadata;
+    if (waiting.includes(name)) return [];
     // A rollback may return to a version in which the service was a task.
     const isServer = !isReturn(release) && changed.includes(name) && baseline.running.includes(name);
-    const role = { isServer, isAwaited: isAwaited(workload, version.objects), isUnchanged: !changed.includes(name) };
-    const state = serviceState(workload, live, role);
+    const state = serviceState(workload, live, {
+      isServer,
+      isAwaited: isAwaited(workload, version.objects),
+      mayLackStandby: !changed.includes(name) || (isReturn(release) && baseline.unready.includes(name)),
+      isReturn: isReturn(release),
+    });
     const isFront = skipped.includes(name) && state.phase === "ready" && servesAny(workload, sites);
     if (!isApplied(verifying, workload) && !isFront) return [];
     const wasBroken = fallback(verifying) !== undefined && baseline.unready.includes(name) && !changed.includes(name);
@@ -196,7 +214,8 @@ function omittedTasks({ live, release, stepMs, version }: Probed): KubeObject[] 
 }
 
 export function decideVerify(probed: Probed): Decision & { readonly tracked: readonly Tracked[] } {
-  return { ...decideOutcome(withCompletedTasks(probed)), deletions: omittedTasks(probed) };
+  const abandoned = abandonedAmong(probed.live.pods);
+  return { ...decideOutcome(withCompletedTasks(probed)), deletions: omittedTasks(probed), abandoned };
 }
 
 function decideOutcome(probed: Probed): Decision & { readonly tracked: readonly Tracked[] } {
@@ -237,9 +256,10 @@ function decideReady(probed: Probed, tracked: readonly Tracked[]): Decision {
   const { project, release, version } = probed;
   const services = tracked.map(serviceStatus);
   if (release.stays !== undefined) return { status: finish(probed, "Failed", release.stays, { services }) };
+  const waiting = leftWaiting(probed);
   const hasRun = (object: KubeObject): boolean => {
     const found = tracked.find(({ workload }) => idOf(workload) === idOf(object));
-    if (found === undefined) return false;
+    if (found === undefined) return waiting.includes(object.metadata.name);
     const isHeld =
       found.state.status === "Paused" ||
       (found.state.status === "Stopped" && (object as Deployment).spec.replicas !== 0);

@@ -1,0 +1,186 @@
+/**
+ * What a node that is down means for the commands of a project. Pure. It reads only the project's pods, because a
+ * tenant may not read nodes.
+ */
+import {
+  type Deployment,
+  type KubeObject,
+  type Pod,
+  type ProjectProblem,
+  claimsOf,
+  controllerOf,
+  isPodReady,
+  jsonEqual,
+  labelSelectorMatches,
+  podTemplateOf,
+} from "@trireme/api";
+import {
+  DEPENDS_ON,
+  FENCING,
+  parseDependencies,
+  isDisposable,
+  isMember,
+  isOnLostNode,
+  isSingleton,
+  standbyCountOf,
+} from "@trireme/contracts";
+import { startsFirst } from "./deletions.ts";
+import { awaitsNode, isRolledOut } from "./service-state.ts";
+import { dependenciesOf, dependentsOf } from "./tasks.ts";
+
+/** The members of a project, and the pods of its namespace. */
+interface Running {
+  readonly members: readonly KubeObject[];
+  readonly pods: readonly Pod[];
+}
+
+/** A planned apply. `after` may be absent if the object is replaced. */
+interface Planned {
+  readonly object: KubeObject;
+  readonly result: string;
+  readonly before?: KubeObject | undefined;
+  readonly after?: KubeObject | undefined;
+}
+
+function podsOf(workload: KubeObject, pods: readonly Pod[]): Pod[] {
+  const { selector } = (workload as Deployment).spec;
+  return pods.filter((pod) => controllerOf(pod) !== undefined && labelSelectorMatches(selector, pod.metadata.labels));
+}
+
+/** Returns the node that is down, if an update of the workload would wait for it. Members have their own rule. */
+function strandingNode(workload: KubeObject, pods: readonly Pod[]): string | undefined {
+  if (workload.kind === "Job" || standbyCountOf(workload) > 0) return undefined;
+  const own = podsOf(workload, pods);
+  const lost = own.filter(isOnLostNode);
+  if (workload.kind !== "Deployment") return lost[0]?.spec.nodeName;
+  const placed = own.filter((pod) => pod.spec.nodeName && !lost.includes(pod));
+  const isReplaced = placed.length >= Math.max(1, (workload as Deployment).spec.replicas ?? 1);
+  const mayOverlap = (pod: Pod): boolean =>
+    startsFirst(workload) || (isSingleton(pod) && pod.metadata.annotations?.[FENCING] !== "true");
+  return lost.find((pod) => !isDisposable(pod) && !(isReplaced && mayOverlap(pod)))?.spec.nodeName;
+}
+
+/** Returns the workloads that have a pod on a node that is down, and cannot replace it. Maps each name to that node. */
+export function strandedWorkloads({ members, pods }: Running): Map<string, string> {
+  const stranded = new Map<string, string>();
+  if (!pods.some(isOnLostNode)) return stranded;
+  for (const workload of members.filter(isRolledOut)) {
+    const node = strandingNode(workload, pods);
+    if (node !== undefined) stranded.set(workload.metadata.name, node);
+  }
+  return stranded;
+}
+
+/** Likewise maps the stranded workloads without a ready pod, and their dependents that have none either. */
+export function unavailableWorkloads(running: Running): Map<string, string> {
+  const unavailable = new Map<string, string>();
+  if (!running.pods.some(isOnLostNode)) return unavailable;
+  const idle = running.members.filter(
+    (one) => isRolledOut(one) && one.kind !== "Job" && !podsOf(one, running.pods).some(isPodReady),
+  );
+  for (const [name, node] of strandedWorkloads({ ...running, members: idle }))
+    for (const one of [name, ...dependentsOf([name], idle)]) unavailable.set(one, node);
+  return unavailable;
+}
+
+const recoveryOf = (node: string): string => `start ${node}, or run \`tri node recover ${node}\` if it is lost`;
+
+function problem({ kind = "", metadata: { name } }: KubeObject, message: string, fix: string): ProjectProblem {
+  return { id: "node-down", message, fix, kind, name };
+}
+
+/** The update of a database restarts a working member only while all others work. */
+function memberProblem(database: KubeObject, pods: readonly Pod[]): ProjectProblem | undefined {
+  const own = podsOf(database, pods);
+  const missing = own.find(awaitsNode);
+  if (missing === undefined || !own.some(isPodReady)) return undefined;
+  const { name, namespace } = database.metadata;
+  const node = missing.spec.nodeName;
+  const cause = node ? `is on node ${node}, which is down` : "has no node";
+  const repair = node ? `start or replace ${node}` : `see \`tri why ${name} -n ${namespace}\`, and provide a node`;
+  return problem(
+    database,
+    `${name} cannot restart without an outage: its member ${missing.metadata.name} ${cause}`,
+    `${repair}, or leave ${name} as it is.\nTo accept the outage, run \`tri stop ${name} -n ${namespace}\` first`,
+  );
+}
+
+function strandedProblem(workload: KubeObject, node: string): ProjectProblem {
+  const { name } = workload.metadata;
+  const message = `the pod of ${name} cannot be replaced: it is on node ${node}, which is down`;
+  return problem(workload, message, `${recoveryOf(node)}; or leave ${name} as it is`);
+}
+
+const isRecreated = ({ before, result }: Planned): boolean =>
+  result === "replaced" || before?.metadata.deletionTimestamp !== undefined;
+
+const replacesPods = (one: Planned): boolean =>
+  isRecreated(one) || !jsonEqual(one.before && podTemplateOf(one.before), one.after && podTemplateOf(one.after));
+
+/**
+ * Returns why a release must not begin: it would replace a pod that cannot be replaced until a node returns. A rollback
+ * leaves such pods for later, unless it must delete their workload. `restarted` are the names of the workloads that get
+ * new pods although they are unchanged.
+ */
+export function nodeDownProblems(
+  running: Running,
+  planned: readonly Planned[],
+  { isRollback = false, restarted = [] }: { readonly isRollback?: boolean; readonly restarted?: readonly string[] },
+): ProjectProblem[] {
+  const workloads = running.members.filter(isRolledOut);
+  const restarts = workloads.filter(({ metadata }) => restarted.includes(metadata.name));
+  const due: Planned[] = [
+    ...planned.filter((one) => isRolledOut(one.object) && (isRollback ? isRecreated(one) : replacesPods(one))),
+    ...restarts.map((object) => ({ object, result: "restarted" })),
+  ];
+  const stranded = strandedWorkloads(running);
+  const unavailable = unavailableWorkloads(running);
+  return due.flatMap((change) => {
+    const { object } = change;
+    const { name } = object.metadata;
+    if (stranded.has(name)) return strandedProblem(object, stranded.get(name)!);
+    const { service } = dependenciesOf(object).find((one) => unavailable.has(one.service)) ?? {};
+    if (service !== undefined && !isRollback) {
+      const node = unavailable.get(service)!;
+      const message = `a new pod of ${name} would not start: it depends on ${service}, which waits for node ${node}`;
+      return problem(object, message, `${recoveryOf(node)}; or remove ${service} from the depends_on of ${name}`);
+    }
+    const isRolling = standbyCountOf(object) > 0 && !isRecreated(change);
+    return (isRolling && memberProblem(object, running.pods)) || [];
+  });
+}
+
+/** Returns why a pod without a controller would wait for a node that is down: for a volume, or for a dependency. */
+export function oneOffProblems(running: Running, { metadata, spec }: Pod): ProjectProblem[] {
+  const causes = claimsOf(spec).flatMap((claim) => {
+    const users = running.pods.filter((pod) => pod.spec.nodeName && claimsOf(pod.spec).includes(claim));
+    const isLost = users.some(isOnLostNode) && !users.some(isPodReady);
+    return isLost ? { subject: `volume ${claim}`, node: users.find(isOnLostNode)!.spec.nodeName! } : [];
+  });
+  const unavailable = unavailableWorkloads(running);
+  for (const { service } of parseDependencies(metadata.annotations?.[DEPENDS_ON] ?? "") ?? [])
+    if (unavailable.has(service))
+      causes.push({ subject: `the dependency ${service}`, node: unavailable.get(service)! });
+  return causes.map(({ node, subject }) => ({
+    id: "node-down",
+    message: `${subject} waits for node ${node}, which is down`,
+    fix: recoveryOf(node),
+  }));
+}
+
+/** Returns why workloads cannot be removed: a pod on a node that is down may still write, so it must end first. */
+export function removalProblems({ members, pods }: Running): ProjectProblem[] {
+  return members.filter(isRolledOut).flatMap((workload) => {
+    const lost = podsOf(workload, pods).find((pod) => isOnLostNode(pod) && !isDisposable(pod) && !isMember(pod));
+    if (lost === undefined) return [];
+    const node = lost.spec.nodeName!;
+    const message = `${workload.metadata.name} cannot be removed: its pod is on node ${node}, which is down`;
+    return problem(workload, message, `${recoveryOf(node)}; \`tri stop\` works meanwhile`);
+  });
+}
+
+/** Describes what a finished release has left for the return of a node. */
+export function nodeDownWarnings(running: Running): string[] {
+  const waiting = new Map([...unavailableWorkloads(running), ...strandedWorkloads(running)]);
+  return [...waiting].map(([name, node]) => `${name} waits for node ${node}, which is down; ${recoveryOf(node)}`);
+}
