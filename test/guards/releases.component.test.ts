@@ -361,12 +361,13 @@ it("a workload that the controller deletes outlasts its pods", async () => {
 it("removes only the pinned images that no revision uses, also after --detach", async () => {
   await up({ web: "v1" });
   // An agent would have pinned them.
-  const list = vi.spyOn(Members.prototype, "pins").mockResolvedValue(["v0", "v1", "v2"]);
-  const remove = vi.spyOn(Members.prototype, "removePin").mockResolvedValue();
+  const pins = ["v0", "v1", "v2"].map((pin) => ({ name: pin, digest: "" }));
+  const list = vi.spyOn(Members.prototype, "pins").mockResolvedValue(pins);
+  const remove = vi.spyOn(Members.prototype, "changePin").mockResolvedValue();
   onTestFinished(() => [list, remove].forEach((spy) => spy.mockRestore()));
   await up({ web: "v2" }, "--detach");
   await settled();
-  expect(remove.mock.calls).toEqual([["v0"]]);
+  expect(remove.mock.calls).toEqual([[{ name: "v0", to: "unused" }]]);
 });
 
 it("a folder stays writable for the rollback of a release that mounts it read-only", async () => {

@@ -7,7 +7,7 @@ import {
   type ServiceImage,
   imageInfoOf,
 } from "@trireme/compose";
-import type { InspectRequest, Inspection } from "@trireme/contracts";
+import { EVENT_ACTIONS, type InspectRequest, type Inspection } from "@trireme/contracts";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 import { createProgress } from "../../shared/progress.ts";
 import { planBuilds } from "./build.ts";
@@ -68,10 +68,14 @@ it("builds a context once, for the architecture of the nodes", () => {
 });
 
 describe("resolveImages", () => {
-  it("advises a login for a refused pull, before any build", async () => {
-    const inspect = (): Inspection => ({ status: "missing", message: "401", needsLogin: true });
+  it.each([
+    [EVENT_ACTIONS.authenticate, "if the name is right, run `tri login ghcr.io -u USER`"],
+    [EVENT_ACTIONS.awaitRateLimit, "`tri login ghcr.io -u USER` unless the project has a login"],
+    [EVENT_ACTIONS.trustRegistry, "images.registries"],
+  ])("advises the fix for a pull that fails at %s, before any build", async (action, fix) => {
+    const inspect = (): Inspection => ({ status: "missing", message: "refused", action });
     await expect(resolve({ inspect }, { image: "ghcr.io/a/db" }, {}, [buildOf("web")])).rejects.toMatchObject({
-      problems: [{ id: "image-not-found", fix: expect.stringContaining("`tri login ghcr.io -u USER`") }],
+      problems: [{ id: "image-not-found", fix: expect.stringContaining(fix) }],
     });
   });
 

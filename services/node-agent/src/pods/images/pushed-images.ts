@@ -263,7 +263,7 @@ export class PushedImages {
       own.map(({ digest }) => digest),
     );
     const added = totalSize(blobs.filter(({ digest }) => !stored.has(digest)));
-    if (stored.values().reduce((sum, size) => sum + size, added) <= MAX_PROJECT_GIB * 2 ** 30) return;
+    if ([...stored.values()].reduce((sum, size) => sum + size, added) <= MAX_PROJECT_GIB * 2 ** 30) return;
     const reason = `a node holds at most ${MAX_PROJECT_GIB} GiB of pulled images for "${ownerOf(name)}" and its clones`;
     throw new TriremeError("Forbidden", `exceeded quota: ${reason}`);
   }
