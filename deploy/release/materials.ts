@@ -1,5 +1,5 @@
 // The third-party code in a release: its licences, and the bill of materials.
-import { readFileSync, readdirSync } from "node:fs";
+import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { INPUTS, type NodePackage, ROOT, readText } from "./checkout.ts";
 

@@ -6,6 +6,7 @@ import { dirname, join } from "node:path";
 import { cgroupRoots, createCgroup, killGroup, removeCgroup, removeEmptyCgroup } from "@trireme/machine";
 import { type Finished, type RunOptions, must, run } from "../e2e/process.ts";
 import { startRegistry } from "./registry.ts";
+import { Shell } from "./shell.ts";
 import { MTU, Switch } from "./switch.ts";
 
 /** Documentation networks (RFC 5737). */
@@ -19,18 +20,6 @@ const COMMAND_MS = 240_000;
 /** Long enough for an emulated machine on a busy processor. */
 const BOOT_MS = 900_000;
 const ROOT_MS = 1_800_000;
-
-/** Runs shell commands somewhere. */
-abstract class Shell {
-  abstract run(script: string, options?: RunOptions): Promise<Finished>;
-
-  /** Returns the output of a command. Throws if it fails. */
-  async ok(script: string, options?: RunOptions): Promise<string> {
-    const { code, stdout, stderr } = await this.run(script, options);
-    if (code !== 0) throw new Error(`${script}: exit ${code}\n${stdout}\n${stderr}`);
-    return stdout;
-  }
-}
 
 /** A network namespace with a switch and no uplink. Commands run in it with this machine's files. */
 export class Lab extends Shell {

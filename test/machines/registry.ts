@@ -5,7 +5,7 @@ import { existsSync, linkSync, mkdirSync, mkdtempSync, readFileSync, writeFileSy
 import { dirname } from "node:path";
 import { createCa, issue } from "@trireme/pki";
 import { eventually, must } from "../e2e/process.ts";
-import type { Lab, TestMachine } from "./lab.ts";
+import type { LabShell, Shell } from "./shell.ts";
 
 const NAMES = ["registry.example.com", "registry-1.docker.io"];
 
@@ -47,9 +47,9 @@ async function store(archive: string, dir: string): Promise<void> {
 
 /** Serves the images of OCI archives to the machines. Returns a function that stops the registry. */
 export async function startRegistry(
-  lab: Lab,
+  lab: LabShell,
   archives: readonly string[],
-  machines: readonly TestMachine[],
+  machines: readonly Shell[],
 ): Promise<() => Promise<void>> {
   const dir = mkdtempSync(`${lab.dir}/registry-`);
   for (const archive of archives) await store(archive, dir);

@@ -1,10 +1,18 @@
 /** The network of a lab. Like that of a cloud, it drops foreign IPv4 source addresses and frames above its MTU. */
 import { once } from "node:events";
 import { type Server, createServer } from "node:http";
-import type { Lab, TestMachine } from "./lab.ts";
+import type { LabShell } from "./shell.ts";
 
 /** That of Hetzner's private networks, and less than the 1500 that programs assume. */
 export const MTU = 1450;
+
+/** A machine's port has its name. */
+interface Machine {
+  readonly name: string;
+  readonly address: string;
+  readonly secondAddress: string;
+  readonly mac: string;
+}
 
 const TABLE = "bridge switch";
 const RULES = `table ${TABLE} {
@@ -22,17 +30,17 @@ const RULES = `table ${TABLE} {
 }`;
 
 /** Matches the frames that one of the machines sends to another. */
-function among(machines: readonly TestMachine[]): string {
+function among(machines: readonly Machine[]): string {
   const ports = `{ ${machines.map(({ name }) => `"${name}"`).join(", ")} }`;
   return `iifname ${ports} oifname ${ports}`;
 }
 
 export class Switch {
-  readonly #lab: Lab;
-  readonly #machines = new Map<string, TestMachine>();
+  readonly #lab: LabShell;
+  readonly #machines = new Map<string, Machine>();
   #api: Server | undefined;
 
-  constructor(lab: Lab) {
+  constructor(lab: LabShell) {
     this.#lab = lab;
   }
 
@@ -47,7 +55,7 @@ export class Switch {
   }
 
   /** Lets a machine send from its own two addresses. */
-  async connect(machine: TestMachine): Promise<void> {
+  async connect(machine: Machine): Promise<void> {
     const { address, name, secondAddress } = machine;
     this.#machines.set(name, machine);
     await this.#nft(`add element ${TABLE} sources { "${name}" . ${address}, "${name}" . ${secondAddress} }`);
@@ -82,12 +90,12 @@ export class Switch {
   }
 
   /** Drops the packets to a port between the machines, as a provider's firewall does. */
-  dropPort(protocol: "tcp" | "udp", port: number, machines: readonly TestMachine[]): Promise<void> {
+  dropPort(protocol: "tcp" | "udp", port: number, machines: readonly Machine[]): Promise<void> {
     return this.#nft(`add rule ${TABLE} faults ${among(machines)} ${protocol} dport ${port} drop`);
   }
 
   /** Drops larger packets between the machines without an ICMP error. Their interfaces keep {@link MTU}. */
-  limitMtu(bytes: number, machines: readonly TestMachine[]): Promise<void> {
+  limitMtu(bytes: number, machines: readonly Machine[]): Promise<void> {
     return this.#nft(`add rule ${TABLE} faults ${among(machines)} meta length > ${bytes} drop`);
   }
 

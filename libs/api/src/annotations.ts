@@ -207,6 +207,8 @@ export const NETWORKS = annotation("trireme.dev/networks", "Service", "client", 
 export const NETWORK_LABEL = label("network.trireme.dev/", ["Pod", "Namespace"], ["user", "client"], "boolean", {
   clone: "drops",
 });
+/** `tri cluster verify` has created the namespace, and deletes it. */
+export const VERIFY_LABEL = label("trireme.dev/verify", "Namespace", "client", "boolean");
 /** The pods of the namespace reach the services of all projects. */
 export const REACHES_PROJECTS = label("trireme.dev/reaches-projects", "Namespace", "user", "boolean");
 /**

@@ -184,7 +184,7 @@
   test: test/guards/verify.component.test.ts
   guards:
     - it: leaves a user's namespace
-      code: found.metadata.labels?.[OWN_LABEL] === undefined
+      code: found.metadata.labels?.[VERIFY_LABEL] === undefined
       without: "false"
     - it: cannot remove the new one
       code: "{ preconditions: { uid } }"

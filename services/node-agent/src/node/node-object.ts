@@ -18,7 +18,7 @@ import {
   UNINITIALIZED_TAINT,
 } from "@trireme/contracts";
 import type { Compute } from "./allocatable.ts";
-import type { Pressure } from "./eviction/pressure.ts";
+import type { Pressure } from "../model/pressure.ts";
 
 /** Machine properties, read once at startup. */
 export interface MachineFacts {

@@ -5,7 +5,7 @@ import { replicatedClaimOf } from "@trireme/contracts";
 import type { HostRole } from "@trireme/pki";
 import { problemsOf } from "../../shared/errors/classify.ts";
 import { CliError, type Problem, cliError } from "../../shared/errors/problem.ts";
-import { type ShownPlan, printPlan } from "../recovery/plan-output.ts";
+import { type ShownPlan, printPlan } from "./recovery-plan.ts";
 import { OWN_CLUSTER, change } from "./actions.ts";
 import { checkIsMember } from "./checks.ts";
 import { type GrowOptions, type Grown, grow } from "./grow.ts";

@@ -10,7 +10,7 @@ import { localClusterOf } from "../../lab/local/api.ts";
 import { printLine } from "../../kubectl/objects/output.ts";
 import type { Progress } from "../../shared/progress.ts";
 import { backupWarnings } from "../../projects/volumes/backup-notice.ts";
-import { formatPlanJson, printPlan } from "./plan-output.ts";
+import { formatPlanJson, printPlan } from "../cluster/recovery-plan.ts";
 import { awaitWorkloads } from "./steps.ts";
 
 export interface RecoverOptions {

@@ -8,6 +8,7 @@ import {
   type Pod,
   SERVICES,
   type Service,
+  VERIFY_LABEL,
   isPodReady,
 } from "@trireme/api";
 import { ignoring, pollUntil, untilAborted } from "@trireme/base";
@@ -21,8 +22,6 @@ import { type Cluster, readyNodes } from "./cluster.ts";
 export const PROJECT = "trireme-verify";
 /** The name of the web servers and their Service. */
 export const WEB = "web";
-/** Marks the namespace as that of this command. */
-const OWN_LABEL = "trireme.dev/verify";
 
 const START = { intervalMs: 500, timeoutMs: 120_000 };
 const REMOVAL = { intervalMs: 500, timeoutMs: 120_000 };
@@ -41,7 +40,7 @@ export async function createProject(client: ApiClient): Promise<KubeObject> {
   const namespaces = client.resource<KubeObject>(NAMESPACES);
   const found = await ignoreNotFound(namespaces.get(PROJECT));
   if (found !== undefined) {
-    if (found.metadata.labels?.[OWN_LABEL] === undefined) {
+    if (found.metadata.labels?.[VERIFY_LABEL] === undefined) {
       throw cliError("conflict", `the namespace ${PROJECT} was not created by this command, and is left as it is`, {
         fix: "deploy that project under another name",
       });
@@ -49,7 +48,7 @@ export async function createProject(client: ApiClient): Promise<KubeObject> {
     await removeProject(client, found);
   }
   // The cluster's default may be `restricted`, and ping needs root.
-  const labels = { [OWN_LABEL]: "true", "pod-security.kubernetes.io/enforce": "baseline" };
+  const labels = { [VERIFY_LABEL]: "true", "pod-security.kubernetes.io/enforce": "baseline" };
   return namespaces.create({ metadata: { name: PROJECT, labels } });
 }
 

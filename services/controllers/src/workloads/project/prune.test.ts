@@ -53,7 +53,7 @@ it("removes an orphan only on request, and its pods before its policy", () => {
   const members = [web, workload("old"), member("NetworkPolicy", "old", ofService("old"))];
   expect(deleted(prune(releasing([web]), members))).toEqual([]);
   const state = releasing([web], {}, { removeOrphans: true });
-  expect(prune(state, members)).toEqual({ deletions: [members[1]], recheckMs: expect.any(Number) });
+  expect(prune(state, members)).toEqual({ deletions: [members[1]], abandoned: [], recheckMs: expect.any(Number) });
   expect(deleted(prune(state, members.toSpliced(1, 1)))).toEqual(["NetworkPolicy/old"]);
 });
 

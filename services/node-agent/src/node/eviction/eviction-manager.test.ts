@@ -4,7 +4,7 @@ import { clusterSettings } from "@trireme/contracts";
 import { silentLogger } from "@trireme/telemetry";
 import { describe, expect, it } from "vitest";
 import { EvictionManager } from "./eviction-manager.ts";
-import type { Signals } from "./pressure.ts";
+import type { Signals } from "../../model/pressure.ts";
 
 const MI = 1024 ** 2;
 

@@ -16,7 +16,7 @@ import {
   isOfDisk,
   pressureChanges,
   shortagesOf,
-} from "./pressure.ts";
+} from "../../model/pressure.ts";
 import { exceededStorage, hasStorageLimit } from "./storage-limit.ts";
 import { RESOURCES, evictionMessage, victimOf } from "./victim.ts";
 

@@ -1,7 +1,7 @@
 import { readFileSync } from "node:fs";
 import { statfs } from "node:fs/promises";
 import { type ClusterSettings, type EvictionSignal, evictionThresholds } from "@trireme/contracts";
-import { type Signals, shortagesOf } from "./pressure.ts";
+import { type Signals, shortagesOf } from "../../model/pressure.ts";
 
 /** Reads the node's eviction signals, omitting any that are unavailable. `dir` is a path on nodefs. */
 export async function readSignals(dir: string): Promise<Signals> {

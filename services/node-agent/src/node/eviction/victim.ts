@@ -2,7 +2,7 @@ import { type Pod, Quantity, type QuantityFormat } from "@trireme/api";
 import type { EvictionSignal } from "@trireme/contracts";
 import { amountsOf, podRequests } from "@trireme/scheduling";
 import { isCritical } from "../../model/priority.ts";
-import { type Shortage, isOfDisk } from "./pressure.ts";
+import { type Shortage, isOfDisk } from "../../model/pressure.ts";
 
 /** Usage of one resource by a running pod. */
 export interface PodUse {

@@ -1,6 +1,6 @@
 import { TriremeError } from "@trireme/base";
 import type { EvictionThreshold } from "@trireme/contracts";
-import { fillsDisk, shortagesOf } from "../../node/eviction/pressure.ts";
+import { fillsDisk, shortagesOf } from "../../model/pressure.ts";
 
 /** Size and free space of a file system, in bytes. */
 export interface DiskSpace {
