@@ -64,7 +64,9 @@ async function downloadSource(source: string, path: string, periodMs?: number): 
 /** npm has the machine's registry, proxies and credentials. */
 async function downloadFromNpm(release: string, path: string): Promise<Buffer> {
   await using work = await mkdtempDisposable(`${path}.`);
-  const command = ["npm", "pack", "--loglevel=error", "--prefer-offline", "--no-update-notifier", release];
+  // A registry may name a git repository as the package, whose scripts would run before the checksum is compared.
+  const options = ["--ignore-scripts", "--loglevel=error", "--prefer-offline", "--no-update-notifier"];
+  const command = ["npm", "pack", ...options, release];
   const { code, stderr } = await tryProgram(command, { cwd: work.path, timeout: NPM_TIMEOUT_MS });
   if (code !== 0) throw new Error(`${release} from npm's registry: ${stderr.split("\n")[0] || `exit code ${code}`}`);
   const content = readFileSync(`${work.path}/${readdirSync(work.path)[0]}`);

@@ -103,7 +103,7 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   "test/integration/systemd.test.ts": ["systemd-analyze"],
   "test/integration/test-control-plane.test.ts": [],
   "test/integration/testcontainers.test.ts": [...E2E, "dockerd", "prometheus"],
-  "test/integration/testcontainers-data.test.ts": [...E2E, "dockerd", "mkfs.ext4", "pg_ctlcluster"],
+  "test/integration/testcontainers-data.test.ts": [...E2E, "debootstrap", "dockerd", "mkfs.ext4"],
   "test/integration/tunnels.test.ts": [...CLUSTER, "wireguard-go"],
   "test/integration/web-past.test.ts": BROWSER,
   "test/integration/encryption.test.ts": [...CLUSTER, "tcpdump", "wireguard-go"],

@@ -52,6 +52,7 @@ function create({ nodes, runsOn, listed = {} }: Cluster) {
     }),
   };
   const post = async ({ metadata: { name } }: Node, path: string, body: string) => {
+    if (path.startsWith("/images/") && name === "full") throw new TriremeError("Forbidden", "no room");
     if (path.startsWith("/images/")) return void installed.push(name);
     expect(path).toContain("namespace=shop&uid=u");
     const { image, policy, secrets } = JSON.parse(body) as NodeInspectRequest;
@@ -62,7 +63,11 @@ function create({ nodes, runsOn, listed = {} }: Cluster) {
     if ("fails" in local) throw new TriremeError(local.fails, name);
     return local;
   };
-  const list = { read: async () => new Map(Object.entries(listed)), add: async (name: string) => added.push(name) };
+  const list = {
+    read: async () => new Map(Object.entries(listed)),
+    add: async (name: string) => added.push(name),
+    remove: async () => added.pop(),
+  };
   const parts = { objects, list, post, clock: new ManualClock(), log };
   const images = new ProjectImages(parts as unknown as ProjectImagesParts);
   const inspect = (wanted: Partial<InspectRequest> = {}) =>
@@ -140,6 +145,18 @@ describe("a pulled image", () => {
     const { inspect, added } = create({ nodes: { stolen: evil, ...others } });
     expect(await inspect(apply)).toHaveProperty("notHeld");
     expect(await inspect({ ...apply, known: `db:1@${rootOf(evil)}` })).toHaveProperty("notHeld");
+    expect(added).toEqual([]);
+  });
+
+  it("is not listed if its node refuses to hold it, so that the next apply warns again", async () => {
+    const { inspect, added } = create({ nodes: { full: "" } });
+    expect(await inspect(apply)).toHaveProperty("notHeld", "no room");
+    expect(added).toEqual([]);
+  });
+
+  it("cannot be pinned under its held name", async () => {
+    const { inspect, added } = create({ nodes: { a: "" }, listed: { [held]: rootOf(NEWEST) } });
+    expect(await inspect({ ...apply, image: held })).toMatchObject({ message: expect.stringContaining("reserved") });
     expect(added).toEqual([]);
   });
 

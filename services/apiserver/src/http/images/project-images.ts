@@ -12,7 +12,7 @@ import {
   isNodeReady,
   podImages,
 } from "@trireme/api";
-import { type Clock, TriremeError, errorFrom, hasCode, within } from "@trireme/base";
+import { type Clock, TriremeError, errorFrom, hasCode, ignoring, within } from "@trireme/base";
 import { runtimeFailure } from "@trireme/diagnosis";
 import {
   IMAGES_PATH,
@@ -107,6 +107,9 @@ export class ProjectImages {
     const { image, known, pull } = wanted;
     const owner = projectOfImage(image) ?? namespace;
     if (owner !== namespace) return { status: "missing", message: `it belongs to the namespace "${owner}"` };
+    // Its pin would count against neither limit of the project.
+    if (isPulledImageName(projectImageName(namespace, image)))
+      return { status: "missing", message: "its tag is reserved for pulls; use the image's name in its registry" };
     const listed = await this.parts.list.read();
     const name = [projectImageName(namespace, image), referenceOf(image)].find((one) => listed.has(one));
     if (name !== undefined) {
@@ -206,14 +209,19 @@ export class ProjectImages {
     resolved: Extract<Inspection, { status: "found" | "unchanged" }>,
     first?: Answer<Verified>,
   ): Promise<Inspection> {
+    const { list } = this.parts;
+    const name = heldImageName(request.namespace, reference);
+    const wasListed = (await list.read()).has(name);
     try {
       const { node, result } = await this.confirm(request, wanted, reference, first);
       if (result.status !== "found")
         return result.status === "pending" ? result : { ...resolved, notHeld: result.message };
-      await this.install(request, heldImageName(request.namespace, reference), reference.split("@")[1]!, node);
+      await this.install(request, name, reference.split("@")[1]!, node);
       return resolved;
     } catch (thrown) {
       request.signal.throwIfAborted();
+      // The next apply takes a listed image for held.
+      if (!wasListed) await ignoring("NotFound", list.remove(name));
       return { ...resolved, notHeld: errorFrom(thrown).message };
     }
   }

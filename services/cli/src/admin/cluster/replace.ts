@@ -155,16 +155,18 @@ export async function finishReplacement(
     lacking = databases.filter(({ spec, status }) => (status?.readyReplicas ?? 0) < (spec.replicas ?? 1));
     return lacking.length === 0;
   };
-  if (!(await progress.step("standbys ready", () => pollUntil(areComplete, STANDBY_WAIT)))) {
+  const haveStandbys = await progress.step("standbys ready", () => pollUntil(areComplete, STANDBY_WAIT));
+  // Also after a failure: a later replacement of the same name must not take the new machine for its successor.
+  await server.run(
+    `tri delete configmap ${quote(legacyName(name), "-n", NAMESPACE, "--ignore-not-found", OWN_CLUSTER)}`,
+  );
+  if (!haveStandbys) {
     const problems = lacking.map(({ metadata }): Problem => {
       const fix = `see \`tri why statefulset/${metadata.name} -n ${metadata.namespace}\``;
       return { id: "not-ready", message: `${metadata.namespace}/${metadata.name} still lacks a standby`, fix };
     });
-    throw new CliError(problems, { outcome: `${successor} has joined; ${INCOMPLETE}` });
+    throw new CliError(problems, { outcome: `${successor} has replaced ${name}` });
   }
-  await server.run(
-    `tri delete configmap ${quote(legacyName(name), "-n", NAMESPACE, "--ignore-not-found", OWN_CLUSTER)}`,
-  );
 }
 
 const recoverCommand = (name: string): string => `tri node recover ${quote(name, OWN_CLUSTER)}`;

@@ -13,7 +13,7 @@ export type Purpose = "pod" | "stock";
 
 /** Keeps images out of the disk space that volumes need. Both methods throw Forbidden if `bytes` do not fit. */
 export interface DiskRoom {
-  /** Removes unused images first, if the disk would be almost full. */
+  /** Removes unused images first, if the disk would be almost full and `bytes` then fit. */
   makeRoom(bytes: number, purpose?: Purpose): Promise<void>;
   checkRoom(bytes: number): Promise<void>;
 }
@@ -24,14 +24,16 @@ export interface RoomRequest {
   readonly thresholds: readonly EvictionThreshold[];
   readonly bytes: number;
   readonly purpose: Purpose;
+  /** The bytes that the removal of other images would free. */
+  readonly gain?: number;
 }
 
 /** Throws Forbidden if writing `bytes` would put the node under disk pressure. Pure. */
-export function requireRoom({ bytes, disk, node, purpose, thresholds }: RoomRequest): void {
+export function requireRoom({ bytes, disk, gain = 0, node, purpose, thresholds }: RoomRequest): void {
   // The runtime has not reported its disk.
   if (disk.total === 0) return;
   const [shortage] = shortagesOf(thresholds, {
-    "nodefs.available": { available: disk.free - bytes, capacity: disk.total },
+    "nodefs.available": { available: disk.free + gain - bytes, capacity: disk.total },
   });
   if (shortage === undefined || (purpose === "pod" && !fillsDisk(shortage))) return;
   const reason = `it needs ${mebibytes(bytes)}, ${mebibytes(disk.free)} are free, and ${mebibytes(shortage.threshold)} are reserved`;

@@ -6,7 +6,8 @@ import { type ClusterSettings, evictionThresholds, registryOf } from "@trireme/c
 import type { Logger } from "@trireme/telemetry";
 import type { PodEvents } from "../../model/lifecycle/messages.ts";
 import { type CollectableImage, bytesToFree, collectableImages } from "./collectable-images.ts";
-import { type DiskRoom, type DiskSpace, type Purpose, requireRoom } from "./disk-room.ts";
+import { type DiskRoom, type DiskSpace, type Purpose, type RoomRequest, requireRoom } from "./disk-room.ts";
+import { spaceFor } from "./manifest.ts";
 import { REJECTED } from "./pull-advice.ts";
 import type { PullRecords } from "./pull-records.ts";
 import type { PushedImages } from "./pushed-images.ts";
@@ -50,15 +51,23 @@ export class ImageCollector implements DiskRoom {
 
   async makeRoom(bytes: number, purpose?: Purpose): Promise<void> {
     if (bytes === 0) return;
+    // An image that cannot fit in any case must not cost the others their place.
+    const collectable = await this.findCollectable(await this.options.cri.listImages());
+    const gain = spaceFor(collectable.map((image) => ({ size: Number(image.bytes) })));
+    requireRoom({ ...(await this.roomFor(bytes, purpose)), gain });
     await this.collect(bytes);
     await this.checkRoom(bytes, purpose);
   }
 
-  async checkRoom(bytes: number, purpose: Purpose = "stock"): Promise<void> {
+  async checkRoom(bytes: number, purpose?: Purpose): Promise<void> {
+    requireRoom(await this.roomFor(bytes, purpose));
+  }
+
+  private async roomFor(bytes: number, purpose: Purpose = "stock"): Promise<RoomRequest> {
     const { node, settings } = this.options;
     const disk = await this.readDisk();
     const thresholds = evictionThresholds(settings.current["nodes.eviction-hard"]);
-    requireRoom({ node: node()?.metadata.name ?? "", disk, thresholds, bytes, purpose });
+    return { node: node()?.metadata.name ?? "", disk, thresholds, bytes, purpose };
   }
 
   /** Removes images until enough space is free, and stays free after `incoming` bytes are written. */

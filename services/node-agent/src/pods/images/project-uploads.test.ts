@@ -169,3 +169,15 @@ it("refuses a small layer whose unpacked files do not fit", async () => {
   await send("owner", own, gzipSync(files), manifest);
   await expect(uploads.commit("owner", digestOf(manifest))).rejects.toThrow("no room");
 });
+
+it("makes no room for a push above the quota", async () => {
+  freeBytes = 0;
+  const huge = { ...blobOf(layer), size: 1e15 };
+  await expect(uploads.begin("shop", "owner", "lease", [huge])).rejects.toThrow("exceeded quota");
+});
+
+it("rejects a manifest that overstates the size of a layer", async () => {
+  const manifest = manifestOf({ layers: [{ ...blobOf(layer), size: 1e15 }] });
+  await send("owner", config, layer, manifest);
+  await expect(uploads.commit("owner", digestOf(manifest))).rejects.toThrow("the size of");
+});

@@ -4,7 +4,7 @@ import type { ContentStore } from "@trireme/cri";
 import { isPulledImageName, projectOfImage } from "@trireme/contracts";
 import { BlobUploads } from "./blob-uploads.ts";
 import type { DiskRoom } from "./disk-room.ts";
-import { type Blob, MAX_PROJECT_GIB, blobSizes, readManifest, spaceFor } from "./manifest.ts";
+import { type Blob, MAX_PROJECT_GIB, blobSizes, readManifest, spaceFor, totalSize } from "./manifest.ts";
 import { type PushedImages, SHARED } from "./pushed-images.ts";
 import { verifyImage } from "./verify-image.ts";
 
@@ -66,7 +66,8 @@ export class ProjectUploads {
     for (const { digest } of blobs) if (stored.get(digest)) await store.label(digest, { [ownerLabel(uid)]: "true" });
     const missing: Blob[] = [];
     for (const blob of blobs) if (!(await this.owns(uid, blob.digest))) missing.push(blob);
-    await room.makeRoom(spaceFor(missing));
+    // A push above the quota is refused below, and must not cost other projects their spare images.
+    if (totalSize(missing) <= MAX_PROJECT_GIB * 2 ** 30) await room.makeRoom(spaceFor(missing));
     const { leases, pending, uploads } = this.uploadsOf(uid, owner);
     if (!leases.has(lease) && leases.size >= MAX_LEASES) {
       const reason = `namespace "${namespace}" has left ${MAX_LEASES} pushes unfinished within a day`;

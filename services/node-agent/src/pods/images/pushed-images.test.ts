@@ -164,14 +164,17 @@ it("does not copy a spare image in the background", async () => {
 
 it.each([
   ["shop", "at most 20 GiB"],
-  ["other", undefined],
-])("counts the pulled images of %s against the limit of shop: %s", async (project, refusal) => {
-  const names = [
-    heldImageName("shop", `new@${digestOf(manifest)}`),
-    heldImageName(project, `old@${digestOf(manifest)}`),
-  ];
-  const { images, store } = setUp(names);
-  store.info.mockResolvedValue({ size: 21 * 1024 * MIB });
-  const failure = await images.provide(names[0]!).then(() => undefined, String);
-  expect(failure).toEqual(refusal && expect.stringContaining(refusal));
-});
+  ["other", "the image is invalid"],
+])(
+  "counts the pulled images of %s against the limit of shop, and then verifies the image: %s",
+  async (project, refusal) => {
+    const names = [
+      heldImageName("shop", `new@${digestOf(manifest)}`),
+      heldImageName(project, `old@${digestOf(manifest)}`),
+    ];
+    const { images, store } = setUp(names);
+    store.info.mockResolvedValue({ size: 21 * 1024 * MIB });
+    await expect(images.provide(names[0]!)).rejects.toThrow(refusal);
+    expect(store.tag).not.toHaveBeenCalled();
+  },
+);

@@ -20,6 +20,7 @@ import {
   totalSize,
 } from "./manifest.ts";
 import type { Peers } from "./peers.ts";
+import { verifyImage } from "./verify-image.ts";
 
 /**
  * containerd label that marks listed images and their blobs. Other nodes may copy only labeled blobs, so the pulls of
@@ -226,6 +227,8 @@ export class PushedImages {
     for (const blob of blobs) if ((await store.info(blob.digest)) === undefined) missing.push(blob);
     await room.makeRoom(spaceFor(missing), purpose);
     for (const blob of blobs) await this.fetch(blob.digest, blob.size, root);
+    // A push is verified by the node that receives it. A pull may have used layers that another image had unpacked.
+    if (isPulledImageName(name)) await verifyImage(store, digest, manifest);
     await this.options.syncBlobs();
     for (const blob of blobs) await store.label(blob.digest, SHARED);
     for (const index of indexes) await store.label(index, SHARED);

@@ -32,7 +32,11 @@ export async function verifyImage(store: Store, digest: string, manifest: Manife
   const { config, layers, mediaType } = manifest;
   if (!MANIFEST_TYPES.includes(mediaType)) throw invalid("the manifest must describe one image for one platform");
   checkKeys(await readJsonBlob(store, digest), ["config", "layers"]);
-  for (const descriptor of [config, ...layers]) checkKeys(descriptor, ["digest"]);
+  for (const blob of [config, ...layers]) {
+    checkKeys(blob, ["digest"]);
+    // Other nodes make room for the stated size.
+    if ((await store.info(blob.digest))?.size !== blob.size) throw invalid(`the size of ${blob.digest} is wrong`);
+  }
   const content = await readJsonBlob<{ rootfs?: { diff_ids?: unknown } } | null>(store, config.digest);
   checkKeys(content, ["rootfs"]);
   checkKeys(content?.rootfs, ["diff_ids"]);

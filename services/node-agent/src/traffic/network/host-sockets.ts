@@ -1,9 +1,10 @@
 import { networkInterfaces } from "node:os";
-import { NODES, type Node, isClusterPort } from "@trireme/api";
+import { NODES, type Node, isClusterPort, parseIpv4 } from "@trireme/api";
 import { type Clock, untilNextPeriod } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import type { Informer } from "@trireme/controller";
 import {
+  ANY_ADDRESS,
   type BoundPort,
   HOST_SOCKETS,
   type HostSockets,
@@ -11,6 +12,7 @@ import {
   MAX_HOST_ADDRESSES,
   MAX_HOST_LISTENERS,
   SHAREABLE_PORTS,
+  isLoopback,
   isShareablePort,
   overlaps,
 } from "@trireme/contracts";
@@ -40,9 +42,11 @@ export function freePorts({ addresses, listeners }: HostSockets): string[] {
 }
 
 /** Returns the ports that programs have bound on one of the machine's further addresses, like {@link freePorts}. Pure. */
-export function foreignPorts({ addresses, listeners }: HostSockets): string[] {
-  const further = addresses.slice(1);
-  return listeners.filter(({ address }) => further.includes(address)).map(keyOf);
+export function foreignPorts({ addresses: [own], listeners }: HostSockets): string[] {
+  // `addresses` lacks those on the loopback device and the bridge, which a published port also matches.
+  const isFurther = (address: string): boolean =>
+    parseIpv4(address) !== undefined && address !== ANY_ADDRESS && address !== own && !isLoopback(address);
+  return listeners.filter(({ address }) => isFurther(address)).map(keyOf);
 }
 
 export interface HostSocketsOptions {

@@ -49,8 +49,15 @@ it("publishes a port on all addresses only if the load balancer has it on the no
 
 it("leaves a further address to the program that has bound it", () => {
   const on = (address: string) => ({ protocol: "tcp", address, port: 80, program: "" });
-  const sockets = { addresses: [OWN, "10.8.0.1"], listeners: [OWN, "0.0.0.0", "127.0.0.53", "10.8.0.1"].map(on) };
+  const sockets = { addresses: [OWN], listeners: [OWN, "0.0.0.0", "::", "127.0.0.53", "10.8.0.1"].map(on) };
   expect(foreignPorts(sockets)).toEqual(["10.8.0.1 . tcp . 80"]);
+});
+
+it("leaves a further address to a Service that names it, also while that has no pods", () => {
+  const named = service(80, "10.8.0.1");
+  named.spec = { ...named.spec, type: "ClusterIP", externalIPs: ["10.8.0.1"] };
+  const { elements } = serviceTable(portRules([named], [], "n1", network)).sets.get("foreign-ports")!;
+  expect([...elements]).toEqual(["10.8.0.1 . tcp . 80"]);
 });
 
 it("keeps the cluster's DNS reachable while a Service on port 53 has no pods", () => {

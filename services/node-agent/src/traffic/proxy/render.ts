@@ -171,6 +171,7 @@ function servicePorts(rules: readonly PortRule[]): [string, NftSet][] {
   const published: string[] = [];
   const fallbacks: string[] = [];
   const refused: string[] = [];
+  const closed: string[] = [];
   const refusedPorts: string[] = [];
   for (const rule of rules) {
     const { clusterIP, externalIPs, loadBalancerIPs, nodePort, port, protocol, targets } = rule;
@@ -185,7 +186,7 @@ function servicePorts(rules: readonly PortRule[]): [string, NftSet][] {
       addresses.push(...loadBalancerIPs.map((ip) => `${keyOf(ip)} : goto ${balanced}`));
       if (rule.isOnAllAddresses) published.push(`${protocol} . ${port} : goto ${balanced}`);
     } else if (!isShared(rule)) {
-      refused.push(...[...externalIPs, ...loadBalancerIPs].map((ip) => `${keyOf(ip)} : goto refuse`));
+      closed.push(...[...externalIPs, ...loadBalancerIPs].map(keyOf));
     }
     if (nodePort === undefined) continue;
     if (isOpen) nodePorts.push(`${protocol} . ${nodePort} : goto ${external}`);
@@ -196,7 +197,9 @@ function servicePorts(rules: readonly PortRule[]): [string, NftSet][] {
     verdictMap("service-fallbacks", "ipv4_addr", fallbacks),
     verdictMap("service-node-ports", BY_PORT, nodePorts),
     verdictMap("service-published-ports", BY_PORT, published),
-    verdictMap("refused-addresses", BY_ADDRESS, refused),
+    verdictMap("refused-addresses", BY_ADDRESS, [...refused, ...closed.map((key) => `${key} : goto refuse`)]),
+    // The refusal follows the translation, so a port on all addresses would take these clients.
+    set("foreign-ports", BY_ADDRESS, closed),
     verdictMap("refused-node-ports", BY_PORT, refusedPorts),
   ];
 }
