@@ -44,6 +44,7 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   "services/cli/src/lab/local/host-faults.component.test.ts": ["containers", "mkfs.ext4", "mount"],
   "services/cli/src/admin/backup/backup.component.test.ts": ["age"],
   "services/controllers/src/network/acme/client.component.test.ts": ["pebble"],
+  "libs/machine/src/restic.component.test.ts": ["restic"],
   "libs/machine/src/unchanged-files.component.test.ts": ["restic"],
   "services/node-agent/src/storage/replacement/phases.component.test.ts": ["containers", "mount"],
   "services/node-agent/src/storage/replacement/settle.component.test.ts": ["containers", "mount"],

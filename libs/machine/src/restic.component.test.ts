@@ -1,4 +1,4 @@
-import { mkdtempSync, rmSync } from "node:fs";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, expect, it } from "vitest";
@@ -21,4 +21,13 @@ it("a repository is rejected if it is not configured, not mounted or has no pass
 
 it("a snapshot is named by its id, which cannot be an option of restic", async () => {
   await expect(open({}).restore("--json", root)).rejects.toThrow('must be "latest" or the id of a snapshot');
+});
+
+it("a list of all snapshots fails if one is damaged, and a list by ids omits it", async () => {
+  const repository = open({ path: "damaged", cacheDir: join(root, "cache") });
+  await repository.create();
+  const id = "a".repeat(64);
+  writeFileSync(join(root, "damaged/snapshots", id), "junk".repeat(100));
+  await expect(repository.list()).rejects.toThrow("load snapshot aaaaaaaa");
+  expect(await repository.list([id])).toEqual([]);
 });

@@ -17,6 +17,8 @@ const STALL_MS = { reading: 15_000, other: 60_000 };
 const NO_CONFIG = /(?:does not exist|no such file or directory)\.?(?:\n|\\n)Is there a repository at/;
 /** Current releases of restic would repeat this request for 15 minutes. `restic init` creates the bucket. */
 const NO_BUCKET = /^Stat\(<config\/>\) returned error, retrying .*: The specified bucket does not exist/;
+/** restic skips a damaged snapshot and exits with 0. The words depend on its release. */
+const UNREADABLE = /could not load snap|^Ignoring "/m;
 const LOCKED = "repository is already locked";
 const WRONG_PASSWORD = /wrong password/;
 /** The exit code of a backup that has saved a snapshot without some files. */
@@ -207,8 +209,7 @@ export class Repository {
     const args = ["snapshots", "--json", "--no-lock", ...ids.slice(0, MAX_IDS)];
     const outcome = await this.start(args);
     if (outcome.code !== 0 && isMissing(outcome.stderr)) return [];
-    if (outcome.code !== 0 || (ids.length === 0 && /could not load snap|^Ignoring ""/m.test(outcome.stderr)))
-      throw failure(args, outcome);
+    if (outcome.code !== 0 || (ids.length === 0 && UNREADABLE.test(outcome.stderr))) throw failure(args, outcome);
     const listed = (JSON.parse(outcome.stdout) ?? []) as { id: string; time: string; tags?: string[] }[];
     return listed.toReversed().map(({ id, time, tags = [] }) => {
       return { id: id.slice(0, 8), fullId: id, at: Math.floor(Date.parse(time) / 1000) * 1000, tags };
