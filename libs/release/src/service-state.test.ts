@@ -38,6 +38,12 @@ describe("serviceState", () => {
     expect(failure?.fix).toMatch(/tri server --with-node --install[^]*tri cluster token create/);
   });
 
+  it("waits for the grace period of a pod of the old template", () => {
+    const metadata = { name: "p", ownerReferences: [{ uid: "9", controller: true }], deletionGracePeriodSeconds: 90 };
+    const state = serviceState(deployment, { pods: [{ metadata, spec: {} }], replicaSets } as unknown as Dependents);
+    expect(state).toMatchObject({ status: "Waiting for the old pod to stop", stopMs: 90_000 });
+  });
+
   it("names the quota that rejects a pod, since the file may be correct", () => {
     const message = 'pods "web-g65jm" is forbidden: exceeded quota: tri.limits, requested: pods=1';
     const conditions = [{ type: "ReplicaFailure", status: "True", message }];

@@ -144,6 +144,16 @@ it.each([
   await expect(images.provide("shop:1")).rejects.toMatchObject({ code });
 });
 
+it("follows no index of a pushed image, since its entries were not verified", async () => {
+  const { images, store } = setUp();
+  const foreign = `sha256:${"f".repeat(64)}`;
+  const ambiguous = { ...(JSON.parse(String(manifest)) as object), manifests: [{ digest: foreign }] };
+  store.read = (digest) => [digest === digestOf(manifest) ? Buffer.from(JSON.stringify(ambiguous)) : manifest];
+  store.info.mockResolvedValue({ size: 1 });
+  await images.provide("shop:1");
+  expect(store.tag.mock.lastCall![1]).toMatchObject({ digest: digestOf(manifest) });
+});
+
 it("copies no blob of an image that does not fit", async () => {
   const { images, room, written } = setUp();
   room.makeRoom.mockRejectedValue(new TriremeError("Forbidden", "no room"));
