@@ -3,6 +3,7 @@ Ends a member whose volume completes no synced write, so that the others treat i
 Patroni's loop does not write to the volume, and would renew the lock of a primary that cannot commit.
 """
 import contextlib
+import errno
 import logging
 import os
 import tempfile
@@ -48,6 +49,9 @@ class DiskWatchdog:
                         time.sleep(TICK_SECONDS)
             except OSError as error:
                 self.error = error
+                # A full disk refuses a new file, but PostgreSQL may still commit in the files that it has.
+                if error.errno == errno.ENOSPC:
+                    self.ticks = 0
                 time.sleep(TICK_SECONDS)
 
     def watch(self):

@@ -64,6 +64,13 @@ it("refuses new pods of a stranded service, and of those that would wait for it"
   expect(refused(withCache(READY), [{ ...update(cache), after: cache }, update(workload("api"))], {})).toEqual([]);
 });
 
+it("recognizes a node that was shut down by the volume that a new pod waits for", () => {
+  const running = { members: [cache, api], pods: [pod("cache", NODELESS, WITH_VOLUME), pod("api", READY)] };
+  const updates = [update(cache), update(api)];
+  expect(refused({ ...running, lostClaims: new Map([["data", "node3"]]) }, updates, {})).toEqual(["cache", "api"]);
+  expect(refused({ ...running, lostClaims: new Map() }, updates, {}), "it may lack only memory").toEqual([]);
+});
+
 it("refuses a rollback only if it must delete a stranded workload", () => {
   expect(refused(withCache(READY), [update(cache), update(api, "replaced")], { isRollback: true })).toEqual([]);
   expect(refused(withCache(READY), [update(cache, "replaced")], { isRollback: true })).toEqual(["cache"]);

@@ -1,6 +1,6 @@
 /**
- * What a node that is down means for the commands of a project. Pure. It reads only the project's pods, because a
- * tenant may not read nodes.
+ * What a node that is down means for the commands of a project. Pure. A client passes only the project's pods, because
+ * a tenant may not read nodes.
  */
 import {
   type Deployment,
@@ -29,10 +29,14 @@ import { awaitsNode, isRolledOut } from "./service-state.ts";
 import { dependenciesOf, dependentsOf } from "./tasks.ts";
 
 /** The members of a project, and the pods of its namespace. */
-interface Running {
+export interface Running {
   readonly members: readonly KubeObject[];
   readonly pods: readonly Pod[];
+  /** The nodes that are down, by the claims whose volumes they have. A node that was shut down has left no pod. */
+  readonly lostClaims?: ReadonlyMap<string, string> | undefined;
 }
+
+const lacksNode = ({ lostClaims, pods }: Running): boolean => Boolean(lostClaims?.size) || pods.some(isOnLostNode);
 
 /** A planned apply. `after` may be absent if the object is replaced. */
 interface Planned {
@@ -48,9 +52,12 @@ function podsOf(workload: KubeObject, pods: readonly Pod[]): Pod[] {
 }
 
 /** Returns the node that is down, if an update of the workload would wait for it. Members have their own rule. */
-function strandingNode(workload: KubeObject, pods: readonly Pod[]): string | undefined {
+function strandingNode(workload: KubeObject, { lostClaims, pods }: Running): string | undefined {
   if (workload.kind === "Job" || standbyCountOf(workload) > 0) return undefined;
   const own = podsOf(workload, pods);
+  const waiting = own.filter(({ spec }) => !spec.nodeName);
+  const [home] = waiting.flatMap(({ spec }) => claimsOf(spec)).flatMap((claim) => lostClaims?.get(claim) ?? []);
+  if (home !== undefined) return home;
   const lost = own.filter(isOnLostNode);
   if (workload.kind !== "Deployment") return lost[0]?.spec.nodeName;
   const placed = own.filter((pod) => pod.spec.nodeName && !lost.includes(pod));
@@ -61,11 +68,11 @@ function strandingNode(workload: KubeObject, pods: readonly Pod[]): string | und
 }
 
 /** Returns the workloads that have a pod on a node that is down, and cannot replace it. Maps each name to that node. */
-export function strandedWorkloads({ members, pods }: Running): Map<string, string> {
+export function strandedWorkloads(running: Running): Map<string, string> {
   const stranded = new Map<string, string>();
-  if (!pods.some(isOnLostNode)) return stranded;
-  for (const workload of members.filter(isRolledOut)) {
-    const node = strandingNode(workload, pods);
+  if (!lacksNode(running)) return stranded;
+  for (const workload of running.members.filter(isRolledOut)) {
+    const node = strandingNode(workload, running);
     if (node !== undefined) stranded.set(workload.metadata.name, node);
   }
   return stranded;
@@ -74,7 +81,7 @@ export function strandedWorkloads({ members, pods }: Running): Map<string, strin
 /** Likewise maps the stranded workloads without a ready pod, and their dependents that have none either. */
 export function unavailableWorkloads(running: Running): Map<string, string> {
   const unavailable = new Map<string, string>();
-  if (!running.pods.some(isOnLostNode)) return unavailable;
+  if (!lacksNode(running)) return unavailable;
   const idle = running.members.filter(
     (one) => isRolledOut(one) && one.kind !== "Job" && !podsOf(one, running.pods).some(isPodReady),
   );
@@ -107,7 +114,7 @@ function memberProblem(database: KubeObject, pods: readonly Pod[]): ProjectProbl
 
 function strandedProblem(workload: KubeObject, node: string): ProjectProblem {
   const { name } = workload.metadata;
-  const message = `the pod of ${name} cannot be replaced: it is on node ${node}, which is down`;
+  const message = `the pod of ${name} cannot be replaced: it needs node ${node}, which is down`;
   return problem(workload, message, `${recoveryOf(node)}; or leave ${name} as it is`);
 }
 

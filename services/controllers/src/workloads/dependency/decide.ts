@@ -17,7 +17,7 @@ import {
   parseDependencies,
   standbyCountOf,
 } from "@trireme/contracts";
-import { hasEnded, unavailableWorkloads } from "@trireme/release";
+import { type Running, hasEnded, unavailableWorkloads } from "@trireme/release";
 import { isReady } from "../../shared/ownership.ts";
 import { isReturn, releaseIn } from "../project/release.ts";
 
@@ -34,6 +34,7 @@ export interface DependencyState {
   readonly tasks?: readonly string[] | undefined;
   /** The workloads that the last release changes. */
   readonly changed?: readonly string[] | undefined;
+  readonly lostClaims?: Running["lostClaims"];
   /** Whether a rollback is under way. */
   readonly isReturning?: boolean;
 }
@@ -81,7 +82,7 @@ export function decideGate(pod: Pod, state: DependencyState, now = 0): GateDecis
   const list = unmet.map(({ service, condition }) => `${service} (${condition})`);
   const message = `Waiting for ${list.join(", ")}`;
   // As in compose, a service restarts without a dependency that is down for good. A rollback waits for no node either.
-  const lost = state.isReturning ? unavailableWorkloads({ members: state.workloads, pods: state.pods }) : undefined;
+  const lost = state.isReturning ? unavailableWorkloads({ ...state, members: state.workloads }) : undefined;
   if (!unmet.every(({ service }) => lost?.has(service) || isDown(service, pod, state)))
     return { type: "wait", message, ...(isTask && { recheckMs: 1000 }) };
   const recheckMs = Date.parse(pod.metadata.creationTimestamp ?? "") + STOPPED_GRACE_MS - now;

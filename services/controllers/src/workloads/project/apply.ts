@@ -18,6 +18,7 @@ import {
   idOf,
   isAwaited,
   isRolledOut,
+  type Running,
   nodeDownProblems,
   ownerOf,
   planTasks,
@@ -134,10 +135,7 @@ function heldWorkloads(planned: Attempted, members: readonly KubeObject[], repla
   return planned.attempts.some(stops) && tasks.some((name) => !waiting.includes(name)) ? waiting : [];
 }
 
-interface Planned extends Attempted {
-  readonly members: readonly KubeObject[];
-  readonly pods: readonly Pod[];
-}
+type Planned = Attempted & Running;
 
 /** Only the first plan of a request can refuse it before anything has stopped. */
 function blockedByNodes(planned: Planned): ProjectProblem[] {

@@ -40,6 +40,7 @@ import type { ControllerContext } from "../../shared/context.ts";
 import { oldestProbes } from "../../shared/visits.ts";
 import { hasVersion, inlineVersion, isProven, leavesOrphan, withSkippedServices } from "./accept.ts";
 import { type Overdue, appliedObjects, dueObjects, restartsOf } from "./apply.ts";
+import { lostClaimsIn } from "../../shared/lost-claims.ts";
 import type { Memory, Observation } from "./behaviour.ts";
 import { isBackedUp, observeData } from "./data-observer.ts";
 import { type ListedPins, type PinChange, pinChanges } from "./pins.ts";
@@ -251,6 +252,7 @@ export class Observer {
           attempts: await members.apply(appliedObjects(state), { dryRun: true }),
           members: await members.list(),
           pods: await members.pods(),
+          lostClaims: this.lostClaims(),
           hasBackups: isBackedUp(this.context, this.store.name),
         };
       case "Clear":
@@ -271,7 +273,7 @@ export class Observer {
 
   private async prune(state: InRelease): Promise<Observation> {
     const { project, release, version } = state;
-    const live = await this.members.live();
+    const live = { ...(await this.members.live()), lostClaims: this.lostClaims() };
     const isNew = release.changed.length > 0 && !isReturn(release);
     const sites = isNew ? doubtfulSites(version.objects, release.baseline.endpoints, project.status) : [];
     return {
@@ -283,6 +285,10 @@ export class Observer {
       pins: await this.pinChanges(),
       folders: (project.spec.readOnlyFolders ?? []).flatMap((name) => this.context.caches.volumes.get("", name) ?? []),
     };
+  }
+
+  private lostClaims(): Map<string, string> {
+    return lostClaimsIn(this.context.caches, this.store.name);
   }
 
   /** A release must not depend on the list of images. */
@@ -303,7 +309,8 @@ export class Observer {
   }
 
   private async verify(state: InRelease, tracked: readonly Tracked[]): Promise<Observation> {
-    const verifying = { ...state, tracked, live: await this.members.live(VERIFIED_KINDS) };
+    const live = { ...(await this.members.live(VERIFIED_KINDS)), lostClaims: this.lostClaims() };
+    const verifying = { ...state, tracked, live };
     const sites = releaseSites(state.version.objects);
     const visits = await this.members.visit(dueProbes(verifying), sites);
     const logs = trackedServices(verifying).map(async (one) => {

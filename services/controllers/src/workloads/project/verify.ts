@@ -19,6 +19,7 @@ import {
   runsAgain,
   serviceNames,
   serviceProblem,
+  type Running,
   serviceState,
   serviceStatus,
   strandedWorkloads,
@@ -45,9 +46,7 @@ import {
 } from "./release.ts";
 
 /** The objects of a project. The pods are at least as recent as the status of their workloads. */
-export interface Live extends Dependents {
-  readonly members: readonly KubeObject[];
-}
+export type Live = Dependents & Running;
 
 /** The times are those of {@link InRelease.stepMs}. A new leader starts without them, which only delays a verdict. */
 export interface Tracked extends Watched {
