@@ -71,6 +71,15 @@ it("recognizes a node that was shut down by the volume that a new pod waits for"
   expect(refused({ ...running, lostClaims: new Map() }, updates, {}), "it may lack only memory").toEqual([]);
 });
 
+it("refuses to replace a working pod whose volume is on a cordoned node, also in a rollback", () => {
+  const db = workload("db", { template: { spec: WITH_VOLUME } });
+  const running = { members: [db, api], pods: [pod("db", READY, WITH_VOLUME), pod("api", READY)] };
+  const cordonedClaims = new Map([["data", "node1"]]);
+  expect(refused(running, [update(db), update(api)], {})).toEqual([]);
+  for (const isRollback of [false, true])
+    expect(refused({ ...running, cordonedClaims }, [update(db), update(api)], { isRollback })).toEqual(["db"]);
+});
+
 it("refuses a rollback only if it must delete a stranded workload", () => {
   expect(refused(withCache(READY), [update(cache), update(api, "replaced")], { isRollback: true })).toEqual([]);
   expect(refused(withCache(READY), [update(cache, "replaced")], { isRollback: true })).toEqual(["cache"]);

@@ -28,12 +28,17 @@ import { startsFirst } from "./deletions.ts";
 import { awaitsNode, isRolledOut } from "./service-state.ts";
 import { dependenciesOf, dependentsOf } from "./tasks.ts";
 
+/** The nodes that accept no new pod, by the claims whose volumes they have. */
+export interface ClaimNodes {
+  /** A node that was shut down has left no pod as evidence. */
+  readonly lostClaims?: ReadonlyMap<string, string>;
+  readonly cordonedClaims?: ReadonlyMap<string, string>;
+}
+
 /** The members of a project, and the pods of its namespace. */
-export interface Running {
+export interface Running extends ClaimNodes {
   readonly members: readonly KubeObject[];
   readonly pods: readonly Pod[];
-  /** The nodes that are down, by the claims whose volumes they have. A node that was shut down has left no pod. */
-  readonly lostClaims?: ReadonlyMap<string, string> | undefined;
 }
 
 const lacksNode = ({ lostClaims, pods }: Running): boolean => Boolean(lostClaims?.size) || pods.some(isOnLostNode);
@@ -118,6 +123,19 @@ function strandedProblem(workload: KubeObject, node: string): ProjectProblem {
   return problem(workload, message, `${recoveryOf(node)}; or leave ${name} as it is`);
 }
 
+/** The old pod would stop, and the scheduler would not place the new one beside its volume. */
+function cordonProblem(workload: KubeObject, { cordonedClaims, pods }: Running): ProjectProblem[] {
+  const spec = podTemplateOf(workload)?.spec;
+  if (spec === undefined || !["Deployment", "StatefulSet"].includes(workload.kind!)) return [];
+  const [node] = claimsOf(spec).flatMap((claim) => cordonedClaims?.get(claim) ?? []);
+  const isTolerated = spec.tolerations?.some(({ key }) => !key || key === "node.kubernetes.io/unschedulable");
+  if (node === undefined || isTolerated || standbyCountOf(workload) > 0) return [];
+  if (!podsOf(workload, pods).some(isPodReady)) return [];
+  const { name } = workload.metadata;
+  const message = `a new pod of ${name} would not start: its volume is on node ${node}, which is cordoned`;
+  return [problem(workload, message, `run \`tri node uncordon ${node}\`, or leave ${name} as it is`)];
+}
+
 const isRecreated = ({ before, result }: Planned): boolean =>
   result === "replaced" || before?.metadata.deletionTimestamp !== undefined;
 
@@ -136,10 +154,13 @@ export function nodeDownProblems(
 ): ProjectProblem[] {
   const workloads = running.members.filter(isRolledOut);
   const restarts = workloads.filter(({ metadata }) => restarted.includes(metadata.name));
-  const due: Planned[] = [
-    ...planned.filter((one) => isRolledOut(one.object) && (isRollback ? isRecreated(one) : replacesPods(one))),
+  const replaced: Planned[] = [
+    ...planned.filter((one) => isRolledOut(one.object) && replacesPods(one)),
     ...restarts.map((object) => ({ object, result: "restarted" })),
   ];
+  const cordoned = replaced.flatMap(({ object }) => cordonProblem(object, running));
+  if (cordoned.length > 0) return cordoned;
+  const due = isRollback ? replaced.filter(isRecreated) : replaced;
   const stranded = strandedWorkloads(running);
   const unavailable = unavailableWorkloads(running);
   return due.flatMap((change) => {

@@ -8,7 +8,7 @@ import {
   combineSubscriptions,
 } from "../../shared/context.ts";
 import { STALE_CACHE_REQUEUE_MS } from "../../shared/expectations.ts";
-import { lostClaimsIn } from "../../shared/lost-claims.ts";
+import { claimNodesIn } from "../../shared/claim-nodes.ts";
 import { decideGate, isGated, releaseStateOf } from "./decide.ts";
 
 /** Indexes gated pods by namespace. */
@@ -46,7 +46,7 @@ export class DependencyController implements ReconcilerSpec {
       pods: pods.list(namespace),
       jobs: jobs.list(namespace),
       workloads: [...deployments.list(namespace), ...statefulSets.list(namespace)],
-      lostClaims: lostClaimsIn(this.context.caches, namespace),
+      ...claimNodesIn(this.context.caches, namespace),
       ...(project && releaseStateOf(project)),
     };
     const decision = decideGate(pod, state, this.context.clock.now());

@@ -17,12 +17,12 @@ import {
   parseDependencies,
   standbyCountOf,
 } from "@trireme/contracts";
-import { type Running, hasEnded, unavailableWorkloads } from "@trireme/release";
+import { type ClaimNodes, hasEnded, unavailableWorkloads } from "@trireme/release";
 import { isReady } from "../../shared/ownership.ts";
 import { isReturn, releaseIn } from "../project/release.ts";
 
 /** The objects in the namespace of a gated pod. */
-export interface DependencyState {
+export interface DependencyState extends ClaimNodes {
   readonly pods: readonly Pod[];
   readonly jobs: readonly Job[];
   readonly workloads: readonly (Deployment | StatefulSet)[];
@@ -34,7 +34,6 @@ export interface DependencyState {
   readonly tasks?: readonly string[] | undefined;
   /** The workloads that the last release changes. */
   readonly changed?: readonly string[] | undefined;
-  readonly lostClaims?: Running["lostClaims"];
   /** Whether a rollback is under way. */
   readonly isReturning?: boolean;
 }

@@ -14,6 +14,7 @@ import { errorFrom, hasCode, ignoring } from "@trireme/base";
 import type { ProjectVersion } from "@trireme/compose";
 import { GRADE, type Visit, probesOf, releaseKeyOf } from "@trireme/health";
 import {
+  type ClaimNodes,
   type ProjectStore,
   REJECTIONS,
   type Revision,
@@ -40,7 +41,7 @@ import type { ControllerContext } from "../../shared/context.ts";
 import { oldestProbes } from "../../shared/visits.ts";
 import { hasVersion, inlineVersion, isProven, leavesOrphan, withSkippedServices } from "./accept.ts";
 import { type Overdue, appliedObjects, dueObjects, restartsOf } from "./apply.ts";
-import { lostClaimsIn } from "../../shared/lost-claims.ts";
+import { claimNodesIn } from "../../shared/claim-nodes.ts";
 import type { Memory, Observation } from "./behaviour.ts";
 import { isBackedUp, observeData } from "./data-observer.ts";
 import { type ListedPins, type PinChange, pinChanges } from "./pins.ts";
@@ -252,7 +253,7 @@ export class Observer {
           attempts: await members.apply(appliedObjects(state), { dryRun: true }),
           members: await members.list(),
           pods: await members.pods(),
-          lostClaims: this.lostClaims(),
+          ...this.claimNodes(),
           hasBackups: isBackedUp(this.context, this.store.name),
         };
       case "Clear":
@@ -273,7 +274,7 @@ export class Observer {
 
   private async prune(state: InRelease): Promise<Observation> {
     const { project, release, version } = state;
-    const live = { ...(await this.members.live()), lostClaims: this.lostClaims() };
+    const live = { ...(await this.members.live()), ...this.claimNodes() };
     const isNew = release.changed.length > 0 && !isReturn(release);
     const sites = isNew ? doubtfulSites(version.objects, release.baseline.endpoints, project.status) : [];
     return {
@@ -287,8 +288,8 @@ export class Observer {
     };
   }
 
-  private lostClaims(): Map<string, string> {
-    return lostClaimsIn(this.context.caches, this.store.name);
+  private claimNodes(): ClaimNodes {
+    return claimNodesIn(this.context.caches, this.store.name);
   }
 
   /** A release must not depend on the list of images. */
@@ -309,7 +310,7 @@ export class Observer {
   }
 
   private async verify(state: InRelease, tracked: readonly Tracked[]): Promise<Observation> {
-    const live = { ...(await this.members.live(VERIFIED_KINDS)), lostClaims: this.lostClaims() };
+    const live = { ...(await this.members.live(VERIFIED_KINDS)), ...this.claimNodes() };
     const verifying = { ...state, tracked, live };
     const sites = releaseSites(state.version.objects);
     const visits = await this.members.visit(dueProbes(verifying), sites);
