@@ -33,6 +33,13 @@ describe("variables", () => {
     expect(project.warnings).toEqual(["compose.yaml:1: the variable C is not set; using an empty string"]);
   });
 
+  it("warns if .env names compose files that were not loaded", () => {
+    const warningsOf = (files: string): readonly string[] =>
+      projectOf("services: {web: {}}", { ".env": `COMPOSE_FILE=${files}` }).warnings;
+    expect(warningsOf("compose.yaml:compose.prod.yaml")).toEqual([expect.stringContaining("name its files with -f")]);
+    expect(warningsOf("./compose.yaml")).toEqual([]);
+  });
+
   it("reads env files in order, below the key environment", () => {
     const project = projectOf("services: {web: {env_file: [a, {path: b, format: raw}], environment: [F=own]}}", {
       a: `# note\r\nexport A = x#y # note\r\nB='$A\\n'\nC="$A\\n\\$A" # note\nD="two\nlines"\nE=1\nF=1\nG`,

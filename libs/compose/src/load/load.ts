@@ -111,6 +111,10 @@ function loadFiles(options: LoadOptions): Project {
     ([variable, { file, line }]) =>
       `${baseName(file)}:${line}: the variable ${variable} is not set; using an empty string`,
   );
+  const wanted = options.environment.has("COMPOSE_FILE") ? undefined : variables.get("COMPOSE_FILE");
+  if (wanted?.split(":").some((file) => !paths.includes(resolvePath(directory, file)))) {
+    warnings.push("COMPOSE_FILE in an env file selects no files; export it, or name its files with -f");
+  }
   const reads = [...loader.paths].filter((path) => !paths.includes(path) && !options.envFiles?.includes(path));
   return {
     name: dnsLabel(name),
