@@ -46,12 +46,11 @@ async function areRefused(folder: string, ...scripts: string[]): Promise<void> {
 /** Returns a service that stops first, and has the variable of its name in upper case as `V`. */
 function idle(name: string, constraint: string, more = {}): object {
   return {
-    image: "postgres:15",
+    image: "trireme.local/hello:1",
     entrypoint: ["sh", "-c", "[ $$V != broken ] && exec sleep 9999"],
     environment: { V: `\${${name.toUpperCase()}:-1}` },
     restart: "always",
     stop_grace_period: "1s",
-    tmpfs: ["/var/lib/postgresql/data"],
     healthcheck: { test: "true" },
     deploy: { placement: { constraints: [constraint] }, update_config: { order: "stop-first", monitor: "1s" } },
     ...more,
@@ -132,7 +131,7 @@ it("refuses to restart a database that lacks a member", TIMEOUT, async () => {
 it("changes the other services of that project, and rolls back across a change of the database", TIMEOUT, async () => {
   expect(await works("shop", "DB=2 WEB=3 API=3 tri apply")).toContain("node server3 is down");
   expect(await works("shop", "tri rollback --to-revision 1")).toContain("not updated");
-  expect(await works("shop", "tri exec web printenv V")).toBe("1\n");
+  expect(await works("shop", "tri exec web env")).toMatch(/^V=1$/m);
   await works("shop", "tri restart web; tri scale api=2; tri ps; echo x | tri secret set KEY");
   await works("shop", "tri logs; DB=9 tri run --rm --entrypoint true db");
 });
@@ -159,7 +158,7 @@ it("changes and rolls back the services beside that volume", TIMEOUT, async () =
   expect(await works("notes", "APP=2 CACHE=2 SITE=2 tri apply")).toContain(warning);
   await works("notes", "tri undo --yes");
   expect(await works("notes", "tri rollback --to-revision 1")).toContain(warning);
-  expect(await works("notes", "tri exec app printenv V")).toBe("1\n");
+  expect(await works("notes", "tri exec app env")).toMatch(/^V=1$/m);
   await works("notes", "tri ps; tri logs; tri stop; tri start site");
 });
 
