@@ -129,7 +129,7 @@ export interface Role {
   readonly isReturn?: boolean;
 }
 
-/** Whether a member of a database waits for its node, which may be down, cordoned or removed. */
+/** Whether a pod waits for its node, which may be down, cordoned or removed. */
 export const awaitsNode = (pod: Pod): boolean => isOnLostNode(pod) || classifyPod(pod).reason === "Unschedulable";
 
 /** Returns the state of an unfinished database that serves, and lacks only standbys. */

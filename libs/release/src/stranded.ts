@@ -60,7 +60,7 @@ function podsOf(workload: KubeObject, pods: readonly Pod[]): Pod[] {
 function strandingNode(workload: KubeObject, { lostClaims, pods }: Running): string | undefined {
   if (workload.kind === "Job" || standbyCountOf(workload) > 0) return undefined;
   const own = podsOf(workload, pods);
-  const waiting = own.filter(({ spec }) => !spec.nodeName);
+  const waiting = own.filter((pod) => !pod.spec.nodeName && awaitsNode(pod));
   const [home] = waiting.flatMap(({ spec }) => claimsOf(spec)).flatMap((claim) => lostClaims?.get(claim) ?? []);
   if (home !== undefined) return home;
   const lost = own.filter(isOnLostNode);

@@ -113,7 +113,7 @@ describe("checks", () => {
     expect(
       messages(checkIdentities([machine("a", 1), machine("a", 2), machine("b", 2), machine("localhost", 3)])),
     ).toEqual(['root@a is also named "a"', "root@a also has 10.0.0.2", '"localhost" cannot be the name of a machine']);
-    expect(checkIdentities([machine("a", 1)], [machine("a", 1)])[0]?.fix).toContain("tri cluster remove a --force");
+    expect(checkIdentities([machine("a", 1)], [machine("a", 1)])[0]?.fix).toContain("--replace a");
     expect(checkIdentities([machine("a", 1, { hasHostKey: true })], [machine("a", 1)])).toEqual([]);
   });
 
