@@ -133,7 +133,8 @@ it("changes the other services of that project, and rolls back across a change o
   expect(await works("shop", "tri rollback --to-revision 1")).toContain("not updated");
   expect(await works("shop", "tri exec web env")).toMatch(/^V=1$/m);
   await works("shop", "tri restart web; tri scale api=2; tri ps; echo x | tri secret set KEY");
-  await works("shop", "tri logs; DB=9 tri run --rm --entrypoint true db");
+  expect(await works("shop", "tri logs")).toContain("is missing: node server3 is down");
+  await works("shop", "DB=9 tri run --rm --entrypoint true db");
 });
 
 it("refuses what needs a volume on the machine", TIMEOUT, async () => {

@@ -1,6 +1,6 @@
 import { type ContainerStatus, type Pod, type PodTemplateSpec, isPodReady } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
-import { ONE_OFF, isMember, isPrimary } from "@trireme/contracts";
+import { ONE_OFF, isMember, isOnLostNode, isPrimary } from "@trireme/contracts";
 import { cliError } from "../../shared/errors/problem.ts";
 import { printNote } from "../objects/output.ts";
 import { type Target, nameOf, podsOf } from "../objects/resolve.ts";
@@ -43,7 +43,8 @@ export function isRunning({ metadata, spec, status }: Pod): boolean {
  */
 export async function choosePod(client: ApiClient, target: Target, index?: number): Promise<Pod> {
   if (target.resource.kind === "Pod") return target.object as Pod;
-  const running = (target.resource.namespaced ? await podsOf(client, target) : [])
+  const pods = target.resource.namespaced ? await podsOf(client, target) : [];
+  const running = pods
     .filter(isRunning)
     .toSorted((a, b) => a.metadata.name.localeCompare(b.metadata.name, "en", { numeric: true }));
   const serving = running.filter((one) => !isMember(one) || isPrimary(one));
@@ -53,6 +54,11 @@ export async function choosePod(client: ApiClient, target: Target, index?: numbe
     const fix = `try again in a minute, or name one of its pods, such as ${running[0]!.metadata.name}`;
     throw cliError("not-ready", `${nameOf(target)} has no primary`, { fix });
   }
+  const node = pods.find(isOnLostNode)?.spec.nodeName;
+  if (running.length === 0 && node !== undefined)
+    throw cliError("not-ready", `${nameOf(target)} has no running pod, because node ${node} is down`, {
+      fix: `start or replace ${node}`,
+    });
   throw cliError(
     "not-ready",
     `${nameOf(target)} has no running pod${index === undefined ? "" : ` with index ${index}`}`,
