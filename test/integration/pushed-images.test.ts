@@ -16,7 +16,7 @@ const digestOf = (content: Buffer): string => `sha256:${createHash("sha256").upd
 /** Blobs for a dummy image. Their content is irrelevant. */
 const layer = Buffer.alloc(3_000_000, "layer");
 const config = Buffer.from(
-  JSON.stringify({ architecture: "amd64", os: "linux", rootfs: { type: "layers", diff_ids: [] } }),
+  JSON.stringify({ architecture: "amd64", os: "linux", rootfs: { type: "layers", diff_ids: [digestOf(layer)] } }),
 );
 const manifest = Buffer.from(
   JSON.stringify({
@@ -150,6 +150,16 @@ describe("pushed images", () => {
     // A node that joins later needs the index too.
     await other.store.collectGarbage();
     expect(await other.store.info(digest)).toMatchObject({ size: index.length });
+  });
+
+  it("refuses a pulled image whose configuration names layers that its manifest lacks", async () => {
+    const data = Buffer.from(JSON.stringify({ ...JSON.parse(manifest.toString()), layers: [] }));
+    const digest = digestOf(data);
+    await source.store.createLease(digest);
+    await new BlobUploads(source.store, clock).append({ digest, lease: digest, offset: 0, size: data.length, data });
+    const name = heldImageName("shop", `forged@${digest}`);
+    setList([...listed, [name, digest]]);
+    await expect(source.images.provide(name)).rejects.toThrow("must list each layer");
   });
 
   it("removes an image that is no longer in the list", async () => {
