@@ -33,11 +33,24 @@ describe("variables", () => {
     expect(project.warnings).toEqual(["compose.yaml:1: the variable C is not set; using an empty string"]);
   });
 
-  it("warns if .env names compose files that were not loaded", () => {
-    const warningsOf = (files: string): readonly string[] =>
-      projectOf("services: {web: {}}", { ".env": `COMPOSE_FILE=${files}` }).warnings;
-    expect(warningsOf("compose.yaml:compose.prod.yaml")).toEqual([expect.stringContaining("name its files with -f")]);
-    expect(warningsOf("./compose.yaml")).toEqual([]);
+  it("follows COMPOSE_FILE in .env, unless the caller has named the files", () => {
+    const others = {
+      ".env": "COMPOSE_FILE=compose.yaml:compose.prod.yaml",
+      "compose.prod.yaml": "services: {web: {image: prod}}",
+    };
+    const load = (areDefaults: boolean): Project => projectOf("services: {web: {image: dev}}", others, { areDefaults });
+    expect([web(load(true), "image"), web(load(false), "image")]).toEqual(["prod", "dev"]);
+    expect(load(true).reads).toContain("/shop/compose.prod.yaml");
+  });
+
+  it("keeps the variables of a .env that selects a file in another folder", () => {
+    const others = {
+      ".env": "COMPOSE_FILE=prod/compose.yaml\nA=outer",
+      "prod/.env": "A=inner\nB=inner",
+      "prod/compose.yaml": "services: {web: {image: '$A-$B'}}",
+    };
+    const project = projectOf("", others, { areDefaults: true });
+    expect([project.name, web(project, "image")]).toEqual(["prod", "outer-inner"]);
   });
 
   it("reads env files in order, below the key environment", () => {

@@ -12,6 +12,8 @@ import { MissingVariable, type StoredSecret, checkSecretUses, withMarkers } from
 export interface LoadOptions {
   /** Absolute paths of the files to merge. Their relative paths are resolved against the folder of the first file. */
   readonly paths: readonly [string, ...string[]];
+  /** Whether `paths` are the default files of their folder. COMPOSE_FILE in an env file then replaces them. */
+  readonly areDefaults?: boolean;
   readonly files: Files;
   readonly environment: Variables;
   readonly name?: string | undefined;
@@ -93,8 +95,8 @@ function loadAssumingSecrets(options: LoadOptions): Project {
 }
 
 function loadFiles(options: LoadOptions): Project {
-  const { files, paths } = options;
-  const { loader, directory, variables, name, isNamedByFolder } = identify(options);
+  const { files } = options;
+  const { loader, paths, directory, variables, name, isNamedByFolder } = identify(options);
   const root = loader.project(paths, { directory, variables: variables.set("COMPOSE_PROJECT_NAME", name) }, []);
   const named = root.entries("services").filter(([key]) => options.services?.includes(key));
   const profiles = [
@@ -111,11 +113,7 @@ function loadFiles(options: LoadOptions): Project {
     ([variable, { file, line }]) =>
       `${baseName(file)}:${line}: the variable ${variable} is not set; using an empty string`,
   );
-  const wanted = options.environment.has("COMPOSE_FILE") ? undefined : variables.get("COMPOSE_FILE");
-  if (wanted?.split(":").some((file) => !paths.includes(resolvePath(directory, file)))) {
-    warnings.push("COMPOSE_FILE in an env file selects no files; export it, or name its files with -f");
-  }
-  const reads = [...loader.paths].filter((path) => !paths.includes(path) && !options.envFiles?.includes(path));
+  const reads = [...loader.paths].filter((path) => !options.paths.includes(path) && !options.envFiles?.includes(path));
   return {
     name: dnsLabel(name),
     composeName: name,
@@ -135,10 +133,14 @@ export function projectNameOf(options: LoadOptions): string {
 }
 
 function identify(options: LoadOptions) {
-  const { files, paths } = options;
-  const loader = new Loader(files, options.cache);
-  const directory = parentOf(paths[0]);
-  const variables = loader.variables(directory, options.environment, options.envFiles);
+  const loader = new Loader(options.files, options.cache);
+  const folder = parentOf(options.paths[0]);
+  const outer = loader.variables(folder, options.environment, options.envFiles);
+  const selected = options.areDefaults ? outer.get("COMPOSE_FILE") : undefined;
+  const paths = selected ? selected.split(":").map((file) => resolvePath(folder, file)) : options.paths;
+  const directory = parentOf(paths[0]!);
+  // As in compose, the `.env` beside a selected file in another folder has the lowest precedence.
+  const variables = directory === folder ? outer : loader.variables(directory, outer, options.envFiles);
   const given =
     options.name || variables.get("COMPOSE_PROJECT_NAME") || loader.declaredName(paths, { directory, variables });
   const name =
@@ -149,7 +151,7 @@ function identify(options: LoadOptions) {
   if (!/[a-z0-9]/i.test(name)) {
     throw new ComposeError("value", undefined, `invalid project name "${name}"`, "set one with --project-name");
   }
-  return { loader, directory, variables, name, isNamedByFolder: !given };
+  return { loader, paths, directory, variables, name, isNamedByFolder: !given };
 }
 
 /** Reads a file that an option or a value names. */

@@ -153,6 +153,7 @@ function loadOptions(given: readonly string[], options: ComposeOptions): LoadOpt
   const envFiles = (envFile ?? inherited)?.map((file) => resolve(file));
   return {
     paths: [first, ...rest],
+    areDefaults: !process.env.COMPOSE_FILE && named.every((path) => stat(path)?.type === "folder"),
     files: { ...confinedFiles([dirname(first)]), mounted: options.mounted },
     environment,
     cache: SYNTAX,
