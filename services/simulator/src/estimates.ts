@@ -1,4 +1,5 @@
 import { type Pod, controllerOf, findCondition, isPodReady, isPodTerminal } from "@trireme/api";
+import { isOnLostNode } from "@trireme/contracts";
 import type { PodModel } from "./agents.ts";
 
 /** Minimum start-up time. Timestamps have a resolution of one second, so shorter ones cannot be measured. */
@@ -15,7 +16,7 @@ const STUCK_MS = 120_000;
 export function estimateFrom(pods: readonly Pod[], nowMs: number, jobMs: number): PodModel {
   const running = pods.filter((pod) => pod.spec.nodeName && !isPodTerminal(pod));
   const isStuck = (pod: Pod): boolean =>
-    !isPodReady(pod) && (hasFailed(pod) || (!isUnreachable(pod) && nowMs - timeOf(pod, "PodScheduled") > STUCK_MS));
+    !isPodReady(pod) && (hasFailed(pod) || (!isOnLostNode(pod) && nowMs - timeOf(pod, "PodScheduled") > STUCK_MS));
   const existing = new Set(running.map(({ metadata }) => metadata.uid));
   const byTemplate = Map.groupBy(running, templateOf);
   const observed = new Map<string, number | undefined>();
@@ -64,10 +65,6 @@ function hasFailed({ status }: Pod): boolean {
   return (status?.containerStatuses ?? []).some(
     ({ restartCount, state }) => restartCount > 0 || /Err|BackOff/.test(state?.waiting?.reason ?? ""),
   );
-}
-
-function isUnreachable({ status }: Pod): boolean {
-  return (status?.conditions ?? []).some(({ reason }) => reason === "NodeNotReady");
 }
 
 function timeOf({ status }: Pod, condition: string): number {

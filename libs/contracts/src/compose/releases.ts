@@ -50,8 +50,14 @@ export const isSingleton = ({ metadata }: Pod): boolean => metadata.annotations?
 export const isLostSingleton = (pod: Pod, isLost: (node: string) => boolean): boolean =>
   isSingleton(pod) && pod.metadata.annotations?.[FENCING] !== "true" && isLost(pod.spec.nodeName ?? "");
 
-/** Whether a pod was ready when its node stopped reporting. It may still run there. */
-export const isOnLostNode = ({ status }: Pod): boolean => findCondition(status, "Ready")?.reason === "NodeNotReady";
+/** The reasons of the condition Ready on a node that has stopped reporting. They record whether the pod was ready. */
+export const LOST_REASONS = { ready: "NodeNotReady", unready: "NodeLost" } as const;
+
+/** Whether the node of a pod has stopped reporting. The pod may still run there. */
+export function isOnLostNode({ status }: Pod): boolean {
+  const reason = findCondition(status, "Ready")?.reason;
+  return reason === LOST_REASONS.ready || reason === LOST_REASONS.unready;
+}
 
 /** Whether nothing depends on the end of a pod: it has no data and no identity, and does not request fencing. */
 export function isDisposable(pod: Pod): boolean {

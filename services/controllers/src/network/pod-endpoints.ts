@@ -13,6 +13,7 @@ import {
   parsePort,
 } from "@trireme/api";
 import {
+  LOST_REASONS,
   NODE_SHUT_DOWN,
   ONE_OFF,
   TARGET_PORT,
@@ -92,7 +93,7 @@ export function endpointGroups(sources: EndpointSources): ServiceEndpoints {
  */
 function isLastResort({ nodeOf, volumesOf }: EndpointSources, pod: Pod): boolean {
   const { status, reason } = findCondition(pod.status, "Ready") ?? {};
-  const wasReady = (status === "True" || reason === "NodeNotReady") && !isPodCompleted(pod);
+  const wasReady = (status === "True" || reason === LOST_REASONS.ready) && !isPodCompleted(pod);
   const node = nodeOf(pod.spec.nodeName ?? "");
   if (!wasReady || node === undefined || isOutOfService(node)) return false;
   const ofNode = findCondition(node.status, "Ready");

@@ -149,18 +149,23 @@ describe("decideNode", () => {
     expect(taintsOf(decide(one, change).actions)).toEqual(expected);
   });
 
-  it("sets only ready pods of an unreachable node to not ready", () => {
-    const of = (name: string, status: string, phase = "Running"): Pod => ({
+  it("marks the pods of an unreachable node once, and records which were ready", () => {
+    const of = (name: string, status: string, phase = "Running", reason = ""): Pod => ({
       ...pod(name),
-      status: { phase, conditions: [{ type: "Ready", status }] },
+      status: { phase, conditions: [{ type: "Ready", status, reason }] },
     });
-    const pods = [of("ready", "True"), of("unready", "False"), of("over", "True", "Succeeded"), pod("new")];
+    const marked = ["NodeNotReady", "NodeLost"].map((reason) => of(reason, "False", "Running", reason));
+    const pods = [of("ready", "True"), of("unready", "False"), of("over", "True", "Succeeded"), pod("new"), ...marked];
     const unready = (one: Node, change: Partial<NodeObserved>) =>
       decide(one, { pods, taintedSince: () => NOW, ...change }).actions.flatMap((action) =>
         action.type === "unready" ? [[action.pod.metadata.name, action.condition.status, action.condition.reason]] : [],
       );
-    expect(unready(node("True"), { msUntilLost: 0 })).toEqual([["ready", "False", "NodeNotReady"]]);
-    expect(unready(node("Unknown"), { msUntilLost: -1, massLoss: true })).toHaveLength(1);
+    expect(unready(node("True"), { msUntilLost: 0 })).toEqual([
+      ["ready", "False", "NodeNotReady"],
+      ["unready", "False", "NodeLost"],
+      ["new", "False", "NodeLost"],
+    ]);
+    expect(unready(node("Unknown"), { msUntilLost: -1, massLoss: true })).toHaveLength(3);
     expect(unready(node("False"), {})).toEqual([]);
     expect(unready(node("True"), {})).toEqual([]);
   });
@@ -203,7 +208,7 @@ describe("decideNode", () => {
   it("stops evictions while most nodes are unreachable, except for other NoExecute taints", () => {
     const lost = node("Unknown", [unreachable("NoSchedule"), unreachable("NoExecute")]);
     const change = { msUntilLost: -1, pods: [pod("a")], massLoss: true, taintedSince: () => 0 };
-    expect(decide(lost, change).actions).toEqual([]);
+    expect(decide(lost, change).actions.map(({ type }) => type)).toEqual(["unready"]);
     const drained = node("True", [{ key: "maintenance", effect: "NoExecute" }]);
     expect(evicted(decide(drained, { ...change, msUntilLost: 3000 }).actions)).toEqual(["a"]);
   });

@@ -12,9 +12,11 @@ import {
 } from "@trireme/api";
 import {
   DISK_IS_LOW,
+  LOST_REASONS,
   NODE_SHUT_DOWN,
   fencedPodsOf,
   holdsVolumes,
+  isOnLostNode,
   isOutOfService,
   isShuttingDown,
 } from "@trireme/contracts";
@@ -90,9 +92,8 @@ export function decideNode(observed: NodeObserved, now: number): NodeDecision {
   if (taints !== undefined) actions.push({ type: "taints", taints });
 
   for (const pod of lost ? pods : []) {
-    const condition = findCondition(pod.status, "Ready");
-    if (condition?.status !== "True" || isPodTerminal(pod)) continue;
-    actions.push({ type: "unready", pod, condition: nodeNotReady(now) });
+    if (isOnLostNode(pod) || isPodTerminal(pod)) continue;
+    actions.push({ type: "unready", pod, condition: lostCondition(pod, now) });
   }
 
   const terminating = pods.filter(({ metadata }) => (metadata.deletionGracePeriodSeconds ?? 0) > 0);
@@ -140,9 +141,17 @@ export function isShutdownLeftover(pod: Pod): boolean {
   return (kind === "ReplicaSet" || kind === "ReplicationController") && pod.metadata.deletionTimestamp === undefined;
 }
 
-function nodeNotReady(now: number): PodCondition {
-  const message = "the pod's node has stopped posting its status";
-  return { type: "Ready", status: "False", reason: "NodeNotReady", message, lastTransitionTime: formatTime(now) };
+/** Unlike Kubernetes, this also marks an unready pod: a tenant may not read nodes, and must see why its pod is stuck. */
+function lostCondition(pod: Pod, now: number): PodCondition {
+  const before = findCondition(pod.status, "Ready");
+  const wasReady = before?.status === "True";
+  return {
+    type: "Ready",
+    status: "False",
+    reason: wasReady ? LOST_REASONS.ready : LOST_REASONS.unready,
+    message: "the pod's node has stopped posting its status",
+    lastTransitionTime: (wasReady ? undefined : before?.lastTransitionTime) ?? formatTime(now),
+  };
 }
 
 function unknownConditions(node: Node, now: number): NodeCondition[] {

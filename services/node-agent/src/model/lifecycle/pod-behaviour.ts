@@ -1,7 +1,7 @@
 import type { Behaviour, Transition } from "@trireme/actor";
 import { type Pod, type PodStatus, findCondition } from "@trireme/api";
 import { assert, backoffDelay, ownValue } from "@trireme/base";
-import { onSuccessOf } from "@trireme/contracts";
+import { isOnLostNode, onSuccessOf } from "@trireme/contracts";
 import { podStatus } from "./pod-status.ts";
 import { statusEvents } from "./status-events.ts";
 import { abnormalEnds } from "../abnormal-ends.ts";
@@ -338,8 +338,7 @@ function probe(state: PodState, effects: PodEffect[]): PodState {
  */
 function outdatedVersion(state: PodState, pod: Pod): string | undefined {
   const { resourceVersion } = pod.metadata;
-  const isOutdated = findCondition(pod.status, "Ready")?.reason === "NodeNotReady";
-  return isOutdated && resourceVersion !== state.corrected ? resourceVersion : undefined;
+  return isOnLostNode(pod) && resourceVersion !== state.corrected ? resourceVersion : undefined;
 }
 
 /** Whether the container is running and its postStart hook has finished. */
