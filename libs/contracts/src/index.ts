@@ -89,6 +89,7 @@ export {
 } from "./ingress/text.ts";
 export * from "./ingress/web-interface.ts";
 export * from "./nodes/fencing.ts";
+export * from "./nodes/images-missing.ts";
 export { type FirewallChain, NETWORK_CHECK_PATH, type NetworkCheck, type PathResult } from "./nodes/network-check.ts";
 export { otherNodesSelector, peerView } from "./nodes/node-peers.ts";
 export {

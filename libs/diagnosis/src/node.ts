@@ -1,4 +1,5 @@
 import { type Node, findCondition } from "@trireme/api";
+import { IMAGES_MISSING, ADDRESS_HOLDER } from "@trireme/contracts";
 import { type Diagnosis, type Fix, healthy, problem } from "./diagnosis.ts";
 import { sh } from "./fixes.ts";
 
@@ -23,10 +24,12 @@ export function diagnoseNode(node: Node): Diagnosis {
     ];
     return problem(node, message, { fixes });
   }
-  const pressure = node.status?.conditions?.find(({ type, status }) => type !== "Ready" && status === "True");
+  const pressure = node.status?.conditions?.find(
+    ({ type, status }) => type !== "Ready" && type !== ADDRESS_HOLDER && status === "True",
+  );
   if (pressure !== undefined) {
     const fixes = [
-      pressure.type === "DiskPressure"
+      pressure.type === "DiskPressure" || pressure.type === IMAGES_MISSING
         ? { description: "Find the volumes that use the most", command: "tri volume ls" }
         : { description: "Find the pods that use the most", command: "tri top pods -A" },
     ];

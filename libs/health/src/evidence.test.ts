@@ -57,6 +57,16 @@ describe("alerts", () => {
     expect(alertsWith("False", "HookFailed")).toEqual(["Critical AddressNotHeld", "Warning AddressHookFailed"]);
   });
 
+  it("report a node that keeps failing to copy an image", () => {
+    const [name, one] = node("node1");
+    const missing = { type: "ImagesMissing", status: "True", message: "shop:1: no room" };
+    const nodes = new Map([[name, { ...one, status: { conditions: [...one.status!.conditions!, missing] } }]]);
+    expect(cluster().run(120, { nodes }).begun).toEqual([]);
+    expect(cluster().run(160, { nodes }).report.alerts).toMatchObject([
+      { type: "ImagesMissing", severity: "Warning", reason: 'it cannot copy "shop:1: no room"' },
+    ]);
+  });
+
   it("name both ends of a broken path, or the node that several have in common", () => {
     expect(summariesOf({ b: { brokenPaths: ["a"] }, a: { brokenPaths: ["b"] } })).toEqual([
       "the network between a and b is broken",

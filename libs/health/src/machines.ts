@@ -3,6 +3,7 @@ import { hasStandbyAmong, sh } from "@trireme/diagnosis";
 import {
   DISK_IS_LOW,
   HOOK_FAILED,
+  IMAGES_MISSING,
   clusterSettings,
   electsHolder,
   holderConditionOf,
@@ -15,7 +16,7 @@ import { MAINTENANCE_MS, pinnedNodeOf } from "./pod.ts";
 import { quoted } from "./text.ts";
 
 /** Counted from when a node is not ready, which is 5 s after it has died. */
-const DELAY_MS = { node: 10_000, disk: 10_000, joining: 180_000, hook: 10_000, holder: 30_000 };
+const DELAY_MS = { node: 10_000, disk: 10_000, joining: 180_000, hook: 10_000, holder: 30_000, images: 150_000 };
 /** A disk raises an alert when its free space is below both limits. They exceed the default eviction thresholds. */
 const FREE = { share: 0.15, bytes: 8 * 2 ** 30 };
 /** The factor by which the free space must exceed the limits to end an alert. */
@@ -29,6 +30,7 @@ export function machineFindings(context: Context, cluster: ClusterFacts): Findin
   return [
     ...faults,
     ...addressFindings(context, nodes.filter(isNodeReady)),
+    ...nodes.filter(isNodeReady).flatMap(imageFinding),
     ...nodes.flatMap((node) => {
       if (!isNodeReady(node)) return nodeFinding(context, cluster, faults, node);
       return faultOf(faults, node.metadata.name, ["DiskFailing"]) ? [] : diskFinding(context, cluster, node);
@@ -103,6 +105,23 @@ function recoveryOf({ evidence, nodes, now }: Context, { volumes }: ClusterFacts
   const unsaved = times.length < own.length ? ", and cannot restore the volumes that have no backup" : "";
   const cost = `discards the writes since ${formatTime(Math.min(...times))}${unsaved}`;
   return `; start it if you can. If it is lost, \`${recover}\` ${cost}`;
+}
+
+/** The delay covers two retries of the node. */
+function imageFinding({ metadata: { name }, status }: Node): Finding[] {
+  const missing = findCondition(status, IMAGES_MISSING, "True");
+  if (missing === undefined) return [];
+  return [
+    {
+      id: `images/${name}`,
+      type: IMAGES_MISSING,
+      severity: "Warning",
+      summary: `${name} lacks an image that a failover may need`,
+      reason: `it cannot copy ${quoted(missing.message)}`,
+      fix: sh`tri why ${`node/${name}`}`,
+      delayMs: DELAY_MS.images,
+    },
+  ];
 }
 
 function diskFinding(

@@ -108,7 +108,7 @@ export interface KubeletOptions {
   readonly plugins?: readonly VolumePlugin[];
   readonly cri: Cri;
   readonly drainer: Pick<Drainer, "drain">;
-  readonly images: Pick<PushedImages, "includes" | "names" | "provide" | "spare">;
+  readonly images: Pick<PushedImages, "includes" | "names" | "problem" | "provide" | "spare">;
   readonly policies: PolicyGate;
   readonly ports: Pick<BridgePorts, "bind">;
   /** Removes the data of deleted claims until `isEnough` returns true. */
@@ -229,10 +229,10 @@ export class Kubelet {
     });
   }
 
-  /** Node pressure and shutdown state. Excludes container runtime health. */
-  get health(): Pick<NodeHealth, "pressures" | "isDiskFull" | "isShuttingDown"> {
+  /** Node pressure, shutdown state and missing images. Excludes container runtime health. */
+  get health(): Pick<NodeHealth, "pressures" | "isDiskFull" | "isShuttingDown" | "imageProblem"> {
     const { isDiskFull, pressures } = this.evictions;
-    return { isDiskFull, pressures, isShuttingDown: this.shutdown.isActive };
+    return { isDiskFull, pressures, isShuttingDown: this.shutdown.isActive, imageProblem: this.options.images.problem };
   }
 
   /** Returns the callbacks shared by the components that terminate pods. */

@@ -81,6 +81,19 @@ it("removes older images before a disk fills, and refuses a push that does not f
   for (const filler of fillers) rmSync(filler);
 });
 
+it("reports a node that has no room for a copy, until it has one", SLOW, async () => {
+  const { name, criSocket } = (await nodes()).at(-1)!;
+  const filler = join(dirname(criSocket), "../other-data");
+  const { bavail, bsize } = statfsSync(dirname(criSocket));
+  await must("fallocate", ["-l", String(bavail * bsize - 120 * MIB), filler]);
+  await tri(`image push -n built ${await archiveOf("large:1", "large", 200 * MIB)}`);
+  const isMissing = async (): Promise<boolean> => (await tri(`get node ${name} -o json`)).includes('"ImagesMissing"');
+  await until("the node reports the image", isMissing);
+  rmSync(filler);
+  await until("the node has copied the image", async () => !(await isMissing()));
+  await tri("image rm -n built large:1");
+});
+
 it("starts the only pod of a dead node on a node that has never reached the registry", SLOW, async () => {
   const old = await nodes();
   const first = old[0]!;

@@ -78,7 +78,7 @@ const RUNTIME_CHECK_MS = 5000;
 
 /** The parts of the node's health that the kubelet provides. */
 interface KubeletHealth {
-  readonly health: Pick<NodeHealth, "pressures" | "isDiskFull" | "isShuttingDown">;
+  readonly health: Pick<NodeHealth, "pressures" | "isDiskFull" | "isShuttingDown" | "imageProblem">;
   readonly users: Pick<UserNamespaces, "problem">;
 }
 

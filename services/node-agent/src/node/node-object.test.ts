@@ -46,6 +46,12 @@ describe("the status of a node", () => {
     expect(nodeStatus(machine, health, holder, 0)).toEqual(nodeStatus(machine, health, undefined, 0));
   });
 
+  it("has the condition ImagesMissing only while a copy fails", () => {
+    const lacking = nodeStatus(machine, { ...health, imageProblem: "shop:1: no room" }, undefined, 0);
+    expect(lacking.conditions).toContainEqual(expect.objectContaining({ type: "ImagesMissing", status: "True" }));
+    expect(nodeStatus(machine, health, lacking, 0)).toEqual(nodeStatus(machine, health, undefined, 0));
+  });
+
   it("has quantities in the form that the API stores", () => {
     const round = { ...machine, diskBytes: 2 ** 30, allocatable: { cpuMilli: 2000, memoryBytes: 2 ** 21 } };
     const { allocatable: stored } = nodeStatus(round, health, undefined, 0);

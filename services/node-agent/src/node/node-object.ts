@@ -11,6 +11,7 @@ import {
 import {
   ADDRESS_HOLDER,
   DISK_IS_LOW,
+  IMAGES_MISSING,
   LOCAL_PATH_ROOT,
   NODE_SHUTTING_DOWN,
   PROVIDED_NODE_IP,
@@ -61,6 +62,8 @@ export interface NodeHealth {
   readonly kernelProblem?: string | undefined;
   /** Why the pods of other nodes are unreachable. */
   readonly networkProblem?: string | undefined;
+  /** The image that the node fails to copy, and the cause. */
+  readonly imageProblem?: string | undefined;
   /** Undefined unless the node is a candidate for the virtual IP. */
   readonly holderCondition?: NodeCondition | undefined;
   /** Undefined until the runtime has listed them. */
@@ -186,7 +189,7 @@ function conditionsOf(health: NodeHealth, last: NodeStatus | undefined, now: num
   const reason = health.isShuttingDown
     ? NODE_SHUTTING_DOWN
     : (health.kernelProblem ?? (health.runtimeReady ? "container runtime network not ready" : health.runtimeMessage));
-  const { networkProblem } = health;
+  const { imageProblem, networkProblem } = health;
   const ours: NodeCondition[] = [
     make(
       "MemoryPressure",
@@ -214,9 +217,12 @@ function conditionsOf(health: NodeHealth, last: NodeStatus | undefined, now: num
       ["PodNetworkReady", "pods of other nodes are reachable"],
       ["PodNetworkNotReady", networkProblem ?? ""],
     ),
+    ...(imageProblem === undefined
+      ? []
+      : [withTimes({ type: IMAGES_MISSING, status: "True", reason: "CopyFailed", message: imageProblem })]),
     ...(health.holderCondition ? [withTimes(health.holderCondition)] : []),
     make("Ready", !ready, ["KubeletReady", "kubelet is posting ready status"], ["KubeletNotReady", reason]),
   ];
-  const types = new Set([ADDRESS_HOLDER, ...ours.map((condition) => condition.type)]);
+  const types = new Set([ADDRESS_HOLDER, IMAGES_MISSING, ...ours.map((condition) => condition.type)]);
   return [...(last?.conditions ?? []).filter((condition) => !types.has(condition.type)), ...ours];
 }

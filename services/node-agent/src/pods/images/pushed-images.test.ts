@@ -97,6 +97,16 @@ it("copies a listed image although no pod needs it", async () => {
   await vi.waitFor(() => expect(store.tag).toHaveBeenCalledOnce(), 10_000);
 });
 
+it("reports a failed copy until a later one succeeds", async () => {
+  const { images, clock, room } = setUp();
+  room.makeRoom.mockRejectedValueOnce(new TriremeError("Forbidden", "no room"));
+  images.start();
+  clock.advance(10_000);
+  await vi.waitFor(() => expect(images.problem).toBe("docker.io/library/shop:1: no room"), 10_000);
+  clock.advance(60_000);
+  await vi.waitFor(() => expect(images.problem).toBeUndefined(), 10_000);
+});
+
 it("copies the image of another namespace before the backlog of one", async () => {
   const names = ["flood", "flood", "flood", "other"].map((project, i) => projectImageName(project, `app:${i}`));
   const { images, store } = setUp(names);

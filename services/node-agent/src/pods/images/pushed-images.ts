@@ -82,6 +82,7 @@ export class PushedImages {
   private cancelReplication: (() => void) | undefined;
   /** The last list of which this node had all images. */
   private replicated: ReadonlyMap<string, string> | undefined;
+  private lastFailure: string | undefined;
   private cleanup = Promise.resolve();
   private isCleanupQueued = false;
   private stopped = false;
@@ -101,6 +102,11 @@ export class PushedImages {
     this.cancel?.();
     this.cancelReplication?.();
     this.list.stop();
+  }
+
+  /** Names the first image that the last round of copies left missing, and the cause. */
+  get problem(): string | undefined {
+    return this.lastFailure;
   }
 
   /** Whether the image is in the list. */
@@ -160,19 +166,21 @@ export class PushedImages {
   private async replicate(): Promise<boolean> {
     const listed = this.list.current;
     if (listed === this.replicated) return true;
-    let isComplete = true;
+    const failures: string[] = [];
     for (const image of listed.keys()) {
       if (this.stopped) return false;
       if (this.list.spare.includes(image)) continue;
       try {
         await this.provide(image);
       } catch (thrown) {
-        isComplete = false;
-        this.options.log.warn("failed to copy pushed image", { image, err: errorFrom(thrown) });
+        const err = errorFrom(thrown);
+        failures.push(`${image}: ${err.message}`);
+        this.options.log.warn("failed to copy pushed image", { image, err });
       }
     }
-    if (isComplete) this.replicated = listed;
-    return isComplete;
+    [this.lastFailure] = failures;
+    if (failures.length === 0) this.replicated = listed;
+    return failures.length === 0;
   }
 
   private replicateAfter(delayMs: number): void {
