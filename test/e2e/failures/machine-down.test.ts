@@ -79,9 +79,9 @@ const PROJECTS = {
     services: {
       cache: idle("cache", LABELLED, { volumes: ["cache:/cache"] }),
       app: idle("app", SURVIVOR, { depends_on: ["cache"] }),
-      site: idle("site", SURVIVOR),
+      site: idle("site", SURVIVOR, { volumes: ["pages:/pages"] }),
     },
-    volumes: { cache: {} },
+    volumes: { cache: {}, pages: {} },
   },
   wiki: { services: { web: idle("web", LABELLED) } },
 };
@@ -99,6 +99,7 @@ beforeAll(async () => {
   });
   await Promise.all(deployed);
   await setUp("shop", query("create table rows as select 1 as id"));
+  await setUp("notes", "tri backup now");
   await setUp("", `tri local kill server3; ${label} server1 server2 first=yes`);
   await within(COMMAND_MS, "the failover", async () => {
     const all = await pods();
@@ -134,6 +135,8 @@ it("changes the other services of that project, and rolls back across a change o
   expect(await works("shop", "tri exec web env")).toMatch(/^V=1$/m);
   await works("shop", "tri restart web; tri scale api=2; tri ps; echo x | tri secret set KEY");
   expect(await works("shop", "tri logs")).toContain("is missing: node server3 is down");
+  const followed = await type("shop", "timeout 20 tri logs -f");
+  expect(followed).toMatchObject({ code: 124, stdout: expect.stringContaining("ready to accept") });
   await works("shop", "DB=9 tri run --rm --entrypoint true db");
 });
 
@@ -145,6 +148,7 @@ it("refuses what needs a volume on the machine", TIMEOUT, async () => {
     "tri restart cache",
     "tri down",
     "tri backup now",
+    "tri backup restore --yes",
     "tri volume move cache --to server2",
     "tri volume export cache ./cache.tar",
     "mkdir -p files; touch files/a; tri volume import cache ./files --replace",
@@ -161,6 +165,7 @@ it("changes and rolls back the services beside that volume", TIMEOUT, async () =
   expect(await works("notes", "tri rollback --to-revision 1")).toContain(warning);
   expect(await works("notes", "tri exec app env")).toMatch(/^V=1$/m);
   await works("notes", "tri ps; tri logs; tri stop; tri start site");
+  await areRefused("notes", "tri start cache --timeout 30s");
 });
 
 it("backs up and restores the database, and moves the other volume", TIMEOUT, async () => {
