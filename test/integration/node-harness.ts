@@ -95,7 +95,7 @@ const kubelet = new Kubelet({
     runtimes: async (name) => name,
   },
   cri: createCri({ socket: `${dir}/containerd/containerd.sock` }),
-  images: { includes: () => false, names: () => [], spare: () => [], provide: unsupported },
+  images: { includes: () => false, names: () => [], spare: () => [], problem: undefined, provide: unsupported },
   drainer: { drain: async () => undefined },
   policies: { enforced: async () => undefined },
   ports: { bind: async () => undefined },
