@@ -139,6 +139,7 @@ describe("a database with standbys", () => {
     ["ready / Running, but a standby is missing", [primary, standby, nodeless]],
     ["ready / Running, but a standby is missing: node node2 is down", [primary, standby, lost]],
     ["waiting / Waiting for node node1, which is down", [primary, lost, lost]],
+    ["starting / Started, not healthy yet", [{ status: probing() }, { status: probing() }, nodeless]],
     ["failing / Unschedulable: no node", [primary, nodeless, nodeless]],
     ["starting / Started, not healthy yet", [primary, { status: probing() }, { status: probing() }], true],
   ])("is %s", (expected, members, mayLackStandby = false) => {

@@ -149,13 +149,19 @@ function degradedState(database: KubeObject, dependents: Dependents, role: Role)
   return { phase: "starting", status: `Not updated while ${cause}`, fix: nodeFix(node) };
 }
 
+/** Leaves out the members that lack a node, if enough others have one to accept commits. */
+function decisivePods(workload: KubeObject, pods: readonly Pod[]): readonly Pod[] {
+  const placed = pods.filter((pod) => !awaitsNode(pod));
+  return standbyCountOf(workload) > 0 && placed.length >= 2 ? placed : pods;
+}
+
 const nodeFix = (node = "the member's node"): string => `start or replace ${node}, and run the command again`;
 
 /** Summarizes a Deployment, StatefulSet, DaemonSet or Job. Pure. */
 export function serviceState(workload: KubeObject, dependents: Dependents, role: Role = {}): ServiceState {
   const { isServer, isAwaited = false } = role;
   const pods = currentPods(workload, dependents);
-  const [worst] = pods
+  const [worst] = decisivePods(workload, pods)
     .flatMap((pod) => diagnose(pod) ?? [])
     .toSorted((a, b) => PHASES.indexOf(a.phase) - PHASES.indexOf(b.phase));
   if (workload.kind === "Job") return jobState(workload as Job, pods, worst, isAwaited);
