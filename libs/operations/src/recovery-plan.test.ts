@@ -1,9 +1,10 @@
 import { HOSTNAME_LABEL, type PersistentVolume, type Pod, type VolumeCopies } from "@trireme/api";
-import { REPLICATED_CLAIM } from "@trireme/contracts";
+import { LOCAL_PATH_PROVISIONER, REPLICATED_CLAIM } from "@trireme/contracts";
 import { BIND_COMPLETED } from "@trireme/scheduling";
 import { describe, expect, it } from "vitest";
 import {
   type RecoveryFacts,
+  heldBackupWarnings,
   lostCommitWarnings,
   placeVolumes,
   planProjects,
@@ -208,4 +209,15 @@ describe("a volume with standbys", () => {
     const pods = [0, 1, 2].map((i) => ({ ...pod("2", "db"), metadata: { ...metadata, name: `db-${i}` } }));
     expect(placed(factsOf([replicated("lost", "gone", "away")], pods))).toEqual(["db on large"]);
   });
+});
+
+it("warns of the backups that the lost node holds", () => {
+  const heldBy = (name: string, holder: string): PersistentVolume => {
+    const { metadata, ...rest } = volume(name, "small", { snapshots: [{ id: name, at: 0, holder }] });
+    const annotations = { "pv.kubernetes.io/provisioned-by": LOCAL_PATH_PROVISIONER };
+    return { ...rest, metadata: { ...metadata, annotations } };
+  };
+  expect(heldBackupWarnings("lost", factsOf([heldBy("db", "lost"), heldBy("files", "large")]))).toEqual([
+    expect.stringContaining(`the backups of ${namespace}/db that lost holds are lost`),
+  ]);
 });

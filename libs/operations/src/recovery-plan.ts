@@ -20,8 +20,10 @@ import {
   generationOf,
   homeOf,
   isDriverVolume,
+  isSavedVolume,
   membershipOf,
   replaceRequestOf,
+  snapshotsOf,
   standbyNodesOf,
   withCopies,
 } from "@trireme/contracts";
@@ -289,4 +291,15 @@ export function standbyWarnings(name: string, facts: RecoveryFacts): string[] {
   return facts.volumes
     .filter((volume) => hasMemberOn(volume, name) && others.length < generationOf(volume)!.members.length)
     .map((volume) => `warning: ${claimKeyOf(volume)} ${effect}`);
+}
+
+/** Returns a warning for each project whose volumes lose backups with the node that holds them. */
+export function heldBackupWarnings(name: string, { volumes }: RecoveryFacts): string[] {
+  const affected = volumes.filter(
+    (one) => isSavedVolume(one) && snapshotsOf(one).some(({ holder }) => holder === name),
+  );
+  return [...Map.groupBy(affected, ({ spec }) => spec.claimRef?.namespace)].map(([project, own]) => {
+    const claims = own.map(claimKeyOf).join(", ");
+    return `warning: the backups of ${claims} that ${name} holds are lost; run \`tri backup now ${project}\` afterwards`;
+  });
 }

@@ -15,6 +15,7 @@ import { type Api, type Print, type Problem, problemError, problemsError } from 
 import {
   type ProjectPlan,
   type RecoveryFacts,
+  heldBackupWarnings,
   isTerminating,
   lostCommitWarnings,
   placeVolumes,
@@ -91,6 +92,7 @@ export async function planRecovery(client: Api, wanted: api.NodeRecoverySpec): P
       ...lost.flatMap(copyWarning),
       ...lostCommits,
       ...standbyWarnings(name, facts),
+      ...heldBackupWarnings(name, facts),
     ],
     consequence:
       `This removes ${isServer ? "server" : "node"} ${name} from the cluster.` +

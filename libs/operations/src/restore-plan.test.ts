@@ -1,6 +1,6 @@
 import { type PersistentVolumeClaim, type ProjectBackup, type ProjectRevision, formatTime } from "@trireme/api";
 import { expect, it } from "vitest";
-import { backupOfRevision, planRestore, selectSet } from "./restore-plan.ts";
+import { backupOfRevision, holdersOf, planRestore, selectSet } from "./restore-plan.ts";
 
 const HOUR = 3600_000;
 
@@ -28,6 +28,15 @@ it.each([
 ])("selects %s", (_, wanted, ids) => {
   const { volumes } = selectSet(CLAIMS, [backup(1), backup(3), backup(5, 1, "Failed")], wanted);
   expect(volumes.map(({ snapshot }) => snapshot?.id)).toEqual(ids);
+});
+
+it("names the nodes that hold a backup", () => {
+  const snapshots = [
+    { id: "db2", at: 2 * HOUR, holder: "node2" },
+    { id: "db1", at: HOUR, holder: "node1" },
+  ];
+  const claims = [{ ...claim("db"), status: { data: { snapshots } } }, claim("up", 1)];
+  expect(holdersOf(backup(1), claims)).toEqual(["node1"]);
 });
 
 it("finds the backup of claims that were created again", () => {

@@ -140,3 +140,10 @@ export function backupOfRevision(
   const found = backups.filter((one) => one.status?.phase === "Succeeded" && fits(one));
   return found.toSorted((a, b) => timeOf(a).localeCompare(timeOf(b))).at(-1)?.metadata.name;
 }
+
+/** Returns the nodes that have the only copy of a part of a backup. */
+export function holdersOf({ status }: ProjectBackup, claims: readonly PersistentVolumeClaim[]): string[] {
+  const ids = (status?.volumes ?? []).map(({ snapshot }) => snapshot);
+  const own = claims.flatMap(snapshotsOfClaim).filter(({ id }) => ids.includes(id));
+  return [...new Set(own.flatMap(({ holder }) => holder ?? []))];
+}

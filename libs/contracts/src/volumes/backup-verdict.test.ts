@@ -61,7 +61,7 @@ it("does not count a copy on the volume's own node", () => {
     const placed = { ...rest, metadata: { ...metadata, labels: { "kubernetes.io/hostname": "node1" } } };
     return backupNotice([placed], clusterSettings({ "backup.peers": "on" }), 2 * 3600_000)?.message;
   };
-  expect([noticeFor("node1"), noticeFor("node2")]).toEqual(["volume shop/db has no backup", undefined]);
+  expect([noticeFor("node1"), noticeFor("node2")]).toEqual(["volume shop/db has no backup on another node", undefined]);
 });
 
 it("does not count a backup from the future", () => {

@@ -14,7 +14,7 @@ import { type ClusterSettings, clusterSettings } from "../settings/settings.ts";
 import { isKeptForUndo } from "./deleted-volumes.ts";
 import { LOCAL_PATH_PROVISIONER } from "./local-path.ts";
 import { hasBackups } from "./repositories.ts";
-import { protectingSnapshots } from "./snapshots.ts";
+import { pastSnapshots, protectingSnapshots, snapshotsOf } from "./snapshots.ts";
 import { isSavedDriverVolume, savedFolderOf } from "./backup-rules.ts";
 import { backupNodeOf } from "./driver-volumes.ts";
 
@@ -76,11 +76,16 @@ export function backupNotice(
   if (first === undefined) return undefined;
   const withAge = (volume: PersistentVolume): string =>
     `${claimKeyOf(volume)} (${humanDuration(now - protectingSnapshots(volume, now)[0]!.at)} old)`;
+  // After a failover, a volume is on the node that holds its backups.
+  const { local = [], unsaved = [] } = Object.groupBy(none, (volume) =>
+    pastSnapshots(snapshotsOf(volume), now).length > 0 ? "local" : "unsaved",
+  );
   const isEnabled = hasBackups(settings);
   return {
     message: [
       ...clause(late.map(withAge), "a late backup"),
-      ...clause(none.map(claimKeyOf), "no backup"),
+      ...clause(unsaved.map(claimKeyOf), "no backup"),
+      ...clause(local.map(claimKeyOf), "no backup on another node"),
       ...clause(partial.map(claimKeyOf), "only one of two copies"),
     ].join("; "),
     ...(isEnabled && { namespace: first.namespace }),

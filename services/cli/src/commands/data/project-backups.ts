@@ -1,9 +1,18 @@
-import { PROJECTBACKUPS, type ProjectBackup, humanAge } from "@trireme/api";
+import {
+  NODES,
+  type Node,
+  PERSISTENTVOLUMECLAIMS,
+  PROJECTBACKUPS,
+  type PersistentVolumeClaim,
+  type ProjectBackup,
+  humanAge,
+  isNodeReady,
+} from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
-import { backUpProject } from "@trireme/operations";
+import { backUpProject, holdersOf } from "@trireme/operations";
 import { Command } from "commander";
 import { printLine, printable } from "../../kubectl/objects/output.ts";
-import { selectedNamespace } from "../../kubectl/objects/scope.ts";
+import { ignoreForbidden, selectedNamespace } from "../../kubectl/objects/scope.ts";
 import { formatBytes } from "../../shared/progress.ts";
 import { formatTable } from "../../shared/table.ts";
 import { withClient } from "../options/access-options.ts";
@@ -21,19 +30,28 @@ const listCommand = (): Command =>
     const { items } = await client.resource<ProjectBackup>(PROJECTBACKUPS, project).list();
     if (items.length === 0) return printLine(`no backups of ${project} found`);
     const createdAt = ({ metadata }: ProjectBackup): string => metadata.creationTimestamp!;
-    const rows = items.toSorted((a, b) => createdAt(b).localeCompare(createdAt(a))).map(rowOf);
+    const [claims, nodes] = await Promise.all([
+      ignoreForbidden(client.resource<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, project).list()),
+      ignoreForbidden(client.resource<Node>(NODES).list()),
+    ]);
+    const isDown = (name: string): boolean =>
+      nodes !== undefined && !nodes.items.some((node) => node.metadata.name === name && isNodeReady(node));
+    const rows = items
+      .toSorted((a, b) => createdAt(b).localeCompare(createdAt(a)))
+      .map((backup) => rowOf(backup, holdersOf(backup, claims?.items ?? []).find(isDown)));
     process.stdout.write(formatTable([["ID", "AGE", "CAUSE", "REVISION", "SIZE", "STATUS"], ...rows]));
   });
 
-function rowOf({ metadata, spec, status = {} }: ProjectBackup): string[] {
+function rowOf({ metadata, spec, status = {} }: ProjectBackup, lostHolder: string | undefined): string[] {
   const { message = "", phase = "Pending", reason, revision, time, volumes = [] } = status;
+  const state = lostHolder === undefined ? phase : `${phase}, but needs node ${lostHolder}, which is down`;
   return [
     metadata.name,
     humanAge(time ?? metadata.creationTimestamp, Date.now()),
     spec.cause ?? "",
     String(revision ?? "-"),
     phase === "Succeeded" ? formatBytes(volumes.reduce((sum, { bytes = 0 }) => sum + bytes, 0)) : "-",
-    printable(reason ? `${phase}: ${message.split("\n")[0]}` : phase),
+    printable(reason ? `${phase}: ${message.split("\n")[0]}` : state),
   ];
 }
 
