@@ -68,7 +68,12 @@ export async function deployWeb(cluster: Cluster): Promise<Pod[]> {
   const { client } = cluster;
   const labels = { app: WEB };
   const container = { ...CONTAINER, readinessProbe: { tcpSocket: { port: 8080 }, periodSeconds: 2 } };
-  const template = { metadata: { labels }, spec: { ...ON_ANY_NODE, containers: [container] } };
+  // A pod on a node that is down could not be removed, and nor could the project.
+  const nodeSelectorTerms = readyNodes(cluster).map((name) => ({
+    matchFields: [{ key: "metadata.name", operator: "In" as const, values: [name] }],
+  }));
+  const affinity = { nodeAffinity: { requiredDuringSchedulingIgnoredDuringExecution: { nodeSelectorTerms } } };
+  const template = { metadata: { labels }, spec: { ...ON_ANY_NODE, affinity, containers: [container] } };
   await client
     .resource<DaemonSet>(DAEMONSETS, PROJECT)
     .create({ metadata: { name: WEB }, spec: { selector: { matchLabels: labels }, template } });
