@@ -1,6 +1,6 @@
 /** Reduces the diagnosis of a service to one clause and one command. */
 import { type Deployment, type KubeObject, PODS, isConditionTrue, resourceForKind } from "@trireme/api";
-import { type Diagnosis, diagnose, sh } from "@trireme/diagnosis";
+import { type Diagnosis, classifyPod, diagnose, sh } from "@trireme/diagnosis";
 import { faultOf } from "./evidence.ts";
 import type { Context, Explanation } from "./facts.ts";
 import { pinnedNodeOf, podState, volumesOf } from "./pod.ts";
@@ -22,6 +22,8 @@ export function explain(context: Context, service: Service, subject: string): Ex
   if (shortfall === undefined) return explainPods(context, service, subject);
   const reason = `${subject} ${shortfall.message}`;
   if (culprit === undefined) return { reason, fix: whyCommand(workload.object) };
+  if (service.lostNode === undefined && classifyPod(culprit).reason === "Unschedulable")
+    return { reason: `${reason}: a member has no node`, fix: whyCommand(workload.object) };
   const member = explainPods(context, service, "a member");
   return { ...member, reason: `${reason}: ${member.reason}` };
 }

@@ -49,6 +49,11 @@ it.each([
   expect(new World().run(1, facts(roles, first)).state).toBe(state);
 });
 
+it("says in few words that a member has no node", () => {
+  const world = new World().run(120, { ...facts("primary standby pending"), volumes: [volumeOf(members.slice(0, 2))] });
+  expect(world.state).toBe("Degraded: its database lacks a standby: a member has no node");
+});
+
 it("is not healthy while a release stops the members to change their number", () => {
   const deleted = { ...DATABASE, metadata: { ...DATABASE.metadata, deletionTimestamp: at(0) } };
   const stopping = { ...facts("standby"), workloads: [deployment("web"), deleted], project: project("Applying") };

@@ -119,6 +119,12 @@ it("removes and starts a project whose stateless pod was on the machine", TIMEOU
   await works("wiki", "tri down; tri apply; tri down");
 });
 
+it("verifies the other machines, and cleans up", TIMEOUT, async () => {
+  const { code, stdout } = await type("", "tri cluster verify --no-outage", TIMEOUT.timeout);
+  expect(stdout).toMatch(/^fail +machines +not ready: server3[^]*^ok +paths [^]*^ok +clean-up/m);
+  expect(code).toBe(1);
+});
+
 it("refuses to restart a database that lacks a member", TIMEOUT, async () => {
   await areRefused(
     "shop",
@@ -153,6 +159,7 @@ it("refuses what needs a volume on the machine", TIMEOUT, async () => {
     "tri volume export cache ./cache.tar",
     "mkdir -p files; touch files/a; tri volume import cache ./files --replace",
     "tri exec cache true",
+    "tri logs cache",
     "tri run --rm --entrypoint true cache",
     "tri run --rm --entrypoint true app",
   );
@@ -164,7 +171,9 @@ it("changes and rolls back the services beside that volume", TIMEOUT, async () =
   await works("notes", "tri undo --yes");
   expect(await works("notes", "tri rollback --to-revision 1")).toContain(warning);
   expect(await works("notes", "tri exec app env")).toMatch(/^V=1$/m);
-  await works("notes", "tri ps; tri logs; tri stop; tri start site");
+  expect(await works("notes", "tri ps")).toMatch(/cache +0\/1 +Unknown \(server3 is down\)/);
+  expect(await works("notes", "tri scale app=2")).toContain("Warning");
+  await works("notes", "tri logs; tri stop; tri start site");
   await areRefused("notes", "tri start cache --timeout 30s");
 });
 
@@ -181,5 +190,6 @@ it("changes the database after a stop, and starts it again after the machine was
   await works("shop", "tri down");
   await works("", "tri delete node server3");
   expect(await works("shop", "tri apply")).toContain("a standby is missing");
+  await works("shop", "tri stop db -n shop; DB=5 tri apply");
   expect(await works("shop", query("select id from rows"))).toBe("1\n");
 });

@@ -1,9 +1,8 @@
 import { randomUUID } from "node:crypto";
-import { PODS, type Pod } from "@trireme/api";
 import { ignoring } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import { isConverted } from "@trireme/compose";
-import { nodeDownProblems, startStopped, storeOf, submitRestart, withRestartedDependents } from "@trireme/release";
+import { startStopped, storeOf, submitRestart, withRestartedDependents } from "@trireme/release";
 import { Command } from "commander";
 import { printLine } from "../../kubectl/objects/output.ts";
 import { type Target, listWorkloads, nameOf, resolveAll, wholeProject } from "../../kubectl/objects/resolve.ts";
@@ -15,6 +14,7 @@ import { followRelease, rejectProblems } from "../../projects/project/release.ts
 import { withClient } from "../options/access-options.ts";
 import { type WaitOptions, waitTimeout, withWaitOptions } from "../options/deploy-options.ts";
 import { type ScopeOptions, withScope } from "../options/scope-options.ts";
+import { blockedServices } from "./blocked.ts";
 import { refreshFiles } from "./refresh-files.ts";
 
 export function restartCommand(): Command {
@@ -30,24 +30,14 @@ export function restartCommand(): Command {
         const workloads = await listWorkloads({ ...scope, selectors: {} });
         const all = withRestartedDependents(withRollouts(found, words), workloads).filter(hasRollouts);
         for (const target of all) rejectPaused(target);
-        await rejectBlocked(scope.client, all.filter(isConverted), workloads);
+        // The controller checks only releases.
+        rejectProblems(await blockedServices(scope.client, all.filter(isConverted), workloads));
         const released = await refreshFiles(access, all);
         const left = all.filter(({ object }) => !released.includes(object.metadata.name));
         for (const group of Map.groupBy(left, (one) => isConverted(one) && one.object.metadata.namespace).values())
           await restart(scope.client, group, options);
       }),
   );
-}
-
-/** Throws if a service cannot get new pods while a node is down. The controller checks only releases. */
-async function rejectBlocked(client: ApiClient, services: readonly Target[], all: readonly Target[]): Promise<void> {
-  for (const [project, own] of Map.groupBy(services, ({ object }) => object.metadata.namespace)) {
-    const members = all.flatMap(({ object }) => (object.metadata.namespace === project ? object : []));
-    const { items: pods } = await client.resource<Pod>(PODS, project).list();
-    rejectProblems(
-      nodeDownProblems({ members, pods }, [], { restarted: own.map(({ object }) => object.metadata.name) }),
-    );
-  }
 }
 
 /** Restarts services of one project, or workloads of none. */

@@ -5,10 +5,18 @@ import { Command } from "commander";
 import { ignoreNotFound } from "../../shared/access/access.ts";
 import { cliError } from "../../shared/errors/problem.ts";
 import { printLine, printNote } from "../../kubectl/objects/output.ts";
-import { type Target, clientFor, nameOf, resolveAll, resolveOne } from "../../kubectl/objects/resolve.ts";
+import {
+  type Target,
+  clientFor,
+  listWorkloads,
+  nameOf,
+  resolveAll,
+  resolveOne,
+} from "../../kubectl/objects/resolve.ts";
 import { type Scope, ignoreForbidden } from "../../kubectl/objects/scope.ts";
 import { count } from "../options/cluster-option.ts";
 import { type ScopeOptions, inScope, withScope } from "../options/scope-options.ts";
+import { blockedServices } from "./blocked.ts";
 import { resume } from "./stop.ts";
 
 interface ScaleOptions extends ScopeOptions {
@@ -48,8 +56,20 @@ export function scaleCommand(): Command {
         };
       });
       if (services.length > 0) await resume(scope, await Promise.all(unstopped));
+      await warnOfBlocked(
+        scope,
+        changes.filter(({ replicas }) => replicas > 0).map(({ target }) => target),
+      );
     }),
   );
+}
+
+/** Warns if the new pods of services cannot start while a node is down. */
+async function warnOfBlocked(scope: Scope, targets: readonly Target[]): Promise<void> {
+  const services = targets.filter(isConverted);
+  if (services.length === 0) return;
+  const workloads = await listWorkloads({ ...scope, selectors: {} });
+  for (const { message } of await blockedServices(scope.client, services, workloads)) printNote(`Warning: ${message}`);
 }
 
 async function changesOf(

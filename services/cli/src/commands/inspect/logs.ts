@@ -213,10 +213,15 @@ async function logs(scope: Scope, words: readonly string[], options: LogsOptions
   await Promise.race([follower.done, ...watches]);
 }
 
-/** Omits the containers on nodes that are down, and prints a note for each pod. Keeps them if there are no others. */
+/** Omits the containers on nodes that are down, and prints a note for each pod. Throws if there are no others. */
 function omitLost(refs: readonly ContainerRef[]): readonly ContainerRef[] {
   const reachable = refs.filter(({ pod }) => !isOnLostNode(pod));
-  if (reachable.length === 0) return refs;
+  if (reachable.length === 0) {
+    const { metadata, spec } = refs[0]!.pod;
+    throw cliError("node-down", `the log of ${metadata.name} is on node ${spec.nodeName}, which is down`, {
+      fix: `start ${spec.nodeName}`,
+    });
+  }
   for (const { metadata, spec } of new Set(refs.map(({ pod }) => pod).filter(isOnLostNode)))
     printNote(`The log of ${metadata.name} is missing: node ${spec.nodeName} is down.`);
   return reachable;

@@ -12,7 +12,7 @@ import {
   scheduleOf,
   summarizePod,
 } from "@trireme/api";
-import { isCopying, isMember, isPrimary, isStopped } from "@trireme/contracts";
+import { isCopying, isMember, isOnLostNode, isPrimary, isStopped } from "@trireme/contracts";
 import { Command } from "commander";
 import { readProblems } from "../../shared/access/verdict.ts";
 import { painter } from "../../shared/colour.ts";
@@ -125,11 +125,13 @@ function tableOf(
       .flatMap((one) => one.ports ?? [])
       .map((port) => `${port.containerPort}/${port.protocol?.toLowerCase()}`);
     const images = wide ? [spec.containers.map(({ image }) => image).join(",")] : [];
+    const cells = cellsAt(podPrinter.cells(pod), Date.now()).with(titles.indexOf("STATUS"), statusOf(pod));
+    if (isOnLostNode(pod)) cells[titles.indexOf("READY")] = `0/${spec.containers.length}`;
     return [
       metadata.namespace ?? "",
       metadata.name,
       serviceOf(pod),
-      ...state(cellsAt(podPrinter.cells(pod), Date.now()).with(titles.indexOf("STATUS"), statusOf(pod))),
+      ...state(cells),
       ...images,
       (isRunning(pod) && urlsOf(pod).join(", ")) || ports.join(", "),
     ];
@@ -147,6 +149,8 @@ function tableOf(
 }
 
 function statusOf(pod: Pod): string {
+  // The states of its containers are the last ones that the node has reported.
+  if (isOnLostNode(pod)) return `Unknown (${pod.spec.nodeName} is down)`;
   const { outcome } = summarizePod(pod);
   if (!isMember(pod) || !isRunning(pod)) return outcome;
   if (isPrimary(pod)) return `${outcome} (primary)`;
