@@ -2,7 +2,7 @@ import { type ConnectionOptions, connect as connectTls } from "node:tls";
 import { TriremeError } from "@trireme/base";
 import { NODES, type Node, type Pod, type Resource } from "@trireme/api";
 import { NodeServiceClient } from "@trireme/proto/trireme/node/v1/node";
-import { type ClientReadableStream, type ServiceError, experimental, status } from "@grpc/grpc-js";
+import { type ClientReadableStream, type ServiceError, connectivityState, experimental, status } from "@grpc/grpc-js";
 import { LiveIdentity, checkAgent, clientAuthoritiesOf } from "@trireme/pki";
 import type { Logger } from "@trireme/telemetry";
 import type { ObjectStore } from "../registry/object-store.ts";
@@ -109,7 +109,9 @@ export class Agents {
   private connection(node: string, address: string): NodeServiceClient {
     const key = `${node} ${address}`;
     const known = this.connections.get(key);
-    if (known !== undefined) return known;
+    if (known !== undefined && known.getChannel().getConnectivityState(false) !== connectivityState.IDLE) return known;
+    // grpc-js keeps the socket of an idle channel for up to 10 s, and would use it again. It shares none with a new channel.
+    known?.close();
     const tls = this.tls();
     const secure = experimental.createCertificateProviderChannelCredentials(tls, tls, {
       checkServerIdentity: (host, certificate) => checkAgent(node, host, certificate),
