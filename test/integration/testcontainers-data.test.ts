@@ -78,6 +78,8 @@ it("fails a site of which one pod returns errors", { timeout: SLOW }, async () =
   const { endedInOutage, longestOutageMs } = await traffic.stop();
   expect(endedInOutage).toBe(true);
   expect(longestOutageMs).toBeGreaterThan(10_000);
+  await inPod(site, "web", "echo hello >/www/index.html");
+  await site.waitUntilHealthy(PATIENT);
 });
 
 it("loses only what was not synced in a kill, also with a new loop device", { timeout: SLOW }, async () => {
