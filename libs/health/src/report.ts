@@ -15,7 +15,7 @@ import { type TrafficMemory, decideProbation } from "./probation.ts";
 import { releaseFindings } from "./release.ts";
 import { MIN_REQUESTS } from "./routes.ts";
 import { serverFindings } from "./servers.ts";
-import { settingsFindings } from "./standbys.ts";
+import { settingsFindings } from "./service.ts";
 import { bounded, listed, quoted } from "./text.ts";
 import { Timers } from "./timers.ts";
 

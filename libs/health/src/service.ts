@@ -15,11 +15,20 @@ import {
 } from "@trireme/api";
 import { isFuture } from "@trireme/base";
 import { type Shortfall, isVolumeFailing, shortfallOf } from "@trireme/diagnosis";
-import { isDatabaseImage, isPrimary, isStopped, replicatedClaimOf, standbyNodesOf } from "@trireme/contracts";
+import {
+  isDatabaseImage,
+  isMember,
+  isPrimary,
+  isStopped,
+  memberReportOf,
+  replicatedClaimOf,
+  standbyNodesOf,
+} from "@trireme/contracts";
 import type { Context, Finding } from "./facts.ts";
 import type { Workload } from "./grouping.ts";
 import { cannotWrite, lostNodeOf, podState, volumesOf } from "./pod.ts";
 import { isReleasing } from "./release.ts";
+import { listed } from "./text.ts";
 
 /** The health of a workload. */
 export interface Service extends ServiceHealth {
@@ -35,6 +44,8 @@ export interface Service extends ServiceHealth {
 const LACKING_MS = { ending: 300_000, other: 30_000 };
 /** How long a new primary may wait for standbys that start with it. */
 const STANDBYS_START_MS = 20_000;
+/** Time to run the same `ALTER SYSTEM` on each member. */
+const SETTINGS_DELAY_MS = 60_000;
 
 export function assessService(context: Context, workload: Workload): Service {
   const { object, pods, jobs } = workload;
@@ -136,4 +147,26 @@ const hasStandbys = (object: KubeObject): boolean =>
 function unmounted({ events, now }: Context, pods: readonly Pod[]): Pod | undefined {
   const uids = new Set(events.filter((event) => isVolumeFailing(event, now)).map((one) => one.involvedObject.uid));
   return uids.size === 0 ? undefined : pods.find(({ metadata }) => uids.has(metadata.uid));
+}
+
+/** Reports the parameters that `ALTER SYSTEM` has set on only some members of a database, or to different values. */
+export function settingsFindings({ object, pods }: Workload): Finding[] {
+  const reports = pods
+    .filter((pod) => isMember(pod) && isPodReady(pod))
+    .flatMap((pod) => memberReportOf(pod).altered ?? []);
+  const names = new Set(reports.flatMap((one) => [...one.keys()]));
+  const differing = [...names].filter((name) => new Set(reports.map((one) => one.get(name))).size > 1).toSorted();
+  if (differing.length === 0) return [];
+  const { name } = object.metadata;
+  return [
+    {
+      id: `settings/${name}`,
+      type: "SettingsDiffer",
+      severity: "Warning",
+      summary: `the members of ${name} have different settings`,
+      reason: `ALTER SYSTEM changes only one member, so a failover or a restart changes ${listed(differing)}`,
+      fix: `add -c ${differing[0]}=VALUE to the command of ${name}, and run ALTER SYSTEM RESET ${differing[0]} on each member`,
+      delayMs: SETTINGS_DELAY_MS,
+    },
+  ];
 }
