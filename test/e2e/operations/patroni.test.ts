@@ -73,6 +73,8 @@ function apply(maxConnections: number): Promise<string> {
 
 /** Waits until both standbys stream, and returns the members with the primary first. */
 async function members(): Promise<(Server & { pod: string })[]> {
+  // After a power cut, the pod's status and the primary's sender both outlast a standby.
+  const isStreaming = `sync_state = 'quorum' and reply_time > '${new Date().toISOString()}'`;
   const rows = await within(WAIT_MS, "all members are ready", async () => {
     const table = await sh("tri ps db -o wide");
     const ready = [...table.matchAll(/(db-\d) .* 1\/1 +Running \((primary|standby)\).* (server\d)/g)];
@@ -86,7 +88,7 @@ async function members(): Promise<(Server & { pod: string })[]> {
   const { servers } = JSON.parse(await sh("tri status -o json 2>/dev/null || true")) as { servers: Server[] };
   const found = rows.map(([, pod, , node]) => ({ ...servers.find(({ name }) => name === node)!, pod: pod! }));
   await within(WAIT_MS, "both standbys are in the quorum", async () => {
-    expect(await sql(found[0]!, "select count(*) from pg_stat_replication where sync_state = 'quorum'")).toBe("2");
+    expect(await sql(found[0]!, `select count(*) from pg_stat_replication where ${isStreaming}`)).toBe("2");
   });
   return found;
 }
