@@ -56,10 +56,8 @@ export function scaleCommand(): Command {
         };
       });
       if (services.length > 0) await resume(scope, await Promise.all(unstopped));
-      await warnOfBlocked(
-        scope,
-        changes.filter(({ replicas }) => replicas > 0).map(({ target }) => target),
-      );
+      const running = changes.filter(({ replicas }) => replicas > 0).map(({ target }) => target);
+      await ignoreForbidden(warnOfBlocked(scope, running));
     }),
   );
 }
