@@ -224,6 +224,13 @@ it("fails if the nodes find newest snapshots of different instants", () => {
   expect([world.run().outcome, world.usable]).toEqual(["NoCommonSnapshot", ["live", "live"]]);
 });
 
+it("restores the newest snapshots of named volumes, although a claim does not list its own yet", () => {
+  const world = new World({ db: [3, 1], uploads: [1] }).request({ volumes: [...NAMES] });
+  world.coordinate();
+  world.volumes["uploads"] = x.withCopies(world.volumes["uploads"]!, { snapshots: listed("uploads", 3, 1) });
+  expect(world.run().usable).toEqual(["3", "3"]);
+});
+
 it("restores a lost volume beside a surviving one, and undoes only the latter", () => {
   const world = new World().request({ nodes: { uploads: "n1" } });
   world.nodes.delete("n2");

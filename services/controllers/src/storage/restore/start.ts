@@ -83,8 +83,9 @@ function fromBackup(observed: Observed, { spec }: ProjectRestore): ProjectRestor
   const empty = members.find(({ volume, target }) => volume === undefined && target === undefined);
   if (empty) return { reason: "NoVolume", message: `volume ${empty.name} has no data, because it is on no node` };
   // A repository can have newer snapshots than the claims list, as after the restore of a cluster. Its node selects them.
-  const isNewest =
-    !spec.backup && members.every(({ claim, snapshot }) => snapshot?.id === snapshotsOfClaim(claim)[0]?.id);
+  // Only a whole project takes its newest listed backup, if a volume has a later snapshot outside of any backup.
+  const areListedFirst = members.every(({ claim, snapshot }) => snapshot?.id === snapshotsOfClaim(claim)[0]?.id);
+  const isNewest = !spec.backup && (Boolean(spec.volumes?.length) || areListedFirst);
   // Only a node can find the instant of a snapshot that the claims do not list.
   const isUnlisted = spec.backup !== undefined && members.some(({ snapshot }) => snapshot === undefined);
   // Every node reaches the folders of a local cluster. They may be nested, so they share a part.
