@@ -41,6 +41,7 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   "libs/pki/src/request.component.test.ts": ["openssl"],
   "services/apiserver/src/auth/client-certificate.component.test.ts": ["/usr/bin/python3", PYOPENSSL],
   "services/node-agent/src/cluster/peer-identity.component.test.ts": ["/usr/bin/python3", PYOPENSSL],
+  "services/cli/src/lab/local/faults/disk.component.test.ts": ["containers", "mkfs.ext4", "mount"],
   "services/cli/src/lab/local/host-faults.component.test.ts": ["containers", "mkfs.ext4", "mount"],
   "services/cli/src/admin/backup/backup.component.test.ts": ["age"],
   "services/controllers/src/network/acme/client.component.test.ts": ["pebble"],

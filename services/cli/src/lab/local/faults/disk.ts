@@ -27,6 +27,13 @@ export interface Disk {
 const FILLER = "filler";
 /** The ioctl EXT4_IOC_SHUTDOWN with EXT4_GOING_FLAGS_NOLOGFLUSH. Node has no ioctl, and perl is essential in Debian. */
 const SHUT_DOWN = 'open(DIR, "<", $ARGV[0]) and ioctl(DIR, 0x8004587d, $flags = pack("I", 2)) or die "$!\\n"';
+/**
+ * Limits a loop device to its first sector, which ext4 does not use. The ioctls are LOOP_GET_STATUS64 and
+ * LOOP_SET_STATUS64, and the field is `lo_sizelimit`.
+ */
+const DISCONNECT = `open(DEVICE, "<", $ARGV[0]) and ioctl(DEVICE, 0x4c05, $info = "\\0" x 232) or die "$!\\n";
+  substr($info, 32, 8) = pack("Q", 512);
+  ioctl(DEVICE, 0x4c04, $info) or die "$!\\n"`;
 
 /**
  * Prints a new loop device for an image. A container's /dev has only the devices that existed at its start, so there the
@@ -77,8 +84,14 @@ async function onDisk({ dir }: Disk, act: (path: string) => Promise<unknown>): P
 
 /** Discards all that is not on the disk yet, and mounts it again. Open files and mounts below it fail from then on. */
 export async function dropUnsynced(disk: Disk): Promise<void> {
-  await onDisk(disk, (path) => runProgram(["perl", "-e", SHUT_DOWN, path], { name: `shutdown of ${disk.dir}` }));
-  await resumeDisk(disk);
+  await onDisk(disk, async (path) => {
+    const name = `shutdown of ${disk.dir}`;
+    await runProgram(["perl", "-e", SHUT_DOWN, path], { name });
+    await resumeDisk(disk);
+    // The old file system writes its dirty blocks when its last file is closed, which would corrupt the new mount.
+    const device = await runProgram(["findmnt", "--noheadings", "--first-only", "-o", "SOURCE", "-M", disk.dir]);
+    await runProgram(["perl", "-e", DISCONNECT, device.trim()], { name });
+  });
   await runProgram(["umount", "--lazy", "--no-canonicalize", disk.dir]);
   await mount(disk);
 }
