@@ -98,6 +98,20 @@ it("counts a terminating pod only if its replacement does not exist yet", () => 
   expect(() => beside("StatefulSet")).toThrow("no ready node");
 });
 
+it("counts a workload that is between two pods, once, unless it is stopped", () => {
+  const lost = volume("a");
+  const beside = (cpu: string, replicas: number, hasPod = false): string => {
+    const { metadata, spec } = pod(cpu, "b") as Pod;
+    const other = { metadata: { ...metadata, labels: { app: "b" } }, spec: { ...spec, nodeName: "" } };
+    const pods = [pod("1500m", "a"), ...(hasPod ? [other] : [])];
+    const template = { ...other, metadata: { ...other.metadata, name: "template", uid: "template" }, replicas };
+    return placeVolumes([lost], factsOf([lost, volume("b", "large")], pods, [template]))[0]!.node;
+  };
+  expect(() => beside("1", 1)).toThrow("no ready node");
+  expect(beside("1", 0)).toBe("large");
+  expect(beside("500m", 1, true)).toBe("large");
+});
+
 /** `db` is lost. Each volume has snapshots of these hours, and it is five o'clock. */
 function recover(hours: Record<string, number[]>, restoresSurvivors = true, homeOfUploads = "small", holder?: string) {
   const volumes = Object.entries(hours).map(([name, own]) =>

@@ -11,6 +11,7 @@ import {
   humanDuration,
   isNodeReady,
   isPodTerminal,
+  labelSelectorMatches,
 } from "@trireme/api";
 import { createPrng } from "@trireme/base";
 import {
@@ -39,7 +40,12 @@ export interface RecoveryFacts extends ClusterObjects {
   readonly backups: readonly ProjectBackup[];
   readonly pods: readonly Pod[];
   /** The templates of workloads, since a stopped service has no pod. */
-  readonly templates: readonly Pod[];
+  readonly templates: readonly Template[];
+}
+
+interface Template extends Pod {
+  /** The desired number of pods, for the kinds that have one. */
+  readonly replicas?: number | undefined;
 }
 
 /** Volumes of one namespace that pods mount together. */
@@ -98,6 +104,16 @@ const uses = (pod: Pod, volumes: readonly PersistentVolume[]): boolean =>
 const needsRoom = (pod: Pod): boolean =>
   !isPodTerminal(pod) && (pod.metadata.deletionTimestamp === undefined || controllerOf(pod)?.kind === "StatefulSet");
 
+/** Returns the templates of the workloads that are between two pods, as a StatefulSet is during a restart. */
+function duePods({ pods, templates }: RecoveryFacts): Pod[] {
+  const byNamespace = Map.groupBy(pods.filter(needsRoom), ({ metadata }) => metadata.namespace);
+  const hasPod = ({ metadata: { labels = {}, namespace } }: Pod): boolean =>
+    (byNamespace.get(namespace) ?? []).some((pod) =>
+      labelSelectorMatches({ matchLabels: labels }, pod.metadata.labels),
+    );
+  return templates.filter((one) => (one.replicas ?? 0) > 0 && !hasPod(one));
+}
+
 /** Groups volumes that are connected through the pods that mount them. */
 export function groupVolumes(volumes: readonly PersistentVolume[], facts: RecoveryFacts): PersistentVolume[][] {
   return groupByPods(volumes, [...facts.pods, ...facts.templates]);
@@ -131,7 +147,7 @@ export class VolumePlacer {
 
   /** `lost` are the volumes that will be placed. */
   constructor(lost: readonly PersistentVolume[], facts: RecoveryFacts) {
-    this.facts = facts;
+    this.facts = { ...facts, pods: [...facts.pods, ...duePods(facts)] };
     this.nodes = facts.nodes.filter(isNodeReady);
     const ready = new Map(this.nodes.map((node) => [node.metadata.name, node]));
     this.untied = facts.volumes.map((volume) => {
@@ -147,7 +163,7 @@ export class VolumePlacer {
     const others = facts.volumes.filter((volume) => !lost.includes(volume));
     const nodeByClaim = destinations(others, facts);
     // The members of a database do not follow the node of their volume.
-    for (const pod of facts.pods.filter((one) => !stays(one) && needsRoom(one) && !membershipOf(one))) {
+    for (const pod of this.facts.pods.filter((one) => !stays(one) && needsRoom(one) && !membershipOf(one))) {
       const [node] = keysOf(pod).flatMap((key) => ready.get(nodeByClaim.get(key) ?? "") ?? []);
       // A pod that can never start must not block its node. Its volumes block it only until they have arrived.
       const pods = [{ ...pod, spec: { ...pod.spec, volumes: [] } }];

@@ -162,7 +162,8 @@ export async function readFacts(client: Api): Promise<RecoveryFacts> {
   ]);
   const templates = workloads.map(({ object }) => {
     const { metadata, spec } = object as api.Deployment;
-    return { metadata: { ...metadata, labels: spec.template.metadata?.labels ?? {} }, spec: spec.template.spec };
+    const labels = spec.template.metadata?.labels ?? {};
+    return { metadata: { ...metadata, labels }, spec: spec.template.spec, replicas: spec.replicas };
   });
   return { nodes, namespaces, pods, claims, volumes, classes, backups, templates };
 }
