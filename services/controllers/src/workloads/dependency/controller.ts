@@ -1,4 +1,16 @@
-import { type KubeObject, PODS, type Pod, findCondition, formatTime, keyOf, splitKey } from "@trireme/api";
+import {
+  DEPLOYMENTS,
+  JOBS,
+  type KubeObject,
+  PODS,
+  PROJECTS,
+  type Pod,
+  STATEFULSETS,
+  findCondition,
+  formatTime,
+  keyOf,
+  splitKey,
+} from "@trireme/api";
 import { ignoring } from "@trireme/base";
 import { DEPENDS_ON } from "@trireme/contracts";
 import {
@@ -7,8 +19,8 @@ import {
   type ReconcilerSpec,
   combineSubscriptions,
 } from "../../shared/context.ts";
-import { STALE_CACHE_REQUEUE_MS } from "../../shared/expectations.ts";
 import { claimNodesIn } from "../../shared/claim-nodes.ts";
+import { Freshness } from "../../shared/freshness.ts";
 import { decideGate, isGated, releaseStateOf } from "./decide.ts";
 
 /** Indexes gated pods by namespace. */
@@ -19,9 +31,11 @@ export class DependencyController implements ReconcilerSpec {
   readonly name = "dependency";
   readonly workers = 4;
   private readonly context: ControllerContext;
+  private readonly freshness: Freshness;
 
   constructor(context: ControllerContext) {
     this.context = context;
+    this.freshness = new Freshness(context);
     context.caches.pods.addIndex(GATED, (pod) => (isGated(pod) ? [pod.metadata.namespace ?? ""] : []));
   }
 
@@ -36,12 +50,16 @@ export class DependencyController implements ReconcilerSpec {
     );
   }
 
-  async reconcile(key: string): Promise<Outcome | void> {
-    const { pods, jobs, deployments, statefulSets } = this.context.caches;
+  reconcile(key: string): Promise<Outcome | void> {
+    return this.freshness.run(key, () => this.reconcileOnce(key));
+  }
+
+  private async reconcileOnce(key: string): Promise<Outcome | void> {
+    const { pods, jobs, deployments, projects, statefulSets } = this.context.caches;
     const { namespace, name } = splitKey(key);
     const pod = pods.get(namespace, name);
     if (pod === undefined || !isGated(pod)) return;
-    const [project] = this.context.caches.projects.list(namespace);
+    const [project] = projects.list(namespace);
     const state = {
       pods: pods.list(namespace),
       jobs: jobs.list(namespace),
@@ -55,10 +73,13 @@ export class DependencyController implements ReconcilerSpec {
       return decision.recheckMs === undefined ? undefined : { requeueAfterMs: decision.recheckMs };
     }
     // A cache that is older than the pod may still hold the previous version's completed migration Job.
-    const isStale = [jobs, deployments, statefulSets].some(
-      (one) => one.revision < Number(pod.metadata.resourceVersion),
-    );
-    if (isStale) return { requeueAfterMs: STALE_CACHE_REQUEUE_MS };
+    const behind = [
+      { resource: JOBS, informer: jobs, namespace },
+      { resource: DEPLOYMENTS, informer: deployments, namespace },
+      { resource: STATEFULSETS, informer: statefulSets, namespace },
+      { resource: PROJECTS, informer: projects, namespace },
+    ].filter(({ informer }) => informer.revision < Number(pod.metadata.resourceVersion));
+    if (!this.freshness.allows(key, behind)) return;
     await this.patch(pod, { spec: { schedulingGates: [{ name: DEPENDS_ON, $patch: "delete" }] } });
   }
 
