@@ -51,8 +51,11 @@ export class Members {
     return listMembers(this.client, this.name, kinds);
   }
 
-  async live(kinds?: readonly ResourceRef[]): Promise<Live> {
-    const members = await this.list(kinds);
+  async live(): Promise<Live> {
+    return this.withPods(await this.list());
+  }
+
+  async withPods(members: readonly KubeObject[]): Promise<Live> {
     const [pods, { items }] = await Promise.all([
       this.pods(),
       this.client.resource<ReplicaSet>(REPLICASETS, this.name).list(),

@@ -3,6 +3,7 @@ import {
   DEPLOYMENTS,
   INGRESSES,
   JOBS,
+  MEMBER_KINDS,
   type Project,
   type ProjectRevision,
   SERVICES,
@@ -55,6 +56,7 @@ import {
 } from "./endpoints.ts";
 import { fallback } from "./failure.ts";
 import { withCompletions, withOutcome } from "./history.ts";
+import { MemberCache } from "./member-cache.ts";
 import type { Members } from "./members.ts";
 import { PROOF_MS, type Recovering, mayRecover } from "./recovery.ts";
 import {
@@ -79,6 +81,7 @@ const REFUSAL_MS = 1000;
 export class Observer {
   private readonly store: ProjectStore;
   private readonly members: Members;
+  private readonly memberCache: MemberCache;
   private readonly context: ControllerContext;
   /** The version of the present release. */
   private cached: { readonly digest: string; readonly version: ProjectVersion } | undefined;
@@ -93,6 +96,7 @@ export class Observer {
   constructor(store: ProjectStore, members: Members, context: ControllerContext) {
     this.store = store;
     this.members = members;
+    this.memberCache = new MemberCache(context.caches, store.name, (kind) => members.list([kind]));
     this.context = context;
   }
 
@@ -102,6 +106,7 @@ export class Observer {
     const step = currentStep(project);
     const key = [project?.metadata.uid, project?.metadata.generation, project?.status?.phase, step].join();
     const memory = earlier?.key === key ? earlier : { key, since: clock.monotonic(), tracked: [] };
+    if (memory !== earlier) this.memberCache.clear();
     if (project === undefined || step === "Done") return { memory, observation: await this.done(project) };
     const moment = { project, now: clock.now(), stepMs: clock.monotonic() - memory.since };
     const observation =
@@ -155,7 +160,7 @@ export class Observer {
     );
     const stored = entries.filter((entry) => secrets.some((one) => isPartOf(one, entry)));
     if (project.spec.remove) {
-      const members = await this.members.list();
+      const members = await this.memberCache.list(MEMBER_KINDS);
       const pods = await this.members.pods();
       return { type: "Remove", ...moment, history: stored, secrets, members, pods, pins: await this.listPins() };
     }
@@ -310,7 +315,8 @@ export class Observer {
   }
 
   private async verify(state: InRelease, tracked: readonly Tracked[]): Promise<Observation> {
-    const live = { ...(await this.members.live(VERIFIED_KINDS)), ...this.claimNodes() };
+    const workloads = await this.memberCache.list(VERIFIED_KINDS);
+    const live = { ...(await this.members.withPods(workloads)), ...this.claimNodes() };
     const verifying = { ...state, tracked, live };
     const sites = releaseSites(state.version.objects);
     const visits = await this.members.visit(dueProbes(verifying), sites);
