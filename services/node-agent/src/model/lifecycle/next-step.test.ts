@@ -1,7 +1,7 @@
 import { COMPLETED, type Container, type Pod } from "@trireme/api";
-import { ON_FAILURE, ON_SUCCESS } from "@trireme/contracts";
+import { ON_FAILURE, ON_SUCCESS, PART_OF_LABEL } from "@trireme/contracts";
 import { describe, expect, it } from "vitest";
-import { crashDelayMs, restartOf } from "./crash-delay.ts";
+import { restartOf } from "./crash-delay.ts";
 import type { ContainerFact, PodFacts, SandboxFact } from "../facts.ts";
 import { emptyRuntimePod } from "../facts.ts";
 import type { Step } from "../step.ts";
@@ -479,10 +479,16 @@ describe("nextStep", () => {
 });
 
 describe("crash delays", () => {
-  it("follow Kubernetes' backoff, which is reset after ten minutes", () => {
-    expect([0, 1, 2, 3, 4, 5, 6, 50].map(crashDelayMs)).toEqual([0, 1e4, 2e4, 4e4, 8e4, 16e4, 3e5, 3e5]);
-    const long = exited({ crashStep: 4, startedAt: NOW - 600_000 });
-    expect(restartOf({ pod: undefined }, { name: "c", image: "img:1" }, long, NOW)).toEqual({ at: NOW, step: 1 });
+  const service = pod({ enableServiceLinks: false }, { labels: { [PART_OF_LABEL]: "default" } });
+
+  it.each([
+    ["Kubernetes' backoff for a manifest", pod(), [0, 10, 20, 40, 300], 600_000],
+    ["Docker's backoff for a compose service", service, [0, 0.2, 0.4, 0.8, 60], 10_000],
+  ])("follow %s", (_, one, seconds, resetMs) => {
+    const after = (crashStep: number, ranMs: number) =>
+      restartOf({ pod: one }, one.spec.containers[0]!, exited({ crashStep, startedAt: NOW - ranMs }), NOW);
+    expect([0, 1, 2, 3, 50].map((step) => (after(step, resetMs - 1).at - NOW) / 1000)).toEqual(seconds);
+    expect(after(4, resetMs)).toEqual({ at: NOW, step: 1 });
   });
 
   it("do not count from an exit in the future", () => {

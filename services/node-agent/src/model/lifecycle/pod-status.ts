@@ -210,7 +210,7 @@ function stateOf(
     if (over || !restarts(facts, newest, role)) return { terminated: terminated(newest) };
     const again = restartOf(facts, container, newest, now);
     if (again.at > now) {
-      const seconds = Math.round((again.at - newest.finishedAt) / 1000);
+      const seconds = Math.round(again.at - newest.finishedAt) / 1000;
       const message = `back-off ${seconds}s restarting failed container=${container.name} pod=${podNameOf(facts.pod)}`;
       return { waiting: { reason: "CrashLoopBackOff", message } };
     }

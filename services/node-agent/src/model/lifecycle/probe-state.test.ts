@@ -31,6 +31,21 @@ describe("readiness", () => {
     expect(checks.at(-1)! - checks.at(-2)!).toBe(1000);
   });
 
+  it("runs once per period after a success, also while it fails", () => {
+    const { checks } = run("readiness", { periodSeconds: 5 }, { readyAt: 0, deadAt: 1 }, 30_000);
+    expect(checks).toEqual([0, 5000, 10_000, 15_000, 20_000, 25_000, 30_000]);
+  });
+
+  it.each([2000, 10_000, 60_000])("notices a first success after %d ms within a twentieth of that time", (readyAt) => {
+    const { changes } = run("readiness", { periodSeconds: 5 }, { readyAt }, readyAt * 1.05);
+    expect(changes.at(-1)?.[1]).toBe("success");
+  });
+
+  it("slows down to its period if it never succeeds", () => {
+    const { checks } = run("readiness", { periodSeconds: 5 }, { readyAt: Infinity }, 160_000);
+    expect(checks.filter((at) => at > 110_000)).toHaveLength(10);
+  });
+
   it("waits for the initial delay", () => {
     expect(run("readiness", { initialDelaySeconds: 2 }, { readyAt: 0 }, 2500).checks).toEqual([2000]);
   });

@@ -22,11 +22,13 @@ export interface ProbeState {
   /** Failures before this time are ignored, so that fast retries do not reach `failureThreshold` early. */
   readonly countFrom: number;
   readonly nextAt: number;
+  /** When the quick checks began. Unset after the first success, and for a liveness probe. */
+  readonly quickSince: number | undefined;
 }
 
-/** Bounds of the shortened probe interval used until a probe succeeds, since most containers start quickly. */
-const QUICK_FIRST_MS = 50;
-const QUICK_LAST_MS = 500;
+/** Until its first success, a probe pauses for this share of the time that it has waited, and at most for its period. */
+const QUICK_SHARE = 1 / 20;
+const MIN_PAUSE_MS = 50;
 
 const seconds = (value: number | undefined, fallback: number): number => (value ?? fallback) * 1000;
 
@@ -48,19 +50,20 @@ export function beginProbe(kind: ProbeKind, probe: Probe, startedAt: number, now
   // The first liveness check runs after one period: an early one has no benefit and would slow down the start.
   const first = kind === "liveness" && delay === 0 ? seconds(probe.periodSeconds, 10) : delay;
   const at = Math.max(now, startedAt + first);
-  return { kind, row: 0, result: "unknown", countFrom: at, nextAt: at };
+  const quickSince = kind === "liveness" ? undefined : startedAt + delay;
+  return { kind, row: 0, result: "unknown", countFrom: at, nextAt: at, quickSince };
 }
 
 export function afterCheck(state: ProbeState, probe: Probe, ok: boolean, now: number): ProbeState {
   const period = seconds(probe.periodSeconds, 10);
-  const quick = state.kind !== "liveness" && state.result !== "success";
   if (ok) {
     const row = Math.max(0, state.row) + 1;
     const enough = state.kind === "readiness" ? (probe.successThreshold ?? 1) : 1;
     const result = row >= enough ? "success" : state.result;
-    return { ...state, row, result, countFrom: now + period, nextAt: now + period };
+    return { ...state, row, result, countFrom: now + period, nextAt: now + period, quickSince: undefined };
   }
-  const pause = quick ? Math.min(period, quickPause(now - state.countFrom + period)) : period;
+  const quick = state.quickSince !== undefined;
+  const pause = quick ? Math.min(period, Math.max(MIN_PAUSE_MS, (now - state.quickSince) * QUICK_SHARE)) : period;
   // Count at most one failure per probe period.
   if (quick && now < state.countFrom) return { ...state, row: Math.min(0, state.row), nextAt: now + pause };
   const row = Math.min(0, state.row) - 1;
@@ -68,9 +71,11 @@ export function afterCheck(state: ProbeState, probe: Probe, ok: boolean, now: nu
   return { ...state, row, result, countFrom: now + period, nextAt: now + pause };
 }
 
-/** Returns the shortened probe interval: a tenth of the time waited so far, clamped to the bounds. */
-function quickPause(waited: number): number {
-  return Math.min(QUICK_LAST_MS, Math.max(QUICK_FIRST_MS, waited / 10));
+/** Whether the success of the startup probe is also the first of the readiness probe, as for a `healthcheck`. */
+export function startupProvesReadiness({ readinessProbe, startupProbe }: Container): boolean {
+  if (readinessProbe?.exec === undefined || readinessProbe.initialDelaySeconds) return false;
+  const checkOf = (probe: Probe | undefined): string => JSON.stringify([probe?.exec, probe?.timeoutSeconds]);
+  return checkOf(readinessProbe) === checkOf(startupProbe);
 }
 
 /** Combines a container's probe states into one result. The startup probe gates readiness and liveness. */

@@ -14,6 +14,7 @@ import {
   beginProbe,
   probeFact,
   probeOf,
+  startupProvesReadiness,
 } from "../../model/lifecycle/probe-state.ts";
 
 /** Number of failed probes that are kept for a container's post-mortem. */
@@ -113,7 +114,9 @@ export class ContainerProbes {
     if (probe === undefined || this.states.has(kind)) return;
     // Convert the runtime's wall-clock start time to monotonic time.
     const startedAt = clock.monotonic() - Math.max(0, clock.now() - this.target.running.startedAt);
-    this.schedule(kind, probe, beginProbe(kind, probe, startedAt, clock.monotonic()));
+    const state = beginProbe(kind, probe, startedAt, clock.monotonic());
+    const hasPassed = kind === "readiness" && startupProvesReadiness(this.target.container);
+    this.schedule(kind, probe, hasPassed ? afterCheck(state, probe, true, clock.monotonic()) : state);
   }
 
   private schedule(kind: ProbeKind, probe: Probe, state: ProbeState): void {

@@ -53,6 +53,25 @@ it("reports changed results, and the current ones to a restarted actor", async (
   expect(events).toHaveLength(3);
 });
 
+it.each([
+  ["the same command", "x", true],
+  ["another command", "y", undefined],
+])("after a startup probe with %s, %s, readiness is %s", async (_, command, ready) => {
+  const clock = new ManualClock(0);
+  const output = { exitCode: 0, stdout: Buffer.alloc(0), stderr: Buffer.alloc(0) };
+  const prober = new Prober({
+    cri: { execSync: async () => output } as unknown as Cri,
+    events: { normal: () => undefined, warning: () => undefined },
+    clock,
+    pauses: new PodPauses("/none", [], { pathOf: String }),
+  });
+  const spec = { containers: [{ ...pod.spec.containers[0]!, startupProbe: { exec: { command: [command] } } }] };
+  const received: PodMessage[] = [];
+  prober.sync({ ...pod, spec }, [running], "", { send: (message) => received.push(message) > 0 });
+  clock.advance(0);
+  await expect.poll(() => received.at(-1)).toMatchObject({ fact: { started: true, ready } });
+});
+
 it("runs only the readiness probe of a deleted pod, without events", async () => {
   const clock = new ManualClock(0);
   const output = { exitCode: 1, stdout: Buffer.alloc(0), stderr: Buffer.alloc(0) };

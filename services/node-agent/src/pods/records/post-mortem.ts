@@ -11,7 +11,7 @@ export const LAST_LINES = 20;
 /** Maximum length of a line, message or name in a post-mortem. */
 const MAX_TEXT_LENGTH = 500;
 const MAX_REFERENCES = 50;
-/** An instance that runs this long has worked. CrashLoopBackOff is reset after the same time. */
+/** An instance that runs this long has worked. Kubernetes' CrashLoopBackOff is reset after the same time. */
 const STABLE_MS = 600_000;
 /** Runtimes and shells report the death by signal N as the exit code 128 + N. */
 const SIGNAL_BASE = 128;
