@@ -40,11 +40,18 @@ export type Phase = "ready" | "starting" | "waiting" | "failing";
 
 type ErrorId = "not-ready" | "image-not-found" | "wrong-architecture";
 
+interface Failure {
+  readonly id: ErrorId;
+  readonly graceMs: number;
+  readonly fix?: string;
+  readonly isCrashLoop?: boolean;
+}
+
 interface Diagnosis {
   readonly phase: Phase;
   readonly status: string;
   /** Set if the service is unlikely to start. It counts as failed once this state has lasted for `graceMs`. */
-  readonly failure?: { readonly id: ErrorId; readonly graceMs: number; readonly fix?: string } | undefined;
+  readonly failure?: Failure | undefined;
   /** Replaces the usual advice after a failure. */
   readonly fix?: string;
   /** Whether a container runs, but has not passed its probes. */
@@ -57,6 +64,14 @@ interface Diagnosis {
   readonly container?: { readonly pod: string; readonly name: string; readonly hasLog: boolean };
 }
 
+/** The containers of a service that have restarted. A restart can be too quick for any observation to show its exit. */
+interface Crashes {
+  readonly starts: number;
+  readonly exits: number;
+  /** The state of the service at such an exit, if a container runs after its second or a later exit. */
+  readonly last: Diagnosis | undefined;
+}
+
 export interface ServiceState extends Diagnosis {
   readonly ready: number;
   readonly desired: number;
@@ -66,6 +81,9 @@ export interface ServiceState extends Diagnosis {
   readonly writesAlone?: boolean;
   /** Whether it is a Job that runs, and so has no result yet. */
   readonly isRunningJob?: boolean;
+  readonly crashes?: Crashes;
+  /** Whether it replaces a version that was running, and gets several attempts within seconds from Docker's backoff. */
+  readonly failsFast?: boolean;
 }
 
 /** The objects in the namespace of a workload. */
@@ -74,8 +92,9 @@ export interface Dependents {
   readonly replicaSets: readonly ReplicaSet[];
 }
 
-/** Longer than the back-off before the third start, so that a program can succeed once its database is up. */
+/** Longer than Kubernetes' back-off before the third start, so that a program can succeed once its database is up. */
 const PERSISTENT = { id: "not-ready", graceMs: 25_000 } as const;
+const CRASH_LOOP = { ...PERSISTENT, isCrashLoop: true } as const;
 const NO_IMAGE = { id: "image-not-found", graceMs: 3_000 } as const;
 const FINAL = { id: "not-ready", graceMs: 0 } as const;
 /** The grace period covers a container that a probe has stopped, which is about to restart. */
@@ -159,8 +178,34 @@ const nodeFix = (node = "the member's node"): string => `start or replace ${node
 
 /** Summarizes a Deployment, StatefulSet, DaemonSet or Job. Pure. */
 export function serviceState(workload: KubeObject, dependents: Dependents, role: Role = {}): ServiceState {
-  const { isServer, isAwaited = false } = role;
   const pods = currentPods(workload, dependents);
+  const state = presentState(workload, pods, dependents, role);
+  const failsFast = role.isServer === true && state.startMs !== undefined && standbyCountOf(workload) === 0;
+  return { ...state, crashes: crashesOf(pods), failsFast };
+}
+
+function crashesOf(pods: readonly Pod[]): Crashes {
+  let starts = 0;
+  let exits = 0;
+  let last: Diagnosis | undefined;
+  for (const pod of pods) {
+    const { containerStatuses = [], initContainerStatuses = [] } = pod.status ?? {};
+    for (const container of [...initContainerStatuses, ...containerStatuses].filter((one) => one.restartCount > 0)) {
+      const { lastState, name, ready, restartCount, state } = container;
+      // It has completed.
+      if (ready && state?.terminated !== undefined) continue;
+      starts += restartCount + 1;
+      exits += restartCount + Number(state?.running === undefined);
+      if (restartCount < 2 || state?.running === undefined || lastState?.terminated === undefined) continue;
+      const diagnosis = diagnoseContainer(pod, container, "CrashLoop");
+      last = { ...diagnosis, container: { pod: pod.metadata.name, name, hasLog: true } };
+    }
+  }
+  return { starts, exits, last };
+}
+
+function presentState(workload: KubeObject, pods: readonly Pod[], dependents: Dependents, role: Role): ServiceState {
+  const { isServer, isAwaited = false } = role;
   const [worst] = decisivePods(workload, pods)
     .flatMap((pod) => diagnose(pod) ?? [])
     .toSorted((a, b) => PHASES.indexOf(a.phase) - PHASES.indexOf(b.phase));
@@ -339,7 +384,7 @@ function diagnoseContainer(pod: Pod, { name, state, lastState }: ContainerStatus
     const failure = exit.exitCode === 0 ? ENDED : FAILED;
     return { phase: "failing", status: isOutOfMemory ? `${exited}: ${cause}` : exited, failure };
   }
-  const failure = reason === "CrashLoop" ? PERSISTENT : undefined;
+  const failure = reason === "CrashLoop" ? CRASH_LOOP : undefined;
   return { phase: "failing", status: cause ? `${exited}: ${cause}` : exited, failure };
 }
 

@@ -1,7 +1,8 @@
-import { DEPENDS_ON } from "@trireme/contracts";
+import { DEPENDS_ON, WARM_UP_SECONDS } from "@trireme/contracts";
 import { describe, expect, it } from "vitest";
-import type { ServiceState } from "./service-state.ts";
+import { type Dependents, type ServiceState, serviceState } from "./service-state.ts";
 import { type Watched, evaluate, failedServices, isBusy, timeoutOf } from "./verdict.ts";
+import { dueLogPath } from "./watched.ts";
 
 const workload = { metadata: { name: "web" } };
 
@@ -116,4 +117,51 @@ it.each([
     ({ services } = result);
   }
   expect(second).toBe(expected + 100);
+});
+
+describe("a compose service that crashes", () => {
+  const template = { metadata: { annotations: { [WARM_UP_SECONDS]: "6" } } };
+  const set = { kind: "StatefulSet", metadata: { name: "web", uid: "web" }, spec: { replicas: 1, template } };
+  /** The seconds at which Docker's backoff starts a program that exits at once. */
+  const STARTS = [0, 0.3, 0.8, 1.5, 2.6, 4.5, 8, 15, 28, 54, 105, 165];
+
+  function stateAfter(restartCount: number, state: object, isServer: boolean): ServiceState {
+    const containerStatuses = [{ name: "c", restartCount, state, lastState: { terminated: { exitCode: 1 } } }];
+    const pod = { metadata: { name: "p", ownerReferences: [{ uid: "web" }] }, spec: {}, status: { containerStatuses } };
+    return serviceState(set, { pods: [pod], replicaSets: [] } as unknown as Dependents, { isServer });
+  }
+
+  /** Observes it once a second, beside a database that is ready from second `upAt`. */
+  function failureOf(stateAt: (second: number) => ServiceState, upAt: number) {
+    let services: Watched[] = [];
+    for (let second = 0; ; second++) {
+      const now = second * 1000;
+      const database: ServiceState = { phase: second < upAt ? "starting" : "ready", status: "", ready: 0, desired: 1 };
+      const web = { ...services[0], workload: set, isUpdate: true, state: stateAt(second) };
+      const db = { ...services[1], workload: { metadata: { name: "db" } }, isUpdate: true, state: database };
+      const result = evaluate([web, db], now, { elapsedMs: now, timeoutMs: 300_000, settleMs: 0 });
+      ({ services } = result);
+      if (result.verdict.type === "failed")
+        return { second, status: services[0]!.state.status, log: dueLogPath(web, now) };
+    }
+  }
+
+  it.each([
+    ["fails soon if it ran before, and nothing else starts", true, 0, 4],
+    ["has more time on a first start", false, 0, 26],
+    ["has more time after its database has started", true, 7, 31],
+    ["gets an attempt after a slow database, however long its backoff is", false, 60, 105],
+  ])("%s", (_, isServer, upAt, expected) => {
+    const waiting = { waiting: { reason: "CrashLoopBackOff" } };
+    const restartsAt = (second: number): number => STARTS.findLastIndex((at) => at <= second);
+    expect(failureOf((second) => stateAfter(restartsAt(second), waiting, isServer), upAt).second).toBe(expected);
+  });
+
+  it("fails with the code and the log of an exit that no observation shows", () => {
+    expect(failureOf((second) => stateAfter(Math.floor(second / 12), { running: {} }, true), 0)).toEqual({
+      second: 36,
+      status: "Exited with code 1",
+      log: expect.stringContaining("previous=true"),
+    });
+  });
 });

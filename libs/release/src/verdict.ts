@@ -14,6 +14,10 @@ const MAX_COPY_MS = 6 * 3_600_000;
 const BUSY_MS = 15_000;
 /** How long the pod of a Job must stay ready. Jobs lack `minReadySeconds`; this is its default for services. */
 const JOB_SETTLE_MS = 6_000;
+/** How long a service that `failsFast` may crash if no other service can be the cause: about five starts. */
+const FAST_FAILURE_MS = 3_000;
+/** How long a crashing service may take for its next attempt. Docker's longest backoff is a minute. */
+const NEXT_ATTEMPT_MS = 65_000;
 
 export interface Watched {
   readonly workload: KubeObject;
@@ -27,6 +31,10 @@ export interface Watched {
   /** When the service was last seen unready. */
   unreadyAt?: number;
   failingSince?: number | undefined;
+  /** The exits of its containers at the previous observation. */
+  exits?: number | undefined;
+  /** The starts of its containers that came before the other services were up. */
+  earlyStarts?: number | undefined;
   probingSince?: number | undefined;
   /** When a standby was last seen to copy its primary. */
   copyingAt?: number;
@@ -72,7 +80,11 @@ export function evaluate<T extends Watched>(
       return { ...one.state, status: `${status} (${Math.floor(elapsedMs / 60_000)} min)` };
     return phase === "starting" && blocked.includes(one) ? { ...one.state, ...WAITING } : one.state;
   };
-  const services = observed.map((one) => ({ ...one, state: stateOf(one) }));
+  const services = observed.map((one) => ({
+    ...one,
+    state: missedCrash(one) ?? stateOf(one),
+    exits: one.state.crashes?.exits,
+  }));
   const failing = failedServices(services, now);
   const unready = services.filter(({ state }) => state.phase !== "ready");
   if (unready.length === 0 && services.every((one) => isSettled(one, now, settleMs)))
@@ -95,6 +107,13 @@ export function evaluate<T extends Watched>(
     services,
     verdict: { type: "failed", failed: failed.toSorted((a, b) => rank(a) - rank(b)), isLate, objection },
   };
+}
+
+/** Returns the state after a repeated exit since the previous observation, if the container has already restarted. */
+export function missedCrash({ state, exits = Infinity }: Watched): ServiceState | undefined {
+  const { crashes, failure, phase } = state;
+  if (crashes?.last === undefined || crashes.exits <= exits || phase === "ready" || failure) return undefined;
+  return { ...state, ...crashes.last, isProbing: false };
 }
 
 const WAITING = { phase: "waiting", isProbing: false } as const;
@@ -132,15 +151,23 @@ export function failedServices<T extends Watched>(services: readonly T[], now: n
   // A service may be unready or crash only because another is not up yet, so its time counts from then.
   const lastReadyAt = Math.max(...services.map(({ state, unreadyAt }) => (state.phase === "ready" && unreadyAt) || 0));
   const overdue = services.filter((service) => now >= startDeadline(service, lastReadyAt));
-  const othersAreStarting = services.some(
+  const starting = services.filter(
     (one) => isStarting(one.state) && one.failingSince === undefined && !overdue.includes(one),
   );
+  const othersAreStarting = starting.length > 0;
+  const haveOthersStarted = services.some(
+    ({ state, unreadyAt }) => unreadyAt !== undefined && (state.phase === "ready" || state.phase === "starting"),
+  );
   return services.filter((service) => {
-    const { failure } = service.state;
+    const { crashes, failsFast, failure } = service.state;
+    if (starting.some((one) => one !== service)) service.earlyStarts = crashes?.starts;
     if (failure === undefined) return overdue.includes(service) && !othersAreStarting;
     if (service.failingSince === undefined || (othersAreStarting && failure.id === "not-ready"))
       service.failingSince = now;
-    return now - service.failingSince >= failure.graceMs;
+    const failingMs = now - service.failingSince;
+    if (!failure.isCrashLoop) return failingMs >= failure.graceMs;
+    if (crashes !== undefined && crashes.exits <= (service.earlyStarts ?? 0)) return failingMs >= NEXT_ATTEMPT_MS;
+    return failingMs >= (failsFast && !haveOthersStarted ? FAST_FAILURE_MS : failure.graceMs);
   });
 }
 

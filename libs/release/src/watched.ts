@@ -3,7 +3,7 @@ import { type KubeObject, type ProjectProblem, type ProjectService, podSpecOf } 
 import { isFromManifest } from "@trireme/compose";
 import { isReleased } from "@trireme/contracts";
 import { runtimeFailure } from "@trireme/diagnosis";
-import type { Watched } from "./verdict.ts";
+import { type Watched, missedCrash } from "./verdict.ts";
 
 /** How much of a log to request. The cause of a crash often precedes a stack trace. */
 export const LOG_QUERY = "tailLines=40&limitBytes=65536";
@@ -14,17 +14,19 @@ const MAX_MESSAGE_LENGTH = 2000;
 const LOG_INTERVAL_MS = 3_000;
 
 /** Returns the path of the log of a service that is not ready, if it is due. */
-export function dueLogPath({ workload, state, logDueAt = Infinity }: Watched, now: number): string | undefined {
-  const { container, phase } = state;
+export function dueLogPath(service: Watched, now: number): string | undefined {
+  const { workload, state, logDueAt = Infinity } = service;
+  const crash = missedCrash(service);
+  const { container, phase } = crash ?? state;
   // The log of a failing service is always read, because a rollback deletes the pod.
   if (container?.hasLog !== true || (now < logDueAt && phase !== "failing")) return undefined;
   const pod = `/api/v1/namespaces/${workload.metadata.namespace}/pods/${container.pod}`;
-  return `${pod}/log?container=${container.name}&${LOG_QUERY}`;
+  return `${pod}/log?container=${container.name}&${LOG_QUERY}${crash ? "&previous=true" : ""}`;
 }
 
 /** Records a read of the log. `text` is undefined if none was due, or if it has failed. */
 export function withLog<T extends Watched>(service: T, text: string | undefined, now: number): T {
-  if (service.state.container?.hasLog !== true) return service;
+  if ((missedCrash(service) ?? service.state).container?.hasLog !== true) return service;
   const logDueAt = now < (service.logDueAt ?? 0) ? service.logDueAt : now + LOG_INTERVAL_MS;
   const lines = (text ?? "").split("\n").flatMap((one) => (one.trim() ? shownLine(one) : []));
   if (lines.length === 0) return { ...service, logDueAt };
