@@ -1,5 +1,5 @@
 import type { EndpointSlice, Service } from "@trireme/api";
-import type { Clock } from "@trireme/base";
+import { type Clock, sleepOn } from "@trireme/base";
 import type { EventRecorder } from "@trireme/controller";
 import { runTool, setSysctls, tryTool } from "@trireme/machine";
 import type { Logger } from "@trireme/telemetry";
@@ -28,6 +28,8 @@ const MAX_GAP_MS = 500;
 /** Interval for checking that the rules exist, in case the ruleset monitor has missed their removal. */
 const REFRESH_MS = 30_000;
 const RETRY_MS = 1000;
+/** How long an update waits for the deletion of stale UDP flows. That of many Services must not delay new endpoints. */
+const FLOWS_WAIT_MS = 100;
 /** Maximum number of Services in one log entry. */
 const MAX_LOGGED = 20;
 
@@ -77,6 +79,7 @@ export class ServiceProxy {
   private lastAt = Number.NEGATIVE_INFINITY;
   private gap = GAP_MS;
   private isSyncing = false;
+  private isDeletingFlows = false;
   private isStale = false;
   private stopped = false;
   private cancel: (() => void) | undefined;
@@ -134,8 +137,7 @@ export class ServiceProxy {
       const groups = this.cache.update(services.list(), list, node, network, this.faults.report);
       if (verify && !(await tryTool("nft", ["list", "chain", "ip", TABLE, "services"]))) this.isApplied = false;
       await this.apply(this.accepted.knownGroups(groups), network);
-      for (const filter of this.flows.take()) await tryTool("conntrack", ["-D", "-p", "udp", ...filter]);
-      if (!this.flows.isEmpty) this.isStale = true;
+      if (!this.flows.isEmpty) await Promise.race([this.deleteFlows(), sleepOn(clock, FLOWS_WAIT_MS)]);
       this.options.onHealth?.(serviceHealth(services.list(), [...this.groups.values()].flat()));
       this.faults.flush();
       await ingress.applyEndpoints(list);
@@ -147,6 +149,15 @@ export class ServiceProxy {
     } finally {
       this.isSyncing = false;
     }
+  }
+
+  private async deleteFlows(): Promise<void> {
+    if (this.isDeletingFlows) return;
+    this.isDeletingFlows = true;
+    while (!this.flows.isEmpty && !this.stopped) {
+      for (const filter of this.flows.take()) await tryTool("conntrack", ["-D", "-p", "udp", ...filter]);
+    }
+    this.isDeletingFlows = false;
   }
 
   private async apply(groups: RuleGroups, network: NodeNetwork): Promise<void> {

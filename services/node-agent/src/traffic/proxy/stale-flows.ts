@@ -4,7 +4,7 @@ import type { Target } from "./endpoints.ts";
 import type { NodeNetwork } from "./node-network.ts";
 import { type PortRule, allTargets } from "./service-rules.ts";
 
-/** Maximum conntrack invocations per rule update. Each one scans the whole conntrack table. */
+/** Maximum conntrack invocations for one change, and in one batch. Each one scans the whole conntrack table. */
 const MAX_RUNS = 16;
 /** Maximum number of queued Service changes. */
 const MAX_QUEUED = 1000;
