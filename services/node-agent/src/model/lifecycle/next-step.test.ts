@@ -213,6 +213,22 @@ describe("nextStep", () => {
       }),
       "pullImage",
     ],
+    [
+      "a replaced sandbox stays while the image is looked up",
+      facts({
+        sandboxes: [sandbox({ id: "s1" }), sandbox({ ready: false })],
+        images: { "img:1": { state: "pulling" } },
+      }),
+      "wait",
+    ],
+    ...[6000, 30_000].map((ageMs): [string, PodFacts, string] => [
+      `the sandbox of a power cut, ${ageMs} ms after its replacement`,
+      facts({
+        sandboxes: [sandbox({ id: "s1", createdAt: NOW - ageMs }), sandbox({ ready: false })],
+        containers: [container({ attempt: 1, sandboxId: "s1" }), exited({ reason: "Unknown" })],
+      }),
+      ageMs < 30_000 ? "wait 24000" : "removeSandbox s0",
+    ]),
     ["a present image", facts(), "start c#0 crash 0"],
     ["created but not started", facts({ containers: [container({ state: "created" })] }), "start c#0 crash 0"],
     ["running", facts({ containers: [container()] }), "wait"],

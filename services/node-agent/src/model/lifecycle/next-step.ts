@@ -15,6 +15,8 @@ import type { Step } from "../step.ts";
 const ORPHAN_GRACE_SECONDS = 1;
 /** Number of instances kept per container, for `lastState` and `logs --previous`. */
 const KEPT_INSTANCES = 2;
+/** How long the remains of a power cut stay, while the other pods of the node need the runtime to start. */
+const BOOT_MS = 30_000;
 const NEVER = Number.POSITIVE_INFINITY;
 
 /** Decides what to do next for a pod. Pure. */
@@ -157,6 +159,8 @@ function runContainers(pod: Pod, facts: PodFacts, now: number): Step {
     // Containers start in order, each after the postStart hook of the previous one.
     if (hookRuns(pod, facts, container)) break;
   }
+  const removalAt = removalTime(facts);
+  if (now < removalAt) return { type: "wait", until: Math.min(until, removalAt) };
   return removeOld(facts) ?? { type: "wait", until };
 }
 
@@ -272,6 +276,14 @@ function runningStep(
   const probe = failed === "startup" ? container.startupProbe : container.livenessProbe;
   const grace = ownGraceOf(pod, probe);
   return killOne(facts, running, grace, `Container ${container.name} failed ${failed} probe, will be restarted`, now);
+}
+
+/** Returns when old instances and sandboxes may be removed without delaying a start. */
+function removalTime({ images, runtime }: PodFacts): number {
+  // A removal is exclusive, so the container that waits for the image would also wait for the removal.
+  if (Object.values(images).some(({ state }) => state === "pulling")) return NEVER;
+  const hasLostPower = runtime.containers.some(({ reason }) => reason === "Unknown");
+  return hasLostPower ? runtime.sandboxes[0]!.createdAt + BOOT_MS : 0;
 }
 
 /** Returns a step that removes an old container instance or a replaced sandbox, if there is one. */

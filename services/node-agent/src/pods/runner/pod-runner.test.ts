@@ -10,7 +10,7 @@ it("releases the address, the mounts and the cgroup of a pod that has ended", as
     sandboxes: { stop: (id: string) => calls.push(`sandbox ${id}`) },
     volumes: { release: ({ uid }: { uid: string }) => calls.push(`mounts ${uid}`) },
     cgroups: { remove: (uid: string) => calls.push(`cgroup ${uid}`) },
-    starts: { release: () => undefined },
+    starts: { renew: () => undefined, release: () => undefined },
     metrics: { podStep: () => undefined },
     clock: new ManualClock(),
   } as unknown as PodRunnerOptions);
@@ -18,4 +18,21 @@ it("releases the address, the mounts and the cgroup of a pod that has ended", as
   const actor = { send: ({ type }: { type: string }) => calls.push(type) } as unknown as Arguments[2];
   await runner.run({ type: "release" }, facts, actor);
   expect(calls).toEqual(["sandbox s", "mounts u", "cgroup u", "done"]);
+});
+
+it.each([
+  ["a new pod", [], true],
+  ["a pod after a power cut", [{ ready: false }], true],
+  ["a running pod after a restart of the agent", [{ ready: true }], false],
+])("queues the start of %s with the sandboxes %j: %s", async (_, sandboxes, expected) => {
+  let isQueued = false;
+  const runner = new PodRunner({
+    admission: { admit: () => undefined },
+    volumes: { prepare: () => undefined },
+    starts: { acquire: () => (isQueued = true), renew: () => undefined },
+    metrics: { podStep: () => undefined },
+    clock: new ManualClock(),
+  } as unknown as PodRunnerOptions);
+  await runner.run({ type: "prepare" }, { runtime: { sandboxes } } as unknown as Arguments[1], { send: () => true });
+  expect(isQueued).toBe(expected);
 });

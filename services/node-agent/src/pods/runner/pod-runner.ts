@@ -56,10 +56,11 @@ export class PodRunner {
       this.lifetimes.get(facts.runtime.uid)?.abort();
       this.lifetimes.delete(facts.runtime.uid);
     }
+    const isInRuntime = step.type === "createSandbox" || step.type === "startContainer";
+    starts.renew(facts.runtime.uid, isInRuntime ? "inRuntime" : "waiting");
     try {
       const result = await this.execute(step, facts, actor);
-      if (BEFORE_FIRST_CONTAINER.has(step.type)) starts.renew(facts.runtime.uid);
-      else starts.release(facts.runtime.uid);
+      if (!BEFORE_FIRST_CONTAINER.has(step.type)) starts.release(facts.runtime.uid);
       if (result !== undefined) actor.send({ type: "done", step, result, at: clock.now() });
     } catch (thrown) {
       starts.release(facts.runtime.uid);
@@ -147,7 +148,8 @@ export class PodRunner {
     const isNew = runtime.sandboxes.length === 0;
     const ended = await admission.admit(pod!, !isNew);
     if (ended !== undefined) return { ended };
-    if (isNew) await starts.acquire(runtime.uid, runtime.namespace);
+    // A power cut leaves a dead sandbox.
+    if (!runtime.sandboxes[0]?.ready) await starts.acquire(runtime.uid, runtime.namespace);
     await volumes.prepare(pod!);
     return {};
   }

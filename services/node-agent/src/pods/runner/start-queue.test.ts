@@ -29,22 +29,33 @@ describe("StartQueue", () => {
     const { clock, queue, add, started } = setUp();
     add("abcd");
     clock.advance(999);
-    queue.renew("a");
-    clock.advance(999);
+    queue.renew("a", "inRuntime");
+    clock.advance(3999);
     expect(await started()).toBe("a");
     clock.advance(1);
     expect(await started()).toBe("abc");
-    queue.renew("a");
+    queue.renew("a", "waiting");
     queue.release("a");
     expect(await started()).toBe("abc");
   });
 
-  it("serves namespaces round-robin", async () => {
+  it.each([
+    ["one project after the other", "abc", "abcXYZ123"],
+    ["the rest of a large project after the others", "abcdefghij", "abcdefghXYZ123ij"],
+  ])("starts %s, even if no pod makes progress", async (_, first, order) => {
+    const { clock, add, started } = setUp();
+    for (const uids of [first, "XYZ", "123"]) add(uids, uids);
+    clock.advance(60_000);
+    expect(await started()).toBe(order);
+  });
+
+  it("completes a project before it begins another, if a pod comes late", async () => {
     const { queue, add, started } = setUp();
-    add("abcd");
-    add("x", "other");
+    for (const uid of "aWXYZ") add(uid, uid);
     queue.release("a");
-    expect(await started()).toBe("abx");
+    add("b", "a");
+    queue.release("W");
+    expect(await started()).toBe("aWXbY");
   });
 
   it("resets the window when it is idle", async () => {
