@@ -12,6 +12,8 @@ export interface Engine {
   readonly url: string;
   /** The path of the engine's network namespace. */
   readonly network: string;
+  /** Kills the engine and its containers as a power cut does, and starts it in new namespaces. */
+  reboot(): Promise<void>;
   /** Kills the engine and its containers, and deletes its data. */
   stop(): Promise<void>;
 }
@@ -54,7 +56,6 @@ export async function startPrivateEngine(dir: string, settings = {}, setup = ":"
   if (await responds(`unix://${socket}`)) throw new Error(`another run uses the engine at ${socket}`);
   await removeLeftovers(dir);
   mkdirSync(dir, { recursive: true, mode: 0o711 });
-  makeCgroup(name);
   const config = {
     "data-root": `${dir}/data`,
     "exec-root": `${dir}/exec`,
@@ -71,6 +72,28 @@ export async function startPrivateEngine(dir: string, settings = {}, setup = ":"
     ...settings,
   };
   writeFileSync(`${dir}/daemon.json`, JSON.stringify(config));
+  const url = `unix://${socket}`;
+  let daemon = await startDaemon(dir, url, setup);
+  return {
+    url,
+    get network() {
+      return daemon.network;
+    },
+    async reboot() {
+      await daemon.kill();
+      await removeCgroup(name);
+      for (const path of [config["exec-root"], config.pidfile]) rmSync(path, { recursive: true });
+      daemon = await startDaemon(dir, url, setup);
+    },
+    async stop() {
+      await daemon.kill();
+      await removeLeftovers(dir);
+    },
+  };
+}
+
+async function startDaemon(dir: string, url: string, setup: string) {
+  makeCgroup(basename(dir));
   // containerd shims create their sockets in /run/containerd.
   const boot = `set -e
 mount --make-rprivate /
@@ -94,11 +117,9 @@ exec unshare --net sh -ec 'ip link set lo up; ${setup}; exec dockerd --config-fi
     });
   });
   failed.catch(() => undefined);
-  const url = `unix://${socket}`;
-  const stop = async (): Promise<void> => {
+  const kill = async (): Promise<void> => {
     const gone = new Promise((resolve) => child.once("exit", resolve));
     if (child.exitCode === null && child.kill("SIGKILL")) await gone;
-    await removeLeftovers(dir);
   };
   const ready = within(START_MS, "dockerd responds", async () => {
     if (!(await responds(url))) throw new Error(readFileSync(`${dir}/dockerd.log`, "utf8").slice(-500));
@@ -106,11 +127,12 @@ exec unshare --net sh -ec 'ip link set lo up; ${setup}; exec dockerd --config-fi
   try {
     await Promise.race([ready, failed]);
   } catch (error) {
-    await stop();
+    await kill();
+    await removeLeftovers(dir);
     throw error;
   }
   const pid = readFileSync(`/proc/${child.pid}/task/${child.pid}/children`, "utf8").trim();
-  return { url, network: `/proc/${pid}/ns/net`, stop };
+  return { network: `/proc/${pid}/ns/net`, kill };
 }
 
 /** Returns the mounted cgroup hierarchies. */
@@ -132,9 +154,12 @@ function makeCgroup(name: string): void {
 
 /** Deletes the files and cgroups of an engine that has exited, including those left by a killed run. */
 async function removeLeftovers(dir: string): Promise<void> {
-  const name = basename(dir);
-  await eventually("the engine's cgroups are empty", () => cgroupRoots().forEach((it) => removeGroups(join(it, name))));
+  await removeCgroup(basename(dir));
   await eventually(`${dir} can be removed`, () => rmSync(dir, { recursive: true, force: true }));
+}
+
+async function removeCgroup(name: string): Promise<void> {
+  await eventually("the engine's cgroups are empty", () => cgroupRoots().forEach((it) => removeGroups(join(it, name))));
 }
 
 function removeGroups(path: string): void {

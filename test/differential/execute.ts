@@ -2,6 +2,7 @@
 import { sleep } from "@trireme/base";
 import type { Finished } from "../e2e/process.ts";
 import { Instance, parseLines } from "./instance.ts";
+import type { Reboots } from "./reboots.ts";
 import { type Scenario, type State, type Step, advance, commandOf, initialState, serviceOf } from "./scenario.ts";
 import { JOINT, type Side } from "./sides.ts";
 import { type Facts, type Mismatch, compare, isExcluded, isWantedRefusal } from "./wanted.ts";
@@ -42,7 +43,7 @@ async function converge(observe: () => Promise<Mismatch[]>): Promise<Mismatch[]>
   let repeats = 0;
   for (let i = 1; ; i++) {
     const found = await observe();
-    repeats = JSON.stringify(found) === last && found[0]?.aspect !== "settled" ? repeats + 1 : 1;
+    repeats = JSON.stringify(found) === last && found.every(({ aspect }) => aspect !== "settled") ? repeats + 1 : 1;
     if (found.length === 0 || repeats === LASTING || i === MAX_OBSERVATIONS) return found;
     last = JSON.stringify(found);
     await sleep(Math.min(MAX_PAUSE_MS, 200 * 2 ** i));
@@ -118,19 +119,72 @@ async function runWatch(
   return { mismatches: [], output: "" };
 }
 
+/** Unlike a start after a command, a restart that lags behind the other side's is a difference. */
+async function runCrashes(project: Project, service: string, code: number, times = 1): Promise<Outcome> {
+  for (let i = 1; i <= times; i++) {
+    await onBoth(project, (one) => one.crash(service, code));
+    const mismatches = await converge(async () => {
+      const [docker, trireme] = await onBoth(project, (one) => one.running(service));
+      if (docker === undefined) return [{ service, aspect: "settled", docker: "no", trireme }];
+      return docker === trireme ? [] : [{ service, aspect: "restarted", docker, trireme }];
+    });
+    if (mismatches.length > 0) return { mismatches, output: `crash ${i}` };
+  }
+  return { mismatches: [], output: "" };
+}
+
+/** Also compares the whole project while the service is unhealthy. */
+async function runSickness(project: Project, service: string, step: Step): Promise<Outcome> {
+  const reach = (unhealthy: number) =>
+    converge(async () => {
+      const [docker, trireme] = await onBoth(project, (one) => one.health(service));
+      const isReached = docker === trireme && docker === `${unhealthy} unhealthy, checked at the interval`;
+      return isReached ? [] : [{ service, aspect: "health", docker, trireme }];
+    });
+  await onBoth(project, (one) => one.send(service, "sicken"));
+  const mismatches = await reach(project.docker.containersOf(service).length);
+  mismatches.push(...(await converge(() => observe(project, undefined, project.state, step))));
+  await onBoth(project, (one) => one.send(service, "heal"));
+  return { mismatches: mismatches.length > 0 ? mismatches : await reach(0), output: "" };
+}
+
+async function runReboot(projects: readonly Project[], step: Step, reboots: Reboots): Promise<Mismatch[]> {
+  for (const { docker, state, trireme } of projects) for (const one of [docker, trireme]) one.begin(state);
+  await reboots.next();
+  // The rules also need the restart policies of the other project.
+  const deployed = projects.flatMap(({ state }) => state.deployed);
+  return converge(async () => {
+    const found = projects.map((project) => {
+      const neighbour = projects.find((one) => one !== project);
+      return observe(project, neighbour, { ...project.state, deployed }, step);
+    });
+    return (await Promise.all(found)).flat();
+  });
+}
+
 async function perform(project: Project, step: Step, label: string): Promise<Outcome | undefined> {
   const { state } = project;
   const service = serviceOf(state, step)?.name ?? "";
   const args = commandOf(state, step, label);
+  if (step.do === "stop") {
+    const names = service === "" ? state.file.map(({ name }) => name) : [service];
+    for (const name of names) await onBoth(project, (one) => one.send(name, "linger", label));
+  }
   if (args !== undefined) return runCommand(project, step, args);
   if (step.do === "watch") return runWatch(project, service, step.changes, label);
-  if (step.do === "crash") await onBoth(project, (one) => one.crash(service, step.code));
+  if (step.do === "crash") return runCrashes(project, service, step.code, step.times);
+  if (step.do === "sicken") return runSickness(project, service, step);
   return { mismatches: [], output: "" };
 }
 
 /** Returns the first difference, if there is one. */
-export async function execute(sides: Both<Side>, scenario: Scenario): Promise<Difference | undefined> {
+export async function execute(
+  sides: Both<Side>,
+  reboots: Reboots,
+  scenario: Scenario,
+): Promise<Difference | undefined> {
   await using cleanup = new AsyncDisposableStack();
+  cleanup.use(await reboots.enter());
   const network = `${JOINT}${++projectCount}`;
   await onBoth(sides, (one) => one.addNetwork(network, cleanup));
   const projects = scenario.projects.map((file): Project => {
@@ -140,6 +194,10 @@ export async function execute(sides: Both<Side>, scenario: Scenario): Promise<Di
     return { ...both, state: initialState(file) };
   });
   for (const [at, step] of scenario.steps.entries()) {
+    if (step.do === "reboot") {
+      const mismatches = await runReboot(projects, step, reboots);
+      return mismatches.length > 0 ? { at, mismatches, output: "" } : undefined;
+    }
     const project = projects[step.project]!;
     const before = project.state;
     const next = advance(before, step);

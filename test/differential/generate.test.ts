@@ -17,7 +17,8 @@ describe("generate", () => {
       ...steps.flatMap((step) => [step.do, `project${step.project}`]),
       ...projects.flat().flatMap(({ features }) => features),
     ]);
-    const actions = "up edit edit-mounted run exec restart stop start crash scale rename watch logs down project1";
+    const actions =
+      "up edit edit-mounted run exec restart stop start crash scale rename watch logs down sicken reboot project1";
     const isRare = (word: string): boolean => used.filter((words) => words.includes(word)).length < 8;
     expect([...actions.split(" "), ...FEATURES].filter(isRare)).toEqual([]);
   });

@@ -1,6 +1,6 @@
 /** Generates and shrinks scenarios. Pure. */
 import { type Prng, createPrng } from "@trireme/base";
-import { FEATURES, type Feature, type Service, isValid } from "./project.ts";
+import { FEATURES, type Feature, type Service, has, isValid } from "./project.ts";
 import { type Action, type Scenario, type Step, advance, initialState } from "./scenario.ts";
 import { isExcluded } from "./wanted.ts";
 
@@ -14,6 +14,10 @@ const NAMES = [
 const FAVOURED: readonly Feature[] = ["environment", "volume", "depends", "restartsWith", "watch", "watch"];
 /** These features decide what two projects reach of each other. */
 const BETWEEN_PROJECTS: readonly Feature[] = ["joined", "joined", "loopback", "port", "gateway"];
+/** These features decide what happens over time. */
+const OVER_TIME: readonly Feature[] = ["always", "always", "onFailure", "never", "healthcheck", "healthcheck"];
+/** Kubernetes' backoff would delay the last restart by 40 s, and Docker's by less than a second. */
+const CRASHES = 4;
 const PATHS = ["a", "a", "b", "b", "a/c", "b/d/e", "'f ä'", "./-g", ".h", "i.log"];
 
 const pick = <T>(prng: Prng, items: readonly T[]): T => items[prng.int(0, items.length - 1)]!;
@@ -23,6 +27,7 @@ function randomService(prng: Prng, id: number, name: string, hasNeighbour: boole
   const features = [
     ...times(prng.int(2, 8), () => pick(prng, [...FEATURES, ...FAVOURED])),
     ...times(hasNeighbour ? 2 : 0, () => pick(prng, BETWEEN_PROJECTS)),
+    pick(prng, OVER_TIME),
   ];
   const service = { id, name, value: 0, features: [...new Set(features)] };
   return isValid(service) ? service : randomService(prng, id, name, hasNeighbour);
@@ -79,6 +84,16 @@ function randomSteps(prng: Prng, projects: Scenario["projects"]): Step[] {
   ]);
 }
 
+/** Returns a series of crashes or of failing checks. A scenario has only one, since it takes long. */
+function randomSeries(prng: Prng, projects: Scenario["projects"]): Step {
+  const project = prng.int(0, projects.length - 1);
+  const service = pick(prng, projects[project]!);
+  const action: Action = has(service, "healthcheck")
+    ? { do: "sicken" }
+    : { do: "crash", code: pick(prng, [0, 1, 1]), times: CRASHES };
+  return { ...action, project, service: service.id };
+}
+
 /** Drops the steps that are not possible at their place, or that lead to a wanted difference of lasting effect. */
 export function normalize({ projects, steps }: Scenario): Scenario {
   const states = projects.map(initialState);
@@ -99,9 +114,10 @@ export function generate(seed: number): Scenario {
     times(size, (id) => randomService(prng, id, NAMES[project]![id]!, sizes.length > 1)),
   );
   let steps: readonly Step[] = projects.map((_, project) => ({ do: "up", project }));
-  while (steps.length < MIN_STEPS)
+  steps = [...steps, randomSeries(prng, projects)];
+  while (steps.length < MIN_STEPS - 1)
     ({ steps } = normalize({ projects, steps: steps.concat(randomSteps(prng, projects)) }));
-  return { projects, steps };
+  return { projects, steps: [...steps, { do: "reboot", project: 0 }] };
 }
 
 /** Returns copies of a list that lack a part of it, the shortest first. */

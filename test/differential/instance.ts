@@ -4,7 +4,7 @@ import { chmodSync, mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type Finished, eventually, expectThat, must, run } from "../e2e/process.ts";
 import { GATEWAY, type Identity, filesOf, has, namesOf } from "./project.ts";
-import type { State } from "./scenario.ts";
+import { type State, initialState } from "./scenario.ts";
 import { PROBE, type Side } from "./sides.ts";
 import type { Facts } from "./wanted.ts";
 
@@ -76,7 +76,24 @@ export class Instance {
   /** Makes all containers of a service exit. */
   async crash(service: string, code: number): Promise<void> {
     this.crashed = this.containersOf(service);
-    await Promise.all(this.crashed.map(({ address }) => this.request(address, ["crash", String(code)])));
+    await this.send(service, "crash", String(code));
+  }
+
+  /** Calls probe.sh in all containers of a service, and returns the responses. */
+  send(service: string, ...args: string[]): Promise<string[]> {
+    return Promise.all(this.containersOf(service).map(({ address }) => this.request(address, args)));
+  }
+
+  /** Returns how many containers of a service run, or undefined while one starts or ends. */
+  async running(service: string): Promise<string | undefined> {
+    const facts = await this.observe(initialState([]), undefined);
+    return facts && String(this.containersOf(service).length);
+  }
+
+  /** Describes the health of the project, and the checks that the containers of a service have seen. */
+  async health(service: string): Promise<string> {
+    const checks = await this.send(service, "checks");
+    return [`${await this.side.unhealthy(this.identity.name)} unhealthy`, ...new Set(checks)].join(", ");
   }
 
   /** Returns what the containers and the published ports show, or undefined while a container starts or ends. */
@@ -140,8 +157,7 @@ export class Instance {
       started: () => eventually("watch starts", () => expectThat(/Watch enabled|: watching/.test(output), output)),
       change: (line: string) => run("sh", ["-c", line], { cwd: local }),
       local: async () => (await must("busybox", ["sh", PROBE, "tree", local])).trim(),
-      synced: () =>
-        Promise.all(this.containersOf(service).map(({ address }) => this.request(address, ["tree", `/app/${folder}`]))),
+      synced: () => this.send(service, "tree", `/app/${folder}`),
       async [Symbol.asyncDispose](): Promise<void> {
         child.kill("SIGKILL");
         await closed;
@@ -162,7 +178,7 @@ export class Instance {
   ): Promise<string> {
     const url = `http://${address}:${port}/cgi-bin/probe?${args.join()}`;
     const wget = ["busybox", "wget", "-Y", "off", "-qO-", url];
-    const { code, stdout } = await run("nsenter", [`--net=${network}`, ...wget], { timeoutMs: 30_000 });
+    const { code, stdout } = await run("nsenter", [`--net=${network()}`, ...wget], { timeoutMs: 30_000 });
     return code === 0 ? stdout.trim() : "";
   }
 }

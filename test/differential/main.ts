@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { inspect, parseArgs } from "node:util";
 import { type Both, type Difference, execute } from "./execute.ts";
 import { generate, shrink } from "./generate.ts";
+import { Reboots } from "./reboots.ts";
 import type { Scenario } from "./scenario.ts";
 import { type Side, startDocker, startTrireme, writeImages } from "./sides.ts";
 
@@ -43,7 +44,7 @@ function describe(scenario: Scenario, { mismatches, output }: Difference): strin
 }
 
 async function check(sides: Both<Side>, name: string, whole: Scenario): Promise<void> {
-  let difference = await execute(sides, whole);
+  let difference = await execute(sides, reboots, whole);
   if (difference === undefined) return console.log(`ok ${name}: no difference in ${whole.steps.length} steps`);
   process.exitCode = 1;
   const scenario = { ...whole, steps: whole.steps.slice(0, difference.at + 1) };
@@ -52,7 +53,7 @@ async function check(sides: Both<Side>, name: string, whole: Scenario): Promise<
   const search = shrink(scenario, maxRuns);
   let next = search.next();
   while (!next.done) {
-    const found = await execute(sides, next.value);
+    const found = await execute(sides, reboots, next.value);
     const isSame = found !== undefined && found.mismatches.some((one) => one.aspect === aspect);
     if (isSame) difference = found;
     next = search.next(isSame);
@@ -77,6 +78,7 @@ const images = await writeImages(folder);
 const docker = await startDocker(join(folder, "docker"), images, cleanup);
 const trireme = await startTrireme(join(folder, "trireme"), images, cleanup);
 const sides = { docker, trireme: flags.plant ? withPlantedDifference(trireme) : trireme };
+const reboots = new Reboots(() => Promise.all([docker.reboot(), trireme.reboot()]));
 const workers = Array.from({ length: jobs }, async () => {
   for (const [name, scenario] of queue) {
     await check(sides, name, scenario).catch((error: unknown) => {

@@ -8,6 +8,24 @@ mounts() {
   done </proc/mounts
 }
 
+# Creates a file in the volumes. Either side may choose any replica, so it leaves the volumes of one replica alone.
+record() {
+  for path in $(mounts); do
+    case $path in /data/anonymous | /data/image) ;; *) touch "$path/$1" ;; esac
+  done
+}
+
+# Exits. After `linger`, it records the signal, and whether the grace period has let it finish.
+stop() {
+  if [ -e "/dev/shm/linger-$START" ]; then
+    read -r label <"/dev/shm/linger-$START"
+    record "$label-$NAME-$1"
+    sleep "${X_LINGER:-1}"
+    record "$label-$NAME-finished"
+  fi
+  exit 0
+}
+
 describe() {
   echo "variables=${X_PLAIN-unset},${X_PASSWORD-unset},${X_FILE-unset},$HOME"
   echo "user=$(id -u):$(id -g) in $1"
@@ -56,7 +74,8 @@ fi
 
 case $1 in
 serve)
-  trap 'exit 0' TERM
+  trap 'stop TERM' TERM
+  trap 'stop USR2' USR2
   trap 'exit "$(cat /dev/shm/code)"' USR1
   read -r START </proc/sys/kernel/random/uuid
   export START NAME="$2" FOLDER="$PWD" KEPT_FILES=no KEPT_TMPFS=no
@@ -74,10 +93,7 @@ once)
   describe "$PWD"
   defaults
   echo "input=$(cat)"
-  # Either side may choose any replica, so exec leaves the volumes of one replica alone.
-  for path in $(mounts); do
-    case $path in /data/anonymous | /data/image) ;; *) touch "$path/$2" ;; esac
-  done
+  record "$2"
   exit "$3"
   ;;
 mark)
@@ -87,6 +103,19 @@ mark)
 hook) echo "hook:$2=$(id -u) in $PWD with ${X_HOOK-unset}" >"/tmp/hook-$2" ;;
 name) echo "$NAME" ;;
 crash) echo "$2" >/dev/shm/code && kill -USR1 1 ;;
+linger) echo "$2" >"/dev/shm/linger-$START" ;;
+sicken) : >/dev/shm/failures && : >/dev/shm/sick ;;
+heal) rm /dev/shm/sick ;;
+check)
+  [ -e /dev/shm/sick ] || exit 0
+  cat /proc/uptime >>/dev/shm/failures
+  exit 1
+  ;;
+checks)
+  # Load only lengthens the pauses, so a short one is never an accident.
+  awk 'NR > 1 && $1 - last < 3 { early = 1 } { last = $1 }
+    END { print (early ? "checked early" : NR < 3 ? "checked too seldom" : "checked at the interval") }' /dev/shm/failures
+  ;;
 tree) tree "$2" ;;
 observe)
   printf 'name=%s\nstart=%s\nkept-files=%s\nkept-tmpfs=%s\n' "$NAME" "$START" "$KEPT_FILES" "$KEPT_TMPFS"

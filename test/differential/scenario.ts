@@ -4,7 +4,12 @@ import { type Feature, type Service, has, isSingleton, isValid } from "./project
 export type Action =
   | { readonly do: "up" | "down" | "stop" | "start" | "restart"; readonly flags?: readonly string[] }
   | { readonly do: "run" | "exec"; readonly flags: readonly string[]; readonly code: number }
-  | { readonly do: "crash"; readonly code: number }
+  /** Each further crash follows as soon as the service runs again. */
+  | { readonly do: "crash"; readonly code: number; readonly times?: number }
+  /** The healthcheck fails for three intervals, and then passes again. */
+  | { readonly do: "sicken" }
+  /** Applies to all projects. It is the last step, since services without a restart policy differ afterwards. */
+  | { readonly do: "reboot" }
   | { readonly do: "scale"; readonly replicas: number }
   /** Adds or removes a feature. Without one, changes the variables. */
   | { readonly do: "edit"; readonly feature?: Feature }
@@ -96,6 +101,10 @@ export function advance(state: State, step: Step): State | undefined {
       // docker compose fails if the container exits before its hook has run.
       if (has(service, "hook")) return undefined;
       return create(selectionOf(state, step).filter((one) => one !== service && !deployedAs(state, one)));
+    case "sicken":
+      return has(deployedAs(state, service), "healthcheck") ? state : undefined;
+    case "reboot":
+      return state;
     case "down":
       return { ...state, deployed: orphans };
     case "scale": {

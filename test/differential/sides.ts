@@ -20,6 +20,7 @@ export const JOINT = "joint";
 const DOCKER_GATEWAY = "192.0.2.1";
 /** Starts the cluster from a shell whose settings no container may have. */
 const ODD_SHELL = 'umask 077; ulimit -S -s 4096; ulimit -S -t 99999; TRIREME_OF_THE_SHELL=1 exec "$@"';
+const MACHINES = ["server1", "node1"];
 
 export interface Side {
   /** The parent of the projects' folders. */
@@ -27,15 +28,19 @@ export interface Side {
   readonly program: string;
   readonly env: Readonly<Record<string, string>>;
   /** The network namespace from which containers and published ports are reachable. */
-  readonly network: string;
+  readonly network: () => string;
   /** The network namespace of the user's machine, which has the ports on 127.0.0.1. */
-  readonly machine: string;
+  readonly machine: () => string;
   /** Provides an external network until `cleanup` is disposed. */
   readonly addNetwork: (name: string, cleanup: AsyncDisposableStack) => Promise<void>;
   /** Translates the arguments of docker compose. */
   readonly translate: (args: readonly string[]) => readonly string[];
   /** Returns the addresses of a project's running containers, or undefined while one starts or ends. */
   readonly addresses: (project: string) => Promise<string[] | undefined>;
+  /** Returns the number of a project's running containers that count as unhealthy. */
+  readonly unhealthy: (project: string) => Promise<number>;
+  /** Cuts the power of all machines, and starts them again. */
+  readonly reboot: () => Promise<void>;
   readonly remove: (project: string) => Promise<unknown>;
 }
 
@@ -69,34 +74,38 @@ export async function writeImages(folder: string): Promise<string> {
 
 export async function startDocker(folder: string, images: string, cleanup: AsyncDisposableStack): Promise<Side> {
   const program = await composePath();
-  const engine = await startPrivateEngine(`/var/tmp/trireme-docker-${CLUSTER}`, {
+  const settings = {
     iptables: true,
     "ip-forward": true,
     "userland-proxy": true,
     "host-gateway-ip": DOCKER_GATEWAY,
     "default-address-pools": [{ base: "172.20.0.0/16", size: 24 }],
-  });
+  };
+  const setup = `ip address add ${DOCKER_GATEWAY} dev lo`;
+  const engine = await startPrivateEngine(`/var/tmp/trireme-docker-${CLUSTER}`, settings, setup);
   cleanup.defer(() => engine.stop());
   const socketPath = new URL(engine.url).pathname;
   const curl = (path: string, ...args: string[]) =>
     must("curl", ["-fsS", "--unix-socket", socketPath, ...args, `http://docker/${path}`]);
   await curl("images/load", "-XPOST", "-T", images);
-  await must("nsenter", [`--net=${engine.network}`, "ip", "address", "add", DOCKER_GATEWAY, "dev", "lo"]);
+  const containersOf = (project: string): Promise<Any[]> => {
+    const filters = encodeURIComponent(JSON.stringify({ label: [`com.docker.compose.project=${project}`] }));
+    return responseOf(http.get({ socketPath, path: `/containers/json?filters=${filters}` }));
+  };
   const env = { DOCKER_HOST: engine.url, DOCKER_CONFIG: folder, XDG_RUNTIME_DIR: folder };
   return {
     folder,
     program,
     env,
-    network: engine.network,
-    machine: engine.network,
+    network: () => engine.network,
+    machine: () => engine.network,
     async addNetwork(name, scope) {
       await curl("networks/create", "--json", JSON.stringify({ Name: name }));
       scope.defer(async () => void (await curl(`networks/${name}`, "-XDELETE")));
     },
     translate: (args) => (args[0] === "up" ? args.toSpliced(1, 0, "--detach") : args),
     async addresses(project) {
-      const filters = encodeURIComponent(JSON.stringify({ label: [`com.docker.compose.project=${project}`] }));
-      const list: Any[] = await responseOf(http.get({ socketPath, path: `/containers/json?filters=${filters}` }));
+      const list = await containersOf(project);
       if (list.some(({ State }) => State !== "running")) return undefined;
       // A pod has one address on all its networks. Of a container's, another project can reach only this one.
       return list.map(({ NetworkSettings }) => {
@@ -104,6 +113,8 @@ export async function startDocker(folder: string, images: string, cleanup: Async
         return (networks.find(([name]) => name.startsWith(JOINT)) ?? networks[0])?.[1].IPAddress;
       });
     },
+    unhealthy: async (project) => (await containersOf(project)).filter((one) => /unhealthy/.test(one.Status)).length,
+    reboot: () => engine.reboot(),
     remove: (project) =>
       must(program, ["-p", project, "down", "--volumes", "--remove-orphans"], { env, cwd: "/", timeoutMs: 300_000 }),
   };
@@ -120,21 +131,32 @@ export async function startTrireme(folder: string, images: string, cleanup: Asyn
   const { server, ...identity } = await adminCredentials();
   const agent = new https.Agent({ ...identity, keepAlive: true, timeout: 3_000 });
   const { kubeconfig, nodes } = await status();
+  const podsOf = async (project: string): Promise<Pod[]> => {
+    const list = await responseOf(https.get(`${server}/api/v1/namespaces/${project}/pods`, { agent }));
+    return (list.items as Pod[]).filter((pod) => !isPodTerminal(pod));
+  };
   return {
     folder,
     program: join(ROOT, "tri"),
     env: { KUBECONFIG: kubeconfig, TRIREME_CLUSTER: CLUSTER },
-    network: `/run/netns/${nodes[0]!.netns}`,
-    machine: `/proc/${process.pid}/ns/net`,
+    network: () => `/run/netns/${nodes[0]!.netns}`,
+    machine: () => `/proc/${process.pid}/ns/net`,
     addNetwork: () => Promise.resolve(),
     // `up` would also take the lock of the cluster.
     translate: (args) => (args[0] === "up" ? args.with(0, "apply") : args),
     async addresses(project) {
-      const list = await responseOf(https.get(`${server}/api/v1/namespaces/${project}/pods`, { agent }));
-      const pods = (list.items as Pod[]).filter((pod) => !isPodTerminal(pod));
+      const pods = await podsOf(project);
       const stateOf = (pod: Pod) => pod.status?.containerStatuses?.[0]?.state ?? { waiting: {} };
       if (pods.some((pod) => pod.metadata.deletionTimestamp ?? stateOf(pod).waiting)) return undefined;
       return pods.filter((pod) => stateOf(pod).running).map((pod) => pod.status!.podIP!);
+    },
+    async unhealthy(project) {
+      const containers = (await podsOf(project)).flatMap((pod) => pod.status?.containerStatuses ?? []);
+      return containers.filter(({ ready, started }) => started && !ready).length;
+    },
+    async reboot() {
+      for (const name of MACHINES) await triOk("local", "kill", name);
+      for (const name of MACHINES) await triOk("local", "start", name);
     },
     remove: leaveNamespace,
   };

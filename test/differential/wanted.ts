@@ -73,6 +73,11 @@ const RULES: Readonly<Record<keyof typeof DIFFERENCES, Rule>> = {
   signals: {
     excludes: (state, step) =>
       step.do === "crash" && step.code > 127 && !has(running(state, step), "always", "onFailure"),
+    explains({ aspect, docker = "", service, trireme = "" }, { deployed }, step) {
+      if (step.do !== "reboot" || /\w/.test(docker)) return false;
+      const involved = [service, ...(aspect.startsWith("reaches:") ? trireme.split(" | ") : [])];
+      return deployed.some((one) => involved.includes(one.name) && !has(one, "always"));
+    },
   },
   tasks: {
     excludes: (state, step) =>
