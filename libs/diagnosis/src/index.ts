@@ -13,5 +13,5 @@ export {
 export { type Loss, type LossFacts, describeLosses, gatherLossFacts, lossesOf } from "./loss.ts";
 export { isVolumeFailing } from "./mount.ts";
 export { nodesToCheck, withNetwork } from "./network.ts";
-export { type PodReason, type PodState, classifyPod, deadlinesAt } from "./pod-state.ts";
+export { type PodReason, type PodState, classifyPod, deadlinesAt, exitsOnPurpose } from "./pod-state.ts";
 export { sh } from "./fixes.ts";

@@ -1,6 +1,6 @@
 /** The one classification of a pod. Releases, health, `tri why` and the web interface use it. */
 import { type ContainerStatus, type Pod, findCondition, isPodReady } from "@trireme/api";
-import { START_SECONDS, isPodCompleted, stopsAfter } from "@trireme/contracts";
+import { START_SECONDS, WARM_UP_SECONDS, isPodCompleted, stopsAfter } from "@trireme/contracts";
 import { isPullFailure } from "./foreign-text.ts";
 
 /** An `unstable` pod serves, but has crashed repeatedly. An `ended` pod has failed for good, or is being deleted. */
@@ -44,6 +44,8 @@ const SCHEDULING_MS = 30_000;
 /** A container that crashes after a shorter run than this makes its pod `failing` or `unstable`. */
 const RUN_MS = { failing: 60_000, unstable: 600_000 };
 const RECOVERY_MS = 10_000;
+/** After a run of this length, a compose service restarts without a delay. */
+const FULL_RUN_MS = 10_000;
 
 /** Classifies a pod by its own status. Without `deadlines`, no start is late and a running container has recovered. */
 export function classifyPod(pod: Pod, deadlines?: Deadlines): PodClass {
@@ -52,7 +54,8 @@ export function classifyPod(pod: Pod, deadlines?: Deadlines): PodClass {
   if (status?.phase === "Failed" || metadata.deletionTimestamp !== undefined)
     return { state: "ended", ...causeOf(pod) };
   const crashed = (state: PodState): PodClass | undefined => {
-    const container = deadlines && statusesOf(pod).find((one) => recentCrash(one, deadlines) === state);
+    const container =
+      deadlines && statusesOf(pod).find((one) => recentCrash(one, deadlines) === state && !exitsOnPurpose(pod, one));
     return container && { state, reason: "CrashLoop", container };
   };
   if (isPodReady(pod)) return crashed("failing") ?? crashed("unstable") ?? { state: "serving" };
@@ -92,7 +95,8 @@ function causeOf(pod: Pod): { reason: PodReason; container?: ContainerStatus } {
   return isInit(first.container) ? { ...first, reason: "Initializing" } : first;
 }
 
-function reasonOf(pod: Pod, { name, state, lastState, restartCount }: ContainerStatus): PodReason {
+function reasonOf(pod: Pod, container: ContainerStatus): PodReason {
+  const { name, state, lastState, restartCount } = container;
   if (state?.running !== undefined) return wasReady(pod) ? "Unhealthy" : "Probing";
   if (stopsAfter(pod, name, state?.terminated?.exitCode, restartCount)) return "Exited";
   const { reason = "" } = state?.waiting ?? {};
@@ -100,10 +104,19 @@ function reasonOf(pod: Pod, { name, state, lastState, restartCount }: ContainerS
   if (reason.endsWith("Error")) return "CannotStart";
   const exit = state?.terminated ?? (reason === "CrashLoopBackOff" ? lastState?.terminated : undefined);
   if (exit === undefined) return "Creating";
-  return restartCount > 0 && !isLostWithNode(exit) ? "CrashLoop" : "Restarting";
+  return restartCount > 0 && !isLostWithNode(exit) && !exitsOnPurpose(pod, container) ? "CrashLoop" : "Restarting";
 }
 
 const isLostWithNode = ({ reason = "" }: { readonly reason?: string }): boolean => reason.endsWith("Unknown");
+
+/** Whether the latest exit is that of a compose service that ends regularly with 0, such as a worker with a time limit. */
+export function exitsOnPurpose({ metadata, spec }: Pod, { lastState, name, state }: ContainerStatus): boolean {
+  const exit = state?.terminated ?? lastState?.terminated;
+  if (exit?.exitCode !== 0 || metadata.annotations?.[WARM_UP_SECONDS] === undefined) return false;
+  // Many programs also exit with 0 when a failed probe stops them.
+  if (spec.containers.some((one) => one.name === name && one.livenessProbe)) return false;
+  return Date.parse(exit.finishedAt ?? "") - Date.parse(exit.startedAt ?? "") >= FULL_RUN_MS;
+}
 
 function wasReady(pod: Pod): boolean {
   // Times have whole seconds, and a status is written shortly after a start.

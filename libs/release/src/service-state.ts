@@ -18,6 +18,7 @@ import {
   type PodReason,
   classifyPod,
   creationFailure,
+  exitsOnPurpose,
   runtimeFailure,
   schedulingFailure,
   withoutRuntimePrefix,
@@ -192,8 +193,8 @@ function crashesOf(pods: readonly Pod[]): Crashes {
     const { containerStatuses = [], initContainerStatuses = [] } = pod.status ?? {};
     for (const container of [...initContainerStatuses, ...containerStatuses].filter((one) => one.restartCount > 0)) {
       const { lastState, name, ready, restartCount, state } = container;
-      // It has completed.
-      if (ready && state?.terminated !== undefined) continue;
+      const hasCompleted = ready && state?.terminated !== undefined;
+      if (hasCompleted || exitsOnPurpose(pod, container)) continue;
       starts += restartCount + 1;
       exits += restartCount + Number(state?.running === undefined);
       if (restartCount < 2 || state?.running === undefined || lastState?.terminated === undefined) continue;
