@@ -159,6 +159,7 @@ test/integration/apply.test.ts: 10
 test/integration/bus.test.ts: 19
 test/integration/containerd.test.ts: 25
 test/integration/control-plane.test.ts: 36
+test/integration/docker-builds.test.ts: 17
 test/integration/encryption.test.ts: 19
 test/integration/half-open.test.ts: 10
 test/integration/hostile-images.test.ts: 60

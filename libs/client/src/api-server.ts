@@ -3,6 +3,7 @@ import type { EventEmitter } from "node:events";
 import { constants } from "node:http2";
 import { type Agent, request as httpsRequest } from "node:https";
 import { isIP } from "node:net";
+import { Readable } from "node:stream";
 import { type ConnectionOptions, type TLSSocket, connect } from "node:tls";
 import { type ConnectionRequest, Handshakes, LimitedAgent } from "@trireme/overload";
 import { type ClientTls, checkServer, secureContextOf } from "./client-tls.ts";
@@ -14,7 +15,7 @@ export interface Outgoing {
   readonly method: string;
   readonly path: string;
   readonly headers: Readonly<Record<string, string | number>>;
-  readonly body?: Buffer;
+  readonly body?: Buffer | (() => AsyncIterable<Buffer>) | undefined;
 }
 
 /** A request in flight. */
@@ -207,7 +208,11 @@ export class ApiServer {
       if (!responded) fail(new Error("connection closed"));
       if (isLongRunning) agent.destroy();
     });
-    req.end(outgoing.body);
+    if (typeof outgoing.body === "function") {
+      // An upload may fill the link, so that probes time out.
+      req.on("drain", () => this.onActivity());
+      Readable.from(outgoing.body()).on("error", abort).pipe(req);
+    } else req.end(outgoing.body);
     return { response, abort, aborted: () => aborted, onActivity: () => this.onActivity() };
   }
 

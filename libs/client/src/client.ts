@@ -102,7 +102,7 @@ function clientOn(
         ...request.headers,
       });
       const call = (): Promise<RawResponse> =>
-        transport.call({ method, path, headers, ...(body === undefined ? {} : { body }) }, request);
+        transport.call({ method, path, headers, body: request.chunks ?? body }, request);
       return method === "GET" ? call() : options.writes.run(call);
     },
     stream: (path) => streamBody(transport, path, headersFor("GET", { accept: "application/json, */*" })),

@@ -46,6 +46,7 @@ export type {
   DeleteOptions,
   ListOptions,
   PatchOptions,
+  RawOptions,
   RawResponse,
   ResourceClient,
   ResourceRef,

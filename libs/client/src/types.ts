@@ -110,6 +110,8 @@ export interface RawResponse {
 
 export interface RawOptions {
   readonly body?: unknown;
+  /** Streams the body instead. Called again for each server that is tried. */
+  readonly chunks?: () => AsyncIterable<Buffer>;
   readonly headers?: Readonly<Record<string, string>>;
   readonly signal?: AbortSignal;
   readonly timeoutMs?: number;

@@ -65,7 +65,7 @@ export {
   projectOfImage,
   shownImageName,
 } from "./images/project-images.ts";
-export { IMAGES_PATH, MAX_BLOB_PART } from "./images/pushed-images.ts";
+export { IMAGES_PATH } from "./images/pushed-images.ts";
 export * from "./ingress/class.ts";
 export * from "./ingress/hosts.ts";
 export * from "./ingress/htpasswd.ts";

@@ -55,7 +55,7 @@ cd "\${0%/*}/.."
 case $1 in
   build) cp "$(cat web/Dockerfile).tar" built.tar ;;
   save) cp built.tar "$3" ;;
-  info) ;;
+  version) ;;
   *) exit 1 ;;
 esac
 `;

@@ -1,5 +1,7 @@
+import { once } from "node:events";
+import { type Socket, connect } from "node:net";
 import { type ConnectionOptions, connect as connectTls } from "node:tls";
-import { TriremeError } from "@trireme/base";
+import { TriremeError, afterIterations, systemClock } from "@trireme/base";
 import { NODES, type Node, type Pod, type Resource } from "@trireme/api";
 import { NodeServiceClient } from "@trireme/proto/trireme/node/v1/node";
 import { type ClientReadableStream, type ServiceError, connectivityState, experimental, status } from "@grpc/grpc-js";
@@ -151,7 +153,21 @@ function certificateProblemAt(node: string, host: string, ca: Buffer): Promise<s
   });
 }
 
-function unreachable(node: string, cause: Error): TriremeError {
+/** Opens a TCP connection to a port of an agent. Throws ServiceUnavailable. */
+export async function connectToAgent(node: string, host: string, port: number): Promise<Socket> {
+  const socket = connect({ host, port, noDelay: true });
+  const cancel = afterIterations(systemClock, CONNECT_TIMEOUT_MS, () => socket.destroy(new Error("i/o timeout")));
+  try {
+    await once(socket, "connect");
+    return socket;
+  } catch (cause) {
+    throw unreachable(node, cause);
+  } finally {
+    cancel();
+  }
+}
+
+function unreachable(node: string, cause: unknown): TriremeError {
   return new TriremeError("ServiceUnavailable", `the agent of node "${node}" is unreachable; is the node Ready?`, {
     cause,
   });

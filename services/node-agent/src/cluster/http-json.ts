@@ -2,11 +2,12 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { HTTP_STATUS, statusOf } from "@trireme/api";
 import { TriremeError, errorFrom, readAtMost } from "@trireme/base";
-import { MAX_BLOB_PART } from "@trireme/contracts";
+
+const MAX_BODY_BYTES = 1024 * 1024;
 
 export async function readBody(request: IncomingMessage): Promise<Buffer> {
-  const message = `the body must not exceed ${MAX_BLOB_PART} bytes`;
-  return readAtMost(request, MAX_BLOB_PART, () => new TriremeError("RequestEntityTooLarge", message));
+  const message = `the body must not exceed ${MAX_BODY_BYTES} bytes`;
+  return readAtMost(request, MAX_BODY_BYTES, () => new TriremeError("RequestEntityTooLarge", message));
 }
 
 export function sendJson(response: ServerResponse, body: object, status = 200): void {

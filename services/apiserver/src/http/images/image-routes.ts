@@ -36,12 +36,13 @@ export function imageRoutes(access: Pick<AccessControl, "authorizeAttributes">, 
     route("list", "list", (request) => images.list(request)),
     // An inspection pulls images and pins them, so it is a write.
     route("inspect", "create", async (request, { body }) => images.inspect(request, parseInspectRequest(await body()))),
+    route("sizes", "create", async (request, { body }) => images.sizes(request, await body())),
     route("begin", "create", async (request, exchange) =>
       images.begin(request, parameter(exchange, "lease"), await exchange.body()),
     ),
-    route("upload", "create", async (request, exchange) => {
+    route("upload", "create", (request, exchange) => {
       const query = { digest: parameter(exchange, "digest"), offset: parameter(exchange, "offset") };
-      return images.upload(request, query, await exchange.body());
+      return images.upload(request, query, exchange.request);
     }),
     route("commit", "create", (request, exchange) =>
       images.commit(request, tagOf(exchange), parameter(exchange, "digest")),

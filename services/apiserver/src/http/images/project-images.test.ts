@@ -1,4 +1,5 @@
 import { createHash } from "node:crypto";
+import { Readable } from "node:stream";
 import type { Node, Resource } from "@trireme/api";
 import { type ErrorCode, ManualClock, TriremeError } from "@trireme/base";
 import { type InspectRequest, type NodeImage, type NodeInspectRequest, heldImageName } from "@trireme/contracts";
@@ -34,7 +35,7 @@ interface Cluster {
   readonly listed?: Readonly<Record<string, string>>;
 }
 
-function create({ nodes, runsOn, listed = {} }: Cluster) {
+function create({ nodes, runsOn, listed = {} }: Cluster, changes = {}) {
   const sent: string[] = [];
   const installed: string[] = [];
   const added: string[] = [];
@@ -68,12 +69,35 @@ function create({ nodes, runsOn, listed = {} }: Cluster) {
     add: async (name: string) => added.push(name),
     remove: async () => added.pop(),
   };
-  const parts = { objects, list, post, clock: new ManualClock(), log };
+  const parts = { objects, list, post, clock: new ManualClock(), log, ...changes };
   const images = new ProjectImages(parts as unknown as ProjectImagesParts);
   const inspect = (wanted: Partial<InspectRequest> = {}) =>
     images.inspect(REQUEST, { image: "db:1", pull: "missing", dryRun: true, ...wanted });
   return { images, inspect, sent, added, installed };
 }
+
+describe("an upload", () => {
+  const upload = (images: ProjectImages, namespace = "shop") =>
+    images.upload({ ...REQUEST, namespace }, { digest: "d", offset: "0" }, Readable.from(["a", "b"]));
+
+  it("goes to the next node only while none of its data is lost", async () => {
+    const post = async ({ metadata: { name } }: Node, _: string, body: Readable) => {
+      if (name === "good") return body.toArray();
+      if (name === "crashes") await body.iterator().next();
+      throw new TriremeError("ServiceUnavailable", name);
+    };
+    expect(await upload(create({ nodes: { silent: "", good: "" } }, { post }).images)).toEqual(["a", "b"]);
+    await expect(upload(create({ nodes: { crashes: "", good: "" } }, { post }).images)).rejects.toThrow("has failed");
+  });
+
+  it("counts against a limit of its namespace until it ends", async () => {
+    const { images } = create({ nodes: { a: "" } }, { post: async () => ({}) });
+    const running = [...Array.from({ length: 8 }, () => upload(images)), upload(images, "other")];
+    await expect(upload(images)).rejects.toMatchObject({ code: "TooManyRequests" });
+    await Promise.all(running);
+    await upload(images);
+  });
+});
 
 describe("an inspection", () => {
   it("returns the version that the namespace already runs", async () => {

@@ -1,3 +1,4 @@
+import type { Readable } from "node:stream";
 import {
   NAMESPACES,
   NODES,
@@ -34,7 +35,7 @@ import {
 import { Shares } from "@trireme/overload";
 import type { Logger } from "@trireme/telemetry";
 import type { ObjectStore } from "../../registry/object-store.ts";
-import type { PostToAgent } from "./agent-requests.ts";
+import type { AgentBody, PostToAgent } from "./agent-requests.ts";
 import { type VerifiedImage, verifyImage } from "./inspection.ts";
 import type { PushedList } from "./pushed-list.ts";
 
@@ -49,6 +50,8 @@ const COPY_MS = 900_000;
 const REPLICATION_WAIT_MS = 15_000;
 /** Maximum number of images of one namespace that are being copied. Nodes copy further ones when a pod needs them. */
 const MAX_REPLICATIONS = 16;
+/** Maximum number of concurrent uploads of one namespace. Each holds a connection to an agent, and memory there. */
+const MAX_UPLOADS = 8;
 
 /** Maximum number of pull secrets in a request to an agent. */
 const MAX_PULL_SECRETS = 32;
@@ -80,6 +83,7 @@ type Verified = VerifiedImage | Exclude<NodeInspection, { status: "found" }>;
 export class ProjectImages {
   private readonly parts: ProjectImagesParts;
   private readonly replications = new Shares({ total: Infinity, perGroup: MAX_REPLICATIONS });
+  private readonly uploads = new Shares({ total: Infinity, perGroup: MAX_UPLOADS });
 
   constructor(parts: ProjectImagesParts) {
     this.parts = parts;
@@ -139,15 +143,27 @@ export class ProjectImages {
     return this.hold(request, wanted, result.image.reference, found, source);
   }
 
+  /** Returns the sizes of the blobs that a push need not send. */
+  async sizes(request: ProjectRequest, digests: Buffer): Promise<unknown> {
+    return (await this.first(this.readyNodes(), (node) => this.send(node, request, "sizes", digests))).result;
+  }
+
   /** Announces the blobs of an image. The first Ready node receives all pushes, since it has the earlier layers. */
   async begin(request: ProjectRequest, lease: string, blobs: Buffer): Promise<unknown> {
     return (await this.first(this.readyNodes(), (node) => this.send(node, request, "begin", blobs, { lease }))).result;
   }
 
-  upload(request: ProjectRequest, query: { digest: string; offset: string }, data: Buffer): Promise<unknown> {
-    // A node that has not received `begin` rejects the part, and the client begins again.
-    const send = (node: Node) => this.send(node, request, "upload", data, query);
-    return this.first(this.readyNodes(), send).then(({ result }) => result);
+  async upload(request: ProjectRequest, query: { digest: string; offset: string }, data: Readable): Promise<unknown> {
+    const nodes = this.readyNodes();
+    const release = this.uploads.tryAcquire(request.namespace);
+    if (release === undefined)
+      throw new TriremeError("TooManyRequests", `"${request.namespace}" is already uploading ${MAX_UPLOADS} layers`);
+    // A node that has not received `begin` rejects the data, and the client begins again.
+    const send = async (node: Node): Promise<unknown> => {
+      if (data.readableDidRead) throw new TriremeError("ServiceUnavailable", "a node has failed during the upload");
+      return this.send(node, request, "upload", data, query);
+    };
+    return (await this.first(nodes, send).finally(release)).result;
   }
 
   /** Names an uploaded image. Returns the number of nodes that have it. */
@@ -346,7 +362,7 @@ export class ProjectImages {
     node: Node,
     { namespace, signal }: ProjectRequest,
     operation: string,
-    body: Buffer | string,
+    body: AgentBody,
     query: Readonly<Record<string, string>> = {},
   ): Promise<T> {
     const at = { resource: NAMESPACES as Resource, namespace: undefined, name: namespace };

@@ -127,23 +127,20 @@ export class ImageArchive {
     const architecture = await this.architectureOf(Config, architectures);
     const config = await this.hashed(Config);
     const layers: Blob[] = [];
-    const descriptors: Descriptor[] = [];
+    const compressed: Blob[] = [];
     for (const path of Layers) {
       const layer = await this.hashed(path);
-      const isCompressed = (await layer.read(0, 2)).equals(GZIP_MAGIC);
       layers.push(layer);
-      descriptors.push(describe(layer, `${OCI}.layer.v1.tar${isCompressed ? "+gzip" : ""}`));
+      if ((await layer.read(0, 2)).equals(GZIP_MAGIC)) compressed.push(layer);
     }
-    const parts = { config: describe(config, `${OCI}.config.v1+json`), layers: descriptors };
-    const manifest = blobOf(Buffer.from(JSON.stringify({ schemaVersion: 2, mediaType: MANIFEST, ...parts })));
+    const manifest = manifestOf(config, layers, compressed);
     return { names: RepoTags ?? [], architecture, manifest, config, layers };
   }
 
   /** Reads the architecture from an image config. Throws if it matches no node, since the image could not run. */
   private async architectureOf(config: string, architectures: readonly string[]): Promise<string> {
     const { architecture = "" } = (await this.json(config)) as { architecture?: string };
-    if (architecture !== "" && !architectures.includes(architecture))
-      throw otherPlatform([architecture], architectures);
+    checkArchitecture(architecture, architectures);
     return architecture;
   }
 
@@ -178,9 +175,24 @@ export class ImageArchive {
 
 export const GZIP_MAGIC = Buffer.from([0x1f, 0x8b]);
 
+/** Returns the manifest that `docker save` writes since Docker 25, so that an image has one digest however it is read. */
+export function manifestOf(config: Blob, layers: readonly Blob[], compressed: readonly Blob[] = []): Blob {
+  const manifest = {
+    schemaVersion: 2,
+    mediaType: MANIFEST,
+    config: describe(config, `${OCI}.config.v1+json`),
+    layers: layers.map((layer) => describe(layer, `${OCI}.layer.v1.tar${compressed.includes(layer) ? "+gzip" : ""}`)),
+  };
+  return blobOf(Buffer.from(JSON.stringify(manifest)));
+}
+
 function blobOf(content: Buffer): Blob {
   const digest = `sha256:${createHash("sha256").update(content).digest("hex")}`;
   return { digest, size: content.length, read: async (at, size) => content.subarray(at, at + size) };
+}
+
+export function checkArchitecture(architecture: string, nodes: readonly string[]): void {
+  if (architecture !== "" && !nodes.includes(architecture)) throw otherPlatform([architecture], nodes);
 }
 
 function otherPlatform(found: readonly (string | undefined)[], wanted: readonly string[]): Error {

@@ -18,7 +18,7 @@ export interface PushTarget {
 export async function projectTarget(client: ApiClient, namespace: string, progress: Progress): Promise<PushTarget> {
   const api = new ImageApi(client, namespace);
   const { architectures } = await api.list();
-  return { namespace, architectures, push: (image, name) => api.push(image, name, progress) };
+  return { namespace, architectures, push: (image, name) => api.push(image, [name], progress) };
 }
 
 /** Returns the whole cluster for an administrator, and the caller's project for other users. */
@@ -44,21 +44,12 @@ export async function pushArchive(
   target: PushTarget,
   report: (name: string, result: PushResult) => void,
 ): Promise<void> {
-  await withArchivedImages(path, target.architectures, async (images) => {
-    for (const { image, name: own } of namedImages(images, name)) report(own, await target.push(image, own));
-  });
-}
-
-/** Runs `work` with an archive's images, selecting the variants that match the nodes' architecture. */
-export async function withArchivedImages<T>(
-  path: string,
-  architectures: readonly string[],
-  work: (images: readonly ArchivedImage[]) => Promise<T>,
-): Promise<T> {
+  const { architectures } = target;
   if (architectures.length === 0) throw new TriremeError("ServiceUnavailable", "cannot push: the cluster has no nodes");
   const archive = await ImageArchive.open(path);
   try {
-    return await work(await archive.images(architectures));
+    const images = await archive.images(architectures);
+    for (const { image, name: own } of namedImages(images, name)) report(own, await target.push(image, own));
   } finally {
     await archive.close();
   }

@@ -1,22 +1,16 @@
 import { NODES, type Node, isNodeReady } from "@trireme/api";
-import { TriremeError, errorFrom, hasCode, sleep } from "@trireme/base";
-import { type ApiClient, addPushedImage, errorFromResponse } from "@trireme/client";
-import { IMAGES_PATH, MAX_BLOB_PART, isImageName, referenceOf } from "@trireme/contracts";
-import { type Progress, formatBytes } from "../../shared/progress.ts";
+import { TriremeError, errorFrom } from "@trireme/base";
+import { type ApiClient, addPushedImage } from "@trireme/client";
+import { IMAGES_PATH, isImageName, referenceOf } from "@trireme/contracts";
+import type { Progress } from "../../shared/progress.ts";
 import type { ArchivedImage, Blob } from "./image-archive.ts";
+import { postBytes, uploadBlobs } from "./upload.ts";
 
 /** Timeout for a node to copy an image from its peers. */
 const COPY_MS = 900_000;
 
 /** Number of nodes that copy an image concurrently. Each node that finishes becomes a source for the rest. */
 const PARALLEL_COPIES = 4;
-
-/** Maximum attempts to upload a blob chunk. An apiserver or the agent may restart during the upload. */
-const ATTEMPTS = 10;
-const RETRY_MS = 500;
-
-/** Interval between progress reports. */
-const REPORT_MS = 3_000;
 
 /** A node that did not receive the image. It copies the image on demand when a pod needs it. */
 interface NodeFailure {
@@ -84,7 +78,13 @@ export async function pushImage(image: ArchivedImage, name: string, options: Pus
     );
   }
   const unknown = [...blobs.values()].filter(({ digest }) => found.every(({ lacks }) => digest in lacks));
-  const sentBytes = await sendBlobs(unknown, target, manifest.digest, options, name);
+  const sentBytes = await uploadBlobs(unknown, {
+    ...options,
+    name,
+    offsets: target.lacks,
+    pathOf: ({ digest, size }, offset) =>
+      agentPath(target.node, `blobs/${digest}?lease=${manifest.digest}&offset=${offset}&size=${size}`),
+  });
   const full = referenceOf(name);
   if (!options.isListed) await addPushedImage(options.client, full, manifest.digest);
   const install = (node: string): Promise<unknown> =>
@@ -134,52 +134,11 @@ async function findMissing(
   return { found, failures };
 }
 
-/** Uploads blobs to a node in chunks. Returns the number of bytes sent. */
-async function sendBlobs(
-  blobs: readonly Blob[],
-  { node, lacks }: NodeContent,
-  lease: string,
-  { client, progress }: PushOptions,
-  name: string,
-): Promise<number> {
-  const total = blobs.reduce((sum, { digest, size }) => sum + size - (lacks[digest] ?? 0), 0);
-  let sent = 0;
-  let reportedAt = performance.now();
-  for (const { digest, read, size } of blobs) {
-    let offset = lacks[digest] ?? 0;
-    for (let failures = 0; offset < size;) {
-      const data = await read(offset, MAX_BLOB_PART);
-      const path = `blobs/${digest}?lease=${lease}&offset=${offset}&size=${size}`;
-      try {
-        const next = (await post<{ readonly offset: number }>(client, node, path, data)).offset;
-        sent += Math.max(0, next - offset);
-        offset = next;
-        failures = 0;
-      } catch (thrown) {
-        failures += 1;
-        if (failures === ATTEMPTS || hasCode(thrown, "Forbidden") || hasCode(thrown, "BadRequest")) throw thrown;
-        await sleep(RETRY_MS);
-      }
-      if (performance.now() - reportedAt < REPORT_MS) continue;
-      reportedAt = performance.now();
-      progress.tick(`${name}: sent ${formatBytes(sent)} of ${formatBytes(total)} to ${node}`);
-    }
-  }
-  progress.tick();
-  return sent;
+/** Sends a request to the agent of a node. */
+function post<T>(client: ApiClient, node: string, path: string, body: string, timeoutMs = 30_000): Promise<T> {
+  return postBytes(client, agentPath(node, path), { body, timeoutMs });
 }
 
-/** Sends a request to the agent of a node. */
-async function post<T>(
-  client: ApiClient,
-  node: string,
-  path: string,
-  body: Buffer | string,
-  timeoutMs = 30_000,
-): Promise<T> {
-  const url = `/api/v1/nodes/${encodeURIComponent(node)}/proxy${IMAGES_PATH}${path}`;
-  const headers = { "content-type": "application/octet-stream" };
-  const response = await client.raw("POST", url, { body, headers, timeoutMs });
-  if (response.status !== 200) throw errorFromResponse(response.status, response.body);
-  return JSON.parse(response.body.toString()) as T;
+function agentPath(node: string, path: string): string {
+  return `/api/v1/nodes/${encodeURIComponent(node)}/proxy${IMAGES_PATH}${path}`;
 }

@@ -1,14 +1,15 @@
-import { mkdtemp, rm, writeFile } from "node:fs/promises";
+import { mkdtemp, open, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { errorFrom } from "@trireme/base";
+import { TriremeError, errorFrom } from "@trireme/base";
 import type { Build } from "@trireme/compose";
 import { runProgram, tryProgram } from "@trireme/system";
 import { shownPlace } from "../../shared/compose/read.ts";
 import { cliError } from "../../shared/errors/problem.ts";
-import { withArchivedImages } from "../images/push-archive.ts";
+import { exportNewLayers } from "../images/docker-layers.ts";
+import { type ArchivedImage, ImageArchive, checkArchitecture } from "../images/image-archive.ts";
 import type { ImageApi } from "../images/image-api.ts";
-import type { Progress } from "../../shared/progress.ts";
+import { type Progress, isVerbose } from "../../shared/progress.ts";
 
 const BUILDERS = ["docker", "podman", "buildah"] as const;
 type Builder = (typeof BUILDERS)[number];
@@ -18,7 +19,8 @@ async function findBuilder(build: Build): Promise<Builder> {
   const reasons: string[] = [];
   for (const builder of BUILDERS) {
     try {
-      const { code, stderr } = await tryProgram([builder, "info"]);
+      // `docker info` would start each plugin.
+      const { code, stderr } = await tryProgram([builder, builder === "docker" ? "version" : "info"]);
       if (code === 0) return builder;
       reasons.push(`${builder} fails (${stderr.trim().split("\n")[0]})`);
     } catch (thrown) {
@@ -56,20 +58,25 @@ export function planBuilds(builds: readonly Build[], nodes: readonly string[], o
   });
 }
 
-/** Builds images for nodes of these architectures, and pushes them under their names in the compose file. */
+/**
+ * Builds images for nodes of these architectures, and pushes them under their names in the compose file. Returns the
+ * digest of each name.
+ */
 export async function buildForProject(
   api: ImageApi,
   builds: readonly Build[],
   architectures: readonly string[],
   progress: Progress,
-): Promise<void> {
-  if (builds.length === 0) return;
+): Promise<Map<string, string>> {
+  const digests = new Map<string, string>();
+  if (builds.length === 0) return digests;
+  if (architectures.length === 0) throw new TriremeError("ServiceUnavailable", "cannot push: the cluster has no nodes");
   const builder = await findBuilder(builds[0]!);
   for (const build of planBuilds(builds, architectures, process.arch === "x64" ? "amd64" : process.arch)) {
-    await progress.step(`build ${build.service} with ${builder}`, () =>
-      buildImage(builder, build, architectures, progress, api),
-    );
+    const digest = await buildImage(builder, build, architectures, progress, api);
+    for (const name of build.images) digests.set(name, digest);
   }
+  return digests;
 }
 
 async function buildImage(
@@ -78,22 +85,40 @@ async function buildImage(
   architectures: readonly string[],
   progress: Progress,
   api: ImageApi,
-): Promise<void> {
+): Promise<string> {
+  const { dockerfileInline, images, place, service } = build;
+  // Without a tag, `docker save` exports all images of the repository.
+  const name = /:[^/]+$/.test(build.image) ? build.image : `${build.image}:latest`;
   const dir = await mkdtemp(join(tmpdir(), "tri-build-"));
-  try {
-    const archive = join(dir, "image.tar");
-    const dockerfile = build.dockerfileInline === undefined ? build.dockerfile : join(dir, "Dockerfile");
-    if (build.dockerfileInline !== undefined) await writeFile(join(dir, "Dockerfile"), build.dockerfileInline);
-    await runBuilder(builder, { ...build, dockerfile }, dir, progress);
-    const save =
-      builder === "buildah" ? ["push", build.image, `docker-archive:${archive}`] : ["save", "-o", archive, build.image];
+  const layers = await open(join(dir, "layers.tar"), "w+");
+  let archive: ImageArchive | undefined;
+  const exportImage = async (): Promise<ArchivedImage> => {
+    try {
+      if (builder === "docker") return await exportNewLayers(name, api, layers);
+    } catch (thrown) {
+      if (isVerbose()) progress.note(`exporting all layers of ${name}: ${errorFrom(thrown).message}`);
+    }
+    const path = join(dir, "image.tar");
+    const save = builder === "buildah" ? ["push", name, `docker-archive:${path}`] : ["save", "-o", path, name];
     await runProgram([builder, ...save]);
-    await withArchivedImages(archive, architectures, async ([image]) => {
-      if (image === undefined)
-        throw cliError("invalid-archive", `${builder} exported no image`, { place: build.place });
-      for (const name of build.images) await api.push(image, name, progress);
-    });
+    archive = await ImageArchive.open(path);
+    const [image] = await archive.images(architectures);
+    if (image === undefined) throw cliError("invalid-archive", `${builder} exported no image`, { place });
+    return image;
+  };
+  try {
+    const dockerfile = dockerfileInline === undefined ? build.dockerfile : join(dir, "Dockerfile");
+    if (dockerfileInline !== undefined) await writeFile(join(dir, "Dockerfile"), dockerfileInline);
+    await progress.step(`build ${service} with ${builder}`, () =>
+      runBuilder(builder, { ...build, dockerfile }, dir, progress),
+    );
+    const image = await progress.step(`export ${service}`, exportImage);
+    checkArchitecture(image.architecture, architectures);
+    await progress.step(`push ${service}`, () => api.push(image, images, progress));
+    return image.manifest.digest;
   } finally {
+    await archive?.close();
+    await layers.close();
     await rm(dir, { recursive: true, force: true });
   }
 }
@@ -106,9 +131,11 @@ async function runBuilder(builder: Builder, build: SharedBuild, cwd: string, pro
   const file = dockerfile === undefined ? [] : [`--file=${dockerfile}`];
   // The default format of podman and buildah, OCI, has no HEALTHCHECK.
   const format = builder === "docker" ? [] : ["--format=docker"];
+  // Another builder than the engine's keeps its result, and the name would still refer to an earlier image.
+  const load = builder === "docker" && process.env["BUILDX_BUILDER"] ? ["--load"] : [];
   // A later build may start from any of these names.
   const tags = images.map((image) => `--tag=${image}`);
-  const args = ["build", ...cache, ...format, ...tags, ...file, ...flags, context];
+  const args = ["build", ...cache, ...format, ...load, ...tags, ...file, ...flags, context];
   const onLine = (line: string): void => progress.note(`${service} | ${line}`);
   const { code, stderr } = await tryProgram([builder, ...args], { cwd, onLine });
   const lastError = stderr

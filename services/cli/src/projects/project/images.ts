@@ -1,8 +1,9 @@
 import type { ApiClient } from "@trireme/client";
 import type { Conversion, Pin, ServiceImage } from "@trireme/compose";
+import { pinnedImageName } from "@trireme/contracts";
 import { type PinOptions, type Revision, knownPins, pinImages } from "@trireme/release";
 import { shownPlace } from "../../shared/compose/read.ts";
-import { CliError } from "../../shared/errors/problem.ts";
+import { CliError, cliError } from "../../shared/errors/problem.ts";
 import { ImageApi } from "../images/image-api.ts";
 import { printable } from "../../kubectl/objects/output.ts";
 import type { Progress } from "../../shared/progress.ts";
@@ -47,6 +48,13 @@ export async function resolveImages(
   };
   const isDue = ({ image }: ServiceImage): boolean => due.some((one) => one.image === image);
   const others = await pin(images.filter((one) => !isDue(one)));
-  await buildForProject(api, due, list.architectures, progress);
-  return new Map([...others, ...(await pin(images.filter(isDue)))]);
+  const digests = await buildForProject(api, due, list.architectures, progress);
+  const built = await pin(images.filter(isDue));
+  for (const [{ image }, { reference }] of built) {
+    if (reference === pinnedImageName(name, image, digests.get(image)!)) continue;
+    throw cliError("conflict", `another push has replaced the image ${image} since its build`, {
+      fix: "run this command again if it should prevail",
+    });
+  }
+  return new Map([...others, ...built]);
 }

@@ -1,3 +1,5 @@
+import type { Readable } from "node:stream";
+import { finished } from "node:stream/promises";
 import { type Clock, TriremeError } from "@trireme/base";
 import type { BlobWriter, ContentStore } from "@trireme/cri";
 
@@ -6,6 +8,39 @@ const IDLE_MS = 30_000;
 
 /** Maximum number of concurrent uploads. Each holds an open file and a stream to the runtime. */
 const MAX_UPLOADS = 32;
+
+/** The memory of an upload. Each part costs a check of the free space and a round trip to the runtime. */
+const PART_BYTES = 1024 * 1024;
+
+/**
+ * Passes a stream to `append` in parts, and returns the offset that `append` has returned last. It stops at a part that
+ * is not accepted. `data` is valid only during the call. An empty stream has one empty part.
+ */
+export async function appendStream(
+  body: Readable,
+  start: number,
+  append: (offset: number, data: Buffer) => Promise<number>,
+): Promise<number> {
+  const part = Buffer.allocUnsafe(PART_BYTES);
+  let offset = start;
+  let filled = 0;
+  try {
+    for await (let chunk of body.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>) {
+      while (filled + chunk.length > PART_BYTES) {
+        chunk = chunk.subarray(chunk.copy(part, filled));
+        const next = await append(offset, part);
+        if (next !== offset + PART_BYTES) return next;
+        offset = next;
+        filled = 0;
+      }
+      filled += chunk.copy(part, filled);
+    }
+    return await append(offset, part.subarray(0, filled));
+  } finally {
+    // Closing a connection with unread data resets it, and the sender would lose the response.
+    await finished(body.resume());
+  }
+}
 
 export interface BlobPart {
   readonly digest: string;

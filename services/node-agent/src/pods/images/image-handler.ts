@@ -8,7 +8,7 @@ import type { ContentStore } from "@trireme/cri";
 import { type NodeInspectRequest, isImageName } from "@trireme/contracts";
 import { callerOf } from "../../cluster/peer-identity.ts";
 import { readBody, sendError, sendJson } from "../../cluster/http-json.ts";
-import type { BlobUploads } from "./blob-uploads.ts";
+import { type BlobUploads, appendStream } from "./blob-uploads.ts";
 import type { DiskRoom } from "./disk-room.ts";
 import type { ImageInspector } from "./image-inspector.ts";
 import { type Blob, isDigest, spaceFor } from "./manifest.ts";
@@ -34,7 +34,7 @@ export interface ImageHandlerOptions {
  *
  * - `GET blobs/DIGEST?offset=N`: downloads a blob of a pushed image. Also open to other nodes.
  * - `POST blobs?lease=DIGEST` with a list of digests and sizes: returns the bytes received of each missing blob.
- * - `POST blobs/DIGEST?lease=DIGEST&offset=N&size=N`: uploads a chunk and returns the bytes received so far.
+ * - `POST blobs/DIGEST?lease=DIGEST&offset=N&size=N`: appends the body and returns the bytes received so far.
  * - `POST images?name=NAME&digest=DIGEST`: installs a registered pushed image on this node.
  */
 export class ImageHandler {
@@ -53,8 +53,9 @@ export class ImageHandler {
    * Handles a request that an apiserver makes for the user of a namespace, with the parameters `namespace` and `uid`.
    *
    * - `POST inspect` with a {@link NodeInspectRequest}.
+   * - `POST sizes` with a list of digests: returns the size of each that is part of an image of the namespace.
    * - `POST begin?lease=DIGEST` with a list of digests and sizes: returns the offset of each blob that must be sent.
-   * - `POST upload?digest=DIGEST&offset=N`: uploads a chunk and returns the bytes received so far.
+   * - `POST upload?digest=DIGEST&offset=N`: appends the body and returns the bytes received so far.
    * - `POST commit?digest=DIGEST`: verifies that the image with this manifest is complete.
    */
   async handleProject(path: string, request: IncomingMessage, response: ServerResponse): Promise<void> {
@@ -74,14 +75,19 @@ export class ImageHandler {
     const namespace = query.get("namespace") ?? "";
     // There is no uid before the namespace exists.
     const uid = query.get("uid") ?? namespace;
+    if (path === "upload") {
+      const digest = digestOf(query, "digest");
+      const append = (offset: number, data: Buffer) => projects.append(uid, digest, offset, data);
+      return { offset: await appendStream(request, numberOf(query, "offset"), append) };
+    }
     const body = await readBody(request);
     switch (path) {
       case "inspect":
         return inspector.inspect(namespace, JSON.parse(body.toString()) as NodeInspectRequest);
+      case "sizes":
+        return projects.sizes(namespace, parseDigests(body));
       case "begin":
         return projects.begin(namespace, uid, digestOf(query, "lease"), parseBlobs(body));
-      case "upload":
-        return { offset: await projects.append(uid, digestOf(query, "digest"), numberOf(query, "offset"), body) };
       case "commit":
         await projects.commit(uid, digestOf(query, "digest"));
         return {};
@@ -101,25 +107,21 @@ export class ImageHandler {
     if (request.method !== "POST" || caller.node !== undefined) {
       throw new TriremeError("Forbidden", `only apiservers may send ${request.method} requests to this path`);
     }
-    const body = await readBody(request);
     if (path === "images") {
       const name = query.get("name") ?? "";
       if (!isImageName(name)) throw new TriremeError("BadRequest", `name: "${name}" is not a valid image name`);
       return sendJson(response, await images.expect(name, digestOf(query, "digest")));
     }
     const lease = digestOf(query, "lease");
-    if (path === "blobs") return sendJson(response, await this.findMissing(parseBlobs(body), lease));
+    if (path === "blobs") return sendJson(response, await this.findMissing(parseBlobs(await readBody(request)), lease));
     if (collection !== "blobs" || !isDigest(digest ?? null))
       throw new TriremeError("NotFound", `no such path: ${path}`);
-    const part = {
-      digest: digest!,
-      lease,
-      offset: numberOf(query, "offset"),
-      size: numberOf(query, "size"),
-      data: body,
+    const size = numberOf(query, "size");
+    const append = async (offset: number, data: Buffer): Promise<number> => {
+      await room.checkRoom(data.length);
+      return uploads.append({ digest: digest!, lease, offset, size, data });
     };
-    await room.checkRoom(body.length);
-    sendJson(response, { offset: await uploads.append(part) });
+    sendJson(response, { offset: await appendStream(request, numberOf(query, "offset"), append) });
   }
 
   /** Returns the upload offset of each missing blob. Blobs that are already present are leased and marked as shared. */
@@ -150,6 +152,12 @@ export class ImageHandler {
     if (length === 0) return void response.end();
     await pipeline(Readable.from(store.read(digest, offset)), response);
   }
+}
+
+function parseDigests(body: Buffer): string[] {
+  const digests = JSON.parse(body.toString()) as string[];
+  if (Array.isArray(digests) && digests.length <= MAX_DIGESTS && digests.every(isDigest)) return digests;
+  throw new TriremeError("BadRequest", `the body must list at most ${MAX_DIGESTS} digests`);
 }
 
 function parseBlobs(body: Buffer): Blob[] {

@@ -1,8 +1,10 @@
-import { createHash } from "node:crypto";
+import { createHash, randomBytes } from "node:crypto";
+import { Readable } from "node:stream";
 import { gzipSync, zstdCompressSync } from "node:zlib";
 import { ManualClock, TriremeError } from "@trireme/base";
 import { projectImageName } from "@trireme/contracts";
 import { beforeEach, expect, it } from "vitest";
+import { appendStream } from "./blob-uploads.ts";
 import { ProjectUploads, type ProjectUploadsOptions } from "./project-uploads.ts";
 
 const digestOf = (content: Buffer): string => `sha256:${createHash("sha256").update(content).digest("hex")}`;
@@ -25,7 +27,7 @@ beforeEach(() => {
     const writer = {
       offset: 0,
       write: (data: Buffer) => {
-        writer.offset += parts[parts.push(data) - 1]!.length;
+        writer.offset += parts[parts.push(Buffer.from(data)) - 1]!.length;
       },
       commit: () => void blobs.set(digest, { content: Buffer.concat(parts), size: writer.offset, labels: {} }),
       close: () => undefined,
@@ -81,6 +83,32 @@ it("requires no blob of an image that the namespace has", async () => {
   await send("earlier", config, layer, manifestOf());
   listed = [[projectImageName("shop", "app:1"), digestOf(manifestOf())]];
   expect(await uploads.begin("shop", "uid", "lease", [blobOf(layer)])).toEqual({});
+});
+
+it("returns the sizes of only the namespace's own blobs", async () => {
+  await send("shop", config, layer, manifestOf());
+  listed = [[projectImageName("shop", "app:1"), digestOf(manifestOf())]];
+  expect(await uploads.sizes("shop", [digestOf(layer)])).toEqual({ [digestOf(layer)]: layer.length });
+  expect(await uploads.sizes("other", [digestOf(layer)])).toEqual({});
+});
+
+it("checks each part of a stream, and resumes a stream that has failed", async () => {
+  const large = randomBytes(3_500_000);
+  const append = (offset: number, data: Buffer) => uploads.append("shop", digestOf(large), offset, data);
+  const stream = (offset: number, chunks: Iterable<Buffer>) => appendStream(Readable.from(chunks), offset, append);
+  function* broken(): Generator<Buffer> {
+    yield large.subarray(0, 1000);
+    yield large.subarray(1000, 1_500_000);
+    throw new Error("reset");
+  }
+  await uploads.begin("shop", "shop", "lease", [blobOf(large)]);
+  await expect(stream(0, broken())).rejects.toThrow("reset");
+  const kept = await stream(0, []);
+  expect(await stream(kept + 1, [large])).toBe(kept);
+  await expect(stream(kept, [large.subarray(kept), layer])).rejects.toThrow("exceeds its announced size");
+  const offset = await stream(0, []);
+  expect(await stream(offset, [large.subarray(offset)])).toBe(large.length);
+  expect(await uploads.begin("shop", "shop", "lease", [blobOf(large)])).toEqual({});
 });
 
 it("rejects an index, which could refer to any image", async () => {

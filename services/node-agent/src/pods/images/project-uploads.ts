@@ -56,6 +56,12 @@ export class ProjectUploads {
     this.options = options;
   }
 
+  /** Returns the sizes of those blobs that the images of a namespace have on this node. `begin` requests none of them. */
+  async sizes(namespace: string, digests: readonly string[]): Promise<Record<string, number>> {
+    const stored = await this.storedBlobs((one) => one === namespace);
+    return Object.fromEntries([...stored].filter(([digest, size]) => size > 0 && digests.includes(digest)));
+  }
+
   /** Announces the blobs of an image. Returns the offset of each that must be sent. Throws Forbidden above the limits. */
   async begin(namespace: string, uid: string, lease: string, blobs: readonly Blob[]): Promise<Record<string, number>> {
     const { clock, projectOf, room, store } = this.options;

@@ -1,0 +1,93 @@
+/** Goal: a build pushes the image that Docker has just built, and reads only new layers. Method: real engines. */
+import { hash } from "node:crypto";
+import { copyFileSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import type { Build } from "@trireme/compose";
+import { runProgram } from "@trireme/system";
+import { afterEach, beforeEach, expect, it, onTestFinished, vi } from "vitest";
+import type { ImageApi } from "../../services/cli/src/projects/images/image-api.ts";
+import type { ArchivedImage } from "../../services/cli/src/projects/images/image-archive.ts";
+import { buildForProject } from "../../services/cli/src/projects/project/build.ts";
+import { createProgress } from "../../services/cli/src/shared/progress.ts";
+import { startPrivateEngine } from "../containers/engine.ts";
+
+/** The layers have links, long names, empty and deleted files, and a replaced folder. */
+const DOCKERFILE = `FROM scratch
+COPY busybox /bin/busybox
+RUN ["/bin/busybox", "--install", "/bin"]
+RUN mkdir /d && echo a >/d/a && ln -s a /d/b && touch /empty && echo c >"/\u00E4 ${"long".repeat(50)}"
+RUN rm -r /d /bin/ls && mkdir /d && echo e >/d/e
+VOLUME /d
+COPY source /source
+`;
+
+let dir: string;
+/** The sizes of the blobs in the cluster. */
+let stored: Record<string, number>;
+
+beforeEach(() => {
+  dir = mkdtempSync(join(tmpdir(), "trireme-builds-"));
+  stored = {};
+  writeFileSync(join(dir, "Dockerfile"), DOCKERFILE);
+  copyFileSync("/bin/busybox", join(dir, "busybox"));
+});
+
+afterEach(() => {
+  vi.unstubAllEnvs();
+  rmSync(dir, { recursive: true });
+});
+
+const docker = async (...args: string[]): Promise<string> => (await runProgram(["docker", ...args])).trim();
+const inspect = (field: string): Promise<string> => docker("image", "inspect", `--format={{${field}}}`, "web");
+
+async function startEngine(driver: string): Promise<void> {
+  const engine = await startPrivateEngine(`${dir}-engine`, { "storage-driver": driver });
+  onTestFinished(() => engine.stop());
+  vi.stubEnv("DOCKER_HOST", engine.url);
+}
+
+/** Returns the digest of the pushed image, and the number of layers that were exported. */
+async function build(source: string, sizes = async () => stored) {
+  writeFileSync(join(dir, "source"), source);
+  let exported = 0;
+  const push = async ({ config, layers }: ArchivedImage): Promise<void> => {
+    expect(config.digest).toBe(await inspect(".Id"));
+    for (const blob of [config, ...layers]) {
+      const content = await blob.read(0, blob.size).catch(() => undefined);
+      if (content === undefined && blob.digest in stored) continue;
+      expect(`sha256:${hash("sha256", content!)}`).toBe(blob.digest);
+      stored[blob.digest] = blob.size;
+      if (blob !== config) exported += 1;
+    }
+  };
+  const web = { service: "web", image: "web", context: dir, flags: ["--network=none"] } as unknown as Build;
+  const progress = createProgress(() => {});
+  const digests = await buildForProject({ sizes, push } as unknown as ImageApi, [web], ["amd64", "arm64"], progress);
+  return { digest: digests.get("web"), exported };
+}
+
+it("exports only the layers that the cluster lacks, as the image that docker save writes", async () => {
+  await startEngine("overlay2");
+  const first = await build("1");
+  expect(await build("1")).toEqual({ ...first, exported: 0 });
+  expect(await build("1", () => Promise.reject(new Error("use docker save")))).toEqual(first);
+  expect(await build("2")).toMatchObject({ exported: 1 });
+  const base = await inspect("index .RootFS.Layers 0");
+  stored = { [base]: stored[base]! };
+  expect(await build("2")).toMatchObject({ exported: 4 });
+
+  stored = {};
+  writeFileSync(join(await inspect(".GraphDriver.Data.UpperDir"), "source"), "3");
+  await expect(build("2")).rejects.toThrow("docker save");
+  expect(await docker("ps", "--all", "--quiet")).toBe("");
+  expect(await docker("volume", "ls", "--quiet")).toBe("");
+});
+
+it("exports the whole image from another store, and none of its other tags", async () => {
+  await startEngine("vfs");
+  for (const source of ["1", "2", "3", "4"]) {
+    expect(await build(source)).toMatchObject({ exported: 5 });
+    await docker("tag", "web", `web:${source}`);
+  }
+});
