@@ -121,6 +121,7 @@ it("starts the folder's project, and prints the report only when it is new", asy
   const { stdout, stderr } = await ok("plan", { TAG: "2" });
   expect(stdout).toContain("db: image 1 -> 2\ndb: restarts, with downtime");
   expect(stdout).toContain("web: environment API_TOKEN changed\nweb: restarts, without downtime\n");
+  expect(stdout).toContain("web: may change, since a plan does not build its image");
   expect(stdout + stderr).not.toMatch(/secret-|logging/);
 }, 300_000);
 

@@ -83,7 +83,8 @@ export async function planFiles(access: Access, source: Source, options: FileOpt
     ? await planFills(access.client, plan.version.name, { ...plan, changes }, { ...options, progress })
     : [];
   for (const line of describeFills(fills)) progress.note(line);
-  return { changes, plan };
+  const built = (plan?.conversion?.builds ?? []).map(({ service }) => service);
+  return { changes, plan, unbuilt: [...built, ...source.imageFolders] };
 }
 
 export function readFiles(options: FileOptions): Source {

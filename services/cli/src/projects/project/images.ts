@@ -30,7 +30,6 @@ export async function resolveImages(
 ): Promise<Map<ServiceImage, Pin>> {
   const api = new ImageApi(client, name);
   const due = isPlan || !build ? [] : builds.filter(({ service }) => only?.includes(service) ?? true);
-  if (isPlan) for (const { service } of builds) progress.note(`the image of ${service} is not built for a plan`);
   const [known, list] = await Promise.all([knownPins(client, name, revisions), api.list()]);
   const pin = async (services: readonly ServiceImage[]): Promise<Map<ServiceImage, Pin>> => {
     const { pins, problems, warnings } = await pinImages(services, {

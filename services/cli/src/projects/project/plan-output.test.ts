@@ -27,3 +27,10 @@ it("the plan of an unchanged file shows the containers and workloads that a user
   await printPlan({ resource } as never, { changes, plan: { changes, differences: [] } as never });
   expect(write.mock.calls.join()).toMatch(/container miner is not in the file[^]*deployment extra/);
 });
+
+it.each([false, true])("a plan does not call unbuilt code unchanged (as manifests: %s)", async (asManifests) => {
+  const write = vi.spyOn(process.stdout, "write").mockReturnValue(true);
+  onTestFinished(() => write.mockRestore());
+  await printPlan({} as never, { changes: [], unbuilt: ["web"] }, asManifests);
+  expect(write.mock.calls.join()).toBe("web: may change, since a plan does not build its image\n");
+});

@@ -16,6 +16,8 @@ export interface Planned {
   /** Those of the project, followed by those of the manifests. */
   readonly changes: readonly Change[];
   readonly plan?: Plan | undefined;
+  /** The services and folders whose images an apply would build first. */
+  readonly unbuilt?: readonly string[];
 }
 
 /** Maximum number of changed lines for which a file's difference is computed. */
@@ -40,11 +42,17 @@ function changedLines(before: string, after: string): string[] {
 export const isProjectChange = ({ manifest }: Change): boolean => manifest.fieldManager === COMPOSE_MANAGER;
 
 /** Prints the changes to a compose project in its own terms, and others as differences of manifests. */
-export async function printPlan(client: ApiClient, { changes, plan }: Planned, asManifests = false): Promise<void> {
+export async function printPlan(
+  client: ApiClient,
+  { changes, plan, unbuilt = [] }: Planned,
+  asManifests = false,
+): Promise<void> {
   const paint = painter(process.stdout);
   const others = changes.filter((one) => asManifests || !isProjectChange(one));
   const own = plan && !asManifests ? differencesOf(plan) : [];
-  const lines = formatSummary([...own, ...(await strangersOf(client, changes))], paint);
+  const text = "may change, since a plan does not build its image";
+  const unknown = unbuilt.map((subject) => ({ subject, text }));
+  const lines = formatSummary([...own, ...unknown, ...(await strangersOf(client, changes))], paint);
   process.stdout.write(lines.map((line) => `${line}\n`).join(""));
   if (lines.length === 0 || others.some(({ result }) => result !== "unchanged"))
     process.stdout.write(formatPlan(others, paint));
