@@ -83,7 +83,7 @@ export function createProgress(write = (line: string): void => void process.stde
         else if (status === "failed") print(`${title}: failed after ${seconds}: ${message?.split("\n")[0]}`);
         else if (status === "done") {
           const isKept = ms >= QUIET_MS && (partOf === undefined || isVerbose());
-          print(isKept ? `${name.padEnd(48)} ${seconds.padStart(7)}` : undefined);
+          print(isKept ? formatStep(name, ms) : undefined);
         } else if (partOf !== undefined && !isVerbose()) show(title);
       };
       report("started");
@@ -105,6 +105,17 @@ export function createProgress(write = (line: string): void => void process.stde
       return message === undefined ? print() : show(message);
     },
   };
+}
+
+const formatStep = (name: string, ms: number): string => `${name.padEnd(48)} ${(ms / 1000).toFixed(1).padStart(5)} s`;
+
+/** Runs a step that reports its own states and errors. Prints its duration if it was slow, or with `--verbose`. */
+export async function timed<T>(progress: Progress, name: string, work: () => Promise<T>): Promise<T> {
+  const start = performance.now();
+  const result = await work();
+  const ms = performance.now() - start;
+  if (ms >= (isVerbose() ? QUIET_MS : REPEAT_MS)) progress.note(formatStep(name, ms));
+  return result;
 }
 
 /** Returns a progress whose steps are all part of `task`. */

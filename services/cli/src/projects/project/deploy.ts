@@ -41,7 +41,7 @@ import type { ManifestObject } from "../../kubectl/manifests/parse.ts";
 import { type ResolvedManifest, resolveManifests } from "../../kubectl/manifests/resolve.ts";
 import { publishedUrls, withAddresses } from "../../kubectl/manifests/urls.ts";
 import { printLine, printNote } from "../../kubectl/objects/output.ts";
-import { type Progress, progressMode } from "../../shared/progress.ts";
+import { type Progress, progressMode, timed } from "../../shared/progress.ts";
 import { ensureBuilt } from "../../checkout/checkout.ts";
 import { localClusterOf } from "../../lab/local/api.ts";
 import { backupWarnings } from "../volumes/backup-notice.ts";
@@ -139,7 +139,7 @@ export async function planDeploy(
 export async function deploy(access: Access, desired: DesiredState, options: DeployOptions): Promise<void> {
   const { client } = access;
   const { progress, timeoutMs } = options;
-  const { changes, plan } = await planDeploy(access, desired, options);
+  const { changes, plan } = await timed(progress, "plan", () => planDeploy(access, desired, options));
   const hasStandbys = changes.some(({ manifest }) => JSON.stringify(manifest.object).includes(PATRONI_IMAGE));
   // Other clusters have the kit of their release.
   if (hasStandbys && localClusterOf(access) !== undefined) ensureBuilt("patroni");

@@ -6,7 +6,7 @@ import { shownPlace } from "../../shared/compose/read.ts";
 import { CliError, cliError } from "../../shared/errors/problem.ts";
 import { ImageApi } from "../images/image-api.ts";
 import { printable } from "../../kubectl/objects/output.ts";
-import type { Progress } from "../../shared/progress.ts";
+import { type Progress, timed } from "../../shared/progress.ts";
 import { buildForProject } from "./build.ts";
 
 /** A plan builds nothing. */
@@ -46,9 +46,9 @@ export async function resolveImages(
     throw new CliError(located, { outcome: "nothing was changed" });
   };
   const isDue = ({ image }: ServiceImage): boolean => due.some((one) => one.image === image);
-  const others = await pin(images.filter((one) => !isDue(one)));
+  const others = await timed(progress, "resolve images", () => pin(images.filter((one) => !isDue(one))));
   const digests = await buildForProject(api, due, list.architectures, progress);
-  const built = await pin(images.filter(isDue));
+  const built = await timed(progress, "inspect built images", () => pin(images.filter(isDue)));
   for (const [{ image }, { reference }] of built) {
     if (reference === pinnedImageName(name, image, digests.get(image)!)) continue;
     throw cliError("conflict", `another push has replaced the image ${image} since its build`, {

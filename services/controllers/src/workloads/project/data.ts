@@ -120,7 +120,8 @@ export function decideBackup(state: Awaiting<ProjectBackup>): Decision {
   const history = state.project.status?.revisions ?? [];
   // A revision that is applied again keeps its first backup, since it may have migrated the data since.
   const revisions = history.map((one) => (one === history.at(-1) ? { backup: name, ...one } : one));
-  return { status: advance(state, resumed(state), { revisions, message: `backup ${name} is taken` }) };
+  const seconds = Math.max(1, Math.round((state.now - state.release.startedAt) / 1000));
+  return { status: advance(state, resumed(state), { revisions, message: `backup ${name} is taken (${seconds} s)` }) };
 }
 
 /** Deletes the workloads that change once the restore has nothing left to do but its switch. */
