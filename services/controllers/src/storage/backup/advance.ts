@@ -23,7 +23,7 @@ import {
 import { lastGoodRevision } from "@trireme/release";
 import { type Observed, nodeFailure, obstacleOf, pastTime } from "./observed.ts";
 
-/** Concurrent backups on a node. Each is of another namespace, and runs one restic there. */
+/** Concurrent backups on a node. Each is of another namespace, and uploads one volume at a time. */
 const MAX_PER_NODE = 4;
 const MAX_PENDING = 5;
 /** How long a backup waits for the end of a replacement, or for a driver volume to get another node. */

@@ -13,7 +13,14 @@ import {
 import { hasCode, ignoring } from "@trireme/base";
 import { projectStore } from "@trireme/client";
 import { type Change } from "@trireme/controller";
-import { READ_ONLY_FOLDER, SERVES_GATE, isMemberHeartbeat, projectFolders, projectUser } from "@trireme/contracts";
+import {
+  READ_ONLY_FOLDER,
+  SERVES_GATE,
+  isFinishedBackup,
+  isMemberHeartbeat,
+  projectFolders,
+  projectUser,
+} from "@trireme/contracts";
 import { type ControllerContext, type ReconcilerSpec, combineSubscriptions } from "../../shared/context.ts";
 import { type Effect, type Message, PROJECT_BEHAVIOUR } from "./behaviour.ts";
 import { isGated } from "./endpoints.ts";
@@ -46,7 +53,7 @@ export class ProjectController implements ReconcilerSpec {
   }
 
   watch(enqueue: (key: string) => void): () => void {
-    const { projects, pods, deployments, statefulSets, daemonSets, jobs, volumes } = this.context.caches;
+    const { projects, pods, deployments, statefulSets, daemonSets, jobs, volumes, backups } = this.context.caches;
     const notify = ({ object, old }: Change<KubeObject>): void => {
       if (isMemberHeartbeat(object, old)) return;
       const { namespace = "" } = object.metadata;
@@ -57,6 +64,7 @@ export class ProjectController implements ReconcilerSpec {
       projects.onChange(({ object }) => enqueue(object.metadata.name)),
       volumes.onChange(({ object: { spec } }) => spec.hostPath && enqueue(spec.claimRef?.namespace ?? "")),
       ...[pods, deployments, statefulSets, daemonSets, jobs].map((informer) => informer.onChange(notify)),
+      backups.onChange((change) => isFinishedBackup(change.object) && notify(change)),
       () => this.actors.forEach((_, name) => this.stop(name)),
     );
   }

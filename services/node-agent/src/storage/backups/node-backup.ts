@@ -57,6 +57,7 @@ const WAIT_MS = 15 * 60_000;
 /** How long the agent's cache may lack a volume, or a holder's agent may take to restart. */
 const CATCH_UP_MS = 30_000;
 const RETRY_MS = 1000;
+const PATIENCE = { intervalMs: RETRY_MS, timeoutMs: CATCH_UP_MS, message: "the upload has timed out" };
 /** Maximum number of snapshots listed in a volume's annotation. Unlisted snapshots remain in the repository. */
 const MAX_LISTED = 200;
 const MAX_FAILURE_LENGTH = 500;
@@ -180,8 +181,7 @@ export class NodeBackup {
     };
     try {
       await mount(volumes, signal);
-      for (const volume of volumes)
-        await this.upload(instant, volume).catch((error: unknown) => this.fail([claimOf(volume)], error));
+      await this.uploadAll(instant);
     } finally {
       this.pausedMs += instant.pausedMs;
       await instant.close();
@@ -245,16 +245,27 @@ export class NodeBackup {
     throw new TriremeError("ServiceUnavailable", "its database is changing its primary", { reason: "VolumeBusy" });
   }
 
-  /** Uploads a volume, and lists the snapshot. */
-  private async upload(instant: Instant, volume: PersistentVolume): Promise<void> {
+  /** Uploads one volume at a time. A listing needs another start of restic, so it runs beside the next upload. */
+  private async uploadAll(instant: Instant): Promise<void> {
+    let recording: Promise<void> | undefined;
+    for (const volume of this.volumes) {
+      const fail = (error: unknown): void => this.fail([claimOf(volume)], error);
+      const saved = await pollUntil(() => instant.upload(volume), {
+        ...PATIENCE,
+        signal: this.participant.signal,
+        retryIf: (error) => reasonOf(error) === "HolderUnavailable",
+      }).catch(fail);
+      await recording;
+      if (saved) recording = this.record(instant, volume, saved).catch(fail);
+    }
+    await recording;
+  }
+
+  /** Lists the snapshots of a volume in its record. */
+  private async record(instant: Instant, volume: PersistentVolume, saved: SavedSnapshot): Promise<void> {
     const { client, log, store } = this.options;
     const { outcomes, signal } = this.participant;
     const { name, uid } = volume.metadata;
-    const patient = { intervalMs: RETRY_MS, timeoutMs: CATCH_UP_MS, message: "the upload has timed out", signal };
-    const saved: SavedSnapshot = await pollUntil(() => instant.upload(volume), {
-      ...patient,
-      retryIf: (error) => reasonOf(error) === "HolderUnavailable",
-    });
     // The snapshot is recorded even if the listing fails or lacks it. Those of an unreadable destination stay listed.
     let earlier: readonly VolumeSnapshot[] = [];
     const keepEarlier = (err: unknown): [] => {
@@ -272,7 +283,8 @@ export class NodeBackup {
     const annotations = { [BACKUP_PROBLEM]: problem?.message ?? null };
     const patch = recordPatch({ uid, annotations }, { copies: { snapshots } });
     await pollUntil(() => client.resource(PERSISTENTVOLUMES).patch(name, patch), {
-      ...patient,
+      ...PATIENCE,
+      signal,
       retryIf: (error) => error.retryable || error.code === "Unknown",
     });
     outcomes.set(claimOf(volume), { name: claimOf(volume), snapshot, bytes, ...(problem && describe(problem)) });
