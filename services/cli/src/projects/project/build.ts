@@ -1,4 +1,4 @@
-import { mkdtemp, open, rm, writeFile } from "node:fs/promises";
+import { type FileHandle, mkdtemp, open, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { TriremeError, errorFrom } from "@trireme/base";
@@ -90,9 +90,10 @@ async function buildImage(
   // Without a tag, `docker save` exports all images of the repository.
   const name = /:[^/]+$/.test(build.image) ? build.image : `${build.image}:latest`;
   const dir = await mkdtemp(join(tmpdir(), "tri-build-"));
-  const layers = await open(join(dir, "layers.tar"), "w+");
+  let layers: FileHandle | undefined;
   let archive: ImageArchive | undefined;
   const exportImage = async (): Promise<ArchivedImage> => {
+    layers = await open(join(dir, "layers.tar"), "w+");
     try {
       if (builder === "docker") return await exportNewLayers(name, api, layers);
     } catch (thrown) {
@@ -118,7 +119,7 @@ async function buildImage(
     return image.manifest.digest;
   } finally {
     await archive?.close();
-    await layers.close();
+    await layers?.close();
     await rm(dir, { recursive: true, force: true });
   }
 }

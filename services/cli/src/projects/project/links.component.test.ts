@@ -147,13 +147,13 @@ it.runIf(process.platform === "linux")("announces a path through /proc, which di
 });
 
 it("runs the builder in an empty folder, where no link has the name of a URL", async () => {
-  put({ "../bin/docker": '#!/bin/sh\n[ "$1" = info ] || { echo "found [$(ls -A)]" >&2; exit 1; }' });
+  put({ "../bin/docker": '#!/bin/sh\n[ "$1" = version ] || { echo "found [$(ls -A)]" >&2; exit 1; }' });
   fs.chmodSync(at("../bin/docker"), 0o755);
   vi.stubEnv("PATH", `${at("../bin")}:${process.env["PATH"]}`);
   onTestFinished(() => void vi.unstubAllEnvs());
   const progress = { step: (_: string, work: () => unknown) => work(), note() {} };
   const { builds } = convert('build: "git@a"');
-  await expect(buildForProject({} as never, builds, [], progress as never)).rejects.toThrow("found []");
+  await expect(buildForProject({} as never, builds, ["amd64"], progress as never)).rejects.toThrow("found []");
 });
 
 it("does not read a device", () => {
