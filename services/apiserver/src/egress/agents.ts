@@ -153,9 +153,12 @@ function certificateProblemAt(node: string, host: string, ca: Buffer): Promise<s
   });
 }
 
-/** Opens a TCP connection to a port of an agent. Throws ServiceUnavailable. */
-export async function connectToAgent(node: string, host: string, port: number): Promise<Socket> {
-  const socket = connect({ host, port, noDelay: true });
+/** Opens a TCP connection to a port of an agent, which `signal` closes. Throws ServiceUnavailable. */
+export async function connectToAgent(
+  { address, node, port }: { readonly node: string; readonly address: string; readonly port: number },
+  signal: AbortSignal,
+): Promise<Socket> {
+  const socket = connect({ host: address, port, signal, noDelay: true });
   const cancel = afterIterations(systemClock, CONNECT_TIMEOUT_MS, () => socket.destroy(new Error("i/o timeout")));
   try {
     await once(socket, "connect");

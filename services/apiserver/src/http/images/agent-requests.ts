@@ -27,8 +27,8 @@ export function createPostToAgent({ agents, endpoints }: AgentParts): PostToAgen
     let status: number;
     let content: Buffer;
     try {
-      const { address, port } = endpoints.ofNode(node, AGENT_HTTPS_PORT)[0]!;
-      const socket = await secure(await connectToAgent(name, address, port), agents.tlsOf(name, address));
+      const target = endpoints.ofNode(node, AGENT_HTTPS_PORT)[0]!;
+      const socket = await secure(await connectToAgent(target, signal), agents.tlsOf(name, target.address));
       connection = socket;
       const request = httpRequest({ method: "POST", path, signal, createConnection: () => socket });
       // An error while reading the response is also emitted on the request, and must not go unhandled.

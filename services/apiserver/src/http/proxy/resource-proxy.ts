@@ -2,9 +2,9 @@ import type { Duplex } from "node:stream";
 import type { ConnectionOptions } from "node:tls";
 import type { KubeObject, Node, Pod, Service } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
-import { REPOSITORIES_PATH } from "@trireme/contracts";
+import { IMAGES_PATH, REPOSITORIES_PATH } from "@trireme/contracts";
 import { Shares } from "@trireme/overload";
-import type { Agents } from "../../egress/agents.ts";
+import { type Agents, connectToAgent } from "../../egress/agents.ts";
 import { type DialTarget, type Dialer, secure } from "../../egress/dialer.ts";
 import type { Endpoints } from "../../egress/endpoints.ts";
 import type { ResourceOperations } from "../../pipeline/operations.ts";
@@ -64,7 +64,10 @@ export class ResourceProxy {
     const release = this.admit(targets[0]!.node, flowOf(caller.actor ?? caller.user).key);
     let connection: Duplex | undefined;
     try {
-      connection = await this.dialer.dial(targets, signal);
+      // The tunnel would encrypt images twice. Other paths keep it, so that `tri doctor` can report a blocked port.
+      const isAgent = target.resource.resource === "nodes" && targets[0]!.port === AGENT_HTTPS_PORT;
+      const isDirect = isAgent && path.startsWith(IMAGES_PATH);
+      connection = await (isDirect ? connectToAgent(targets[0]!, signal) : this.dialer.dial(targets, signal));
       if (tls !== undefined) connection = await secure(connection, { ...tls, ALPNProtocols: ["http/1.1"] });
       const prefix = exchange.path.slice(0, exchange.path.length - path.length);
       await forwardRequest(exchange, connection, { prefix, path: path || "/", query });
