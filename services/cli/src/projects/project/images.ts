@@ -1,11 +1,12 @@
 import type { ApiClient } from "@trireme/client";
 import type { Conversion, Pin, ServiceImage } from "@trireme/compose";
+import { pinnedImageName } from "@trireme/contracts";
 import { type PinOptions, type Revision, knownPins, pinImages } from "@trireme/release";
 import { shownPlace } from "../../shared/compose/read.ts";
-import { CliError } from "../../shared/errors/problem.ts";
+import { CliError, cliError } from "../../shared/errors/problem.ts";
 import { ImageApi } from "../images/image-api.ts";
 import { printable } from "../../kubectl/objects/output.ts";
-import type { Progress } from "../../shared/progress.ts";
+import { type Progress, timed } from "../../shared/progress.ts";
 import { buildForProject } from "./build.ts";
 
 /** A plan builds nothing. */
@@ -29,7 +30,6 @@ export async function resolveImages(
 ): Promise<Map<ServiceImage, Pin>> {
   const api = new ImageApi(client, name);
   const due = isPlan || !build ? [] : builds.filter(({ service }) => only?.includes(service) ?? true);
-  if (isPlan) for (const { service } of builds) progress.note(`the image of ${service} is not built for a plan`);
   const [known, list] = await Promise.all([knownPins(client, name, revisions), api.list()]);
   const pin = async (services: readonly ServiceImage[]): Promise<Map<ServiceImage, Pin>> => {
     const { pins, problems, warnings } = await pinImages(services, {
@@ -46,7 +46,14 @@ export async function resolveImages(
     throw new CliError(located, { outcome: "nothing was changed" });
   };
   const isDue = ({ image }: ServiceImage): boolean => due.some((one) => one.image === image);
-  const others = await pin(images.filter((one) => !isDue(one)));
-  await buildForProject(api, due, list.architectures, progress);
-  return new Map([...others, ...(await pin(images.filter(isDue)))]);
+  const others = await timed(progress, "resolve images", () => pin(images.filter((one) => !isDue(one))));
+  const digests = await buildForProject(api, due, list.architectures, progress);
+  const built = await timed(progress, "inspect built images", () => pin(images.filter(isDue)));
+  for (const [{ image }, { reference }] of built) {
+    if (reference === pinnedImageName(name, image, digests.get(image)!)) continue;
+    throw cliError("conflict", `another push has replaced the image ${image} since its build`, {
+      fix: "run this command again if it should prevail",
+    });
+  }
+  return new Map([...others, ...built]);
 }
