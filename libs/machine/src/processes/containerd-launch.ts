@@ -47,13 +47,21 @@ exec "$@"`,
 /**
  * Takes containerd's folder, the folder of the runtime's cgroup, the memory limit, the shim and the command.
  *
+ * Each health check writes to the folder `state`, so the first start after a boot mounts a tmpfs there.
+ *
  * containerd deletes the bundle of a running container if the shim that it records is no longer installed. An empty
  * record makes it search PATH. On a `noexec` file system no shim could leave the cgroup, so there is no limit.
  */
 const START = `dir=$1 limit=\${TRIREME_CONTAINERD_MEMORY:-$3}
 export TRIREME_RUNTIME_CGROUP="$2" TRIREME_SHIM="$4" PATH="$1/bin:$PATH"
 shift 4
-for file in "$dir"/state/io.containerd.runtime.v2.task/*/*/shim-binary-path; do
+tasks=$dir/state/io.containerd.runtime.v2.task
+if [ ! -d "$tasks" ]; then
+  mkdir -p "$dir/state"
+  mount -t tmpfs -o mode=711 tmpfs "$dir/state" || echo "the state of containerd stays on the disk" >&2
+  mkdir -m 711 "$tasks"
+fi
+for file in "$tasks"/*/*/shim-binary-path; do
   [ -s "$file" ] || continue
   read -r shim <"$file"
   case $shim in "$dir"/bin/*) ;; */${SHIM}) : >"$file" ;; esac

@@ -16,7 +16,7 @@ import {
   unmountBelow,
   unmountLogs,
 } from "@trireme/machine";
-import { runProgram } from "@trireme/system";
+import { runProgram, tryProgram } from "@trireme/system";
 import { isSandbox, removeCniResults, removeDeadShimSockets } from "../../lab/local/runtime-leftovers.ts";
 import { NEEDRESTART_FILE, SYSTEMD_RUNNING, UNITS_DIR } from "../machine/install.ts";
 import { CONFIG_DIR } from "../../shared/service-settings.ts";
@@ -91,6 +91,8 @@ export async function stopMachine({ dir, cgroup }: Installation): Promise<void> 
   // Other mounts in the data directory are the user's, such as a disk for volumes.
   for (const folder of ["containerd/state", "containerd/root/tmpmounts", "volumes"])
     await unmountBelow(`${dir}/${folder}`);
+  // This fails if containerd has not run since the boot. A mount that remains makes `rm` fail.
+  await tryProgram(["umount", "--lazy", `${dir}/containerd/state`]);
   for (const folder of ["containerd/state", "run"])
     await runProgram(["rm", "-rf", "--one-file-system", `${dir}/${folder}`]);
 }
