@@ -61,8 +61,8 @@ export class LeaseKeeper {
   }
 
   stop(): void {
-    clearInterval(this.timer);
     this.lessor.demote();
+    this.updateTimer();
   }
 
   /** Promotes or demotes the lessor when this member gains or loses leadership. Idempotent. */
@@ -71,8 +71,17 @@ export class LeaseKeeper {
     this.expired = [];
     if (isLeader) this.lessor.promote(this.options.clock.monotonic(), this.options.electionMs);
     else this.lessor.demote();
-    clearInterval(this.timer);
-    if (isLeader) this.timer = setInterval(() => this.expire(), CHECK_MS);
+    this.updateTimer();
+  }
+
+  /** Runs the expiry checks only on a leader that has leases. */
+  private updateTimer(): void {
+    if (this.lessor.isPrimary && this.options.store.leases.size > 0) {
+      this.timer ??= setInterval(() => this.expire(), CHECK_MS);
+    } else {
+      clearInterval(this.timer);
+      this.timer = undefined;
+    }
   }
 
   /** Updates the lessor after a command has been applied. */
@@ -80,6 +89,7 @@ export class LeaseKeeper {
     if (command === undefined || outcome.error !== undefined) return;
     if (command.type === "leaseGrant") this.lessor.granted(command.id, this.options.clock.monotonic());
     if (command.type === "leaseRevoke") this.lessor.revoked(command.id);
+    this.updateTimer();
     if (command.type !== "leaseCheckpoint") return;
     for (const { id, remaining } of command.leases) if (remaining === 0) this.lessor.checkpointCleared(id);
   }

@@ -1,6 +1,6 @@
 import path from "node:path";
-import { type Clock, RunningClock, assert, collectAfter, pollUntil, sleep } from "@trireme/base";
-import type { Command, MvccStore, Outcome, WatchHub } from "@trireme/mvcc";
+import { RunningClock, assert, collectAfter, pollUntil, sleep } from "@trireme/base";
+import type { MvccStore, Outcome, WatchHub } from "@trireme/mvcc";
 import {
   type ConfOperation,
   type Entry,
@@ -16,12 +16,10 @@ import {
   isVoter,
   membersOf,
 } from "@trireme/raft";
-import type { Logger } from "@trireme/telemetry";
 import { decodeCommand } from "../apply/command.ts";
 import type { Request } from "../apply/convert.ts";
 import { serverError } from "../errors.ts";
 import type { ConfChangeRejection, RaftNode } from "../membership/membership.ts";
-import type { StoreMetrics } from "../metrics.ts";
 import { hex } from "../peers/cluster.ts";
 import type { PeerHandler, PeerTransport } from "../peers/transport.ts";
 import { IncomingSnapshots, type SnapshotSink } from "../snapshot/incoming.ts";
@@ -32,7 +30,9 @@ import { EarlyCampaign } from "./early-campaign.ts";
 import { Proposals } from "./proposals.ts";
 import { Proposer } from "./proposer.ts";
 import { Reads } from "./reads.ts";
+import type { ReplicaOptions } from "./replica-options.ts";
 import { Snapshotter } from "./snapshotter.ts";
+import { Ticker } from "./ticker.ts";
 
 const READ_TIMEOUT_MS = 7000;
 
@@ -50,32 +50,6 @@ const MAX_RUN_MS = 10;
 
 /** Events trimmed per event loop iteration; takes well under 1 ms. */
 const TRIM_EVENTS = 1000;
-
-export interface ReplicaOptions {
-  readonly raft: Raft;
-  readonly store: MvccStore;
-  readonly hub: WatchHub;
-  readonly wal: Wal;
-  readonly self: NodeId;
-  readonly snapshotDir: string;
-  /** The snapshot from which the state was recovered. */
-  readonly snapshot: SnapshotMeta | undefined;
-  readonly heartbeatMs: number;
-  readonly electionMs: number;
-  readonly snapshotBytes: number;
-  readonly trailingEntries: number;
-  readonly clock: Clock;
-  readonly log: Logger;
-  readonly metrics: StoreMetrics;
-  /** Called for each applied entry; `command` is undefined for entries without one. */
-  readonly onApplied: (command: Command | undefined, outcome: Outcome) => void;
-  /** Called when this member gains or loses leadership. May be called repeatedly with the same value. */
-  readonly onLeadership: (isLeader: boolean) => void;
-  /** Called once, when this member has been removed from the cluster and can safely stop. */
-  readonly onRemoved: () => void;
-  /** Called when the log lacks entries that this member has acknowledged. */
-  readonly onDamaged: (cause: string) => void;
-}
 
 /**
  * Runs the Raft core: one loop that handles each Ready in the order that libs/raft documents. Only this class calls the
@@ -96,10 +70,10 @@ export class Replica implements PeerHandler, RaftNode {
   private readonly incoming: IncomingSnapshots;
   private readonly earlyCampaign = new EarlyCampaign();
   private readonly commitTimer: CommitTimer;
+  private readonly ticker: Ticker;
   private transport: PeerTransport | undefined;
   private scheduled = false;
   private trimming = false;
-  private timer: NodeJS.Timeout | undefined;
   private leader: NodeId = NONE;
   private leaderLostAt: number;
   private term: number;
@@ -134,6 +108,7 @@ export class Replica implements PeerHandler, RaftNode {
       raft.broadcastCommit();
       schedule();
     });
+    this.ticker = new Ticker(options.heartbeatMs, () => this.tick());
     this.reads = new Reads(raft, clock);
     this.incoming = new IncomingSnapshots(dir, log);
     this.snapshotter = new Snapshotter({ ...options, dir, newest, schedule });
@@ -145,7 +120,7 @@ export class Replica implements PeerHandler, RaftNode {
     this.transport = transport;
     transport.reconfigure();
     this.running.start();
-    this.timer = setInterval(() => this.tick(), this.options.heartbeatMs);
+    this.ticker.run("usual");
     // A single voter need not wait for an election timeout.
     if (this.raft.confState().voters.length === 1) this.raft.campaign();
     this.schedule();
@@ -157,7 +132,7 @@ export class Replica implements PeerHandler, RaftNode {
 
   async stop(): Promise<void> {
     this.stopped = true;
-    clearInterval(this.timer);
+    this.ticker.stop();
     this.running.stop();
     this.commitTimer.stop();
     this.transport?.close();
@@ -314,6 +289,8 @@ export class Replica implements PeerHandler, RaftNode {
     if (this.leader === NONE && leaderlessMs > LEADERLESS_ELECTIONS * electionMs) this.proposals.failProposed();
     this.proposer.retryQueued();
     this.trim();
+    const isAlone = this.leader === self && membersOf(this.raft.confState()).length === 1;
+    this.ticker.run(isAlone && this.raft.status().oldestUnackedAppendTicks === 0 ? "idle" : "usual");
     this.schedule();
   }
 
@@ -353,6 +330,7 @@ export class Replica implements PeerHandler, RaftNode {
   }
 
   private handleReady(ready: Ready): void {
+    if (ready.append !== undefined || ready.committedEntries.length > 0) this.ticker.run("usual");
     if (ready.softState !== undefined) this.updateLeader(ready.softState.leader, ready.softState.role);
     if (ready.messages.length > 0) this.transport?.send(ready.messages);
     if (ready.append !== undefined) this.write(ready.append);
