@@ -4,8 +4,9 @@ import { measureMemory } from "node:vm";
 import { type Clock, cpuTime, systemClock } from "./clock.ts";
 
 const CHECK_MS = 30_000;
-/** Interval of the checks until the first collection, since most garbage of a quiet process is that of its start. */
+/** The first collection is early, since most garbage of a quiet process is that of its start. */
 const FIRST_CHECK_MS = 8000;
+const FIRST_RETRY_MS = 3000;
 
 /** The thread is considered idle if it uses less than this share of a CPU between checks. */
 const IDLE_CPU_SHARE = 0.1;
@@ -44,6 +45,8 @@ export function collectWhenIdle(clock: Clock, { mayBlock = true } = {}): () => v
       if (collected) {
         periodMs = CHECK_MS;
         void collect(mayBlock);
+      } else if (periodMs === FIRST_CHECK_MS) {
+        periodMs = FIRST_RETRY_MS;
       }
       cancel = clock.after(periodMs - QUIET_MS, check);
     });

@@ -181,7 +181,7 @@ export { inCgroups } from "./job-cgroups.ts";
 export { dependent } from "./watched-process.ts";
 export { waitReady } from "./readiness.ts";
 export { runTool, tryTool } from "./tool.ts";
-export { listenersFingerprint, readListeners } from "./listeners.ts";
+export { listenersFingerprint, readListeners, socketCounts } from "./listeners.ts";
 export { UdpRelay } from "./udp-relay.ts";
 export { type ConfinedMount, confined } from "./confinement.ts";
 export {

@@ -38,17 +38,26 @@ export function parseListeners(text: string, isOwn: (pid: number) => boolean): L
 /** The tables list listening TCP sockets first, so their start suffices even on a machine with many connections. */
 const TABLE_BYTES = 64 * 1024;
 
+/** Returns the numbers of TCP and UDP sockets, such as `TCP6: inuse 2`. Much cheaper than reading their tables. */
+export function socketCounts(): string[] {
+  const text = readStart("/proc/net/sockstat") + readStart("/proc/net/sockstat6");
+  return text.match(/^(?:TCP|UDP)6?: inuse \d+/gm) ?? [];
+}
+
 /** Returns a text that changes with the listening sockets. Much cheaper than {@link readListeners}. */
 export function listenersFingerprint(): string {
+  const counts = socketCounts();
   const sockets = ["tcp", "tcp6", "udp", "udp6"].flatMap((table) => {
-    const pattern = table.startsWith("tcp") ? /\w+:\w{4}(?= 0+:0000 0A )/g : /\w+:[0-7]\w{3}(?= 0+:0000 07 )/g;
+    // Even for an empty table, the kernel searches all its buckets.
+    if (counts.includes(`${table.toUpperCase()}: inuse 0`)) return "";
+    const pattern = table.startsWith("tcp") ? / \w+:\w{4}(?= 0+:0000 0A )/g : /\w+:[0-7]\w{3}(?= 0+:0000 07 )/g;
     return readStart(`/proc/net/${table}`).match(pattern)?.toSorted().join() ?? "";
   });
   return sockets.join(";");
 }
 
 function readStart(path: string): string {
-  // A kernel without IPv6 lacks two of the tables.
+  // A kernel without IPv6 lacks half of the files.
   const file = ignoringSync("ENOENT", () => openSync(path, "r"));
   if (file === undefined) return "";
   try {

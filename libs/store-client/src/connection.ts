@@ -1,6 +1,14 @@
 import { promisify } from "node:util";
 import { type ClientDuplexStream, Metadata, connectivityState, credentials } from "@grpc/grpc-js";
-import { type Clock, Keepalive, TriremeError, afterIterations, systemClock } from "@trireme/base";
+import {
+  type Clock,
+  Keepalive,
+  TriremeError,
+  afterIterations,
+  repeat,
+  systemClock,
+  untilNextPeriod,
+} from "@trireme/base";
 import {
   MaintenanceClient,
   type ResponseHeader,
@@ -67,7 +75,7 @@ export class Connection {
   private readonly keepalive: Keepalive;
   /** Whether a watch has received a response since the last check. */
   private hasWatchData = false;
-  private checker: NodeJS.Timeout | undefined;
+  private readonly checks = new AbortController();
 
   private constructor(endpoint: string, options: ConnectionOptions) {
     this.endpoint = endpoint;
@@ -240,10 +248,11 @@ export class Connection {
     stream.on("error", (error) => this.fail(fromServiceError(error)));
     stream.on("end", () => this.fail(new TriremeError("ServiceUnavailable", "the store closed the session")));
     stream.on("drain", () => this.flushSoon());
-    this.checker = setInterval(() => {
+    const check = async (): Promise<void> => {
       if ((this.watchStreams.size > 0 && !this.hasWatchData) || this.pending.size > 0) this.keepalive.sent();
       this.hasWatchData = false;
-    }, CHECK_MS).unref();
+    };
+    repeat(systemClock, this.checks.signal, () => untilNextPeriod(systemClock, CHECK_MS), check);
   }
 
   private handleResponse(id: bigint, response: SessionResponse["response"]): void {
@@ -275,7 +284,7 @@ export class Connection {
     if (this.error !== undefined) return;
     this.error = error;
     this.keepalive.stop();
-    clearInterval(this.checker);
+    this.checks.abort();
     // Queued requests were never sent.
     for (const { id } of this.waiting) {
       this.pending.get(id)?.reject(notSent(this.endpoint));

@@ -14,6 +14,8 @@ import { type Segment, diskBytesOf } from "./segments.ts";
 
 /** After a crash, the writes since the last checkpoint are recorded again. */
 const CHECKPOINT_MS = 30_000;
+/** Without new records, a checkpoint only has to stay within the five minutes of revisions that the store keeps. */
+const MAX_SKIPPED_CHECKPOINTS = 3;
 
 /** How long a search waits for the store and for a copy from another server. */
 const CATCH_UP_MS = 1500;
@@ -135,10 +137,11 @@ export class History {
     ];
   }
 
-  private scheduleCheckpoint(): void {
+  private scheduleCheckpoint(skipped = 0): void {
     if (this.disabled !== undefined) return;
     this.cancelCheckpoint = this.parts.clock.after(CHECKPOINT_MS, () => {
-      this.checkpointing = this.checkpoint().then(() => this.scheduleCheckpoint());
+      if (this.archive.segments.isSynced && skipped < MAX_SKIPPED_CHECKPOINTS) this.scheduleCheckpoint(skipped + 1);
+      else this.checkpointing = this.checkpoint().then(() => this.scheduleCheckpoint());
     });
   }
 

@@ -95,9 +95,13 @@ export class Segments {
     }
   }
 
+  get isSynced(): boolean {
+    return this.unsynced.size === 0;
+  }
+
   /** Makes all completed appends durable. */
   async sync(): Promise<void> {
-    if (this.unsynced.size === 0) return;
+    if (this.isSynced) return;
     for (const segment of [...this.unsynced]) {
       this.unsynced.delete(segment);
       await this.withFile(segment, constants.O_WRONLY, (file) => file.datasync());

@@ -3,7 +3,7 @@ import { createSocket } from "node:dgram";
 import { existsSync } from "node:fs";
 import { networkInterfaces } from "node:os";
 import { MONITOR_PORT, ipv4Contains, parseIpv4, parseIpv4Cidr } from "@trireme/api";
-import { assert, ignoringSync, systemClock as clock } from "@trireme/base";
+import { assert, ignoringSync, repeat, systemClock as clock, untilNextPeriod } from "@trireme/base";
 import { flag, parseConfigOrExit } from "@trireme/config";
 import { parseMonitorMessage } from "@trireme/health";
 import {
@@ -84,4 +84,6 @@ sample();
 void disks.probe();
 // The probe reports a disk that fails.
 setInterval(() => ignoringSync("EIO", sample), INTERVAL_MS.processes);
-setInterval(() => void disks.probe(), INTERVAL_MS.disks);
+// At the time of the store's periodic writes, so that they share a commit of the file system's journal.
+const untilProbe = (): number => untilNextPeriod(clock, INTERVAL_MS.disks);
+repeat(clock, new AbortController().signal, untilProbe, () => disks.probe());

@@ -6,7 +6,7 @@ import type { EndFact } from "../../model/facts.ts";
 import type { PodEvents } from "../../model/lifecycle/messages.ts";
 import { shutdownStep } from "./shutdown-step.ts";
 
-const CHECK_MS = 500;
+const CHECK_MS = { idle: 1000, active: 500 };
 /** Status message for pods terminated by a node shutdown, the same as kubelet's. */
 const MESSAGE = "Pod was terminated in response to imminent node shutdown.";
 
@@ -43,7 +43,8 @@ export class NodeShutdown {
   start(): void {
     if (this.options.file === undefined) return;
     this.check();
-    this.cancel = this.options.clock.after(untilNextPeriod(this.options.clock, CHECK_MS), () => this.start());
+    const periodMs = this.isActive ? CHECK_MS.active : CHECK_MS.idle;
+    this.cancel = this.options.clock.after(untilNextPeriod(this.options.clock, periodMs), () => this.start());
   }
 
   stop(): void {

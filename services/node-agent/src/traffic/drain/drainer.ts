@@ -68,6 +68,7 @@ export class Drainer {
   private cancelReview: (() => void) | undefined;
   private subscription: Subscription | undefined;
   private isSmallCluster = true;
+  private isOnlyNode = false;
   private unfollow: (() => void) | undefined;
 
   constructor(options: DrainerOptions) {
@@ -87,6 +88,7 @@ export class Drainer {
         if (type === "deleted") this.proxies.delete(object.metadata.name);
         if (type !== "modified") {
           this.isSmallCluster = nodes.list().length <= MAX_NODES_ALWAYS_SUBSCRIBED;
+          this.isOnlyNode = nodes.list().length === 1;
           this.updateSubscription();
         }
         this.review();
@@ -156,7 +158,7 @@ export class Drainer {
   }
 
   private heartbeat(): void {
-    this.publish();
+    if (!this.isOnlyNode) this.publish();
     this.record(this.options.node, {});
     this.cancelHeartbeat = this.options.clock.after(untilNextPeriod(this.options.clock, HEARTBEAT_MS), () =>
       this.heartbeat(),

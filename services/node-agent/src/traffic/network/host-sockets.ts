@@ -16,12 +16,14 @@ import {
   isShareablePort,
   overlaps,
 } from "@trireme/contracts";
-import { listenersFingerprint, readListeners } from "@trireme/machine";
+import { listenersFingerprint, readListeners, socketCounts } from "@trireme/machine";
 import type { Logger } from "@trireme/telemetry";
 import { BRIDGE, TUNNELS } from "./interfaces.ts";
 
-/** For at most this long, a Service keeps port 22 after sshd has started. */
+/** For this long, a Service keeps port 22 after sshd has started. */
 const POLL_MS = 2000;
+/** Polls are skipped while the number of sockets stays the same. A socket that replaces another is found this late. */
+const MAX_SKIPPED_POLLS = 4;
 
 /** Omits the cluster's own sockets, which are on the node's address. Only servers listen on port 8443. Pure. */
 export function foreignListeners(all: readonly Listener[], address: string, isServer: boolean): Listener[] {
@@ -66,6 +68,8 @@ export class HostSocketsWatcher {
   current: HostSockets | undefined;
   private readonly options: HostSocketsOptions;
   private fingerprint = "";
+  private summary = "";
+  private skipped = 0;
   private isFailing = false;
   private isReporting = false;
   private stopped = false;
@@ -106,6 +110,10 @@ export class HostSocketsWatcher {
       .filter(([name]) => ![BRIDGE, ...TUNNELS].includes(name))
       .flatMap(([, all = []]) => all.flatMap((one) => (one.family === "IPv4" && !one.internal ? one.address : [])));
     const addresses = [...new Set([address, ...others.toSorted()])].slice(0, MAX_HOST_ADDRESSES);
+    const summary = [addresses, isServer(), socketCounts()].join();
+    if (!this.isFailing && summary === this.summary && this.skipped++ < MAX_SKIPPED_POLLS) return;
+    this.summary = summary;
+    this.skipped = 0;
     const fingerprint = `${addresses.join()} ${isServer()} ${listenersFingerprint()}`;
     if (fingerprint === this.fingerprint) return;
     this.current = { addresses, listeners: foreignListeners(await readListeners(), address, isServer()) };
