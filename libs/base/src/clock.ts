@@ -70,6 +70,15 @@ export function untilNextPeriod(clock: Pick<Clock, "monotonic">, periodMs: numbe
   return leftMs < periodMs / 10 ? leftMs + periodMs : leftMs;
 }
 
+/** Whether two monotonic times lie in the same period of {@link untilNextPeriod}, whose timers can fire early. */
+export function isSamePeriod(a: number, b: number, periodMs: number): boolean {
+  const earlyMs = 100;
+  return Math.floor((a + earlyMs) / periodMs) === Math.floor((b + earlyMs) / periodMs);
+}
+
+/** The period of renewals, bookmarks and pings that serve a failover, while there is no other server to fail over to. */
+export const STANDALONE_PERIOD_MS = 20_000;
+
 /**
  * Resolves after `ms` (capped at {@link MAX_TIMEOUT_MS}), or rejects with the signal's reason once it aborts. The timer
  * keeps the process alive.

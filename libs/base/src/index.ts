@@ -13,8 +13,10 @@ export { BoundedMap } from "./bounded-map.ts";
 export {
   type Clock,
   MAX_TIMEOUT_MS,
+  STANDALONE_PERIOD_MS,
   afterIterations,
   cpuTime,
+  isSamePeriod,
   pollUntil,
   repeat,
   retryUntil,

@@ -33,6 +33,8 @@ export interface Bus {
   /** Subscribes now and after each reconnect. May be called while disconnected. */
   subscribe(subject: string, handler: BusHandler, options?: SubscribeOptions): Subscription;
   status(): BusStatus;
+  /** Tolerates this much more silence before the server is pinged, until the next call. */
+  expectPause?(ms: number): void;
   /** Calls `listener` on each change of status. Returns a function that removes the listener. */
   onStatus(listener: (status: BusStatus) => void): () => void;
   /** Calls `listener` for each publish that the server denied. Returns a function that removes the listener. */

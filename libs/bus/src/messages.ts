@@ -40,6 +40,8 @@ export interface StreamBookmark {
   readonly atRevision?: number;
   /** All events of this stream up to this store revision have been published. */
   readonly through?: number;
+  /** The next bookmark may be this much later than usual, unless the store changes. */
+  readonly pauseMs?: number;
 }
 
 /** The messages on `tri.v1.event.>`. */
@@ -53,7 +55,7 @@ export const streamCodec: Codec<StreamMessage> = createCodec<StreamMessage>("str
   if (!isCount(m["seq"])) return "seq must be a non-negative integer";
   if (!isCount(m["revision"])) return "revision must be a non-negative integer";
   if (m["kind"] === "bookmark") {
-    for (const name of ["atRevision", "through"]) {
+    for (const name of ["atRevision", "through", "pauseMs"]) {
       if (m[name] !== undefined && !isCount(m[name])) return `${name} must be a non-negative integer`;
     }
     return undefined;

@@ -6,6 +6,7 @@ import {
   errorFrom,
   sleepOn,
   systemClock,
+  untilNextPeriod,
 } from "@trireme/base";
 import { type Logger, type Registry, silentLogger } from "@trireme/telemetry";
 import { Events, type NatsConnection, type Subscription as NatsSubscription, connect } from "nats";
@@ -91,6 +92,7 @@ class NatsBus implements Bus {
   private connectedTo = "";
   private closed = false;
   private receivedAt = 0;
+  private pauseMs = 0;
   private wakeUp: (() => void) | undefined;
   private readonly ended: Promise<void>;
   /** Bytes published since the last completed flush, and whether a flush is in progress. */
@@ -137,6 +139,10 @@ class NatsBus implements Bus {
     this.servers = [...servers];
     if (this.connection === undefined || servers.includes(this.connectedTo)) return;
     this.connection.close().catch((err: unknown) => this.log.debug("failed to close bus connection", { err }));
+  }
+
+  expectPause(ms: number): void {
+    this.pauseMs = ms;
   }
 
   status(): BusStatus {
@@ -275,8 +281,10 @@ class NatsBus implements Bus {
   private async untilUnresponsive(connection: NatsConnection): Promise<TriremeError | undefined> {
     this.receivedAt = performance.now();
     while (!connection.isClosed()) {
-      const leftMs = this.receivedAt + SILENCE_MS - performance.now();
-      if (leftMs > 0) await sleepOn(systemClock, leftMs);
+      const leftMs = this.receivedAt + SILENCE_MS + this.pauseMs - performance.now();
+      // A pause may end early.
+      if (leftMs > SILENCE_MS) await sleepOn(systemClock, untilNextPeriod(systemClock, PING_MS));
+      else if (leftMs > 0) await sleepOn(systemClock, leftMs);
       else if (await this.pingTimeout.wait(ping(connection))) this.receivedAt = performance.now();
       else return new TriremeError("ServiceUnavailable", "the server did not answer a ping");
     }

@@ -1,4 +1,4 @@
-import { TriremeError } from "@trireme/base";
+import { STANDALONE_PERIOD_MS, TriremeError } from "@trireme/base";
 import { MAX_PAYLOAD_BYTES } from "./bus.ts";
 import type { NatsSigner } from "./jwt.ts";
 
@@ -43,6 +43,8 @@ const WRITE_DEADLINE = "2s";
 
 /** Detects dead peers. Two missed pings disconnect a client after about six seconds. */
 const PING_INTERVAL = "2s";
+/** For a server whose only route is its own. Clients detect a dead server with their own pings. */
+const STANDALONE_PING_INTERVAL = `${STANDALONE_PERIOD_MS / 1000}s`;
 
 /** A slow consumer is disconnected once this many bytes are buffered for it. */
 const MAX_PENDING_BYTES = 16 * 1024 * 1024;
@@ -97,7 +99,7 @@ export function natsServerConfig(options: NatsServerOptions): string {
     `max_pending: ${MAX_PENDING_BYTES}`,
     `max_connections: ${MAX_CONNECTIONS}`,
     `write_deadline: ${quote(WRITE_DEADLINE)}`,
-    `ping_interval: ${quote(PING_INTERVAL)}`,
+    `ping_interval: ${quote(options.routes.length === 1 ? STANDALONE_PING_INTERVAL : PING_INTERVAL)}`,
     "ping_max: 2",
     tls("", options),
     "cluster {",

@@ -36,7 +36,7 @@ const MAX_STREAMS = 20_000;
  * Publishes the event streams of one leadership term. Callers must:
  * - `open` a stream before its first event, passing the revision after which it carries every change;
  * - pass events in the order of their revisions;
- * - call `bookmarks` every second, but not between two events of the same revision;
+ * - call `bookmarks` every second, or after the announced pause, but not between two events of the same revision;
  * - create a new publisher with a new epoch for each term.
  */
 export class StreamPublisher {
@@ -96,11 +96,11 @@ export class StreamPublisher {
   }
 
   /** Publishes a bookmark on each stream. All events up to store revision `through` must have been published. */
-  bookmarks(through?: number): void {
-    for (const [subject, stream] of this.streams) this.bookmark(subject, stream, through);
+  bookmarks(through?: number, pauseMs = 0): void {
+    for (const [subject, stream] of this.streams) this.bookmark(subject, stream, through, pauseMs);
   }
 
-  private bookmark(subject: string, stream: Stream, through: number | undefined): void {
+  private bookmark(subject: string, stream: Stream, through: number | undefined, pauseMs = 0): void {
     const message: StreamMessage = {
       v: 1,
       kind: "bookmark",
@@ -109,6 +109,7 @@ export class StreamPublisher {
       revision: stream.revision,
       ...(stream.atRevision === 0 ? {} : { atRevision: stream.atRevision }),
       ...(through === undefined ? {} : { through }),
+      ...(pauseMs === 0 ? {} : { pauseMs }),
     };
     this.publish(subject, streamCodec.encode(message));
   }

@@ -1,4 +1,11 @@
-import { type Clock, PingTimeout, TriremeError, afterIterations } from "@trireme/base";
+import {
+  type Clock,
+  PingTimeout,
+  STANDALONE_PERIOD_MS,
+  TriremeError,
+  afterIterations,
+  untilNextPeriod,
+} from "@trireme/base";
 import type { EventEmitter } from "node:events";
 import { constants } from "node:http2";
 import { type Agent, request as httpsRequest } from "node:https";
@@ -40,6 +47,14 @@ export class ExchangeError extends Error {
   }
 }
 
+interface ApiServerOptions {
+  readonly onDead: () => void;
+  readonly isReplaceable: () => Promise<boolean>;
+  /** Whether the client has no other server. */
+  readonly isOnly: () => boolean;
+  readonly http2: boolean;
+}
+
 /** Maximum number of connections to a server. Further requests wait. */
 const MAX_CONNECTIONS = 64;
 
@@ -71,6 +86,9 @@ export class ApiServer {
   private readonly clock: Clock;
   private readonly onDead: () => void;
   private readonly isReplaceable: () => Promise<boolean>;
+  private readonly isOnly: () => boolean;
+  /** Whether the HTTP/2 connection stays within this machine, where it cannot break without an error. */
+  private isLocal = false;
   private readonly handshakes = new Handshakes();
   /** Connect timeout. Doubles when an attempt times out, so that an overloaded server can still be reached. */
   private connectMs: number;
@@ -97,7 +115,7 @@ export class ApiServer {
     tls: ClientTls,
     timing: ClientTiming,
     clock: Clock,
-    { onDead, isReplaceable, http2 }: { onDead: () => void; isReplaceable: () => Promise<boolean>; http2: boolean },
+    { onDead, isReplaceable, isOnly, http2 }: ApiServerOptions,
   ) {
     const at = address.lastIndexOf(":");
     this.address = address;
@@ -114,6 +132,7 @@ export class ApiServer {
     this.clock = clock;
     this.onDead = onDead;
     this.isReplaceable = isReplaceable;
+    this.isOnly = isOnly;
     this.connectMs = timing.connectMs;
     this.pingTimeout = new PingTimeout(clock, timing.probeMs);
     this.pooled = this.createAgent(true);
@@ -214,6 +233,8 @@ export class ApiServer {
   private dialHttp2(): TLSSocket {
     const socket = connect({ host: this.host, port: this.port, ALPNProtocols: ["h2"], ...this.connectionOptions() });
     socket.setKeepAlive(true, TCP_KEEPALIVE_MS);
+    // A loopback address may be that of a proxy.
+    socket.once("connect", () => (this.isLocal = socket.localAddress === this.host && !this.host.startsWith("127.")));
     this.followHandshake(socket, (reason) => socket.destroy(reason));
     return socket;
   }
@@ -357,11 +378,17 @@ export class ApiServer {
     this.backoffMs = 0;
   }
 
+  private get silenceMs(): number {
+    return this.isLocal && this.isOnly() ? STANDALONE_PERIOD_MS : this.timing.silenceMs;
+  }
+
   private scheduleCheck(): void {
     // If a probe is running, it schedules the next check when it completes.
     if (this.cancelTimer !== undefined || this.isProbing || this.active.size === 0) return;
-    const dueMs = Math.max(this.backoffMs, this.lastActivity + this.timing.silenceMs - this.clock.monotonic());
-    this.cancelTimer = this.clock.after(dueMs, () => {
+    const leftMs = this.lastActivity + this.silenceMs - this.clock.monotonic();
+    // A second server ends the longer silence.
+    const dueMs = leftMs > this.timing.silenceMs ? untilNextPeriod(this.clock, this.timing.silenceMs) : leftMs;
+    this.cancelTimer = this.clock.after(Math.max(this.backoffMs, dueMs), () => {
       this.cancelTimer = undefined;
       void this.checkSilence();
     });
@@ -369,7 +396,7 @@ export class ApiServer {
 
   private async checkSilence(): Promise<void> {
     const before = this.lastActivity;
-    if (!this.isProbing && this.clock.monotonic() - before >= this.timing.silenceMs) {
+    if (!this.isProbing && this.clock.monotonic() - before >= this.silenceMs) {
       this.isProbing = true;
       const alive = await this.isAlive();
       this.isProbing = false;

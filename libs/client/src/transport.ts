@@ -83,6 +83,7 @@ export class Transport {
     const server = new ApiServer(address, this.tls, this.timing, this.clock, {
       onDead: () => this.markDown(address, "not responding"),
       isReplaceable: () => this.isReplaceable(address),
+      isOnly: () => this.pool.addresses.length === 1,
       http2: this.http2,
     });
     this.servers.set(address, server);

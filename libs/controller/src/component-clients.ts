@@ -100,7 +100,7 @@ export function openComponentClients(
       servers.addClient(created, apiServers);
       return created;
     },
-    leases: leasesOf(leaseClient),
+    leases: { ...leasesOf(leaseClient), hasOneServer: () => servers.hasOneServer() },
     bus,
     clock: systemClock,
     prng: createPrng(crypto.getRandomValues(new Uint32Array(1))[0]!),

@@ -30,6 +30,8 @@ export interface LeasePort {
   update(lease: LeaseObject): Promise<LeaseObject>;
   /** Reports the versions after `lease`, and undefined for a deletion. Without this method, candidates poll. */
   watch?(lease: LeaseObject, signal: AbortSignal, onChange: (current: LeaseObject | undefined) => void): Promise<void>;
+  /** Whether the cluster has one server, and so no other candidate. The leader then takes a longer Lease. */
+  readonly hasOneServer?: () => boolean;
 }
 
 /** Namespace for leader election Leases. */

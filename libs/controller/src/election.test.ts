@@ -72,7 +72,7 @@ function setup() {
   const clock = new ManualClock();
   const leases = new Leases();
   const candidate = (identity: string) => {
-    const port = Object.assign(leases.port(), { latencyMs: 0 });
+    const port = Object.assign(leases.port(), { latencyMs: 0, isAlone: false });
     const update = async (lease: LeaseObject): Promise<LeaseObject> => {
       if (port.latencyMs > 0) await sleepOn(clock, port.latencyMs);
       return port.update(lease);
@@ -82,7 +82,7 @@ function setup() {
     const election = createElection({
       name: "scheduler",
       identity,
-      leases: { ...port, update },
+      leases: { ...port, update, hasOneServer: () => port.isAlone },
       clock,
       onAcquired: (fence, signal) => {
         events.push(`won ${fence}`);
@@ -291,4 +291,44 @@ it("a Leadership stands by a minute after it has lost the Lease", async () => {
   expect(events).toEqual(["catch up", "started", "stopped"]);
   await advance(20_000);
   expect(events.slice(3)).toEqual(["standby"]);
+});
+
+describe("the leader of a cluster with one server", () => {
+  async function alone(ms: number) {
+    const world = setup();
+    const a = world.candidate("a");
+    a.port.isAlone = true;
+    a.election.start();
+    await world.advance(ms);
+    return { ...world, a };
+  }
+
+  it("renews three times a minute, and keeps the Lease from a candidate that it has not observed", async () => {
+    const { a, advance, candidate, leases } = await alone(5000);
+    candidate("b").election.start();
+    leases.writes = 0;
+    await advance(60_000);
+    expect([leases.writes, leases.lease?.spec.holderIdentity, a.events.length]).toEqual([3, "a", 1]);
+  });
+
+  it("does not wait for its own long Lease after a restart", async () => {
+    const { a, advance, candidate } = await alone(5000);
+    a.port.broken = "hangs";
+    const { election } = candidate("a");
+    election.start();
+    await advance(100);
+    expect(election.isLeader).toBe(true);
+  });
+
+  it.each([20_100, 29_000, 39_900])("is replaced in the usual time if a server has joined at %i ms", async (ms) => {
+    const { a, advance, candidate } = await alone(ms);
+    const b = candidate("b");
+    a.port.isAlone = false;
+    b.election.start();
+    await advance(2000);
+    expect(a.election.isLeader).toBe(true);
+    a.port.broken = "hangs";
+    await advance(7100);
+    expect([a.election.isLeader, b.election.isLeader]).toEqual([false, true]);
+  });
 });

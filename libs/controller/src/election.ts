@@ -1,4 +1,12 @@
-import { type Clock, RunningClock, assert, errorFrom, systemClock, untilNextPeriod } from "@trireme/base";
+import {
+  type Clock,
+  RunningClock,
+  STANDALONE_PERIOD_MS,
+  assert,
+  errorFrom,
+  systemClock,
+  untilNextPeriod,
+} from "@trireme/base";
 import { type Logger, type Registry, silentLogger } from "@trireme/telemetry";
 import {
   ELECTION_TIMING,
@@ -64,6 +72,8 @@ interface Term {
   renewedAt: number;
   /** See {@link leaseExtensionMs}. */
   extensionMs: number;
+  /** Monotonic time until which the only server skips renewals. The Lease is longer by as much. */
+  restsUntil: number;
   cancelDeadline: () => void;
 }
 
@@ -142,6 +152,7 @@ class LeaseElection implements Election {
 
   private nextDelayMs(): number {
     const { renewMs } = this.timing;
+    if (this.term !== undefined && this.isResting(this.term)) return untilNextPeriod(this.timers, renewMs);
     const now = this.clock.monotonic();
     // A renewal is due at most one period after the last successful one was sent, so failures are retried promptly.
     const [dueMs, periodMs] =
@@ -149,6 +160,11 @@ class LeaseElection implements Election {
         ? [this.observer.expiresInMs(now), renewMs / 2]
         : [this.term.renewedAt + renewMs - now, renewMs];
     return Math.max(MIN_DELAY_MS, Math.min(dueMs, untilNextPeriod(this.timers, periodMs)));
+  }
+
+  /** Checked in each usual period, so the Lease has its usual duration again soon after a second server has joined. */
+  private isResting({ restsUntil }: Term): boolean {
+    return this.timers.monotonic() < restsUntil && this.options.leases.hasOneServer?.() === true;
   }
 
   private observe(lease: LeaseObject | undefined): ElectionStep {
@@ -212,6 +228,7 @@ class LeaseElection implements Election {
       controller: new AbortController(),
       renewedAt: sentAt,
       extensionMs: leaseExtensionMs(0, this.clock.monotonic() - sentAt),
+      restsUntil: 0,
       cancelDeadline: () => {},
     };
     if (this.clock.monotonic() - sentAt >= this.timing.renewDeadlineMs) return;
@@ -225,9 +242,13 @@ class LeaseElection implements Election {
   }
 
   private async renew(term: Term): Promise<void> {
+    if (this.isResting(term)) return;
     const { leases } = this.options;
     const sentAt = this.clock.monotonic();
-    const lease = await leases.update(this.renewedLease(term)).catch((thrown: unknown) => {
+    const restMs = leases.hasOneServer?.() ? STANDALONE_PERIOD_MS : 0;
+    const dueAt = this.timers.monotonic() + untilNextPeriod(this.timers, STANDALONE_PERIOD_MS);
+    term.restsUntil = 0;
+    const lease = await leases.update(this.renewedLease(term, restMs)).catch((thrown: unknown) => {
       if (errorFrom(thrown).code !== "Conflict") throw thrown;
       // An earlier renewal whose response was lost conflicts too.
       return leases.get(term.lease.metadata.name);
@@ -245,6 +266,9 @@ class LeaseElection implements Election {
     term.lease = lease;
     if (lease.spec.renewTime === spec.renewTime) return;
     term.renewedAt = sentAt;
+    // After a conflict, the Lease is that of an earlier renewal, which may be short.
+    if (this.durationMs(lease) >= this.timing.leaseMs + STANDALONE_PERIOD_MS)
+      term.restsUntil = dueAt - this.timing.renewMs / 2;
     term.extensionMs = leaseExtensionMs(term.extensionMs, this.clock.monotonic() - sentAt);
     this.setDeadline(term);
   }
@@ -306,8 +330,8 @@ class LeaseElection implements Election {
     };
   }
 
-  private renewedLease({ lease, extensionMs }: Term): LeaseObject {
-    const leaseDurationSeconds = Math.ceil((this.timing.leaseMs + extensionMs) / 1000);
+  private renewedLease({ lease, extensionMs }: Term, restMs: number): LeaseObject {
+    const leaseDurationSeconds = Math.ceil((this.timing.leaseMs + extensionMs + restMs) / 1000);
     return { ...lease, spec: { ...lease.spec, leaseDurationSeconds, renewTime: this.now() } };
   }
 

@@ -15,7 +15,7 @@ function event(seq: number, revision: number, object: ApiObject | undefined, nam
 function bookmark(
   seq: number,
   revision: number,
-  more: { atRevision?: number; epoch?: string; through?: number } = {},
+  more: { atRevision?: number; epoch?: string; through?: number; pauseMs?: number } = {},
 ): StreamMessage {
   return { v: 1, kind: "bookmark", epoch: "7", seq, revision, ...more };
 }
@@ -65,6 +65,15 @@ describe("InformerCore", () => {
     core.onStream(bookmark(0, 10));
     for (let tick = 1; tick < MAX_SILENT_TICKS; tick++) expect(core.onTick().commands).toEqual([]);
     expect(core.onTick().commands).toMatchObject([{ type: "watch", from: 10 }]);
+  });
+
+  it("tolerates an announced pause of the bookmarks, and no more", () => {
+    const core = streaming();
+    core.onStream(bookmark(0, 10, { pauseMs: 20_000 }));
+    for (let tick = 1; tick < 20 + MAX_SILENT_TICKS; tick++) expect(core.onTick().commands).toEqual([]);
+    expect(core.onTick().commands).toMatchObject([{ type: "watch", from: 10 }]);
+    core.onStream(bookmark(0, 10, { through: 15, pauseMs: 20_000 }));
+    expect([core.mode, core.complete]).toEqual(["stream", 15]);
   });
 
   it("follows a new relay without a watch if the resource has not changed", () => {

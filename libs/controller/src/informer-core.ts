@@ -22,6 +22,9 @@ export interface InformerOutput<T> {
 /** Reason why the informer stopped following the stream. Used as a metric label. */
 export type LeaveReason = "gap" | "epoch" | "silence" | "disconnected" | "fetch" | "relist";
 
+/** Interval at which the stream is checked for silence. */
+export const TICK_MS = 1000;
+
 /**
  * The relay sends a bookmark per tick, and is presumed dead at this many ticks without a message. Ticks are counted
  * instead of time, so that a stall of this process does not look like silence.
@@ -62,6 +65,7 @@ export class InformerCore<T extends ApiObject> {
   private seenRevision = 0;
   private seenCount = 0;
   private position: StreamPosition = { epoch: "", seq: 0 };
+  /** Negative during a pause that the last message has announced. */
   private silentTicks = 0;
   /** The relay's last periodic bookmark since the last list. */
   private lastBookmark: Bookmark | undefined;
@@ -151,7 +155,7 @@ export class InformerCore<T extends ApiObject> {
         // The cache misses nothing if the resource has not changed in the meantime.
         return this.complete >= message.revision ? this.followStream(message) : this.leaveStream(relation);
       case "current":
-        this.silentTicks = 0;
+        this.silentTicks = -pauseTicksOf(message);
         return message.kind === "bookmark" ? this.applyBookmark(message) : NO_OUTPUT;
       case "next":
         this.silentTicks = 0;
@@ -223,8 +227,8 @@ export class InformerCore<T extends ApiObject> {
     this.backlog = [];
     this.failures = 0;
     this.position = { epoch: message.epoch, seq: message.seq };
-    this.silentTicks = 0;
-    if (message.kind === "bookmark") this.advance(message.revision);
+    this.silentTicks = -pauseTicksOf(message);
+    if (message.kind === "bookmark") this.advance(Math.max(message.revision, message.through ?? 0));
     return { changes: [], commands: [{ type: "closeWatch" }] };
   }
 
@@ -293,6 +297,10 @@ export class InformerCore<T extends ApiObject> {
   private nextDelay(): number {
     return backoffDelay(RETRY_BACKOFF, this.failures++);
   }
+}
+
+function pauseTicksOf(message: StreamMessage): number {
+  return message.kind === "bookmark" ? (message.pauseMs ?? 0) / TICK_MS : 0;
 }
 
 function concat<T>(outputs: readonly InformerOutput<T>[]): InformerOutput<T> {

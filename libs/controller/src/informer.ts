@@ -2,7 +2,7 @@ import { type Clock, hasCode, systemClock, untilNextPeriod } from "@trireme/base
 import { type Bus, type StreamMessage, listen, streamCodec } from "@trireme/bus";
 import type { ApiObject, WatchEvent } from "@trireme/client";
 import { type Logger, type Registry, silentLogger } from "@trireme/telemetry";
-import { type InformerCommand, InformerCore, type InformerOutput } from "./informer-core.ts";
+import { type InformerCommand, InformerCore, type InformerOutput, TICK_MS } from "./informer-core.ts";
 import type { Change, Informer, ListWatch } from "./informer-types.ts";
 import { type InformerMetrics, informerMetrics } from "./metrics.ts";
 import { shareEqualParts } from "./share.ts";
@@ -26,9 +26,6 @@ export interface InformerOptions<T extends ApiObject> {
   readonly onRead?: (kind: "list" | "watch", ok: boolean) => void;
 }
 
-/** Interval at which the stream is checked for silence. */
-const TICK_MS = 1000;
-
 /** Interval between relists, which correct any undetected cache drift. */
 const RELIST_MS = 600_000;
 /** Lengthens the interval of large caches. Otherwise the relists of all nodes cost the square of the cluster's size. */
@@ -36,6 +33,21 @@ const RELIST_MS_PER_OBJECT = 3000;
 
 /** Jitter factor for the relist interval, so that informers do not all list at once. */
 const RELIST_SPREAD = 0.2;
+
+const tickListeners = new WeakMap<Bus, Set<() => void>>();
+
+/** Calls `listener` at each tick, until the returned function is called. The informers of a bus share one timer. */
+function onTick(bus: Bus, clock: Clock, listener: () => void): () => void {
+  const listeners = tickListeners.get(bus) ?? new Set();
+  const tick = (): void => {
+    if (listeners.size === 0) return void tickListeners.delete(bus);
+    clock.after(untilNextPeriod(clock, TICK_MS), tick);
+    for (const one of listeners) one();
+  };
+  if (!tickListeners.has(bus)) clock.after(untilNextPeriod(clock, TICK_MS), tick);
+  tickListeners.set(bus, listeners.add(listener));
+  return () => void listeners.delete(listener);
+}
 
 /** Creates an informer. Call `start` to run it. */
 export function createInformer<T extends ApiObject>(options: InformerOptions<T>): Informer<T> {
@@ -113,6 +125,8 @@ class CachingInformer<T extends ApiObject> implements Informer<T> {
         if (message.kind === "event") {
           shareEqualParts(message.object, this.core.store.get(message.key) ?? this.lastStreamed);
           this.lastStreamed = message.object;
+        } else {
+          stream.bus.expectPause?.(message.pauseMs ?? 0);
         }
         this.handle(this.core.onStream(message));
       };
@@ -127,10 +141,7 @@ class CachingInformer<T extends ApiObject> implements Informer<T> {
       this.cleanups.add(
         stream.bus.onStatus((status) => status === "disconnected" && this.handle(this.core.onBusDown())),
       );
-      this.every(
-        () => untilNextPeriod(this.clock, TICK_MS),
-        () => this.handle(this.core.onTick()),
-      );
+      this.cleanups.add(onTick(stream.bus, this.clock, () => this.handle(this.core.onTick())));
     }
     this.every(
       () =>

@@ -27,6 +27,14 @@ describe("ServerDirectory", () => {
     expect(addressesOn([], ["a"])).toEqual([]);
   });
 
+  it("has one server only until another process has recorded a second one", () => {
+    const shared = { ...options, apiServers: ["a:6443"], file: join(dir, "growing.json") };
+    const reader = new ServerDirectory(shared);
+    expect(reader.hasOneServer()).toBe(true);
+    new ServerDirectory({ ...shared, writes: true }).update(sliceOf("kubernetes", ["s1", "a"], ["s2", "b"]));
+    expect(reader.hasOneServer()).toBe(false);
+  });
+
   it("keeps the address of the only server while the slice has its previous one", () => {
     const directory = new ServerDirectory(options);
     directory.update(sliceOf("kubernetes", ["s1", "new"]));

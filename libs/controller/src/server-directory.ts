@@ -51,6 +51,17 @@ export class ServerDirectory {
     return this.known;
   }
 
+  /** Whether there is one server, also according to the file, in which the apiserver records a new server at once. */
+  hasOneServer(): boolean {
+    const { file } = this.options;
+    if (file === undefined || this.known.length > 1) return false;
+    try {
+      return (readServers(file) ?? this.known).length === 1;
+    } catch {
+      return false;
+    }
+  }
+
   /** Calls `listener` with each new list. */
   onChange(listener: (servers: readonly Server[]) => void): void {
     this.listeners.push(listener);
@@ -114,7 +125,7 @@ export class ServerDirectory {
     const stopping = new AbortController();
     const onError = (thrown: unknown) =>
       this.options.log.debug("failed to read server list", { err: errorFrom(thrown) });
-    const refresh = () => this.refresh(client).catch(onError);
+    const refresh = async () => this.hasOneServer() || this.refresh(client).catch(onError);
     repeat(clock, stopping.signal, () => untilNextPeriod(clock, POLL_MS), refresh);
     return () => stopping.abort();
   }

@@ -6,7 +6,7 @@ import { setImmediate } from "node:timers/promises";
 import { ManualClock } from "@trireme/base";
 import type { ServerStatus } from "@trireme/contracts";
 import { silentLogger } from "@trireme/telemetry";
-import { afterEach, beforeEach, expect, it } from "vitest";
+import { afterEach, beforeEach, expect, it, onTestFinished } from "vitest";
 import { type OutageParts, OutageReporter } from "./outage.ts";
 
 const OBJECTS: Record<string, object> = {
@@ -127,4 +127,17 @@ it("sends nothing for a short outage", async () => {
     await run(5, "uuu", { writes: true });
   }
   expect(texts).toEqual([]);
+});
+
+it("probes nothing between the rare renewals of the only server, and reports their end", async () => {
+  OBJECTS["endpointslices"] = { endpoints: [{}] };
+  onTestFinished(() => void delete OBJECTS["endpointslices"]);
+  start("s1");
+  for (let i = 0; i < 5; i++) {
+    await run(1, "L", { writes: true });
+    await run(19, "L");
+  }
+  expect(probes).toBe(0);
+  await run(40, "f");
+  expect(texts).toHaveLength(1);
 });

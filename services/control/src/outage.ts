@@ -6,6 +6,8 @@
 import { readFileSync } from "node:fs";
 import {
   type Alert,
+  ENDPOINTSLICES,
+  type EndpointSlice,
   LEASES,
   NOTIFICATIONCHANNELS,
   type NotificationChannel,
@@ -15,7 +17,7 @@ import {
   formatTime,
 } from "@trireme/api";
 import type { ConnectedApiserver } from "@trireme/apiserver";
-import { repeat, untilNextPeriod } from "@trireme/base";
+import { STANDALONE_PERIOD_MS, repeat, untilNextPeriod } from "@trireme/base";
 import { ELECTION_NAMESPACE, electionLeaseName } from "@trireme/controller";
 import { CLUSTER_CHANNELS, type ClusterStatus, isHeartbeat } from "@trireme/contracts";
 import { NO_CONTROLLERS, type Outage, lostMajority, rejectedWrites, starvedCpu } from "@trireme/health";
@@ -59,6 +61,8 @@ export class OutageReporter {
   private saved = "[]";
   private revision: number | undefined;
   private writtenAt = 0;
+  /** Checks since the last renewal. */
+  private missed = 0;
   private checks = 0;
   /** The id of the outage at the last check. */
   private cause: string | undefined;
@@ -100,7 +104,8 @@ export class OutageReporter {
       this.writtenAt = this.parts.clock.now();
       this.alert = undefined;
       this.checks = 0;
-    } else if (channels().length > 0) {
+      this.missed = 0;
+    } else if (this.isRenewalDue(++this.missed) && channels().length > 0) {
       const status = await apiserver.clusterStatus();
       const { outage, reporter } = explain(status);
       this.checks = outage.id === this.cause ? this.checks + 1 : 1;
@@ -113,6 +118,13 @@ export class OutageReporter {
     // Without an alert, a report announces the end of the outage.
     const hasEnded = this.notifiers.size > 0 && this.checks === 0;
     if (this.alert !== undefined || hasEnded) await this.report(channels());
+  }
+
+  /** The only server of a cluster renews its Lease less often. */
+  private isRenewalDue(missed: number): boolean {
+    const [slice] = this.parts.apiserver.cached(ENDPOINTSLICES, "default/kubernetes");
+    const servers = (slice?.object as EndpointSlice | undefined)?.endpoints;
+    return servers?.length !== 1 || missed * CHECK_MS >= STANDALONE_PERIOD_MS;
   }
 
   private async report(channels: readonly NotificationChannel[]): Promise<void> {

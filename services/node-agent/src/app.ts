@@ -224,6 +224,11 @@ export class Agent {
     await this.run(new GrpcServer({ address, port, tls, filter, logs, streams, pods: index, projectOf, log }));
     const health = new HealthReader(cri, kubelet, clock);
     const { nodes } = informers;
+    const isStandalone = (): boolean =>
+      this.config.withServer &&
+      this.cluster.servers.servers.length === 1 &&
+      nodes.hasSynced &&
+      nodes.list().length === 1;
     void this.run(
       new Registration({
         images: new ImageReport(cri, clock, log),
@@ -232,14 +237,15 @@ export class Agent {
         health,
         bus,
         nodes,
+        isStandalone,
         network,
         kernel,
         clock,
         log,
       }),
     ).then((node) => {
-      this.run(new Heartbeat(bus, name, clock));
-      const sources = { cgroups, index, dir, traffic: network.traffic };
+      this.run(new Heartbeat(bus, name, clock, isStandalone));
+      const sources = { cgroups, index, dir, isStandalone, traffic: network.traffic };
       this.run(new UsageSampler({ ...sources, bus, node: name, recorder: this.usage, clock, log }));
       this.isReady = true;
       log.info("agent ready", { podCidr: node.spec?.podCIDR });

@@ -25,6 +25,11 @@ const status = async (): Promise<ClusterStatus> =>
 const inPod = (script: string): Promise<string> => kubectl("exec", "probe", "--", "sh", "-c", script);
 const nodeNames = (): Promise<string> => kubectl("get", "nodes", "-o", "jsonpath={.items[*].metadata.name}");
 
+async function leaseSeconds(): Promise<number[]> {
+  const text = await kubectl("get", "leases", "-n", "kube-system", "-o", "jsonpath={..leaseDurationSeconds}");
+  return text.split(" ").map(Number);
+}
+
 beforeAll(async () => {
   await machines.tri("up", "--small");
   address = (await status()).servers[0]!.address;
@@ -58,6 +63,11 @@ it("gives the agent the permissions of a node, including renewal", async () => {
   await expect(machines.tri("node", "remove", "server1")).rejects.toThrow('"server1" is a server');
 });
 
+it("keeps the state of containerd in memory, and takes long Leases", async () => {
+  expect(await must("stat", ["-fc", "%T", `${DIR}/hosts/server1/containerd/state`])).toContain("tmpfs");
+  await eventually("long Leases", async () => expect(Math.min(...(await leaseSeconds()))).toBeGreaterThan(20));
+});
+
 it("grows to three servers and three nodes, and then survives the loss of the first machine", async () => {
   await kubectl("create", "secret", "generic", "kept", "--from-literal=value=before");
   await machines.tri("up", "--servers", "2", "--nodes", "2");
@@ -66,6 +76,7 @@ it("grows to three servers and three nodes, and then survives the loss of the fi
   const command = `./tri server --name server3 --with-node --join https://${address}:6443 --token ${token}`;
   expect((await machines.type({ host: "server3", command })).stdout).toContain("has joined");
   await eventually("three nodes", async () => expect(await nodeNames()).toBe("node2 server1 server3"));
+  await eventually("usual Leases", async () => expect(Math.max(...(await leaseSeconds()))).toBeLessThan(20));
 
   await machines.tri("host", "kill", "server1");
   await eventually("the other servers have the data", async () => {

@@ -1,4 +1,4 @@
-import { type Clock, TriremeError } from "@trireme/base";
+import { type Clock, STANDALONE_PERIOD_MS, TriremeError } from "@trireme/base";
 import type { Resource } from "@trireme/api";
 import type { WatchOptions } from "../request/request.ts";
 import { parseRevision } from "./object-store.ts";
@@ -281,10 +281,13 @@ export class WatchSession {
     }
   }
 
-  private scheduleBookmark(): void {
+  /** Repeats a revision only to show that the watch is alive. */
+  private scheduleBookmark(last?: { readonly revision: number; readonly at: number }): void {
     this.cancelBookmark = this.clock.after(BOOKMARK_EVERY_MS, () => {
-      this.requestBookmark();
-      if (!this.ended) this.scheduleBookmark();
+      const next = { revision: this.cache.revision, at: this.clock.monotonic() };
+      const isDue = next.revision !== last?.revision || next.at - last.at >= STANDALONE_PERIOD_MS;
+      if (isDue) this.requestBookmark();
+      if (!this.ended) this.scheduleBookmark(isDue ? next : last);
     });
   }
 }

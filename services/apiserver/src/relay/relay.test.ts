@@ -23,6 +23,7 @@ import {
 } from "@trireme/bus";
 import { silentLogger } from "@trireme/telemetry";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
+import { hostObject } from "../auth/node/host-records.ts";
 import { ADMIN, type Fixture, podNamed, startPipeline } from "../../testing/fixture.ts";
 import { pipelineLeases } from "./pipeline-leases.ts";
 import { Relay } from "./relay.ts";
@@ -102,6 +103,34 @@ describe("the relay", () => {
       expect(["next", "current"]).toContain(compareStreamMessage(position, message));
       position = { epoch: message.epoch, seq: message.seq };
     }
+  });
+
+  it("pauses the bookmarks of one machine until the next write, and never those of two", async () => {
+    const join = (name: string, role: "server" | "node") =>
+      fixture.create({
+        ...hostObject({ name, role, address: "10.0.0.1", hostId: name }, 0),
+        apiVersion: "v1",
+        kind: "ConfigMap",
+      });
+    const pods = listen(eventSubject(PODS));
+    const messagesIn = async (seconds: number): Promise<StreamMessage[]> => {
+      for (let i = 0; i < seconds; i++) {
+        await fixture.core.reads.fresh();
+        clock.advance(1000);
+        await new Promise(setImmediate);
+        hub.deliver();
+      }
+      return pods.splice(0);
+    };
+    await join("server1", "server");
+    await startRelay("server1");
+    await until(() => pods.length > 0);
+    await messagesIn(25);
+    expect(await messagesIn(5)).toEqual([]);
+    await fixture.create(podNamed("a"));
+    expect((await messagesIn(1)).at(-1)).toMatchObject({ through: fixture.cache.revision, pauseMs: 20_000 });
+    await join("node2", "node");
+    expect((await messagesIn(3)).map((one) => "pauseMs" in one)).toEqual([false, false, false]);
   });
 
   it("is restarted after a failure, with a new epoch so that consumers notice the lost event", async () => {

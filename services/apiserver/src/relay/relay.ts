@@ -1,5 +1,5 @@
 import { type ActorRef, ActorSystem, type Behaviour } from "@trireme/actor";
-import { type Clock, untilNextPeriod } from "@trireme/base";
+import { type Clock, STANDALONE_PERIOD_MS, untilNextPeriod } from "@trireme/base";
 import {
   type KubeObject,
   NODES,
@@ -23,6 +23,7 @@ import {
 } from "@trireme/bus";
 import { type Election, createElection } from "@trireme/controller";
 import type { Counter, Logger, Registry } from "@trireme/telemetry";
+import { countServers, hasOneMachine } from "../auth/node/host-records.ts";
 import type { RequestPipeline } from "../pipeline/pipeline.ts";
 import { addressesOnly, isUnchangedIn, peerOnly } from "../registry/views.ts";
 import type { StoredEvent, StoredObject } from "../request/stored-object.ts";
@@ -31,6 +32,8 @@ import { pipelineLeases } from "./pipeline-leases.ts";
 
 /** Bookmark interval. Consumers treat a stream as lost after 3 to 4 s without a message. */
 const BOOKMARK_EVERY_MS = 1000;
+/** Bookmarks do not pause this soon after a start or a reconnect: consumers may lack the key, or have missed messages. */
+const SETTLE_MS = 10_000;
 
 /** Maximum number of messages under one signature. */
 const MAX_BATCH = 256;
@@ -78,6 +81,8 @@ export class Relay {
   private readonly system: ActorSystem;
   private actor: ActorRef<Message> | undefined;
   private nextEpoch = 0;
+  private settledAt = 0;
+  private pause: { readonly revision: number; readonly until: number } | undefined;
   private cancelTimer: (() => void) | undefined;
 
   constructor(options: RelayOptions) {
@@ -89,7 +94,10 @@ export class Relay {
     this.election = createElection({
       name: "relay",
       identity: name,
-      leases: pipelineLeases(pipeline, { [STREAM_KEY_ANNOTATION]: this.signer.publicKey }),
+      leases: {
+        ...pipelineLeases(pipeline, { [STREAM_KEY_ANNOTATION]: this.signer.publicKey }),
+        hasOneServer: () => countServers(options.cache) === 1,
+      },
       ...shared,
       onAcquired: (fence) => this.begin(Number(fence.slice(fence.indexOf("=") + 1))),
       onLost: () => this.end(),
@@ -126,7 +134,7 @@ export class Relay {
 
   /** Starts a new epoch, and publishes the cache's events and periodic bookmarks until an event may have been skipped. */
   private follow(): void {
-    const { cache, clock, resources } = this.options;
+    const { bus, cache, clock, resources } = this.options;
     const onReset = (): void => this.interrupt({ type: "reset" });
     this.stopFollowing();
     for (const resource of resources) {
@@ -136,11 +144,28 @@ export class Relay {
     const scheduleBookmarks = (): void => {
       this.cancelTimer = clock.after(untilNextPeriod(clock, BOOKMARK_EVERY_MS), () => {
         scheduleBookmarks();
-        this.supervised(() => this.publisher?.bookmarks(cache.revision));
+        this.supervised(() => this.publishBookmarks());
       });
     };
     scheduleBookmarks();
+    const unsettle = (): void => {
+      this.settledAt = clock.monotonic() + SETTLE_MS;
+      this.pause = undefined;
+    };
+    unsettle();
+    this.unsubscribe.push(bus.onStatus(unsettle));
     this.supervised(() => this.openStreams(String(this.nextEpoch++)));
+  }
+
+  /** In a cluster of one machine, bookmarks pause until the next write. So no cache reaches a revision later. */
+  private publishBookmarks(): void {
+    const { bus, cache, clock } = this.options;
+    const now = clock.monotonic();
+    if (this.pause?.revision === cache.revision && now < this.pause.until) return;
+    const pauseMs = now >= this.settledAt && hasOneMachine(cache) ? STANDALONE_PERIOD_MS : 0;
+    this.pause = { revision: cache.revision, until: now + pauseMs };
+    bus.expectPause?.(pauseMs);
+    this.publisher?.bookmarks(cache.revision, pauseMs);
   }
 
   /** Runs `work`. A failure restarts the relay and does not reach the cache. */
@@ -159,6 +184,7 @@ export class Relay {
 
   private stopFollowing(): void {
     this.cancelTimer?.();
+    this.options.bus.expectPause?.(0);
     for (const one of this.unsubscribe.splice(0)) one();
   }
 

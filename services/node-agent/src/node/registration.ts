@@ -8,7 +8,16 @@ import {
   formatMicroTime,
   isNodeReady,
 } from "@trireme/api";
-import { type Clock, backoffDelay, errorFrom, hasCode, sleepOn, untilNextPeriod } from "@trireme/base";
+import {
+  type Clock,
+  STANDALONE_PERIOD_MS,
+  backoffDelay,
+  errorFrom,
+  hasCode,
+  isSamePeriod,
+  sleepOn,
+  untilNextPeriod,
+} from "@trireme/base";
 import type { Bus } from "@trireme/bus";
 import type { ApiClient, ResourceClient } from "@trireme/client";
 import type { Informer } from "@trireme/controller";
@@ -44,6 +53,8 @@ export interface RegistrationOptions {
   readonly images: ImageReport;
   readonly bus: Pick<Bus, "status">;
   readonly nodes: Pick<Informer<Node>, "get" | "onChange">;
+  /** Whether this machine is the whole cluster. */
+  readonly isStandalone?: () => boolean;
   /** The pod network. Notified of Node updates, and reports connectivity problems. */
   readonly network: {
     onNode(node: Node): void;
@@ -192,10 +203,11 @@ export class Registration {
   }
 
   private async renewLease(): Promise<void> {
-    const { bus, clock, machine } = this.options;
-    const interval = bus.status() === "connected" ? LEASE_MS : LEASE_WITHOUT_BUS_MS;
-    // Skip the renewal unless the next check would fall outside the renewal interval.
-    if (this.node === undefined || clock.monotonic() + STATUS_CHECK_MS - this.renewedAt <= interval) return;
+    const { bus, clock, isStandalone, machine } = this.options;
+    const withBusMs = isStandalone?.() ? STANDALONE_PERIOD_MS : LEASE_MS;
+    const interval = bus.status() === "connected" ? withBusMs : LEASE_WITHOUT_BUS_MS;
+    // Renew at the check that begins a period, so that the write shares a sync with those of a server on this machine.
+    if (this.node === undefined || isSamePeriod(clock.monotonic(), this.renewedAt, interval)) return;
     const renewTime = formatMicroTime(clock.now());
     const spec = { holderIdentity: machine.name, leaseDurationSeconds: NODE_LEASE_MS / 1000, renewTime };
     for (let attempt = 1; ; attempt++) {

@@ -28,6 +28,16 @@ export function cachedHosts(cache: WatchCache): HostRecord[] {
   return [...cache.of(RESOURCE).range(prefix)].flatMap(({ object }) => recordOf(object) ?? []);
 }
 
+export function countServers(cache: WatchCache): number {
+  return cachedHosts(cache).filter(({ role }) => role === "server").length;
+}
+
+/** Whether exactly one machine has a record. */
+export function hasOneMachine(cache: WatchCache): boolean {
+  const [first, second] = cache.of(RESOURCE).range(`${JOIN_NAMESPACE}/${hostRecordName("")}`);
+  return first !== undefined && second === undefined;
+}
+
 /** Whether a server of this name has a record. False until the cache is filled, and true if no server has a record. */
 export function isServer(cache: WatchCache, name: string): boolean {
   const record = cache.of(RESOURCE).get(`${JOIN_NAMESPACE}/${hostRecordName(name)}`);

@@ -7,14 +7,20 @@ import {
   type Resource,
   formatMicroTime,
 } from "@trireme/api";
-import { type Clock, errorFrom, ignoring, untilNextPeriod } from "@trireme/base";
+import { type Clock, STANDALONE_PERIOD_MS, errorFrom, ignoring, untilNextPeriod } from "@trireme/base";
 import { probePort } from "@trireme/system";
 import type { Logger } from "@trireme/telemetry";
 import type { RequestPipeline } from "../../pipeline/pipeline.ts";
 import { deepEqual } from "../../registry/equality.ts";
 import type { ConsistentReads } from "../../storage/consistent-reads.ts";
 import type { WatchCache } from "../../storage/watch-cache.ts";
-import { type HostRecord, cachedHosts, freshHosts, subscribeHosts } from "../../auth/node/host-records.ts";
+import {
+  type HostRecord,
+  cachedHosts,
+  countServers,
+  freshHosts,
+  subscribeHosts,
+} from "../../auth/node/host-records.ts";
 import { JOIN_CALLER } from "./record-host.ts";
 
 /** Interval between Lease renewals. */
@@ -85,14 +91,14 @@ export class ServerList {
 
   start(): void {
     const { cache } = this.parts;
-    const count = (): number => cachedHosts(cache).filter(({ role }) => role === "server").length;
-    let known = count();
+    let known = countServers(cache);
     // List a new server immediately. Otherwise machines that have it in their configuration would drop it again.
     subscribeHosts(cache, () => {
       const before = known;
-      known = count();
+      known = countServers(cache);
       if (known <= before || this.stopped) return;
-      void this.tryReconcile();
+      // The Lease of the only server is too old for the usual periods.
+      void (before === 1 ? this.turn() : this.tryReconcile());
     });
     const onEvent = ({ path }: { readonly path: string }): void => {
       if (path.startsWith(LEASE_PATH)) this.observe(path.slice(LEASE_PATH.length));
@@ -114,23 +120,27 @@ export class ServerList {
   }
 
   private async turn(): Promise<void> {
+    let periodMs = RENEW_MS;
     try {
       await this.renew();
       await this.reconcile();
+      if (countServers(this.parts.cache) === 1) periodMs = STANDALONE_PERIOD_MS;
     } catch (thrown) {
       this.parts.log.debug("failed to reconcile server list", { err: thrown });
     }
     const { clock } = this.parts;
-    if (!this.stopped) this.cancel = clock.after(untilNextPeriod(clock, RENEW_MS), () => void this.turn());
+    this.cancel?.();
+    if (!this.stopped) this.cancel = clock.after(untilNextPeriod(clock, periodMs), () => void this.turn());
   }
 
   private async renew(): Promise<void> {
-    const { clock, name, pipeline } = this.parts;
+    const { cache, clock, name, pipeline } = this.parts;
+    const restMs = countServers(cache) === 1 ? STANDALONE_PERIOD_MS : 0;
     const target = { resource: LEASES as Resource, namespace: NAMESPACE };
     const lease = LEASE_PREFIX + name;
     const spec = {
       holderIdentity: name,
-      leaseDurationSeconds: Math.ceil(NOT_READY_AFTER_MS / 1000),
+      leaseDurationSeconds: Math.ceil((NOT_READY_AFTER_MS + restMs) / 1000),
       renewTime: formatMicroTime(clock.now()),
     };
     const renewal = pipeline.patch(JOIN_CALLER, { ...target, name: lease }, { type: "merge", body: { spec } });

@@ -256,6 +256,19 @@ describe("NodeHealth", () => {
     expect([...health.silentNodes(6000)]).toEqual(["a", "b"]);
   });
 
+  it("tolerates the rare heartbeats of the only node, also while a second one joins", () => {
+    const health = new NodeHealth();
+    health.add("a", 0);
+    health.heartbeat("a", 0);
+    expect([...health.silentNodes(9000)]).toEqual([]);
+    health.add("b", 9000);
+    health.heartbeat("b", 9000);
+    expect(health.msUntilLost("a", 9000)).toBeGreaterThan(0);
+    health.heartbeat("a", 10_000);
+    health.heartbeat("b", 15_000);
+    expect(health.msUntilLost("a", 15_000)).toBe(0);
+  });
+
   it("uses Leases if most nodes stop sending heartbeats at once", () => {
     const health = three();
     health.heartbeat("a", 6000);

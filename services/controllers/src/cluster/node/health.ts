@@ -1,5 +1,6 @@
 import { NODE_LEASE_MS } from "@trireme/api";
 
+const HEARTBEAT_MS = 1_000;
 /** Grace period for nodes that send heartbeats over the bus: five heartbeats. */
 export const HEARTBEAT_GRACE_MS = 5_000;
 /** Fraction of unreachable nodes at which evictions stop, since the fault is probably elsewhere. */
@@ -112,7 +113,9 @@ export class NodeHealth {
    * first node is lost before that suspicion arises, and the others must count towards a mass loss.
    */
   silentNodes(now: number): ReadonlySet<string> {
-    return new Set([...this.nodes.keys()].filter((node) => this.msUntilLost(node, now, false) <= 0));
+    // The only node sends few heartbeats, so it always has the grace period of its Lease.
+    const usesLeases = this.nodes.size === 1;
+    return new Set([...this.nodes.keys()].filter((node) => this.msUntilLost(node, now, usesLeases) <= 0));
   }
 
   /**
@@ -131,6 +134,9 @@ export class NodeHealth {
   private entry(node: string, now: number): NodeEntry {
     let entry = this.nodes.get(node);
     if (entry === undefined) {
+      // The only node sends few heartbeats until it has observed the second one.
+      const [first] = this.nodes.values();
+      if (this.nodes.size === 1 && now - (first?.beatMs ?? now) > HEARTBEAT_MS) this.busDisconnected();
       entry = { beatMs: undefined, apiMs: now, renewTime: undefined, statusTime: undefined, isRestarting: false };
       this.nodes.set(node, entry);
     }

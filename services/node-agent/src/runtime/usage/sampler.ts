@@ -1,6 +1,6 @@
 import { readFileSync } from "node:fs";
 import { statfs } from "node:fs/promises";
-import { type Clock, untilNextPeriod } from "@trireme/base";
+import { type Clock, isSamePeriod, untilNextPeriod } from "@trireme/base";
 import {
   type Bus,
   type DiskUsage,
@@ -17,6 +17,8 @@ import { type Rate, Rates } from "./rates.ts";
 
 /** Sampling interval. Autoscalers poll every few seconds, and a sample costs tens of microseconds per container. */
 const SAMPLE_MS = 2000;
+/** For a cluster of one machine without containers. Shorter than `SAMPLE_TTL_MS`. */
+const EMPTY_SAMPLE_MS = 10_000;
 /** Interval between measurements of the disk. */
 const DISK_MS = 10_000;
 
@@ -38,6 +40,8 @@ export interface UsageSamplerOptions {
   /** The node's data directory. */
   readonly dir: string;
   readonly traffic: { sample(): Sample["traffic"] };
+  /** Whether this machine is the whole cluster. */
+  readonly isStandalone?: () => boolean;
   /** Receives every sample, even while the bus is disconnected. */
   readonly recorder?: { add(sample: Sample): void };
   readonly clock: Clock;
@@ -51,6 +55,7 @@ export class UsageSampler {
   private disk: DiskUsage | undefined;
   /** Infinite during a measurement, so that a hung disk blocks only one thread. */
   private nextDiskMs = 0;
+  private emptySampleAt = -Infinity;
   private cancel = (): void => undefined;
 
   constructor(options: UsageSamplerOptions) {
@@ -69,19 +74,23 @@ export class UsageSampler {
   }
 
   private sample(roots: CgroupRoots): void {
-    const { bus, cgroups, clock, index, node } = this.options;
+    const { bus, cgroups, clock, index, isStandalone, node } = this.options;
+    this.cancel = clock.after(untilNextPeriod(clock, SAMPLE_MS), () => this.sample(roots));
+    const running = index.running();
+    const isEmpty = running.length === 0 && isStandalone?.() === true;
+    if (isEmpty && isSamePeriod(clock.monotonic(), this.emptySampleAt, EMPTY_SAMPLE_MS)) return;
     const read = (id: string, uid: string): Counters | undefined => readCounters(roots, `${cgroups.pathOf(uid)}/${id}`);
     const at = { wallMs: clock.now(), monotonicMs: clock.monotonic() };
-    const usage = takeSample(node, this.rates, index.running(), { read, readMachine }, at);
+    const usage = takeSample(node, this.rates, running, { read, readMachine }, at);
     const traffic = this.options.traffic.sample();
     const { disk } = this;
     if (at.monotonicMs >= this.nextDiskMs) void this.measureDisk();
     if (usage !== undefined) {
+      if (isEmpty) this.emptySampleAt = at.monotonicMs;
       const sample = { ...usage, ...(traffic && { traffic }), ...(disk && { disk }) };
       this.options.recorder?.add(sample);
       if (bus.status() === "connected") bus.publish(sampleSubject(node), encodeSample(sample));
     }
-    this.cancel = clock.after(untilNextPeriod(clock, SAMPLE_MS), () => this.sample(roots));
   }
 
   /** The blocks that are reserved for root count as used, as they do for evictions. */
