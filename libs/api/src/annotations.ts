@@ -75,6 +75,11 @@ export const POD_FQDN = annotation("trireme.dev/fqdn", "Pod", "client", "name");
 export const HOST_GATEWAY = annotation("trireme.dev/host-gateway", "Pod", "client", "list");
 /** Marks a pod of `tri run`. No controller sets its readiness gate of the same name, so Services send it nothing. */
 export const ONE_OFF = label("trireme.dev/one-off", "Pod", "client", "name");
+/**
+ * Names a container whose first run writes no log. The first client that attaches by WebSocket or gRPC receives its
+ * whole output and its exit code, even if it has exited.
+ */
+export const DIRECT_STREAMS = annotation("trireme.dev/direct-streams", "Pod", "client", "name");
 /** The volumes that no second pod of the service may mount. */
 export const ANONYMOUS_VOLUMES = annotation("trireme.dev/anonymous-volumes", "Pod", "client", "list");
 /** Pods with the same value share volumes, and have an affinity for each other. */

@@ -117,6 +117,11 @@ function sandboxOperations(call: Call, method: Methods<RuntimeServiceClient>) {
       const response = await call("status", READ_TIMEOUT_MS, method("status"), { verbose: false });
       return { conditions: response.status?.conditions ?? [], handlers: response.runtimeHandlers };
     },
+    /** Returns the folder in which containerd keeps the volatile files of CRI containers. */
+    stateDirectory: async () => {
+      const { info } = await call("status", READ_TIMEOUT_MS, method("status"), { verbose: true });
+      return (JSON.parse(info["config"] ?? "") as { stateDir: string }).stateDir;
+    },
     /** `runtimeHandler`: the name of a configured runtime, or "" for the default. */
     runPodSandbox: async (config: DeepPartial<PodSandboxConfig>, runtimeHandler: string) => {
       const request = { config: PodSandboxConfig.fromPartial(config as object), runtimeHandler };
@@ -228,7 +233,15 @@ function containerOperations(call: Call, method: Methods<RuntimeServiceClient>) 
 }
 
 function taskOperations(call: Call, method: Methods<TasksClient>) {
+  const controlsOf = (id: { containerId: string; execId: string }) => ({
+    wait: async () => (await call("wait_process", Infinity, method("wait"), id)).exitStatus,
+    resize: (width: number, height: number) =>
+      call("resize_pty", READ_TIMEOUT_MS, method("resizePty"), { ...id, width, height }),
+    closeInput: () => call("close_io", READ_TIMEOUT_MS, method("closeIo"), { ...id, stdin: true }),
+  });
   return {
+    /** Its methods throw NotFound once the runtime has handled the exit of the container. */
+    mainProcess: (containerId: string) => controlsOf({ containerId, execId: "" }),
     /** Sends a signal to the main process of a container, and waits for its exit. Throws Timeout, or NotFound. */
     signalAndWait: async (containerId: string, signal: number, timeoutMs: number) => {
       const id = { containerId, execId: "" };
@@ -242,10 +255,7 @@ function taskOperations(call: Call, method: Methods<TasksClient>) {
       const id = { containerId: request.containerId, execId: request.execId };
       return {
         start: () => call("start_process", OPERATION_TIMEOUT_MS, method("start"), id),
-        wait: async () => (await call("wait_process", Infinity, method("wait"), id)).exitStatus,
-        resize: (width: number, height: number) =>
-          call("resize_pty", READ_TIMEOUT_MS, method("resizePty"), { ...id, width, height }),
-        closeInput: () => call("close_io", READ_TIMEOUT_MS, method("closeIo"), { ...id, stdin: true }),
+        ...controlsOf(id),
         kill: () => call("kill_process", READ_TIMEOUT_MS, method("kill"), { ...id, signal: 9 }),
         remove: () => call("delete_process", READ_TIMEOUT_MS, method("deleteProcess"), id),
       };

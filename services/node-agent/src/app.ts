@@ -219,7 +219,8 @@ export class Agent {
     this.networkChecker.start();
     this.run(kubelet).catch((err: unknown) => log.error("failed to start kubelet", { err }));
     const logs = new PodLogs({ host, index, pods: informers.pods, clock });
-    const streams = new PodStreams(cri, index, { cri, pods: informers.pods, podsRoot: join(dir, "volumes"), log });
+    const sessions = { cri, direct: kubelet.direct, pods: informers.pods, podsRoot: join(dir, "volumes"), log };
+    const streams = new PodStreams(cri, index, sessions);
     const filter = filterServers(tls, informers.slices);
     await this.run(new GrpcServer({ address, port, tls, filter, logs, streams, pods: index, projectOf, log }));
     const health = new HealthReader(cri, kubelet, clock);

@@ -64,6 +64,7 @@ import type { ClaimSource } from "./storage/volumes/claims.ts";
 import type { ConfigSource } from "./cluster/config-source.ts";
 import type { ConfigWatcher } from "./cluster/config-watch.ts";
 import { LiveFiles } from "./storage/volumes/live-files.ts";
+import { DirectStreams } from "./runtime/direct-streams.ts";
 import { parseResolvConf } from "./runtime/pod-files.ts";
 import type { VolumePlugin } from "./storage/volumes/plugin.ts";
 import type { TokenSource } from "./storage/volumes/tokens.ts";
@@ -139,6 +140,7 @@ export class Kubelet {
   readonly usage: PodUsage;
   readonly archive: PodArchive;
   readonly pods: PodSet;
+  readonly direct: DirectStreams;
   readonly quarantine: ImageQuarantine;
   readonly users: UserNamespaces;
   /** The runtime for the commands of probes and hooks. */
@@ -176,6 +178,7 @@ export class Kubelet {
     });
     this.pullRecords = new PullRecords(new StateFile(join(dir, "image-pulls.json")), clock, log);
     const kills = runtimeKills(cgroupParent);
+    this.direct = new DirectStreams(options);
     this.quarantine = new ImageQuarantine({ ...options, kills });
     this.commands = { ...cri, execSync: guardedExec(options, kills) };
     this.content = new ContentStore(config.criSocket);
@@ -401,6 +404,7 @@ export class Kubelet {
         hooks,
         links,
         logs: this.logFiles,
+        direct: this.direct,
         settings,
         permit,
         policies,

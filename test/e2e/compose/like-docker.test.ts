@@ -53,13 +53,28 @@ describe.concurrent("as under docker compose", { timeout: 400_000 }, () => {
     expect(await sh("tri run --rm -u 1000 -v .:/mnt tool")).toBe("1000\nWORD=two\n");
   });
 
-  it("run fails if it may have damaged binary output, and exec returns it unchanged", async () => {
+  it("run and exec pass bytes unchanged, with separate streams and the exit code, and log none", async () => {
     const { sh } = project("like-binary", { db: service(SERVE) });
-    await sh("head -c 3000000 /dev/urandom >notes/dump");
-    await expect(sh("tri run --rm db cat /notes/dump >copy")).rejects.toThrow("error[binary-output]");
-    await sh("tri run -d --name dump --entrypoint sleep db 3600");
-    await kubectl("wait", "-n", "like-binary", "--for=condition=ContainersReady", "--timeout=2m", "pod/dump");
-    await sh("tri exec -T pod/dump sh -c 'echo warning >&2; cat /notes/dump' >copy; cmp copy notes/dump");
+    await sh("head -c 3000000 /dev/urandom >notes/dump; tri apply");
+    for (const how of ["run --rm", "exec", "exec -u 1000"]) {
+      await sh(`tri ${how} db cat <notes/dump >copy; cmp copy notes/dump`);
+      const script = String.raw`printf "row\r\nend"; echo warning >&2; exit 7`;
+      expect(await sh(`tri ${how} db sh -c '${script}' 2>errors || echo " $?"; grep -x warning errors`)).toBe(
+        "row\r\nend 7\nwarning\n",
+      );
+    }
+    expect(await sh("tri logs --since 20m")).not.toContain("row");
+  });
+
+  it("run keeps the end of the output for a slow reader, and removes its pod if the reader leaves", async () => {
+    const { sh } = project("like-slow", { db: service(SERVE, { stop_grace_period: "1s" }) });
+    // The command exits with all buffers full, and the reader starts after the runtime has stopped waiting for it.
+    const writer = "(while head -c 4096 /dev/zero; do echo >>/notes/blocks; done) & sleep 20; : >/notes/done";
+    const reader = "until [ -e notes/done ]; do sleep 1; done; sleep 12; wc -c";
+    const bytes = Number(await sh(`{ tri run --rm db sh -c '${writer}'; echo $? >code; } | { ${reader}; }`));
+    expect(bytes).toBeGreaterThanOrEqual(4096 * Number(await sh("wc -l <notes/blocks")));
+    expect(await sh("cat code; tri run --rm db yes | head -1")).toBe("0\ny\n");
+    await eventually("the pods are gone", async () => expect(await sh("tri ps -aq -n like-slow")).toBe(""));
   });
 
   it("a stopped service keeps its log", async () => {

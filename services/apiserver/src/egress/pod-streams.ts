@@ -1,5 +1,5 @@
 import { TriremeError } from "@trireme/base";
-import type { KubeObject, Pod } from "@trireme/api";
+import { DIRECT_STREAMS, type KubeObject, type Pod, isPodTerminal } from "@trireme/api";
 import type { TunnelOpen, TunnelOpened, TunnelRequest, TunnelResponse } from "@trireme/proto/trireme/node/v1/node";
 import type { ClientDuplexStream, ServiceError } from "@grpc/grpc-js";
 import { containerOf, firstResponse, fromAgent, type Agents } from "./agents.ts";
@@ -57,8 +57,8 @@ export class PodStreams {
     const open = tunnelOpenOf(pod, kind, query, protocols);
     const nodeName = pod.spec?.nodeName ?? "";
     if (nodeName === "") throw notRunning(pod, "it has not been assigned to a node yet");
-    const phase = pod.status?.phase;
-    if (phase === "Succeeded" || phase === "Failed") throw notRunning(pod, `its phase is ${phase}`);
+    const keepsOutput = kind === "attach" && pod.metadata.annotations?.[DIRECT_STREAMS] !== undefined;
+    if (isPodTerminal(pod) && !keepsOutput) throw notRunning(pod, `its phase is ${pod.status?.phase}`);
     const client = await this.agents.of(nodeName);
     signal.throwIfAborted();
     const call = client.tunnel();

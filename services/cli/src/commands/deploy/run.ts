@@ -11,11 +11,13 @@ import {
   SERVICES,
   podTemplateOf,
 } from "@trireme/api";
-import { DEPENDS_ON, ONE_OFF, isDatabaseImage, startsDatabase } from "@trireme/contracts";
+import { hasCode } from "@trireme/base";
+import { DEPENDS_ON, DIRECT_STREAMS, ONE_OFF, isDatabaseImage, startsDatabase } from "@trireme/contracts";
 import { Command, Option } from "commander";
 import { oneOffPod, otherWriter, convertPorts, publishedFor, parseEnvFile } from "@trireme/compose";
 import { type Access, ignoreNotFound } from "../../shared/access/access.ts";
 import { deadlineAfter, parseDuration } from "../../shared/access/duration.ts";
+import { EXIT } from "../../shared/errors/exit-codes.ts";
 import { cliError } from "../../shared/errors/problem.ts";
 import {
   type OutputOptions,
@@ -49,8 +51,8 @@ import { conversionTarget } from "../../lab/local/api.ts";
 import { checkPorts } from "../../projects/project/ports.ts";
 
 const HELP = `
-Without a terminal, the output is the container's log, which includes its standard error.
-Binary output is an error. For a dump or other exact data, use \`tri exec -T\`.
+Without a terminal, input and output pass unchanged, so you can pipe a dump. Only a detached
+command writes a log.
 
 Examples:
   tri run --rm api npm run migrate           as in compose: a service as its file has it now
@@ -156,6 +158,8 @@ async function run(access: Access, name: string, line: string[], options: RunOpt
       };
   pod.spec.restartPolicy = options.restart ?? (isAttached || image === undefined ? "Never" : "Always");
   applyOptions(pod, line, options, interaction);
+  if (isAttached && dryRun === "none")
+    pod.metadata.annotations = { ...pod.metadata.annotations, [DIRECT_STREAMS]: pod.spec.containers[0]!.name };
   if (options.user !== undefined) setUser(pod, options.user);
   const namespace = pod.metadata.namespace ?? scope.namespace ?? access.namespace;
   await addVolumes(access, namespace, pod, { ...options, program: options.entrypoint || line[0] }, service);
@@ -180,8 +184,13 @@ async function run(access: Access, name: string, line: string[], options: RunOpt
     if (!options.rm) printNote(`pod "${created}" keeps running`);
     return 128 + constants.signals[signal];
   });
+  // The default listener exits at once, which would leave the pod. The failed write is thrown instead.
+  process.stdout.removeAllListeners("error").on("error", () => {});
   try {
     process.exitCode = await Promise.race([attachToNew(scope.client, target, interaction, deadline), ...interrupted]);
+  } catch (thrown) {
+    if (!hasCode(thrown, "EPIPE")) throw thrown;
+    process.exitCode = EXIT.brokenPipe;
   } finally {
     // An ended pod must not hold its ports.
     for (const { object, resource } of published)

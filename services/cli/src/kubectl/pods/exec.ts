@@ -30,7 +30,7 @@ export function standardStreams({ stdin, tty }: Interaction): Streams {
   };
 }
 
-/** Runs a command in a container and returns its exit code. */
+/** Runs a command in a container, or without one attaches to its main process. Returns the exit code. */
 export async function exec(
   client: Access["client"],
   ref: ContainerRef,
@@ -40,8 +40,7 @@ export async function exec(
   return relay(await connect(client, ref, command, streams), streams);
 }
 
-/** Starts a command. Without one, attaches to the container's main process. */
-export function connect(
+function connect(
   client: Access["client"],
   { pod, container }: ContainerRef,
   command: readonly string[],
@@ -59,7 +58,7 @@ export function connect(
 }
 
 /** Copies data in both directions until the command exits. Returns its exit code. */
-export async function relay(channels: Channels, { stdin, stdout, stderr, tty }: Streams): Promise<number> {
+async function relay(channels: Channels, { stdin, stdout, stderr, tty }: Streams): Promise<number> {
   const isRaw = tty === true && stdin !== undefined;
   const resize = (): void => {
     const { columns: Width, rows: Height } = process.stdout;

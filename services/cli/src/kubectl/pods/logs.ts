@@ -16,7 +16,7 @@ export interface LogRequest {
   printerFor(ref: ContainerRef): (line: LogLine) => Promise<void>;
 }
 
-export function logPath({ pod: { metadata }, container }: ContainerRef, query: LogRequest["query"]): string {
+function logPath({ pod: { metadata }, container }: ContainerRef, query: LogRequest["query"]): string {
   return objectPath(PODS, metadata.namespace, metadata.name, "log") + queryString({ container, ...query });
 }
 

@@ -1,18 +1,14 @@
 import { resolve } from "node:path";
 import { HOSTNAME_LABEL, type KubeObject, type Pod, isPodTerminal } from "@trireme/api";
-import { hasCode } from "@trireme/base";
 import { type Storage, claimNamed } from "@trireme/compose";
 import { isPullFailure } from "@trireme/diagnosis";
 import { RUN_AS_USERNAME } from "@trireme/contracts";
 import type { Access } from "../../shared/access/access.ts";
 import { cliError } from "../../shared/errors/problem.ts";
 import { waitFor } from "../objects/follow.ts";
-import { printNote } from "../objects/output.ts";
 import { type Target, nameOf } from "../objects/resolve.ts";
-import { write } from "./channels.ts";
 import { type ContainerRef, statusOfContainer } from "./containers.ts";
-import { type Interaction, connect, relay, standardStreams } from "./exec.ts";
-import { logPath } from "./logs.ts";
+import { type Interaction, exec, standardStreams } from "./exec.ts";
 
 /** Maximum time between the end of a container's output and the report of its exit code. */
 const EXIT_TIMEOUT_MS = 60_000;
@@ -59,10 +55,7 @@ export function addMount(
   return isPath ? resolve(source) : undefined;
 }
 
-/**
- * Waits until a new pod has started, connects it to the standard streams, and returns its exit code. Throws after a
- * success with binary output, since the runtime's log turns CR LF into LF.
- */
+/** Waits until a new pod with direct streams has started, connects it to those of this process, and returns its exit code. */
 export async function attachToNew(
   client: Access["client"],
   target: Target<Pod>,
@@ -75,35 +68,9 @@ export async function attachToNew(
     return { pod, container };
   };
   const ref = await waitFor(client, target, (pod) => (hasStarted(refOf(pod)) ? refOf(pod) : undefined), deadline);
-  const exited = () => waitFor(client, target, (pod) => exitCodeOf(refOf(pod)), AbortSignal.timeout(EXIT_TIMEOUT_MS));
-  // Attaching fails if the container has just exited, which is not an error.
-  const unlessExited = async (failure: unknown): Promise<undefined> => {
-    if (hasCode(failure, "Forbidden")) throw failure;
-    await exited().catch(() => Promise.reject(failure as Error));
-  };
-  let isBinary = false;
-  const printLog = async (follow: boolean): Promise<void> => {
-    for await (const data of client.stream(logPath(ref, { follow }))) {
-      isBinary ||= data.includes(0);
-      await write(process.stdout, data);
-    }
-  };
-  const streams = standardStreams(interaction);
-  const needsInput = interaction.stdin && exitCodeOf(ref) === undefined;
-  const channels = needsInput ? await connect(client, ref, [], streams).catch(unlessExited) : undefined;
-  if (channels !== undefined && interaction.tty) {
-    printNote("If you don't see a command prompt, try pressing enter.");
-    await printLog(false);
-    await relay(channels, streams).catch(unlessExited);
-  } else {
-    // Read the output from the log, which also has what was written before the attach.
-    const output = printLog(true);
-    const input = channels && relay(channels, { ...streams, stdout() {}, stderr() {} }).catch(unlessExited);
-    await Promise.race([output, Promise.all([output, input])]);
-  }
-  const code = await exited();
-  if (code !== 0 || !isBinary || process.stdout.isTTY) return code;
-  throw cliError("binary-output", "the command has succeeded, but `tri run` reads its output from a log of lines");
+  await exec(client, ref, [], standardStreams(interaction));
+  // The next command must find the pod ended.
+  return waitFor(client, target, (pod) => exitCodeOf(refOf(pod)), AbortSignal.timeout(EXIT_TIMEOUT_MS));
 }
 
 /** Throws if the container cannot start. */

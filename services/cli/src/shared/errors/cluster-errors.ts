@@ -134,13 +134,6 @@ export const CLUSTER_ERRORS = {
     fix: "use a program that the image contains",
     details: "The command is not interpreted by a shell. For pipes and variables, run `sh -c 'COMMAND'`.",
   },
-  "binary-output": {
-    code: "BadRequest",
-    title: "the output is binary, and may be damaged",
-    fix: "discard it, and run the command with `tri exec -T`",
-    details:
-      "The log drops each carriage return before a newline, and includes the standard error. If no pod of the service runs, start one with `tri run -d --name NAME --entrypoint sleep SERVICE 3600`, wait until it runs, and use `tri exec -T pod/NAME`.",
-  },
   "copy-failed": {
     code: "BadRequest",
     title: "files could not be copied",

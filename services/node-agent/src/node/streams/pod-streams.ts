@@ -3,10 +3,12 @@ import { request as httpRequest } from "node:http";
 import type { Socket } from "node:net";
 import { TriremeError } from "@trireme/base";
 import type { Cri } from "@trireme/cri";
-import type { TunnelHeader, TunnelOpen, TunnelStreams } from "@trireme/proto/trireme/node/v1/node";
-import { EXEC_USER } from "@trireme/contracts";
+import type { TunnelAttach, TunnelHeader, TunnelOpen, TunnelStreams } from "@trireme/proto/trireme/node/v1/node";
+import { DIRECT_STREAMS, EXEC_USER } from "@trireme/contracts";
 import type { RuntimePod } from "../../model/facts.ts";
+import type { DirectStreams } from "../../runtime/direct-streams.ts";
 import type { RuntimeIndex } from "../../runtime/runtime-index.ts";
+import { openSession, relay } from "./session.ts";
 import type { OpenedStream, StreamSource } from "./tunnel.ts";
 import { type UserExecOptions, openUserExec } from "./user-exec.ts";
 
@@ -18,14 +20,19 @@ const MAX_MESSAGE_BYTES = 1024;
 
 type StreamingCri = Pick<Cri, "exec" | "attach" | "portForward">;
 
+/** For the streams that the agent serves in place of the runtime. */
+interface SessionOptions extends UserExecOptions {
+  readonly direct: Pick<DirectStreams, "take">;
+}
+
 /** Opens exec, attach and port-forward streams: requests a URL from the runtime and upgrades a connection to it. */
 export class PodStreams implements StreamSource {
   private readonly cri: StreamingCri;
   private readonly index: Pick<RuntimeIndex, "readPod">;
-  private readonly users: UserExecOptions | undefined;
+  private readonly sessions: SessionOptions | undefined;
 
-  constructor(cri: StreamingCri, index: Pick<RuntimeIndex, "readPod">, users?: UserExecOptions) {
-    this.users = users;
+  constructor(cri: StreamingCri, index: Pick<RuntimeIndex, "readPod">, sessions?: SessionOptions) {
+    this.sessions = sessions;
     this.cri = cri;
     this.index = index;
   }
@@ -33,12 +40,33 @@ export class PodStreams implements StreamSource {
   async open(request: TunnelOpen, signal: AbortSignal): Promise<OpenedStream> {
     const pod = await this.index.readPod(request.podUid);
     if (pod === undefined) throw new TriremeError("NotFound", `pod "${request.pod}" is not running on this node`);
-    const { exec } = request;
-    if (this.users && exec?.command[0]?.startsWith(EXEC_USER))
-      return openUserExec(this.users, pod.uid, runningContainer(pod, exec.container), exec);
+    const { attach, exec } = request;
+    if (this.sessions && exec?.command[0]?.startsWith(EXEC_USER))
+      return openUserExec(this.sessions, pod.uid, runningContainer(pod, exec.container), exec);
+    if (this.sessions && attach && hasDirectStreams(this.sessions, pod, attach))
+      return attachDirectly(this.sessions, pod, attach);
     const url = runtimeUrl(await urlOf(this.cri, pod, request));
     return upgrade(url, request.method, request.headers, signal);
   }
+}
+
+function hasDirectStreams({ pods }: SessionOptions, { uid }: RuntimePod, { container }: TunnelAttach): boolean {
+  return pods
+    .list()
+    .some(({ metadata }) => metadata.uid === uid && metadata.annotations?.[DIRECT_STREAMS] === container);
+}
+
+function attachDirectly({ direct, log }: SessionOptions, pod: RuntimePod, request: TunnelAttach): OpenedStream {
+  const first = pod.containers.findLast(({ name }) => name === request.container);
+  const attachment = first && direct.take(first.id);
+  if (attachment === undefined) {
+    const reason = "another client has attached, none has attached in time, or the node's agent has restarted";
+    throw new TriremeError("Conflict", `the output of pod "${pod.name}" is not available: ${reason}`);
+  }
+  return openSession(log, async (peer) => {
+    await relay(log, peer, request.streams ?? NO_STREAMS, attachment).finally(() => attachment.detach());
+    return attachment.exitCode;
+  });
 }
 
 async function urlOf(cri: StreamingCri, pod: RuntimePod, request: TunnelOpen): Promise<string> {

@@ -3,6 +3,7 @@ import { release } from "node:os";
 import { join } from "node:path";
 import {
   type Container,
+  DIRECT_STREAMS,
   type EphemeralContainer,
   type Pod,
   STOP_SIGNAL,
@@ -29,6 +30,7 @@ import type { PodHost } from "../../runtime/pod-host.ts";
 import { type ImageUser, nonRootError, parseImageUser, userIdError, userSettings } from "../../model/spec/run-as.ts";
 import type { BridgePorts } from "../../traffic/network/bridge-ports.ts";
 import type { PolicyGate } from "../../traffic/policy/enforcer.ts";
+import type { DirectStreams } from "../../runtime/direct-streams.ts";
 import type { ImageQuarantine } from "../../runtime/image-quarantine.ts";
 import type { RecordShares } from "../../runtime/record-shares.ts";
 import type { RuntimeIndex } from "../../runtime/runtime-index.ts";
@@ -60,6 +62,7 @@ export interface ContainerRunnerOptions {
   readonly config: ConfigSource;
   readonly links: ServiceLinks;
   readonly logs: LogFiles;
+  readonly direct: DirectStreams;
   readonly policies: PolicyGate;
   readonly ports: Pick<BridgePorts, "bind">;
   /** Throws if fencing or the disk budget forbids the start of the pod's containers. */
@@ -99,7 +102,9 @@ export class ContainerRunner {
     if (pod.spec.hostNetwork !== true) await ports.bind(sandbox);
     await policies.enforced(pod, sandbox.ip);
     await this.options.permit?.(pod);
-    await this.starts.run(facts.runtime.namespace, () => cri.startContainer(id));
+    const start = () => this.starts.run(facts.runtime.namespace, () => cri.startContainer(id));
+    const isDirect = step.attempt === 0 && pod.metadata.annotations?.[DIRECT_STREAMS] === step.name;
+    await (isDirect ? this.options.direct.divert(id, start) : start());
     events.normal(pod, "Started", `Started container ${step.name}`);
     const started = await index.readContainer(id, sandboxId);
     if (started === undefined)
