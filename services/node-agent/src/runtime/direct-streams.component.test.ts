@@ -1,0 +1,55 @@
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { writeFile } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { buffer } from "node:stream/consumers";
+import { systemClock } from "@trireme/base";
+import type { Cri } from "@trireme/cri";
+import { silentLogger } from "@trireme/telemetry";
+import { expect, it, onTestFinished } from "vitest";
+import { DirectStreams } from "./direct-streams.ts";
+
+const OUTPUT = Buffer.alloc(1024 * 1024, "row\r\n");
+
+/** Starts a container whose shim writes more than the pipes hold. It reports an exit `agoMs` before the last byte. */
+async function started(wait: () => Promise<number>, agoMs = 0) {
+  const root = mkdtempSync(join(tmpdir(), "trireme-streams-"));
+  onTestFinished(() => rmSync(root, { recursive: true }));
+  const dir = join(root, "containers/id/io/1");
+  mkdirSync(dir, { recursive: true });
+  writeFileSync(join(dir, "id-stdout"), "");
+  const cri = {
+    stateDirectory: async () => root,
+    mainProcess: () => ({ wait, closeInput: async () => {} }),
+    containerStatus: async () => ({ exitCode: 7, finishedAt: BigInt(Date.now() - agoMs) * 1_000_000n }),
+  } as unknown as Cri;
+  const direct = new DirectStreams({ cri, clock: systemClock, log: silentLogger });
+  await direct.divert("id", async () => {});
+  return { direct, written: writeFile(join(dir, "id-stdout"), OUTPUT) };
+}
+
+it("keeps the whole output of an exited container for its first client", async () => {
+  const { direct, written } = await started(async () => 7);
+  await written;
+  const { exitCode, pipes } = direct.take("id")!;
+  expect((await buffer(pipes.get("stdout")!)).equals(OUTPUT)).toBe(true);
+  expect(await exitCode).toBe(7);
+  expect(direct.take("id")).toBeUndefined();
+});
+
+it("fails if the shim may have dropped the end", async () => {
+  const { direct } = await started(async () => 7, 5000);
+  await expect(direct.take("id")!.exitCode).rejects.toThrow("the end of its output may be missing");
+});
+
+it("fails if the runtime stops, since its next process would read a part of the output", async () => {
+  const { direct, written } = await started(() => Promise.reject(new Error("connection dropped")));
+  await written;
+  await expect(direct.take("id")!.exitCode).rejects.toThrow("connection dropped");
+});
+
+it("does not block a container whose client has left", async () => {
+  const { direct, written } = await started(() => new Promise(() => {}));
+  direct.take("id")!.detach();
+  await expect(written).resolves.toBeUndefined();
+});
