@@ -80,6 +80,8 @@ export const ONE_OFF = label("trireme.dev/one-off", "Pod", "client", "name");
  * whole output and its exit code, even if it has exited.
  */
 export const DIRECT_STREAMS = annotation("trireme.dev/direct-streams", "Pod", "client", "name");
+/** The containers that are compose services of their own, and have joined the pod with `network_mode`. */
+export const JOINED_SERVICES = annotation("trireme.dev/joined-services", "Pod", "client", "list");
 /** The volumes that no second pod of the service may mount. */
 export const ANONYMOUS_VOLUMES = annotation("trireme.dev/anonymous-volumes", "Pod", "client", "list");
 /** Pods with the same value share volumes, and have an affinity for each other. */

@@ -20,6 +20,8 @@ export interface ConvertOptions {
   readonly isRemoval?: boolean | undefined;
   /** Set if a client has sent the files. Keys that need its machine, such as a bind mount, are then errors. */
   readonly isSent?: boolean | undefined;
+  /** The services that get new anonymous volumes. Their old claims fall out of use, and are not deleted. */
+  readonly renewed?: readonly string[] | undefined;
   /** The images of the services, by their key in the file. Undefined if no cluster has inspected them. */
   readonly images?: ReadonlyMap<string, ImageInfo> | undefined;
   /** Undefined if no cluster was consulted. */

@@ -6,8 +6,9 @@
  */
 export type * from "./conversion.ts";
 export { localBindsOf } from "./convert/storage/bind-sources.ts";
+export { REPLACED_PROXY, leftOutServices } from "./convert/proxies/detect.ts";
 export { convert } from "./convert/convert.ts";
-export { edgesOf } from "./convert/dependencies.ts";
+export { edgesOf, networkOwner } from "./convert/dependencies.ts";
 export { type MountPoint, liveMounts } from "./convert/existing.ts";
 export * from "./deployed/drift.ts";
 export * from "./deployed/edits.ts";

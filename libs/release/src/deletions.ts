@@ -73,7 +73,7 @@ export function conflicts(leaving: KubeObject, arriving: KubeObject, all: readon
 function isEntrance(object: KubeObject): boolean {
   if (object.kind !== "Service") return object.kind === "Ingress";
   const { type = "ClusterIP", externalIPs = [] } = (object as Service).spec;
-  return type !== "ClusterIP" || externalIPs.length > 0;
+  return type === "NodePort" || type === "LoadBalancer" || externalIPs.length > 0;
 }
 
 export function usesNode(pod: PodSpec | undefined): boolean {

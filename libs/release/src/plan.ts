@@ -7,6 +7,7 @@ import {
   claimsOf,
   jsonEqual,
   podSpecOf,
+  podTemplateOf,
 } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
 import {
@@ -26,6 +27,7 @@ import { rollbackProblems, withCurrentClasses } from "./rollback-data.ts";
 import { idOf, serviceNames, versionOf, withoutSkipped } from "./selection.ts";
 import type { ProjectRecord } from "./store.ts";
 import { type Difference, type ObjectChange, recordedChanges, summarize } from "./summary.ts";
+import { runsAgain } from "./tasks.ts";
 import { undeclaredConflict, undeclaredServices } from "./undeclared.ts";
 
 /** What a cluster holds of a project. */
@@ -179,6 +181,18 @@ export function specOf({ changes, deployed, differences, spec }: Plan, id: strin
     requestID: `tri-${id}`,
     changes: recordedChanges(differences),
     deleteVolumes: claims.map(({ object }) => object.metadata.uid!),
+  };
+}
+
+/** Returns the workloads of `services` whose pods a plan would keep: those that a release can restart, and the Jobs. */
+export function forcedRestarts({ changes, version }: Plan, services: readonly string[]) {
+  const kept = changes.flatMap(({ after, before, object, result }) => {
+    if (!before || !after || !podSpecOf(object)?.containers.some(({ name }) => services.includes(name))) return [];
+    return result === "unchanged" || jsonEqual(podTemplateOf(before), podTemplateOf(after)) ? before : [];
+  });
+  return {
+    restartServices: serviceNames(kept.filter(({ apiVersion }) => apiVersion === "apps/v1")),
+    tasks: serviceNames(kept.filter((one) => one.kind === "Job" && !runsAgain(one, version.objects))),
   };
 }
 

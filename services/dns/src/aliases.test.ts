@@ -1,4 +1,5 @@
 import type { Service } from "@trireme/api";
+import { DNS_ALIASES, INGRESS_PROXY_HOST, NETWORKS } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { resolveWithAliases } from "./aliases.ts";
 import { buildZone } from "./zone.ts";
@@ -36,4 +37,18 @@ it.each<[string, string, string[], string?]>([
   const found = resolveWithAliases(zone, { name: inside(name), type });
   const records = found.result.type === "records" ? found.result.records : [];
   expect([records.map((record) => record.data), found.target]).toEqual([data, target]);
+});
+
+it.each([
+  ["edge.test.shop", ["192.0.2.1"]],
+  ["tenant.test.tenant", ["192.0.2.1"]],
+  ["tenant.test.shop", []],
+])("resolves the alias of a proxy %s to %j, since a tenant adds no name to a shared network", (name, addresses) => {
+  const proxies = ["edge", "shop", "tenant"].map((namespace) => ({
+    ...external("proxy", INGRESS_PROXY_HOST),
+    metadata: { name: "proxy", namespace, annotations: { [DNS_ALIASES]: `${namespace}.test`, [NETWORKS]: "web" } },
+  }));
+  const shared = buildZone("cluster.local", proxies, [], 1, (one) => one !== "tenant", "192.0.2.1");
+  const { result } = resolveWithAliases(shared, { name: `${name}.svc.cluster.local`, type: "A" });
+  expect(result.type === "records" ? result.records.map(({ data }) => data) : []).toEqual(addresses);
 });

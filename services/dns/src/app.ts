@@ -189,7 +189,8 @@ export class ClusterDns {
     if (!this.hasSynced) return undefined;
     const { services, slices } = this;
     const serial = Math.max(services.revision, slices.revision);
-    this.zone ??= buildZone(this.config.clusterDnsDomain, services.list(), slices.list(), serial, this.isTrusted);
+    const { address, clusterDnsDomain } = this.config;
+    this.zone ??= buildZone(clusterDnsDomain, services.list(), slices.list(), serial, this.isTrusted, address);
     return this.zone;
   }
 }

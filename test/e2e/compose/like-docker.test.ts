@@ -77,6 +77,38 @@ describe.concurrent("as under docker compose", { timeout: 400_000 }, () => {
     await eventually("the pods are gone", async () => expect(await sh("tri ps -aq -n like-slow")).toBe(""));
   });
 
+  it("up recreates only the named services, and -V keeps their old anonymous volumes aside", async () => {
+    const { count, sh } = project("like-recreate", {
+      db: service(`echo >>/notes/db; ${SERVE}`),
+      app: service(`echo >>/notes/app; ${SERVE}`, { depends_on: ["db"], volumes: ["./notes:/notes", "/cache"] }),
+    });
+    await sh("tri apply; tri exec app touch /cache/old; tri apply --force-recreate app; tri apply");
+    expect(await sh("tri exec app ls /cache")).toBe("old\n");
+    await sh("tri apply -V app; tri apply");
+    expect(await sh("tri exec app ls /cache")).toBe("");
+    expect([count("db"), count("app")]).toEqual([1, 3]);
+    await sh("tri apply --reuse-volume app-cache");
+    expect(await sh("tri exec app ls /cache")).toBe("old\n");
+  });
+
+  it("a service in the pods of another keeps its name, or the command names the way on", async () => {
+    const script = (name: string) => `echo ${name} | tee /name; trap exit TERM; sleep 9999 & wait`;
+    const { sh } = project("like-joined", {
+      vpn: service(script("vpn")),
+      my_app: service(script("app"), { network_mode: "service:vpn" }),
+      updater: { image: "containrrr/watchtower", volumes: ["/var/run/docker.sock:/var/run/docker.sock"] },
+    });
+    await sh("tri apply my_app; tri cp my_app:/name copy");
+    expect(await sh("cat copy; tri exec my_app cat /name; tri exec vpn cat /name")).toBe("app\napp\nvpn\n");
+    for (const logs of ["tri logs --no-log-prefix", "tri logs --no-log-prefix --since 1h"])
+      expect(await sh(`${logs} my_app; ${logs} vpn`)).toBe("app\nvpn\n");
+    expect(await sh("tri ps --services")).toBe("vpn\nmy-app\n");
+    for (const line of ["stop my_app", "restart my_app", "scale my_app=2", "run my_app"])
+      await expect(sh(`tri ${line}`)).rejects.toThrow("a container in the pods of vpn");
+    for (const verb of ["apply", "logs", "run"]) await expect(sh(`tri ${verb} updater`)).rejects.toThrow("is left out");
+    await sh("tri stop vpn my_app; tri start my_app; tri exec my_app true");
+  });
+
   it("a stopped service keeps its log", async () => {
     const { sh } = project("like-logs", { web: service(`echo serving; ${SERVE}`) });
     await sh("tri apply; tri stop");

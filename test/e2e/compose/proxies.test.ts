@@ -27,6 +27,7 @@ services:
       - --entrypoints.web.address=:80
       - --entrypoints.web.http.redirections.entrypoint.to=websecure
       - --entrypoints.websecure.address=:443
+    networks: { default: { aliases: [inside.test] } }
     ports: ["80:80", "443:443"]
     volumes: [/var/run/docker.sock:/var/run/docker.sock:ro, certificates:/certificates]
     labels:
@@ -111,6 +112,14 @@ it("leaves Traefik out, and serves its routes with their middlewares", async () 
   });
   expect([await adminStatus(), await adminStatus("ada:second")]).toEqual([401, 401]);
   expect((await send(`http://${HOST}/admin`)).headers.location).toBe(`https://${HOST}/admin`);
+}, 240_000);
+
+it("lets containers reach the routes by the names of Traefik, which commands explain", async () => {
+  for (const name of ["traefik", "inside.test"]) {
+    const script = String.raw`(printf 'GET / HTTP/1.0\r\nHost: ${HOST}\r\n\r\n'; sleep 2) | busybox nc ${name} 80`;
+    expect((await tri(["exec", "-n", PROJECT, "web", "--", "sh", "-c", script])).stdout).toContain(`https://${HOST}/`);
+  }
+  expect((await tri(["restart", "-n", PROJECT, "traefik"])).stderr).toContain("traefik is left out");
 }, 240_000);
 
 it("replaces a password that has been verified", async () => {

@@ -70,6 +70,8 @@ export interface Claim {
   readonly mounts: (MountPoint & { readonly isReadOnly: boolean })[];
   /** False for configuration and read-only files, which the project's folder can provide again. */
   readonly holdsData: boolean;
+  /** Whether it replaces the existing claim of the same source on request. */
+  readonly isRenewed?: boolean;
   readonly isReadOnly?: ProjectVolume["isReadOnly"];
   readonly origin?: ProjectVolume["origin"];
   readonly folder?: NodeFolder | undefined;
@@ -113,6 +115,7 @@ export class Context {
   readonly images: ConvertOptions["images"];
   readonly storage: ConvertOptions["storage"];
   readonly classes: ConvertOptions["classes"];
+  readonly renewed: readonly string[];
   readonly existing: readonly ExistingClaim[];
   /** Each checksum of data that may be secret must pass through this before it enters an object. */
   readonly conceal: (sum: string) => string;
@@ -133,6 +136,7 @@ export class Context {
     this.machineRange = `${options.machineAddress ?? LOOPBACK}/32`;
     this.images = images;
     this.storage = storage;
+    this.renewed = options.renewed ?? [];
     this.classes = classes;
     this.conceal = checksumConcealer(options);
     this.existing = storage ? existingClaims(storage) : [];

@@ -20,6 +20,7 @@ import { convertPlacement } from "./placement.ts";
 import { addPolicy } from "./policies.ts";
 import { type Binding, type Port, checkIngressPorts, publishPorts, targetOf, tcp } from "./ports.ts";
 import { findProxies, isHealed, leaveOut, withoutServices } from "./proxies/detect.ts";
+import { addProxyNames } from "./proxies/names.ts";
 import { convertHealthcheck, convertSiteCheck, probePorts } from "./readiness.ts";
 import { convertSecurity } from "./security.ts";
 import { isExternal, needsServerSideApply } from "./stored-files.ts";
@@ -61,7 +62,8 @@ export function convert(whole: Project, options: ConvertOptions): Conversion {
     convertPlacement(context, service);
     if (!owners.includes(service)) reportSharedPod(service);
   }
-  addIngresses(context, leaveOut(context, whole, proxies));
+  const replaced = leaveOut(context, whole, proxies);
+  addIngresses(context, replaced);
   if (!options.isRemoval) for (const service of services) convertStandbys(context, service);
   checkData(context);
   const volumes = addClaims(context);
@@ -72,6 +74,7 @@ export function convert(whole: Project, options: ConvertOptions): Conversion {
   for (const service of services) convertKernelSettings(context, service);
   colocate(context, (pod) => owners.some((service) => service.pod === pod && overlaps(service)));
   const ports = convertNetworking(context, kinds);
+  addProxyNames(context, whole, replaced);
   for (const service of owners) addWorkload(context, service, kinds.get(service.pod)!);
   if (!context.isPortable) reportDifferences(context);
 

@@ -1,7 +1,10 @@
 import type { Context, Service } from "./context.ts";
 
 /** Returns the names under which other containers reach a service, in lower case, each with the key that defines it. */
-export function hostNamesOf({ project }: Context, { key, source }: Service): Map<string, string> {
+export function hostNamesOf(
+  { project }: Pick<Context, "project">,
+  { key, source }: Pick<Service, "key" | "source">,
+): Map<string, string> {
   const names = new Map([[key.toLowerCase(), "name"]]);
   const add = (name: string | undefined, from: string): void => {
     if (name && !names.has(name.toLowerCase())) names.set(name.toLowerCase(), from);

@@ -5,6 +5,9 @@ import { type Value, definitionOf } from "../value.ts";
 import type { Context, Service } from "./context.ts";
 import { isExternal } from "./stored-files.ts";
 
+/** A service that is left out has no pod. */
+type Attached = Pick<Service, "source"> & Partial<Pick<Service, "pod">>;
+
 /** Returns the keys of a service's networks. */
 export function networkKeys(source: Value): string[] {
   if (source.get("network_mode")?.text === "none") return [];
@@ -13,7 +16,7 @@ export function networkKeys(source: Value): string[] {
 }
 
 /** Returns the networks of a service. The default network needs no definition. */
-export function networksOf({ project: { root } }: Context, { source }: Service): Map<string, Value | undefined> {
+export function networksOf({ project: { root } }: Context, { source }: Attached): Map<string, Value | undefined> {
   const listed = new Map(source.entries("networks"));
   return new Map(
     networkKeys(source).map((name) => [
@@ -23,7 +26,7 @@ export function networksOf({ project: { root } }: Context, { source }: Service):
   );
 }
 
-const ownerOf = ({ owners }: Context, service: Service): Service =>
+const ownerOf = ({ owners }: Context, service: Attached): Attached =>
   owners.find(({ pod }) => pod === service.pod) ?? service;
 
 /** Whether a service has no network, or only internal ones. */
@@ -32,7 +35,7 @@ export function isInternal(context: Context, service: Service): boolean {
 }
 
 /** Returns the names of the service's networks that are external, or that have a name for other projects to use. */
-export function sharedNetworks(context: Context, service: Service): string[] {
+export function sharedNetworks(context: Context, service: Attached): string[] {
   const owner = ownerOf(context, service);
   return [...networksOf(context, owner)].flatMap(([key, definition]) => sharedName(key, definition) ?? []);
 }
@@ -42,7 +45,7 @@ export function sharedName(key: string, definition: Value | undefined): string |
   return (name?.text ?? (definition && isExternal(definition) ? key : undefined))?.toLowerCase();
 }
 
-export function networkAnnotation(context: Context, service: Service): Record<string, string> {
+export function networkAnnotation(context: Context, service: Attached): Record<string, string> {
   const names = sharedNetworks(context, service);
   return names.length === 0 ? {} : { [NETWORKS]: names.join() };
 }

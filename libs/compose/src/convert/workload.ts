@@ -4,6 +4,7 @@ import {
   OBSERVATION_SECONDS,
   ON_FAILURE,
   ON_SUCCESS,
+  JOINED_SERVICES,
   POD_HOSTNAME,
   REQUESTS_PER_SECOND,
   RESTARTS_WITH,
@@ -180,8 +181,9 @@ export function addWorkload(context: Context, service: Service, kind: WorkloadKi
     if (context.isPortable) note("hostname", "adapted", "Kubernetes names the host of a StatefulSet's pod itself");
   }
   if (pod.inputs.length > 0) pod.annotations[CONFIG_CHECKSUM] = context.conceal(checksum(pod.inputs));
-  if (pod.spec.initContainers || pod.spec.containers.length > 1)
-    pod.annotations["kubectl.kubernetes.io/default-container"] = name;
+  const joined = pod.spec.containers.slice(1).map((one) => one.name);
+  if (joined.length > 0) pod.annotations[JOINED_SERVICES] = joined.join();
+  if (pod.spec.initContainers || joined.length > 0) pod.annotations["kubectl.kubernetes.io/default-container"] = name;
   const metadata = { labels: { ...context.selector(pod), ...pod.labels }, annotations: unlessEmpty(pod.annotations) };
   const plain = { ...spec, template: { metadata, spec: pod.spec } };
   const whole = pod.standbys ? withMembers(name, plain as StatefulSet["spec"], pod.standbys) : plain;

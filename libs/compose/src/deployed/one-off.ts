@@ -17,6 +17,7 @@ import {
 import {
   ANONYMOUS_VOLUMES,
   HOST_IP,
+  JOINED_SERVICES,
   NAME_LABEL,
   ONE_OFF,
   REPLICATED_CLAIM,
@@ -66,7 +67,7 @@ export function oneOffPod(workload: KubeObject, main: string): Pod {
       ? { name: one.name, emptyDir: {} }
       : one,
   );
-  const { [SERVE_UNREADY]: _serves, ...annotations } = template.metadata?.annotations ?? {};
+  const { [SERVE_UNREADY]: _serves, [JOINED_SERVICES]: _joined, ...annotations } = template.metadata?.annotations ?? {};
   return {
     metadata: {
       name: "",

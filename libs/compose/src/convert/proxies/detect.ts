@@ -13,7 +13,8 @@ const REPLACED = {
   watchtower: "it needs the Docker socket; `tri pull` and `tri up` update the images",
   autoheal: "it needs the Docker socket; the cluster restarts the unhealthy services that it would watch",
 };
-const REPLACED_PROXY = "it needs the Docker socket; the cluster's ingress proxy serves its routes on ports 80 and 443";
+export const REPLACED_PROXY =
+  "it needs the Docker socket; the cluster's ingress proxy serves its routes on ports 80 and 443";
 
 type Kind = "traefik" | "nginx-proxy" | "caddy" | keyof typeof REPLACED;
 
@@ -27,7 +28,7 @@ export interface Proxy {
 }
 
 const programOf = (source: Value): string => baseName(source.get("image")?.text ?? "").replace(/[:@].*/, "");
-const textOf = (value: Value | undefined): string =>
+export const textOf = (value: Value | undefined): string =>
   value ? [value.text, ...[...value.items, ...value.fields.values()].map(textOf)].join(" ") : "";
 const socketOf = (source: Value): string | undefined =>
   source
@@ -101,6 +102,11 @@ export function findProxies(project: Project): Map<string, Kind> {
   return found;
 }
 
+/** Returns why each service is left out, by key. */
+export function leftOutServices(project: Project): Map<string, string> {
+  return new Map([...findProxies(project)].map(([key, kind]) => [key, ownValue(REPLACED, kind) ?? REPLACED_PROXY]));
+}
+
 /** Whether an autoheal among the services that are left out would restart a service when it is unhealthy. */
 export function isHealed({ services }: Project, kinds: ReadonlyMap<string, Kind>, source: Value): boolean {
   return [...kinds].some(([key, kind]) => {
@@ -141,19 +147,6 @@ export function leaveOut(context: Context, project: Project, kinds: ReadonlyMap<
     const note = context.report.noteFor(`services.${key}`, source);
     const reason = ownValue(REPLACED, kind);
     note(source.get("image") ? "image" : "build", "adapted", `left out: ${reason ?? REPLACED_PROXY}`);
-    const isAddress = (word: string): boolean =>
-      namesOf(key, source).some((name) => word.includes(`://${name}/`) || word.includes(`://${name}:`));
-    for (const client of context.services.values()) {
-      for (const field of ["environment", "command"]) {
-        const words = textOf(client.source.get(field)).split(" ");
-        if (words.some((word) => isAddress(`${word}/`)))
-          client.note(
-            field,
-            "ignored",
-            `${key} is left out, so its name does not resolve; use the name of the service behind it`,
-          );
-      }
-    }
     return reason ? [] : { key, kind, source, ports: publicPorts(context, source, note), note };
   });
 }

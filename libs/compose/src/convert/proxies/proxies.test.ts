@@ -3,7 +3,7 @@
  * plan its Ingresses as the ingress proxy does, and compare the routes.
  */
 import { type Ingress, type Secret, type Service, fromBase64 } from "@trireme/api";
-import { planIngresses } from "@trireme/contracts";
+import { DNS_ALIASES, INGRESS_PROXY_HOST, NETWORKS, planIngresses } from "@trireme/contracts";
 import { describe, expect, it } from "vitest";
 import { projectOf } from "../../../testing/project.ts";
 import { type ConvertOptions, type ImageInfo, convert } from "../../index.ts";
@@ -58,6 +58,9 @@ function converted(services: Services, files: Record<string, string> = {}, optio
     routes: entries.map(({ line }) => line).toSorted(),
     options: entries[0]?.own,
     ignored: result.report.flatMap(({ outcome, reason }) => (outcome === "ignored" ? reason : [])),
+    proxyNames: ofKind<Service>("Service").flatMap(({ metadata, spec }) =>
+      spec.externalName === INGRESS_PROXY_HOST ? metadata : [],
+    ),
     kept: result.services.map(({ key }) => key),
   };
 }
@@ -384,6 +387,7 @@ describe("the proxy's service", () => {
       "Namespace",
       "NetworkPolicy",
       "Service",
+      "Service",
     ]);
     expect(result.report.flatMap(({ reason, section }) => (section === "services.proxy" ? reason : []))).toEqual(
       expect.arrayContaining([
@@ -407,11 +411,24 @@ describe("the proxy's service", () => {
     );
   });
 
-  it("is reported for the services that connect to it", () => {
-    const tunnel = { command: "tunnel --url http://proxy" };
-    expect(converted({ proxy: traefik(), tunnel }).ignored).toEqual([
-      expect.stringContaining("its name does not resolve"),
-    ]);
+  it("passes its names to the ingress proxy, except for those of other services", () => {
+    const proxy = { ...traefik(), networks: { edge: { aliases: ["cloud.test", "tunnel"] } } };
+    expect(converted({ proxy, tunnel: { command: "tunnel --url http://proxy" } })).toMatchObject({
+      ignored: [],
+      proxyNames: [
+        { name: "proxy" },
+        { name: "cloud-test", annotations: { [DNS_ALIASES]: "cloud.test", [NETWORKS]: "edge" } },
+      ],
+    });
+  });
+
+  it.each([
+    ["http://user:secret@proxy:8080/api", "trireme"],
+    ["http://proxy", "kubernetes"],
+  ] as const)("loses its name and is reported if a service connects to %s on %s", (url, target) => {
+    const { ignored, proxyNames } = converted({ proxy: traefik(), app: { environment: { URL: url } } }, {}, { target });
+    expect(ignored).toEqual([expect.stringContaining("proxy does not resolve")]);
+    expect(proxyNames).toEqual([]);
   });
 
   it("stays if it has a static configuration", () => {

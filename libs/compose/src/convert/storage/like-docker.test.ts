@@ -117,3 +117,37 @@ it("a scheduled service is a CronJob that keeps its data", () => {
   expect(() => applied(job("b"), {}, first)).toThrow("has its data in the volume a");
   expect(() => applied(job("a", "often"))).toThrow("spec.schedule");
 });
+
+describe("renewed anonymous volumes", () => {
+  const file = (keys: string) => `volumes: {data: {}}
+services: {app: {image: a, ${keys}}, db: {image: a, volumes: [/own]}}`;
+  const claimsOf = ({ objects }: Conversion) =>
+    objects.filter(({ kind }) => kind === "PersistentVolumeClaim") as PersistentVolumeClaim[];
+  const names = ({ volumes }: Conversion) => volumes.map(({ claim }) => claim);
+  const renew = (text: string, before: Conversion) =>
+    convert(projectOf(text), {
+      target: "trireme",
+      renewed: ["app"],
+      storage: { claims: claimsOf(before), workloads: before.objects.filter(podSpecOf) },
+    });
+
+  it.each([
+    ["volumes: [data:/data, /lib]", ["data", "app-lib-2", "db-own"]],
+    ["volumes: [/lib], scale: 2", ["lib-2-app-0", "lib-2-app-1", "db-own"]],
+  ])("with {%s}, the claims are %j from then on", (keys, expected) => {
+    const before = applied(file(keys));
+    const after = renew(file(keys), before);
+    expect(names(after)).toEqual(expected);
+    const claims = [
+      ...claimsOf(before).filter(({ metadata }) => !expected.includes(metadata.name)),
+      ...claimsOf(after),
+    ];
+    expect(names(applied(file(keys), { claims }, after))).toEqual(expected);
+    // A failed release has returned to the old claims.
+    expect(names(applied(file(keys), { claims }, before))).toEqual(names(before));
+  });
+
+  it("do not replace a named volume", () => {
+    expect(() => renew(file("volumes: [/data]"), applied(file("volumes: [data:/data]")))).toThrow("has its data in");
+  });
+});

@@ -194,13 +194,22 @@ function anonymousVolume(context: Context, service: Service, item: Listed): Clai
   const key = isImplicit ? (service.source.get("image") ? "image" : "build") : "volumes";
   const subject = `${isImplicit ? `${owner.image ? "" : "not inspected, but known to have "}VOLUME ` : ""}${point.target}`;
   const identity = `anonymous:${pod.name}:${point.target}${owner.name === pod.name ? "" : ` ${owner.name}`}`;
+  const isRenewed = context.renewed.includes(owner.name);
   const claimOf = (ordinal: number, name: string, isPerReplica = false): Claim => {
     const sources = [ordinal === 0 ? identity : `${identity} ${ordinal}`];
     const existing = context.existing.find(
-      (one) => (!isPerReplica || one.name === name) && one.sources[0] === sources[0],
+      (one) => !isRenewed && (!isPerReplica || one.name === name) && one.sources[0] === sources[0],
     );
     const wanted = isPerReplica ? [] : [point];
-    return claimFor(context, { sources, definition: mount, existing, holdsData: true, wanted, names: [name] });
+    return claimFor(context, {
+      sources,
+      definition: mount,
+      existing,
+      isRenewed,
+      holdsData: true,
+      wanted,
+      names: [name],
+    });
   };
   const mode = source.given("deploy.mode")?.text ?? "replicated";
   const kind = source.given("x-trireme.kind")?.text;
@@ -224,7 +233,7 @@ function anonymousVolume(context: Context, service: Service, item: Listed): Clai
       `more than ${MAX_CLAIMED_REPLICAS} replicas would each get a volume for ${point.target}`,
       "use fewer replicas",
     );
-  const template = templateName(context, point, identity);
+  const template = templateName(context, point, identity, isRenewed);
   const claims = Array.from({ length: Math.max(1, replicasOf(source)) }, (_, ordinal) =>
     claimOf(ordinal, `${template}-${pod.name}-${ordinal}`, true),
   );
@@ -241,10 +250,15 @@ function anonymousVolume(context: Context, service: Service, item: Listed): Clai
 }
 
 /** Returns the name of a claim template whose first claim holds this volume already, or is not taken. */
-function templateName({ claims, existing }: Context, { service, target }: MountPoint, identity: string): string {
+function templateName(
+  { claims, existing }: Context,
+  { service, target }: MountPoint,
+  identity: string,
+  isRenewed: boolean,
+): string {
   const suffix = `-${service}-0`;
   const all = [...claims.values(), ...existing].filter(({ name }) => name.endsWith(suffix));
-  const own = all.find(({ sources }) => sources[0] === identity);
+  const own = all.find(({ name, sources }) => sources[0] === identity && (!isRenewed || claims.has(name)));
   if (own !== undefined) return own.name.slice(0, -suffix.length);
   // A template replaces the pod's volume of that name, and an image can choose the name with a VOLUME.
   const stem = dnsLabel(baseName(target)).replace(TOOLS_VOLUME, "tools");

@@ -8,6 +8,7 @@ import { printLine } from "../../kubectl/objects/output.ts";
 import { type Target, listWorkloads, nameOf, resolveAll, wholeProject } from "../../kubectl/objects/resolve.ts";
 import { hasRollouts, rejectPaused, restartRollout, withRollouts } from "../../kubectl/objects/rollout.ts";
 import { createScope } from "../../kubectl/objects/scope.ts";
+import { wholePods } from "../../kubectl/objects/shared-pods.ts";
 import { readHistory } from "../../projects/project/history.ts";
 import { waitForServices } from "../../projects/project/progress/wait.ts";
 import { followRelease, rejectProblems } from "../../projects/project/release.ts";
@@ -20,15 +21,17 @@ import { refreshFiles } from "./refresh-files.ts";
 export function restartCommand(): Command {
   const command = new Command("restart")
     .description("replace the pods of services; in a project, the old pods return if the new ones fail")
-    .argument("[names...]", "services or KIND/NAME... (default: all of the selected project)");
+    .argument("[names...]", "services or KIND/NAME... (default: all of the selected project)")
+    .option("--no-deps", "do not restart the dependents that have `restart: true`");
   return withScope(withWaitOptions(command), { selector: true }).action(
-    (words: string[], options: ScopeOptions & WaitOptions) =>
+    (words: string[], options: ScopeOptions & WaitOptions & { deps: boolean }) =>
       withClient(options, async (access) => {
         const scope = createScope(access, options);
         const found =
-          words.length === 0 ? await wholeProject(scope) : await resolveAll(scope, words, { wholeKinds: false });
+          words.length === 0 ? await wholeProject(scope) : wholePods("restart", await resolveAll(scope, words));
         const workloads = await listWorkloads({ ...scope, selectors: {} });
-        const all = withRestartedDependents(withRollouts(found, words), workloads).filter(hasRollouts);
+        const named = withRollouts(found, words);
+        const all = (options.deps ? withRestartedDependents(named, workloads) : named).filter(hasRollouts);
         for (const target of all) rejectPaused(target);
         // The controller checks only releases.
         rejectProblems(await blockedServices(scope.client, all.filter(isConverted), workloads));

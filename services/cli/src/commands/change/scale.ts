@@ -14,6 +14,7 @@ import {
   resolveOne,
 } from "../../kubectl/objects/resolve.ts";
 import { type Scope, ignoreForbidden } from "../../kubectl/objects/scope.ts";
+import { wholePods } from "../../kubectl/objects/shared-pods.ts";
 import { count } from "../options/cluster-option.ts";
 import { type ScopeOptions, inScope, withScope } from "../options/scope-options.ts";
 import { blockedServices } from "./blocked.ts";
@@ -79,13 +80,14 @@ async function changesOf(
   if (replicas !== undefined) {
     if (words.some((word) => word.includes("="))) throw invalid();
     const targets = await resolveAll(scope, words, { wholeKinds: all === true || selector !== undefined });
-    return targets.map((target) => ({ target, replicas }));
+    return wholePods("scale", targets).map((target) => ({ target, replicas }));
   }
   return Promise.all(
     words.map(async (word) => {
       const [, name, number] = /^(.+)=(\d+)$/.exec(word) ?? [];
       if (name === undefined) throw invalid();
-      return { target: await resolveOne(scope, [name]), replicas: Number(number) };
+      const [target] = wholePods("scale", [await resolveOne(scope, [name])]);
+      return { target: target!, replicas: Number(number) };
     }),
   );
 }

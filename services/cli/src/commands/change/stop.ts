@@ -7,6 +7,7 @@ import { cliError } from "../../shared/errors/problem.ts";
 import { printLine, printNote } from "../../kubectl/objects/output.ts";
 import { type Target, listWorkloads, nameOf, resolveAll, wholeProject } from "../../kubectl/objects/resolve.ts";
 import type { Scope } from "../../kubectl/objects/scope.ts";
+import { wholePods } from "../../kubectl/objects/shared-pods.ts";
 import { waitForServices } from "../../projects/project/progress/wait.ts";
 import { collect } from "../options/cluster-option.ts";
 import { type WaitOptions, waitTimeout, withWaitOptions } from "../options/deploy-options.ts";
@@ -44,16 +45,16 @@ async function findWorkloads(scope: Scope, words: readonly string[]): Promise<Ta
   const found = words.length === 0 ? await wholeProject(scope) : await resolveAll(scope, words);
   if (found.length === 0) throw cliError("not-found", "no services found", { fix: "start one with `tri up`" });
   const other = found.find(
-    ({ resource: { kind } }) => !/^(?:Deployment|StatefulSet|DaemonSet|(?:Cron)?Job)$/.test(kind),
+    ({ owner, resource: { kind } }) => !owner && !/^(?:Deployment|StatefulSet|DaemonSet|(?:Cron)?Job)$/.test(kind),
   );
   if (other === undefined) return found;
   throw cliError("invalid-request", `${nameOf(other)} cannot be stopped or started`, {
-    fix: "name a service of a project, or a workload; a service with `network_mode: service:NAME` stops and starts with NAME",
+    fix: "name a service of a project, or a workload",
   });
 }
 
 async function stop({ client }: Scope, targets: Target[], { timeout }: Options, _words: string[]): Promise<void> {
-  await stopWorkloads(client, targets, { sleep, report: printLine, timeoutMs: timeout });
+  await stopWorkloads(client, wholePods("stop", targets), { sleep, report: printLine, timeoutMs: timeout });
 }
 
 /** Starts what is stopped or has ended, of workloads and their dependencies. Returns the named and the stopped ones. */
@@ -63,7 +64,8 @@ export async function resume(scope: Scope, named: readonly Target[]): Promise<Ta
 
 async function start(scope: Scope, named: Target[], options: Options, words: string[]): Promise<void> {
   const started = [];
-  for (const target of await resume(scope, named)) {
+  const workloads = new Map(named.map((one) => one.owner ?? one).map((one) => [one.object.metadata.uid, one]));
+  for (const target of await resume(scope, [...workloads.values()])) {
     const { name } = target.object.metadata;
     if (words.includes(name) && (target.object as Deployment).spec.replicas === 0)
       throw cliError("invalid-request", `${name} has no replica to start`, { fix: `run \`tri scale ${name}=1\`` });

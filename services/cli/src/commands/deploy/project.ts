@@ -5,6 +5,7 @@ import { announceAccess } from "../../shared/compose/announce.ts";
 import { formatDocument } from "../../shared/compose/manifests.ts";
 import {
   type ComposeOptions,
+  checkLeftOut,
   convertProject,
   readProject,
   selectServices,
@@ -33,6 +34,7 @@ interface ConfigOptions extends ProjectOptions {
 }
 
 interface BuildOptions extends ProjectOptions, AccessOptions {
+  readonly quiet?: boolean;
   readonly cache: boolean;
   readonly pull?: boolean;
   readonly buildArg?: readonly string[];
@@ -85,6 +87,7 @@ function profilesOf({ root }: Project): string[] {
 function buildCommand(): Command {
   const command = new Command("build").description("build the images of a compose project and send them to the nodes");
   withProject(command)
+    .option("-q, --quiet", "do not print the result for each service")
     .option("--no-cache", "do not use the builder's cache")
     .option("--pull", "pull newer base images")
     .option("--build-arg <name=value>", "set a build argument; repeatable", collect);
@@ -110,6 +113,7 @@ async function buildImages(
   announceAccess(draft);
   if (options.strict || options.report) printReport(draft, options);
   const keys = selectServices(project, names, false);
+  checkLeftOut(project, names);
   const images = draft.images.filter((one) => keys.includes(one.key) && project.services.get(one.key)?.get("build"));
   if (images.length === 0 && names.length === 0) return printNote("No service has the key build.");
   if (images.length === 0)
@@ -123,5 +127,5 @@ async function buildImages(
     .filter(({ service }) => images.some((one) => one.service === service))
     .map((one) => ({ ...one, flags: [...one.flags, ...flags] }));
   await resolveImages(client, { ...draft, builds, images: [] }, [], { progress: createProgress() });
-  for (const { key } of images) printLine(`${key}: built`);
+  for (const { key } of options.quiet ? [] : images) printLine(`${key}: built`);
 }

@@ -19,22 +19,18 @@ A project keeps the version that each tag had when it was first applied. This co
 registries for the current versions, and the next \`tri up\` rolls them out. \`tri up --pull\`
 does both. Images that are built, pushed or part of Trireme have no registry, and are skipped.`;
 
+type PullOptions = FileOptions & ScopeOptions & { readonly quiet?: boolean };
+
 export function pullCommand(): Command {
   const command = new Command("pull")
     .description("pull the current images of a compose project, for the next apply")
     .argument("[service...]", "default: all services")
     .option("-f, --file <file>", "compose file or folder of the project; repeatable", collect)
+    .option("-q, --quiet", "do not print the result for each service")
     .addHelpText("after", HELP);
-  return withScope(withComposeOptions(command)).action(async (names: string[], options: FileOptions & ScopeOptions) => {
-    const project = readFiles(options).convert("trireme");
+  return withScope(withComposeOptions(command)).action(async (names: string[], options: PullOptions) => {
+    const project = readFiles({ ...options, services: names }).convert("trireme");
     if (project === undefined) throw cliError("usage", "no compose file is given", { fix: "name one with -f" });
-    const keys = project.images.map(({ key }) => key);
-    const unknown = names.find((name) => !keys.includes(name));
-    if (unknown !== undefined) {
-      throw cliError("not-found", `${project.name} has no service "${unknown}"`, {
-        fix: `use one of ${keys.join(", ")}`,
-      });
-    }
     const selected = project.images.filter(({ key }) => names.length === 0 || names.includes(key));
     const wanted = selected.filter(
       ({ image, pull }) => pull !== "never" && !project.builds.some((one) => one.image === image),
@@ -45,7 +41,7 @@ export function pullCommand(): Command {
       const pins = await resolveImages(client, { name: project.name, builds: [], images: wanted }, revisions, request);
       const pulled = [...pins.values()].filter(isFromRegistry);
       if (pulled.length > 0) await writePulled(client, project.name, pulled);
-      for (const service of selected) {
+      for (const service of options.quiet ? [] : selected) {
         const running = revisions.at(-1)?.version.pins?.[service.service];
         printLine(`${service.key}: ${service.image} ${describe(pins.get(service), running)}`);
       }

@@ -9,18 +9,27 @@ import {
   controllerOf,
   isPodTerminal,
   podSpecOf,
+  podTemplateOf,
 } from "@trireme/api";
 import { parseJson } from "@trireme/base";
-import { serviceName } from "@trireme/compose";
+import { leftOutServices, networkOwner, serviceName } from "@trireme/compose";
 import { NAME_LABEL, VOLUME_ANNOTATIONS, isStopped } from "@trireme/contracts";
 import { DEFAULT_TIMEOUT_MS, listMembers, oneOffProblems, restartEnded } from "@trireme/release";
 import type { Access } from "../../shared/access/access.ts";
-import { currentProject, readProject, requireProjectFiles, selectServices } from "../../shared/compose/read.ts";
+import {
+  checkLeftOut,
+  currentProject,
+  readProject,
+  requireProjectFiles,
+  selectServices,
+  withCliErrors,
+} from "../../shared/compose/read.ts";
 import { cliError } from "../../shared/errors/problem.ts";
 import { type Change, applyChanges } from "../../kubectl/manifests/apply.ts";
 import { printLine } from "../../kubectl/objects/output.ts";
 import type { Target } from "../../kubectl/objects/resolve.ts";
 import { namedNamespace } from "../../kubectl/objects/scope.ts";
+import { joinedServices, sharedPodError } from "../../kubectl/objects/shared-pods.ts";
 import { createProgress } from "../../shared/progress.ts";
 import { planDeploy, provideVolumes } from "../../projects/project/deploy.ts";
 import { planFills } from "../../projects/project/fill.ts";
@@ -63,10 +72,16 @@ export async function planOneOff(
   const options = { ...given, ...name, services: [key], deps: false, progress };
   const project = readProject(files, { ...options, named: [key], secrets: "unknown" });
   if (given.file === undefined && !project.services.has(key)) return undefined;
-  const dependencies = selectServices(project, [key], given.deps).slice(1);
+  const leftOut = withCliErrors(() => leftOutServices(project));
+  const dependencies = selectServices(project, [key], given.deps).filter((one) => one !== key && !leftOut.has(one));
+  checkLeftOut(project, [key]);
+  rejectJoined(key, networkOwner(project.services.get(key)!));
   const members = await listMembers(client, project.name);
   const liveOf = (service: string) =>
-    members.find((one) => podSpecOf(one) && one.metadata.name === serviceName(service));
+    members.find(
+      (one) =>
+        podSpecOf(one) && [one.metadata.name, ...joinedServices(podTemplateOf(one))].includes(serviceName(service)),
+    );
   // This comes first, because an apply removes the images and files that no deployed service uses.
   if (!dryRun) {
     const services = dependencies.filter((one) => liveOf(one) === undefined || isStopped(liveOf(one)!));
@@ -94,8 +109,7 @@ export async function planOneOff(
   const changes = planned.changes.filter(({ result }) => result !== "deleted");
   const target = changes.find(
     ({ manifest: { object } }) => podSpecOf(object) && object.metadata.name === serviceName(key),
-  )?.manifest;
-  if (target === undefined) throw cliError("usage", `service ${key} has no pod of its own`, { fix: "use `tri exec`" });
+  )!.manifest;
   const live = liveOf(key);
   const create: OneOff["create"] = async (pod, submit) => {
     const { items: pods } = await client.resource<Pod>(PODS, project.name).list();
@@ -122,6 +136,11 @@ export async function planOneOff(
     );
   };
   return { target, isStopped: live !== undefined && isStopped(live), objects, create };
+}
+
+/** Throws if a service runs in the pods of `owner`, because a new pod cannot join their network. */
+export function rejectJoined(service: string, owner: string | undefined): void {
+  if (owner !== undefined) throw sharedPodError("run", service, owner, `use \`tri exec ${service} COMMAND\``);
 }
 
 /** Throws if a one-off pod runs in place of one of the services, such as the server of a database under repair. */

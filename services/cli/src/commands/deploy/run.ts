@@ -43,7 +43,7 @@ import {
 import { type ScopeOptions, withScope } from "../options/scope-options.ts";
 import { findMachine } from "../../projects/project/storage.ts";
 import { withClient } from "../options/access-options.ts";
-import { type OneOff, type ServiceOptions, planOneOff } from "./run-service.ts";
+import { type OneOff, type ServiceOptions, planOneOff, rejectJoined } from "./run-service.ts";
 import { checkSharedFolder } from "../../projects/project/mounts.ts";
 import { defaultContainer } from "../../kubectl/pods/containers.ts";
 import { withCliErrors } from "../../shared/compose/read.ts";
@@ -98,8 +98,6 @@ export function runCommand(): Command {
     .option("--no-build", "use the image that was last built or pushed")
     .option("--name <name>", "name of the pod of a service")
     .addOption(new Option("--pull <policy>", "when to ask the registry").choices(["always", "missing", "never"]))
-    .addOption(new Option("--quiet-pull").hideHelp())
-    .addOption(new Option("--quiet-build").hideHelp())
     .option("--cap-add <name>", "add a capability; repeatable", collect)
     .option("--cap-drop <name>", "drop a capability; repeatable", collect)
     .option("--env-from-file <file>", "set the variables of this file; repeatable", collect)
@@ -133,7 +131,10 @@ export function runCommand(): Command {
     const isVerbatim = command.getOptionValue("entrypoint") !== undefined && !words.includes("--");
     const line = isVerbatim ? words : commandLineOf(command, words).line;
     const options = command.opts<RunOptions>();
-    if (options.rm && options.detach) throw cliError("usage", "--rm cannot be combined with --detach");
+    if (options.rm && options.detach)
+      throw cliError("usage", "--rm cannot be combined with --detach", {
+        fix: "omit --rm, and later run `tri delete pod NAME`",
+      });
     return withClient(options, (access) => run(access, name, line, options));
   });
 }
@@ -201,6 +202,7 @@ async function run(access: Access, name: string, line: string[], options: RunOpt
 }
 
 function copyOf(target: Target): Pod {
+  rejectJoined(target.object.metadata.name, target.owner?.object.metadata.name);
   const template = podTemplateOf(target.object);
   if (template?.spec === undefined)
     throw cliError("usage", `${nameOf(target)} has no pod template`, { fix: "name a service, or add --image" });

@@ -9,7 +9,7 @@ import { painter, plainLine } from "../../shared/colour.ts";
 import { cliError } from "../../shared/errors/problem.ts";
 import { follow } from "../../kubectl/objects/follow.ts";
 import { printNote } from "../../kubectl/objects/output.ts";
-import { selectPods } from "../../kubectl/objects/resolve.ts";
+import { type Target, selectPods, selects } from "../../kubectl/objects/resolve.ts";
 import { type Scope, namespacesOf } from "../../kubectl/objects/scope.ts";
 import { type ContainerRef, defaultContainer, statusOfContainer } from "../../kubectl/pods/containers.ts";
 import { literalOf, searchLogs } from "../../kubectl/pods/log-search.ts";
@@ -94,10 +94,15 @@ async function searchPast(scope: Scope, words: readonly string[], options: LogsO
   const isSingle = targets.length === 1 && targets[0]!.resource === PODS && missing.length === 0;
   const container =
     options.container ?? (isSingle && !options.allContainers ? defaultContainer(targets[0]!.object as Pod) : undefined);
-  const search = async (queries: readonly PodQuery[]) => {
+  const search = async (queries: readonly ContainerQuery[]) => {
     const pages = queries.map(({ labelSelector = [], ...query }) => {
       const selector = [...labelSelector, scope.selectors.labelSelector ?? []].flat().join();
-      const filters = { container, since: Math.max(0, since ?? 0), until, include: literalOf(options.include) };
+      const filters = {
+        container: container ?? query.container,
+        since: Math.max(0, since ?? 0),
+        until,
+        include: literalOf(options.include),
+      };
       return searchLogs(scope.client, { ...query, ...filters, labelSelector: [selector] }, ({ text }) => {
         return isAccepted(options, text);
       });
@@ -105,7 +110,7 @@ async function searchPast(scope: Scope, words: readonly string[], options: LogsO
     return (await Promise.all(pages)).filter((page) => page !== undefined);
   };
   const queries =
-    words.length > 0 ? targets.map(podQueryOf) : (await namespacesOf(scope)).map((namespace) => ({ namespace }));
+    words.length > 0 ? targets.map(containerQueryOf) : (await namespacesOf(scope)).map((namespace) => ({ namespace }));
   if (!queries.every((query) => query !== undefined)) return false;
   const pages = await search(queries);
   if (words.length > 0 && pages.length < queries.length) return false;
@@ -122,6 +127,13 @@ async function searchPast(scope: Scope, words: readonly string[], options: LogsO
   if (pages.length === 0 || isUnexplained) return false;
   await printFound(options, lines, options.logPrefix && (options.prefix === true || !isSingle || !container));
   return true;
+}
+
+type ContainerQuery = PodQuery & { readonly container?: string | undefined };
+
+function containerQueryOf(target: Target): ContainerQuery | undefined {
+  const query = podQueryOf(target);
+  return query && { ...query, container: target.container };
 }
 
 /** Prints the lines of several searches by time. */
@@ -164,13 +176,18 @@ async function logs(scope: Scope, words: readonly string[], options: LogsOptions
   const { targets, pods, matches } = await selectPods(scope, words);
   // As in compose, a stopped or completed service keeps its log.
   const hasOwnLog = pods.some(({ metadata }) => metadata.annotations?.[COMPLETED] !== "true");
-  const stopped = hasOwnLog ? [] : targets.filter(({ object }) => pods.length > 0 || isStopped(object));
+  const stopped = hasOwnLog ? [] : targets.filter((one) => pods.length > 0 || isStopped((one.owner ?? one).object));
   const [created] = stopped.flatMap(({ object }) => object.metadata.creationTimestamp ?? []).toSorted();
   if (created && (await searchPast(scope, words, { sinceTime: { sinceTime: created }, ...options }))) return;
   const isSingle = targets.length === 1 && targets[0]?.resource === PODS && !options.allContainers;
   const only = options.container ?? (isSingle ? defaultContainer(targets[0]!.object as Pod) : undefined);
+  const isWanted = (pod: Pod, name: string): boolean => {
+    if (only !== undefined) return name === only;
+    if (targets.length === 0 || options.allContainers) return true;
+    return targets.some((one) => selects(one, pod) && name === (one.container ?? name));
+  };
   const refsOf = (pod: Pod): ContainerRef[] =>
-    containersOf(pod).flatMap(({ name }) => (name === (only ?? name) ? [{ pod, container: name }] : []));
+    containersOf(pod).flatMap(({ name }) => (isWanted(pod, name) ? [{ pod, container: name }] : []));
   const refs = pods.flatMap(refsOf);
   if (pods.length > 0 && refs.length === 0) {
     if (only === REQUEST_LOG.container && !options.follow)

@@ -9,6 +9,7 @@ import {
   cellsAt,
   isPodReady,
   podPrinter,
+  podTemplateOf,
   scheduleOf,
   summarizePod,
 } from "@trireme/api";
@@ -35,6 +36,7 @@ import {
   needsNamespaceColumn,
   requireProject,
 } from "../../kubectl/objects/scope.ts";
+import { joinedServices } from "../../kubectl/objects/shared-pods.ts";
 import { isRunning } from "../../kubectl/pods/containers.ts";
 import { type ScopeOptions, inScope, withScope } from "../options/scope-options.ts";
 
@@ -82,10 +84,10 @@ async function ps(scope: Scope, words: readonly string[], options: PsOptions): P
       : [],
   ]);
   if (all.length === 0) await requireProject(scope);
-  const workloads = isListing ? [...targets, ...listed] : [];
+  const workloads = isListing ? [...targets.map((one) => one.owner ?? one), ...listed] : [];
   const idle = workloads.map(({ object }) => object).filter((one) => isStopped(one) || scheduleOf(one));
   const pods = all.filter(({ status }) => options.all || words.length > 0 || status?.phase !== "Succeeded");
-  if (options.services) for (const name of new Set(pods.map(serviceOf))) printLine(name);
+  if (options.services) for (const name of new Set(pods.flatMap(servicesOf))) printLine(name);
   else if (options.quiet) for (const { metadata } of pods) printLine(metadata.name);
   else if (!isTable(options.output))
     process.stdout.write(
@@ -130,7 +132,7 @@ function tableOf(
     return [
       metadata.namespace ?? "",
       metadata.name,
-      serviceOf(pod),
+      servicesOf(pod).join(),
       ...state(cells),
       ...images,
       (isRunning(pod) && urlsOf(pod).join(", ")) || ports.join(", "),
@@ -141,7 +143,8 @@ function tableOf(
     const { name, namespace = "" } = workload.metadata;
     const schedule = `${(workload as CronJob).spec.suspend ? "Suspended" : "Scheduled"} (${scheduleOf(workload)})`;
     const STATUS = isStopped(workload) ? "Stopped" : schedule;
-    const known: Record<string, string> = { PROJECT: namespace, SERVICE: name, READY: "0/0", STATUS };
+    const SERVICE = [name, ...joinedServices(podTemplateOf(workload))].join();
+    const known: Record<string, string> = { PROJECT: namespace, SERVICE, READY: "0/0", STATUS };
     return header.map((title) => known[title] ?? "-");
   });
   const skipped = needsNamespaceColumn(scope, [...pods, ...idle]) ? 0 : 1;
@@ -156,6 +159,8 @@ function statusOf(pod: Pod): string {
   if (isPrimary(pod)) return `${outcome} (primary)`;
   return isPodReady(pod) ? `${outcome} (standby)` : isCopying(pod) ? `${outcome} (copying)` : outcome;
 }
+
+const servicesOf = (pod: Pod): string[] => [serviceOf(pod), ...joinedServices(pod)];
 
 /** Returns the name of a pod's service, as other commands accept it. */
 function serviceOf({ metadata: { name, labels = {}, ownerReferences } }: Pod): string {

@@ -31,6 +31,8 @@ export interface ApplyOptions extends FileOptions, WaitOptions {
   readonly build?: boolean;
   readonly only?: readonly string[] | undefined;
   readonly pull?: "always" | "missing" | "never";
+  readonly forceRecreate?: boolean;
+  readonly renewAnonVolumes?: boolean;
   readonly import?: boolean;
   readonly rollback?: boolean;
   readonly backup?: boolean;
@@ -83,6 +85,8 @@ export function withApplyOptions(command: Command): Command {
     .addOption(pull.choices(["always", "missing", "never"]).preset("always"))
     .option("--build", "build the images of services with a build key (default)")
     .option("--no-build", "use the images that were last built or pushed")
+    .option("--force-recreate", "replace the pods of the named services, or of all, even if they are unchanged")
+    .option("-V, --renew-anon-volumes", "also give them new anonymous volumes; the old ones stay until --volumes")
     .option("--run-images-ts", "run the folder's images.ts with your permissions, and push the images that it defines")
     .option("--no-import", "start new volumes empty instead of copying local folders and Docker volumes")
     .option("--no-rollback", "leave a failed release in place instead of returning to the last good one")

@@ -14,14 +14,17 @@ import {
   type Service,
   closest,
   labelSelectorMatches,
+  podTemplateOf,
 } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
 import { type ApiClient, type ResourceClient, discoverResources } from "@trireme/client";
-import { serviceName } from "@trireme/compose";
-import { NAME_LABEL, PART_OF_LABEL } from "@trireme/contracts";
+import { REPLACED_PROXY, serviceName } from "@trireme/compose";
+import { INGRESS_PROXY_HOST, NAME_LABEL, PART_OF_LABEL } from "@trireme/contracts";
 import { ignoreNotFound } from "../../shared/access/access.ts";
+import { checkLeftOutHere, leftOutError } from "../../shared/compose/read.ts";
 import { cliError } from "../../shared/errors/problem.ts";
 import { type Scope, ignoreForbidden, listIn, narrowed } from "./scope.ts";
+import { joinedServices } from "./shared-pods.ts";
 
 /** A built-in or custom resource. */
 export type ResourceType = Pick<Resource, "group" | "version" | "resource" | "kind" | "namespaced" | "singular">;
@@ -30,6 +33,10 @@ export type ResourceType = Pick<Resource, "group" | "version" | "resource" | "ki
 export interface Target<T extends KubeObject = KubeObject> {
   readonly resource: ResourceType;
   readonly object: T;
+  /** The container of the named compose service, if several services share its pods. */
+  readonly container?: string;
+  /** The workload whose pods the named service has joined. `object` is then its Service, which changes no pod. */
+  readonly owner?: Target;
 }
 
 /** An argument in one of kubectl's forms. Without a name it refers to all objects of the resource. */
@@ -156,7 +163,7 @@ export async function wholeProject(scope: Scope): Promise<Target[]> {
   });
 }
 
-/** Returns the workloads with the given name, or else those labelled with it as their service. */
+/** Returns the workloads that run the named service, or else those labelled with that name. */
 function named(known: readonly Target[], word: string): Target[] {
   // Compose allows names such as `my_api`, which the conversion has changed.
   const exists = known.some(({ object }) => object.metadata.name === word);
@@ -166,7 +173,21 @@ function named(known: readonly Target[], word: string): Target[] {
   const elsewhere = labelled(NAME_LABEL).filter(
     ({ object }) => !exact.some((it) => it.object.metadata.namespace === object.metadata.namespace),
   );
-  return [[...exact, ...elsewhere], labelled(PART_OF_LABEL), labelled("app")].find(({ length }) => length > 0) ?? [];
+  return (
+    [
+      [...exact.map(withOwnContainer), ...elsewhere, ...known.filter((one) => hasJoined(name, one))],
+      labelled(PART_OF_LABEL),
+      labelled("app"),
+    ].find(({ length }) => length > 0) ?? []
+  );
+}
+
+const hasJoined = (service: string, { object }: Target): boolean =>
+  joinedServices(podTemplateOf(object)).includes(service);
+
+function withOwnContainer(target: Target): Target {
+  const isShared = joinedServices(podTemplateOf(target.object)).length > 0;
+  return isShared ? { ...target, container: target.object.metadata.name } : target;
 }
 
 async function resolveWord(scope: Scope, known: readonly Target[], word: string): Promise<Target[]> {
@@ -181,11 +202,20 @@ async function resolveWord(scope: Scope, known: readonly Target[], word: string)
   if (namespaces.size > 1 || found.filter(({ object }) => object.metadata.name === word).length > 1) {
     throw ambiguous(word, found);
   }
+  const container = serviceName(word);
+  const owner = found.find((one) => hasJoined(container, one));
+  if (owner !== undefined) {
+    const object = await scope.client.resource<Service>(SERVICES, owner.object.metadata.namespace).get(container);
+    return [{ resource: SERVICES, object, container, owner }];
+  }
   if (found.length > 0) return found;
   for (const resource of [PODS, SERVICES]) {
     const other = await ignoreNotFound(resolveReference(scope, { resource, name: word }));
+    if (other?.some(({ object }) => (object as Service).spec.externalName === INGRESS_PROXY_HOST))
+      throw leftOutError(word, REPLACED_PROXY);
     if (other !== undefined) return other;
   }
+  if (project !== undefined) checkLeftOutHere(word);
   const names = [...new Set(known.map(({ object }) => object.metadata.name))].toSorted().slice(0, MAX_SUGGESTIONS);
   const where =
     scope.namespace === undefined

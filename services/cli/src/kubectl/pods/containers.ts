@@ -71,5 +71,5 @@ export async function chooseContainer(
   options: ContainerOptions,
 ): Promise<ContainerRef> {
   const pod = await choosePod(client, target, options.index);
-  return { pod, container: options.container ?? defaultContainer(pod) };
+  return { pod, container: options.container ?? target.container ?? defaultContainer(pod) };
 }

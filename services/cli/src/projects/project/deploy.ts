@@ -14,6 +14,7 @@ import {
   createsNamespace,
   deletePulled,
   encodeVersion,
+  forcedRestarts,
   isRepeated,
   isRolledOut,
   planRelease,
@@ -60,6 +61,8 @@ export interface DesiredState {
   readonly request?: ReleaseRequest;
   /** Whether the request has only some of the services of its file. */
   readonly isPartial?: boolean;
+  /** The services that get new pods even if they are unchanged. */
+  readonly recreated?: readonly string[];
 }
 
 export interface PlanOptions {
@@ -143,14 +146,15 @@ export async function deploy(access: Access, desired: DesiredState, options: Dep
   const hasStandbys = changes.some(({ manifest }) => JSON.stringify(manifest.object).includes(PATRONI_IMAGE));
   // Other clusters have the kit of their release.
   if (hasStandbys && localClusterOf(access) !== undefined) ensureBuilt("patroni");
-  const spec = plan && (await prepareRelease(client, plan, changes, options));
+  const spec = plan && (await prepareRelease(client, plan, changes, desired, options));
   if (plan !== undefined && options.export !== undefined) return exportRelease(client, plan, options.export, spec!);
   const others = changes.filter((one) => !isProjectChange(one));
   const applied = resultsOf(await applyChanges(client, others, (change) => printLine(describeChange(change))));
   const released = resultsOf(changes.filter(isProjectChange));
   if (plan !== undefined) {
     const { conversion, version } = plan;
-    const earlier = others.length + spec!.readOnlyFolders.length === 0 && (await unchangedProject(client, plan));
+    const isPlanOnly = others.length + spec!.readOnlyFolders.length + spec!.restartServices.length === 0;
+    const earlier = isPlanOnly && (await unchangedProject(client, plan));
     const submitted = earlier || (await submit(() => submitRelease(storeOf(client, version.name), version, spec!)));
     if (conversion !== undefined && !desired.isPartial) await deletePulled(client, version.name);
     await followRelease(client, submitted, timeoutMs !== undefined, released, () =>
@@ -187,10 +191,15 @@ async function prepareRelease(
   client: Access["client"],
   plan: Plan,
   changes: readonly Change[],
+  { recreated = [] }: DesiredState,
   options: DeployOptions,
 ) {
   const fills = await planFills(client, plan.version.name, { ...plan, changes }, options);
-  printChanges(plan);
+  const { restartServices, tasks } = forcedRestarts(plan, recreated);
+  if (restartServices.length === 0 || plan.differences.length > 0) printChanges(plan);
+  for (const name of restartServices) printLine(`${name}: restarts, as requested`);
+  for (const name of tasks)
+    options.progress.note(`warning: the task ${name} is not recreated; \`tri run --rm ${name}\` runs it once more`);
   const readOnlyFolders = await provideVolumes(client, plan, changes, fills, options.progress);
   return {
     ...specOf(plan, randomUUID()),
@@ -198,6 +207,7 @@ async function prepareRelease(
     onFailure: options.rollback === false ? "Keep" : "RollBack",
     ...(options.backup === false && { skipBackup: true }),
     readOnlyFolders,
+    restartServices,
   };
 }
 
@@ -214,7 +224,6 @@ async function exportRelease(
     source,
     suspend: false,
     remove: false,
-    restartServices: [],
   });
   // The mode of a write applies only to a new file.
   if (statSync(file, { throwIfNoEntry: false })?.isFile()) chmodSync(file, 0o600);

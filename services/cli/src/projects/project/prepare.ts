@@ -12,6 +12,7 @@ import type { Access } from "../../shared/access/access.ts";
 import { announceAccess } from "../../shared/compose/announce.ts";
 import type { ComposeOptions } from "../../shared/compose/read.ts";
 import { printReportIfNew } from "../../shared/compose/report.ts";
+import { cliError } from "../../shared/errors/problem.ts";
 import { conversionTarget } from "../../lab/local/api.ts";
 import type { DesiredState } from "./deploy.ts";
 import { warnOfHistory } from "./history.ts";
@@ -25,12 +26,17 @@ import { findMachine, readMountedFolders } from "./storage.ts";
 export type StorageOptions = Pick<Preparation, "reuseVolume" | "switchVolumes">;
 
 export interface PrepareOptions extends ComposeOptions, ImageOptions, StorageOptions {
+  readonly forceRecreate?: boolean | undefined;
+  readonly renewAnonVolumes?: boolean | undefined;
   readonly removeOrphans?: boolean | undefined;
 }
 
 /** Returns the desired state of the files on this cluster, and prints the report. Changes no running project. */
 export async function prepareDeploy(access: Access, files: Source, options: PrepareOptions): Promise<DesiredState> {
   const { manifests, projectName: name } = files;
+  const recreates = options.forceRecreate || options.renewAnonVolumes;
+  if (name === undefined && recreates)
+    throw cliError("usage", "--force-recreate and -V need a compose file", { fix: "use `tri restart KIND/NAME`" });
   if (name === undefined) return { manifests };
   const { client } = access;
   const { progress, removeOrphans = false } = options;
@@ -49,9 +55,12 @@ export async function prepareDeploy(access: Access, files: Source, options: Prep
   const undeclared = removeOrphans ? [] : keptServices(deployed, draft);
   for (const service of undeclared) progress.note(undeclaredNote(service));
   const unselected = skippedServices(draft, source.selected);
+  const named = draft.images.filter(({ key }) => source.named.length === 0 || source.named.includes(key));
+  const recreated = recreates ? named.map(({ service }) => service) : [];
+  const renewed = options.renewAnonVolumes ? recreated : [];
   const { request, whole } = await prepareRequest(client, destination, {
     draft,
-    convert: (known) => source.convert(target, { ...known, machineAddress })!,
+    convert: (known) => source.convert(target, { ...known, machineAddress, renewed })!,
     resolveImages: (applied) => resolveImages(client, applied, deployed.revisions, options),
     findMachine: (mayCreateVolumes) => findMachine(access, mayCreateVolumes),
     spec: { cause: "apply", origins, skipServices: [...unselected, ...undeclared], removeOrphans, ...commit },
@@ -61,5 +70,5 @@ export async function prepareDeploy(access: Access, files: Source, options: Prep
     note: progress.note,
   });
   printReportIfNew(whole, request.version.report !== deployed.revisions.at(-1)?.version.report, options);
-  return { manifests, request, isPartial: unselected.length > 0 };
+  return { manifests, request, recreated, isPartial: unselected.length > 0 };
 }

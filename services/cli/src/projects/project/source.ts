@@ -3,6 +3,7 @@ import { type Conversion, type ConvertOptions, type StoredSecret, locatorOf } fr
 import type { ReleaseRequest } from "@trireme/release";
 import {
   type ComposeOptions,
+  checkLeftOut,
   convertProject,
   isCompose,
   readProject,
@@ -25,6 +26,8 @@ export interface Source {
   /** The name of the compose project, if there is one. */
   readonly projectName: string | undefined;
   readonly projectFolder: string | undefined;
+  /** The keys of the services that the command names. */
+  readonly named: readonly string[];
   /** The keys of the services to apply. Undefined for all. */
   readonly selected: readonly string[] | undefined;
   /** Returns the same files, with the variables that are kept in the cluster and the folders that its pods mount. */
@@ -71,6 +74,7 @@ export function readSource(paths: readonly string[], options: SourceOptions): So
     });
   }
   const selected = project && services.length > 0 ? selectServices(project, services, options.deps) : undefined;
+  if (project && selected) checkLeftOut(project, services);
   for (const { object, place, locate } of namespace === undefined ? [] : manifests) {
     if ((object.metadata.namespace ?? namespace) === namespace) continue;
     throw cliError("usage", `namespace "${object.metadata.namespace}" does not match -n ${namespace}`, {
@@ -84,6 +88,7 @@ export function readSource(paths: readonly string[], options: SourceOptions): So
     convert: (target, known) => loaded && convertProject(loaded, { ...known, target }),
     projectName: project?.name,
     projectFolder: project?.directory,
+    named: services,
     selected,
     inCluster: (secrets, mounted) => sourceOf(load([...secrets, ...own], mounted)),
     imageFolders: imageFolders(project === undefined ? others : [project.directory, ...others]),

@@ -13,12 +13,13 @@ import {
   edgesOf,
   foldersOf,
   isReservedName,
+  leftOutServices,
   loadProject,
   projectNameOf,
 } from "@trireme/compose";
 import type { Command } from "commander";
 import type { ErrorId } from "../errors/catalogue.ts";
-import { type SourcePlace, cliError } from "../errors/problem.ts";
+import { CliError, type SourcePlace, cliError } from "../errors/problem.ts";
 import { confinedFiles, readInFolder, stat } from "../project-files.ts";
 
 export interface ComposeOptions {
@@ -124,6 +125,32 @@ export function selectServices(project: Project, names: readonly string[], withD
     for (const { key } of withDependencies ? withCliErrors(() => edgesOf(project, service)) : []) selected.add(key);
   }
   return [...selected];
+}
+
+export function leftOutError(service: string, reason: string): CliError {
+  return cliError("usage", `${service} is left out, so it has no container: ${reason}`, {
+    fix: "name another service; `tri up` applies changed routes, and `tri logs -c requests SERVICE` shows failed requests",
+  });
+}
+
+/** Throws if the conversion leaves out all of these services. Otherwise warns of those that it leaves out. */
+export function checkLeftOut(project: Project, keys: readonly string[]): void {
+  const found = [...withCliErrors(() => leftOutServices(project))].filter(([key]) => keys.includes(key));
+  if (found.length > 0 && found.length === new Set(keys).size) throw leftOutError(...found[0]!);
+  for (const [key, reason] of found) process.stderr.write(`warning: ${key} is left out: ${reason}\n`);
+}
+
+/** Like {@link checkLeftOut}, for the project of the working directory. */
+export function checkLeftOutHere(key: string): void {
+  let project: Project;
+  try {
+    project = readProject([], { secrets: "unknown" });
+  } catch (thrown) {
+    // The commands for deployed services need no valid file.
+    if (thrown instanceof CliError) return;
+    throw thrown;
+  }
+  checkLeftOut(project, [key]);
 }
 
 /** Returns the name of the project that compose would use in the working directory, if there is one. */

@@ -168,7 +168,7 @@ export class Observer {
 
     const live = await this.members.live();
     const isRestart = Boolean(project.spec.restartServices?.length);
-    this.pins = isRestart ? [] : await this.listPins();
+    this.pins = project.spec.cause === "restart" ? [] : await this.listPins();
     const isRepeated = !isRestart && stored.at(-1)?.outcome === "good" && stored.at(-1)?.digest === given?.digest;
     const latest = await this.revision(secrets, stored.at(-1));
     const earlier = await this.revision(secrets, lastGoodRevision(stored));
