@@ -2,6 +2,7 @@ import { delimiter } from "node:path";
 import { type Command, Option } from "commander";
 import { painter } from "../shared/colour.ts";
 import { cliError } from "../shared/errors/problem.ts";
+import { addComposeOptions } from "./compose-options.ts";
 import { firstScreen } from "./help.ts";
 
 /** The short names of commands, with the words that they stand for. No help lists them. */
@@ -33,22 +34,27 @@ export function withoutAlias(args: readonly string[]): string[] {
 
 /** Options that kubectl and compose also accept before the command. */
 const LEADING_OPTION =
-  /^(?:-[npf]|--(?:namespace|project-name|file|profile|env-file|context|kubeconfig|cluster|progress))(=.*)?$/;
+  /^(?:-[npf]|--(?:namespace|project-name|file|profile|env-file|context|kubeconfig|cluster|progress|ansi|parallel|project-directory))(=.*)?$/;
+const LEADING_SWITCH = /^--(?:all-resources|compatibility|dry-run)$/;
 
 /** The commands of compose that have another name, or that mean something else in `tri`. */
 const COUNTERPARTS: Readonly<Record<string, string>> = {
-  attach: "logs -f",
-  create: "up",
-  images: "config --images",
-  kill: "stop",
-  ls: "ps -A",
-  pause: "stop",
-  port: "ps",
-  push: "build",
-  rm: "down",
-  stats: "top",
-  unpause: "start",
-  wait: "up --wait",
+  attach: "`tri logs -f`",
+  bridge: "`tri compose convert`",
+  commit: "`tri build`",
+  create: "`tri up`",
+  export: "`tri cp` or `tri volume export`",
+  images: "`tri config --images`",
+  kill: "`tri stop`, or for a signal `tri exec SERVICE kill -s SIGNAL 1`",
+  ls: "`tri ps -A`",
+  pause: "`tri stop`",
+  port: "`tri ps`",
+  push: "`tri build`",
+  rm: "`tri stop`, which removes the containers, `tri up -V` for new anonymous volumes, or `tri down` for the project",
+  stats: "`tri top`",
+  unpause: "`tri start`",
+  volumes: "`tri volume list`",
+  wait: "`tri up --wait`",
 };
 
 /** Rewrites aliases, leading options, `help COMMAND` and `--version`, so that the first words select the modules. */
@@ -58,7 +64,7 @@ export function canonicalArguments(args: readonly string[], commands: readonly s
   if (first === "deploy") throw cliError("usage", "unknown command 'deploy'", { fix: "use `tri up`" });
   if (first === "compose") return composeArguments(rest, commands);
   if (!commands.includes(first)) rejectCounterpart(first);
-  const [leading = "", value] = LEADING_OPTION.exec(first) ?? [];
+  const [leading = "", value] = LEADING_SWITCH.test(first) ? [first, ""] : (LEADING_OPTION.exec(first) ?? []);
   const option = [
     first.replace(/^-p/, "--project-name").replace(/^-f/, "--file"),
     ...rest.slice(0, value === undefined ? 1 : 0),
@@ -89,7 +95,7 @@ function composeArguments(args: readonly string[], commands: readonly string[]):
 function rejectCounterpart(word: string): void {
   if (!Object.hasOwn(COUNTERPARTS, word)) return;
   throw cliError("usage", `tri has no counterpart of \`docker compose ${word}\` by that name`, {
-    fix: `use \`tri ${COUNTERPARTS[word]}\``,
+    fix: `use ${COUNTERPARTS[word]}`,
   });
 }
 
@@ -102,6 +108,7 @@ export function commandPath(command: Command): string {
 export function assemble(program: Command): Command {
   program.usage("COMMAND [options]").option("-V, --version", "show the versions of client and server");
   program.helpInformation = firstScreen;
+  for (const command of program.commands) addComposeOptions(command);
   applyConventions(program);
   return program;
 }

@@ -44,8 +44,13 @@ export function downCommand(): Command {
     .option("--remove-orphans", "include the services and volumes that the compose file does not name")
     .addOption(new Option("--as-compose").hideHelp())
     .option("--purge", PURGE, false)
+    .allowExcessArguments()
     .addHelpText("after", HELP);
   return withAccess(withComposeOptions(command)).action((options: DownOptions) => {
+    if (command.args.length > 0)
+      throw cliError("usage", "down removes a whole project, and takes no services", {
+        fix: "use `tri stop SERVICE`, or delete the service from the file and run `tri up --remove-orphans`",
+      });
     const files = options.purge || options.all ? undefined : filesOf(options);
     if (files !== undefined) return removeFiles(files, options);
     if (options.volumes || options.projectName !== undefined) return removeNamed(options);
