@@ -63,6 +63,7 @@ describe.concurrent("as under docker compose", { timeout: 400_000 }, () => {
         "row\r\nend 7\nwarning\n",
       );
     }
+    expect(await sh("script -qec 'tri run --rm db tty' /dev/null")).toContain("/dev/pts/0");
     expect(await sh("tri logs --since 20m")).not.toContain("row");
   });
 

@@ -17,14 +17,14 @@ async function started(wait: () => Promise<number>, agoMs = 0) {
   onTestFinished(() => rmSync(root, { recursive: true }));
   const dir = join(root, "containers/id/io/1");
   mkdirSync(dir, { recursive: true });
-  writeFileSync(join(dir, "id-stdout"), "");
+  for (const name of ["id-stdout", "id-stderr"]) writeFileSync(join(dir, name), "");
   const cri = {
     stateDirectory: async () => root,
     mainProcess: () => ({ wait, closeInput: async () => {} }),
     containerStatus: async () => ({ exitCode: 7, finishedAt: BigInt(Date.now() - agoMs) * 1_000_000n }),
   } as unknown as Cri;
   const direct = new DirectStreams({ cri, clock: systemClock, log: silentLogger });
-  await direct.divert("id", async () => {});
+  await direct.divert("id", { tty: true }, async () => {});
   return { direct, written: writeFile(join(dir, "id-stdout"), OUTPUT) };
 }
 

@@ -8,6 +8,7 @@ import type { Socket } from "node:net";
 import { join } from "node:path";
 import { type Duplex, PassThrough } from "node:stream";
 import { finished } from "node:stream/promises";
+import type { Container } from "@trireme/api";
 import { type Clock, TriremeError, ignoring, pollUntil } from "@trireme/base";
 import type { Cri } from "@trireme/cri";
 import type { Logger } from "@trireme/telemetry";
@@ -50,8 +51,9 @@ export class DirectStreams {
   }
 
   /** Takes over the streams of a created container, and then calls `start`. */
-  async divert(id: string, start: () => Promise<void>): Promise<void> {
-    const fifos = await this.replaceFifos(id);
+  async divert(id: string, { tty }: Pick<Container, "tty">, start: () => Promise<void>): Promise<void> {
+    // With a terminal, the shim never opens the FIFO of stderr.
+    const fifos = await this.replaceFifos(id, tty ? ["stdin", "stdout"] : STREAM_NAMES);
     try {
       await start();
     } catch (thrown) {
@@ -73,10 +75,10 @@ export class DirectStreams {
 
   private readonly failed = (err: unknown): void => this.options.log.debug("container stream failed", { err });
 
-  private async replaceFifos(id: string): Promise<Map<StreamName, Socket>> {
+  private async replaceFifos(id: string, names: readonly StreamName[]): Promise<Map<StreamName, Socket>> {
     const root = join(await this.options.cri.stateDirectory(), "containers", id, "io");
     const files = await readdir(root, { recursive: true });
-    const found = STREAM_NAMES.flatMap((name) =>
+    const found = names.flatMap((name) =>
       files.filter((file) => file.endsWith(`${id}-${name}`)).map((file) => [name, join(root, file)] as const),
     );
     const paths = new Map(found);

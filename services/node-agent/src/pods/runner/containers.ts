@@ -104,7 +104,7 @@ export class ContainerRunner {
     await this.options.permit?.(pod);
     const start = () => this.starts.run(facts.runtime.namespace, () => cri.startContainer(id));
     const isDirect = step.attempt === 0 && pod.metadata.annotations?.[DIRECT_STREAMS] === step.name;
-    await (isDirect ? this.options.direct.divert(id, start) : start());
+    await (isDirect ? this.options.direct.divert(id, container, start) : start());
     events.normal(pod, "Started", `Started container ${step.name}`);
     const started = await index.readContainer(id, sandboxId);
     if (started === undefined)
