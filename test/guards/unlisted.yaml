@@ -12,7 +12,7 @@ Temporary files, locks and markers of its own:
   - services/cli/src/commands/data/{backup,restore}.ts
   - services/cli/src/{admin/machine/install-release,shared/host/shutdown,admin/recovery/save-state,projects/project/build}.ts
   - services/node-agent/src/storage/{mounted/nfs-plugin,repositories/snapshot-store,volumes/claim-links,volumes/stamps}.ts
-  - services/node-agent/src/{node/fencing/watchdog,node/streams/user-exec,runtime/pod-pauses}.ts
+  - services/node-agent/src/{node/fencing/watchdog,node/streams/user-exec,runtime/direct-streams,runtime/pod-pauses}.ts
   - services/state-store/src/wal/reserve.ts
   - libs/testcontainers/src/{control-plane,session,timeline}.ts
   - services/cli/src/lab/docker/session.ts

@@ -143,7 +143,10 @@ describe("documented commands", () => {
     const sources = files.filter(({ path }) => /^libs\/health\/src\/\w+\.ts$/.test(path));
     // The placeholder stands for a name as well as for a number.
     const code = sources.map(({ text }) => text.replaceAll(/\$\{(?:`.*?`|.*?)\}/g, "1")).join("");
-    const commands = code.replaceAll("--since 1 ", "--since 1h ").match(/(?<=sh`|fix: ")tri [^`"]*/g)!;
+    const commands = code
+      .replaceAll("--since 1 ", "--since 1h ")
+      .replaceAll("-n 1", "-n shop")
+      .match(/(?<=sh`|fix: ")tri [^`"]*/g)!;
     expect(commands.length).toBeGreaterThan(10);
     expect(await errorsOf(planted(shell(commands.join("\n"))))).toEqual([]);
   });

@@ -4,32 +4,9 @@
  *
  * It is one file, because a bundler omits a file whose constants a program does not use, and with it its entries.
  */
-import type * as kinds from "./kinds.ts";
+import type { Format, Kind, OwnKey, Rules, Writer } from "./own-key.ts";
 
-type Kind = keyof typeof kinds | "workload" | "any kind";
-
-/** `client` is `tri` or the web interface. `node` on a PersistentVolume permits the write to the volume's node. */
-type Writer = "user" | "client" | "apiserver" | "controller" | "node";
-
-type Format = "boolean" | "integer" | "quantity" | "time" | "name" | "checksum" | "list" | "lines" | "JSON" | "text";
-
-interface Rules {
-  /** By default, the history records a change of the value. An undo neither compares nor reverts an omitted key. */
-  readonly history?: "omits";
-  /** An undo neither compares nor restores a key that it `ignores`. It `drops` a key when it recreates an object. */
-  readonly undo?: "ignores" | "drops";
-  /** By default, a copy's Namespace, claims and volumes lack the key, and its other objects keep it. */
-  readonly clone?: "keeps" | "drops" | "keeps if published" | "keeps if shared" | "keeps if allowed";
-}
-
-export interface OwnKey extends Rules {
-  readonly field: "annotations" | "labels";
-  /** A prefix if it ends in a slash. */
-  readonly key: string;
-  readonly kinds: readonly Kind[];
-  readonly writers: readonly Writer[];
-  readonly format: Format;
-}
+export type { OwnKey };
 
 const table: OwnKey[] = [];
 export const OWN_KEYS: readonly OwnKey[] = table;

@@ -9,7 +9,9 @@ type Rules = Readonly<Record<string, Rule>>;
 
 /** The option requests what the command does anyway. */
 const DEFAULT: Rule = () => {};
-const NO_COLOUR: Rule = () => void (process.env.NO_COLOR = "1");
+const NO_COLOUR: Rule = () => {
+  process.env.NO_COLOR = "1";
+};
 const WAIT_TIMEOUT: Rule = (command, seconds) => command.setOptionValue("timeout", parseDuration(`${seconds}s`));
 
 const GRACE = "set `stop_grace_period` in the compose file, and run `tri up`";

@@ -53,7 +53,7 @@ const COUNTERPARTS: Readonly<Record<string, string>> = {
   rm: "`tri stop`, which removes the containers, `tri up -V` for new anonymous volumes, or `tri down` for the project",
   stats: "`tri top`",
   unpause: "`tri start`",
-  volumes: "`tri volume list`",
+  volumes: "`tri volume ls`",
   wait: "`tri up --wait`",
 };
 

@@ -27,9 +27,9 @@ import {
 import { cliError } from "../../shared/errors/problem.ts";
 import { type Change, applyChanges } from "../../kubectl/manifests/apply.ts";
 import { printLine } from "../../kubectl/objects/output.ts";
-import type { Target } from "../../kubectl/objects/resolve.ts";
+import { type Target, joinedServices } from "../../kubectl/objects/resolve.ts";
 import { namedNamespace } from "../../kubectl/objects/scope.ts";
-import { joinedServices, sharedPodError } from "../../kubectl/objects/shared-pods.ts";
+import { sharedPodError } from "../../kubectl/objects/shared-pods.ts";
 import { createProgress } from "../../shared/progress.ts";
 import { planDeploy, provideVolumes } from "../../projects/project/deploy.ts";
 import { planFills } from "../../projects/project/fill.ts";

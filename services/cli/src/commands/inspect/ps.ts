@@ -27,7 +27,7 @@ import {
   printLine,
   printNote,
 } from "../../kubectl/objects/output.ts";
-import { listWorkloads, selectPods } from "../../kubectl/objects/resolve.ts";
+import { joinedServices, listWorkloads, selectPods } from "../../kubectl/objects/resolve.ts";
 import {
   type Scope,
   ignoreForbidden,
@@ -36,7 +36,6 @@ import {
   needsNamespaceColumn,
   requireProject,
 } from "../../kubectl/objects/scope.ts";
-import { joinedServices } from "../../kubectl/objects/shared-pods.ts";
 import { isRunning } from "../../kubectl/pods/containers.ts";
 import { type ScopeOptions, inScope, withScope } from "../options/scope-options.ts";
 

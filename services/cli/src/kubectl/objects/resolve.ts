@@ -7,6 +7,7 @@ import {
   type KubeObject,
   PODS,
   type Pod,
+  type PodTemplateSpec,
   RESOURCES,
   type Resource,
   SERVICES,
@@ -19,12 +20,11 @@ import {
 import { TriremeError } from "@trireme/base";
 import { type ApiClient, type ResourceClient, discoverResources } from "@trireme/client";
 import { REPLACED_PROXY, serviceName } from "@trireme/compose";
-import { INGRESS_PROXY_HOST, NAME_LABEL, PART_OF_LABEL } from "@trireme/contracts";
+import { INGRESS_PROXY_HOST, JOINED_SERVICES, NAME_LABEL, PART_OF_LABEL } from "@trireme/contracts";
 import { ignoreNotFound } from "../../shared/access/access.ts";
 import { checkLeftOutHere, leftOutError } from "../../shared/compose/read.ts";
 import { cliError } from "../../shared/errors/problem.ts";
 import { type Scope, ignoreForbidden, listIn, narrowed } from "./scope.ts";
-import { joinedServices } from "./shared-pods.ts";
 
 /** A built-in or custom resource. */
 export type ResourceType = Pick<Resource, "group" | "version" | "resource" | "kind" | "namespaced" | "singular">;
@@ -180,6 +180,11 @@ function named(known: readonly Target[], word: string): Target[] {
       labelled("app"),
     ].find(({ length }) => length > 0) ?? []
   );
+}
+
+/** Returns the services that have joined a pod of a compose service. Each is a container of its name. */
+export function joinedServices(pod: PodTemplateSpec | undefined): string[] {
+  return pod?.metadata?.annotations?.[JOINED_SERVICES]?.split(",") ?? [];
 }
 
 const hasJoined = (service: string, { object }: Target): boolean =>

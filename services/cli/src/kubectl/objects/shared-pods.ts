@@ -1,14 +1,8 @@
 /** Compose services that run in the pods of another, because of `network_mode: service:NAME`. */
-import { type PodTemplateSpec, podTemplateOf } from "@trireme/api";
-import { JOINED_SERVICES } from "@trireme/contracts";
+import { podTemplateOf } from "@trireme/api";
 import { type CliError, cliError } from "../../shared/errors/problem.ts";
 import { printNote } from "./output.ts";
-import type { Target } from "./resolve.ts";
-
-/** Returns the services that have joined a pod of a compose service. Each is a container of its name. */
-export function joinedServices(pod: PodTemplateSpec | undefined): string[] {
-  return pod?.metadata?.annotations?.[JOINED_SERVICES]?.split(",") ?? [];
-}
+import { type Target, joinedServices } from "./resolve.ts";
 
 export function sharedPodError(verb: string, service: string, owner: string, fix: string): CliError {
   const reason = `with \`network_mode: service:${owner}\`, it is a container in the pods of ${owner}`;
