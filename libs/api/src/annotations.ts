@@ -4,32 +4,9 @@
  *
  * It is one file, because a bundler omits a file whose constants a program does not use, and with it its entries.
  */
-import type * as kinds from "./kinds.ts";
+import type { Format, Kind, OwnKey, Rules, Writer } from "./own-key.ts";
 
-type Kind = keyof typeof kinds | "workload" | "any kind";
-
-/** `client` is `tri` or the web interface. `node` on a PersistentVolume permits the write to the volume's node. */
-type Writer = "user" | "client" | "apiserver" | "controller" | "node";
-
-type Format = "boolean" | "integer" | "quantity" | "time" | "name" | "checksum" | "list" | "lines" | "JSON" | "text";
-
-interface Rules {
-  /** By default, the history records a change of the value. An undo neither compares nor reverts an omitted key. */
-  readonly history?: "omits";
-  /** An undo neither compares nor restores a key that it `ignores`. It `drops` a key when it recreates an object. */
-  readonly undo?: "ignores" | "drops";
-  /** By default, a copy's Namespace, claims and volumes lack the key, and its other objects keep it. */
-  readonly clone?: "keeps" | "drops" | "keeps if published" | "keeps if shared" | "keeps if allowed";
-}
-
-export interface OwnKey extends Rules {
-  readonly field: "annotations" | "labels";
-  /** A prefix if it ends in a slash. */
-  readonly key: string;
-  readonly kinds: readonly Kind[];
-  readonly writers: readonly Writer[];
-  readonly format: Format;
-}
+export type { OwnKey };
 
 const table: OwnKey[] = [];
 export const OWN_KEYS: readonly OwnKey[] = table;
@@ -75,6 +52,13 @@ export const POD_FQDN = annotation("trireme.dev/fqdn", "Pod", "client", "name");
 export const HOST_GATEWAY = annotation("trireme.dev/host-gateway", "Pod", "client", "list");
 /** Marks a pod of `tri run`. No controller sets its readiness gate of the same name, so Services send it nothing. */
 export const ONE_OFF = label("trireme.dev/one-off", "Pod", "client", "name");
+/**
+ * Names a container whose first run writes no log. The first client that attaches by WebSocket or gRPC receives its
+ * whole output and its exit code, even if it has exited.
+ */
+export const DIRECT_STREAMS = annotation("trireme.dev/direct-streams", "Pod", "client", "name");
+/** The containers that are compose services of their own, and have joined the pod with `network_mode`. */
+export const JOINED_SERVICES = annotation("trireme.dev/joined-services", "Pod", "client", "list");
 /** The volumes that no second pod of the service may mount. */
 export const ANONYMOUS_VOLUMES = annotation("trireme.dev/anonymous-volumes", "Pod", "client", "list");
 /** Pods with the same value share volumes, and have an affinity for each other. */
