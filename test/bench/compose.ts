@@ -1,61 +1,65 @@
 /**
- * `tri bench compose [ROUNDS]`: the time of everyday commands on a running project of three services. Each figure is the
- * median of ROUNDS rounds (default 9). The baseline is docker compose, in alternating runs.
+ * `tri bench compose [deploys] [crashes] [idle] [reboots] [save]`: what the user of one machine waits for, under
+ * Trireme, Docker Compose and Swarm. All parts run by default, and take about half an hour. Each figure is the median
+ * of three rounds, with Compose as the baseline. docs/reference/internals/measurements.md has the method.
+ *
+ * `save` also writes the lines to docs/data, from which `UPDATE=1 ./tri test tidy` draws the plot of the README.
  */
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { IMAGES } from "../differential/project.ts";
-import { type Side, startDocker, startTrireme, writeImages } from "../differential/sides.ts";
-import { must } from "../e2e/process.ts";
-import { median, printFigure } from "./report/figures.ts";
+import { ROOT } from "../runner/files.ts";
+import { writeImages } from "./compose/application.ts";
+import type { Lab, Machine } from "./compose/machines.ts";
+import { type Run, crashes, deploys, idle, reboots } from "./compose/parts.ts";
+import { ROUNDS, formatFigure, median } from "./report/figures.ts";
 
-const COMMANDS = {
-  "apply without a change": ["up"],
-  ps: ["ps"],
-  exec: ["exec", "-T", "web", "true"],
-  logs: ["logs"],
-};
+// The helpers read the cluster's name when they are loaded.
+process.env.TRIREME_E2E_CLUSTER ??= "bench-compose";
+const { startMachines } = await import("./compose/machines.ts");
 
-const service = (name: string, keys: object): object => ({
-  image: IMAGES.plain,
-  command: ["probe", "serve", name],
-  restart: "always",
-  ...keys,
-});
+const PARTS = { deploys, crashes, idle, reboots };
 
-const FILE = {
-  services: {
-    db: service("db", { volumes: ["data:/data/own"] }),
-    api: service("api", { depends_on: ["db"] }),
-    web: service("web", { depends_on: ["api"], ports: ["18080:8080"] }),
-  },
-  volumes: { data: {} },
-};
-
-async function timeMs({ env, folder: cwd, program, translate }: Side, args: readonly string[]): Promise<number> {
-  const started = performance.now();
-  await must(program, translate(args), { cwd, env, timeoutMs: 300_000 });
-  return performance.now() - started;
+interface Sample {
+  readonly machine: Machine;
+  readonly figure: string;
+  readonly value: number;
+  readonly unit: string;
 }
 
-await using cleanup = new AsyncDisposableStack();
+async function measure(part: (run: Run) => Promise<void>, files: Pick<Lab, "folder" | "images">): Promise<Sample[]> {
+  const samples: Sample[] = [];
+  const record: Run["record"] = (machine, figure, value, unit = "s") => {
+    console.error(`  ${machine.system}: ${figure}: ${value.toFixed(2)} ${unit}`);
+    samples.push({ machine, figure, value, unit });
+  };
+  // A first build needs a cluster that has never had its layers. The other parts repeat their rounds themselves.
+  for (let round = 0; round < (part === deploys ? ROUNDS : 1); round++) {
+    await using cleanup = new AsyncDisposableStack();
+    const machines = await startMachines({ ...files, hasDisks: part === idle, cleanup });
+    await part({ machines, folder: files.folder, record });
+  }
+  return samples;
+}
+
+function lineOf(samples: readonly Sample[]): string {
+  const { figure, unit } = samples[0]!;
+  const bySystem = Map.groupBy(samples, ({ machine }) => machine.system);
+  const medians = new Map([...bySystem].map(([system, own]) => [system, median(own.map(({ value }) => value))]));
+  const details = { swarm: medians.get("Swarm"), docker: bySystem.get("Compose")![0]!.machine.version };
+  const value = medians.get("Trireme")!;
+  return formatFigure({ bench: "compose", figure, unit, value, baseline: medians.get("Compose"), details });
+}
+
+const names = process.argv.slice(2).filter((word) => word !== "save");
+const unknown = names.find((name) => !(name in PARTS));
+if (unknown !== undefined) throw new Error(`no part "${unknown}"; parts: ${Object.keys(PARTS).join(", ")}`);
+using cleanup = new DisposableStack();
 const folder = cleanup.adopt(mkdtempSync("/var/tmp/trireme-bench-"), (path) => rmSync(path, { recursive: true }));
 const images = await writeImages(folder);
-const docker = await startDocker(join(folder, "docker"), images, cleanup);
-const trireme = await startTrireme(join(folder, "trireme"), images, cleanup);
-// The time of a command includes the checkout's check for changes.
-delete process.env.TRIREME_NO_BUILD;
-for (const side of [docker, trireme]) {
-  mkdirSync(side.folder, { recursive: true });
-  writeFileSync(join(side.folder, "compose.yaml"), JSON.stringify(FILE));
-  await timeMs(side, ["up"]);
-}
-for (const [figure, args] of Object.entries(COMMANDS)) {
-  const values: number[] = [];
-  const baselines: number[] = [];
-  for (let round = 0; round < Number(process.argv[2] ?? 9); round++) {
-    values.push(await timeMs(trireme, args));
-    baselines.push(await timeMs(docker, args));
-  }
-  printFigure({ bench: "compose", figure, unit: "ms", value: median(values), baseline: median(baselines) });
+for (const [name, part] of Object.entries(PARTS)) {
+  if (names.length > 0 && !names.includes(name)) continue;
+  const byFigure = Map.groupBy(await measure(part, { folder, images }), ({ figure }) => figure);
+  const lines = [...byFigure.values()].map(lineOf).join("\n");
+  console.log(lines);
+  if (process.argv.includes("save")) writeFileSync(join(ROOT, `docs/data/compose-${name}.jsonl`), `${lines}\n`);
 }

@@ -12,8 +12,10 @@ export interface Engine {
   readonly url: string;
   /** The path of the engine's network namespace. */
   readonly network: string;
-  /** Kills the engine and its containers as a power cut does, and starts it in new namespaces. */
-  reboot(): Promise<void>;
+  /** Kills the engine and its containers as a power cut does. */
+  readonly powerOff: () => Promise<void>;
+  /** Starts it again, in new namespaces. */
+  readonly powerOn: () => Promise<void>;
   /** Kills the engine and its containers, and deletes its data. */
   stop(): Promise<void>;
 }
@@ -79,10 +81,12 @@ export async function startPrivateEngine(dir: string, settings = {}, setup = ":"
     get network() {
       return daemon.network;
     },
-    async reboot() {
+    async powerOff() {
       await daemon.kill();
       await removeCgroup(name);
       for (const path of [config["exec-root"], config.pidfile]) rmSync(path, { recursive: true });
+    },
+    async powerOn() {
       daemon = await startDaemon(dir, url, setup);
     },
     async stop() {

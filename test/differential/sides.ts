@@ -114,7 +114,7 @@ export async function startDocker(folder: string, images: string, cleanup: Async
       });
     },
     unhealthy: async (project) => (await containersOf(project)).filter((one) => /unhealthy/.test(one.Status)).length,
-    reboot: () => engine.reboot(),
+    reboot: () => engine.powerOff().then(engine.powerOn),
     remove: (project) =>
       must(program, ["-p", project, "down", "--volumes", "--remove-orphans"], { env, cwd: "/", timeoutMs: 300_000 }),
   };

@@ -40,7 +40,7 @@ function testCommand(): Command {
 /** The programs that only some benchmarks need. */
 const BENCH_PROGRAMS: Readonly<Record<string, readonly ProgramName[]>> = {
   backup: ["mkfs.ext4", "mkfs.xfs", "pg_ctlcluster", "restic", "rsync"],
-  compose: ["dockerd"],
+  compose: ["curl", "dockerd", "mkfs.ext4"],
   failover: ["mkfs.ext4", "rclone", "restic", "rsync"],
   "failover-ceph": CEPH_PROGRAMS,
   store: ["etcd", "etcdctl"],
