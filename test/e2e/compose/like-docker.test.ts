@@ -103,7 +103,7 @@ describe.concurrent("as under docker compose", { timeout: 400_000 }, () => {
     expect(await sh("cat copy; tri exec my_app cat /name; tri exec vpn cat /name")).toBe("app\napp\nvpn\n");
     for (const logs of ["tri logs --no-log-prefix", "tri logs --no-log-prefix --since 1h"])
       expect(await sh(`${logs} my_app; ${logs} vpn`)).toBe("app\nvpn\n");
-    expect(await sh("tri ps --services")).toBe("vpn\nmy-app\n");
+    expect(await sh("tri ps --services -n like-joined")).toBe("vpn\nmy-app\n");
     for (const line of ["stop my_app", "restart my_app", "scale my_app=2", "run my_app"])
       await expect(sh(`tri ${line}`)).rejects.toThrow("a container in the pods of vpn");
     for (const verb of ["apply", "logs", "run"]) await expect(sh(`tri ${verb} updater`)).rejects.toThrow("is left out");

@@ -117,7 +117,10 @@ it("leaves Traefik out, and serves its routes with their middlewares", async () 
 it("lets containers reach the routes by the names of Traefik, which commands explain", async () => {
   for (const name of ["traefik", "inside.test"]) {
     const script = String.raw`(printf 'GET / HTTP/1.0\r\nHost: ${HOST}\r\n\r\n'; sleep 2) | busybox nc ${name} 80`;
-    expect((await tri(["exec", "-n", PROJECT, "web", "--", "sh", "-c", script])).stdout).toContain(`https://${HOST}/`);
+    await eventually(`${name} is served`, async () => {
+      const { stderr, stdout } = await tri(["exec", "-n", PROJECT, "web", "--", "sh", "-c", script]);
+      expect(stdout, stderr).toContain(`https://${HOST}/`);
+    });
   }
   expect((await tri(["restart", "-n", PROJECT, "traefik"])).stderr).toContain("traefik is left out");
 }, 240_000);

@@ -27,11 +27,15 @@ export function claimFor(context: Context, { existing: own, names, wanted, ...re
   const known = [...claims.values()].find(({ sources }) => sources[0] === request.sources[0]);
   if (known !== undefined) return known;
   const free = context.existing.filter(({ name }) => !claims.has(name));
+  // After a renewal, the old claim of an anonymous volume has its source, but no mount.
+  const precedes = ({ mounts, sources: [source] }: ExistingClaim, mount: MountPoint): boolean =>
+    (source === request.sources[0] && source!.startsWith("anonymous:")) ||
+    mounts.some((old) => isReplacedBy(context, old, mount));
   const reused = free.find(
     (one) =>
       storage?.reuse?.includes(one.name) &&
       (one.folder ?? one.nfs) === undefined &&
-      one.mounts.some((old) => wanted.some((mount) => isReplacedBy(context, old, mount))),
+      wanted.some((mount) => precedes(one, mount)),
   );
   // `tri volume import` creates a claim before the first apply.
   const imported = free.find(({ isImported, name }) => isImported && name === names[0] && request.holdsData);

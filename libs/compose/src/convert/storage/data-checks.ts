@@ -54,7 +54,8 @@ function checkClaimsStay(context: Context, service: Service): void {
         ),
     );
     const holder = exact ?? moved;
-    if (claim?.isRenewed && holder?.sources[0] === claim.sources[0]) continue;
+    const isRequested = claim && (claim.isRenewed || context.storage!.reuse?.includes(claim.name));
+    if (isRequested && holder?.sources[0] === claim.sources[0]) continue;
     if (holder !== undefined && holder !== claim?.existing) failForSwitch(context, service, mount, holder, claim);
   }
 }

@@ -147,6 +147,13 @@ services: {app: {image: a, ${keys}}, db: {image: a, volumes: [/own]}}`;
     expect(names(applied(file(keys), { claims }, before))).toEqual(names(before));
   });
 
+  it("return on request", () => {
+    const text = file("volumes: [/lib]");
+    const after = renew(text, applied(text));
+    const claims = [claimsOf(applied(text))[0]!, ...claimsOf(after)];
+    expect(names(applied(text, { claims, reuse: ["app-lib"] }, after))).toEqual(["app-lib", "db-own"]);
+  });
+
   it("do not replace a named volume", () => {
     expect(() => renew(file("volumes: [/data]"), applied(file("volumes: [data:/data]")))).toThrow("has its data in");
   });
