@@ -99,9 +99,10 @@ describe.concurrent("as under docker compose", { timeout: 400_000 }, () => {
       my_app: service(script("app"), { network_mode: "service:vpn" }),
       updater: { image: "containrrr/watchtower", volumes: ["/var/run/docker.sock:/var/run/docker.sock"] },
     });
+    const since = new Date().toISOString();
     await sh("tri apply my_app; tri cp my_app:/name copy");
     expect(await sh("cat copy; tri exec my_app cat /name; tri exec vpn cat /name")).toBe("app\napp\nvpn\n");
-    for (const logs of ["tri logs --no-log-prefix", "tri logs --no-log-prefix --since 1h"])
+    for (const logs of ["tri logs --no-log-prefix", `tri logs --no-log-prefix --since ${since}`])
       expect(await sh(`${logs} my_app; ${logs} vpn`)).toBe("app\nvpn\n");
     expect(await sh("tri ps --services -n like-joined")).toBe("vpn\nmy-app\n");
     for (const line of ["stop my_app", "restart my_app", "scale my_app=2", "run my_app"])

@@ -8,7 +8,7 @@ import { get as getHttps } from "node:https";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { ensureCluster, freshNamespace, getJson, leaveNamespace, tri } from "../cluster.ts";
+import { ensureCluster, freshNamespace, getJson, kubectl, leaveNamespace, tri } from "../cluster.ts";
 import { eventually } from "../process.ts";
 
 const PROJECT = "proxied";
@@ -118,8 +118,9 @@ it("lets containers reach the routes by the names of Traefik, which commands exp
   for (const name of ["traefik", "inside.test"]) {
     const script = String.raw`(printf 'GET / HTTP/1.0\r\nHost: ${HOST}\r\n\r\n'; sleep 2) | busybox nc ${name} 80`;
     await eventually(`${name} is served`, async () => {
-      const { stderr, stdout } = await tri(["exec", "-n", PROJECT, "web", "--", "sh", "-c", script]);
-      expect(stdout, stderr).toContain(`https://${HOST}/`);
+      expect(await kubectl("exec", "-n", PROJECT, "deploy/web", "--", "sh", "-c", script)).toContain(
+        `https://${HOST}/`,
+      );
     });
   }
   expect((await tri(["restart", "-n", PROJECT, "traefik"])).stderr).toContain("traefik is left out");
