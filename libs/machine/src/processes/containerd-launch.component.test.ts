@@ -1,6 +1,6 @@
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { runProgram } from "@trireme/system";
+import { runProgram, tryProgram } from "@trireme/system";
 import { afterAll, expect, it } from "vitest";
 import type { Machine } from "../machine.ts";
 import { containerdCommand, writeScripts } from "./containerd-launch.ts";
@@ -15,6 +15,17 @@ it("replaces the script that runs the runc of an earlier release", () => {
   writeFileSync(path, old);
   writeScripts(dir);
   expect(readFileSync(path, "utf8")).not.toBe(old);
+});
+
+it.each([
+  [1000, 1000],
+  [100_000, 0],
+])("a log of runc with %i bytes has %i after the next call", async (before, after) => {
+  writeScripts(dir);
+  const log = `${dir}/log.json`;
+  writeFileSync(log, Buffer.alloc(before));
+  await tryProgram(["sh", `${dir}/containerd/bin/runc`, "--root", dir, "--log", log, "--version"]);
+  expect(readFileSync(log).length).toBe(after);
 });
 
 it.runIf(process.platform === "linux")(

@@ -82,6 +82,13 @@ const SHIM_SCRIPT = `#!/bin/sh -e
 exec "$TRIREME_SHIM" "$@"
 `;
 
+/** runc logs the command of each failed exec to the container's bundle, which is in memory, and nothing rotates that. */
+const LIMIT_LOG = `previous=
+for arg; do
+  if [ "$previous" = --log ] && [ -s "$arg" ] && [ "$(wc -c <"$arg")" -gt 65536 ]; then : >"$arg"; fi
+  previous=$arg
+done`;
+
 /** containerd 2.1 restores an image that claims to be a checkpoint, with the privileges that the image names. */
 const CRIU_SCRIPT = `#!/bin/sh
 echo "Trireme does not restore checkpoints" >&2
@@ -113,7 +120,7 @@ export function writeScripts(dir: string): void {
   const scripts = {
     [`${bin}/${SHIM}`]: SHIM_SCRIPT,
     // Shims outlive the release that has started them, and search their PATH for each call.
-    [`${bin}/runc`]: `#!/bin/sh\nexec "${findProgram("runc")}" "$@"\n`,
+    [`${bin}/runc`]: `#!/bin/sh\n${LIMIT_LOG}\nexec "${findProgram("runc")}" "$@"\n`,
     [`${bin}/criu`]: CRIU_SCRIPT,
     [usernsRuntimeOf(dir)]: USERNS_SCRIPT,
   };
