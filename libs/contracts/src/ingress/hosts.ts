@@ -53,6 +53,8 @@ export class HostOwners {
   /** Returns the other namespaces whose requests a rule for the host could receive. */
   others(namespace: string, host: string): string[] {
     const sets = [this.byHost.get(host), this.byHost.get(wildcardOf(host)), this.byWildcard.get(host)];
+    // The containers of a project reach its rules for all hosts by the name of a replaced proxy, such as `traefik`.
+    if (!host.includes(".")) sets.push(this.byHost.get(ANY_HOST));
     return [...new Set(sets.flatMap((set) => [...(set ?? [])]))].filter((one) => one !== namespace);
   }
 
