@@ -25,6 +25,7 @@ import {
 } from "@trireme/diagnosis";
 import {
   SINGLETON,
+  OBSERVATION_SECONDS,
   START_SECONDS,
   WARM_UP_SECONDS,
   isCopying,
@@ -181,7 +182,8 @@ const nodeFix = (node = "the member's node"): string => `start or replace ${node
 export function serviceState(workload: KubeObject, dependents: Dependents, role: Role = {}): ServiceState {
   const pods = currentPods(workload, dependents);
   const state = presentState(workload, pods, dependents, role);
-  const failsFast = role.isServer === true && state.startMs !== undefined && standbyCountOf(workload) === 0;
+  const monitorSeconds = Number((workload as Deployment).spec.template?.metadata?.annotations?.[WARM_UP_SECONDS]);
+  const failsFast = role.isServer === true && monitorSeconds <= OBSERVATION_SECONDS && standbyCountOf(workload) === 0;
   return { ...state, crashes: crashesOf(pods), failsFast };
 }
 

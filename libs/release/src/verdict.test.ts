@@ -157,6 +157,11 @@ describe("a compose service that crashes", () => {
     expect(failureOf((second) => stateAfter(restartsAt(second), waiting, isServer), upAt).second).toBe(expected);
   });
 
+  it("does not fail soon if its file has a longer monitor", () => {
+    const patient = { ...set, spec: { template: { metadata: { annotations: { [WARM_UP_SECONDS]: "10" } } } } };
+    expect(serviceState(patient, { pods: [], replicaSets: [] }, { isServer: true }).failsFast).toBe(false);
+  });
+
   it("fails with the code and the log of an exit that no observation shows", () => {
     expect(failureOf((second) => stateAfter(Math.floor(second / 12), { running: {} }, true), 0)).toEqual({
       second: 36,

@@ -7,7 +7,7 @@ import { hostNamesOf } from "../host-names.ts";
 import { isInternal, networkAnnotation } from "../networks.ts";
 import { type Proxy, textOf } from "./detect.ts";
 
-/** A URL in the key `field` of a service. */
+/** An address in the key `field` of a service. */
 interface Mention {
   readonly client: Service;
   readonly field: string;
@@ -16,9 +16,11 @@ interface Mention {
 }
 
 const FIX = "use the name of the service behind it";
+const URL_HOST = /:\/\/(?:[^\s/@]*@)?([\w.-]+)(?::(\d+))?/g;
+const HOST_AND_PORT = /(?<=^|[\s=,(])([\w.-]+):(\d+)/g;
 
 /**
- * Lets the names of the replaced proxies resolve to the ingress proxy, and reports the URLs that stay unreachable.
+ * Lets the names of the replaced proxies resolve to the ingress proxy, and reports the addresses that stay unreachable.
  * Must run after the other Services are added, which keep their names.
  */
 export function addProxyNames(context: Context, whole: Project, proxies: readonly Proxy[]): void {
@@ -56,8 +58,9 @@ export function addProxyNames(context: Context, whole: Project, proxies: readonl
 function mentionsIn({ services }: Context): Mention[] {
   return [...services.values()].flatMap((client) =>
     ["environment", "command"].flatMap((field) => {
-      const urls = textOf(client.source.get(field)).matchAll(/:\/\/(?:[^\s/@]*@)?([\w.-]+)(?::(\d+))?/g);
-      return [...urls].map(([, host = "", port]) => ({ client, field, host: host.toLowerCase(), port }));
+      const text = textOf(client.source.get(field));
+      const addresses = [...text.matchAll(URL_HOST), ...text.matchAll(HOST_AND_PORT)];
+      return addresses.map(([, host = "", port]) => ({ client, field, host: host.toLowerCase(), port }));
     }),
   );
 }

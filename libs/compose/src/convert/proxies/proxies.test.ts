@@ -424,6 +424,7 @@ describe("the proxy's service", () => {
 
   it.each([
     ["http://user:secret@proxy:8080/api", "trireme"],
+    ["proxy:5432", "trireme"],
     ["http://proxy", "kubernetes"],
   ] as const)("loses its name and is reported if a service connects to %s on %s", (url, target) => {
     const { ignored, proxyNames } = converted({ proxy: traefik(), app: { environment: { URL: url } } }, {}, { target });

@@ -1,4 +1,4 @@
-import { type ErrorCode, errorFrom, sleep } from "@trireme/base";
+import { type ErrorCode, TriremeError, errorFrom, sleep } from "@trireme/base";
 import { type ApiClient, type RawOptions, errorFromResponse } from "@trireme/client";
 import { type Progress, formatBytes } from "../../shared/progress.ts";
 import type { Blob } from "./image-archive.ts";
@@ -77,7 +77,10 @@ async function uploadBlob(blob: Blob, options: UploadOptions, report: (bytes: nu
     try {
       // The node has kept a part of the failed request, and an empty one returns how much.
       if (failures > 0) await send({ body: "" });
-      if (offset < blob.size) await send({ chunks });
+      const start = offset;
+      if (start === blob.size) return;
+      await send({ chunks });
+      if (offset <= start) throw new TriremeError("ServiceUnavailable", `the node has stored none of ${blob.digest}`);
     } catch (thrown) {
       await pauseOrThrow(thrown, ++failures);
     }

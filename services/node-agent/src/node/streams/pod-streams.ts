@@ -43,8 +43,8 @@ export class PodStreams implements StreamSource {
     const { attach, exec } = request;
     if (this.sessions && exec?.command[0]?.startsWith(EXEC_USER))
       return openUserExec(this.sessions, pod.uid, runningContainer(pod, exec.container), exec);
-    if (this.sessions && attach && hasDirectStreams(this.sessions, pod, attach))
-      return attachDirectly(this.sessions, pod, attach);
+    const direct = this.sessions && attach && attachDirectly(this.sessions, pod, attach);
+    if (direct !== undefined) return direct;
     const url = runtimeUrl(await urlOf(this.cri, pod, request));
     return upgrade(url, request.method, request.headers, signal);
   }
@@ -56,10 +56,14 @@ function hasDirectStreams({ pods }: SessionOptions, { uid }: RuntimePod, { conta
     .some(({ metadata }) => metadata.uid === uid && metadata.annotations?.[DIRECT_STREAMS] === container);
 }
 
-function attachDirectly({ direct, log }: SessionOptions, pod: RuntimePod, request: TunnelAttach): OpenedStream {
+/** Returns undefined if the runtime has the streams, as it does after a restart of the container. */
+function attachDirectly(options: SessionOptions, pod: RuntimePod, request: TunnelAttach): OpenedStream | undefined {
+  if (!hasDirectStreams(options, pod, request)) return undefined;
+  const { direct, log } = options;
   const first = pod.containers.findLast(({ name }) => name === request.container);
   const attachment = first && direct.take(first.id);
   if (attachment === undefined) {
+    if (pod.containers.some(({ attempt, name }) => name === request.container && attempt > 0)) return undefined;
     const reason = "another client has attached, none has attached in time, or the node's agent has restarted";
     throw new TriremeError("Conflict", `the output of pod "${pod.name}" is not available: ${reason}`);
   }
