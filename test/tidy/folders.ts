@@ -13,7 +13,7 @@ const FOLDER_LAYERS: Readonly<Record<string, Layers>> = {
   "libs/api": [
     ["table.ts", "behaviors.ts"],
     ["pod-security", "catalog.ts", "manifests.ts", "pod-template.ts", "rollouts.ts", "workloads.ts"],
-    ["groups", "annotations.ts", "kinds.ts", "resources.ts"],
+    ["groups", "annotations.ts", "kinds.ts", "own-key.ts", "resources.ts"],
     ["behavior", "objects", "schedule"],
     ["schema"],
     ["values"],
