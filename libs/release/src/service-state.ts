@@ -27,6 +27,7 @@ import {
   SINGLETON,
   START_SECONDS,
   WARM_UP_SECONDS,
+  hasDockerBackoff,
   isCopying,
   isDisposable,
   isOnLostNode,
@@ -45,6 +46,7 @@ interface Failure {
   readonly id: ErrorId;
   readonly graceMs: number;
   readonly fix?: string;
+  /** Whether a container keeps exiting under Docker's backoff. */
   readonly isCrashLoop?: boolean;
 }
 
@@ -67,7 +69,6 @@ interface Diagnosis {
 
 /** The containers of a service that have restarted. A restart can be too quick for any observation to show its exit. */
 interface Crashes {
-  readonly starts: number;
   readonly exits: number;
   /** The state of the service at such an exit, if a container runs after its second or a later exit. */
   readonly last: Diagnosis | undefined;
@@ -83,8 +84,8 @@ export interface ServiceState extends Diagnosis {
   /** Whether it is a Job that runs, and so has no result yet. */
   readonly isRunningJob?: boolean;
   readonly crashes?: Crashes;
-  /** Whether it replaces a version that was running, and gets several attempts within seconds from Docker's backoff. */
-  readonly failsFast?: boolean;
+  /** Whether it replaces a version that was running. */
+  readonly wasRunning?: boolean;
 }
 
 /** The objects in the namespace of a workload. */
@@ -95,7 +96,8 @@ export interface Dependents {
 
 /** Longer than Kubernetes' back-off before the third start, so that a program can succeed once its database is up. */
 const PERSISTENT = { id: "not-ready", graceMs: 25_000 } as const;
-const CRASH_LOOP = { ...PERSISTENT, isCrashLoop: true } as const;
+/** The next exit after this time counts, which with Docker's backoff comes about 28 s after the first. */
+const CRASH_LOOP = { id: "not-ready", graceMs: 20_000, isCrashLoop: true } as const;
 const NO_IMAGE = { id: "image-not-found", graceMs: 3_000 } as const;
 const FINAL = { id: "not-ready", graceMs: 0 } as const;
 /** The grace period covers a container that a probe has stopped, which is about to restart. */
@@ -180,13 +182,11 @@ const nodeFix = (node = "the member's node"): string => `start or replace ${node
 /** Summarizes a Deployment, StatefulSet, DaemonSet or Job. Pure. */
 export function serviceState(workload: KubeObject, dependents: Dependents, role: Role = {}): ServiceState {
   const pods = currentPods(workload, dependents);
-  const state = presentState(workload, pods, dependents, role);
-  const failsFast = role.isServer === true && state.startMs !== undefined && standbyCountOf(workload) === 0;
-  return { ...state, crashes: crashesOf(pods), failsFast };
+  const crashes = crashesOf(pods.filter(hasDockerBackoff));
+  return { ...presentState(workload, pods, dependents, role), crashes, wasRunning: role.isServer === true };
 }
 
 function crashesOf(pods: readonly Pod[]): Crashes {
-  let starts = 0;
   let exits = 0;
   let last: Diagnosis | undefined;
   for (const pod of pods) {
@@ -195,14 +195,13 @@ function crashesOf(pods: readonly Pod[]): Crashes {
       const { lastState, name, ready, restartCount, state } = container;
       const hasCompleted = ready && state?.terminated !== undefined;
       if (hasCompleted || exitsOnPurpose(pod, container)) continue;
-      starts += restartCount + 1;
       exits += restartCount + Number(state?.running === undefined);
       if (restartCount < 2 || state?.running === undefined || lastState?.terminated === undefined) continue;
       const diagnosis = diagnoseContainer(pod, container, "CrashLoop");
       last = { ...diagnosis, container: { pod: pod.metadata.name, name, hasLog: true } };
     }
   }
-  return { starts, exits, last };
+  return { exits, last };
 }
 
 function presentState(workload: KubeObject, pods: readonly Pod[], dependents: Dependents, role: Role): ServiceState {
@@ -385,7 +384,8 @@ function diagnoseContainer(pod: Pod, { name, state, lastState }: ContainerStatus
     const failure = exit.exitCode === 0 ? ENDED : FAILED;
     return { phase: "failing", status: isOutOfMemory ? `${exited}: ${cause}` : exited, failure };
   }
-  const failure = reason === "CrashLoop" ? CRASH_LOOP : undefined;
+  const loop = hasDockerBackoff(pod) ? CRASH_LOOP : PERSISTENT;
+  const failure = reason === "CrashLoop" ? loop : undefined;
   return { phase: "failing", status: cause ? `${exited}: ${cause}` : exited, failure };
 }
 

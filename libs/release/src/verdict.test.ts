@@ -1,4 +1,4 @@
-import { DEPENDS_ON, WARM_UP_SECONDS } from "@trireme/contracts";
+import { DEPENDS_ON, PART_OF_LABEL, WARM_UP_SECONDS } from "@trireme/contracts";
 import { describe, expect, it } from "vitest";
 import { type Dependents, type ServiceState, serviceState } from "./service-state.ts";
 import { type Watched, evaluate, failedServices, isBusy, timeoutOf } from "./verdict.ts";
@@ -127,7 +127,13 @@ describe("a compose service that crashes", () => {
 
   function stateAfter(restartCount: number, state: object, isServer: boolean): ServiceState {
     const containerStatuses = [{ name: "c", restartCount, state, lastState: { terminated: { exitCode: 1 } } }];
-    const pod = { metadata: { name: "p", ownerReferences: [{ uid: "web" }] }, spec: {}, status: { containerStatuses } };
+    const metadata = {
+      name: "p",
+      namespace: "shop",
+      labels: { [PART_OF_LABEL]: "shop" },
+      ownerReferences: [set.metadata],
+    };
+    const pod = { metadata, spec: { enableServiceLinks: false }, status: { containerStatuses } };
     return serviceState(set, { pods: [pod], replicaSets: [] } as unknown as Dependents, { isServer });
   }
 
@@ -148,8 +154,9 @@ describe("a compose service that crashes", () => {
 
   it.each([
     ["fails soon if it ran before, and nothing else starts", true, 0, 4],
-    ["has more time on a first start", false, 0, 26],
-    ["has more time after its database has started", true, 7, 31],
+    ["has more time on a first start", false, 0, 28],
+    ["has more time after its database has started", true, 7, 28],
+    ["does not fail during a backoff, since its database may be up by now", true, 10, 54],
     ["gets an attempt after a slow database, however long its backoff is", false, 60, 105],
   ])("%s", (_, isServer, upAt, expected) => {
     const waiting = { waiting: { reason: "CrashLoopBackOff" } };

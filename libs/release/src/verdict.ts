@@ -14,10 +14,8 @@ const MAX_COPY_MS = 6 * 3_600_000;
 const BUSY_MS = 15_000;
 /** How long the pod of a Job must stay ready. Jobs lack `minReadySeconds`; this is its default for services. */
 const JOB_SETTLE_MS = 6_000;
-/** How long a service that `failsFast` may crash if no other service can be the cause: about five starts. */
+/** How long a service that was running may crash if no other service can be the cause: about five starts. */
 const FAST_FAILURE_MS = 3_000;
-/** How long a crashing service may take for its next attempt. Docker's longest backoff is a minute. */
-const NEXT_ATTEMPT_MS = 65_000;
 
 export interface Watched {
   readonly workload: KubeObject;
@@ -33,8 +31,8 @@ export interface Watched {
   failingSince?: number | undefined;
   /** The exits of its containers at the previous observation. */
   exits?: number | undefined;
-  /** The starts of its containers that came before the other services were up. */
-  earlyStarts?: number | undefined;
+  /** The exits of its containers until the end of the grace period. */
+  exitsInGrace?: number | undefined;
   probingSince?: number | undefined;
   /** When a standby was last seen to copy its primary. */
   copyingAt?: number;
@@ -151,23 +149,23 @@ export function failedServices<T extends Watched>(services: readonly T[], now: n
   // A service may be unready or crash only because another is not up yet, so its time counts from then.
   const lastReadyAt = Math.max(...services.map(({ state, unreadyAt }) => (state.phase === "ready" && unreadyAt) || 0));
   const overdue = services.filter((service) => now >= startDeadline(service, lastReadyAt));
-  const starting = services.filter(
+  const othersAreStarting = services.some(
     (one) => isStarting(one.state) && one.failingSince === undefined && !overdue.includes(one),
   );
-  const othersAreStarting = starting.length > 0;
   const haveOthersStarted = services.some(
     ({ state, unreadyAt }) => unreadyAt !== undefined && (state.phase === "ready" || state.phase === "starting"),
   );
   return services.filter((service) => {
-    const { crashes, failsFast, failure } = service.state;
-    if (starting.some((one) => one !== service)) service.earlyStarts = crashes?.starts;
+    const { crashes, failure, wasRunning } = service.state;
     if (failure === undefined) return overdue.includes(service) && !othersAreStarting;
     if (service.failingSince === undefined || (othersAreStarting && failure.id === "not-ready"))
       service.failingSince = now;
     const failingMs = now - service.failingSince;
-    if (!failure.isCrashLoop) return failingMs >= failure.graceMs;
-    if (crashes !== undefined && crashes.exits <= (service.earlyStarts ?? 0)) return failingMs >= NEXT_ATTEMPT_MS;
-    return failingMs >= (failsFast && !haveOthersStarted ? FAST_FAILURE_MS : failure.graceMs);
+    if (!failure.isCrashLoop || service.wasBroken) return failingMs >= failure.graceMs;
+    if (wasRunning && !haveOthersStarted) return failingMs >= FAST_FAILURE_MS;
+    // Its database may have come up during the backoff, so only a further exit proves the failure.
+    if (failingMs < failure.graceMs) service.exitsInGrace = crashes?.exits;
+    return (crashes?.exits ?? 0) > (service.exitsInGrace ?? 0);
   });
 }
 

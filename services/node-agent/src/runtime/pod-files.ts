@@ -9,8 +9,8 @@ import {
   POD_FQDN,
   POD_HOSTNAME,
   WARM_UP_SECONDS,
+  isComposePod,
 } from "@trireme/contracts";
-import { isComposePod } from "../model/spec/run-as.ts";
 
 /** Renders a pod's /etc/hosts as kubelet does. `node.hosts` is the node's own file, used for host-network pods. */
 export function hostsFile(

@@ -1,17 +1,13 @@
-import type { Container, Pod } from "@trireme/api";
+import type { Container } from "@trireme/api";
 import { backoffDelay, isFuture } from "@trireme/base";
-import { isMember } from "@trireme/contracts";
+import { hasDockerBackoff } from "@trireme/contracts";
 import type { ContainerFact, PodFacts } from "../facts.ts";
-import { isComposePod } from "../spec/run-as.ts";
 import { restartsForResize } from "./resize.ts";
 
 /** Kubernetes' CrashLoopBackOff: none, 10 s, 20 s, 40 s ... 300 s. A run of `resetMs` resets it. */
 const KUBERNETES = { baseMs: 10_000, maxMs: 300_000, resetMs: 600_000 };
 /** Docker's backoff. Its first delay of 100 ms is omitted, since the creation of a new instance takes that time. */
 const DOCKER = { baseMs: 200, maxMs: 60_000, resetMs: 10_000 };
-
-/** A member of a database keeps the long delays, so that a primary that keeps crashing loses its lock to a standby. */
-const backoffOf = (pod: Pod | undefined) => (pod && isComposePod(pod) && !isMember(pod) ? DOCKER : KUBERNETES);
 
 type Spec = Pick<PodFacts, "pod" | "resize">;
 
@@ -36,7 +32,7 @@ export function restartOf(
   if (isFuture(ended.finishedAt, now)) return { at: now, step: ended.crashStep + 1 };
   // Restart without backoff, since the change may fix the crash.
   if (isOutdated(facts, container, ended)) return { at: ended.finishedAt, step: 0 };
-  const backoff = backoffOf(facts.pod);
+  const backoff = facts.pod && hasDockerBackoff(facts.pod) ? DOCKER : KUBERNETES;
   const from = ended.startedAt || ended.createdAt;
   const step = ended.finishedAt - from >= backoff.resetMs ? 0 : ended.crashStep;
   const delayMs = step === 0 ? 0 : backoffDelay(backoff, step - 1);

@@ -1,10 +1,10 @@
 /** Edits of a container's OCI runtime specification, for settings that CRI lacks. Pure. */
 import { posix } from "node:path";
 import { type Container, type ContainerStatus, PIDS_LIMIT, type Pod, type VolumeMount } from "@trireme/api";
+import { isComposePod } from "@trireme/contracts";
 import { TriremeError } from "@trireme/base";
 import { supplementalGroups } from "./cri-config.ts";
 import { type ImageSpec, copiesImage, isolateCopy } from "./image-copy.ts";
-import { isComposePod } from "./run-as.ts";
 import { tmpfsOptions } from "./tmpfs.ts";
 
 /** The edited parts of a specification. Numbers are opaque. */

@@ -1,5 +1,5 @@
 import { type Container, type Pod, podSecurityViolations } from "@trireme/api";
-import { PART_OF_LABEL, RUN_AS_USERNAME, hookSteps } from "@trireme/contracts";
+import { isComposePod, RUN_AS_USERNAME, hookSteps } from "@trireme/contracts";
 import { TriremeError } from "@trireme/base";
 
 /** The user that an image runs as, by name or UID. If neither is set, it runs as root. */
@@ -84,9 +84,6 @@ export function nonRootError({ user, nonRoot }: UserSettings, image: ImageUser, 
   if (image.name === "" && (image.id ?? 0n) !== 0n) return undefined;
   return `container has runAsNonRoot and image will run as root (container: ${container}): ${advice}`;
 }
-
-export const isComposePod = ({ metadata, spec }: Pod): boolean =>
-  spec.enableServiceLinks === false && metadata.labels?.[PART_OF_LABEL] === metadata.namespace;
 
 /**
  * Returns the commands of a hook, each with its user or "" for that of the container. Only a compose service may name

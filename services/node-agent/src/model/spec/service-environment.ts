@@ -1,6 +1,5 @@
 import type { Pod, Service } from "@trireme/api";
-import { isMember } from "@trireme/contracts";
-import { isComposePod } from "./run-as.ts";
+import { isMember, isComposePod } from "@trireme/contracts";
 
 /** The `kubernetes` Service, whose environment variables are injected in all namespaces. */
 const API_SERVICE = { namespace: "default", name: "kubernetes" };
