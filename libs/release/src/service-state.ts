@@ -28,6 +28,7 @@ import {
   OBSERVATION_SECONDS,
   START_SECONDS,
   WARM_UP_SECONDS,
+  hasDockerBackoff,
   isCopying,
   isDisposable,
   isOnLostNode,
@@ -46,6 +47,7 @@ interface Failure {
   readonly id: ErrorId;
   readonly graceMs: number;
   readonly fix?: string;
+  /** Whether a container keeps exiting under Docker's backoff. */
   readonly isCrashLoop?: boolean;
 }
 
@@ -68,7 +70,6 @@ interface Diagnosis {
 
 /** The containers of a service that have restarted. A restart can be too quick for any observation to show its exit. */
 interface Crashes {
-  readonly starts: number;
   readonly exits: number;
   /** The state of the service at such an exit, if a container runs after its second or a later exit. */
   readonly last: Diagnosis | undefined;
@@ -84,7 +85,7 @@ export interface ServiceState extends Diagnosis {
   /** Whether it is a Job that runs, and so has no result yet. */
   readonly isRunningJob?: boolean;
   readonly crashes?: Crashes;
-  /** Whether it replaces a version that was running, and gets several attempts within seconds from Docker's backoff. */
+  /** Whether it replaces a version that was running, and its file requests no longer `monitor`. */
   readonly failsFast?: boolean;
 }
 
@@ -96,7 +97,8 @@ export interface Dependents {
 
 /** Longer than Kubernetes' back-off before the third start, so that a program can succeed once its database is up. */
 const PERSISTENT = { id: "not-ready", graceMs: 25_000 } as const;
-const CRASH_LOOP = { ...PERSISTENT, isCrashLoop: true } as const;
+/** The next exit after this time counts, which with Docker's backoff comes about 28 s after the first. */
+const CRASH_LOOP = { id: "not-ready", graceMs: 20_000, isCrashLoop: true } as const;
 const NO_IMAGE = { id: "image-not-found", graceMs: 3_000 } as const;
 const FINAL = { id: "not-ready", graceMs: 0 } as const;
 /** The grace period covers a container that a probe has stopped, which is about to restart. */
@@ -181,14 +183,13 @@ const nodeFix = (node = "the member's node"): string => `start or replace ${node
 /** Summarizes a Deployment, StatefulSet, DaemonSet or Job. Pure. */
 export function serviceState(workload: KubeObject, dependents: Dependents, role: Role = {}): ServiceState {
   const pods = currentPods(workload, dependents);
-  const state = presentState(workload, pods, dependents, role);
+  const crashes = crashesOf(pods.filter(hasDockerBackoff));
   const monitorSeconds = Number((workload as Deployment).spec.template?.metadata?.annotations?.[WARM_UP_SECONDS]);
-  const failsFast = role.isServer === true && monitorSeconds <= OBSERVATION_SECONDS && standbyCountOf(workload) === 0;
-  return { ...state, crashes: crashesOf(pods), failsFast };
+  const failsFast = role.isServer === true && monitorSeconds <= OBSERVATION_SECONDS;
+  return { ...presentState(workload, pods, dependents, role), crashes, failsFast };
 }
 
 function crashesOf(pods: readonly Pod[]): Crashes {
-  let starts = 0;
   let exits = 0;
   let last: Diagnosis | undefined;
   for (const pod of pods) {
@@ -197,14 +198,13 @@ function crashesOf(pods: readonly Pod[]): Crashes {
       const { lastState, name, ready, restartCount, state } = container;
       const hasCompleted = ready && state?.terminated !== undefined;
       if (hasCompleted || exitsOnPurpose(pod, container)) continue;
-      starts += restartCount + 1;
       exits += restartCount + Number(state?.running === undefined);
       if (restartCount < 2 || state?.running === undefined || lastState?.terminated === undefined) continue;
       const diagnosis = diagnoseContainer(pod, container, "CrashLoop");
       last = { ...diagnosis, container: { pod: pod.metadata.name, name, hasLog: true } };
     }
   }
-  return { starts, exits, last };
+  return { exits, last };
 }
 
 function presentState(workload: KubeObject, pods: readonly Pod[], dependents: Dependents, role: Role): ServiceState {
@@ -387,7 +387,8 @@ function diagnoseContainer(pod: Pod, { name, state, lastState }: ContainerStatus
     const failure = exit.exitCode === 0 ? ENDED : FAILED;
     return { phase: "failing", status: isOutOfMemory ? `${exited}: ${cause}` : exited, failure };
   }
-  const failure = reason === "CrashLoop" ? CRASH_LOOP : undefined;
+  const loop = hasDockerBackoff(pod) ? CRASH_LOOP : PERSISTENT;
+  const failure = reason === "CrashLoop" ? loop : undefined;
   return { phase: "failing", status: cause ? `${exited}: ${cause}` : exited, failure };
 }
 
