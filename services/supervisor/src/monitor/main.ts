@@ -3,7 +3,14 @@ import { createSocket } from "node:dgram";
 import { existsSync } from "node:fs";
 import { networkInterfaces } from "node:os";
 import { MONITOR_PORT, ipv4Contains, parseIpv4, parseIpv4Cidr } from "@trireme/api";
-import { assert, ignoringSync, repeat, systemClock as clock, untilNextPeriod } from "@trireme/base";
+import {
+  STANDALONE_PERIOD_MS,
+  assert,
+  ignoringSync,
+  repeat,
+  systemClock as clock,
+  untilNextPeriod,
+} from "@trireme/base";
 import { flag, parseConfigOrExit } from "@trireme/config";
 import { parseMonitorMessage } from "@trireme/health";
 import {
@@ -85,5 +92,6 @@ void disks.probe();
 // The probe reports a disk that fails.
 setInterval(() => ignoringSync("EIO", sample), INTERVAL_MS.processes);
 // At the time of the store's periodic writes, so that they share a commit of the file system's journal.
-const untilProbe = (): number => untilNextPeriod(clock, INTERVAL_MS.disks);
+const untilProbe = (): number =>
+  untilNextPeriod(clock, allowed.machines.every((one) => one === address) ? STANDALONE_PERIOD_MS : INTERVAL_MS.disks);
 repeat(clock, new AbortController().signal, untilProbe, () => disks.probe());
