@@ -1,16 +1,17 @@
 /** Goal: a build pushes the image that Docker has just built, and reads only new layers. Method: real engines. */
 import { hash } from "node:crypto";
-import { copyFileSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { copyFileSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Build } from "@trireme/compose";
-import { runProgram } from "@trireme/system";
+import { runProgram, tryProgram } from "@trireme/system";
 import { afterEach, beforeEach, expect, it, onTestFinished, vi } from "vitest";
 import type { ImageApi } from "../../services/cli/src/projects/images/image-api.ts";
 import type { ArchivedImage } from "../../services/cli/src/projects/images/image-archive.ts";
 import { buildForProject } from "../../services/cli/src/projects/project/build.ts";
 import { createProgress } from "../../services/cli/src/shared/progress.ts";
 import { startPrivateEngine } from "../containers/engine.ts";
+import { ROOT } from "../runner/files.ts";
 
 /** The layers have links, long names, empty and deleted files, and a replaced folder. */
 const DOCKERFILE = `FROM scratch
@@ -90,4 +91,22 @@ it("exports the whole image from another store, and none of its other tags", asy
     expect(await build(source)).toMatchObject({ exported: 5 });
     await docker("tag", "web", `web:${source}`);
   }
+});
+
+it("leaves no container, volume or file after an interrupted export", async () => {
+  await startEngine("overlay2");
+  writeFileSync(join(dir, "source"), "1");
+  const interrupting = '#!/bin/sh\n[ "$1" != cp ] || kill -INT 0\nPATH=${PATH#*:} exec docker "$@"\n';
+  writeFileSync(join(dir, "docker"), interrupting, { mode: 0o755 });
+  const env = { ...process.env, PATH: `${dir}:${process.env["PATH"]}`, TMPDIR: join(dir, "tmp") };
+  mkdirSync(env.TMPDIR);
+  const input = `
+    import { buildForProject } from "./services/cli/src/projects/project/build.ts";
+    const web = { service: "web", image: "web", context: "${dir}", flags: ["--network=none"] };
+    const progress = { note() {}, step: (name, work) => work() };
+    await buildForProject({ sizes: () => ({}) }, [web], ["amd64", "arm64"], progress);`;
+  expect(await tryProgram([process.execPath], { cwd: ROOT, detached: true, env, input })).toMatchObject({ code: 130 });
+  expect(await docker("ps", "--all", "--quiet")).toBe("");
+  expect(await docker("volume", "ls", "--quiet")).toBe("");
+  expect(readdirSync(env.TMPDIR)).toEqual([]);
 });

@@ -67,6 +67,7 @@ const FOLDER_LAYERS: Readonly<Record<string, Layers>> = {
     [
       "shared/errors",
       "shared/colour.ts",
+      "shared/interrupt.ts",
       "shared/progress.ts",
       "shared/project-files.ts",
       "shared/service-settings.ts",

@@ -8,13 +8,16 @@ import type { FileHandle } from "node:fs/promises";
 import { join, posix } from "node:path";
 import { gunzipSync } from "node:zlib";
 import { TriremeError } from "@trireme/base";
-import { runProgram } from "@trireme/system";
+import { runProgram, tryProgramSync } from "@trireme/system";
+import { onInterrupt } from "../../shared/interrupt.ts";
 import type { ImageApi } from "./image-api.ts";
 import { type ArchivedImage, type Blob, manifestOf } from "./image-archive.ts";
 import { type TarFile, indexTar, readAt } from "./tar-index.ts";
 
 /** The folder of the mounts in the container. */
 const FOLDER = ".trireme-export";
+/** How long an interrupted command waits for Docker to remove the container. */
+const CLEANUP_MS = 5000;
 const HASH_BYTES = 1024 * 1024;
 /** Bounds the tar headers of a layer, which are kept in memory. Enough for about 200,000 files. */
 const MAX_HEADERS_BYTES = 256 * 1024 * 1024;
@@ -82,10 +85,12 @@ async function copyFromStore(image: DockerImage, digests: readonly string[], cop
   );
   const create = ["docker", "create", "--network=none", "--entrypoint=trireme-export", ...mounts, image.Id];
   const container = (await runProgram(create)).trim();
+  const remove = ["docker", "rm", "--volumes", container];
+  using _cleanup = onInterrupt(() => tryProgramSync(remove, { timeout: CLEANUP_MS }));
   try {
     await runProgram(["docker", "cp", `${container}:/${FOLDER}`, "-"], { stdio: ["ignore", copy.fd, "pipe"] });
   } finally {
-    await runProgram(["docker", "rm", "--volumes", container]);
+    await runProgram(remove);
   }
 }
 

@@ -1,3 +1,4 @@
+import { rmSync } from "node:fs";
 import { type FileHandle, mkdtemp, open, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -9,6 +10,7 @@ import { cliError } from "../../shared/errors/problem.ts";
 import { exportNewLayers } from "../images/docker-layers.ts";
 import { type ArchivedImage, ImageArchive, checkArchitecture } from "../images/image-archive.ts";
 import type { ImageApi } from "../images/image-api.ts";
+import { onInterrupt } from "../../shared/interrupt.ts";
 import { type Progress, isVerbose } from "../../shared/progress.ts";
 
 const BUILDERS = ["docker", "podman", "buildah"] as const;
@@ -90,6 +92,7 @@ async function buildImage(
   // Without a tag, `docker save` exports all images of the repository.
   const name = /:[^/]+$/.test(build.image) ? build.image : `${build.image}:latest`;
   const dir = await mkdtemp(join(tmpdir(), "tri-build-"));
+  using _cleanup = onInterrupt(() => rmSync(dir, { recursive: true, force: true }));
   let layers: FileHandle | undefined;
   let archive: ImageArchive | undefined;
   const exportImage = async (): Promise<ArchivedImage> => {

@@ -9,6 +9,7 @@ import { CliError, type Problem, cliError } from "../../shared/errors/problem.ts
 import type { ManifestObject } from "../../kubectl/manifests/parse.ts";
 import { RETRY_MS, isTransient, waitFor } from "../../kubectl/objects/follow.ts";
 import { printLine, printNote } from "../../kubectl/objects/output.ts";
+import { onInterrupt } from "../../shared/interrupt.ts";
 import { isVerbose, progressMode } from "../../shared/progress.ts";
 import { type Row, createTree } from "./progress/tree.ts";
 
@@ -156,15 +157,6 @@ export function locatedProblem(
 
 /** Prints `state` if the process is interrupted during `work`. The signal then has its usual effect. */
 export async function reportingInterrupt<T>(state: string, work: () => Promise<T>): Promise<T> {
-  const signals = ["SIGINT", "SIGTERM"] as const;
-  const report = (signal: NodeJS.Signals): void => {
-    printNote(`\ninterrupted: ${state}`);
-    if (process.listenerCount(signal) === 0) process.kill(process.pid, signal);
-  };
-  for (const signal of signals) process.prependOnceListener(signal, report);
-  try {
-    return await work();
-  } finally {
-    for (const signal of signals) process.off(signal, report);
-  }
+  using _report = onInterrupt(() => printNote(`\ninterrupted: ${state}`));
+  return await work();
 }
