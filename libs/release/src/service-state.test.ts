@@ -1,6 +1,6 @@
 import type { KubeObject } from "@trireme/api";
 import { describe, expect, it } from "vitest";
-import { PRIMARY_LABELS, STANDBYS_LABEL } from "@trireme/contracts";
+import { PRIMARY_LABELS, STANDBYS_LABEL, WARM_UP_SECONDS } from "@trireme/contracts";
 import { type Dependents, serviceState } from "./service-state.ts";
 
 describe("serviceState", () => {
@@ -86,6 +86,20 @@ describe("serviceState", () => {
     const metadata = { name: "p", ownerReferences: [{ uid: "10" }] };
     const pods = [{ metadata, spec: {}, ...container({ ready: true, state: { terminated } }) }];
     expect(serviceState(deployment, { pods, replicaSets } as unknown as Dependents, { isServer }).phase).toBe(phase);
+  });
+
+  it.each([
+    ["ready", "has exited on purpose", 0, {}, 1],
+    ["starting", "has crashed", 1, {}, 1],
+    ["starting", "must pass a check", 0, { readinessProbe: {} }, 1],
+    ["starting", "has not replaced the old pod", 0, {}, 2],
+  ])("is %s after the restart of a worker that %s", (phase, _, exitCode, probes, replicas) => {
+    const terminated = { exitCode, startedAt: "2026-01-01T00:00:00Z", finishedAt: "2026-01-01T00:00:20Z" };
+    const metadata = { name: "p", ownerReferences: [{ uid: "10" }], annotations: { [WARM_UP_SECONDS]: "6" } };
+    const restarted = container({ restartCount: 3, state: { running: {} }, lastState: { terminated } });
+    const pod = { metadata, spec: { containers: [{ name: "c", ...probes }] }, ...restarted };
+    const workload = { ...deployment, status: { ...deployment.status, replicas } };
+    expect(summary(pod, "10", workload)).toMatch(`${phase} /`);
   });
 
   it("ignores the pods of the version that is being replaced", () => {

@@ -214,7 +214,7 @@ function presentState(workload: KubeObject, pods: readonly Pod[], dependents: De
     .toSorted((a, b) => PHASES.indexOf(a.phase) - PHASES.indexOf(b.phase));
   if (workload.kind === "Job") return jobState(workload as Job, pods, worst, isAwaited);
   const { kind = "" } = workload;
-  const { wanted, available = 0 } = countsOf(kind, workload);
+  const { wanted, surplus, available = 0 } = countsOf(kind, workload);
   const counts = { ready: available, desired: wanted, ...traitsOf(workload) };
   const ended = isServer ? pods.find(hasEndedAtOnce) : undefined;
   if (ended !== undefined) {
@@ -223,6 +223,9 @@ function presentState(workload: KubeObject, pods: readonly Pod[], dependents: De
   }
   if (wanted > 0 && pods.length === wanted && pods.every(isPodCompleted))
     return { ...counts, ready: wanted, phase: "ready", status: COMPLETED };
+  // Otherwise each run of a worker would count as a start, and postpone the failure of the other services.
+  if (wanted > 0 && pods.filter(worksInRuns).length === wanted && surplus <= 0 && worst?.failure === undefined)
+    return { ...counts, ready: wanted, phase: "ready", status: RUNNING };
   if ((workload as Deployment).spec.paused === true) return { ...counts, phase: "ready", status: "Paused" };
   const isDone = rolloutState(kind, workload) === undefined && worst === undefined;
   if (standbyCountOf(workload) > 0 && wanted > 0) {
@@ -266,6 +269,17 @@ function diagnoseRejection({ metadata }: KubeObject, status: string): Diagnosis 
     "an update needs room for new pods beside the old ones: reduce the project, or have an administrator run\n" +
     `\`kubectl -n ${metadata.namespace} edit quota ${cause.name}\``;
   return { phase: "failing", status, failure: { ...PERSISTENT, fix } };
+}
+
+/** Whether a pod without checks has shown that it works, by a run that has ended on purpose. */
+function worksInRuns(pod: Pod): boolean {
+  const { metadata, spec, status } = pod;
+  const statuses = status?.containerStatuses ?? [];
+  if (statuses.length === 0 || metadata.deletionTimestamp !== undefined || isOnLostNode(pod)) return false;
+  return (
+    statuses.every((one) => exitsOnPurpose(pod, one)) &&
+    !spec.containers.some(({ readinessProbe, startupProbe }) => readinessProbe ?? startupProbe)
+  );
 }
 
 function hasEndedAtOnce(pod: Pod): boolean {
