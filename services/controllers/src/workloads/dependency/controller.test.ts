@@ -1,4 +1,4 @@
-import { JOBS, type Job, PODS, type Pod } from "@trireme/api";
+import { JOBS, type KubeObject, PODS, type Pod } from "@trireme/api";
 import { DEPENDS_ON, NAME_LABEL } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { FakeCluster } from "../../../testing/fake-api.ts";
@@ -9,7 +9,7 @@ const metadata = { name: "migrate", namespace: "shop", labels: { [NAME_LABEL]: "
 /** The informers have a completed task and a newer pod that waits for it, but no bookmark. */
 function setUp(): FakeCluster {
   const cluster = new FakeCluster();
-  cluster.put(JOBS, { metadata, status: { conditions: [{ type: "Complete", status: "True" }] } } as Job);
+  cluster.put(JOBS, { metadata, status: { conditions: [{ type: "Complete", status: "True" }] } } as KubeObject);
   const pod: Pod = {
     metadata: { name: "web", namespace: "shop", annotations: { [DEPENDS_ON]: "migrate=completed" } },
     spec: { containers: [], schedulingGates: [{ name: DEPENDS_ON }] },

@@ -13,5 +13,5 @@ it("sends both outputs before the exit code, even if they end after the exit", a
     return exitCode;
   });
   for (const [name, pipe] of pipes) setImmediate(() => pipe.end(name));
-  expect(await text(socket)).toMatch(/stdout.*stderr.*"ExitCode","message":"7"/s);
+  expect(await text(socket!)).toMatch(/stdout.*stderr.*"ExitCode","message":"7"/s);
 });
