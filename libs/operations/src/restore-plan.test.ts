@@ -64,3 +64,9 @@ it("returns a revision to the last backup from before the next one could migrate
   expect(backupOfRevision(history.with(1, { ...history[1]!, backup: "b3" }), backups, 1)).toBe("b3");
   expect(backupOfRevision(history, backups.toSpliced(1, 1), 1)).toBeUndefined();
 });
+
+it("names the volumes of the backup that no longer exist", () => {
+  const warningsOf = (wanted: object) => planRestore([claim("up", 3)], [backup(3)], wanted, 8 * HOUR).warnings;
+  expect(warningsOf({})).toEqual([expect.stringContaining("volume db is in the backup, but is not restored")]);
+  expect(warningsOf({ backup: "b3", volumes: ["up"] })).toEqual([]);
+});

@@ -114,10 +114,14 @@ export function planRestore(
   const loss = `Everything written since ${isKnown ? formatTime(oldest) : "then"} is lost`;
   const mix = describeMix(claims, set);
   const volumes = set.volumes.map(({ claim }) => nameOf(claim));
+  const saved = backups.find(({ metadata }) => metadata.name === set.id)?.status?.volumes ?? [];
+  const omitted = (wanted.volumes?.length ? [] : saved)
+    .filter(({ name, snapshot }) => snapshot && !claims.some((claim) => nameOf(claim) === name))
+    .map(({ name }) => `volume ${name} is in the backup, but is not restored, because it no longer exists`);
   return {
     spec: { volumes, ...(set.id && { backup: set.id }), ...(mix.length > 0 && { mixInstants: true }) },
     consequence: `This replaces ${names.join(", ")} with ${source}, ${age}. ${loss}, unless you run \`tri undo\` within a day.`,
-    warnings: mix.map((text) => `warning: ${text}`),
+    warnings: [...mix, ...omitted].map((text) => `warning: ${text}`),
   };
 }
 
