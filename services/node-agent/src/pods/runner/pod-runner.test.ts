@@ -36,3 +36,17 @@ it.each([
   await runner.run({ type: "prepare" }, { runtime: { sandboxes } } as unknown as Arguments[1], { send: () => true });
   expect(isQueued).toBe(expected);
 });
+
+it("keeps the slot of a pod that removes the sandbox of an earlier power cut", async () => {
+  const calls: string[] = [];
+  const runner = new PodRunner({
+    sandboxes: { remove: () => undefined },
+    starts: { renew: (_: string, activity: string) => calls.push(activity), release: () => calls.push("release") },
+    metrics: { podStep: () => undefined },
+    clock: new ManualClock(),
+  } as unknown as PodRunnerOptions);
+  await runner.run({ type: "removeSandbox", id: "s" }, { runtime: {} } as unknown as Arguments[1], {
+    send: () => true,
+  });
+  expect(calls).toEqual(["inRuntime"]);
+});

@@ -36,7 +36,14 @@ export interface PodRunnerOptions {
 }
 
 /** Steps after which a pod keeps its slot in the {@link StartQueue}. */
-const BEFORE_FIRST_CONTAINER: ReadonlySet<Step["type"]> = new Set(["prepare", "createSandbox", "pullImage"]);
+const BEFORE_FIRST_CONTAINER: ReadonlySet<Step["type"]> = new Set([
+  "prepare",
+  "removeSandbox",
+  "createSandbox",
+  "pullImage",
+]);
+/** Steps during which a slot lasts longer. */
+const IN_RUNTIME: ReadonlySet<Step["type"]> = new Set(["removeSandbox", "createSandbox", "startContainer"]);
 
 /** Executes pod steps and reports each result to the pod's actor. */
 export class PodRunner {
@@ -56,8 +63,7 @@ export class PodRunner {
       this.lifetimes.get(facts.runtime.uid)?.abort();
       this.lifetimes.delete(facts.runtime.uid);
     }
-    const isInRuntime = step.type === "createSandbox" || step.type === "startContainer";
-    starts.renew(facts.runtime.uid, isInRuntime ? "inRuntime" : "waiting");
+    starts.renew(facts.runtime.uid, IN_RUNTIME.has(step.type) ? "inRuntime" : "waiting");
     try {
       const result = await this.execute(step, facts, actor);
       if (!BEFORE_FIRST_CONTAINER.has(step.type)) starts.release(facts.runtime.uid);
