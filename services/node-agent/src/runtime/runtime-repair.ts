@@ -16,6 +16,8 @@ import type { Logger } from "@trireme/telemetry";
 /** Marks a layer whose files are on the disk. */
 const SYNCED = "trireme.io/synced";
 const CONFIRM_MS = 60_000;
+/** A new node unpacks the sandbox's image at once. Until that layer is confirmed, a power cut discards it. */
+const FIRST_CONFIRM_MS = 10_000;
 const RETRY_MS = 100;
 /** How long a failing repair delays all pods. */
 const REPAIR_MS = 60_000;
@@ -81,7 +83,8 @@ export class RuntimeRepair {
       if (!signal.aborted) log.error("failed to repair the container runtime", { err });
     }
     const confirm = () => this.confirm().catch((err: unknown) => log.warn("failed to sync image layers", { err }));
-    repeat(clock, signal, () => untilNextPeriod(clock, CONFIRM_MS), confirm);
+    const firstDelays = [FIRST_CONFIRM_MS];
+    repeat(clock, signal, () => firstDelays.pop() ?? untilNextPeriod(clock, CONFIRM_MS), confirm);
   }
 
   stop(): void {

@@ -93,7 +93,8 @@ export class Reserve {
     // Zeros would take no space on a file system that compresses.
     const chunk = randomBytes(CHUNK_BYTES);
     for (let left = missing; left > 0; left -= CHUNK_BYTES) {
-      await appendFile(this.file, chunk.subarray(0, left), { mode: 0o600 });
+      // Without a sync, a power cut would free the space.
+      await appendFile(this.file, chunk.subarray(0, left), { mode: 0o600, flush: left <= CHUNK_BYTES });
     }
     return true;
   }
