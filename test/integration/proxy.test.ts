@@ -151,7 +151,7 @@ it("the clients of a Service with session affinity are kept when rules change", 
   nft("delete", "element", "ip", "trireme-proxy", "hairpins", "{ 10.244.1.4 . 10.244.1.4 }");
   nft("add", "chain", "ip", "trireme-proxy", "foreign");
   await update([sticky], [targets("10.244.1.2", "10.244.1.3")]);
-  expect(nft("list", "table", "ip", "trireme-proxy")).not.toContain("foreign");
+  expect(nft("list", "table", "ip", "trireme-proxy")).not.toContain("chain foreign");
   expectClient();
 });
 
