@@ -27,7 +27,6 @@ import { rollbackProblems, withCurrentClasses } from "./rollback-data.ts";
 import { idOf, serviceNames, versionOf, withoutSkipped } from "./selection.ts";
 import type { ProjectRecord } from "./store.ts";
 import { type Difference, type ObjectChange, recordedChanges, summarize } from "./summary.ts";
-import { runsAgain } from "./tasks.ts";
 import { undeclaredConflict, undeclaredServices } from "./undeclared.ts";
 
 /** What a cluster holds of a project. */
@@ -185,14 +184,15 @@ export function specOf({ changes, deployed, differences, spec }: Plan, id: strin
 }
 
 /** Returns the workloads of `services` whose pods a plan would keep: those that a release can restart, and the Jobs. */
-export function forcedRestarts({ changes, version }: Plan, services: readonly string[]) {
+export function forcedRestarts({ changes }: Plan, services: readonly string[]) {
   const kept = changes.flatMap(({ after, before, object, result }) => {
     if (!before || !after || !podSpecOf(object)?.containers.some(({ name }) => services.includes(name))) return [];
+    if (result === "replaced") return [];
     return result === "unchanged" || jsonEqual(podTemplateOf(before), podTemplateOf(after)) ? before : [];
   });
   return {
     restartServices: serviceNames(kept.filter(({ apiVersion }) => apiVersion === "apps/v1")),
-    tasks: serviceNames(kept.filter((one) => one.kind === "Job" && !runsAgain(one, version.objects))),
+    tasks: serviceNames(kept.filter((one) => one.kind === "Job")),
   };
 }
 

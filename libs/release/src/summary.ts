@@ -250,7 +250,8 @@ function restartOf({ workload, pod }: State, changes: readonly ObjectChange[]): 
   if (isRolling && replicas > 1) return "restarts, without downtime";
   const mustStop =
     writtenBy(pod).length === 0 || usesNode(pod) || pod.containers.some(({ image }) => isDatabaseImage(image));
-  const advice = "; if two pods may share its volumes, `deploy.update_config.order: start-first` avoids that";
+  const advice =
+    "; if it is no database, and two pods may share its volumes, `deploy.update_config.order: start-first` avoids that";
   return `restarts, with downtime${mustStop ? "" : advice}`;
 }
 

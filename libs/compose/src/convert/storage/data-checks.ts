@@ -55,8 +55,12 @@ function checkClaimsStay(context: Context, service: Service): void {
     );
     const holder = exact ?? moved;
     const isRequested = claim && (claim.isRenewed || context.storage!.reuse?.includes(claim.name));
-    if (isRequested && holder?.sources[0] === claim.sources[0]) continue;
-    if (holder !== undefined && holder !== claim?.existing) failForSwitch(context, service, mount, holder, claim);
+    if (holder === undefined || holder === claim?.existing) continue;
+    if (!isRequested || holder.sources[0] !== claim.sources[0]) failForSwitch(context, service, mount, holder, claim);
+    const wayBack = isPerReplica(service, claim) ? "" : `, and \`tri up --reuse-volume ${holder.name}\` returns to it`;
+    context.warnings.add(
+      `${service.key} gets another volume at ${mount.target}; its present data stays in ${holder.name}${wayBack}`,
+    );
   }
 }
 

@@ -150,6 +150,7 @@ services: {app: {image: a, ${keys}}, db: {image: a, volumes: [/own]}}`;
   it("return on request", () => {
     const text = file("volumes: [/lib]");
     const after = renew(text, applied(text));
+    expect(after.warnings.join()).toMatch(/app gets another volume at \/lib.*--reuse-volume app-lib`/);
     const claims = [claimsOf(applied(text))[0]!, ...claimsOf(after)];
     expect(names(applied(text, { claims, reuse: ["app-lib"] }, after))).toEqual(["app-lib", "db-own"]);
   });

@@ -28,6 +28,7 @@ export type StorageOptions = Pick<Preparation, "reuseVolume" | "switchVolumes">;
 export interface PrepareOptions extends ComposeOptions, ImageOptions, StorageOptions {
   readonly forceRecreate?: boolean | undefined;
   readonly renewAnonVolumes?: boolean | undefined;
+  readonly volumes?: boolean | undefined;
   readonly removeOrphans?: boolean | undefined;
 }
 
@@ -37,6 +38,10 @@ export async function prepareDeploy(access: Access, files: Source, options: Prep
   const recreates = options.forceRecreate || options.renewAnonVolumes;
   if (name === undefined && recreates)
     throw cliError("usage", "--force-recreate and -V need a compose file", { fix: "use `tri restart KIND/NAME`" });
+  if (options.renewAnonVolumes && options.volumes)
+    throw cliError("usage", "-V with --volumes would delete the data that the services use now", {
+      fix: "run `tri up -V`, check the services, and then run `tri up --volumes`",
+    });
   if (name === undefined) return { manifests };
   const { client } = access;
   const { progress, removeOrphans = false } = options;
