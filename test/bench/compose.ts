@@ -1,6 +1,6 @@
 /**
  * `tri bench compose [deploys] [crashes] [idle] [reboots] [save]`: what the user of one machine waits for, under
- * Trireme, Docker Compose and Swarm. All parts run by default, and take about half an hour. Each figure is the median
+ * Trireme, Docker Compose and Swarm. All parts run by default, and take about 20 minutes. Each figure is the median
  * of three rounds, with Compose as the baseline. docs/reference/internals/measurements.md has the method.
  *
  * `save` also writes the lines to docs/data, from which `UPDATE=1 ./tri test tidy` draws the plot of the README.

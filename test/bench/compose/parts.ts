@@ -138,7 +138,9 @@ function megabytesOf({ cgroup }: Machine): number {
 }
 
 /** Only one machine is on at a time, since the health checks of one would slow the others. */
-export async function reboots({ machines, record }: Run): Promise<void> {
+export async function reboots({ machines: all, record }: Run): Promise<void> {
+  // Swarm does not restart containers. It replaces their tasks, which `tri bench swarm` measures.
+  const machines = all.filter(({ system }) => system !== "Swarm");
   const sites = sitesOf(SITES, { ...SHOP, intervalSeconds: 30 });
   for (const machine of machines) {
     await Promise.all(sites.map((site) => deploy(machine, site)));
