@@ -9,7 +9,7 @@ import { ALIASES, canonicalArguments } from "../../services/cli/src/commands/con
 import { COMMAND_NAMES, createProgram } from "../../services/cli/src/commands/program.ts";
 import { checkAnchors, checkMarks, checkWidth, triCommandsOf } from "./documents.ts";
 import { checkLayers } from "./layers.ts";
-import { renderLosses, renderPlot } from "./plot.ts";
+import { renderEveryday, renderLosses, renderPlot } from "./plot.ts";
 import { type Command, renderReference } from "./reference.ts";
 import { ROOT, type RepoFile, readRepo } from "./repo.ts";
 
@@ -94,6 +94,15 @@ describe("the manual", () => {
     const plot = renderLosses(readFileSync(join(ROOT, "docs/data/swarm.jsonl"), "utf8"));
     if (process.env.UPDATE === "1") writeFileSync(path, plot);
     expect(plot.match(/(?:leader|follower) lost/g)).toHaveLength(6);
+    expect(readFileSync(path, "utf8")).toBe(plot);
+  });
+
+  it("has a plot of the everyday figures; UPDATE=1 rewrites it", () => {
+    const path = join(ROOT, "docs/images/beside-compose.svg");
+    const saved = (part: string): string => readFileSync(join(ROOT, `docs/data/compose-${part}.jsonl`), "utf8");
+    const plot = renderEveryday(["deploys", "crashes", "reboots", "idle"].map(saved).join(""));
+    if (process.env.UPDATE === "1") writeFileSync(path, plot);
+    expect(plot).toContain("one changed file");
     expect(readFileSync(path, "utf8")).toBe(plot);
   });
 

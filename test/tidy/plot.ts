@@ -1,5 +1,5 @@
-/** Draws the output of `tri bench kubernetes` and `swarm` in docs/data. `UPDATE=1 ./tri test tidy` writes the plots. */
-import { median } from "../bench/report/figures.ts";
+/** Draws the output of `tri bench` in docs/data. `UPDATE=1 ./tri test tidy` writes the plots. */
+import { type Figure, median } from "../bench/report/figures.ts";
 import type { Loss } from "../bench/swarm.ts";
 
 const WIDTH = 690;
@@ -136,5 +136,46 @@ export function renderLosses(text: string): string {
     ...elements,
     label(left - 24, y + 22, "end", "time since the loss"),
     label(8, y + 48, "start", limit),
+  ]);
+}
+
+/** A line of `tri bench compose`. Its value is that of Trireme, and its baseline that of Compose. */
+interface Everyday extends Figure {
+  readonly swarm?: number;
+  readonly docker: string;
+}
+
+const SYSTEMS = [
+  { name: "Trireme", key: "value", fill: COLORS.ahead },
+  { name: "Compose", key: "baseline", fill: "#718096" },
+  { name: "Swarm", key: "swarm", fill: "#cbd5e0" },
+] as const;
+
+/** Returns an SVG image with a row for each figure, and a column for each system. Each row has its own scale. */
+export function renderEveryday(text: string): string {
+  const lines = parseLines<Everyday>(text);
+  const xOf = (column: number): number => 280 + 136 * column;
+  const longest = 90;
+  const rows = lines.flatMap((line, row) => {
+    const y = TOP + 14 + row * ROW;
+    const largest = Math.max(...SYSTEMS.map(({ key }) => line[key] ?? 0));
+    const bars = SYSTEMS.flatMap(({ fill, key }, column) => {
+      const value = line[key];
+      if (value === undefined) return [];
+      const width = Math.max(1, Math.round((longest * value) / largest));
+      return [
+        `<rect x="${xOf(column)}" y="${y}" width="${width}" height="13" fill="${fill}"/>`,
+        label(xOf(column) + width + 4, y + 11, "start", value.toFixed(value < 1 ? 2 : value < 100 ? 1 : 0)),
+      ];
+    });
+    return [label(xOf(0) - 12, y + 11, "end", `${line.figure}, ${line.unit}`), ...bars];
+  });
+  return image(TOP + 20 + lines.length * ROW, [
+    heading(
+      20,
+      `One machine, beside Docker ${lines[0]!.docker.split("+")[0]}: medians of three rounds; less is better`,
+    ),
+    ...SYSTEMS.map(({ name }, column) => label(xOf(column), TOP + 4, "start", name)),
+    ...rows,
   ]);
 }
