@@ -85,7 +85,8 @@ describe.concurrent("as under docker compose", { timeout: 400_000 }, () => {
     });
     await sh("tri apply; tri exec app touch /cache/old; tri apply --force-recreate app; tri apply");
     expect(await sh("tri exec app ls /cache")).toBe("old\n");
-    await expect(sh("tri apply -V --volumes app")).rejects.toThrow("would delete the data");
+    for (const option of ["-V", "--reuse-volume app-cache"])
+      await expect(sh(`tri apply ${option} --volumes app`)).rejects.toThrow("could delete the data");
     await sh("tri apply -V app; tri apply");
     expect(await sh("tri exec app ls /cache")).toBe("");
     expect([count("db"), count("app")]).toEqual([1, 3]);

@@ -38,9 +38,9 @@ export async function prepareDeploy(access: Access, files: Source, options: Prep
   const recreates = options.forceRecreate || options.renewAnonVolumes;
   if (name === undefined && recreates)
     throw cliError("usage", "--force-recreate and -V need a compose file", { fix: "use `tri restart KIND/NAME`" });
-  if (options.renewAnonVolumes && options.volumes)
-    throw cliError("usage", "-V with --volumes would delete the data that the services use now", {
-      fix: "run `tri up -V`, check the services, and then run `tri up --volumes`",
+  if (options.volumes && (options.renewAnonVolumes || options.reuseVolume?.length))
+    throw cliError("usage", "with -V or --reuse-volume, --volumes could delete the data that the services use now", {
+      fix: "omit --volumes, check the services, and then run `tri up --volumes`",
     });
   if (name === undefined) return { manifests };
   const { client } = access;
