@@ -27,7 +27,7 @@ class ByName extends BaseSequencer {
 const isShuffled = process.argv.includes("--sequence.shuffle.files");
 
 /** The suites that change the machine run only if an argument names them, as a project or in a path. */
-const namedSuites = ["integration", "e2e", "containers", "machines"].filter((suite) =>
+const namedSuites = ["integration", "e2e", "containers", "machines", "applications"].filter((suite) =>
   process.argv.slice(2).some((word) => word.split(/[=/]/).includes(suite)),
 );
 
@@ -119,7 +119,7 @@ function slowProjects(suite: string) {
   return (["own-cluster", "side-by-side", "alone", "purge"] as const).map((group, index) =>
     project(`${suite}-${group}`, groups[group] ?? [], {
       ...slow,
-      ...(suite === "machines" && machines),
+      ...(["machines", "applications"].includes(suite) && machines),
       ...(group === "side-by-side" && { fileParallelism: true, maxWorkers: FILES_AT_ONCE }),
       sequence: { groupOrder: index + 1 },
     }),

@@ -1,7 +1,7 @@
 /** The image registry of a lab: Debian's docker-registry, with TLS, under the names that the guides use. */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { existsSync, linkSync, mkdirSync, mkdtempSync, readFileSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, statSync, symlinkSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
 import { createCa, issue } from "@trireme/pki";
 import { eventually, must } from "../e2e/process.ts";
@@ -20,22 +20,29 @@ function write(path: string, text: string): string {
   return path;
 }
 
-/** Adds the images of an OCI archive to the registry's files, which is much faster than a push. */
-async function store(archive: string, dir: string): Promise<void> {
+async function unpack(archive: string, dir: string): Promise<string> {
   const unpacked = mkdtempSync(`${dir}/archive-`);
   await must("tar", ["-xf", archive, "-C", unpacked]);
+  return unpacked;
+}
+
+/** Adds the images of an OCI archive or layout to the registry's files, which is much faster than a push. */
+async function store(archive: string, dir: string): Promise<void> {
+  const unpacked = statSync(archive).isDirectory() ? archive : await unpack(archive, dir);
   const root = `${dir}/docker/registry/v2`;
   const blobOf = (digest: string): string => `${unpacked}/blobs/${digest.replace(":", "/")}`;
   const { manifests } = JSON.parse(readFileSync(`${unpacked}/index.json`, "utf8")) as { manifests: Descriptor[] };
   for (const manifest of manifests) {
-    const [, name, tag] = /\/(.*):(.*)/.exec(manifest.annotations["io.containerd.image.name"]!)!;
+    const { annotations } = manifest;
+    const reference = annotations["io.containerd.image.name"] ?? annotations["org.opencontainers.image.ref.name"]!;
+    const [, name, tag] = /\/(.*):(.*)/.exec(reference)!;
     const repository = `${root}/repositories/${name}`;
     const { config, layers } = JSON.parse(readFileSync(blobOf(manifest.digest), "utf8"));
     for (const { digest } of [manifest, config, ...layers] as Descriptor[]) {
       const hex = digest.slice("sha256:".length);
       const data = `${root}/blobs/sha256/${hex.slice(0, 2)}/${hex}/data`;
       mkdirSync(dirname(data), { recursive: true });
-      if (!existsSync(data)) linkSync(blobOf(digest), data);
+      if (!existsSync(data)) symlinkSync(blobOf(digest), data);
       write(
         `${repository}/${digest === manifest.digest ? "_manifests/revisions" : "_layers"}/sha256/${hex}/link`,
         digest,

@@ -166,6 +166,8 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   "test/machines/three-machines.test.ts": [...LAB, "nmap", "prometheus"],
   "test/machines/virtual-": [...LAB, "mkfs.ext4", "qemu-system-x86_64"],
 
+  "test/applications/": [...LAB, "buildah", "docker-registry"],
+
   bounds: ["etcdctl"],
   chaos: [...E2E, "mkfs.ext4", "mount", "rclone", "restic", "rsync"],
   conformance: E2E,

@@ -60,6 +60,7 @@ export const SUITES: readonly Suite[] = [
   scriptSuite("chaos", "the blog under random operations and faults, and the verdict: --seed N, --rounds N, --keep"),
   vitestSuite("containers", "the test kit and deploy/compose.yaml in Docker, under faults: --fault NAME"),
   vitestSuite("machines", "the release on Debian 13 with systemd, in containers and a virtual machine"),
+  vitestSuite("applications", "eight real applications move in from Docker, meet faults, and move out: -t NAME"),
   scriptSuite("differential", "random projects and commands, compared with docker compose: --seed N, --seeds N"),
   scriptSuite("soak", "writes, rollouts and faults for an hour, to find leaks: --minutes N, --seed N"),
   scriptSuite("fuzz", "mutated requests, packets and files; in no tier: [TARGET...] [--minutes N]"),

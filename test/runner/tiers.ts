@@ -116,6 +116,7 @@ const ROTATION: readonly Command[] = [
   files("containers", "compose", "containers"),
   ["differential"],
   ["machines", ...IN_ROTATION.machines],
+  ["applications"],
   ["chaos", "--seed=1", "--rounds=28"],
   ["soak"],
 ];

@@ -14,6 +14,7 @@ export const PACKAGES = {
   age: "age",
   aws: "awscli",
   bsdtar: "libarchive-tools",
+  buildah: "buildah",
   busybox: "busybox-static",
   "ceph-crash": "ceph-base",
   "ceph-fuse": "ceph-fuse",
