@@ -2,7 +2,7 @@
 // traffic alone. Method: the real rules in a network namespace, between a public network and a host that stands for a
 // pod, a Docker container or a private network, depending on the name and kind of its interface.
 import { execFileSync, spawn } from "node:child_process";
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { createInterface } from "node:readline";
 import { CLUSTER_PORTS } from "@trireme/api";
@@ -11,6 +11,7 @@ import { afterAll, beforeAll, expect, it } from "vitest";
 import { DEFAULT_RANGES } from "../machine.ts";
 import { machineList, writeServerList } from "./allow-list.ts";
 import { NOT_A_MEMBER } from "./perimeter.ts";
+import { MAX_TRANSACTIONS } from "./ruleset-monitor.ts";
 
 const MACHINE = "192.0.2.11";
 const MEMBER = "192.0.2.12";
@@ -202,6 +203,15 @@ it("admits the valid sources of the owner's file, and stays closed if a file is 
   rmSync(`${dir}/trusted-sources`);
   mkdirSync(`${dir}/trusted-sources`);
   await expectPorts(NEIGHBOUR, PUBLIC);
+});
+
+it("replaces the monitor of the rules before it has grown", async () => {
+  const { pid } = machine.child;
+  const children = (): string => readFileSync(`/proc/${pid}/task/${pid}/children`, "utf8").trim();
+  await expect.poll(children).toMatch(/^\d+$/);
+  const [monitor] = children().split(" ");
+  machine.run(`(echo add table ip other; seq -f 'add chain ip other c%g' ${MAX_TRANSACTIONS}) | nft -i >/dev/null`);
+  await expect.poll(children).toMatch(new RegExp(`^(?!${monitor}$)\\d+$`));
 });
 
 it.each(["flush ruleset", "flush chain ip trireme-perimeter input"])("closes again after nft %s", async (command) => {

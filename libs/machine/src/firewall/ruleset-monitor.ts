@@ -5,6 +5,8 @@ import type { Logger } from "@trireme/telemetry";
 
 /** Restart backoff. It resets once the monitor has run for the longest delay. */
 const RESTART_BACKOFF = { baseMs: 100, maxMs: 30_000 };
+/** `nft monitor` grows with each transaction, by 6 MB in a thousand releases, so it is replaced after this many. */
+export const MAX_TRANSACTIONS = 1_000;
 const EVENT = /^(add|delete) (table|chain|rule) (\S+ \S+)(?: (\S+))?/;
 
 /** The effect of one nftables transaction. Tables are named `FAMILY NAME`, chains `FAMILY TABLE NAME`. */
@@ -68,18 +70,20 @@ export class RulesetMonitor {
     const startedAt = clock.monotonic();
     const child = startProgram(["nft", "monitor"], { endsWithParent: true, stdio: ["ignore", "pipe", "ignore"] });
     let transaction = new Transaction();
+    let transactions = 0;
     let err: unknown;
     createInterface({ input: child.stdout }).on("line", (line) => {
       if (!line.startsWith("#")) return transaction.add(line);
       // The only other comment reports an overflow of the kernel's queue.
       this.notify(line.startsWith("# new generation") ? transaction : undefined);
       transaction = new Transaction();
+      if (++transactions === MAX_TRANSACTIONS) child.kill();
     });
     child.once("error", (error) => (err = error));
     child.once("close", (code, signal) => {
       if (this.stopped) return;
       if (clock.monotonic() - startedAt > RESTART_BACKOFF.maxMs) this.restarts = 0;
-      log.warn("ruleset monitor exited, restarting", { err, code, signal });
+      if (!child.killed) log.warn("ruleset monitor exited, restarting", { err, code, signal });
       this.end = clock.after(backoffDelay(RESTART_BACKOFF, this.restarts++), () => {
         this.start();
         this.notify(undefined);
