@@ -221,13 +221,13 @@ describe("nextStep", () => {
       }),
       "wait",
     ],
-    ...[6000, 30_000].map((ageMs): [string, PodFacts, string] => [
+    ...[6000, 120_000].map((ageMs): [string, PodFacts, string] => [
       `the sandbox of a power cut, ${ageMs} ms after its replacement`,
       facts({
         sandboxes: [sandbox({ id: "s1", createdAt: NOW - ageMs }), sandbox({ ready: false })],
         containers: [container({ attempt: 1, sandboxId: "s1" }), exited({ reason: "Unknown" })],
       }),
-      ageMs < 30_000 ? "wait 24000" : "removeSandbox s0",
+      ageMs < 120_000 ? "wait 114000" : "removeSandbox s0",
     ]),
     ["a present image", facts(), "start c#0 crash 0"],
     ["created but not started", facts({ containers: [container({ state: "created" })] }), "start c#0 crash 0"],

@@ -16,7 +16,7 @@ const ORPHAN_GRACE_SECONDS = 1;
 /** Number of instances kept per container, for `lastState` and `logs --previous`. */
 const KEPT_INSTANCES = 2;
 /** How long the remains of a power cut stay, while the other pods of the node need the runtime to start. */
-const BOOT_MS = 30_000;
+const BOOT_MS = 120_000;
 const NEVER = Number.POSITIVE_INFINITY;
 
 /** Decides what to do next for a pod. Pure. */
