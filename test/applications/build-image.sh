@@ -40,7 +40,7 @@ END
 }
 
 prepare_recipe() {
-  cp -a "$RECIPE/." .
+  cp -aL "$RECIPE/." .
   if [ -e fetch.sh ]; then bash -eu fetch.sh "$TAG"; fi
 }
 
