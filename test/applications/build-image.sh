@@ -11,7 +11,7 @@ NAME=${IMAGE%:*}
 TAG=${IMAGE##*:}
 RECIPE=$HERE/images/${NAME##*/}
 REFERENCE=docker.io/$([[ $NAME == */* ]] || echo library/)$IMAGE
-mkdir -p "$HERE/../../.tools/applications/blobs"
+mkdir -p "$HERE/../../.tools/applications/blobs/sha256"
 CACHE=$(cd "$HERE/../../.tools/applications" && pwd -P)
 LAYOUT=$CACHE/${IMAGE//[\/:]/-}
 CONTEXT=$LAYOUT.context
@@ -44,15 +44,25 @@ prepare_recipe() {
   if [ -e fetch.sh ]; then bash -eu fetch.sh "$TAG"; fi
 }
 
+# A push to oci: would compress each layer again, which costs more than the build. The images share their blobs.
+write_layout() {
+  builder push --disable-compression "$REFERENCE" dir:pushed
+  read -r digest _ < <(sha256sum pushed/manifest.json)
+  mv pushed/manifest.json "pushed/$digest"
+  mv pushed/[0-9a-f]* "$CACHE/blobs/sha256"
+  ln -s ../blobs "$LAYOUT/blobs"
+  printf '{"manifests":[{"digest":"sha256:%s","annotations":{"org.opencontainers.image.ref.name":"%s"}}]}' \
+    "$digest" "$REFERENCE" >"$LAYOUT/index.json"
+}
+
 build() {
   rm -rf --one-file-system "$CONTEXT" "$LAYOUT"
   mkdir "$CONTEXT" "$LAYOUT"
   cd "$CONTEXT"
   if [ "$NAME" = debian ]; then prepare_debian; else prepare_recipe; fi
-  builder build --isolation chroot --layers --pull-never --build-arg "TAG=$TAG" --tag "$REFERENCE" .
-  # The images share their layers.
-  ln -s ../blobs "$LAYOUT/blobs"
-  builder push --disable-compression "$REFERENCE" "oci:$LAYOUT:$REFERENCE"
+  # The label makes two tags two images, since the cache of buildah 1.28 ignores an argument in ENV.
+  builder build --isolation chroot --layers --pull-never --build-arg "TAG=$TAG" --label "tag=$TAG" --tag "$REFERENCE" .
+  write_layout
   rm -rf --one-file-system "$CONTEXT"
 }
 
