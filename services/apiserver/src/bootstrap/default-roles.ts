@@ -163,7 +163,7 @@ const EDIT: readonly PolicyRule[] = [
   ruleFor(READ_WRITE, "coordination.k8s.io", "leases"),
   ruleFor(WRITE, "trireme.dev", "projects"),
   ruleFor(WRITE, "trireme.dev", "projectbackups", "projectclones", "projectrestores"),
-  ruleFor("create delete list", IMAGES_RESOURCE.group, IMAGES_RESOURCE.resource),
+  ruleFor("create delete get list", IMAGES_RESOURCE.group, IMAGES_RESOURCE.resource),
 ];
 
 const ADMIN: readonly PolicyRule[] = [

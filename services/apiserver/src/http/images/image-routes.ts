@@ -1,6 +1,6 @@
 import { dnsLabelProblems } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
-import { IMAGES_RESOURCE, IMAGE_API_PATH, type InspectRequest, isImageName } from "@trireme/contracts";
+import { IMAGES_RESOURCE, IMAGE_API_PATH, type InspectRequest, isImageName, projectOfImage } from "@trireme/contracts";
 import type { AccessControl } from "../../pipeline/access-control.ts";
 import { parseBody } from "../body.ts";
 import { type Exchange, sendJson } from "../exchange.ts";
@@ -47,6 +47,13 @@ export function imageRoutes(access: Pick<AccessControl, "authorizeAttributes">, 
     route("commit", "create", (request, exchange) =>
       images.commit(request, tagOf(exchange), parameter(exchange, "digest")),
     ),
+    route("copy", "create", async (request, exchange) => {
+      const source = parameter(exchange, "source");
+      const namespace = projectOfImage(source);
+      if (!namespace) throw new TriremeError("BadRequest", `source: "${source}" is not the image of a namespace`);
+      await access.authorizeAttributes(exchange.caller, { ...IMAGES_RESOURCE, verb: "get", namespace });
+      return images.copy(request, source, tagOf(exchange));
+    }),
     route("remove", "delete", (request, exchange) => images.remove(request, tagOf(exchange))),
     // Nodes may delete a spare image.
     route("mark", "delete", (request, exchange) =>

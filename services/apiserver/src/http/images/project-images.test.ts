@@ -99,6 +99,21 @@ describe("an upload", () => {
   });
 });
 
+describe("a copy", () => {
+  const source = pinOf(ONE).replace("shop", "staging");
+
+  it.each([
+    ["a removed version", {}, "NotFound"],
+    ["a version whose name has other content", { [source]: rootOf(EVIL) }, "NotFound"],
+    ["a namespace above its quota", { [source]: rootOf(ONE) }, "Forbidden"],
+  ])("is refused for %s", async (_, listed, code) => {
+    const post = () => Promise.reject(new TriremeError("Forbidden", "exceeded quota"));
+    const { images, added } = create({ nodes: { a: "" }, listed }, { post });
+    await expect(images.copy(REQUEST, source, "db:1")).rejects.toMatchObject({ code });
+    expect(added).toEqual([]);
+  });
+});
+
 describe("an inspection", () => {
   it("returns the version that the namespace already runs", async () => {
     const { inspect } = create({ nodes: { a: ONE, b: TWO }, runsOn: "b" });

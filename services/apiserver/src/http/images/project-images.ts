@@ -168,10 +168,20 @@ export class ProjectImages {
 
   /** Names an uploaded image. Returns the number of nodes that have it. */
   async commit(request: ProjectRequest, image: string, digest: string): Promise<{ readonly nodes: number }> {
-    const name = projectImageName(request.namespace, image);
-    if (isPulledImageName(name)) throw new TriremeError("BadRequest", `the tag of ${image} is reserved for pulls`);
+    const name = pushedName(request, image);
     const { node } = await this.first(this.readyNodes(), (one) => this.send(one, request, "commit", "", { digest }));
     return { nodes: await this.install(request, name, digest, node) };
+  }
+
+  /** Names a pinned version of another namespace's image, as a push would. The caller authorizes the source. */
+  async copy(request: ProjectRequest, source: string, image: string): Promise<void> {
+    const name = pushedName(request, image);
+    const digest = (await this.parts.list.read()).get(source);
+    if (digest === undefined || source !== pinnedImageName(projectOfImage(source)!, source, digest))
+      throw new TriremeError("NotFound", `the image ${source} was removed or replaced`, { fix: "deploy it again" });
+    // A push without blobs fails if the namespace has exceeded its quota.
+    const begin = (node: Node) => this.send(node, request, "begin", "[]", { lease: digest });
+    await this.install(request, name, digest, (await this.first(this.readyNodes(), begin)).node);
   }
 
   /**
@@ -401,6 +411,12 @@ export class ProjectImages {
     const secrets = (await Promise.all(names.map((name) => read(SECRETS as Resource, name)))) as (Secret | undefined)[];
     return secrets.flatMap((secret) => (secret?.type?.startsWith("kubernetes.io/docker") ? secret : []));
   }
+}
+
+function pushedName({ namespace }: ProjectRequest, image: string): string {
+  const name = projectImageName(namespace, image);
+  if (isPulledImageName(name)) throw new TriremeError("BadRequest", `the tag of ${image} is reserved for pulls`);
+  return name;
 }
 
 /** Whether only nodes have the content of a name that was not pushed. */

@@ -3,6 +3,8 @@ import {
   type KubeObject,
   NAMESPACES,
   ROLEBINDINGS,
+  ROLES as ROLE_RESOURCE,
+  type Role,
   type RoleBinding,
   SERVICEACCOUNTS,
   type TokenRequest,
@@ -12,6 +14,7 @@ import { ignoring } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import {
   EXPIRES_ANNOTATION,
+  IMAGES_RESOURCE,
   PROJECT_LABEL,
   REQUESTERS,
   ROLE_LABEL,
@@ -21,6 +24,16 @@ import {
 import { ignoreNotFound } from "../../shared/access/access.ts";
 
 export const ROLES = ["view", "edit", "admin"] as const;
+
+/** The permissions of `--images-from` in the other project. Its revisions are stored in Secrets. */
+const PROMOTER: Role = {
+  metadata: { name: "tri.images-from" },
+  rules: [
+    { verbs: ["get"], apiGroups: [IMAGES_RESOURCE.group], resources: [IMAGES_RESOURCE.resource, "projects"] },
+    { verbs: ["list"], apiGroups: [IMAGES_RESOURCE.group], resources: ["healthreports"] },
+    { verbs: ["list"], apiGroups: [""], resources: ["secrets"] },
+  ],
+};
 
 export interface User {
   readonly name: string;
@@ -54,6 +67,7 @@ export async function createUser(
   client: ApiClient,
   { name, project, role }: Pick<User, "name" | "project" | "role">,
   lifeMs: number,
+  imagesFrom?: string,
 ): Promise<{ readonly user: User; readonly token: string }> {
   await createNamespace(client, USERS_NAMESPACE);
   const accounts = client.resource<KubeObject>(SERVICEACCOUNTS, USERS_NAMESPACE);
@@ -63,12 +77,18 @@ export async function createUser(
   const account = `user.${project}.${name}.${crypto.randomUUID().slice(0, 8)}`;
   const user = { name, project, role, expires, account };
   await accounts.create({ metadata: { name: account, labels, annotations: { [EXPIRES_ANNOTATION]: expires } } });
-  try {
-    await client.resource<RoleBinding>(ROLEBINDINGS, project).create({
+  const bind = (namespace: string, kind: string, roleName: string) =>
+    client.resource<RoleBinding>(ROLEBINDINGS, namespace).create({
       metadata: { name: account, labels },
-      roleRef: { apiGroup: ROLEBINDINGS.group, kind: "ClusterRole", name: role },
+      roleRef: { apiGroup: ROLEBINDINGS.group, kind, name: roleName },
       subjects: [{ kind: "ServiceAccount", namespace: USERS_NAMESPACE, name: account }],
     });
+  try {
+    await bind(project, "ClusterRole", role);
+    if (imagesFrom !== undefined) {
+      await ignoring("AlreadyExists", client.resource<Role>(ROLE_RESOURCE, imagesFrom).create(PROMOTER));
+      await bind(imagesFrom, "Role", PROMOTER.metadata.name);
+    }
     const spec = { expirationSeconds: lifeMs / 1000 };
     const { status } = (await accounts.subresource("POST", account, "token", { spec })) as TokenRequest;
     const token = status?.token ?? "";
@@ -83,9 +103,13 @@ export async function createUser(
 }
 
 /** Deleting the ServiceAccount invalidates the token, so it comes first. */
-export async function removeUser(client: ApiClient, { account, project }: User): Promise<void> {
+export async function removeUser(client: ApiClient, { account }: User): Promise<void> {
   await ignoreNotFound(client.resource<KubeObject>(SERVICEACCOUNTS, USERS_NAMESPACE).delete(account));
-  await ignoreNotFound(client.resource<RoleBinding>(ROLEBINDINGS, project).delete(account));
+  const { items } = await client
+    .resource<RoleBinding>(ROLEBINDINGS)
+    .list({ fieldSelector: `metadata.name=${account}` });
+  for (const { metadata } of items)
+    await ignoreNotFound(client.resource<RoleBinding>(ROLEBINDINGS, metadata.namespace).delete(account));
 }
 
 /** Creates a namespace unless it exists. Returns whether it was created. */

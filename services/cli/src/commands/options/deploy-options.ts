@@ -12,6 +12,7 @@ import { deploy } from "../../projects/project/deploy.ts";
 import { type StorageOptions, prepareDeploy } from "../../projects/project/prepare.ts";
 import type { Source, SourceOptions } from "../../projects/project/source.ts";
 import { collect } from "./cluster-option.ts";
+import { projectName } from "./project-name.ts";
 import { withVerbose } from "./verbose.ts";
 
 export interface FileOptions extends SourceOptions, StorageOptions {
@@ -29,6 +30,7 @@ export interface WaitOptions {
 
 export interface ApplyOptions extends FileOptions, WaitOptions {
   readonly build?: boolean;
+  readonly imagesFrom?: string;
   readonly only?: readonly string[] | undefined;
   readonly pull?: "always" | "missing" | "never";
   readonly forceRecreate?: boolean;
@@ -81,10 +83,12 @@ export function waitTimeout({ detach, wait, timeout }: WaitOptions, waitsByDefau
 export function withApplyOptions(command: Command): Command {
   const dryRun = new Option("--dry-run [mode]", "check the files and list their objects; see also `tri plan`");
   const pull = new Option("--pull [policy]", "ask the registries for the current version of each tag");
+  const imagesFrom = new Option("--images-from <project>", "build nothing; use the images of that project's release");
   return withWaitOptions(withFileOptions(command))
     .addOption(pull.choices(["always", "missing", "never"]).preset("always"))
     .option("--build", "build the images of services with a build key (default)")
     .option("--no-build", "use the images that were last built or pushed")
+    .addOption(imagesFrom.argParser(projectName).conflicts(["build", "pull"]))
     .option("--force-recreate", "replace the pods of the named services, or of all, even if they are unchanged")
     .option("-V, --renew-anon-volumes", "also give them new anonymous volumes; the old ones stay until --volumes")
     .option("--run-images-ts", "run the folder's images.ts with your permissions, and push the images that it defines")

@@ -1,5 +1,4 @@
 import { type KubeObject, NAMESPACES } from "@trireme/api";
-import { dnsLabel, isReservedName } from "@trireme/compose";
 import { PART_OF_LABEL, copyMarkOf, hasBudget } from "@trireme/contracts";
 import { readCopyMark } from "@trireme/release";
 import { Command, InvalidArgumentError, Option } from "commander";
@@ -33,6 +32,7 @@ import { readEndpoint, userKubeconfig } from "../../admin/users/kubeconfig.ts";
 import { annotate, limitProject, olderPodsNote } from "../../admin/users/limits.ts";
 import { enforceBaseline } from "../../admin/users/pod-security.ts";
 import { type AccessOptions, asAdministrator, isServer, withAccess } from "../options/access-options.ts";
+import { projectName } from "../options/project-name.ts";
 
 interface UserOptions extends AccessOptions {
   readonly project?: string;
@@ -49,6 +49,7 @@ interface AddOptions extends BudgetOptions {
   readonly role: string;
   /** In milliseconds. */
   readonly expires: number;
+  readonly imagesFrom?: string;
   readonly server?: string;
   readonly force?: boolean;
 }
@@ -91,6 +92,11 @@ export function userCommand(): Command {
     .addOption(project().makeOptionMandatory())
     .addOption(new Option("--role <role>", "what the user may do").choices(ROLES).default("edit"))
     .addOption(expires.default(parseDuration("365d"), "365d"))
+    .option(
+      "--images-from <project>",
+      "also let the user read that project's images and Secrets, to promote them",
+      projectName,
+    )
     .option("--server <host>", "HOST[:PORT] at which the user reaches the API (default: all servers)")
     .option("--force", "add the user although the project has access to nodes or other namespaces")
     .addHelpText("after", ADD_HELP)
@@ -137,14 +143,6 @@ function userName(text: string): string {
   throw new InvalidArgumentError('must consist of at most 63 lower case letters, digits and "-"');
 }
 
-function projectName(text: string): string {
-  if (!/[a-z\d]/i.test(text)) throw new InvalidArgumentError("must be the name of a project");
-  // `default` contains the Service of the API.
-  if (isReservedName(dnsLabel(text)) || dnsLabel(text) === "default")
-    throw new InvalidArgumentError("this namespace belongs to the cluster");
-  return dnsLabel(text);
-}
-
 async function addUser(access: Access, name: string, options: AddOptions): Promise<void> {
   const { client } = access;
   const { project, role, dataDir, server } = options;
@@ -174,7 +172,7 @@ async function addUser(access: Access, name: string, options: AddOptions): Promi
     await limitProject(client, project, changeOf(options));
   }
   for (const expired of previous) await removeUser(client, expired);
-  const { user, token } = await createUser(client, { name, project, role }, options.expires);
+  const { user, token } = await createUser(client, { name, project, role }, options.expires, options.imagesFrom);
   process.stdout.write(formatYaml(userKubeconfig(user, token, endpoint)));
   printNote(`Added user ${name} with the role ${role} in project ${project}, until ${user.expires}.`);
   if (server === undefined && localClusterOf(access) !== undefined) {

@@ -28,6 +28,11 @@ export class ImageApi {
     await this.post("remove", { name });
   }
 
+  /** Gives a name to a pinned version of another namespace's image. */
+  async copy(source: string, name: string): Promise<void> {
+    await this.post("copy", { source, name });
+  }
+
   /** Inspects an image, and reports the progress of its pull. The result is not `pending`. */
   async inspect(request: InspectRequest, progress: Progress): Promise<Inspection> {
     const deadline = performance.now() + INSPECT_MS;

@@ -15,6 +15,8 @@ export interface ImageOptions extends Pick<PinOptions, "pull" | "isPlan"> {
   readonly build?: boolean | undefined;
   /** The services to build. Default: all. */
   readonly only?: readonly string[] | undefined;
+  /** The exact reference for each image name. With it, nothing is built. */
+  readonly promoted?: ReadonlyMap<string, string> | undefined;
   readonly progress: Progress;
 }
 
@@ -26,10 +28,10 @@ export async function resolveImages(
   client: ApiClient,
   { name, builds, images }: Pick<Conversion, "name" | "builds" | "images">,
   revisions: readonly Pick<Revision, "version">[],
-  { build = true, isPlan, only, progress, pull }: ImageOptions,
+  { build = true, isPlan, only, progress, promoted, pull }: ImageOptions,
 ): Promise<Map<ServiceImage, Pin>> {
   const api = new ImageApi(client, name);
-  const due = isPlan || !build ? [] : builds.filter(({ service }) => only?.includes(service) ?? true);
+  const due = isPlan || !build || promoted ? [] : builds.filter(({ service }) => only?.includes(service) ?? true);
   const [known, list] = await Promise.all([knownPins(client, name, revisions), api.list()]);
   const pin = async (services: readonly ServiceImage[]): Promise<Map<ServiceImage, Pin>> => {
     const { pins, problems, warnings } = await pinImages(services, {
@@ -37,7 +39,11 @@ export async function resolveImages(
       pull,
       known,
       list,
-      inspect: (request) => api.inspect(request, progress),
+      inspect: (request) =>
+        api.inspect(
+          promoted ? { ...request, image: promoted.get(request.image)!, known: undefined } : request,
+          progress,
+        ),
       isBuilt: (image) => builds.some((one) => one.image === image),
     });
     for (const warning of warnings) progress.note(`warning: ${printable(warning)}`);

@@ -19,6 +19,7 @@ import { warnOfHistory } from "./history.ts";
 import { readCommit } from "./commit.ts";
 import { claimOrigin } from "./origin.ts";
 import { type ImageOptions, resolveImages } from "./images.ts";
+import { promoteImages } from "./promotion.ts";
 import { readStoredSecrets } from "./secrets.ts";
 import type { Source } from "./source.ts";
 import { findMachine, readMountedFolders } from "./storage.ts";
@@ -26,6 +27,7 @@ import { findMachine, readMountedFolders } from "./storage.ts";
 export type StorageOptions = Pick<Preparation, "reuseVolume" | "switchVolumes">;
 
 export interface PrepareOptions extends ComposeOptions, ImageOptions, StorageOptions {
+  readonly imagesFrom?: string | undefined;
   readonly forceRecreate?: boolean | undefined;
   readonly renewAnonVolumes?: boolean | undefined;
   readonly volumes?: boolean | undefined;
@@ -38,13 +40,14 @@ export async function prepareDeploy(access: Access, files: Source, options: Prep
   const recreates = options.forceRecreate || options.renewAnonVolumes;
   if (name === undefined && recreates)
     throw cliError("usage", "--force-recreate and -V need a compose file", { fix: "use `tri restart KIND/NAME`" });
+  if (name === undefined && options.imagesFrom) throw cliError("usage", "--images-from needs a compose file");
   if (options.volumes && (options.renewAnonVolumes || options.reuseVolume?.length))
     throw cliError("usage", "with -V or --reuse-volume, --volumes could delete the data that the services use now", {
       fix: "omit --volumes, check the services, and then run `tri up --volumes`",
     });
   if (name === undefined) return { manifests };
   const { client } = access;
-  const { progress, removeOrphans = false } = options;
+  const { imagesFrom, progress, removeOrphans = false } = options;
   const inputs = Promise.all([readStoredSecrets(access, name), readMountedFolders(access)]);
   // The server answers while the files are converted. An error is thrown below, after those that explain more.
   const reading = readDestination(client, projectStore(client, name));
@@ -66,7 +69,10 @@ export async function prepareDeploy(access: Access, files: Source, options: Prep
   const { request, whole } = await prepareRequest(client, destination, {
     draft,
     convert: (known) => source.convert(target, { ...known, machineAddress, renewed })!,
-    resolveImages: (applied) => resolveImages(client, applied, deployed.revisions, options),
+    resolveImages: async (applied) => {
+      const promoted = imagesFrom ? await promoteImages(client, imagesFrom, applied, commit) : undefined;
+      return resolveImages(client, applied, deployed.revisions, { ...options, promoted });
+    },
     findMachine: (mayCreateVolumes) => findMachine(access, mayCreateVolumes),
     spec: { cause: "apply", origins, skipServices: [...unselected, ...undeclared], removeOrphans, ...commit },
     newKey: randomUUID(),
