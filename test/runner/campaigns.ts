@@ -54,6 +54,7 @@ export const IN_ROTATION = {
     "clients/grpc-guide",
     "clients/kubectl-verbs",
     "clients/tri-commands",
+    "compose/workflow",
     "examples/blog",
     "examples/migrators",
     "examples/operator",
