@@ -1,4 +1,4 @@
-# Publishes a release when its tag is pushed. deploy/release/README.md lists the settings that it needs.
+# Publishes a release when its tag is pushed. Each job can be repeated. See deploy/release/publishing.md.
 # Only `publish` has a secret. Neither it nor `npm` runs code of this repository or of its npm packages.
 name: release
 
@@ -7,6 +7,8 @@ on:
     tags: ["v[0-9]+.[0-9]+.[0-9]+*"]
 
 permissions: {}
+
+concurrency: release-${{ github.ref }}
 
 jobs:
   test:
@@ -34,7 +36,7 @@ jobs:
       - name: Check that the tag is the version
         run: ls "$RUNNER_TEMP/release/trireme-${GITHUB_REF_NAME#v}.tgz"
       - uses: actions/upload-artifact@b7c566a772e6b6bfb58ed0dc250532a479d7789f # v6.0.0
-        with: { name: release, path: "${{ runner.temp }}/release", compression-level: 0 }
+        with: { name: release, path: "${{ runner.temp }}/release", compression-level: 0, overwrite: true }
 
   publish:
     needs: [test, build]
@@ -59,9 +61,20 @@ jobs:
       - name: Upload the release
         env:
           GH_TOKEN: ${{ github.token }}
-        run: >-
-          gh release create "$GITHUB_REF_NAME" ./* --repo "$GITHUB_REPOSITORY" --verify-tag
-          --prerelease=${{ contains(github.ref_name, '-') }} --notes "CHANGELOG.md lists the changes."
+          GH_REPO: ${{ github.repository }}
+          PRERELEASE: ${{ contains(github.ref_name, '-') }}
+        # The release is a draft until it has all files. After that, a run only checks that it has built the same files.
+        run: |
+          tag=$GITHUB_REF_NAME
+          draft=$(gh release list --json tagName,isDraft --jq '.[] | select(.tagName == env.GITHUB_REF_NAME).isDraft')
+          if [ -z "$draft" ]; then
+            gh release create "$tag" --draft --verify-tag --prerelease="$PRERELEASE" --notes "See CHANGELOG.md."
+          fi
+          if [ "$draft" != false ]; then
+            gh release upload "$tag" --clobber ./*
+            gh release edit "$tag" --draft=false
+          fi
+          gh release download "$tag" --pattern SHA256SUMS --output - | cmp - SHA256SUMS
 
   npm:
     needs: publish
@@ -80,7 +93,14 @@ jobs:
         env:
           TAG: ${{ contains(github.ref_name, '-') && 'next' || 'latest' }}
         run: |
-          for file in ./*.tgz; do npm publish "$file" --provenance --ignore-scripts --access public --tag "$TAG"; done
+          for file in ./*.tgz; do
+            name=$(tar -xzOf "$file" package/package.json | node -p 'JSON.parse(fs.readFileSync(0)).name')
+            published=$(npm view "$name@${GITHUB_REF_NAME#v}" dist.shasum || true)
+            # npm rejects a version that exists with other content.
+            if [ "$published  -" != "$(sha1sum <"$file")" ]; then
+              npm publish "$file" --provenance --ignore-scripts --access public --tag "$TAG"
+            fi
+          done
 
   image:
     needs: publish
@@ -102,4 +122,4 @@ jobs:
           image=ghcr.io/${GITHUB_REPOSITORY,,}:${GITHUB_REF_NAME#v}
           docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$TOKEN"
           docker tag built "$image"
-          docker push "$image"
+          docker manifest inspect "$image" >/dev/null || docker push "$image"
