@@ -3,18 +3,15 @@ import { basename } from "node:path";
 import { stripVTControlCharacters } from "node:util";
 import { OWN_KEYS, type OwnKey } from "@trireme/api";
 import { describeClusterSettings } from "@trireme/contracts";
-import { ALIASES, commandPath } from "../../services/cli/src/commands/conventions.ts";
+import { ALIASES } from "../../services/cli/src/commands/conventions.ts";
 import { fullHelp } from "../../services/cli/src/commands/help.ts";
 import { createProgram } from "../../services/cli/src/commands/program.ts";
-import { CATALOGUE } from "../../services/cli/src/shared/errors/catalogue.ts";
-import { EXIT, EXIT_MEANINGS } from "../../services/cli/src/shared/errors/exit-codes.ts";
 import { TABLE_PATH } from "./annotations.ts";
 import { MAX_COLUMNS } from "./documents.ts";
 import type { RepoFile } from "./repo.ts";
 
 export type Command = Awaited<ReturnType<typeof createProgram>>;
 
-const HELP_COLUMNS = 84;
 const API_PROTOS = ["manifest", "deploy"].map((name) => `proto/trireme/api/v1/${name}.proto`);
 
 /** Returns the text of each page, by its file name. */
@@ -23,7 +20,6 @@ export async function renderReference(files: readonly RepoFile[]): Promise<Recor
     "commands.md": commandsPage(await createProgram()),
     "settings.md": settingsPage(),
     "annotations.md": annotationsPage(files.find(({ path }) => path === TABLE_PATH)!.text),
-    "errors.md": errorsPage(),
     "metrics.md": metricsPage(files),
     "grpc.md": grpcPage(API_PROTOS.map((wanted) => files.find(({ path }) => path === wanted)!)),
   };
@@ -48,31 +44,14 @@ function prose(text: string, bullet = ""): string {
 }
 
 function commandsPage(program: Command): string {
-  const helpOf = (command: Command): string => {
-    let text = "";
-    const writeOut = (part: string): void => {
-      text += part;
-    };
-    command
-      .configureOutput({ writeOut, getOutHelpWidth: () => HELP_COLUMNS, getOutHasColors: () => false })
-      .outputHelp();
-    return fenced("text", text.replaceAll(/ +$/gm, ""));
-  };
-  const sectionsOf = (command: Command, level: string): string[] => [
-    `${level} ${commandPath(command)}`,
-    helpOf(command),
-    ...command.commands.flatMap((child) => sectionsOf(child, "###")),
-  ];
-  const listed = program.commands.filter((command) => !/^(?:test|bench|dev|__.*)$/.test(command.name()));
   return page("Commands", [
-    prose("`tri help COMMAND` prints the same texts. [Contributing](../../CONTRIBUTING.md) covers `test` and `bench`."),
+    prose("`tri help COMMAND` prints the options of a command, and `tri explain ID` the cause and fix of an error."),
     fenced("text", stripVTControlCharacters(fullHelp(program))),
     "## Short names",
     prose("`tri backup` is the short name if a file or option follows."),
     Object.entries(ALIASES)
       .map(([old, now]) => `- \`tri ${old}\` is \`tri ${now}\`.`)
       .join("\n"),
-    ...listed.flatMap((command) => sectionsOf(command, "##")),
   ]);
 }
 
@@ -135,20 +114,6 @@ function annotationsPage(source: string): string {
       .map((text) => prose(text, "- "))
       .join("\n"),
     lines.join("\n").trim(),
-  ]);
-}
-
-function errorsPage(): string {
-  return page("Errors", [
-    prose("An error of `tri` starts with its id, as in `error[port-in-use]`. `tri explain ID` prints the same texts."),
-    ...Object.entries(CATALOGUE)
-      .toSorted(([a], [b]) => (a < b ? -1 : 1))
-      .flatMap(([id, { title, details, fix, exit = EXIT.failed }]) => [
-        `## ${id}`,
-        prose(`Message: ${title}. Exit code: ${exit} (${EXIT_MEANINGS[exit]}).`),
-        prose(details),
-        prose(`Fix: ${fix}.`),
-      ]),
   ]);
 }
 
