@@ -7,9 +7,10 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseEnv } from "node:util";
 import { IMAGE_API_PATH } from "@trireme/contracts";
-import { afterAll, beforeAll, expect, it, vi } from "vitest";
+import { afterAll, beforeAll, expect, it, onTestFinished, vi } from "vitest";
 import { parse } from "yaml";
 import { type Engine, startPrivateEngine } from "../../containers/engine.ts";
+import { PrivateRegistry } from "../../integration/registry.ts";
 import { apiRequest } from "../api-request.ts";
 import { type Any, ROOT, ownCluster } from "../cluster.ts";
 import { must, within } from "../process.ts";
@@ -152,6 +153,26 @@ it("releases the next good commit", async () => {
   await runJob("staging");
   await runJob("production");
   expect(await served("shop")).toBe("production 4");
+});
+
+it("promotes a private image by digest after its tag has moved, only with a login", async () => {
+  const [node] = JSON.parse(await tri("status -o json")).nodes;
+  const registry = await PrivateRegistry.start(node.address, 5444, node.netns);
+  onTestFinished(() => registry.stop());
+  await admin(`tri cluster set "images.registries=${registry.address}\n${registry.ca}"`);
+  const { username, password } = registry.credentials;
+  const login = (name: string) => tri(`login ${registry.address} -p ${name} -u ${username} --password-stdin`, password);
+  const ctr = (...args: string[]) => must("ctr", ["-a", node.criSocket, "-n", "k8s.io", ...args]);
+  const image = await registry.push(ctr, await imageOf("shop-preview"), "app:latest");
+  writeFileSync(`${dir}/compose.yaml`, COMPOSE.replace("build: .", `image: ${image}`));
+  const apply = (args: string) => admin(`cd ..; STAGE=any tri apply ${args}`);
+  await login("tested");
+  await apply("-p tested");
+  await registry.push(ctr, "trireme.local/hello:1", "app:latest");
+  await expect(apply("-p live --images-from tested")).rejects.toThrow("requires credentials");
+  await login("live");
+  await apply("-p live --images-from tested");
+  expect(await imageOf("live")).toBe(await imageOf("tested"));
 });
 
 it("removes the access to staging with the user", async () => {
