@@ -1,5 +1,5 @@
 import { HOSTNAME_LABEL, type PersistentVolume, type Pod, type VolumeCopies } from "@trireme/api";
-import { LOCAL_PATH_PROVISIONER, REPLICATED_CLAIM } from "@trireme/contracts";
+import { GRANTS, LOCAL_PATH_PROVISIONER, REPLICATED_CLAIM } from "@trireme/contracts";
 import { BIND_COMPLETED } from "@trireme/scheduling";
 import { describe, expect, it } from "vitest";
 import {
@@ -111,6 +111,20 @@ it("counts a workload that is between two pods, once, unless it is stopped", () 
   expect(beside("1", 0)).toBe("large");
   expect(beside("500m", 1, true)).toBe("large");
 });
+
+it.each(["large", "lost"])(
+  "reserves no room for a tenant's pod that was never admitted, with a volume on %s",
+  (home) => {
+    const own = volume("b", home);
+    own.spec.claimRef!.namespace = "tenant";
+    const template = { ...pod("2", "b"), metadata: { name: "b", namespace: "tenant", uid: "b" }, replicas: 1 };
+    const facts = factsOf([own, volume("a")], [pod("1500m", "a")], [template]);
+    facts.claims[0]!.metadata.namespace = "tenant";
+    const namespaces = [{ metadata: { name: "tenant", annotations: { [GRANTS]: "" } } }];
+    const sets = placeVolumes(volumesLostWith("lost", facts), { ...facts, namespaces });
+    expect(sets.at(-1)!.node).toBe("large");
+  },
+);
 
 /** `db` is lost. Each volume has snapshots of these hours, and it is five o'clock. */
 function recover(hours: Record<string, number[]>, restoresSurvivors = true, homeOfUploads = "small", holder?: string) {

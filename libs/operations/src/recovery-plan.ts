@@ -19,6 +19,7 @@ import {
   activeReplacementOf,
   claimKeyOf,
   generationOf,
+  grantsOf,
   homeOf,
   isDriverVolume,
   isSavedVolume,
@@ -144,10 +145,16 @@ export class VolumePlacer {
   private readonly untied: readonly PersistentVolume[];
   /** The pods that run on a ready node, or are assumed to. */
   private readonly assumed: Pod[];
+  /** The UIDs of tenants' templates. No quota has admitted them, so they take no room from other namespaces. */
+  private readonly unadmitted: ReadonlySet<string | undefined>;
 
   /** `lost` are the volumes that will be placed. */
   constructor(lost: readonly PersistentVolume[], facts: RecoveryFacts) {
     this.facts = { ...facts, pods: [...facts.pods, ...duePods(facts)] };
+    const tenants = facts.namespaces.filter(grantsOf).map(({ metadata }) => metadata.name);
+    this.unadmitted = new Set(
+      facts.templates.flatMap(({ metadata }) => (tenants.includes(metadata.namespace!) ? metadata.uid : [])),
+    );
     this.nodes = facts.nodes.filter(isNodeReady);
     const ready = new Map(this.nodes.map((node) => [node.metadata.name, node]));
     this.untied = facts.volumes.map((volume) => {
@@ -193,7 +200,9 @@ export class VolumePlacer {
   private fits(pods: readonly Pod[], node: Node): boolean {
     if (node.spec?.unschedulable) return false;
     return onNode(pods, "").every((pod, index) => {
-      const before = [...this.assumed, ...onNode(pods.slice(0, index), node.metadata.name)];
+      const counts = ({ metadata }: Pod): boolean =>
+        metadata.namespace === pod.metadata.namespace || !this.unadmitted.has(metadata.uid);
+      const before = [...this.assumed.filter(counts), ...onNode(pods.slice(0, index), node.metadata.name)];
       const cluster = clusterOf({ ...this.facts, nodes: [node], volumes: this.untied, pods: before });
       return schedule(cluster, pod, createPrng(0)).kind === "placement";
     });
