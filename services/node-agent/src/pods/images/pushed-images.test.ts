@@ -111,7 +111,7 @@ it("copies the image of another namespace before the backlog of one", async () =
   const names = ["flood", "flood", "flood", "other"].map((project, i) => projectImageName(project, `app:${i}`));
   const { images, store } = setUp(names);
   await Promise.all(names.map((name) => images.provide(name)));
-  expect(store.tag.mock.calls.map(([name]) => names.indexOf(name))).toEqual([0, 1, 3, 2]);
+  expect(store.tag.mock.calls.map(([name]) => names.indexOf(name))).toEqual([0, 3, 1, 2]);
 });
 
 it("removes an image only once the API confirms that it is not listed", async () => {
@@ -198,3 +198,20 @@ it.each([
     expect(store.tag).not.toHaveBeenCalled();
   },
 );
+
+it("installs the image of another project while the verification of a pulled one does not end", async () => {
+  const names = [heldImageName("hostile", `bomb@${digestOf(manifest)}`), projectImageName("shop", "app:1")];
+  const { images, store } = setUp(names);
+  store.info.mockResolvedValue({ size: config.length });
+  const verifying = Promise.withResolvers<void>();
+  // Only a verification reads the configuration.
+  store.read = (digest) => {
+    if (digest !== digestOf(config)) return [manifest];
+    verifying.resolve();
+    return [new Promise(() => {}) as never];
+  };
+  void images.provide(names[0]!);
+  await verifying.promise;
+  void images.provide(names[1]!, "pod");
+  await vi.waitFor(() => expect(store.tag.mock.calls.map(([name]) => name)).toEqual([names[1]]), 3000);
+});

@@ -12,6 +12,7 @@ import {
   MAX_INDEXES,
   MAX_JSON_BYTES,
   MAX_PROJECT_GIB,
+  type Manifest,
   blobSizes,
   platformEntry,
   readManifest,
@@ -70,13 +71,23 @@ export interface ProvidedImage {
   readonly copied: boolean;
 }
 
+/** An image whose blobs are on this node, under a lease. `digest` and `size` are those of its manifest. */
+interface FetchedImage {
+  readonly digest: string;
+  readonly size: number;
+  readonly manifest: Manifest;
+  readonly indexes: readonly string[];
+}
+
 /** Holds the listed images, which were pushed, or pulled for a project. Missing images are copied from other nodes. */
 export class PushedImages {
   private readonly options: PushedImagesOptions;
   private readonly list: PushedImagesOptions["list"];
   /** In-flight copies, keyed by image name and digest. */
   private readonly copies = new Map<string, Promise<string>>();
-  /** Serializes copies, because images share layers and containerd allows only one writer per blob. */
+  /** A project copies one image at a time, so that its limit counts the earlier ones. */
+  private readonly projects = new Shares({ total: Infinity, perGroup: 1 });
+  /** Serializes writes, because images share layers and leases, and containerd allows only one writer per blob. */
   private readonly turns = new Shares({ total: 1 });
   private cancel: (() => void) | undefined;
   private cancelReplication: (() => void) | undefined;
@@ -141,7 +152,7 @@ export class PushedImages {
    * other node lacks it, ServiceUnavailable if one may have it, and Forbidden if it does not fit.
    */
   async provide(image: string, purpose: Purpose = "stock"): Promise<ProvidedImage> {
-    const { cri, quarantine, store } = this.options;
+    const { cri, projectOf, quarantine, store } = this.options;
     const name = referenceOf(image);
     const digest = this.list.current.get(name);
     if (digest === undefined) throw new TriremeError("NotFound", `image "${image}" was not pushed`);
@@ -152,9 +163,9 @@ export class PushedImages {
       if (found !== undefined) return { id: found.id, copied: false };
     }
     const key = `${name}@${digest}`;
-    const project = projectOfImage(name) ?? "";
-    const copy = () => quarantine.run(project, key, () => this.copy(name, digest, purpose));
-    const running = this.copies.get(key) ?? this.turns.run(project, copy).finally(() => this.copies.delete(key));
+    const project = projectOf(projectOfImage(name) ?? "");
+    const copy = () => quarantine.run(project, key, () => this.copy(project, name, digest, purpose));
+    const running = this.copies.get(key) ?? this.projects.run(project, copy).finally(() => this.copies.delete(key));
     this.copies.set(key, running);
     return { id: await running, copied: true };
   }
@@ -223,9 +234,18 @@ export class PushedImages {
     if (!this.stopped) this.cancel = clock.after(CLEANUP_MS, () => this.requestCleanup());
   }
 
-  /** Copies an image from peers and returns its ID. Each blob has the digest of the next, starting with the listed one. */
-  private async copy(name: string, root: string, purpose: Purpose): Promise<string> {
-    const { cri, log, room, store } = this.options;
+  /** Copies an image from peers and returns its ID. */
+  private async copy(project: string, name: string, root: string, purpose: Purpose): Promise<string> {
+    const image = await this.turns.run(project, () => this.fetchImage(name, root, purpose));
+    // A push is verified by the node that receives it. A pull may have used layers that another image had unpacked.
+    // Small layers can inflate for hours, so this takes no turn.
+    if (isPulledImageName(name)) await verifyImage(this.options.store, image.digest, image.manifest);
+    return this.turns.run(project, () => this.install(name, root, image));
+  }
+
+  /** Each blob has the digest of the next, starting with the listed one. */
+  private async fetchImage(name: string, root: string, purpose: Purpose): Promise<FetchedImage> {
+    const { room, store } = this.options;
     await store.createLease(root);
     const { digest, indexes } = await this.fetchManifest(name, root);
     const { manifest, size } = await readManifest(store, digest);
@@ -235,10 +255,17 @@ export class PushedImages {
     for (const blob of blobs) if ((await store.info(blob.digest)) === undefined) missing.push(blob);
     await room.makeRoom(spaceFor(missing), purpose);
     for (const blob of blobs) await this.fetch(blob.digest, blob.size, root);
-    // A push is verified by the node that receives it. A pull may have used layers that another image had unpacked.
-    if (isPulledImageName(name)) await verifyImage(store, digest, manifest);
+    return { digest, size, manifest, indexes };
+  }
+
+  private async install(
+    name: string,
+    root: string,
+    { digest, indexes, manifest, size }: FetchedImage,
+  ): Promise<string> {
+    const { cri, log, store } = this.options;
     await this.options.syncBlobs();
-    for (const blob of blobs) await store.label(blob.digest, SHARED);
+    for (const blob of [manifest.config, ...manifest.layers]) await store.label(blob.digest, SHARED);
     for (const index of indexes) await store.label(index, SHARED);
     await store.label(digest, { ...SHARED, ...referenceLabels(manifest, indexes) });
     await store.tag(name, { mediaType: manifest.mediaType, digest, size: BigInt(size) }, SHARED);
