@@ -14,6 +14,8 @@ import type { PushedImages } from "./pushed-images.ts";
 
 /** Interval between checks, as in kubelet. */
 const INTERVAL_MS = 300_000;
+/** A tenant can choose the registry, and the pushes and copies of all projects wait for its response. */
+const REGISTRY_TIMEOUT_MS = 10_000;
 
 export interface ImageCollectorOptions {
   readonly cri: Pick<Cri, "imageFsInfo" | "listContainers" | "listImages" | "pullImage" | "removeImage">;
@@ -119,8 +121,10 @@ export class ImageCollector implements DiskRoom {
     if (name === undefined) return true;
     const registry = registryOf(name);
     if (unreachable.has(registry)) return false;
+    const timeout = new AbortController();
+    const cancel = this.options.clock.after(REGISTRY_TIMEOUT_MS, () => timeout.abort());
     try {
-      await this.options.cri.pullImage(name);
+      await this.options.cri.pullImage(name, undefined, timeout.signal);
       return true;
     } catch (error) {
       const { message } = errorFrom(error);
@@ -129,6 +133,8 @@ export class ImageCollector implements DiskRoom {
       if (REJECTED.test(message)) return true;
       if (!hasCode(error, "NotFound")) unreachable.add(registry);
       return false;
+    } finally {
+      cancel();
     }
   }
 
