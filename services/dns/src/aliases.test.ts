@@ -1,5 +1,5 @@
 import type { Service } from "@trireme/api";
-import { DNS_ALIASES, INGRESS_PROXY_HOST, NETWORKS } from "@trireme/contracts";
+import { DNS_ALIASES, INGRESS_PROXY_HOST, INGRESS_SERVICE, NETWORKS } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { resolveWithAliases } from "./aliases.ts";
 import { buildZone } from "./zone.ts";
@@ -40,15 +40,21 @@ it.each<[string, string, string[], string?]>([
 });
 
 it.each([
-  ["edge.test.shop", ["192.0.2.1"]],
-  ["tenant.test.tenant", ["192.0.2.1"]],
+  ["edge.test.shop", ["10.96.0.80"]],
+  ["tenant.test.tenant", ["10.96.0.80"]],
   ["tenant.test.shop", []],
 ])("resolves the alias of a proxy %s to %j, since a tenant adds no name to a shared network", (name, addresses) => {
   const proxies = ["edge", "shop", "tenant"].map((namespace) => ({
     ...external("proxy", INGRESS_PROXY_HOST),
     metadata: { name: "proxy", namespace, annotations: { [DNS_ALIASES]: `${namespace}.test`, [NETWORKS]: "web" } },
   }));
-  const shared = buildZone("cluster.local", proxies, [], 1, (one) => one !== "tenant", "192.0.2.1");
+  const ingress = { metadata: INGRESS_SERVICE, spec: { clusterIP: "10.96.0.80" } };
+  const shared = buildZone("cluster.local", [...proxies, ingress], [], 1, (one) => one !== "tenant");
   const { result } = resolveWithAliases(shared, { name: `${name}.svc.cluster.local`, type: "A" });
   expect(result.type === "records" ? result.records.map(({ data }) => data) : []).toEqual(addresses);
+});
+
+it("gives a proxy no address while the cluster has no Ingress, since any project may then publish port 80", () => {
+  const alone = buildZone("cluster.local", [external("proxy", INGRESS_PROXY_HOST)], [], 1);
+  expect(resolveWithAliases(alone, { name: inside("proxy"), type: "A" }).result.type).toBe("nodata");
 });

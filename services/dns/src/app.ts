@@ -189,8 +189,7 @@ export class ClusterDns {
     if (!this.hasSynced) return undefined;
     const { services, slices } = this;
     const serial = Math.max(services.revision, slices.revision);
-    const { address, clusterDnsDomain } = this.config;
-    this.zone ??= buildZone(clusterDnsDomain, services.list(), slices.list(), serial, this.isTrusted, address);
+    this.zone ??= buildZone(this.config.clusterDnsDomain, services.list(), slices.list(), serial, this.isTrusted);
     return this.zone;
   }
 }

@@ -1,5 +1,5 @@
 import { type Endpoint, type EndpointSlice, type Ipv4, type Service, keyOf, parseIpv4 } from "@trireme/api";
-import { INGRESS_PROXY_HOST } from "@trireme/contracts";
+import { INGRESS_PROXY_HOST, INGRESS_SERVICE } from "@trireme/contracts";
 import { type PeerLookup, aliasesOf, peerLookup } from "./networks.ts";
 import {
   type Container,
@@ -67,8 +67,6 @@ export interface Zone {
   /** Entries by namespace and alias. Service names take precedence. */
   readonly aliases: ReadonlyMap<string, Entry>;
   readonly containers: Containers;
-  /** The address of the node that serves the zone. */
-  readonly nodeAddress: string | undefined;
   readonly peerOf: PeerLookup;
   readonly namespaces: ReadonlySet<string>;
   /** PTR names by IP address. */
@@ -82,7 +80,6 @@ export function buildZone(
   slices: readonly EndpointSlice[],
   serial: number,
   isTrusted: (namespace: string) => boolean = () => false,
-  nodeAddress?: string,
 ): Zone {
   const backends = new Map<string, Map<string, Backend>>();
   for (const slice of slices) {
@@ -127,7 +124,7 @@ export function buildZone(
     if (!reverse.has(ip) && isWireName(name)) addReverse(ip, name);
   }
   const peerOf = peerLookup(services, isTrusted);
-  return { domain, serial, entries, aliases, containers, nodeAddress, peerOf, namespaces, reverse };
+  return { domain, serial, entries, aliases, containers, peerOf, namespaces, reverse };
 }
 
 /** Whether a name is valid in DNS (RFC 1035, 2.3.4). Kubernetes allows longer labels in an ExternalName. */
@@ -265,7 +262,11 @@ function resolveService(
   if (service.spec.type === "ExternalName") {
     if (rest.length > 0) return undefined;
     const data = service.spec.externalName ?? "";
-    if (data === INGRESS_PROXY_HOST && zone.nodeAddress) return found(wantsA ? [a(qname, zone.nodeAddress)] : []);
+    if (data === INGRESS_PROXY_HOST) {
+      const proxy = zone.entries.get(`${INGRESS_SERVICE.namespace}/${INGRESS_SERVICE.name}`);
+      const ip = parseIpv4(proxy?.service.spec.clusterIP);
+      return found(wantsA && ip ? [a(qname, ip)] : []);
+    }
     const cname = ["A", "AAAA", "CNAME", "ANY"].includes(type) && isWireName(data);
     return found(cname ? [{ name: qname, type: "CNAME", ttl: TTL_SECONDS, data }] : []);
   }

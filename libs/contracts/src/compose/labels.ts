@@ -63,5 +63,5 @@ export function projectUserOf(username: string): { readonly name: string; readon
 /** The source of an anonymous volume after `down`. As in Docker, no service mounts it again. */
 export const ORPHANED_VOLUME = "orphaned";
 
-/** A Service with this `externalName` resolves to the node of the DNS server, where the ingress proxy listens. */
+/** A Service with this `externalName` resolves to the cluster IP of the ingress proxy. */
 export const INGRESS_PROXY_HOST = "ingress.trireme.internal";

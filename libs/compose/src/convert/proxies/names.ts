@@ -32,7 +32,7 @@ export function addProxyNames(context: Context, whole: Project, proxies: readonl
     for (const [name, hosts] of Map.groupBy(names.keys(), serviceName)) {
       if (context.has("Service", name)) continue;
       const mentions = all.filter(({ host }) => hosts.includes(host));
-      // Any project may publish another port of the node, and would then receive these requests.
+      // The ingress proxy has no other ports.
       const isWeb = mentions.every(({ port = "80" }) => port === "80" || port === "443");
       const resolves = proxy !== undefined && !context.isPortable && isWeb;
       for (const { client, field, host } of mentions) {

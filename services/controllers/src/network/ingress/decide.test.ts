@@ -20,6 +20,10 @@ it("the Service leads to the proxies of the nodes", () => {
     serving: true,
     terminating: true,
   });
+  expect(
+    slice.endpoints?.map(({ hints }) => hints?.forNodes),
+    "pods use the proxy of their node",
+  ).toEqual(slice.endpoints?.map(({ nodeName }) => [{ name: nodeName }]));
   expect(ingressSlice(service, nodes, slice), "nothing to write").toBeUndefined();
 });
 

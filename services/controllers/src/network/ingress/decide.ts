@@ -45,9 +45,12 @@ export function ingressSlice(
   present: EndpointSlice | undefined,
 ): EndpointSlice | undefined {
   const ports = PORTS.map(({ name, target }) => ({ name, protocol: "TCP", port: target }));
-  const endpoints = nodeEndpoints(nodes).map((one) =>
-    one.conditions?.ready ? one : { ...one, conditions: LAST_RESORT },
-  );
+  const endpoints = nodeEndpoints(nodes).map((one) => ({
+    ...one,
+    ...(!one.conditions?.ready && { conditions: LAST_RESORT }),
+    // A pod's request to the proxy of another node would be unencrypted, and have the address of the pod's node.
+    hints: { forNodes: [{ name: one.nodeName! }] },
+  }));
   const content = { name: INGRESS_SLICE, manager: "ingress-controller.trireme", ports, endpoints };
   return sliceUpdate(service, content, present);
 }
