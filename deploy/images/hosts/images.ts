@@ -11,7 +11,7 @@ import type { DebianLayer, FilesLayer, ImageRecipe, LayerRecipe } from "../recip
 export const BASE = "trireme.local/debian:12";
 
 const APPLETS =
-  "[ awk basename cat chmod chown cp cut date dd df dirname du echo env expr false find grep head hostname id kill ls mkdir " +
+  "[ awk basename cat chmod chown cp cut date dd df dirname du echo env expr false find grep head hostname id kill ln ls mkdir " +
   "mktemp mv nc ps pwd readlink rm rmdir sed sh sleep sort stat sync tail tar test touch tr true uname vi wc which xargs";
 
 /** Base filesystem: merged-/usr layout, the root user, and a shell. */

@@ -1,4 +1,4 @@
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { lstatSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { runProgram, tryProgram } from "@trireme/system";
 import { afterAll, expect, it } from "vitest";
@@ -26,6 +26,16 @@ it.each([
   writeFileSync(log, Buffer.alloc(before));
   await tryProgram(["sh", `${dir}/containerd/bin/runc`, "--root", dir, "--log", log, "--version"]);
   expect(readFileSync(log).length).toBe(after);
+});
+
+it("keeps the log of runc out of the bundle, which is in memory", async () => {
+  writeScripts(dir);
+  const log = `${dir}/bundle/log.json`;
+  mkdirSync(`${dir}/bundle/work`, { recursive: true });
+  await tryProgram(["sh", `${dir}/containerd/bin/runc`, "--root", dir, "--log", log, "--version"]);
+  writeFileSync(log, "exec failed");
+  expect(lstatSync(log).isSymbolicLink()).toBe(true);
+  expect(readFileSync(`${dir}/bundle/work/log.json`, "utf8")).toBe("exec failed");
 });
 
 it.runIf(process.platform === "linux")(

@@ -82,10 +82,16 @@ const SHIM_SCRIPT = `#!/bin/sh -e
 exec "$TRIREME_SHIM" "$@"
 `;
 
-/** runc logs the command of each failed exec to the container's bundle, which is in memory, and nothing rotates that. */
+/**
+ * runc logs the command of each failed exec to the container's bundle, which is in memory, and nothing rotates that.
+ * The bundle's `work` is a folder on the disk that containerd deletes with it.
+ */
 const LIMIT_LOG = `previous=
 for arg; do
-  if [ "$previous" = --log ] && [ -s "$arg" ] && [ "$(wc -c <"$arg")" -gt 65536 ]; then : >"$arg"; fi
+  if [ "$previous" = --log ]; then
+    if [ ! -L "$arg" ] && [ -d "\${arg%/*}/work" ]; then ln -sf work/log.json "$arg"; fi
+    if [ -s "$arg" ] && [ "$(wc -c <"$arg")" -gt 65536 ]; then : >"$arg"; fi
+  fi
   previous=$arg
 done`;
 
