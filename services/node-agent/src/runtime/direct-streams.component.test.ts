@@ -15,17 +15,21 @@ const OUTPUT = Buffer.alloc(1024 * 1024, "row\r\n");
 async function started(wait: () => Promise<number>, agoMs = 0) {
   const root = mkdtempSync(join(tmpdir(), "trireme-streams-"));
   onTestFinished(() => rmSync(root, { recursive: true }));
-  const dir = join(root, "containers/id/io/1");
-  mkdirSync(dir, { recursive: true });
-  for (const name of ["id-stdout", "id-stderr"]) writeFileSync(join(dir, name), "");
   const cri = {
     stateDirectory: async () => root,
     mainProcess: () => ({ wait, closeInput: async () => {} }),
     containerStatus: async () => ({ exitCode: 7, finishedAt: BigInt(Date.now() - agoMs) * 1_000_000n }),
   } as unknown as Cri;
   const direct = new DirectStreams({ cri, clock: systemClock, log: silentLogger });
-  await direct.divert("id", { tty: true }, async () => {});
-  return { direct, written: writeFile(join(dir, "id-stdout"), OUTPUT) };
+  /** Returns the path of the container's output. */
+  const divert = async (id: string, namespace: string): Promise<string> => {
+    const dir = join(root, `containers/${id}/io/1`);
+    mkdirSync(dir, { recursive: true });
+    for (const name of ["stdout", "stderr"]) writeFileSync(join(dir, `${id}-${name}`), "");
+    await direct.divert(id, { namespace, tty: true }, async () => {});
+    return join(dir, `${id}-stdout`);
+  };
+  return { direct, divert, written: writeFile(await divert("id", "shop"), OUTPUT) };
 }
 
 it("keeps the whole output of an exited container for its first client", async () => {
@@ -52,4 +56,11 @@ it("does not block a container whose client has left", async () => {
   const { direct, written } = await started(() => new Promise(() => {}));
   direct.take("id")!.detach();
   await expect(written).resolves.toBeUndefined();
+});
+
+it("keeps the output while another namespace starts more containers than the node keeps", async () => {
+  const { direct, divert, written } = await started(async () => 7);
+  await written;
+  for (let i = 0; i < 32; i++) await writeFile(await divert(`flood${i}`, "hostile"), "");
+  expect(["id", "flood0", "flood1"].filter((id) => direct.take(id))).toEqual(["id", "flood1"]);
 });

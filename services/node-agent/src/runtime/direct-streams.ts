@@ -8,15 +8,15 @@ import type { Socket } from "node:net";
 import { join } from "node:path";
 import { type Duplex, PassThrough } from "node:stream";
 import { finished } from "node:stream/promises";
-import type { Container } from "@trireme/api";
 import { type Clock, TriremeError, ignoring, pollUntil } from "@trireme/base";
 import type { Cri } from "@trireme/cri";
+import { FairSet } from "@trireme/overload";
 import type { Logger } from "@trireme/telemetry";
 import { STREAM_NAMES, type StreamName, createFifos } from "./fifos.ts";
 
 /** How long the output is kept for a client that has not attached. Meanwhile a container blocks on a full pipe. */
 const ATTACH_TIMEOUT_MS = 300_000;
-/** Maximum number of containers whose client has not attached. The oldest one loses its output. */
+/** Maximum number of containers whose client has not attached. The namespace with the most loses an output. */
 const MAX_UNATTACHED = 32;
 /** Bounds the buffer of a stream after the exit. A process can enlarge its pipe to 1 MiB. */
 const MAX_BUFFER_BYTES = 2 * 1024 * 1024;
@@ -32,6 +32,11 @@ interface DirectStreamsOptions {
   readonly log: Logger;
 }
 
+interface DivertedContainer {
+  readonly namespace: string;
+  readonly tty: boolean | undefined;
+}
+
 export interface Attachment {
   readonly pipes: ReadonlyMap<StreamName, Duplex>;
   readonly child: ReturnType<Cri["mainProcess"]>;
@@ -43,15 +48,16 @@ export interface Attachment {
 
 export class DirectStreams {
   private readonly options: DirectStreamsOptions;
-  /** By container ID, oldest first. */
+  /** By container ID. */
   private readonly unattached = new Map<string, { readonly attachment: Attachment; readonly cancel: () => void }>();
+  private readonly shares = new FairSet<string>({ members: MAX_UNATTACHED });
 
   constructor(options: DirectStreamsOptions) {
     this.options = options;
   }
 
   /** Takes over the streams of a created container, and then calls `start`. */
-  async divert(id: string, { tty }: Pick<Container, "tty">, start: () => Promise<void>): Promise<void> {
+  async divert(id: string, { namespace, tty }: DivertedContainer, start: () => Promise<void>): Promise<void> {
     // With a terminal, the shim never opens the FIFO of stderr.
     const fifos = await this.replaceFifos(id, tty ? ["stdin", "stdout"] : STREAM_NAMES);
     try {
@@ -60,7 +66,8 @@ export class DirectStreams {
       for (const fifo of fifos.values()) fifo.destroy();
       throw thrown;
     }
-    if (this.unattached.size >= MAX_UNATTACHED) this.take(this.unattached.keys().next().value!)?.detach();
+    const evicted = this.shares.add(id, namespace);
+    if (evicted !== undefined) this.take(evicted)?.detach();
     const cancel = this.options.clock.after(ATTACH_TIMEOUT_MS, () => this.take(id)?.detach());
     this.unattached.set(id, { attachment: this.connect(id, fifos), cancel });
   }
@@ -69,6 +76,7 @@ export class DirectStreams {
   take(id: string): Attachment | undefined {
     const found = this.unattached.get(id);
     this.unattached.delete(id);
+    this.shares.delete(id);
     found?.cancel();
     return found?.attachment;
   }

@@ -102,14 +102,14 @@ export class ContainerRunner {
     if (pod.spec.hostNetwork !== true) await ports.bind(sandbox);
     await policies.enforced(pod, sandbox.ip);
     await this.options.permit?.(pod);
+    const { namespace = "default", name, uid = "" } = pod.metadata;
     const start = () => this.starts.run(facts.runtime.namespace, () => cri.startContainer(id));
     const isDirect = step.attempt === 0 && pod.metadata.annotations?.[DIRECT_STREAMS] === step.name;
-    await (isDirect ? this.options.direct.divert(id, container, start) : start());
+    await (isDirect ? this.options.direct.divert(id, { namespace, tty: container.tty }, start) : start());
     events.normal(pod, "Started", `Started container ${step.name}`);
     const started = await index.readContainer(id, sandboxId);
     if (started === undefined)
       throw new TriremeError("NotFound", `container ${step.name} was removed after it started`);
-    const { namespace = "default", name, uid = "" } = pod.metadata;
     await logs.link({ namespace, name, uid }, started);
     await logs.removeOlder({ namespace, name, uid }, started);
     return started;
