@@ -2,8 +2,9 @@ import { chmodSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync
 import { tmpdir } from "node:os";
 import { ManualClock } from "@trireme/base";
 import { silentLogger } from "@trireme/telemetry";
+import { hookRunner, inspectHook, type RunHook } from "@trireme/system";
 import { afterAll, expect, it, vi } from "vitest";
-import { AddressHook, MAX_ATTEMPTS, REPEAT_MS, type RunHook, hookRunner, inspectHook } from "./hook.ts";
+import { AddressHook, HOOK_SECONDS, MAX_ATTEMPTS, REPEAT_MS } from "./hook.ts";
 
 const dir = mkdtempSync(`${tmpdir()}/trireme-hook-`);
 afterAll(() => rmSync(dir, { recursive: true }));
@@ -49,14 +50,16 @@ it("bounds its retries, keeps the problem, and starts over with a new cause", as
 it("passes its variables but not the agent's, and keeps the output out of the problem", async () => {
   vi.stubEnv("TRIREME_TOKEN", "secret");
   const path = script("env", `echo "$NODE_NAME:$TRIREME_TOKEN" >${dir}/seen; echo password >&2; exit 3`);
-  const problem = await hookRunner(path, silentLogger)({ NODE_NAME: "a" }, new AbortController().signal);
+  const problem = await hookRunner(path, HOOK_SECONDS, silentLogger)({ NODE_NAME: "a" }, new AbortController().signal);
   vi.unstubAllEnvs();
   expect([problem, readFileSync(`${dir}/seen`, "utf8")]).toEqual(["it exited with code 3", "a:\n"]);
 });
 
 it("terminates a run with its children once the node no longer holds the address", async () => {
   const child = `trap "touch ${dir}/ended; exit" TERM; touch ${dir}/started; sleep 20 & wait`;
-  const { hook, run, runs } = scheduled(hookRunner(script("slow", `sh -c '${child}' & wait`), silentLogger));
+  const { hook, run, runs } = scheduled(
+    hookRunner(script("slow", `sh -c '${child}' & wait`), HOOK_SECONDS, silentLogger),
+  );
   await run(1, "moved");
   await expect.poll(() => existsSync(`${dir}/started`), { timeout: 10_000 }).toBe(true);
   await run(1, "a peer has returned");

@@ -14,10 +14,11 @@ import {
 import { parseMonitorMessage } from "@trireme/health";
 import { isAnnounced } from "@trireme/machine";
 import type { Logger } from "@trireme/telemetry";
+import { hookRunner, inspectHook } from "@trireme/system";
 import type { NodeCache } from "../../cluster/informers.ts";
 import type { ElectedAddress } from "../network/announcer.ts";
 import { ROUND_MS, SILENT_ROUNDS, candidatesOf, confirmationOf, newElection, nextElection } from "./election.ts";
-import { AddressHook, hookRunner, inspectHook } from "./hook.ts";
+import { AddressHook, HOOK_SECONDS } from "./hook.ts";
 
 /** Marks the holder of a cluster that has a hook but no virtual IP. */
 const PLACEHOLDER = parseIpv4("127.84.0.1")!;
@@ -60,7 +61,7 @@ export class VirtualIp {
   constructor(options: VirtualIpOptions) {
     this.options = options;
     this.hookPath = join(options.config.dir, ADDRESS_HOOK_FILE);
-    this.hook = new AddressHook(hookRunner(this.hookPath, options.log), options.clock);
+    this.hook = new AddressHook(hookRunner(this.hookPath, HOOK_SECONDS, options.log), options.clock);
   }
 
   /** Undefined unless the nodes elect a holder. After a stall, the announcer may ask before the next round. */
