@@ -22,6 +22,7 @@ export const BEFORE_RELEASE = {
     "compose/users",
     "failures/fencing",
     "failures/kill-matrix",
+    "network/certificates",
     "operations/join",
     "operations/lost-data",
     "operations/lost-majority",

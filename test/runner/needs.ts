@@ -118,6 +118,7 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   "test/e2e/examples/blog.test.ts": [...E2E, ...BROWSER],
   "test/e2e/examples/migrators.test.ts": [...POSTGRES, "rclone", "restic", "rsync"],
   "test/e2e/examples/shop.test.ts": [...E2E, "pebble", "rclone", "restic", "rsync"],
+  "test/e2e/network/certificates.test.ts": [...E2E, "knotd", "knsupdate", "pebble"],
   "test/e2e/observability/faults.test.ts": [...E2E, AIOSMTPD, "mkfs.ext4", "pebble", "rclone", "restic", "rsync"],
   "test/e2e/observability/notifications.test.ts": [...E2E, ...BROWSER, AIOSMTPD],
   "test/e2e/observability/prometheus.test.ts": [...E2E, "prometheus"],

@@ -48,6 +48,8 @@ export interface Facts extends Lists<typeof LOCAL & typeof MEMBERS & typeof GLOB
   readonly secrets?: readonly KubeObject[] | undefined;
   /** The directory URL of the ACME issuer, or "" if the cluster has none. Only read if an Ingress uses ACME. */
   readonly issuer?: string | undefined;
+  /** The names of the shared certificates. Read with `issuer`. */
+  readonly sharedNames?: readonly string[];
   /** The scheduler's state. Undefined if no pod is unscheduled, or if the caller may not read all that it needs. */
   readonly cluster?: ClusterState | undefined;
 }
@@ -102,7 +104,7 @@ async function acmeFacts(
   list: List,
   namespace: string,
   ingresses: readonly api.Ingress[],
-): Promise<Pick<Facts, "secrets" | "issuer">> {
+): Promise<Pick<Facts, "secrets" | "issuer" | "sharedNames">> {
   const byName =
     (names: readonly string[]): List =>
     async (resource, within) => {
@@ -122,6 +124,7 @@ async function acmeFacts(
   return {
     secrets: secrets?.map(({ metadata }) => ({ metadata })),
     issuer: configMaps && settings["ingress.acme-directory"],
+    sharedNames: settings["ingress.acme-dns-names"],
   };
 }
 

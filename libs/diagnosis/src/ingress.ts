@@ -1,5 +1,5 @@
 import { type Deployment, type Event, type Ingress, type KubeObject, labelSelectorMatches } from "@trireme/api";
-import { EVENT_ACTIONS, backendServices, usesAcme } from "@trireme/contracts";
+import { EVENT_ACTIONS, backendServices, sharedCertificateOf, usesAcme } from "@trireme/contracts";
 import { type Diagnosis, type Fix, healthy, problem } from "./diagnosis.ts";
 import { type Facts, named, timeOf } from "./facts.ts";
 import { fixIn, sh } from "./fixes.ts";
@@ -55,8 +55,8 @@ function certificateProblem(facts: Facts, ingress: Ingress): Diagnosis | undefin
   if (!usesAcme(ingress) || facts.issuer === "") return undefined;
   for (const { secretName, hosts: listed = [] } of ingress.spec?.tls ?? []) {
     const all = listed.length > 0 ? listed : (ingress.spec?.rules ?? []).flatMap(({ host }) => host ?? []);
-    // HTTP-01 cannot validate wildcards, so they are never ordered.
-    const hosts = all.filter((host) => !host.includes("*"));
+    // HTTP-01 cannot validate wildcards, so they are never ordered. A shared certificate has its own alert.
+    const hosts = all.filter((host) => !host.includes("*") && !sharedCertificateOf(facts.sharedNames ?? [], host));
     if (!secretName || hosts.length === 0) continue;
     const exists = named(facts.secrets, secretName) !== undefined;
     const subject = `certificate for ${hosts.join(", ")}`;

@@ -44,6 +44,7 @@ export interface HealthFacts {
   readonly routes: readonly Route[];
   readonly routeFaults: readonly RouteFault[];
   readonly certificates: readonly Certificate[];
+  readonly servedHosts: readonly ServedHost[];
   readonly nodes: ReadonlyMap<string, Node>;
   /** By the name of a server or node. */
   readonly evidence: ReadonlyMap<string, Evidence>;
@@ -129,11 +130,29 @@ export interface RouteFault {
   readonly ordered?: string | undefined;
 }
 
+/** A host that needs a certificate. */
+export interface ServedHost {
+  readonly host: string;
+  readonly secret: string;
+  readonly hasSecret: boolean;
+  /** Whether its Ingress requests certificates. */
+  readonly isAutomatic: boolean;
+  /** Whether the cluster has an issuer and manages the Secret. */
+  readonly isOrdered: boolean;
+  /** The name of the shared certificate that serves the host, or will serve it. */
+  readonly sharedName?: string | undefined;
+  /** The certificate that the proxies serve, unless that is the default one. */
+  readonly certificate?: { readonly fromMs: number; readonly toMs: number; readonly coversHost: boolean } | undefined;
+}
+
 /** An ACME certificate that is missing, or due for renewal. */
 export interface Certificate {
   readonly secret: string;
-  readonly ingress: string;
+  /** Undefined for a shared certificate. */
+  readonly ingress?: string | undefined;
   readonly hosts: readonly string[];
+  /** Why a host does not lead to the cluster. */
+  readonly obstacle?: string | undefined;
   /** Why its last order has failed. */
   readonly error?: string | undefined;
 }

@@ -2,6 +2,7 @@
 export { EVIDENCE_TYPES, starvedCpu, statusFindings } from "./evidence.ts";
 export {
   type Certificate,
+  type ServedHost,
   CLUSTER_NAMESPACE,
   type Evidence,
   type HealthFacts,

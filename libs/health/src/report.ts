@@ -1,9 +1,16 @@
-import { type Alert, type ApplicationHealth, type HealthReport, type Probation, formatTime } from "@trireme/api";
-import { sh } from "@trireme/diagnosis";
+import {
+  type Alert,
+  type ApplicationHealth,
+  type HealthReport,
+  type HostCertificate,
+  type Probation,
+  formatTime,
+} from "@trireme/api";
 import { ONE_OFF } from "@trireme/contracts";
 import { assessApplication, urgencyOf } from "./application.ts";
 import { backupFindings, repositoryFindings, verificationFindings } from "./backups.ts";
 import { budgetFindings } from "./budget.ts";
+import { certificateFindings, hostCertificates } from "./certificates.ts";
 import { withoutHarmlessLoad } from "./evidence.ts";
 import type { Context, Finding, HealthFacts } from "./facts.ts";
 import { applicationsOf } from "./grouping.ts";
@@ -16,7 +23,7 @@ import { releaseFindings } from "./release.ts";
 import { MIN_REQUESTS } from "./routes.ts";
 import { serverFindings } from "./servers.ts";
 import { settingsFindings } from "./service.ts";
-import { bounded, listed, quoted } from "./text.ts";
+import { bounded } from "./text.ts";
 import { Timers } from "./timers.ts";
 
 /** The state between two decisions. A new leader starts without it, which only delays a change. */
@@ -31,6 +38,7 @@ export interface Memory {
 export interface Decision {
   readonly applications: ApplicationHealth[];
   readonly alerts: Alert[];
+  readonly certificates: HostCertificate[];
   readonly probation: Probation | undefined;
   readonly memory: Memory;
   /** When the report changes even if the facts do not. Infinity if never. */
@@ -49,8 +57,6 @@ const CLEAR_MS_BY_TYPE: Readonly<Record<string, number>> = {
 };
 /** Time constant of the latency's moving average. A lasting slowdown counts as usual after about 15 minutes. */
 const USUAL_MS = 3_600_000;
-/** How long a certificate may be due without a failed order. */
-const ORDER_MS = 600_000;
 
 /** Returns the content of a namespace's report. */
 export function decideReport(facts: HealthFacts, previous: HealthReport | undefined, memory?: Memory): Decision {
@@ -92,6 +98,7 @@ export function decideReport(facts: HealthFacts, previous: HealthReport | undefi
   return {
     applications: withinBounds(assessed.map(({ health }) => health)),
     alerts,
+    certificates: hostCertificates(facts),
     // A report without applications may be deleted.
     probation: applications.length > 0 ? probation : undefined,
     memory: { timers: timers.started, usualMs, traffic, at: now },
@@ -150,16 +157,4 @@ function usualLatencies({ now, routes }: HealthFacts, memory: Memory | undefined
     if (beforeMs !== undefined) usualMs.set(service, beforeMs + weight * ((latestMs ?? beforeMs) - beforeMs));
   }
   return usualMs;
-}
-
-function certificateFindings({ certificates, namespace, raised }: Context): Finding[] {
-  return certificates.map(({ secret, ingress, hosts, error }) => ({
-    id: `certificate/${secret}`,
-    type: "CertificateFailed",
-    severity: "Warning",
-    summary: `the certificate for ${listed(hosts)} is overdue`,
-    reason: error ? quoted(error) : (raised.get(`certificate/${secret}`)?.reason ?? "its order does not complete"),
-    fix: sh`tri why ${`ingress/${ingress}`} -n ${namespace}`,
-    delayMs: error ? 0 : ORDER_MS,
-  }));
 }

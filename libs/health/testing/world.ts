@@ -89,6 +89,7 @@ export class World {
     clones: [],
     routeFaults: [],
     certificates: [],
+    servedHosts: [],
     clusterAlerts: [],
     routes: [route([200])],
     evidence: new Map(),

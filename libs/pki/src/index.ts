@@ -68,7 +68,14 @@ export {
   rotationFileOf,
 } from "./rotation.ts";
 export { applyRotation, createRotation, leavesIn, rotateFiles } from "./apply-rotation.ts";
-export { certifiesHost, servingPair } from "./serving-pair.ts";
+export {
+  type ServingCertificate,
+  certifiesHost,
+  coversHost,
+  preferredCertificate,
+  servingCertificate,
+  servingPair,
+} from "./serving-pair.ts";
 export { type Renewal, type Validity, decideRenewal } from "./decide-renewal.ts";
 export { VIRTUAL_IP_FILE, needsRenewal, readVirtualIp, renewKubeconfig } from "./renew.ts";
 export { ClientFilter } from "./client-filter.ts";

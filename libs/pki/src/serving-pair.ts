@@ -43,10 +43,50 @@ export function servingPair(chain: string, privateKey: string): KeyPair | undefi
   }
 }
 
-/** Whether the data of a TLS Secret has a certificate for `host` that has not expired at `now`, in milliseconds. */
-export function certifiesHost(data: Readonly<Record<string, string>> | undefined, host: string, now: number): boolean {
-  const text = (key: string): string => Buffer.from(data?.[key] ?? "", "base64").toString();
+/** A certificate that a TLS server can use. Times are in milliseconds since the epoch. */
+export interface ServingCertificate {
+  /** The chain and the key. */
+  readonly pem: string;
+  readonly hosts: readonly string[];
+  readonly fromMs: number;
+  readonly toMs: number;
+}
+
+type SecretData = Readonly<Record<string, string | Uint8Array>>;
+
+/** Parses a Secret with `tls.crt` and `tls.key`, or with one value that contains both. Strings are in base64. */
+export function servingCertificate(data: SecretData = {}): ServingCertificate | undefined {
+  const values = Object.values(data);
+  const text = (key: string): string => {
+    const value = (values.length === 1 ? values[0] : data[key]) ?? "";
+    return (typeof value === "string" ? Buffer.from(value, "base64") : Buffer.from(value)).toString();
+  };
   const pair = servingPair(text("tls.crt"), text("tls.key"));
-  const certificate = pair && new X509Certificate(pair.cert);
-  return certificate?.checkHost(host) !== undefined && now < Date.parse(certificate.validTo);
+  if (pair === undefined) return undefined;
+  const { subjectAltName = "", validFrom, validTo } = new X509Certificate(pair.cert);
+  const hosts = subjectAltName.split(", ").flatMap((name) => /^DNS:([\w*.-]+)$/.exec(name)?.[1]?.toLowerCase() ?? []);
+  return { pem: pair.cert + pair.key, hosts, fromMs: Date.parse(validFrom), toMs: Date.parse(validTo) };
+}
+
+export function coversHost({ hosts }: ServingCertificate, host: string): boolean {
+  return hosts.includes(host) || hosts.includes(host.replace(/^[^.]+/, "*"));
+}
+
+/**
+ * Returns the certificate that serves a host: its own, or a shared one. A user's certificate wins if it covers the host.
+ * Of two automatic certificates, the later expiry wins, so that either replaces the other without a gap.
+ */
+export function preferredCertificate(
+  { host, isAutomatic }: { readonly host: string; readonly isAutomatic: boolean },
+  own: ServingCertificate | undefined,
+  shared: ServingCertificate | undefined,
+): ServingCertificate | undefined {
+  if (own === undefined || shared === undefined) return own ?? shared;
+  return coversHost(own, host) && (!isAutomatic || own.toMs > shared.toMs) ? own : shared;
+}
+
+/** Whether the data of a TLS Secret has a certificate for `host` that has not expired at `now`, in milliseconds. */
+export function certifiesHost(data: SecretData | undefined, host: string, now: number): boolean {
+  const certificate = servingCertificate(data);
+  return certificate !== undefined && coversHost(certificate, host) && now < certificate.toMs;
 }

@@ -11,6 +11,7 @@ import { sleep, systemClock } from "@trireme/base";
 import { isCpuStarved } from "@trireme/machine";
 import { deliver } from "@trireme/notify";
 import type { Logger } from "@trireme/telemetry";
+import { DNS_HOOK_FILE } from "@trireme/contracts";
 import { runBackupJob, startBackupJob } from "./backup-job/client.ts";
 import type { ControlConfig } from "./config.ts";
 import { syncMachineList } from "./machine-list.ts";
@@ -121,6 +122,9 @@ export function workerSpec(name: string, config: ControlConfig): WorkerSpec {
     ...(name === "controllers" ? [`--service-cidr=${config.serviceCidr}`, `--cluster-name=${config.clusterName}`] : []),
     ...(name === "controllers" && config.historyDir !== undefined
       ? [`--retention-file=${config.historyDir}/controllers-clock.json`]
+      : []),
+    ...(name === "controllers" && config.hostDir !== undefined
+      ? [`--dns-hook=${config.hostDir}/${DNS_HOOK_FILE}`]
       : []),
   ];
   return { name, program, argv };

@@ -69,6 +69,8 @@ export interface ControllersOptions extends Omit<ComponentClients, "disconnect">
   readonly clusterName?: string;
   /** The file of the {@link RetentionClock}. */
   readonly retentionFile?: string | undefined;
+  /** The program that publishes the records of DNS-01 challenges. */
+  readonly dnsHook?: string | undefined;
   readonly serviceCidr: string;
   readonly rootCa: RootCa;
   readonly defaultTolerationSeconds: number;
@@ -212,11 +214,11 @@ function createReconcilers(
   custom: CustomResources,
   nodes: NodeController,
   usage: UsageCache,
-  { clusterName = "", hasMonitors, serviceCidr, rootCa }: ControllersOptions,
+  { clusterName = "", dnsHook, hasMonitors, serviceCidr, rootCa }: ControllersOptions,
 ): readonly ReconcilerSpec[] {
   const balancers = new LoadBalancerController(contextOf("service-controller"));
   const ingresses = new IngressController(contextOf("ingress-controller"));
-  const acme = new AcmeController(contextOf("acme-controller"));
+  const acme = new AcmeController(contextOf("acme-controller"), dnsHook);
   return [
     new DeploymentController(contextOf("deployment-controller")),
     new ReplicaSetController(contextOf("replicaset-controller")),
@@ -243,6 +245,7 @@ function createReconcilers(
     new HealthController(contextOf("health-controller"), {
       usage,
       certificates: (namespace) => acme.overdue(namespace),
+      servedHosts: (namespace) => ingresses.hostsOf(namespace),
       ingressFaults: (namespace) => ingresses.faultsOf(namespace),
       isPending: (service) => balancers.isPending(service),
       watchEvidence: (listener) =>

@@ -5,6 +5,7 @@ export const controllersFlags = {
   ...componentFlags,
   clusterName: flag.string({ help: "Name of the cluster, for notifications.", default: "local" }),
   retentionFile: flag.string({ help: "File that keeps the progress of retention periods.", optional: true }),
+  dnsHook: flag.string({ help: "Program that publishes the records of DNS-01 challenges.", optional: true }),
   serviceCidr: flag.string({
     help: "Address range of Services. The cluster DNS uses its tenth address.",
     default: "10.96.0.0/16",

@@ -8,8 +8,8 @@ import { controllersFlags } from "./config.ts";
 const config = parseConfigOrExit("trireme-controllers", controllersFlags);
 const log = createLogger("controllers", { keys: { host: config.name } });
 const clients = openComponentClients("controllers", config, log);
-const { clusterName, serviceCidr, defaultTolerationSeconds, retentionFile } = config;
-const settings = { clusterName, serviceCidr, defaultTolerationSeconds, retentionFile, hasMonitors: true };
+const { clusterName, serviceCidr, defaultTolerationSeconds, retentionFile, dnsHook } = config;
+const settings = { clusterName, serviceCidr, defaultTolerationSeconds, retentionFile, dnsHook, hasMonitors: true };
 const rootCa = new LiveIdentity({ dir: config.pkiDir, name: "controllers" }, (err) => {
   log.error("failed to reload the CA certificate, keeping the previous one", { err });
 });

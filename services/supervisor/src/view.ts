@@ -67,8 +67,9 @@ function shareWithGroup(path: string, group: number, except: readonly string[]):
   const stats = lstatSync(path, { throwIfNoEntry: false });
   if (stats === undefined || !(stats.isFile() || stats.isDirectory()) || except.includes(path)) return;
   chownSync(path, 0, group);
+  const fileMode = (stats.mode & 0o100) === 0 ? 0o640 : 0o750;
   // With the setgid bit, new files inherit the group.
-  chmodSync(path, stats.isFile() ? 0o640 : 0o2750);
+  chmodSync(path, stats.isFile() ? fileMode : 0o2750);
   if (stats.isDirectory()) for (const name of readdirSync(path)) shareWithGroup(join(path, name), group, except);
 }
 

@@ -109,7 +109,7 @@ describe.concurrent("faults of projects", LONG, () => {
   beforeAll(async () => {
     issuer = await startIssuer();
     await ok(project("shop", { web: hosted("shop.example.com") }));
-    await eventually("it has its certificate", () => get("/api/v1/namespaces/shop/secrets/web-tls"));
+    await eventually("it has its certificate", () => get("/api/v1/namespaces/shop/secrets/shop.example.com-tls"));
   }, LONG.timeout);
 
   afterAll(async () => {
@@ -230,7 +230,10 @@ describe.concurrent("faults of projects", LONG, () => {
   it("a dead issuer of certificates", async () => {
     await issuer.stop();
     await ok([...project("news", { web: hosted("news.example.com") }), "--detach"]);
-    const incident = await reported("news/certificate/web-tls", /certificate for news.example.com .*ECONNREFUSED/);
+    const incident = await reported(
+      "news/certificate/news.example.com-tls",
+      /certificate for news.example.com .*ECONNREFUSED/,
+    );
     expect(await type(incident.fix)).toContain(issuer.directory);
     issuer = await startIssuer();
     await onCall.resolved(incident);

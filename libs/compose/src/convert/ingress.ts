@@ -7,23 +7,24 @@ import { containerPorts } from "./ports.ts";
 import { caddyRoutes } from "./proxies/caddy.ts";
 import type { Proxy } from "./proxies/detect.ts";
 import { nginxProxyRoutes } from "./proxies/nginx-proxy.ts";
+import { ownRoutes } from "./proxies/own.ts";
 import { keyOf, resolveRoutes } from "./proxies/resolve.ts";
-import { HOST, type Route, coversPath, protectionOf, withoutSlash } from "./proxies/route.ts";
+import { type Route, coversPath, isRedirect, protectionOf, withoutSlash } from "./proxies/route.ts";
 import { traefikRoutes } from "./proxies/traefik.ts";
 
 type ServedRoute = Route & { readonly backend: NonNullable<Route["backend"]> };
 
 /** The class of Trireme's ingress proxy. */
 const OWN_CLASS = "trireme";
-/** Hosts for which no public issuer signs. They get a certificate of their own, whose order may fail. */
-const PRIVATE_HOST = /^[^.]*$|\.(?:localhost|local|lan|home|internal|home\.arpa)$/;
 export const TLS_ACME = "kubernetes.io/tls-acme";
 
 /** Adds the Ingresses for `x-trireme.host` and for the settings of reverse proxies. */
 export function addIngresses(context: Context, proxies: readonly Proxy[]): void {
   const services = [...context.services.values()];
   const converted = [traefikRoutes, nginxProxyRoutes, caddyRoutes].flatMap((routesOf) => routesOf(context, proxies));
-  const resolved = resolveRoutes([...services.flatMap(ownRoutes), ...converted]).flatMap(withExactRewrite);
+  const resolved = resolveRoutes([...services.flatMap((one) => ownRoutes(context, one)), ...converted]).flatMap(
+    withExactRewrite,
+  );
   for (const { backend } of resolved) backend?.service.routed.push(backend.port);
   // A redirect needs no backend, but an Ingress does.
   const service = services.find(({ routed }) => routed.length > 0) ?? services[0];
@@ -38,41 +39,6 @@ export function addIngresses(context: Context, proxies: readonly Proxy[]): void 
     note("routine", `an Ingress for ${[...new Set(urls)].join(", ")}`);
   }
   addObjects(context, routes);
-}
-
-function ownRoutes(service: Service): Route[] {
-  const { note, source } = service;
-  if (source.list("x-trireme.host").length === 0) {
-    for (const key of ["x-trireme.port", "x-trireme.https"])
-      if (source.get(key)) note(key, "ignored", "it needs x-trireme.host");
-    return [];
-  }
-  const options = source.require("x-trireme");
-  const port =
-    options.given("port")?.integer(1, 65_535) ??
-    containerPorts(source).find(({ protocol }) => protocol === "TCP")?.port ??
-    options.fail("the port for the host is unknown", "add x-trireme.port");
-  const scheme = (options.given("https")?.boolean() ?? true) ? "https" : "http";
-  return options.list("host").map((at) => {
-    const [name = "", ...path] = at.text.split("/");
-    const host = name.toLowerCase();
-    if (!HOST.test(host)) at.invalid("a host name such as shop.example.com, optionally with a path");
-    const origin: Route["origin"] = {
-      name: `x-trireme.host of ${service.key}`,
-      at,
-      note: (outcome, reason) => outcome === "ignored" && note("x-trireme.host", outcome, reason, at),
-    };
-    return {
-      host,
-      path: `/${path.join("/")}`,
-      type: "prefix",
-      scheme,
-      priority: 0,
-      backend: { service, port },
-      annotations: {},
-      origin,
-    };
-  });
 }
 
 /** The rewrite of a prefix would turn the prefix itself into a path with a trailing slash. */
@@ -147,7 +113,8 @@ function addObjects(context: Context, routes: readonly ServedRoute[]): void {
     ...new Set(some.flatMap(({ host, scheme }) => (scheme === "https" && host) || [])),
   ];
   const rollback = rollbackAnnotation(context, routes.length > 0);
-  const certified = new Set<string>();
+  const stored = storedCertificates(routes);
+  const certified = new Set(stored.keys());
   const ingresses = [...Map.groupBy(routes, ({ backend }) => backend.service)].flatMap(([service, own]) => {
     const sorted = own.toSorted((a, b) => a.path.length - b.path.length);
     const groups = [...Map.groupBy(sorted, (route) => JSON.stringify(annotationsOf(route, routes))).values()];
@@ -165,7 +132,7 @@ function addObjects(context: Context, routes: readonly ServedRoute[]): void {
   const isOpen = ({ group }: (typeof ingresses)[number]): number => Number(protectionOf(group[0]!) === "");
   for (const { group, hosts, name, service } of ingresses.toSorted((a, b) => isOpen(a) - isOpen(b))) {
     const route = group[0]!;
-    if (route.users) {
+    if (route.users?.htpasswd !== undefined) {
       const data = { [HTPASSWD_KEY]: toBase64(new TextEncoder().encode(route.users.htpasswd)) };
       context.add("Secret", route.users.secret, { source: context.project.root }, { data });
     }
@@ -175,18 +142,33 @@ function addObjects(context: Context, routes: readonly ServedRoute[]): void {
         `the project's Ingresses have the class ${OWN_CLASS}, because other controllers may ignore its restrictions`,
       );
     const others = secureHosts(group).filter((host) => !hosts.includes(host));
+    const tls = route.certificate ? [{ hosts: others, secretName: route.certificate }] : tlsOf(hosts, others);
     context.add("Ingress", name, service, {
       annotations: { ...(hosts.length > 0 && { [TLS_ACME]: "true" }), ...annotationsOf(route, routes), ...rollback },
-      spec: { ingressClassName, tls: tlsOf(service.name, hosts, others), rules: group.map(ruleOf) },
+      spec: { ingressClassName, tls, rules: group.map(ruleOf) },
     });
   }
 }
 
-/** Returns the `spec.tls` that requests certificates for `hosts`. Another Ingress requests those of `others`. */
-export function tlsOf(service: string, hosts: readonly string[], others: readonly string[]): object[] | undefined {
+/** Returns the stored certificate of each host that has one. */
+function storedCertificates(routes: readonly Route[]): Map<string, string> {
+  const stored = new Map<string, string>();
+  for (const { certificate, host, origin } of routes) {
+    if (certificate === undefined) continue;
+    if ((stored.get(host) ?? certificate) !== certificate)
+      origin.at.fail(`${host} has two certificates`, "name the same secret in each x-trireme.certificate");
+    stored.set(host, certificate);
+  }
+  return stored;
+}
+
+/** Returns the `spec.tls` with a certificate for each of `hosts`. Another Ingress requests those of `others`. */
+export function tlsOf(hosts: readonly string[], others: readonly string[]): object[] | undefined {
   const tls = [
-    { hosts: hosts.filter((host) => !PRIVATE_HOST.test(host)), secretName: `${service}-tls` },
-    { hosts: hosts.filter((host) => PRIVATE_HOST.test(host)), secretName: `${service}.private-tls` },
+    ...hosts.map((host) => ({
+      hosts: [host],
+      secretName: host.startsWith("*") ? `${host.slice(2)}-tls.wildcard` : `${host}-tls`,
+    })),
     { hosts: others },
   ].filter((one) => one.hosts.length > 0);
   return tls.length > 0 ? tls : undefined;
@@ -202,7 +184,9 @@ export const pathsOf = ({ spec }: Ingress) =>
 
 /** Sets {@link HOST_VARIABLE} in the containers to which a host name leads, and removes it from the others. */
 export function setHostVariables(objects: readonly KubeObject[]): void {
-  const paths = ingressesOf(objects).flatMap(pathsOf);
+  const paths = ingressesOf(objects)
+    .filter(({ metadata: { annotations = {} } }) => !isRedirect({ annotations }))
+    .flatMap(pathsOf);
   for (const container of objects.flatMap((one) => podSpecOf(one)?.containers ?? [])) {
     const value = paths.find(({ host, name }) => name === container.name && host && !host.startsWith("*"))?.host;
     const others = (container.env ?? []).filter(({ name }) => name !== HOST_VARIABLE);

@@ -50,7 +50,7 @@ export function networkAnnotation(context: Context, service: Attached): Record<s
   return names.length === 0 ? {} : { [NETWORKS]: names.join() };
 }
 
-/** Returns the key that selects a service's balancing, unless that is `even`, and its fields in a Service. */
+/** Returns the key that selects a service's balancing, and its fields in a Service. `even` and `sticky` have none. */
 export function balancingOf({ source }: Service): {
   key?: string;
   annotations?: Record<string, string>;
@@ -59,7 +59,7 @@ export function balancingOf({ source }: Service): {
   const key = source.given("x-trireme.balancing") ? "x-trireme.balancing" : "labels";
   const labels = [...source.entries("labels"), ...source.entries("deploy.labels")];
   const given = source.given("x-trireme.balancing") ?? labels.find(([name]) => name === LOAD_BALANCING)?.[1];
-  const choice = given?.oneOf("even", "closest", "least-busy");
+  const choice = given?.oneOf("even", "closest", "least-busy", "sticky");
   if (choice === "closest") return { key, spec: { trafficDistribution: "PreferSameNode" } };
   return choice === "least-busy" ? { key, annotations: { [LOAD_BALANCING]: choice } } : {};
 }

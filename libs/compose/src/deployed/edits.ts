@@ -18,7 +18,10 @@ import {
   HOST_VARIABLE,
   RESTARTS_WITH,
   VERSION_OF,
+  backendServices,
+  ingressSecrets,
   isMemberVariable,
+  usesAcme,
 } from "@trireme/contracts";
 import { environmentSecret, variableOf } from "../convert/environment.ts";
 import { TLS_ACME, ingressesOf, pathsOf, setHostVariables, tlsOf } from "../convert/ingress.ts";
@@ -59,7 +62,7 @@ export interface ServiceSettings {
   readonly edits: readonly string[];
 }
 
-export function settingsOf(objects: readonly KubeObject[]): ServiceSettings[] {
+export function settingsOf(objects: readonly KubeObject[], storedNames: readonly string[] = []): ServiceSettings[] {
   const paths = ingressesOf(objects).flatMap(pathsOf);
   const own = objects.flatMap((object) =>
     object.kind === "Secret" && !isVersion({ object }) ? object.metadata.name : [],
@@ -67,13 +70,19 @@ export function settingsOf(objects: readonly KubeObject[]): ServiceSettings[] {
   return objects.flatMap((workload) =>
     (podSpecOf(workload)?.containers ?? []).map(({ name, env = [], ports = [] }) => {
       const routes = paths.filter((one) => one.name === name);
+      const ofProxy = ingressesOf(objects)
+        .filter((one) => backendServices(one).includes(name))
+        .flatMap(ingressSecrets);
       const listed = ports.flatMap(({ containerPort, protocol = "TCP" }) => (protocol === "TCP" ? containerPort : []));
       return {
         name,
         variables: env.filter((one) => !isHelper(one)).map((one) => ({ name: one.name, value: textOf(one, own) })),
         hosts: [...new Set(routes.flatMap(({ host }) => host ?? []))],
         ports: [...new Set([...routes.flatMap(({ port }) => port?.number ?? []), ...listed])],
-        secrets: referencesOf(podSpecOf(workload)!).flatMap((one) => (own.includes(one.name) ? [] : one.key)),
+        secrets: [
+          ...referencesOf(podSpecOf(workload)!).flatMap((one) => (own.includes(one.name) ? [] : one.key)),
+          ...storedNames.filter((one) => ofProxy.includes(dnsLabel(one))),
+        ],
         edits: editsOf(workload),
       };
     }),
@@ -241,6 +250,8 @@ function editRules(objects: KubeObject[], service: string, change: (rules: Rules
   // A new host would bypass a password or a list of addresses.
   if (own.some(({ metadata }) => Object.keys(metadata.annotations ?? {}).some((key) => key !== TLS_ACME)))
     reject(`the routes of ${service} have settings of a reverse proxy; change them in the compose file`);
+  if (own.some((one) => !usesAcme(one) && ingressSecrets(one).length > 0))
+    reject(`${service} has its own certificate; change its hosts in the compose file`);
   const { rules: before = [], tls = [] } = find<Ingress>(objects, "Ingress", service)?.spec ?? {};
   const rules = change(before);
   const secured = (isCertified: boolean): string[] =>
@@ -255,7 +266,7 @@ function editRules(objects: KubeObject[], service: string, change: (rules: Rules
     labels,
     ...(hosts.length > 0 && { annotations: { [TLS_ACME]: "true" } }),
   };
-  const spec = { ingressClassName: all[0]?.spec?.ingressClassName, tls: tlsOf(service, hosts, secured(false)), rules };
+  const spec = { ingressClassName: all[0]?.spec?.ingressClassName, tls: tlsOf(hosts, secured(false)), rules };
   put(
     objects,
     { apiVersion: "networking.k8s.io/v1", kind: "Ingress", metadata },

@@ -41,6 +41,8 @@ export function checkSecretUses(root: Value, services: ReadonlyMap<string, Value
     // A build argument without a value inherits the variable of its name.
     const inherited = value.type === "null" ? /^build\.args\.(.+)$/.exec(path)?.[1] : undefined;
     const [name] = markedNames(inherited ? (value.origin.scope.variables.get(inherited) ?? "") : value.text);
+    if (name !== undefined && /^x-trireme\.(?:certificate|password)$/.test(path))
+      value.fail("this key takes the name of a secret, not its value", `write ${name} without \${}`, "variable");
     if (name !== undefined) {
       value.fail(
         `${name} is a secret in the cluster, which only environment, command, entrypoint and healthcheck can use`,

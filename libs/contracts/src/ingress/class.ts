@@ -6,6 +6,7 @@ import {
   OWN_TLS_ACME,
   newestOf,
 } from "@trireme/api";
+import { parseIngressOptions } from "./options.ts";
 
 /** `spec.controller` value that assigns an IngressClass to the built-in ingress controller. */
 export const INGRESS_CONTROLLER = "trireme.dev/ingress";
@@ -32,6 +33,12 @@ export function backendServices({ spec }: Ingress): string[] {
   const paths = (spec?.rules ?? []).flatMap(({ http }) => http?.paths ?? []);
   const backends = [spec?.defaultBackend, ...paths.map(({ backend }) => backend)];
   return [...new Set(backends.flatMap((backend) => backend?.service?.name ?? []))];
+}
+
+/** Returns the names of the Secrets with the certificates and the users of an Ingress. */
+export function ingressSecrets({ metadata, spec }: Ingress): string[] {
+  const { authSecret } = parseIngressOptions(metadata.annotations).options;
+  return [authSecret, ...(spec?.tls ?? []).map(({ secretName }) => secretName)].flatMap((name) => name || []);
 }
 
 /** Returns the default IngressClass. If several are marked as the default, the newest wins. */

@@ -38,3 +38,15 @@ export function parseHtpasswd(text: string): ProxyUser[] | string {
   if (all.length === 0) return "there are no users";
   return costOfUsers(all) > MAX_USERS_COST_MS ? "there are too many users for the cost of their hashes" : all;
 }
+
+/** Parses the values of a Secret, which must be one text with lines of the form `NAME:PASSWORD`. */
+export function parseLogins(values: readonly string[]): { name: UserName; password: string }[] | undefined {
+  const lines = values.length === 1 ? values[0]!.split(/\r?\n/).filter(Boolean) : [];
+  const logins = lines.flatMap((line) => {
+    const [, first = "", password = ""] = /^([^:]+):(.+)$/.exec(line) ?? [];
+    const name = parseUserName(first);
+    // A line of an htpasswd file would turn its hash into the password.
+    return name === undefined || parsePasswordHash(password) !== undefined ? [] : { name, password };
+  });
+  return logins.length > 0 && logins.length === lines.length ? logins : undefined;
+}

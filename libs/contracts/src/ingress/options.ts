@@ -56,6 +56,8 @@ export interface IngressOptions {
   readonly isSticky?: boolean;
   readonly cookieName?: CookieName;
   readonly cookieSeconds?: number;
+  /** Whether a client stays with one pod even if it returns no cookies. */
+  readonly pinsClients?: boolean;
   readonly deniedSources?: readonly (Ipv4Cidr | Ipv6Cidr)[];
   /** Redirects all requests. With `keepsPath`, the request's path and query are appended to the URL. */
   readonly redirect?: { readonly url: HeaderValue; readonly code: 301 | 302; readonly keepsPath: boolean };
@@ -75,6 +77,8 @@ export interface IngressOptions {
   readonly corsSeconds?: number;
   /** Name of the Secret with the users for basic authentication. */
   readonly authSecret?: string;
+  /** Whether that Secret has lines of `NAME:PASSWORD` instead of an htpasswd file. */
+  readonly hasLogins?: boolean;
   readonly authRealm?: HeaderValue;
   /** The Service that allows or denies each request. */
   readonly authUrl?: AuthUrl;
@@ -136,6 +140,8 @@ const flag =
       | "hasCors"
       | "corsCredentials"
       | "compresses"
+      | "hasLogins"
+      | "pinsClients"
       | "hasPartialPaths",
   ): Parser =>
   (text) =>
@@ -186,6 +192,8 @@ const PROXY_PARSERS: Readonly<Record<string, Parser>> = {
   "request-headers": headers("requestHeaders"),
   "response-headers": headers("responseHeaders"),
   compression: flag("compresses"),
+  logins: flag("hasLogins"),
+  sticky: flag("pinsClients"),
   "partial-paths": flag("hasPartialPaths"),
 };
 

@@ -24,6 +24,7 @@ import { registries } from "./registries.ts";
 import { type Setting, choice, integer, limit, names, pattern, seconds } from "./setting.ts";
 import { stubDomains } from "./stub-domains.ts";
 import { ADDRESS_HOOK_SETTING, VIRTUAL_IP_SETTING } from "./virtual-ip.ts";
+import { isSharedName } from "../ingress/shared-certificates.ts";
 
 export const SETTINGS_CONFIGMAP = { namespace: "kube-system", name: "trireme-settings" } as const;
 
@@ -161,6 +162,11 @@ export const CLUSTER_SETTINGS = {
     "PEM certificates",
     "",
     "CAs of the ACME directory's URL, for private issuers.",
+  ),
+  "ingress.acme-dns-names": names(
+    isSharedName,
+    'names such as "wiki.example.com" or "*.example.com"',
+    "Names whose certificates the cluster orders through the DNS hook. They serve the matching hosts of all projects.",
   ),
   "ingress.trusted-proxies": names(
     (text) => parseSourceRange(text) !== undefined,

@@ -95,7 +95,7 @@ const pair = (name: string): string[] => [`pki/${name}.key`, `pki/${name}.crt`];
 const ACCESS: Partial<Record<keyof typeof USERS, Omit<Sandbox, "user" | "dir">>> = {
   control: {
     owns: ["pki", "audit", "history"],
-    reads: ["jobs"],
+    reads: ["jobs", "hooks"],
     outputs: ["admin.kubeconfig", "servers.json", ALLOW_LIST_FILES.server, "majority-lost.json"],
   },
   store: {

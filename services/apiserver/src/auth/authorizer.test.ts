@@ -114,6 +114,18 @@ describe("the default policy", () => {
     ["a node cannot read other Secrets", node, want("get secrets other"), false],
     ["a node reads the certificate of an Ingress that it serves", node, want("watch secrets tls-own"), true],
     ["a node reads the users of an Ingress that it serves", node, want("watch secrets users-own"), true],
+    [
+      "a node reads a shared certificate",
+      node,
+      want("get secrets acme-wildcard.a.test", { namespace: "kube-system" }),
+      true,
+    ],
+    [
+      "a node cannot read the ACME account",
+      node,
+      want("get secrets acme-account", { namespace: "kube-system" }),
+      false,
+    ],
     ["a node cannot read the users of other classes", node, want("get secrets users-other"), false],
     ["a node cannot read certificates of other classes", node, want("get secrets tls-other"), false],
     [

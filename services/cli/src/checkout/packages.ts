@@ -38,6 +38,8 @@ export const PACKAGES = {
   "host-local": "containernetworking-plugins",
   ip: "iproute2",
   iptables: "iptables",
+  knotd: "knot",
+  knsupdate: "knot-dnsutils",
   mariadb: "mariadb-client-core",
   mariadbd: "mariadb-server-core",
   "mkfs.ext4": "e2fsprogs",

@@ -1,5 +1,6 @@
 import { type KubeObject, SECRETS, type Secret } from "@trireme/api";
 import { ignoring } from "@trireme/base";
+import { type ServingCertificate, servingCertificate } from "@trireme/pki";
 import type { ControllerContext } from "./context.ts";
 
 /** By the cached metadata, so that an entry ends with the next change of its Secret. */
@@ -20,4 +21,16 @@ export async function readSecret(
     read.get(cached) ?? (await ignoring("NotFound", client.resource<Secret>(SECRETS, namespace).get(name)));
   if (secret !== undefined) read.set(cached, secret);
   return secret;
+}
+
+const parsed = new WeakMap<Secret, ServingCertificate | undefined>();
+
+/** Returns the certificate in a Secret, if it is usable. Parses it once for each change. */
+export async function readCertificate(
+  context: Pick<ControllerContext, "caches" | "client">,
+  reference: { readonly namespace: string; readonly secret: string } | undefined,
+): Promise<ServingCertificate | undefined> {
+  const secret = reference && (await readSecret(context, reference.namespace, reference.secret));
+  if (secret !== undefined && !parsed.has(secret)) parsed.set(secret, servingCertificate(secret.data));
+  return secret && parsed.get(secret);
 }

@@ -42,7 +42,8 @@ export async function readSettings(project: string): Promise<Settings | string> 
   const secrets = managed.flatMap((one) =>
     secretsIn([one]).map((it) => ({ ...it, version: one.metadata.resourceVersion })),
   );
-  return { project, generation: base.generation ?? 0, services: settingsOf(base.version.objects), secrets };
+  const names = secrets.map(({ name }) => name);
+  return { project, generation: base.generation ?? 0, services: settingsOf(base.version.objects, names), secrets };
 }
 
 /** A plan, and the function that carries it out and returns a message. */

@@ -61,10 +61,18 @@ export const Probation = trireme("Probation", {
 });
 export interface Probation extends Infer<typeof Probation> {}
 
+export const HostCertificate = trireme("HostCertificate", {
+  host: str(1).neverOmitted().always(),
+  state: str(2).oneOf("Valid", "Pending", "Expiring", "Expired", "Invalid", "None").neverOmitted().always(),
+  message: str(3).neverOmitted().always(),
+});
+export interface HostCertificate extends Infer<typeof HostCertificate> {}
+
 export const HealthReport = trireme.kind("HealthReport", {
   metadata: ref(1, ObjectMeta).always(),
   applications: list(2, ApplicationHealth),
   alerts: list(3, Alert),
   probation: ref(8, Probation),
+  certificates: list(9, HostCertificate),
 });
 export interface HealthReport extends Infer<typeof HealthReport> {}

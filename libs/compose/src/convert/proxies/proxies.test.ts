@@ -160,7 +160,7 @@ describe("Traefik's routers", () => {
     const { ingresses, routes } = converted({ api, web: web() });
     expect(routes).toEqual(["https://a.test/ web:80", "https://a.test/api* api:80"]);
     expect(ingresses.flatMap(({ spec }) => spec?.tls?.flatMap(({ secretName }) => secretName ?? []))).toEqual([
-      "web-tls",
+      "a.test-tls",
     ]);
     expect(converted({ api, web: labelled(HOST_RULE, "r.a.tls=true", "r.a.priority=99") })).toMatchObject({
       routes: ["https://a.test/ web:80"],

@@ -25,7 +25,10 @@ export interface Route extends Match {
   /** Replaces the matched part of the path. */
   readonly rewrite?: string | undefined;
   readonly redirectsToHttps?: boolean;
-  readonly users?: { readonly secret: string; readonly htpasswd: string };
+  /** Without `htpasswd`, the Secret is a stored one. */
+  readonly users?: { readonly secret: string; readonly htpasswd?: string };
+  /** The stored Secret with the certificate of the host. */
+  readonly certificate?: string | undefined;
   readonly annotations: Readonly<Record<string, string>>;
   readonly origin: Origin;
 }
@@ -51,7 +54,7 @@ export const listOf = (text = ""): string[] => text.split(",").flatMap((item) =>
 export const protectionOf = ({ annotations, users }: Route): string =>
   (annotations[ALLOWLIST] ?? "") + (users?.secret ?? "");
 
-export const isRedirect = ({ annotations }: Route): boolean =>
+export const isRedirect = ({ annotations }: Pick<Route, "annotations">): boolean =>
   `${NGINX_PREFIX}permanent-redirect` in annotations || `${NGINX_PREFIX}temporal-redirect` in annotations;
 
 /** Returns whether `outer` matches all paths of `inner`. */

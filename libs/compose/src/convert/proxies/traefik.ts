@@ -310,8 +310,8 @@ class Traefik {
       return;
     note(
       "ignored",
-      `the DNS challenge of ${name} is not supported, so its hosts get certificates only if the issuer reaches them ` +
-        "on port 80, and never for a wildcard",
+      `the DNS challenge of ${name} is not converted; for wildcards and hosts that the issuer cannot reach on port 80, ` +
+        "an administrator installs a --dns-hook and lists them in ingress.acme-dns-names",
     );
   }
 

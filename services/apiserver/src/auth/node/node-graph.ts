@@ -15,7 +15,7 @@ import {
   referenceKey,
   referencesOf,
 } from "@trireme/api";
-import { managedIngresses, parseIngressOptions } from "@trireme/contracts";
+import { ingressSecrets, isSharedSecret, managedIngresses } from "@trireme/contracts";
 import type { StoredObject } from "../../request/stored-object.ts";
 import type { WatchCache } from "../../storage/watch-cache.ts";
 
@@ -80,12 +80,9 @@ export class NodeGraph implements NodeReferences {
 
   /** Whether this Secret has the certificate or the users of a managed Ingress, which every node's ingress proxy must read. */
   private isOfIngress(namespace: string, name: string): boolean {
+    if (isSharedSecret(namespace, name)) return true;
     const all = [...this.cache.of(INGRESSES).range(`${namespace}/`)].map(({ object }) => object as Ingress);
-    const users = all.filter(
-      ({ metadata, spec }) =>
-        spec?.tls?.some(({ secretName }) => secretName === name) ||
-        parseIngressOptions(metadata.annotations).options.authSecret === name,
-    );
+    const users = all.filter((one) => ingressSecrets(one).includes(name));
     if (users.length === 0) return false;
     const classes = [...this.cache.of(INGRESSCLASSES).range("")].map(({ object }) => object as IngressClass);
     return managedIngresses(users, classes).length > 0;

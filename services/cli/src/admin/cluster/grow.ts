@@ -16,7 +16,7 @@ import { type Peer, checkReachability, joinRule, reachabilityScript } from "./re
 import { type Release, type ReleaseOptions, checkHasFile, checkTrust, fileFor, openRelease } from "./release.ts";
 import { INCOMPLETE, type Session, UNCHANGED, dialledAddress, failOn, forEach, inspect } from "./session.ts";
 import { quote } from "./ssh.ts";
-import { type AddressOptions, applyAddressSettings, checkVirtualIp, installHook } from "./virtual-ip.ts";
+import { type AddressOptions, applyAddressSettings, checkVirtualIp, installHooks } from "./virtual-ip.ts";
 
 export interface GrowOptions extends AddressOptions, EncryptionOptions, ServerOptions, ReleaseOptions {
   readonly network?: Ipv4Cidr | undefined;
@@ -48,11 +48,8 @@ export async function grow(
   await execute(session, plan, options);
   const server = session.connect(plan.server.destination);
   await recordDestinations(server, plan.machines);
-  const { addressHook } = options;
-  if (addressHook !== undefined) {
-    const install = ({ destination }: Machine) => installHook(session.connect(destination), addressHook);
-    failOn((await forEach(plan.machines, install)).problems, INCOMPLETE);
-  }
+  const install = (machine: Machine) => installHooks(session.connect(machine.destination), machine, options);
+  failOn((await forEach(plan.machines, install)).problems, INCOMPLETE);
   await applyAddressSettings(server, options);
   const members = await readMembers(server);
   const cluster = plan.server.facts.host?.cluster ?? options.clusterName!;

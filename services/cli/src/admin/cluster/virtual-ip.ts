@@ -1,5 +1,6 @@
-/** `--virtual-ip` and `--address-hook` of `create` and `add`. */
-import { ADDRESS_HOOK_FILE } from "@trireme/contracts";
+/** `--virtual-ip`, `--address-hook` and `--dns-hook` of `create` and `add`. */
+import { posix } from "node:path";
+import { ADDRESS_HOOK_FILE, DNS_HOOK_FILE } from "@trireme/contracts";
 import { DATA_DIR, type Ranges } from "@trireme/machine";
 import { overlapsOf } from "../../shared/addresses/ranges.ts";
 import type { Problem } from "../../shared/errors/problem.ts";
@@ -9,8 +10,9 @@ import { type Remote, quote } from "./ssh.ts";
 
 export interface AddressOptions {
   readonly virtualIp?: string | undefined;
-  /** The path of a file on this computer. */
+  /** The paths of files on this computer. */
   readonly addressHook?: string | undefined;
+  readonly dnsHook?: string | undefined;
 }
 
 export function checkVirtualIp({ virtualIp }: AddressOptions, machines: readonly Machine[], ranges: Ranges): Problem[] {
@@ -22,13 +24,26 @@ export function checkVirtualIp({ virtualIp }: AddressOptions, machines: readonly
   return reason === undefined ? [] : [{ id: "usage", message: `--virtual-ip ${virtualIp}: ${reason}`, fix }];
 }
 
-/** Sends the hook through the input of ssh, since it may contain credentials. */
-export async function installHook(remote: Remote, file: string): Promise<void> {
-  const path = `${DATA_DIR}/${ADDRESS_HOOK_FILE}`;
-  await remote.run(
-    `umask 077\ncat >${path}.new\nchmod 700 ${path}.new\nsync ${path}.new\nmv ${path}.new ${path}`,
-    file,
-  );
+/** Installs the given hooks. Only servers order certificates, so other machines get no credentials for DNS. */
+export async function installHooks(remote: Remote, { role }: Machine, options: AddressOptions): Promise<void> {
+  const { addressHook, dnsHook } = options;
+  if (addressHook !== undefined) await installHook(remote, addressHook, ADDRESS_HOOK_FILE, "700");
+  // The file inherits the group of the control process from its folder.
+  if (dnsHook !== undefined && role === "server") await installHook(remote, dnsHook, DNS_HOOK_FILE, "750");
+}
+
+/** Sends a hook through the input of ssh, since it may contain credentials. */
+async function installHook(remote: Remote, file: string, name: string, mode: string): Promise<void> {
+  const path = `${DATA_DIR}/${name}`;
+  const script = [
+    "umask 077",
+    `mkdir -p ${posix.dirname(path)}`,
+    `cat >${path}.new`,
+    `chmod ${mode} ${path}.new`,
+    `sync ${path}.new`,
+    `mv ${path}.new ${path}`,
+  ];
+  await remote.run(script.join("\n"), file);
 }
 
 export async function applyAddressSettings(server: Remote, { addressHook, virtualIp }: AddressOptions): Promise<void> {

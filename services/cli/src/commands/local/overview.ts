@@ -38,7 +38,18 @@ export async function readProjects(client: Access["client"], namespace: string |
     readTraffic(),
   ]);
   const byProject = Map.groupBy(pods, ({ metadata }) => metadata.namespace);
-  return formatProjects(reports, (name) => (byProject.get(name) ?? []).flatMap(urlsOf), traffic?.series);
+  const projects = formatProjects(reports, (name) => (byProject.get(name) ?? []).flatMap(urlsOf), traffic?.series);
+  return [projects, formatCertificates(reports)].filter(Boolean).join("\n");
+}
+
+/** Returns a table of the host names, or "" if none has or awaits a certificate, as on a local cluster. */
+function formatCertificates(reports: readonly HealthReport[]): string {
+  const all = reports.flatMap(({ certificates = [] }) => certificates);
+  if (all.every(({ state }) => state === "None")) return "";
+  return formatTable([
+    ["HOST", "CERTIFICATE", "DETAILS"],
+    ...all.map(({ host, state, message }) => [host, state, message]),
+  ]);
 }
 
 /** Returns the rate of a project's requests, and the share that has failed. */

@@ -137,6 +137,7 @@ function withMachineOptions(command: Command): Command {
     )
     .addOption(encryptionOption())
     .option("--address-hook <file>", "a program that moves a floating IP or DNS record to the machine that runs it")
+    .option("--dns-hook <file>", "a program that sets the TXT records for wildcard and other DNS-01 certificates")
     .addOption(cloudProviderOption())
     .option("--tls-san <name>", "additional name or address in the certificate of the API; repeatable", collect)
     .addOption(kubeconfigOption())
@@ -170,11 +171,13 @@ function kubeconfigOption(): Option {
 function targetsOf(servers: readonly string[], { node = [], ...options }: Options): Target[] {
   externalNamesOf(options);
   newRanges(options);
-  if (options.addressHook !== undefined && !readFileSync(options.addressHook, "latin1").match(/^(?:#!|.ELF)/))
-    throw cliError(
-      "usage",
-      `--address-hook ${options.addressHook}: must be a program, or a script that starts with #!`,
-    );
+  for (const [option, file] of Object.entries({
+    "--address-hook": options.addressHook,
+    "--dns-hook": options.dnsHook,
+  })) {
+    if (file !== undefined && !readFileSync(file, "latin1").match(/^(?:#!|.ELF)/))
+      throw cliError("usage", `${option} ${file}: must be a program, or a script that starts with #!`);
+  }
   return [...servers.map((text) => parseTarget(text, "server")), ...node.map((text) => parseTarget(text, "node"))];
 }
 

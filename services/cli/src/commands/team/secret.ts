@@ -1,5 +1,5 @@
-import { PODS, type Pod, SECRETS, type Secret } from "@trireme/api";
-import { PART_OF_LABEL, SECRET_LABEL } from "@trireme/contracts";
+import { INGRESSES, type Ingress, PODS, type Pod, SECRETS, type Secret } from "@trireme/api";
+import { PART_OF_LABEL, SECRET_LABEL, ingressSecrets } from "@trireme/contracts";
 import { isSecretName, secretConflict, secretRemoval, secretUser, secretWith, secretsIn } from "@trireme/release";
 import { Command, InvalidArgumentError } from "commander";
 import { type Access, ignoreNotFound } from "../../shared/access/access.ts";
@@ -24,6 +24,7 @@ The compose file uses a secret as a variable or as a file:
   secrets: { DB_PASSWORD: { external: true } }
 
 A changed value reaches its services at the next tri up, and a rollback returns to the old one.
+The value for x-trireme.certificate or x-trireme.password applies at once, and stays after a rollback.
 For the key that encrypts all Secrets of the cluster, see tri cluster keys.`;
 
 export function secretCommand(): Command {
@@ -44,7 +45,7 @@ export function secretCommand(): Command {
     .alias("rm")
     .description("delete a secret")
     .argument("<name>", "as listed by `secret list`")
-    .option("--force", "even if a pod uses it")
+    .option("--force", "even if a pod or a host uses it")
     .action((name: string, options: SecretOptions) =>
       inProject(options, (access, project) => removeSecret(access, project, name, options)),
     );
@@ -121,12 +122,18 @@ async function removeSecret(
   if (found === undefined)
     throw cliError("not-found", `there is no secret ${name}`, { place, fix: "see `tri secret list`" });
   const object = found.metadata.name;
-  const user = secretUser((await client.resource<Pod>(PODS, project).list()).items, found);
+  const { items: ingresses } = await client.resource<Ingress>(INGRESSES, project).list();
+  const ingress = ingresses.find((one) => ingressSecrets(one).includes(object));
+  const user = ingress ?? secretUser((await client.resource<Pod>(PODS, project).list()).items, found);
   if (user !== undefined && !force) {
-    throw cliError("conflict", `pod ${user.metadata.name} uses ${name}, which the next apply would lack`, {
-      place,
-      fix: "first apply a compose file that does not use it, or add --force",
-    });
+    throw cliError(
+      "conflict",
+      `${ingress ? "ingress" : "pod"} ${user.metadata.name} uses ${name}, which the next apply would lack`,
+      {
+        place,
+        fix: "first apply a compose file that does not use it, or add --force",
+      },
+    );
   }
   const secrets = client.resource<Secret>(SECRETS, project);
   const body = secretRemoval(found, name);

@@ -37,7 +37,7 @@ import {
   portOf,
   retrying,
 } from "../../kubectl/manifests/apply.ts";
-import { certificateNote } from "../../kubectl/manifests/certificates.ts";
+import { certificateNote, storedCertificateWarnings } from "../../kubectl/manifests/certificates.ts";
 import type { ManifestObject } from "../../kubectl/manifests/parse.ts";
 import { type ResolvedManifest, resolveManifests } from "../../kubectl/manifests/resolve.ts";
 import { publishedUrls, withAddresses } from "../../kubectl/manifests/urls.ts";
@@ -178,6 +178,7 @@ export async function deploy(access: Access, desired: DesiredState, options: Dep
   const notes = await Promise.all([
     plan && outageWarnings(client, plan),
     certificateNote(client, objects),
+    storedCertificateWarnings(client, objects),
     backupWarnings(client, namespaces),
   ]);
   for (const line of notes.flat()) if (line !== undefined) progress.note(line);

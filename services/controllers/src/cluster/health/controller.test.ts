@@ -58,7 +58,7 @@ beforeEach(() => {
     report = listener;
     return () => undefined;
   };
-  const faults = { ingressFaults: () => [], isPending: () => isPending };
+  const faults = { servedHosts: () => [], ingressFaults: () => [], isPending: () => isPending };
   controller = new HealthController(cluster.context, { usage, certificates: () => [], watchEvidence, ...faults });
   controller.watch((key) => queued.push(key));
   cluster.put(NAMESPACES, { metadata: { name: "blog" } });

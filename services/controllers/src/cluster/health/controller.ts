@@ -33,6 +33,7 @@ import {
   type Evidence,
   type HealthFacts,
   type Memory,
+  type ServedHost,
   type ServerSample,
   decideReport,
 } from "@trireme/health";
@@ -52,6 +53,7 @@ import { ServerSampler } from "./server-sampler.ts";
 export interface HealthSources extends FaultSources {
   readonly usage: Pick<UsageCache, "node" | "recentTraffic" | "traffic">;
   readonly certificates: (namespace: string) => readonly Certificate[];
+  readonly servedHosts: (namespace: string) => readonly ServedHost[];
   /** Passes the evidence of all machines to a listener, until the returned function is called. */
   readonly watchEvidence: (listener: (evidence: ReadonlyMap<string, Evidence>) => void) => () => void;
 }
@@ -164,13 +166,17 @@ export class HealthController implements ReconcilerSpec {
     // Copies of projects raise no alerts.
     const alerts = copyMarkOf({ metadata }) === undefined ? found.alerts : [];
     this.memories.set(namespace, memory);
-    const { probation } = found;
-    const isSame = jsonEqual([applications, alerts], [previous?.applications ?? [], previous?.alerts ?? []]);
+    const { certificates, probation } = found;
+    const isSame = jsonEqual(
+      [applications, alerts, certificates],
+      [previous?.applications ?? [], previous?.alerts ?? [], previous?.certificates ?? []],
+    );
     if (!isSame || !jsonEqual(probation, previous?.probation)) {
       const report = {
         metadata: previous?.metadata ?? { name: namespace, namespace },
         applications,
         alerts,
+        ...(certificates.length > 0 && { certificates }),
         ...(probation && { probation }),
       };
       // The watch event of a conflicting write requeues the namespace.
@@ -197,13 +203,13 @@ export class HealthController implements ReconcilerSpec {
     const { name, resourceVersion } = report.metadata;
     const reports = this.context.client.resource<HealthReport>(HEALTHREPORTS, name);
     if (resourceVersion === undefined) return reports.create(report);
-    const isEmpty = report.applications?.length === 0 && report.alerts?.length === 0;
+    const isEmpty = report.applications?.length === 0 && report.alerts?.length === 0 && !report.certificates;
     return isEmpty ? reports.delete(name, { preconditions: { resourceVersion } }) : reports.update(report);
   }
 
   private factsOf(namespace: string, sample: ServerSample | undefined): HealthFacts {
     const { caches, clock } = this.context;
-    const { certificates, usage } = this.sources;
+    const { certificates, servedHosts, usage } = this.sources;
     const { evidence, prober } = this;
     const list = <T extends KubeObject>(resource: Resource<T>, informer: Informer<T>): T[] =>
       informer.list(namespace).map((one) => (one.kind === resource.kind ? one : withKind(resource, one)));
@@ -238,6 +244,7 @@ export class HealthController implements ReconcilerSpec {
       routes: routesOf({ caches, usage, prober, evidence }, namespace, () => this.enqueue(namespace)),
       routeFaults: routeFaultsOf(caches, this.sources, namespace),
       certificates: certificates(namespace),
+      servedHosts: servedHosts(namespace),
       nodes,
       evidence,
       settings: caches.configMaps.get(SETTINGS_CONFIGMAP.namespace, SETTINGS_CONFIGMAP.name),
@@ -255,11 +262,11 @@ export class HealthController implements ReconcilerSpec {
   }
 }
 
-function recheckMs({ certificates, cluster, events, routeFaults, routes, volumes }: HealthFacts): number {
+function recheckMs({ certificates, cluster, events, routeFaults, routes, servedHosts, volumes }: HealthFacts): number {
   if (routes.some(({ probes }) => probes.some(({ required, visits }) => visits.some(({ grade }) => grade < required))))
     return RECHECK_MS.failing;
   if (cluster !== undefined || routes.length + routeFaults.length + certificates.length > 0) return RECHECK_MS.samples;
-  return volumes.length + events.length > 0 ? RECHECK_MS.other : Infinity;
+  return volumes.length + events.length + servedHosts.length > 0 ? RECHECK_MS.other : Infinity;
 }
 
 /** Offsets of clocks vary, and are read with the other samples. */

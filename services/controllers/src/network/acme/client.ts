@@ -26,7 +26,11 @@ export interface AcmeOptions {
   /** Environment with HTTPS_PROXY and NO_PROXY, in upper or lower case. */
   readonly env: NodeJS.ProcessEnv;
   readonly sleep: (ms: number) => Promise<void>;
+  /** Selects DNS-01 challenges. Keeps a TXT record published while `validate` runs. */
+  readonly withRecord?: WithRecord | undefined;
 }
+
+export type WithRecord = (name: string, value: string, validate: () => Promise<void>) => Promise<void>;
 
 interface Response {
   readonly headers: Readonly<Record<string, string | string[] | undefined>>;
@@ -43,6 +47,7 @@ interface Directory {
 interface Challenge {
   readonly type: string;
   readonly url: string;
+  readonly token: string;
   readonly error?: { readonly detail?: string };
 }
 
@@ -65,7 +70,7 @@ export function thumbprintOf(key: string): string {
   return createHash("sha256").update(JSON.stringify({ crv, kty, x, y })).digest("base64url");
 }
 
-/** Requests certificates from an ACME server (RFC 8555) with HTTP-01 challenges. */
+/** Requests certificates from an ACME server (RFC 8555) with HTTP-01 or DNS-01 challenges. */
 export class AcmeClient {
   private readonly options: AcmeOptions;
   private readonly agent: Agent;
@@ -77,7 +82,7 @@ export class AcmeClient {
     this.agent = new Agent({ proxyEnv: proxyVariables(options.env), timeout: TIMEOUT_MS });
   }
 
-  /** Orders a certificate for a PEM CSR and returns the PEM chain. The hosts must already be serving challenges. */
+  /** Orders a certificate for a PEM CSR and returns the PEM chain. For DNS-01, `hosts` has one name. */
   async issue(hosts: readonly string[], csr: string): Promise<string> {
     const directory = JSON.parse((await this.send("GET", this.options.directory)).body) as Directory;
     await this.ensureAccount(directory);
@@ -85,7 +90,7 @@ export class AcmeClient {
     const created = await this.post(directory, directory.newOrder, { identifiers });
     const url = String(created.headers["location"]);
     const order = JSON.parse(created.body) as Progress;
-    for (const authorization of order.authorizations ?? []) await this.authorize(directory, authorization);
+    for (const authorization of order.authorizations ?? []) await this.authorize(directory, authorization, hosts[0]!);
     const der = csr.replaceAll(/-----[^-]+-----|\s/g, "");
     const text = Buffer.from(der, "base64").toString("base64url");
     await this.post(directory, order.finalize ?? "", { csr: text });
@@ -102,13 +107,23 @@ export class AcmeClient {
     this.account = String(headers["location"]);
   }
 
-  private async authorize(directory: Directory, url: string): Promise<void> {
+  private async authorize(directory: Directory, url: string, host: string): Promise<void> {
     const { challenges = [], status } = JSON.parse((await this.post(directory, url)).body) as Progress;
     if (status === "valid") return;
-    const challenge = challenges.find(({ type }) => type === "http-01");
-    if (challenge === undefined) throw new TriremeError("BadRequest", "the issuer offers no HTTP-01 challenge");
-    await this.post(directory, challenge.url, {});
-    await this.poll(directory, url);
+    const { key, withRecord } = this.options;
+    const wanted = withRecord === undefined ? "http-01" : "dns-01";
+    const challenge = challenges.find(({ type }) => type === wanted);
+    if (challenge === undefined) throw new TriremeError("BadRequest", `the issuer offers no ${wanted} challenge`);
+    const validate = async (): Promise<void> => {
+      await this.post(directory, challenge.url, {});
+      await this.poll(directory, url);
+    };
+    if (withRecord === undefined) return validate();
+    // RFC 8555, 8.4. The name is not taken from the response, so the issuer cannot choose the hook's input.
+    const value = createHash("sha256")
+      .update(`${challenge.token}.${thumbprintOf(key)}`)
+      .digest("base64url");
+    await withRecord(`_acme-challenge.${host.replace(/^\*\./, "")}`, value, validate);
   }
 
   /** Polls an order or authorization until it is valid. Throws the server's error if it becomes invalid. */

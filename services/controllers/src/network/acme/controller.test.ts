@@ -7,10 +7,17 @@ import { ACCOUNT } from "./account.ts";
 import { AcmeClient } from "./client.ts";
 import { AcmeController } from "./controller.ts";
 
+interface Probes {
+  isProbed(): boolean;
+  firstObstacle(): Promise<string | undefined>;
+}
+
 afterEach(() => vi.restoreAllMocks());
 
 /** Returns a controller for 150 certificates of the namespace `greedy`, and one of `other`. */
-async function start(): Promise<{ cluster: FakeCluster; controller: AcmeController }> {
+async function start(
+  obstacle?: () => string | undefined,
+): Promise<{ cluster: FakeCluster; controller: AcmeController }> {
   const cluster = new FakeCluster();
   const controller = new AcmeController(cluster.context);
   const put = (resource: object, object: object): unknown => cluster.put(resource as Resource, object as KubeObject);
@@ -28,6 +35,9 @@ async function start(): Promise<{ cluster: FakeCluster; controller: AcmeControll
   vi.spyOn(controller as unknown as { respondsEverywhere(): Promise<boolean> }, "respondsEverywhere").mockResolvedValue(
     true,
   );
+  const probes = controller as unknown as Probes;
+  if (obstacle === undefined) vi.spyOn(probes, "isProbed").mockReturnValue(true);
+  else vi.spyOn(probes, "firstObstacle").mockImplementation(async () => obstacle());
   return { cluster, controller };
 }
 
@@ -61,4 +71,38 @@ it("a certificate stays overdue while its Secret is read", async () => {
   const again = controller.reconcile("other/s0");
   expect(controller.overdue("other")).toMatchObject([{ secret: "s0", error: "no such host" }]);
   await again;
+});
+
+it("orders within a minute of a DNS change that comes nine hours late, and rarely before", async () => {
+  let obstacle: string | undefined = "it points elsewhere";
+  const { cluster, controller } = await start(() => obstacle);
+  const { clock } = cluster;
+  const begin = clock.now();
+  const minute = (): number => Math.floor((clock.now() - begin) / 60_000);
+  const orders: number[] = [];
+  vi.spyOn(AcmeClient.prototype, "issue").mockImplementation(() => {
+    orders.push(minute());
+    return Promise.reject(new Error("wrong response"));
+  });
+  const runUntil = async (end: number): Promise<void> => {
+    while (minute() < end) clock.advance((await controller.reconcile("other/s0"))!.requeueAfterMs!);
+  };
+  await runUntil(540);
+  expect(orders.splice(0)).toEqual([0, 30, 90, 210, 450]);
+  obstacle = undefined;
+  await runUntil(550);
+  expect(orders).toEqual([540, 541, 543, 547]);
+});
+
+it("dead names leave orders for a name of their namespace that works", async () => {
+  let obstacle: string | undefined = "it points elsewhere";
+  const { controller } = await start(() => obstacle);
+  const issue = vi.spyOn(AcmeClient.prototype, "issue").mockRejectedValue(new Error("no such host"));
+  for (let i = 0; i < 150; i++) {
+    if (i === 149) obstacle = undefined;
+    await controller.reconcile(`greedy/s${i}`);
+    await controller.reconcile(`greedy/s${i}`);
+  }
+  expect(issue).toHaveBeenCalledTimes(51);
+  expect(issue.mock.lastCall?.[0]).toEqual(["h149.greedy.test"]);
 });

@@ -1,11 +1,20 @@
-import { X509Certificate } from "node:crypto";
-import { request } from "node:http";
 import { INGRESSES, INGRESS_PORTS, type Ingress, SECRETS, type Secret, internalIpv4, isNodeReady } from "@trireme/api";
-import { backoffDelay, errorFrom, ignoring, reasonOf, sleep } from "@trireme/base";
-import { ACME_ISSUED, EVENT_ACTIONS, isSettingsConfigMap, managedIngresses, planIngresses } from "@trireme/contracts";
+import { errorFrom, ignoring, reasonOf, sleep } from "@trireme/base";
+import {
+  ACME_ISSUED,
+  DNS_HOOK_FILE,
+  EVENT_ACTIONS,
+  INGRESS_SERVICE,
+  WEB_INGRESS,
+  isSettingsConfigMap,
+  isSharedSecret,
+  managedIngresses,
+  planIngresses,
+  sharedCertificateOf,
+} from "@trireme/contracts";
 import { type EventDetails } from "@trireme/controller";
 import type { Certificate } from "@trireme/health";
-import { createRequest, createSigningKey, servingPair } from "@trireme/pki";
+import { createRequest, createSigningKey, servingCertificate } from "@trireme/pki";
 import {
   type ControllerContext,
   type Outcome,
@@ -13,28 +22,46 @@ import {
   combineSubscriptions,
 } from "../../shared/context.ts";
 import { withKind } from "../../shared/ownership.ts";
-import { readSecret } from "../../shared/secrets.ts";
+import { readCertificate, readSecret } from "../../shared/secrets.ts";
 import { settingsIn } from "../../shared/settings.ts";
 import { ACCOUNT, readAccountKey } from "./account.ts";
 import { AcmeClient, thumbprintOf } from "./client.ts";
-import { type PresentCertificate, type WantedCertificate, dueAt, wantedCertificates } from "./decide.ts";
+import {
+  type Failures,
+  type WantedCertificate,
+  coveredUntil,
+  dueAt,
+  retryAt,
+  wantedCertificates,
+  wantedShared,
+  withFailure,
+} from "./decide.ts";
+import { recordsByHook } from "./dns.ts";
+import { obstacleOf, probe } from "./probe.ts";
 
 /** Poll interval while waiting for all proxies to respond to challenges. */
 const PROXIES_MS = 1_000;
-const PROXY_TIMEOUT_MS = 1_000;
-/** Exponential backoff after a failed order. Issuers allow only a few failures per hour. */
-const RETRY_BACKOFF = { baseMs: 60_000, maxMs: 6 * 3_600_000 };
+/** How often the hosts of a due certificate are probed. */
+const PROBE_MS = 20_000;
+/** Concurrent probes of a namespace. They occupy no worker, so a name that times out delays no order. */
+const MAX_NAMESPACE_PROBES = 8;
 /** Maximum requeue delay. Node's timers overflow after about 25 days. */
 const MAX_DELAY_MS = 24 * 3_600_000;
 
 /** All namespaces share one account, for which Let's Encrypt accepts 300 orders in 3 hours. */
 const MAX_NAMESPACE_ORDERS = 100;
+/** Orders whose probe fails stop at this count, which leaves the rest to names that work. */
+const MAX_BLIND_ORDERS = 50;
 const ORDER_WINDOW_MS = 3 * 3_600_000;
 
-interface Failure {
-  readonly count: number;
-  readonly retryAt: number;
-  readonly error: string;
+/** A certificate that is missing or due for renewal. */
+interface Due {
+  readonly wanted: WantedCertificate;
+  failures: Failures;
+  /** Why the last order has failed. */
+  error?: string;
+  /** The last probe of the hosts. `at` is monotonic. */
+  probed?: { readonly at: number; readonly obstacle: string | undefined };
 }
 
 /**
@@ -45,15 +72,16 @@ export class AcmeController implements ReconcilerSpec {
   readonly name = "acme";
   readonly workers = 4;
   private readonly context: ControllerContext;
-  private readonly failures = new Map<string, Failure>();
-  /** The certificates that are missing or due for renewal. */
-  private readonly due = new Map<string, WantedCertificate>();
+  private readonly dnsHook: string;
+  private readonly due = new Map<string, Due>();
+  private readonly probing = new Set<Due>();
   /** Namespaces that occupy a worker. An order can take minutes, so each gets only one. */
   private readonly busy = new Set<string>();
   /** The orders of the last ORDER_WINDOW_MS, oldest first. */
   private orders: { readonly namespace: string; readonly at: number }[] = [];
 
-  constructor(context: ControllerContext) {
+  constructor(context: ControllerContext, dnsHook = DNS_HOOK_FILE) {
+    this.dnsHook = dnsHook;
     this.context = context;
   }
 
@@ -66,112 +94,152 @@ export class AcmeController implements ReconcilerSpec {
       ingressClasses.onChange(all),
       configMaps.onChange(({ object }) => {
         if (!isSettingsConfigMap(object)) return;
-        this.failures.clear();
+        for (const due of this.due.values()) due.failures = {};
         all();
       }),
-      secrets.onChange(({ key, type }) => type === "deleted" && enqueue(key)),
+      secrets.onChange(({ key, object, type }) => {
+        if (isSharedSecret(object.metadata.namespace ?? "", object.metadata.name)) all();
+        else if (type === "deleted") enqueue(key);
+      }),
     );
   }
 
   /** Returns the certificates of a namespace that should have been issued by now. */
   overdue(namespace: string): Certificate[] {
-    return [...this.due].flatMap(([key, { hosts, secret, ...wanted }]) => {
+    return [...this.due.values()].flatMap(({ error, probed, wanted }) => {
       if (wanted.namespace !== namespace) return [];
-      const [ingress] = this.usersOf({ namespace, secret });
-      return ingress ? { secret, hosts, ingress: ingress.metadata.name, error: this.failures.get(key)?.error } : [];
+      const { hosts, isShared, secret } = wanted;
+      const ingress = this.usersOf(wanted)[0]?.metadata.name;
+      return ingress || isShared ? { secret, hosts, ingress, error, obstacle: probed?.obstacle } : [];
     });
   }
 
   async reconcile(key: string): Promise<Outcome | void> {
-    const namespace = key.slice(0, key.indexOf("/"));
-    if (this.busy.has(namespace)) return { requeueAfterMs: PROXIES_MS };
-    this.busy.add(namespace);
-    return this.renew(key).finally(() => this.busy.delete(namespace));
+    const { clock } = this.context;
+    const wanted = this.wanted().find(({ namespace, secret }) => `${namespace}/${secret}` === key);
+    const at = wanted && (await this.dueAt(wanted, await readSecret(this.context, wanted.namespace, wanted.secret)));
+    if (wanted === undefined || at === undefined) return void this.due.delete(key);
+    if (at > clock.now()) {
+      this.due.delete(key);
+      return { requeueAfterMs: Math.min(at - clock.now(), MAX_DELAY_MS) };
+    }
+    // A corrected list of hosts starts without a backoff.
+    if (this.due.get(key)?.wanted.hosts.join() !== wanted.hosts.join()) this.due.set(key, { wanted, failures: {} });
+    const due = this.due.get(key)!;
+    const account = await readAccountKey(this.context);
+    if (account === undefined) return this.createAccount();
+    if (!wanted.isShared && !this.isProbed(due, account)) return { requeueAfterMs: PROXIES_MS };
+    const delay = retryAt(due.failures, due.probed?.obstacle !== undefined) - clock.now();
+    if (delay > 0) return { requeueAfterMs: Math.min(delay, PROBE_MS) };
+    if (this.busy.has(wanted.namespace)) return { requeueAfterMs: PROXIES_MS };
+    this.busy.add(wanted.namespace);
+    const outcome = await this.order(due, account).finally(() => this.busy.delete(wanted.namespace));
+    // The next reconciliation schedules the renewal or the retry.
+    return outcome ?? { requeueAfterMs: PROXIES_MS };
   }
 
-  private async renew(key: string): Promise<Outcome | void> {
-    const settings = settingsIn(this.context.caches);
-    const wanted = this.wanted().find(({ namespace, secret }) => `${namespace}/${secret}` === key);
-    const directory = settings["ingress.acme-directory"];
-    if (wanted === undefined || directory === "") {
-      this.due.delete(key);
-      return void this.failures.delete(key);
+  /** Returns when to order a certificate, or undefined for never. */
+  private async dueAt(wanted: WantedCertificate, secret: Secret | undefined): Promise<number | undefined> {
+    const { "ingress.acme-directory": directory, "ingress.acme-dns-names": names } = settingsIn(this.context.caches);
+    if (directory === "") return undefined;
+    const at = dueAt(wanted, secret, servingCertificate(secret?.data), directory);
+    // The apiserver serves the web interface only with a certificate in its own Secret.
+    const isWeb = wanted.namespace === WEB_INGRESS.namespace && wanted.secret === WEB_INGRESS.name;
+    if (at === undefined || wanted.isShared || isWeb) return at;
+    let covered = Infinity;
+    for (const host of wanted.hosts)
+      covered = Math.min(covered, coveredUntil(await readCertificate(this.context, sharedCertificateOf(names, host))));
+    return Math.max(at, covered);
+  }
+
+  /** Returns whether the last probe is recent. Otherwise starts the next one in the background. */
+  private isProbed(due: Due, account: string): boolean {
+    const { clock, log } = this.context;
+    if (due.probed !== undefined && clock.monotonic() - due.probed.at < PROBE_MS) return true;
+    const running = [...this.probing].filter(({ wanted }) => wanted.namespace === due.wanted.namespace);
+    if (running.includes(due) || running.length >= MAX_NAMESPACE_PROBES) return false;
+    this.probing.add(due);
+    void this.firstObstacle(due.wanted, account)
+      .then((obstacle) => (due.probed = { at: clock.monotonic(), obstacle }))
+      .catch((err: unknown) => log.error("failed to probe hosts", { err }))
+      .finally(() => this.probing.delete(due));
+    return false;
+  }
+
+  private async firstObstacle({ hosts }: WantedCertificate, account: string): Promise<string | undefined> {
+    const { caches } = this.context;
+    const service = caches.services.get(INGRESS_SERVICE.namespace, INGRESS_SERVICE.name);
+    const own = [
+      ...caches.nodes.list().flatMap(({ status }) => (status?.addresses ?? []).map(({ address }) => address)),
+      ...(service?.status?.loadBalancer?.ingress ?? []).flatMap(({ ip }) => ip ?? []),
+      settingsIn(caches)["network.virtual-ip"],
+    ];
+    for (const host of hosts) {
+      const obstacle = await obstacleOf(host, own, `probe.${thumbprintOf(account)}`);
+      if (obstacle !== undefined) return obstacle;
     }
-    const dueOf = (secret: Secret | undefined): number | undefined =>
-      dueAt(wanted, secret, secret && presentCertificate(secret), directory);
-    const due = dueOf(await readSecret(this.context, wanted.namespace, wanted.secret));
-    // Only after the read, during which `overdue` may be called.
-    this.due.delete(key);
-    if (due === undefined) return;
-    const { clock } = this.context;
-    if (due <= clock.now()) this.due.set(key, wanted);
-    const delay = Math.max(due, this.failures.get(key)?.retryAt ?? 0) - clock.now();
-    if (delay > 0) return { requeueAfterMs: Math.min(delay, MAX_DELAY_MS) };
-    const limitedMs = this.untilNextOrder(wanted.namespace);
+    return undefined;
+  }
+
+  private async order(due: Due, account: string): Promise<Outcome | undefined> {
+    const { client, clock } = this.context;
+    const { wanted } = due;
+    const obstacle = due.probed?.obstacle;
+    const limitedMs = this.untilNextOrder(
+      wanted.namespace,
+      obstacle === undefined ? MAX_NAMESPACE_ORDERS : MAX_BLIND_ORDERS,
+    );
+    if (limitedMs > 0 && obstacle !== undefined) return { requeueAfterMs: PROBE_MS };
     if (limitedMs > 0) {
-      const reason = `a namespace may order ${MAX_NAMESPACE_ORDERS} certificates in 3 hours`;
+      due.error = `a namespace may order ${MAX_NAMESPACE_ORDERS} certificates in 3 hours`;
       this.report(
         wanted,
         "warning",
         "CertificateFailed",
-        `the order for Secret ${wanted.secret} is delayed: ${reason}`,
+        `the order for Secret ${wanted.secret} is delayed: ${due.error}`,
       );
       return { requeueAfterMs: limitedMs };
     }
-    const account = await readAccountKey(this.context);
-    if (account === undefined) return this.createAccount();
-    if (!(await this.respondsEverywhere(wanted, account))) return { requeueAfterMs: PROXIES_MS };
+    if (!wanted.isShared && !(await this.respondsEverywhere(wanted, account))) return undefined;
     // Do a live read: the cache may not show the latest certificate yet, and issuers rate-limit orders per host.
-    const secrets = this.context.client.resource<Secret>(SECRETS, wanted.namespace);
-    const secret = await ignoring("NotFound", secrets.get(wanted.secret));
-    if (dueOf(secret) !== due) return { requeueAfterMs: PROXIES_MS };
+    const secret = await ignoring("NotFound", client.resource<Secret>(SECRETS, wanted.namespace).get(wanted.secret));
+    if (((await this.dueAt(wanted, secret)) ?? Infinity) > clock.now()) return undefined;
     this.orders.push({ namespace: wanted.namespace, at: clock.monotonic() });
-    const client = new AcmeClient({
-      directory,
-      ca: settings["ingress.acme-ca"],
-      email: settings["ingress.acme-email"],
-      key: account,
-      env: process.env,
-      sleep,
-    });
     try {
-      await this.store(wanted, secret, client, directory);
-      this.failures.delete(key);
-      this.due.delete(key);
+      await this.store(wanted, secret, account);
+      this.due.delete(`${wanted.namespace}/${wanted.secret}`);
       this.report(wanted, "normal", "CertificateIssued", `Secret ${wanted.secret} has a new certificate`);
-      // The next reconciliation schedules the renewal.
-      return { requeueAfterMs: PROXIES_MS };
     } catch (thrown) {
-      const count = (this.failures.get(key)?.count ?? 0) + 1;
-      const retryMs = backoffDelay(RETRY_BACKOFF, count - 1);
-      const error = errorFrom(thrown).message;
-      this.failures.set(key, { count, retryAt: clock.now() + retryMs, error });
-      const message = `failed to obtain a certificate for Secret ${wanted.secret}: ${error}`;
-      const details = reasonOf(thrown) === "IssuerFailed" ? { action: EVENT_ACTIONS.callIssuer } : {};
+      const isOfIssuer = reasonOf(thrown) === "IssuerFailed";
+      const isBlind = obstacle !== undefined && !isOfIssuer;
+      due.failures = withFailure(due.failures, isBlind ? "blind" : "any", clock.now());
+      due.error = errorFrom(thrown).message;
+      const minutes = Math.round((retryAt(due.failures, isBlind) - clock.now()) / 60_000);
+      const next = `next attempt ${isBlind ? "once DNS points here, or " : ""}in ${minutes} minutes`;
+      const message = `failed to obtain a certificate for Secret ${wanted.secret}: ${due.error}; ${next}`;
       this.report(
         wanted,
         "warning",
         "CertificateFailed",
-        `${message}; next attempt in ${retryMs / 60_000} minutes`,
-        details,
+        message,
+        isOfIssuer ? { action: EVENT_ACTIONS.callIssuer } : {},
       );
-      return { requeueAfterMs: retryMs };
     }
+    return undefined;
   }
 
   /** Returns the time until a namespace may order again, in milliseconds. */
-  private untilNextOrder(namespace: string): number {
+  private untilNextOrder(namespace: string, limit: number): number {
     const start = this.context.clock.monotonic() - ORDER_WINDOW_MS;
     this.orders = this.orders.filter(({ at }) => at > start);
     const own = this.orders.filter((order) => order.namespace === namespace);
-    return own.length < MAX_NAMESPACE_ORDERS ? 0 : own[0]!.at - start;
+    return own.length < limit ? 0 : own[0]!.at - start;
   }
 
   private wanted(): WantedCertificate[] {
     const { ingressClasses, ingresses } = this.context.caches;
-    return wantedCertificates(
-      planIngresses(managedIngresses(ingresses.list(), ingressClasses.list()), () => undefined),
-    );
+    const plan = planIngresses(managedIngresses(ingresses.list(), ingressClasses.list()), () => undefined);
+    return [...wantedShared(settingsIn(this.context.caches)["ingress.acme-dns-names"]), ...wantedCertificates(plan)];
   }
 
   private async createAccount(): Promise<Outcome> {
@@ -191,18 +259,24 @@ export class AcmeController implements ReconcilerSpec {
     const expected = `probe.${thumbprintOf(account)}`;
     // Probe one host at a time to limit open connections.
     for (const host of hosts) {
-      const answers = await Promise.all(addresses.map((address) => probe(address, host)));
+      const answers = await Promise.all(addresses.map((address) => probe(address, INGRESS_PORTS.http, host)));
       if (answers.some((answer) => answer !== expected)) return false;
     }
     return addresses.length > 0;
   }
 
-  private async store(
-    wanted: WantedCertificate,
-    present: Secret | undefined,
-    client: AcmeClient,
-    directory: string,
-  ): Promise<void> {
+  private async store(wanted: WantedCertificate, present: Secret | undefined, account: string): Promise<void> {
+    const settings = settingsIn(this.context.caches);
+    const directory = settings["ingress.acme-directory"];
+    const client = new AcmeClient({
+      directory,
+      ca: settings["ingress.acme-ca"],
+      email: settings["ingress.acme-email"],
+      key: account,
+      env: process.env,
+      sleep,
+      withRecord: wanted.isShared && recordsByHook(this.dnsHook, this.context.log),
+    });
     const { hosts, namespace, secret: name } = wanted;
     const key = await createSigningKey();
     const chain = await client.issue(hosts, await createRequest({ cn: hosts[0]!, sans: hosts }, key));
@@ -227,41 +301,8 @@ export class AcmeController implements ReconcilerSpec {
       this.context.events[type](withKind(INGRESSES, ingress), reason, message, { ...details, related });
   }
 
-  private usersOf({ namespace, secret }: Omit<WantedCertificate, "hosts">): Ingress[] {
+  private usersOf({ namespace, secret }: WantedCertificate): Ingress[] {
     const all = this.context.caches.ingresses.list(namespace);
     return all.filter(({ spec }) => spec?.tls?.some(({ secretName }) => secretName === secret));
   }
-}
-
-function presentCertificate({ data = {} }: Secret): PresentCertificate | undefined {
-  const text = (name: string): string => Buffer.from(data[name] ?? "", "base64").toString();
-  const pair = servingPair(text("tls.crt"), text("tls.key"));
-  if (pair === undefined) return undefined;
-  const { subjectAltName = "", validFrom, validTo } = new X509Certificate(pair.cert);
-  const hosts = subjectAltName.split(", ").map((name) => name.replace(/^DNS:/, ""));
-  return { hosts, fromMs: Date.parse(validFrom), toMs: Date.parse(validTo) };
-}
-
-/** Sends a test challenge request to a node's ingress proxy and returns the response. */
-function probe(address: string, host: string): Promise<string> {
-  return new Promise((resolve) => {
-    const path = "/.well-known/acme-challenge/probe";
-    const options = {
-      host: address,
-      port: INGRESS_PORTS.http,
-      path,
-      headers: { host },
-      timeout: PROXY_TIMEOUT_MS,
-      agent: false,
-    };
-    const sent = request(options as never, (response) => {
-      let body = "";
-      response.setEncoding("utf8").on("data", (text: string) => (body = (body + text).slice(0, 100)));
-      response.on("end", () => resolve(body)).on("error", () => resolve(""));
-    });
-    sent
-      .on("timeout", () => sent.destroy(new Error("timeout")))
-      .on("error", () => resolve(""))
-      .end();
-  });
 }

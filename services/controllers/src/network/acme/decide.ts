@@ -1,11 +1,14 @@
 import type { Secret } from "@trireme/api";
-import { ACME_ISSUED, type IngressPlan } from "@trireme/contracts";
+import { backoffDelay } from "@trireme/base";
+import { ACME_ISSUED, type IngressPlan, sharedCertificates } from "@trireme/contracts";
 
 /** A Secret that needs a certificate for these hosts. */
 export interface WantedCertificate {
   readonly namespace: string;
   readonly secret: string;
   readonly hosts: readonly string[];
+  /** Set for a shared certificate, which is validated by DNS-01. */
+  readonly isShared?: true;
 }
 
 /** The certificate currently stored in a Secret. */
@@ -39,4 +42,39 @@ export function dueAt(
   if (present === undefined || hosts.some((host) => !present.hosts.includes(host))) return 0;
   // Leaves a third of the lifetime for retries.
   return present.fromMs + ((present.toMs - present.fromMs) * 2) / 3;
+}
+
+export function wantedShared(names: readonly string[]): WantedCertificate[] {
+  return sharedCertificates(names).map(({ host, namespace, secret }) => ({
+    namespace,
+    secret,
+    hosts: [host],
+    isShared: true,
+  }));
+}
+
+/** Returns until when a shared certificate makes an order needless: until half of the time for its renewal is over. */
+export function coveredUntil(shared: PresentCertificate | undefined): number {
+  return shared === undefined ? 0 : shared.toMs - (shared.toMs - shared.fromMs) / 6;
+}
+
+/** Let's Encrypt allows five failed validations of a name per hour. */
+const BACKOFF = {
+  /** Delays every order. */
+  any: { baseMs: 60_000, maxMs: 6 * 3_600_000 },
+  /** Delays orders while the probe fails. They are still tried, since a server may be unable to reach its own name. */
+  blind: { baseMs: 30 * 60_000, maxMs: 6 * 3_600_000 },
+};
+
+/** The failed orders of a certificate. The counts are separate, so that a late DNS change meets no backoff. */
+export type Failures = Partial<Record<keyof typeof BACKOFF, { readonly count: number; readonly retryAt: number }>>;
+
+export function withFailure(failures: Failures, kind: keyof Failures, now: number): Failures {
+  const count = failures[kind]?.count ?? 0;
+  return { ...failures, [kind]: { count: count + 1, retryAt: now + backoffDelay(BACKOFF[kind], count) } };
+}
+
+/** Returns the earliest time of the next order. `isBlind` is true while the probe fails. */
+export function retryAt({ any, blind }: Failures, isBlind: boolean): number {
+  return Math.max(any?.retryAt ?? 0, isBlind ? (blind?.retryAt ?? 0) : 0);
 }

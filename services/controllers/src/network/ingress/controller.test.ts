@@ -27,7 +27,7 @@ it("checks the Secret of an Ingress again after each change, and ignores other S
   await controller.reconcile();
   expect(cluster.events).toEqual([
     expect.stringContaining("Secret tls: not found"),
-    expect.stringContaining("Secret tls: tls.crt and tls.key are not a valid"),
+    expect.stringContaining("Secret tls: not a valid"),
   ]);
   const { cert, key } = await createCa("shop.test");
   enqueuesAfter(SECRETS, { ...named("tls"), data: { "tls.crt": btoa(cert), "tls.key": btoa(key) } });

@@ -1,17 +1,23 @@
-import { X509Certificate } from "node:crypto";
 import { INGRESSES, type Ingress, SERVICES, type Service, keyOf } from "@trireme/api";
 import { ignoring } from "@trireme/base";
 import {
+  ACME_ISSUED,
   ACME_THUMBPRINT,
+  ANY_HOST,
   INGRESS_SERVICE,
+  type IngressCertificate,
   type IngressPlan,
   type IngressProblem,
   SETTINGS_CONFIGMAP,
+  isSharedSecret,
   managedIngresses,
   planIngresses,
+  sharedCertificateOf,
+  sharedCertificates,
   withApiService,
 } from "@trireme/contracts";
-import { servingPair } from "@trireme/pki";
+import type { ServedHost } from "@trireme/health";
+import { coversHost, preferredCertificate } from "@trireme/pki";
 import {
   type ControllerContext,
   type Outcome,
@@ -19,7 +25,7 @@ import {
   combineSubscriptions,
 } from "../../shared/context.ts";
 import { withKind } from "../../shared/ownership.ts";
-import { readSecret } from "../../shared/secrets.ts";
+import { readCertificate, readSecret } from "../../shared/secrets.ts";
 import { settingsIn } from "../../shared/settings.ts";
 import { ACCOUNT, readAccountKey } from "../acme/account.ts";
 import { thumbprintOf } from "../acme/client.ts";
@@ -39,6 +45,8 @@ const KEY = "all";
 /** `ordered` is the name of an unusable Secret whose certificate the cluster orders itself. */
 type Problem = IngressProblem & { readonly ordered?: string };
 
+type Host = IngressCertificate & ServedHost;
+
 /**
  * Maintains the ingress proxy Service while any managed Ingress exists, publishes its addresses in each Ingress's
  * status, and emits events for configuration problems. The node agents configure the proxies.
@@ -51,6 +59,7 @@ export class IngressController implements ReconcilerSpec {
   /** Keys of the problems already reported as of the last reconciliation. */
   private reported: ReadonlySet<string> = new Set();
   private faults: ReadonlyMap<string | undefined, readonly Problem[]> = new Map();
+  private hosts: ReadonlyMap<string, readonly ServedHost[]> = new Map();
 
   constructor(context: ControllerContext) {
     this.context = context;
@@ -68,11 +77,12 @@ export class IngressController implements ReconcilerSpec {
       caches.services.onChange(ifUsed),
       caches.nodes.onChange(ifUsed),
       caches.configMaps.onChange(({ object: { metadata } }) => {
-        if (metadata.namespace === SETTINGS_CONFIGMAP.namespace && metadata.name === SETTINGS_CONFIGMAP.name) ifUsed();
+        if (metadata.namespace === SETTINGS_CONFIGMAP.namespace && metadata.name === SETTINGS_CONFIGMAP.name) all();
       }),
       secrets.onChange(({ object: { metadata } }) => {
         const isNamed = ingresses.list(metadata.namespace).some((ingress) => usesSecret(ingress, metadata.name));
         if (isNamed || metadata.name === ACCOUNT.name) ifUsed();
+        if (isSharedSecret(metadata.namespace ?? "", metadata.name)) all();
       }),
       caches.endpointSlices.onChange(({ object: { metadata } }) => {
         if (metadata.namespace === INGRESS_SERVICE.namespace && metadata.name === INGRESS_SLICE) all();
@@ -85,6 +95,11 @@ export class IngressController implements ReconcilerSpec {
     return this.faults.get(namespace) ?? [];
   }
 
+  /** Returns the hosts of a namespace that need a certificate, as of the last reconciliation. */
+  hostsOf(namespace: string): readonly ServedHost[] {
+    return this.hosts.get(namespace) ?? [];
+  }
+
   async reconcile(): Promise<Outcome | void> {
     const { caches, client, clock } = this.context;
     const { namespace, name } = INGRESS_SERVICE;
@@ -92,7 +107,9 @@ export class IngressController implements ReconcilerSpec {
     const service = caches.services.get(namespace, name);
     const serviceOf = withApiService((inNamespace, of) => caches.services.get(inNamespace, of));
     const plan = planIngresses(managed, serviceOf);
-    const problems = [...plan.problems, ...(await this.unusableSecrets(managed, plan))];
+    const hosts = await this.servedHosts(plan);
+    this.hosts = Map.groupBy(hosts, (one) => one.namespace);
+    const problems = [...plan.problems, ...unusableSecrets(managed, hosts, clock.now())];
     const faults = problems.filter(({ reason }) => reason !== "AnnotationIgnored");
     this.faults = Map.groupBy(faults, ({ ingress }) => ingress.metadata.namespace);
     this.report([...problems, ...this.missingClasses()]);
@@ -143,18 +160,29 @@ export class IngressController implements ReconcilerSpec {
     });
   }
 
-  private async unusableSecrets(ingresses: readonly Ingress[], { certificates }: IngressPlan): Promise<Problem[]> {
-    const bySecret = new Map(certificates.map((one) => [`${one.namespace}/${one.secret}`, one]));
-    const problems: Problem[] = [];
-    for (const { isAutomatic, namespace, secret } of bySecret.values()) {
-      const data = (await readSecret(this.context, namespace, secret))?.data;
-      const defect = certificateDefect(data, this.context.clock.now());
-      if (defect === undefined) continue;
-      const problem = { reason: "CertificateUnavailable", message: `Secret ${secret}: ${defect}` };
-      const users = ingresses.filter((one) => one.metadata.namespace === namespace && usesSecret(one, secret));
-      problems.push(...users.map((ingress) => ({ ingress, ...problem, ...(isAutomatic && { ordered: secret }) })));
+  private async servedHosts({ certificates }: IngressPlan): Promise<Host[]> {
+    const { caches } = this.context;
+    const { "ingress.acme-directory": directory, "ingress.acme-dns-names": names } = settingsIn(caches);
+    const hosts: Host[] = [];
+    for (const wanted of [...sharedCertificates(names), ...certificates]) {
+      const shared = sharedCertificateOf(names, wanted.host);
+      const own = await readCertificate(this.context, wanted);
+      const served = preferredCertificate(wanted, own, await readCertificate(this.context, shared));
+      const secret = await readSecret(this.context, wanted.namespace, wanted.secret);
+      const isIssued = secret?.metadata.annotations?.[ACME_ISSUED] !== undefined;
+      hosts.push({
+        ...wanted,
+        hasSecret: secret !== undefined,
+        isOrdered: wanted.isAutomatic && directory !== "" && (secret === undefined || isIssued),
+        sharedName: served === undefined || served !== own ? shared?.host : undefined,
+        certificate: served && {
+          fromMs: served.fromMs,
+          toMs: served.toMs,
+          coversHost: wanted.host === ANY_HOST || coversHost(served, wanted.host),
+        },
+      });
     }
-    return problems;
+    return hosts;
   }
 
   /** Emits a warning event for each new problem. A problem that persists is not reported again. */
@@ -171,14 +199,21 @@ export class IngressController implements ReconcilerSpec {
   }
 }
 
+function unusableSecrets(ingresses: readonly Ingress[], hosts: readonly Host[], now: number): Problem[] {
+  const defective = hosts.filter((one) => certificateDefect(one, now) !== undefined);
+  const bySecret = new Map(defective.map((one) => [`${one.namespace}/${one.secret}`, one]));
+  return [...bySecret.values()].flatMap((host) => {
+    const { isAutomatic, namespace, secret } = host;
+    const problem = { reason: "CertificateUnavailable", message: `Secret ${secret}: ${certificateDefect(host, now)}` };
+    const users = ingresses.filter((one) => one.metadata.namespace === namespace && usesSecret(one, secret));
+    return users.map((ingress) => ({ ingress, ...problem, ...(isAutomatic && { ordered: secret }) }));
+  });
+}
+
 /** Expiry needs no timer, since the periodic status of any node causes a reconciliation. */
-function certificateDefect(data: Readonly<Record<string, string>> | undefined, now: number): string | undefined {
-  const result = "its hosts use the default certificate";
-  if (data === undefined) return `not found; ${result}`;
-  const text = (key: string): string => Buffer.from(data[key] ?? "", "base64").toString();
-  const pair = servingPair(text("tls.crt"), text("tls.key"));
-  if (pair === undefined) return `tls.crt and tls.key are not a valid certificate and key pair; ${result}`;
-  return now > Date.parse(new X509Certificate(pair.cert).validTo) ? "its certificate has expired" : undefined;
+function certificateDefect({ certificate, hasSecret }: ServedHost, now: number): string | undefined {
+  if (certificate !== undefined) return now > certificate.toMs ? "its certificate has expired" : undefined;
+  return `${hasSecret ? "not a valid certificate and key pair" : "not found"}; its hosts use the default certificate`;
 }
 
 function usesSecret({ spec }: Ingress, name: string): boolean {

@@ -1,6 +1,15 @@
 /** Renders HTTP basic authentication (RFC 7617) for haproxy. */
 import { createHash } from "node:crypto";
-import { type IngressTarget, MAX_USERS_COST_MS, type ProxyUser, costOfUsers, parseHtpasswd } from "@trireme/contracts";
+import {
+  HTPASSWD_KEY,
+  type IngressOptions,
+  type IngressTarget,
+  MAX_USERS_COST_MS,
+  type ProxyUser,
+  costOfUsers,
+  parseHtpasswd,
+  parseLogins,
+} from "@trireme/contracts";
 import { dividedTables } from "./shares.ts";
 
 /** The users of one Secret. */
@@ -48,17 +57,28 @@ core.register_fetches("apr1", function(txn, salt)
 end)
 `;
 
+/** Returns the htpasswd file for a Secret. Passwords in clear are hashed, so that they reach no file of the node. */
+export function htpasswdIn(data: Readonly<Record<string, Uint8Array>>, { hasLogins }: IngressOptions): string {
+  if (!hasLogins) return Buffer.from(data[HTPASSWD_KEY] ?? []).toString();
+  const logins = parseLogins(Object.values(data).map((value) => Buffer.from(value).toString())) ?? [];
+  return logins
+    .map(({ name, password }) => `${name}:{SHA}${createHash("sha1").update(password).digest("base64")}`)
+    .join("\n");
+}
+
 /** Returns the users by target name. A target is missing if its Secret is missing, invalid or over the limit. */
 export function userListsOf(
   targets: readonly IngressTarget[],
-  htpasswdOf: (namespace: string, secret: string) => string | undefined,
+  htpasswdOf: (namespace: string, secret: string, options: IngressOptions) => string | undefined,
 ): Map<string, UserList> {
   const lists = new Map<string, UserList>();
   const costs = new Map<string, number>();
-  const protectedTargets = targets.flatMap(({ name, users }) => (users === undefined ? [] : { name, ...users }));
+  const protectedTargets = targets.flatMap(({ name, options, users }) =>
+    users === undefined ? [] : { name, options, ...users },
+  );
   for (const group of Map.groupBy(protectedTargets, ({ namespace, secret }) => `${namespace}/${secret}`).values()) {
-    const { namespace, secret } = group[0]!;
-    const users = parseHtpasswd(htpasswdOf(namespace, secret) ?? "");
+    const { namespace, options, secret } = group[0]!;
+    const users = parseHtpasswd(htpasswdOf(namespace, secret, options) ?? "");
     if (typeof users === "string") continue;
     const cost = (costs.get(namespace) ?? 0) + costOfUsers(users);
     if (cost > MAX_USERS_COST_MS) continue;

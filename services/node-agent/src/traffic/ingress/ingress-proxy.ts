@@ -20,6 +20,7 @@ import {
   closedIngress,
   managedIngresses,
   planIngresses,
+  sharedCertificates,
   withApiService,
 } from "@trireme/contracts";
 import { createCa } from "@trireme/pki";
@@ -31,7 +32,7 @@ import { ingressIpv6Ports } from "../proxy/ipv6-ports.ts";
 import type { NodeNetwork } from "../proxy/node-network.ts";
 import { slicesByService } from "../proxy/service-rules.ts";
 import type { ConfigWatcher } from "../../cluster/config-watch.ts";
-import { userListsOf } from "./basic-auth.ts";
+import { htpasswdIn, userListsOf } from "./basic-auth.ts";
 import { ConfigFiles, writeGroupFile } from "./config-files.ts";
 import { Haproxy } from "./haproxy.ts";
 import { type CertificateFile, MAX_CONNECTIONS, type ProxyFiles, proxyFiles } from "./render.ts";
@@ -237,7 +238,9 @@ export class IngressProxy {
       ca: this.options.tls.ca.toString(),
       thumbprint: annotations?.[ACME_THUMBPRINT] ?? "",
     };
-    const users = userListsOf(plan.targets, (namespace, secret) => this.secrets.htpasswd(namespace, secret));
+    const users = userListsOf(plan.targets, (namespace, secret, options) =>
+      htpasswdIn(this.secrets.dataOf(namespace, secret), options),
+    );
     const slots = this.slotsOf(plan, informers.slices.list(), present);
     return proxyFiles(plan, slots, this.certificatesOf(plan), proxy, users);
   }
@@ -319,7 +322,8 @@ export class IngressProxy {
 
   /** Loads newly referenced Secrets and the self-signed default certificate. */
   private async readSecrets({ certificates, targets }: IngressPlan): Promise<void> {
-    const wanted = [...certificates, ...targets.flatMap(({ users }) => users ?? [])];
+    const shared = sharedCertificates(this.options.settings.current["ingress.acme-dns-names"]);
+    const wanted = [...shared, ...certificates, ...targets.flatMap(({ users }) => users ?? [])];
     this.defaultCertificate ||= await this.selfSigned();
     const { clock } = this.options;
     await pollUntil(() => this.secrets.follow(wanted), { intervalMs: POLL_MS, timeoutMs: SECRETS_MS, clock });
@@ -327,7 +331,7 @@ export class IngressProxy {
 
   /** Returns the certificates, the default one first. */
   private certificatesOf({ certificates: wanted }: IngressPlan): CertificateFile[] {
-    const files = this.secrets.certificates(wanted);
+    const files = this.secrets.certificates(wanted, this.options.settings.current["ingress.acme-dns-names"]);
     const forAll = files.find(({ hosts }) => hosts.includes(ANY_HOST));
     const own = { pem: this.defaultCertificate, hosts: [] };
     const first = forAll === undefined ? own : { ...forAll, hosts: forAll.hosts.filter((host) => host !== ANY_HOST) };

@@ -21,6 +21,7 @@ import { AMBIGUOUS, NORMALIZED_PATH, SITE, UNAMBIGUOUS_HOST, UNAMBIGUOUS_PATH, l
 import { shareRules } from "./shares.ts";
 import { type ServerState, type Slots, serverName } from "./slots.ts";
 import { type WebBackend, isWebTarget, webBackend } from "./web-interface.ts";
+import { STICKY_MAP, stickyEntries, stickyRules } from "./sticky.ts";
 
 /** Settings of the proxy itself, independent of any Ingress. */
 export interface ProxyAddress {
@@ -44,10 +45,12 @@ export interface ProxyAddress {
 export interface CertificateFile {
   readonly pem: string;
   readonly hosts: readonly HostPattern[];
+  /** Hosts with another certificate. Haproxy would prefer a wildcard with an EC key to their RSA keys. */
+  readonly except?: readonly HostPattern[];
 }
 
 export interface ProxyFiles {
-  /** Hash of the files, excluding endpoints. */
+  /** Hash of the files, excluding endpoints other than those of sticky backends. */
   readonly version: string;
   /** Hash of the settings that require a reload to change. Haproxy reports it in `show info`. */
   readonly structure: string;
@@ -84,17 +87,22 @@ export function proxyFiles(
   if (needsScript(users.values())) scripts.set(APR1_FILE, APR1_SCRIPT);
   if (plan.targets.some(({ authTarget }) => authTarget !== undefined)) scripts.set(AUTH_FILE, AUTH_SCRIPT);
   // Files are named by content hash, so a changed certificate can be added without a reload.
-  const named = certificates.map(({ pem, hosts }) => ({ file: `${digestOf(pem)}.pem`, pem, hosts }));
+  const named = certificates.map((one) => ({ ...one, file: `${digestOf(one.pem)}.pem` }));
   // Without a filter, haproxy would serve a certificate for all names in it, which its owner chooses.
-  const list = named.map(({ file, hosts }) => [file, ...(hosts.length === 0 ? ["!*"] : hosts)].join(" "));
+  const list = named.map(({ except = [], file, hosts }) =>
+    [file, ...(hosts.length === 0 ? ["!*"] : hosts), ...except.map((host) => `!${host}`)].join(" "),
+  );
   const automatic = plan.certificates.flatMap(({ host, isAutomatic }) => (isAutomatic ? [`${host} 1`] : []));
   const web = webBackend(plan, proxy.ca);
+  const sticky = plan.targets.filter((one) => one.options.pinsClients && isServed(one, users.get(one.name)));
+  const pinned = sticky.flatMap(({ name }) => stickyEntries(name, slots.get(name) ?? []));
   const files = new Map([
     ["hosts.map", textOf([...plan.hosts.keys()].map((host) => `${host} ${host}`))],
     ["tls.map", textOf([...plan.hosts].flatMap(([host, hasTls]) => (hasTls ? [`${host} 1`] : [])))],
     ...routeMaps(plan).map(([name, entries]) => [name, textOf(entries)] as const),
     // Haproxy loads a map only if a rule references it.
     ...(challenges(proxy.thumbprint).length === 0 ? [] : [["acme.map", textOf(automatic)] as const]),
+    ...(sticky.length === 0 ? [] : [[STICKY_MAP, textOf(pinned)] as const]),
     ...scripts,
     ...(web === undefined ? [] : [web.file]),
     [CERTIFICATE_LIST, textOf(list)],
@@ -214,6 +222,9 @@ const SERVER_OPTIONS: Readonly<Record<NonNullable<IngressOptions["protocol"]>, s
   GRPCS: " ssl verify none alpn h2",
 };
 
+const isServed = ({ backend, options }: IngressTarget, users: UserList | undefined): boolean =>
+  backend !== undefined && (options.authSecret === undefined || users !== undefined);
+
 function backend(
   target: IngressTarget,
   slotsOf: (name: string) => Slots,
@@ -221,7 +232,7 @@ function backend(
   web?: WebBackend,
 ): string[] {
   const { authTarget, backend: served, limitKey, name, options } = target;
-  if (served === undefined || (options.authSecret !== undefined && users === undefined)) {
+  if (served === undefined || !isServed(target, users)) {
     const text = `string "the ${served === undefined ? "Service" : "auth-secret"} of this Ingress is not available"`;
     return [
       `backend ${name}`,
@@ -258,6 +269,7 @@ function backend(
     ...rewrite(target),
     ...countingRules(target.service),
     ...(target.service === undefined ? [] : LOG_RULES),
+    ...(options.pinsClients ? stickyRules(name, target.service) : []),
     ...(prefersLeastBusy(served.service) ? ["  balance leastconn"] : []),
     ...servers,
   ];

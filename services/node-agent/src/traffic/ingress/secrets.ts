@@ -1,8 +1,10 @@
-import { HTPASSWD_KEY, type IngressCertificate } from "@trireme/contracts";
-import { servingPair } from "@trireme/pki";
-import type { KeyValues } from "../../model/spec/environment.ts";
+import { type IngressCertificate, sharedCertificateOf, sharedCertificates, wildcardOf } from "@trireme/contracts";
+import { type ServingCertificate, preferredCertificate, servingCertificate } from "@trireme/pki";
 import type { ConfigWatcher, WatchedConfig } from "../../cluster/config-watch.ts";
 import type { CertificateFile } from "./render.ts";
+
+/** Haproxy limits the length of a line in its list of certificates. */
+const MAX_EXCEPTIONS = 100;
 
 /** Watches the Secrets with certificates and users. */
 export class Secrets {
@@ -29,17 +31,33 @@ export class Secrets {
     return [...next.values()].every(({ hasSynced }) => hasSynced);
   }
 
-  /** Returns one entry per valid TLS Secret, with all the hosts that use it. */
-  certificates(wanted: readonly IngressCertificate[]): CertificateFile[] {
-    return [...Map.groupBy(wanted, ({ namespace, secret }) => keyOf(namespace, secret))].flatMap(([key, group]) => {
-      const data = this.watches.get(key)?.data;
-      const pem = data && certificateOf(data);
-      return pem === undefined ? [] : [{ pem, hosts: group.map(({ host }) => host) }];
+  /** Returns one entry per valid TLS Secret, with all the hosts that use it. `names` have shared certificates. */
+  certificates(wanted: readonly IngressCertificate[], names: readonly string[]): CertificateFile[] {
+    const shared = new Map(sharedCertificates(names).map((one) => [one.host, this.certificateOf(one)]));
+    const groups = Map.groupBy(wanted, ({ namespace, secret }) => keyOf(namespace, secret));
+    const files = [...groups.values()].flatMap((group): CertificateFile[] => {
+      const own = this.certificateOf(group[0]!);
+      const served = group.filter((one) => {
+        const name = sharedCertificateOf(names, one.host)?.host;
+        return preferredCertificate(one, own, name && shared.get(name)) === own;
+      });
+      return own === undefined || served.length === 0 ? [] : [{ pem: own.pem, hosts: served.map(({ host }) => host) }];
     });
+    const taken = files.flatMap(({ hosts }) => hosts);
+    for (const [name, certificate] of shared) {
+      if (certificate === undefined || taken.includes(name)) continue;
+      const except = taken.filter((host) => wildcardOf(host) === name).slice(0, MAX_EXCEPTIONS);
+      files.push({ pem: certificate.pem, hosts: [name], except });
+    }
+    return files;
   }
 
-  htpasswd(namespace: string, secret: string): string {
-    return Buffer.from(this.watches.get(keyOf(namespace, secret))?.data?.get(HTPASSWD_KEY) ?? []).toString();
+  private certificateOf({ namespace, secret }: IngressCertificate): ServingCertificate | undefined {
+    return servingCertificate(this.dataOf(namespace, secret));
+  }
+
+  dataOf(namespace: string, secret: string): Record<string, Uint8Array> {
+    return Object.fromEntries(this.watches.get(keyOf(namespace, secret))?.data ?? []);
   }
 
   stop(): void {
@@ -48,9 +66,3 @@ export class Secrets {
 }
 
 const keyOf = (namespace: string, secret: string): string => `${namespace}/${secret}`;
-
-function certificateOf(data: KeyValues): string | undefined {
-  const text = (name: string): string => Buffer.from(data.get(name) ?? []).toString();
-  const pair = servingPair(text("tls.crt"), text("tls.key"));
-  return pair && pair.cert + pair.key;
-}

@@ -3,7 +3,7 @@ import type { Project } from "@trireme/api";
 import { type ReactNode, useState } from "react";
 import { describeDenial, useCan } from "../../api/access.ts";
 import { type Settings, planEdit, planSecret, readSettings, removeSecret } from "../../api/edit.ts";
-import { useList } from "../../api/lists.ts";
+import { useList, useReports } from "../../api/lists.ts";
 import { Confirm, DialogButton } from "../../components/action.tsx";
 import { Age, Card, Loading, Notice, Problems } from "../../components/page.tsx";
 import { listed, printable } from "../../model/format.ts";
@@ -194,11 +194,17 @@ function RemoveSecret({ settings, name, onClose }: { settings: Settings; name: s
 }
 
 function Domains({ settings }: { settings: Settings }) {
+  const report = useReports().items.find(({ metadata }) => metadata.name === settings.project);
+  const certificateOf = (host: string): string => {
+    const found = report?.certificates?.find((one) => one.host === host);
+    if (found === undefined) return "";
+    return `${found.state === "None" ? "No certificate" : `${found.state} certificate`}: ${found.message}`;
+  };
   const rows = settings.services.flatMap(({ name: owner, hosts }) =>
     hosts.map((host): Row => ({
       name: host,
       owner,
-      value: "",
+      value: certificateOf(host),
       actions: (
         <EditButton
           title={`Remove ${host}`}

@@ -1,0 +1,115 @@
+/** The routes of `x-trireme.host`, with the keys that depend on it. */
+import { NGINX_PREFIX, PROXY_PREFIX, parseLogins } from "@trireme/contracts";
+import { dnsLabel } from "../../names.ts";
+import type { Value } from "../../value.ts";
+import type { Context, Service } from "../context.ts";
+import { containerPorts } from "../ports.ts";
+import { HOST, type Route } from "./route.ts";
+
+/** The keys that name a stored secret, with the content that it needs. */
+const SECRET_KEYS = {
+  certificate: {
+    content: "a certificate chain and its unencrypted private key, as PEM",
+    command: "cat fullchain.pem privkey.pem | tri secret set",
+    isValid: ([text = "", ...others]: string[]) =>
+      others.length === 0 && text.includes("BEGIN CERTIFICATE-") && /BEGIN (?:RSA |EC )?PRIVATE KEY/.test(text),
+  },
+  password: {
+    content: "NAME:PASSWORD on each line, without a hash",
+    command: "tri secret set",
+    isValid: (values: string[]) => parseLogins(values) !== undefined,
+  },
+};
+
+export function ownRoutes(context: Context, service: Service): Route[] {
+  const { note, source } = service;
+  const isSticky = source.given("x-trireme.balancing")?.text === "sticky";
+  if (source.list("x-trireme.host").length === 0) {
+    source.given("x-trireme.password")?.fail("a password protects only a host name", "add x-trireme.host");
+    for (const key of ["port", "https", "certificate", "redirect_from", ...(isSticky ? ["balancing"] : [])])
+      if (source.get(`x-trireme.${key}`)) note(`x-trireme.${key}`, "ignored", "it needs x-trireme.host");
+    return [];
+  }
+  const options = source.require("x-trireme");
+  const port =
+    options.given("port")?.integer(1, 65_535) ??
+    containerPorts(source).find(({ protocol }) => protocol === "TCP")?.port ??
+    options.fail("the port for the host is unknown", "add x-trireme.port");
+  const scheme = (options.given("https")?.boolean() ?? true) ? "https" : "http";
+  if (scheme === "http") options.given("certificate")?.fail("a certificate needs HTTPS", "remove x-trireme.https");
+  const certificate = storedSecret(context, service, "certificate");
+  const routeOf = (key: string, at: Value): Route => {
+    const [name = "", ...path] = at.text.split("/");
+    const host = name.toLowerCase();
+    if (!HOST.test(host)) at.invalid("a host name such as shop.example.com, optionally with a path");
+    const origin: Route["origin"] = {
+      name: `${key} of ${service.key}`,
+      at,
+      note: (outcome, reason) => outcome === "ignored" && note(key, outcome, reason, at),
+    };
+    const annotations = isSticky ? { [`${PROXY_PREFIX}sticky`]: "true" } : {};
+    return {
+      host,
+      path: `/${path.join("/")}`,
+      type: "prefix",
+      scheme,
+      priority: 0,
+      backend: { service, port },
+      certificate,
+      annotations,
+      origin,
+    };
+  };
+  const routes = options.list("host").map((at) => routeOf("x-trireme.host", at));
+  const redirects = options
+    .list("redirect_from")
+    .map((at) => redirected(routeOf("x-trireme.redirect_from", at), routes));
+  const secret = storedSecret(context, service, "password");
+  if (secret === undefined) return [...routes, ...redirects];
+  if (source.list("ports").length > 0)
+    note("x-trireme.password", "ignored", "on the published ports, which bypass the proxy; replace ports with expose");
+  return [...routes.map((route) => withPassword(route, secret)), ...redirects];
+}
+
+function withPassword(route: Route, secret: string): Route {
+  const annotations = {
+    ...route.annotations,
+    [`${NGINX_PREFIX}auth-type`]: "basic",
+    [`${NGINX_PREFIX}auth-secret`]: secret,
+    [`${PROXY_PREFIX}logins`]: "true",
+  };
+  return { ...route, annotations, users: { secret } };
+}
+
+function redirected(route: Route, served: readonly Route[]): Route {
+  const { at } = route.origin;
+  const { host, scheme } = served[0]!;
+  if (host.startsWith("*")) at.fail("a redirect cannot lead to a wildcard", "start x-trireme.host with a plain name");
+  if (served.some((one) => one.host === route.host))
+    at.fail(`${route.host} is also in x-trireme.host`, "remove it from one of the keys");
+  return { ...route, annotations: { [`${NGINX_PREFIX}permanent-redirect`]: `${scheme}://${host}$request_uri` } };
+}
+
+/** Returns the Secret that a key names. It has no versions: a rollback must not restore an old password or certificate. */
+function storedSecret(
+  { isPortable, project }: Context,
+  { note, source }: Service,
+  key: keyof typeof SECRET_KEYS,
+): string | undefined {
+  const at = source.get(`x-trireme.${key}`);
+  if (at === undefined) return undefined;
+  const { command, content, isValid } = SECRET_KEYS[key];
+  // An unset variable must not remove a password, so only `none` does.
+  if (at.text === "none") return undefined;
+  if (at.type === "null" || !/^\w[\w.-]*$/.test(at.text))
+    at.fail("must be the name of a stored secret, or none", `store ${content}, with \`tri secret set\``);
+  if (isPortable) note(`x-trireme.${key}`, "adapted", "only Trireme's ingress proxy reads a stored secret");
+  const name = dnsLabel(at.text);
+  if (project.secrets === undefined) return name;
+  const fix = `${command} ${at.text} -p ${project.name}`;
+  const data =
+    project.secrets.find((one) => one.name === name)?.data ??
+    at.fail(`the cluster has no secret ${at.text}, which must contain ${content}`, fix);
+  if (!isValid(Object.values(data).map(atob))) at.fail(`the secret ${at.text} must contain ${content}`, fix);
+  return name;
+}
