@@ -64,6 +64,7 @@ test/e2e/failures/wrong-clock.test.ts: unmeasured
 test/e2e/local-cluster/purge.test.ts: 6
 test/e2e/local-cluster/purge.test.ts --exhaustive: unmeasured
 test/e2e/local-cluster/up.test.ts: 10
+test/e2e/network/certificates.test.ts: 120
 test/e2e/network/conformance.test.ts: 37
 test/e2e/network/drain.test.ts: 33
 test/e2e/network/ingress.test.ts: 76

@@ -8,7 +8,7 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { type Pebble, startPebble } from "@trireme/fixtures";
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
-import { type Any, type ClusterStatus, getJson, kubectl, ownCluster, useKubeconfig } from "../cluster.ts";
+import { type Any, type ClusterStatus, kubectl, ownCluster, useKubeconfig } from "../cluster.ts";
 import { eventually, must, within } from "../process.ts";
 import { AUTHORITY, PORT, addAddress, startNameServers } from "./knot.ts";
 
@@ -52,9 +52,9 @@ const responds = (url: string, status: number, options: readonly string[] = []) 
   within(120_000, `${url} responds`, async () => expect(await visit(url, options)).toContain(`HTTP/2 ${status}`));
 
 async function failedOrders(host: string): Promise<number> {
-  const events: Any[] = (await getJson("events", "-n", "shop")).items;
+  const events: Any[] = JSON.parse(await kubectl("get", "events", "-n", "shop", "-o", "json")).items;
   const failures = events.filter(
-    ({ reason, related }) => reason === "CertificateFailed" && related.name === `${host}-tls`,
+    ({ reason, related }) => reason === "CertificateFailed" && related?.name === `${host}-tls`,
   );
   return failures.reduce((sum, { count = 1 }) => sum + count, 0);
 }

@@ -213,7 +213,7 @@ export class AcmeController implements ReconcilerSpec {
       const isOfIssuer = reasonOf(thrown) === "IssuerFailed";
       const isBlind = obstacle !== undefined && !isOfIssuer;
       due.failures = withFailure(due.failures, isBlind ? "blind" : "any", clock.now());
-      due.error = errorFrom(thrown).message;
+      due.error = (isBlind ? `${obstacle}; the issuer reports: ` : "") + errorFrom(thrown).message;
       const minutes = Math.round((retryAt(due.failures, isBlind) - clock.now()) / 60_000);
       const next = `next attempt ${isBlind ? "once DNS points here, or " : ""}in ${minutes} minutes`;
       const message = `failed to obtain a certificate for Secret ${wanted.secret}: ${due.error}; ${next}`;
