@@ -114,6 +114,7 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   "test/e2e/": E2E,
   "test/e2e/clients/client-libraries.test.ts": [...E2E, "/usr/bin/python3"],
   "test/e2e/compose/images.test.ts": [...E2E, "docker-registry"],
+  "test/e2e/compose/move.test.ts": [...E2E, "dockerd"],
   "test/e2e/failures/images.test.ts": [...E2E, "docker-registry"],
   "test/e2e/examples/blog.test.ts": [...E2E, ...BROWSER],
   "test/e2e/examples/migrators.test.ts": [...POSTGRES, "rclone", "restic", "rsync"],

@@ -246,6 +246,11 @@ export const VOLUME_ANNOTATIONS = {
  * and otherwise `complete`. An apply starts no pod on a claim in the first two states.
  */
 export const IMPORT_STATE = annotation("trireme.dev/import", PVC, ["client", "controller"], "text");
+/**
+ * `copying` while Docker has the valid data of a move, so that an apply copies again. `unconfirmed` if either side may
+ * have the newer data, so that an apply stops.
+ */
+export const MOVE_STATE = annotation("trireme.dev/move", PVC, "client", "text");
 /** The fingerprint of the folder that an apply has copied. */
 export const IMPORT_FINGERPRINT = annotation("trireme.dev/import-fingerprint", PVC, "client", "checksum");
 /** All mounts have been read-only since an apply copied the folder. */

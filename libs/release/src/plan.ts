@@ -19,7 +19,7 @@ import {
   isAmong,
   isExternalVolume,
 } from "@trireme/compose";
-import { IMPORT_READ_ONLY, IMPORT_STATE, PORT_CONFLICT, ingressHostsOf } from "@trireme/contracts";
+import { IMPORT_READ_ONLY, IMPORT_STATE, MOVE_STATE, PORT_CONFLICT, ingressHostsOf } from "@trireme/contracts";
 import { asMember, isClaim, leavingMembers, writtenBy } from "./deletions.ts";
 import { watchManagersOf } from "./overrides.ts";
 import { commitOf, isSameVersion } from "./revisions.ts";
@@ -204,6 +204,8 @@ export function importObstacles({ claims }: Deployed, changes: readonly Change[]
     if (["pending", "switching"].includes(annotations[IMPORT_STATE] ?? "")) {
       return `The import into the volume ${name} is not complete. Repeat \`tri volume import\` or \`tri up\`.`;
     }
+    if (annotations[MOVE_STATE] !== undefined)
+      return `Docker may have newer data than the volume ${name}. Run \`tri up\`.`;
     // A later apply overwrites a claim that is marked read-only, so the pods' writes would be lost.
     const isAtRisk = annotations[IMPORT_READ_ONLY] !== undefined && pods.flatMap(writtenBy).includes(name);
     return isAtRisk ? `The volume ${name} is a copy of a folder. Run \`tri up\`.` : [];

@@ -41,6 +41,8 @@ export interface PortConflict {
   readonly index: number | undefined;
   readonly message: string;
   readonly fix: string;
+  /** Whether the caller may not see what holds the port. */
+  readonly isHidden?: boolean;
   /** Whether the conflict rests on a report of sockets, which may be a few seconds old. */
   readonly isReported?: true;
 }

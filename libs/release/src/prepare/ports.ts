@@ -61,7 +61,7 @@ function conflictsOfDryRun({ object, warnings = [] }: Change): PortConflict[] {
   const fix = `${advice}; an administrator can see what holds it`;
   return warnings
     .filter((text) => text.startsWith(PORT_CONFLICT))
-    .map((text) => ({ object, index: undefined, message: text.slice(PORT_CONFLICT.length), fix }));
+    .map((text) => ({ object, index: undefined, message: text.slice(PORT_CONFLICT.length), fix, isHidden: true }));
 }
 
 /** Returns undefined if the caller cannot list all namespaces. */

@@ -53,7 +53,6 @@ const UP: Rules = {
   "--timestamps": LOGS,
   "--wait-timeout <seconds>": WAIT_TIMEOUT,
   "-w, --watch": "use `tri watch`",
-  "-y, --yes": DEFAULT,
 };
 
 const RULES: Readonly<Record<string, Rules>> = {

@@ -6,18 +6,21 @@ import {
   restoreProject,
   savedClaims,
 } from "@trireme/operations";
+import { MOVE_STATE } from "@trireme/contracts";
 import { Command } from "commander";
 import { cliError } from "../../shared/errors/problem.ts";
 import { printLine, printNote } from "../../kubectl/objects/output.ts";
 import { ignoreForbidden, selectedNamespace } from "../../kubectl/objects/scope.ts";
 import { createProgress, formatBytes } from "../../shared/progress.ts";
+import { currentProject } from "../../shared/compose/read.ts";
+import { moveOut } from "../../projects/project/move-out.ts";
 import { openDestination, openSource } from "../../projects/volumes/endpoints.ts";
 import { describeVolumes, listVolumes } from "../../projects/volumes/list.ts";
 import { createClaim, findVolume } from "../../projects/volumes/resolve.ts";
 import { describeSnapshots, movedClaims } from "../../projects/volumes/restore.ts";
-import { exportVolume, importVolume } from "../../projects/volumes/transfer.ts";
+import { annotate, exportVolume, importVolume } from "../../projects/volumes/transfer.ts";
 import { withClient } from "../options/access-options.ts";
-import { confirmRestore } from "../options/confirm.ts";
+import { confirmRestore, confirmUnless } from "../options/confirm.ts";
 import { type ScopeOptions, withScope } from "../options/scope-options.ts";
 
 const HELP = `
@@ -40,6 +43,12 @@ interface RestoreOptions extends ScopeOptions {
 interface ImportOptions extends ScopeOptions {
   readonly replace?: boolean;
   readonly size?: string;
+}
+
+interface ExportOptions extends ScopeOptions {
+  readonly all?: boolean;
+  readonly replace?: boolean;
+  readonly yes?: boolean;
 }
 
 /** `volume ls`, `import`, `export`, `backup`, `snapshots`, `restore` and `move`. */
@@ -152,6 +161,7 @@ function importCommand(): Command {
       const replace = options.replace === true;
       const progress = createProgress();
       const bytes = await importVolume(volume, source, { replace, workloads: volume.objects, progress });
+      await annotate(volume, { [MOVE_STATE]: null });
       printLine(`volume ${volume.name}: copied ${formatBytes(bytes)} from ${from === "-" ? "stdin" : from}`);
     }),
   );
@@ -160,10 +170,24 @@ function importCommand(): Command {
 function exportCommand(): Command {
   const command = new Command("export")
     .description("copy a volume into a new folder, archive or Docker volume")
-    .argument(...VOLUME)
-    .argument("<destination>", "a folder, FILE.tar, FILE.tar.gz, - for stdout, or docker:NAME");
-  return withScope(command).action((word: string, to: string, options: ScopeOptions) =>
+    .argument("[volume]", VOLUME[1])
+    .argument("[destination]", "a folder, FILE.tar, FILE.tar.gz, - for stdout, or docker:NAME")
+    .option("--all", "take the project of this folder down, and copy all its volumes to Docker Compose")
+    .option("--replace", "with --all, overwrite the data that Docker has")
+    .option("-y, --yes", "do not prompt for confirmation");
+  return withScope(command).action((word: string | undefined, to: string | undefined, options: ExportOptions) =>
     withClient(options, async (access) => {
+      const { all, replace, yes } = options;
+      if (all && word === undefined) {
+        const project = selectedNamespace(access, options);
+        if (project !== currentProject())
+          throw cliError("usage", `--all needs the compose file of ${project}`, {
+            fix: "run it in the project's folder; COMPOSE_FILE and COMPOSE_PROJECT_NAME select other files and names",
+          });
+        return moveOut(access, project, { replace, confirm: confirmUnless(yes), progress: createProgress() });
+      }
+      if (all || replace || word === undefined || to === undefined)
+        throw cliError("usage", "an export needs either a volume and a destination, or --all [--replace]");
       const destination = await openDestination(to);
       const volume = await findVolume(access, word, options);
       const bytes = await exportVolume(volume, destination, createProgress());

@@ -56,7 +56,12 @@ export async function applyFiles(
     const progress = createProgress();
     const archives = await buildImages(permittedFolders(source.imageFolders, options, progress), progress);
     await pushArchives(access, archives, progress);
-    await deployFiles(access, source, { ...options, progress, waitsForManifests });
+    await deployFiles(access, source, {
+      ...options,
+      progress,
+      waitsForManifests,
+      mayMove: options.export === undefined,
+    });
   });
 }
 
@@ -77,10 +82,12 @@ function planCommand(): Command {
 /** Returns the changes that applying the files would make. */
 export async function planFiles(access: Access, source: Source, options: FileOptions & ScopeOptions): Promise<Planned> {
   const progress = createProgress();
-  const desired = await prepareDeploy(access, source, { ...options, progress, isPlan: true });
+  const desired = await prepareDeploy(access, source, { ...options, progress, isPlan: true, mayMove: true });
   const { changes, plan } = await planDeploy(access, desired, { ...options, progress });
+  const stopping = (desired.old ?? []).map(({ name }) => name);
+  if (stopping.length > 0) progress.note(`the Docker containers ${stopping.join(" ")} stop`);
   const fills = plan
-    ? await planFills(access.client, plan.version.name, { ...plan, changes }, { ...options, progress })
+    ? await planFills(access.client, plan.version.name, { ...plan, changes }, { ...options, progress, stopping })
     : [];
   for (const line of describeFills(fills)) progress.note(line);
   const built = (plan?.conversion?.builds ?? []).map(({ service }) => service);

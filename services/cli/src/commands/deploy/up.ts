@@ -148,7 +148,7 @@ async function run(source: Source, options: UpOptions & ApplyOptions, destinatio
   await withClient(destination.access, async (access) => {
     // Native nodes already have the images. Push anyway, to register them for nodes that join later.
     await pushArchives(access, archives, progress);
-    await deployFiles(access, source, { ...options, progress, waitsForManifests: true });
+    await deployFiles(access, source, { ...options, progress, waitsForManifests: true, mayMove: true });
   });
 }
 

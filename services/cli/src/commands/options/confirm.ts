@@ -17,6 +17,11 @@ export async function confirm(consequence: string): Promise<void> {
   throw cliError("usage", `not confirmed, so nothing was changed. ${consequence}`, { fix: "confirm with --yes" });
 }
 
+/** Returns {@link confirm}, or a function that agrees if the user has done so with `--yes`. */
+export function confirmUnless(yes = false): typeof confirm {
+  return yes ? async () => {} : confirm;
+}
+
 /** Shows what a restore costs. Throws unless the user confirms, or has done so with `--yes`. */
 export async function confirmRestore({ consequence, warnings }: RestorePlan, yes = false): Promise<void> {
   for (const line of yes ? [...warnings, consequence] : warnings) printNote(printable(line));

@@ -12,6 +12,7 @@ import { deploy } from "../../projects/project/deploy.ts";
 import { type StorageOptions, prepareDeploy } from "../../projects/project/prepare.ts";
 import type { Source, SourceOptions } from "../../projects/project/source.ts";
 import { collect } from "./cluster-option.ts";
+import { confirmUnless } from "./confirm.ts";
 import { withVerbose } from "./verbose.ts";
 
 export interface FileOptions extends SourceOptions, StorageOptions {
@@ -34,6 +35,7 @@ export interface ApplyOptions extends FileOptions, WaitOptions {
   readonly forceRecreate?: boolean;
   readonly renewAnonVolumes?: boolean;
   readonly import?: boolean;
+  readonly yes?: boolean;
   readonly rollback?: boolean;
   readonly backup?: boolean;
   readonly export?: string;
@@ -89,6 +91,7 @@ export function withApplyOptions(command: Command): Command {
     .option("-V, --renew-anon-volumes", "also give them new anonymous volumes; the old ones stay until --volumes")
     .option("--run-images-ts", "run the folder's images.ts with your permissions, and push the images that it defines")
     .option("--no-import", "start new volumes empty instead of copying local folders and Docker volumes")
+    .option("-y, --yes", "stop the project's running Docker containers and copy their data without a prompt")
     .option("--no-rollback", "leave a failed release in place instead of returning to the last good one")
     .option("--no-backup", "take no backup before a changed task or database image")
     .addOption(dryRun.choices(["client"]))
@@ -114,9 +117,13 @@ export function printDryRun(
 export async function deployFiles(
   access: Access,
   source: Source,
-  options: ApplyOptions & { readonly progress: Progress; readonly waitsForManifests: boolean },
+  options: ApplyOptions & {
+    readonly progress: Progress;
+    readonly waitsForManifests: boolean;
+    readonly mayMove?: boolean;
+  },
 ): Promise<void> {
   const desired = await prepareDeploy(access, source, options);
   const timeoutMs = waitTimeout(options, options.waitsForManifests || desired.request !== undefined);
-  await deploy(access, desired, { ...options, timeoutMs });
+  await deploy(access, desired, { ...options, timeoutMs, confirm: confirmUnless(options.yes) });
 }

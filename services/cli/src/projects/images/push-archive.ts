@@ -41,7 +41,7 @@ export async function isImageAdministrator(client: ApiClient): Promise<boolean> 
 export async function pushArchive(
   path: string,
   name: string | undefined,
-  target: PushTarget,
+  target: Omit<PushTarget, "namespace">,
   report: (name: string, result: PushResult) => void,
 ): Promise<void> {
   const { architectures } = target;

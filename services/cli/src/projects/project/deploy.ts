@@ -46,8 +46,11 @@ import { type Progress, progressMode, timed } from "../../shared/progress.ts";
 import { ensureBuilt } from "../../checkout/checkout.ts";
 import { localClusterOf } from "../../lab/local/api.ts";
 import { backupWarnings } from "../volumes/backup-notice.ts";
-import { type Fill, type FillOptions, fillVolumes, planFills, withPendingMark } from "./fill.ts";
+import { namesOf } from "../volumes/compose-containers.ts";
+import type { DockerContainer } from "../volumes/docker.ts";
+import { type Fill, type FillOptions, fillVolumes, markPending, planFills, withPendingMark } from "./fill.ts";
 import { checkSharedMounts } from "./mounts.ts";
+import { moveIn } from "./move-in.ts";
 import { type Planned, isProjectChange, printChanges, printUrls } from "./plan-output.ts";
 import { checkPorts } from "./ports.ts";
 import { waitForServices } from "./progress/wait.ts";
@@ -63,6 +66,8 @@ export interface DesiredState {
   readonly isPartial?: boolean;
   /** The services that get new pods even if they are unchanged. */
   readonly recreated?: readonly string[];
+  /** The running Docker containers from which the request takes over. */
+  readonly old?: readonly DockerContainer[];
 }
 
 export interface PlanOptions {
@@ -79,6 +84,8 @@ export interface DeployOptions extends PlanOptions, FillOptions {
   readonly timeout?: number;
   /** The file to which the request for a release is written instead of the cluster. */
   readonly export?: string | undefined;
+  /** Throws unless the user agrees. A move needs it. */
+  readonly confirm?: (consequence: string) => Promise<void>;
   /** If false, a failed release stays in place. */
   readonly rollback?: boolean | undefined;
   /** If false, no backup is taken before a changed task or database image. */
@@ -99,7 +106,7 @@ export async function pushArchives(
 /** Returns the changes that bring the cluster to the desired state, or throws if a check fails. Changes no service. */
 export async function planDeploy(
   access: Access,
-  { manifests, request }: DesiredState,
+  { manifests, old = [], request }: DesiredState,
   options: PlanOptions,
 ): Promise<Planned> {
   const { client } = access;
@@ -114,8 +121,10 @@ export async function planDeploy(
     ...one,
     manifest: { ...asApplied(one.object), ...placeInFiles(one.object, plan!) },
   }));
+  const freed = old.flatMap(({ ports }) => ports);
   // Unlike the server's rejection, this check names the holder of a port.
-  if (own.some(({ object, rejection }) => rejection && object.kind === "Service")) await checkPorts(access, own, true);
+  if (own.some(({ object, rejection }) => rejection && object.kind === "Service"))
+    await checkPorts(access, own, true, freed);
   const changes = await planChanges(client, resolved, own);
   if (plan !== undefined) {
     const denied = await podSecurityProblems(
@@ -134,7 +143,8 @@ export async function planDeploy(
     for (const name of plan.unusedVolumes)
       options.progress.note(`volume ${name} is no longer used; \`tri up --volumes\` deletes it`);
   }
-  if (manifests.length > 0 || !plan || !changesNothing(plan)) await checkPorts(access, changes, plan !== undefined);
+  if (manifests.length > 0 || !plan || !changesNothing(plan))
+    await checkPorts(access, changes, plan !== undefined, freed);
   return { changes, plan };
 }
 
@@ -146,20 +156,37 @@ export async function deploy(access: Access, desired: DesiredState, options: Dep
   const hasStandbys = changes.some(({ manifest }) => JSON.stringify(manifest.object).includes(PATRONI_IMAGE));
   // Other clusters have the kit of their release.
   if (hasStandbys && localClusterOf(access) !== undefined) ensureBuilt("patroni");
-  const spec = plan && (await prepareRelease(client, plan, changes, desired, options));
-  if (plan !== undefined && options.export !== undefined) return exportRelease(client, plan, options.export, spec!);
+  const prepared = plan && (await prepareRelease(client, plan, changes, desired, options));
+  if (plan !== undefined && options.export !== undefined)
+    return exportRelease(client, plan, options.export, prepared!.spec);
   const others = changes.filter((one) => !isProjectChange(one));
   const applied = resultsOf(await applyChanges(client, others, (change) => printLine(describeChange(change))));
   const released = resultsOf(changes.filter(isProjectChange));
   if (plan !== undefined) {
     const { conversion, version } = plan;
-    const isPlanOnly = others.length + spec!.readOnlyFolders.length + spec!.restartServices.length === 0;
-    const earlier = isPlanOnly && (await unchangedProject(client, plan));
-    const submitted = earlier || (await submit(() => submitRelease(storeOf(client, version.name), version, spec!)));
-    if (conversion !== undefined && !desired.isPartial) await deletePulled(client, version.name);
-    await followRelease(client, submitted, timeoutMs !== undefined, released, () =>
-      urlsByService(access, released, progress),
-    );
+    const { spec, postponed } = prepared!;
+    const isMove = Boolean(desired.old?.length);
+    const release = async (): Promise<() => Promise<void>> => {
+      const isPlanOnly = others.length + spec.readOnlyFolders.length + spec.restartServices.length === 0;
+      const earlier = isPlanOnly && (await unchangedProject(client, plan));
+      const submitted = earlier || (await submit(() => submitRelease(storeOf(client, version.name), version, spec)));
+      if (conversion !== undefined && !desired.isPartial) await deletePulled(client, version.name);
+      const waits = isMove || timeoutMs !== undefined;
+      return () => followRelease(client, submitted, waits, released, () => urlsByService(access, released, progress));
+    };
+    if (isMove) {
+      if (timeoutMs === undefined) progress.note("a move waits for the services despite --detach");
+      await moveIn(client, {
+        plan,
+        changes,
+        fills: postponed,
+        timeoutMs: spec.timeoutSeconds * 1000,
+        progress,
+        confirm: options.confirm!,
+        checkPorts: () => planDeploy(access, { ...desired, old: [] }, options),
+        release,
+      });
+    } else await release().then((follow) => follow());
   }
   if (timeoutMs === undefined) return;
 
@@ -186,22 +213,28 @@ export async function deploy(access: Access, desired: DesiredState, options: Dep
 const resultsOf = (changes: readonly Change[]): ResolvedManifest[] =>
   changes.flatMap(({ manifest, after }) => (after === undefined ? [] : { ...manifest, object: after }));
 
-/** Prints the plan and provides its volumes. Returns the spec that requests its release. */
+/** Prints the plan and provides its volumes. Returns the spec that requests its release, and the copies of a move. */
 async function prepareRelease(
   client: Access["client"],
   plan: Plan,
   changes: readonly Change[],
-  { recreated = [] }: DesiredState,
+  { old = [], recreated = [] }: DesiredState,
   options: DeployOptions,
 ) {
-  const fills = await planFills(client, plan.version.name, { ...plan, changes }, options);
+  const fills = await planFills(
+    client,
+    plan.version.name,
+    { ...plan, changes },
+    { ...options, stopping: namesOf(old) },
+  );
+  const postponed = fills.filter(({ source }) => old.length > 0 && source?.docker);
   const { restartServices, tasks } = forcedRestarts(plan, recreated);
   if (restartServices.length === 0 || plan.differences.length > 0) printChanges(plan);
   for (const name of restartServices) printLine(`${name}: restarts, as requested`);
   for (const name of tasks)
     options.progress.note(`warning: the task ${name} is not recreated; \`tri run --rm ${name}\` runs it once more`);
-  const readOnlyFolders = await provideVolumes(client, plan, changes, fills, options.progress);
-  return {
+  const readOnlyFolders = await provideVolumes(client, plan, changes, fills, options.progress, postponed);
+  const spec = {
     ...specOf(plan, randomUUID()),
     timeoutSeconds: Math.max(1, Math.ceil((options.timeoutMs ?? options.timeout ?? DEFAULT_TIMEOUT_MS) / 1000)),
     onFailure: options.rollback === false ? "Keep" : "RollBack",
@@ -209,6 +242,7 @@ async function prepareRelease(
     readOnlyFolders,
     restartServices,
   };
+  return { spec, postponed };
 }
 
 async function exportRelease(
@@ -241,13 +275,14 @@ async function urlsByService(access: Access, objects: readonly ResolvedManifest[
     );
 }
 
-/** Like {@link createVolumes}, and fills the volumes before their pods start. */
+/** Like {@link createVolumes}, and fills the volumes before their pods start. The caller makes the `postponed` fills. */
 export async function provideVolumes(
   client: ApiClient,
   plan: Pick<Plan, "version" | "conversion">,
   changes: readonly Change[],
   fills: readonly Fill[],
   progress: Progress,
+  postponed: readonly Fill[] = [],
 ): Promise<string[]> {
   const create = (kind: string): Promise<Change[]> =>
     applyChanges(
@@ -258,6 +293,11 @@ export async function provideVolumes(
       () => {},
     );
   const readOnly = await createVolumes(client, plan, create, printNote);
-  await fillVolumes(fills, changes, progress);
+  await markPending(postponed);
+  await fillVolumes(
+    fills.filter((one) => !postponed.includes(one)),
+    changes,
+    progress,
+  );
   return readOnly;
 }

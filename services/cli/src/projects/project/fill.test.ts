@@ -1,6 +1,6 @@
 import type { PersistentVolumeClaim } from "@trireme/api";
 import type { ProjectVolume } from "@trireme/compose";
-import { IMPORT_READ_ONLY, IMPORT_STATE } from "@trireme/contracts";
+import { IMPORT_READ_ONLY, IMPORT_STATE, MOVE_STATE } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { type DockerContainer, runningUsers } from "../volumes/docker.ts";
 import { dockerVolumeOf, planFills, treatmentOf, withPendingMark } from "./fill.ts";
@@ -13,6 +13,8 @@ it.each([
   ["a claim that no pod has used", claim({}, ""), false, true, "fill"],
   ["a claim that a pod waits for", claim({}, ""), true, true, "keep"],
   ["an interrupted first copy", claim({ [IMPORT_STATE]: "pending" }), false, true, "fill"],
+  ["the copy of a failed move", claim({ [IMPORT_STATE]: "complete", [MOVE_STATE]: "copying" }), false, true, "fill"],
+  ["a copy that may have served", claim({ [MOVE_STATE]: "unconfirmed" }), false, true, "keep"],
   ["a claim without a state", claim({}), false, false, "keep"],
   ["a read-only copy", claim({ [IMPORT_READ_ONLY]: "true" }), true, false, "refresh"],
   ["a read-only copy that gets a writer", claim({ [IMPORT_READ_ONLY]: "true" }), true, true, "keep"],
@@ -27,6 +29,10 @@ function container(source: string, labels: Record<string, string>, type = "volum
   return {
     name: source,
     isRunning: true,
+    image: "",
+    imageId: "",
+    restart: "no",
+    ports: [],
     labels: Object.fromEntries(all.map(([key, value]) => [`com.docker.compose.${key}`, value])),
     mounts: [{ type, source, target: "/data", isWritable: true }],
   };

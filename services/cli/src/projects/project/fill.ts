@@ -2,31 +2,36 @@
 import { statSync } from "node:fs";
 import { basename, dirname, relative } from "node:path";
 import { type KubeObject, PERSISTENTVOLUMECLAIMS, type PersistentVolumeClaim, type PodSpec } from "@trireme/api";
-import { type Conversion, type ProjectVolume, dnsLabel, serviceName } from "@trireme/compose";
+import { type Conversion, type ProjectVolume, serviceName } from "@trireme/compose";
 import { sh } from "@trireme/diagnosis";
-import { IMPORT_FINGERPRINT, IMPORT_READ_ONLY, IMPORT_STATE } from "@trireme/contracts";
+import { IMPORT_FINGERPRINT, IMPORT_READ_ONLY, IMPORT_STATE, MOVE_STATE } from "@trireme/contracts";
 import type { Access } from "../../shared/access/access.ts";
 import { CliError, cliError, hasProblems } from "../../shared/errors/problem.ts";
 import type { Change } from "../../kubectl/manifests/apply.ts";
 import { printLine } from "../../kubectl/objects/output.ts";
 import { type Progress, formatBytes } from "../../shared/progress.ts";
 import { type ProjectFiles, confinedFiles } from "../../shared/project-files.ts";
+import { containersOf, dataBehind, labelOf, serviceContainers } from "../volumes/compose-containers.ts";
 import type { ClaimRef } from "../volumes/copy-pod.ts";
 import {
-  type DockerContainer,
+  type DockerData,
   type DockerState,
   abandonedVolume,
+  isRemoteEngine,
   readDocker,
   runningUsers,
+  usersOfData,
 } from "../volumes/docker.ts";
 import { type Source, checkFolderUnused, checkStopped, dockerSource, folderSource } from "../volumes/endpoints.ts";
 import { isMissing, surveyFolder } from "../volumes/folder.ts";
 import { claimsOf, mountsOf, podSpecOf, serviceOf } from "../volumes/mounts.ts";
-import { annotate, checkUnused, fillVolume, usersOf } from "../volumes/transfer.ts";
+import { annotate, checkUnused, copyEach, fillVolume, importVolume, usersOf } from "../volumes/transfer.ts";
 
 export interface FillOptions {
   /** False starts new volumes empty. */
   readonly import?: boolean | undefined;
+  /** The running Docker containers that will stop before their data is copied. */
+  readonly stopping?: readonly string[];
   readonly progress: Progress;
 }
 
@@ -35,6 +40,8 @@ export interface Fill {
   readonly claim: ClaimRef;
   readonly source?: Source;
   readonly isRefresh?: boolean;
+  /** Whether the claim may have the copy of a failed move. */
+  readonly isStale?: boolean;
   readonly annotations?: Readonly<Record<string, string | null>>;
 }
 
@@ -51,6 +58,7 @@ export function treatmentOf(
   { hasPods, hasWriters }: { readonly hasPods: boolean; readonly hasWriters: boolean },
 ): "fill" | "refresh" | "keep" | "stop" {
   const { [IMPORT_STATE]: state, [IMPORT_READ_ONLY]: isReadOnly } = claim?.metadata.annotations ?? {};
+  if (claim?.metadata.annotations?.[MOVE_STATE] === "copying") return "fill";
   if (claim === undefined || state === "pending" || (!claim.spec.volumeName && !hasPods)) return "fill";
   if (isReadOnly === "true" && !hasWriters) return "refresh";
   return state === "switching" ? "stop" : "keep";
@@ -60,28 +68,18 @@ export function treatmentOf(
 export function dockerVolumeOf(project: string, volume: ProjectVolume, docker: DockerState): string | undefined {
   const { origin, mounts } = volume;
   if (origin && "dockerVolume" in origin && docker.volumes.includes(origin.dockerVolume)) return origin.dockerVolume;
-  return ofProject(project, docker)
-    .containers.filter((one) => labelOf(one, "oneoff") !== "True")
-    .toSorted((a, b) => Number(labelOf(a, "container-number")) - Number(labelOf(b, "container-number")))
-    .flatMap((container) => {
-      const targets = mounts.filter(({ service }) => service === serviceName(labelOf(container, "service")));
-      return container.mounts.filter(
-        ({ type, source, target }) =>
-          type === "volume" &&
-          ANONYMOUS.test(source) &&
-          targets.some((one) => one.target === target.replace(/(?<=.)\/$/, "")),
-      );
-    })[0]?.source;
-}
-
-function labelOf({ labels }: DockerContainer, key: string): string {
-  return labels[`com.docker.compose.${key}`] ?? "";
+  return serviceContainers(containersOf(project, docker)).flatMap((container) => {
+    const targets = mounts.filter(({ service }) => service === serviceName(labelOf(container, "service")));
+    return container.mounts.filter(
+      ({ type, source, target }) =>
+        type === "volume" && ANONYMOUS.test(source) && targets.some((one) => one.target === target),
+    );
+  })[0]?.source;
 }
 
 /** Leaves out the containers of other projects, which may share a folder on purpose. */
 function ofProject(project: string, docker: DockerState | undefined): DockerState {
-  const { volumes = [], containers = [] } = docker ?? {};
-  return { volumes, containers: containers.filter((one) => dnsLabel(labelOf(one, "project")) === project) };
+  return { volumes: docker?.volumes ?? [], containers: containersOf(project, docker) };
 }
 
 /** Returns the copies that a deployment needs. Throws if one is not possible or not safe. Changes nothing. */
@@ -98,7 +96,7 @@ export async function planFills(
   if (names.size === 0) return [];
   const { items } = await client.resource<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, namespace).list();
   let state: Promise<DockerState | undefined> | undefined;
-  const docker: typeof readDocker = () => (state ??= readDocker());
+  const docker: typeof readDocker = () => (state ??= readDocker().then((read) => read && afterStop(read, options)));
   const files = confinedFiles(conversion?.folders ?? []);
   const fills: Fill[] = [];
   for (const name of names) {
@@ -114,9 +112,11 @@ export async function planFills(
     const hasWriters = isWritten([...specs, ...pods.map(({ spec }) => spec)], name);
     const treatment = treatmentOf(live, { hasPods: pods.length > 0, hasWriters });
     const annotations = live?.metadata.annotations ?? {};
-    const target = { claim, volume, treatment, hasWriters, annotations, files };
+    const target = { claim, volume, treatment, hasWriters, annotations, files, specs };
+    if (treatment === "keep" && options.import !== false) await checkOnlyCopy(target, docker, options);
     const fill = treatment === "keep" ? keep(target, options) : await copy(target, docker, options);
     if (fill === undefined && isInterrupted(target)) {
+      if (annotations[MOVE_STATE] !== undefined) throw missingOriginal(name);
       throw cliError("conflict", `the import into volume ${name} was interrupted, so its data is incomplete`, {
         place: `persistentvolumeclaim/${name}`,
         fix: `repeat it: \`tri volume import ${name} SOURCE -n ${namespace} --replace\`${treatment === "fill" && conversion ? NO_IMPORT : ""}`,
@@ -128,11 +128,48 @@ export async function planFills(
   return fills;
 }
 
+function afterStop({ containers, volumes }: DockerState, { stopping = [] }: FillOptions): DockerState {
+  return {
+    volumes,
+    containers: containers.map((one) => (stopping.includes(one.name) ? { ...one, isRunning: false } : one)),
+  };
+}
+
+function missingOriginal(name: string): Error {
+  return cliError("conflict", `volume ${name} is left from a failed move, and Docker has no container with its data`, {
+    fix: `set DOCKER_HOST as for the move, or run \`docker compose create\`${NO_IMPORT}`,
+  });
+}
+
+/** Throws if Docker may have newer data than a claim that is kept. */
+async function checkOnlyCopy(target: Target, docker: typeof readDocker, { stopping }: FillOptions): Promise<void> {
+  const isUnconfirmed = target.annotations[MOVE_STATE] !== undefined;
+  if (!isUnconfirmed && !(stopping?.length && containerData(target, await docker()))) return;
+  throw cliError(
+    "conflict",
+    `both the cluster and Docker have data for volume ${target.claim.name}, and either may be newer`,
+    {
+      fix: "`tri up --no-import` continues with the cluster's data; `tri down --volumes` deletes it, and `tri up` then copies Docker's",
+    },
+  );
+}
+
+/** Returns the data that the project's containers have for a claim. A read-only folder comes from the project's files. */
+function containerData(target: Target, state: DockerState | undefined): DockerData | undefined {
+  const { claim, hasWriters, specs } = target;
+  const containers = containersOf(claim.namespace, state);
+  const data =
+    dataBehind(claim.name, specs, containers) ??
+    dataBehind(claim.name, specs, containers, basename(folderOf(target) ?? ""));
+  return hasWriters || data?.type === "volume" ? data : undefined;
+}
+
 /** A claim that a deployment mounts, as it is before the deployment. */
 interface Target {
   readonly claim: ClaimRef;
   readonly volume: ProjectVolume | undefined;
   readonly files: ProjectFiles;
+  readonly specs: readonly (PodSpec | undefined)[];
   readonly treatment: ReturnType<typeof treatmentOf>;
   readonly hasWriters: boolean;
   readonly annotations: Readonly<Record<string, string | undefined>>;
@@ -143,19 +180,20 @@ function isWritten(specs: readonly (PodSpec | undefined)[], claim: string): bool
 }
 
 function isInterrupted({ annotations }: Target): boolean {
-  return ["pending", "switching"].includes(annotations[IMPORT_STATE] ?? "");
+  return annotations[MOVE_STATE] === "copying" || ["pending", "switching"].includes(annotations[IMPORT_STATE] ?? "");
 }
 
 function folderOf({ volume }: Target): string | undefined {
   return volume?.origin && "folder" in volume.origin ? volume.origin.folder : undefined;
 }
 
-/** Keeps a claim's data. Returns the change that removes its read-only annotation, if it has one. */
+/** Keeps a claim's data. Returns the change that removes the annotations of a read-only copy or a move. */
 function keep(target: Target, { progress }: FillOptions): Fill | undefined {
   const { claim, annotations } = target;
   const folder = folderOf(target);
   if (folder !== undefined) noteChange(target, folder, annotations[IMPORT_FINGERPRINT], progress);
-  return annotations[IMPORT_READ_ONLY] === undefined ? undefined : { claim, annotations: { [IMPORT_READ_ONLY]: null } };
+  if ((annotations[IMPORT_READ_ONLY] ?? annotations[MOVE_STATE]) === undefined) return undefined;
+  return { claim, annotations: { [IMPORT_READ_ONLY]: null, [MOVE_STATE]: null } };
 }
 
 async function copy(target: Target, docker: typeof readDocker, options: FillOptions): Promise<Fill | undefined> {
@@ -163,15 +201,32 @@ async function copy(target: Target, docker: typeof readDocker, options: FillOpti
   let found: Found | undefined;
   if (options.import === false) found = treatment === "fill" && isInterrupted(target) ? { source: NOTHING } : undefined;
   else if (treatment === "refresh") found = changedData(target);
-  else if (treatment === "fill" && volume)
-    found = await findData(claim.namespace, volume, target.files, docker).catch(withAlternative);
+  else if (treatment === "fill" && volume) found = await findOriginal(target, docker, options).catch(withAlternative);
   if (found === undefined) return undefined;
   const { source, fingerprint } = found;
   const annotations = {
     [IMPORT_FINGERPRINT]: fingerprint ?? null,
     [IMPORT_READ_ONLY]: fingerprint && !hasWriters ? "true" : null,
+    ...(!options.stopping?.length && { [MOVE_STATE]: null }),
   };
-  return { claim, source, isRefresh: treatment === "refresh", annotations };
+  const isStale = target.annotations[MOVE_STATE] === "copying";
+  return { claim, source, isRefresh: treatment === "refresh", isStale, annotations };
+}
+
+/** In a move, and with a remote engine, the containers determine the data: the local folder may be an old copy. */
+async function findOriginal(
+  target: Target,
+  docker: typeof readDocker,
+  options: FillOptions,
+): Promise<Found | undefined> {
+  const isRepeated = target.annotations[MOVE_STATE] === "copying";
+  const state = isRepeated || options.stopping?.length || isRemoteEngine() ? await docker() : undefined;
+  const data = containerData(target, state);
+  if (data === undefined)
+    return isRepeated ? undefined : findData(target.claim.namespace, target.volume!, target.files, docker);
+  const source = dockerSource(data);
+  checkStopped(usersOfData(state, data), source.name);
+  return { source };
 }
 
 /** An empty folder never replaces a copy: it is more likely an unmounted disk than a deletion. */
@@ -195,20 +250,28 @@ export function withPendingMark(change: Change, fills: readonly Fill[]): Change 
   return { ...change, manifest: { ...change.manifest, object: { ...object, metadata } } };
 }
 
+/** Marks all claims before any is filled: the pod that fills one also binds the claims that must share its node. */
+export async function markPending(fills: readonly Fill[]): Promise<void> {
+  for (const { claim, source, isRefresh, annotations = {} } of fills) {
+    if (!isRefresh) await annotate(claim, source === undefined ? annotations : { [IMPORT_STATE]: "pending" });
+  }
+}
+
 /** Makes the planned copies. Their claims must exist. */
 export async function fillVolumes(
   fills: readonly Fill[],
   changes: readonly Change[],
   progress: Progress,
 ): Promise<void> {
-  // Mark all claims first: the pod that fills one claim also binds the claims that must share its node.
-  for (const { claim, source, isRefresh, annotations = {} } of fills) {
-    if (!isRefresh) await annotate(claim, source === undefined ? annotations : { [IMPORT_STATE]: "pending" });
-  }
+  await markPending(fills);
   const workloads = desiredObjects(changes);
-  for (const { claim, source, isRefresh, annotations = {} } of fills) {
-    if (source === undefined) continue;
-    const bytes = await fillVolume(claim, source, { isRefresh: isRefresh === true, workloads, annotations, progress });
+  await copyEach(fills, async ({ claim, source, isRefresh = false, isStale, annotations = {} }) => {
+    if (source === undefined) return;
+    // Unlike a fill, an import keeps the replaced data for a day.
+    const bytes = isStale
+      ? await importVolume(claim, source, { replace: true, workloads, progress })
+      : await fillVolume(claim, source, { isRefresh, workloads, annotations, progress });
+    if (isStale) await annotate(claim, annotations);
     printLine(`volume ${claim.name}: copied ${formatBytes(bytes)} from ${source.name}`);
     // A mount of a single file keeps the inode that it started with.
     const stale = workloads.filter(
@@ -216,7 +279,7 @@ export async function fillVolumes(
     );
     if (stale.length > 0)
       progress.note(`running pods may keep the old file until \`tri restart ${stale.map(serviceOf).join(" ")}\``);
-  }
+  });
 }
 
 function desiredObjects(changes: readonly Change[]): KubeObject[] {
@@ -251,7 +314,7 @@ async function findData(
   }
   const dockerVolume = dockerVolumeOf(project, volume, state);
   if (dockerVolume === undefined) return undefined;
-  const source = dockerSource(dockerVolume);
+  const source = dockerSource({ type: "volume", source: dockerVolume });
   for await (const { path } of source.read(() => {})) {
     if (path === "") continue;
     checkStopped(runningUsers(state, { dockerVolume }), source.name);

@@ -7,6 +7,8 @@ import { CliError, cliError } from "../../shared/errors/problem.ts";
 import { ImageApi } from "../images/image-api.ts";
 import { printable } from "../../kubectl/objects/output.ts";
 import { type Progress, timed } from "../../shared/progress.ts";
+import { inspectAsRunning } from "../move/old-images.ts";
+import type { DockerContainer } from "../volumes/docker.ts";
 import { buildForProject } from "./build.ts";
 
 /** A plan builds nothing. */
@@ -27,18 +29,23 @@ export async function resolveImages(
   { name, builds, images }: Pick<Conversion, "name" | "builds" | "images">,
   revisions: readonly Pick<Revision, "version">[],
   { build = true, isPlan, only, progress, pull }: ImageOptions,
+  old: readonly DockerContainer[] = [],
 ): Promise<Map<ServiceImage, Pin>> {
   const api = new ImageApi(client, name);
   const due = isPlan || !build ? [] : builds.filter(({ service }) => only?.includes(service) ?? true);
   const [known, list] = await Promise.all([knownPins(client, name, revisions), api.list()]);
+  const isBuilt = (image: string): boolean => builds.some((one) => one.image === image);
   const pin = async (services: readonly ServiceImage[]): Promise<Map<ServiceImage, Pin>> => {
     const { pins, problems, warnings } = await pinImages(services, {
       isPlan,
       pull,
       known,
       list,
-      inspect: (request) => api.inspect(request, progress),
-      isBuilt: (image) => builds.some((one) => one.image === image),
+      inspect(request) {
+        const running = old.find(({ image }) => image === request.image && !isBuilt(image) && pull !== "always");
+        return running ? inspectAsRunning(api, request, running, progress) : api.inspect(request, progress);
+      },
+      isBuilt,
     });
     for (const warning of warnings) progress.note(`warning: ${printable(warning)}`);
     if (problems.length === 0) return pins;

@@ -1,7 +1,7 @@
 import { networkInterfaces } from "node:os";
 import { type Service, isClusterPort } from "@trireme/api";
 import { sleep } from "@trireme/base";
-import { ANY_ADDRESS, type Listener, boundPortsOf } from "@trireme/contracts";
+import { ANY_ADDRESS, INGRESS_BINDINGS, type Listener, boundPortsOf } from "@trireme/contracts";
 import { findProgram, readListeners } from "@trireme/machine";
 import { findPortConflicts } from "@trireme/release";
 import type { Access } from "../../shared/access/access.ts";
@@ -15,14 +15,25 @@ import type { Change } from "../../kubectl/manifests/apply.ts";
 const RECHECKS = 4;
 const RECHECK_MS = 1000;
 
-/** Rejects ports that another Service, an Ingress or, for a compose project, a program holds. */
-export async function checkPorts(access: Access, changes: readonly Change[], isCompose: boolean): Promise<void> {
+/** Rejects ports that another Service, an Ingress or, for a compose project, a program holds. Docker will free `freed`. */
+export async function checkPorts(
+  access: Access,
+  changes: readonly Change[],
+  isCompose: boolean,
+  freed: readonly number[] = [],
+): Promise<void> {
   const planned = changes.map((one) => ({ ...one, object: one.manifest.object }));
   const options = { isCompose, recentListeners, ownListeners: localClusterOf(access) && ownListeners };
-  let conflicts = await findPortConflicts(access.client, planned, options);
+  const find = async () =>
+    (await findPortConflicts(access.client, planned, options)).filter(({ index, isHidden, isReported, object }) => {
+      const ports = object.kind === "Ingress" ? INGRESS_BINDINGS : boundPortsOf(object as Service);
+      const wanted = index === undefined ? ports : [(object as Service).spec.ports![index]!];
+      return !((isReported || isHidden) && wanted.some(({ port }) => freed.includes(port)));
+    });
+  let conflicts = await find();
   for (let i = 0; i < RECHECKS && conflicts.length > 0 && conflicts.every(({ isReported }) => isReported); i++) {
     await sleep(RECHECK_MS);
-    conflicts = await findPortConflicts(access.client, planned, options);
+    conflicts = await find();
   }
   const problems = changes.flatMap(({ manifest }) =>
     conflicts

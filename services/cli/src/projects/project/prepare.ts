@@ -1,4 +1,5 @@
 import { randomUUID } from "node:crypto";
+import { podSpecOf } from "@trireme/api";
 import { projectStore } from "@trireme/client";
 import {
   type Preparation,
@@ -14,6 +15,8 @@ import type { ComposeOptions } from "../../shared/compose/read.ts";
 import { printReportIfNew } from "../../shared/compose/report.ts";
 import { cliError } from "../../shared/errors/problem.ts";
 import { conversionTarget } from "../../lab/local/api.ts";
+import { areElsewhere, containersOf } from "../volumes/compose-containers.ts";
+import { type DockerContainer, isRemoteEngine, readDocker } from "../volumes/docker.ts";
 import type { DesiredState } from "./deploy.ts";
 import { warnOfHistory } from "./history.ts";
 import { readCommit } from "./commit.ts";
@@ -28,6 +31,9 @@ export type StorageOptions = Pick<Preparation, "reuseVolume" | "switchVolumes">;
 export interface PrepareOptions extends ComposeOptions, ImageOptions, StorageOptions {
   readonly forceRecreate?: boolean | undefined;
   readonly renewAnonVolumes?: boolean | undefined;
+  readonly import?: boolean | undefined;
+  /** Whether the command can take over from running Docker containers. */
+  readonly mayMove?: boolean | undefined;
   readonly volumes?: boolean | undefined;
   readonly removeOrphans?: boolean | undefined;
 }
@@ -38,10 +44,15 @@ export async function prepareDeploy(access: Access, files: Source, options: Prep
   const recreates = options.forceRecreate || options.renewAnonVolumes;
   if (name === undefined && recreates)
     throw cliError("usage", "--force-recreate and -V need a compose file", { fix: "use `tri restart KIND/NAME`" });
-  if (options.volumes && (options.renewAnonVolumes || options.reuseVolume?.length))
-    throw cliError("usage", "with -V or --reuse-volume, --volumes could delete the data that the services use now", {
-      fix: "omit --volumes, check the services, and then run `tri up --volumes`",
-    });
+  const changesVolumes = options.renewAnonVolumes || options.reuseVolume?.length || options.switchVolumes?.length;
+  if (options.volumes && changesVolumes)
+    throw cliError(
+      "usage",
+      "with -V, --reuse-volume or --switch-volumes, --volumes could delete the data that the services use now",
+      {
+        fix: "omit --volumes, check the services, and then run `tri up --volumes`",
+      },
+    );
   if (name === undefined) return { manifests };
   const { client } = access;
   const { progress, removeOrphans = false } = options;
@@ -63,11 +74,20 @@ export async function prepareDeploy(access: Access, files: Source, options: Prep
   const named = draft.images.filter(({ key }) => source.named.length === 0 || source.named.includes(key));
   const recreated = recreates ? named.map(({ service }) => service) : [];
   const renewed = options.renewAnonVolumes ? recreated : [];
+  const isFirst = !deployed.members.some(podSpecOf);
+  const containers = isFirst && options.import !== false ? await readContainers(name) : [];
+  const old = containers.filter(({ isRunning }) => isRunning && options.mayMove);
+  if (old.length > 0 && unselected.length > 0)
+    throw cliError("usage", `${name} is running under Docker, and can only move as a whole`, {
+      fix: "name no service; or add --no-import to leave Docker and its data alone",
+    });
   const { request, whole } = await prepareRequest(client, destination, {
     draft,
     convert: (known) => source.convert(target, { ...known, machineAddress, renewed })!,
-    resolveImages: (applied) => resolveImages(client, applied, deployed.revisions, options),
-    findMachine: (mayCreateVolumes) => findMachine(access, mayCreateVolumes),
+    resolveImages: (applied) => resolveImages(client, applied, deployed.revisions, options, old),
+    // A direct mount would serve the local copy of a folder instead of the data of the containers.
+    findMachine: (mayShare) =>
+      findMachine(access, areElsewhere(containers, draft.directory) ? async () => false : mayShare),
     spec: { cause: "apply", origins, skipServices: [...unselected, ...undeclared], removeOrphans, ...commit },
     newKey: randomUUID(),
     reuseVolume: options.reuseVolume,
@@ -75,5 +95,10 @@ export async function prepareDeploy(access: Access, files: Source, options: Prep
     note: progress.note,
   });
   printReportIfNew(whole, request.version.report !== deployed.revisions.at(-1)?.version.report, options);
-  return { manifests, request, recreated, isPartial: unselected.length > 0 };
+  return { manifests, request, recreated, old, isPartial: unselected.length > 0 };
+}
+
+/** A local engine that the user may not read is reported later, and only if a volume needs it. */
+async function readContainers(project: string): Promise<DockerContainer[]> {
+  return containersOf(project, await (isRemoteEngine() ? readDocker() : readDocker().catch(() => undefined)));
 }

@@ -103,13 +103,19 @@ export async function removeProject(
   else if (object !== undefined) await deleteTargets(client, [{ resource: NAMESPACES, object }], deletion);
 }
 
+/** Removes the pods and the ports of a project, and keeps its volumes. */
+export async function removeServices(client: ApiClient, name: string, objects: readonly KubeObject[]): Promise<void> {
+  const project = await ignoreNotFound(storeOf(client, name).projects.get(name));
+  await requestRemoval(client, name, { origins: project?.spec.origins ?? [] }, objects, {});
+}
+
 /** Returns whether the removal has ended, which it has unless the caller does not wait. Throws if it fails. */
 async function requestRemoval(
   client: ApiClient,
   name: string,
   scope: ProjectSpec,
   objects: readonly KubeObject[],
-  { deadline, wait = true }: Deletion,
+  { deadline, wait = true }: Partial<Deletion>,
 ): Promise<boolean> {
   // Services may stop one after the other.
   const seconds = objects.reduce((sum, one) => sum + Number(podSpecOf(one)?.terminationGracePeriodSeconds ?? 0), 300);

@@ -1,5 +1,5 @@
 /**
- * The volumes and containers of this machine's Docker engine. Data passes through `docker cp` and a container that never
+ * The volumes and containers of the selected Docker engine. Data passes through `docker cp` and a container that never
  * starts, which needs neither root nor an image, and also works if the engine runs in a virtual machine.
  */
 import { once } from "node:events";
@@ -14,9 +14,23 @@ import { type Entries, type Warn, decode, encode } from "./entries.ts";
 export interface DockerContainer {
   readonly name: string;
   readonly isRunning: boolean;
+  /** The name in the compose file. */
+  readonly image: string;
+  readonly imageId: string;
+  readonly restart: string;
+  /** The ports that it publishes on its machine. */
+  readonly ports: readonly number[];
   readonly labels: Readonly<Record<string, string | undefined>>;
   /** `source` is the name of a volume, or the path of a bind mount. */
   readonly mounts: readonly { type: string; source: string; target: string; isWritable: boolean }[];
+}
+
+/** A volume, or a path of the engine's machine. */
+export interface DockerData {
+  readonly type: string;
+  readonly source: string;
+  /** Set if the path is a file: its name as the only entry of a claim. */
+  readonly file?: string | undefined;
 }
 
 export interface DockerState {
@@ -27,19 +41,31 @@ export interface DockerState {
 interface Inspected {
   Name: string;
   State: { Running: boolean };
-  Config: { Labels: Record<string, string> | null };
+  Image: string;
+  HostConfig: { RestartPolicy: { Name: string } };
+  NetworkSettings: { Ports: Record<string, { HostPort: string }[] | null> | null };
+  Config: { Image: string; Labels: Record<string, string> | null };
   Mounts: { Type: string; Name?: string; Source: string; Destination: string; RW: boolean }[] | null;
 }
 
 const FOLDER = "volume";
 const EMPTY_ARCHIVE = "\0".repeat(1024);
 const MAX_MESSAGE = 2000;
+/** A link that breaks without a reset would otherwise keep a site down for hours. */
+const STALL_MS = 60_000;
+/** Enough for a build, or for the grace period of a database. */
+const COMMAND_MS = 1_800_000;
 
-/** Returns undefined if Docker is not installed or not running. Throws if the user may not use it. */
+export function isRemoteEngine(): boolean {
+  return /^(?:ssh|tcp):/.test(process.env["DOCKER_HOST"] ?? "");
+}
+
+/** Returns undefined if Docker is not installed or not running. Throws if it is forbidden, or remote and unreachable. */
 export async function readDocker(): Promise<DockerState | undefined> {
   const listed = await tryProgram(["docker", "volume", "ls", "--quiet"]).catch((thrown: unknown) => {
     if ((errorFrom(thrown).cause as NodeJS.ErrnoException | undefined)?.code !== "ENOENT") throw thrown;
   });
+  if (listed?.code !== 0 && isRemoteEngine()) throw failed(["volume"], listed?.stderr ?? "it is not installed");
   if (listed !== undefined && listed.code !== 0 && /permission denied/i.test(listed.stderr)) {
     throw cliError("needs-root", "this user may not read the volumes of Docker, which may hold data", {
       place: "docker volume ls",
@@ -52,17 +78,23 @@ export async function readDocker(): Promise<DockerState | undefined> {
   const { stdout = "[]", stderr = "" } =
     ids.length === 0 ? {} : await tryProgram(["docker", "container", "inspect", ...ids]);
   if (linesOf(stderr).some((line) => !/no such|warning/i.test(line))) throw failed(["container", "inspect"], stderr);
-  const containers = (JSON.parse(stdout) as Inspected[]).map(({ Name, State, Config, Mounts }) => ({
-    name: Name.replace(/^\//, ""),
-    isRunning: State.Running,
-    labels: Config.Labels ?? {},
-    mounts: (Mounts ?? []).map(({ Type: type, Name: name, Source, Destination: target, RW: isWritable }) => ({
-      type,
-      source: name || Source,
-      target,
-      isWritable,
-    })),
-  }));
+  const containers = (JSON.parse(stdout) as Inspected[]).map(
+    ({ Name, State, Config, Mounts, Image, HostConfig, NetworkSettings }) => ({
+      name: Name.replace(/^\//, ""),
+      isRunning: State.Running,
+      image: Config.Image,
+      imageId: Image,
+      restart: HostConfig.RestartPolicy.Name,
+      ports: Object.values(NetworkSettings.Ports ?? {}).flatMap((all) => all?.map((one) => Number(one.HostPort)) ?? []),
+      labels: Config.Labels ?? {},
+      mounts: (Mounts ?? []).map(({ Type: type, Name: name, Source, Destination: target, RW: isWritable }) => ({
+        type,
+        source: name || Source,
+        target: target.replace(/(?<=.)\/$/, ""),
+        isWritable,
+      })),
+    }),
+  );
   return { volumes: linesOf(listed.stdout), containers };
 }
 
@@ -84,11 +116,21 @@ export function runningUsers(
   return (state?.containers ?? []).filter((one) => one.isRunning && one.mounts.some(isUse)).map(({ name }) => name);
 }
 
-/** Returns the content of a volume. */
-export async function* readDockerVolume(name: string, warn: Warn): Entries {
-  const { id, remove } = await createContainer(name, ",readonly");
+export function usersOfData(state: DockerState | undefined, { type, source }: DockerData): string[] {
+  return runningUsers(state, type === "bind" ? { folder: source } : { dockerVolume: source });
+}
+
+/** Returns the option that mounts data at /volume. Its value is a line of CSV. */
+export function mountOption({ type, source, file = "" }: DockerData): string {
+  const fields = [`type=${type}`, `source=${source}`, `target=/${FOLDER}/${file}`];
+  if (type === "volume") fields.push("volume-nocopy");
+  return `--mount=${fields.map((one) => `"${one.replaceAll('"', '""')}"`).join()}`;
+}
+
+export async function* readDockerData(data: DockerData, warn: Warn): Entries {
+  const { id, remove } = await createContainer(`${mountOption(data)},readonly`);
   try {
-    yield* decode(output(["cp", `${id}:/${FOLDER}`, "-"]), `docker:${name}`, warn, FOLDER);
+    yield* decode(output(["cp", `${id}:/${FOLDER}`, "-"]), `docker:${data.source}`, warn, FOLDER);
   } finally {
     await remove();
   }
@@ -98,23 +140,16 @@ export async function* readDockerVolume(name: string, warn: Warn): Entries {
 export async function writeDockerVolume(entries: Entries, name: string): Promise<void> {
   await docker(["volume", "create", name]);
   try {
-    const { id, remove } = await createContainer(name, "");
-    const archive = Readable.from(encode(entries, FOLDER));
-    const args = ["cp", "-", `${id}:/`];
-    const { code, stderr } = await tryProgram(["docker", ...args], { input: archive }).finally(() => {
-      archive.destroy();
-      return remove();
-    });
-    if (code !== 0) throw failed(args, stderr);
+    const { id, remove } = await createContainer(mountOption({ type: "volume", source: name }));
+    await docker(["cp", "-", `${id}:/`], encode(entries, FOLDER)).finally(remove);
   } catch (thrown) {
     await docker(["volume", "rm", name]);
     throw thrown;
   }
 }
 
-async function createContainer(volume: string, flags: string): Promise<{ id: string; remove: () => Promise<void> }> {
+async function createContainer(mount: string): Promise<{ id: string; remove: () => Promise<void> }> {
   const image = await docker(["import", "-"], EMPTY_ARCHIVE);
-  const mount = `--mount=type=volume,source=${volume},target=/${FOLDER},volume-nocopy${flags}`;
   const id = await docker(["create", "--network=none", mount, image, "none"]).catch(async (thrown: unknown) => {
     await docker(["rmi", image]);
     throw thrown;
@@ -133,16 +168,24 @@ async function* output(args: readonly string[]): AsyncGenerator<Buffer> {
   let message = "";
   child.stderr.on("data", (data: Buffer) => (message = (message + data.toString()).slice(0, MAX_MESSAGE)));
   const closed = once(child, "close");
+  const stall = setTimeout(() => child.stdout.destroy(failed(args, "the transfer has stalled")), STALL_MS);
   try {
-    yield* child.stdout;
+    for await (const chunk of child.stdout) {
+      stall.refresh();
+      yield chunk;
+    }
     if ((await closed)[0] !== 0) throw failed(args, message);
   } finally {
+    clearTimeout(stall);
     child.kill();
   }
 }
 
-async function docker(args: readonly string[], input = ""): Promise<string> {
-  const { code, stdout, stderr } = await tryProgram(["docker", ...args], { input });
+/** Runs a command of Docker, and returns its output. */
+export async function docker(args: readonly string[], stdin: string | AsyncIterable<Buffer> = ""): Promise<string> {
+  const input = Readable.from(stdin);
+  const options = { input, ...(stdin === "" && { timeout: COMMAND_MS }) };
+  const { code, stdout, stderr } = await tryProgram(["docker", ...args], options).finally(() => input.destroy());
   if (code !== 0) throw failed(args, stderr);
   return stdout.trim();
 }

@@ -7,7 +7,14 @@ import { pipeline } from "node:stream/promises";
 import { createGzip } from "node:zlib";
 import { cliError } from "../../shared/errors/problem.ts";
 import type { ProjectFiles } from "../../shared/project-files.ts";
-import { abandonedVolume, readDocker, readDockerVolume, runningUsers, writeDockerVolume } from "./docker.ts";
+import {
+  type DockerData,
+  abandonedVolume,
+  readDocker,
+  readDockerData,
+  runningUsers,
+  writeDockerVolume,
+} from "./docker.ts";
 import { type Entries, type Warn, decode, encode } from "./entries.ts";
 import { readFolder, surveyFolder, writeFolder } from "./folder.ts";
 
@@ -16,6 +23,7 @@ export interface Source {
   readonly name: string;
   /** The size of the content, if it is known beforehand. */
   readonly bytes?: number | undefined;
+  readonly docker?: DockerData;
   read(warn: Warn): Entries;
 }
 
@@ -30,8 +38,8 @@ export function folderSource(folder: string, bytes: number, name = folder, files
   return { name, bytes, read: (warn) => readFolder(folder, warn, files) };
 }
 
-export function dockerSource(volume: string): Source {
-  return { name: `docker:${volume}`, read: (warn) => readDockerVolume(volume, warn) };
+export function dockerSource(docker: DockerData): Source {
+  return { name: `docker:${docker.source}`, docker, read: (warn) => readDockerData(docker, warn) };
 }
 
 /** Throws unless the list of running Docker containers that use some data is empty. */
@@ -66,7 +74,7 @@ export async function openSource(name: string): Promise<Source> {
         fix: "see `docker volume ls`",
       });
     checkStopped(runningUsers(state, { dockerVolume }), name);
-    return dockerSource(dockerVolume);
+    return dockerSource({ type: "volume", source: dockerVolume });
   }
   const stats = statSync(name);
   if (stats.isDirectory()) {
@@ -120,7 +128,7 @@ function dockerVolumeOf(name: string): string | undefined {
   throw cliError("usage", `"${volume}" is not the name of a Docker volume`, { fix: "see `docker volume ls`" });
 }
 
-function noDocker(place: string): Error {
+export function noDocker(place: string): Error {
   return cliError("missing-program", "Docker is not installed or not running", {
     place,
     fix: "start Docker; as root, volumes in /var/lib/docker are also read without it",

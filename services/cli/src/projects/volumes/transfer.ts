@@ -29,6 +29,20 @@ interface CopyOptions {
   readonly progress: Progress;
 }
 
+/** Each copy takes a pod and, with a remote engine, an SSH connection. */
+const PARALLEL_COPIES = 4;
+
+/** Runs copies concurrently. After a failure, it starts no more, and throws once the others have ended. */
+export async function copyEach<T>(items: readonly T[], copy: (item: T) => Promise<unknown>): Promise<void> {
+  const queue = [...items];
+  const errors: unknown[] = [];
+  const work = async (): Promise<void> => {
+    while (queue.length > 0 && errors.length === 0) await copy(queue.shift()!).catch((error) => errors.push(error));
+  };
+  await Promise.all(Array.from({ length: PARALLEL_COPIES }, work));
+  if (errors.length > 0) throw errors[0];
+}
+
 /** Uploads into a new folder, to which the node then switches the volume. Returns the bytes copied. */
 export async function importVolume(
   claim: ClaimRef,
@@ -139,7 +153,9 @@ export async function exportVolume(claim: ClaimRef, destination: Destination, pr
     const total = Number.parseInt(await run("du -sk ."), 10) * 1024;
     return withProgressBar(progress, { name, total }, async (onBytes) => {
       const archive = new PassThrough();
-      void run("tar -cf - --numeric-owner .", { stdout: (data) => write(archive, data) }).then(
+      void run(`tar -cf - --numeric-owner --exclude=./${IMPORT_STAGING} .`, {
+        stdout: (data) => write(archive, data),
+      }).then(
         () => archive.end(),
         (error: Error) => archive.destroy(error),
       );
@@ -157,7 +173,7 @@ export async function exportVolume(claim: ClaimRef, destination: Destination, pr
 }
 
 /** A bound volume determines the node, whatever its taints are. */
-function placementOfBound(name: string): ReturnType<typeof placementOf> {
+export function placementOfBound(name: string): ReturnType<typeof placementOf> {
   return { claims: [name], spec: { tolerations: [{ operator: "Exists", effect: "NoSchedule" }] } };
 }
 

@@ -1,0 +1,80 @@
+/** The order of the steps that hand a site from Docker to the cluster, and back after a failure. */
+import { errorFrom } from "@trireme/base";
+import { cliError } from "../../shared/errors/problem.ts";
+
+const SIGNALS = ["SIGINT", "SIGTERM", "SIGHUP"] as const;
+
+export interface Cutover {
+  stopOld(): Promise<void>;
+  startOld(): Promise<void>;
+  copy(): Promise<void>;
+  /** Sets `MOVE_STATE` on the claims that are copied. */
+  mark(state: "copying" | "unconfirmed" | null): Promise<void>;
+  /** Requests the release. Returns a function that waits for its success. */
+  release(): Promise<() => Promise<void>>;
+  /** Removes the pods and ports of the release, and keeps its volumes. */
+  withdraw(): Promise<void>;
+  note(text: string): void;
+  /** Whether both sides write to the same files, so that they must never run at once. */
+  readonly sharesFiles: boolean;
+}
+
+/** Keeps signals from ending the process. After a signal, `race` throws without waiting for its work. */
+export function deferSignals(): Disposable & { race(work: () => Promise<void>): Promise<void> } {
+  const { promise, resolve } = Promise.withResolvers<void>();
+  let isInterrupted = false;
+  const interrupt = (): void => {
+    isInterrupted = true;
+    resolve();
+  };
+  for (const signal of SIGNALS) process.on(signal, interrupt);
+  return {
+    async race(work) {
+      if (!isInterrupted) await Promise.race([promise, work()]);
+      if (isInterrupted) throw cliError("copy-failed", "the move was interrupted", { fix: "run this command again" });
+    },
+    [Symbol.dispose]: () => SIGNALS.forEach((signal) => process.off(signal, interrupt)),
+  };
+}
+
+export async function cutOver(steps: Cutover): Promise<void> {
+  await steps.mark("copying");
+  using signals = deferSignals();
+  let mayBeReleased = false;
+  try {
+    await steps.stopOld();
+    await signals.race(() => steps.copy());
+    mayBeReleased = true;
+    await steps.mark("unconfirmed");
+    await signals.race(await steps.release());
+  } catch (thrown) {
+    steps.note("the move has failed; returning to the Docker containers");
+    const isAlone = !mayBeReleased || (await withdraw(steps));
+    if (isAlone || !steps.sharesFiles) await startOld(steps);
+    throw thrown;
+  }
+  await steps.mark(null);
+}
+
+/** Returns whether the release is known to be gone. Only then may a later apply replace its data. */
+async function withdraw(steps: Cutover): Promise<boolean> {
+  try {
+    await steps.withdraw();
+    await steps.mark("copying");
+    steps.note("the next `tri up` copies again; until then, `tri volume export` saves what the new services wrote");
+    return true;
+  } catch (thrown) {
+    const fix = "run `tri down`, then `docker compose start`";
+    steps.note(`warning: the new services may still run (${errorFrom(thrown).message}); ${fix}`);
+    return false;
+  }
+}
+
+async function startOld(steps: Cutover): Promise<void> {
+  try {
+    await steps.startOld();
+    steps.note("the Docker containers run again");
+  } catch (thrown) {
+    steps.note(`warning: the site is down (${errorFrom(thrown).message}); run \`docker compose start\` on its machine`);
+  }
+}

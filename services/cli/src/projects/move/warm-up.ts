@@ -1,0 +1,68 @@
+/** Binds the volumes and unpacks the images of workloads before their pods exist. */
+import { type KubeObject, PODS, type Pod, type PodSpec, isPodTerminal } from "@trireme/api";
+import { hasCode } from "@trireme/base";
+import type { ApiClient } from "@trireme/client";
+import { BUSYBOX_IMAGE, COPY_LABEL } from "@trireme/contracts";
+import { waitFor } from "../../kubectl/objects/follow.ts";
+import { cliError } from "../../shared/errors/problem.ts";
+import { claimsOf, placementOf, podSpecOf } from "../volumes/mounts.ts";
+
+/** Returns a pod that only runs `true` in each image. It lists the claims, but mounts none. */
+function warmUpPod(own: PodSpec, workloads: readonly KubeObject[]): Pod {
+  const [claim] = claimsOf(own);
+  const { nodeSelector = {}, tolerations = [], affinity = {}, imagePullSecrets = [] } = own;
+  const { claims, spec } =
+    claim === undefined ? { claims: [], spec: { nodeSelector, tolerations, affinity } } : placementOf(claim, workloads);
+  const shared = {
+    securityContext: { runAsUser: 0, allowPrivilegeEscalation: false },
+    volumeMounts: [{ name: "tools", mountPath: "/.tri" }],
+  };
+  const images = new Set([...(own.initContainers ?? []), ...own.containers].map(({ image }) => image!));
+  return {
+    metadata: { name: "", generateName: "tri-prepare-", labels: { [COPY_LABEL]: "prepare" } },
+    spec: {
+      ...spec,
+      imagePullSecrets,
+      restartPolicy: "Never",
+      automountServiceAccountToken: false,
+      initContainers: [
+        { ...shared, name: "tools", image: BUSYBOX_IMAGE, command: ["cp", "/bin/busybox", "/.tri/true"] },
+      ],
+      containers: [...images].map((image, i) => ({
+        ...shared,
+        name: `image-${i}`,
+        image,
+        imagePullPolicy: "IfNotPresent",
+        command: ["/.tri/true"],
+      })),
+      volumes: [
+        { name: "tools", emptyDir: {} },
+        ...claims.map((claimName, i) => ({ name: `volume-${i}`, persistentVolumeClaim: { claimName } })),
+      ],
+    },
+  };
+}
+
+/** Throws if no node can take a workload within `timeoutMs`. */
+export async function warmUp(
+  client: ApiClient,
+  namespace: string,
+  objects: readonly KubeObject[],
+  timeoutMs: number,
+): Promise<void> {
+  const pods = client.resource<Pod>(PODS, namespace);
+  const hasEnded = (pod: Pod | undefined): true | undefined => pod === undefined || isPodTerminal(pod) || undefined;
+  for (const workload of objects.filter(podSpecOf)) {
+    const object = await pods.create(warmUpPod(podSpecOf(workload)!, objects));
+    try {
+      await waitFor(client, { resource: PODS, object }, hasEnded, AbortSignal.timeout(timeoutMs));
+    } catch (cause) {
+      if (!hasCode(cause, "Timeout")) throw cause;
+      throw cliError("not-ready", `no node has got the images and volumes of ${workload.metadata.name} in time`, {
+        fix: `see \`tri events -n ${namespace}\`, or raise --timeout; the Docker containers keep running`,
+      });
+    } finally {
+      await Promise.allSettled([pods.delete(object.metadata.name)]);
+    }
+  }
+}

@@ -1,0 +1,169 @@
+/** Takes a project back to Docker Compose. Compose creates the containers, and their mounts receive the data. */
+import { basename } from "node:path";
+import { type KubeObject, PERSISTENTVOLUMECLAIMS, type PersistentVolumeClaim } from "@trireme/api";
+import { sleep } from "@trireme/base";
+import {
+  IMPORT_STAGING,
+  MOVE_STATE,
+  ORPHANED_VOLUME,
+  VOLUME_ANNOTATIONS,
+  isStopped,
+  withoutMembers,
+} from "@trireme/contracts";
+import { sh } from "@trireme/diagnosis";
+import { listMembers, startStopped, stopWorkloads } from "@trireme/release";
+import { printLine, printable } from "../../kubectl/objects/output.ts";
+import type { Access } from "../../shared/access/access.ts";
+import { cliError } from "../../shared/errors/problem.ts";
+import { type Progress, formatBytes } from "../../shared/progress.ts";
+import { deferSignals } from "../move/cutover.ts";
+import { type DockerShell, openDockerShell } from "../move/docker-shell.ts";
+import { containersOf, dataBehind, labelOf, namesOf } from "../volumes/compose-containers.ts";
+import type { ClaimRef } from "../volumes/copy-pod.ts";
+import {
+  type DockerData,
+  type DockerState,
+  docker,
+  isRemoteEngine,
+  readDocker,
+  usersOfData,
+} from "../volumes/docker.ts";
+import { type Destination, checkStopped, dockerSource, noDocker } from "../volumes/endpoints.ts";
+import { DISCARD, FINISH, INSPECT, RECEIVE, SWITCH, stagedArchive } from "../volumes/import-scripts.ts";
+import { mountsOf, podSpecOf } from "../volumes/mounts.ts";
+import { annotate, checkUnused, copyEach, exportVolume } from "../volumes/transfer.ts";
+import { removeServices } from "./remove.ts";
+import { listManagedSecrets } from "./secrets.ts";
+import { findMachine } from "./storage.ts";
+
+interface MoveOutOptions {
+  readonly replace?: boolean | undefined;
+  readonly confirm: (consequence: string) => Promise<void>;
+  readonly progress: Progress;
+}
+
+interface Copy {
+  readonly claim: ClaimRef;
+  readonly data: DockerData;
+}
+
+export async function moveOut(access: Access, project: string, options: MoveOutOptions): Promise<void> {
+  const { client } = access;
+  const { progress } = options;
+  const members = await listMembers(client, project);
+  if (!members.some(podSpecOf))
+    throw cliError("not-found", `${project} has no services on this cluster`, { fix: "see `tri status`" });
+  const before = await readDocker();
+  if (before === undefined) throw noDocker(project);
+  checkStopped(namesOf(containersOf(project, before).filter(({ isRunning }) => isRunning)), `the data of ${project}`);
+  for (const line of await lackingUnderCompose(access, project, members)) progress.note(printable(line));
+  await options.confirm(`This stops ${project} on the cluster, and copies its volumes to Docker.`);
+  await docker(["compose", "create", "--no-recreate"]);
+  const state = (await readDocker())!;
+  const copies = await planCopies(access, project, members, state, progress);
+  if (copies.length > 0) {
+    await using shell = await openDockerShell(copies[0]!.claim);
+    for (const { data } of copies) {
+      const { name } = dockerSource(data);
+      checkStopped(usersOfData(state, data), name);
+      // Docker fills a new volume from the image.
+      const isNew = data.type === "volume" && !before.volumes.includes(data.source);
+      if ((await shell.run(data, INSPECT)) !== "empty" && !isNew && !options.replace)
+        throw cliError("file-exists", `${name} already has data`, { fix: "add --replace to overwrite it" });
+    }
+    await copyStopped(access, members, { copies, shell }, progress);
+  }
+  // On one machine, Compose needs the published ports.
+  await removeServices(client, project, members);
+  const [first] = containersOf(project, state);
+  const folder = printable(first ? labelOf(first, "project.working_dir") : ".");
+  printLine(`${project} is down on the cluster, which keeps its volumes; run \`docker compose up -d\` in ${folder}`);
+}
+
+/** Replaces no folder until all have arrived. Starts the services again after a failure. */
+async function copyStopped(
+  { client }: Access,
+  members: readonly KubeObject[],
+  { copies, shell }: { readonly copies: readonly Copy[]; readonly shell: DockerShell },
+  progress: Progress,
+): Promise<void> {
+  const running = members.filter((one) => podSpecOf(one) && !isStopped(one)).map((object) => ({ object }));
+  const folders = copies.filter(({ data }) => data.file === undefined);
+  const receive = async ({ claim, data }: Copy): Promise<void> => {
+    // A mounted file cannot be renamed, and its staging folder ends with the container.
+    const install = data.file === undefined ? "" : sh`cat ${`${IMPORT_STAGING}/new/data/${data.file}`} >./${data.file}`;
+    const destination: Destination = {
+      write: async (entries) => void (await shell.run(data, `${RECEIVE}\n${install}`, stagedArchive(entries))),
+    };
+    await checkUnused(claim);
+    const bytes = await exportVolume(claim, destination, progress);
+    printLine(`volume ${claim.name}: copied ${formatBytes(bytes)} to ${dockerSource(data).name}`);
+  };
+  using signals = deferSignals();
+  try {
+    await stopWorkloads(client, running, { sleep, report: printLine });
+    await signals.race(() => copyEach(folders, receive));
+    for (const copy of copies) if (!folders.includes(copy)) await receive(copy);
+    await copyEach(folders, ({ data }) => shell.run(data, `${SWITCH}\n${FINISH}`));
+    for (const { claim } of copies) await annotate(claim, { [MOVE_STATE]: "unconfirmed" });
+  } catch (thrown) {
+    const now = await listMembers(client, copies[0]!.claim.namespace);
+    const stopped = now.filter(({ metadata }) => running.some(({ object }) => object.metadata.uid === metadata.uid));
+    await startStopped(
+      client,
+      stopped.map((object) => ({ object })),
+      printLine,
+    );
+    await Promise.allSettled([copyEach(folders, ({ data }) => shell.run(data, DISCARD))]);
+    throw thrown;
+  }
+}
+
+/** Finds the place in Docker of each claim that the services write. Warns of those that have none. */
+async function planCopies(
+  access: Access,
+  namespace: string,
+  members: readonly KubeObject[],
+  state: DockerState,
+  progress: Progress,
+): Promise<Copy[]> {
+  const { client } = access;
+  const { items } = await client.resource<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, namespace).list();
+  const specs = members.map((one) => podSpecOf(withoutMembers(one)));
+  const containers = containersOf(namespace, state);
+  const isSameMachine = !isRemoteEngine() && (await findMachine(access)) !== undefined;
+  return items.flatMap(({ metadata: { name, annotations = {} }, spec }) => {
+    const sources = (annotations[VOLUME_ANNOTATIONS.source] ?? "").split("\n");
+    if (!spec.volumeName || annotations[VOLUME_ANNOTATIONS.nfs] || sources.includes(ORPHANED_VOLUME)) return [];
+    const named = sources.flatMap((one) => /^(?:volume|docker):(.+)/.exec(one)?.[1] ?? []);
+    const mounts = specs.flatMap((one) => mountsOf(one, name));
+    if (named.length === 0 && mounts.length > 0 && !mounts.some(({ isWritable }) => isWritable)) return [];
+    const data = dataBehind(name, specs, containers) ?? dataBehind(name, specs, containers, basename(sources[0]!.replace(/^file:/, "")));
+    if (isSameMachine && data && data.source === annotations[VOLUME_ANNOTATIONS.folder]) return [];
+    const isFound = data && (named.length === 0 || named.some((one) => data.source.endsWith(one)));
+    if (!isFound && mounts.some(({ subPath }) => subPath === undefined)) {
+      throw cliError("conflict", `no Docker container of ${namespace} mounts the counterpart of volume ${name}`, {
+        fix: "run `docker compose create` with the files and profiles that are deployed, then this command again",
+      });
+    }
+    // The folder of the project has newer code and compose files than its copy.
+    const isProject = containers.some((one) =>
+      `${labelOf(one, "project.working_dir")}/`.startsWith(`${data?.source}/`),
+    );
+    if (isFound && !isProject) return { claim: { client, namespace, name }, data };
+    progress.note(`warning: volume ${name} is not copied; \`tri volume export ${name} FOLDER\` saves it`);
+    return [];
+  });
+}
+
+async function lackingUnderCompose({ client }: Access, project: string, members: readonly KubeObject[]) {
+  const named = (kind: string): string[] => members.flatMap((one) => (one.kind === kind ? one.metadata.name : []));
+  const secrets = (await listManagedSecrets(client, project)).flatMap(({ data = {} }) => Object.keys(data));
+  return [
+    ...secrets.map((name) => `Compose lacks the stored secret ${name}; provide it in .env or as a file`),
+    ...named("Ingress").map(
+      (name) => `Compose lacks the hosts and certificates of ${name}, unless the file has a proxy`,
+    ),
+    ...named("CronJob").map((name) => `Compose lacks the schedule of ${name}, and runs it once at each start`),
+  ];
+}

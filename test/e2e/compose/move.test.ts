@@ -1,0 +1,101 @@
+/** Goal: a running project moves from Docker Compose and back with all its data. Method: a private Docker engine. */
+import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { type Docker, startDocker } from "../../containers/docker.ts";
+import { composePath } from "../../containers/engine.ts";
+import { CLUSTER, ROOT, ensureCluster, leaveNamespace } from "../cluster.ts";
+import { eventually, must } from "../process.ts";
+
+const HOME = mkdtempSync(join(tmpdir(), "trireme-move-"));
+const PLACES = "/named/rows /anonymous/rows /data/rows /state.db";
+const PORT = 18_493;
+/** Stands in for the SSH client, which Docker runs to reach the socket of another machine. */
+const SSH = '#!/bin/sh\nDOCKER_HOST="$ENGINE" exec docker system dial-stdio\n';
+let docker: Docker;
+
+function shellIn(folder: string) {
+  const cwd = join(HOME, folder);
+  mkdirSync(cwd, { recursive: true });
+  return (script: string): Promise<string> => {
+    const PATH = `${HOME}:${ROOT}:${process.env["PATH"]}`;
+    const env = {
+      ...docker.env,
+      ENGINE: docker.env["DOCKER_HOST"]!,
+      DOCKER_CONFIG: HOME,
+      TRIREME_CLUSTER: CLUSTER,
+      PATH,
+    };
+    return must("sh", ["-ec", `exec </dev/null; ${script}`], { cwd, env, timeoutMs: 300_000 });
+  };
+}
+
+/** Starts a project under Docker. The variable FIRST is a command that precedes the server. */
+async function startSite(name: string, port: number) {
+  const sh = shellIn(name);
+  const app = {
+    image: "only-in-docker",
+    command: ["sh", "-c", "${FIRST:-:}; httpd -p 8080 -h /named; trap exit TERM; sleep 9999 & wait"],
+    restart: "always",
+    ports: [`${port}:8080`],
+    volumes: ["named:/named", "/anonymous", "./data:/data", "./state.db:/state.db"],
+  };
+  writeFileSync(join(HOME, name, "compose.yaml"), JSON.stringify({ services: { app }, volumes: { named: {} } }));
+  await sh("mkdir data; : >state.db; docker compose up -d");
+  return sh;
+}
+
+const append = (program: string, row: string): string =>
+  `${program} exec -T app sh -c 'echo ${row} | tee -a ${PLACES}'`;
+const read = (program: string): string => `${program} exec -T app cat ${PLACES}`;
+const everywhere = (...rows: string[]): string => `${rows.join("\n")}\n`.repeat(4);
+
+beforeAll(async () => {
+  await ensureCluster();
+  docker = await startDocker();
+  mkdirSync(join(HOME, "cli-plugins"));
+  symlinkSync(await composePath(), join(HOME, "cli-plugins/docker-compose"));
+  writeFileSync(join(HOME, "ssh"), SSH, { mode: 0o755 });
+  await shellIn("image/bin")(`cp /bin/busybox .; ./busybox --list | grep -vx busybox | xargs -n1 ln -s busybox
+    tar -c -C .. . | docker import -c 'ENV PATH=/bin' - only-in-docker`);
+}, 400_000);
+afterAll(async () => {
+  await docker[Symbol.asyncDispose]();
+  for (const name of ["move-here", "move-far"]) await leaveNamespace(name);
+  rmSync(HOME, { recursive: true });
+});
+
+describe.concurrent("a project under Docker Compose", { timeout: 600_000 }, () => {
+  it("moves in on its own machine with its port, and out to new containers", async () => {
+    const sh = await startSite("move-here", PORT);
+    const serves = (rows: string) =>
+      eventually("the port serves", async () => expect(await sh(`curl -sSm5 127.0.0.1:${PORT}/rows`)).toBe(rows));
+    await expect(sh("tri up")).rejects.toThrow("confirm with --yes");
+    await sh(append("docker compose", "old"));
+    await serves("old\n");
+    expect(await sh("tri up --yes 2>&1")).toMatch(/s of downtime.*--restart=no/s);
+    await sh(`${append("tri", "new")}; tri up --yes`);
+    await serves("old\nnew\n");
+    await sh("docker compose down --volumes; tri volume export --all --yes");
+    expect(await sh("docker compose up -d 2>&1")).not.toMatch(/warn/i);
+    expect(await sh(read("docker compose"))).toBe(everywhere("old", "new"));
+    await expect(sh("tri up --yes")).rejects.toThrow("either may be newer");
+  });
+
+  it("returns after a failed move from another machine, is copied again, and moves out over the originals", async () => {
+    const old = await startSite("move-far", PORT + 1);
+    const laptop = (script: string) => shellIn("laptop/move-far")(`export DOCKER_HOST=ssh://root@old; ${script}`);
+    await laptop("cp -r ../../move-far/. .");
+    await old(`${append("docker compose", "first")}; chown 12:34 data/rows; chmod 640 data/rows; ln -s rows data/link`);
+    await expect(laptop("FIRST='exit 1' tri up --yes")).rejects.toThrow("the Docker containers run again");
+    await old(append("docker compose", "second"));
+    await laptop(`tri up --yes; ${append("tri", "new")}`);
+    await expect(laptop("tri volume export --all --yes")).rejects.toThrow("--replace");
+    expect(await laptop(read("tri"))).toBe(everywhere("first", "second", "new"));
+    expect(await old("cat data/rows; : >data/stale")).toBe("first\nsecond\n");
+    await laptop("tri volume export --all --yes --replace");
+    expect(await old(`docker compose up -d; ${read("docker compose")}`)).toBe(everywhere("first", "second", "new"));
+    expect(await old("ls -A data; stat -Lc '%u:%g %a' data/link")).toBe("link\nrows\n12:34 640\n");
+  });
+});
