@@ -153,9 +153,7 @@ export async function exportVolume(claim: ClaimRef, destination: Destination, pr
     const total = Number.parseInt(await run("du -sk ."), 10) * 1024;
     return withProgressBar(progress, { name, total }, async (onBytes) => {
       const archive = new PassThrough();
-      void run(`tar -cf - --numeric-owner --exclude=./${IMPORT_STAGING} .`, {
-        stdout: (data) => write(archive, data),
-      }).then(
+      void run("tar -cf - --numeric-owner .", { stdout: (data) => write(archive, data) }).then(
         () => archive.end(),
         (error: Error) => archive.destroy(error),
       );
