@@ -194,7 +194,7 @@ describe("PostgreSQL with 200 MB that docker compose has written", () => {
   const rows = new Map<string, string>();
 
   it.each(Object.entries(MOUNTS))(
-    "is written with the mount `%s`, and not copied while it runs",
+    "is written with the mount `%s`, and not stopped without consent",
     async (name, mount) => {
       const db = { image: "postgres:15", restart: "always", volumes: mount ? [mount] : [], healthcheck };
       const insert = `create table notes as select i, repeat(md5(i::text), 30) as body from generate_series(1, 200000) i`;
@@ -210,8 +210,8 @@ describe("PostgreSQL with 200 MB that docker compose has written", () => {
       expect(rows.get(name)).toMatch(/^200000\|/);
       const refused = await docker.run(`${REMOTE}; cd /var/srv/${name}; tri image push postgres:15 && tri apply`, SLOW);
       expect(refused.code, refused.stderr).not.toBe(0);
-      expect(refused.stderr).toMatch(/docker (?:compose )?stop/);
-      await docker.ok(`cd /var/srv/${name}; docker compose stop`);
+      expect(refused.stderr).toContain("confirm with --yes");
+      expect(await docker.ok(`cd /var/srv/${name}; docker compose exec -T db ${QUERY}`)).toBe(rows.get(name));
     },
   );
 
@@ -221,7 +221,7 @@ describe("PostgreSQL with 200 MB that docker compose has written", () => {
     const token = (await trireme.ok("tri token create")).trim();
     await node.ok(`tri agent --join ${trireme.address} --token ${token} --install`, SLOW);
     for (const name of Object.keys(MOUNTS)) {
-      const script = `${REMOTE}; cd /var/srv/${name}; tri apply >&2 && tri exec -T db ${QUERY}`;
+      const script = `${REMOTE}; cd /var/srv/${name}; tri apply --yes >&2 && tri exec -T db ${QUERY}`;
       expect(await docker.ok(script, SLOW)).toBe(rows.get(name));
     }
     await Promise.all([node.kill(), trireme.kill()]);

@@ -35,6 +35,7 @@ test/e2e/compose/images.test.ts: 170
 test/e2e/compose/isolation.test.ts: 92
 test/e2e/compose/keeps-data.test.ts: 137
 test/e2e/compose/like-docker.test.ts: 212
+test/e2e/compose/move.test.ts: 90
 test/e2e/compose/loop.test.ts: 357
 test/e2e/compose/ports.test.ts: 78
 test/e2e/compose/proxies.test.ts: 52

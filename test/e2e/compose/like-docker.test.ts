@@ -85,7 +85,7 @@ describe.concurrent("as under docker compose", { timeout: 400_000 }, () => {
     });
     await sh("tri apply; tri exec app touch /cache/old; tri apply --force-recreate app; tri apply");
     expect(await sh("tri exec app ls /cache")).toBe("old\n");
-    for (const option of ["-V", "--reuse-volume app-cache"])
+    for (const option of ["-V", "--reuse-volume app-cache", "--switch-volumes app"])
       await expect(sh(`tri apply ${option} --volumes app`)).rejects.toThrow("could delete the data");
     await sh("tri apply -V app; tri apply");
     expect(await sh("tri exec app ls /cache")).toBe("");

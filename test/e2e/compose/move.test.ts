@@ -71,16 +71,16 @@ describe.concurrent("a project under Docker Compose", { timeout: 600_000 }, () =
     const sh = await startSite("move-here", PORT);
     const serves = (rows: string) =>
       eventually("the port serves", async () => expect(await sh(`curl -sSm5 127.0.0.1:${PORT}/rows`)).toBe(rows));
-    await expect(sh("tri up")).rejects.toThrow("confirm with --yes");
+    await expect(sh("tri apply")).rejects.toThrow("confirm with --yes");
     await sh(append("docker compose", "old"));
     await serves("old\n");
-    expect(await sh("tri up --yes 2>&1")).toMatch(/s of downtime.*--restart=no/s);
-    await sh(`${append("tri", "new")}; tri up --yes`);
+    expect(await sh("tri apply --yes 2>&1")).toMatch(/s of downtime.*--restart=no/s);
+    await sh(`${append("tri", "new")}; tri apply --yes`);
     await serves("old\nnew\n");
     await sh("docker compose down --volumes; tri volume export --all --yes");
     expect(await sh("docker compose up -d 2>&1")).not.toMatch(/warn/i);
     expect(await sh(read("docker compose"))).toBe(everywhere("old", "new"));
-    await expect(sh("tri up --yes")).rejects.toThrow("either may be newer");
+    await expect(sh("tri apply --yes")).rejects.toThrow("either may be newer");
   });
 
   it("returns after a failed move from another machine, is copied again, and moves out over the originals", async () => {
@@ -88,9 +88,9 @@ describe.concurrent("a project under Docker Compose", { timeout: 600_000 }, () =
     const laptop = (script: string) => shellIn("laptop/move-far")(`export DOCKER_HOST=ssh://root@old; ${script}`);
     await laptop("cp -r ../../move-far/. .");
     await old(`${append("docker compose", "first")}; chown 12:34 data/rows; chmod 640 data/rows; ln -s rows data/link`);
-    await expect(laptop("FIRST='exit 1' tri up --yes")).rejects.toThrow("the Docker containers run again");
+    await expect(laptop("FIRST='exit 1' tri apply --yes")).rejects.toThrow("the Docker containers run again");
     await old(append("docker compose", "second"));
-    await laptop(`tri up --yes; ${append("tri", "new")}`);
+    await laptop(`tri apply --yes; ${append("tri", "new")}`);
     await expect(laptop("tri volume export --all --yes")).rejects.toThrow("--replace");
     expect(await laptop(read("tri"))).toBe(everywhere("first", "second", "new"));
     expect(await old("cat data/rows; : >data/stale")).toBe("first\nsecond\n");

@@ -127,6 +127,15 @@ it("a folder that a service can write is saved, and is overwritten only on reque
   expect(await inHome("tar -tf media.tar.gz")).toContain("film");
   expect(await failure("restore", "app:/data", "--snapshot", "00000000", "--yes")).toContain("error[backup-failed]");
 
+  await inHome("echo later | tee data/tables/rows acme.json");
+  for (const path of ["/data/tables/rows", "/acme.json"]) {
+    await triOk("cp", "--backup", "latest", `app:${path}`, join(home, "taken"), "-n", PROJECT);
+    expect(await inHome(`cat taken .${path}; rm taken`)).toBe("saved\nlater\n");
+  }
+  await eventually("the temporary volumes are gone", async () =>
+    expect(await kubectl("get", "pv")).not.toContain("tri-backup-"),
+  );
+
   await inHome(`rm -r data/tables; ln -s ${home}/outside data/tables; touch data/later`);
   await inHome("echo later >acme.json");
   expect(await failure("restore", "app")).toMatch(/is \w+ old[^]*is lost[^]*--yes/);

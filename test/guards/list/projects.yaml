@@ -189,6 +189,9 @@
       code: names.delete(claim)
       without: void claim
     - it: treats
+      code: '?.[MOVE_STATE] === "copying"'
+      without: "?.[MOVE_STATE]"
+    - it: treats
       code: " && !hasPods"
       without: ""
     - it: treats
@@ -288,3 +291,17 @@
     - it: a StatefulSet that would delete its claims
       code: " || ownsClaims(object)"
       without: ""
+
+- file: services/cli/src/projects/move/cutover.ts
+  destroys: the copy of a failed move, and files that Docker and the cluster share
+  test: services/cli/src/projects/move/cutover.test.ts
+  guards:
+    - it: only while no release uses it
+      code: await steps.mark("unconfirmed");
+      without: ""
+    - it: only while no release uses it
+      code: await steps.withdraw();
+      without: ""
+    - it: never runs both sides
+      code: isAlone || !steps.sharesFiles
+      without: "true"

@@ -1,6 +1,6 @@
 import { HOSTNAME_LABEL, RESTORED_FROM, VOLUME_NAMESPACE } from "@trireme/api";
 import { expect, it } from "vitest";
-import { backupOwnerOf, ownersOnNode, ownsSnapshot } from "./repositories.ts";
+import { backupOwnerOf, backupReaderName, mayRestoreFrom, ownersOnNode, ownsSnapshot } from "./repositories.ts";
 
 const OLD = "2026-01-01T00:00:00Z";
 const NEW = "2026-02-01T00:00:00Z";
@@ -31,4 +31,12 @@ it("an earlier project's snapshots are owned only after an undo", () => {
     expect(ownsSnapshot(backupOwnerOf(volume, namespace())!, snapshot)).toBe(false);
     expect(ownsSnapshot(backupOwnerOf(volume, namespace({ [RESTORED_FROM]: "old" }))!, snapshot)).toBe(true);
   }
+});
+
+it("a reader of backups gets those of one claim, and only of its own project", () => {
+  const claimRef = { ...volume.spec.claimRef, name: backupReaderName("db", "1") };
+  const owner = backupOwnerOf({ ...volume, spec: { claimRef } }, namespace())!;
+  const paths = ["shop/db/new", "shop/db/old", "shop/web/new", "blog/db/new"];
+  expect(paths.filter((path) => mayRestoreFrom(owner, path))).toEqual(["shop/db/new"]);
+  expect(owner.granted).toBeUndefined();
 });

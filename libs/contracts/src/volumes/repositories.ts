@@ -48,6 +48,17 @@ export interface BackupOwner {
   readonly since: number;
   /** A NAMESPACE/CLAIM whose backups, of any project, an administrator has granted. */
   readonly granted: string | undefined;
+  /** Another NAMESPACE/CLAIM whose backups may be restored, as far as they are of the same project. */
+  readonly sibling?: string | undefined;
+}
+
+/** Returns the name of a claim that may restore the backups of `claim`. `id` is alphanumeric. */
+export const backupReaderName = (claim: string, id: string): string => `tri-backup-${id}.${claim}`;
+
+/** Returns the NAMESPACE/CLAIM behind a {@link backupReaderName}. */
+export function siblingOf({ claimRef }: PersistentVolume["spec"]): string | undefined {
+  const name = /^tri-backup-\w+\.(.+)/.exec(claimRef?.name ?? "")?.[1];
+  return name && `${claimRef?.namespace}/${name}`;
 }
 
 export type FindNamespace = (name: string) => Namespace | undefined;
@@ -69,6 +80,7 @@ export function backupOwnerOf(
     project,
     since: Math.min(...created.map(({ creationTimestamp = "" }) => parseTime(creationTimestamp) ?? Infinity)),
     granted: hasNames(source, 2) ? source : undefined,
+    sibling: siblingOf(spec),
   };
 }
 
@@ -91,6 +103,7 @@ export function isPeerPath(path: string): boolean {
 }
 
 export function mayRestoreFrom(owner: BackupOwner, path: string): boolean {
+  if (owner.sibling !== undefined && path === peerPathOf({ ...owner, claim: owner.sibling })) return true;
   return path === peerPathOf(owner) || (owner.granted !== undefined && path.startsWith(`${owner.granted}/`));
 }
 

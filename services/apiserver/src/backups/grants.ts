@@ -90,7 +90,7 @@ export class OffSiteGrants {
     await pipeline.access.authorizeAttributes({ user }, { group: "", verb: "list", resource: "persistentvolumes" });
     const owners = ownersOnNode(node, volumesIn(cache), namespacesIn(cache));
     if (owners.some((owner) => owner.claim === claim)) return "append";
-    return owners.some(({ granted }) => granted === claim) ? "read" : undefined;
+    return owners.some(({ granted, sibling }) => granted === claim || sibling === claim) ? "read" : undefined;
   }
 
   /** Returns a token, which has the form of a login. */

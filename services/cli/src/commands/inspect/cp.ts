@@ -8,6 +8,8 @@ import { type Target, findResource, podsOf, resolveOne } from "../../kubectl/obj
 import { type Scope, narrowed } from "../../kubectl/objects/scope.ts";
 import { type ContainerOptions, chooseContainer, isRunning } from "../../kubectl/pods/containers.ts";
 import { download, upload } from "../../kubectl/pods/copy.ts";
+import { copyFromBackup } from "../../projects/volumes/from-backup.ts";
+import { withClient } from "../options/access-options.ts";
 import { withContainer } from "../options/container-options.ts";
 import { type ScopeOptions, inScope, withScope } from "../options/scope-options.ts";
 
@@ -26,14 +28,27 @@ export function cpCommand(): Command {
     .argument("<source>", "local path or NAME:PATH")
     .argument("<destination>", "NAME:PATH or local path")
     .option("-L, --follow-link", "copy the targets of symbolic links in the container")
+    .option("--backup <id>", "copy out of this backup, or `latest`; NAME is a service or a volume")
     .addHelpText("after", HELP);
   return withScope(withContainer(command)).action(
-    (source: string, destination: string, options: ScopeOptions & ContainerOptions & { followLink?: boolean }) => {
+    (
+      source: string,
+      destination: string,
+      options: ScopeOptions & ContainerOptions & { followLink?: boolean; backup?: string },
+    ) => {
       const from = REMOTE.exec(source);
       const to = REMOTE.exec(destination);
       if ((from === null) === (to === null))
         throw cliError("usage", "exactly one of source and destination must have the form NAME:PATH");
       const [, name = "", path = ""] = from ?? to ?? [];
+      const { backup } = options;
+      if (backup !== undefined) {
+        if (from === null || (options.index ?? options.container) !== undefined)
+          throw cliError("usage", "--backup needs NAME:PATH as the source, and excludes --index and --container");
+        return withClient(options, (access) =>
+          copyFromBackup(access, { ...options, backup, service: name, path, destination }),
+        );
+      }
       return inScope(options, async (scope) => {
         const { client } = scope;
         const target = await resolveRemote(scope, name);

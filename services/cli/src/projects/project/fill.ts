@@ -220,7 +220,9 @@ async function findOriginal(
   options: FillOptions,
 ): Promise<Found | undefined> {
   const isRepeated = target.annotations[MOVE_STATE] === "copying";
-  const state = isRepeated || options.stopping?.length || isRemoteEngine() ? await docker() : undefined;
+  // A move that was not confirmed has also marked the claims of empty volumes as pending.
+  const isPrepared = isInterrupted(target) && folderOf(target) === undefined;
+  const state = isRepeated || isPrepared || options.stopping?.length || isRemoteEngine() ? await docker() : undefined;
   const data = containerData(target, state);
   if (data === undefined)
     return isRepeated ? undefined : findData(target.claim.namespace, target.volume!, target.files, docker);

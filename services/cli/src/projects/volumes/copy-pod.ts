@@ -19,7 +19,7 @@ export interface ClaimRef {
 /** Runs a shell script in the volume's root folder, and returns its output unless `streams` takes it. */
 export type RunScript = (script: string, streams?: Partial<Streams>) => Promise<string>;
 
-const CONTAINER = "copy";
+export const CONTAINER = "copy";
 const START_TIMEOUT_MS = 180_000;
 const STOP_TIMEOUT_MS = 120_000;
 const MAX_MESSAGE = 2000;

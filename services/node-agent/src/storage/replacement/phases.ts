@@ -16,6 +16,7 @@ import {
   hasHadData,
   isDriverVolume,
   isPinnedElsewhere,
+  siblingOf,
 } from "@trireme/contracts";
 import { mountsBelow } from "@trireme/machine";
 import { claimNamesOf } from "@trireme/scheduling";
@@ -294,7 +295,7 @@ export class Phase {
 
   /** A volume that is granted the backups of a single file gets a folder with that file, as for a copy of a project. */
   private async inShapeOf({ volume, workspace }: Member, data: string): Promise<string> {
-    const grant = volume.metadata.annotations?.[RESTORE_SOURCE];
+    const grant = volume.metadata.annotations?.[RESTORE_SOURCE] ?? siblingOf(volume.spec);
     const original = this.options.informer
       .list()
       .find((one) => one.status?.phase === "Bound" && claimKeyOf(one) === grant);

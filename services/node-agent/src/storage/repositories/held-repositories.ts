@@ -116,7 +116,10 @@ export class HeldRepositories implements PathHandler {
     const { callerOf, root } = this.options;
     const caller = callerOf(request);
     const claim = new URL(request.url ?? "", "https://node").searchParams.get("claim");
-    if (caller !== "server" && !caller.some((owner) => claim === owner.claim || claim === owner.granted))
+    if (
+      caller !== "server" &&
+      !caller.some((owner) => [owner.claim, owner.granted, owner.sibling].includes(claim ?? ""))
+    )
       throw unrelated();
     const paths: string[] = [];
     for await (const path of glob(`${claim || "*/*"}/*`, { cwd: root })) paths.push(path);

@@ -409,8 +409,8 @@ function byLastArrival(a: Copy, b: Copy): number {
   return b.arrivedAt - a.arrivedAt;
 }
 
-function claimsOf({ claim, granted = claim }: BackupOwner): string[] {
-  return [...new Set([claim, granted])];
+function claimsOf({ claim, granted = claim, sibling = claim }: BackupOwner): string[] {
+  return [...new Set([claim, granted, sibling])];
 }
 
 function isComplete({ tags }: Snapshot): boolean {

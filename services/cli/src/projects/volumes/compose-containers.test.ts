@@ -1,0 +1,17 @@
+import { expect, it } from "vitest";
+import { namesOf, stopGroups } from "./compose-containers.ts";
+import type { DockerContainer } from "./docker.ts";
+
+function container(name: string, ...needs: string[]): DockerContainer {
+  const labels: DockerContainer["labels"] = {
+    "com.docker.compose.service": name,
+    "com.docker.compose.depends_on": needs.map((one) => `${one}:service_started:false`).join(),
+  };
+  return { name, labels } as DockerContainer;
+}
+
+it("stops each container before its dependencies, and a cycle at once", () => {
+  const all = [container("db"), container("web", "cache", "db"), container("proxy", "web"), container("cache")];
+  expect(stopGroups(all).map(namesOf)).toEqual([["proxy"], ["web"], ["db", "cache"]]);
+  expect(stopGroups([container("a", "b"), container("b", "a")]).map(namesOf)).toEqual([["a", "b"]]);
+});
