@@ -60,3 +60,5 @@ services/cli/src/projects/volumes/transfer.ts:
   tri volume import: test/e2e/compose/transfer.test.ts
 libs/release/src/plan.ts:
   tri up --volumes: null
+services/cli/src/projects/project/move-out.ts:
+  tri volume export: test/e2e/compose/transfer.test.ts

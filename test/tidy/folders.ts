@@ -45,6 +45,7 @@ const FOLDER_LAYERS: Readonly<Record<string, Layers>> = {
     ["commands"],
     ["admin/recovery", "admin/verify", "projects/watch"],
     ["kubectl/history", "projects/project", "admin/uninstall"],
+    ["projects/move"],
     [
       "admin/backup",
       "projects/clones",

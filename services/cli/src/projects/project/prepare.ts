@@ -81,10 +81,12 @@ export async function prepareDeploy(access: Access, files: Source, options: Prep
     throw cliError("usage", `${name} is running under Docker, and can only move as a whole`, {
       fix: "name no service; or add --no-import to leave Docker and its data alone",
     });
+  // A task has exited, and its image may also exist only in Docker. Running containers take precedence.
+  const imageUsers = old.length > 0 ? [...old, ...containers] : [];
   const { request, whole } = await prepareRequest(client, destination, {
     draft,
     convert: (known) => source.convert(target, { ...known, machineAddress, renewed })!,
-    resolveImages: (applied) => resolveImages(client, applied, deployed.revisions, options, old),
+    resolveImages: (applied) => resolveImages(client, applied, deployed.revisions, options, imageUsers),
     // A direct mount would serve the local copy of a folder instead of the data of the containers.
     findMachine: (mayShare) =>
       findMachine(access, areElsewhere(containers, draft.directory) ? async () => false : mayShare),
