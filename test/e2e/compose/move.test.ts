@@ -13,6 +13,7 @@ const PLACES = "/named/rows /anonymous/rows /data/rows /state.db";
 const PORT = 18_493;
 /** Stands in for the SSH client, which Docker runs to reach the socket of another machine. */
 const SSH = '#!/bin/sh\nDOCKER_HOST="$ENGINE" exec docker system dial-stdio\n';
+const RESTART_POLICY = "docker inspect --format {{.HostConfig.RestartPolicy.Name}} $(docker compose ps --all --quiet)";
 let docker: Docker;
 
 function shellIn(folder: string) {
@@ -74,7 +75,8 @@ describe.concurrent("a project under Docker Compose", { timeout: 600_000 }, () =
     await expect(sh("tri apply")).rejects.toThrow("confirm with --yes");
     await sh(append("docker compose", "old"));
     await serves("old\n");
-    expect(await sh("tri apply --yes 2>&1")).toMatch(/s of downtime.*--restart=no/s);
+    expect(await sh("tri apply --yes 2>&1")).toContain("s of downtime");
+    expect(await sh(RESTART_POLICY)).toBe("unless-stopped\n");
     await sh(`${append("tri", "new")}; tri apply --yes`);
     await serves("old\nnew\n");
     await sh("docker compose down --volumes; tri volume export --all --yes");
@@ -89,6 +91,7 @@ describe.concurrent("a project under Docker Compose", { timeout: 600_000 }, () =
     await laptop("cp -r ../../move-far/. .");
     await old(`${append("docker compose", "first")}; chown 12:34 data/rows; chmod 640 data/rows; ln -s rows data/link`);
     await expect(laptop("FIRST='exit 1' tri apply --yes")).rejects.toThrow("the Docker containers run again");
+    expect(await old(RESTART_POLICY)).toBe("always\n");
     await old(append("docker compose", "second"));
     await laptop(`tri apply --yes; ${append("tri", "new")}`);
     await expect(laptop("tri volume export --all --yes")).rejects.toThrow("--replace");

@@ -262,7 +262,7 @@ const VOLUME = object({
 const NETWORK = object({
   internal: honoured("a NetworkPolicy blocks connections to the outside"),
   external: adapted(
-    "shared with the other projects that use it; a project under Pod Security is reached as SERVICE.PROJECT",
+    "if true, shared with the other projects that use it; a project under Pod Security is reached as SERVICE.PROJECT",
     EXTERNAL.external,
   ),
   ...all("name driver attachable", adapted("all pods share the pod network")),

@@ -2,7 +2,8 @@ import type { Ingress, KubeObject, Service } from "@trireme/api";
 
 /** Container ports of databases, brokers, mail and other servers that do not serve HTTP. */
 const NOT_HTTP = new Set([
-  21, 22, 25, 53, 389, 465, 587, 1025, 1433, 1883, 2181, 3306, 4222, 5432, 5672, 6379, 9042, 9092, 11211, 27017,
+  21, 22, 25, 53, 110, 143, 389, 465, 587, 636, 993, 995, 1025, 1433, 1883, 2181, 3306, 4222, 5432, 5672, 6379, 9042,
+  9092, 11211, 27017,
 ]);
 const HTTPS = new Set([443, 8443, 9443]);
 

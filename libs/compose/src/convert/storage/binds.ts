@@ -325,7 +325,7 @@ class BindMount {
       const filesVolume = this.store(content, `${description}, filled once`, SEED_FOLDER);
       return { ...mounted, seed: { filesVolume, owner: this.ownerFor(content[0]!.owner) } };
     }
-    if (!hasContent) this.note("adapted", `${description}; there are no local files to copy`);
+    if (!hasContent) this.note("adapted", `${description}; nothing is written back`);
     else if (context.isPortable)
       this.note("ignored", `it is too large for a manifest, or unreadable; ${description} starts empty`);
     else

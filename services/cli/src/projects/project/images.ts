@@ -44,7 +44,8 @@ export async function resolveImages(
       known,
       list,
       inspect(request) {
-        if (promoted) return api.inspect({ ...request, image: promoted.get(request.image)!, known: undefined }, progress);
+        if (promoted)
+          return api.inspect({ ...request, image: promoted.get(request.image)!, known: undefined }, progress);
         const running = old.find(({ image }) => image === request.image && !isBuilt(image) && pull !== "always");
         return running ? inspectAsRunning(api, request, running, progress) : api.inspect(request, progress);
       },

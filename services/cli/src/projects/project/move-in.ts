@@ -8,7 +8,14 @@ import { printLine, printable } from "../../kubectl/objects/output.ts";
 import type { Progress } from "../../shared/progress.ts";
 import { type Cutover, cutOver } from "../move/cutover.ts";
 import { warmUp } from "../move/warm-up.ts";
-import { containersOf, labelOf, namesOf, restartContainers, stopContainers } from "../volumes/compose-containers.ts";
+import {
+  containersOf,
+  labelOf,
+  namesOf,
+  restartContainers,
+  returnsAtBoot,
+  stopContainers,
+} from "../volumes/compose-containers.ts";
 import { type DockerContainer, readDocker } from "../volumes/docker.ts";
 import { checkStopped } from "../volumes/endpoints.ts";
 import { annotate } from "../volumes/transfer.ts";
@@ -60,11 +67,9 @@ export async function moveIn(client: ApiClient, move: Move): Promise<void> {
   });
   printLine(`${name} has moved, with ${((performance.now() - start) / 1000).toFixed(1)} s of downtime`);
   progress.note("if the cluster has another address than the old machine, change your DNS records now");
-  const returning = printable(namesOf(old.filter(({ restart }) => restart === "always")).join(" "));
+  const returning = printable(namesOf(old.filter(returnsAtBoot)).join(" "));
   if (returning !== "")
-    progress.note(
-      `warning: Docker's next start runs the old site again; run \`docker update --restart=no ${returning}\``,
-    );
+    progress.note(`the restart policy of ${returning} is now unless-stopped, so that a reboot leaves the old site off`);
 }
 
 /** Describes the writable mounts of the project's services that get no copy. */

@@ -61,7 +61,13 @@ export function stopGroups(containers: readonly DockerContainer[]): DockerContai
   return [unused, ...stopGroups(containers.filter((one) => !unused.includes(one)))];
 }
 
+/** Whether Docker's next start runs a container although it was stopped. */
+export const returnsAtBoot = ({ restart }: DockerContainer): boolean => /^(?:always|on-failure)/.test(restart);
+
+/** Stops containers beyond a reboot, after which they would take the ports and write the folders of their successors. */
 export async function stopContainers(containers: readonly DockerContainer[]): Promise<void> {
+  const returning = namesOf(containers.filter(returnsAtBoot));
+  if (returning.length > 0) await docker(["update", "--restart=unless-stopped", ...returning]);
   for (const group of stopGroups(containers)) await docker(["stop", ...namesOf(group)]);
 }
 
@@ -74,6 +80,8 @@ export async function restartContainers(containers: readonly DockerContainer[]):
     await retryUntil(() => docker(["start", ...namesOf(group)]), START_RETRIES);
     await Promise.allSettled([retryUntil(() => checkStarted(group), START_RETRIES)]);
   }
+  for (const { name, restart } of services.filter(returnsAtBoot))
+    await docker(["update", `--restart=${restart}`, name]);
 }
 
 async function checkStarted(containers: readonly DockerContainer[]): Promise<void> {

@@ -17,6 +17,7 @@ export interface DockerContainer {
   /** The name in the compose file. */
   readonly image: string;
   readonly imageId: string;
+  /** As for `docker update --restart`. */
   readonly restart: string;
   /** The ports that it publishes on its machine. */
   readonly ports: readonly number[];
@@ -42,7 +43,7 @@ interface Inspected {
   Name: string;
   State: { Running: boolean };
   Image: string;
-  HostConfig: { RestartPolicy: { Name: string } };
+  HostConfig: { RestartPolicy: { Name: string; MaximumRetryCount: number } };
   NetworkSettings: { Ports: Record<string, { HostPort: string }[] | null> | null };
   Config: { Image: string; Labels: Record<string, string> | null };
   Mounts: { Type: string; Name?: string; Source: string; Destination: string; RW: boolean }[] | null;
@@ -84,7 +85,7 @@ export async function readDocker(): Promise<DockerState | undefined> {
       isRunning: State.Running,
       image: Config.Image,
       imageId: Image,
-      restart: HostConfig.RestartPolicy.Name,
+      restart: [HostConfig.RestartPolicy.Name, HostConfig.RestartPolicy.MaximumRetryCount].filter(Boolean).join(":"),
       ports: Object.values(NetworkSettings.Ports ?? {}).flatMap((all) => all?.map((one) => Number(one.HostPort)) ?? []),
       labels: Config.Labels ?? {},
       mounts: (Mounts ?? []).map(({ Type: type, Name: name, Source, Destination: target, RW: isWritable }) => ({
