@@ -61,7 +61,7 @@ export class Site {
     await Promise.all(this.#nodes.map(install));
     await machine.ok("umask 077; cat >.ssh/id_ed25519", { input: readFileSync(this.#lab.sshKey, "utf8") });
     await machine.ok(`ssh-keyscan -t ed25519 ${addresses.join(" ")} ${this.docker.machine.address} >.ssh/known_hosts`);
-    await machine.ok("apt-get install -y --no-install-recommends docker-cli");
+    await machine.ok("apt-get install -y --no-install-recommends docker-cli docker-compose");
     const machines = addresses.map((address) => `root@${address}`).join(" ");
     await this.tri.ok(`tri cluster create ${machines} --virtual-ip ${VIRTUAL_IP} --backups --encryption none`);
   }

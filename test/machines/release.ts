@@ -11,9 +11,11 @@ const RELEASE_MS = 600_000;
 const ARCH = process.arch === "x64" ? "amd64" : process.arch;
 let built: Promise<string> | undefined;
 
-/** Builds the release of this checkout for this machine's architecture, once. Returns its folder. */
+/** Builds this checkout's release for this machine, once, unless TRIREME_TEST_RELEASE names one. Returns its folder. */
 export function releaseDir(): Promise<string> {
   built ??= (async () => {
+    const given = process.env["TRIREME_TEST_RELEASE"];
+    if (given) return given;
     const dir = join(ROOT, ".build/test-release");
     await must(join(ROOT, "tri"), ["dev", "release", "--arch", ARCH, "--out", dir], { timeoutMs: RELEASE_MS });
     return dir;
