@@ -1,0 +1,1 @@
+x-trireme: { max_loss: 2m }
