@@ -138,7 +138,9 @@ async function planCopies(
     const named = sources.flatMap((one) => /^(?:volume|docker):(.+)/.exec(one)?.[1] ?? []);
     const mounts = specs.flatMap((one) => mountsOf(one, name));
     if (named.length === 0 && mounts.length > 0 && !mounts.some(({ isWritable }) => isWritable)) return [];
-    const data = dataBehind(name, specs, containers) ?? dataBehind(name, specs, containers, basename(sources[0]!.replace(/^file:/, "")));
+    const data =
+      dataBehind(name, specs, containers) ??
+      dataBehind(name, specs, containers, basename(sources[0]!.replace(/^file:/, "")));
     if (isSameMachine && data && data.source === annotations[VOLUME_ANNOTATIONS.folder]) return [];
     const isFound = data && (named.length === 0 || named.some((one) => data.source.endsWith(one)));
     if (!isFound && mounts.some(({ subPath }) => subPath === undefined)) {
