@@ -1,7 +1,7 @@
 import { type Ingress, type KubeObject, ROLLBACK_ON_ERRORS, podSpecOf, toBase64 } from "@trireme/api";
 import { HOST_VARIABLE, HTPASSWD_KEY, NGINX_PREFIX, PROXY_PREFIX } from "@trireme/contracts";
 import { checksum, sortedByKey } from "../names.ts";
-import type { Context, Service } from "./context.ts";
+import type { Context } from "./context.ts";
 import { awaitedConditions } from "./dependencies.ts";
 import { containerPorts } from "./ports.ts";
 import { caddyRoutes } from "./proxies/caddy.ts";

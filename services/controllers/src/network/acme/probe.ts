@@ -1,6 +1,6 @@
 /** Checks whether an issuer's HTTP-01 challenge would reach the cluster. */
-import http from "node:http";
-import https from "node:https";
+import { get } from "node:http";
+import { get as getWithTls } from "node:https";
 import { isIPv6 } from "node:net";
 import { currentAddresses, isPublic } from "./dns.ts";
 
@@ -22,7 +22,7 @@ export function probe(address: string, port: number, host: string): Promise<stri
       rejectUnauthorized: false,
       signal,
     };
-    const sent = (port === 443 ? https : http).get(options, (response) => {
+    const sent = (port === 443 ? getWithTls : get)(options, (response) => {
       let body = "";
       response.setEncoding("utf8").on("data", (text: string) => {
         body += text;
