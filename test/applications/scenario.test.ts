@@ -25,13 +25,6 @@ describe.each(readdirSync(PROJECTS))("%s", (name) => {
   let stepStart = 0;
   let hasFailed = false;
 
-  const expectHealthy = (): Promise<void> =>
-    within(HEALTHY_MS, "a healthy cluster", async () => {
-      const { health } = JSON.parse((await site.tri.machine.run("tri status -o json")).stdout);
-      // The machines of the lab share their cores.
-      expect(health.problems.filter(({ id }: Any) => !id.startsWith("cpu/"))).toEqual([]);
-    });
-
   beforeAll(async () => {
     ({ application } = await import(join(PROJECTS, name, "application.ts")));
     lab = await openLab(name);
@@ -126,9 +119,15 @@ describe.each(readdirSync(PROJECTS))("%s", (name) => {
   it("goes on without a dead machine, and loses no more than max_loss", async () => {
     const machine = await site.machineOf(application.dataService);
     await machine.kill();
-    await visitor.verify({ from: stepStart - MAX_LOSS_MS, to: performance.now() });
+    const lost = await visitor.verify({ from: stepStart - MAX_LOSS_MS, to: performance.now() });
     await machine.boot();
-    await expectHealthy();
+    await within(HEALTHY_MS, "a healthy cluster that reports the loss", async () => {
+      const { health } = JSON.parse((await site.tri.machine.run("tri status -o json")).stdout);
+      const isLoss = ({ type }: Any): boolean => type === "WritesSetAside";
+      if (lost.length > 0) expect(health.problems.filter(isLoss)).not.toEqual([]);
+      // The machines of the lab share their cores.
+      expect(health.problems.filter((one: Any) => !isLoss(one) && !one.id.startsWith("cpu/"))).toEqual([]);
+    });
     await visitor.verify();
   });
 
