@@ -44,6 +44,7 @@ test/e2e/compose/unchanged.test.ts: 94
 test/e2e/compose/undo.test.ts: 79
 test/e2e/compose/users.test.ts: 121
 test/e2e/compose/volumes.test.ts: 58
+test/e2e/compose/workflow.test.ts: 457
 test/e2e/control-plane/bus.test.ts: 16
 test/e2e/control-plane/elections.test.ts: 8
 test/e2e/control-plane/raft.test.ts: 11
