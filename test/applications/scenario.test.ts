@@ -123,7 +123,7 @@ describe.each(readdirSync(PROJECTS))("%s", (name) => {
     await machine.boot();
     await within(HEALTHY_MS, "a healthy cluster that reports the loss", async () => {
       const { health } = JSON.parse((await site.tri.machine.run("tri status -o json")).stdout);
-      const isLoss = ({ type }: Any): boolean => type === "WritesSetAside";
+      const isLoss = ({ id }: Any): boolean => id.startsWith("writes/");
       if (lost.length > 0) expect(health.problems.filter(isLoss)).not.toEqual([]);
       // The machines of the lab share their cores.
       expect(health.problems.filter((one: Any) => !isLoss(one) && !one.id.startsWith("cpu/"))).toEqual([]);
