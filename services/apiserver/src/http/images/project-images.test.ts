@@ -31,11 +31,13 @@ interface Cluster {
   /** By node: its image, "" if it has none, or its error. The node `arm` has another architecture, and `down` is not Ready. */
   readonly nodes: Readonly<Record<string, NodeImage | "" | { readonly fails: ErrorCode }>>;
   readonly runsOn?: string;
+  /** The node of a pod with a volume. */
+  readonly home?: string;
   /** The list of pushed images. */
   readonly listed?: Readonly<Record<string, string>>;
 }
 
-function create({ nodes, runsOn, listed = {} }: Cluster, changes = {}) {
+function create({ nodes, home, runsOn, listed = {} }: Cluster, changes = {}) {
   const sent: string[] = [];
   const installed: string[] = [];
   const added: string[] = [];
@@ -47,13 +49,17 @@ function create({ nodes, runsOn, listed = {} }: Cluster, changes = {}) {
     cachedIn: ({ resource }: Resource) =>
       resource === "nodes"
         ? Object.keys(nodes).map((name) => ({ metadata: { name }, status: statusOf(name) }))
-        : [{ spec: { nodeName: runsOn, containers: [{ image: "db:1" }] } }],
+        : [
+            { spec: { nodeName: runsOn, containers: [{ image: "db:1" }] } },
+            { spec: { nodeName: home, containers: [], volumes: [{ persistentVolumeClaim: {} }] } },
+          ],
     cachedOrFresh: async () => ({
       object: { metadata: { uid: "u" }, imagePullSecrets: [{ name: "login" }], type: "kubernetes.io/dockercfg" },
     }),
   };
   const post = async ({ metadata: { name } }: Node, path: string, body: string) => {
     if (path.startsWith("/images/") && name === "full") throw new TriremeError("Forbidden", "no room");
+    if (path.startsWith("/images/") && name === "slow") await new Promise(() => {});
     if (path.startsWith("/images/")) return void installed.push(name);
     expect(path).toContain("namespace=shop&uid=u");
     const { image, policy, secrets } = JSON.parse(body) as NodeInspectRequest;
@@ -163,6 +169,26 @@ describe("a pulled image", () => {
     expect(await inspect(apply)).toEqual({ status: "found", image: expect.objectContaining({ reference }) });
     expect(sent.slice(-2)).toEqual(["a IfNotPresent with secrets", "b IfNotPresent with secrets"]);
     expect([added, installed.toSorted()]).toEqual([[held], ["a", "b", "c"]]);
+  });
+
+  it("is pulled first where the project has its volumes", async () => {
+    const { inspect, sent } = create({ nodes: { a: "", b: "", c: "" }, home: "c" });
+    await inspect(apply);
+    expect(sent.slice(-2)).toEqual(["c IfNotPresent with secrets", "a IfNotPresent with secrets"]);
+  });
+
+  it.each([
+    ["slow", ["pending", "pending", "found"]],
+    ["a", ["found", "found", "found"]],
+  ])("delays a release for five minutes at most, and only for the copy to its home: %s", async (home, expected) => {
+    const clock = new ManualClock();
+    const { inspect } = create({ nodes: { a: "", b: "", slow: "" }, home }, { clock });
+    for (const status of expected) {
+      const result = inspect(apply);
+      await new Promise(setImmediate);
+      clock.advance(120_000);
+      expect(await result).toMatchObject({ status });
+    }
   });
 
   it("is held by the first apply after a pull, and needs no node from then on", async () => {

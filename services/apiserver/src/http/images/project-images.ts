@@ -13,10 +13,9 @@ import {
   isNodeReady,
   podImages,
 } from "@trireme/api";
-import { type Clock, TriremeError, errorFrom, hasCode, ignoring, within } from "@trireme/base";
+import { type Clock, TriremeError, errorFrom, hasCode, ignoring } from "@trireme/base";
 import { runtimeFailure } from "@trireme/diagnosis";
 import {
-  IMAGES_PATH,
   type InspectRequest,
   type Inspection,
   type NodeImage,
@@ -38,18 +37,12 @@ import type { ObjectStore } from "../../registry/object-store.ts";
 import type { AgentBody, PostToAgent } from "./agent-requests.ts";
 import { type VerifiedImage, verifyImage } from "./inspection.ts";
 import type { PushedList } from "./pushed-list.ts";
+import { type Copies, Replications, installPath } from "./replications.ts";
 
 /** Maximum number of nodes that are searched for an image, or tried for a request. */
 const MAX_NODES = 16;
 /** Timeout for finding an image on a node, so that a node that has just failed does not stop an inspection. */
 const LOOKUP_MS = 15_000;
-/** Number of nodes that copy an image concurrently. Each node that finishes becomes a source for the rest. */
-const PARALLEL_COPIES = 4;
-const COPY_MS = 900_000;
-/** How long a request waits for the other nodes' copies. They then continue in the background. */
-const REPLICATION_WAIT_MS = 15_000;
-/** Maximum number of images of one namespace that are being copied. Nodes copy further ones when a pod needs them. */
-const MAX_REPLICATIONS = 16;
 /** Maximum number of concurrent uploads of one namespace. Each holds a connection to an agent, and memory there. */
 const MAX_UPLOADS = 8;
 
@@ -82,11 +75,12 @@ type Verified = VerifiedImage | Exclude<NodeInspection, { status: "found" }>;
 /** Inspects, receives and pins the images of namespaces, through the agents. */
 export class ProjectImages {
   private readonly parts: ProjectImagesParts;
-  private readonly replications = new Shares({ total: Infinity, perGroup: MAX_REPLICATIONS });
+  private readonly replications: Replications;
   private readonly uploads = new Shares({ total: Infinity, perGroup: MAX_UPLOADS });
 
   constructor(parts: ProjectImagesParts) {
     this.parts = parts;
+    this.replications = new Replications(parts);
   }
 
   async list({ namespace }: ProjectRequest): Promise<ProjectImageList> {
@@ -170,7 +164,8 @@ export class ProjectImages {
   async commit(request: ProjectRequest, image: string, digest: string): Promise<{ readonly nodes: number }> {
     const name = pushedName(request, image);
     const { node } = await this.first(this.readyNodes(), (one) => this.send(one, request, "commit", "", { digest }));
-    return { nodes: await this.install(request, name, digest, node) };
+    const { complete } = await this.install(request, name, digest, node);
+    return { nodes: 1 + complete };
   }
 
   /** Names a pinned version of another namespace's image, as a push would. The caller authorizes the source. */
@@ -217,7 +212,8 @@ export class ProjectImages {
       return result;
     };
     let answer: Answer<Verified> | undefined;
-    for (const same of Map.groupBy(nodes, architectureOf).values()) {
+    // Unlike a copy, a pull also unpacks the layers.
+    for (const same of Map.groupBy(this.homesFirst(request.namespace, nodes), architectureOf).values()) {
       answer = await this.first(same, pullOn);
       if (answer.result.status !== "missing" || runtimeFailure(answer.result.message) !== "WrongArchitecture") break;
     }
@@ -242,8 +238,7 @@ export class ProjectImages {
       const { node, result } = await this.confirm(request, wanted, reference, first);
       if (result.status !== "found")
         return result.status === "pending" ? result : { ...resolved, notHeld: result.message };
-      await this.install(request, name, reference.split("@")[1]!, node);
-      return resolved;
+      return this.awaitHomes(request, await this.install(request, name, reference.split("@")[1]!, node), resolved);
     } catch (thrown) {
       request.signal.throwIfAborted();
       // The next apply takes a listed image for held.
@@ -320,38 +315,43 @@ export class ProjectImages {
   ): Promise<Inspection> {
     if (result.status !== "found") return result;
     const reference = pinnedImageName(request.namespace, image, result.manifest);
-    if (dryRun !== true) await this.install(request, reference, result.manifest, node);
-    return { status: "found", image: { ...result.image, reference } };
+    const found = { status: "found", image: { ...result.image, reference } } as const;
+    if (dryRun === true) return found;
+    return this.awaitHomes(request, await this.install(request, reference, result.manifest, node), found);
   }
 
-  /** Lists an image whose blobs are on `source`, and copies it to the other nodes. Returns how many have it. */
+  /** Lists an image whose blobs are on `source`, and copies it to the other nodes. */
   private async install(
     { namespace, signal }: ProjectRequest,
     name: string,
     digest: string,
     source: Node,
-  ): Promise<number> {
-    const { clock, list, log, post } = this.parts;
-    const path = `${IMAGES_PATH}images?${new URLSearchParams({ name, digest }).toString()}`;
+  ): Promise<Copies> {
+    const { list, post } = this.parts;
     await list.add(name, digest);
-    await post(source, path, "", signal);
-    let installed = 1;
-    const queue = this.readyNodes().filter(({ metadata }) => metadata.name !== source.metadata.name);
-    const release = this.replications.tryAcquire(namespace);
-    if (release === undefined) return installed;
-    const copy = async (): Promise<void> => {
-      for (let node = queue.shift(); node !== undefined; node = queue.shift()) {
-        try {
-          await post(node, path, "", AbortSignal.timeout(COPY_MS));
-          installed += 1;
-        } catch (err) {
-          log.warn("failed to copy a pushed image to a node", { image: name, node: node.metadata.name, err });
-        }
-      }
-    };
-    const done = Promise.all(Array.from({ length: PARALLEL_COPIES }, copy)).then(release);
-    await within(clock, REPLICATION_WAIT_MS, done);
-    return installed;
+    await post(source, installPath({ name, digest }), "", signal);
+    const others = this.readyNodes().filter(({ metadata }) => metadata.name !== source.metadata.name);
+    return this.replications.replicate(namespace, { name, digest }, this.homesFirst(namespace, others));
+  }
+
+  /** Delays a release while a home lacks its image. Otherwise, a service that stops first is down during the copy. */
+  private awaitHomes({ namespace }: ProjectRequest, { awaited }: Copies, resolved: Inspection): Inspection {
+    const home = this.homesOf(namespace).find((name) => awaited.includes(name));
+    return home === undefined ? resolved : { status: "pending", message: `copying it to the node ${home}` };
+  }
+
+  /** Returns the Ready nodes on which the namespace has pods with volumes, whose successors run nowhere else. */
+  private homesOf(namespace: string): string[] {
+    const pods = [...this.parts.objects.cachedIn(PODS as Resource, namespace)] as Pod[];
+    const tied = pods.filter(({ spec }) => spec.volumes?.some((volume) => volume.persistentVolumeClaim));
+    const names = new Set(tied.map(({ spec }) => spec.nodeName));
+    return this.readyNodes().flatMap(({ metadata: { name } }) => (names.has(name) ? name : []));
+  }
+
+  private homesFirst(namespace: string, nodes: readonly Node[]): Node[] {
+    const homes = this.homesOf(namespace);
+    const rank = ({ metadata }: Node): number => (homes.includes(metadata.name) ? 0 : 1);
+    return nodes.toSorted((a, b) => rank(a) - rank(b));
   }
 
   /** Returns the response of the first node that is reachable. */
