@@ -19,6 +19,7 @@ it.each([
   ["is between crashes", { ready: true, state: running, lastState: crash(), restartCount: 2 }, 5, "failing CrashLoop"],
   ["ends on purpose", { state: done(30), restartCount: 9 }, 0, "starting Restarting"],
   ["has ended on purpose", { ready: true, state: running, lastState: done(30), restartCount: 9 }, 5, "serving"],
+  ["has a port, and keeps ending", { name: "server", state: done(30), restartCount: 1 }, 0, "failing CrashLoop"],
   ["keeps ending at once", { state: done(1), restartCount: 9 }, 0, "failing CrashLoop"],
   ["has recovered", { ready: true, state: running, lastState: crash(), restartCount: 2 }, 14, "serving"],
 ])("a container that %s", (_, container, seconds, expected) => {
@@ -26,7 +27,7 @@ it.each([
   const status = { phase: "Running", conditions, containerStatuses: [{ name: "c", restartCount: 0, ...container }] };
   const pod = {
     metadata: { name: "web", annotations: { [WARM_UP_SECONDS]: "6" } },
-    spec: { containers: [] },
+    spec: { containers: [{ name: "server", ports: [{ containerPort: 3000 }] }] },
     status,
   } as unknown as Pod;
   const { state, reason } = classifyPod(pod, deadlinesAt(seconds * 1000));

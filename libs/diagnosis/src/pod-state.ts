@@ -109,12 +109,12 @@ function reasonOf(pod: Pod, container: ContainerStatus): PodReason {
 
 const isLostWithNode = ({ reason = "" }: { readonly reason?: string }): boolean => reason.endsWith("Unknown");
 
-/** Whether the latest exit is that of a compose service that ends regularly with 0, such as a worker with a time limit. */
+/** Whether the latest exit is that of a compose project's worker that ends regularly with 0, as after a time limit. */
 export function exitsOnPurpose({ metadata, spec }: Pod, { lastState, name, state }: ContainerStatus): boolean {
   const exit = state?.terminated ?? lastState?.terminated;
   if (exit?.exitCode !== 0 || metadata.annotations?.[WARM_UP_SECONDS] === undefined) return false;
-  // Many programs also exit with 0 when a failed probe stops them.
-  if (spec.containers.some((one) => one.name === name && one.livenessProbe)) return false;
+  // Many programs also exit with 0 when a failed probe stops them, and so does a supervisor whose server has failed.
+  if (spec.containers.some((one) => one.name === name && (one.livenessProbe ?? one.ports?.length))) return false;
   return Date.parse(exit.finishedAt ?? "") - Date.parse(exit.startedAt ?? "") >= FULL_RUN_MS;
 }
 

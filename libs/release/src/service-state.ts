@@ -49,6 +49,8 @@ interface Failure {
   readonly fix?: string;
   /** Whether a container keeps exiting under Docker's backoff. */
   readonly isCrashLoop?: boolean;
+  /** How long the run before that exit has lasted at least. */
+  readonly ranMs?: number;
 }
 
 interface Diagnosis {
@@ -401,7 +403,9 @@ function diagnoseContainer(pod: Pod, { name, state, lastState }: ContainerStatus
     const failure = exit.exitCode === 0 ? ENDED : FAILED;
     return { phase: "failing", status: isOutOfMemory ? `${exited}: ${cause}` : exited, failure };
   }
-  const loop = hasDockerBackoff(pod) ? CRASH_LOOP : PERSISTENT;
+  // The times have whole seconds.
+  const ranMs = Math.max(0, Date.parse(exit.finishedAt ?? "") - Date.parse(exit.startedAt ?? "") - 1000 || 0);
+  const loop = hasDockerBackoff(pod) ? { ...CRASH_LOOP, ranMs } : PERSISTENT;
   const failure = reason === "CrashLoop" ? loop : undefined;
   return { phase: "failing", status: cause ? `${exited}: ${cause}` : exited, failure };
 }

@@ -125,8 +125,8 @@ describe("a compose service that crashes", () => {
   /** The seconds at which Docker's backoff starts a program that exits at once. */
   const STARTS = [0, 0.3, 0.8, 1.5, 2.6, 4.5, 8, 15, 28, 54, 105, 165];
 
-  function stateAfter(restartCount: number, state: object, isServer: boolean): ServiceState {
-    const containerStatuses = [{ name: "c", restartCount, state, lastState: { terminated: { exitCode: 1 } } }];
+  function stateAfter(restartCount: number, state: object, isServer: boolean, times = {}): ServiceState {
+    const containerStatuses = [{ name: "c", restartCount, state, lastState: { terminated: { exitCode: 1, ...times } } }];
     const metadata = {
       name: "p",
       namespace: "shop",
@@ -167,6 +167,11 @@ describe("a compose service that crashes", () => {
   it("does not fail soon if its file has a longer monitor", () => {
     const patient = { ...set, spec: { template: { metadata: { annotations: { [WARM_UP_SECONDS]: "10" } } } } };
     expect(serviceState(patient, { pods: [], replicaSets: [] }, { isServer: true }).failsFast).toBe(false);
+  });
+
+  it("fails at its second exit if each run is long", () => {
+    const times = { startedAt: "2027-01-01T00:00:00Z", finishedAt: "2027-01-01T00:00:30Z" };
+    expect(failureOf((second) => stateAfter(Math.floor(second / 30), { running: {} }, true, times), 0).second).toBe(60);
   });
 
   it("fails with the code and the log of an exit that no observation shows", () => {

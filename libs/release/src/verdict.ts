@@ -162,7 +162,7 @@ export function failedServices<T extends Watched>(services: readonly T[], now: n
       service.failingSince = now;
     const failingMs = now - service.failingSince;
     if (!failure.isCrashLoop || service.wasBroken) return failingMs >= failure.graceMs;
-    if (failsFast && !haveOthersStarted) return failingMs >= FAST_FAILURE_MS;
+    if (failsFast && !haveOthersStarted) return failingMs + (failure.ranMs ?? 0) >= FAST_FAILURE_MS;
     // Its database may have come up during the backoff, so only a further exit proves the failure.
     if (failingMs < failure.graceMs) service.exitsInGrace = crashes?.exits;
     return (crashes?.exits ?? 0) > (service.exitsInGrace ?? 0);
