@@ -1,7 +1,7 @@
-import { generateKeyPairSync } from "node:crypto";
+import { X509Certificate, generateKeyPairSync } from "node:crypto";
 import { expect, it } from "vitest";
 import { createCa, sign } from "./ca.ts";
-import { servingPair } from "./serving-pair.ts";
+import { servingCertificate, servingPair } from "./serving-pair.ts";
 
 const ca = await createCa("ca");
 const KEYS = {
@@ -29,4 +29,18 @@ it.each([
 it("rejects oversized chains", () => {
   expect(servingPair(ca.cert.repeat(5), ca.key)).toBeDefined();
   expect(servingPair(ca.cert.repeat(200), ca.key)).toBeUndefined();
+});
+
+it("throws for no damaged certificate, and returns only valid times", async () => {
+  const { privateKey, publicKey } = KEYS.ed25519;
+  const request = { ca, cn: "a", sans: ["a.test"], server: true };
+  const { raw } = new X509Certificate(await sign(request, publicKey.export({ type: "spki", format: "der" })));
+  const key = privateKey.export({ type: "pkcs8", format: "pem" }).toString();
+  const usable = [...raw.keys()].flatMap((index) => {
+    const damaged = Buffer.from(raw.with(index, 0x7f)).toString("base64");
+    const pem = `-----BEGIN CERTIFICATE-----\n${damaged}\n-----END CERTIFICATE-----\n${key}`;
+    return servingCertificate({ pem: btoa(pem) }) ?? [];
+  });
+  expect(usable.flatMap(({ hosts }) => hosts)).toContain("a.test");
+  expect(usable.map(({ fromMs, toMs }) => toMs - fromMs)).not.toContainEqual(Number.NaN);
 });

@@ -62,10 +62,20 @@ export function servingCertificate(data: SecretData = {}): ServingCertificate | 
     return (typeof value === "string" ? Buffer.from(value, "base64") : Buffer.from(value)).toString();
   };
   const pair = servingPair(text("tls.crt"), text("tls.key"));
-  if (pair === undefined) return undefined;
-  const { subjectAltName = "", validFrom, validTo } = new X509Certificate(pair.cert);
-  const hosts = subjectAltName.split(", ").flatMap((name) => /^DNS:([\w*.-]+)$/.exec(name)?.[1]?.toLowerCase() ?? []);
-  return { pem: pair.cert + pair.key, hosts, fromMs: Date.parse(validFrom), toMs: Date.parse(validTo) };
+  return pair && parsePair(pair);
+}
+
+/** OpenSSL loads a certificate with malformed names or times, and decodes these only when they are read. */
+function parsePair(pair: KeyPair): ServingCertificate | undefined {
+  try {
+    const { subjectAltName = "", validFrom, validTo } = new X509Certificate(pair.cert);
+    const hosts = subjectAltName.split(", ").flatMap((name) => /^DNS:([\w*.-]+)$/.exec(name)?.[1]?.toLowerCase() ?? []);
+    const fromMs = Date.parse(validFrom);
+    const toMs = Date.parse(validTo);
+    return Number.isNaN(toMs - fromMs) ? undefined : { pem: pair.cert + pair.key, hosts, fromMs, toMs };
+  } catch {
+    return undefined;
+  }
 }
 
 export function coversHost({ hosts }: ServingCertificate, host: string): boolean {
