@@ -1,5 +1,5 @@
 /** Takes a project back to Docker Compose. Compose creates the containers, and their mounts receive the data. */
-import { basename } from "node:path";
+import { basename, join } from "node:path";
 import { type KubeObject, PERSISTENTVOLUMECLAIMS, type PersistentVolumeClaim } from "@trireme/api";
 import { sleep } from "@trireme/base";
 import {
@@ -21,6 +21,7 @@ import { type DockerShell, openDockerShell } from "../move/docker-shell.ts";
 import { containersOf, dataBehind, labelOf, namesOf } from "../volumes/compose-containers.ts";
 import type { ClaimRef } from "../volumes/copy-pod.ts";
 import {
+  type DockerContainer,
   type DockerData,
   type DockerState,
   docker,
@@ -120,7 +121,7 @@ async function copyStopped(
 }
 
 /** Finds the place in Docker of each claim that the services write. Warns of those that have none. */
-async function planCopies(
+export async function planCopies(
   access: Access,
   namespace: string,
   members: readonly KubeObject[],
@@ -148,14 +149,21 @@ async function planCopies(
         fix: "run `docker compose create` with the files and profiles that are deployed, then this command again",
       });
     }
-    // The folder of the project has newer code and compose files than its copy.
-    const isProject = containers.some((one) =>
-      `${labelOf(one, "project.working_dir")}/`.startsWith(`${data?.source}/`),
-    );
-    if (isFound && !isProject) return { claim: { client, namespace, name }, data };
+    if (isFound && mayReplace(data, containers)) return { claim: { client, namespace, name }, data };
     progress.note(`warning: volume ${name} is not copied; \`tri volume export ${name} FOLDER\` saves it`);
     return [];
   });
+}
+
+/** Whether data is a volume of the project, or its containers can write it. A tenant controls the mounts of the pods. */
+function mayReplace({ source }: DockerData, containers: readonly DockerContainer[]): boolean {
+  // The folder of the project has newer code and compose files than its copy.
+  if (containers.some((one) => `${labelOf(one, "project.working_dir")}/`.startsWith(join(source, "/")))) return false;
+  return containers.some(
+    (one) =>
+      source.startsWith(`${labelOf(one, "project")}_`) ||
+      one.mounts.some((mount) => mount.source === source && mount.isWritable),
+  );
 }
 
 async function lackingUnderCompose({ client }: Access, project: string, members: readonly KubeObject[]) {
