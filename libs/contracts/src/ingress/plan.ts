@@ -100,6 +100,8 @@ const MAX_SECRETS = 250;
 const MAX_TARGETS_SIZE = 1024 * 1024;
 /** The size of a target without its options. */
 const TARGET_SIZE = 512;
+/** The size of the entries that assign a sticky target's clients to its pods. */
+const STICKY_SIZE = 2560;
 
 /** Maximum steps to match a path against all regular expressions of a namespace. */
 const MAX_REGEX_STEPS = 2_000_000;
@@ -394,7 +396,8 @@ class Planner {
   /** Adds a target. If the namespace's targets would be too large, returns one that rejects all requests instead. */
   private addTarget(ingress: Ingress, content: string, target: IngressTarget): IngressTarget {
     const { namespace = "" } = ingress.metadata;
-    const size = (this.sizes.get(namespace) ?? 0) + TARGET_SIZE + content.length;
+    const own = TARGET_SIZE + content.length + (target.options.pinsClients ? STICKY_SIZE : 0);
+    const size = (this.sizes.get(namespace) ?? 0) + own;
     if (size <= MAX_TARGETS_SIZE) {
       this.sizes.set(namespace, size);
       this.shared.set(content, target);

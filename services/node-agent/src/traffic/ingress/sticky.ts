@@ -11,6 +11,8 @@ export const STICKY_MAP = "sticky.map";
 const BUCKETS = 64;
 
 const idOf = (text: string): string => hash("sha256", text).slice(0, 12);
+/** Stands for a backend, whose name may have 1,400 characters. A tenant cannot find a collision of this length. */
+const keyOf = (backend: string): string => hash("sha256", backend).slice(0, 24);
 
 /** Returns a backend's entries of the map. With rendezvous hashing, a change moves only the buckets of that pod. */
 export function stickyEntries(backend: string, slots: Slots): string[] {
@@ -23,18 +25,20 @@ export function stickyEntries(backend: string, slots: Slots): string[] {
     })
     .toSorted((a, b) => (a.id < b.id ? -1 : 1));
   if (pods.length === 0) return [];
+  const key = keyOf(backend);
   const buckets = Array.from({ length: BUCKETS }, (_, bucket) => {
     const { id } = pods.reduce((best, pod) => (pod.scores[bucket]! > best.scores[bucket]! ? pod : best));
-    return `${bucket}/${backend} ${id}`;
+    return `${bucket}/${key} ${id}`;
   });
-  return [...pods.map(({ id, server }) => `${id}@${backend} ${server}`), ...buckets];
+  return [...pods.map(({ id, server }) => `${id}@${key} ${server}`), ...buckets];
 }
 
 /** Renders the rules of a backend. Each Service has its own cookie, since several may share a host. */
 export function stickyRules(backend: string, service = ""): string[] {
   const cookie = `tri-${idOf(service)}`;
-  const toServer = `concat(@${backend}),map_str(${STICKY_MAP})`;
-  const byAddress = `${CLIENT},crc32(1),mod(${BUCKETS}),concat(/${backend}),map_str(${STICKY_MAP})`;
+  const key = keyOf(backend);
+  const toServer = `concat(@${key}),map_str(${STICKY_MAP})`;
+  const byAddress = `${CLIENT},crc32(1),mod(${BUCKETS}),concat(/${key}),map_str(${STICKY_MAP})`;
   const hasServer = "{ var(txn.server) -m found }";
   const isAssigned = "{ var(txn.assigned) -m found }";
   return [
