@@ -106,3 +106,15 @@ it("dead names leave orders for a name of their namespace that works", async () 
   expect(issue).toHaveBeenCalledTimes(51);
   expect(issue.mock.lastCall?.[0]).toEqual(["h149.greedy.test"]);
 });
+
+it("plans the Ingresses once for each change, however many certificates wait", async () => {
+  const { cluster, controller } = await start(() => "it points elsewhere");
+  const stop = controller.watch(() => {});
+  const plans = vi.spyOn(cluster.context.caches.ingressClasses, "list");
+  for (let i = 0; i < 150; i++) await controller.reconcile(`greedy/s${i}`);
+  expect(plans.mock.calls.length).toBeLessThanOrEqual(1);
+  await cluster.context.client.resource(INGRESSES, "greedy").delete("web");
+  cluster.deliver();
+  expect(await controller.reconcile("greedy/s0")).toBeUndefined();
+  stop();
+});

@@ -79,6 +79,8 @@ export class AcmeController implements ReconcilerSpec {
   private readonly busy = new Set<string>();
   /** The orders of the last ORDER_WINDOW_MS, oldest first. */
   private orders: { readonly namespace: string; readonly at: number }[] = [];
+  /** Kept until an input changes: planning reads all Ingresses, and a due certificate may be reconciled each second. */
+  private planned: ReadonlyMap<string, WantedCertificate> | undefined;
 
   constructor(context: ControllerContext, dnsHook = DNS_HOOK_FILE) {
     this.dnsHook = dnsHook;
@@ -87,8 +89,10 @@ export class AcmeController implements ReconcilerSpec {
 
   watch(enqueue: (key: string) => void): () => void {
     const { configMaps, ingressClasses, ingresses, secrets } = this.context.caches;
-    const keys = (): string[] => this.wanted().map(({ namespace, secret }) => `${namespace}/${secret}`);
-    const all = (): void => [...keys(), ...this.due.keys()].forEach((key) => enqueue(key));
+    const all = (): void => {
+      this.planned = undefined;
+      for (const key of [...this.wanted().keys(), ...this.due.keys()]) enqueue(key);
+    };
     return combineSubscriptions(
       ingresses.onChange(all),
       ingressClasses.onChange(all),
@@ -116,7 +120,7 @@ export class AcmeController implements ReconcilerSpec {
 
   async reconcile(key: string): Promise<Outcome | void> {
     const { clock } = this.context;
-    const wanted = this.wanted().find(({ namespace, secret }) => `${namespace}/${secret}` === key);
+    const wanted = this.wanted().get(key);
     const at = wanted && (await this.dueAt(wanted, await readSecret(this.context, wanted.namespace, wanted.secret)));
     if (wanted === undefined || at === undefined) return void this.due.delete(key);
     if (at > clock.now()) {
@@ -236,10 +240,15 @@ export class AcmeController implements ReconcilerSpec {
     return own.length < limit ? 0 : own[0]!.at - start;
   }
 
-  private wanted(): WantedCertificate[] {
+  private wanted(): ReadonlyMap<string, WantedCertificate> {
+    if (this.planned !== undefined) return this.planned;
     const { ingressClasses, ingresses } = this.context.caches;
     const plan = planIngresses(managedIngresses(ingresses.list(), ingressClasses.list()), () => undefined);
-    return [...wantedShared(settingsIn(this.context.caches)["ingress.acme-dns-names"]), ...wantedCertificates(plan)];
+    const shared = wantedShared(settingsIn(this.context.caches)["ingress.acme-dns-names"]);
+    this.planned = new Map(
+      [...wantedCertificates(plan), ...shared].map((one) => [`${one.namespace}/${one.secret}`, one]),
+    );
+    return this.planned;
   }
 
   private async createAccount(): Promise<Outcome> {
