@@ -31,6 +31,8 @@ export function probe(address: string, port: number, host: string): Promise<stri
       response.on("close", () => resolve(body.slice(0, MAX_BODY)));
     });
     sent.on("error", () => resolve(undefined));
+    // After the status 101, a request emits neither a response nor an error.
+    signal.addEventListener("abort", () => resolve(undefined));
   });
 }
 
