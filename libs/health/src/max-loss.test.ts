@@ -76,7 +76,7 @@ it("bounds what any node can put into the alerts of a volume", () => {
 
 it("names the command that continues from a folder that is newer than the restored state", () => {
   const conflict = x.withRecord(volume(FRESH), { check: { phase: "Conflict", newer: [{ node: "node2", epoch: 1 }] } });
-  const fix = "tri volume move uploads -n blog --to node2";
+  const fix = "tri volume move uploads -n blog --to NODE";
   expect(alertsOf(conflict, {}, 0)).toMatchObject([{ type: "VolumeConflict", severity: "Critical", fix }]);
 });
 

@@ -164,9 +164,10 @@ it("leads to the newest data after the cluster's state has returned to before a 
   await tri(`cluster restore ${backup} --recovery-key-file - --force`, key);
   const command = await within(SLOW_MS, "the status advises a move", async () => {
     const text = await tri("status").catch((error: Error) => error.message);
-    const found = /tri (volume move .* --to \w+)/.exec(text)?.[1];
-    expectThat(found !== undefined, text);
-    return found;
+    const found = /tri (volume move .* --to) NODE\b/.exec(text)?.[1];
+    const node = /(\w+)\s+reported\s+newer/.exec(text)?.[1];
+    expectThat(found !== undefined && node !== undefined, text);
+    return `${found} ${node}`;
   });
   expect(secondsIn(before.spec.local!.path)).toEqual(stale);
   await tri(command);

@@ -1,7 +1,7 @@
 import * as api from "@trireme/api";
 import { TriremeError, ignoring, pollUntil, retryUntil, sleep } from "@trireme/base";
 import { projectStore } from "@trireme/client";
-import { SNAPSHOT_TAGS, isConfirmed } from "@trireme/contracts";
+import { SNAPSHOT_TAGS, isConfirmed, recordOf } from "@trireme/contracts";
 import {
   backUpProject,
   moveClaims,
@@ -290,7 +290,9 @@ async function resolveConflicts(world: World): Promise<boolean> {
     const [, name = "", namespace = "", node = ""] = /^tri volume move (\S+) -n (\S+) --to (\S+)$/.exec(fix) ?? [];
     const claim = `${namespace}/${name}`;
     if (!open.includes(claim)) continue;
-    const target = node === "NODE_OF_LAST_PRIMARY" ? ledger.last.get(claim)!.machine.name : node;
+    const [newest] = recordOf(world.volumeOf(claim)!).check?.newer ?? [];
+    if (newest === undefined) continue;
+    const target = node === "NODE_OF_LAST_PRIMARY" ? ledger.last.get(claim)!.machine.name : newest.node;
     context.note(`USER: chooses the folder of ${claim} on ${target}`);
     context.count("conflicts resolved");
     await moveClaims(client, namespace, [name], target, quiet).catch((error: Error) =>

@@ -107,15 +107,19 @@ export function epochCheckProblem(volume: PersistentVolume): string | undefined 
   if (check.phase === "Waiting")
     return `the cluster's state was restored: waiting for ${check.waitingFor?.join(", ")} to report newer data`;
   const nodes = (check.newer ?? []).map(({ node }) => node).join(", ");
-  return `${nodes} reported newer data than the cluster's restored state has`;
+  const advice = "reports are unverified, so choose the first of these nodes that you trust";
+  return `${nodes} reported newer data than the cluster's restored state has on ${homeOf(volume)}; ${advice}`;
 }
 
-/** Returns the command that continues from the newest folder of a volume in conflict, or undefined without one. */
+/**
+ * Returns the command that resolves a volume's conflict, or undefined without one. It names no node, since a stolen
+ * node can report any epoch, and would get the volume's pods, Secrets and backups.
+ */
 export function conflictCommand(volume: PersistentVolume): string | undefined {
   const { name, namespace } = volume.spec.claimRef ?? {};
   const [newest, second] = recordOf(volume).check?.newer ?? [];
   // The members of a database share an epoch, and a standby may lack the last commits.
-  const node = second?.epoch === newest?.epoch ? "NODE_OF_LAST_PRIMARY" : newest?.node;
+  const node = second?.epoch === newest?.epoch ? "NODE_OF_LAST_PRIMARY" : "NODE";
   return newest && `tri volume move ${name} -n ${namespace} --to ${node}`;
 }
 

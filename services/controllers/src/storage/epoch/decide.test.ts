@@ -81,7 +81,8 @@ it("leaves a newer folder on another node to a person, even if the home is silen
   for (const home of [reported("home"), silent("home")]) {
     const volume = decide([home, reported("other", 5), silent("third")]);
     expect(isServed(volume)).toBe(false);
-    expect(x.conflictCommand(volume)).toBe("tri volume move data -n shop --to other");
+    expect(x.conflictCommand(volume)).toBe("tri volume move data -n shop --to NODE");
+    expect(x.epochCheckProblem(volume)).toMatch(/^other reported .* on home; .*unverified/);
     expect(stateOf(volume, "other", 5)).toBe("Newer");
   }
   expect(x.conflictCommand(decide([reported("home", 5), reported("other", 5)]))).toContain("NODE_OF_LAST_PRIMARY");
