@@ -98,10 +98,8 @@ const MAX_SECRETS = 250;
  * for each target, so the limits of single lists do not bound its memory.
  */
 const MAX_TARGETS_SIZE = 1024 * 1024;
-/** The size of a target without its options. */
-const TARGET_SIZE = 512;
-/** The size of the entries that assign a sticky target's clients to its pods. */
-const STICKY_SIZE = 2560;
+/** The size of a target without its options. A sticky one has entries that assign its clients to its pods. */
+const TARGET_SIZE = { plain: 512, sticky: 3072 };
 
 /** Maximum steps to match a path against all regular expressions of a namespace. */
 const MAX_REGEX_STEPS = 2_000_000;
@@ -396,7 +394,7 @@ class Planner {
   /** Adds a target. If the namespace's targets would be too large, returns one that rejects all requests instead. */
   private addTarget(ingress: Ingress, content: string, target: IngressTarget): IngressTarget {
     const { namespace = "" } = ingress.metadata;
-    const own = TARGET_SIZE + content.length + (target.options.pinsClients ? STICKY_SIZE : 0);
+    const own = content.length + (target.options.pinsClients ? TARGET_SIZE.sticky : TARGET_SIZE.plain);
     const size = (this.sizes.get(namespace) ?? 0) + own;
     if (size <= MAX_TARGETS_SIZE) {
       this.sizes.set(namespace, size);

@@ -209,6 +209,7 @@ const INGRESSES = [
   }),
   ingress("small", "small.example", ["/"], { "proxy-body-size": "1k" }),
   ingress("sticky", "sticky.example", ["/"], { affinity: "cookie", "session-cookie-name": "route" }),
+  ingress("pinned", "pinned.example", ["/"], { "+sticky": "true" }),
   ingress("grpc", "grpc.example", ["/"], { "backend-protocol": "GRPCS", "proxy-read-timeout": "600" }),
 ];
 
@@ -638,6 +639,9 @@ it("responds to ACME challenges of hosts with an automatic certificate", async (
 it("limits bodies and sets a cookie for the endpoint", async () => {
   expect((await send("small.example", "/", { headers: { "content-length": "2000" } })).status).toBe(413);
   expect(String((await send("sticky.example", "/")).headers["set-cookie"])).toMatch(/^route=\w+; path=\/; HttpOnly/);
+  const [cookie = ""] = String((await send("pinned.example", "/")).headers["set-cookie"]).split(";");
+  expect(cookie).toMatch(/^tri-\w+=\w+$/);
+  expect((await send("pinned.example", "/", { headers: { cookie } })).headers["set-cookie"]).toBeUndefined();
 });
 
 it("changes hosts, paths and certificates without a reload", async () => {
