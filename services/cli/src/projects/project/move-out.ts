@@ -155,7 +155,7 @@ export async function planCopies(
   });
 }
 
-/** Whether data is a volume of the project, or its containers can write it. A tenant controls the mounts of the pods. */
+/** Whether data is a volume of the project, or its containers can write it. A tenant controls the pods' mounts. */
 function mayReplace({ source }: DockerData, containers: readonly DockerContainer[]): boolean {
   // The folder of the project has newer code and compose files than its copy.
   if (containers.some((one) => `${labelOf(one, "project.working_dir")}/`.startsWith(join(source, "/")))) return false;
