@@ -9,7 +9,7 @@ import { TriremeError, errorFrom, hasCode, readAtMost, repeat, systemClock } fro
 import { errorFromResponse } from "@trireme/client";
 import { type OffSiteAccess, REPOSITORIES_PATH, isPeerPath } from "@trireme/contracts";
 import { checkApiserver } from "@trireme/pki";
-import { probePort } from "@trireme/system";
+import { probePort, rejectUpgrade } from "@trireme/system";
 import { Repository, type RepositoryOptions, type Snapshot } from "./restic.ts";
 import type { RestoreBase } from "./unchanged-files.ts";
 
@@ -221,6 +221,7 @@ export class Holder {
     const outgoing = request({ ...this.target, ...options, path: REPOSITORIES_PATH + path });
     // A machine that has rebooted between two probes responds to a keepalive with a reset.
     outgoing.setSocketKeepAlive(true, QUIET_MS);
+    rejectUpgrade(outgoing);
     this.watch(outgoing);
     return outgoing;
   }

@@ -13,3 +13,4 @@ export {
 } from "./programs.ts";
 export { RetentionClock } from "./retention-clock.ts";
 export { StateFile } from "./state-file.ts";
+export { rejectUpgrade } from "./requests.ts";

@@ -4,6 +4,7 @@ import { type Duplex, Readable } from "node:stream";
 import type { Node } from "@trireme/api";
 import { TriremeError, errorFrom } from "@trireme/base";
 import { errorFromResponse } from "@trireme/client";
+import { rejectUpgrade } from "@trireme/system";
 import { type Agents, connectToAgent } from "../../egress/agents.ts";
 import { secure } from "../../egress/dialer.ts";
 import type { Endpoints } from "../../egress/endpoints.ts";
@@ -33,6 +34,7 @@ export function createPostToAgent({ agents, endpoints }: AgentParts): PostToAgen
       const request = httpRequest({ method: "POST", path, signal, createConnection: () => socket });
       // An error while reading the response is also emitted on the request, and must not go unhandled.
       request.on("error", () => undefined);
+      rejectUpgrade(request);
       if (body instanceof Readable) body.pipe(request);
       else request.end(body);
       const [response] = (await once(request, "response")) as [IncomingMessage];

@@ -16,6 +16,7 @@ import {
 } from "@trireme/api";
 import { ignoringSync, sleep } from "@trireme/base";
 import { NO_INGRESS_TEXT, type PublishedUrl, selectableLabelsOf, urlsOf } from "@trireme/contracts";
+import { rejectUpgrade } from "@trireme/system";
 import type { Access } from "../../shared/access/access.ts";
 import { describePort, listenError, takenPorts } from "../../shared/doctor/ports.ts";
 import { localClusterOf } from "../../lab/local/api.ts";
@@ -215,6 +216,7 @@ export async function probe(
       response.once("data", (part: Buffer) => resolve(String(part) === NO_INGRESS_TEXT ? undefined : answer));
       response.on("close", () => resolve(answer));
     });
+    rejectUpgrade(request);
     request.on("timeout", () => request.destroy());
     // A parse error means that the server has responded in another protocol.
     request.on("error", ({ code }: NodeJS.ErrnoException) =>

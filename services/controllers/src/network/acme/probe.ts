@@ -2,6 +2,7 @@
 import { get } from "node:http";
 import { get as getWithTls } from "node:https";
 import { isIPv6 } from "node:net";
+import { rejectUpgrade } from "@trireme/system";
 import { currentAddresses, isPublic } from "./dns.ts";
 
 const PATH = "/.well-known/acme-challenge/probe";
@@ -30,9 +31,8 @@ export function probe(address: string, port: number, host: string): Promise<stri
       });
       response.on("close", () => resolve(body.slice(0, MAX_BODY)));
     });
+    rejectUpgrade(sent);
     sent.on("error", () => resolve(undefined));
-    // After the status 101, a request emits neither a response nor an error.
-    signal.addEventListener("abort", () => resolve(undefined));
   });
 }
 

@@ -4,6 +4,7 @@ import { type Node, internalIpv4, isNodeReady } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
 import { IMAGES_PATH } from "@trireme/contracts";
 import { type ServingTls, checkAgent } from "@trireme/pki";
+import { rejectUpgrade } from "@trireme/system";
 
 /** Port of the agents' HTTPS server. */
 const AGENT_PORT = 10_250;
@@ -83,6 +84,7 @@ export class Peers {
       outgoing.setTimeout(idleMs, () =>
         outgoing.destroy(new TriremeError("Timeout", `no data received for ${idleMs} ms`)),
       );
+      rejectUpgrade(outgoing);
       outgoing.once("error", reject).once("response", resolve).end();
     });
   }
