@@ -27,9 +27,8 @@ export function serviceContainers(containers: readonly DockerContainer[]): Docke
 
 /** Whether the bind mounts of the containers are not the folders of the project in `directory`. */
 export function areElsewhere(containers: readonly DockerContainer[], directory: string): boolean {
-  return containers.some(
-    (one) => isRemoteEngine() || (one.isRunning && labelOf(one, "project.working_dir") !== directory),
-  );
+  if (containers.length > 0 && isRemoteEngine()) return true;
+  return containers.some((one) => one.isRunning && labelOf(one, "project.working_dir") !== directory);
 }
 
 /** Returns what the containers mount where the pods mount a whole claim, or its only `file`. */

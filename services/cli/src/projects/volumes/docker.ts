@@ -6,7 +6,7 @@ import { once } from "node:events";
 import { existsSync } from "node:fs";
 import { Readable } from "node:stream";
 import { errorFrom } from "@trireme/base";
-import { startProgram, tryProgram } from "@trireme/system";
+import { startProgram, tryProgram, tryProgramSync } from "@trireme/system";
 import { cliError } from "../../shared/errors/problem.ts";
 import { printable } from "../../kubectl/objects/output.ts";
 import { type Entries, type Warn, decode, encode } from "./entries.ts";
@@ -57,8 +57,10 @@ const STALL_MS = 60_000;
 /** Enough for a build, or for the grace period of a database. */
 const COMMAND_MS = 1_800_000;
 
+/** `docker context use` also selects an engine. */
 export function isRemoteEngine(): boolean {
-  return /^(?:ssh|tcp):/.test(process.env["DOCKER_HOST"] ?? "");
+  const inspect = ["docker", "context", "inspect", "--format={{.Endpoints.docker.Host}}"];
+  return /^(?:ssh|tcp):/.test(process.env["DOCKER_HOST"] || tryProgramSync(inspect).stdout);
 }
 
 /** Returns undefined if Docker is not installed or not running. Throws if it is forbidden, or remote and unreachable. */

@@ -2,6 +2,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, expect, it, vi } from "vitest";
+import { isRemoteEngine } from "./docker.ts";
 import { openDestination } from "./endpoints.ts";
 
 const dir = mkdtempSync(join(tmpdir(), "endpoints-"));
@@ -21,4 +22,13 @@ it("exports into no existing volume of Docker", async () => {
   vi.stubEnv("PATH", dir);
   await openDestination("docker:free");
   await expect(openDestination("docker:taken")).rejects.toThrow("already exists");
+});
+
+it("knows that the folders of a remote context are not this machine's", () => {
+  writeFileSync(join(dir, "docker"), '#!/bin/sh\n[ "$1" != context ] || echo ssh://old', { mode: 0o755 });
+  vi.stubEnv("PATH", dir);
+  vi.stubEnv("DOCKER_HOST", undefined);
+  expect(isRemoteEngine()).toBe(true);
+  vi.stubEnv("DOCKER_HOST", "unix:///run/docker.sock");
+  expect(isRemoteEngine()).toBe(false);
 });
