@@ -50,7 +50,7 @@ case $1 in
   volume) ls volumes ;;
   ps | import) echo id ;;
   container) cat containers.json ;;
-  create) sed 's/.*source=//; s/,.*//' <<<"$3" ;;
+  create) sed 's/.*source=//; s/".*//' <<<"$3" ;;
   cp) tar -cf - -C "volumes/\${2%:*}" --transform='flags=rh;s,^[.],volume,' . ;;
 esac
 `;
@@ -61,7 +61,14 @@ function setContainer(isRunning: boolean): void {
     { Type: "volume", Name: `${NS}_pg`, Destination: "/pg", RW: true },
     { Type: "volume", Name: ANONYMOUS, Destination: "/anonymous", RW: true },
   ];
-  const container = { Name: `/${NS}-db-1`, State: { Running: isRunning }, Config: { Labels }, Mounts };
+  const container = {
+    Name: `/${NS}-db-1`,
+    State: { Running: isRunning },
+    Config: { Labels },
+    HostConfig: { RestartPolicy: {} },
+    NetworkSettings: {},
+    Mounts,
+  };
   writeFileSync(join(work, "containers.json"), JSON.stringify([container]));
 }
 
@@ -133,9 +140,9 @@ it("an import replaces data only on request, and only with a complete source", a
   expect(await listing("exported")).toBe(await listing("source"));
 });
 
-it("the first apply waits for Docker's containers to stop, repeats an interrupted copy, and brings all data", async () => {
-  expect(await triFails("apply")).toContain(`docker stop ${NS}-db-1`);
-  expect((await getJson("pvc", "-n", NS)).items).toHaveLength(1);
+it("the first apply stops no container unasked, repeats an interrupted copy, and brings all data", async () => {
+  expect(await triFails("apply")).toContain("confirm with --yes");
+  expect((await getJson("deployments,statefulsets", "-n", NS)).items).toEqual([]);
   setContainer(false);
 
   const killed = spawn(join(ROOT, "tri"), ["volume", "import", "pg", "-"], {
