@@ -5,6 +5,7 @@ import { MOVE_STATE } from "@trireme/contracts";
 import type { Plan } from "@trireme/release";
 import type { Change } from "../../kubectl/manifests/apply.ts";
 import { printLine, printable } from "../../kubectl/objects/output.ts";
+import { cliError } from "../../shared/errors/problem.ts";
 import type { Progress } from "../../shared/progress.ts";
 import { type Cutover, cutOver } from "../move/cutover.ts";
 import { warmUp } from "../move/warm-up.ts";
@@ -14,10 +15,12 @@ import {
   namesOf,
   restartContainers,
   returnsAtBoot,
+  serviceContainers,
   stopContainers,
 } from "../volumes/compose-containers.ts";
 import { type DockerContainer, readDocker } from "../volumes/docker.ts";
 import { checkStopped } from "../volumes/endpoints.ts";
+import { podSpecOf } from "../volumes/mounts.ts";
 import { annotate } from "../volumes/transfer.ts";
 import { type Fill, fillVolumes } from "./fill.ts";
 import { removeServices } from "./remove.ts";
@@ -39,14 +42,20 @@ export async function moveIn(client: ApiClient, move: Move): Promise<void> {
   const { name, objects } = plan.version;
   const readRunning = async (): Promise<DockerContainer[]> =>
     containersOf(name, await readDocker()).filter(({ isRunning }) => isRunning);
+  const planned = await readRunning();
+  const notes = serviceContainers(planned).flatMap((one) => leftBehind(one, move));
   progress.note(`${name} is running under Docker; preparing its images and volumes on the nodes`);
   await warmUp(client, name, objects, move.timeoutMs);
-  const old = await readRunning();
-  for (const line of uncopiedMounts(old, move)) progress.note(printable(line));
-  const names = printable(namesOf(old).join(" "));
+  for (const line of notes) progress.note(printable(line));
+  const names = printable(namesOf(planned).join(" "));
   await move.confirm(
-    `This stops the Docker containers ${names}, copies their data, and starts ${name} on the cluster.`,
+    `This stops the Docker containers ${names}, copies their data, and starts ${name} on the cluster. ` +
+      "If they are only for development, use --no-import instead.",
   );
+  const old = await readRunning();
+  // Another command may have moved the project meanwhile, and this one would replace its newer data.
+  if (old.length === 0)
+    throw cliError("conflict", `${name} no longer runs under Docker`, { fix: "run this command again" });
   progress.note(`stopping ${names}`);
   const start = performance.now();
   await cutOver({
@@ -72,17 +81,24 @@ export async function moveIn(client: ApiClient, move: Move): Promise<void> {
     progress.note(`the restart policy of ${returning} is now unless-stopped, so that a reboot leaves the old site off`);
 }
 
-/** Describes the writable mounts of the project's services that get no copy. */
-function uncopiedMounts(old: readonly DockerContainer[], { fills, plan }: Move): string[] {
-  const { images, volumes } = plan.conversion!;
-  return old
-    .filter((one) => images.some(({ service }) => service === serviceName(labelOf(one, "service"))))
-    .flatMap(({ name, mounts }) =>
-      mounts.flatMap(({ isWritable, source, target, type }) => {
-        const isCopied = fills.some((one) => `${source}/`.startsWith(`${one.source?.docker?.source}/`));
-        if (!isWritable || type === "tmpfs" || isCopied) return [];
-        if (volumes.some(({ folder }) => folder?.path === source)) return `${source} is used in place, and not copied`;
-        return `warning: ${target} of ${name} is not copied from Docker; \`docker cp ${name}:${target} .\` fetches it`;
-      }),
-    );
+/** Describes what the move leaves behind of a container. Throws if its service would start without a part of its folder. */
+function leftBehind(container: DockerContainer, { fills, plan }: Move): string[] {
+  const { mounts, name } = container;
+  const successor = plan.version.objects
+    .flatMap((one) => podSpecOf(one)?.containers ?? [])
+    .find((one) => one.name === serviceName(labelOf(container, "service")));
+  if (successor === undefined)
+    return [`warning: ${name} stops, and neither its service nor its data moves; a profile needs --profile`];
+  const folder = `${labelOf(container, "project.working_dir")}/`;
+  return mounts.flatMap(({ isWritable, source, target, type }) => {
+    if (!isWritable || type === "tmpfs") return [];
+    if (source.startsWith(folder) && !successor.volumeMounts?.some(({ mountPath }) => mountPath === target))
+      throw cliError("conflict", printable(`${successor.name} would start without ${source}, which ${name} mounts`), {
+        fix: "copy it into this folder; or remove the mount, and run `docker compose up -d` first",
+      });
+    if (fills.some((one) => `${source}/`.startsWith(`${one.source?.docker?.source}/`))) return [];
+    if (plan.conversion!.volumes.some((one) => one.folder?.path === source))
+      return `${source} is used in place, and not copied`;
+    return `warning: ${target} of ${name} is not copied from Docker; \`docker cp ${name}:${target} .\` fetches it`;
+  });
 }
