@@ -60,7 +60,7 @@ export async function moveOut(access: Access, project: string, options: MoveOutO
   await options.confirm(`This stops ${project} on the cluster, and copies its volumes to Docker.`);
   await docker(["compose", "create", "--no-recreate"]);
   const state = (await readDocker())!;
-  const copies = await planCopies(access, project, members, state, progress);
+  const { copies, missing } = await planCopies(access, project, members, state, progress);
   if (copies.length > 0) {
     await using shell = await openDockerShell(copies[0]!.claim);
     for (const { data } of copies) {
@@ -75,6 +75,14 @@ export async function moveOut(access: Access, project: string, options: MoveOutO
   }
   // On one machine, Compose needs the published ports.
   await removeServices(client, project, members);
+  if (missing.length > 0)
+    throw cliError(
+      "copy-failed",
+      `${project} is down on the cluster, but Docker lacks the data of ${missing.join(", ")}`,
+      {
+        fix: "run `tri volume export VOLUME FOLDER` for each, put its files in place, and run `docker compose up -d`",
+      },
+    );
   const [first] = containersOf(project, state);
   const folder = printable(first ? labelOf(first, "project.working_dir") : ".");
   printLine(`${project} is down on the cluster, which keeps its volumes; run \`docker compose up -d\` in ${folder}`);
@@ -104,9 +112,12 @@ async function copyStopped(
     await stopWorkloads(client, running, { sleep, report: printLine });
     await signals.race(() => copyEach(folders, receive));
     for (const copy of copies) if (!folders.includes(copy)) await receive(copy);
+    // A release may have started the services again.
+    for (const { claim } of copies) await checkUnused(claim);
     await copyEach(folders, ({ data }) => shell.run(data, `${SWITCH}\n${FINISH}`));
     for (const { claim } of copies) await annotate(claim, { [MOVE_STATE]: "unconfirmed" });
   } catch (thrown) {
+    progress.note("warning: Docker's data may be incomplete; do not start Compose before an export has succeeded");
     const now = await listMembers(client, copies[0]!.claim.namespace);
     const stopped = now.filter(({ metadata }) => running.some(({ object }) => object.metadata.uid === metadata.uid));
     await startStopped(
@@ -119,20 +130,21 @@ async function copyStopped(
   }
 }
 
-/** Finds the place in Docker of each claim that the services write. Warns of those that have none. */
+/** Finds the place in Docker of each claim that the services write. `missing` names the data that has none. */
 async function planCopies(
   access: Access,
   namespace: string,
   members: readonly KubeObject[],
   state: DockerState,
   progress: Progress,
-): Promise<Copy[]> {
+): Promise<{ copies: Copy[]; missing: string[] }> {
   const { client } = access;
   const { items } = await client.resource<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, namespace).list();
   const specs = members.map((one) => podSpecOf(withoutMembers(one)));
   const containers = containersOf(namespace, state);
   const isSameMachine = !isRemoteEngine() && (await findMachine(access)) !== undefined;
-  return items.flatMap(({ metadata: { name, annotations = {} }, spec }) => {
+  const missing: string[] = [];
+  const copies = items.flatMap(({ metadata: { name, annotations = {} }, spec }) => {
     const sources = (annotations[VOLUME_ANNOTATIONS.source] ?? "").split("\n");
     if (!spec.volumeName || annotations[VOLUME_ANNOTATIONS.nfs] || sources.includes(ORPHANED_VOLUME)) return [];
     const named = sources.flatMap((one) => /^(?:volume|docker):(.+)/.exec(one)?.[1] ?? []);
@@ -154,8 +166,10 @@ async function planCopies(
     );
     if (isFound && !isProject) return { claim: { client, namespace, name }, data };
     progress.note(`warning: volume ${name} is not copied; \`tri volume export ${name} FOLDER\` saves it`);
+    if (mounts.length > 0 && !sources[0]!.startsWith("configuration:")) missing.push(name);
     return [];
   });
+  return { copies, missing };
 }
 
 async function lackingUnderCompose({ client }: Access, project: string, members: readonly KubeObject[]) {

@@ -1,0 +1,127 @@
+/** The decisions of a move in either direction, with stand-ins for Docker and for the copies. */
+import { MOVE_STATE, VOLUME_ANNOTATIONS } from "@trireme/contracts";
+import { listMembers, startStopped } from "@trireme/release";
+import { beforeEach, expect, it, vi } from "vitest";
+import { openDockerShell } from "../move/docker-shell.ts";
+import { docker, readDocker } from "../volumes/docker.ts";
+import { SWITCH } from "../volumes/import-scripts.ts";
+import { annotate, checkUnused, exportVolume } from "../volumes/transfer.ts";
+import { planFills } from "./fill.ts";
+import { moveIn } from "./move-in.ts";
+import { moveOut } from "./move-out.ts";
+import { removeServices } from "./remove.ts";
+
+vi.mock("@trireme/release", () => ({ listMembers: vi.fn(), startStopped: vi.fn(), stopWorkloads: vi.fn() }));
+vi.mock("../move/docker-shell.ts", () => ({ openDockerShell: vi.fn() }));
+vi.mock("../move/warm-up.ts", () => ({ warmUp: vi.fn() }));
+vi.mock("./remove.ts", () => ({ removeServices: vi.fn() }));
+vi.mock("./secrets.ts", () => ({ listManagedSecrets: async () => [] }));
+vi.mock("./storage.ts", () => ({ findMachine: vi.fn() }));
+vi.mock("../volumes/docker.ts", async (original) => ({
+  ...(await original<object>()),
+  docker: vi.fn(),
+  readDocker: vi.fn(),
+  isRemoteEngine: () => true,
+}));
+vi.mock("../volumes/transfer.ts", async (original) => ({
+  ...(await original<object>()),
+  annotate: vi.fn(),
+  checkUnused: vi.fn(),
+  exportVolume: vi.fn(async () => 0),
+  usersOf: async () => [],
+}));
+
+const POD = {
+  containers: [{ name: "web", volumeMounts: [{ name: "v", mountPath: "/data" }] }],
+  volumes: [{ name: "v", persistentVolumeClaim: { claimName: "data" } }],
+};
+const WEB = { kind: "Deployment", metadata: { name: "web" }, spec: { template: { spec: POD } } };
+const progress = { note: vi.fn() };
+const run = vi.fn(async (_data: unknown, _script: string) => "data");
+
+function setContainer({ isRunning = false, service = "web", source = "/srv/shop/data", target = "/data" }): void {
+  const labels = {
+    "com.docker.compose.project": "shop",
+    "com.docker.compose.project.working_dir": "/srv/shop",
+    "com.docker.compose.service": service,
+  };
+  const container = { name: service, isRunning, labels, mounts: [{ type: "bind", source, target, isWritable: true }] };
+  vi.mocked(readDocker).mockResolvedValue({ volumes: [], containers: [container as never] });
+}
+
+function clientWith(annotations: object): never {
+  const items = [{ metadata: { name: "data", annotations }, spec: { volumeName: "pv" } }];
+  return { resource: () => ({ list: async () => ({ items }) }) } as never;
+}
+
+function enter(confirm: () => void): Promise<void> {
+  const plan = { version: { name: "shop", objects: [WEB] }, conversion: { volumes: [] } };
+  return moveIn(clientWith({}), { plan, fills: [{ claim: {} }], progress, confirm } as never);
+}
+
+function leave(replace = true): Promise<void> {
+  const client = clientWith({ [VOLUME_ANNOTATIONS.source]: "folder:./data" });
+  return moveOut({ client } as never, "shop", { replace, confirm: vi.fn(), progress } as never);
+}
+
+const hasSwitched = (): boolean => run.mock.calls.some(([, script]) => script.includes(SWITCH));
+
+beforeEach(() => {
+  vi.resetAllMocks();
+  vi.mocked(listMembers).mockResolvedValue([WEB] as never);
+  vi.mocked(openDockerShell).mockResolvedValue({ run, async [Symbol.asyncDispose]() {} });
+  setContainer({});
+});
+
+it("stops no container whose file the new service would lack", async () => {
+  setContainer({ isRunning: true, source: "/srv/shop/app.db", target: "/app.db" });
+  await expect(enter(() => {})).rejects.toThrow("would start without /srv/shop/app.db");
+  expect(docker).not.toHaveBeenCalled();
+});
+
+it("names a container without a successor before it asks", async () => {
+  setContainer({ isRunning: true, service: "worker" });
+  await expect(enter(() => Promise.reject(new Error("declined")))).rejects.toThrow("declined");
+  expect(progress.note).toHaveBeenCalledWith(expect.stringContaining("warning: worker stops"));
+});
+
+it("leaves the volumes alone if another command has moved the project during the question", async () => {
+  setContainer({ isRunning: true });
+  await expect(enter(() => setContainer({}))).rejects.toThrow("no longer runs");
+  expect(annotate).not.toHaveBeenCalled();
+});
+
+it.each([
+  ["copying", "left from a failed move"],
+  ["unconfirmed", "either may be newer"],
+])("starts no service on a volume that is marked as %s", async (mark, message) => {
+  const plan = { changes: [{ manifest: { object: WEB } }] };
+  await expect(planFills(clientWith({ [MOVE_STATE]: mark }), "shop", plan as never, {} as never)).rejects.toThrow(
+    message,
+  );
+});
+
+it("replaces Docker's data only on request, and then marks the cluster's", async () => {
+  await expect(leave(false)).rejects.toThrow("already has data");
+  expect(hasSwitched()).toBe(false);
+  await leave();
+  expect(hasSwitched()).toBe(true);
+  expect(annotate).toHaveBeenCalledWith(expect.anything(), { [MOVE_STATE]: "unconfirmed" });
+});
+
+it("never replaces the project's folder, and fails for the lack of its data", async () => {
+  setContainer({ source: "/srv/shop" });
+  await expect(leave()).rejects.toThrow("Docker lacks the data of data");
+  expect(hasSwitched()).toBe(false);
+});
+
+it("stays on the cluster if a service has started during the export", async () => {
+  vi.mocked(exportVolume).mockImplementation(async () => {
+    vi.mocked(checkUnused).mockRejectedValue(new Error("in use"));
+    return 0;
+  });
+  await expect(leave()).rejects.toThrow("in use");
+  expect(hasSwitched()).toBe(false);
+  expect(startStopped).toHaveBeenCalled();
+  expect(removeServices).not.toHaveBeenCalled();
+});
