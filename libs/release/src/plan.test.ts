@@ -1,6 +1,6 @@
 import type { PersistentVolumeClaim } from "@trireme/api";
 import { type Conversion, convert, loadProject } from "@trireme/compose";
-import { COMPOSE_MANAGER, IMPORT_READ_ONLY, IMPORT_STATE, PORT_CONFLICT } from "@trireme/contracts";
+import { COMPOSE_MANAGER, IMPORT_READ_ONLY, IMPORT_STATE, MOVE_STATE, PORT_CONFLICT } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import {
   type Deployed,
@@ -81,6 +81,7 @@ it.each([
   [{ [IMPORT_STATE]: "pending" }, 1],
   [{ [IMPORT_STATE]: "switching" }, 1],
   [{ [IMPORT_READ_ONLY]: "true" }, 1],
+  [{ [MOVE_STATE]: "copying" }, 1],
 ])("a mounted claim with %j causes %d obstacles", (annotations, count) => {
   expect(planned(WITH_DB, running(WITH_DB, annotations)).obstacles).toHaveLength(count);
 });

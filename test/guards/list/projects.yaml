@@ -305,3 +305,14 @@
     - it: never runs both sides
       code: isAlone || !steps.sharesFiles
       without: "true"
+
+- file: services/cli/src/projects/project/move-out.ts
+  destroys: the data in Docker's volumes and folders
+  test: services/cli/src/projects/project/move.test.ts
+  guards:
+    - it: only on request
+      code: "!options.replace"
+      without: "false"
+    - it: never replaces the project's folder
+      code: " && !isProject"
+      without: ""

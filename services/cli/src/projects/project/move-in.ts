@@ -81,7 +81,7 @@ export async function moveIn(client: ApiClient, move: Move): Promise<void> {
     progress.note(`the restart policy of ${returning} is now unless-stopped, so that a reboot leaves the old site off`);
 }
 
-/** Describes what the move leaves behind of a container. Throws if its service would start without a part of its folder. */
+/** Describes what the move leaves behind of a container. Throws if its service would lack a part of its folder. */
 function leftBehind(container: DockerContainer, { fills, plan }: Move): string[] {
   const { mounts, name } = container;
   const successor = plan.version.objects
