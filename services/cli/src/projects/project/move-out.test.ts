@@ -34,7 +34,7 @@ it.each([
   const mounts = [{ type, source, target: "/mnt", isWritable: mode === "rw" }];
   const state = { volumes: [], containers: [{ labels: LABELS, mounts } as unknown as DockerContainer] };
   const note = vi.fn<(text: string) => void>();
-  const copies = await planCopies(access, "shop", [WORKLOAD as KubeObject], state, { note } as never);
+  const { copies } = await planCopies(access, "shop", [WORKLOAD as KubeObject], state, { note } as never);
   expect(copies.map(({ data }) => data.source)).toEqual(isCopied ? [source] : []);
   expect(note).toHaveBeenCalledTimes(isCopied ? 0 : 1);
 });
