@@ -12,6 +12,8 @@ export interface Application {
   readonly origin: "same machine" | "ssh";
   /** The service whose machine is rebooted, and later dies. */
   readonly dataService: string;
+  /** The place of `read` that gets standbys, and so may lose nothing with a machine. */
+  readonly replicated?: string;
   /** Changes the application's image. */
   readonly goodRelease: Edit;
   /** A plausible mistake on top of the good release, after which the site does not work. */

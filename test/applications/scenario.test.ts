@@ -76,7 +76,7 @@ describe.each(readdirSync(PROJECTS))("%s", (name) => {
 
   it("takes a good release", async () => {
     await site.writeCompose(application.goodRelease);
-    await site.tri.ok("tri up");
+    expect(await site.tri.ok("tri up")).toMatch(/: image .* -> [^]*revision 2 is running/);
     await visitor.verify();
   });
 
@@ -119,7 +119,7 @@ describe.each(readdirSync(PROJECTS))("%s", (name) => {
   it("goes on without a dead machine, and loses no more than max_loss", async () => {
     const machine = await site.machineOf(application.dataService);
     await machine.kill();
-    const lost = await visitor.verify({ from: stepStart - MAX_LOSS_MS, to: performance.now() });
+    const lost = await visitor.verify({ from: stepStart - MAX_LOSS_MS, to: performance.now() }, application.replicated);
     await machine.boot();
     await within(HEALTHY_MS, "a healthy cluster that reports the loss", async () => {
       const { health } = JSON.parse((await site.tri.machine.run("tri status -o json")).stdout);

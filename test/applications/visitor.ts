@@ -56,8 +56,8 @@ export class Visitor {
     });
   }
 
-  /** Returns the newly missing writes. Throws if one of them is outside of the period `mayLose`. */
-  async verify(mayLose?: Period): Promise<readonly Write[]> {
+  /** Returns the newly missing writes. Throws if one of them is outside of the period `mayLose`, or in `safePlace`. */
+  async verify(mayLose?: Period, safePlace?: string): Promise<readonly Write[]> {
     await this.nextWrite();
     const expected = this.#writes.filter(({ word }) => !this.#discarded.has(word));
     const isExcused = ({ from, to }: Write): boolean => mayLose !== undefined && to > mayLose.from && from < mayLose.to;
@@ -66,7 +66,7 @@ export class Visitor {
       const missing = places.flatMap(([place, text]) =>
         expected.filter(({ word }) => !text.includes(word)).map((write) => ({ place, write })),
       );
-      const unexcused = missing.filter(({ write }) => !isExcused(write));
+      const unexcused = missing.filter(({ place, write }) => place === safePlace || !isExcused(write));
       expectThat(unexcused.length === 0, unexcused.map(({ place, write }) => `no ${write.word} in ${place}`).join());
       return [...new Set(missing.map(({ write }) => write))];
     });

@@ -19,6 +19,7 @@ export const application: Application = {
   port: 8008,
   origin: "same machine",
   dataService: "db",
+  replicated: "messages",
   goodRelease: ["synapse:latest", "synapse:v1"],
   badRelease: ["/data/homeserver.yaml", "/data/homeserver.yml"],
 
