@@ -319,6 +319,7 @@ export function isCanary(annotations: Readonly<Record<string, string>> = {}): bo
 
 /** Whether an annotation of an Ingress restricts its clients. */
 export function isRestriction(key: string, text: string): boolean {
+  if (key === `${PROXY_PREFIX}logins`) return true;
   return CONTROLLERS.test(key) && (RESTRICTS.test(key.slice(key.indexOf("/") + 1)) || AUTH_DIRECTIVE.test(text));
 }
 

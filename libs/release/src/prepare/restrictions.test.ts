@@ -1,6 +1,6 @@
 import type { Api, KubeObject, ResourceName, Service } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
-import { NGINX_PREFIX, SOURCE_RANGES } from "@trireme/contracts";
+import { NGINX_PREFIX, PROXY_PREFIX, SOURCE_RANGES } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { restrictedLike } from "./restrictions.ts";
 
@@ -44,6 +44,13 @@ it("keeps the restrictions of the original's Ingress for which the file has no v
     { [ALLOWED]: "192.0.2.0/24", [LOGIN]: "testers" },
     {},
   ]);
+});
+
+it("keeps the format of a password with its Secret", async () => {
+  const live = { [LOGIN]: "login", [`${PROXY_PREFIX}logins`]: "true" };
+  const api = apiWith(object("Ingress", "web", {}, live));
+  const [copy] = await restrictedLike(api, "blog", [object("Ingress", "web", {})], () => {});
+  expect(copy!.metadata.annotations).toEqual(live);
 });
 
 it("warns a user that may not read the original", async () => {
