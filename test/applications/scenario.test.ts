@@ -84,7 +84,7 @@ describe.each(readdirSync(PROJECTS))("%s", (name) => {
     await site.writeCompose(application.goodRelease, application.badRelease);
     const { code, stdout } = await site.tri.run("tri up");
     expect(code).toBe(1);
-    expect(stdout).toContain("rolled back");
+    expect(stdout).toContain("was rolled back to revision 2, which is running");
     await visitor.verify();
   });
 

@@ -16,6 +16,7 @@ sim-data --seeds=2000: 5123
 sim-projects: unmeasured
 sim-projects --ci: 27
 soak: unmeasured
+test/applications/scenario.test.ts: unmeasured
 test/containers/checks.test.ts --fault kill the leader: 1
 test/containers/compose.test.ts: unmeasured
 test/containers/containers.test.ts: 337
@@ -35,8 +36,8 @@ test/e2e/compose/images.test.ts: 170
 test/e2e/compose/isolation.test.ts: 92
 test/e2e/compose/keeps-data.test.ts: 137
 test/e2e/compose/like-docker.test.ts: 212
-test/e2e/compose/move.test.ts: 90
 test/e2e/compose/loop.test.ts: 357
+test/e2e/compose/move.test.ts: 90
 test/e2e/compose/ports.test.ts: 78
 test/e2e/compose/proxies.test.ts: 52
 test/e2e/compose/releases.test.ts: 116
