@@ -18,6 +18,8 @@ export interface Application {
   readonly goodRelease: Edit;
   /** A plausible mistake on top of the good release, after which the site does not work. */
   readonly badRelease: Edit;
+  /** Whether that release stays, because visitors get a new version after a task. The user then corrects it. */
+  readonly needsCorrection?: boolean;
   /** Installs and starts it under Docker, as its makers describe. `shell` is in the project's folder. */
   install(shell: Shell, browser: Browser): Promise<void>;
   /** Starts a session. Throws if that fails. */

@@ -84,7 +84,11 @@ describe.each(readdirSync(PROJECTS))("%s", (name) => {
     await site.writeCompose(application.goodRelease, application.badRelease);
     const { code, stdout } = await site.tri.run("tri up");
     expect(code).toBe(1);
-    expect(stdout).toContain("was rolled back to revision 2, which is running");
+    if (application.needsCorrection) {
+      expect(stdout).toMatch(/revision 3 stays.*apply a corrected version/);
+      await site.writeCompose(application.goodRelease);
+      await site.tri.ok("tri up");
+    } else expect(stdout).toContain("was rolled back to revision 2, which is running");
     await visitor.verify();
   });
 

@@ -12,6 +12,7 @@ export const application: Application = {
   dataService: "rabbitmq",
   goodRelease: ["notes:1.0", "notes:1.1"],
   badRelease: ["RABBITMQ_PASSWORD}@", "POSTGRES_PASSWORD}@"],
+  needsCorrection: true,
 
   async install(shell, browser) {
     await shell.ok("docker compose up --detach");

@@ -1,11 +1,25 @@
 /** Binds the volumes and unpacks the images of workloads before their pods exist. */
-import { type KubeObject, PODS, type Pod, type PodSpec, isPodTerminal } from "@trireme/api";
+import {
+  type KubeObject,
+  NODES,
+  type Node,
+  PODS,
+  type Pod,
+  type PodSpec,
+  isNodeReady,
+  isPodTerminal,
+} from "@trireme/api";
 import { hasCode } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import { BUSYBOX_IMAGE, COPY_LABEL } from "@trireme/contracts";
 import { waitFor } from "../../kubectl/objects/follow.ts";
+import { ignoreForbidden } from "../../kubectl/objects/scope.ts";
 import { cliError } from "../../shared/errors/problem.ts";
 import { claimsOf, placementOf, podSpecOf } from "../volumes/mounts.ts";
+import { copyEach } from "../volumes/transfer.ts";
+
+/** Further nodes unpack an image when they get its first pod. */
+const MAX_NODES = 8;
 
 /** Returns a pod that only runs `true` in each image. It lists the claims, but mounts none. */
 function warmUpPod(own: PodSpec, workloads: readonly KubeObject[]): Pod {
@@ -43,6 +57,21 @@ function warmUpPod(own: PodSpec, workloads: readonly KubeObject[]): Pod {
   };
 }
 
+/** Returns the pods that prepare a workload. Without a volume it may start on any of `nodes`, so each gets one. Pure. */
+export function warmUpPods(own: PodSpec, workloads: readonly KubeObject[], nodes: readonly string[]): Pod[] {
+  const pod = warmUpPod(own, workloads);
+  if (claimsOf(own).length > 0 || nodes.length === 0) return [pod];
+  return nodes.slice(0, MAX_NODES).map((node) => {
+    // The workload's own rules may exclude the node.
+    const preference = { matchFields: [{ key: "metadata.name", operator: "In" as const, values: [node] }] };
+    const nodeAffinity = {
+      ...own.affinity?.nodeAffinity,
+      preferredDuringSchedulingIgnoredDuringExecution: [{ weight: 100, preference }],
+    };
+    return { ...pod, spec: { ...pod.spec, affinity: { nodeAffinity } } };
+  });
+}
+
 /** Throws if no node can take a workload within `timeoutMs`. */
 export async function warmUp(
   client: ApiClient,
@@ -51,18 +80,22 @@ export async function warmUp(
   timeoutMs: number,
 ): Promise<void> {
   const pods = client.resource<Pod>(PODS, namespace);
+  const { items = [] } = (await ignoreForbidden(client.resource<Node>(NODES).list())) ?? {};
+  const nodes = items.filter(isNodeReady).map(({ metadata }) => metadata.name);
   const hasEnded = (pod: Pod | undefined): true | undefined => pod === undefined || isPodTerminal(pod) || undefined;
   for (const workload of objects.filter(podSpecOf)) {
-    const object = await pods.create(warmUpPod(podSpecOf(workload)!, objects));
-    try {
-      await waitFor(client, { resource: PODS, object }, hasEnded, AbortSignal.timeout(timeoutMs));
-    } catch (cause) {
-      if (!hasCode(cause, "Timeout")) throw cause;
-      throw cliError("not-ready", `no node has got the images and volumes of ${workload.metadata.name} in time`, {
-        fix: `see \`tri events -n ${namespace}\`, or raise --timeout; the Docker containers keep running`,
-      });
-    } finally {
-      await Promise.allSettled([pods.delete(object.metadata.name)]);
-    }
+    await copyEach(warmUpPods(podSpecOf(workload)!, objects, nodes), async (pod) => {
+      const object = await pods.create(pod);
+      try {
+        await waitFor(client, { resource: PODS, object }, hasEnded, AbortSignal.timeout(timeoutMs));
+      } catch (cause) {
+        if (!hasCode(cause, "Timeout")) throw cause;
+        throw cliError("not-ready", `no node has got the images and volumes of ${workload.metadata.name} in time`, {
+          fix: `see \`tri events -n ${namespace}\`, or raise --timeout; the Docker containers keep running`,
+        });
+      } finally {
+        await Promise.allSettled([pods.delete(object.metadata.name)]);
+      }
+    });
   }
 }

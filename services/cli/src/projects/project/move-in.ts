@@ -15,6 +15,7 @@ import {
   namesOf,
   restartContainers,
   returnsAtBoot,
+  runningAmong,
   serviceContainers,
   stopContainers,
 } from "../volumes/compose-containers.ts";
@@ -40,9 +41,8 @@ interface Move extends Pick<Cutover, "release"> {
 export async function moveIn(client: ApiClient, move: Move): Promise<void> {
   const { changes, fills, plan, progress } = move;
   const { name, objects } = plan.version;
-  const readRunning = async (): Promise<DockerContainer[]> =>
-    containersOf(name, await readDocker()).filter(({ isRunning }) => isRunning);
-  const planned = await readRunning();
+  const read = async (): Promise<DockerContainer[]> => containersOf(name, await readDocker());
+  const planned = runningAmong(await read());
   const notes = serviceContainers(planned).flatMap((one) => leftBehind(one, move));
   progress.note(`${name} is running under Docker; preparing its images and volumes on the nodes`);
   await warmUp(client, name, objects, move.timeoutMs);
@@ -52,9 +52,9 @@ export async function moveIn(client: ApiClient, move: Move): Promise<void> {
     `This stops the Docker containers ${names}, copies their data, and starts ${name} on the cluster. ` +
       "If they are only for development, use --no-import instead.",
   );
-  const old = await readRunning();
+  const old = await read();
   // Another command may have moved the project meanwhile, and this one would replace its newer data.
-  if (old.length === 0)
+  if (runningAmong(old).length === 0)
     throw cliError("conflict", `${name} no longer runs under Docker`, { fix: "run this command again" });
   progress.note(`stopping ${names}`);
   const start = performance.now();
@@ -63,7 +63,7 @@ export async function moveIn(client: ApiClient, move: Move): Promise<void> {
     startOld: () => restartContainers(old),
     async copy() {
       await fillVolumes(fills, changes, progress);
-      const [running] = await Promise.all([readRunning(), move.checkPorts()]);
+      const [running] = await Promise.all([read().then(runningAmong), move.checkPorts()]);
       checkStopped(namesOf(running), `the data of ${name}`);
     },
     async mark(state) {

@@ -7,8 +7,13 @@ function container(name: string, ...needs: string[]): DockerContainer {
     "com.docker.compose.service": name,
     "com.docker.compose.depends_on": needs.map((one) => `${one}:service_started:false`).join(),
   };
-  return { name, labels } as DockerContainer;
+  return { name, labels, isRunning: name !== "migrate" } as DockerContainer;
 }
+
+it("stops a database after a service that depends on it through a task", () => {
+  const all = [container("db"), container("migrate", "db"), container("web", "migrate")];
+  expect(stopGroups(all).map(namesOf)).toEqual([["web"], ["db"]]);
+});
 
 it("stops each container before its dependencies, and a cycle at once", () => {
   const all = [container("db"), container("web", "cache", "db"), container("proxy", "web"), container("cache")];

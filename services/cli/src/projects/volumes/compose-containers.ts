@@ -50,14 +50,23 @@ export function dataBehind(
   return undefined;
 }
 
-/** Groups containers so that each stops before its dependencies. */
+export const runningAmong = (containers: readonly DockerContainer[]): DockerContainer[] =>
+  containers.filter(({ isRunning }) => isRunning);
+
+/** Groups the running containers so that each stops before its dependencies, also those through a task that has ended. */
 export function stopGroups(containers: readonly DockerContainer[]): DockerContainer[][] {
+  return dependentsFirst(containers)
+    .map(runningAmong)
+    .filter((group) => group.length > 0);
+}
+
+function dependentsFirst(containers: readonly DockerContainer[]): DockerContainer[][] {
   if (containers.length === 0) return [];
   const needed = containers.flatMap((one) => labelOf(one, "depends_on").split(",")).map((one) => one.split(":")[0]);
   const unused = containers.filter((one) => !needed.includes(labelOf(one, "service")));
   // Containers of different versions of a file can form a cycle.
   if (unused.length === 0) return [[...containers]];
-  return [unused, ...stopGroups(containers.filter((one) => !unused.includes(one)))];
+  return [unused, ...dependentsFirst(containers.filter((one) => !unused.includes(one)))];
 }
 
 /** Whether Docker's next start runs a container although it was stopped. */
@@ -70,7 +79,7 @@ export async function stopContainers(containers: readonly DockerContainer[]): Pr
   for (const group of stopGroups(containers)) await docker(["stop", ...namesOf(group)]);
 }
 
-/** Starts each container once its dependencies have had the time to become healthy. */
+/** Starts each container that was running, once its dependencies have had the time to become healthy. */
 export async function restartContainers(containers: readonly DockerContainer[]): Promise<void> {
   const services = serviceContainers(containers);
   // The engine completes the stop of an interrupted client, and ignores a start until then.
