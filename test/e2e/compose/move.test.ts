@@ -63,7 +63,7 @@ beforeAll(async () => {
 }, 400_000);
 afterAll(async () => {
   await docker[Symbol.asyncDispose]();
-  for (const name of ["move-here", "move-far"]) await leaveNamespace(name);
+  for (const name of ["move-here", "move-far", "move-named"]) await leaveNamespace(name);
   rmSync(HOME, { recursive: true });
 });
 
@@ -83,6 +83,16 @@ describe.concurrent("a project under Docker Compose", { timeout: 600_000 }, () =
     expect(await sh("docker compose up -d 2>&1")).not.toMatch(/warn/i);
     expect(await sh(read("docker compose"))).toBe(everywhere("old", "new"));
     await expect(sh("tri apply --yes")).rejects.toThrow("either may be newer");
+  });
+
+  it("moves data that is named after its host only with that name", async () => {
+    const sh = await startSite("move-named", PORT + 2);
+    await sh("docker compose exec -T app sh -c 'mkdir /named/queue@$(hostname)'");
+    const output = await sh("! tri apply --yes 2>&1");
+    expect(output).toContain("the Docker containers run again");
+    const key = /hostname: "\w+"/.exec(output)![0];
+    await sh(`echo 'services: { app: { ${key} } }' >compose.override.yaml; tri apply --yes`);
+    await sh("tri exec -T app sh -c 'test -d /named/queue@$(hostname)'");
   });
 
   it("returns after a failed move from another machine, is copied again, and moves out over the originals", async () => {

@@ -28,6 +28,7 @@ function container(source: string, labels: Record<string, string>, type = "volum
   const all = Object.entries({ project: "my_shop", service: "my_db", ...labels });
   return {
     name: source,
+    hostname: "",
     isRunning: true,
     image: "",
     imageId: "",

@@ -13,6 +13,7 @@ import { type Entries, type Warn, decode, encode } from "./entries.ts";
 
 export interface DockerContainer {
   readonly name: string;
+  readonly hostname: string;
   readonly isRunning: boolean;
   /** The name in the compose file. */
   readonly image: string;
@@ -45,7 +46,7 @@ interface Inspected {
   Image: string;
   HostConfig: { RestartPolicy: { Name: string; MaximumRetryCount: number } };
   NetworkSettings: { Ports: Record<string, { HostPort: string }[] | null> | null };
-  Config: { Image: string; Labels: Record<string, string> | null };
+  Config: { Hostname: string; Image: string; Labels: Record<string, string> | null };
   Mounts: { Type: string; Name?: string; Source: string; Destination: string; RW: boolean }[] | null;
 }
 
@@ -84,6 +85,7 @@ export async function readDocker(): Promise<DockerState | undefined> {
   const containers = (JSON.parse(stdout) as Inspected[]).map(
     ({ Name, State, Config, Mounts, Image, HostConfig, NetworkSettings }) => ({
       name: Name.replace(/^\//, ""),
+      hostname: Config.Hostname,
       isRunning: State.Running,
       image: Config.Image,
       imageId: Image,
