@@ -23,6 +23,8 @@ services:
     <<: *django
     restart: unless-stopped
     command: celery --app notes.tasks worker --concurrency 2 --loglevel INFO
+    # Added for Trireme. A release watches a worker for 6 s, and a busy machine needs longer to load Django.
+    deploy: { update_config: { monitor: 40s } }
 
   migrate:
     <<: *django
