@@ -72,28 +72,35 @@ function temporaryClaim(name: string, { spec }: PersistentVolumeClaim, { metadat
   };
 }
 
-/** Returns the claim of the innermost mount around a path, and the path in it. `word` is a service, or else a claim. */
-function locate({ claims, objects }: Pick<FoundVolume, "claims" | "objects">, word: string, path: string) {
+/**
+ * Returns the claim that is mounted innermost around a path, and the path in it. `word` is a service, or else a claim.
+ * Throws if that mount is no claim: a claim around it has only an empty mount point. Pure.
+ */
+export function locate({ claims, objects }: Pick<FoundVolume, "claims" | "objects">, word: string, path: string) {
   const specs = objects
     .filter((one) => serviceOf(one) === serviceName(word))
     .map((one) => podSpecOf(withoutMembers(one)));
-  const candidates = claims.flatMap((claim) => {
+  const [innermost] = specs
+    .flatMap((spec) => spec?.containers ?? [])
+    .flatMap(({ volumeMounts = [] }) => volumeMounts.map(({ mountPath }) => mountPath))
+    .filter((mountPath) => `${path}/`.startsWith(`${mountPath}/`))
+    .toSorted((a, b) => b.length - a.length);
+  const [found] = claims.flatMap((claim) => {
     const { name, annotations = {} } = claim.metadata;
-    if (specs.length === 0) return name === word ? { claim, inner: path, depth: 0 } : [];
+    if (specs.length === 0) return name === word ? { claim, inner: path } : [];
     // The backup of a file of the machine is restored into a folder.
     const isFile = annotations[VOLUME_ANNOTATIONS.source]?.startsWith("file:");
     const file = isFile ? posix.basename(annotations[VOLUME_ANNOTATIONS.folder] ?? "") : ".";
     return specs
       .flatMap((spec) => mountsOf(spec, name))
-      .filter((mount) => `${path}/`.startsWith(`${mount.path}/`))
-      .map((mount) => ({
-        claim,
-        inner: (mount.subPath ?? file) + path.slice(mount.path.length),
-        depth: mount.path.length,
-      }));
+      .filter((mount) => mount.path === innermost)
+      .map((mount) => ({ claim, inner: (mount.subPath ?? file) + path.slice(mount.path.length) }));
   });
-  const [found] = candidates.toSorted((a, b) => b.depth - a.depth);
   if (found !== undefined) return found;
+  if (innermost !== undefined)
+    throw cliError("not-found", `${innermost} of ${word} is not a volume, so no backup has it`, {
+      fix: "take it from your project's files; `tri volume ls` lists what a backup can have",
+    });
   throw cliError("not-found", `${word} has no volume at ${path}, so no backup has that path`, {
     fix: "give an absolute path, or VOLUME:/PATH with a volume of `tri volume ls`",
   });
