@@ -41,5 +41,7 @@ export function describeDownloads(downloads: Awaited<ReturnType<Cri["listDownloa
   if (downloads.length === 0) return "unpacking its layers, or waiting for the registry";
   const sum = (key: "offset" | "total"): string =>
     (downloads.reduce((all, one) => all + Number(one[key]), 0) / MIB).toFixed(1);
-  return `downloaded ${sum("offset")} of ${sum("total")} MiB of the layers in progress`;
+  // An import from another node announces no size.
+  const total = downloads.every((one) => Number(one.total) > 0) ? ` of ${sum("total")}` : "";
+  return `downloaded ${sum("offset")}${total} MiB of the layers in progress`;
 }
