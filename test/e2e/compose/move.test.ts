@@ -63,7 +63,7 @@ beforeAll(async () => {
 }, 400_000);
 afterAll(async () => {
   await docker[Symbol.asyncDispose]();
-  for (const name of ["move-here", "move-far", "move-named"]) await leaveNamespace(name);
+  for (const name of ["move-here", "move-far", "move-named", "move-pod"]) await leaveNamespace(name);
   rmSync(HOME, { recursive: true });
 });
 
@@ -93,6 +93,16 @@ describe.concurrent("a project under Docker Compose", { timeout: 600_000 }, () =
     const key = /hostname: "\w+"/.exec(output)![0];
     await sh(`echo 'services: { app: { ${key} } }' >compose.override.yaml; tri apply --yes`);
     await sh("tri exec -T app sh -c 'test -d /named/queue@$(hostname)'");
+  });
+
+  it("moves data that is named after its pod out only with that name", async () => {
+    const sh = await startSite("move-pod", PORT + 3);
+    await sh(`echo 'services: { app: { x-trireme: { kind: StatefulSet } } }' >compose.override.yaml
+      tri apply --yes; tri exec -T app sh -c 'mkdir /named/queue@$(hostname)'`);
+    const key = /hostname: "[\w-]+"/.exec(await sh("! tri volume export --all --yes --replace 2>&1"))![0];
+    await sh(`echo 'services: { app: { ${key} } }' >compose.override.yaml; docker compose create
+      tri volume export --all --yes --replace; docker compose up -d`);
+    await sh("docker compose exec -T app sh -c 'test -d /named/queue@$(hostname)'");
   });
 
   it("returns after a failed move from another machine, is copied again, and moves out over the originals", async () => {

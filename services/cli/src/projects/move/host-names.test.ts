@@ -1,22 +1,38 @@
 import { Readable } from "node:stream";
+import type { KubeObject } from "@trireme/api";
 import { expect, it } from "vitest";
 import type { DockerContainer } from "../volumes/docker.ts";
-import { checkingHostNames } from "./host-names.ts";
+import { checkHostNames, namesLostOnCluster, namesLostUnderDocker } from "./host-names.ts";
 
 const ID = "0123456789ab";
 
-function read(type: string, hostname: string, kept: readonly string[] = []): Promise<unknown[]> {
-  const source = { name: "data", read: () => Readable.from([{ type, path: `mnesia/rabbit@${hostname}` }]) };
-  const container = { hostname, labels: { "com.docker.compose.service": "queue" } } as unknown as DockerContainer;
-  return Array.fromAsync(checkingHostNames(source, [container], kept).read(() => {}));
+const container = (hostname: string) =>
+  ({ hostname, labels: { "com.docker.compose.service": "queue" } }) as unknown as DockerContainer;
+
+const workload = (kind: string, hostname?: string) =>
+  ({ kind, metadata: { name: "queue" }, spec: { template: { spec: { hostname } } } }) as KubeObject;
+
+function copy(type: string, path: string): Promise<unknown[]> {
+  return Array.fromAsync(checkHostNames(Readable.from([{ type, path }]), namesLostOnCluster([container(ID)], [])));
 }
 
-it("fails a move after which a service would not find its folder", async () => {
-  await expect(read("directory", ID)).rejects.toThrow(`queue has data in mnesia/rabbit@${ID}`);
+it("fails a copy after which a service would not find its folder", async () => {
+  await expect(copy("directory", `mnesia/rabbit@${ID}`)).rejects.toThrow(`queue has data in mnesia/rabbit@${ID}`);
 });
 
-it("copies the folder of a name that stays, and a file such as a mail", async () => {
-  expect(await read("directory", ID, [ID])).toHaveLength(1);
-  expect(await read("directory", "chosen")).toHaveLength(1);
-  expect(await read("file", ID)).toHaveLength(1);
+it("copies other folders, and a file such as a mail", async () => {
+  expect(await copy("directory", "mnesia/rabbit@chosen")).toHaveLength(1);
+  expect(await copy("file", `cur/1.${ID}`)).toHaveLength(1);
+});
+
+it("loses a container's name on the cluster unless the compose file has it", () => {
+  expect(namesLostOnCluster([container(ID)], [workload("StatefulSet")])).toMatchObject([{ hostname: ID }]);
+  expect(namesLostOnCluster([container(ID)], [workload("Deployment", ID)])).toEqual([]);
+  expect(namesLostOnCluster([container("chosen")], [workload("StatefulSet")])).toEqual([]);
+});
+
+it("loses a pod's name under Docker unless a container has it", () => {
+  expect(namesLostUnderDocker([workload("StatefulSet")], [container(ID)])).toMatchObject([{ hostname: "queue-0" }]);
+  expect(namesLostUnderDocker([workload("StatefulSet")], [container("queue-0")])).toEqual([]);
+  expect(namesLostUnderDocker([workload("StatefulSet", "chosen"), workload("Deployment")], [])).toEqual([]);
 });

@@ -1,37 +1,56 @@
 /** Some programs name their data after the host, and start empty under another name. RabbitMQ then lacks its queues. */
 import { basename } from "node:path";
+import type { KubeObject } from "@trireme/api";
 import { printable } from "../../kubectl/objects/output.ts";
 import { cliError } from "../../shared/errors/problem.ts";
 import { labelOf } from "../volumes/compose-containers.ts";
 import type { DockerContainer } from "../volumes/docker.ts";
-import type { Source } from "../volumes/endpoints.ts";
+import type { Entries } from "../volumes/entries.ts";
+import { podSpecOf, serviceOf } from "../volumes/mounts.ts";
 
 /** Without the key `hostname`, Docker uses the start of the container's ID. */
 const GENERATED = /^[\da-f]{12}$/;
 
-/** Returns a source that throws at a folder with the generated host name of a container, unless the pods have `kept` it. */
-export function checkingHostNames(
-  source: Source,
-  containers: readonly DockerContainer[],
-  kept: readonly string[],
-): Source {
-  const renamed = containers.filter(({ hostname }) => GENERATED.test(hostname) && !kept.includes(hostname));
-  return {
-    ...source,
-    async *read(warn) {
-      for await (const entry of source.read(warn)) {
-        const name = entry.type === "directory" ? basename(entry.path) : "";
-        const owner = renamed.find(({ hostname }) => name.endsWith(hostname));
-        if (owner !== undefined) throw namedAfterHost(owner, entry.path);
-        yield entry;
-      }
-    },
-  };
+/** A generated host name that a service loses in a move. */
+interface LostName {
+  readonly service: string;
+  readonly hostname: string;
+  /** What the user runs once the compose file has the name. */
+  readonly commands: string;
 }
 
-function namedAfterHost(container: DockerContainer, path: string): Error {
-  const service = printable(labelOf(container, "service"));
-  return cliError("conflict", `${service} has data in ${printable(path)}, and would get another host name`, {
-    fix: `add \`hostname: "${container.hostname}"\` to ${service}, and run this command again`,
+/** Returns the generated names of containers that no workload has as its `hostname`. */
+export function namesLostOnCluster(containers: readonly DockerContainer[], objects: readonly KubeObject[]): LostName[] {
+  const kept = objects.map((one) => podSpecOf(one)?.hostname);
+  return containers
+    .filter(({ hostname }) => GENERATED.test(hostname) && !kept.includes(hostname))
+    .map((one) => ({ service: labelOf(one, "service"), hostname: one.hostname, commands: "this command again" }));
+}
+
+/** Returns the generated names of pods that no container has. Only the pod of a StatefulSet keeps such a name. */
+export function namesLostUnderDocker(
+  objects: readonly KubeObject[],
+  containers: readonly DockerContainer[],
+): LostName[] {
+  const commands = "`docker compose create`, then this command again";
+  return objects
+    .filter((one) => one.kind === "StatefulSet" && podSpecOf(one)?.hostname === undefined)
+    .map((one) => ({ service: serviceOf(one), hostname: `${one.metadata.name}-0`, commands }))
+    .filter(({ hostname }) => !containers.some((one) => one.hostname === hostname));
+}
+
+/** Passes the entries of a volume on, and throws at a folder whose name ends with a lost host name. */
+export async function* checkHostNames(entries: Entries, lost: readonly LostName[]): Entries {
+  for await (const entry of entries) {
+    const folder = entry.type === "directory" ? basename(entry.path) : "";
+    const name = lost.find(({ hostname }) => folder.endsWith(hostname));
+    if (name !== undefined) throw namedAfterHost(name, entry.path);
+    yield entry;
+  }
+}
+
+function namedAfterHost({ service, hostname, commands }: LostName, path: string): Error {
+  return cliError("conflict", printable(`${service} has data in ${path}, and would get another host name`), {
+    fix: printable(`add \`hostname: "${hostname}"\` to ${service}, and run ${commands}`),
   });
 }

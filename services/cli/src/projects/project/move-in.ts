@@ -8,7 +8,7 @@ import { printLine, printable } from "../../kubectl/objects/output.ts";
 import { cliError } from "../../shared/errors/problem.ts";
 import type { Progress } from "../../shared/progress.ts";
 import { type Cutover, cutOver } from "../move/cutover.ts";
-import { checkingHostNames } from "../move/host-names.ts";
+import { checkHostNames, namesLostOnCluster } from "../move/host-names.ts";
 import { warmUp } from "../move/warm-up.ts";
 import {
   containersOf,
@@ -63,8 +63,11 @@ export async function moveIn(client: ApiClient, move: Move): Promise<void> {
     stopOld: () => stopContainers(old),
     startOld: () => restartContainers(old),
     async copy() {
-      const kept = objects.flatMap((one) => podSpecOf(one)?.hostname ?? []);
-      const checked = fills.map((one) => ({ ...one, source: checkingHostNames(one.source!, old, kept) }));
+      const lost = namesLostOnCluster(old, objects);
+      const checked = fills.map((fill): Fill => {
+        const source = fill.source!;
+        return { ...fill, source: { ...source, read: (warn) => checkHostNames(source.read(warn), lost) } };
+      });
       await fillVolumes(checked, changes, progress);
       const [running] = await Promise.all([read().then(runningAmong), move.checkPorts()]);
       checkStopped(namesOf(running), `the data of ${name}`);

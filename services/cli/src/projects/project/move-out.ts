@@ -18,6 +18,7 @@ import { cliError } from "../../shared/errors/problem.ts";
 import { type Progress, formatBytes } from "../../shared/progress.ts";
 import { deferSignals } from "../move/cutover.ts";
 import { type DockerShell, openDockerShell } from "../move/docker-shell.ts";
+import { checkHostNames, namesLostUnderDocker } from "../move/host-names.ts";
 import { containersOf, dataBehind, labelOf, namesOf } from "../volumes/compose-containers.ts";
 import type { ClaimRef } from "../volumes/copy-pod.ts";
 import {
@@ -48,6 +49,13 @@ interface Copy {
   readonly data: DockerData;
 }
 
+/** Docker's side of an export. */
+interface Target {
+  readonly containers: readonly DockerContainer[];
+  readonly copies: readonly Copy[];
+  readonly shell: DockerShell;
+}
+
 export async function moveOut(access: Access, project: string, options: MoveOutOptions): Promise<void> {
   const { client } = access;
   const { progress } = options;
@@ -72,7 +80,7 @@ export async function moveOut(access: Access, project: string, options: MoveOutO
       if ((await shell.run(data, INSPECT)) !== "empty" && !isNew && !options.replace)
         throw cliError("file-exists", `${name} already has data`, { fix: "add --replace to overwrite it" });
     }
-    await copyStopped(access, members, { copies, shell }, progress);
+    await copyStopped(access, members, { copies, shell, containers: containersOf(project, state) }, progress);
   }
   // On one machine, Compose needs the published ports.
   await removeServices(client, project, members);
@@ -93,16 +101,19 @@ export async function moveOut(access: Access, project: string, options: MoveOutO
 async function copyStopped(
   { client }: Access,
   members: readonly KubeObject[],
-  { copies, shell }: { readonly copies: readonly Copy[]; readonly shell: DockerShell },
+  { containers, copies, shell }: Target,
   progress: Progress,
 ): Promise<void> {
   const running = members.filter((one) => podSpecOf(one) && !isStopped(one)).map((object) => ({ object }));
   const folders = copies.filter(({ data }) => data.file === undefined);
+  const lostNames = namesLostUnderDocker(members, containers);
   const receive = async ({ claim, data }: Copy): Promise<void> => {
     // A mounted file cannot be renamed, and its staging folder ends with the container.
     const install = data.file === undefined ? "" : sh`cat ${`${IMPORT_STAGING}/new/data/${data.file}`} >./${data.file}`;
     const destination: Destination = {
-      write: async (entries) => void (await shell.run(data, `${RECEIVE}\n${install}`, stagedArchive(entries))),
+      async write(entries) {
+        await shell.run(data, `${RECEIVE}\n${install}`, stagedArchive(checkHostNames(entries, lostNames)));
+      },
     };
     await checkUnused(claim);
     const bytes = await exportVolume(claim, destination, progress);
