@@ -15,7 +15,7 @@ export const application: Application = {
   needsCorrection: true,
 
   async install(shell, browser) {
-    await shell.ok("docker compose up --detach");
+    await shell.ok("docker compose up --detach --quiet-pull");
     const create = `django-admin createsuperuser --no-input --username ${ACCOUNT.username} --email ada@site.example`;
     await shell.ok(`docker compose exec -e DJANGO_SUPERUSER_PASSWORD=${ACCOUNT.password} web ${create}`);
     await within(300_000, "Django", () => this.logIn(browser));

@@ -18,7 +18,7 @@ export const application: Application = {
   badRelease: ["database__connection__host: db", "database__connection__host: mysql"],
 
   async install(shell, browser) {
-    await shell.ok("docker compose up --detach");
+    await shell.ok("docker compose up --detach --quiet-pull");
     await within(600_000, "Ghost's setup", () => call(browser, "authentication/setup/"));
     const setup = [{ ...OWNER, blogTitle: "Logbook" }];
     await call(browser, "authentication/setup/", ["--json", JSON.stringify({ setup })]);

@@ -29,7 +29,7 @@ export const application: Application = {
       --server ${browser.origin} --scriptpath '' --pass ${PASSWORD} Wiki Alice`);
     await shell.ok("docker compose cp mediawiki:/tmp/LocalSettings.php .");
     await shell.ok("cat >>LocalSettings.php", { input: UPLOAD_SETTINGS });
-    await shell.ok("docker compose up --detach");
+    await shell.ok("docker compose up --detach --quiet-pull");
     await within(INSTALL_MS, "the main page", () => browser.request("/"));
   },
 

@@ -18,7 +18,7 @@ export const application: Application = {
 
   async install(shell, browser) {
     await shell.ok(`docker compose run --rm mailserver setup email add ${ADDRESS} ${PASSWORD}`);
-    await shell.ok("docker compose up --detach");
+    await shell.ok("docker compose up --detach --quiet-pull");
     await within(120_000, "Roundcube", () => this.logIn(browser));
   },
 

@@ -27,7 +27,7 @@ export const application: Application = {
     await shell.ok(
       `docker compose run --rm -e SYNAPSE_SERVER_NAME=${HOST} -e SYNAPSE_REPORT_STATS=no synapse generate`,
     );
-    await shell.ok("cat settings.yaml >>files/homeserver.yaml; docker compose up --detach");
+    await shell.ok("cat settings.yaml >>files/homeserver.yaml; docker compose up --detach --quiet-pull");
     await within(600_000, "Synapse", () => browser.request("/health"));
     const account = `--user ${USER} --password ${PASSWORD} --admin`;
     await shell.ok(`docker compose exec synapse synapse_register_new_matrix_user -c /data/homeserver.yaml ${account}`);
