@@ -8,7 +8,7 @@ import {
   podSpecOf,
 } from "@trireme/api";
 import { type Member, type ProjectVersion, isConverted, orphansOf, usedBy } from "@trireme/compose";
-import { VOLUME_ANNOTATIONS } from "@trireme/contracts";
+import { MOVE_STATE, VOLUME_ANNOTATIONS } from "@trireme/contracts";
 import { ownerOf, selectedObjects, serviceNames } from "./selection.ts";
 
 export const asMember = (object: KubeObject): Member => ({ resource: { kind: object.kind ?? "" }, object });
@@ -34,7 +34,7 @@ export function leavingMembers(
 
 /**
  * Returns the members that `spec.remove` deletes, and the anonymous volumes that it keeps. As in Docker, those are not
- * mounted again.
+ * mounted again. The claims of a move are not among them, since the project may return to their data.
  */
 export function removalOf(members: readonly KubeObject[], { skipServices = [], deleteVolumes = [] }: ProjectSpec) {
   const spared = usedBy(members, (name) => skipServices.includes(name));
@@ -43,9 +43,13 @@ export function removalOf(members: readonly KubeObject[], { skipServices = [], d
     (object) =>
       (isClaim(object) ? deleteVolumes.includes(object.metadata.uid!) : isConverted({ object })) ? "removed" : "kept",
   );
-  const sourceOf = ({ metadata }: KubeObject): string => metadata.annotations?.[VOLUME_ANNOTATIONS.source] ?? "";
-  return { removed, anonymous: kept.filter((one) => isClaim(one) && sourceOf(one).startsWith("anonymous:")) };
+  return { removed, anonymous: kept.filter((one) => isClaim(one) && isAnonymous(one) && !isMoving(one)) };
 }
+
+const isAnonymous = ({ metadata }: KubeObject): boolean =>
+  metadata.annotations?.[VOLUME_ANNOTATIONS.source]?.startsWith("anonymous:") === true;
+
+const isMoving = ({ metadata }: KubeObject): boolean => metadata.annotations?.[MOVE_STATE] !== undefined;
 
 /**
  * Whether `leaving` must be deleted before `arriving`, one of `all`, is applied. Otherwise it stays until the release

@@ -1,5 +1,5 @@
 import type { KubeObject, ProjectSpec } from "@trireme/api";
-import { DEPENDS_ON } from "@trireme/contracts";
+import { DEPENDS_ON, MOVE_STATE, VOLUME_ANNOTATIONS } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { deleted, entry, member, result, workload } from "../../../testing/project-fixture.ts";
 import { type Removing, decideRemove } from "./remove.ts";
@@ -27,6 +27,15 @@ it("deletes only the requested claims, and nothing that a skipped service uses",
   const spec = { skipServices: ["other"], deleteVolumes: ["PersistentVolumeClaim/a", "PersistentVolumeClaim/used"] };
   const members = [other, claim("a"), claim("b"), claim("used"), member("ConfigMap", "foreign", { managedFields: [] })];
   expect(deleted(remove(members, spec))).toEqual(["PersistentVolumeClaim/a"]);
+});
+
+it("gives up an anonymous volume, unless it is part of a move", () => {
+  const annotations = { [VOLUME_ANNOTATIONS.source]: "anonymous:db:/data" };
+  const members = [
+    member("PersistentVolumeClaim", "plain", { annotations }),
+    member("PersistentVolumeClaim", "moved", { annotations: { ...annotations, [MOVE_STATE]: "unconfirmed" } }),
+  ];
+  expect(remove(members).patches?.map(({ object }) => object.metadata.name)).toEqual(["plain"]);
 });
 
 it("deletes the history last, but no version of a later apply", () => {
