@@ -6,7 +6,7 @@ import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { type Docker, startDocker } from "../../containers/docker.ts";
 import { composePath } from "../../containers/engine.ts";
 import { CLUSTER, ROOT, ensureCluster, leaveNamespace } from "../cluster.ts";
-import { eventually, must } from "../process.ts";
+import { eventually, must, within } from "../process.ts";
 
 const HOME = mkdtempSync(join(tmpdir(), "trireme-move-"));
 const PLACES = "/named/rows /anonymous/rows /data/rows /state.db";
@@ -63,7 +63,7 @@ beforeAll(async () => {
 }, 400_000);
 afterAll(async () => {
   await docker[Symbol.asyncDispose]();
-  for (const name of ["move-here", "move-far", "move-named", "move-pod"]) await leaveNamespace(name);
+  for (const name of ["move-here", "move-far", "move-named", "move-pod", "move-closed"]) await leaveNamespace(name);
   rmSync(HOME, { recursive: true });
 });
 
@@ -83,6 +83,19 @@ describe.concurrent("a project under Docker Compose", { timeout: 600_000 }, () =
     expect(await sh("docker compose up -d 2>&1")).not.toMatch(/warn/i);
     expect(await sh(read("docker compose"))).toBe(everywhere("old", "new"));
     await expect(sh("tri apply --yes")).rejects.toThrow("either may be newer");
+    await sh("docker compose stop; tri apply --no-import");
+    expect(await sh(read("tri"))).toBe(everywhere("old", "new"));
+  });
+
+  it("returns to Docker when its terminal is closed", async () => {
+    const sh = await startSite("move-closed", PORT + 4);
+    // The release never succeeds. `script` provides the terminal, which ends with it.
+    await sh(`FIRST='sleep 9999' script -qfc 'tri apply --yes' output >/dev/null & terminal=$!
+      until grep -qs 'volume named: copied' output; do sleep 0.2; done; kill -KILL $terminal`);
+    await within(120_000, "the old site runs again", async () => {
+      expect(await sh(RESTART_POLICY)).toBe("always\n");
+      expect(await sh("docker compose ps --quiet")).not.toBe("");
+    });
   });
 
   it("moves data that is named after its host only with that name", async () => {

@@ -1,4 +1,5 @@
-const SIGNALS = ["SIGINT", "SIGTERM"] as const;
+/** A terminal that is closed, or an SSH session that drops, sends SIGHUP. */
+export const SIGNALS = ["SIGINT", "SIGTERM", "SIGHUP"] as const;
 
 /** Runs `action` if the process is interrupted before the result is disposed. The signal then has its usual effect. */
 export function onInterrupt(action: () => void): Disposable {
@@ -8,4 +9,9 @@ export function onInterrupt(action: () => void): Disposable {
   };
   for (const signal of SIGNALS) process.prependOnceListener(signal, handle);
   return { [Symbol.dispose]: () => SIGNALS.forEach((signal) => process.off(signal, handle)) };
+}
+
+/** Keeps a failed write to stdout or stderr from ending a clean-up. Every write fails once the terminal is gone. */
+export function surviveLostOutput(): void {
+  for (const stream of [process.stdout, process.stderr]) stream.removeAllListeners("error").on("error", () => {});
 }

@@ -18,6 +18,7 @@ import { oneOffPod, otherWriter, convertPorts, publishedFor, parseEnvFile } from
 import { type Access, ignoreNotFound } from "../../shared/access/access.ts";
 import { deadlineAfter, parseDuration } from "../../shared/access/duration.ts";
 import { EXIT } from "../../shared/errors/exit-codes.ts";
+import { SIGNALS, surviveLostOutput } from "../../shared/interrupt.ts";
 import { cliError } from "../../shared/errors/problem.ts";
 import {
   type OutputOptions,
@@ -57,8 +58,6 @@ command writes a log.
 Examples:
   tri run --rm api npm run migrate           as in compose: a service as its file has it now
   tri run test --rm -it --image busybox sh   as in kubectl: a pod with this name and image`;
-
-const SIGNALS = ["SIGINT", "SIGTERM", "SIGHUP"] as const;
 
 interface RunOptions extends ScopeOptions, ServiceOptions, ProcessOptions, OutputOptions {
   readonly capAdd?: string[];
@@ -186,7 +185,7 @@ async function run(access: Access, name: string, line: string[], options: RunOpt
     return 128 + constants.signals[signal];
   });
   // The default listener exits at once, which would leave the pod. The failed write is thrown instead.
-  process.stdout.removeAllListeners("error").on("error", () => {});
+  surviveLostOutput();
   try {
     process.exitCode = await Promise.race([attachToNew(scope.client, target, interaction, deadline), ...interrupted]);
   } catch (thrown) {

@@ -11,6 +11,7 @@ import type { Access } from "../../shared/access/access.ts";
 import { formatResult, hasFailure } from "../../shared/doctor/result.ts";
 import { withPlace } from "../../shared/errors/classify.ts";
 import { EXIT } from "../../shared/errors/exit-codes.ts";
+import { SIGNALS, surviveLostOutput } from "../../shared/interrupt.ts";
 import { createProgress } from "../../shared/progress.ts";
 import { type AccessOptions, asAdministrator, withAccess } from "../options/access-options.ts";
 import { prompt } from "../options/confirm.ts";
@@ -21,8 +22,6 @@ this computer sees them, a pull, a backup and its restore. After asking, it cuts
 a short time; that needs ssh. It removes its project, also after Ctrl-C.
 
 The exit code is 1 if a check fails. A line that starts with "skip" was not checked.`;
-
-const SIGNALS = ["SIGINT", "SIGTERM", "SIGHUP"] as const;
 
 interface Options extends AccessOptions {
   readonly image: string;
@@ -61,6 +60,7 @@ async function verify(access: Access, options: Options): Promise<void> {
     printNote(`\n${printable(consequences)}\n`);
     return options.yes ?? prompt("Take the machine out?");
   };
+  surviveLostOutput();
   for (const signal of SIGNALS) process.on(signal, interrupt);
   const verification = await withSsh(progress, async (connect) => {
     const session = { connect, progress, kubeconfigFiles: [] };

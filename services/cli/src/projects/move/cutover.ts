@@ -1,8 +1,7 @@
 /** The order of the steps that hand a site from Docker to the cluster, and back after a failure. */
 import { errorFrom } from "@trireme/base";
 import { cliError } from "../../shared/errors/problem.ts";
-
-const SIGNALS = ["SIGINT", "SIGTERM", "SIGHUP"] as const;
+import { SIGNALS, surviveLostOutput } from "../../shared/interrupt.ts";
 
 export interface Cutover {
   stopOld(): Promise<void>;
@@ -19,7 +18,7 @@ export interface Cutover {
   readonly sharesFiles: boolean;
 }
 
-/** Keeps signals from ending the process. After a signal, `race` throws without waiting for its work. */
+/** Keeps signals and a lost terminal from ending the process. After a signal, `race` throws without waiting for its work. */
 export function deferSignals(): Disposable & { race(work: () => Promise<void>): Promise<void> } {
   const { promise, resolve } = Promise.withResolvers<void>();
   let isInterrupted = false;
@@ -27,6 +26,7 @@ export function deferSignals(): Disposable & { race(work: () => Promise<void>): 
     isInterrupted = true;
     resolve();
   };
+  surviveLostOutput();
   for (const signal of SIGNALS) process.on(signal, interrupt);
   return {
     async race(work) {

@@ -5,6 +5,7 @@ import { BUSYBOX_IMAGE, COPY_LABEL } from "@trireme/contracts";
 import { oneOffProblems } from "@trireme/release";
 import { type Access, ignoreNotFound } from "../../shared/access/access.ts";
 import { cliError } from "../../shared/errors/problem.ts";
+import { SIGNALS } from "../../shared/interrupt.ts";
 import { waitFor } from "../../kubectl/objects/follow.ts";
 import { printable } from "../../kubectl/objects/output.ts";
 import { type Streams, exec } from "../../kubectl/pods/exec.ts";
@@ -87,7 +88,7 @@ export async function withCopyPod<T>(
   const interrupt = (signal: NodeJS.Signals): void => {
     void Promise.allSettled([remove(pod)]).then(() => process.kill(process.pid, signal));
   };
-  process.once("SIGINT", interrupt).once("SIGTERM", interrupt);
+  for (const signal of SIGNALS) process.once(signal, interrupt);
   const run: RunScript = async (script, streams) => {
     const text = { stdout: "", stderr: "" };
     const keep = (key: keyof typeof text) => (data: Buffer) => {
@@ -113,7 +114,7 @@ export async function withCopyPod<T>(
   } finally {
     // The pod exits by itself if this fails, and the failure must not replace the result of the copy.
     await Promise.allSettled([remove(pod)]);
-    process.off("SIGINT", interrupt).off("SIGTERM", interrupt);
+    for (const signal of SIGNALS) process.off(signal, interrupt);
   }
 }
 
