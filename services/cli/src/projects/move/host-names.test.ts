@@ -13,7 +13,8 @@ const workload = (kind: string, hostname?: string) =>
   ({ kind, metadata: { name: "queue" }, spec: { template: { spec: { hostname } } } }) as KubeObject;
 
 function copy(type: string, path: string): Promise<unknown[]> {
-  return Array.fromAsync(checkHostNames(Readable.from([{ type, path }]), namesLostOnCluster([container(ID)], [])));
+  const lost = namesLostOnCluster([container(ID)], []);
+  return Readable.from(checkHostNames(Readable.from([{ type, path }]), lost)).toArray();
 }
 
 it("fails a copy after which a service would not find its folder", async () => {

@@ -23,6 +23,7 @@ it.each([1, 1000])("keeps a namespace's entries below 1 MiB, with paths of %i ch
   const annotations = { [`${PROXY_PREFIX}sticky`]: "true", [`${NGINX_PREFIX}rewrite-target`]: "/$1" };
   const paths = Array.from({ length: 2000 }, (_, index) => ({
     path: `/${String(index).padEnd(length, "a")}/(.*)`,
+    pathType: "ImplementationSpecific",
     backend: { service: { name: "web", port: { number: 80 } } },
   }));
   const metadata = { name: "web", namespace: "greedy", annotations };
