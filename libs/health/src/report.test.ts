@@ -7,7 +7,7 @@ import {
   type ProjectBackupVolume,
   type ProjectClone,
 } from "@trireme/api";
-import { CLUSTER_SAVED, LOCAL_PATH_PROVISIONER, USED_BYTES, withCopies } from "@trireme/contracts";
+import { CLUSTER_SAVED, COPY_LABEL, LOCAL_PATH_PROVISIONER, USED_BYTES, withCopies } from "@trireme/contracts";
 import { describe, expect, it } from "vitest";
 import { START, World, at, node } from "../testing/world.ts";
 import type { ClusterFacts } from "./facts.ts";
@@ -228,4 +228,13 @@ it("volumes raise an alert before they exceed the disk budget, until that is rai
   const stopped = new World().run(0).run(60, { diskBudget: GIB, volumes: using(1), pods: [] });
   expect(stopped.begun).toEqual(["budget/node1", "application/blog<budget/node1"]);
   expect(stopped.report.applications).toMatchObject([{ state: "Down", fix: "tri user budget -p blog --disk SIZE" }]);
+});
+
+it("counts no pod that copies a volume as an application", () => {
+  const reportWith = (labels: Record<string, string>) => {
+    const pods = [{ kind: "Pod", metadata: { name: "tri-import-data", labels }, spec: { containers: [] } }];
+    return new World().run(0, { workloads: [], pods, routes: [] }).report;
+  };
+  expect(reportWith({})?.applications).toHaveLength(1);
+  expect(reportWith({ [COPY_LABEL]: "import" })?.applications).toEqual([]);
 });

@@ -6,7 +6,7 @@ import {
   type Probation,
   formatTime,
 } from "@trireme/api";
-import { ONE_OFF } from "@trireme/contracts";
+import { COPY_LABEL, ONE_OFF } from "@trireme/contracts";
 import { assessApplication, urgencyOf } from "./application.ts";
 import { backupFindings, repositoryFindings, verificationFindings } from "./backups.ts";
 import { budgetFindings } from "./budget.ts";
@@ -73,7 +73,7 @@ export function decideReport(facts: HealthFacts, previous: HealthReport | undefi
   const usualMs = usualLatencies(facts, memory);
   let diagnoses = 0;
   const mayDiagnose = (): boolean => diagnoses++ < MAX.diagnoses;
-  const pods = facts.pods.filter(({ metadata }) => metadata.labels?.[ONE_OFF] === undefined);
+  const pods = facts.pods.filter(({ metadata: { labels = {} } }) => !(ONE_OFF in labels || COPY_LABEL in labels));
   const applications = applicationsOf([...facts.workloads, ...pods]);
   const { probation, memory: traffic } = decideProbation(context, previous, memory?.traffic);
   const assessed = applications.map((one) =>
