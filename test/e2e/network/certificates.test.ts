@@ -156,6 +156,7 @@ it("a password stops neither the release nor the challenge, and fails closed", a
   await responds(host, 200, login);
   expect(await visit(host)).toContain("HTTP/2 401");
   expect(await visit(host, ["-u", "ada:open"])).toContain("HTTP/2 401");
+  await expect(tri("secret set LOGIN -p staging", "no name")).rejects.toThrow("NAME:PASSWORD");
   await expect(tri("secret remove LOGIN -p staging")).rejects.toThrow("ingress web uses LOGIN");
   await tri("secret remove LOGIN -p staging --force");
   await responds(host, 503, login);
@@ -164,6 +165,7 @@ it("a password stops neither the release nor the challenge, and fails closed", a
 it("a stored certificate takes precedence over the wildcard, and one for other names is reported", async () => {
   const file = await storeCertificate("moved.shop.example.test");
   await deploy("moved", { host: ["moved.shop.example.test", "other.example.test"], certificate: "ORIGIN" });
+  await expect(tri("secret set ORIGIN -p moved", readFileSync(file, "utf8"))).rejects.toThrow("private key");
   await responds("moved.shop.example.test", 200, ["--cacert", file]);
   await shows(/other.example.test +Invalid +the secret origin has a certificate for other names/);
   await responds("other.example.test", 200, ["--cacert", await storeCertificate("other.example.test")]);

@@ -1,5 +1,6 @@
 import { INGRESSES, type Ingress, PODS, type Pod, SECRETS, type Secret } from "@trireme/api";
-import { PART_OF_LABEL, SECRET_LABEL, ingressSecrets } from "@trireme/contracts";
+import { PART_OF_LABEL, SECRET_LABEL, ingressSecrets, parseLogins } from "@trireme/contracts";
+import { servingCertificate } from "@trireme/pki";
 import { isSecretName, secretConflict, secretRemoval, secretUser, secretWith, secretsIn } from "@trireme/release";
 import { Command, InvalidArgumentError } from "commander";
 import { type Access, ignoreNotFound } from "../../shared/access/access.ts";
@@ -98,11 +99,25 @@ async function setSecret({ client }: Access, project: string, name: string, valu
   const conflict = secretConflict(old, name);
   if (conflict !== undefined)
     throw cliError("conflict", conflict, { place: `project ${project}`, fix: "choose another name" });
+  const { items: ingresses } = await client.resource<Ingress>(INGRESSES, project).list();
+  const users = ingresses.filter((one) => ingressSecrets(one).includes(secret.metadata.name));
+  for (const ingress of users) checkServable(ingress, name, secret);
   if (old === undefined) await secrets.create(secret);
   else await secrets.patch(secret.metadata.name, { type: "merge", body: secret });
-  printLine(
-    `secret ${name} ${old === undefined ? "created" : "changed"} (${project}); \`tri up\` passes it to the services`,
-  );
+  const effect = users.length > 0 ? "the proxy uses it at once" : "`tri up` passes it to the services";
+  printLine(`secret ${name} ${old === undefined ? "created" : "changed"} (${project}); ${effect}`);
+}
+
+/** Throws if a value would break the hosts of an Ingress, since no release checks it. */
+function checkServable(ingress: Ingress, name: string, { data = {}, metadata }: Secret): void {
+  const isCertificate = ingress.spec?.tls?.some(({ secretName }) => secretName === metadata.name);
+  if (isCertificate ? servingCertificate(data) : parseLogins(Object.values(data).map(atob))) return;
+  const content = isCertificate
+    ? "a certificate chain with its unencrypted private key, as PEM"
+    : "NAME:PASSWORD on each line, without a hash";
+  throw cliError("invalid-request", `ingress ${ingress.metadata.name} cannot use this value of ${name}`, {
+    fix: `store ${content}; the old value stays`,
+  });
 }
 
 async function printSecrets({ client }: Access, project: string): Promise<void> {
