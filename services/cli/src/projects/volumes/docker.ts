@@ -58,11 +58,14 @@ const STALL_MS = 60_000;
 /** Enough for a build, or for the grace period of a database. */
 const COMMAND_MS = 1_800_000;
 
-/** `docker context use` also selects an engine. */
-export function isRemoteEngine(): boolean {
+/** Returns the URL of the engine if it is on another machine. `docker context use` also selects an engine. */
+export function remoteEngine(): string | undefined {
   const inspect = ["docker", "context", "inspect", "--format={{.Endpoints.docker.Host}}"];
-  return /^(?:ssh|tcp):/.test(process.env["DOCKER_HOST"] || tryProgramSync(inspect).stdout);
+  const url = process.env["DOCKER_HOST"] || tryProgramSync(inspect).stdout.trim();
+  return /^(?:ssh|tcp):/.test(url) ? url : undefined;
 }
+
+export const isRemoteEngine = (): boolean => remoteEngine() !== undefined;
 
 /** Returns undefined if Docker is not installed or not running. Throws if it is forbidden, or remote and unreachable. */
 export async function readDocker(): Promise<DockerState | undefined> {
@@ -153,19 +156,24 @@ export async function writeDockerVolume(entries: Entries, name: string): Promise
   }
 }
 
+/** Concurrent copies share one image, because `docker rmi` blocks until every `docker cp` has ended. */
+let emptyImage: { readonly id: Promise<string>; users: number } | undefined;
+
 async function createContainer(mount: string): Promise<{ id: string; remove: () => Promise<void> }> {
-  const image = await docker(["import", "-"], EMPTY_ARCHIVE);
-  const id = await docker(["create", "--network=none", mount, image, "none"]).catch(async (thrown: unknown) => {
-    await docker(["rmi", image]);
-    throw thrown;
-  });
-  return {
-    id,
-    remove: async () => {
-      await docker(["rm", id]);
-      await docker(["rmi", image]);
-    },
+  const image = (emptyImage ??= { id: docker(["import", "-"], EMPTY_ARCHIVE), users: 0 });
+  image.users++;
+  const release = async (): Promise<void> => {
+    if (--image.users > 0) return;
+    emptyImage = undefined;
+    await docker(["rmi", await image.id]);
   };
+  try {
+    const id = await docker(["create", "--network=none", mount, await image.id, "none"]);
+    return { id, remove: () => docker(["rm", id]).then(release) };
+  } catch (thrown) {
+    await release();
+    throw thrown;
+  }
 }
 
 async function* output(args: readonly string[]): AsyncGenerator<Buffer> {
