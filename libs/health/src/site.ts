@@ -73,6 +73,8 @@ const MAX_REDIRECTS = 5;
 
 export const keyOfSite = ({ service, port, host, path }: Address): string => [service, port, host, path].join();
 
+export const addressOf = ({ host, path }: Address): string => host + path;
+
 /** Returns the sites of the Ingresses and Services among `objects`, with hosts first. They lead to `backends`. */
 export function sitesOf(objects: readonly KubeObject[], backends = objects): Site[] {
   const services = new Map(backends.flatMap((one) => (one.kind === "Service" ? [[one.metadata.name, one]] : [])));

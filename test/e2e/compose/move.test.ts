@@ -63,7 +63,8 @@ beforeAll(async () => {
 }, 400_000);
 afterAll(async () => {
   await docker[Symbol.asyncDispose]();
-  for (const name of ["move-here", "move-far", "move-named", "move-pod", "move-closed"]) await leaveNamespace(name);
+  for (const name of ["move-here", "move-far", "move-named", "move-pod", "move-closed", "move-broken"])
+    await leaveNamespace(name);
   rmSync(HOME, { recursive: true });
 });
 
@@ -96,6 +97,17 @@ describe.concurrent("a project under Docker Compose", { timeout: 600_000 }, () =
       expect(await sh(RESTART_POLICY)).toBe("always\n");
       expect(await sh("docker compose ps --quiet")).not.toBe("");
     });
+  });
+
+  it("returns to Docker if its site fails on the cluster, and lets no second move begin", async () => {
+    const sh = await startSite("move-broken", PORT + 5);
+    await sh(`mkdir data/cgi-bin; printf '#!/bin/sh\\necho Status: 500; echo' >data/cgi-bin/index.cgi
+      chmod +x data/cgi-bin/index.cgi`);
+    const move = () => sh("! FIRST='exec httpd -f -p 8080 -h /data' tri apply --yes 2>&1");
+    const output = (await Promise.all([move(), move()])).join();
+    expect(output).toContain("another command is moving");
+    expect(output).toMatch(/the Docker containers run again[^]*HTTP 500/);
+    expect(output).not.toContain("stays in place");
   });
 
   it("moves data that is named after its host only with that name", async () => {

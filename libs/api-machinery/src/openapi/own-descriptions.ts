@@ -19,6 +19,8 @@ export const TRIREME_DESCRIPTIONS: Readonly<Record<string, string>> = {
   "ProjectSpec.branch": "Git branch from which the commit was released.",
   "ProjectSpec.restartServices": "Services whose Pods this release replaces, even if they are unchanged or skipped.",
   "ProjectSpec.readOnlyFolders": "PersistentVolumes of folders that become read-only once the release has succeeded.",
+  "ProjectSpec.workingSites":
+    "Sites that worked outside of the cluster, as HOST/PATH or localhost:PORT/. Each must respond without a server error.",
   "ProjectSpec.skipServices": "Services of the version that this release leaves unchanged.",
   "ProjectSpec.removeOrphans": "Whether to delete the services that the version does not have.",
   "ProjectSpec.deleteVolumes": "UIDs of claims to delete if the version does not have them. All other claims are kept.",

@@ -159,6 +159,7 @@ export function specFor({ spec }: Project, revision: ProjectRevision | undefined
     "remove",
     "restartServices",
     "readOnlyFolders",
+    "workingSites",
     "changes",
     ...COMMIT_FIELDS,
     "restore",

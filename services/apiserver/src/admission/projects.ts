@@ -36,6 +36,7 @@ const REQUEST_FIELDS = [
   ...COMMIT_FIELDS,
   "restartServices",
   "readOnlyFolders",
+  "workingSites",
   "remove",
   "skipBackup",
   "restore",

@@ -45,7 +45,7 @@ function validateProject({ metadata: { name, namespace }, spec }: Project, probl
   for (const key of COMMIT_FIELDS) {
     if ((spec[key] ?? "").length > MAX_COMMIT_FIELD_LENGTH) problems.tooLong(`spec.${key}`, MAX_COMMIT_FIELD_LENGTH);
   }
-  for (const key of ["skipServices", "restartServices", "deleteVolumes", "readOnlyFolders"] as const) {
+  for (const key of ["skipServices", "restartServices", "deleteVolumes", "readOnlyFolders", "workingSites"] as const) {
     const { length } = spec[key] ?? [];
     if (length > MAX_ENTRIES) problems.tooMany(`spec.${key}`, length, MAX_ENTRIES);
   }

@@ -56,6 +56,7 @@ export const ProjectSpec = trireme("ProjectSpec", {
   rollbackTo: int64(22).safe(),
   commitSubject: str(23),
   branch: str(24),
+  workingSites: list(25, "string"),
 });
 export interface ProjectSpec extends Infer<typeof ProjectSpec> {}
 

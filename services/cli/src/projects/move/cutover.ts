@@ -1,6 +1,6 @@
 /** The order of the steps that hand a site from Docker to the cluster, and back after a failure. */
 import { errorFrom } from "@trireme/base";
-import { cliError } from "../../shared/errors/problem.ts";
+import { CliError, cliError, hasProblems } from "../../shared/errors/problem.ts";
 import { SIGNALS, surviveLostOutput } from "../../shared/interrupt.ts";
 
 export interface Cutover {
@@ -51,7 +51,8 @@ export async function cutOver(steps: Cutover): Promise<void> {
     steps.note("the move has failed; returning to the Docker containers");
     const isAlone = !mayBeReleased || (await withdraw(steps));
     if (isAlone || !steps.sharesFiles) await startOld(steps);
-    throw thrown;
+    // The outcome of the release, such as "it stays in place", no longer holds.
+    throw hasProblems(thrown) ? new CliError(thrown.problems, { cause: thrown }) : thrown;
   }
   await steps.mark(null);
 }

@@ -45,6 +45,7 @@ import { printLine, printNote } from "../../kubectl/objects/output.ts";
 import { type Progress, progressMode, timed } from "../../shared/progress.ts";
 import { ensureBuilt } from "../../checkout/checkout.ts";
 import { localClusterOf } from "../../lab/local/api.ts";
+import { workingSites } from "../move/old-sites.ts";
 import { backupWarnings } from "../volumes/backup-notice.ts";
 import { namesOf } from "../volumes/compose-containers.ts";
 import type { DockerContainer } from "../volumes/docker.ts";
@@ -242,6 +243,7 @@ async function prepareRelease(
     ...(options.backup === false && { skipBackup: true }),
     readOnlyFolders,
     restartServices,
+    ...(old.length > 0 && { workingSites: await workingSites(plan.version.objects, old) }),
   };
   return { spec, postponed };
 }

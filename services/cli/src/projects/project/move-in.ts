@@ -9,6 +9,7 @@ import { cliError } from "../../shared/errors/problem.ts";
 import type { Progress } from "../../shared/progress.ts";
 import { type Cutover, cutOver } from "../move/cutover.ts";
 import { checkHostNames, namesLostOnCluster } from "../move/host-names.ts";
+import { lockMove } from "../move/lock.ts";
 import { warmUp } from "../move/warm-up.ts";
 import {
   containersOf,
@@ -42,6 +43,7 @@ interface Move extends Pick<Cutover, "release"> {
 export async function moveIn(client: ApiClient, move: Move): Promise<void> {
   const { changes, fills, plan, progress } = move;
   const { name, objects } = plan.version;
+  await using _lock = await lockMove(client, name, progress);
   const read = async (): Promise<DockerContainer[]> => containersOf(name, await readDocker());
   const planned = runningAmong(await read());
   const notes = serviceContainers(planned).flatMap((one) => leftBehind(one, move));

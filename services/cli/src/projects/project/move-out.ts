@@ -19,6 +19,7 @@ import { type Progress, formatBytes } from "../../shared/progress.ts";
 import { deferSignals } from "../move/cutover.ts";
 import { type DockerShell, openDockerShell } from "../move/docker-shell.ts";
 import { checkHostNames, namesLostUnderDocker } from "../move/host-names.ts";
+import { lockMove } from "../move/lock.ts";
 import { containersOf, dataBehind, labelOf, namesOf } from "../volumes/compose-containers.ts";
 import type { ClaimRef } from "../volumes/copy-pod.ts";
 import {
@@ -62,6 +63,7 @@ export async function moveOut(access: Access, project: string, options: MoveOutO
   const members = await listMembers(client, project);
   if (!members.some(podSpecOf))
     throw cliError("not-found", `${project} has no services on this cluster`, { fix: "see `tri status`" });
+  await using _lock = await lockMove(client, project, progress);
   const before = await readDocker();
   if (before === undefined) throw noDocker(project);
   checkStopped(namesOf(containersOf(project, before).filter(({ isRunning }) => isRunning)), `the data of ${project}`);

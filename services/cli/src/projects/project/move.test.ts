@@ -13,6 +13,7 @@ import { removeServices } from "./remove.ts";
 
 vi.mock("@trireme/release", () => ({ listMembers: vi.fn(), startStopped: vi.fn(), stopWorkloads: vi.fn() }));
 vi.mock("../move/docker-shell.ts", () => ({ openDockerShell: vi.fn() }));
+vi.mock("../move/lock.ts", () => ({ lockMove: vi.fn() }));
 vi.mock("../move/warm-up.ts", () => ({ warmUp: vi.fn() }));
 vi.mock("./remove.ts", () => ({ removeServices: vi.fn() }));
 vi.mock("./secrets.ts", () => ({ listManagedSecrets: async () => [] }));

@@ -47,6 +47,15 @@ it("deletes only the Secrets of expired revisions and abandoned requests", () =>
   expect(deleted(accept({ project, history, secrets, now, stepMs: 70_000 }))).toEqual([]);
 });
 
+it("requires the sites of a move to respond in their first release", () => {
+  const spec = { type: "LoadBalancer", ports: [{ port: 3000 }, { port: 4000 }] };
+  const objects = [web, member("Service", "web", {}, { spec })];
+  const { project } = releasing([], {}, { workingSites: ["localhost:3000/"] });
+  expect(checkpoint(accept({ project, version: version(...objects) }))?.baseline.endpoints).toEqual([
+    { service: "web", port: 3000, host: "localhost:3000", path: "/", grade: GRADE.refusal },
+  ]);
+});
+
 it("adds no revision for a repetition of the latest", () => {
   const history = [entry(1), entry(2)];
   expect([2, 1].map((n) => accept({ history, source: source(n) }).status?.revisions?.at(-1)?.revision)).toEqual([2, 3]);

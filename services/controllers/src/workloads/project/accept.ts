@@ -28,7 +28,7 @@ import {
   withoutNulls,
 } from "@trireme/release";
 import type { Attempt } from "./apply.ts";
-import { type Endpoint, distinctEndpoints } from "./endpoints.ts";
+import { type Endpoint, distinctEndpoints, movedEndpoints } from "./endpoints.ts";
 import { withRevision, withRollback, withTasks } from "./history.ts";
 import {
   type Baseline,
@@ -239,6 +239,7 @@ function baseline(request: Request): Baseline {
     .filter(isRolledOut)
     .map((one) => ({ name: one.metadata.name, ...serviceState(one, live) }));
   const running = states.filter((one) => isRunning(one) || inherited?.running.includes(one.name));
+  const moved = movedEndpoints(version.objects, project.spec.workingSites);
   const added = readded(request);
   const existing = remainingServices(live.members).filter((name) => !added.includes(name));
   const restartedAt = { ...restartTimes(request), ...(step !== "Done" && inherited?.restartedAt) };
@@ -247,7 +248,7 @@ function baseline(request: Request): Baseline {
     services: inherited && step !== "Done" ? inherited.services : existing,
     running: running.map(({ name }) => name),
     unready: states.flatMap(({ name, phase }) => (phase === "ready" ? [] : name)),
-    endpoints: distinctEndpoints([...working, ...(inherited?.endpoints ?? [])]),
+    endpoints: distinctEndpoints([...moved, ...working, ...(inherited?.endpoints ?? [])]),
     holdings: holdingsBefore(live.members, version.objects),
   };
 }

@@ -16,6 +16,7 @@ import {
   type Probe,
   type Site,
   type Visit,
+  addressOf,
   internalSitesOf,
   isUp,
   keyOfSite,
@@ -38,6 +39,13 @@ export function workingEndpoints(visits: readonly Visit[]): Endpoint[] {
   return visits.flatMap(({ grade, site: { service, port, host, path } }) =>
     grade > GRADE.error ? { service, port, host, path, grade } : [],
   );
+}
+
+/** Returns the sites of `spec.workingSites`. They were seen through another proxy, so any response but an error passes. */
+export function movedEndpoints(objects: readonly KubeObject[], addresses: readonly string[] = []): Endpoint[] {
+  return sitesOf(objects)
+    .filter((site) => addresses.includes(addressOf(site)))
+    .map(({ service, port, host, path }) => ({ service, port, host, path, grade: GRADE.refusal }));
 }
 
 /** Returns the grade of a site before the release. Either its route or its host may have changed since. */
@@ -67,7 +75,6 @@ export const checkedSites = (objects: readonly KubeObject[], before: readonly En
   releaseSites(objects).filter((site) => gradeBefore(site, before) > GRADE.silent);
 
 export const HOST_KEY = "`x-trireme: {site_check: example.com}`";
-const addressOf = ({ host, path }: Address): string => host + path;
 
 /** Returns the sites of a version that are neither known to answer, nor reported as unchecked. */
 export function doubtfulSites(objects: readonly KubeObject[], before: readonly Endpoint[], status: ProjectStatus = {}) {

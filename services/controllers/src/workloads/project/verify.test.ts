@@ -113,6 +113,14 @@ it.each([
   expect(probe(gated, codes, { ...ANSWERED, grade })).toContain(expected.replace("good", "admitted"));
 });
 
+it("gives the database of a moved site a minute to start", () => {
+  const state = observed(pod("web", READY), { baseline: { ...BASELINE, endpoints: [ANSWERED] } });
+  const project = { ...state.project, spec: { ...state.project.spec, workingSites: ["shop/"] } };
+  const moved = { ...state, project, version: { ...state.version, objects: [web, SERVICE] } };
+  const visits = dueProbes(moved).map((one) => visited(one, 500));
+  expect(decideVerify({ ...moved, visits }).tracked[0]?.state.failure?.graceMs).toBe(60_000);
+});
+
 it("does not admit a pod that an earlier release has gated, and whose service has left the file", () => {
   expect(probe(gated, [500], ANSWERED, [])).not.toContain("admitted");
 });

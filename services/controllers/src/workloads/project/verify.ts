@@ -157,11 +157,13 @@ export function withVisits(service: Tracked, probed: Omit<Probed, "logs">): Trac
   const own = failedVisits(probed).filter(({ pod }) => pods.includes(pod));
   const error = own.find(({ status }) => status > 0) ?? own[0];
   if (service.state.phase === "failing") return { ...service, error };
-  if (error !== undefined) return { ...service, error, state: { ...service.state, ...errorState(error) } };
+  const isMove = Boolean(probed.project.spec.workingSites?.length);
+  if (error !== undefined) return { ...service, error, state: { ...service.state, ...errorState(error, isMove) } };
   return { ...service, error, ...(service.error && { failingSince: undefined }) };
 }
 
-function errorState({ path, pod, port, site, status }: Visit): Partial<ServiceState> {
+/** In a move all services start at once, so a site may respond with any error until its database is up. */
+function errorState({ path, pod, port, site, status }: Visit, isMove: boolean): Partial<ServiceState> {
   const container = { pod: pod.metadata.name, name: podSpecOf(pod)!.containers[0]!.name, hasLog: true };
   const url = site.host + (site.rewrite ? site.path : path);
   if (status === 0)
@@ -172,7 +174,7 @@ function errorState({ path, pod, port, site, status }: Visit): Partial<ServiceSt
       container,
       fix: SILENCE_FIX,
     };
-  const graceMs = status >= 502 && status <= 504 ? GRACE_MS.unavailable : GRACE_MS.error;
+  const graceMs = isMove || (status >= 502 && status <= 504) ? GRACE_MS.unavailable : GRACE_MS.error;
   const check = status < 500 ? status : "PATH";
   const fix = mayNeedHost(site, status)
     ? `correct the service; if it now requires a host name, name that with ${HOST_KEY}`
