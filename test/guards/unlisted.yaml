@@ -41,7 +41,7 @@ Logs, events and histories, which expire by design:
   - services/ui/src/pages/deploy/deploy.tsx
 
 Pods with their temporary volumes, and other objects without data:
-  - services/cli/src/projects/move/warm-up.ts
+  - services/cli/src/projects/move/{lock,warm-up}.ts
   - libs/controller/src/drain.ts
   - libs/operations/src/follow.ts
   - services/cli/src/admin/verify/pull.ts

@@ -126,7 +126,9 @@ describe("a compose service that crashes", () => {
   const STARTS = [0, 0.3, 0.8, 1.5, 2.6, 4.5, 8, 15, 28, 54, 105, 165];
 
   function stateAfter(restartCount: number, state: object, isServer: boolean, times = {}): ServiceState {
-    const containerStatuses = [{ name: "c", restartCount, state, lastState: { terminated: { exitCode: 1, ...times } } }];
+    const containerStatuses = [
+      { name: "c", restartCount, state, lastState: { terminated: { exitCode: 1, ...times } } },
+    ];
     const metadata = {
       name: "p",
       namespace: "shop",
