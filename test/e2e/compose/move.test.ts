@@ -97,6 +97,7 @@ describe.concurrent("a project under Docker Compose", { timeout: 600_000 }, () =
       expect(await sh(RESTART_POLICY)).toBe("always\n");
       expect(await sh("docker compose ps --quiet")).not.toBe("");
     });
+    expect(await sh("tri get deployments,statefulsets -n move-closed -o name")).toBe("");
   });
 
   it("returns to Docker if its site fails on the cluster, and lets no second move begin", async () => {
@@ -104,15 +105,18 @@ describe.concurrent("a project under Docker Compose", { timeout: 600_000 }, () =
     await sh(`mkdir data/cgi-bin; printf '#!/bin/sh\\necho Status: 500; echo' >data/cgi-bin/index.cgi
       chmod +x data/cgi-bin/index.cgi`);
     const move = () => sh("! FIRST='exec httpd -f -p 8080 -h /data' tri apply --yes 2>&1");
-    const output = (await Promise.all([move(), move()])).join();
-    expect(output).toContain("another command is moving");
+    const first = move();
+    await within(120_000, "the downtime", async () => expect(await sh("docker compose ps --quiet")).toBe(""));
+    expect(await move()).toContain("another command is moving");
+    const output = await first;
     expect(output).toMatch(/the Docker containers run again[^]*HTTP 500/);
     expect(output).not.toContain("stays in place");
   });
 
   it("moves data that is named after its host only with that name", async () => {
     const sh = await startSite("move-named", PORT + 2);
-    await sh("docker compose exec -T app sh -c 'mkdir /named/queue@$(hostname)'");
+    await sh("docker compose exec -T app sh -c 'mkdir -p /named/queue@$(hostname) /data/mnesia/queue@$(hostname)'");
+    expect(await sh("! tri apply --yes 2>&1; rm -r data/mnesia")).toContain("/data/mnesia/queue@");
     const output = await sh("! tri apply --yes 2>&1");
     expect(output).toContain("the Docker containers run again");
     const key = /hostname: "\w+"/.exec(output)![0];

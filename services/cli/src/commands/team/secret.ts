@@ -1,5 +1,5 @@
 import { INGRESSES, type Ingress, PODS, type Pod, SECRETS, type Secret } from "@trireme/api";
-import { PART_OF_LABEL, SECRET_LABEL, ingressSecrets, parseLogins } from "@trireme/contracts";
+import { PART_OF_LABEL, SECRET_LABEL, ingressSecrets, parseIngressOptions, parseLogins } from "@trireme/contracts";
 import { servingCertificate } from "@trireme/pki";
 import { isSecretName, secretConflict, secretRemoval, secretUser, secretWith, secretsIn } from "@trireme/release";
 import { Command, InvalidArgumentError } from "commander";
@@ -101,7 +101,7 @@ async function setSecret({ client }: Access, project: string, name: string, valu
     throw cliError("conflict", conflict, { place: `project ${project}`, fix: "choose another name" });
   const { items: ingresses } = await client.resource<Ingress>(INGRESSES, project).list();
   const users = ingresses.filter((one) => ingressSecrets(one).includes(secret.metadata.name));
-  for (const ingress of users) checkServable(ingress, name, secret);
+  for (const ingress of users) checkServable(ingress, name, { ...secret, data: { ...old?.data, ...secret.data } });
   if (old === undefined) await secrets.create(secret);
   else await secrets.patch(secret.metadata.name, { type: "merge", body: secret });
   const effect = users.length > 0 ? "the proxy uses it at once" : "`tri up` passes it to the services";
@@ -111,7 +111,8 @@ async function setSecret({ client }: Access, project: string, name: string, valu
 /** Throws if a value would break the hosts of an Ingress, since no release checks it. */
 function checkServable(ingress: Ingress, name: string, { data = {}, metadata }: Secret): void {
   const isCertificate = ingress.spec?.tls?.some(({ secretName }) => secretName === metadata.name);
-  if (isCertificate ? servingCertificate(data) : parseLogins(Object.values(data).map(atob))) return;
+  const { hasLogins } = parseIngressOptions(ingress.metadata.annotations).options;
+  if (isCertificate ? servingCertificate(data) : !hasLogins || parseLogins(Object.values(data).map(atob))) return;
   const content = isCertificate
     ? "a certificate chain with its unencrypted private key, as PEM"
     : "NAME:PASSWORD on each line, without a hash";

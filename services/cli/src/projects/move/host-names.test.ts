@@ -27,9 +27,9 @@ it("copies other folders, and a file such as a mail", async () => {
 });
 
 it("loses a container's name on the cluster unless the compose file has it", () => {
-  expect(namesLostOnCluster([container(ID)], [workload("StatefulSet")])).toMatchObject([{ hostname: ID }]);
-  expect(namesLostOnCluster([container(ID)], [workload("Deployment", ID)])).toEqual([]);
-  expect(namesLostOnCluster([container("chosen")], [workload("StatefulSet")])).toEqual([]);
+  expect(namesLostOnCluster([container(ID)], [{ containers: [] }])).toMatchObject([{ hostname: ID }]);
+  expect(namesLostOnCluster([container(ID)], [{ containers: [], hostname: ID }])).toEqual([]);
+  expect(namesLostOnCluster([container("chosen")], [])).toEqual([]);
 });
 
 it("loses a pod's name under Docker unless a container has it", () => {

@@ -1,10 +1,11 @@
 /** Some programs name their data after the host, and start empty under another name. RabbitMQ then lacks its queues. */
-import { basename } from "node:path";
-import type { KubeObject } from "@trireme/api";
+import { globSync } from "node:fs";
+import { basename, join } from "node:path";
+import type { KubeObject, PodSpec } from "@trireme/api";
 import { printable } from "../../kubectl/objects/output.ts";
 import { cliError } from "../../shared/errors/problem.ts";
 import { labelOf } from "../volumes/compose-containers.ts";
-import type { DockerContainer } from "../volumes/docker.ts";
+import { type DockerContainer, isRemoteEngine } from "../volumes/docker.ts";
 import type { Entries } from "../volumes/entries.ts";
 import { podSpecOf, serviceOf } from "../volumes/mounts.ts";
 
@@ -20,8 +21,11 @@ interface LostName {
 }
 
 /** Returns the generated names of containers that no workload has as its `hostname`. */
-export function namesLostOnCluster(containers: readonly DockerContainer[], objects: readonly KubeObject[]): LostName[] {
-  const kept = objects.map((one) => podSpecOf(one)?.hostname);
+export function namesLostOnCluster(
+  containers: readonly DockerContainer[],
+  specs: readonly (PodSpec | undefined)[],
+): LostName[] {
+  const kept = specs.map((one) => one?.hostname);
   return containers
     .filter(({ hostname }) => GENERATED.test(hostname) && !kept.includes(hostname))
     .map((one) => ({ service: labelOf(one, "service"), hostname: one.hostname, commands: "this command again" }));
@@ -46,6 +50,22 @@ export async function* checkHostNames(entries: Entries, lost: readonly LostName[
     const name = lost.find(({ hostname }) => folder.endsWith(hostname));
     if (name !== undefined) throw namedAfterHost(name, entry.path);
     yield entry;
+  }
+}
+
+/** Like {@link checkHostNames}, for the bind mounts of a local engine. Both sides may use those without a copy. */
+export function checkMountedFolders(containers: readonly DockerContainer[], lost: readonly LostName[]): void {
+  if (lost.length === 0 || isRemoteEngine()) return;
+  const binds = containers.flatMap(({ mounts }) =>
+    mounts.filter(({ isWritable, type }) => type === "bind" && isWritable),
+  );
+  for (const { source } of binds) {
+    for (const name of lost) {
+      // A limited depth keeps this fast beside a large folder.
+      const found = globSync(`{,*/,*/*/}*${name.hostname}`, { cwd: source, withFileTypes: true });
+      const folder = found.find((one) => one.isDirectory());
+      if (folder !== undefined) throw namedAfterHost(name, join(folder.parentPath, folder.name));
+    }
   }
 }
 

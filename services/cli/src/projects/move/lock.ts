@@ -6,8 +6,8 @@ import { ignoreNotFound } from "../../shared/access/access.ts";
 import { cliError } from "../../shared/errors/problem.ts";
 import type { Progress } from "../../shared/progress.ts";
 
-const NAME = "tri-move";
-/** A Lease that does not change for this long is that of a command that was killed. No clocks are compared. */
+export const MOVE_LEASE = "tri-move";
+/** A Lease that does not change for this long belongs to a command that was killed. No clocks are compared. */
 const DURATION_SECONDS = 15;
 const RENEW_MS = 2_000;
 
@@ -16,26 +16,26 @@ export async function lockMove(client: ApiClient, project: string, progress: Pro
   const leases = client.resource<Lease>(LEASES, project);
   const spec = () => ({ leaseDurationSeconds: DURATION_SECONDS, renewTime: formatMicroTime(Date.now()) });
   const acquire = async (): Promise<Lease> => {
-    const earlier = await ignoreNotFound(leases.get(NAME));
+    const earlier = await ignoreNotFound(leases.get(MOVE_LEASE));
     if (earlier !== undefined) {
       progress.note(`checking for ${DURATION_SECONDS} s whether an earlier command is still moving ${project}`);
       await sleep(DURATION_SECONDS * 1000);
-      await leases.delete(NAME, { preconditions: { resourceVersion: earlier.metadata.resourceVersion! } });
+      await leases.delete(MOVE_LEASE, { preconditions: { resourceVersion: earlier.metadata.resourceVersion! } });
     }
-    return leases.create({ metadata: { name: NAME }, spec: spec() });
+    return leases.create({ metadata: { name: MOVE_LEASE }, spec: spec() });
   };
   const { metadata } = await acquire().catch((cause: unknown) => {
     // If the other command has ended meanwhile, the plan of this one is stale.
     if (!hasCode(cause, ["AlreadyExists", "Conflict", "NotFound"])) throw cause;
-    throw cliError("conflict", `another command is moving ${project}`, { cause, fix: "wait for its end" });
+    throw cliError("conflict", `another command is moving ${project}`, { cause, fix: "wait until it has finished" });
   });
   // A failed renewal or deletion only lets the Lease expire, which must not interrupt the move.
-  const renew = () => Promise.allSettled([leases.patch(NAME, { type: "merge", body: { spec: spec() } })]);
+  const renew = () => Promise.allSettled([leases.patch(MOVE_LEASE, { type: "merge", body: { spec: spec() } })]);
   const timer = setInterval(() => void renew(), RENEW_MS);
   return {
     async [Symbol.asyncDispose]() {
       clearInterval(timer);
-      await Promise.allSettled([leases.delete(NAME, { preconditions: { uid: metadata.uid! } })]);
+      await Promise.allSettled([leases.delete(MOVE_LEASE, { preconditions: { uid: metadata.uid! } })]);
     },
   };
 }

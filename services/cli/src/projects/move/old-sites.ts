@@ -3,16 +3,27 @@ import type { KubeObject } from "@trireme/api";
 import { type PublishedUrl, urlsOf } from "@trireme/contracts";
 import { GRADE, type Site, addressOf, gradeOf, sitesOf } from "@trireme/health";
 import { probe } from "../../kubectl/manifests/urls.ts";
+import type { Progress } from "../../shared/progress.ts";
 import { type DockerContainer, remoteEngine } from "../volumes/docker.ts";
 
-/** Returns the value of `spec.workingSites`. It lacks the sites that this machine cannot reach. */
-export async function workingSites(objects: readonly KubeObject[], old: readonly DockerContainer[]): Promise<string[]> {
+/** Returns the value of `spec.workingSites`, and warns of each site that it lacks. */
+export async function workingSites(
+  objects: readonly KubeObject[],
+  old: readonly DockerContainer[],
+  progress: Progress,
+): Promise<string[]> {
   const address = URL.parse(remoteEngine() ?? "")?.hostname.replaceAll(/[[\]]/g, "") ?? "127.0.0.1";
   const ports = old.flatMap((one) => one.ports);
   const check = async (site: Site): Promise<string[]> => {
     const url = candidatesOf(site).find(({ port }) => ports.includes(port));
-    const { status = 0 } = (url && (await probe(url, { address, port: url.port }))) ?? {};
-    return gradeOf(status) > GRADE.error ? [addressOf(site)] : [];
+    const { scheme = "http", status = 0 } = (url && (await probe(url, { address, port: url.port }))) ?? {};
+    if (gradeOf(status) > GRADE.error) return [addressOf(site)];
+    const reason = status === 0 ? "does not respond" : `responds with ${status}`;
+    if (scheme.startsWith("http"))
+      progress.note(
+        `warning: the move does not check ${addressOf(site)}, which ${reason} on Docker's machine ${address}`,
+      );
+    return [];
   };
   return (await Promise.all(sitesOf(objects).map(check))).flat();
 }

@@ -84,18 +84,21 @@ export async function warmUp(
   const nodes = items.filter(isNodeReady).map(({ metadata }) => metadata.name);
   const hasEnded = (pod: Pod | undefined): true | undefined => pod === undefined || isPodTerminal(pod) || undefined;
   for (const workload of objects.filter(podSpecOf)) {
+    let isPrepared = false;
     await copyEach(warmUpPods(podSpecOf(workload)!, objects, nodes), async (pod) => {
       const object = await pods.create(pod);
       try {
         await waitFor(client, { resource: PODS, object }, hasEnded, AbortSignal.timeout(timeoutMs));
+        isPrepared = true;
       } catch (cause) {
         if (!hasCode(cause, "Timeout")) throw cause;
-        throw cliError("not-ready", `no node has got the images and volumes of ${workload.metadata.name} in time`, {
-          fix: `see \`tri events -n ${namespace}\`, or raise --timeout; the Docker containers keep running`,
-        });
       } finally {
         await Promise.allSettled([pods.delete(object.metadata.name)]);
       }
     });
+    if (!isPrepared)
+      throw cliError("not-ready", `no node has received the images and volumes of ${workload.metadata.name} in time`, {
+        fix: `see \`tri events -n ${namespace}\`, or raise --timeout; the Docker containers keep running`,
+      });
   }
 }

@@ -3,7 +3,7 @@ import { chmodSync, statSync, writeFileSync } from "node:fs";
 import type { ProjectSpec } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
 import { isApplied } from "@trireme/compose";
-import { PATRONI_IMAGE } from "@trireme/contracts";
+import { MOVE_STATE, PATRONI_IMAGE } from "@trireme/contracts";
 import {
   DEFAULT_TIMEOUT_MS,
   type Plan,
@@ -45,6 +45,7 @@ import { printLine, printNote } from "../../kubectl/objects/output.ts";
 import { type Progress, progressMode, timed } from "../../shared/progress.ts";
 import { ensureBuilt } from "../../checkout/checkout.ts";
 import { localClusterOf } from "../../lab/local/api.ts";
+import { lockMove } from "../move/lock.ts";
 import { workingSites } from "../move/old-sites.ts";
 import { backupWarnings } from "../volumes/backup-notice.ts";
 import { namesOf } from "../volumes/compose-containers.ts";
@@ -157,6 +158,7 @@ export async function deploy(access: Access, desired: DesiredState, options: Dep
   const hasStandbys = changes.some(({ manifest }) => JSON.stringify(manifest.object).includes(PATRONI_IMAGE));
   // Other clusters have the kit of their release.
   if (hasStandbys && localClusterOf(access) !== undefined) ensureBuilt("patroni");
+  await using _lock = plan && (await lockIfMoving(client, plan, changes, desired, progress));
   const prepared = plan && (await prepareRelease(client, plan, changes, desired, options));
   if (plan !== undefined && options.export !== undefined)
     return exportRelease(client, plan, options.export, prepared!.spec);
@@ -212,6 +214,22 @@ export async function deploy(access: Access, desired: DesiredState, options: Dep
   for (const line of notes.flat()) if (line !== undefined) progress.note(line);
 }
 
+/** During the downtime of a move, no container runs, and only the marks of its claims show it to another command. */
+async function lockIfMoving(
+  client: ApiClient,
+  { version }: Plan,
+  changes: readonly Change[],
+  { old = [] }: DesiredState,
+  progress: Progress,
+): Promise<AsyncDisposable | undefined> {
+  if (old.length === 0 && !changes.some(({ before }) => before?.metadata.annotations?.[MOVE_STATE])) return undefined;
+  const namespaces = changes.filter(
+    ({ manifest, result }) => manifest.resource.kind === "Namespace" && result === "created",
+  );
+  await applyChanges(client, namespaces, () => {});
+  return lockMove(client, version.name, progress);
+}
+
 const resultsOf = (changes: readonly Change[]): ResolvedManifest[] =>
   changes.flatMap(({ manifest, after }) => (after === undefined ? [] : { ...manifest, object: after }));
 
@@ -243,7 +261,7 @@ async function prepareRelease(
     ...(options.backup === false && { skipBackup: true }),
     readOnlyFolders,
     restartServices,
-    ...(old.length > 0 && { workingSites: await workingSites(plan.version.objects, old) }),
+    ...(old.length > 0 && { workingSites: await workingSites(plan.version.objects, old, options.progress) }),
   };
   return { spec, postponed };
 }

@@ -11,6 +11,7 @@ import type { Change } from "../../kubectl/manifests/apply.ts";
 import { printLine } from "../../kubectl/objects/output.ts";
 import { type Progress, formatBytes } from "../../shared/progress.ts";
 import { type ProjectFiles, confinedFiles } from "../../shared/project-files.ts";
+import { checkHostNames, namesLostOnCluster } from "../move/host-names.ts";
 import { containersOf, dataBehind, labelOf, serviceContainers } from "../volumes/compose-containers.ts";
 import type { ClaimRef } from "../volumes/copy-pod.ts";
 import {
@@ -203,7 +204,8 @@ async function copy(target: Target, docker: typeof readDocker, options: FillOpti
   else if (treatment === "refresh") found = changedData(target);
   else if (treatment === "fill" && volume) found = await findOriginal(target, docker, options).catch(withAlternative);
   if (found === undefined) return undefined;
-  const { source, fingerprint } = found;
+  const { fingerprint } = found;
+  const source = found.source.docker ? checkingHostNames(found.source, target, await docker()) : found.source;
   const annotations = {
     [IMPORT_FINGERPRINT]: fingerprint ?? null,
     [IMPORT_READ_ONLY]: fingerprint && !hasWriters ? "true" : null,
@@ -211,6 +213,11 @@ async function copy(target: Target, docker: typeof readDocker, options: FillOpti
   };
   const isStale = target.annotations[MOVE_STATE] === "copying";
   return { claim, source, isRefresh: treatment === "refresh", isStale, annotations };
+}
+
+function checkingHostNames(source: Source, { claim, specs }: Target, state: DockerState | undefined): Source {
+  const lost = namesLostOnCluster(containersOf(claim.namespace, state), specs);
+  return { ...source, read: (warn) => checkHostNames(source.read(warn), lost) };
 }
 
 /** In a move, and with a remote engine, the containers determine the data: the local folder may be an old copy. */

@@ -8,8 +8,7 @@ import { printLine, printable } from "../../kubectl/objects/output.ts";
 import { cliError } from "../../shared/errors/problem.ts";
 import type { Progress } from "../../shared/progress.ts";
 import { type Cutover, cutOver } from "../move/cutover.ts";
-import { checkHostNames, namesLostOnCluster } from "../move/host-names.ts";
-import { lockMove } from "../move/lock.ts";
+import { checkMountedFolders, namesLostOnCluster } from "../move/host-names.ts";
 import { warmUp } from "../move/warm-up.ts";
 import {
   containersOf,
@@ -43,10 +42,10 @@ interface Move extends Pick<Cutover, "release"> {
 export async function moveIn(client: ApiClient, move: Move): Promise<void> {
   const { changes, fills, plan, progress } = move;
   const { name, objects } = plan.version;
-  await using _lock = await lockMove(client, name, progress);
   const read = async (): Promise<DockerContainer[]> => containersOf(name, await readDocker());
   const planned = runningAmong(await read());
   const notes = serviceContainers(planned).flatMap((one) => leftBehind(one, move));
+  checkMountedFolders(planned, namesLostOnCluster(planned, objects.map(podSpecOf)));
   progress.note(`${name} is running under Docker; preparing its images and volumes on the nodes`);
   await warmUp(client, name, objects, move.timeoutMs);
   for (const line of notes) progress.note(printable(line));
@@ -65,12 +64,7 @@ export async function moveIn(client: ApiClient, move: Move): Promise<void> {
     stopOld: () => stopContainers(old),
     startOld: () => restartContainers(old),
     async copy() {
-      const lost = namesLostOnCluster(old, objects);
-      const checked = fills.map((fill): Fill => {
-        const source = fill.source!;
-        return { ...fill, source: { ...source, read: (warn) => checkHostNames(source.read(warn), lost) } };
-      });
-      await fillVolumes(checked, changes, progress);
+      await fillVolumes(fills, changes, progress);
       const [running] = await Promise.all([read().then(runningAmong), move.checkPorts()]);
       checkStopped(namesOf(running), `the data of ${name}`);
     },
@@ -95,8 +89,7 @@ function leftBehind(container: DockerContainer, { fills, plan }: Move): string[]
   const successor = plan.version.objects
     .flatMap((one) => podSpecOf(one)?.containers ?? [])
     .find((one) => one.name === serviceName(labelOf(container, "service")));
-  if (successor === undefined)
-    return [`warning: ${name} stops, and neither its service nor its data moves; a profile needs --profile`];
+  if (successor === undefined) return [`warning: ${name} stops, and neither its service nor its data moves`];
   const folder = `${labelOf(container, "project.working_dir")}/`;
   return mounts.flatMap(({ isWritable, source, target, type }) => {
     if (!isWritable || type === "tmpfs") return [];

@@ -18,7 +18,7 @@ import { cliError } from "../../shared/errors/problem.ts";
 import { type Progress, formatBytes } from "../../shared/progress.ts";
 import { deferSignals } from "../move/cutover.ts";
 import { type DockerShell, openDockerShell } from "../move/docker-shell.ts";
-import { checkHostNames, namesLostUnderDocker } from "../move/host-names.ts";
+import { checkHostNames, checkMountedFolders, namesLostUnderDocker } from "../move/host-names.ts";
 import { lockMove } from "../move/lock.ts";
 import { containersOf, dataBehind, labelOf, namesOf } from "../volumes/compose-containers.ts";
 import type { ClaimRef } from "../volumes/copy-pod.ts";
@@ -71,6 +71,8 @@ export async function moveOut(access: Access, project: string, options: MoveOutO
   await options.confirm(`This stops ${project} on the cluster, and copies its volumes to Docker.`);
   await docker(["compose", "create", "--no-recreate"]);
   const state = (await readDocker())!;
+  const containers = containersOf(project, state);
+  checkMountedFolders(containers, namesLostUnderDocker(members, containers));
   const { copies, missing } = await planCopies(access, project, members, state, progress);
   if (copies.length > 0) {
     await using shell = await openDockerShell(copies[0]!.claim);
@@ -82,7 +84,7 @@ export async function moveOut(access: Access, project: string, options: MoveOutO
       if ((await shell.run(data, INSPECT)) !== "empty" && !isNew && !options.replace)
         throw cliError("file-exists", `${name} already has data`, { fix: "add --replace to overwrite it" });
     }
-    await copyStopped(access, members, { copies, shell, containers: containersOf(project, state) }, progress);
+    await copyStopped(access, members, { copies, shell, containers }, progress);
   }
   // On one machine, Compose needs the published ports.
   await removeServices(client, project, members);
@@ -94,7 +96,7 @@ export async function moveOut(access: Access, project: string, options: MoveOutO
         fix: "run `tri volume export VOLUME FOLDER` for each, put its files in place, and run `docker compose up -d`",
       },
     );
-  const [first] = containersOf(project, state);
+  const [first] = containers;
   const folder = printable(first ? labelOf(first, "project.working_dir") : ".");
   printLine(`${project} is down on the cluster, which keeps its volumes; run \`docker compose up -d\` in ${folder}`);
 }

@@ -32,6 +32,7 @@ import { printLine } from "../../kubectl/objects/output.ts";
 import { type Target, nameOf } from "../../kubectl/objects/resolve.ts";
 import { ignoreForbidden } from "../../kubectl/objects/scope.ts";
 import { createProgress } from "../../shared/progress.ts";
+import { MOVE_LEASE } from "../move/lock.ts";
 import { claimOrigin } from "./origin.ts";
 import { follow, locatedProblem, reportingInterrupt, submit } from "./release.ts";
 import { deleteFolderVolumes, describeKept } from "./storage.ts";
@@ -164,6 +165,7 @@ const AUTOMATIC = new Set([
   "ProjectRestore",
   "serviceaccount/default",
   "configmap/kube-root-ca.crt",
+  `lease.coordination.k8s.io/${MOVE_LEASE}`,
 ]);
 
 /** Returns why a namespace may hold objects of a user, or undefined if it holds none. */

@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { namesOf, stopGroups } from "./compose-containers.ts";
+import { namesOf, returnsAtBoot, stopGroups } from "./compose-containers.ts";
 import type { DockerContainer } from "./docker.ts";
 
 function container(name: string, ...needs: string[]): DockerContainer {
@@ -19,4 +19,9 @@ it("stops each container before its dependencies, and a cycle at once", () => {
   const all = [container("db"), container("web", "cache", "db"), container("proxy", "web"), container("cache")];
   expect(stopGroups(all).map(namesOf)).toEqual([["proxy"], ["web"], ["db", "cache"]]);
   expect(stopGroups([container("a", "b"), container("b", "a")]).map(namesOf)).toEqual([["a", "b"]]);
+});
+
+it("leaves the restart policy of a finished task alone, which unless-stopped would run forever", () => {
+  expect(returnsAtBoot({ ...container("migrate"), restart: "on-failure" })).toBe(false);
+  expect(returnsAtBoot({ ...container("web"), restart: "on-failure:3" })).toBe(true);
 });

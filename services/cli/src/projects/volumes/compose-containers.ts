@@ -69,8 +69,9 @@ function dependentsFirst(containers: readonly DockerContainer[]): DockerContaine
   return [unused, ...dependentsFirst(containers.filter((one) => !unused.includes(one)))];
 }
 
-/** Whether Docker's next start runs a container although it was stopped. */
-export const returnsAtBoot = ({ restart }: DockerContainer): boolean => /^(?:always|on-failure)/.test(restart);
+/** Whether Docker's next start runs a container although it was stopped. A task that has ended by itself stays ended. */
+export const returnsAtBoot = ({ isRunning, restart }: DockerContainer): boolean =>
+  restart === "always" || (isRunning && restart.startsWith("on-failure"));
 
 /** Stops containers beyond a reboot, after which they would take the ports and write the folders of their successors. */
 export async function stopContainers(containers: readonly DockerContainer[]): Promise<void> {
