@@ -1,7 +1,7 @@
 import { X509Certificate, generateKeyPairSync } from "node:crypto";
 import { expect, it } from "vitest";
 import { createCa, sign } from "./ca.ts";
-import { servingCertificate, servingPair } from "./serving-pair.ts";
+import { preferredCertificate, servingCertificate, servingPair } from "./serving-pair.ts";
 
 const ca = await createCa("ca");
 const KEYS = {
@@ -43,4 +43,11 @@ it("throws for no damaged certificate, and returns only valid times", async () =
   });
   expect(usable.flatMap(({ hosts }) => hosts)).toContain("a.test");
   expect(usable.map(({ fromMs, toMs }) => toMs - fromMs)).not.toContainEqual(Number.NaN);
+});
+
+it("prefers a user's certificate for a host, but not for a shared wildcard", () => {
+  const own = { pem: "own", hosts: ["*.shop.test"], fromMs: 0, toMs: 1 };
+  const shared = { ...own, pem: "shared" };
+  expect(preferredCertificate({ host: "www.shop.test", isAutomatic: false }, own, shared)).toBe(own);
+  expect(preferredCertificate({ host: "*.shop.test", isAutomatic: false }, own, shared)).toBe(shared);
 });

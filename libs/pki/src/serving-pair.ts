@@ -92,6 +92,8 @@ export function preferredCertificate(
   shared: ServingCertificate | undefined,
 ): ServingCertificate | undefined {
   if (own === undefined || shared === undefined) return own ?? shared;
+  // A shared wildcard also serves the hosts of other namespaces, so no user's certificate replaces it.
+  if (host.startsWith("*")) return shared;
   return coversHost(own, host) && (!isAutomatic || own.toMs > shared.toMs) ? own : shared;
 }
 

@@ -23,6 +23,11 @@ export interface UserList {
 /** CPU time that the password checks of one namespace may use in 10 s. Further checks get the status 429. */
 const BUDGET_MS = 2000;
 
+/** The size of all Secrets with users that an update parses for one namespace. The agent's heartbeats share its thread. */
+const MAX_NAMESPACE_BYTES = 32 * 1024;
+
+type SecretData = Readonly<Record<string, Uint8Array>>;
+
 export const APR1_FILE = "apr1.lua";
 
 /** Apache's variant of MD5-crypt, the default of htpasswd, which crypt(3) lacks. Returns the part after the salt. */
@@ -58,7 +63,7 @@ end)
 `;
 
 /** Returns the htpasswd file for a Secret. Passwords in clear are hashed, so that they reach no file of the node. */
-export function htpasswdIn(data: Readonly<Record<string, Uint8Array>>, { hasLogins }: IngressOptions): string {
+function htpasswdIn(data: SecretData, { hasLogins }: IngressOptions): string {
   if (!hasLogins) return Buffer.from(data[HTPASSWD_KEY] ?? []).toString();
   const logins = parseLogins(Object.values(data).map((value) => Buffer.from(value).toString())) ?? [];
   return logins
@@ -66,19 +71,25 @@ export function htpasswdIn(data: Readonly<Record<string, Uint8Array>>, { hasLogi
     .join("\n");
 }
 
-/** Returns the users by target name. A target is missing if its Secret is missing, invalid or over the limit. */
+/** Returns the users by target name. A target is missing if its Secret is missing, invalid or over a limit. */
 export function userListsOf(
   targets: readonly IngressTarget[],
-  htpasswdOf: (namespace: string, secret: string, options: IngressOptions) => string | undefined,
+  dataOf: (namespace: string, secret: string) => SecretData,
 ): Map<string, UserList> {
   const lists = new Map<string, UserList>();
   const costs = new Map<string, number>();
+  const sizes = new Map<string, number>();
   const protectedTargets = targets.flatMap(({ name, options, users }) =>
     users === undefined ? [] : { name, options, ...users },
   );
   for (const group of Map.groupBy(protectedTargets, ({ namespace, secret }) => `${namespace}/${secret}`).values()) {
     const { namespace, options, secret } = group[0]!;
-    const users = parseHtpasswd(htpasswdOf(namespace, secret, options) ?? "");
+    const data = dataOf(namespace, secret);
+    const values = options.hasLogins ? Object.values(data) : [data[HTPASSWD_KEY] ?? []];
+    const size = values.reduce((sum, { length }) => sum + length, sizes.get(namespace) ?? 0);
+    if (size > MAX_NAMESPACE_BYTES) continue;
+    sizes.set(namespace, size);
+    const users = parseHtpasswd(htpasswdIn(data, options));
     if (typeof users === "string") continue;
     const cost = (costs.get(namespace) ?? 0) + costOfUsers(users);
     if (cost > MAX_USERS_COST_MS) continue;

@@ -238,7 +238,7 @@ function filesFor(
       trust,
       ca: clusterCa,
     },
-    userListsOf(plan.targets, (_, secret) => SECRETS[secret]),
+    userListsOf(plan.targets, (_, secret) => ({ auth: Buffer.from(SECRETS[secret] ?? "") })),
   );
 }
 

@@ -32,7 +32,7 @@ import { ingressIpv6Ports } from "../proxy/ipv6-ports.ts";
 import type { NodeNetwork } from "../proxy/node-network.ts";
 import { slicesByService } from "../proxy/service-rules.ts";
 import type { ConfigWatcher } from "../../cluster/config-watch.ts";
-import { htpasswdIn, userListsOf } from "./basic-auth.ts";
+import { userListsOf } from "./basic-auth.ts";
 import { ConfigFiles, writeGroupFile } from "./config-files.ts";
 import { Haproxy } from "./haproxy.ts";
 import { type CertificateFile, MAX_CONNECTIONS, type ProxyFiles, proxyFiles } from "./render.ts";
@@ -238,9 +238,7 @@ export class IngressProxy {
       ca: this.options.tls.ca.toString(),
       thumbprint: annotations?.[ACME_THUMBPRINT] ?? "",
     };
-    const users = userListsOf(plan.targets, (namespace, secret, options) =>
-      htpasswdIn(this.secrets.dataOf(namespace, secret), options),
-    );
+    const users = userListsOf(plan.targets, (namespace, secret) => this.secrets.dataOf(namespace, secret));
     const slots = this.slotsOf(plan, informers.slices.list(), present);
     return proxyFiles(plan, slots, this.certificatesOf(plan), proxy, users);
   }

@@ -11,6 +11,8 @@ export class Secrets {
   private readonly watcher: ConfigWatcher;
   private readonly onChange: () => void;
   private watches = new Map<string, WatchedConfig>();
+  /** By the data of a Secret, which each change replaces. A long chain takes many milliseconds to parse. */
+  private readonly parsed = new WeakMap<object, ServingCertificate | undefined>();
 
   constructor(watcher: ConfigWatcher, onChange: () => void) {
     this.watcher = watcher;
@@ -53,7 +55,10 @@ export class Secrets {
   }
 
   private certificateOf({ namespace, secret }: IngressCertificate): ServingCertificate | undefined {
-    return servingCertificate(this.dataOf(namespace, secret));
+    const data = this.watches.get(keyOf(namespace, secret))?.data;
+    if (data === undefined) return undefined;
+    if (!this.parsed.has(data)) this.parsed.set(data, servingCertificate(Object.fromEntries(data)));
+    return this.parsed.get(data);
   }
 
   dataOf(namespace: string, secret: string): Record<string, Uint8Array> {
