@@ -9,6 +9,7 @@ import { AcmeController } from "./controller.ts";
 
 interface Probes {
   isProbed(): boolean;
+  respondsEverywhere: () => Promise<boolean>;
   firstObstacle(): Promise<string | undefined>;
 }
 
@@ -32,10 +33,8 @@ async function start(
     });
   }
   cluster.deliver();
-  vi.spyOn(controller as unknown as { respondsEverywhere(): Promise<boolean> }, "respondsEverywhere").mockResolvedValue(
-    true,
-  );
   const probes = controller as unknown as Probes;
+  vi.spyOn(probes, "respondsEverywhere").mockResolvedValue(true);
   if (obstacle === undefined) vi.spyOn(probes, "isProbed").mockReturnValue(true);
   else vi.spyOn(probes, "firstObstacle").mockImplementation(async () => obstacle());
   return { cluster, controller };
@@ -63,6 +62,17 @@ it("one namespace cannot use up the issuer's rate limit", async () => {
   await controller.reconcile("greedy/s149");
   expect(issue).toHaveBeenCalledTimes(102);
 }, 60_000);
+
+it("a node that never responds to challenges delays an order by a minute", async () => {
+  const { cluster, controller } = await start();
+  vi.mocked((controller as unknown as Probes).respondsEverywhere).mockResolvedValue(false);
+  const issue = vi.spyOn(AcmeClient.prototype, "issue").mockRejectedValue(new Error("no such host"));
+  await controller.reconcile("other/s0");
+  expect(issue).not.toHaveBeenCalled();
+  cluster.clock.advance(60_000);
+  await controller.reconcile("other/s0");
+  expect(issue).toHaveBeenCalledOnce();
+});
 
 it("a certificate stays overdue while its Secret is read", async () => {
   const { controller } = await start();

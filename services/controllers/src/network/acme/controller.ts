@@ -10,6 +10,7 @@ import {
   isSharedSecret,
   managedIngresses,
   planIngresses,
+  projectOfNamespace,
   sharedCertificateOf,
 } from "@trireme/contracts";
 import { type EventDetails } from "@trireme/controller";
@@ -41,6 +42,8 @@ import { obstacleOf, probe } from "./probe.ts";
 
 /** Poll interval while waiting for all proxies to respond to challenges. */
 const PROXIES_MS = 1_000;
+/** How long an order waits for that. DNS may not point to a node that keeps failing. */
+const PROXIES_WAIT_MS = 60_000;
 /** How often the hosts of a due certificate are probed. */
 const PROBE_MS = 20_000;
 /** Concurrent probes of a namespace. They occupy no worker, so a name that times out delays no order. */
@@ -48,8 +51,8 @@ const MAX_NAMESPACE_PROBES = 8;
 /** Maximum requeue delay. Node's timers overflow after about 25 days. */
 const MAX_DELAY_MS = 24 * 3_600_000;
 
-/** All namespaces share one account, for which Let's Encrypt accepts 300 orders in 3 hours. */
-const MAX_NAMESPACE_ORDERS = 100;
+/** All projects share one account, for which Let's Encrypt accepts 300 orders in 3 hours. */
+const MAX_PROJECT_ORDERS = 100;
 /** Orders whose probe fails stop at this count, which leaves the rest to names that work. */
 const MAX_BLIND_ORDERS = 50;
 const ORDER_WINDOW_MS = 3 * 3_600_000;
@@ -62,6 +65,8 @@ interface Due {
   error?: string;
   /** The last probe of the hosts. `at` is monotonic. */
   probed?: { readonly at: number; readonly obstacle: string | undefined };
+  /** When the wait for the proxies has begun. Monotonic. */
+  waitingSince?: number;
 }
 
 /**
@@ -75,10 +80,10 @@ export class AcmeController implements ReconcilerSpec {
   private readonly dnsHook: string;
   private readonly due = new Map<string, Due>();
   private readonly probing = new Set<Due>();
-  /** Namespaces that occupy a worker. An order can take minutes, so each gets only one. */
+  /** Projects that occupy a worker. An order can take minutes, so each gets only one. */
   private readonly busy = new Set<string>();
   /** The orders of the last ORDER_WINDOW_MS, oldest first. */
-  private orders: { readonly namespace: string; readonly at: number }[] = [];
+  private orders: { readonly project: string; readonly at: number }[] = [];
   /** Kept until an input changes: planning reads all Ingresses, and a due certificate may be reconciled each second. */
   private planned: ReadonlyMap<string, WantedCertificate> | undefined;
 
@@ -135,9 +140,10 @@ export class AcmeController implements ReconcilerSpec {
     if (!wanted.isShared && !this.isProbed(due, account)) return { requeueAfterMs: PROXIES_MS };
     const delay = retryAt(due.failures, due.probed?.obstacle !== undefined) - clock.now();
     if (delay > 0) return { requeueAfterMs: Math.min(delay, PROBE_MS) };
-    if (this.busy.has(wanted.namespace)) return { requeueAfterMs: PROXIES_MS };
-    this.busy.add(wanted.namespace);
-    const outcome = await this.order(due, account).finally(() => this.busy.delete(wanted.namespace));
+    const project = projectOfNamespace(wanted.namespace, this.context.caches.namespaces.get("", wanted.namespace));
+    if (this.busy.has(project)) return { requeueAfterMs: PROXIES_MS };
+    this.busy.add(project);
+    const outcome = await this.order(due, project, account).finally(() => this.busy.delete(project));
     // The next reconciliation schedules the renewal or the retry.
     return outcome ?? { requeueAfterMs: PROXIES_MS };
   }
@@ -185,17 +191,14 @@ export class AcmeController implements ReconcilerSpec {
     return undefined;
   }
 
-  private async order(due: Due, account: string): Promise<Outcome | undefined> {
+  private async order(due: Due, project: string, account: string): Promise<Outcome | undefined> {
     const { client, clock } = this.context;
     const { wanted } = due;
     const obstacle = due.probed?.obstacle;
-    const limitedMs = this.untilNextOrder(
-      wanted.namespace,
-      obstacle === undefined ? MAX_NAMESPACE_ORDERS : MAX_BLIND_ORDERS,
-    );
+    const limitedMs = this.untilNextOrder(project, obstacle === undefined ? MAX_PROJECT_ORDERS : MAX_BLIND_ORDERS);
     if (limitedMs > 0 && obstacle !== undefined) return { requeueAfterMs: PROBE_MS };
     if (limitedMs > 0) {
-      due.error = `a namespace may order ${MAX_NAMESPACE_ORDERS} certificates in 3 hours`;
+      due.error = `a project may order ${MAX_PROJECT_ORDERS} certificates in 3 hours`;
       this.report(
         wanted,
         "warning",
@@ -204,11 +207,13 @@ export class AcmeController implements ReconcilerSpec {
       );
       return { requeueAfterMs: limitedMs };
     }
-    if (!wanted.isShared && !(await this.respondsEverywhere(wanted, account))) return undefined;
+    due.waitingSince ??= clock.monotonic();
+    const waits = !wanted.isShared && clock.monotonic() - due.waitingSince < PROXIES_WAIT_MS;
+    if (waits && !(await this.respondsEverywhere(wanted, account))) return undefined;
     // Do a live read: the cache may not show the latest certificate yet, and issuers rate-limit orders per host.
     const secret = await ignoring("NotFound", client.resource<Secret>(SECRETS, wanted.namespace).get(wanted.secret));
     if (((await this.dueAt(wanted, secret)) ?? Infinity) > clock.now()) return undefined;
-    this.orders.push({ namespace: wanted.namespace, at: clock.monotonic() });
+    this.orders.push({ project, at: clock.monotonic() });
     try {
       await this.store(wanted, secret, account);
       this.due.delete(`${wanted.namespace}/${wanted.secret}`);
@@ -232,11 +237,11 @@ export class AcmeController implements ReconcilerSpec {
     return undefined;
   }
 
-  /** Returns the time until a namespace may order again, in milliseconds. */
-  private untilNextOrder(namespace: string, limit: number): number {
+  /** Returns the time until a project or its clones may order again, in milliseconds. */
+  private untilNextOrder(project: string, limit: number): number {
     const start = this.context.clock.monotonic() - ORDER_WINDOW_MS;
     this.orders = this.orders.filter(({ at }) => at > start);
-    const own = this.orders.filter((order) => order.namespace === namespace);
+    const own = this.orders.filter((order) => order.project === project);
     return own.length < limit ? 0 : own[0]!.at - start;
   }
 
