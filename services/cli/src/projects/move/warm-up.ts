@@ -15,7 +15,7 @@ import { BUSYBOX_IMAGE, COPY_LABEL } from "@trireme/contracts";
 import { waitFor } from "../../kubectl/objects/follow.ts";
 import { ignoreForbidden } from "../../kubectl/objects/scope.ts";
 import { cliError } from "../../shared/errors/problem.ts";
-import { claimsOf, placementOf, podSpecOf } from "../volumes/mounts.ts";
+import { claimsOf, placementOf, podSpecOf, preferring } from "../volumes/mounts.ts";
 import { copyEach } from "../volumes/transfer.ts";
 
 /** Further nodes unpack an image when they get its first pod. */
@@ -61,15 +61,9 @@ function warmUpPod(own: PodSpec, workloads: readonly KubeObject[]): Pod {
 export function warmUpPods(own: PodSpec, workloads: readonly KubeObject[], nodes: readonly string[]): Pod[] {
   const pod = warmUpPod(own, workloads);
   if (claimsOf(own).length > 0 || nodes.length === 0) return [pod];
-  return nodes.slice(0, MAX_NODES).map((node) => {
-    // The workload's own rules may exclude the node.
-    const preference = { matchFields: [{ key: "metadata.name", operator: "In" as const, values: [node] }] };
-    const nodeAffinity = {
-      ...own.affinity?.nodeAffinity,
-      preferredDuringSchedulingIgnoredDuringExecution: [{ weight: 100, preference }],
-    };
-    return { ...pod, spec: { ...pod.spec, affinity: { nodeAffinity } } };
-  });
+  return nodes
+    .slice(0, MAX_NODES)
+    .map((node) => ({ ...pod, spec: { ...pod.spec, affinity: preferring(node, own.affinity) } }));
 }
 
 /** Throws if no node can take a workload within `timeoutMs`. */

@@ -16,8 +16,9 @@ import { download } from "../../kubectl/pods/copy.ts";
 import type { Access } from "../../shared/access/access.ts";
 import { cliError } from "../../shared/errors/problem.ts";
 import { CONTAINER, copyPod, withCopyPod } from "./copy-pod.ts";
-import { mountsOf, podSpecOf, serviceOf } from "./mounts.ts";
+import { type Placement, mountsOf, placementOf, podSpecOf, preferring, serviceOf } from "./mounts.ts";
 import { type FoundVolume, findVolume } from "./resolve.ts";
+import { usersOf } from "./transfer.ts";
 
 interface Request {
   readonly namespace?: string | undefined;
@@ -45,7 +46,9 @@ export async function copyFromBackup(access: Access, request: Request): Promise<
     });
   const id = randomUUID().slice(0, 8);
   const reader = { client, namespace, name: backupReaderName(name, id) };
-  const pod = copyPod(name, "export", { claims: [reader.name], spec: {} });
+  const [user] = await usersOf({ client, namespace, name });
+  const spec = near(user?.spec.nodeName, placementOf(name, objects).spec);
+  const pod = copyPod(name, "export", { claims: [reader.name], spec });
   // The volume of a claim that a pod owns is deleted with that pod, and is not kept for an undo.
   const owner = { ...pod, spec: { ...pod.spec, volumes: [{ name: "volume-0", emptyDir: {} }] } };
   printNote(`restoring snapshot ${snapshot.id} of volume ${name} into a temporary volume`);
@@ -60,6 +63,11 @@ export async function copyFromBackup(access: Access, request: Request): Promise<
       download(client, { pod: running, container: CONTAINER }, `/volume/${inner}`, destination, followLink),
     );
   });
+}
+
+/** The node of the temporary volume gets the password of the backups, which the node of the original has already. */
+function near(node: string | undefined, spec: Placement["spec"]): Placement["spec"] {
+  return node === undefined ? spec : { ...spec, affinity: preferring(node, spec.affinity) };
 }
 
 function temporaryClaim(name: string, { spec }: PersistentVolumeClaim, { metadata }: Pod): PersistentVolumeClaim {

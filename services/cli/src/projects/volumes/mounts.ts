@@ -64,3 +64,10 @@ export function placementOf(claim: string, workloads: readonly KubeObject[]): Pl
     },
   };
 }
+
+/** Returns an affinity for a node. It is only a preference, since the rules in `affinity` may exclude that node. */
+export function preferring(node: string, affinity: PodSpec["affinity"]): NonNullable<PodSpec["affinity"]> {
+  const preference = { matchFields: [{ key: "metadata.name", operator: "In" as const, values: [node] }] };
+  const preferred = [{ weight: 100, preference }];
+  return { nodeAffinity: { ...affinity?.nodeAffinity, preferredDuringSchedulingIgnoredDuringExecution: preferred } };
+}
