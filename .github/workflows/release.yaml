@@ -26,6 +26,8 @@ jobs:
     container: debian:12
     timeout-minutes: 30
     permissions: { contents: read }
+    # Code that runs in `test` can replace the artifact of this name, but not the one with this ID.
+    outputs: { artifact: "${{ steps.upload.outputs.artifact-id }}" }
     steps:
       - run: |
           apt-get update && apt-get install -y --no-install-recommends ca-certificates git
@@ -35,7 +37,8 @@ jobs:
       - run: ./tri dev release --out "$RUNNER_TEMP/release"
       - name: Check that the tag is the version
         run: ls "$RUNNER_TEMP/release/trireme-${GITHUB_REF_NAME#v}.tgz"
-      - uses: actions/upload-artifact@b7c566a772e6b6bfb58ed0dc250532a479d7789f # v6.0.0
+      - id: upload
+        uses: actions/upload-artifact@b7c566a772e6b6bfb58ed0dc250532a479d7789f # v6.0.0
         with: { name: release, path: "${{ runner.temp }}/release", compression-level: 0, overwrite: true }
 
   publish:
@@ -46,7 +49,7 @@ jobs:
     permissions: { contents: write }
     steps:
       - uses: actions/download-artifact@37930b1c2abaa49bbe596cd826c3c89aef350131 # v7.0.0
-        with: { name: release }
+        with: { artifact-ids: "${{ needs.build.outputs.artifact }}" }
       - name: Sign
         env:
           SIGNING_KEY: ${{ secrets.RELEASE_SIGNING_KEY }}
@@ -77,7 +80,7 @@ jobs:
           gh release download "$tag" --pattern SHA256SUMS --output - | cmp - SHA256SUMS
 
   npm:
-    needs: publish
+    needs: [build, publish]
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     environment: release
@@ -88,7 +91,7 @@ jobs:
       - uses: actions/setup-node@249970729cb0ef3589644e2896645e5dc5ba9c38 # v6.5.0
         with: { node-version: 24, package-manager-cache: false }
       - uses: actions/download-artifact@37930b1c2abaa49bbe596cd826c3c89aef350131 # v7.0.0
-        with: { name: release }
+        with: { artifact-ids: "${{ needs.build.outputs.artifact }}" }
       - name: Upload the npm packages
         env:
           TAG: ${{ contains(github.ref_name, '-') && 'next' || 'latest' }}
@@ -103,13 +106,13 @@ jobs:
           done
 
   image:
-    needs: publish
+    needs: [build, publish]
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     permissions: { packages: write }
     steps:
       - uses: actions/download-artifact@37930b1c2abaa49bbe596cd826c3c89aef350131 # v7.0.0
-        with: { name: release }
+        with: { artifact-ids: "${{ needs.build.outputs.artifact }}" }
       - name: Build the image of the driver docker
         run: |
           tar -xzf trireme-*-linux-amd64.tar.gz
