@@ -1,4 +1,5 @@
 # Ghost with the dependencies of its lock file, and the Node of this repository.
+[ "$(node -p "parseInt(process.versions.node)")" -ge 22 ] || { echo "Ghost needs Node 22 or newer on PATH"; exit 1; }
 mkdir ghost pnpm
 tar -C ghost --strip-components=1 -xf "$(npm pack --silent ghost@6.65.0)"
 tar -C pnpm --strip-components=1 -xf "$(npm pack --silent "@pnpm/exe.linux-$(node -p process.arch)@12.4.2")"
