@@ -1,8 +1,9 @@
 /** Replaces node:fs with the disk of the running process. */
-import { currentProcess } from "./globals.ts";
+import { currentProcess, notSimulated } from "./globals.ts";
 import { type Disk, Inode, fileError } from "./disk.ts";
 
 export { constants } from "node:fs";
+export { notSimulated as statSync };
 
 export const disk = (): Disk => currentProcess().machine.disk;
 
