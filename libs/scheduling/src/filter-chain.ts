@@ -29,7 +29,7 @@ export class FilterChain {
       volumeRestrictions(cluster, pod, this.volumes),
       ...singleWriters(cluster, pod, this.volumes),
       nodeVolumeLimits(cluster.view, pod),
-      volumeBinding(pod, this.volumes),
+      volumeBinding(cluster, pod, this.volumes),
       ...topologySpread(cluster, pod),
       podAffinity(cluster, pod),
       podAntiAffinity(cluster, pod),

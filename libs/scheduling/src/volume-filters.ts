@@ -1,3 +1,4 @@
+import { type PersistentVolumeClaim, SELECTED_NODE } from "@trireme/api";
 import { generationOf, isSingleWriter, mayHostMember, membershipIn } from "@trireme/contracts";
 import type { ClusterState } from "./cluster-state.ts";
 import type { ClusterView } from "./cluster-view.ts";
@@ -93,9 +94,26 @@ function volumeIds(view: ClusterView, { namespace, claims }: PodInfo, driver: st
   });
 }
 
+/**
+ * Returns the node that is selected for an unbound claim because a pod is assumed there. The claim shows it only later,
+ * and a second choice meanwhile would spread the volumes of one pod over two nodes.
+ */
+function assumedNodeOf(cluster: ClusterState, { metadata }: PersistentVolumeClaim): string | undefined {
+  const { annotations, name, namespace } = metadata;
+  if (annotations?.[SELECTED_NODE] !== undefined) return undefined;
+  const matches = (pod: PodInfo): boolean => pod.namespace === namespace && pod.claims.includes(name);
+  const nodes = [...cluster.count({ inputs: ["claims", namespace, [name]], matches }).byNode.keys()];
+  return nodes.find(({ pods }) => pods.some((one) => matches(one) && !one.pod.spec.nodeName))?.name;
+}
+
 /** Requires that each claim has, or can get, a volume that the node can access. */
-export function volumeBinding({ pod }: PodInfo, { error, bound, unbound }: VolumeNeeds): Filter | undefined {
+export function volumeBinding(
+  cluster: ClusterState,
+  { pod }: PodInfo,
+  { error, bound, unbound }: VolumeNeeds,
+): Filter | undefined {
   if (error === undefined && bound.size + unbound.length === 0) return undefined;
+  const assumed = new Map(unbound.map((one) => [one, assumedNodeOf(cluster, one.claim)]));
   const conflicts = ({ node }: NodeState): [reason: string, remedy: Remedy][] => {
     if (error !== undefined) return [[error.message, { type: "provideVolume", claim: error.claim }]];
     const found: [string, Remedy][] = [];
@@ -110,7 +128,8 @@ export function volumeBinding({ pod }: PodInfo, { error, bound, unbound }: Volum
     }
     for (const one of unbound) {
       const remedy: Remedy = { type: "provideVolume", claim: one.claim.metadata.name };
-      if (!canHaveVolumeOn(one, node)) found.push([NO_VOLUME, remedy]);
+      const isElsewhere = (assumed.get(one) ?? node.metadata.name) !== node.metadata.name;
+      if (isElsewhere || !canHaveVolumeOn(one, node)) found.push([NO_VOLUME, remedy]);
       else if (lacksCapacityOn(one, node)) found.push([NO_CAPACITY, remedy]);
     }
     return found;

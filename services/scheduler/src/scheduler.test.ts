@@ -57,6 +57,8 @@ class Fixture {
   fenced = 0;
   readonly batches: number[] = [];
   respond: Responder = async () => ({});
+  /** Delays the writes of claims. */
+  claimsChanged: Promise<void> = Promise.resolve();
   readonly scheduler: Scheduler;
   private readonly nodes = new Cache<Node>();
   private readonly pods = new Cache<Pod>();
@@ -74,7 +76,7 @@ class Fixture {
       patch: async (name: string, { body }: { body: Patch }) => {
         if (plural === "pods")
           this.conditions.push(`${name}: ${body.status!.conditions[0]!.message.split(" preemption: ")[0]}`);
-        else this.claim(name, { annotations: body.metadata.annotations! });
+        else await this.claimsChanged.then(() => this.claim(name, { annotations: body.metadata.annotations! }));
         return {};
       },
       delete: async (name: string) => {
@@ -216,6 +218,26 @@ describe("the scheduler", () => {
     fixture.claim("data", { volume: "pv", node: "n1" });
     await fixture.settle();
     expect(fixture.bindings).toEqual(["ns/a -> n1"]);
+  });
+
+  it("selects one node for pods that share a new claim, before the informer shows the first choice", async () => {
+    const fixture = new Fixture();
+    const mounting = (...claims: string[]) => ({
+      volumes: claims.map((claimName) => ({ name: claimName, persistentVolumeClaim: { claimName } })),
+    });
+    const claims = ["a", "b", "shared"];
+    for (const name of ["n1", "n2"]) fixture.node(name);
+    for (const name of claims) fixture.claim(name);
+    for (const name of ["a", "b"]) fixture.pod(name, mounting(name, "shared"));
+    const { promise, resolve } = Promise.withResolvers<void>();
+    fixture.claimsChanged = promise;
+    fixture.scheduler.startLeading();
+    await fixture.settle();
+    resolve();
+    await fixture.settle();
+    const node = fixture.selectedNode("a")!;
+    expect(claims.map((name) => fixture.selectedNode(name))).toEqual([node, node, node]);
+    expect(fixture.conditions).toEqual([]);
   });
 
   it("evicts pods of lower priority, and keeps their place for the pod that needs it", async () => {
