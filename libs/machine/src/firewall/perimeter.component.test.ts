@@ -156,6 +156,19 @@ it("drops a pod's replies to the tunnel of another machine", async () => {
   await expectOpen(`${MEMBER}:4789`, [], [`${MACHINE} udp/8080`]);
 });
 
+it("gives no pod a flow that would receive the tunnel packets of another machine", async () => {
+  // The port that a random choice reaches once in 64,512 flows.
+  const masquerade = (port: number) =>
+    machine.run(`nft 'table ip luck; delete table ip luck; table ip luck { chain c {
+      type nat hook postrouting priority srcnat - 2; udp dport 9999 snat to ${MACHINE}:${port}; }; }'`);
+  const send = (): Promise<string[]> => inside.call("probe", `${POD}:40000`, `${MEMBER} udp/9999`);
+  masquerade(4789);
+  expect(await send()).toEqual(["silent"]);
+  masquerade(4790);
+  await expect.poll(send).toEqual(["open"]);
+  machine.run("nft delete table ip luck");
+});
+
 it("forwards for the owner's containers, except to the ports of members", async () => {
   attach(CONTAINER, "docker0");
   await expectOpen(CONTAINER, [`${NEIGHBOUR} tcp/53`, "172.17.0.1 tcp/53"], [`${MEMBER} udp/4789`]);

@@ -65,12 +65,12 @@ export function renderPerimeter(perimeter: Perimeter): string {
     ...ownSource(perimeter),
     ...ownTunnelSource(perimeter),
     ...prerouting(perimeter),
-    ...(isNode ? forward(perimeter) : []),
+    ...(isNode ? [...forward(perimeter), ...translatedSource()] : []),
   ]);
 }
 
-function chain(type: string, hook: string, priority: string, rules: readonly string[]): string[] {
-  return [`chain ${hook} { type ${type} hook ${hook} priority ${priority};`, ...rules, "}"];
+function chain(type: string, hook: string, priority: string, rules: readonly string[], name = hook): string[] {
+  return [`chain ${name} { type ${type} hook ${hook} priority ${priority};`, ...rules, "}"];
 }
 
 /** The owner may use the same ports at other addresses, such as 53 on the bridge of virtual machines. */
@@ -107,6 +107,15 @@ function ownSource({ address }: Perimeter): string[] {
   ]);
 }
 
+/**
+ * A flow that is masqueraded to a tunnel's port would receive the peer's tunnel packets as its replies. Dropping its
+ * first packet leaves no conntrack entry, so a retransmission gets another port.
+ */
+function translatedSource(): string[] {
+  const rule = `ip daddr @machines ${FROM_UDP_PORT} ct status snat ct direction original counter drop`;
+  return chain("filter", "postrouting", "srcnat + 1", [rule], "translated");
+}
+
 /** Sets the source in each packet. NAT applies only to new flows, and the flow of a tunnel outlives an address. */
 function ownTunnelSource({ address }: Perimeter): string[] {
   return chain("filter", "output", "raw", [
@@ -128,7 +137,7 @@ function prerouting({ hidden, allowed, serviceCidr }: Perimeter): string[] {
 /** A node turns forwarding on for all interfaces. The owner's containers, virtual machines and VPNs keep using it. */
 function forward({ uplinks }: Perimeter): string[] {
   return chain("filter", "forward", "filter - 1", [
-    // This includes replies: a pod can get a flow whose source port was masqueraded to one of these.
+    // This includes replies: a peer's flow to a pod can have one of these as its source port.
     `iifname ${INSIDE} ip daddr @machines ${TO_UDP_PORT} counter drop`,
     ...FROM_INSIDE,
     "ct direction reply accept",
