@@ -14,15 +14,18 @@ import { type PolicySource, type Resolved, isSubject, rulesOf } from "./policies
 
 /** Maximum number of cached (user, namespace) entries. The cache is cleared when it is full. */
 const MAX_RESOLVED = 2048;
+/** Maximum number of rules in all entries. A tenant decides how many its users have. */
+const MAX_RULES = 2_000_000;
 
 /** Reads roles and bindings from the watch cache. Caches each user's resolved rules until a role or binding changes. */
 export class CachedPolicies implements PolicySource {
   private readonly cache: WatchCache;
   private readonly resolved = new Map<string, Resolved>();
+  private ruleCount = 0;
 
   constructor(cache: WatchCache) {
     this.cache = cache;
-    const clear = (): void => this.resolved.clear();
+    const clear = (): void => this.clear();
     for (const resource of [ROLES, ROLEBINDINGS, CLUSTERROLES, CLUSTERROLEBINDINGS]) {
       cache.subscribe(resource, { onEvent: clear, onReset: clear });
     }
@@ -34,18 +37,25 @@ export class CachedPolicies implements PolicySource {
     const known = this.resolved.get(key);
     if (known !== undefined) return known;
     const resolved = rulesOf(this, user, namespace);
-    if (this.resolved.size >= MAX_RESOLVED) this.resolved.clear();
+    if (this.resolved.size >= MAX_RESOLVED || this.ruleCount >= MAX_RULES) this.clear();
     this.resolved.set(key, resolved);
+    this.ruleCount += resolved.rules.length + resolved.errors.length;
     return resolved;
   }
 
-  /** Returns the namespace of each RoleBinding that applies to a user. */
+  private clear(): void {
+    this.resolved.clear();
+    this.ruleCount = 0;
+  }
+
+  /** Returns each namespace once in which a RoleBinding applies to a user. */
   boundNamespaces(user: User): string[] {
-    return [...this.cache.of(ROLEBINDINGS).range("")].flatMap(({ object }) => {
+    const namespaces = [...this.cache.of(ROLEBINDINGS).range("")].flatMap(({ object }) => {
       const { metadata, subjects = [] } = object as RoleBinding;
       const namespace = metadata.namespace!;
       return subjects.some((subject) => isSubject(subject, user, namespace)) ? [namespace] : [];
     });
+    return [...new Set(namespaces)];
   }
 
   role(namespace: string, name: string): Role | undefined {

@@ -18,12 +18,16 @@ export interface Resolved {
 
 /**
  * Returns the rules of a user in a namespace, or the cluster-wide ones if `namespace` is empty. Bindings to missing
- * roles grant nothing.
+ * roles grant nothing. Each role counts once, so the result is no larger than the stored roles.
  */
 export function rulesOf(source: PolicySource, user: User, namespace: string): Resolved {
   const rules: PolicyRule[] = [];
   const errors: string[] = [];
+  const taken = new Set<string>();
   const take = (ref: RoleRef, inNamespace: string): void => {
+    const key = `${ref.kind}/${ref.name}`;
+    if (taken.has(key)) return;
+    taken.add(key);
     const found = rulesOfRole(source, ref, inNamespace);
     if (found === undefined) errors.push(`${roleName(ref)} "${ref.name}" not found`);
     else rules.push(...found);
