@@ -132,6 +132,9 @@ it("a folder that a service can write is saved, and is overwritten only on reque
     await triOk("cp", "--backup", "latest", `app:${path}`, join(home, "taken"), "-n", PROJECT);
     expect(await inHome(`cat taken .${path}; rm taken`)).toBe("saved\nlater\n");
   }
+  await inHome("mkdir taken");
+  await triOk("cp", "--backup", "latest", "app:/data", join(home, "taken"), "-n", PROJECT);
+  expect(await inHome("ls -A taken; cat taken/data/tables/rows; rm -r taken")).toBe("data\nsaved\n");
   await eventually("the temporary volumes are gone", async () =>
     expect(await kubectl("get", "pv")).not.toContain("tri-backup-"),
   );

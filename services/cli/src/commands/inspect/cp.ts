@@ -53,7 +53,7 @@ export function cpCommand(): Command {
         const { client } = scope;
         const target = await resolveRemote(scope, name);
         const first = await chooseContainer(client, target, options);
-        if (from !== null) return download(client, first, path, destination, options.followLink);
+        if (from !== null) return download(client, first, path, destination, { followLink: options.followLink });
         const isSingle = options.index !== undefined || target.resource === PODS || isMember(first.pod);
         const pods = isSingle ? [first.pod] : (await podsOf(client, target)).filter(isRunning);
         for (const pod of pods) await upload(client, { ...first, pod }, source, path);

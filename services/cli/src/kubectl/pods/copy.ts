@@ -24,21 +24,27 @@ export async function upload(client: Client, ref: ContainerRef, source: string, 
   await runTar(client, ref, ["-xmf", "-", "-C", folder], { stdin: packArchive(source, name, printNote) });
 }
 
+interface DownloadOptions {
+  readonly followLink?: boolean | undefined;
+  /** The path that the user has typed, if it is not the source. Only that path may name a local file. */
+  readonly typed?: string;
+}
+
 /** Copies a file or folder out of a container. Destinations have the same meaning as for `cp -r`. */
 export async function download(
   client: Client,
   ref: ContainerRef,
   source: string,
   destination: string,
-  followLinks = false,
+  { followLink = false, typed = source }: DownloadOptions,
 ): Promise<void> {
   const { folder, name } = split(source);
   const isFolder = destination.endsWith("/") || (existsSync(destination) && statSync(destination).isDirectory());
   const path = isFolder
-    ? join(realpathSync(destination), name)
+    ? join(realpathSync(destination), split(typed).name)
     : join(realpathSync(dirname(destination)), basename(destination));
   const archive = new PassThrough();
-  const sent = runTar(client, ref, [followLinks ? "-chf" : "-cf", "-", "-C", folder, `./${name}`], {
+  const sent = runTar(client, ref, [followLink ? "-chf" : "-cf", "-", "-C", folder, `./${name}`], {
     stdout: (data) => write(archive, data),
   });
   // Extract everything that has arrived, even if tar fails to read a file.

@@ -60,7 +60,10 @@ export async function copyFromBackup(access: Access, request: Request): Promise<
     await submitRequest(reader, restore);
     await awaitRequest(reader, restore, () => {});
     await withCopyPod(reader, pod, (_run, running) =>
-      download(client, { pod: running, container: CONTAINER }, `/volume/${inner}`, destination, followLink),
+      download(client, { pod: running, container: CONTAINER }, `/volume/${inner}`, destination, {
+        followLink,
+        typed: path,
+      }),
     );
   });
 }
