@@ -53,6 +53,11 @@ describe("variables", () => {
     expect([project.name, web(project, "image")]).toEqual(["prod", "outer-inner"]);
   });
 
+  it("lets no .env move the project's folder to where its author wants to read", () => {
+    const others = { ".env": "COMPOSE_FILE=/root/.bashrc:compose.yaml" };
+    expect(() => projectOf("", others, { areDefaults: true })).toThrow("/root/.bashrc, which is outside of /shop");
+  });
+
   it("reads env files in order, below the key environment", () => {
     const project = projectOf("services: {web: {env_file: [a, {path: b, format: raw}], environment: [F=own]}}", {
       a: `# note\r\nexport A = x#y # note\r\nB='$A\\n'\nC="$A\\n\\$A" # note\nD="two\nlines"\nE=1\nF=1\nG`,

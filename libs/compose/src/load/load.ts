@@ -1,5 +1,5 @@
 import { ComposeError, type Place } from "../error.ts";
-import { type Files, baseName, parentOf, resolvePath } from "../files.ts";
+import { type Files, baseName, isWithin, parentOf, resolvePath } from "../files.ts";
 import { dnsLabel } from "../names.ts";
 import { type Scope, type Value, type Variables, definitionOf } from "../value.ts";
 import { parseEnvFile } from "./env-file.ts";
@@ -139,6 +139,12 @@ function identify(options: LoadOptions) {
   const selected = options.areDefaults ? outer.get("COMPOSE_FILE") : undefined;
   const paths = selected ? selected.split(":").map((file) => resolvePath(folder, file)) : options.paths;
   const directory = parentOf(paths[0]!);
+  const real = (path: string): string => options.files.realPath?.(path) ?? path;
+  // Only paths outside of the project's folder are announced, so the project must not choose that folder.
+  if (!isWithin(real(directory), real(folder))) {
+    const message = `COMPOSE_FILE in an env file starts with ${paths[0]}, which is outside of ${folder}`;
+    throw new ComposeError("file", undefined, message, "if you trust that file, export COMPOSE_FILE in your shell");
+  }
   // As in compose, the `.env` beside a selected file in another folder has the lowest precedence.
   const variables = directory === folder ? outer : loader.variables(directory, outer, options.envFiles);
   const given =
