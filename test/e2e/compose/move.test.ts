@@ -63,7 +63,7 @@ beforeAll(async () => {
 }, 400_000);
 afterAll(async () => {
   await docker[Symbol.asyncDispose]();
-  for (const name of ["move-here", "move-far", "move-named", "move-pod", "move-closed", "move-broken"])
+  for (const name of ["move-here", "move-far", "move-named", "move-pod", "move-closed", "move-broken", "move-late"])
     await leaveNamespace(name);
   rmSync(HOME, { recursive: true });
 });
@@ -111,6 +111,24 @@ describe.concurrent("a project under Docker Compose", { timeout: 600_000 }, () =
     const output = await first;
     expect(output).toMatch(/the Docker containers run again[^]*HTTP 500/);
     expect(output).not.toContain("stays in place");
+  });
+
+  it("is moved by a second command while the first is suspended, which then leaves it alone", async () => {
+    const sh = await startSite("move-late", PORT + 6);
+    await sh(append("docker compose", "old"));
+    await sh(`setsid sh -c 'echo $$ >pid; tri apply --yes; echo "exit code $?"' >first 2>&1 &
+      until tri get pvc -n move-late -o yaml | grep -q 'trireme.dev/move: copying'; do sleep 0.2; done
+      kill -STOP -$(cat pid)`);
+    try {
+      await sh(`docker compose stop; tri apply --yes; ${append("tri", "new")}`);
+    } finally {
+      await sh("kill -CONT -$(cat pid)");
+    }
+    await within(120_000, "the end of the first command", () => sh("grep -q 'exit code' first"));
+    expect(await sh("cat first")).toContain("another command has taken over");
+    expect(await sh("docker compose ps --quiet")).toBe("");
+    await sh("tri apply");
+    expect(await sh(read("tri"))).toBe(everywhere("old", "new"));
   });
 
   it("moves data that is named after its host only with that name", async () => {

@@ -305,6 +305,9 @@
     - it: never runs both sides
       code: isAlone || !steps.sharesFiles
       without: "true"
+    - it: has taken the lock over
+      code: hasCode(error, "Conflict")
+      without: "false"
 
 - file: services/cli/src/projects/project/move-out.ts
   destroys: the data in Docker's volumes and folders

@@ -1,3 +1,4 @@
+import { TriremeError } from "@trireme/base";
 import { expect, it } from "vitest";
 import { cutOver } from "./cutover.ts";
 
@@ -10,6 +11,11 @@ async function stepsOf(failing: readonly string[], sharesFiles = false): Promise
     if (failing.includes(`signal in ${name}`)) process.listeners("SIGINT").at(-1)!("SIGINT");
   };
   await cutOver({
+    async checkLock() {
+      const isPast = (event: string) => ["", ...log].some((name) => failing.includes(`${event} after ${name}`.trim()));
+      if (isPast("takeover")) throw new TriremeError("Conflict", "taken over");
+      if (isPast("outage")) throw new TriremeError("ServiceUnavailable", "unreachable");
+    },
     stopOld: step("stop"),
     startOld: step("start"),
     copy: step("copy"),
@@ -34,6 +40,21 @@ it.each([
   [["follow", "withdraw"], `${RELEASED} withdraw start error`],
 ])("lets an apply replace a copy only while no release uses it: %j", async (failing, steps) => {
   expect(await stepsOf(failing)).toBe(steps);
+});
+
+it.each([
+  [["takeover after"], "error"],
+  [["takeover after copy"], "copying stop copy error"],
+  [["takeover after stop"], "copying stop error"],
+  [["takeover after copy", "copy"], "copying stop copy error"],
+  [["takeover after release", "follow"], `${RELEASED} error`],
+  [["takeover after follow"], `${RELEASED} error`],
+])("leaves the site to a command that has taken the lock over: %j", async (failing, steps) => {
+  expect(await stepsOf(failing)).toBe(steps);
+});
+
+it("only starts the old site while it cannot confirm the lock", async () => {
+  expect(await stepsOf(["outage after release", "follow"])).toBe(`${RELEASED} start error`);
 });
 
 it("never runs both sides on the same files", async () => {

@@ -1,9 +1,11 @@
 /** The order of the steps that hand a site from Docker to the cluster, and back after a failure. */
-import { errorFrom } from "@trireme/base";
+import { errorFrom, hasCode } from "@trireme/base";
 import { CliError, cliError, hasProblems } from "../../shared/errors/problem.ts";
 import { SIGNALS, surviveLostOutput } from "../../shared/interrupt.ts";
 
 export interface Cutover {
+  /** Throws Conflict if another command has taken the move over. No step follows, not even the return to Docker. */
+  checkLock(): Promise<void>;
   stopOld(): Promise<void>;
   startOld(): Promise<void>;
   copy(): Promise<void>;
@@ -38,28 +40,37 @@ export function deferSignals(): Disposable & { race(work: () => Promise<void>): 
 }
 
 export async function cutOver(steps: Cutover): Promise<void> {
+  await steps.checkLock();
   await steps.mark("copying");
   using signals = deferSignals();
   let mayBeReleased = false;
   try {
     await steps.stopOld();
+    await steps.checkLock();
     await signals.race(() => steps.copy());
+    await steps.checkLock();
     mayBeReleased = true;
     await steps.mark("unconfirmed");
     await signals.race(await steps.release());
   } catch (thrown) {
+    // The old site also returns if the cluster is unreachable.
+    await steps.checkLock().catch((error: unknown) => {
+      if (hasCode(error, "Conflict")) throw error;
+    });
     steps.note("the move has failed; returning to the Docker containers");
     const isAlone = !mayBeReleased || (await withdraw(steps));
     if (isAlone || !steps.sharesFiles) await startOld(steps);
     // The outcome of the release, such as "it stays in place", no longer holds.
     throw hasProblems(thrown) ? new CliError(thrown.problems, { cause: thrown }) : thrown;
   }
+  await steps.checkLock();
   await steps.mark(null);
 }
 
 /** Returns whether the release is known to be gone. Only then may a later apply replace its data. */
 async function withdraw(steps: Cutover): Promise<boolean> {
   try {
+    await steps.checkLock();
     await steps.withdraw();
     await steps.mark("copying");
     steps.note("the next `tri up` copies again; until then, `tri volume export` saves what the new services wrote");

@@ -12,8 +12,7 @@ const container = (hostname: string) =>
 const workload = (kind: string, hostname?: string) =>
   ({ kind, metadata: { name: "queue" }, spec: { template: { spec: { hostname } } } }) as KubeObject;
 
-function copy(type: string, path: string): Promise<unknown[]> {
-  const lost = namesLostOnCluster([container(ID)], []);
+function copy(type: string, path: string, lost = namesLostOnCluster([container(ID)], [])): Promise<unknown[]> {
   return Readable.from(checkHostNames(Readable.from([{ type, path }]), lost)).toArray();
 }
 
@@ -24,6 +23,12 @@ it("fails a copy after which a service would not find its folder", async () => {
 it("copies other folders, and a file such as a mail", async () => {
   expect(await copy("directory", "mnesia/rabbit@chosen")).toHaveLength(1);
   expect(await copy("file", `cur/1.${ID}`)).toHaveLength(1);
+});
+
+it("ignores a folder that only ends with a pod's name", async () => {
+  const lost = namesLostUnderDocker([workload("StatefulSet")], []);
+  expect(await copy("directory", "backup-queue-0", lost)).toHaveLength(1);
+  await expect(copy("directory", "rabbit@queue-0", lost)).rejects.toThrow("queue has data in rabbit@queue-0");
 });
 
 it("loses a container's name on the cluster unless the compose file has it", () => {

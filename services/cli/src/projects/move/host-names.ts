@@ -16,6 +16,8 @@ const GENERATED = /^[\da-f]{12}$/;
 interface LostName {
   readonly service: string;
   readonly hostname: string;
+  /** The end of the name of a folder that belongs to the host. */
+  readonly suffix: string;
   /** What the user runs once the compose file has the name. */
   readonly commands: string;
 }
@@ -28,10 +30,18 @@ export function namesLostOnCluster(
   const kept = specs.map((one) => one?.hostname);
   return containers
     .filter(({ hostname }) => GENERATED.test(hostname) && !kept.includes(hostname))
-    .map((one) => ({ service: labelOf(one, "service"), hostname: one.hostname, commands: "this command again" }));
+    .map((one) => ({
+      service: labelOf(one, "service"),
+      hostname: one.hostname,
+      suffix: one.hostname,
+      commands: "this command again",
+    }));
 }
 
-/** Returns the generated names of pods that no container has. Only the pod of a StatefulSet keeps such a name. */
+/**
+ * Returns the generated names of pods that no container has. Only the pod of a StatefulSet keeps such a name. A name
+ * like `db-0` also occurs by chance, so it counts only as part of an Erlang node's name.
+ */
 export function namesLostUnderDocker(
   objects: readonly KubeObject[],
   containers: readonly DockerContainer[],
@@ -40,6 +50,7 @@ export function namesLostUnderDocker(
   return objects
     .filter((one) => one.kind === "StatefulSet" && podSpecOf(one)?.hostname === undefined)
     .map((one) => ({ service: serviceOf(one), hostname: `${one.metadata.name}-0`, commands }))
+    .map((name) => ({ ...name, suffix: `@${name.hostname}` }))
     .filter(({ hostname }) => !containers.some((one) => one.hostname === hostname));
 }
 
@@ -47,7 +58,7 @@ export function namesLostUnderDocker(
 export async function* checkHostNames(entries: Entries, lost: readonly LostName[]): Entries {
   for await (const entry of entries) {
     const folder = entry.type === "directory" ? basename(entry.path) : "";
-    const name = lost.find(({ hostname }) => folder.endsWith(hostname));
+    const name = lost.find(({ suffix }) => folder.endsWith(suffix));
     if (name !== undefined) throw namedAfterHost(name, entry.path);
     yield entry;
   }
@@ -62,7 +73,7 @@ export function checkMountedFolders(containers: readonly DockerContainer[], lost
   for (const { source } of binds) {
     for (const name of lost) {
       // A limited depth keeps this fast beside a large folder.
-      const found = globSync(`{,*/,*/*/}*${name.hostname}`, { cwd: source, withFileTypes: true });
+      const found = globSync(`{,*/,*/*/}*${name.suffix}`, { cwd: source, withFileTypes: true });
       const folder = found.find((one) => one.isDirectory());
       if (folder !== undefined) throw namedAfterHost(name, join(folder.parentPath, folder.name));
     }

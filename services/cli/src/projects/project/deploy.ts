@@ -45,7 +45,7 @@ import { printLine, printNote } from "../../kubectl/objects/output.ts";
 import { type Progress, progressMode, timed } from "../../shared/progress.ts";
 import { ensureBuilt } from "../../checkout/checkout.ts";
 import { localClusterOf } from "../../lab/local/api.ts";
-import { lockMove } from "../move/lock.ts";
+import { type MoveLock, lockMove } from "../move/lock.ts";
 import { workingSites } from "../move/old-sites.ts";
 import { backupWarnings } from "../volumes/backup-notice.ts";
 import { namesOf } from "../volumes/compose-containers.ts";
@@ -158,8 +158,8 @@ export async function deploy(access: Access, desired: DesiredState, options: Dep
   const hasStandbys = changes.some(({ manifest }) => JSON.stringify(manifest.object).includes(PATRONI_IMAGE));
   // Other clusters have the kit of their release.
   if (hasStandbys && localClusterOf(access) !== undefined) ensureBuilt("patroni");
-  await using _lock = plan && (await lockIfMoving(client, plan, changes, desired, progress));
-  const prepared = plan && (await prepareRelease(client, plan, changes, desired, options));
+  await using lock = plan && (await lockIfMoving(client, plan, changes, desired, progress));
+  const prepared = plan && (await prepareRelease(client, plan, changes, desired, options, lock));
   if (plan !== undefined && options.export !== undefined)
     return exportRelease(client, plan, options.export, prepared!.spec);
   const others = changes.filter((one) => !isProjectChange(one));
@@ -186,6 +186,7 @@ export async function deploy(access: Access, desired: DesiredState, options: Dep
         timeoutMs: spec.timeoutSeconds * 1000,
         progress,
         confirm: options.confirm!,
+        checkLock: () => lock!.check(),
         checkPorts: () => planDeploy(access, { ...desired, old: [] }, options),
         release,
       });
@@ -221,7 +222,7 @@ async function lockIfMoving(
   changes: readonly Change[],
   { old = [] }: DesiredState,
   progress: Progress,
-): Promise<AsyncDisposable | undefined> {
+): Promise<MoveLock | undefined> {
   if (old.length === 0 && !changes.some(({ before }) => before?.metadata.annotations?.[MOVE_STATE])) return undefined;
   const namespaces = changes.filter(
     ({ manifest, result }) => manifest.resource.kind === "Namespace" && result === "created",
@@ -240,6 +241,7 @@ async function prepareRelease(
   changes: readonly Change[],
   { old = [], recreated = [] }: DesiredState,
   options: DeployOptions,
+  lock: MoveLock | undefined,
 ) {
   const fills = await planFills(
     client,
@@ -253,7 +255,9 @@ async function prepareRelease(
   for (const name of restartServices) printLine(`${name}: restarts, as requested`);
   for (const name of tasks)
     options.progress.note(`warning: the task ${name} is not recreated; \`tri run --rm ${name}\` runs it once more`);
+  await lock?.check();
   const readOnlyFolders = await provideVolumes(client, plan, changes, fills, options.progress, postponed);
+  await lock?.check();
   const spec = {
     ...specOf(plan, randomUUID()),
     timeoutSeconds: Math.max(1, Math.ceil((options.timeoutMs ?? options.timeout ?? DEFAULT_TIMEOUT_MS) / 1000)),

@@ -205,7 +205,8 @@ async function copy(target: Target, docker: typeof readDocker, options: FillOpti
   else if (treatment === "fill" && volume) found = await findOriginal(target, docker, options).catch(withAlternative);
   if (found === undefined) return undefined;
   const { fingerprint } = found;
-  const source = found.source.docker ? checkingHostNames(found.source, target, await docker()) : found.source;
+  const isOriginal = treatment === "fill" && found.source !== NOTHING;
+  const source = isOriginal ? await checkingHostNames(found.source, target, docker) : found.source;
   const annotations = {
     [IMPORT_FINGERPRINT]: fingerprint ?? null,
     [IMPORT_READ_ONLY]: fingerprint && !hasWriters ? "true" : null,
@@ -215,7 +216,9 @@ async function copy(target: Target, docker: typeof readDocker, options: FillOpti
   return { claim, source, isRefresh: treatment === "refresh", isStale, annotations };
 }
 
-function checkingHostNames(source: Source, { claim, specs }: Target, state: DockerState | undefined): Source {
+async function checkingHostNames(source: Source, { claim, specs }: Target, docker: typeof readDocker): Promise<Source> {
+  // A user who may not read Docker can still copy a folder.
+  const state = await docker().catch(() => undefined);
   const lost = namesLostOnCluster(containersOf(claim.namespace, state), specs);
   return { ...source, read: (warn) => checkHostNames(source.read(warn), lost) };
 }

@@ -27,7 +27,7 @@ import { annotate } from "../volumes/transfer.ts";
 import { type Fill, fillVolumes } from "./fill.ts";
 import { removeServices } from "./remove.ts";
 
-interface Move extends Pick<Cutover, "release"> {
+interface Move extends Pick<Cutover, "checkLock" | "release"> {
   readonly plan: Plan;
   readonly changes: readonly Change[];
   /** The copies of the data that the containers use. */
@@ -61,6 +61,7 @@ export async function moveIn(client: ApiClient, move: Move): Promise<void> {
   progress.note(`stopping ${names}`);
   const start = performance.now();
   await cutOver({
+    checkLock: move.checkLock,
     stopOld: () => stopContainers(old),
     startOld: () => restartContainers(old),
     async copy() {

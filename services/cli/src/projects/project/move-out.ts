@@ -19,7 +19,7 @@ import { type Progress, formatBytes } from "../../shared/progress.ts";
 import { deferSignals } from "../move/cutover.ts";
 import { type DockerShell, openDockerShell } from "../move/docker-shell.ts";
 import { checkHostNames, checkMountedFolders, namesLostUnderDocker } from "../move/host-names.ts";
-import { lockMove } from "../move/lock.ts";
+import { type MoveLock, lockMove } from "../move/lock.ts";
 import { containersOf, dataBehind, labelOf, namesOf } from "../volumes/compose-containers.ts";
 import type { ClaimRef } from "../volumes/copy-pod.ts";
 import {
@@ -63,7 +63,7 @@ export async function moveOut(access: Access, project: string, options: MoveOutO
   const members = await listMembers(client, project);
   if (!members.some(podSpecOf))
     throw cliError("not-found", `${project} has no services on this cluster`, { fix: "see `tri status`" });
-  await using _lock = await lockMove(client, project, progress);
+  await using lock = await lockMove(client, project, progress);
   const before = await readDocker();
   if (before === undefined) throw noDocker(project);
   checkStopped(namesOf(containersOf(project, before).filter(({ isRunning }) => isRunning)), `the data of ${project}`);
@@ -84,8 +84,9 @@ export async function moveOut(access: Access, project: string, options: MoveOutO
       if ((await shell.run(data, INSPECT)) !== "empty" && !isNew && !options.replace)
         throw cliError("file-exists", `${name} already has data`, { fix: "add --replace to overwrite it" });
     }
-    await copyStopped(access, members, { copies, shell, containers }, progress);
+    await copyStopped(access, members, { copies, shell, containers }, lock, progress);
   }
+  await lock.check();
   // On one machine, Compose needs the published ports.
   await removeServices(client, project, members);
   if (missing.length > 0)
@@ -106,6 +107,7 @@ async function copyStopped(
   { client }: Access,
   members: readonly KubeObject[],
   { containers, copies, shell }: Target,
+  lock: MoveLock,
   progress: Progress,
 ): Promise<void> {
   const running = members.filter((one) => podSpecOf(one) && !isStopped(one)).map((object) => ({ object }));
@@ -123,10 +125,12 @@ async function copyStopped(
     const bytes = await exportVolume(claim, destination, progress);
     printLine(`volume ${claim.name}: copied ${formatBytes(bytes)} to ${dockerSource(data).name}`);
   };
+  await lock.check();
   using signals = deferSignals();
   try {
     await stopWorkloads(client, running, { sleep, report: printLine });
     await signals.race(() => copyEach(folders, receive));
+    await lock.check();
     for (const copy of copies) if (!folders.includes(copy)) await receive(copy);
     // A release may have started the services again.
     for (const { claim } of copies) await checkUnused(claim);
@@ -134,6 +138,7 @@ async function copyStopped(
     for (const { claim } of copies) await annotate(claim, { [MOVE_STATE]: "unconfirmed" });
   } catch (thrown) {
     progress.note("warning: Docker's data may be incomplete; do not start Compose before an export has succeeded");
+    await lock.check();
     const now = await listMembers(client, copies[0]!.claim.namespace);
     const stopped = now.filter(({ metadata }) => running.some(({ object }) => object.metadata.uid === metadata.uid));
     await startStopped(

@@ -3,6 +3,7 @@ import { MOVE_STATE, VOLUME_ANNOTATIONS } from "@trireme/contracts";
 import { listMembers, startStopped } from "@trireme/release";
 import { beforeEach, expect, it, vi } from "vitest";
 import { openDockerShell } from "../move/docker-shell.ts";
+import { lockMove } from "../move/lock.ts";
 import { docker, readDocker } from "../volumes/docker.ts";
 import { SWITCH } from "../volumes/import-scripts.ts";
 import { annotate, checkUnused, exportVolume } from "../volumes/transfer.ts";
@@ -38,6 +39,7 @@ const POD = {
 };
 const WEB = { kind: "Deployment", metadata: { name: "web" }, spec: { template: { spec: POD } } };
 const progress = { note: vi.fn() };
+const checkLock = vi.fn(async () => {});
 const run = vi.fn(async (_data: unknown, _script: string) => "data");
 
 function setContainer({ isRunning = false, service = "web", source = "/srv/shop/data", target = "/data" }): void {
@@ -71,6 +73,7 @@ beforeEach(() => {
   vi.resetAllMocks();
   vi.mocked(listMembers).mockResolvedValue([WEB] as never);
   vi.mocked(openDockerShell).mockResolvedValue({ run, async [Symbol.asyncDispose]() {} });
+  vi.mocked(lockMove).mockResolvedValue({ check: checkLock, async [Symbol.asyncDispose]() {} });
   setContainer({});
 });
 
@@ -114,6 +117,17 @@ it("never replaces the project's folder, and fails for the lack of its data", as
   setContainer({ source: "/srv/shop" });
   await expect(leave()).rejects.toThrow("Docker lacks the data of data");
   expect(hasSwitched()).toBe(false);
+});
+
+it("changes neither side once another command has taken the export over", async () => {
+  vi.mocked(exportVolume).mockImplementation(async () => {
+    checkLock.mockRejectedValue(new Error("taken over"));
+    return 0;
+  });
+  await expect(leave()).rejects.toThrow("taken over");
+  expect(hasSwitched()).toBe(false);
+  expect(startStopped).not.toHaveBeenCalled();
+  expect(removeServices).not.toHaveBeenCalled();
 });
 
 it("stays on the cluster if a service has started during the export", async () => {
