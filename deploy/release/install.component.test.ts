@@ -170,6 +170,16 @@ describe("beside other installers", () => {
     expect(done).toMatchObject({ status: 1, stderr: expect.stringContaining("has been installing packages") });
   });
 
+  it("ignores a container that locks a file of the same path", () => {
+    const done = sh(`mkdir root; mkfifo locked; sed -i 's/^WAIT_SECONDS=.*/WAIT_SECONDS=1/' install.sh
+      unshare --mount sh -ec 'folder=$PWD/var/lib/dpkg; mount -t tmpfs none root; cd root; mkdir -p usr old ".$folder"
+        mount --rbind /usr usr; ln -s usr/bin usr/lib usr/lib64 .; pivot_root . old
+        exec flock --no-fork "$folder/lock" sh -c "echo; exec sleep 100"' >locked 2>&1 &
+      trap "kill $!" EXIT; read -r line <locked; [ -z "$line" ]
+      sh install.sh ${FILE}`);
+    expect(done).toMatchObject({ status: 0, stdout: "Trireme 1.0.0 is installed\n" });
+  });
+
   it.each([
     ["/user.slice/session-1.scope", true],
     ["/system.slice/cloud-final.service", false],

@@ -85,7 +85,13 @@ check_machine() {
   [ "$free" -ge $NEEDED_MB ] || fail "/usr has $free MB free, and $NEEDED_MB MB are needed" "free space"
 }
 
-is_apt_busy() { lslocks --noheadings --notruncate --output PATH | grep -qE '^/var/lib/(dpkg|apt/lists)/lock'; }
+# lslocks also lists the locks of containers, with the paths that they have there.
+is_apt_busy() {
+  for pid in $(lslocks --noheadings --raw --output PID,PATH | grep -E ' /var/lib/(dpkg|apt/lists)/lock' | cut -d' ' -f1); do
+    if [ "/proc/$pid/root" -ef / ]; then return 0; fi
+  done
+  return 1
+}
 
 # A new machine installs packages during its first minutes. apt itself does not wait for the lock of its lists.
 wait_for_other_installers() {

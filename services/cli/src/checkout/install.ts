@@ -26,8 +26,15 @@ const UNITS: Readonly<Record<string, string>> = {
  * It first waits up to five minutes for another installation, whose services the policy must not block.
  */
 export const INSTALL = `
+# lslocks also lists the locks of containers, with the paths that they have there.
+is_apt_busy() {
+  for pid in $(lslocks --noheadings --raw --output PID,PATH | grep -E ' /var/lib/(dpkg|apt/lists)/lock' | cut -d' ' -f1); do
+    if [ "/proc/$pid/root" -ef / ]; then return 0; fi
+  done
+  return 1
+}
 for _ in $(seq 300); do
-  lslocks --noheadings --notruncate --output PATH | grep -qE '^/var/lib/(dpkg|apt/lists)/lock' || break
+  is_apt_busy || break
   sleep 1
 done
 policy=/usr/sbin/policy-rc.d

@@ -135,7 +135,7 @@ describe("the script tri", () => {
 
   it("rejects a Node that lacks the pinned checksum", () => {
     write("bin/node", "#!/bin/sh\necho v20.0.0");
-    write("bin/npm", '#!/bin/sh\necho forged >"$(echo "$4" | tr @ -).tgz"');
+    write("bin/npm", '#!/bin/sh\nfor package; do :; done\necho forged >"$(echo "$package" | tr @ -).tgz"');
     expect(tri()).toMatchObject({ status: 1, stderr: expect.stringContaining("does not have the pinned SHA-512") });
   });
 });
@@ -198,7 +198,7 @@ describe("the installation of packages", () => {
   });
 
   it("waits for another installation, and blocks none of its services", () => {
-    const lock = "echo /var/lib/dpkg/lock-frontend";
+    const lock = `echo ${process.pid} /var/lib/dpkg/lock-frontend`;
     write("bin/lslocks", `#!/bin/sh\nif [ ! -e calls ]; then ${lock}; fi\necho "locks $(ls | grep -c policy)" >>calls`);
     expect(install()).toMatch(/^locks 0\nlocks 0\n101 update/);
   });
