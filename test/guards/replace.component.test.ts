@@ -96,6 +96,10 @@ it("discards data only after a confirmation, and reports a volume that it cannot
   await nodes.get("lost");
   expect(await removeLost(session, server, replacement, async () => {})).toMatchObject([{ place: "shop/db" }]);
   await expect(nodes.get("lost")).rejects.toThrow("not found");
+
+  // The command is repeated after the new machine has joined under the same name.
+  await join("lost");
+  expect(await removeLost(session, server, await plan("lost"), refuse)).toMatchObject([{ place: "shop/db" }]);
 });
 
 it("keeps role and labels across interruptions, and does not remove a successor of the same name", async () => {

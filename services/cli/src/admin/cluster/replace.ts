@@ -26,6 +26,8 @@ interface Legacy {
   readonly labels: Readonly<Record<string, string>>;
   /** The destination of the new machine, once the old one is removed. A member of the same name is then the new one. */
   readonly successor?: string | undefined;
+  /** The problems of the recovery, which the command reports at its end. */
+  readonly unrestored?: readonly Problem[] | undefined;
 }
 
 /** A replacement that has changed nothing yet. */
@@ -57,8 +59,9 @@ export async function replace(
     problems.push(...(await removeLost(session, server, replacement, wanted.confirm)));
   });
   const joined = findMember(grown.members, replacement.target.destination)!;
-  await finishReplacement(session, server, replacement, joined.name);
-  failOn(problems, `${joined.name} has replaced ${replacement.name}, but not all volumes are restored`);
+  const lacking = await finishReplacement(session, server, replacement, joined.name);
+  const rest = problems.length > 0 ? ", but not all volumes are restored" : "";
+  failOn([...problems, ...lacking], `${joined.name} has replaced ${replacement.name}${rest}`);
   return grown;
 }
 
@@ -123,8 +126,8 @@ export async function removeLost(
   server: Remote,
   { legacy, member, name, plan, target }: Replacement,
   confirm: Confirm,
-): Promise<Problem[]> {
-  if (legacy.successor !== undefined && plan === undefined) return [];
+): Promise<readonly Problem[]> {
+  if (legacy.successor !== undefined && plan === undefined) return legacy.unrestored ?? [];
   if (plan !== undefined) printPlan(plan);
   if (plan?.losesData) await confirm(plan.consequence);
   await writeLegacy(server, name, legacy);
@@ -136,17 +139,17 @@ export async function removeLost(
   // This covers a server without a node, and a recovery that was interrupted before it had changed the store.
   const remove = `tri ${legacy.role} remove ${quote(name, OWN_CLUSTER)} --force`;
   await progress.step(`${name}: leave the cluster`, () => ignoring("NotFound", change(server, remove)));
-  await writeLegacy(server, name, { ...legacy, successor: target.destination });
+  await writeLegacy(server, name, { ...legacy, successor: target.destination, unrestored: problems });
   return problems;
 }
 
-/** Labels the new node, and waits until each database has all its standbys. */
+/** Labels the new node, and waits until each database has all its standbys. Returns a problem for each that has not. */
 export async function finishReplacement(
   { progress }: Session,
   server: Remote,
   { legacy: { labels }, name }: Replacement,
   successor: string,
-): Promise<void> {
+): Promise<Problem[]> {
   if (Object.keys(labels).length > 0)
     await applyObjects(server, [{ apiVersion: "v1", kind: "Node", metadata: { name: successor, labels } }]);
   let lacking: StatefulSet[] = [];
@@ -155,18 +158,15 @@ export async function finishReplacement(
     lacking = databases.filter(({ spec, status }) => (status?.readyReplicas ?? 0) < (spec.replicas ?? 1));
     return lacking.length === 0;
   };
-  const haveStandbys = await progress.step("standbys ready", () => pollUntil(areComplete, STANDBY_WAIT));
+  await progress.step("standbys ready", () => pollUntil(areComplete, STANDBY_WAIT));
   // Also after a failure: a later replacement of the same name must not take the new machine for its successor.
   await server.run(
     `tri delete configmap ${quote(legacyName(name), "-n", NAMESPACE, "--ignore-not-found", OWN_CLUSTER)}`,
   );
-  if (!haveStandbys) {
-    const problems = lacking.map(({ metadata }): Problem => {
-      const fix = `see \`tri why statefulset/${metadata.name} -n ${metadata.namespace}\``;
-      return { id: "not-ready", message: `${metadata.namespace}/${metadata.name} still lacks a standby`, fix };
-    });
-    throw new CliError(problems, { outcome: `${successor} has replaced ${name}` });
-  }
+  return lacking.map(({ metadata }) => {
+    const fix = `see \`tri why statefulset/${metadata.name} -n ${metadata.namespace}\``;
+    return { id: "not-ready", message: `${metadata.namespace}/${metadata.name} still lacks a standby`, fix };
+  });
 }
 
 const recoverCommand = (name: string): string => `tri node recover ${quote(name, OWN_CLUSTER)}`;
@@ -176,12 +176,21 @@ async function readLegacy(server: Remote, name: string): Promise<Legacy | undefi
   const selector = `--field-selector=metadata.name=${legacyName(name)}`;
   const [stored] = await list<ConfigMap>(server, "configmaps", "-n", NAMESPACE, selector);
   if (stored === undefined) return undefined;
-  const { labels = "{}", role, successor } = stored.data ?? {};
-  return { role: role === "node" ? role : "server", labels: JSON.parse(labels) as Legacy["labels"], successor };
+  const { labels = "{}", role, successor, unrestored = "[]" } = stored.data ?? {};
+  return {
+    role: role === "node" ? role : "server",
+    labels: JSON.parse(labels) as Legacy["labels"],
+    successor,
+    unrestored: JSON.parse(unrestored) as Problem[],
+  };
 }
 
 function writeLegacy(server: Remote, name: string, legacy: Legacy): Promise<void> {
   const metadata = { name: legacyName(name), namespace: NAMESPACE };
-  const data = { ...legacy, labels: JSON.stringify(legacy.labels) };
+  const data = {
+    ...legacy,
+    labels: JSON.stringify(legacy.labels),
+    unrestored: JSON.stringify(legacy.unrestored ?? []),
+  };
   return applyObjects(server, [{ apiVersion: "v1", kind: "ConfigMap", metadata, data }]);
 }
