@@ -1,5 +1,6 @@
 import type { KubeObject, Pod } from "@trireme/api";
 import { DEPENDS_ON, FENCING, REPLICATED_CLAIM, SINGLETON, STANDBYS_LABEL } from "@trireme/contracts";
+import { inLinearTime } from "@trireme/fixtures";
 import { expect, it } from "vitest";
 import { nodeDownProblems, nodeDownWarnings, oneOffProblems, removalProblems, strandedWorkloads } from "./stranded.ts";
 
@@ -45,6 +46,13 @@ it.each<[string, KubeObject, Pod[], boolean]>([
   ["a pod of another service", workload("a"), [pod("b", LOST, WITH_VOLUME)], false],
 ])("%s on a lost node", (_, one, pods, isStranded) => {
   expect(strandedWorkloads({ members: [one], pods }).get("a")).toBe(isStranded ? "node3" : undefined);
+});
+
+it("traverses the dependencies once for all workloads of a lost node", () => {
+  const dependsOn = Array.from({ length: 256 }, (_, i) => `s${i}`).join();
+  const selector = { matchLabels: { app: "a" } };
+  const members = Array.from({ length: 1000 }, (_, i) => workload(`s${i}`, { selector }, dependsOn, "StatefulSet"));
+  expect(inLinearTime(() => nodeDownWarnings({ members, pods: [pod("a", LOST)] }))).toHaveLength(1000);
 });
 
 const cache = workload("cache", STOPS_FIRST);

@@ -90,8 +90,9 @@ export function unavailableWorkloads(running: Running): Map<string, string> {
   const idle = running.members.filter(
     (one) => isRolledOut(one) && one.kind !== "Job" && !podsOf(one, running.pods).some(isPodReady),
   );
-  for (const [name, node] of strandedWorkloads({ ...running, members: idle }))
-    for (const one of [name, ...dependentsOf([name], idle)]) unavailable.set(one, node);
+  const stranded = strandedWorkloads({ ...running, members: idle });
+  for (const [node, names] of Map.groupBy(stranded.keys(), (name) => stranded.get(name)!))
+    for (const one of [...names, ...dependentsOf(names, idle)]) unavailable.set(one, node);
   return unavailable;
 }
 

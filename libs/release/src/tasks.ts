@@ -24,10 +24,30 @@ export const dependenciesOf = (workload: KubeObject): Dependency[] =>
 
 /** Returns the names of the workloads among `all` that depend on one of the services `names`, directly or not. */
 export function dependentsOf(names: readonly string[], all: readonly KubeObject[]): string[] {
-  const edges = all.flatMap((one) => dependenciesOf(one).map(({ service }) => ({ service, name: one.metadata.name })));
-  const direct = Map.groupBy(edges, ({ service }) => service);
-  const found = new Set(names.flatMap((one) => direct.get(one) ?? []).map(({ name }) => name));
-  for (const one of found) for (const { name } of direct.get(one) ?? []) found.add(name);
+  return reachable(
+    names,
+    edgesOf(all).map(({ from, to }) => ({ from: to, to: from })),
+  );
+}
+
+/** Returns the services on which one of the workloads `names` among `all` depends, directly or not. */
+export function requirementsOf(names: readonly string[], all: readonly KubeObject[]): string[] {
+  return reachable(names, edgesOf(all));
+}
+
+interface Edge {
+  readonly from: string;
+  readonly to: string;
+}
+
+/** A project has up to 256 edges for each workload, so a caller must not traverse them once for each. */
+const edgesOf = (all: readonly KubeObject[]): Edge[] =>
+  all.flatMap((one) => dependenciesOf(one).map(({ service }) => ({ from: one.metadata.name, to: service })));
+
+function reachable(starts: readonly string[], edges: readonly Edge[]): string[] {
+  const direct = Map.groupBy(edges, ({ from }) => from);
+  const found = new Set(starts.flatMap((one) => direct.get(one) ?? []).map(({ to }) => to));
+  for (const one of found) for (const { to } of direct.get(one) ?? []) found.add(to);
   return [...found];
 }
 

@@ -9,7 +9,7 @@ import {
   type Verdict,
   type Watched,
   currentPods,
-  dependentsOf,
+  requirementsOf,
   idOf,
   isAwaited,
   isCompleted,
@@ -322,10 +322,10 @@ function aftermath(probed: Probed, tracked: readonly Tracked[]): Aftermath {
   const working = started.filter(({ state, workload }) => workload.kind !== "Job" && !isCompleted(state));
   const sites = sitesIn(probed).filter(({ isInternal }) => !isInternal);
   const fronts = namesOf(working.filter(({ workload }) => servesAny(workload, sites)));
+  const behindSites = new Set([...fronts, ...requirementsOf(fronts, version.objects)]);
   const serving = working.filter(({ state, workload }) => {
     const { name } = workload.metadata;
-    if (state.phase !== "ready" || !release.changed.includes(name)) return false;
-    return [name, ...dependentsOf([name], version.objects)].some((one) => fronts.includes(one));
+    return state.phase === "ready" && release.changed.includes(name) && behindSites.has(name);
   });
   const kept = serviceNames(started.flatMap(({ workload }) => (isApplied(probed, workload) ? workload : [])));
   return {
