@@ -33,7 +33,12 @@ const pod = (claimName: string, nodeName: string): Pod => ({
 /** n2 has room for one pod. */
 function problemBeside(other: Pod): string | undefined {
   const observed: Partial<ClaimObserved> = {
-    volumes: [volume("own", MOVE), volume("resting"), volume("arriving", { ...MOVE, volumes: ["arriving"] })],
+    volumes: [
+      volume("own", MOVE),
+      volume("resting"),
+      volume("arriving", { ...MOVE, volumes: ["arriving"] }),
+      volume("switching", { ...MOVE, volumes: ["switching"], phase: "Switching" }),
+    ],
     node: (name) => ({ metadata: { name }, status: { allocatable: { memory: "1Gi", pods: "10" } } }),
     allPods: () => [pod("own", "n1"), other],
   };
@@ -43,10 +48,12 @@ function problemBeside(other: Pod): string | undefined {
 it.each([
   ["on the target", pod("resting", "n2")],
   ["whose volume is on its way to the target", pod("arriving", "n3")],
+  ["that waits for a volume whose move has stopped its pods", pod("switching", "")],
 ])("counts a pod %s", (_, other) => expect(problemBeside(other)).toContain("node n2 has insufficient memory"));
 
 it.each<[string, Pod]>([
   ["on another node", pod("resting", "n3")],
+  ["that has no node although its volume is still copied", pod("arriving", "")],
   ["that has ended", { ...pod("resting", "n2"), status: { phase: "Succeeded" } }],
   ["that is a standby of the same volume", pod("own", "n2")],
 ])("ignores a pod %s", (_, other) => expect(problemBeside(other)).toBeUndefined());
