@@ -43,6 +43,11 @@ it("gives a service its host name, and replaces that in the variables of a copy"
   expect(valuesOf(adaptedToCopy({ ...MARK, verify: true }, objects).objects)).toEqual(valuesOf(objects));
 });
 
+it("redirects the names of a copy to the copy", () => {
+  const objects = objectsOf("x-trireme: { host: shop.example, redirect_from: www.shop.example, port: 80 }");
+  expect(JSON.stringify(adaptedToCopy(MARK, objects).objects)).toContain("://test.shop.example$request_uri");
+});
+
 it("lets a project opt out of the periodic verification", () => {
   const skips = (verify: boolean) =>
     objectsOf("", `x-trireme: { backup: { verify: ${verify} } }`).some(skipsVerification);

@@ -12,11 +12,14 @@ import {
 } from "@trireme/api";
 import type { CopyMark } from "../compose/copy-mark.ts";
 import { ingressHostsOf } from "../ingress/hosts.ts";
+import { NGINX_PREFIX } from "../ingress/options.ts";
 import { confined, copyPodProblem, hostInCopy } from "./confine.ts";
 import { standbyCountOf, withoutMembers } from "../volumes/member-workload.ts";
 
 /** The variable with the first host name of a service. */
 export const HOST_VARIABLE = "TRI_HOST";
+
+const REDIRECTS = [`${NGINX_PREFIX}permanent-redirect`, `${NGINX_PREFIX}temporal-redirect`];
 
 /** Returns the objects for a copy, and a sentence for each service that has lost privileges. */
 export function adaptedToCopy(
@@ -28,17 +31,21 @@ export function adaptedToCopy(
     withoutMembers,
   );
   const hosts = new Set(ingressHostsOf(objects));
+  // A name without a dot may also be that of a service, and one after an @ is part of a mail address.
+  const withOwnHosts = (text: string, isHost = false): string =>
+    text.replaceAll(/[\w.@-]+/g, (word) =>
+      hosts.has(word) && (isHost || word.includes(".")) ? hostInCopy(mark, word) : word,
+    );
+  for (const { annotations = {} } of objects.map(({ metadata }) => metadata))
+    for (const key of REDIRECTS) if (annotations[key]) annotations[key] = withOwnHosts(annotations[key]);
   const single = originals
     .filter(standbyCountOf)
     .map(({ metadata }) => `service ${metadata.name} runs without standbys`);
   const notes = objects.flatMap((object) => {
     const { metadata, spec } = podTemplateOf(object) ?? {};
     if (spec === undefined) return [];
-    // A name without a dot may also be that of a service, and one after an @ is part of a mail address.
     for (const variable of containersIn(spec).flatMap(({ env = [] }) => env))
-      variable.value &&= variable.value.replaceAll(/[\w.@-]+/g, (word) =>
-        hosts.has(word) && (word.includes(".") || variable.name === HOST_VARIABLE) ? hostInCopy(mark, word) : word,
-      );
+      variable.value &&= withOwnHosts(variable.value, variable.name === HOST_VARIABLE);
     const dropped = new Set([...dropFromPod(spec), ...dropAnnotations(metadata?.annotations ?? {})]);
     return dropped.size > 0 ? `service ${object.metadata.name} runs without ${[...dropped].join(", ")}` : [];
   });
