@@ -41,12 +41,12 @@ it("throws for no damaged certificate, and returns only valid times", async () =
     const pem = `-----BEGIN CERTIFICATE-----\n${damaged}\n-----END CERTIFICATE-----\n${key}`;
     return servingCertificate({ pem: btoa(pem) }) ?? [];
   });
-  expect(usable.flatMap(({ hosts }) => hosts)).toContain("a.test");
+  expect(usable.flatMap(({ hosts }) => [...hosts])).toContain("a.test");
   expect(usable.map(({ fromMs, toMs }) => toMs - fromMs)).not.toContainEqual(Number.NaN);
 });
 
 it("prefers a user's certificate for a host, but not for a shared wildcard", () => {
-  const own = { pem: "own", hosts: ["*.shop.test"], fromMs: 0, toMs: 1 };
+  const own = { pem: "own", hosts: new Set(["*.shop.test"]), fromMs: 0, toMs: 1 };
   const shared = { ...own, pem: "shared" };
   expect(preferredCertificate({ host: "www.shop.test", isAutomatic: false }, own, shared)).toBe(own);
   expect(preferredCertificate({ host: "*.shop.test", isAutomatic: false }, own, shared)).toBe(shared);

@@ -47,7 +47,7 @@ export function servingPair(chain: string, privateKey: string): KeyPair | undefi
 export interface ServingCertificate {
   /** The chain and the key. */
   readonly pem: string;
-  readonly hosts: readonly string[];
+  readonly hosts: ReadonlySet<string>;
   readonly fromMs: number;
   readonly toMs: number;
 }
@@ -72,14 +72,14 @@ function parsePair(pair: KeyPair): ServingCertificate | undefined {
     const hosts = subjectAltName.split(", ").flatMap((name) => /^DNS:([\w*.-]+)$/.exec(name)?.[1]?.toLowerCase() ?? []);
     const fromMs = Date.parse(validFrom);
     const toMs = Date.parse(validTo);
-    return Number.isNaN(toMs - fromMs) ? undefined : { pem: pair.cert + pair.key, hosts, fromMs, toMs };
+    return Number.isNaN(toMs - fromMs) ? undefined : { pem: pair.cert + pair.key, hosts: new Set(hosts), fromMs, toMs };
   } catch {
     return undefined;
   }
 }
 
 export function coversHost({ hosts }: ServingCertificate, host: string): boolean {
-  return hosts.includes(host) || hosts.includes(host.replace(/^[^.]+/, "*"));
+  return hosts.has(host) || hosts.has(host.replace(/^[^.]+/, "*"));
 }
 
 /**

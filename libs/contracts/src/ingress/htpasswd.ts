@@ -15,6 +15,11 @@ const MAX_BCRYPT_COST = 12;
 /** Limit for the total cost of a namespace's hashes, because haproxy computes each when it loads its configuration. */
 export const MAX_USERS_COST_MS = 2000;
 const OTHER_COST_MS = 10;
+/** The size of all Secrets with users that an agent parses for one namespace. Its heartbeats share that thread. */
+export const MAX_USERS_BYTES = 32 * 1024;
+const MAX_LOGINS = MAX_USERS_COST_MS / OTHER_COST_MS;
+/** What {@link parseLogins} accepts, for messages. */
+export const LOGINS_FORMAT = `NAME:PASSWORD on each line, without a hash, in at most ${MAX_LOGINS} lines and ${MAX_USERS_BYTES / 1024} KiB`;
 
 export const costOfUsers = (users: readonly ProxyUser[]): number => users.reduce((sum, { costMs }) => sum + costMs, 0);
 
@@ -39,9 +44,10 @@ export function parseHtpasswd(text: string): ProxyUser[] | string {
   return costOfUsers(all) > MAX_USERS_COST_MS ? "there are too many users for the cost of their hashes" : all;
 }
 
-/** Parses the values of a Secret, which must be one text with lines of the form `NAME:PASSWORD`. */
+/** Parses the values of a Secret. Returns undefined unless they are one text in the {@link LOGINS_FORMAT}. */
 export function parseLogins(values: readonly string[]): { name: UserName; password: string }[] | undefined {
   const lines = values.length === 1 ? values[0]!.split(/\r?\n/).filter(Boolean) : [];
+  if (lines.length > MAX_LOGINS || values.some(({ length }) => length > MAX_USERS_BYTES)) return undefined;
   const logins = lines.flatMap((line) => {
     const [, first = "", password = ""] = /^([^:]+):(.+)$/.exec(line) ?? [];
     const name = parseUserName(first);

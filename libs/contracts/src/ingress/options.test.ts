@@ -1,6 +1,6 @@
 import { type Ingress, PROXY_PREFIX, type Service } from "@trireme/api";
 import { expect, it } from "vitest";
-import { parseHtpasswd } from "./htpasswd.ts";
+import { parseHtpasswd, parseLogins } from "./htpasswd.ts";
 import { NGINX_PREFIX, parseIngressOptions } from "./options.ts";
 import { closedIngress, planIngresses } from "./plan.ts";
 
@@ -39,6 +39,13 @@ it.each([
   [`ada:${bcrypt(13)}`, "cost 13"],
   [Array.from({ length: 8 }, (_, user) => `u${user}:${bcrypt(12)}`).join("\n"), "too many"],
 ])("rejects an invalid htpasswd file (%#)", (text, reason) => expect(parseHtpasswd(text)).toContain(reason));
+
+it("accepts only as many logins as the proxy serves", () => {
+  const logins = (length: number) => [Array.from({ length }, (_, i) => `user${i}:secret`).join("\n")];
+  expect(parseLogins(logins(200))).toHaveLength(200);
+  expect(parseLogins(logins(201))).toBeUndefined();
+  expect(parseLogins([`ada:${"x".repeat(32 * 1024)}`])).toBeUndefined();
+});
 
 it("closes the paths of an Ingress with users", () => {
   const paths = [{ path: "/admin", pathType: "Prefix", backend: { service: { name: "web", port: { number: 80 } } } }];

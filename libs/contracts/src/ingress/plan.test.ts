@@ -247,6 +247,13 @@ describe("limits", () => {
     expect(countOf(".*abcdefghij")).toBeLessThan(25);
   });
 
+  it("a namespace has certificates for 10,000 hosts", () => {
+    const tls = [{ hosts: Array.from({ length: 10_002 }, (_, i) => `h${i}.example`), secretName: "s" }];
+    const { certificates, problems } = planOf(ingress("x", { tls }));
+    expect(certificates).toHaveLength(10_000);
+    expect(problems).toMatchObject([{ message: expect.stringContaining("at most 10000 hosts") }]);
+  });
+
   it("a namespace has 250 Secrets with certificates", () => {
     const tls = Array.from({ length: 251 }, (_, i) => ({ hosts: [`h${i}.example`], secretName: `s${i}` }));
     const other = ingress("y", { host: "b.example", tls: [{ secretName: "s" }] });

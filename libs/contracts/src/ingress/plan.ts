@@ -92,6 +92,8 @@ export interface IngressProblem {
 
 /** Maximum number of Secrets per namespace. Each needs a watch on every node, and watches per node are limited. */
 const MAX_SECRETS = 250;
+/** Maximum number of hosts with a certificate per namespace. Controllers and agents check each in every pass. */
+const MAX_CERTIFIED_HOSTS = 10_000;
 
 /**
  * Maximum total size of a namespace's targets, in characters of their options. The proxy keeps a copy of the options
@@ -175,6 +177,8 @@ class Planner {
   private readonly secrets = new Map<string, Set<string>>();
   /** Total size of the targets, by namespace. */
   private readonly sizes = new Map<string, number>();
+  /** The number of hosts in `certificates`, by namespace. */
+  private readonly certifiedHosts = new Map<string, number>();
   private readonly problems: IngressProblem[] = [];
 
   constructor(serviceOf: (namespace: string, name: string) => Service | undefined) {
@@ -417,13 +421,23 @@ class Planner {
   private addTls(ingress: Ingress, all: readonly HostPattern[]): void {
     const { namespace = "" } = ingress.metadata;
     const isAutomatic = usesAcme(ingress);
+    let count = this.certifiedHosts.get(namespace) ?? 0;
+    let isOverLimit = false;
     for (const { hosts = [], secretName: secret } of ingress.spec?.tls ?? []) {
       for (const host of hosts.length === 0 ? all : hosts.flatMap((text) => parseHostPattern(text) ?? [])) {
         this.tlsHosts.add(host);
-        if (secret && !this.certificates.has(host) && this.addSecret(ingress, secret, "CertificateUnavailable")) {
+        if (!secret || this.certificates.has(host)) continue;
+        if (count >= MAX_CERTIFIED_HOSTS) isOverLimit = true;
+        else if (this.addSecret(ingress, secret, "CertificateUnavailable")) {
           this.certificates.set(host, { host, namespace, secret, isAutomatic });
+          count++;
         }
       }
+    }
+    this.certifiedHosts.set(namespace, count);
+    if (isOverLimit) {
+      const message = `a namespace may have certificates for at most ${MAX_CERTIFIED_HOSTS} hosts`;
+      this.report(ingress, "CertificateUnavailable", message);
     }
   }
 

@@ -1,5 +1,5 @@
 /** The routes of `x-trireme.host`, with the keys that depend on it. */
-import { NGINX_PREFIX, PROXY_PREFIX, parseLogins } from "@trireme/contracts";
+import { LOGINS_FORMAT, NGINX_PREFIX, PROXY_PREFIX, parseLogins } from "@trireme/contracts";
 import { dnsLabel } from "../../names.ts";
 import type { Value } from "../../value.ts";
 import type { Context, Service } from "../context.ts";
@@ -15,7 +15,7 @@ const SECRET_KEYS = {
       others.length === 0 && text.includes("BEGIN CERTIFICATE-") && /BEGIN (?:RSA |EC )?PRIVATE KEY/.test(text),
   },
   password: {
-    content: "NAME:PASSWORD on each line, without a hash",
+    content: LOGINS_FORMAT,
     command: "tri secret set",
     isValid: (values: string[]) => parseLogins(values) !== undefined,
   },

@@ -1,5 +1,12 @@
 import { INGRESSES, type Ingress, PODS, type Pod, SECRETS, type Secret } from "@trireme/api";
-import { PART_OF_LABEL, SECRET_LABEL, ingressSecrets, parseIngressOptions, parseLogins } from "@trireme/contracts";
+import {
+  LOGINS_FORMAT,
+  PART_OF_LABEL,
+  SECRET_LABEL,
+  ingressSecrets,
+  parseIngressOptions,
+  parseLogins,
+} from "@trireme/contracts";
 import { servingCertificate } from "@trireme/pki";
 import { isSecretName, secretConflict, secretRemoval, secretUser, secretWith, secretsIn } from "@trireme/release";
 import { Command, InvalidArgumentError } from "commander";
@@ -113,9 +120,7 @@ function checkServable(ingress: Ingress, name: string, { data = {}, metadata }: 
   const isCertificate = ingress.spec?.tls?.some(({ secretName }) => secretName === metadata.name);
   const { hasLogins } = parseIngressOptions(ingress.metadata.annotations).options;
   if (isCertificate ? servingCertificate(data) : !hasLogins || parseLogins(Object.values(data).map(atob))) return;
-  const content = isCertificate
-    ? "a certificate chain with its unencrypted private key, as PEM"
-    : "NAME:PASSWORD on each line, without a hash";
+  const content = isCertificate ? "a certificate chain with its unencrypted private key, as PEM" : LOGINS_FORMAT;
   throw cliError("invalid-request", `ingress ${ingress.metadata.name} cannot use this value of ${name}`, {
     fix: `store ${content}; the old value stays`,
   });

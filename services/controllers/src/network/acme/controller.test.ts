@@ -1,4 +1,13 @@
-import { CONFIGMAPS, INGRESSCLASSES, INGRESSES, type KubeObject, type Resource, SECRETS } from "@trireme/api";
+import {
+  CONFIGMAPS,
+  COPY_MARK,
+  INGRESSCLASSES,
+  INGRESSES,
+  type KubeObject,
+  NAMESPACES,
+  type Resource,
+  SECRETS,
+} from "@trireme/api";
 import { SETTINGS_CONFIGMAP } from "@trireme/contracts";
 import { createSigningKey } from "@trireme/pki";
 import { afterEach, expect, it, vi } from "vitest";
@@ -61,6 +70,18 @@ it("one namespace cannot use up the issuer's rate limit", async () => {
   cluster.clock.advance(3 * 3_600_000);
   await controller.reconcile("greedy/s149");
   expect(issue).toHaveBeenCalledTimes(102);
+}, 60_000);
+
+it("clones count for their project, and leave half of its orders to it", async () => {
+  const { cluster, controller } = await start();
+  const annotations = { [COPY_MARK]: JSON.stringify({ source: "other" }) };
+  cluster.put(NAMESPACES, { metadata: { name: "greedy", annotations } });
+  cluster.deliver();
+  const issue = vi.spyOn(AcmeClient.prototype, "issue").mockRejectedValue(new Error("no such host"));
+  for (let i = 0; i < 150; i++) await controller.reconcile(`greedy/s${i}`);
+  expect(issue).toHaveBeenCalledTimes(50);
+  await controller.reconcile("other/s0");
+  expect(issue).toHaveBeenCalledTimes(51);
 }, 60_000);
 
 it("a node that never responds to challenges delays an order by a minute", async () => {

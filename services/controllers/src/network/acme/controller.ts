@@ -53,8 +53,8 @@ const MAX_DELAY_MS = 24 * 3_600_000;
 
 /** All projects share one account, for which Let's Encrypt accepts 300 orders in 3 hours. */
 const MAX_PROJECT_ORDERS = 100;
-/** Orders whose probe fails stop at this count, which leaves the rest to names that work. */
-const MAX_BLIND_ORDERS = 50;
+/** Orders whose probe fails, and orders of clones, stop at this count. The project's working names get the rest. */
+const MAX_LOW_PRIORITY_ORDERS = 50;
 const ORDER_WINDOW_MS = 3 * 3_600_000;
 
 /** A certificate that is missing or due for renewal. */
@@ -195,10 +195,11 @@ export class AcmeController implements ReconcilerSpec {
     const { client, clock } = this.context;
     const { wanted } = due;
     const obstacle = due.probed?.obstacle;
-    const limitedMs = this.untilNextOrder(project, obstacle === undefined ? MAX_PROJECT_ORDERS : MAX_BLIND_ORDERS);
+    const limit = obstacle === undefined && project === wanted.namespace ? MAX_PROJECT_ORDERS : MAX_LOW_PRIORITY_ORDERS;
+    const limitedMs = this.untilNextOrder(project, limit);
     if (limitedMs > 0 && obstacle !== undefined) return { requeueAfterMs: PROBE_MS };
     if (limitedMs > 0) {
-      due.error = `a project may order ${MAX_PROJECT_ORDERS} certificates in 3 hours`;
+      due.error = `the project and its clones have ordered ${limit} certificates in 3 hours`;
       this.report(
         wanted,
         "warning",

@@ -14,13 +14,15 @@ it("never replaces a user's Secret, renews before expiry, and does not reorder a
     fc.integer({ min: 1 }),
     (hosts, covered, fromMs, lifetimeMs) => {
       const wanted = { namespace: "n", secret: "s", hosts };
-      const present = { hosts: covered, fromMs, toMs: fromMs + lifetimeMs };
+      const present = { hosts: new Set(covered), fromMs, toMs: fromMs + lifetimeMs };
       const issued = secretOf({ [ACME_ISSUED]: "ca" });
       expect(dueAt(wanted, secretOf({}), present, "ca")).toBeUndefined();
       expect(dueAt(wanted, issued, present, "ca")).toBeLessThan(
         hosts.every((host) => covered.includes(host)) ? present.toMs : 1,
       );
-      expect(dueAt(wanted, issued, { ...present, hosts }, "ca")).toBeGreaterThan(fromMs + lifetimeMs / 2);
+      expect(dueAt(wanted, issued, { ...present, hosts: new Set(hosts) }, "ca")).toBeGreaterThan(
+        fromMs + lifetimeMs / 2,
+      );
     },
   );
   fc.assert(property);

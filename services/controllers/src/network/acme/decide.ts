@@ -13,7 +13,7 @@ export interface WantedCertificate {
 
 /** The certificate currently stored in a Secret. */
 export interface PresentCertificate {
-  readonly hosts: readonly string[];
+  readonly hosts: ReadonlySet<string>;
   readonly fromMs: number;
   readonly toMs: number;
 }
@@ -39,7 +39,7 @@ export function dueAt(
   if (secret !== undefined && issuer === undefined) return undefined;
   // Reissue if the issuer has changed, e.g. from a staging CA that browsers do not trust.
   if (issuer !== directory) return 0;
-  if (present === undefined || hosts.some((host) => !present.hosts.includes(host))) return 0;
+  if (present === undefined || hosts.some((host) => !present.hosts.has(host))) return 0;
   // Leaves a third of the lifetime for retries.
   return present.fromMs + ((present.toMs - present.fromMs) * 2) / 3;
 }

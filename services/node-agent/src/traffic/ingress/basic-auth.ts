@@ -4,6 +4,7 @@ import {
   HTPASSWD_KEY,
   type IngressOptions,
   type IngressTarget,
+  MAX_USERS_BYTES,
   MAX_USERS_COST_MS,
   type ProxyUser,
   costOfUsers,
@@ -22,9 +23,6 @@ export interface UserList {
 
 /** CPU time that the password checks of one namespace may use in 10 s. Further checks get the status 429. */
 const BUDGET_MS = 2000;
-
-/** The size of all Secrets with users that an update parses for one namespace. The agent's heartbeats share its thread. */
-const MAX_NAMESPACE_BYTES = 32 * 1024;
 
 type SecretData = Readonly<Record<string, Uint8Array>>;
 
@@ -87,7 +85,7 @@ export function userListsOf(
     const data = dataOf(namespace, secret);
     const values = options.hasLogins ? Object.values(data) : [data[HTPASSWD_KEY] ?? []];
     const size = values.reduce((sum, { length }) => sum + length, sizes.get(namespace) ?? 0);
-    if (size > MAX_NAMESPACE_BYTES) continue;
+    if (size > MAX_USERS_BYTES) continue;
     sizes.set(namespace, size);
     const users = parseHtpasswd(htpasswdIn(data, options));
     if (typeof users === "string") continue;
