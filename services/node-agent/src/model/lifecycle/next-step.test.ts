@@ -419,6 +419,14 @@ describe("nextStep", () => {
       "end Succeeded",
     ],
     [
+      "a pull that never ends lets no instances accumulate",
+      facts({
+        containers: [container({ attempt: 3 }), ...[2, 1, 0].map((attempt) => exited({ attempt }))],
+        images: { "other:1": { state: "pulling" } },
+      }),
+      "removeContainer c-1",
+    ],
+    [
       "removes all but the last two instances",
       facts({ containers: [container({ attempt: 2 }), exited({ attempt: 1 }), exited({ attempt: 0 })] }),
       "removeContainer c-0",

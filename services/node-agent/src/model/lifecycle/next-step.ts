@@ -280,6 +280,9 @@ function runningStep(
 
 /** Returns when old instances and sandboxes may be removed without delaying a start. */
 function removalTime({ images, runtime }: PodFacts): number {
+  // A pull may never end, while another container keeps restarting.
+  const instances = Map.groupBy(runtime.containers, ({ name }) => name);
+  if ([...instances.values()].some(({ length }) => length > KEPT_INSTANCES + 1)) return 0;
   // A removal is exclusive, so the container that waits for the image would also wait for the removal.
   if (Object.values(images).some(({ state }) => state === "pulling")) return NEVER;
   const hasLostPower = runtime.containers.some(({ reason }) => reason === "Unknown");

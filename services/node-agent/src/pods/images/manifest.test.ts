@@ -12,6 +12,12 @@ describe("parseManifest", () => {
     expect(Object.values(referenceLabels(manifest))).toEqual(["1", "2", "3"].map(digest));
   });
 
+  it("rejects more layers than a node can check in time", () => {
+    const config = { digest: digest("1"), size: 1 };
+    const text = JSON.stringify({ config, layers: Array.from({ length: 2001 }, () => config) });
+    expect(() => parseManifest(Buffer.from(text))).toThrow("too many layers");
+  });
+
   it.each(["", "null", "{}", '{"config":{"digest":"x"},"layers":[]}', `{"config":{"digest":"${digest("1")}"}}`])(
     "rejects %s",
     (text) => expect(() => parseManifest(Buffer.from(text))).toThrow(/the image manifest/),

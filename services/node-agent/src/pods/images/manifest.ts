@@ -4,6 +4,9 @@ import type { ContentStore } from "@trireme/cri";
 /** Maximum size of a manifest or configuration, as in containerd. */
 export const MAX_JSON_BYTES = 8 * 1024 * 1024;
 
+/** Each layer takes calls to containerd, during which the images of other namespaces wait. */
+const MAX_LAYERS = 2000;
+
 /** Limit on nested indexes. */
 export const MAX_INDEXES = 2;
 
@@ -43,6 +46,7 @@ export function parseManifest(content: Buffer): Manifest {
   ) {
     throw new TriremeError("Invalid", "the image manifest must refer to a config and layers by sha256 digest and size");
   }
+  if (layers!.length > MAX_LAYERS) throw new TriremeError("Invalid", "the image has too many layers");
   return { mediaType, config: config!, layers: layers! };
 }
 

@@ -170,7 +170,6 @@ export class ProjectUploads {
     const { room, store } = this.options;
     if (!(await this.owns(uid, digest))) throw interrupted(digest);
     const { manifest } = await readManifest(store, digest);
-    if (manifest.layers.length > MAX_PENDING) throw new TriremeError("Invalid", "the image has too many layers");
     const digests = [digest, ...[manifest.config, ...manifest.layers].map((blob) => blob.digest)];
     for (const one of digests) if (!(await this.owns(uid, one))) throw interrupted(one);
     const unpackedBytes = await verifyImage(store, digest, manifest);
