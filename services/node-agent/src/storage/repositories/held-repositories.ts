@@ -1,6 +1,6 @@
 import { randomUUID } from "node:crypto";
-import { createWriteStream, existsSync, linkSync, rmSync } from "node:fs";
-import { glob, mkdir, readdir, rm, stat, utimes } from "node:fs/promises";
+import { existsSync, linkSync, rmSync } from "node:fs";
+import { glob, mkdir, readdir, rm, stat, utimes, writeFile } from "node:fs/promises";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { dirname, join } from "node:path";
 import { pipeline } from "node:stream/promises";
@@ -175,7 +175,8 @@ export class HeldRepositories implements PathHandler {
         );
       }
       await makeDirectory(dirname(upload));
-      await pipeline(body, createWriteStream(upload, { mode: 0o600, flush: true }));
+      // A failed stream may still be opening or syncing the file when it is removed below.
+      await writeFile(upload, body, { mode: 0o600, flush: true });
       // The index that a prune writes replaces those of all earlier snapshots.
       if (writer.isServer && file.startsWith("index/")) await utimes(upload, 0, 0);
       await makeDirectory(dirname(target));
