@@ -9,7 +9,6 @@ import { connect } from "./api/watches.ts";
 import { deferred } from "./components/deferred.tsx";
 import { ProjectPage } from "./pages/project/project.tsx";
 import { ProjectsPage } from "./pages/projects.tsx";
-import { ClusterPage } from "./pages/cluster/cluster.tsx";
 import { Crash, Layout, NotFound } from "./pages/layout.tsx";
 import { LoginPage } from "./pages/login.tsx";
 import { OverviewPage } from "./pages/overview.tsx";
@@ -25,7 +24,7 @@ const PAGES: Record<string, (params: never) => ReactNode> = {
   "/deploy": deferred(async () => (await import("./pages/deploy/deploy.tsx")).DeployPage),
   "/map/{-$tab}": deferred(async () => (await import("./pages/map/map.tsx")).MapPage),
   "/timeline": TimelinePage,
-  "/cluster/{-$tab}": ClusterPage,
+  "/cluster/{-$tab}": deferred(async () => (await import("./pages/cluster/cluster.tsx")).ClusterPage),
   "/resources": KindsPage,
   "/resources/$id": ListPage,
   "/resources/$id/$namespace/$name/{-$tab}": ObjectPage,
