@@ -49,6 +49,10 @@ function start(
   return pod;
 }
 
+const mountPoints = (): string[] =>
+  readFileSync("/proc/self/mounts", "utf8")
+    .split(" ")
+    .filter((word) => word.startsWith(`${host.dir}/`));
 const stateOf = (name: string) => agent.statuses.get(name)?.containerStatuses?.[0]?.state;
 const outputOf = (name: string) => agent.until(`the end of ${name}`, () => stateOf(name)?.terminated?.message);
 const failureOf = (name: string) => agent.until(`a failure of ${name}`, () => stateOf(name)?.waiting?.message);
@@ -69,7 +73,7 @@ describe.runIf(isSupported)("an image volume", () => {
     const pod = start(`read-${hostUsers}`, DATA, mounts, script, { hostUsers });
     expect(await outputOf(pod.metadata.name)).toMatch(/^(page\n){3}0\n(.*Read-only file system\n){2}$/);
     agent.send({ op: "remove", pod });
-    await expect.poll(() => readFileSync("/proc/self/mounts", "utf8")).not.toContain(host.dir);
+    await expect.poll(mountPoints).toEqual([`${host.dir}/containerd/state`]);
   });
 
   it.each(["out", "missing"])("has no subPath %s", async (subPath) => {
