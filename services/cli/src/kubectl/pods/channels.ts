@@ -36,6 +36,8 @@ export async function openChannels(
     ...(client.upgradeOptions() as object),
     handshakeTimeout: HANDSHAKE_TIMEOUT_MS,
     perMessageDeflate: false,
+    // A mask protects proxies that parse clear text (RFC 6455, 10.3). Within TLS it only slows an upload.
+    generateMask: (mask: Buffer) => void mask.fill(0),
   };
   const socket = new WebSocket(url, PROTOCOLS, options);
   const messages = createWebSocketStream(socket, { readableObjectMode: true });
