@@ -79,6 +79,7 @@ export {
 } from "./ingress/options.ts";
 export * from "./ingress/plan.ts";
 export { MAX_REQUEST_PATH } from "./ingress/regex.ts";
+export type { IngressCertificate } from "./ingress/secrets.ts";
 export * from "./ingress/shared-certificates.ts";
 export {
   ANY_HOST,

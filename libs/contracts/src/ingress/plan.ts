@@ -9,7 +9,6 @@ import {
   type ServicePort,
   UNCHECKED_HOSTS,
 } from "@trireme/api";
-import { usesAcme } from "./class.ts";
 import { HostOwners, hasUncheckedHosts } from "./hosts.ts";
 import {
   type IngressOptions,
@@ -21,6 +20,7 @@ import {
 } from "./options.ts";
 import { literalStartOf, parseLiteralPath } from "./paths.ts";
 import { type PathRegex, parsePathRegex } from "./regex.ts";
+import { type IngressCertificate, SecretPlanner } from "./secrets.ts";
 import {
   ANY_HOST,
   type HostPattern,
@@ -30,7 +30,6 @@ import {
   type RegexSource,
   type UrlPath,
   parseHostPattern,
-  wildcardOf,
 } from "./text.ts";
 
 /** A route from a host and path to a backend. */
@@ -75,25 +74,11 @@ export interface IngressTarget {
   readonly users?: { readonly namespace: string; readonly secret: string };
 }
 
-/** A reference to the TLS Secret for a host. */
-export interface IngressCertificate {
-  readonly host: HostPattern;
-  readonly namespace: string;
-  readonly secret: string;
-  /** Whether the certificate is issued automatically through ACME. */
-  readonly isAutomatic: boolean;
-}
-
 export interface IngressProblem {
   readonly ingress: Ingress;
   readonly reason: string;
   readonly message: string;
 }
-
-/** Maximum number of Secrets per namespace. Each needs a watch on every node, and watches per node are limited. */
-const MAX_SECRETS = 250;
-/** Maximum number of hosts with a certificate per namespace. Controllers and agents check each in every pass. */
-const MAX_CERTIFIED_HOSTS = 10_000;
 
 /**
  * Maximum total size of a namespace's targets, in characters of their options. The proxy keeps a copy of the options
@@ -171,14 +156,9 @@ class Planner {
   private readonly targets = new Map<string, IngressTarget>();
   /** Targets keyed by content, for deduplication. */
   private readonly shared = new Map<string, IngressTarget>();
-  private readonly certificates = new Map<HostPattern, IngressCertificate>();
-  private readonly tlsHosts = new Set<string>();
-  /** Names of the Secrets in use, by namespace. */
-  private readonly secrets = new Map<string, Set<string>>();
+  private readonly secrets = new SecretPlanner((...problem) => this.report(...problem));
   /** Total size of the targets, by namespace. */
   private readonly sizes = new Map<string, number>();
-  /** The number of hosts in `certificates`, by namespace. */
-  private readonly certifiedHosts = new Map<string, number>();
   private readonly problems: IngressProblem[] = [];
 
   constructor(serviceOf: (namespace: string, name: string) => Service | undefined) {
@@ -192,14 +172,10 @@ class Planner {
     const regexRoutes = [...this.regexRoutes.values()].toSorted(
       (a, b) => b.rank - a.rank || (a.regex < b.regex ? -1 : Number(a.regex > b.regex)),
     );
-    const hosts = new Map(
-      [...routes, ...regexRoutes].map(
-        ({ host }) => [host, this.tlsHosts.has(host) || this.tlsHosts.has(wildcardOf(host))] as const,
-      ),
-    );
+    const hosts = new Map([...routes, ...regexRoutes].map(({ host }) => [host, this.secrets.hasTls(host)] as const));
     hosts.delete(OTHER_HOSTS);
     const targets = [...this.shared.values()];
-    const certificates = [...this.certificates.values()];
+    const certificates = this.secrets.listCertificates();
     return { hosts, routes, regexRoutes, targets, certificates, problems: this.problems };
   }
 
@@ -223,7 +199,7 @@ class Planner {
       hosts.push(host);
       for (const path of http?.paths ?? []) this.addPath(ingress, host, path, parsed);
     }
-    this.addTls(ingress, hosts);
+    this.secrets.addTls(ingress, hosts);
     if (defaultBackend === undefined) return;
     const target = this.target(ingress, defaultBackend, ROOT, parsed);
     if (target === undefined) return;
@@ -338,7 +314,7 @@ class Planner {
     const isAllowed =
       !isUnsafe &&
       (authUrl === undefined || authTarget !== undefined) &&
-      (secret === undefined || this.addSecret(ingress, secret, "AccessNotRestricted"));
+      (secret === undefined || this.secrets.addSecret(ingress, secret, "AccessNotRestricted"));
     const isServed = backend !== undefined && isAllowed;
     const isLimited = Boolean(options.maxConnections || options.requestsPerMinute || options.requestsPerSecond);
     const limit = isLimited ? { limitKey: `${namespace}:${name}` } : {};
@@ -415,41 +391,6 @@ class Planner {
     const closed = { name: `${metadata.namespace}:${reason}`, options: {} };
     this.shared.set(closed.name, closed);
     return closed;
-  }
-
-  /** Registers an Ingress's TLS hosts and certificates. A `spec.tls` entry without hosts covers all of its hosts. */
-  private addTls(ingress: Ingress, all: readonly HostPattern[]): void {
-    const { namespace = "" } = ingress.metadata;
-    const isAutomatic = usesAcme(ingress);
-    let count = this.certifiedHosts.get(namespace) ?? 0;
-    let isOverLimit = false;
-    for (const { hosts = [], secretName: secret } of ingress.spec?.tls ?? []) {
-      for (const host of hosts.length === 0 ? all : hosts.flatMap((text) => parseHostPattern(text) ?? [])) {
-        this.tlsHosts.add(host);
-        if (!secret || this.certificates.has(host)) continue;
-        if (count >= MAX_CERTIFIED_HOSTS) isOverLimit = true;
-        else if (this.addSecret(ingress, secret, "CertificateUnavailable")) {
-          this.certificates.set(host, { host, namespace, secret, isAutomatic });
-          count++;
-        }
-      }
-    }
-    this.certifiedHosts.set(namespace, count);
-    if (isOverLimit) {
-      const message = `a namespace may have certificates for at most ${MAX_CERTIFIED_HOSTS} hosts`;
-      this.report(ingress, "CertificateUnavailable", message);
-    }
-  }
-
-  /** Records a Secret as in use. Returns false if that would exceed the per-namespace limit. */
-  private addSecret(ingress: Ingress, secret: string, reason: string): boolean {
-    const { namespace = "" } = ingress.metadata;
-    const names = this.secrets.get(namespace) ?? new Set();
-    if (names.size < MAX_SECRETS) this.secrets.set(namespace, names.add(secret));
-    if (names.has(secret)) return true;
-    const message = `Secret ${secret} is ignored: the Ingresses of a namespace may use at most ${MAX_SECRETS} Secrets`;
-    this.report(ingress, reason, message);
-    return false;
   }
 
   report(ingress: Ingress, reason: string, message: string): void {

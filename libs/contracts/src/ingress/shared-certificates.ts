@@ -2,7 +2,7 @@
  * The certificates of `ingress.acme-dns-names`, which serve the hosts of all namespaces. No Ingress causes their order,
  * and their keys stay in kube-system. Pure.
  */
-import type { IngressCertificate } from "./plan.ts";
+import type { IngressCertificate } from "./secrets.ts";
 import { type HostPattern, parseHostPattern, wildcardOf } from "./text.ts";
 
 /** The hook's path in a server's data directory. Only root on that machine can write it, and no user of the API. */
