@@ -1,9 +1,10 @@
 /** `tri test guards [WORD...]`: removes each guard in a copy of the sources, and requires its test to fail. */
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { type TestCase, createVitest } from "vitest/node";
+import { type TestCase, type Vitest, createVitest } from "vitest/node";
 import { ownState } from "../own-state.ts";
 import { copyCheckout } from "../runner/copy.ts";
+import { MOCKS_MODULE } from "../runner/files.ts";
 import { type Guard, PLACES, type Place } from "./list.ts";
 
 const TIMEOUT_MS = 300_000;
@@ -19,24 +20,39 @@ const copy = copyCheckout();
 
 // Each run has a new process, which compiles only the changed file.
 Object.assign(process.env, { TRIREME_OFFLINE: "1", NODE_COMPILE_CACHE: join(copy, ".compiled") });
-const vitest = await createVitest({
-  root: copy,
-  config: false,
-  watch: false,
-  cache: false,
-  reporters: [{}],
-  env: ownState(),
-  setupFiles: ["test/shared-process.ts"],
-  testTimeout: TIMEOUT_MS,
-  hookTimeout: TIMEOUT_MS,
-  expect: { poll: { timeout: 30_000 } },
-  experimental: { viteModuleRunner: false, nodeLoader: false },
-});
-await vitest.standalone();
+const env = ownState();
+
+async function startVitest(viteModuleRunner: boolean): Promise<Vitest> {
+  const vitest = await createVitest({
+    root: copy,
+    config: false,
+    watch: false,
+    cache: false,
+    reporters: [{}],
+    env,
+    setupFiles: ["test/shared-process.ts"],
+    testTimeout: TIMEOUT_MS,
+    hookTimeout: TIMEOUT_MS,
+    expect: { poll: { timeout: 30_000 } },
+    experimental: { viteModuleRunner, nodeLoader: false },
+  });
+  await vitest.standalone();
+  return vitest;
+}
+
+const native = await startVitest(false);
+const mocking = await startVitest(true);
+
+/** Writes a file of the copy, and drops Vite's transformation of its old content. */
+function rewrite(path: string, content: string): void {
+  writeFileSync(path, content);
+  mocking.invalidateFile(path);
+}
 
 /** Runs the tests whose names contain one of the titles. Returns none if the file does not load. */
 async function runTests(test: string, titles: readonly string[]): Promise<TestCase[]> {
   const testNamePattern = new RegExp(titles.map((title) => title.replaceAll(/\W/g, "\\$&")).join("|"));
+  const vitest = MOCKS_MODULE.test(readFileSync(join(copy, test), "utf8")) ? mocking : native;
   const specification = vitest.getRootProject().createSpecification(join(copy, test), { testNamePattern });
   await vitest.runTestSpecifications([specification]);
   return [...(specification.testModule?.children.allTests() ?? [])];
@@ -47,9 +63,9 @@ async function findGap({ file, test, it, code, without }: Place & Guard): Promis
   const path = join(copy, file);
   const parts = readFileSync(path, "utf8").split(code);
   if (parts.length !== 2) return "the code does not occur exactly once";
-  writeFileSync(path, parts.join(without));
+  rewrite(path, parts.join(without));
   const errors = (await runTests(test, [it])).flatMap((one) => one.result().errors ?? []);
-  writeFileSync(path, parts.join(code));
+  rewrite(path, parts.join(code));
   if (errors.length === 0) return "no test fails without the guard";
   return errors.map(({ name, message }) => `${name}: ${message.split("\n")[0]}`).find((one) => NO_PROOF.test(one));
 }
@@ -67,5 +83,5 @@ for (const [test, guards] of Map.groupBy(selected, (guard) => guard.test)) {
     isGood &&= gap === undefined;
   }
 }
-await vitest.close();
+await Promise.all([native.close(), mocking.close()]);
 process.exitCode = isGood ? 0 : 1;
