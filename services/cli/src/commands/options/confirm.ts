@@ -14,7 +14,7 @@ export async function prompt(question: string, byDefault = false): Promise<boole
 /** Throws unless the user confirms. */
 export async function confirm(consequence: string): Promise<void> {
   if (await prompt(`${consequence} Continue?`)) return;
-  throw cliError("usage", `not confirmed, so nothing was changed. ${consequence}`, { fix: "confirm with --yes" });
+  throw cliError("not-confirmed", `not confirmed, so nothing was changed. ${consequence}`);
 }
 
 /** Returns {@link confirm}, or a function that agrees if the user has done so with `--yes`. */

@@ -12,6 +12,13 @@ export const INPUT_ERRORS = {
       "A command, option or argument is unknown, missing or malformed. `tri help --all` lists all commands, and `tri " +
       "completion` sets up their completion in the shell.",
   },
+  "not-confirmed": {
+    code: "BadRequest",
+    exit: EXIT.usage,
+    title: "the command needs your confirmation",
+    fix: "confirm with --yes",
+    details: "A command asks before it stops a site or discards data. Without a terminal, it cannot ask.",
+  },
   "file-not-found": {
     code: "NotFound",
     title: "a file does not exist",
