@@ -199,6 +199,15 @@ describe.each(BROWSERS)("in %s", (browserName) => {
     await shows("The project has no secrets.");
   });
 
+  it("stores no unchecked certificate for the proxy", async () => {
+    await kubectl("create", "ingress", "own", `--rule=own.${host}/=web:8080,tls=origin`, "-n", name);
+    await open("settings");
+    await fill("Add a secret", { Name: "ORIGIN", Value: "no certificate" });
+    await button("Show the plan").click();
+    await shows("The proxy would use a new value of ORIGIN at once");
+    await kubectl("delete", "ingress", "own", "-n", name);
+  });
+
   it("stops the project, and starts a service with its dependency", async () => {
     await tab.open(`/projects/${name}/${name}`);
     await button(`Stop all of ${name}`).click();

@@ -2,6 +2,7 @@
 import { SECRET_LABEL, type Secret, toBase64 } from "@trireme/api";
 import { TriremeError, errorFrom, hasCode, ignoring } from "@trireme/base";
 import { type Edit, type ServiceSettings, dnsLabel, settingsOf } from "@trireme/compose";
+import { ingressSecrets } from "@trireme/contracts";
 import {
   type Plan,
   editRequest,
@@ -16,7 +17,7 @@ import {
   secretWith,
   secretsIn,
 } from "@trireme/release";
-import { PODS, SECRETS, pathOf } from "../model/kinds.ts";
+import { INGRESSES, PODS, SECRETS, pathOf } from "../model/kinds.ts";
 import { patch, request } from "./http.ts";
 import { api } from "./operations.ts";
 import { list, readSecrets, release, submit } from "./release.ts";
@@ -69,6 +70,10 @@ export async function planSecret(seen: Settings, name: string, value: string): P
   const old = await ignoring("NotFound", request<Secret>(path));
   const conflict = secretConflict(old, name);
   if (conflict !== undefined) throw new TriremeError("Conflict", `${conflict}; choose another name`);
+  if ((await list(INGRESSES, project)).flatMap(ingressSecrets).includes(secret.metadata.name)) {
+    const fix = `Run \`tri secret set ${name} -p ${project}\`, which checks the value first.`;
+    throw new TriremeError("Conflict", `The proxy would use a new value of ${name} at once. ${fix}`);
+  }
   const isNew = old?.data?.[name] === undefined;
   const lead = { subject: `secret ${name}`, text: isNew ? "new" : "changed" };
   const prepare = async () => {

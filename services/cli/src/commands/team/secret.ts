@@ -7,7 +7,7 @@ import {
   parseIngressOptions,
   parseLogins,
 } from "@trireme/contracts";
-import { servingCertificate } from "@trireme/pki";
+import { coversHost, servingCertificate } from "@trireme/pki";
 import { isSecretName, secretConflict, secretRemoval, secretUser, secretWith, secretsIn } from "@trireme/release";
 import { Command, InvalidArgumentError } from "commander";
 import { type Access, ignoreNotFound } from "../../shared/access/access.ts";
@@ -116,14 +116,26 @@ async function setSecret({ client }: Access, project: string, name: string, valu
 }
 
 /** Throws if a value would break the hosts of an Ingress, since no release checks it. */
-function checkServable(ingress: Ingress, name: string, { data = {}, metadata }: Secret): void {
-  const isCertificate = ingress.spec?.tls?.some(({ secretName }) => secretName === metadata.name);
-  const { hasLogins } = parseIngressOptions(ingress.metadata.annotations).options;
-  if (isCertificate ? servingCertificate(data) : !hasLogins || parseLogins(Object.values(data).map(atob))) return;
-  const content = isCertificate ? "a certificate chain with its unencrypted private key, as PEM" : LOGINS_FORMAT;
+function checkServable(ingress: Ingress, name: string, secret: Secret): void {
+  const content = requiredContent(ingress, secret);
+  if (content === undefined) return;
   throw cliError("invalid-request", `ingress ${ingress.metadata.name} cannot use this value of ${name}`, {
     fix: `store ${content}; the old value stays`,
   });
+}
+
+/** Describes the value that an Ingress needs, or returns undefined if the Secret has such a value. */
+function requiredContent({ metadata, spec }: Ingress, { data = {}, metadata: { name } }: Secret): string | undefined {
+  const entries = (spec?.tls ?? []).filter(({ secretName }) => secretName === name);
+  if (entries.length === 0) {
+    const { hasLogins } = parseIngressOptions(metadata.annotations).options;
+    return !hasLogins || parseLogins(Object.values(data).map(atob)) ? undefined : LOGINS_FORMAT;
+  }
+  const certificate = servingCertificate(data);
+  if (certificate === undefined) return "a certificate chain with its unencrypted private key, as PEM";
+  const hosts = entries.flatMap((entry) => entry.hosts ?? []);
+  if (hosts.length === 0 || hosts.some((host) => coversHost(certificate, host))) return undefined;
+  return `a certificate for ${hosts[0]}`;
 }
 
 async function printSecrets({ client }: Access, project: string): Promise<void> {
