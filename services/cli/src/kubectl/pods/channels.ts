@@ -36,7 +36,7 @@ export async function openChannels(
     ...(client.upgradeOptions() as object),
     handshakeTimeout: HANDSHAKE_TIMEOUT_MS,
     perMessageDeflate: false,
-    // A mask protects proxies that parse clear text (RFC 6455, 10.3). Within TLS it only slows an upload.
+    // RFC 6455 requires a random mask, to protect proxies that parse clear text (10.3). Within TLS it only costs time.
     generateMask: (mask: Buffer) => void mask.fill(0),
   };
   const socket = new WebSocket(url, PROTOCOLS, options);

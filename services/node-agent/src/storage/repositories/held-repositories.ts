@@ -175,7 +175,7 @@ export class HeldRepositories implements PathHandler {
         );
       }
       await makeDirectory(dirname(upload));
-      // A failed stream may still be opening or syncing the file when it is removed below.
+      // Unlike a pipeline, this closes the file before it fails, so that the removal below is final.
       await writeFile(upload, body, { mode: 0o600, flush: true });
       // The index that a prune writes replaces those of all earlier snapshots.
       if (writer.isServer && file.startsWith("index/")) await utimes(upload, 0, 0);
