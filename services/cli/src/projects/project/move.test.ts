@@ -1,5 +1,5 @@
 /** The decisions of a move in either direction, with stand-ins for Docker and for the copies. */
-import { MOVE_STATE, VOLUME_ANNOTATIONS } from "@trireme/contracts";
+import { MOVE_STATE, STOPPED, VOLUME_ANNOTATIONS } from "@trireme/contracts";
 import { listMembers, startStopped } from "@trireme/release";
 import { beforeEach, expect, it, vi } from "vitest";
 import { openDockerShell } from "../move/docker-shell.ts";
@@ -65,6 +65,10 @@ function enter(confirm: () => void): Promise<void> {
 function leave(replace = true): Promise<void> {
   const client = clientWith({ [VOLUME_ANNOTATIONS.source]: "folder:./data" });
   return moveOut({ client } as never, "shop", { replace, confirm: vi.fn(), progress } as never);
+}
+
+function stopped(name: string, uid: string): object {
+  return { ...WEB, metadata: { name, uid, annotations: { [STOPPED]: "1" } }, spec: { ...WEB.spec, replicas: 0 } };
 }
 
 const hasSwitched = (): boolean => run.mock.calls.some(([, script]) => script.includes(SWITCH));
@@ -139,4 +143,15 @@ it("stays on the cluster if a service has started during the export", async () =
   expect(hasSwitched()).toBe(false);
   expect(startStopped).toHaveBeenCalled();
   expect(removeServices).not.toHaveBeenCalled();
+});
+
+it("starts the services that a failed export has stopped, and no others", async () => {
+  const web = { ...WEB, metadata: { name: "web", uid: "1" } };
+  // Only a stopped object records the replicas to restore.
+  vi.mocked(listMembers)
+    .mockResolvedValueOnce([web, stopped("idle", "2")] as never)
+    .mockResolvedValue([stopped("web", "1"), stopped("idle", "2")] as never);
+  vi.mocked(exportVolume).mockRejectedValue(new Error("disk full"));
+  await expect(leave()).rejects.toThrow("disk full");
+  expect(vi.mocked(startStopped).mock.lastCall?.[1]).toEqual([{ object: stopped("web", "1") }]);
 });
