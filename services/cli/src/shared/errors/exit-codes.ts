@@ -15,7 +15,7 @@ export type ExitCode = (typeof EXIT)[keyof typeof EXIT];
 export const EXIT_MEANINGS: Readonly<Record<ExitCode, string>> = {
   0: "success",
   1: "the command failed",
-  2: "the command line is invalid",
+  2: "the command line is invalid, or a confirmation is missing",
   3: "--strict rejected a compose file with ignored keys",
   4: "no server of the cluster is reachable",
   5: "the address of this machine has changed",
