@@ -167,7 +167,7 @@ it("a stored certificate takes precedence over the wildcard, and one for other n
   await deploy("moved", { host: ["moved.shop.example.test", "other.example.test"], certificate: "ORIGIN" });
   await expect(tri("secret set ORIGIN -p moved", readFileSync(file, "utf8"))).rejects.toThrow("private key");
   await responds("moved.shop.example.test", 200, ["--cacert", file]);
-  await expect(storeCertificate("unrelated.example.test")).rejects.toThrow("a certificate for moved.shop.example.test");
+  await expect(storeCertificate("unrelated.example.test")).rejects.toThrow("certificate for moved.shop.example.test");
   await shows(/other.example.test +Invalid +the secret origin has a certificate for other names/);
   await responds("other.example.test", 200, ["--cacert", await storeCertificate("other.example.test")]);
 });

@@ -199,13 +199,20 @@ describe.each(BROWSERS)("in %s", (browserName) => {
     await shows("The project has no secrets.");
   });
 
-  it("stores no unchecked certificate for the proxy", async () => {
+  it("neither changes nor removes a secret that the proxy uses", async () => {
+    writeFileSync(join(folder, "value"), "old");
+    await triOk("secret", "set", "ORIGIN", "--from-file", join(folder, "value"), "-n", name);
     await kubectl("create", "ingress", "own", `--rule=own.${host}/=web:8080,tls=origin`, "-n", name);
     await open("settings");
-    await fill("Add a secret", { Name: "ORIGIN", Value: "no certificate" });
+    await fill("Change the secret ORIGIN", { Value: "no certificate" });
     await button("Show the plan").click();
     await shows("The proxy would use a new value of ORIGIN at once");
+    await open("settings");
+    await button("Remove the secret ORIGIN").click();
+    await tab.page.getByRole("dialog").getByRole("button", { name: "Remove secret", exact: true }).click();
+    await shows("The proxy uses ORIGIN for a domain");
     await kubectl("delete", "ingress", "own", "-n", name);
+    await triOk("secret", "remove", "ORIGIN", "-n", name);
   });
 
   it("stops the project, and starts a service with its dependency", async () => {

@@ -70,7 +70,7 @@ export async function planSecret(seen: Settings, name: string, value: string): P
   const old = await ignoring("NotFound", request<Secret>(path));
   const conflict = secretConflict(old, name);
   if (conflict !== undefined) throw new TriremeError("Conflict", `${conflict}; choose another name`);
-  if ((await list(INGRESSES, project)).flatMap(ingressSecrets).includes(secret.metadata.name)) {
+  if (await isUsedByProxy(project, secret)) {
     const fix = `Run \`tri secret set ${name} -p ${project}\`, which checks the value first.`;
     throw new TriremeError("Conflict", `The proxy would use a new value of ${name} at once. ${fix}`);
   }
@@ -116,6 +116,10 @@ export async function planSecret(seen: Settings, name: string, value: string): P
   return { plan: isUsed ? { ...plan, cautions: [...plan.cautions, caution] } : plan, run };
 }
 
+async function isUsedByProxy(project: string, { metadata }: Secret): Promise<boolean> {
+  return (await list(INGRESSES, project)).flatMap(ingressSecrets).includes(metadata.name);
+}
+
 const changedMeanwhile = (name: string): TriremeError =>
   new TriremeError("Conflict", `Another user has set ${name} since this form was opened. Nothing was changed.`);
 
@@ -125,6 +129,8 @@ export async function removeSecret({ project, secrets }: Settings, name: string)
   const user = secretUser(await list(PODS, project), found)?.metadata.name;
   if (user !== undefined)
     throw new TriremeError("Conflict", `The pod ${user} uses ${name}, which the next apply would lack.`);
+  if (await isUsedByProxy(project, found))
+    throw new TriremeError("Conflict", `The proxy uses ${name} for a domain, which would stop working.`);
   const { resourceVersion } = found.metadata;
   if (resourceVersion !== secrets.find((one) => one.name === name)?.version) throw changedMeanwhile(name);
   const body = secretRemoval(found, name);

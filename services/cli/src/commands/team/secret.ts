@@ -1,13 +1,5 @@
 import { INGRESSES, type Ingress, PODS, type Pod, SECRETS, type Secret } from "@trireme/api";
-import {
-  LOGINS_FORMAT,
-  PART_OF_LABEL,
-  SECRET_LABEL,
-  ingressSecrets,
-  parseIngressOptions,
-  parseLogins,
-} from "@trireme/contracts";
-import { coversHost, servingCertificate } from "@trireme/pki";
+import { PART_OF_LABEL, SECRET_LABEL, ingressSecrets } from "@trireme/contracts";
 import { isSecretName, secretConflict, secretRemoval, secretUser, secretWith, secretsIn } from "@trireme/release";
 import { Command, InvalidArgumentError } from "commander";
 import { type Access, ignoreNotFound } from "../../shared/access/access.ts";
@@ -18,6 +10,7 @@ import { namedNamespace } from "../../kubectl/objects/scope.ts";
 import { listManagedSecrets } from "../../projects/project/secrets.ts";
 import { promptHidden, readInput } from "../../shared/stdin.ts";
 import { createNamespace } from "../../admin/users/accounts.ts";
+import { requiredContent } from "./proxy-secret.ts";
 import { withClient } from "../options/access-options.ts";
 import { type ScopeOptions, withScope } from "../options/scope-options.ts";
 
@@ -108,34 +101,16 @@ async function setSecret({ client }: Access, project: string, name: string, valu
     throw cliError("conflict", conflict, { place: `project ${project}`, fix: "choose another name" });
   const { items: ingresses } = await client.resource<Ingress>(INGRESSES, project).list();
   const users = ingresses.filter((one) => ingressSecrets(one).includes(secret.metadata.name));
-  for (const ingress of users) checkServable(ingress, name, { ...secret, data: { ...old?.data, ...secret.data } });
+  const content = requiredContent(users, { ...secret, data: { ...old?.data, ...secret.data } }, Date.now());
+  if (content !== undefined) {
+    throw cliError("invalid-request", `the proxy cannot use this value of ${name}`, {
+      fix: `store ${content}; the old value stays`,
+    });
+  }
   if (old === undefined) await secrets.create(secret);
   else await secrets.patch(secret.metadata.name, { type: "merge", body: secret });
   const effect = users.length > 0 ? "the proxy uses it at once" : "`tri up` passes it to the services";
   printLine(`secret ${name} ${old === undefined ? "created" : "changed"} (${project}); ${effect}`);
-}
-
-/** Throws if a value would break the hosts of an Ingress, since no release checks it. */
-function checkServable(ingress: Ingress, name: string, secret: Secret): void {
-  const content = requiredContent(ingress, secret);
-  if (content === undefined) return;
-  throw cliError("invalid-request", `ingress ${ingress.metadata.name} cannot use this value of ${name}`, {
-    fix: `store ${content}; the old value stays`,
-  });
-}
-
-/** Describes the value that an Ingress needs, or returns undefined if the Secret has such a value. */
-function requiredContent({ metadata, spec }: Ingress, { data = {}, metadata: { name } }: Secret): string | undefined {
-  const entries = (spec?.tls ?? []).filter(({ secretName }) => secretName === name);
-  if (entries.length === 0) {
-    const { hasLogins } = parseIngressOptions(metadata.annotations).options;
-    return !hasLogins || parseLogins(Object.values(data).map(atob)) ? undefined : LOGINS_FORMAT;
-  }
-  const certificate = servingCertificate(data);
-  if (certificate === undefined) return "a certificate chain with its unencrypted private key, as PEM";
-  const hosts = entries.flatMap((entry) => entry.hosts ?? []);
-  if (hosts.length === 0 || hosts.some((host) => coversHost(certificate, host))) return undefined;
-  return `a certificate for ${hosts[0]}`;
 }
 
 async function printSecrets({ client }: Access, project: string): Promise<void> {
