@@ -50,7 +50,10 @@
     - it: waits two minutes for a silent node
       code: "silent.length === 0"
       without: "true"
-    - it: waits again if the restored state
+    - it: offers no choice while
+      code: "if (wait !== undefined &&"
+      without: "if (false &&"
+    - it: waits again if the restored state was saved during a wait
       code: "isRestoredBetween(check?.revision ?? 0, revision)"
       without: "false"
     - it: on another node to a person

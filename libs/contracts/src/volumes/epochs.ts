@@ -116,11 +116,13 @@ export function epochCheckProblem(volume: PersistentVolume): string | undefined 
  * node can report any epoch, and would get the volume's pods, Secrets and backups.
  */
 export function conflictCommand(volume: PersistentVolume): string | undefined {
+  const { check } = recordOf(volume);
+  if (check?.phase !== "Conflict") return undefined;
   const { name, namespace } = volume.spec.claimRef ?? {};
-  const [newest, second] = recordOf(volume).check?.newer ?? [];
+  const [newest, second] = check.newer ?? [];
   // The members of a database share an epoch, and a standby may lack the last commits.
   const node = second?.epoch === newest?.epoch ? "NODE_OF_LAST_PRIMARY" : "NODE";
-  return newest && `tri volume move ${name} -n ${namespace} --to ${node}`;
+  return `tri volume move ${name} -n ${namespace} --to ${node}`;
 }
 
 /** Whether the node has compared its stamps with the records since the last restore of the cluster's state. */

@@ -79,13 +79,30 @@ it("adopts no stamp that a switch has just written", () => {
 
 it("leaves a newer folder on another node to a person, even if the home is silent", () => {
   for (const home of [reported("home"), silent("home")]) {
-    const volume = decide([home, reported("other", 5), silent("third")]);
+    const nodes = [home, reported("other", 5), silent("third")];
+    const volume = decide(nodes, decide(nodes), x.OUTAGE_MS);
     expect(isServed(volume)).toBe(false);
     expect(x.conflictCommand(volume)).toBe("tri volume move data -n shop --to NODE");
     expect(x.epochCheckProblem(volume)).toMatch(/^other reported .* on home; .*unverified/);
     expect(stateOf(volume, "other", 5)).toBe("Newer");
   }
   expect(x.conflictCommand(decide([reported("home", 5), reported("other", 5)]))).toContain("NODE_OF_LAST_PRIMARY");
+});
+
+it("offers no choice while the node with the newest folder may still report", () => {
+  const early = decide([silent("home"), reported("standby", 5)]);
+  expect(isServed(early)).toBe(false);
+  expect(x.conflictCommand(early)).toBeUndefined();
+  expect(resolveConflict(early, reported("standby"))).toBeUndefined();
+  const volume = decide([reported("home", 5), reported("standby", 5)], early);
+  expect(x.epochCheckProblem(volume)).toMatch(/^home, standby reported/);
+});
+
+it("waits again if the restored state was saved during a conflict", () => {
+  const saved = x.withRecord(SAVED, {
+    check: { phase: "Conflict", newer: [{ node: "other", epoch: 5 }], revision: 7 },
+  });
+  expect(x.conflictCommand(decide([silent("home"), reported("other", 5)], saved))).toBeUndefined();
 });
 
 it("continues from the folder that a person chooses, and keeps the other for good", () => {
@@ -102,6 +119,8 @@ it("continues from the folder that a person chooses, and keeps the other for goo
 it("keeps a conflict after the removal of the node with the newer folder", () => {
   const conflict = decide([reported("home"), reported("other", 5)]);
   expect(decide([reported("home")], conflict)).toBe(conflict);
+  const waiting = decide([silent("home"), reported("other", 5)]);
+  expect(decide([reported("home")], waiting)).toEqual(conflict);
 });
 
 it("checks a volume that was saved before its first confirmation", () => {

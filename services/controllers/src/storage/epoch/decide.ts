@@ -56,40 +56,51 @@ function followHome({ nodes, volume }: Observed): PersistentVolume | undefined {
 }
 
 /** Returns undefined once the home's data counts. */
-function nextCheck({ nodes, now, revision, volume }: Observed): Check | undefined {
-  const checked = nodes.filter((node) => hasCheckedFolders(node, revision));
-  const silent = nodes.filter((node) => !checked.includes(node)).map(({ metadata }) => metadata.name);
+function nextCheck(observed: Observed): Check | undefined {
+  const { nodes, revision, volume } = observed;
   const operation = activeReplacementOf(volume);
   // The restored operation fails, or completes the switch that explains a newer stamp.
   if (operation !== undefined) return { phase: "Waiting", waitingFor: [operation.node] };
-  const conflict = conflictAmong(checked, volume);
-  if (conflict !== undefined || silent.length === 0) return conflict;
-  const present = presentWait(volume, revision);
+  const checked = nodes.filter((node) => hasCheckedFolders(node, revision));
+  const silent = nodes.filter((node) => !checked.includes(node)).map(({ metadata }) => metadata.name);
+  const newer = contestedFolders(checked, volume);
+  // The wait costs nothing until a node with the data is back, so its limit counts from then.
+  const isDataAway = !newer && [homeOf(volume), ...standbyNodesOf(volume)].every((name) => silent.includes(name));
+  const wait = nextWait(observed, silent, isDataAway);
+  if (newer === undefined) return wait;
+  // A choice waits too, since the first node to report may not have the newest folder.
+  const present = presentCheck(volume, revision);
+  if (wait !== undefined && present?.phase !== "Conflict") return { ...wait, newer };
+  return { phase: "Conflict", newer, revision: present?.revision ?? revision };
+}
+
+/** Returns undefined once all nodes have reported, or their time is up. */
+function nextWait({ now, revision, volume }: Observed, silent: string[], isDataAway: boolean): Check | undefined {
+  if (silent.length === 0) return undefined;
+  const present = presentCheck(volume, revision);
   const waitingFor = silent.toSorted().slice(0, MAX_NAMED);
   const waiting = { phase: "Waiting", waitingFor, revision: present?.revision ?? revision } as const;
-  // The wait costs nothing until a node with the data is back, so its limit counts from then.
-  const isDataAway = [homeOf(volume), ...standbyNodesOf(volume)].every((name) => silent.includes(name));
   const { since = isDataAway ? undefined : now } = present ?? {};
   if (since === undefined) return waiting;
   return Math.abs(now - since) < OUTAGE_MS ? { ...waiting, since } : undefined;
 }
 
-/** Returns the wait that has begun since the last restore. A restored record may have the expired wait of another. */
-function presentWait(volume: PersistentVolume, revision: number): Check | undefined {
+/** Returns the check that has begun since the last restore. A restored record may have the expired wait of another. */
+function presentCheck(volume: PersistentVolume, revision: number): Check | undefined {
   const { check } = recordOf(volume);
   return isRestoredBetween(check?.revision ?? 0, revision) ? undefined : check;
 }
 
 /**
- * Only a person resolves a conflict. Otherwise a stolen node could take any volume, and the Secrets of its pods. A
- * folder stays in the conflict after the removal of its node.
+ * Returns the newer folders, if the newest is not only on the home. Only a person resolves such a conflict. Otherwise a
+ * stolen node could take any volume, and the Secrets of its pods. A folder stays in it after the removal of its node.
  */
-function conflictAmong(nodes: readonly Node[], volume: PersistentVolume): Check | undefined {
+function contestedFolders(nodes: readonly Node[], volume: PersistentVolume): NewerFolder[] | undefined {
   const reported = nodes.flatMap((node) => newerFolderOn(node, volume) ?? []);
   const byNode = new Map([...(recordOf(volume).check?.newer ?? []), ...reported].map((one) => [one.node, one]));
   const newer = [...byNode.values()].toSorted(byNewest);
   const isContested = newer.some(({ epoch, node }) => epoch === newer[0]!.epoch && node !== homeOf(volume));
-  return isContested ? { phase: "Conflict", newer: newer.slice(0, MAX_NAMED) } : undefined;
+  return isContested ? newer.slice(0, MAX_NAMED) : undefined;
 }
 
 const byNewest = (a: NewerFolder, b: NewerFolder): number => b.epoch - a.epoch || a.node.localeCompare(b.node);

@@ -74,16 +74,13 @@ function showProgress(progress: NonNullable<Step["progress"]>): RequestProgress 
 
 /** A pod from before a restore of the cluster's state may run on the older folder. */
 function stopInConflict(observed: ClaimObserved, volume: PersistentVolume): Step | undefined {
-  if (recordOf(volume).check?.phase !== "Conflict") return undefined;
+  const { newer = [], phase } = recordOf(volume).check ?? {};
+  if (newer.length === 0) return undefined;
   const running = usersOf(observed, [volume]).filter(({ metadata }) => !metadata.deletionTimestamp);
-  return {
-    actions: running.map((pod) => ({ type: "stopPod", pod })),
-    event: {
-      type: "Warning",
-      reason: "VolumeConflict",
-      message: `${epochCheckProblem(volume)}: ${conflictCommand(volume)}`,
-    },
-  };
+  const actions = running.map((pod) => ({ type: "stopPod", pod }) as const);
+  if (phase !== "Conflict") return { actions };
+  const message = `${epochCheckProblem(volume)}: ${conflictCommand(volume)}`;
+  return { actions, event: { type: "Warning", reason: "VolumeConflict", message } };
 }
 
 /**
