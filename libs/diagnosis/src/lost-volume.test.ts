@@ -20,7 +20,12 @@ const SET = {
 };
 
 /** Returns the chain of messages and the commands for a database whose volume is on node2. */
-async function explain(nodes: object[] | undefined, snapshots: api.ListedSnapshot[], nodeName?: string) {
+async function explain(
+  nodes: object[] | undefined,
+  snapshots: api.ListedSnapshot[],
+  nodeName?: string,
+  check?: api.VolumeData["check"],
+) {
   const pod = {
     metadata: {
       name: "db-0",
@@ -42,7 +47,7 @@ async function explain(nodes: object[] | undefined, snapshots: api.ListedSnapsho
       labels: { [api.HOSTNAME_LABEL]: "node2" },
     },
     spec: { local: { path: "/disk/pv" } },
-    status: { data: { copies: { snapshots } } },
+    status: { data: { copies: { snapshots }, check } },
   };
   const other = {
     metadata: { ...volume.metadata, name: "other" },
@@ -91,4 +96,15 @@ it("does not propose to remove the node that has the only copy", async () => {
 
 it("names the volume for a user who cannot read nodes", async () => {
   expect((await explain(undefined, BACKUP, "node2")).text).toContain("node2 may be down, with the volumes data");
+});
+
+it("proposes no restore while a newer folder waits for the reports of other nodes", async () => {
+  const newer = [{ node: "node3", epoch: 1 }];
+  const { text, commands } = await explain(OTHERS, BACKUP, undefined, {
+    phase: "Waiting",
+    waitingFor: ["node1"],
+    newer,
+  });
+  expect(text).toContain("waiting for node1 to report newer data; node3 reported some already");
+  expect(commands).toEqual([]);
 });

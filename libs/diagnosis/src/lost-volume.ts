@@ -7,6 +7,7 @@ import {
   epochCheckProblem,
   freshCopyOf,
   partialCopiesOf,
+  recordOf,
   snapshotsOf,
 } from "@trireme/contracts";
 import { claimNamesOf, hostnameOf } from "@trireme/scheduling";
@@ -18,9 +19,10 @@ import { diagnoseNode, recoverNode } from "./node.ts";
 /** Diagnoses a claim whose volume is on a node that is down or removed, or in a conflict. Otherwise returns undefined. */
 export function diagnoseLostVolume(facts: Facts, claim: PersistentVolumeClaim): Diagnosis | undefined {
   const volume = named(facts.volumes, claim.spec.volumeName);
-  const command = volume && conflictCommand(volume);
-  if (volume !== undefined && command !== undefined) {
-    const fixes = [{ description: "Continue from the newest data; the other folders are kept", command }];
+  if (volume !== undefined && recordOf(volume).check?.newer?.length) {
+    const command = conflictCommand(volume);
+    const description = "Continue from the newest data; the other folders are kept";
+    const fixes = command === undefined ? [] : [{ description, command }];
     return problem(claim, `is blocked: ${epochCheckProblem(volume)}`, { fixes });
   }
   const home = volume?.metadata.labels?.[HOSTNAME_LABEL];

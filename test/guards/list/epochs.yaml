@@ -48,7 +48,7 @@
   test: services/controllers/src/storage/epoch/decide.test.ts
   guards:
     - it: waits two minutes for a silent node
-      code: "silent.length === 0"
+      code: "waitingFor.length === 0"
       without: "true"
     - it: offers no choice while
       code: "if (wait !== undefined &&"

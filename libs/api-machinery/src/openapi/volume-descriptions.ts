@@ -49,7 +49,7 @@ export const VOLUME_DESCRIPTIONS: Readonly<Record<string, string>> = {
   EpochCheck: "Set while the nodes compare their folders, after a restore of the cluster's state. No pod starts.",
   "EpochCheck.phase": "Waiting for nodes, or in a Conflict that a person resolves with tri volume move.",
   "EpochCheck.since": `The start of the two minutes that silent nodes get, ${TIME}.`,
-  "EpochCheck.revision": "The revision at which the wait began. It begins again after another restore.",
+  "EpochCheck.revision": "The revision at which the check began. It begins again after another restore.",
   "EpochCheck.waitingFor": "Nodes that have not reported.",
   NewerFolder: "A folder of a later epoch than the record.",
   "NewerFolder.node": "The node that reports it.",

@@ -104,11 +104,15 @@ function classifyEnded(ended: readonly EndedEpoch[], node: string, { epoch, memb
 export function epochCheckProblem(volume: PersistentVolume): string | undefined {
   const { check } = recordOf(volume);
   if (check === undefined) return undefined;
-  if (check.phase === "Waiting")
-    return `the cluster's state was restored: waiting for ${check.waitingFor?.join(", ")} to report newer data`;
+  const silent = (check.waitingFor ?? []).join(", ");
   const nodes = (check.newer ?? []).map(({ node }) => node).join(", ");
+  if (check.phase === "Waiting") {
+    const found = nodes && `; ${nodes} reported some already`;
+    return `the cluster's state was restored: waiting for ${silent} to report newer data${found}`;
+  }
+  const caution = silent && `there is no report from ${silent}, whose data may be newer still; `;
   const advice = "reports are unverified, so choose the first of these nodes that you trust";
-  return `${nodes} reported newer data than the cluster's restored state has on ${homeOf(volume)}; ${advice}`;
+  return `${nodes} reported newer data than the cluster's restored state has on ${homeOf(volume)}; ${caution}${advice}`;
 }
 
 /**

@@ -41,7 +41,8 @@ export class EpochController implements ReconcilerSpec {
     if (volume === undefined) return;
     const revision = Math.max(caches.volumes.revision, caches.nodes.revision);
     const next = decideEpoch({ volume, nodes: caches.nodes.list(), revision, now: clock.now() });
-    if (next === undefined) return recordOf(volume).check?.since ? { requeueAfterMs: RECHECK_MS } : undefined;
+    const { phase, since } = recordOf(volume).check ?? {};
+    if (next === undefined) return phase === "Waiting" && since ? { requeueAfterMs: RECHECK_MS } : undefined;
     await client.resource<PersistentVolume>(PERSISTENTVOLUMES).updateStatus(withKind(PERSISTENTVOLUMES, next));
     if (epochOf(next) > epochOf(volume)) log.info("adopted newer folder", { volume: name, epoch: epochOf(next) });
   }

@@ -98,6 +98,13 @@ it("offers no choice while the node with the newest folder may still report", ()
   expect(x.epochCheckProblem(volume)).toMatch(/^home, standby reported/);
 });
 
+it("names the nodes that are still silent in a conflict, and lets no report begin the wait again", () => {
+  const nodes = (claimed: number): Node[] => [reported("home", 6), reported("thief", claimed), silent("third")];
+  const conflict = decide(nodes(7), decide(nodes(7)), x.OUTAGE_MS);
+  expect(x.epochCheckProblem(conflict)).toContain("no report from third");
+  expect(isServed(decide(nodes(5), conflict, x.OUTAGE_MS))).toBe(true);
+});
+
 it("waits again if the restored state was saved during a conflict", () => {
   const saved = x.withRecord(SAVED, {
     check: { phase: "Conflict", newer: [{ node: "other", epoch: 5 }], revision: 7 },
@@ -120,7 +127,7 @@ it("keeps a conflict after the removal of the node with the newer folder", () =>
   const conflict = decide([reported("home"), reported("other", 5)]);
   expect(decide([reported("home")], conflict)).toBe(conflict);
   const waiting = decide([silent("home"), reported("other", 5)]);
-  expect(decide([reported("home")], waiting)).toEqual(conflict);
+  expect(x.epochCheckProblem(decide([reported("home")], waiting))).toBe(x.epochCheckProblem(conflict));
 });
 
 it("checks a volume that was saved before its first confirmation", () => {

@@ -63,22 +63,30 @@ function nextCheck(observed: Observed): Check | undefined {
   if (operation !== undefined) return { phase: "Waiting", waitingFor: [operation.node] };
   const checked = nodes.filter((node) => hasCheckedFolders(node, revision));
   const silent = nodes.filter((node) => !checked.includes(node)).map(({ metadata }) => metadata.name);
+  const waitingFor = silent.toSorted().slice(0, MAX_NAMED);
   const newer = contestedFolders(checked, volume);
   // The wait costs nothing until a node with the data is back, so its limit counts from then.
   const isDataAway = !newer && [homeOf(volume), ...standbyNodesOf(volume)].every((name) => silent.includes(name));
-  const wait = nextWait(observed, silent, isDataAway);
+  const wait = nextWait(observed, waitingFor, isDataAway);
   if (newer === undefined) return wait;
   // A choice waits too, since the first node to report may not have the newest folder.
   const present = presentCheck(volume, revision);
   if (wait !== undefined && present?.phase !== "Conflict") return { ...wait, newer };
-  return { phase: "Conflict", newer, revision: present?.revision ?? revision };
+  // The start of the wait stays, so that no report begins it again.
+  const { since, revision: began = revision } = present ?? {};
+  return {
+    phase: "Conflict",
+    newer,
+    revision: began,
+    ...(since !== undefined && { since }),
+    ...(waitingFor.length > 0 && { waitingFor }),
+  };
 }
 
 /** Returns undefined once all nodes have reported, or their time is up. */
-function nextWait({ now, revision, volume }: Observed, silent: string[], isDataAway: boolean): Check | undefined {
-  if (silent.length === 0) return undefined;
+function nextWait({ now, revision, volume }: Observed, waitingFor: string[], isDataAway: boolean): Check | undefined {
+  if (waitingFor.length === 0) return undefined;
   const present = presentCheck(volume, revision);
-  const waitingFor = silent.toSorted().slice(0, MAX_NAMED);
   const waiting = { phase: "Waiting", waitingFor, revision: present?.revision ?? revision } as const;
   const { since = isDataAway ? undefined : now } = present ?? {};
   if (since === undefined) return waiting;

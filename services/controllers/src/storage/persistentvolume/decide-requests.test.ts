@@ -337,10 +337,13 @@ describe("after a restore of the cluster's state", () => {
     expect(Object.values(world.volumes).map((one) => x.recordOf(one).check?.since)).toEqual([0, 0]);
   });
 
-  it("a newer folder stops the pods while other nodes may still report, and no move chooses it yet", () => {
+  it("a newer folder stops the pods while other nodes may still report, and an early move chooses none", () => {
     const world = checking({ phase: "Waiting", waitingFor: ["n3"], newer: [{ node: "n2", epoch: 3 }] });
     expect(world.pods).toEqual([]);
     expect(world.request(MOVE).run().paths).toEqual(["blocked", "blocked"]);
+    for (const [name, volume] of Object.entries(world.volumes))
+      world.volumes[name] = x.withRecord(volume, { check: { phase: "Conflict", newer: [{ node: "n2", epoch: 3 }] } });
+    expect(world.run().outcome()).toMatch(/^Failed .*first run/);
   });
 
   it("the choice of the home says that it rejects newer data", () => {

@@ -93,13 +93,15 @@ function awaitEpochs(observed: ClaimObserved, first: PersistentVolume, request: 
   if (!Array.isArray(members)) return undefined;
   const revision = Number(observed.claim.metadata.resourceVersion);
   const open = members.filter((volume) => !isConfirmed({ volume, revision }));
+  // A move that has waited for the reports was requested by a person who had not seen them.
+  const isChoice = source === "move" && progressOf(observed.claim, id)?.phase !== "Checking";
   for (const volume of open) {
     const { check } = recordOf(volume);
     // Start the time limit, so that a restore does not wait for a lost home.
     if (check?.phase === "Waiting" && check.since === undefined && !activeReplacementOf(volume))
       return writeRecord(withRecord(volume, { check: { ...check, since: observed.now } }));
     if (check?.phase !== "Conflict") continue;
-    const chosen = source === "move" && resolveConflict(volume, observed.node(node) ?? removedNode(volume, node));
+    const chosen = isChoice && resolveConflict(volume, observed.node(node) ?? removedNode(volume, node));
     const message = `${epochCheckProblem(volume)}: first run \`${conflictCommand(volume)}\``;
     if (!chosen) return { progress: { id, phase: "Failed", message } };
     const isLast = open.length === 1 && members.every((one) => one === volume || !isPinnedElsewhere(one, node));
