@@ -7,6 +7,7 @@ const target = (namespace: string, secret: string) =>
 
 it("parses at most 32 KiB of users for each namespace, however few of them are distinct", () => {
   const targets = [target("greedy", "a"), target("greedy", "b"), target("other", "a")];
-  const lists = userListsOf(targets, () => ({ LOGIN: Buffer.from("a:b\n".repeat(5000)) }));
+  const line = `a:${"b".repeat(100)}\n`;
+  const lists = userListsOf(targets, () => ({ LOGIN: Buffer.from(line.repeat(200)) }));
   expect([...lists.keys()]).toEqual(["greedy/a", "other/a"]);
 });
