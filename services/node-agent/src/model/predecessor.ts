@@ -3,11 +3,8 @@ import { claimNamesOf } from "@trireme/scheduling";
 import type { RuntimePod } from "./facts.ts";
 
 /** Whether an earlier pod of this name still writes the pod's claims, as after the forced deletion of a StatefulSet's pod. */
-export function hasPredecessor(
-  pod: Pod,
-  running: readonly { readonly pod: Pick<RuntimePod, "name" | "namespace" | "uid"> }[],
-): boolean {
+export function hasPredecessor(pod: Pod, live: readonly Pick<RuntimePod, "name" | "namespace" | "uid">[]): boolean {
   const { name, namespace, uid } = pod.metadata;
   if (claimNamesOf(pod).length === 0) return false;
-  return running.some(({ pod: other }) => other.name === name && other.namespace === namespace && other.uid !== uid);
+  return live.some((other) => other.name === name && other.namespace === namespace && other.uid !== uid);
 }

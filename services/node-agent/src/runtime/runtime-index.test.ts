@@ -54,3 +54,18 @@ it("lists pods, and reads addresses, users and exited containers only once", asy
   index.delete("u");
   expect([index.get("u"), index.ownerOf("c0")]).toEqual([undefined, undefined]);
 });
+
+it("reads a pod that has started since the last relist, until its sandbox has stopped", async () => {
+  let sandboxes: PodSandbox[] = [];
+  const cri = {
+    listPodSandbox: async () => sandboxes,
+    listContainers: async () => [],
+    podSandboxStatus: async () => ({ network: { ip: "10.0.0.1" } }),
+  } as unknown as Cri;
+  const index = new RuntimeIndex(cri, { readFile: async () => "" });
+  await index.relist();
+  sandboxes = [sandbox];
+  expect(await index.readLivePods("default", "web")).toMatchObject([{ uid: "u" }]);
+  sandboxes = [{ ...sandbox, state: PodSandboxState.SANDBOX_NOTREADY }];
+  expect(await index.readLivePods("default", "web")).toEqual([]);
+});

@@ -72,6 +72,15 @@ export class RuntimeIndex {
     return (await this.list({ [POD_UID]: uid })).get(uid);
   }
 
+  /** Reads the pods of a name that run a container or can start one. The last relist may lack a pod that is new. */
+  async readLivePods(namespace: string, name: string): Promise<RuntimePod[]> {
+    const pods = await this.list({ [POD_NAMESPACE]: namespace, [POD_NAME]: name });
+    return [...pods.values()].filter(
+      ({ containers, sandboxes }) =>
+        sandboxes.some(({ ready }) => ready) || containers.some(({ state }) => state === "running"),
+    );
+  }
+
   /** Reads one container; undefined if it does not exist. Includes the termination message of an exited container. */
   async readContainer(id: string, sandboxId: string): Promise<ContainerFact | undefined> {
     let status: ContainerStatus;

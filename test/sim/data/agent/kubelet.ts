@@ -117,7 +117,7 @@ export class Kubelet {
     machine.disk.makeFolders(join(CGROUPS, uid));
     const running = [...machine.containers.values()]
       .filter((one) => one.process.isAlive)
-      .map(({ pod: { metadata } }) => ({ pod: { namespace: "", uid: "", ...metadata } }));
+      .map(({ pod: { metadata } }) => ({ namespace: "", uid: "", ...metadata }));
     if (hasPredecessor(pod, running)) throw new Error("the deleted pod of this name still runs");
     await process.work(50, 700);
     await data.permit(pod);

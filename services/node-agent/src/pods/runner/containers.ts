@@ -16,6 +16,7 @@ import type { ContentStore, Cri } from "@trireme/cri";
 import type { ClusterSettings } from "@trireme/contracts";
 import { USERS } from "@trireme/machine";
 import { type ShareBounds, Shares } from "@trireme/overload";
+import { claimNamesOf } from "@trireme/scheduling";
 import type { LogFiles } from "../../runtime/logs/log-files.ts";
 import { findContainer } from "../../model/containers.ts";
 import { containerConfig } from "../../model/spec/cri-config.ts";
@@ -86,14 +87,16 @@ export class ContainerRunner {
 
   async start(pod: Pod, facts: PodFacts, step: StepOf<"startContainer">): Promise<ContainerFact> {
     const { cri, events, index, logs, policies, ports, volumes } = this.options;
-    if (hasPredecessor(pod, index.running()))
+    const { namespace = "default", name, uid = "" } = pod.metadata;
+    const hasClaims = claimNamesOf(pod).length > 0;
+    if (hasClaims && hasPredecessor(pod, await index.readLivePods(namespace, name)))
       throw new TriremeError("Conflict", "waiting until the deleted pod of this name has stopped using the volumes");
     const { sandboxId } = step;
     const container = findContainer(pod, step.name)!;
     const edit = securityEdit(pod, container, release(), sandboxId);
     const id = step.createdId ?? (await this.create(pod, facts, step));
     // Index the container before it starts, since it may exit before the runtime first lists it.
-    index.add(id, { uid: pod.metadata.uid ?? "", sandboxId });
+    index.add(id, { uid, sandboxId });
     await this.setUlimits(pod, step, id);
     if (edit !== undefined) await cri.editSpec(id, edit);
     const sandbox = facts.runtime.sandboxes[0]!;
@@ -102,7 +105,6 @@ export class ContainerRunner {
     if (pod.spec.hostNetwork !== true) await ports.bind(sandbox);
     await policies.enforced(pod, sandbox.ip);
     await this.options.permit?.(pod);
-    const { namespace = "default", name, uid = "" } = pod.metadata;
     const start = () => this.starts.run(facts.runtime.namespace, () => cri.startContainer(id));
     const isDirect = step.attempt === 0 && pod.metadata.annotations?.[DIRECT_STREAMS] === step.name;
     await (isDirect ? this.options.direct.divert(id, { namespace, tty: container.tty }, start) : start());
