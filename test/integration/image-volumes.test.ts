@@ -57,10 +57,13 @@ const stateOf = (name: string) => agent.statuses.get(name)?.containerStatuses?.[
 const outputOf = (name: string) => agent.until(`the end of ${name}`, () => stateOf(name)?.terminated?.message);
 const failureOf = (name: string) => agent.until(`a failure of ${name}`, () => stateOf(name)?.waiting?.message);
 
-it.runIf(!isSupported)("an old containerd refuses the pod", async () => {
-  start("old", DATA, [{ mountPath: "/data" }], "true");
-  expect(await failureOf("old")).toContain("image volumes need containerd 2.1");
-});
+// A skip would fail each run with --strict on the pinned runtime.
+if (!isSupported) {
+  it("an old containerd refuses the pod", async () => {
+    start("old", DATA, [{ mountPath: "/data" }], "true");
+    expect(await failureOf("old")).toContain("image volumes need containerd 2.1");
+  });
+}
 
 describe.runIf(isSupported)("an image volume", () => {
   it.each([true, false])("is read-only, has subPaths and leaves no mount, with hostUsers: %s", async (hostUsers) => {
