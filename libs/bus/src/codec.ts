@@ -29,10 +29,8 @@ export function createCodec<T extends { readonly v: 1 }>(name: string, check: Ch
       }
       if (!isRecord(value)) throw new TriremeError("BadRequest", `${name}: not a map`);
       if (value["v"] !== PAYLOAD_VERSION) {
-        throw new TriremeError(
-          "BadRequest",
-          `${name}: unsupported version ${String(value["v"])}, expected ${PAYLOAD_VERSION}`,
-        );
+        const version = typeof value["v"] === "number" ? value["v"] : `of type ${typeof value["v"]}`;
+        throw new TriremeError("BadRequest", `${name}: unsupported version ${version}, expected ${PAYLOAD_VERSION}`);
       }
       const problem = check(value);
       if (problem !== undefined) throw new TriremeError("BadRequest", `${name}: ${problem}`);

@@ -1,5 +1,7 @@
 import { execFileSync } from "node:child_process";
+import { Packr } from "msgpackr/pack";
 import { expect, it } from "vitest";
+import { createCodec } from "./codec.ts";
 import { pack, unpack } from "./msgpack.ts";
 
 it.each([0, 10, 61, 62, 300, 70_000])("keeps byte order marks beside %i characters", (length) => {
@@ -9,6 +11,39 @@ it.each([0, 10, 61, 62, 300, 70_000])("keeps byte order marks beside %i characte
     expect(unpack(pack(value))).toEqual(value);
     expect(Buffer.from(text).equals(unpack(pack(Buffer.from(text))) as Uint8Array)).toBe(true);
   }
+});
+
+it("rejects references, with which a small message describes a huge value", () => {
+  let graph: unknown[] = [];
+  for (let depth = 0; depth < 10; depth++) graph = [graph, graph];
+  const message = new Packr({ useRecords: false, structuredClone: true }).pack({ v: graph });
+  expect(() => unpack(message)).toThrow("unsupported extension type");
+});
+
+it("accepts no extension type other than undefined and the timestamp", () => {
+  // An extension of one or two bytes, and then an empty array, which msgpackr's own extensions read as their content.
+  const forms = (type: number): number[][] => [
+    [0xd4, type, 0x40],
+    [0xd4, type, 0x40, 0x90],
+    [0xd5, type, 0x40, 0x00, 0x90],
+    [0xd6, type, 0x00, 0x00, 0x00, 0x01],
+    [0xd6, type, 0x00, 0x00, 0x00, 0x01, 0x90],
+  ];
+  const isAccepted = (bytes: number[]): boolean => {
+    try {
+      unpack(Uint8Array.from(bytes));
+      return true;
+    } catch {
+      return false;
+    }
+  };
+  const types = Array.from({ length: 256 }, (_, type) => type);
+  expect(types.filter((type) => forms(type).some(isAccepted))).toEqual([0x00, 0xff]);
+});
+
+it("does not convert a peer's value to a string when it rejects the version", () => {
+  const codec = createCodec("sample", () => undefined);
+  expect(() => codec.decode(pack({ v: { toString: 1 } }))).toThrow("sample: unsupported version of type object");
 });
 
 it("loads no native module", () => {
