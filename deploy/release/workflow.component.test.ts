@@ -12,7 +12,12 @@ import { signRelease } from "../../services/cli/src/commands/develop/release.ts"
 import { packNpm } from "./formats.ts";
 
 const ROOT = join(import.meta.dirname, "../..");
-const PATHS = [".github/workflows/release.yaml", ".github/workflows/test.yaml", "deploy/github/deploy.yaml"];
+const PATHS = [
+  ".github/workflows/release.yaml",
+  ".github/workflows/test.yaml",
+  ".github/workflows/simulations.yaml",
+  "deploy/github/deploy.yaml",
+];
 const WORKFLOW = readFileSync(join(ROOT, PATHS[0]!), "utf8");
 const TOOLS = join(ROOT, ".tools/workflow-linters");
 const hasConda = existsSync(TOOLS) || spawnSync("sh", ["-c", "command -v micromamba"]).status === 0;

@@ -41,6 +41,7 @@ export function gitHash(): string {
 /** Runs seeds until one fails, all have passed or the time limit is reached. Returns whether the campaign passed. */
 export async function runCampaign(simulation: Simulation, options: CampaignOptions): Promise<boolean> {
   const { first, seeds, jobs, withinSeconds } = options;
+  write(`seeds ${first} to ${first + seeds - 1}; to repeat them: --first ${first} --seeds ${seeds}`);
   const started = real.monotonic();
   const seconds = (): number => (real.monotonic() - started) / 1000;
   const progress = new Progress();
@@ -104,7 +105,7 @@ function printReport(simulation: Simulation, first: number, result: CampaignResu
   if (undecided > 0) write(`${undecided} key histories were too concurrent to check`);
   for (const seed of [...failed].sort((a, b) => a.seed - b.seed)) printFailure(simulation, seed);
   if (failed.length > 0) return false;
-  write(`ok ${ran} seeds without a violation (at ${gitHash()})`);
+  write(`ok ${ran} seeds from ${first} without a violation (at ${gitHash()})`);
   // No single profile has all events.
   const profiles = new Set(Array.from({ length: ran }, (_, at) => simulation.profileOf(first + at)));
   return checkReplay(replay) && (profiles.size === 1 || checkCoverage(ran, coverage));

@@ -1,4 +1,5 @@
 /** The command line of the simulations of the store and of the control plane. */
+import { randomInt } from "node:crypto";
 import { availableParallelism } from "node:os";
 import { parseArgs } from "node:util";
 import { huntBugs } from "./bug-hunt.ts";
@@ -9,13 +10,17 @@ import type { SeedReport, Simulation } from "./seed-report.ts";
 /** Time limit in CI, where simulations run at idle priority alongside other suites. */
 const CI_SECONDS = 900;
 
+/** The range of a drawn first seed. Lower seeds run in the tiers, and those from 1,000,000 on have a special profile. */
+const DRAWN_SEEDS = { min: 1000, max: 900_000 };
+
 export const { values: flags } = parseArgs({
   options: {
     /** Runs these seeds in this process. */
     seed: { type: "string", multiple: true },
     /** Number of seeds to run in worker processes, starting at --first. */
     seeds: { type: "string" },
-    first: { type: "string", default: "1" },
+    /** The first seed of a campaign. By default, it is drawn, or 1 with --ci. */
+    first: { type: "string" },
     /** Number of worker processes. */
     jobs: { type: "string", default: String(availableParallelism()) },
     /** Time limit in seconds, after which no new seed is started. */
@@ -54,7 +59,7 @@ async function runAll(simulation: Simulation): Promise<boolean> {
   }
   const areFound = (flags.seeds !== undefined && !flags.ci) || (await huntBugs(simulation, true, jobs));
   const isFine = await runCampaign(simulation, {
-    first: Number(flags.first),
+    first: Number(flags.first ?? (flags.ci ? 1 : randomInt(DRAWN_SEEDS.min, DRAWN_SEEDS.max))),
     seeds: Number(flags.seeds ?? (flags.ci ? simulation.ciSeeds : simulation.seeds)),
     jobs,
     withinSeconds: Number(flags.within ?? (flags.ci ? CI_SECONDS : Infinity)),
