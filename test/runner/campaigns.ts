@@ -13,6 +13,16 @@ export const MATRICES = paths("e2e", [
   "storage/standbys",
 ]);
 
+/** The tests of what Trireme is for. They block a release, whatever the budget. */
+export const MISSION = paths("e2e", [
+  "examples/blog",
+  "failures/machine-down",
+  "network/rollouts-under-load",
+  "observability/prometheus",
+  "operations/tutorial",
+  "workloads/autoscaling",
+]);
+
 /** Slow files that guard data, access, the installation or the upgrade, as far as the budget allows. */
 export const BEFORE_RELEASE = {
   e2e: paths("e2e", [
@@ -43,10 +53,14 @@ export const BEFORE_RELEASE = {
   machines: paths("machines", ["recovery", "three-machines"]),
 };
 
-/** Slow files whose subject also has a test in an earlier tier, or is neither data nor access. */
+/**
+ * Slow files whose subject also has a test in an earlier tier, or is neither data nor access. A file that
+ * needs a rare feature of the kernel belongs here too, since a skipped test keeps a tier from being green.
+ */
 export const IN_ROTATION = {
   integration: paths("integration", [
     "kubectl-decodes",
+    "quotas",
     "repositories-versioned",
     "testcontainers",
     "testcontainers-data",
@@ -56,21 +70,17 @@ export const IN_ROTATION = {
     "clients/kubectl-verbs",
     "clients/tri-commands",
     "compose/workflow",
-    "examples/blog",
     "examples/migrators",
     "examples/operator",
     "examples/orders",
     "examples/shop",
     "failures/full-store",
     "failures/images",
-    "failures/machine-down",
     "failures/silence",
     "failures/wrong-clock",
-    "network/rollouts-under-load",
     "observability/faults",
     "observability/health",
     "observability/notifications",
-    "observability/prometheus",
     "observability/why",
     "operations/bucket",
     "operations/certificates",
@@ -86,18 +96,16 @@ export const IN_ROTATION = {
     "operations/small",
     "operations/subnets",
     "operations/system-runtime",
-    "operations/tutorial",
     "operations/verify",
     "pods/images",
     "pods/node-duties",
     "web/data",
     "web/releases",
     "web/settings",
-    "workloads/autoscaling",
     "workloads/members",
     "workloads/simulate",
   ]),
   machines: testFiles("machines").filter((file) => !BEFORE_RELEASE.machines.includes(file)),
 };
 
-export const AFTER_FULL = [MATRICES, ...Object.values(BEFORE_RELEASE), ...Object.values(IN_ROTATION)].flat();
+export const AFTER_FULL = [MATRICES, MISSION, ...Object.values(BEFORE_RELEASE), ...Object.values(IN_ROTATION)].flat();

@@ -20,7 +20,7 @@ Tiers:
   (none)       before each commit: the tests beside the code, and the main paths of a cluster
   full         before a larger merge: also the slow component tests, integration and most of e2e
                ${describeDuration("full")}
-  release      before a release, after full: one real case of each fault, the installation, and more seeds
+  release      before a release, after full: the mission, one real case of each fault, the installation, new seeds
                ${describeDuration("release")}
   rotation     between releases, and blocks none: soak, virtual machines, mutations and long campaigns
                ${describeDuration("rotation")}

@@ -35,6 +35,25 @@ it("blocks a release with each test of storage and security", () => {
   expect([...full, ...release]).toEqual(expect.arrayContaining(items("e2e", "e2e/storage/", "e2e/security/")));
 });
 
+it.each(["examples/blog", "autoscaling", "prometheus", "rollouts-under-load", "machine-down", "tutorial"])(
+  "blocks a release with the test %s of the mission",
+  (name) => expect(release).toEqual(expect.arrayContaining(items("e2e", `${name}.test.ts`))),
+);
+
+it("leaves the test of project quotas, which most kernels skip, to rotation", () => {
+  expect([...full, ...release]).not.toContain("test/integration/quotas.test.ts");
+});
+
+it("draws new seeds for a release, and never for the short tier or full", () => {
+  const drawing = (...words: string[]): string[] =>
+    steps(...words)
+      .filter(({ suite, args }) => suite.name.startsWith("sim") && !args.some((arg) => /^--(ci$|first=)/.test(arg)))
+      .map(({ suite }) => suite.name);
+  expect(drawing()).toEqual([]);
+  expect(drawing("full")).toEqual([]);
+  expect(drawing("release")).toEqual(["sim-data"]);
+});
+
 it("runs the campaigns of a release one at a time, beside nothing but a simulation", () => {
   const beside = select(["release"]).stages.flatMap((lanes) => lanes.slice(1).flat());
   expect(beside.map(({ suite }) => suite.name)).toEqual(["sim-data"]);

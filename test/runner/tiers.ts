@@ -3,7 +3,7 @@ import { parseArgs } from "node:util";
 import { TriremeError } from "@trireme/base";
 import { parseCLI } from "vitest/node";
 import { PURGE } from "../e2e/schedule.ts";
-import { AFTER_FULL, BEFORE_RELEASE, IN_ROTATION, MATRICES } from "./campaigns.ts";
+import { AFTER_FULL, BEFORE_RELEASE, IN_ROTATION, MATRICES, MISSION } from "./campaigns.ts";
 import { ROOT, testFiles } from "./files.ts";
 import type { Stages } from "./lanes.ts";
 import { type Result, hasFailed } from "./results.ts";
@@ -62,8 +62,8 @@ const SHORT: Stages<Command> = [
   [
     [
       ...WITHOUT_CLUSTER,
-      ["sim", "--seeds=10", "--jobs=1"],
-      ["sim-control", "--seeds=2", "--jobs=1"],
+      ["sim", "--first=1", "--seeds=10", "--jobs=1"],
+      ["sim-control", "--first=1", "--seeds=2", "--jobs=1"],
       // These seeds begin with a failover, a recovery and a restore of the cluster.
       ["sim-data", "--ci", "--first=7", "--jobs=1"],
     ],
@@ -86,16 +86,23 @@ const SHORT: Stages<Command> = [
 /** `tri test full`. Nothing runs beside a cluster, whose tests would fail under that load. */
 const FULL: Stages<Command> = [
   [WITHOUT_CLUSTER, [["component"]]],
-  [[["sim", "--ci", "--seeds=100"], ["sim-control", "--ci"], ["sim-projects", "--ci"], ["sim-data"]]],
+  [
+    [
+      ["sim", "--ci", "--seeds=100"],
+      ["sim-control", "--ci"],
+      ["sim-projects", "--ci"],
+      ["sim-data", "--first=1"],
+    ],
+  ],
   [[["integration"], ["e2e"], [...files("containers", "checks", "containers"), "--fault", "kill the leader"]]],
 ];
 
-/** `tri test release`: one real case of each fault, and the installation. The seeds use the time that clusters wait. */
+/** `tri test release`: the mission, one real case of each fault, and the installation. New seeds run while clusters wait. */
 const RELEASE: Stages<Command> = [
   [
     [
       ["faults", "--ci"],
-      ["e2e", ...BEFORE_RELEASE.e2e, ...MATRICES, PURGE],
+      ["e2e", ...MISSION, ...BEFORE_RELEASE.e2e, ...MATRICES, PURGE],
       ["machines", ...BEFORE_RELEASE.machines],
     ],
     [["sim-data", "--seeds=2000"]],
@@ -107,7 +114,7 @@ const ROTATION: readonly Command[] = [
   ["guards"],
   ["bounds"],
   ["fresh"],
-  ["sim", "--ci"],
+  ["sim", "--seeds=1000"],
   ["sim-projects"],
   ["sim-data", "--bugs"],
   ["integration", ...IN_ROTATION.integration],
@@ -130,7 +137,7 @@ const TIERS: Readonly<Record<string, { readonly stages: Stages<Command>; readonl
 };
 
 /** The limits for the committed times of the tiers that block a release. */
-export const BUDGET_MINUTES = { full: 60, release: 120 } as const;
+export const BUDGET_MINUTES = { full: 60, release: 150 } as const;
 
 /** Returns the steps whose times are committed. */
 export function timedSteps(): Step[] {

@@ -7,11 +7,11 @@ differential: unmeasured
 faults --ci: 44
 fresh: unmeasured
 guards: unmeasured
-sim --ci: unmeasured
 sim --ci --seeds=100: 70
+sim --seeds=1000: unmeasured
 sim-control --ci: 29
-sim-data: 118
 sim-data --bugs: unmeasured
+sim-data --first=1: 118
 sim-data --seeds=2000: 5123
 sim-projects: unmeasured
 sim-projects --ci: 27
