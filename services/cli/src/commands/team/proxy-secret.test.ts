@@ -31,6 +31,10 @@ it("rejects a certificate for other names, an expired one, and one without its k
   expect(requiredContent([serving("example.com")], stored(cert), fromMs)).toContain("private key");
 });
 
+it("rejects a certificate that is not valid yet", () => {
+  expect(requiredContent([serving("example.com")], certificate, fromMs - 1)).toContain("valid now");
+});
+
 it("checks the hosts of the rules if the TLS entry has none", () => {
   const routing = (host: string): Ingress => ingress({ tls: [{ secretName: "origin" }], rules: [{ host }] });
   expect(requiredContent([routing("example.com")], certificate, fromMs)).toBeUndefined();

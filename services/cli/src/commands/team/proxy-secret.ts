@@ -5,7 +5,7 @@ import { certifiesHost, servingCertificate } from "@trireme/pki";
 
 /**
  * Describes the value that the Ingresses need, or returns undefined if the Secret has such a value. A certificate must
- * cover one of their hosts, and be unexpired at `now`, in milliseconds.
+ * cover one of their hosts, and be valid at `now`, in milliseconds.
  */
 export function requiredContent(ingresses: readonly Ingress[], secret: Secret, now: number): string | undefined {
   const { data = {} } = secret;
@@ -18,7 +18,11 @@ export function requiredContent(ingresses: readonly Ingress[], secret: Secret, n
 
   const entries = ingresses.flatMap((ingress) => tlsEntries(ingress, name));
   if (entries.length === 0) return undefined;
-  if (servingCertificate(data) === undefined) return "a certificate chain with its unencrypted private key, as PEM";
+  const certificate = servingCertificate(data);
+  if (certificate === undefined) return "a certificate chain with its unencrypted private key, as PEM";
+  if (now < certificate.fromMs) {
+    return `a certificate that is valid now, and this one begins at ${new Date(certificate.fromMs).toISOString()}`;
+  }
   const hosts = entries.flat();
   if (hosts.length === 0 || hosts.some((host) => certifiesHost(data, host, now))) return undefined;
   return `an unexpired certificate for ${hosts[0]}`;
