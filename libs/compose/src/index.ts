@@ -20,7 +20,7 @@ export * from "./deployed/one-off.ts";
 export { parseEnvFile } from "./load/env-file.ts";
 export { sharedVolumesOf } from "./deployed/shared-volumes.ts";
 export { ComposeError, type ComposeErrorKind, type Place } from "./error.ts";
-export type { FileInfo, Files } from "./files.ts";
+export { type FileInfo, type Files, isWithin } from "./files.ts";
 export { configOf } from "./load/config.ts";
 export { type LoadOptions, type Project, loadProject, projectNameOf } from "./load/load.ts";
 export * from "./load/sent.ts";

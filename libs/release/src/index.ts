@@ -13,6 +13,7 @@ export * from "./overrides.ts";
 export * from "./pins.ts";
 export * from "./plan.ts";
 export * from "./planner.ts";
+export { checkFolderOwners, writtenFolders } from "./prepare/folder-owners.ts";
 export * from "./prepare/manifests.ts";
 export * from "./prepare/missing-backups.ts";
 export * from "./prepare/ports.ts";

@@ -234,6 +234,28 @@
       code: " || found.isEmpty) return"
       without: ") return"
 
+- file: libs/release/src/prepare/folder-owners.ts
+  destroys: the data in a folder of the machine, by a second project that writes it
+  test: test/guards/folders.component.test.ts
+  guards:
+    - it: its parents, its parts and links
+      code: " || isWithin(theirs, ours)"
+      without: ""
+    - it: for a project that is down
+      code: annotations?.[EXCLUSIVE_FOLDER] === "true"
+      without: annotations?.[EXCLUSIVE_FOLDER] === "never"
+    - it: no later writer or database
+      code: " && (!folder.isExclusive || (await isExclusive(api, own)))"
+      without: ""
+
+- file: libs/release/src/prepare/volumes.ts
+  destroys: the new PersistentVolumes of folders that another project has taken meanwhile
+  test: test/guards/folders.component.test.ts
+  guards:
+    - it: at most one of two projects
+      code: checkFolderOwners(api, own, realPath)
+      without: Promise.resolve()
+
 - file: services/cli/src/projects/project/storage.ts
   destroys: the PersistentVolumes of folders
   test: test/guards/commands.component.test.ts

@@ -6,6 +6,7 @@ import {
   type KubeObject,
   type PodSpec,
   type StatefulSet,
+  type VolumeMount,
   WARM_UP_SECONDS,
   WRITERS,
 } from "@trireme/api";
@@ -19,6 +20,21 @@ export function writtenVolumes({ volumes = [] }: PodSpec, containers: readonly C
     .flatMap(({ hostPath, persistentVolumeClaim: claim }) =>
       claim?.readOnly ? [] : (claim?.claimName ?? hostPath?.path ?? []),
     );
+}
+
+/** The places of settings, scripts and sockets, which a database may share although their mounts lack `:ro`. */
+const SYSTEM_TARGET = /^\/(?:etc|run|tmp|usr\/share|var\/run|docker-entrypoint-initdb\.d)(?:\/|$)/;
+
+/** Returns the mounts in which a container may keep the data of a common database. */
+export function databaseMounts({ image, volumeMounts = [] }: Container): VolumeMount[] {
+  if (!isDatabaseImage(image)) return [];
+  return volumeMounts.filter(({ mountPath, readOnly }) => !readOnly && !SYSTEM_TARGET.test(mountPath));
+}
+
+/** Returns the claims and host paths in which a pod may keep the data of a common database. */
+export function databaseVolumes(pod: PodSpec): string[] {
+  const databases = pod.containers.map((one) => ({ ...one, volumeMounts: databaseMounts(one) }));
+  return writtenVolumes(pod, databases);
 }
 
 /**

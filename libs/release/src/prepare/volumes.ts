@@ -9,13 +9,13 @@ import {
   type PersistentVolumeClaim,
 } from "@trireme/api";
 import { hasCode, ignoring } from "@trireme/base";
-import { type Conversion, type NodeFolder, type ProjectVersion, folderModeChanges } from "@trireme/compose";
+import { type NodeFolder, type ProjectVersion, folderModeChanges } from "@trireme/compose";
 import { ENFORCE_LABEL, PART_OF_LABEL, READ_ONLY_FOLDER } from "@trireme/contracts";
 import { listMembers } from "../planner.ts";
 import { markSavedFolders } from "./folder-backups.ts";
+import { type RealPath, type Volumes, checkFolderOwners, markExclusiveFolders } from "./folder-owners.ts";
 import { WORKLOAD_RESOURCES, mayCreate, readFolders } from "./storage.ts";
 
-type Volumes = Pick<Conversion, "name" | "objects" | "volumes">;
 type Note = (text: string) => void;
 
 /**
@@ -30,12 +30,19 @@ export async function createVolumes(
   }: { readonly version: Pick<ProjectVersion, "name" | "objects">; readonly conversion?: Volumes },
   create: (kind: "Namespace" | "PersistentVolumeClaim") => Promise<unknown>,
   note: Note,
+  realPath: RealPath = (path) => path,
 ): Promise<string[]> {
   const own = conversion ?? { ...version, volumes: [] };
   await create("Namespace");
-  await createFolderVolumes(api, own);
+  const created = await createFolderVolumes(api, own);
+  // This check follows the writes, so that at least one of two concurrent applies sees the volumes of the other.
+  await checkFolderOwners(api, own, realPath).catch(async (thrown: unknown) => {
+    for (const name of created) await ignoring("NotFound", api.resource(PERSISTENTVOLUMES).delete(name));
+    throw thrown;
+  });
   if (own.volumes.some(({ folder }) => folder?.isNew)) await warnOfNestedFolders(api, own.name, note);
   const readOnly = await setFolderModes(api, own, note);
+  await markExclusiveFolders(api, own);
   await createNfsVolumes(api, own);
   await create("PersistentVolumeClaim");
   // A service that is not applied may be the one that writes a folder.
@@ -45,10 +52,11 @@ export async function createVolumes(
 
 /**
  * Creates a PersistentVolume for each new claim that is a folder of a node. The paths come from the caller's
- * file, never from the history or from annotations, which the users of the namespace can write.
+ * file, never from the history or from annotations, which the users of the namespace can write. Returns their names.
  */
-async function createFolderVolumes(api: Api, { name, objects, volumes }: Volumes): Promise<void> {
+async function createFolderVolumes(api: Api, { name, objects, volumes }: Volumes): Promise<string[]> {
   const persistentVolumes = api.resource<PersistentVolume>(PERSISTENTVOLUMES);
+  const created: string[] = [];
   for (const { claim, folder, isReadOnly } of volumes) {
     if (!folder?.isNew) continue;
     const object = objects.find(({ kind, metadata }) => kind === "PersistentVolumeClaim" && metadata.name === claim);
@@ -60,7 +68,9 @@ async function createFolderVolumes(api: Api, { name, objects, volumes }: Volumes
       const body = { spec: { claimRef: { uid: null, resourceVersion: null } } };
       return persistentVolumes.patch(volume.metadata.name, { type: "merge", body });
     });
+    created.push(volume.metadata.name);
   }
+  return created;
 }
 
 /** Creates or updates the PersistentVolumes of NFS exports. Does nothing if the caller may not create volumes. */

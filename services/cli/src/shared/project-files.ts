@@ -48,7 +48,7 @@ export function confinedFiles(folders: readonly string[]): ProjectFiles {
   const contents = new Map<string, Buffer>();
   const files: ProjectFiles = {
     list: (path) => readdirSync(path),
-    realPath: (path) => follow(path, [], true).real,
+    realPath,
     resolve(path) {
       const { real, refusal } = follow(path, confined);
       if (refusal !== undefined) throw refusal;
@@ -71,6 +71,9 @@ export function confinedFiles(folders: readonly string[]): ProjectFiles {
   };
   return files;
 }
+
+/** Resolves the links in a path, which need not exist, except those in /proc. */
+export const realPath = (path: string): string => follow(path, [], true).real;
 
 /** Reads a manifest or compose file, which may be a link within its own folder. */
 export function readInFolder(path: string): Buffer {

@@ -10,6 +10,7 @@ import {
   type ReleaseRequest,
   asApplied,
   changesNothing,
+  checkFolderOwners,
   createVolumes,
   createsNamespace,
   deletePulled,
@@ -41,8 +42,9 @@ import { certificateNote, storedCertificateWarnings } from "../../kubectl/manife
 import type { ManifestObject } from "../../kubectl/manifests/parse.ts";
 import { type ResolvedManifest, resolveManifests } from "../../kubectl/manifests/resolve.ts";
 import { publishedUrls, withAddresses } from "../../kubectl/manifests/urls.ts";
-import { printLine, printNote } from "../../kubectl/objects/output.ts";
+import { printLine, printNote, printable } from "../../kubectl/objects/output.ts";
 import { type Progress, progressMode, timed } from "../../shared/progress.ts";
+import { realPath } from "../../shared/project-files.ts";
 import { ensureBuilt } from "../../checkout/checkout.ts";
 import { localClusterOf } from "../../lab/local/api.ts";
 import { type MoveLock, lockMove } from "../move/lock.ts";
@@ -114,6 +116,8 @@ export async function planDeploy(
   const { client } = access;
   const { conversion, version } = request ?? {};
   checkSharedMounts(access, manifests, conversion, options.progress);
+  for (const risk of conversion ? await checkFolderOwners(client, conversion, realPath) : [])
+    options.progress.note(`warning: ${printable(risk)}`);
   const resolved = await resolveManifests(client, manifests, options.namespace ?? version?.name ?? access.namespace);
   const scope = { manifests: resolved.map(({ object }) => object), deletesVolumes: options.volumes };
   // The server has accepted the objects of a repeated request before, so only those that differ need a dry run.
@@ -317,7 +321,7 @@ export async function provideVolumes(
         .map((one) => withPendingMark(one, fills)),
       () => {},
     );
-  const readOnly = await createVolumes(client, plan, create, printNote);
+  const readOnly = await createVolumes(client, plan, create, printNote, realPath);
   await markPending(postponed);
   await fillVolumes(
     fills.filter((one) => !postponed.includes(one)),
