@@ -26,6 +26,8 @@ function shellIn(folder: string) {
       ENGINE: docker.env["DOCKER_HOST"]!,
       DOCKER_CONFIG: HOME,
       TRIREME_CLUSTER: CLUSTER,
+      // Only this option lets a project move into a local cluster.
+      INTO: `--cluster=${CLUSTER}`,
       PATH,
     };
     return must("sh", ["-ec", `exec </dev/null; ${script}`], { cwd, env, timeoutMs: 300_000 });
@@ -73,17 +75,18 @@ describe.concurrent("a project under Docker Compose", { timeout: 600_000 }, () =
     const sh = await startSite("move-here", PORT);
     const serves = (rows: string) =>
       eventually("the port serves", async () => expect(await sh(`curl -sSm5 127.0.0.1:${PORT}/rows`)).toBe(rows));
-    await expect(sh("tri apply")).rejects.toThrow("confirm with --yes");
+    await expect(sh("tri apply --yes")).rejects.toThrow("tri server --with-node --install");
+    await expect(sh("tri apply $INTO")).rejects.toThrow(new RegExp(`the port ${PORT} closes[^]*confirm with --yes`));
     await sh(append("docker compose", "old"));
     await serves("old\n");
-    expect(await sh("tri apply --yes 2>&1")).toContain("s of downtime");
+    expect(await sh("tri apply $INTO --yes 2>&1")).toContain("s of downtime");
     expect(await sh(RESTART_POLICY)).toBe("unless-stopped\n");
     await sh(`${append("tri", "new")}; tri apply --yes`);
     await serves("old\nnew\n");
     await sh("docker compose down --volumes; tri volume export --all --yes");
     expect(await sh("docker compose up -d 2>&1")).not.toMatch(/warn/i);
     expect(await sh(read("docker compose"))).toBe(everywhere("old", "new"));
-    await expect(sh("tri apply --yes")).rejects.toThrow("either may be newer");
+    await expect(sh("tri apply $INTO --yes")).rejects.toThrow("either may be newer");
     await sh("docker compose stop; tri apply --no-import");
     expect(await sh(read("tri"))).toBe(everywhere("old", "new"));
   });
@@ -91,7 +94,7 @@ describe.concurrent("a project under Docker Compose", { timeout: 600_000 }, () =
   it("returns to Docker when its terminal is closed", async () => {
     const sh = await startSite("move-closed", PORT + 4);
     // The release never succeeds. `script` provides the terminal, which ends with it.
-    await sh(`FIRST='sleep 9999' script -qfc 'tri apply --yes' output >/dev/null & terminal=$!
+    await sh(`FIRST='sleep 9999' script -qfc 'tri apply $INTO --yes' output >/dev/null & terminal=$!
       until grep -qs 'volume named: copied' output; do sleep 0.2; done; kill -KILL $terminal`);
     await within(120_000, "the old site runs again", async () => {
       expect(await sh(RESTART_POLICY)).toBe("always\n");
@@ -104,7 +107,7 @@ describe.concurrent("a project under Docker Compose", { timeout: 600_000 }, () =
     const sh = await startSite("move-broken", PORT + 5);
     await sh(`mkdir data/cgi-bin; printf '#!/bin/sh\\necho Status: 500; echo' >data/cgi-bin/index.cgi
       chmod +x data/cgi-bin/index.cgi`);
-    const move = () => sh("! FIRST='exec httpd -f -p 8080 -h /data' tri apply --yes 2>&1");
+    const move = () => sh("! FIRST='exec httpd -f -p 8080 -h /data' tri apply $INTO --yes 2>&1");
     const first = move();
     await within(120_000, "the downtime", async () => expect(await sh("docker compose ps --quiet")).toBe(""));
     expect(await move()).toContain("another command is moving");
@@ -116,11 +119,11 @@ describe.concurrent("a project under Docker Compose", { timeout: 600_000 }, () =
   it("is moved by a second command while the first is suspended, which then leaves it alone", async () => {
     const sh = await startSite("move-late", PORT + 6);
     await sh(append("docker compose", "old"));
-    await sh(`setsid sh -c 'echo $$ >pid; tri apply --yes; echo "exit code $?"' >first 2>&1 &
+    await sh(`setsid sh -c 'echo $$ >pid; tri apply $INTO --yes; echo "exit code $?"' >first 2>&1 &
       until tri get pvc -n move-late -o yaml | grep -q 'trireme.dev/move: copying'; do sleep 0.2; done
       kill -STOP -$(cat pid)`);
     try {
-      await sh(`docker compose stop; tri apply --yes; ${append("tri", "new")}`);
+      await sh(`docker compose stop; tri apply $INTO --yes; ${append("tri", "new")}`);
     } finally {
       await sh("kill -CONT -$(cat pid)");
     }
@@ -134,18 +137,18 @@ describe.concurrent("a project under Docker Compose", { timeout: 600_000 }, () =
   it("moves data that is named after its host only with that name", async () => {
     const sh = await startSite("move-named", PORT + 2);
     await sh("docker compose exec -T app sh -c 'mkdir -p /named/queue@$(hostname) /data/mnesia/queue@$(hostname)'");
-    expect(await sh("! tri apply --yes 2>&1; rm -r data/mnesia")).toContain("/data/mnesia/queue@");
-    const output = await sh("! tri apply --yes 2>&1");
+    expect(await sh("! tri apply $INTO --yes 2>&1; rm -r data/mnesia")).toContain("/data/mnesia/queue@");
+    const output = await sh("! tri apply $INTO --yes 2>&1");
     expect(output).toContain("the Docker containers run again");
     const key = /hostname: "\w+"/.exec(output)![0];
-    await sh(`echo 'services: { app: { ${key} } }' >compose.override.yaml; tri apply --yes`);
+    await sh(`echo 'services: { app: { ${key} } }' >compose.override.yaml; tri apply $INTO --yes`);
     await sh("tri exec -T app sh -c 'test -d /named/queue@$(hostname)'");
   });
 
   it("moves data that is named after its pod out only with that name", async () => {
     const sh = await startSite("move-pod", PORT + 3);
     await sh(`echo 'services: { app: { x-trireme: { kind: StatefulSet } } }' >compose.override.yaml
-      tri apply --yes; tri exec -T app sh -c 'mkdir /named/queue@$(hostname)'`);
+      tri apply $INTO --yes; tri exec -T app sh -c 'mkdir /named/queue@$(hostname)'`);
     const key = /hostname: "[\w-]+"/.exec(await sh("! tri volume export --all --yes --replace 2>&1"))![0];
     await sh(`echo 'services: { app: { ${key} } }' >compose.override.yaml; docker compose create
       tri volume export --all --yes --replace; docker compose up -d`);
@@ -157,10 +160,10 @@ describe.concurrent("a project under Docker Compose", { timeout: 600_000 }, () =
     const laptop = (script: string) => shellIn("laptop/move-far")(`export DOCKER_HOST=ssh://root@old; ${script}`);
     await laptop("cp -r ../../move-far/. .");
     await old(`${append("docker compose", "first")}; chown 12:34 data/rows; chmod 640 data/rows; ln -s rows data/link`);
-    await expect(laptop("FIRST='exit 1' tri apply --yes")).rejects.toThrow("the Docker containers run again");
+    await expect(laptop("FIRST='exit 1' tri apply $INTO --yes")).rejects.toThrow("the Docker containers run again");
     expect(await old(RESTART_POLICY)).toBe("always\n");
     await old(append("docker compose", "second"));
-    await laptop(`tri apply --yes; ${append("tri", "new")}`);
+    await laptop(`tri apply $INTO --yes; ${append("tri", "new")}`);
     await expect(laptop("tri volume export --all --yes")).rejects.toThrow("--replace");
     expect(await laptop(read("tri"))).toBe(everywhere("first", "second", "new"));
     expect(await old("cat data/rows; : >data/stale")).toBe("first\nsecond\n");

@@ -12,8 +12,11 @@ import { withClusterLock } from "../../lab/local/guards.ts";
 import { up } from "../../lab/local/up.ts";
 import { checkAvailable } from "../../shared/host/release.ts";
 import { createProgress, isVerbose } from "../../shared/progress.ts";
+import { checkLocalMove } from "../../projects/move/local-cluster.ts";
 import { pushArchives } from "../../projects/project/deploy.ts";
 import { expectedMounts } from "../../projects/project/mounts.ts";
+import { readContainers } from "../../projects/project/prepare.ts";
+import { runningAmong } from "../../projects/volumes/compose-containers.ts";
 import { type Source, readSource } from "../../projects/project/source.ts";
 import { type AccessOptions, withAccess, withClient } from "../options/access-options.ts";
 import { applyFiles } from "./apply.ts";
@@ -109,6 +112,9 @@ async function run(source: Source, options: UpOptions & ApplyOptions, destinatio
   if (options.strict && conversion?.report.some(({ outcome }) => outcome === "ignored"))
     printReport(conversion, options);
   const found = findCluster(options.cluster);
+  // Only an existing cluster may have the project already. The deploy checks that case.
+  if (found === undefined && source.projectName !== undefined && options.import !== false)
+    checkLocalMove(source.projectName, runningAmong(await readContainers(source.projectName)), options);
   const { driver, line, omission } = chooseDriver(
     {
       cluster: options.cluster,

@@ -19,6 +19,8 @@ import { type DataDirOption, dataDirOption, hasCustomDataDir } from "./cluster-o
 /** Sources of credentials: a kubeconfig, a local cluster or a server's data directory. */
 export interface AccessOptions extends DataDirOption {
   readonly cluster?: string | undefined;
+  /** Whether the command line has `--cluster`. TRIREME_CLUSTER does not count. */
+  readonly isClusterNamed?: boolean | undefined;
   readonly kubeconfig?: string | undefined;
   readonly context?: string | undefined;
 }
@@ -29,6 +31,7 @@ export function withAccess(command: Command): Command {
     .option("--context <name>", "context of the kubeconfig")
     .option("--kubeconfig <file>", "kubeconfig (default: the files in KUBECONFIG, or ~/.kube/config)")
     .addOption(new Option("--cluster <name>", "name of a local cluster on this machine").env("TRIREME_CLUSTER"))
+    .on("option:cluster", () => command.setOptionValue("isClusterNamed", true))
     .addOption(dataDirOption());
 }
 

@@ -187,6 +187,7 @@ export async function deploy(access: Access, desired: DesiredState, options: Dep
         plan,
         changes,
         fills: postponed,
+        isLocal: localClusterOf(access) !== undefined,
         timeoutMs: spec.timeoutSeconds * 1000,
         progress,
         confirm: options.confirm!,

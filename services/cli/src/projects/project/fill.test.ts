@@ -32,6 +32,7 @@ function container(source: string, labels: Record<string, string>, type = "volum
     isRunning: true,
     image: "",
     imageId: "",
+    openPorts: [],
     restart: "no",
     ports: [],
     labels: Object.fromEntries(all.map(([key, value]) => [`com.docker.compose.${key}`, value])),

@@ -9,6 +9,7 @@ import { cliError } from "../../shared/errors/problem.ts";
 import type { Progress } from "../../shared/progress.ts";
 import { type Cutover, cutOver } from "../move/cutover.ts";
 import { checkMountedFolders, namesLostOnCluster } from "../move/host-names.ts";
+import { closingPorts } from "../move/local-cluster.ts";
 import { warmUp } from "../move/warm-up.ts";
 import {
   containersOf,
@@ -32,12 +33,19 @@ interface Move extends Pick<Cutover, "checkLock" | "release"> {
   readonly changes: readonly Change[];
   /** The copies of the data that the containers use. */
   readonly fills: readonly Fill[];
+  /** Whether the cluster is a local one. */
+  readonly isLocal: boolean;
   readonly timeoutMs: number;
   readonly progress: Progress;
   readonly confirm: (consequence: string) => Promise<void>;
   /** Throws unless the ports of the containers have become free. */
   readonly checkPorts: () => Promise<unknown>;
 }
+
+const SHARED_FILES =
+  "warning: `docker compose up` and `docker compose start` are now dangerous in this folder. " +
+  "Docker would write the same files as the cluster, which corrupts a database. " +
+  "To return to Docker, `tri volume export --all` must succeed first";
 
 export async function moveIn(client: ApiClient, move: Move): Promise<void> {
   const { changes, fills, plan, progress } = move;
@@ -52,12 +60,14 @@ export async function moveIn(client: ApiClient, move: Move): Promise<void> {
   const names = printable(namesOf(planned).join(" "));
   await move.confirm(
     `This stops the Docker containers ${names}, copies their data, and starts ${name} on the cluster. ` +
+      (move.isLocal ? `${closingPorts(planned)} ` : "") +
       "If they are only for development, use --no-import instead.",
   );
   const old = await read();
   // Another command may have moved the project meanwhile, and this one would replace its newer data.
   if (runningAmong(old).length === 0)
     throw cliError("conflict", `${name} no longer runs under Docker`, { fix: "run this command again" });
+  const sharesFiles = plan.conversion!.volumes.some(({ folder, isReadOnly, nfs }) => nfs ?? (folder && !isReadOnly));
   progress.note(`stopping ${names}`);
   const start = performance.now();
   await cutOver({
@@ -75,10 +85,12 @@ export async function moveIn(client: ApiClient, move: Move): Promise<void> {
     release: move.release,
     withdraw: () => removeServices(client, name, objects),
     note: progress.note,
-    sharesFiles: plan.conversion!.volumes.some(({ folder, isReadOnly, nfs }) => nfs ?? (folder && !isReadOnly)),
+    sharesFiles,
   });
   printLine(`${name} has moved, with ${((performance.now() - start) / 1000).toFixed(1)} s of downtime`);
-  progress.note("if the cluster has another address than the old machine, change your DNS records now");
+  if (move.isLocal) progress.note(`warning: ${closingPorts(planned)}`);
+  else progress.note("if the cluster has another address than the old machine, change your DNS records now");
+  if (sharesFiles) progress.note(SHARED_FILES);
   const returning = printable(namesOf(old.filter(returnsAtBoot)).join(" "));
   if (returning !== "")
     progress.note(`the restart policy of ${returning} is now unless-stopped, so that a reboot leaves the old site off`);

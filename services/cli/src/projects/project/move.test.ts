@@ -40,6 +40,7 @@ const POD = {
 const WEB = { kind: "Deployment", metadata: { name: "web" }, spec: { template: { spec: POD } } };
 const progress = { note: vi.fn() };
 const checkLock = vi.fn(async () => {});
+const release = vi.fn(async () => async () => {});
 const run = vi.fn(async (_data: unknown, _script: string) => "data");
 
 function setContainer({ isRunning = false, service = "web", source = "/srv/shop/data", target = "/data" }): void {
@@ -48,7 +49,8 @@ function setContainer({ isRunning = false, service = "web", source = "/srv/shop/
     "com.docker.compose.project.working_dir": "/srv/shop",
     "com.docker.compose.service": service,
   };
-  const container = { name: service, isRunning, labels, mounts: [{ type: "bind", source, target, isWritable: true }] };
+  const mounts = [{ type: "bind", source, target, isWritable: true }];
+  const container = { name: service, isRunning, labels, mounts, restart: "no", openPorts: [443, 80, 443] };
   vi.mocked(readDocker).mockResolvedValue({ volumes: [], containers: [container as never] });
 }
 
@@ -57,9 +59,27 @@ function clientWith(annotations: object): never {
   return { resource: () => ({ list: async () => ({ items }) }) } as never;
 }
 
-function enter(confirm: () => void): Promise<void> {
-  const plan = { version: { name: "shop", objects: [WEB] }, conversion: { volumes: [] } };
-  return moveIn(clientWith({}), { plan, fills: [{ claim: {} }], progress, confirm } as never);
+function enter(confirm: () => void, { volumes = [], ...more }: Record<string, unknown> = {}): Promise<void> {
+  const plan = { version: { name: "shop", objects: [WEB] }, conversion: { volumes } };
+  const steps = { checkLock, checkPorts: vi.fn(), release };
+  return moveIn(clientWith({}), {
+    plan,
+    fills: [{ claim: {} }],
+    changes: [],
+    progress,
+    confirm,
+    ...steps,
+    ...more,
+  } as never);
+}
+
+/** Makes `docker stop` work. */
+function runUntilStopped(): void {
+  setContainer({ isRunning: true });
+  vi.mocked(docker).mockImplementation(async ([command]) => {
+    if (command === "stop") setContainer({});
+    return "";
+  });
 }
 
 function leave(replace = true): Promise<void> {
@@ -98,6 +118,22 @@ it("leaves the volumes alone if another command has moved the project during the
   await expect(enter(() => setContainer({}))).rejects.toThrow("no longer runs");
   expect(annotate).not.toHaveBeenCalled();
 });
+
+it("names the ports that close before it asks to move into a local cluster", async () => {
+  const confirm = vi.fn();
+  runUntilStopped();
+  await enter(confirm, { isLocal: true });
+  expect(confirm).toHaveBeenCalledWith(expect.stringContaining("the ports 80, 443 close to other machines"));
+});
+
+it.each([true, false])(
+  "warns of `docker compose up` unless the folder in place is read-only: %s",
+  async (isReadOnly) => {
+    runUntilStopped();
+    await enter(() => {}, { volumes: [{ folder: { path: "/srv/shop/data" }, isReadOnly }] });
+    expect(progress.note.mock.calls.join().includes("are now dangerous in this folder")).toBe(!isReadOnly);
+  },
+);
 
 it.each([
   ["copying", "left from a failed move"],

@@ -14,7 +14,8 @@ import { announceAccess } from "../../shared/compose/announce.ts";
 import type { ComposeOptions } from "../../shared/compose/read.ts";
 import { printReportIfNew } from "../../shared/compose/report.ts";
 import { cliError } from "../../shared/errors/problem.ts";
-import { conversionTarget } from "../../lab/local/api.ts";
+import { conversionTarget, localClusterOf } from "../../lab/local/api.ts";
+import { checkLocalMove } from "../move/local-cluster.ts";
 import { areElsewhere, containersOf } from "../volumes/compose-containers.ts";
 import { type DockerContainer, isRemoteEngine, readDocker } from "../volumes/docker.ts";
 import type { DesiredState } from "./deploy.ts";
@@ -36,6 +37,7 @@ export interface PrepareOptions extends ComposeOptions, ImageOptions, StorageOpt
   readonly import?: boolean | undefined;
   /** Whether the command can take over from running Docker containers. */
   readonly mayMove?: boolean | undefined;
+  readonly isClusterNamed?: boolean | undefined;
   readonly volumes?: boolean | undefined;
   readonly removeOrphans?: boolean | undefined;
 }
@@ -80,6 +82,8 @@ export async function prepareDeploy(access: Access, files: Source, options: Prep
   const isFirst = !deployed.members.some(podSpecOf);
   const containers = isFirst && options.import !== false ? await readContainers(name) : [];
   const old = containers.filter(({ isRunning }) => isRunning && options.mayMove);
+  const cluster = localClusterOf(access)?.name;
+  if (cluster !== undefined) checkLocalMove(name, old, { ...options, cluster });
   if (old.length > 0 && unselected.length > 0)
     throw cliError("usage", `${name} is running under Docker, and can only move as a whole`, {
       fix: "name no service; or add --no-import to leave Docker and its data alone",
@@ -107,6 +111,6 @@ export async function prepareDeploy(access: Access, files: Source, options: Prep
 }
 
 /** A local engine that the user may not read is reported later, and only if a volume needs it. */
-async function readContainers(project: string): Promise<DockerContainer[]> {
+export async function readContainers(project: string): Promise<DockerContainer[]> {
   return containersOf(project, await (isRemoteEngine() ? readDocker() : readDocker().catch(() => undefined)));
 }

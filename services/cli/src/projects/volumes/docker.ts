@@ -22,6 +22,8 @@ export interface DockerContainer {
   readonly restart: string;
   /** The ports that it publishes on its machine. */
   readonly ports: readonly number[];
+  /** Those of `ports` that other machines can reach. */
+  readonly openPorts: readonly number[];
   readonly labels: Readonly<Record<string, string | undefined>>;
   /** `source` is the name of a volume, or the path of a bind mount. */
   readonly mounts: readonly { type: string; source: string; target: string; isWritable: boolean }[];
@@ -45,7 +47,7 @@ interface Inspected {
   State: { Running: boolean };
   Image: string;
   HostConfig: { RestartPolicy: { Name: string; MaximumRetryCount: number } };
-  NetworkSettings: { Ports: Record<string, { HostPort: string }[] | null> | null };
+  NetworkSettings: { Ports: Record<string, { HostIp: string; HostPort: string }[] | null> | null };
   Config: { Hostname: string; Image: string; Labels: Record<string, string> | null };
   Mounts: { Type: string; Name?: string; Source: string; Destination: string; RW: boolean }[] | null;
 }
@@ -93,7 +95,8 @@ export async function readDocker(): Promise<DockerState | undefined> {
       image: Config.Image,
       imageId: Image,
       restart: [HostConfig.RestartPolicy.Name, HostConfig.RestartPolicy.MaximumRetryCount].filter(Boolean).join(":"),
-      ports: Object.values(NetworkSettings.Ports ?? {}).flatMap((all) => all?.map((one) => Number(one.HostPort)) ?? []),
+      ports: portsOf(NetworkSettings, () => true),
+      openPorts: portsOf(NetworkSettings, (address) => !/^(?:127\.|::1$)/.test(address)),
       labels: Config.Labels ?? {},
       mounts: (Mounts ?? []).map(({ Type: type, Name: name, Source, Destination: target, RW: isWritable }) => ({
         type,
@@ -104,6 +107,11 @@ export async function readDocker(): Promise<DockerState | undefined> {
     }),
   );
   return { volumes: linesOf(listed.stdout), containers };
+}
+
+function portsOf({ Ports }: Inspected["NetworkSettings"], accept: (address: string) => boolean): number[] {
+  const bindings = Object.values(Ports ?? {}).flatMap((all) => all ?? []);
+  return bindings.filter(({ HostIp }) => accept(HostIp)).map(({ HostPort }) => Number(HostPort));
 }
 
 /** Returns the folder in which an engine that is not running has left a volume, or undefined if none is visible. */
