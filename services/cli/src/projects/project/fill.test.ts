@@ -59,8 +59,10 @@ it("finds the named Docker volume, or else the anonymous one of the service's fi
 });
 
 it("finds the containers that write to a folder", () => {
-  const containers = ["/a/data", "/a/data/pg", "/a/database", "/"].map((source) => container(source, {}, "bind"));
-  expect(runningUsers({ volumes: [], containers }, { folder: "/a/data" })).toEqual(["/a/data", "/a/data/pg"]);
+  const containers = ["/a", "/a/data", "/a/data/pg", "/a/database", "/a/d", "/"].map((source) =>
+    container(source, {}, "bind"),
+  );
+  expect(runningUsers({ volumes: [], containers }, { folder: "/a/data" })).toEqual(["/a", "/a/data", "/a/data/pg"]);
 });
 
 it("fills a claim that was bound before an interrupted apply began to copy", () => {

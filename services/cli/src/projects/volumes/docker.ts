@@ -6,6 +6,7 @@ import { once } from "node:events";
 import { existsSync } from "node:fs";
 import { Readable } from "node:stream";
 import { errorFrom } from "@trireme/base";
+import { isWithin } from "@trireme/compose";
 import { startProgram, tryProgram, tryProgramSync } from "@trireme/system";
 import { cliError } from "../../shared/errors/problem.ts";
 import { printable } from "../../kubectl/objects/output.ts";
@@ -120,14 +121,17 @@ export function abandonedVolume(name: string): string | undefined {
   return existsSync(folder) ? folder : undefined;
 }
 
-/** Returns the running containers that use a volume, or that write to a folder or to a part of it. */
+/**
+ * Returns the running containers that use a volume, or that can write to a folder, to a part of it, or to a folder
+ * around it. A mount of the root is that of a tool for the whole machine, and does not count.
+ */
 export function runningUsers(
   state: DockerState | undefined,
   data: { readonly folder: string } | { readonly dockerVolume: string },
 ): string[] {
   const isUse = ({ type, source, isWritable }: DockerContainer["mounts"][number]): boolean =>
     "folder" in data
-      ? type === "bind" && isWritable && `${source}/`.startsWith(`${data.folder}/`)
+      ? type === "bind" && isWritable && (isWithin(source, data.folder) || isWithin(data.folder, source))
       : type === "volume" && source === data.dockerVolume;
   return (state?.containers ?? []).filter((one) => one.isRunning && one.mounts.some(isUse)).map(({ name }) => name);
 }
