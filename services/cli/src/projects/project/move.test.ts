@@ -6,7 +6,7 @@ import { openDockerShell } from "../move/docker-shell.ts";
 import { lockMove } from "../move/lock.ts";
 import { docker, readDocker } from "../volumes/docker.ts";
 import { SWITCH } from "../volumes/import-scripts.ts";
-import { annotate, checkUnused, exportVolume } from "../volumes/transfer.ts";
+import { annotate, checkUnused, exportVolume, fillVolume } from "../volumes/transfer.ts";
 import { planFills } from "./fill.ts";
 import { moveIn } from "./move-in.ts";
 import { moveOut } from "./move-out.ts";
@@ -30,6 +30,7 @@ vi.mock("../volumes/transfer.ts", async (original) => ({
   annotate: vi.fn(),
   checkUnused: vi.fn(),
   exportVolume: vi.fn(async () => 0),
+  fillVolume: vi.fn(),
   usersOf: async () => [],
 }));
 
@@ -117,6 +118,17 @@ it("leaves the volumes alone if another command has moved the project during the
   setContainer({ isRunning: true });
   await expect(enter(() => setContainer({}))).rejects.toThrow("no longer runs");
   expect(annotate).not.toHaveBeenCalled();
+});
+
+it("releases nothing if a container has started again during the copy", async () => {
+  runUntilStopped();
+  vi.mocked(fillVolume).mockImplementation(async () => {
+    setContainer({ isRunning: true });
+    return 0;
+  });
+  const fills = [{ claim: {}, source: { name: "docker:data" } }];
+  await expect(enter(() => {}, { fills })).rejects.toThrow("in use by a running Docker container: web");
+  expect(release).not.toHaveBeenCalled();
 });
 
 it("names the ports that close before it asks to move into a local cluster", async () => {
