@@ -138,6 +138,14 @@ it("a service that changes to start-first keeps its volume, and its old pod unti
   );
 });
 
+it("says that the data has no way back without backups, and may be newer after a rollback", async () => {
+  const release = (image: string) => apply(`image: ${image}, volumes: [data:/data]`, "volumes: {data: {}}");
+  expect(await release("v1")).not.toContain("no way back");
+  expect(await release("v2")).toContain("backups are off, so there will be no way back for the data");
+  expect(await run("tri plan")).not.toContain("no way back");
+  expect(await run("tri rollback --dry-run")).toMatch(/the data may be newer than the code.*--data/);
+});
+
 it("a patch removes a project, and inherits no request to delete a volume", async () => {
   await apply("image: v1, volumes: [data:/data]", "volumes: {data: {}}");
   const [claim] = (await listMembers(client, name)).filter(isClaim);

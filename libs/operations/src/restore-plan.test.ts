@@ -65,6 +65,20 @@ it("returns a revision to the last backup from before the next one could migrate
   expect(backupOfRevision(history, backups.toSpliced(1, 1), 1)).toBeUndefined();
 });
 
+it("returns a revision to the backup before its successor, even if that lacks a volume", () => {
+  const history = [
+    { revision: 1, time: formatTime(HOUR) },
+    { revision: 2, time: formatTime(2 * HOUR), backup: "b3" },
+  ];
+  const volumes = [{ name: "db" }, { name: "up", snapshot: "up3" }];
+  const backups = [backup(1), { ...backup(3), status: { ...backup(3).status, phase: "Failed", volumes } }];
+  const id = backupOfRevision(history as ProjectRevision[], backups, 1)!;
+  expect(planRestore([claim("db", 1), claim("up", 3, 1)], backups, { backup: id }, 8 * HOUR)).toMatchObject({
+    spec: { backup: "up3", volumes: ["up"] },
+    warnings: [expect.stringContaining("the data of db stays")],
+  });
+});
+
 it("names the volumes of the backup that no longer exist", () => {
   const warningsOf = (wanted: object) => planRestore([claim("up", 3)], [backup(3)], wanted, 8 * HOUR).warnings;
   expect(warningsOf({})).toEqual([expect.stringContaining("volume db is in the backup, but is not restored")]);

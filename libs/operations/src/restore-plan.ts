@@ -125,7 +125,10 @@ export function planRestore(
   };
 }
 
-/** Returns the ID of the last backup with the data of a revision: before the next revision could migrate that data. */
+/**
+ * Returns the ID of the last backup with the data of a revision: before the next revision could migrate that data.
+ * The backup before a release counts even if it lacks a volume. The ID is then that of one of its snapshots.
+ */
 export function backupOfRevision(
   history: readonly ProjectRevision[],
   backups: readonly ProjectBackup[],
@@ -141,8 +144,13 @@ export function backupOfRevision(
       const isDuring = timeOf(one) >= own.time && (!next || timeOf(one) < next.time);
       return one.metadata.name === next?.backup || (one.status?.revision === revision && isDuring);
     });
-  const found = backups.filter((one) => one.status?.phase === "Succeeded" && fits(one));
-  return found.toSorted((a, b) => timeOf(a).localeCompare(timeOf(b))).at(-1)?.metadata.name;
+  const idOf = ({ metadata: { name }, status }: ProjectBackup): string | undefined => {
+    if (status?.phase === "Succeeded") return name;
+    const isRecorded = history.some(({ backup }) => backup === name);
+    return isRecorded ? status?.volumes?.find(({ snapshot }) => snapshot)?.snapshot : undefined;
+  };
+  const found = backups.filter(fits).toSorted((a, b) => timeOf(a).localeCompare(timeOf(b)));
+  return found.map(idOf).findLast(Boolean);
 }
 
 /** Returns the nodes that have the only copy of a part of a backup. */

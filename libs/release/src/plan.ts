@@ -51,6 +51,8 @@ export interface ReleaseRequest {
   readonly deletesVolumes?: boolean | undefined;
   /** Whether the plan only prepares a one-off pod, and replaces no other. */
   readonly isOneOff?: boolean;
+  /** Set if the data and the code may not match after the release, or after its rollback. */
+  readonly dataWarning?: string | undefined;
 }
 
 export interface Change extends ObjectChange {
@@ -132,6 +134,7 @@ export function planOf(request: ReleaseRequest, dryRuns: readonly Change[]): Pla
     names.length === 0 ? [] : [`${start}: ${names.join(", ")}. ${end}`];
   const cautions = [
     ...deployed.warnings,
+    ...(request.dataWarning ? [request.dataWarning] : []),
     ...(conversion?.warnings ?? []),
     ...(conversion?.access ?? []).map(({ subject, action }) => `${subject} ${action}`),
     ...dryRuns.flatMap(({ object, rejection, warnings = [] }) =>

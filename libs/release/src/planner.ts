@@ -44,8 +44,10 @@ import {
   SETTINGS_CONFIGMAP,
   clusterSettings,
   defaultPodSecurity,
+  hasBackups,
 } from "@trireme/contracts";
 import { isClaim } from "./deletions.ts";
+import { dataWarning, mayMigrate } from "./migrations.ts";
 import { type Change, type Deployed, type Plan, type ReleaseRequest, createsNamespace, planOf } from "./plan.ts";
 import { desiredState, hasOlderData } from "./revisions.ts";
 import { idOf, selectedObjects } from "./selection.ts";
@@ -256,7 +258,14 @@ export async function planRelease(
   const denied = await podSecurityProblems(api, version.name, changes, createsNamespace(changes));
   const planned = withTaskPlan(request, changes);
   const blocked = request.isOneOff ? [] : await blockedByNodes(api, request, planned);
-  return planOf({ ...request, problems: [...request.problems, ...denied, ...blocked] }, planned);
+  const problems = [...request.problems, ...denied, ...blocked];
+  return planOf({ ...request, problems, dataWarning: await readDataWarning(api, request, planned) }, planned);
+}
+
+async function readDataWarning(api: Api, request: ReleaseRequest, changes: readonly Change[]) {
+  if (!mayMigrate(request, changes)) return undefined;
+  const settings = await readSettings(api);
+  return dataWarning(request, settings === undefined || hasBackups(settings));
 }
 
 async function blockedByNodes(api: Api, { deployed, spec, version }: ReleaseRequest, changes: readonly Change[]) {

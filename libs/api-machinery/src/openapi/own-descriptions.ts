@@ -201,7 +201,7 @@ export const TRIREME_DESCRIPTIONS: Readonly<Record<string, string>> = {
   "ProjectRestoreTemplate.name": "Name of the ProjectRestore. A restore that has succeeded is not repeated.",
   "ProjectRestoreTemplate.spec": "Spec of the ProjectRestore.",
   "ProjectSpec.restore": "Replaces the data together with the code. Any later change of the spec removes it.",
-  "ProjectSpec.skipBackup": "If true, no backup is taken before a changed task or database image.",
+  "ProjectSpec.skipBackup": "If true, no backup is taken before a new image or a changed task.",
   "ProjectRevision.backup": "The ID of the backup that was taken before this revision was applied.",
 
   NodeRecovery: "A request to remove a lost machine, and to restore its volumes on other nodes.",

@@ -8,6 +8,11 @@ export const BACKUP_TIMEOUT_MS = 24 * 3600_000;
 /** The reasons of a volume that no node could attempt. They end without a repair of the backups. */
 const NOT_ATTEMPTED: ReadonlySet<unknown> = new Set<ErrorReason>(["NodeUnavailable", "VolumeBusy"]);
 
+/** Whether a volume was not saved because it is being replaced, or its node or one for its copy is missing. */
+export function isOutOfReach({ reason }: ProjectBackupVolume): boolean {
+  return NOT_ATTEMPTED.has(reason) || reason === "HolderUnavailable" || reason === "NoPeer";
+}
+
 /** Returns a ProjectBackup to create. `now`, in milliseconds since the epoch, makes the names sort by time. */
 export function newBackup(namespace: string, cause: string, now: number): ProjectBackup {
   const minute = new Date(now).toISOString().slice(0, 16).replaceAll(/[-:]/g, "").replace("T", "-");

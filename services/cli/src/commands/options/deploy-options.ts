@@ -97,7 +97,7 @@ export function withApplyOptions(command: Command): Command {
     .option("--no-import", "start new volumes empty instead of copying local folders and Docker volumes")
     .option("-y, --yes", "stop the project's running Docker containers and copy their data without a prompt")
     .option("--no-rollback", "leave a failed release in place instead of returning to the last good one")
-    .option("--no-backup", "take no backup before a changed task or database image")
+    .option("--no-backup", "take no backup before a new image or a changed task")
     .addOption(dryRun.choices(["client"]))
     .addHelpText("after", FILE_HELP);
 }

@@ -92,7 +92,7 @@ export interface DeployOptions extends PlanOptions, FillOptions {
   readonly confirm?: (consequence: string) => Promise<void>;
   /** If false, a failed release stays in place. */
   readonly rollback?: boolean | undefined;
-  /** If false, no backup is taken before a changed task or database image. */
+  /** If false, no backup is taken before a new image or a changed task. */
   readonly backup?: boolean | undefined;
 }
 

@@ -56,12 +56,14 @@ export async function printPlan(
   process.stdout.write(lines.map((line) => `${line}\n`).join(""));
   if (lines.length === 0 || others.some(({ result }) => result !== "unchanged"))
     process.stdout.write(formatPlan(others, paint));
+  if (plan?.dataWarning) printLine(`warning: ${plan.dataWarning}`);
 }
 
 /** Prints what an apply is about to change in a compose project. */
 export function printChanges(plan: Plan): void {
   const lines = formatSummary(differencesOf(plan));
   for (const line of lines.length > 0 ? lines : [`project ${plan.version.name} unchanged`]) printLine(line);
+  if (plan.dataWarning) printLine(`warning: ${plan.dataWarning}`);
 }
 
 /** Describes the objects in the namespace of a project that its files do not account for. */

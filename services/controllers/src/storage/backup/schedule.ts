@@ -69,7 +69,7 @@ function dueTime(volume: PersistentVolume, schedule: CronSchedule, now: number):
 }
 
 /** Returns the backups whose set can no longer be restored, and the old failures. A deletion removes no snapshot. */
-export function expiredBackups({ backups, cutoff, members, now, settings }: Observed): ProjectBackup[] {
+export function expiredBackups({ backups, cutoff, members, now, project, settings }: Observed): ProjectBackup[] {
   const days = settings["backup.keep-days"];
   const isOld = (backup: ProjectBackup): boolean => days !== -1 && endOf(backup, now) < cutoff(days * DAY_MS);
   // A claim that was created again lists the earlier snapshots of its name only after its first backup.
@@ -83,8 +83,10 @@ export function expiredBackups({ backups, cutoff, members, now, settings }: Obse
     return own.length === 0 ? isOld(backup) : !own.every((list) => hasTime(list, backup.status?.time));
   };
   const { Failed = [], Succeeded = [] } = Object.groupBy(finishedBackups(backups), ({ status }) => status!.phase!);
+  // While a node is down, each backup fails. That of a release still has the way back for the other volumes.
+  const recorded = project?.status?.revisions?.map(({ backup }) => backup) ?? [];
   return [
-    ...Failed.filter((one, i) => i >= MAX_FAILED || isOld(one)),
+    ...Failed.filter((one, i) => (i >= MAX_FAILED && !recorded.includes(one.metadata.name)) || isOld(one)),
     ...Succeeded.filter((one, i) => i >= MAX_SUCCEEDED || isGone(one)),
   ];
 }

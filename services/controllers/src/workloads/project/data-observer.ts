@@ -1,6 +1,6 @@
 import { PROJECTBACKUPS, PROJECTRESTORES, type ProjectBackup, type ProjectRestore, type Resource } from "@trireme/api";
 import { errorFrom, hasCode, ignoring } from "@trireme/base";
-import { hasBackups } from "@trireme/contracts";
+import { hasBackups, snapshotsOf } from "@trireme/contracts";
 import { REJECTIONS } from "@trireme/release";
 import { savedVolumes } from "../../shared/claims.ts";
 import type { ControllerContext } from "../../shared/context.ts";
@@ -10,9 +10,13 @@ import { dataRequest } from "./data.ts";
 import type { Members } from "./members.ts";
 import type { InRelease } from "./release.ts";
 
-/** Whether backups are on, and cover a volume of the project. */
-export function isBackedUp({ caches }: ControllerContext, project: string): boolean {
-  return hasBackups(settingsIn(caches)) && savedVolumes(caches, project).length > 0;
+/** Returns whether backups are on and cover a volume of the project, and whether they have saved one. */
+export function observeBackups({ caches }: ControllerContext, project: string) {
+  const volumes = savedVolumes(caches, project);
+  return {
+    hasBackups: hasBackups(settingsIn(caches)) && volumes.length > 0,
+    wasSaved: volumes.some(({ volume }) => snapshotsOf(volume).length > 0),
+  };
 }
 
 /** Creates the backup or the restore that a release waits for, and returns it. Undefined if it waits for neither. */

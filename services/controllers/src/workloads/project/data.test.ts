@@ -1,6 +1,14 @@
-import type { KubeObject, ProjectRestoreStatus, ProjectSpec } from "@trireme/api";
+import type { KubeObject, ProjectBackupVolume, ProjectRestoreStatus, ProjectSpec } from "@trireme/api";
 import { expect, it } from "vitest";
-import { checkpoint, deleted, member, releasing, result, workload } from "../../../testing/project-fixture.ts";
+import {
+  BASELINE,
+  checkpoint,
+  deleted,
+  member,
+  releasing,
+  result,
+  workload,
+} from "../../../testing/project-fixture.ts";
 import type { Attempt } from "./apply.ts";
 import { decideBackup, decidePlanWithData, decideRestore } from "./data.ts";
 import type { Release } from "./release.ts";
@@ -11,19 +19,20 @@ const task = member("Job", "migrate", {}, { spec: { template: { spec: { containe
 const changed = (object: KubeObject, before = object): Attempt => ({ object, before, result: "changed" });
 const ROLLBACK = { restore: { name: "r" }, onFailure: "Keep" };
 
-function plan(attempts: Attempt[], spec: ProjectSpec = {}, change: Partial<Release> = {}, hasBackups = true) {
-  const members = attempts.map(({ before }) => before!);
+function plan(attempts: Attempt[], spec: ProjectSpec = {}, change: Partial<Release> = {}, backups = {}) {
+  const members = attempts.flatMap(({ before }) => before ?? []);
   const state = releasing(
     attempts.map(({ object }) => object),
     { step: "Plan", ...change },
     spec,
   );
-  return checkpoint(decidePlanWithData({ ...state, attempts, members, pods: [], hasBackups }));
+  return checkpoint(decidePlanWithData({ ...state, attempts, members, pods: [], hasBackups: true, ...backups }));
 }
 
 it.each([
   ["a changed task", changed(task), "Backup"],
-  ["a new database image", changed(db("postgres:17"), db("postgres:15")), "Backup"],
+  ["a new image", changed(db("shop:2"), db("shop:1")), "Backup"],
+  ["a new image and kind", { object: db("shop:2"), result: "changed" } as const, "Backup"],
   ["another change of a database", changed(db("postgres:15")), undefined],
   ["an unchanged task", { ...changed(task), result: "unchanged" } as const, undefined],
   ["a changed service", changed(web), undefined],
@@ -34,7 +43,7 @@ it.each([
 it("takes no backup if they are off, skipped or taken, or on the way back", () => {
   const attempts = [changed(task)];
   const others = [
-    plan(attempts, {}, {}, false),
+    plan(attempts, {}, {}, { hasBackups: false }),
     plan(attempts, { skipBackup: true }),
     plan(attempts, {}, { returnsTo: 1 }),
     plan(attempts, {}, { isRollback: true }),
@@ -52,6 +61,27 @@ it("applies nothing before the backup has succeeded, and records it", () => {
   expect(after("Failed").status?.problems?.[0]?.fix).toContain("--no-backup");
   expect(checkpoint(after("Succeeded"))?.data).toEqual({ type: "Done" });
   expect(after("Succeeded").status?.revisions?.at(-1)?.backup).toMatch(/^before-release-/);
+});
+
+it("takes a backup before the first release only if the data has outlasted its services", () => {
+  const first = (wasSaved: boolean) =>
+    plan([{ object: db("shop:2"), result: "changed" }], {}, { baseline: { ...BASELINE, services: [] } }, { wasSaved });
+  expect([first(false)?.data, first(true)?.data]).toEqual([undefined, { type: "Backup" }]);
+});
+
+it("goes on without the volumes that are out of reach, and names them", () => {
+  const after = (...volumes: ProjectBackupVolume[]) => {
+    const request = { metadata: { name: "" }, spec: {}, status: { phase: "Failed", volumes } };
+    return decideBackup({ ...releasing([task], { step: "Plan", data: { type: "Backup" } }), request });
+  };
+  const lost = { name: "rows", reason: "NodeUnavailable", message: "n2 is down" };
+  const partial = after({ name: "files", snapshot: "s" }, lost);
+  expect(checkpoint(partial)?.data).toEqual({ type: "Done" });
+  expect(partial.status?.revisions?.at(-1)?.backup).toBeDefined();
+  expect(partial.status?.warnings).toEqual(["volume rows has no backup from before this release: n2 is down"]);
+  const empty = after({ ...lost, reason: "HolderUnavailable" });
+  expect([checkpoint(empty)?.data, empty.status?.revisions?.at(-1)?.backup]).toEqual([{ type: "Done" }, undefined]);
+  expect(result(after(lost, { name: "files", reason: "RepositoryUnusable" }))).toBe("Failed failed");
 });
 
 it("stops the changed services only for the switch of a restore, and applies the old code only after it", () => {

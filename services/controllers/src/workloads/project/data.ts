@@ -6,13 +6,14 @@ import {
   type KubeObject,
   type Project,
   type ProjectBackup,
+  type ProjectBackupVolume,
   type ProjectProblem,
   type ProjectRestore,
   type StatefulSet,
   podSpecOf,
 } from "@trireme/api";
-import { isDatabaseImage } from "@trireme/contracts";
-import { hasOlderData, idOf, runsAgain } from "@trireme/release";
+import { isOutOfReach } from "@trireme/contracts";
+import { hasNewImage, hasOlderData, idOf, isTask, lastGoodRevision, runsAgain } from "@trireme/release";
 import { type Attempt, appliedObjects, decidePlan } from "./apply.ts";
 import { fail } from "./failure.ts";
 import { unapplied } from "./history.ts";
@@ -20,6 +21,7 @@ import { removedMembers } from "./prune.ts";
 import {
   type Decision,
   type InRelease,
+  MAX_PROBLEMS,
   RECHECK_MS,
   REFUSED_MS,
   type Release,
@@ -35,21 +37,24 @@ import {
 type Planned = Parameters<typeof decidePlan>[0] & {
   /** Whether backups are on, and cover a volume of the project. */
   readonly hasBackups: boolean;
+  /** Whether a volume has been saved before. In a project without services, its data has outlasted `tri down`. */
+  readonly wasSaved?: boolean;
 };
 
-/** Whether applying an object may change the format of the data: it runs a task, or a database has a new image. */
-function mayMigrate({ object, before, result }: Attempt, objects: readonly KubeObject[], next: Release): boolean {
-  const { name } = object.metadata;
-  if (next.omitted?.includes(name)) return false;
-  if (object.kind === "Job")
-    return result !== "unchanged" || next.stale?.includes(name) || (before !== undefined && runsAgain(before, objects));
-  const imagesOf = (of: KubeObject) => podSpecOf(of)?.containers?.map(({ image }) => image) ?? [];
-  const old = before && imagesOf(before);
-  return old !== undefined && imagesOf(object).some((image) => isDatabaseImage(image) && !old.includes(image));
+/** Whether an accepted plan may change the format of the data: it starts a new image, or runs a task. */
+function mayMigrate(planned: Planned, { omitted, stale }: Release): boolean {
+  const objects = appliedObjects(planned);
+  const applied = planned.attempts.filter(({ object }) => !omitted?.includes(object.metadata.name));
+  const completed = lastGoodRevision(planned.project.status?.revisions ?? [])?.completedTasks;
+  const runsTask = ({ before, object, result }: Attempt): boolean =>
+    isTask(object, completed) &&
+    (result !== "unchanged" || stale?.includes(object.metadata.name) || runsAgain(before ?? object, objects));
+  const changed = applied.flatMap(({ object, result }) => (result === "unchanged" ? [] : object));
+  return hasNewImage(changed, planned.members) || applied.some(runsTask);
 }
 
-/** A return runs only the tasks that a restore has undone. */
-function mayRunTasks({ project: { spec, status }, release }: InRelease): boolean {
+/** A return goes forward only after a restore, to a newer revision. That migrates the data again. */
+function goesForward({ project: { spec, status }, release }: InRelease): boolean {
   return !isReturn(release) || hasOlderData(status?.revisions?.slice(0, -1) ?? [], spec.rollbackTo ?? 0);
 }
 
@@ -73,11 +78,10 @@ export function decidePlanWithData(planned: Planned): Decision {
     const data = { type: "Restore", stopping: stopping.map(({ metadata }) => metadata.uid!) } as const;
     return { status: advance(planned, { ...release, data }) };
   }
-  const objects = appliedObjects(planned);
-  const isFirst = release.baseline.services.length === 0;
-  if (!hasBackups || project.spec.skipBackup || isFirst || !mayRunTasks(planned)) return decision;
-  if (!attempts.some((one) => mayMigrate(one, objects, next))) return decision;
-  const message = "backing up the volumes before a changed task or database image";
+  const hasData = release.baseline.services.length > 0 || planned.wasSaved;
+  if (!hasBackups || project.spec.skipBackup || !hasData || !goesForward(planned)) return decision;
+  if (!mayMigrate(planned, next)) return decision;
+  const message = "backing up the volumes before a new image or a changed task";
   return { status: advance(planned, { ...release, data: { type: "Backup" } }, { message }) };
 }
 
@@ -109,19 +113,32 @@ function statusOf<T extends ProjectBackup | ProjectRestore>({ request }: Awaitin
   return typeof request === "string" ? { phase: "Failed", message: request } : (request.status ?? {});
 }
 
+/** A volume that is out of reach does not stop a release, which must work while a machine is down. */
 export function decideBackup(state: Awaiting<ProjectBackup>): Decision {
-  const { phase, message } = statusOf(state);
-  if (phase === "Failed") {
+  const { phase, message, volumes = [] } = statusOf(state);
+  if (phase !== "Succeeded" && phase !== "Failed") return { recheckMs: RECHECK_MS };
+  const unsaved = phase === "Failed" ? volumes.filter(({ snapshot }) => !snapshot) : [];
+  if (phase === "Failed" && (unsaved.length === 0 || !unsaved.every(isOutOfReach))) {
     const fix = "remove the cause and run the command again, or add --no-backup";
     return reject(state, { id: "backup-failed", message: `the backup before the release failed: ${message}`, fix });
   }
-  if (phase !== "Succeeded") return { recheckMs: RECHECK_MS };
+  const warnings = unsavedWarnings(unsaved);
+  const namesOfUnsaved = unsaved.map(({ name }) => name).join(", ");
+  if (unsaved.length > 0 && unsaved.length === volumes.length)
+    return { status: advance(state, resumed(state), { warnings, message: `${namesOfUnsaved} cannot be backed up` }) };
   const { name } = dataRequest(state.project).metadata;
   const history = state.project.status?.revisions ?? [];
   // A revision that is applied again keeps its first backup, since it may have migrated the data since.
   const revisions = history.map((one) => (one === history.at(-1) ? { backup: name, ...one } : one));
   const seconds = Math.max(1, Math.round((state.now - state.release.startedAt) / 1000));
-  return { status: advance(state, resumed(state), { revisions, message: `backup ${name} is taken (${seconds} s)` }) };
+  const taken = `backup ${name} is taken (${seconds} s)${unsaved.length > 0 ? `, without ${namesOfUnsaved}` : ""}`;
+  return { status: advance(state, resumed(state), { revisions, warnings, message: taken }) };
+}
+
+function unsavedWarnings(unsaved: readonly ProjectBackupVolume[]): string[] {
+  return [...Map.groupBy(unsaved, ({ message }) => message)].slice(0, MAX_PROBLEMS).map(([cause, same]) => {
+    return `volume ${same.map(({ name }) => name).join(", ")} has no backup from before this release: ${cause}`;
+  });
 }
 
 /** Deletes the workloads that change once the restore has nothing left to do but its switch. */

@@ -130,7 +130,8 @@ export function leaveInPlace(failing: Failing, state: string, change: ProjectSta
   const { held = [], remains, returnsTo, stays } = failing.release;
   if (stays !== undefined) return finish(failing, "Failed", stays, change);
   if (returnsTo !== undefined) {
-    const advice = remains?.tasks.length ? dataAdvice(failing, remains) : `; see \`tri why -n ${name}\``;
+    const mayHaveMigrated = remains && (remains.tasks.length > 0 || dataRollbackCommand(failing.project, returnsTo));
+    const advice = mayHaveMigrated ? dataAdvice(failing, remains) : `; see \`tri why -n ${name}\``;
     return finish(failing, "Failed", `the rollback to revision ${returnsTo} failed as well${advice}`, change);
   }
   if (failing.release.isRollback) return finish(failing, "Failed", describeFailedRollback(failing, change), change);

@@ -44,7 +44,7 @@ import { hasVersion, inlineVersion, isProven, leavesOrphan, withSkippedServices 
 import { type Overdue, appliedObjects, dueObjects, restartsOf } from "./apply.ts";
 import { claimNodesIn } from "../../shared/claim-nodes.ts";
 import type { Memory, Observation } from "./behaviour.ts";
-import { isBackedUp, observeData } from "./data-observer.ts";
+import { observeBackups, observeData } from "./data-observer.ts";
 import { type ListedPins, type PinChange, pinChanges } from "./pins.ts";
 import {
   awaitsAdmission,
@@ -259,7 +259,7 @@ export class Observer {
           members: await members.list(),
           pods: await members.pods(),
           ...this.claimNodes(),
-          hasBackups: isBackedUp(this.context, this.store.name),
+          ...observeBackups(this.context, this.store.name),
         };
       case "Clear":
         return { type: "Clear", ...state, members: await members.list(), pods: await members.pods() };

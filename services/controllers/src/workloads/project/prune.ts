@@ -116,11 +116,14 @@ export function decidePrune(pruning: Pruning): Decision {
     return { status: finish(pruning, "Failed", "the latest revision is running", { problems }) };
   }
   const remaining = live.members.filter((one) => !removed.includes(one));
-  const record = {
-    ...inventory(remaining),
-    warnings: [...migrationWarnings(pruning), ...nodeDownWarnings({ ...live, members: remaining })],
-    ...reportUnchecked(pruning.visits ?? [], project.status),
-  };
+  const unchecked = reportUnchecked(pruning.visits ?? [], project.status);
+  const warnings = [
+    ...(project.status?.warnings ?? []),
+    ...migrationWarnings(pruning),
+    ...nodeDownWarnings({ ...live, members: remaining }),
+    ...(unchecked.warnings ?? []),
+  ];
+  const record = { ...inventory(remaining), ...unchecked, warnings };
   const omitted = describeOmitted(pruning);
   // A clean-up that keeps failing must not hold up the release.
   const mayCleanUp = pruning.stepMs < timeoutMs + REFUSED_MS;
