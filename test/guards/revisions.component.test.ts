@@ -146,6 +146,15 @@ it("says that the data has no way back without backups, and may be newer after a
   expect(await run("tri rollback --dry-run")).toMatch(/the data may be newer than the code.*--data/);
 });
 
+it("the dry run of up is the plan, and changes nothing", async () => {
+  mkdirSync("data");
+  writeFileSync("compose.yaml", "services: {web: {image: v1, volumes: [./data:/data]}}");
+  const plan = await run("tri plan");
+  expect(plan).toContain(`new, mounts ${process.cwd()}/data`);
+  expect(await run("tri up --dry-run")).toBe(plan);
+  await expect(project()).rejects.toThrow("not found");
+});
+
 it("a patch removes a project, and inherits no request to delete a volume", async () => {
   await apply("image: v1, volumes: [data:/data]", "volumes: {data: {}}");
   const [claim] = (await listMembers(client, name)).filter(isClaim);

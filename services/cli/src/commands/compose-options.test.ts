@@ -85,7 +85,7 @@ it.each([
   ["stop --timeout 30", "stop_grace_period"],
   ["logs -n 100", "--tail"],
   ["--dry-run down -v", "tri plan"],
-  ["up --dry-run web", "--dry-run=client"],
+  ["run --dry-run web", "--dry-run=client"],
   ["up --exit-code-from tests", "tri run"],
 ])("%s advises %s", async (line, fix) => {
   expect(await parse(line)).toContain(fix);

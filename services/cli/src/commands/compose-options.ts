@@ -136,7 +136,7 @@ const HOMONYMS = [
     fix: `to limit how long this command waits, add a unit, as in 30s; to limit the shutdown, ${GRACE}`,
   },
   { commands: ["logs"], flag: "-n", values: /^(?:\d+|all)$/, fix: "use --tail, or -p for a project of this name" },
-  { commands: ["apply", "run", "up"], flag: "--dry-run", values: /^(?!client$|none$)/, fix: "use --dry-run=client" },
+  { commands: ["apply", "run"], flag: "--dry-run", values: /^(?!client$|none$)/, fix: "use --dry-run=client" },
 ];
 
 /** Adds the remaining options of compose to a top-level command. No-op if compose has no such command. */

@@ -1,4 +1,5 @@
-import { Command } from "commander";
+import { forcedRestarts } from "@trireme/release";
+import { Command, Option } from "commander";
 import type { Access } from "../../shared/access/access.ts";
 import { requireProjectFiles } from "../../shared/compose/read.ts";
 import { localClusterOf } from "../../lab/local/api.ts";
@@ -10,7 +11,7 @@ import { planDeploy, pushArchives } from "../../projects/project/deploy.ts";
 import { describeFills, planFills } from "../../projects/project/fill.ts";
 import { prepareDeploy } from "../../projects/project/prepare.ts";
 import { type Source, readSource } from "../../projects/project/source.ts";
-import { type Planned, printPlan } from "../../projects/project/plan-output.ts";
+import { type Planned, describeStop, printPlan } from "../../projects/project/plan-output.ts";
 import { withClient } from "../options/access-options.ts";
 import {
   type ApplyOptions,
@@ -31,6 +32,8 @@ function applyCommand(): Command {
   const command = new Command("apply").description(
     "deploy compose files or manifests as up does, but start no cluster",
   );
+  const dryRun = new Option("--dry-run [mode]", "check the files without a cluster, and list their objects");
+  command.addOption(dryRun.choices(["client"]));
   command.option("--export <file>", "prepare images and volumes, and write the release to a file for kubectl or gRPC");
   return withScope(withApplyOptions(command)).action((services: string[], options: ApplyOptions & ScopeOptions) =>
     applyFiles({ ...options, services }),
@@ -85,13 +88,14 @@ export async function planFiles(access: Access, source: Source, options: FileOpt
   const desired = await prepareDeploy(access, source, { ...options, progress, isPlan: true, mayMove: true });
   const { changes, plan } = await planDeploy(access, desired, { ...options, progress });
   const stopping = (desired.old ?? []).map(({ name }) => name);
-  if (stopping.length > 0) progress.note(`the Docker containers ${stopping.join(" ")} stop`);
+  for (const line of describeStop(stopping)) progress.note(line);
   const fills = plan
     ? await planFills(access.client, plan.version.name, { ...plan, changes }, { ...options, progress, stopping })
     : [];
   for (const line of describeFills(fills)) progress.note(line);
   const built = (plan?.conversion?.builds ?? []).map(({ service }) => service);
-  return { changes, plan, unbuilt: [...built, ...source.imageFolders] };
+  const restarted = plan ? forcedRestarts(plan, desired.recreated ?? []).restartServices : [];
+  return { changes, plan, restarted, unbuilt: [...built, ...source.imageFolders] };
 }
 
 export function readFiles(options: FileOptions): Source {

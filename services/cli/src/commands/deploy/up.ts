@@ -14,15 +14,17 @@ import { checkAvailable } from "../../shared/host/release.ts";
 import { createProgress, isVerbose } from "../../shared/progress.ts";
 import { checkLocalMove } from "../../projects/move/local-cluster.ts";
 import { pushArchives } from "../../projects/project/deploy.ts";
+import { printFirstPlan } from "../../projects/project/first-plan.ts";
 import { expectedMounts } from "../../projects/project/mounts.ts";
 import { readContainers } from "../../projects/project/prepare.ts";
 import { runningAmong } from "../../projects/volumes/compose-containers.ts";
+import { printPlan } from "../../projects/project/plan-output.ts";
 import { type Source, readSource } from "../../projects/project/source.ts";
 import { type AccessOptions, withAccess, withClient } from "../options/access-options.ts";
-import { applyFiles } from "./apply.ts";
+import { applyFiles, planFiles } from "./apply.ts";
 import { count, withCluster } from "../options/cluster-option.ts";
-import { type ApplyOptions, deployFiles, printDryRun, withApplyOptions } from "../options/deploy-options.ts";
-import { filesOf, localTarget, selectTarget } from "../options/target.ts";
+import { type ApplyOptions, deployFiles, withApplyOptions } from "../options/deploy-options.ts";
+import { type Target, filesOf, localTarget, selectTarget } from "../options/target.ts";
 import type { UpOptions } from "../../lab/local/choose-plan.ts";
 import { chooseDriver } from "../../lab/local/drivers/choose.ts";
 import { PROBES } from "../../lab/local/drivers/probes.ts";
@@ -41,6 +43,7 @@ type Options = Omit<UpOptions, "cluster"> & ApplyOptions & AccessOptions;
 export function upCommand(): Command {
   const command = new Command("up")
     .description("deploy the project of this folder, or the given files, and wait until it is available")
+    .option("--dry-run", "only show the changes, as tri plan does; start no cluster")
     .addOption(new Option("--as-compose").hideHelp())
     .addHelpText("after", HELP);
   withAccess(withApplyOptions(command)).optionsGroup("Options of the local cluster:");
@@ -52,17 +55,32 @@ export function upCommand(): Command {
         "usage",
         "--context and --kubeconfig need a project, and exclude the options of the local cluster",
       );
-    // Report invalid files before starting a cluster.
-    const source = readSource(file ?? [], { ...given, services });
-    if (given.dryRun) return printDryRun(source, source.convert("local"), given);
+    if (given.dryRun && file === undefined)
+      throw cliError(
+        "usage",
+        "there is no compose file in this folder, so `tri up` would only start the local cluster",
+        {
+          fix: "name a file or folder with -f",
+        },
+      );
+    // Report invalid files before starting a cluster. Unlike the dry run of `apply`, a plan reads the stored secrets.
+    const source = readSource(file ?? [], { ...given, services, dryRun: false });
     const { name, local, access } = needsLocal
       ? localTarget(given.cluster ?? "local", given.dataDir)
       : selectTarget(given);
+    if (given.dryRun) return showPlan(source, { name, local, access }, given);
     const note = `deploying ${source.projectName ?? file?.join(", ")} to ${name}`;
     if (local !== undefined) return run(source, { ...given, cluster: local }, file && { access, note });
     createProgress().note(note);
     await applyFiles(given, source, true);
   });
+}
+
+async function showPlan(source: Source, { access, local, name }: Target, options: Options): Promise<void> {
+  if (local === undefined || findCluster(local) !== undefined)
+    return withClient(access, async (one) => printPlan(one.client, await planFiles(one, source, options)));
+  createProgress().note(`${name} does not exist, and would be started; the images and ports are not checked`);
+  await printFirstPlan(source, options);
 }
 
 export function localUpCommand(): Command {

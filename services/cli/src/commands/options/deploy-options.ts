@@ -6,7 +6,7 @@ import { parseDuration } from "../../shared/access/duration.ts";
 import { announceAccess } from "../../shared/compose/announce.ts";
 import { withComposeOptions } from "../../shared/compose/read.ts";
 import { printReport } from "../../shared/compose/report.ts";
-import { printLine } from "../../kubectl/objects/output.ts";
+import { printLine, printNote } from "../../kubectl/objects/output.ts";
 import type { Progress } from "../../shared/progress.ts";
 import { deploy } from "../../projects/project/deploy.ts";
 import { type StorageOptions, prepareDeploy } from "../../projects/project/prepare.ts";
@@ -83,7 +83,6 @@ export function waitTimeout({ detach, wait, timeout }: WaitOptions, waitsByDefau
 
 /** Adds the options that `up` and `apply` share. */
 export function withApplyOptions(command: Command): Command {
-  const dryRun = new Option("--dry-run [mode]", "check the files and list their objects; see also `tri plan`");
   const pull = new Option("--pull [policy]", "ask the registries for the current version of each tag");
   const imagesFrom = new Option("--images-from <project>", "build nothing; use the images of that project's release");
   return withWaitOptions(withFileOptions(command))
@@ -98,7 +97,6 @@ export function withApplyOptions(command: Command): Command {
     .option("-y, --yes", "stop the project's running Docker containers and copy their data without a prompt")
     .option("--no-rollback", "leave a failed release in place instead of returning to the last good one")
     .option("--no-backup", "take no backup before a new image or a changed task")
-    .addOption(dryRun.choices(["client"]))
     .addHelpText("after", FILE_HELP);
 }
 
@@ -115,6 +113,8 @@ export function printDryRun(
   for (const { kind = "", metadata } of [...(converted ?? []), ...manifests.map(({ object }) => object)]) {
     printLine(`${kind.toLowerCase()}/${metadata.name} (dry run)`);
   }
+  if (conversion?.volumes.some(({ origin }) => origin && "folder" in origin))
+    printNote("warning: a cluster on this machine uses folders in place, and copies none; see `tri up --dry-run`");
 }
 
 /** Builds and applies the files of `up` or `apply`. `waitsForManifests` is the default without a compose file. */

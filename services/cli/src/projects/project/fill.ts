@@ -253,6 +253,18 @@ export function describeFills(fills: readonly Fill[]): string[] {
   return fills.flatMap(({ claim, source }) => (source ? `volume ${claim.name}: copy from ${source.name}` : []));
 }
 
+/** Like {@link describeFills}, for a cluster that does not exist yet. */
+export function describeFirstFills({ name, volumes }: Conversion, docker: DockerState | undefined): string[] {
+  return volumes.flatMap((volume) => {
+    const { claim, folder, nfs, origin } = volume;
+    if (folder ?? nfs) return [];
+    if (origin && "folder" in origin)
+      return isMissing(origin.folder) ? [] : `volume ${claim}: copy from ${shown(origin.folder)}`;
+    const source = docker && dockerVolumeOf(name, volume, docker);
+    return source ? `volume ${claim}: copy from ${dockerSource({ type: "volume", source }).name}` : [];
+  });
+}
+
 /** Marks a new claim as pending. Otherwise a claim that binds at once would look used after an interrupted apply. */
 export function withPendingMark(change: Change, fills: readonly Fill[]): Change {
   const { object } = change.manifest;

@@ -1,5 +1,5 @@
 /** The paths of this machine that a project needs in the container of the driver docker. */
-import type { Conversion } from "@trireme/compose";
+import type { Conversion, Storage } from "@trireme/compose";
 import type { Access } from "../../shared/access/access.ts";
 import { type Mounts, checkMounts, hostPathsIn, readShares } from "../../lab/docker/shares.ts";
 import { localClusterOf } from "../../lab/local/api.ts";
@@ -15,10 +15,16 @@ function mountsOf(manifests: readonly ManifestObject[], conversion: Conversion |
   };
 }
 
+export const NEW_LOCAL_STORAGE: Storage = {
+  claims: [],
+  workloads: [],
+  machine: { node: undefined, canShare: true },
+  canMountNfs: true,
+};
+
 /** Returns the mounts that the files have on a new local cluster. */
 export function expectedMounts({ convert, manifests, projectFolder }: Source): Mounts {
-  const storage = { claims: [], workloads: [], machine: { node: undefined, canShare: true }, canMountNfs: true };
-  return { ...mountsOf(manifests, convert("local", { storage })), project: projectFolder };
+  return { ...mountsOf(manifests, convert("local", { storage: NEW_LOCAL_STORAGE })), project: projectFolder };
 }
 
 /** Throws if the cluster is in a container that lacks the folder of a bind mount. */

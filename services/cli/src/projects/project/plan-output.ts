@@ -18,6 +18,8 @@ export interface Planned {
   readonly plan?: Plan | undefined;
   /** The services and folders whose images an apply would build first. */
   readonly unbuilt?: readonly string[];
+  /** The services that get new pods although they are unchanged. */
+  readonly restarted?: readonly string[];
 }
 
 /** Maximum number of changed lines for which a file's difference is computed. */
@@ -39,12 +41,17 @@ function changedLines(before: string, after: string): string[] {
   return lines.filter((line) => !line.startsWith("\\"));
 }
 
+/** Returns the line for the Docker containers that a move stops, if there are any. */
+export function describeStop(containers: readonly string[]): string[] {
+  return containers.length > 0 ? [plainLine(`the Docker containers ${containers.join(" ")} stop`)] : [];
+}
+
 export const isProjectChange = ({ manifest }: Change): boolean => manifest.fieldManager === COMPOSE_MANAGER;
 
 /** Prints the changes to a compose project in its own terms, and others as differences of manifests. */
 export async function printPlan(
   client: ApiClient,
-  { changes, plan, unbuilt = [] }: Planned,
+  { changes, plan, restarted = [], unbuilt = [] }: Planned,
   asManifests = false,
 ): Promise<void> {
   const paint = painter(process.stdout);
@@ -52,7 +59,8 @@ export async function printPlan(
   const own = plan && !asManifests ? differencesOf(plan) : [];
   const text = "may change, since a plan does not build its image";
   const unknown = unbuilt.map((subject) => ({ subject, text }));
-  const lines = formatSummary([...own, ...unknown, ...(await strangersOf(client, changes))], paint);
+  const restarts = restarted.map((subject) => ({ subject, text: "restarts, as requested" }));
+  const lines = formatSummary([...own, ...restarts, ...unknown, ...(await strangersOf(client, changes))], paint);
   process.stdout.write(lines.map((line) => `${line}\n`).join(""));
   if (lines.length === 0 || others.some(({ result }) => result !== "unchanged"))
     process.stdout.write(formatPlan(others, paint));

@@ -23,7 +23,7 @@ import { warnOfHistory } from "./history.ts";
 import { readCommit } from "./commit.ts";
 import { claimOrigin } from "./origin.ts";
 import { type ImageOptions, resolveImages } from "./images.ts";
-import { promoteImages } from "./promotion.ts";
+import { promoteImages, readTestedImages } from "./promotion.ts";
 import { readStoredSecrets } from "./secrets.ts";
 import type { Source } from "./source.ts";
 import { findMachine, readMountedFolders } from "./storage.ts";
@@ -60,7 +60,7 @@ export async function prepareDeploy(access: Access, files: Source, options: Prep
     );
   if (name === undefined) return { manifests };
   const { client } = access;
-  const { imagesFrom, progress, removeOrphans = false } = options;
+  const { imagesFrom, isPlan, progress, removeOrphans = false } = options;
   const inputs = Promise.all([readStoredSecrets(access, name), readMountedFolders(access)]);
   // The server answers while the files are converted. An error is thrown below, after those that explain more.
   const reading = readDestination(client, projectStore(client, name));
@@ -94,7 +94,8 @@ export async function prepareDeploy(access: Access, files: Source, options: Prep
     draft,
     convert: (known) => source.convert(target, { ...known, machineAddress, renewed })!,
     resolveImages: async (applied) => {
-      const promoted = imagesFrom ? await promoteImages(client, imagesFrom, applied, commit) : undefined;
+      if (imagesFrom && isPlan) await readTestedImages(client, imagesFrom, applied, commit);
+      const promoted = imagesFrom && !isPlan ? await promoteImages(client, imagesFrom, applied, commit) : undefined;
       return resolveImages(client, applied, deployed.revisions, { ...options, promoted }, imageUsers);
     },
     // A direct mount would serve the local copy of a folder instead of the data of the containers.

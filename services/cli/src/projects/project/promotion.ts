@@ -50,8 +50,8 @@ export function testedImages(from: string, { project, revisions }: ProjectRecord
   return references;
 }
 
-/** Copies the images that no registry has. Returns the reference in the target for each image name. */
-export async function promoteImages(client: ApiClient, from: string, target: Target, commit: Commit) {
+/** Like {@link testedImages}, and also throws if `from` is down. Changes nothing. */
+export async function readTestedImages(client: ApiClient, from: string, target: Target, commit: Commit) {
   const record = await ignoreForbidden(readHistory(client, from));
   if (record === undefined)
     throw cliError("forbidden", `this user may not read the images of ${from}`, {
@@ -64,6 +64,12 @@ export async function promoteImages(client: ApiClient, from: string, target: Tar
     ({ id }) => state === "Down" || items.some(({ probation }) => probation?.alert?.id === id),
   );
   if (problem !== undefined) throw refusal(from, sentenceOf(problem, Date.now()));
+  return references;
+}
+
+/** Copies the tested images that no registry has. Returns the reference in the target for each image name. */
+export async function promoteImages(client: ApiClient, from: string, target: Target, commit: Commit) {
+  const references = await readTestedImages(client, from, target, commit);
   const api = new ImageApi(client, target.name);
   for (const [image, source] of references) {
     if (projectOfImage(source) !== from) continue;
