@@ -86,6 +86,21 @@ it("a rollback with data shows what is lost, and needs a confirmation", async ()
   expect((await project()).spec.restore).toBeUndefined();
 });
 
+it("Ctrl-C cancels a rollback with data that has changed nothing", async () => {
+  const project = () => client.resource<Project>(PROJECTS, "shop").get("shop");
+  await expect.poll(async () => (await project()).status?.phase, WAIT).toBe("Succeeded");
+  const kill = vi.spyOn(process, "kill").mockReturnValue(true);
+  const output = run("tri rollback --to-revision 1 --data --yes").catch(String);
+  await expect.poll(restores, WAIT).toHaveLength(1);
+  process.emit("SIGINT", "SIGINT");
+  expect(await output).toContain("interrupted: the restore is cancelled, and no data has changed");
+  expect(kill.mock.calls).toEqual([[process.pid, "SIGINT"]]);
+  kill.mockRestore();
+  const [restore] = await restores();
+  expect([restore!.status?.reason, (await project()).status?.phase]).toEqual(["Cancelled", "Interrupted"]);
+  await client.resource(PROJECTRESTORES, "shop").delete(restore!.metadata.name);
+});
+
 it("a recovery refuses a ready node, and shows what is lost", async () => {
   expect(await recover({ node: "node1" })).toMatchObject({
     reason: "Refused",

@@ -291,6 +291,11 @@ export const VOLUME_DISCARDED = annotation("trireme.dev/discarded", PV, "node", 
 
 // Restores, imports and moves
 
+/**
+ * `UID/GENERATION` of the object. Cancels a restore before its switch, or a release while it waits for its backup.
+ * Ctrl-C sets it.
+ */
+export const CANCEL = annotation("trireme.dev/cancel", ["Project", "ProjectRestore"], "client", "text", UNRECORDED);
 /** A claim. The pod mounts the folder for an upload in place of that claim's volume. */
 export const UPLOAD_FOR = annotation("trireme.dev/upload-for", "Pod", "client", "name");
 /** Marks the pods that copy a volume. The value is `import`, `export` or `mount`. */

@@ -28,6 +28,7 @@ export * from "./volumes/generations.ts";
 export * from "./volumes/standbys.ts";
 export * from "./volumes/used-bytes.ts";
 export * from "./volumes/writers.ts";
+export * from "./cancellation.ts";
 export * from "./copies/adapt.ts";
 export * from "./copies/confine.ts";
 export * from "./copies/verification.ts";

@@ -2,7 +2,7 @@ import { PROJECTBACKUPS, type ProjectBackup } from "@trireme/api";
 import { parseReason, sleep } from "@trireme/base";
 import { BACKUP_TIMEOUT_MS, isFinishedBackup, newBackup } from "@trireme/contracts";
 import { POLL_MS, reread } from "./follow.ts";
-import { type Api, type Print, problemError } from "./port.ts";
+import { type Api, type Print, problemError, uninterrupted } from "./port.ts";
 
 /** The fixes that do not depend on the details of a failure, by its reason. */
 const FIXES: Readonly<Record<string, string>> = {
@@ -23,7 +23,17 @@ export function backupsDisabled(): Error {
  * Backs up all volumes of a namespace at one instant, and returns the ProjectBackup once it has succeeded. Throws with
  * the reason of its status if it fails, or has reached only one of two destinations. The backup outlasts the caller.
  */
-export async function backUpProject(client: Api, namespace: string, print: Print): Promise<ProjectBackup> {
+export function backUpProject(
+  client: Api,
+  namespace: string,
+  print: Print,
+  interruptible = uninterrupted,
+): Promise<ProjectBackup> {
+  const state = `the backup continues in the cluster; see \`tri backup list -n ${namespace}\``;
+  return interruptible(state, () => backUp(client, namespace, print));
+}
+
+async function backUp(client: Api, namespace: string, print: Print): Promise<ProjectBackup> {
   const backups = client.resource<ProjectBackup>(PROJECTBACKUPS, namespace);
   let backup = await backups.create(newBackup(namespace, "Request", Date.now()));
   const { name } = backup.metadata;

@@ -5,6 +5,18 @@ export type { Api, ResourceApi } from "@trireme/api";
 /** Receives lines that may contain a tenant's text. A warning starts with `warning: `. */
 export type Print = (line: string) => void;
 
+/**
+ * Runs `work`, which waits for the cluster. If the user interrupts it, the client calls `cancel` and shows its result.
+ * Without a result, it shows `state`, which says what goes on.
+ */
+export type Interruptible = <T>(
+  state: string,
+  work: () => Promise<T>,
+  cancel?: () => Promise<string | undefined>,
+) => Promise<T>;
+
+export const uninterrupted: Interruptible = (_, work) => work();
+
 export interface Progress {
   step<T>(name: string, work: () => Promise<T>): Promise<T>;
   note: Print;

@@ -1,7 +1,7 @@
 /** Goal: a replacement reports only its own outcome, and overwrites no other request. Method: one fake claim. */
 import type { ProblemError } from "@trireme/base";
 import { expect, it } from "vitest";
-import type { Api, Problem } from "./port.ts";
+import type { Api, Interruptible, Problem } from "./port.ts";
 import { moveClaims } from "./replace.ts";
 
 /** The controller ends each request with `phase`, or drops it without one. */
@@ -43,6 +43,25 @@ it("requests the move for all claims, with a precondition", async () => {
 it("fails with its request, and if that has vanished", async () => {
   await expect(move("Failed").done).rejects.toThrow("the reason");
   await expect(move(undefined).done).rejects.toThrow("its outcome is unknown");
+});
+
+it.each([
+  ["Preparing", "is cancelled, and no data has changed", 1],
+  ["Stopping", undefined, 0],
+  ["Done", undefined, 0],
+])("an interrupt in the phase %s withdraws a move only if no pod has stopped", async (phase, outcome, count) => {
+  const replace = { id: "m", source: "move", node: "n2" };
+  const status = { data: { progress: { id: "m", phase } } };
+  const patches: unknown[] = [];
+  const resource = () => ({
+    get: async () => ({ metadata: { name: "data", resourceVersion: "7" }, spec: { replace }, status }),
+    patch: async (_: string, { body }: { body: object }) => patches.push(body),
+  });
+  const cancel: Interruptible = async (_state, _work, own) => (await own!()) as never;
+  const said = await moveClaims({ resource } as unknown as Api, "shop", ["data"], "n2", () => {}, cancel);
+  expect(said).toEqual(outcome && expect.stringContaining(outcome));
+  const withdrawal = { metadata: { resourceVersion: "7" }, spec: { replace: { id: "" } } };
+  expect(patches).toMatchObject(Array.from({ length: count }, () => withdrawal));
 });
 
 it("leaves the request of another client", async () => {

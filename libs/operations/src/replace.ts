@@ -13,13 +13,14 @@ import {
   COPY_LABEL,
   NO_REQUEST,
   type ReplaceRequest,
+  phaseRule,
   progressOf,
   replaceRequestOf,
   requestPatch,
 } from "@trireme/contracts";
 import { claimNamesOf } from "@trireme/scheduling";
 import { ACCEPT_TIMEOUT_MS, POLL_MS, notAccepted, reread } from "./follow.ts";
-import { type Api, type Print, problemError } from "./port.ts";
+import { type Api, type Interruptible, type Print, problemError, uninterrupted } from "./port.ts";
 
 interface Claim {
   readonly client: Api;
@@ -44,27 +45,70 @@ export function moveClaims(
   [name = "", ...others]: readonly string[],
   node: string,
   print: Print,
+  interruptible = uninterrupted,
 ): Promise<void> {
-  return replace({ client, namespace, name }, { id: crypto.randomUUID(), source: "move", node, others }, print);
+  const request = { id: crypto.randomUUID(), source: "move", node, others } as const;
+  return replace({ client, namespace, name }, request, print, interruptible);
 }
 
-export function moveToClass(claim: Claim, ref: string, print: Print): Promise<void> {
-  return replace(claim, { id: crypto.randomUUID(), source: "class", ref }, print);
+export function moveToClass(claim: Claim, ref: string, print: Print, interruptible: Interruptible): Promise<void> {
+  return replace(claim, { id: crypto.randomUUID(), source: "class", ref }, print, interruptible);
 }
 
-async function replace(claim: Claim, request: ReplaceRequest, print: Print): Promise<void> {
+async function replace(
+  claim: Claim,
+  request: ReplaceRequest,
+  print: Print,
+  interruptible: Interruptible,
+): Promise<void> {
   const { name, namespace } = claim;
   const live = await apiOf(claim).get(name);
   // If an interrupted command has left the same request, wait for that request.
   const running = replaceRequestOf(live);
-  if (running && isSameMove(running, request)) return awaitRequest(claim, running, print);
+  if (running && isSameMove(running, request))
+    return runRequest(claim, running, print, interruptible, { isSubmitted: true });
   if (live.status?.phase !== "Bound") {
     throw problemError("conflict", `volume ${name} has no data, because it is on no node`, {
       fix: `to restore an earlier claim of this name: tri volume restore ${name} -n ${namespace} --node NAME`,
     });
   }
-  await submitRequest(claim, request);
-  await awaitRequest(claim, request, print);
+  await runRequest(claim, request, print, interruptible);
+}
+
+/** Submits a request, unless it `isSubmitted`, and waits for its end. */
+export function runRequest(
+  claim: Claim,
+  request: ReplaceRequest,
+  print: Print,
+  interruptible: Interruptible,
+  { isSubmitted = false } = {},
+): Promise<void> {
+  const subject = `the ${request.source === "move" || request.source === "class" ? "move" : "replacement"} of volume ${claim.name}`;
+  let submitted: Promise<void> | undefined;
+  const cancel = async (): Promise<string | undefined> => {
+    await submitted;
+    return (await cancelRequest(claim, request.id)) ? `${subject} is cancelled, and no data has changed` : undefined;
+  };
+  const work = async (): Promise<void> => {
+    if (!isSubmitted) submitted = submitRequest(claim, request);
+    await submitted;
+    await awaitRequest(claim, request, print);
+  };
+  return interruptible(`${subject} continues in the cluster; see \`tri ps -n ${claim.namespace}\``, work, cancel);
+}
+
+/**
+ * Withdraws a request unless it has stopped pods, and returns whether it has. The precondition is the claim's version.
+ * The controller reads the request before each later phase, so it fails the replacement before the switch.
+ */
+async function cancelRequest(claim: Claim, id: string): Promise<boolean> {
+  let isWithdrawn = false;
+  await writeRequest(claim, async (present, live) => {
+    const { phase = "Checking" } = progressOf(live, id) ?? {};
+    isWithdrawn = present?.id === id && !phaseRule(phase).blocks && phase !== "Done" && phase !== "Failed";
+    return isWithdrawn ? NO_REQUEST : undefined;
+  });
+  return isWithdrawn;
 }
 
 function isSameMove(a: ReplaceRequest, b: ReplaceRequest): boolean {
@@ -91,11 +135,11 @@ async function isAbandoned({ client, namespace }: Claim, { id, source, isUploade
 /** Sets the request to the result of `next`, with a precondition. Undefined leaves it. */
 async function writeRequest(
   claim: Claim,
-  next: (present?: ReplaceRequest) => Promise<ReplaceRequest | undefined>,
+  next: (present: ReplaceRequest | undefined, live: PersistentVolumeClaim) => Promise<ReplaceRequest | undefined>,
 ): Promise<void> {
   for (let attempt = 1; ; attempt++) {
     const live = await apiOf(claim).get(claim.name);
-    const request = await next(replaceRequestOf(live));
+    const request = await next(replaceRequestOf(live), live);
     if (request === undefined) return;
     try {
       return void (await apiOf(claim).patch(claim.name, requestPatch(live, request)));

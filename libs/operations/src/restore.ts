@@ -10,9 +10,10 @@ import {
   isConditionTrue,
   jsonEqual,
 } from "@trireme/api";
-import { type ErrorReason, parseReason } from "@trireme/base";
-import { awaitFinished, requestName } from "./follow.ts";
-import { type Api, type Print, type Problem, problemError } from "./port.ts";
+import { type ErrorReason, ignoring, parseReason, sleep } from "@trireme/base";
+import { cancelPatch, isCancelRequested } from "@trireme/contracts";
+import { POLL_MS, awaitFinished, requestName } from "./follow.ts";
+import { type Api, type Interruptible, type Print, type Problem, problemError, uninterrupted } from "./port.ts";
 import { awaitRestart, fixFor, readyUsers } from "./replace.ts";
 import { type RestorePlan, planRestore } from "./restore-plan.ts";
 
@@ -48,17 +49,54 @@ export async function restoreProject(
   namespace: string,
   spec: ProjectRestoreSpec,
   print: Print,
+  interruptible = uninterrupted,
 ): Promise<void> {
   const api = client.resource<ProjectRestore>(PROJECTRESTORES, namespace);
   const { items } = await api.list();
   const running = items.find((one) => !isConditionTrue(one.status, "Finished") && jsonEqual(one.spec, spec));
   const metadata = { name: requestName("restore") };
   const request = { apiVersion: "trireme.dev/v1", kind: "ProjectRestore", metadata, spec };
-  await awaitRestore(client, running ?? (await api.create(request)), print);
+  const created = running ? Promise.resolve(running) : api.create(request);
+  await interruptible(
+    continuation(namespace),
+    async () => followRestore(client, await created, print),
+    async () => cancelRestore(client, namespace, (await created).metadata.name),
+  );
+}
+
+const continuation = (namespace: string): string =>
+  `the restore continues in the cluster, and replaces the data; see \`tri ps -n ${namespace}\`, and then \`tri undo\``;
+
+/**
+ * Asks to cancel a restore, and waits for the decision of its controller. Returns the outcome in words, or undefined if
+ * the restore goes on. That of a release may have yet to be created.
+ */
+export async function cancelRestore(client: Api, namespace: string, name: string): Promise<string | undefined> {
+  const api = client.resource<ProjectRestore>(PROJECTRESTORES, namespace);
+  for (; ; await sleep(POLL_MS)) {
+    const live = await ignoring("NotFound", api.get(name));
+    const { phase, step } = live?.status ?? {};
+    if (phase === "Succeeded") return "the data is already restored, and the services continue to start";
+    if (step === "Waiting" || step === "Switching") return undefined;
+    if (phase === "Failed") return "the restore is cancelled, and no data has changed";
+    if (live !== undefined && !isCancelRequested(live)) await api.patch(name, cancelPatch(live));
+  }
+}
+
+/** Follows a restore that another request has created. */
+export function awaitRestore(
+  client: Api,
+  restore: ProjectRestore,
+  print: Print,
+  interruptible: Interruptible,
+): Promise<void> {
+  const { name, namespace = "" } = restore.metadata;
+  const cancel = (): Promise<string | undefined> => cancelRestore(client, namespace, name);
+  return interruptible(continuation(namespace), () => followRestore(client, restore, print), cancel);
 }
 
 /** Prints the steps of a restore, and waits for the pods that it has stopped. Throws a failure. */
-export async function awaitRestore(client: Api, restore: ProjectRestore, print: Print): Promise<void> {
+async function followRestore(client: Api, restore: ProjectRestore, print: Print): Promise<void> {
   const { name, namespace = "" } = restore.metadata;
   const { volumes = [], undo } = restore.spec;
   const stopped = await readyUsers(client, namespace, volumes);

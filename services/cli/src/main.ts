@@ -7,6 +7,7 @@ import { recallRuntime } from "./commands/options/runtime.ts";
 import { EXIT } from "./shared/errors/exit-codes.ts";
 import { reportFailure } from "./shared/errors/report.ts";
 import { checkAvailable } from "./shared/host/release.ts";
+import { interruptHandled } from "./shared/interrupt.ts";
 
 // All processes of a machine inherit this PATH.
 if (process.platform === "linux") process.env.PATH = searchPath();
@@ -32,6 +33,7 @@ try {
   });
   await program.parseAsync(args, { from: "user" });
 } catch (thrown) {
+  await interruptHandled();
   // Commander throws after it has printed a help text.
   if (thrown instanceof CommanderError && thrown.code.startsWith("commander.help"))
     process.exitCode = thrown.exitCode === 0 ? EXIT.ok : EXIT.usage;

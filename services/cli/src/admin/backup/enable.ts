@@ -10,6 +10,7 @@ import { CliError, type Problem, cliError } from "../../shared/errors/problem.ts
 import { parseResponse } from "../../lab/local/api.ts";
 import { printLine } from "../../kubectl/objects/output.ts";
 import type { Progress } from "../../shared/progress.ts";
+import { interruptible } from "../../shared/interrupt.ts";
 import { listVolumes } from "../../projects/volumes/list.ts";
 import {
   PASSWORD,
@@ -100,7 +101,7 @@ export async function backUpVolumes(client: ApiClient, progress: Progress): Prom
     }
   }
   for (const namespace of namespaces) {
-    const backUp = (): Promise<unknown> => backUpProject(client, namespace, () => {});
+    const backUp = (): Promise<unknown> => backUpProject(client, namespace, () => {}, interruptible);
     try {
       // The first attempt may reach the node before the new settings do. One that has made a snapshot is final.
       await progress.step(`back up ${namespace}`, () =>

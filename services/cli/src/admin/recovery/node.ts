@@ -9,6 +9,7 @@ import { removeFromStore } from "../../shared/access/remove.ts";
 import { localClusterOf } from "../../lab/local/api.ts";
 import { printLine } from "../../kubectl/objects/output.ts";
 import type { Progress } from "../../shared/progress.ts";
+import { announceOnInterrupt } from "../../shared/interrupt.ts";
 import { backupWarnings } from "../../projects/volumes/backup-notice.ts";
 import { formatPlanJson, printPlan } from "../cluster/recovery-plan.ts";
 import { awaitWorkloads } from "./steps.ts";
@@ -38,6 +39,9 @@ export async function recoverNode(access: Access, options: RecoverOptions): Prom
   printPlan(plan);
   if (options.dryRun === "text") return printLine(plan.consequence);
   await options.confirm(plan.consequence);
+  using _state = announceOnInterrupt(
+    `the recovery of ${name} continues in the cluster; repeat this command to finish it`,
+  );
   await runRecovery(client, plan, printLine, () => leaveStore(access, name, plan.isServer, options));
   if (!options.waits) return printLine(`${name} is removed`);
   await awaitWorkloads(access, progress, new Set(plan.projects.map((one) => one.name)));

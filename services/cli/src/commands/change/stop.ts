@@ -13,6 +13,7 @@ import { collect } from "../options/cluster-option.ts";
 import { type WaitOptions, waitTimeout, withWaitOptions } from "../options/deploy-options.ts";
 import { type ScopeOptions, inScope, withScope } from "../options/scope-options.ts";
 import { readProject } from "../../shared/compose/read.ts";
+import { announceOnInterrupt } from "../../shared/interrupt.ts";
 
 interface Options extends ScopeOptions, WaitOptions {
   readonly file?: string[];
@@ -54,6 +55,7 @@ async function findWorkloads(scope: Scope, words: readonly string[]): Promise<Ta
 }
 
 async function stop({ client }: Scope, targets: Target[], { timeout }: Options, _words: string[]): Promise<void> {
+  using _state = announceOnInterrupt("some services may be stopped, and others not; run `tri stop` or `tri start`");
   await stopWorkloads(client, wholePods("stop", targets), { sleep, report: printLine, timeoutMs: timeout });
 }
 

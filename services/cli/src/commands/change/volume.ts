@@ -13,6 +13,7 @@ import { printLine, printNote } from "../../kubectl/objects/output.ts";
 import { ignoreForbidden, selectedNamespace } from "../../kubectl/objects/scope.ts";
 import { createProgress, formatBytes } from "../../shared/progress.ts";
 import { currentProject } from "../../shared/compose/read.ts";
+import { interruptible } from "../../shared/interrupt.ts";
 import { moveOut } from "../../projects/project/move-out.ts";
 import { openDestination, openSource } from "../../projects/volumes/endpoints.ts";
 import { describeVolumes, listVolumes } from "../../projects/volumes/list.ts";
@@ -81,7 +82,7 @@ function backupCommand(): Command {
     withClient(options, async (access) => {
       const named = word === undefined ? undefined : await findVolume(access, word, { ...options, mayBeSeveral: true });
       const namespace = selectedNamespace(access, options);
-      const { status } = await backUpProject(access.client, namespace, printLine);
+      const { status } = await backUpProject(access.client, namespace, printLine, interruptible);
       if (!named || status?.volumes?.some(({ name }) => named.claims.some(({ metadata }) => metadata.name === name)))
         return;
       throw cliError("invalid-request", `volume ${named.name} is unused, read-only or excluded from backups`, {
@@ -120,7 +121,7 @@ function restoreCommand(): Command {
       // Without a question, the node selects the newest snapshot, and refuses if that may not be the intended one.
       const { backup: _, ...newest } = plan.spec;
       const spec = { ...(options.yes ? newest : plan.spec), ...wanted, ...nodes };
-      await restoreProject(access.client, volume.namespace, spec, printLine);
+      await restoreProject(access.client, volume.namespace, spec, printLine, interruptible);
     }),
   );
 }
@@ -136,8 +137,8 @@ function moveCommand(): Command {
       withClient(options, async (access) => {
         if (!options.to === !options.class) throw cliError("usage", "a move needs either --to or --class");
         const volume = await findVolume(access, word, { ...options, mayBeSeveral: !options.class });
-        if (options.class) return moveToClass(volume, options.class, printLine);
-        await moveClaims(access.client, volume.namespace, movedClaims(volume), options.to!, printLine);
+        if (options.class) return moveToClass(volume, options.class, printLine, interruptible);
+        await moveClaims(access.client, volume.namespace, movedClaims(volume), options.to!, printLine, interruptible);
       }),
   );
 }

@@ -22,7 +22,7 @@ import { cliError } from "../../shared/errors/problem.ts";
 import { publishedUrls } from "../../kubectl/manifests/urls.ts";
 import { printLine } from "../../kubectl/objects/output.ts";
 import { type Progress, createProgress } from "../../shared/progress.ts";
-import { reportingInterrupt } from "../../projects/project/release.ts";
+import { interruptible } from "../../shared/interrupt.ts";
 import { applyFiles, readFiles } from "../deploy/apply.ts";
 import { type AccessOptions, withAccess, withClient } from "../options/access-options.ts";
 import { collect } from "../options/cluster-option.ts";
@@ -65,7 +65,7 @@ async function clone(project: string, name: string, options: CloneOptions): Prom
   await withClient(options, async (access) => {
     const requested = await request(access, project, name, options);
     const state = `the copy continues in the cluster; see \`tri get projectclones -n ${project}\``;
-    const result = await reportingInterrupt(state, () => awaitClone(access.client, requested, progress));
+    const result = await interruptible(state, () => awaitClone(access.client, requested, progress));
     if (!isConditionTrue(result.status, "Restored")) {
       await deleteClone(access.client, copyMarkFor(result));
       throw cloneError(result, "correct this and run the command again; --at selects an earlier backup");

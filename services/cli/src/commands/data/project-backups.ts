@@ -15,6 +15,7 @@ import { printLine, printable } from "../../kubectl/objects/output.ts";
 import { ignoreForbidden, selectedNamespace } from "../../kubectl/objects/scope.ts";
 import { formatBytes } from "../../shared/progress.ts";
 import { formatTable } from "../../shared/table.ts";
+import { interruptible } from "../../shared/interrupt.ts";
 import { withClient } from "../options/access-options.ts";
 import { type ScopeOptions, withScope } from "../options/scope-options.ts";
 
@@ -22,7 +23,7 @@ export const projectBackupCommands = (): Command[] => [nowCommand(), listCommand
 
 const nowCommand = (): Command =>
   projectCommand("now", "back up all volumes of a project at one instant", async (client, project) => {
-    await backUpProject(client, project, printLine);
+    await backUpProject(client, project, printLine, interruptible);
   });
 
 const listCommand = (): Command =>

@@ -5,6 +5,7 @@ import { selectedNamespace } from "../../kubectl/objects/scope.ts";
 import { withClient } from "../options/access-options.ts";
 import { confirmRestore } from "../options/confirm.ts";
 import { type ScopeOptions, withScope } from "../options/scope-options.ts";
+import { interruptible } from "../../shared/interrupt.ts";
 
 const HELP = `
 All volumes return to one instant, and their pods restart. The code stays; \`tri rollback --data\`
@@ -23,7 +24,7 @@ export function restoreProjectCommand(): Command {
       const namespace = selectedNamespace(access, options);
       const plan = await readRestorePlan(access.client, namespace, backup ? { backup } : {});
       await confirmRestore(plan, options.yes);
-      await restoreProject(access.client, namespace, plan.spec, printLine);
+      await restoreProject(access.client, namespace, plan.spec, printLine, interruptible);
     });
   });
 }

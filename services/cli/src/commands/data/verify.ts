@@ -9,7 +9,7 @@ import { CliError, type Problem, cliError } from "../../shared/errors/problem.ts
 import { printLine } from "../../kubectl/objects/output.ts";
 import { namedNamespace } from "../../kubectl/objects/scope.ts";
 import { createProgress } from "../../shared/progress.ts";
-import { reportingInterrupt } from "../../projects/project/release.ts";
+import { interruptible } from "../../shared/interrupt.ts";
 import { withClient } from "../options/access-options.ts";
 import { type ScopeOptions, withScope } from "../options/scope-options.ts";
 import { awaitClone, cloneError, timeoutOption } from "../../projects/clones/follow.ts";
@@ -37,7 +37,7 @@ async function verifyBackups(client: ApiClient, projects: readonly string[], tim
     request.spec.timeoutSeconds = Math.ceil(timeoutMs / 1000);
     const created = await client.resource<ProjectClone>(PROJECTCLONES, project).create(request);
     const state = `the verification continues in the cluster; see \`tri get projectclones -n ${project}\``;
-    const clone = await reportingInterrupt(state, () => awaitClone(client, created, createProgress()));
+    const clone = await interruptible(state, () => awaitClone(client, created, createProgress()));
     const fix = isConditionTrue(clone.status, "Restored")
       ? `to inspect the backups in a copy that stays, run \`tri clone ${project} ${project}-test\``
       : "see `tri backup status` for the backups and their destination";

@@ -15,7 +15,7 @@ import {
   readEntry,
   runUndo,
 } from "@trireme/history";
-import { awaitRequest, awaitRestore } from "@trireme/operations";
+import { awaitRestore, runRequest } from "@trireme/operations";
 import { Command, Option } from "commander";
 import { ignoreNotFound } from "../../shared/access/access.ts";
 import { currentCommand } from "../../shared/access/command.ts";
@@ -23,6 +23,7 @@ import { parseMoment } from "../../shared/access/duration.ts";
 import { painter } from "../../shared/colour.ts";
 import { problemsOf } from "../../shared/errors/classify.ts";
 import { CliError, cliError } from "../../shared/errors/problem.ts";
+import { announceOnInterrupt, interruptible } from "../../shared/interrupt.ts";
 import {
   type DiffStyle,
   commandRows,
@@ -175,6 +176,7 @@ async function undo(scope: Scope, words: readonly string[], options: HistoryOpti
   if (options.dryRun) return;
   if (!options.yes) await confirm(`This reverts ${plan.command ? "command" : "change"} ${id}.`);
   printLine("");
+  using _state = announceOnInterrupt(`the steps above are done; \`tri undo ${id}\` runs any others`);
   let done = 0;
   const releases: Project[] = [];
   const restores: ProjectRestore[] = [];
@@ -193,12 +195,12 @@ async function undo(scope: Scope, words: readonly string[], options: HistoryOpti
     throw new CliError(problemsOf(errorFrom(cause)), { outcome, cause });
   }
   for (const one of releases) if (!one.spec.suspend) await followRelease(scope.client, one, true);
-  for (const one of restores) await awaitRestore(scope.client, one, printLine);
+  for (const one of restores) await awaitRestore(scope.client, one, printLine, interruptible);
   for (const { object, desired } of plan.steps) {
     const request =
       desired && object.kind === "PersistentVolumeClaim" && replaceRequestOf(desired as PersistentVolumeClaim);
     const claim = { client: scope.client, namespace: object.namespace ?? "", name: object.name };
-    if (request) await awaitRequest(claim, request, printLine);
+    if (request) await runRequest(claim, request, printLine, interruptible, { isSubmitted: true });
   }
 }
 

@@ -7,6 +7,7 @@ import { awaitsNode } from "@trireme/release";
 import { Command, InvalidArgumentError, Option } from "commander";
 import { parseDuration } from "../../shared/access/duration.ts";
 import { CliError, type Problem, cliError } from "../../shared/errors/problem.ts";
+import { announceOnInterrupt } from "../../shared/interrupt.ts";
 import { formatForecast } from "../../admin/forecast/format.ts";
 import { runForecast } from "../../admin/forecast/run.ts";
 import { type AccessOptions, withAccess, withClient } from "../options/access-options.ts";
@@ -128,6 +129,8 @@ async function drain(client: ApiClient, nodes: string[], options: DrainFlags): P
   }
   await cordon(client, nodes, "cordon", options);
   const isDryRun = options.dryRun !== "none";
+  const state = `the drain stops, and evicted pods start elsewhere; repeat it, or run \`tri node uncordon ${nodes.join(" ")}\``;
+  using _state = announceOnInterrupt(state);
   const deadline = Date.now() + (options.timeout ?? Infinity);
   const context = { client, now: Date.now, sleep, deadline, report: (event: DrainEvent) => print(describe(event)) };
   for (const node of nodes) {

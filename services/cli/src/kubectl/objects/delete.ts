@@ -1,5 +1,6 @@
 import type { ApiClient, DeleteOptions } from "@trireme/client";
 import { ignoreNotFound } from "../../shared/access/access.ts";
+import { announceOnInterrupt } from "../../shared/interrupt.ts";
 import { waitFor } from "./follow.ts";
 import { printLine } from "./output.ts";
 import { type Target, clientFor, qualified } from "./resolve.ts";
@@ -26,6 +27,7 @@ export async function deleteTargets(
     printDeleted(target, dryRun);
   }
   if (dryRun || !wait) return;
+  using _state = announceOnInterrupt("the deletion continues in the cluster");
   for (const target of targets) {
     // A custom resource is no longer served once its definition is deleted.
     await ignoreNotFound(waitFor(client, target, (object) => (object === undefined ? true : undefined), deadline));

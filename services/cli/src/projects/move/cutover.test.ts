@@ -3,7 +3,7 @@ import { expect, it } from "vitest";
 import { cutOver } from "./cutover.ts";
 
 /** Returns the steps of a move in which those in `failing` throw. */
-async function stepsOf(failing: readonly string[], sharesFiles = false): Promise<string> {
+async function stepsOf(failing: readonly string[], sharesFiles = false, notes: string[] = []): Promise<string> {
   const log: string[] = [];
   const step = (name: string) => async (): Promise<void> => {
     log.push(name);
@@ -22,7 +22,7 @@ async function stepsOf(failing: readonly string[], sharesFiles = false): Promise
     mark: (state) => step(state ?? "unmarked")(),
     release: () => step("release")().then(() => step("follow")),
     withdraw: step("withdraw"),
-    note() {},
+    note: (text) => notes.push(text),
     sharesFiles,
   }).catch(step("error"));
   return log.join(" ");
@@ -51,6 +51,12 @@ it.each([
   [["takeover after follow"], `${RELEASED} error`],
 ])("leaves the site to a command that has taken the lock over: %j", async (failing, steps) => {
   expect(await stepsOf(failing)).toBe(steps);
+});
+
+it("calls an interrupted move no failure", async () => {
+  const notes: string[] = [];
+  await stepsOf(["signal in follow"], false, notes);
+  expect(notes[0]).toBe("the move was interrupted; returning to the Docker containers");
 });
 
 it("only starts the old site while it cannot confirm the lock", async () => {

@@ -20,8 +20,10 @@ export interface Cutover {
   readonly sharesFiles: boolean;
 }
 
+const interruption = (): CliError => cliError("interrupted", "the move was interrupted");
+
 /** Keeps signals and a lost terminal from ending the process. After a signal, `race` throws without waiting for its work. */
-export function deferSignals(): Disposable & { race(work: () => Promise<void>): Promise<void> } {
+export function deferSignals() {
   const { promise, resolve } = Promise.withResolvers<void>();
   let isInterrupted = false;
   const interrupt = (): void => {
@@ -31,9 +33,10 @@ export function deferSignals(): Disposable & { race(work: () => Promise<void>): 
   surviveLostOutput();
   for (const signal of SIGNALS) process.on(signal, interrupt);
   return {
-    async race(work) {
+    isInterrupted: (): boolean => isInterrupted,
+    async race(work: () => Promise<void>): Promise<void> {
       if (!isInterrupted) await Promise.race([promise, work()]);
-      if (isInterrupted) throw cliError("copy-failed", "the move was interrupted", { fix: "run this command again" });
+      if (isInterrupted) throw interruption();
     },
     [Symbol.dispose]: () => SIGNALS.forEach((signal) => process.off(signal, interrupt)),
   };
@@ -57,9 +60,12 @@ export async function cutOver(steps: Cutover): Promise<void> {
     await steps.checkLock().catch((error: unknown) => {
       if (hasCode(error, "Conflict")) throw error;
     });
-    steps.note("the move has failed; returning to the Docker containers");
+    const isInterrupted = signals.isInterrupted();
+    steps.note(`the move ${isInterrupted ? "was interrupted" : "has failed"}; returning to the Docker containers`);
     const isAlone = !mayBeReleased || (await withdraw(steps));
     if (isAlone || !steps.sharesFiles) await startOld(steps);
+    // Ctrl-C also ends the programs that a step runs, whose failure is then no cause.
+    if (isInterrupted) throw interruption();
     // The outcome of the release, such as "it stays in place", no longer holds.
     throw hasProblems(thrown) ? new CliError(thrown.problems, { cause: thrown }) : thrown;
   }

@@ -45,6 +45,7 @@ import { publishedUrls, withAddresses } from "../../kubectl/manifests/urls.ts";
 import { printLine, printNote, printable } from "../../kubectl/objects/output.ts";
 import { type Progress, progressMode, timed } from "../../shared/progress.ts";
 import { realPath } from "../../shared/project-files.ts";
+import { announceOnInterrupt } from "../../shared/interrupt.ts";
 import { ensureBuilt } from "../../checkout/checkout.ts";
 import { localClusterOf } from "../../lab/local/api.ts";
 import { type MoveLock, lockMove } from "../move/lock.ts";
@@ -174,6 +175,9 @@ export async function deploy(access: Access, desired: DesiredState, options: Dep
     const { spec, postponed } = prepared!;
     const isMove = Boolean(desired.old?.length);
     const release = async (): Promise<() => Promise<void>> => {
+      using _state = announceOnInterrupt(
+        `the release may have begun in the cluster; see \`tri ps -n ${version.name}\``,
+      );
       const isPlanOnly = others.length + spec.readOnlyFolders.length + spec.restartServices.length === 0;
       const earlier = isPlanOnly && (await unchangedProject(client, plan));
       const submitted = earlier || (await submit(() => submitRelease(storeOf(client, version.name), version, spec)));
@@ -248,6 +252,7 @@ async function prepareRelease(
   options: DeployOptions,
   lock: MoveLock | undefined,
 ) {
+  using _state = announceOnInterrupt("nothing is released; run the command again to continue");
   const fills = await planFills(
     client,
     plan.version.name,

@@ -7,6 +7,7 @@ import type { Change } from "../../kubectl/manifests/apply.ts";
 import { printLine, printable } from "../../kubectl/objects/output.ts";
 import { cliError } from "../../shared/errors/problem.ts";
 import type { Progress } from "../../shared/progress.ts";
+import { announceOnInterrupt } from "../../shared/interrupt.ts";
 import { type Cutover, cutOver } from "../move/cutover.ts";
 import { checkMountedFolders, namesLostOnCluster } from "../move/host-names.ts";
 import { closingPorts } from "../move/local-cluster.ts";
@@ -54,6 +55,7 @@ export async function moveIn(client: ApiClient, move: Move): Promise<void> {
   const planned = runningAmong(await read());
   const notes = serviceContainers(planned).flatMap((one) => leftBehind(one, move));
   checkMountedFolders(planned, namesLostOnCluster(planned, objects.map(podSpecOf)));
+  using _state = announceOnInterrupt("the move is cancelled, and the Docker containers still run");
   progress.note(`${name} is running under Docker; preparing its images and volumes on the nodes`);
   await warmUp(client, name, objects, move.timeoutMs);
   for (const line of notes) progress.note(printable(line));

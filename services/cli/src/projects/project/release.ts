@@ -9,13 +9,15 @@ import { CliError, type Problem, cliError } from "../../shared/errors/problem.ts
 import type { ManifestObject } from "../../kubectl/manifests/parse.ts";
 import { RETRY_MS, isTransient, waitFor } from "../../kubectl/objects/follow.ts";
 import { printLine, printNote } from "../../kubectl/objects/output.ts";
-import { onInterrupt } from "../../shared/interrupt.ts";
+import { interruptHandled, interruptible } from "../../shared/interrupt.ts";
 import { isVerbose, progressMode } from "../../shared/progress.ts";
+import { cancelRelease } from "./cancel.ts";
 import { type Row, createTree } from "./progress/tree.ts";
 
 /** Sends an idempotent request for a Project, and repeats it while a server fails over. */
 export async function submit(request: () => Promise<Project>): Promise<Project> {
   const retryIf = (error: unknown): boolean => isTransient(error) || hasCode(error, "Unknown");
+  await interruptHandled();
   return retryUntil(request, { intervalMs: RETRY_MS, timeoutMs: ACCEPT_MS, retryIf });
 }
 
@@ -69,7 +71,7 @@ export function followRelease(
   readUrls?: () => Promise<UrlsOf>,
 ): Promise<void> {
   const state = `the release continues in the cluster; see \`tri ps -n ${submitted.metadata.name}\``;
-  return reportingInterrupt(state, async () => {
+  const work = async (): Promise<void> => {
     let last = "";
     const applied = await follow(client, submitted, ({ status: { phase, message = "" } = {} }) => {
       // The steps of a backup or a restore.
@@ -79,7 +81,8 @@ export function followRelease(
     const hasFailed = Boolean(applied.status?.problems?.length);
     const urlsOf = waits && !hasFailed ? await readUrls?.() : undefined;
     if (waits || hasFailed) await awaitRelease(client, submitted, applied, manifests, urlsOf ?? (() => []));
-  });
+  };
+  return interruptible(state, work, () => cancelRelease(client, submitted));
 }
 
 /** Shows a release until it has ended, and throws unless it has succeeded. `manifests` locate its problems. */
@@ -153,10 +156,4 @@ export function locatedProblem(
   // The lines around the name of a service do not show why it has failed.
   const place = id === "not-ready" && typeof found === "object" ? { ...found, text: "" } : found;
   return { id: Object.hasOwn(CATALOGUE, id) ? (id as ErrorId) : "not-ready", message: printable(message), place, fix };
-}
-
-/** Prints `state` if the process is interrupted during `work`. The signal then has its usual effect. */
-export async function reportingInterrupt<T>(state: string, work: () => Promise<T>): Promise<T> {
-  using _report = onInterrupt(() => printNote(`\ninterrupted: ${state}`));
-  return await work();
 }

@@ -32,9 +32,10 @@ import { printLine } from "../../kubectl/objects/output.ts";
 import { type Target, nameOf } from "../../kubectl/objects/resolve.ts";
 import { ignoreForbidden } from "../../kubectl/objects/scope.ts";
 import { createProgress } from "../../shared/progress.ts";
+import { interruptible } from "../../shared/interrupt.ts";
 import { MOVE_LEASE } from "../move/lock.ts";
 import { claimOrigin } from "./origin.ts";
-import { follow, locatedProblem, reportingInterrupt, submit } from "./release.ts";
+import { follow, locatedProblem, submit } from "./release.ts";
 import { deleteFolderVolumes, describeKept } from "./storage.ts";
 
 const objectsOf = (targets: readonly Target[]): KubeObject[] => targets.map(({ object }) => object);
@@ -129,9 +130,7 @@ async function requestRemoval(
     message: outcome = "",
     problems = [],
   } = (
-    await reportingInterrupt("the removal continues in the cluster", () =>
-      follow(client, submitted, () => !wait, deadline),
-    )
+    await interruptible("the removal continues in the cluster", () => follow(client, submitted, () => !wait, deadline))
   ).status!;
   if (phase === "Failed")
     throw new CliError(

@@ -5,7 +5,7 @@ import { BUSYBOX_IMAGE, COPY_LABEL } from "@trireme/contracts";
 import { oneOffProblems } from "@trireme/release";
 import { type Access, ignoreNotFound } from "../../shared/access/access.ts";
 import { cliError } from "../../shared/errors/problem.ts";
-import { SIGNALS } from "../../shared/interrupt.ts";
+import { onInterrupt } from "../../shared/interrupt.ts";
 import { waitFor } from "../../kubectl/objects/follow.ts";
 import { printable } from "../../kubectl/objects/output.ts";
 import { type Streams, exec } from "../../kubectl/pods/exec.ts";
@@ -85,10 +85,7 @@ export async function withCopyPod<T>(
     await waitUntilGone(client, earlier);
   }
   let pod = await pods.create(wanted);
-  const interrupt = (signal: NodeJS.Signals): void => {
-    void Promise.allSettled([remove(pod)]).then(() => process.kill(process.pid, signal));
-  };
-  for (const signal of SIGNALS) process.once(signal, interrupt);
+  using _cleanUp = onInterrupt(() => remove(pod));
   const run: RunScript = async (script, streams) => {
     const text = { stdout: "", stderr: "" };
     const keep = (key: keyof typeof text) => (data: Buffer) => {
@@ -114,7 +111,6 @@ export async function withCopyPod<T>(
   } finally {
     // The pod exits by itself if this fails, and the failure must not replace the result of the copy.
     await Promise.allSettled([remove(pod)]);
-    for (const signal of SIGNALS) process.off(signal, interrupt);
   }
 }
 

@@ -11,11 +11,12 @@ import {
 import { reasonOf } from "@trireme/base";
 import { sh } from "@trireme/diagnosis";
 import { COPY_LABEL, IMPORT_STAGING, IMPORT_STATE, type ReplaceRequest, UPLOAD_FOR } from "@trireme/contracts";
-import { awaitRequest, submitRequest } from "@trireme/operations";
+import { awaitRequest, runRequest, submitRequest } from "@trireme/operations";
 import { cliError } from "../../shared/errors/problem.ts";
 import { printable } from "../../kubectl/objects/output.ts";
 import { write } from "../../kubectl/pods/channels.ts";
 import type { Progress } from "../../shared/progress.ts";
+import { announceOnInterrupt, interruptible } from "../../shared/interrupt.ts";
 import { type ClaimRef, type RunScript, copyPod, waitUntilGone, withCopyPod } from "./copy-pod.ts";
 import type { Destination, Source } from "./endpoints.ts";
 import { decode, metered } from "./entries.ts";
@@ -60,11 +61,11 @@ export async function importVolume(
   };
   const upload = async (run: RunScript, pod: Pod): Promise<number> => {
     const bytes = await send(claim, source, progress, (stdin) => run(UPLOAD, { stdin }));
-    await submitRequest(claim, { ...requestOf(pod), isUploaded: true });
-    await awaitRequest(claim, requestOf(pod), (line) => progress.note(line));
+    await runRequest(claim, { ...requestOf(pod), isUploaded: true }, (line) => progress.note(line), interruptible);
     return bytes;
   };
-  return withCopyPod(
+  using _state = announceOnInterrupt(`the import is cancelled, and volume ${claim.name} keeps its data`);
+  return await withCopyPod(
     claim,
     { metadata: { ...metadata, annotations: { [UPLOAD_FOR]: claim.name } }, spec },
     upload,

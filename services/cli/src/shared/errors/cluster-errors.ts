@@ -143,6 +143,13 @@ export const CLUSTER_ERRORS = {
       "files and folders below the requested path. Files that were copied before the error remain. " +
       "`tri volume import` keeps the data of a volume until all of its source has arrived.",
   },
+  interrupted: {
+    code: "Conflict",
+    title: "the command was interrupted",
+    fix: "run the command again",
+    details:
+      "Ctrl-C cancels a request that has changed nothing yet. A move from Docker returns to the Docker containers.",
+  },
   "backup-failed": {
     code: "InternalError",
     title: "a backup could not be written or read",

@@ -161,6 +161,18 @@ it("restores one set on all nodes, and one undo returns every volume", () => {
   ]);
 });
 
+it.each([
+  ["Preparing", "Cancelled", "live"],
+  ["Stopping", "Cancelled", "live"],
+  ["Switching", "Succeeded", "2"],
+])("a cancellation in the step %s ends as %s, on all volumes", (step, outcome, data) => {
+  const world = new World().request();
+  world.run(() => world.outcome === step);
+  const [restore] = world.restores;
+  Object.assign(restore!.metadata, x.cancelPatch(restore!).body.metadata);
+  expect([world.run().outcome, world.usable]).toEqual([outcome, [data, data]]);
+});
+
 it("never offers old and restored volumes together, in any order of the steps and with any fault", () => {
   const act = fc.constantFrom("coordinate", "bind", "work", "coordinate", "bind", "work");
   const steps = fc.array(fc.tuple(act, fc.constantFrom(...NAMES)), { minLength: 250, maxLength: 250 });

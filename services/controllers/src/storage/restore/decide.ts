@@ -12,6 +12,7 @@ import {
 } from "@trireme/api";
 import {
   type ReplaceRequest,
+  isCancelRequested,
   isRestoredBetween,
   phaseReportOf,
   phaseRule,
@@ -80,6 +81,9 @@ function prepare(observed: Observed, restore: ProjectRestore, first: ProjectRest
     return fail({ reason: "Expired", message: "the request is from before the restore of the cluster" });
   const gate = controllerOf(restore)?.kind === "Project" ? restoreGate(observed.project, metadata.name) : "Open";
   if (gate === "Cancelled") return fail({ reason: "Cancelled", message: "the release of this restore has ended" });
+  // In the step `Waiting`, a release deletes the workloads that differ, which a cancellation would not bring back.
+  if (isCancelRequested(restore) && stepOf(restore) !== "Waiting")
+    return fail({ reason: "Cancelled", message: "the restore was cancelled" });
   const parts = partsOf(observed, restore);
   if (isExpired(restore, observed.now) && (!status?.phase || parts.some(({ progress }) => !progress)))
     return fail({ reason: "Expired", message: "the restore did not start in time" });

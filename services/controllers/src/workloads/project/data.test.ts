@@ -1,4 +1,5 @@
 import type { KubeObject, ProjectBackupVolume, ProjectRestoreStatus, ProjectSpec } from "@trireme/api";
+import { cancelPatch } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import {
   BASELINE,
@@ -82,6 +83,18 @@ it("goes on without the volumes that are out of reach, and names them", () => {
   const empty = after({ ...lost, reason: "HolderUnavailable" });
   expect([checkpoint(empty)?.data, empty.status?.revisions?.at(-1)?.backup]).toEqual([{ type: "Done" }, undefined]);
   expect(result(after(lost, { name: "files", reason: "RepositoryUnusable" }))).toBe("Failed failed");
+});
+
+it("cancels a release during its backup, but not a later one", () => {
+  const state = releasing([task], { step: "Plan", data: { type: "Backup" } });
+  const after = (generation: number) => {
+    const { metadata } = cancelPatch({ metadata: { ...state.project.metadata, generation } }).body;
+    const project = { ...state.project, metadata: { ...state.project.metadata, ...metadata } };
+    return decideBackup({ ...state, project, request: { metadata: { name: "" }, spec: {} } }).status;
+  };
+  const { generation = 0 } = state.project.metadata;
+  expect(after(generation)).toMatchObject({ phase: "Interrupted", message: "nothing was applied" });
+  expect(after(generation - 1)).toBeUndefined();
 });
 
 it("stops the changed services only for the switch of a restore, and applies the old code only after it", () => {

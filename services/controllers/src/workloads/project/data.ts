@@ -12,7 +12,7 @@ import {
   type StatefulSet,
   podSpecOf,
 } from "@trireme/api";
-import { isOutOfReach } from "@trireme/contracts";
+import { isCancelRequested, isOutOfReach } from "@trireme/contracts";
 import { hasNewImage, hasOlderData, idOf, isTask, lastGoodRevision, runsAgain } from "@trireme/release";
 import { type Attempt, appliedObjects, decidePlan } from "./apply.ts";
 import { fail } from "./failure.ts";
@@ -101,6 +101,13 @@ function reject(state: InRelease, problem: ProjectProblem, outcome = "nothing wa
   return { status: finish(state, "Failed", outcome, change) };
 }
 
+/** A user has wanted this, so it is no failure. */
+function cancel(state: InRelease): Decision {
+  const { project } = state;
+  const problems = withProblems(project, [{ id: "interrupted", message: "the release was cancelled" }]);
+  return { status: finish(state, "Interrupted", "nothing was applied", { revisions: unapplied(project), problems }) };
+}
+
 /** The time for the data does not count against the timeout of the release. */
 const resumed = ({ release, now }: InRelease): Release => ({ ...release, data: { type: "Done" }, startedAt: now });
 
@@ -115,6 +122,7 @@ function statusOf<T extends ProjectBackup | ProjectRestore>({ request }: Awaitin
 
 /** A volume that is out of reach does not stop a release, which must work while a machine is down. */
 export function decideBackup(state: Awaiting<ProjectBackup>): Decision {
+  if (isCancelRequested(state.project) && !state.release.hasSuperseded) return cancel(state);
   const { phase, message, volumes = [] } = statusOf(state);
   if (phase !== "Succeeded" && phase !== "Failed") return { recheckMs: RECHECK_MS };
   const unsaved = phase === "Failed" ? volumes.filter(({ snapshot }) => !snapshot) : [];
@@ -144,7 +152,7 @@ function unsavedWarnings(unsaved: readonly ProjectBackupVolume[]): string[] {
 /** Deletes the workloads that change once the restore has nothing left to do but its switch. */
 export function decideRestore(state: Awaiting<ProjectRestore> & { readonly members: readonly KubeObject[] }): Decision {
   const { members, release } = state;
-  const { phase, step, message = "" } = statusOf(state);
+  const { phase, reason, step, message = "" } = statusOf(state);
   if (phase === "Succeeded") {
     const history = state.project.status?.revisions ?? [];
     const revisions = history.map((one) => (one === history.at(-1) ? { ...one, restored: true } : one));
@@ -152,6 +160,7 @@ export function decideRestore(state: Awaiting<ProjectRestore> & { readonly membe
   }
   const hasStopped = step === "Waiting" || step === "Switching";
   const stopped = "the services that differ are stopped; run the command again, or `tri up`";
+  if (reason === "Cancelled" && !hasStopped && !release.hasSuperseded) return cancel(state);
   if (phase === "Failed") {
     const problem = { id: "backup-failed", message: `the restore failed: ${message}` };
     return reject(state, problem, hasStopped ? stopped : "nothing was changed");

@@ -18,6 +18,7 @@ import { tryGet, tryGetText } from "../../../lab/local/api.ts";
 import { type ResolvedManifest, namespaceOf, pathOf } from "../../../kubectl/manifests/resolve.ts";
 import { failureOf, locatedProblem } from "../release.ts";
 import { type Row, createTree } from "./tree.ts";
+import { announceOnInterrupt } from "../../../shared/interrupt.ts";
 
 /** The interval between polls grows with the time waited. */
 const MIN_POLL_MS = 50;
@@ -44,6 +45,7 @@ export async function waitForServices(
   manifests: readonly ResolvedManifest[],
   options: WaitOptions,
 ): Promise<void> {
+  using _state = announceOnInterrupt("the services continue to start; see `tri ps`");
   let services: Tracked[] = manifests
     .filter(({ object }) => isRolledOut(object))
     .map((manifest) => ({ manifest, workload: manifest.object, state: UNKNOWN, isUpdate: false }));
