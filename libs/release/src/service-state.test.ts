@@ -1,7 +1,7 @@
 import type { KubeObject } from "@trireme/api";
 import { describe, expect, it } from "vitest";
 import { PRIMARY_LABELS, STANDBYS_LABEL, WARM_UP_SECONDS } from "@trireme/contracts";
-import { type Dependents, serviceState } from "./service-state.ts";
+import { type Dependents, isRunning, serviceState } from "./service-state.ts";
 
 describe("serviceState", () => {
   const template = (image: string, labels = {}) => ({ metadata: { labels }, spec: { containers: [{ image }] } });
@@ -171,5 +171,6 @@ describe("a database with standbys", () => {
     };
     const state = serviceState(set, { pods, replicaSets: [] } as unknown as Dependents, { mayLackStandby });
     expect(`${state.phase} / ${state.status}`).toBe(expected);
+    expect(isRunning(state)).toBe(state.phase === "ready");
   });
 });

@@ -55,7 +55,10 @@ interface Failure {
 
 interface Diagnosis {
   readonly phase: Phase;
+  /** A sentence for people. No code reads it. */
   readonly status: string;
+  /** What a ready service does. Undefined for a Job that has not completed. */
+  readonly activity?: "running" | "completed" | "stopped" | "paused";
   /** Set if the service is unlikely to start. It counts as failed once this state has lasted for `graceMs`. */
   readonly failure?: Failure | undefined;
   /** Replaces the usual advice after a failure. */
@@ -127,13 +130,15 @@ const NO_NODES = {
 } as const;
 const PHASES: readonly Phase[] = ["failing", "starting", "waiting"];
 
-const RUNNING = "Running";
-const COMPLETED = "Completed";
+const RUNNING = { phase: "ready", activity: "running", status: "Running" } as const;
+const COMPLETED = { phase: "ready", activity: "completed", status: "Completed" } as const;
+const STOPPED = { phase: "ready", activity: "stopped", status: "Stopped" } as const;
+const PAUSED = { phase: "ready", activity: "paused", status: "Paused" } as const;
 
 /** Whether a service is ready, and has neither completed nor been stopped. */
-export const isRunning = ({ status }: ServiceState): boolean => status === RUNNING;
+export const isRunning = ({ activity }: ServiceState): boolean => activity === "running";
 
-export const isCompleted = ({ status }: ServiceState): boolean => status === COMPLETED;
+export const isCompleted = ({ activity }: ServiceState): boolean => activity === "completed";
 
 /** Whether {@link serviceState} applies to an object. */
 export function isRolledOut({ apiVersion, kind = "" }: KubeObject): boolean {
@@ -168,9 +173,8 @@ function degradedState(database: KubeObject, dependents: Dependents, role: Role)
   const node = missing.find(isOnLostNode)?.spec.nodeName;
   const cause = `a standby is missing${node ? `: node ${node} is down` : ""}`;
   const current = currentPods(database, dependents);
-  if (serving.every((pod) => current.includes(pod))) return { phase: "ready", status: `Running, but ${cause}` };
-  if (role.mayLackStandby || role.isReturn)
-    return { phase: "ready", status: `Running, but not updated while ${cause}` };
+  if (serving.every((pod) => current.includes(pod))) return { ...RUNNING, status: `Running, but ${cause}` };
+  if (role.mayLackStandby || role.isReturn) return { ...RUNNING, status: `Running, but not updated while ${cause}` };
   return { phase: "starting", status: `Not updated while ${cause}`, fix: nodeFix(node) };
 }
 
@@ -224,11 +228,11 @@ function presentState(workload: KubeObject, pods: readonly Pod[], dependents: De
     return { ...counts, container, phase: "failing", status: "Exited with code 0", failure: ENDED_AT_ONCE };
   }
   if (wanted > 0 && pods.length === wanted && pods.every(isPodCompleted))
-    return { ...counts, ready: wanted, phase: "ready", status: COMPLETED };
+    return { ...counts, ...COMPLETED, ready: wanted };
   // Otherwise each run of a worker would count as a start, and postpone the failure of the other services.
   if (wanted > 0 && pods.filter(worksInRuns).length === wanted && surplus <= 0 && worst?.failure === undefined)
-    return { ...counts, ready: wanted, phase: "ready", status: RUNNING };
-  if ((workload as Deployment).spec.paused === true) return { ...counts, phase: "ready", status: "Paused" };
+    return { ...counts, ...RUNNING, ready: wanted };
+  if ((workload as Deployment).spec.paused === true) return { ...counts, ...PAUSED };
   const isDone = rolloutState(kind, workload) === undefined && worst === undefined;
   if (standbyCountOf(workload) > 0 && wanted > 0) {
     const hasPrimary = pods.filter(isPodReady).some(isPrimary);
@@ -236,7 +240,7 @@ function presentState(workload: KubeObject, pods: readonly Pod[], dependents: De
     const degraded = isDone ? undefined : degradedState(workload, dependents, role);
     if (degraded !== undefined) return { ...counts, ...degraded };
   }
-  if (isDone) return { ...counts, phase: "ready", status: counts.desired === 0 ? "Stopped" : RUNNING };
+  if (isDone) return { ...counts, ...(counts.desired === 0 ? STOPPED : RUNNING) };
   const rejected = findCondition((workload as Deployment).status, "ReplicaFailure", "True");
   if (rejected !== undefined) return { ...counts, ...diagnoseRejection(workload, rejected.message ?? "") };
   const all = allPods(workload, dependents);
@@ -305,7 +309,7 @@ function traitsOf(workload: KubeObject): Pick<ServiceState, "startMs" | "writesA
 /** A running Job counts as ready, because it may run forever, unless another service awaits its completion. */
 function jobState(job: Job, pods: readonly Pod[], worst: Diagnosis | undefined, isAwaited: boolean): ServiceState {
   const counts = { ready: job.status?.succeeded ?? 0, desired: job.spec.completions ?? 1 };
-  if (isConditionTrue(job.status, "Complete")) return { ...counts, phase: "ready", status: COMPLETED };
+  if (isConditionTrue(job.status, "Complete")) return { ...counts, ...COMPLETED };
   if (job.spec.suspend === true) return { ...counts, phase: "ready", status: "Suspended" };
   const failed = findCondition(job.status, "Failed", "True");
   if (failed) return { ...counts, status: jobFailure(job, pods), ...worst, phase: "failing", failure: FINAL };

@@ -54,9 +54,9 @@ export function Outcome({
   return <StatusLabel status={{ tone, label: printable(text ?? outcome ?? (isRunning ? "running" : "unknown")) }} />;
 }
 
-function describeRelease({ cause, revision, rollback }: ProjectRevision): string {
+function describeRelease({ restored, revision, rollback }: ProjectRevision): string {
   if (!rollback) return `released revision ${revision} of`;
-  return `rolled back ${cause.endsWith("with data") ? "code and data " : ""}to revision ${revision} of`;
+  return `rolled back ${restored ? "code and data " : ""}to revision ${revision} of`;
 }
 
 /** One change, or the whole `entry` that starts with it. */

@@ -17,6 +17,7 @@ import {
   commitOf,
   hasOlderData,
   holdingsBefore,
+  isCompleted,
   isPartOf,
   isRolledOut,
   isRunning,
@@ -68,11 +69,9 @@ export function isProven(planned: readonly Attempt[], live: Live, servers: reado
   return planned.every(({ object, before, after, result }) => {
     if (before === undefined || !isRolledOut(before)) return result === "unchanged";
     const isApplied = result === "unchanged" || (after !== undefined && stamp(before) === stamp(after));
-    const expected = (object as Deployment).spec.replicas === 0 ? ["Stopped"] : ["Running", "Completed"];
-    return (
-      isApplied &&
-      expected.includes(serviceState(before, live, { isServer: servers.includes(before.metadata.name) }).status)
-    );
+    const state = serviceState(before, live, { isServer: servers.includes(before.metadata.name) });
+    if ((object as Deployment).spec.replicas === 0) return isApplied && state.activity === "stopped";
+    return isApplied && (isRunning(state) || isCompleted(state));
   });
 }
 

@@ -262,8 +262,8 @@ function decideReady(probed: Probed, tracked: readonly Tracked[]): Decision {
     const found = tracked.find(({ workload }) => idOf(workload) === idOf(object));
     if (found === undefined) return waiting.includes(object.metadata.name);
     const isHeld =
-      found.state.status === "Paused" ||
-      (found.state.status === "Stopped" && (object as Deployment).spec.replicas !== 0);
+      found.state.activity === "paused" ||
+      (found.state.activity === "stopped" && (object as Deployment).spec.replicas !== 0);
     return !isHeld || !release.changed.includes(object.metadata.name);
   };
   const unproven = version.objects.filter((one) => release.stamps?.[idOf(one)] !== undefined && !hasRun(one));
