@@ -3,7 +3,7 @@
  * test/e2e/operations/patroni.test.ts runs it with PostgreSQL.
  */
 import { execFileSync, spawnSync } from "node:child_process";
-import { chmodSync, mkdtempSync, readdirSync, rmSync } from "node:fs";
+import { chmodSync, mkdtempSync, readFileSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { afterAll, beforeAll, beforeEach, expect, it } from "vitest";
 import { ARCHITECTURES } from "../images/image.ts";
@@ -116,32 +116,104 @@ print(sql["password"], rest["password"])`);
   expect(output).toMatch(/^secret [0-9a-f]{64}\n$/);
 });
 
+const STANDBYS = readFileSync(`${import.meta.dirname}/testing/standbys.py`, "utf8");
+/** Returns the lines that a script prints about the standbys of that file. */
+const elect = (script: string): string[] =>
+  python(STANDBYS + script)
+    .split("\n")
+    .slice(0, -1);
+
 /** Patroni's record of the voters, and the timeline and WAL position of each member that runs. */
 type Election = [sync: object, running: Record<string, [number | null, number]>];
 
-/** Returns who may take the lock in each of these, by Patroni's own code. */
-function winners(...elections: Election[]): string[] {
-  const output = python(`
-import json, member
-from patroni.dcs import Cluster, ClusterConfig, Member, Status, SyncState
-member.logging.disable()
-config = ClusterConfig.from_node(1, json.dumps(member.SHARED))
-def request(peer, **_):
-    timeline, position = running[peer.name]
-    return Fake(data=json.dumps({"timeline": timeline, "xlog": {"replayed_location": position}}).encode())
-def wins(name):
-    postgresql = Fake(name=name, cancellable=None, supports_multiple_sync=True, is_primary=lambda: False,
-        replica_cached_timeline=lambda _: running[name][0], last_operation=lambda: running[name][1])
-    ha = member.Ha(Fake(postgresql=postgresql, dcs=Fake(failsafe=None, ttl=25), watchdog=Fake(is_healthy=True),
-        request=request, nofailover=False, failover_priority=1))
-    members = [Member(1, one, None, {"api_url": one}) for one in running]
-    ha.cluster = Cluster("1", config, None, Status.empty(), members, None, SyncState.from_node(1, sync), None, None)
-    member.global_config.update(ha.cluster)
-    return ha.is_healthiest_node()
-for sync, running in json.loads('${JSON.stringify(elections)}'):
-    print(*filter(wins, running))`);
-  return output.split("\n").slice(0, -1);
-}
+/** Returns who may take the lock in each of these, by Patroni's own code, once all have seen it expire. */
+const winners = (...elections: Election[]): string[] =>
+  elect(`
+for store.sync, members in json.loads('${JSON.stringify(elections)}'):
+    running.clear()
+    for name, (timeline, position) in members.items():
+        Standby(name, position, timeline).cycle()
+    print(*(name for name in members if running[name].cycle()))`);
+
+it("stops receiving before it compares, and counts no vote of a standby that still receives", () => {
+  const found = elect(`
+one, two = streaming(100, 100)
+print(one.cycle(), one.source, two.source)
+two.position = 200
+print(one.cycle(), two.cycle(), two.source)`);
+  expect(found).toEqual(["False None db-0", "False True None"]);
+});
+
+it("needs the vote of each of three standbys, and none if it is the only one that acknowledges", () => {
+  const found = elect(`
+store.sync = {"leader": "db-0", "sync_standby": "db-1,db-2,db-3", "quorum": "2"}
+print(*(one.cycle() for one in streaming(100, 100, 100)))
+store.sync = {"leader": "db-0", "sync_standby": "db-1", "quorum": "0"}
+print(*(one.cycle() for one in streaming(100, 100, 100)[1::-1]))`);
+  expect(found).toEqual(["False False True", "False True"]);
+});
+
+it("follows a primary that renews its lock again, and its vote ends with that", () => {
+  const found = elect(`
+one, two = streaming(100, 100)
+two.cycle()
+vote = two.status()
+renew()
+two.cycle(is_expired=False)
+two.status = lambda: vote
+print(two.source, one.cycle())`);
+  expect(found).toEqual(["db-0 False"]);
+});
+
+it("keeps its vote through a restart and a failsafe check, until the lock changes", () => {
+  const found = elect(`
+one, two = streaming(100, 100)
+two.cycle()
+two = Standby("db-2", 100)
+two.cycle(is_expired=False)
+check = {"name": "db-0", "conn_url": "", "api_url": ""}
+print(two.ha.update_failsafe(check), two.source, one.cycle())
+two.ha._failsafe.update(check)
+for holder in (None, "db-1"):
+    if holder:
+        renew(holder)
+    two.cycle()
+    print(two.source)
+two.cycle(is_expired=False)
+print(two.source)`);
+  const refusal = "The lock was not renewed, and this standby has stopped receiving";
+  expect(found).toEqual([`${refusal} None True`, "None", "None", "db-1"]);
+});
+
+it("counts a standby only with all the WAL on its disk", () => {
+  const found = elect(`
+one, two = streaming(100, 50)
+two.is_replaying = True
+print(two.cycle(), one.cycle())
+two.position, two.is_replaying = 200, False
+print(two.cycle(), one.cycle())
+two.position = 50
+print(one.cycle())`);
+  expect(found).toEqual(["False False", "True False", "False"]);
+});
+
+it("promotes a requested candidate only with the votes, and another standby if that is ahead", () => {
+  const found = elect(`
+request_candidate("db-1")
+for positions in ((100, 100), (100, 200)):
+    one, two = streaming(*positions)
+    print(one.cycle(), two.cycle(), one.cycle())`);
+  expect(found).toEqual(["False False True", "False True False"]);
+});
+
+it("counts a standby with the kit of 0.5.0 once it has seen the lock expire and does not stream", () => {
+  const found = elect(`
+one, two = streaming(200, 100)
+for state in ({}, {"cluster_unlocked": True, "replication_state": "streaming"}, {"cluster_unlocked": True}):
+    two.status = lambda: {"timeline": 1, "xlog": {"replayed_location": 100}, **state}
+    print(one.cycle())`);
+  expect(found).toEqual(["False", "False", "True"]);
+});
 
 it("elects no former primary whose WAL is longer, but of an earlier timeline", () => {
   const sync = { leader: "db-1", sync_standby: "db-2", quorum: "0" };

@@ -4,6 +4,7 @@ from patroni.dcs.kubernetes import K8sClient, Kubernetes, KubernetesError, Objec
 from patroni.ha import Ha
 from urllib3.exceptions import ReadTimeoutError
 
+from election import is_revoked
 from override import override
 from settings import ACCOUNT
 
@@ -69,8 +70,11 @@ def attempt_to_acquire_leader(original, self):
 def update_failsafe(original, self, leader):
     """
     A primary whose lock has expired and whose pod is gone or not ready gets no clients. If a standby reads that in the
-    API, the outage is the primary's own, and failsafe would keep it from being replaced.
+    API, the outage is the primary's own, and failsafe would keep it from being replaced. Nor may a primary go on
+    that this standby no longer follows.
     """
+    if is_revoked(self):
+        return "The lock was not renewed, and this standby has stopped receiving"
     cluster = self.dcs.cluster
     if cluster and cluster.is_unlocked():
         pod = self.dcs._pods.get(leader["name"])

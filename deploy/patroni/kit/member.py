@@ -13,11 +13,11 @@ from patroni.__main__ import Patroni
 from patroni.api import RestApiHandler
 from patroni.config import Config
 from patroni.daemon import abstract_main
-from patroni.ha import Ha
 from patroni.postgresql.config import ConfigHandler
 from patroni.postgresql.sync import SyncHandler
 
 import data
+import election
 import lock
 import settings
 import wal
@@ -42,6 +42,7 @@ class Member(Patroni):
         self.has_led = False
         self.altered = None
         super().__init__(config)
+        election.await_renewal(self.ha)
         threading.Thread(target=self.supervise, daemon=True).start()
         DiskWatchdog(self).start()
 
@@ -161,26 +162,6 @@ def get_server_parameters(original, self, config):
 def set_synchronous_standby_names(original, self, names, count=None):
     """Despite strict mode, Patroni 4.0 would let the last member that stopped lead without synchronous standbys."""
     original(self, names, max(count or 0, global_config.min_synchronous_nodes) or count)
-
-
-@override(Ha)
-def fetch_nodes_statuses(original, self, members):
-    """
-    Patroni's election compares only positions in the WAL. That of a former primary can be the highest, although it
-    lacks the commits of its successor: its crash recovery alone skips up to 16 MB. So the later timeline is ahead.
-    """
-    statuses = original(self, members)
-    if not self.cluster.is_unlocked():
-        return statuses
-    own = self.state_handler.replica_cached_timeline(None) or 0
-
-    def position(status):
-        """The position 0 gives no vote."""
-        if not status.timeline or not status.wal_position:
-            return 0
-        return status.wal_position if status.timeline == own else 2**64 if status.timeline > own else 1
-
-    return [status._replace(wal_position=position(status)) for status in statuses]
 
 
 def without_repeats():

@@ -85,6 +85,8 @@ def server_parameters(given):
         "max_replication_slots": max(int(found["max_replication_slots"]), 10),
         "hot_standby": "on",
         "wal_log_hints": "on",
+        # A vote depends on a wait event, which version 13 reports only with this.
+        "track_activities": "on",
         # Commits wait until a standby has connected to a new primary.
         "wal_retrieve_retry_interval": "1s",
     }

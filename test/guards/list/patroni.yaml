@@ -22,3 +22,25 @@
     - it: does not mark the data of a standby that restarts
       code: '[ ! -s "$PGDATA/PG_VERSION" ] && '
       without: ""
+- file: deploy/patroni/kit/election.py
+  destroys: the acknowledged commits that a new primary lacks, which the other members rewind
+  test: deploy/patroni/kit.component.test.ts
+  guards:
+    - it: counts no vote of a standby that still receives
+      code: " if has_voted(status, self.revoked_record) else 0"
+      without: ""
+    - it: its vote ends with that
+      code: ' and vote["lock"] == record'
+      without: ""
+    - it: keeps its vote through a restart
+      code: " and record != self.revoked_record"
+      without: ""
+    - it: keeps its vote through a restart
+      code: ' and leader.name == record.get("leader")'
+      without: ""
+    - it: only with all the WAL on its disk
+      code: ' and vote["position"] <= status.wal_position'
+      without: ""
+    - it: promotes a requested candidate only with the votes
+      code: " and self._is_healthiest_node(self.cluster.members)"
+      without: ""
