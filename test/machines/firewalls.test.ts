@@ -16,10 +16,10 @@ const IPV6 = { lab: "2001:db8::1", a: "2001:db8::11" };
 /** A port on which the user's own service listens. No firewall allows it. */
 const OWN_PORT = 9999;
 
-const object = (apiVersion: string, kind: string, name: string, spec: object): object => ({
+const object = (apiVersion: string, kind: string, name: string, spec: object, annotations = {}): object => ({
   apiVersion,
   kind,
-  metadata: { name, labels: { app: name } },
+  metadata: { name, labels: { app: name }, annotations },
   spec,
 });
 const pod = (name: string, nodeName: string, port: object = {}): object =>
@@ -27,8 +27,8 @@ const pod = (name: string, nodeName: string, port: object = {}): object =>
     nodeName,
     containers: [{ name, image: IMAGE, ports: [{ containerPort: 8080, ...port }] }],
   });
-const service = (name: string, type: string, port: object): object =>
-  object("v1", "Service", name, { type, selector: { app: name }, ports: [{ targetPort: 8080, ...port }] });
+const service = (name: string, type: string, port: object, annotations = {}): object =>
+  object("v1", "Service", name, { type, selector: { app: name }, ports: [{ targetPort: 8080, ...port }] }, annotations);
 const backend = { service: { name: "far", port: { number: 80 } } };
 
 const OBJECTS = [
@@ -36,7 +36,7 @@ const OBJECTS = [
   pod("near", "a", { hostPort: 8091 }),
   pod("far", "c"),
   pod("isolated", "a"),
-  service("near", "LoadBalancer", { port: 8081 }),
+  service("near", "LoadBalancer", { port: 8081 }, { "trireme.dev/ipv6-ports": "8081" }),
   service("far", "NodePort", { port: 80, nodePort: 30_080 }),
   service("isolated", "NodePort", { port: 80, nodePort: 30_081 }),
   object("networking.k8s.io/v1", "NetworkPolicy", "isolated", { podSelector: { matchLabels: { app: "isolated" } } }),
@@ -90,7 +90,10 @@ const TCP = "timeout 3 bash -c 'echo >/dev/tcp/TARGET'";
 /** Returns the connections with an unexpected outcome. Without `isFiltered`, only Trireme closes anything. */
 async function surprises(isFiltered: boolean): Promise<string[]> {
   const filtered = (...targets: string[]): string[] => (isFiltered ? targets : []);
-  const published = [80, 8081, 30_080].flatMap((port) => [`${a.address}:${port}`, `[${IPV6.a}]:${port}`]);
+  const published = [80, 8081, 30_080].map((port) => `${a.address}:${port}`);
+  // Each firewall allows port 80, and none the other port that is published over IPv6.
+  const relayed = `[${IPV6.a}]:8081`;
+  const openOnIpv6 = [`[${IPV6.a}]:80`, ...(isFiltered ? [] : [relayed])];
   const fromPod = probes(
     "timeout 3 nc TARGET -e true",
     [
@@ -110,8 +113,14 @@ async function surprises(isFiltered: boolean): Promise<string[]> {
     lab.ok(
       probes(
         HTTP,
-        [...published, `${a.address}:8091`, `${c.address}:8081`, `https://${c.address}`],
-        [`${a.address}:30081`, `${ips["near"]}:8080`, `${ips["service"]}:8081`],
+        [...published, ...openOnIpv6, `${a.address}:8091`, `${c.address}:8081`, `https://${c.address}`],
+        [
+          `${a.address}:30081`,
+          `${ips["near"]}:8080`,
+          `${ips["service"]}:8081`,
+          `[${IPV6.a}]:30080`,
+          ...filtered(relayed),
+        ],
       ),
     ),
     lab.ok(
@@ -226,6 +235,12 @@ describe("ufw", () => {
     await a.ok(`ufw delete ${rules[0]} && ufw route delete deny from ${lab.address}`);
   });
 
+  it("applies the user's rules for a port to IPv6 clients", async () => {
+    await a.ok("ufw allow 8081/tcp && ufw prepend deny 80/tcp");
+    expect(await lab.ok(probes(HTTP, [`[${IPV6.a}]:8081`], [`[${IPV6.a}]:80`]))).toBe("");
+    await a.ok("ufw delete allow 8081/tcp && ufw delete deny 80/tcp");
+  });
+
   it("passes them after a reload", async () => {
     await onEach([a, b, c], "ufw default reject incoming && ufw reload");
     await expectTraffic();
@@ -284,16 +299,19 @@ describe("nftables.service", () => {
 describe("firewalld", () => {
   it("passes the same traffic after its start and after a reload", async () => {
     await onEach([a, b], `${apt("firewalld")} && systemctl start firewalld`);
+    await a.ok("firewall-cmd --permanent --add-port=80/tcp && firewall-cmd --reload");
     await expectTraffic();
     await onEach([a, b], "firewall-cmd --reload");
     await expectTraffic();
   });
 
   it("follows a change of the cluster without losing the user's runtime configuration", async () => {
-    await a.ok(`firewall-cmd --add-port=${OWN_PORT}/tcp && tri delete service far`);
-    await within(WAIT_MS, "the port is closed", async () => {
+    await a.ok(`firewall-cmd --add-port=${OWN_PORT}/tcp`);
+    const spec = { externalTrafficPolicy: "Local", healthCheckNodePort: 30_082 };
+    await a.ok(`tri patch service near -p '${JSON.stringify({ spec })}'`);
+    await within(WAIT_MS, "the port of the health check is open", async () => {
       const rules = await a.ok("firewall-cmd --policy=trireme-host --list-rich-rules");
-      expect([rules.includes('"8081"'), rules.includes('"30080"')]).toEqual([true, false]);
+      expect([rules.includes('"30082"'), rules.includes("ipv6")]).toEqual([true, false]);
     });
     await a.ok(`firewall-cmd --query-port=${OWN_PORT}/tcp`);
   });

@@ -29,7 +29,7 @@ spec:
 ---
 apiVersion: v1
 kind: Service
-metadata: { name: web }
+metadata: { name: web, annotations: { trireme.dev/ipv6-ports: "8000" } }
 spec: { type: LoadBalancer, selector: { app: web }, ports: [{ port: 8000, targetPort: 8080, nodePort: 30080 }] }
 ---
 apiVersion: networking.k8s.io/v1

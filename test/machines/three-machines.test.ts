@@ -13,18 +13,21 @@ import { install } from "./release.ts";
 const DIR = "/var/lib/trireme/host";
 const STRANGER = "203.0.113.66";
 const NEIGHBOUR = "192.0.2.66";
+const STRANGER_IPV6 = "2001:db8::66";
 const PROMETHEUS = "192.0.2.1";
 const VIRTUAL_IP = "192.0.2.100";
 /** A host in a private network behind the first machine. */
 const PRIVATE = "10.0.0.5";
 
-const SITE = ["80/tcp", "443/tcp", "8000/tcp"];
+const SITE = ["80/tcp", "443/tcp", "8000/tcp", "8001/tcp", "8002/tcp"];
+const SITE_ON_IPV6 = ["80/tcp", "443/tcp", "8002/tcp"];
 const API = ["6443/tcp", "6444/tcp"];
 /** sshd, and the LLMNR of systemd-resolved. */
 const OF_OWNER = ["22/tcp", "5355/tcp"];
 
 const PROJECT = `services:
   web: { image: "trireme.local/hello:1", ports: ["8000:8080"], deploy: { mode: global }, x-trireme: { host: web.example } }
+  both: { image: "trireme.local/hello:1", ports: ["0.0.0.0:8001:8080", "[::]:8002:8080"] }
   db: { image: "trireme.local/hello:1", ports: ["127.0.0.1:5432:8080"] }`;
 const WITHOUT_POLICY = `{ apiVersion: v1, kind: Pod, metadata: { name: open },
   spec: { nodeName: a, containers: [{ name: open, image: "trireme.local/hello:1" }] } }`;
@@ -39,7 +42,8 @@ const agentPid = `$(grep -oP '"pid": ?\\K\\d+' ${DIR}/run/agent.pid)`;
 /** Returns the ports that nmap finds open. */
 async function nmap(source: string, address: string, options: string): Promise<string[]> {
   const timing = "--min-rate 300 --max-retries 2 --min-rtt-timeout 300ms --max-rtt-timeout 1s";
-  const report = await lab.ok(`nmap -n -Pn --send-ip -e switch -S ${source} ${timing} ${options} ${address}`);
+  const family = source.includes(":") ? "-6" : "-4";
+  const report = await lab.ok(`nmap ${family} -n -Pn --send-ip -e switch -S ${source} ${timing} ${options} ${address}`);
   expect(report).toMatch(/\([1-9]\d* hosts? up\)/);
   return report.match(/^\d+\/\w+(?= +open )/gm) ?? [];
 }
@@ -96,6 +100,7 @@ beforeAll(async () => {
   await lab.switch.allow(VIRTUAL_IP, "10.0.0.0/8");
   [a, b, c] = await Promise.all([lab.container("a"), lab.container("b"), lab.container("c")]);
   await lab.ok(`ip address add ${STRANGER}/32 dev switch; ip address add ${NEIGHBOUR}/24 dev switch`);
+  await lab.ok(`ip address add ${STRANGER_IPV6}/64 dev switch nodad`);
   await Promise.all([a, b, c].map(install));
   await Promise.all([a, b, c].map(provideWireguard));
   const addresses = [a, b, c].map(({ address }) => address);
@@ -130,6 +135,14 @@ it("responds to a stranger and a neighbour only at the site, the API and the own
   await waitUntilServing(VIRTUAL_IP);
   expect(await scan(STRANGER, a, VIRTUAL_IP)).toEqual([...SITE, ...API].toSorted());
   await expectHealthy();
+});
+
+it("responds to a stranger over IPv6 only at the site, at the ports on [::] and at the owner's", async () => {
+  const address = "2001:db8::11";
+  await a.ok(`ip address add ${address}/64 dev eth0 nodad`);
+  await eventually("the open ports", async () => {
+    expect(await scan(STRANGER_IPV6, a, address)).toEqual([...SITE_ON_IPV6, ...OF_OWNER].toSorted());
+  });
 });
 
 it("is closed after a flush of the rules, and its DNS and monitor also without any rules", async () => {

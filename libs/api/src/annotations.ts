@@ -179,6 +179,10 @@ export const DNS_ALIASES = annotation("trireme.dev/dns-aliases", "Service", "cli
  * its own pods, which then see the client's address.
  */
 export const HOST_IP = annotation("trireme.dev/host-ip", "Service", "client", "text", { clone: "keeps if published" });
+/** The TCP ports of the Service that the nodes also publish over IPv6, with their node ports, such as `80,443`. */
+export const IPV6_PORTS = annotation("trireme.dev/ipv6-ports", "Service", ["user", "client"], "list", {
+  clone: "keeps if published",
+});
 /** Set by admission for tenants: only the listed ports, if any, are also served on loopback. */
 export const LOOPBACK_PORTS = annotation("trireme.dev/loopback-ports", "Service", "apiserver", "list");
 /** With `least-busy`, pods with lower CPU usage receive more connections. */

@@ -62,7 +62,7 @@ afterAll(async () => {
 
 it("announces and grants devices, ulimits and sysctls", async () => {
   const host = "devices: [/dev/kmsg:/dev/log0:w], ulimits: {nofile: {soft: 1000, hard: 2000}}";
-  const web = `${SERVER}, user: root, ports: ["8496:8080"], ${host}, sysctls: {net.core.somaxconn: 777}`;
+  const web = `${SERVER}, user: root, ports: ["[::]:8496:8080"], ${host}, sysctls: {net.core.somaxconn: 777}`;
   const done = await apply(MAIN, `services:\n  web: {${web}, container_name: main_web}\n${EXTERNAL}`);
   expect(done).toMatchObject({ code: 0, stderr: expect.stringMatching(/reaches outside.*\n {2}web uses the devices/) });
   // Older versions of runc raise the soft limit of a command that they add to a container.

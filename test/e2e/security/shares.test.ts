@@ -124,7 +124,8 @@ beforeAll(async () => {
     });
     await deploy(tenant, "web", HELLO);
     const spec = { type: "LoadBalancer", selector: { app: "web" }, ports: [{ port, targetPort: 8080 }] };
-    await create(tenant, core(tenant, "services"), { metadata: { name: "web" }, spec });
+    const metadata = { name: "web", annotations: { "trireme.dev/ipv6-ports": String(port) } };
+    await create(tenant, core(tenant, "services"), { metadata, spec });
     await eventually("the port is published", async () =>
       expect(await curl(`[::1]:${port}`)).toMatchObject({ code: 0 }),
     );

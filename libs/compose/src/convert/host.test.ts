@@ -1,5 +1,5 @@
 import { type Deployment, type Service, ULIMITS } from "@trireme/api";
-import { DEVICES, HOST_IP, NETWORKS } from "@trireme/contracts";
+import { DEVICES, HOST_IP, IPV6_PORTS, NETWORKS } from "@trireme/contracts";
 import { describe, expect, it } from "vitest";
 import { projectOf } from "../../testing/project.ts";
 import { convert } from "../index.ts";
@@ -29,6 +29,15 @@ describe("ports", () => {
       ["127.0.0.1", "ClusterIP", undefined, [81]],
       ["10.0.0.1", "ClusterIP", ["10.0.0.1"], [81]],
     ]);
+  });
+
+  it.each([
+    ["81:1, 0.0.0.0:82:2", undefined],
+    ["81:1, '[::]:82:2', '[::]:83:3/udp', 83:3", "82"],
+    ["0.0.0.0:81:1, '[::]:81:1', {host_ip: '::', published: 82, target: 2}", "81,82"],
+  ])("are published over IPv6 only on request: %s", (ports, expected) => {
+    const { metadata } = converted(`ports: [${ports}]`).find("Service", "web-published")!;
+    expect(metadata.annotations?.[IPV6_PORTS]).toBe(expected);
   });
 
   it.each([

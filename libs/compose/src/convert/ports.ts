@@ -4,6 +4,7 @@ import {
   type BoundPort,
   HOST_IP,
   INGRESS_BINDINGS,
+  IPV6_PORTS,
   LOOPBACK,
   formatBoundPort,
   isLoopback,
@@ -22,6 +23,8 @@ export interface Port {
   readonly port: number;
   readonly protocol: string;
 }
+
+const ANY_IPV6 = "::";
 
 /** The default range of node ports. A load balancer on the nodes' addresses cannot use it. */
 const isNodePort = (port: number): boolean => port >= 30_000 && port <= 32_767;
@@ -68,6 +71,7 @@ export function publishPorts(context: Context, service: Service, taken: readonly
     return [];
   }
   const result: Binding[] = [];
+  const onIpv6: { name: string; port: number }[] = [];
   const objects = new Map<string, { address: string; spec: object; ports: Map<string, ServicePort> }>();
   for (const item of source.list("ports")) {
     const { port: target, protocol } = targetOf(item);
@@ -81,13 +85,16 @@ export function publishPorts(context: Context, service: Service, taken: readonly
     const bound = published === undefined ? undefined : { protocol: protocol.toLowerCase(), address, port: published };
     if (bound) checkAvailable(context, service, item, bound);
     const holder = bound && [...taken, ...result].find((one) => one.bound && overlaps(one.bound, bound));
-    if (holder?.service === pod.name && holder.target === target && holder.bound?.address === address) continue;
-    if (holder) item.fail(`the service ${holder.service} already publishes port ${published}`, "publish another port");
+    const isRepeated = holder?.service === pod.name && holder.target === target && holder.bound?.address === address;
+    if (holder && !isRepeated)
+      item.fail(`the service ${holder.service} already publishes port ${published}`, "publish another port");
 
     const isPrivate = isLoopback(item.given("host_ip")?.text ?? "");
     const { name, spec } = serviceFor(context, service, address, published, isPrivate);
-    const { ports } = objects.get(name) ?? objects.set(name, { address, spec, ports: new Map() }).get(name)!;
     const port = { port: published ?? target, protocol };
+    if (item.given("host_ip")?.text === ANY_IPV6 && protocol === "TCP") onIpv6.push({ name, port: port.port });
+    if (isRepeated) continue;
+    const { ports } = objects.get(name) ?? objects.set(name, { address, spec, ports: new Map() }).get(name)!;
     if (ports.has(portName(port))) continue;
     const optional = {
       nodePort: spec.type === "NodePort" ? published : undefined,
@@ -108,8 +115,9 @@ export function publishPorts(context: Context, service: Service, taken: readonly
   }
   const balancing = balancingOf(service);
   for (const [name, { address, ports, spec }] of objects) {
+    const ipv6 = [...new Set(onIpv6.filter((one) => one.name === name).map(({ port }) => port))].join(",");
     context.add("Service", name, service, {
-      annotations: { [HOST_IP]: address, ...balancing.annotations },
+      annotations: { [HOST_IP]: address, ...(ipv6 !== "" && { [IPV6_PORTS]: ipv6 }), ...balancing.annotations },
       spec: { ...spec, ...balancing.spec, selector: context.trafficSelector(pod), ports: [...ports.values()] },
     });
   }
@@ -139,8 +147,13 @@ function serviceFor(
 /** Returns the address of the nodes on which a port is published. */
 function addressOf({ isPortable, target }: Context, { note }: Service, item: Value): string {
   const written = item.given("host_ip");
-  if (written === undefined || written.text === ANY_ADDRESS || written.text === "::") return ANY_ADDRESS;
+  if (written === undefined || written.text === ANY_ADDRESS) return ANY_ADDRESS;
   const address = written.text;
+  if (address === ANY_IPV6) {
+    const families = targetOf(item).protocol === "TCP" ? "IPv4 as well as IPv6" : "IPv4 instead of IPv6";
+    note("ports", "adapted", `[${ANY_IPV6}]: published over ${families}`, item);
+    return ANY_ADDRESS;
+  }
   if (isLoopback(address)) {
     // The balancer of a local cluster listens on 127.0.0.1, and connects to the nodes' addresses.
     if (target === "local") return ANY_ADDRESS;

@@ -114,8 +114,11 @@ export interface Filter {
   readonly isLocked: boolean;
 }
 
-/** Returns the chains of a table that need Trireme's rules. */
+const isIpv6 = ({ name, tool }: Table): boolean => tool.startsWith("ip6") || name.startsWith("ip6 ");
+
+/** Returns the chains of a table that need Trireme's rules. No IPv6 packet has a mark. */
 export function filtersOf(table: Table): Filter[] {
+  if (isIpv6(table)) return [];
   return table.chains.flatMap((chain) => {
     const { dropsByPolicy, hook, rules } = chain;
     if (hook === undefined) return [];
@@ -134,6 +137,8 @@ export function filtersOf(table: Table): Filter[] {
 
 /** Renders the input of `nft -f` or `iptables-restore --noflush` that opens a table. Empty if it is open. */
 export function renderOpening(table: Table): string {
+  // Version 0.5.0 has opened these tables too.
+  if (isIpv6(table)) return renderRemoval(table);
   const closed = filtersOf(table).filter(({ isLocked, isOpen }) => !isOpen && !isLocked);
   return transaction(
     table,

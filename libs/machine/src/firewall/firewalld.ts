@@ -20,24 +20,15 @@ const FILES = [...Object.values(POLICIES).map(policyFile), SERVICE_FILE, ZONE_FI
 /** Exit code of firewall-cmd for an interface without a zone. */
 const NO_ZONE = 2;
 
-/** A rich rule that accepts. Its elements are in the order in which firewalld prints them. */
-interface RichRule {
-  readonly family: string;
-  readonly elements: readonly string[];
-}
+/** A rich rule that accepts IPv4 packets. Its elements are in the order in which firewalld prints them. */
+type RichRule = readonly string[];
 
 function richRules({ listeners, machines, podCidr }: ClusterTraffic): Record<keyof typeof POLICIES, RichRule[]> {
-  const from = (address: string, ...more: string[]): RichRule => ({
-    family: "ipv4",
-    elements: [`source address="${address}"`, ...more],
-  });
+  const from = (address: string, ...more: string[]): RichRule => [`source address="${address}"`, ...more];
   return {
     HOST: [
       ...[podCidr, ...machines].map((address) => from(address, 'service name="trireme"')),
-      ...listeners.map(({ family, port, protocol }) => ({
-        family,
-        elements: [`port port="${port}" protocol="${protocol}"`],
-      })),
+      ...listeners.map(({ port, protocol }) => [`port port="${port}" protocol="${protocol}"`]),
     ],
     ANY: [from(podCidr)],
   };
@@ -58,7 +49,7 @@ function writeIfChanged(path: string, text: string): boolean {
 
 function writePolicy(name: string, zone: string, rules: readonly RichRule[]): void {
   const lines = rules.map(
-    ({ elements, family }) => `<rule family="${family}">${elements.map((one) => `<${one}/>`).join("")}<accept/></rule>`,
+    (elements) => `<rule family="ipv4">${elements.map((one) => `<${one}/>`).join("")}<accept/></rule>`,
   );
   const zones = ['<ingress-zone name="ANY"/>', `<egress-zone name="${zone}"/>`];
   writeIfChanged(policyFile(name), xml("policy", ' priority="-84" target="CONTINUE"', [...zones, ...lines]));
@@ -89,7 +80,7 @@ export async function openFirewalld(traffic: ClusterTraffic): Promise<void> {
 
 async function updatePolicy(name: string, rules: readonly RichRule[]): Promise<void> {
   const policy = `--policy=${name}`;
-  const wanted = rules.map(({ elements, family }) => `rule family="${family}" ${elements.join(" ")} accept`);
+  const wanted = rules.map((elements) => `rule family="ipv4" ${elements.join(" ")} accept`);
   const present: string[] = (await runTool("firewall-cmd", [policy, "--list-rich-rules"])).match(/^rule .*/gm) ?? [];
   const changes = [
     wanted.filter((text) => !present.includes(text)).map((text) => `--add-rich-rule=${text}`),

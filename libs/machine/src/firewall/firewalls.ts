@@ -107,7 +107,7 @@ export async function findFirewalls(podCidr: string): Promise<Firewall[]> {
   const { hasFirewalld, hasMarks, tables } = await readRuleset();
   const found = tables.flatMap((table): Firewall[] => {
     const filters = filtersOf(table);
-    if (filters.length === 0 || /^ip6/.test(table.tool) || /^ip6 /.test(table.name)) return [];
+    if (filters.length === 0) return [];
     const isOpen = hasMarks && filters.every((filter) => filter.isOpen);
     return [{ name: nameOf(table), isOpen, command: allowPods(table, filters) }];
   });

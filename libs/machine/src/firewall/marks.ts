@@ -30,12 +30,8 @@ export interface ClusterTraffic {
   readonly machines: readonly Ipv4[];
   /** Ports of Services that are reachable from the outside, and are translated to their endpoints. */
   readonly published: readonly ProtocolPort[];
-  /** Ports on which the node itself listens for clients from the outside. */
-  readonly listeners: readonly Listener[];
-}
-
-export interface Listener extends ProtocolPort {
-  readonly family: "ipv4" | "ipv6";
+  /** Ports on which the node itself listens for IPv4 clients from the outside. */
+  readonly listeners: readonly ProtocolPort[];
 }
 
 /** Renders the transaction that replaces the table. */
@@ -45,6 +41,8 @@ export function renderMarks({ listeners, machines, podCidr, published, serviceCi
   );
   const hooked = (hook: string, ...rules: string[]): string[] => [
     `chain mark-${hook} { type filter hook ${hook} priority ${MARK_PRIORITY.set};`,
+    // IPv6 clients are not translated, so the user's denials of translated connections would not match them.
+    "meta nfproto ipv6 accept",
     ...rules,
     "}",
     // A tunnel would pass the mark on to the packets that it carries.
@@ -58,17 +56,11 @@ export function renderMarks({ listeners, machines, podCidr, published, serviceCi
   // Cluster IPs are not published, although a neighbour can route packets for them to this machine.
   const translated = `ct status dnat ct original ip daddr != ${serviceCidr}`;
   const toPublished = `${translated} meta l4proto { tcp, udp } meta l4proto . ct original proto-dst @published`;
-  const families = ["ipv4", "ipv6"] as const;
   return renderTable(MARK_TABLE, [
     renderSet("machines", "ipv4_addr", machines),
     portSet("ports", OPEN_PORTS),
     portSet("published", published),
-    ...families.map((name) =>
-      portSet(
-        `listeners-${name}`,
-        listeners.filter(({ family }) => family === name),
-      ),
-    ),
+    portSet("listeners", listeners),
     ...hooked(
       "input",
       `ip saddr @machines ${toOpenPort} ${internal}`,
@@ -79,7 +71,7 @@ export function renderMarks({ listeners, machines, podCidr, published, serviceCi
       `ct direction reply ip saddr ${podCidr} ${internal}`,
       `ct direction reply ip saddr @machines ${fromOpenPort} ${internal}`,
       `${toPublished} ${external}`,
-      ...families.map((name) => `meta nfproto ${name} meta l4proto . th dport @listeners-${name} ${external}`),
+      `meta l4proto . th dport @listeners ${external}`,
     ),
     ...hooked(
       "forward",

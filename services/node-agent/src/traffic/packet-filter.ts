@@ -1,4 +1,4 @@
-import { type NetworkPolicy, type Node, type Pod, type Service, internalIpv4, parseIpv4 } from "@trireme/api";
+import { type Node, type Pod, type Service, internalIpv4, parseIpv4 } from "@trireme/api";
 import type { Clock } from "@trireme/base";
 import type { Informer } from "@trireme/controller";
 import type { ClusterSettings } from "@trireme/contracts";
@@ -20,7 +20,6 @@ import type { LiveConfig } from "../cluster/live-config.ts";
 import type { RuntimeIndex } from "../runtime/runtime-index.ts";
 import type { PolicyEnforcer } from "./policy/enforcer.ts";
 import { POLICY_TABLE } from "./policy/render.ts";
-import { ipv6Ports } from "./proxy/ipv6-ports.ts";
 import { TABLE as PROXY_TABLE } from "./proxy/render.ts";
 import { type BridgePorts, PORTS_TABLE } from "./network/bridge-ports.ts";
 import { DNS_TABLE, limitDnsQueries } from "./network/dns-limit.ts";
@@ -37,7 +36,6 @@ export interface PacketFilterOptions {
   readonly informers: {
     readonly nodes: Pick<Informer<Node>, "hasSynced" | "list" | "onChange" | "synced">;
     readonly pods: Informer<Pod>;
-    readonly policies: Informer<NetworkPolicy>;
     readonly services: Informer<Service>;
   };
   readonly settings: Pick<LiveConfig<ClusterSettings>, "current" | "onChange">;
@@ -108,7 +106,7 @@ export class PacketFilter {
     settings.onChange(() => this.firewalls.requestUpdate());
     // A warning needs the Node.
     void informers.nodes.synced.then(() => this.limitDns());
-    for (const informer of [informers.nodes, informers.policies, informers.services]) {
+    for (const informer of [informers.nodes, informers.services]) {
       informer.onChange(() => this.firewalls.requestUpdate());
       void informer.synced.then(() => this.firewalls.requestUpdate());
     }
@@ -141,15 +139,14 @@ export class PacketFilter {
   }
 
   private traffic(): NodeTraffic | undefined {
-    const { nodes, pods, policies, services } = this.options.informers;
+    const { nodes, services } = this.options.informers;
     if (!nodes.hasSynced || !services.hasSynced) return undefined;
     const { listeners, published } = publishedPorts(services.list());
-    const ipv6 = ipv6Ports(services.list(), policies.list(), pods.list(), nodes.list());
     const publishesApi = this.options.settings.current["network.virtual-ip-api"] === "published";
     return {
       // Only translated connections match, so this opens the API at the virtual IP and at no address of a machine.
       published: [...published, ...(publishesApi ? API_PORTS : [])],
-      listeners: [...listeners, ...ipv6.map((port) => ({ protocol: "tcp", port, family: "ipv6" }) as const)],
+      listeners,
     };
   }
 

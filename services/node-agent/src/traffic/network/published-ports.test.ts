@@ -13,7 +13,7 @@ it("publishes node ports and the ports of external addresses, but no port of the
     service({ externalIPs: ["192.0.2.1"], ports: [{ port: 443 }, { port: 80 }] }),
   ]);
   expect(published.map(({ port, protocol }) => `${port}/${protocol}`)).toEqual(["80/tcp", "443/tcp", "30081/udp"]);
-  expect(listeners).toEqual([{ family: "ipv4", protocol: "tcp", port: 30_001 }]);
+  expect(listeners).toEqual([{ protocol: "tcp", port: 30_001 }]);
 });
 
 it("publishes only the allocated ports of a load balancer", () => {

@@ -13,7 +13,7 @@ export function publishedPorts(services: readonly Service[]): Pick<NodeTraffic, 
   const nodePorts = services.flatMap(({ spec }) => spec.ports ?? []).map((one) => ({ ...one, port: one.nodePort }));
   return {
     published: distinct([...external, ...nodePorts]),
-    listeners: distinct(healthChecks).map((port) => ({ ...port, family: "ipv4" })),
+    listeners: distinct(healthChecks),
   };
 }
 

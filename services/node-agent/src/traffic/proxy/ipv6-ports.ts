@@ -1,4 +1,5 @@
 import {
+  IPV6_PORTS,
   type NetworkPolicy,
   type Node,
   type Pod,
@@ -27,9 +28,9 @@ export function ingressIpv6Ports(service: Service | undefined): number[] {
 }
 
 /**
- * Returns the TCP ports on which the node relays IPv6 clients to a Service: node ports and those of load balancers. The
- * relay connects from the node, which no NetworkPolicy restricts, so it omits ports that a policy may protect. It also
- * leaves the ports of the node's `pods` with hostNetwork free. Pure.
+ * Returns the TCP ports on which the node relays IPv6 clients to a Service: the node ports and load balancer ports that
+ * {@link IPV6_PORTS} requests. The relay connects from the node, which no NetworkPolicy restricts, so it omits ports that
+ * a policy may protect. It also leaves the ports of the node's `pods` with hostNetwork free. Pure.
  */
 export function relayedPorts(
   services: readonly Service[],
@@ -43,7 +44,8 @@ export function relayedPorts(
     if (isIngress(service) || (service.spec.type !== "NodePort" && service.spec.type !== "LoadBalancer")) continue;
     // The relay connects to the node's address. Unless the Service is there, that would reach a program of the node.
     const hasNodeAddress = service.status?.loadBalancer?.ingress?.some(({ ip = "" }) => addresses.has(ip));
-    for (const port of service.spec.ports ?? []) {
+    const requested = service.metadata.annotations?.[IPV6_PORTS]?.split(",").map(Number) ?? [];
+    for (const port of service.spec.ports?.filter((one) => requested.includes(one.port)) ?? []) {
       if ((port.protocol ?? "TCP") !== "TCP" || !isOpenToAll(service, port, policies)) continue;
       for (const number of [port.nodePort, hasNodeAddress && isOnNodes(service, port) ? port.port : undefined]) {
         if (number && !isClusterPort("tcp", number)) ports.set(number, service);
@@ -54,17 +56,6 @@ export function relayedPorts(
     for (const { containerPort } of spec.containers.flatMap((one) => one.ports ?? [])) ports.delete(containerPort);
   }
   return ports;
-}
-
-/** Returns the ports of the ingress proxy and of the relay, sorted. Pure. */
-export function ipv6Ports(
-  services: readonly Service[],
-  policies: readonly NetworkPolicy[],
-  pods: readonly Pod[],
-  nodes: readonly Node[],
-): number[] {
-  const relayed = relayedPorts(services, policies, pods, nodes).keys();
-  return [...ingressIpv6Ports(services.find(isIngress)), ...relayed].toSorted((a, b) => a - b);
 }
 
 /** Whether no policy can select a pod of the Service, or one selects all of them and admits every client to the port. */

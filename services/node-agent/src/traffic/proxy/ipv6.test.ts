@@ -1,11 +1,11 @@
-import type { NetworkPolicy, Pod, Service } from "@trireme/api";
+import { IPV6_PORTS, type NetworkPolicy, type Pod, type Service } from "@trireme/api";
 import { INGRESS_SERVICE } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { ingressIpv6Ports, relayedPorts } from "./ipv6-ports.ts";
 
 const nodes = [{ metadata: { name: "n" }, status: { addresses: [{ type: "InternalIP", address: "192.0.2.1" }] } }];
-const service = (spec: Partial<Service["spec"]> = {}): Service => ({
-  metadata: { namespace: "ns", name: "web" },
+const service = (spec: Partial<Service["spec"]> = {}, requested = "80"): Service => ({
+  metadata: { namespace: "ns", name: "web", annotations: { [IPV6_PORTS]: requested } },
   spec: {
     type: "LoadBalancer",
     selector: { app: "web" },
@@ -17,6 +17,12 @@ const service = (spec: Partial<Service["spec"]> = {}): Service => ({
 
 it.each<[string, Service, number[]]>([
   ["a load balancer", service(), [30_080, 80]],
+  ["a Service that requests no IPv6", { ...service(), metadata: { name: "web" } }, []],
+  [
+    "a Service that requests it for some ports",
+    service({ ports: [80, 81, 82].map((port) => ({ port })) }, "82, 80"),
+    [80, 82],
+  ],
   ["a pending load balancer", { ...service(), status: {} }, [30_080]],
   [
     "a load balancer with an address of another controller",
@@ -26,7 +32,7 @@ it.each<[string, Service, number[]]>([
   ["source ranges", service({ loadBalancerSourceRanges: ["192.0.2.0/24"] }), [30_080]],
   ["UDP", service({ ports: [{ port: 80, protocol: "UDP" }] }), []],
   ["a cluster IP", service({ type: "ClusterIP" }), []],
-  ["the ingress proxy", { ...service(), metadata: INGRESS_SERVICE }, []],
+  ["the ingress proxy", { ...service(), metadata: { ...service().metadata, ...INGRESS_SERVICE } }, []],
 ])("selects the relayed ports of %s", (_, one, expected) => {
   expect([...relayedPorts([one], [], [], nodes).keys()]).toEqual(expected);
 });

@@ -22,7 +22,7 @@ import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import type { Port, Service } from "@trireme/api";
 import { systemClock } from "@trireme/base";
-import { HOST_IP, LOOPBACK_PORTS } from "@trireme/contracts";
+import { HOST_IP, IPV6_PORTS, LOOPBACK_PORTS } from "@trireme/contracts";
 import { processIdOf, readListeners, writePidFile } from "@trireme/machine";
 import { silentLogger } from "@trireme/telemetry";
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from "vitest";
@@ -51,7 +51,7 @@ async function listen(port = 0, host = TARGET): Promise<Port> {
 
 const service = (namespace: string, port: number, protocol = "TCP"): Service =>
   ({
-    metadata: { namespace, name: "web", annotations: { [HOST_IP]: "0.0.0.0" } },
+    metadata: { namespace, name: "web", annotations: { [HOST_IP]: "0.0.0.0", [IPV6_PORTS]: String(port) } },
     spec: { type: "LoadBalancer", clusterIP: TARGET, ports: [{ port, protocol }] },
     status: { loadBalancer: { ingress: [{ ip: TARGET }] } },
   }) as Service;
@@ -145,7 +145,7 @@ it("relays the port of a tenant without a grant, but not from ::1", async () => 
   const granted = await listen();
   for (const port of [closed, granted]) {
     const { metadata, ...rest } = service(`tenant${port}`, port);
-    const annotations = { [LOOPBACK_PORTS]: `127.0.0.1:${granted}/TCP` };
+    const annotations = { [IPV6_PORTS]: String(port), [LOOPBACK_PORTS]: `127.0.0.1:${granted}/TCP` };
     services.push({ ...rest, metadata: { ...metadata, annotations } });
   }
   await runAgent();
