@@ -36,6 +36,8 @@ export const MAX_HOST_ADDRESSES = 32;
 export interface HostSockets {
   /** The IPv4 addresses of the machine, without loopback. The first is its address in the cluster. */
   readonly addresses: readonly string[];
+  /** Its IPv6 addresses, without loopback and link-local ones. Agents of 0.5.0 report none. */
+  readonly ipv6Addresses?: readonly string[];
   /** The sockets of programs other than Trireme. */
   readonly listeners: readonly Listener[];
 }
@@ -121,9 +123,12 @@ export function formatBoundPort({ address, port, protocol }: BoundPort): string 
 /** Returns the report of a node's agent. Undefined if it is malformed, or if the agent is older than 0.3. */
 export function hostSocketsOf({ metadata }: Node): HostSockets | undefined {
   try {
-    const { addresses, listeners } = JSON.parse(metadata.annotations?.[HOST_SOCKETS] ?? "") as HostSockets;
+    const { addresses, ipv6Addresses, listeners } = JSON.parse(
+      metadata.annotations?.[HOST_SOCKETS] ?? "",
+    ) as HostSockets;
     return {
       addresses: addresses.slice(0, MAX_HOST_ADDRESSES).map(String),
+      ...(ipv6Addresses && { ipv6Addresses: ipv6Addresses.slice(0, MAX_HOST_ADDRESSES).map(String) }),
       listeners: listeners.slice(0, MAX_HOST_LISTENERS).map(({ address, port, program, protocol }) => ({
         address: String(address),
         port: Number(port),

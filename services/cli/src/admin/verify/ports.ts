@@ -1,10 +1,10 @@
 /** The TCP ports of the machines, as seen from this computer. */
 import { once } from "node:events";
-import { connect } from "node:net";
+import { connect, isIPv6 } from "node:net";
 import { networkInterfaces } from "node:os";
 import { INGRESSES, type Ingress, MEMBER_PORTS } from "@trireme/api";
 import { pollUntil } from "@trireme/base";
-import { PORT_CONFLICT } from "@trireme/contracts";
+import { PORT_CONFLICT, hostSocketsOf } from "@trireme/contracts";
 import { PORTS } from "@trireme/machine";
 import { hasPublicAddress } from "../../shared/addresses/encryption.ts";
 import { type CheckResult, fail, ok, skip, warn } from "../../shared/doctor/result.ts";
@@ -38,8 +38,16 @@ export function isThisComputer({ address }: VerifiedMachine): boolean {
 
 /** Checks the API and the internal ports. A local cluster admits this computer to all its ports. */
 export async function checkPorts({ machines }: Cluster, isLocal: boolean): Promise<CheckResult[]> {
-  const scans = await Promise.all(machines.filter(({ isReady }) => isReady).map(scan));
-  return judgeScans(scans, !isLocal && !machines.some(isThisComputer));
+  const ready = machines.filter(({ isReady }) => isReady);
+  const isOutsider = !isLocal && !machines.some(isThisComputer);
+  const scans = await Promise.all([...ready, ...(isOutsider ? ready.flatMap(atIpv6Addresses) : [])].map(scan));
+  return judgeScans(scans, isOutsider);
+}
+
+/** Returns the machine once for each IPv6 address that its agent reports. */
+function atIpv6Addresses(machine: VerifiedMachine): VerifiedMachine[] {
+  const addresses = (machine.node && hostSocketsOf(machine.node)?.ipv6Addresses) ?? [];
+  return addresses.filter((one) => isIPv6(one)).map((publicAddress) => ({ ...machine, publicAddress }));
 }
 
 async function scan(machine: VerifiedMachine): Promise<Scan> {
@@ -69,7 +77,8 @@ const namesOf = (scans: readonly Scan[]): string =>
   scans.map(({ machine }) => `${machine.name} (${machine.publicAddress})`).join(", ");
 
 function judgeApi(scans: readonly Scan[]): CheckResult {
-  const servers = scans.filter(({ machine }) => machine.role === "server");
+  // The API has no IPv6 address.
+  const servers = scans.filter(({ machine }) => machine.role === "server" && !isIPv6(machine.publicAddress));
   const closed = servers.filter(({ open }) => !open.includes(PORTS.https));
   if (closed.length === 0) return ok("API port", `port ${PORTS.https} of each server is open to this computer`);
   const message = `port ${PORTS.https} of ${namesOf(closed)} is closed to this computer`;
@@ -86,7 +95,9 @@ function judgeInternal(scans: readonly Scan[], isOutsider: boolean): CheckResult
   const failures = reached.flatMap((one) => {
     const exposed = one.open.filter((port) => port !== SSH_PORT && port !== PORTS.https);
     if (exposed.length === 0) return [];
-    const remedy = "run `tri doctor` on the machine: its line `perimeter` shows which addresses it admits";
+    const remedy = isIPv6(one.machine.publicAddress)
+      ? "run `ss -6lntp` on the machine to find the program, and close its port in your firewall"
+      : "run `tri doctor` on the machine: its line `perimeter` shows which addresses it admits";
     return [fail(check, `${namesOf([one])} accepts connections from this computer at ${exposed.join(", ")}`, remedy)];
   });
   const isClosed = failures.length === 0 && reached.length > 0;

@@ -108,15 +108,19 @@ export class HostSocketsWatcher {
     const { address, isServer } = this.options;
     const others = Object.entries(networkInterfaces())
       .filter(([name]) => ![BRIDGE, ...TUNNELS].includes(name))
-      .flatMap(([, all = []]) => all.flatMap((one) => (one.family === "IPv4" && !one.internal ? one.address : [])));
-    const addresses = [...new Set([address, ...others.toSorted()])].slice(0, MAX_HOST_ADDRESSES);
-    const summary = [addresses, isServer(), socketCounts()].join();
+      .flatMap(([, all = []]) => all.filter(({ internal, scopeid }) => !internal && !scopeid));
+    const ofFamily = (family: string): string[] =>
+      others.flatMap((one) => (one.family === family ? one.address : [])).toSorted();
+    const addresses = [...new Set([address, ...ofFamily("IPv4")])].slice(0, MAX_HOST_ADDRESSES);
+    const ipv6Addresses = ofFamily("IPv6").slice(0, MAX_HOST_ADDRESSES);
+    const summary = [addresses, ipv6Addresses, isServer(), socketCounts()].join();
     if (!this.isFailing && summary === this.summary && this.skipped++ < MAX_SKIPPED_POLLS) return;
     this.summary = summary;
     this.skipped = 0;
-    const fingerprint = `${addresses.join()} ${isServer()} ${listenersFingerprint()}`;
+    const fingerprint = [addresses, ipv6Addresses, isServer(), listenersFingerprint()].join();
     if (fingerprint === this.fingerprint) return;
-    this.current = { addresses, listeners: foreignListeners(await readListeners(), address, isServer()) };
+    const listeners = foreignListeners(await readListeners(), address, isServer());
+    this.current = { addresses, ipv6Addresses, listeners };
     this.fingerprint = fingerprint;
   }
 
