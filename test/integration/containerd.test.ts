@@ -2,7 +2,7 @@
 // containerd with a node's configuration, and an image whose labels address the restart monitor.
 import { cpSync, existsSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { sleep } from "@trireme/base";
-import { COPY_FOLDER, COPY_TOOLS } from "@trireme/contracts";
+import { COPY_FOLDER, COPY_TOOLS, TASK_MARKER } from "@trireme/contracts";
 import { PART_OF_LABEL, POD_FQDN } from "@trireme/contracts";
 import { inspectPrograms, isOlder, processIdOf, writePidFile } from "@trireme/machine";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
@@ -131,9 +131,8 @@ describe("a node's containerd", () => {
       volumeMounts: [{ name: "out", mountPath: "/out" }],
     };
     const volumes = [{ name: "out", hostPath: { path: `${host.dir}/out`, type: "DirectoryOrCreate" } }];
-    const pod = podOf("mail", container, { enableServiceLinks: false, restartPolicy: "Never", volumes });
-    pod.metadata.labels = { [PART_OF_LABEL]: "default" };
-    pod.metadata.annotations = { [POD_FQDN]: "mail.shop.test" };
+    const pod = podOf("mail", container, { restartPolicy: "Never", volumes });
+    pod.metadata.annotations = { ...TASK_MARKER, [POD_FQDN]: "mail.shop.test" };
     agent.send({ op: "put", pod });
     await expect.poll(() => agent.statuses.get("mail")?.phase).toBe("Succeeded");
     expect(readFileSync(`${host.dir}/out/compose`, "utf8")).toBe("mail.shop.test /.dockerenv\n");

@@ -115,8 +115,8 @@ export const RESTARTS_WITH = annotation("trireme.dev/restarts-with", "workload",
 export const STOPPED = annotation("trireme.dev/stopped", "workload", "client", "text");
 /** The keys that the web interface has edited, such as `environment MODE,hosts`. An apply of the file removes it. */
 export const EDITED = annotation("trireme.dev/edited", "workload", "client", "list");
-/** Changes with the image name, command and environment of the Job's service. It is equal for all clusters. */
-export const JOB_DEFINITION = annotation("trireme.dev/definition", "Job", "client", "checksum");
+/** Marks a task of a compose file. Changes with its image name, command and environment, and is equal for all clusters. */
+export const JOB_DEFINITION = annotation("trireme.dev/definition", ["Job", "CronJob"], "client", "checksum");
 /** Marks the objects that `tri compose convert` prints. Objects of `tri apply` do not store it. */
 export const CONVERTED = annotation("trireme.dev/converted", "any kind", "client", "boolean");
 /**
@@ -137,8 +137,11 @@ export const FILES_CHECKSUM = annotation("trireme.dev/files-checksum", ["Pod", .
 export const VERSION_OF = annotation("trireme.dev/version-of", FILES, "client", "name");
 /** Marks the Secrets that `tri secret set` writes. */
 export const SECRET_LABEL = label("trireme.dev/secret", "Secret", "client", "boolean");
-/** The seconds for which a ready pod receives no traffic, as long as a pod of an earlier release serves. */
-export const WARM_UP_SECONDS = annotation("trireme.dev/warm-up-seconds", "Pod", "client", "integer");
+/**
+ * Marks the pods of a compose service, which behave as containers do under Docker. The value is the seconds for which a
+ * ready pod receives no traffic, as long as a pod of an earlier release serves. The pods of a task have `0`.
+ */
+export const WARM_UP_SECONDS = annotation("trireme.dev/warm-up-seconds", "Pod", ["client", "controller"], "integer");
 /** Marks a pod of a rollback or a restart. While it warms up, it receives the traffic of a pod that it replaces. */
 export const PROVEN = annotation("trireme.dev/proven", "Pod", "controller", "boolean");
 /** Marks the replacement of a pod that has completed. Its containers count as completed, and do not start. */

@@ -1,8 +1,10 @@
 import { readFileSync } from "node:fs";
+import { WARM_UP_SECONDS, podSpecOf } from "@trireme/api";
+import { isComposeService } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { parse } from "yaml";
 import { projectOf } from "../testing/project.ts";
-import { convert } from "./index.ts";
+import { convert, oneOffPod } from "./index.ts";
 import { SERVICE } from "./load/schema.ts";
 
 const FILES = {
@@ -46,5 +48,16 @@ it.each(corpus)("converts $name and reports all keys", ({ ignored, text }) => {
       section === `services.${name}` ? key.split(".")[0] : [],
     );
     expect(reported).toEqual(expect.arrayContaining(Object.keys(services[name]!)));
+  }
+});
+
+it.each(corpus)("marks each workload of $name, and its pods of `tri run`, as a compose service", ({ text }) => {
+  for (const target of ["trireme", "kubernetes"] as const) {
+    for (const workload of convert(projectOf(text, FILES), { target }).objects.filter(podSpecOf)) {
+      const pod = oneOffPod(workload, workload.metadata.name);
+      expect([workload, pod].map(isComposeService), workload.metadata.name).toEqual([true, true]);
+      // A marker in this template would run the tasks of 0.5.0 again.
+      if (workload.kind!.endsWith("Job")) expect(JSON.stringify(workload)).not.toContain(WARM_UP_SECONDS);
+    }
   }
 });

@@ -16,7 +16,7 @@ export {
 } from "./audit-event.ts";
 export { DNS_NAMESPACE, DNS_SERVICE, DNS_SLICE } from "./cluster-dns.ts";
 export * from "./event-actions.ts";
-export * from "./volumes/compose-pods.ts";
+export * from "./compose/marker.ts";
 export * from "./volumes/member-workload.ts";
 export * from "./images/databases.ts";
 export * from "./nodes/disk-pressure.ts";

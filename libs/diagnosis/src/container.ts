@@ -1,10 +1,10 @@
 import type { Container, ContainerStatus, Pod } from "@trireme/api";
-import { EVENT_ACTIONS, isPinnedImageName, registryOf, stopsAfter } from "@trireme/contracts";
+import { EVENT_ACTIONS, isComposeService, isPinnedImageName, registryOf, stopsAfter } from "@trireme/contracts";
 import { amountsOf } from "@trireme/scheduling";
 import { diagnoseMember } from "./database.ts";
 import { type Diagnosis, type Fix, formatAmount, problem } from "./diagnosis.ts";
 import { type Facts, lastWarning, warningsOf } from "./facts.ts";
-import { changePod, complete, containerPatch, fixIn, fixesForFailure, isOfCompose, sh } from "./fixes.ts";
+import { changePod, complete, containerPatch, fixIn, fixesForFailure, sh } from "./fixes.ts";
 import { creationFailure, isPullFailure, probeFailure, withoutRuntimePrefix } from "./foreign-text.ts";
 
 /** One container of a pod. */
@@ -165,7 +165,7 @@ function diagnoseProbe(subject: Subject, field: ProbeField, outcome: string): Di
   const { httpGet, tcpSocket, grpc, exec } = probe;
   const request = httpGet === undefined ? "connects to" : `requests ${httpGet.path} on`;
   const action = exec ? `runs ${exec.command?.join(" ")}` : `${request} port ${(httpGet ?? tcpSocket ?? grpc)?.port}`;
-  const check = isOfCompose(pod) ? (tcpSocket ? "port check" : "healthcheck") : `${kind} probe`;
+  const check = isComposeService(pod) ? (tcpSocket ? "port check" : "healthcheck") : `${kind} probe`;
   return problem(pod, `${outcome}: the ${check} of ${nameOf(subject)} fails`, {
     details: [`the check ${action}`, failure.trim()],
     fixes: [change(subject, description, "healthcheck", { [field]: patch })],

@@ -1,6 +1,6 @@
 import { CONFIGMAPS, type KubeObject, NODES, PODS, type Pod } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
-import { DEPENDS_ON, NAME_LABEL, ON_SUCCESS, PART_OF_LABEL } from "@trireme/contracts";
+import { DEPENDS_ON, NAME_LABEL, ON_SUCCESS, WARM_UP_SECONDS } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { diagnose } from "./diagnose.ts";
 import { type Facts, gatherFacts } from "./facts.ts";
@@ -95,12 +95,12 @@ it.each([
 
 it.each([
   ["readiness probe", {}],
-  ["healthcheck", { [PART_OF_LABEL]: "shop" }],
-])("names a failing %s in the words of the pod's file", (check, labels) => {
+  ["healthcheck", { [WARM_UP_SECONDS]: "6" }],
+])("names a failing %s in the words of the pod's file", (check, annotations) => {
   const containers = [{ name: "app", readinessProbe: { exec: { command: ["false"] } } }];
   const containerStatuses = [{ name: "app", state: { running: {} } }];
-  const unready = pod("api", { nodeName: "n", enableServiceLinks: false, containers }, { containerStatuses });
-  unready.metadata.labels = labels;
+  const unready = pod("api", { nodeName: "n", containers }, { containerStatuses });
+  unready.metadata.annotations = annotations;
   const event = {
     type: "Warning",
     involvedObject: { uid: "api" },

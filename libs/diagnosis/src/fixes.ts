@@ -1,5 +1,5 @@
 import { type Container, type KubeObject, type Pod, controllerOf } from "@trireme/api";
-import { NAME_LABEL, PART_OF_LABEL } from "@trireme/contracts";
+import { NAME_LABEL, isComposeService } from "@trireme/contracts";
 import { type Fix, referenceTo } from "./diagnosis.ts";
 import { type Facts, named } from "./facts.ts";
 import type { CreationFailure } from "./foreign-text.ts";
@@ -27,11 +27,6 @@ export function workloadOf(facts: Facts, pod: Pod): string {
   return owner === undefined ? referenceTo(pod) : `${owner.kind?.toLowerCase()}/${owner.name}`;
 }
 
-/** Detects a compose project: its namespace is named after it, and its pods disable service links. */
-export function isOfCompose({ metadata, spec }: Pod): boolean {
-  return metadata.labels?.[PART_OF_LABEL] === metadata.namespace && spec.enableServiceLinks === false;
-}
-
 /** A change to the spec of a pod. */
 export interface PodChange {
   readonly description: string;
@@ -45,7 +40,7 @@ export interface PodChange {
 export function changePod(facts: Facts, pod: Pod, { description, patch, composeKey }: PodChange): Fix {
   const { name, namespace, labels = {} } = pod.metadata;
   const workload = workloadOf(facts, pod);
-  if (composeKey !== undefined && isOfCompose(pod)) {
+  if (composeKey !== undefined && isComposeService(pod)) {
     const place = `services.${labels[NAME_LABEL]}.${composeKey}`;
     return { description: `${description} (${place} in the compose file)`, command: "tri apply -f compose.yaml" };
   }

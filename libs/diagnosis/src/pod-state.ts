@@ -1,6 +1,6 @@
 /** The one classification of a pod. Releases, health, `tri why` and the web interface use it. */
 import { type ContainerStatus, type Pod, findCondition, isPodReady } from "@trireme/api";
-import { START_SECONDS, WARM_UP_SECONDS, isPodCompleted, stopsAfter } from "@trireme/contracts";
+import { START_SECONDS, isComposeService, isPodCompleted, stopsAfter } from "@trireme/contracts";
 import { isPullFailure } from "./foreign-text.ts";
 
 /** An `unstable` pod serves, but has crashed repeatedly. An `ended` pod has failed for good, or is being deleted. */
@@ -110,11 +110,11 @@ function reasonOf(pod: Pod, container: ContainerStatus): PodReason {
 const isLostWithNode = ({ reason = "" }: { readonly reason?: string }): boolean => reason.endsWith("Unknown");
 
 /** Whether the latest exit is that of a compose project's worker that ends regularly with 0, as after a time limit. */
-export function exitsOnPurpose({ metadata, spec }: Pod, { lastState, name, state }: ContainerStatus): boolean {
+export function exitsOnPurpose(pod: Pod, { lastState, name, state }: ContainerStatus): boolean {
   const exit = state?.terminated ?? lastState?.terminated;
-  if (exit?.exitCode !== 0 || metadata.annotations?.[WARM_UP_SECONDS] === undefined) return false;
+  if (exit?.exitCode !== 0 || !isComposeService(pod)) return false;
   // Many programs also exit with 0 when a failed probe stops them, and so does a supervisor whose server has failed.
-  if (spec.containers.some((one) => one.name === name && (one.livenessProbe ?? one.ports?.length))) return false;
+  if (pod.spec.containers.some((one) => one.name === name && (one.livenessProbe ?? one.ports?.length))) return false;
   return Date.parse(exit.finishedAt ?? "") - Date.parse(exit.startedAt ?? "") >= FULL_RUN_MS;
 }
 

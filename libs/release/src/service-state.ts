@@ -24,11 +24,12 @@ import {
   withoutRuntimePrefix,
 } from "@trireme/diagnosis";
 import {
-  SINGLETON,
   OBSERVATION_SECONDS,
+  SINGLETON,
   START_SECONDS,
   WARM_UP_SECONDS,
   hasDockerBackoff,
+  isComposeService,
   isCopying,
   isDisposable,
   isOnLostNode,
@@ -299,8 +300,9 @@ function traitsOf(workload: KubeObject): Pick<ServiceState, "startMs" | "writesA
   const annotations = metadata?.annotations ?? {};
   const hasOwnClaims = ((workload as StatefulSet).spec.volumeClaimTemplates ?? []).length > 0;
   const hasData = spec !== undefined && (hasOwnClaims || writtenBy(spec).length > 0);
+  const keepsRunning = workload.kind !== "Job" && isComposeService(workload);
   return {
-    startMs: WARM_UP_SECONDS in annotations ? (Number(annotations[START_SECONDS]) || 0) * 1000 : undefined,
+    startMs: keepsRunning ? (Number(annotations[START_SECONDS]) || 0) * 1000 : undefined,
     // A member that waits for a primary keeps logging, so its log shows no progress.
     writesAlone: standbyCountOf(workload) === 0 && !startsFirst(workload) && hasData && !(SINGLETON in annotations),
   };

@@ -1,4 +1,4 @@
-import { DEPENDS_ON, PART_OF_LABEL, WARM_UP_SECONDS } from "@trireme/contracts";
+import { DEPENDS_ON, WARM_UP_SECONDS } from "@trireme/contracts";
 import { describe, expect, it } from "vitest";
 import { type Dependents, type ServiceState, serviceState } from "./service-state.ts";
 import { type Watched, evaluate, failedServices, isBusy, timeoutOf } from "./verdict.ts";
@@ -132,10 +132,10 @@ describe("a compose service that crashes", () => {
     const metadata = {
       name: "p",
       namespace: "shop",
-      labels: { [PART_OF_LABEL]: "shop" },
+      annotations: { [WARM_UP_SECONDS]: "6" },
       ownerReferences: [set.metadata],
     };
-    const pod = { metadata, spec: { enableServiceLinks: false }, status: { containerStatuses } };
+    const pod = { metadata, spec: { containers: [] }, status: { containerStatuses } };
     return serviceState(set, { pods: [pod], replicaSets: [] } as unknown as Dependents, { isServer });
   }
 

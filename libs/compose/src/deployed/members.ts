@@ -10,6 +10,7 @@ import {
   SECRET_LABEL,
   VERSION_OF,
   VOLUME_ANNOTATIONS,
+  isReleased,
 } from "@trireme/contracts";
 import type { StoredSecret } from "../load/stored-secrets.ts";
 
@@ -87,7 +88,7 @@ export const isVersion = ({ object }: Pick<Member, "object">): boolean =>
 export function isConverted({ object }: Pick<Member, "object">): boolean {
   // A StatefulSet creates the claims of the replicas that `scale` adds.
   if (object.metadata.annotations?.[VOLUME_ANNOTATIONS.source] !== undefined) return true;
-  return (object.metadata.managedFields ?? []).some(({ manager }) => manager === COMPOSE_MANAGER);
+  return isReleased(object);
 }
 
 export function isAmong({ resource, object }: Member, objects: readonly KubeObject[]): boolean {

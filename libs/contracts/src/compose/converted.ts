@@ -1,5 +1,5 @@
 /** Lets the output of `tri compose convert` be applied over a project that `tri apply` has made. */
-import { CONVERTED, type KubeObject } from "@trireme/api";
+import { CONVERTED, type KubeObject, type ManagedFieldsEntry } from "@trireme/api";
 
 /** The field manager of releases, whatever their source. It distinguishes their objects from others with the same labels. */
 export const COMPOSE_MANAGER = "tri-compose";
@@ -14,7 +14,11 @@ export function isConvertedOver(object: KubeObject, old: KubeObject | undefined)
   return old !== undefined && isReleased(old);
 }
 
-/** Whether a release of a project has written an object. */
-export function isReleased({ metadata }: KubeObject): boolean {
+interface Managed {
+  readonly metadata: { readonly managedFields?: readonly ManagedFieldsEntry[] | undefined };
+}
+
+/** Whether a release of a project has written an object. Its source may be a compose file or a manifest. */
+export function isReleased({ metadata }: Managed): boolean {
   return metadata.managedFields?.some(({ manager }) => manager === COMPOSE_MANAGER) ?? false;
 }

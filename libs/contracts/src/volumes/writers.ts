@@ -7,9 +7,9 @@ import {
   type PodSpec,
   type StatefulSet,
   type VolumeMount,
-  WARM_UP_SECONDS,
   WRITERS,
 } from "@trireme/api";
+import { isComposeService } from "../compose/marker.ts";
 import { isDatabaseImage } from "../images/databases.ts";
 
 /** Returns the claims and host paths that these containers write, and that a second pod would share with them. */
@@ -50,7 +50,7 @@ export function exclusiveVolumes(workload: KubeObject): string[] {
   if (writers === "one" || ANONYMOUS_VOLUMES in annotations) return writtenVolumes(pod, pod.containers);
   if (volumeClaimTemplates.length > 0) return [];
   const stopsFirst = workload.kind === "StatefulSet" || (workload as Deployment).spec.strategy?.type === "Recreate";
-  const isConverted = WARM_UP_SECONDS in annotations;
+  const isConverted = isComposeService(workload);
   const owners = pod.containers.filter(({ image }) => (isConverted && stopsFirst) || isDatabaseImage(image));
   return writtenVolumes(pod, owners).filter((volume) => !volume.startsWith("/"));
 }

@@ -9,7 +9,7 @@ import {
   finishedCondition,
   isPodTerminal,
 } from "@trireme/api";
-import { COMPOSE_MANAGER, VOLUME_NAMESPACE, isDiscarded, standbysNameOf } from "@trireme/contracts";
+import { VOLUME_NAMESPACE, isDiscarded, isReleased, standbysNameOf } from "@trireme/contracts";
 import { type Change, type ChangeObjects, type ObjectRef, qualifiedResource } from "../changes.ts";
 import { fieldAt, withField, without } from "./fields.ts";
 import { type Decision, nothingLeft, refusal } from "./revert.ts";
@@ -188,7 +188,7 @@ function obstacleOf(root: Deleted): string | undefined {
 function isFinished({ before, managedFields = [] }: Deleted): boolean {
   const kind = builtInKind(before);
   if (kind === "Pod") return isPodTerminal(before as Pod);
-  if (kind !== "Job" || managedFields.some(({ manager }) => manager === COMPOSE_MANAGER)) return false;
+  if (kind !== "Job" || isReleased({ metadata: { managedFields } })) return false;
   return finishedCondition((before as Job).status) !== undefined;
 }
 

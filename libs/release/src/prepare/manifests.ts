@@ -6,8 +6,8 @@ import {
   NEVER_PRUNED,
   OBSERVATION_SECONDS,
   PART_OF_LABEL,
-  WARM_UP_SECONDS,
   ingressHostsOf,
+  isComposeService,
 } from "@trireme/contracts";
 import { isClaim, leavingMembers, startsFirst } from "../deletions.ts";
 import type { Deployed, ReleaseRequest } from "../plan.ts";
@@ -37,10 +37,10 @@ function annotated<T extends Pick<Deployment["spec"]["template"], "metadata">>(o
 export function withObservation(object: KubeObject, service: string): KubeObject {
   const { spec } = object as Partial<Deployment>;
   if (!isRolledOut(object) || spec?.template === undefined) return object;
-  // The converter has set the times of this workload.
-  if (spec.template.metadata?.annotations?.[WARM_UP_SECONDS] !== undefined) return object;
   const workload = annotated(object, MANIFEST_SERVICE, service);
   if (object.kind === "Job") return workload;
+  // The converter has set the times of this workload.
+  if (isComposeService(object)) return object;
   const { minReadySeconds = OBSERVATION_SECONDS } = spec;
   // A new pod can wait for its traffic only while an old one runs. Other templates stay, so that no database restarts.
   const overlaps = startsFirst(object) && minReadySeconds >= OBSERVATION_SECONDS;

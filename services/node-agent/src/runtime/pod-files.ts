@@ -8,8 +8,7 @@ import {
   ONE_OFF,
   POD_FQDN,
   POD_HOSTNAME,
-  WARM_UP_SECONDS,
-  isComposePod,
+  isComposeService,
 } from "@trireme/contracts";
 
 /** Renders a pod's /etc/hosts as kubelet does. `node.hosts` is the node's own file, used for host-network pods. */
@@ -42,8 +41,7 @@ export function hostsFile(
   // The name of a compose service resolves to its Service elsewhere, but a server cannot listen on that address.
   // The pod of `tri run` is a client of its service.
   const isService =
-    pod.metadata.annotations?.[WARM_UP_SECONDS] !== undefined &&
-    !pod.spec.readinessGates?.some(({ conditionType }) => conditionType === ONE_OFF);
+    isComposeService(pod) && !pod.spec.readinessGates?.some(({ conditionType }) => conditionType === ONE_OFF);
   const gateways = pod.metadata.annotations?.[HOST_GATEWAY]?.split(",");
   const aliases = [
     ...(pod.spec.hostAliases ?? []),
@@ -76,7 +74,7 @@ function ownNames({ metadata: { labels = {}, namespace }, spec }: Pod, services:
  * loopback to its neighbours (CVE-2020-8558).
  */
 export function dockerResolverRules(pod: Pod, server: string): string | undefined {
-  if (!isComposePod(pod) || pod.spec.hostNetwork || pod.spec.runtimeClassName) return undefined;
+  if (!isComposeService(pod) || pod.spec.hostNetwork || pod.spec.runtimeClassName) return undefined;
   return `table ip trireme-resolver {
     chain output {
       type nat hook output priority -100;

@@ -1,5 +1,5 @@
 import type { CronJob, Job, KubeObject } from "@trireme/api";
-import { COMPOSE_MANAGER } from "@trireme/contracts";
+import { WARM_UP_SECONDS } from "@trireme/contracts";
 import { describe, expect, it } from "vitest";
 import { type Facts, affects, incidentsOf, labelOf } from "./incidents.ts";
 import { DEPLOYMENTS } from "./kinds.ts";
@@ -114,8 +114,11 @@ describe("incidents", () => {
 it("offers Scale for a database only as the way back to one replica", () => {
   const scalable = (image: string, replicas: number): boolean =>
     isScalable(DEPLOYMENTS, {
-      metadata: { name: "one", managedFields: [{ manager: COMPOSE_MANAGER }] },
-      spec: { replicas, template: { spec: { containers: [{ image }] } } },
+      metadata: { name: "one" },
+      spec: {
+        replicas,
+        template: { metadata: { annotations: { [WARM_UP_SECONDS]: "6" } }, spec: { containers: [{ image }] } },
+      },
     } as KubeObject);
   expect([scalable("nginx", 1), scalable("redis:7", 1), scalable("redis:7", 2)]).toEqual([true, false, true]);
 });

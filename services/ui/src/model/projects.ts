@@ -15,8 +15,8 @@ import {
   referencesOf,
 } from "@trireme/api";
 import {
-  COMPOSE_MANAGER,
   exclusiveVolumes,
+  isComposeService,
   isDatabaseImage,
   isStopped,
   lastingSelectorOf,
@@ -73,7 +73,11 @@ export function projectsOf(
       return {
         namespace,
         name,
-        source: all.some(isConverted) ? "compose" : all[0]!.metadata.annotations?.[HELM_RELEASE] ? "helm" : "manifest",
+        source: all.some(isComposeService)
+          ? "compose"
+          : all[0]!.metadata.annotations?.[HELM_RELEASE]
+            ? "helm"
+            : "manifest",
         workloads: workloads.map(({ object, pods, jobs }) => ({
           ...toWorkload(
             object,
@@ -87,9 +91,6 @@ export function projectsOf(
     })
     .toSorted((a, b) => rankOf(b) - rankOf(a) || compare(a.name, b.name) || compare(a.namespace, b.namespace));
 }
-
-const isConverted = ({ metadata }: KubeObject): boolean =>
-  metadata.managedFields?.some(({ manager }) => manager === COMPOSE_MANAGER) === true;
 
 /** Only problems change the order, so that rows do not move during a rollout. */
 const rankOf = ({ status }: ProjectView): number => ["warning", "failed"].indexOf(status.tone);
@@ -133,7 +134,7 @@ export const hasRollouts = (kind: Kind): boolean =>
 export function isScalable(kind: Kind, object: KubeObject): boolean {
   if (!hasRollouts(kind) || kind.kind === "DaemonSet" || standbyCountOf(object) > 0) return false;
   const { replicas = 1, template } = (object as Deployment).spec;
-  const isDatabase = isConverted(object) && template.spec?.containers.some(({ image }) => isDatabaseImage(image));
+  const isDatabase = isComposeService(object) && template.spec?.containers.some(({ image }) => isDatabaseImage(image));
   // Any other number needs a way back to 1.
   return !(isDatabase || exclusiveVolumes(object).length > 0) || (replicas !== 1 && !isStopped(object));
 }

@@ -1,6 +1,6 @@
 /** The checks that stop an apply before a service would start without its data. */
 import type { Deployment } from "@trireme/api";
-import { ORPHANED_VOLUME, WARM_UP_SECONDS } from "@trireme/contracts";
+import { ORPHANED_VOLUME, isComposeService } from "@trireme/contracts";
 import { serviceName } from "../../names.ts";
 import type { Value } from "../../value.ts";
 import type { Claim, Context, Service } from "../context.ts";
@@ -110,10 +110,10 @@ function checkUnclaimedData(context: Context, service: Service): void {
   const workload = context.storage!.workloads.find(({ metadata }) => metadata.name === service.name);
   if (workload === undefined || workload.kind === "Job" || workload.kind === "CronJob") return;
   const live = liveMounts([workload]);
-  const { metadata, spec } = (workload as Deployment).spec.template;
+  const { spec } = (workload as Deployment).spec.template;
   const images = spec?.containers.map(({ image }) => image) ?? [];
   // Only a converted workload has a claim for each VOLUME, so that the VOLUME of another image is new.
-  const isForeign = metadata?.annotations?.[WARM_UP_SECONDS] === undefined;
+  const isForeign = !isComposeService(workload);
   const hasSameImage = [service.container.image, service.source.get("image")?.text].some((one) => images.includes(one));
   for (const claim of context.claims.values()) {
     const mount = claim.mounts.find((one) => one.service === service.name && !one.isReadOnly);

@@ -22,10 +22,10 @@ import {
   MIN_STANDBYS,
   REPLICATED_CLAIM,
   STANDBYS_LABEL,
-  WARM_UP_SECONDS,
   WRITERS,
   exclusiveVolumes,
   generationOf,
+  isComposeService,
   isDatabaseImage,
   replicatedClaimOf,
 } from "@trireme/contracts";
@@ -146,10 +146,9 @@ function describeSharing(workload: KubeObject): [message: string, fix?: string] 
   const scale = 'set "scale" in the compose file, which gives each its own';
   if (REPLICATED_CLAIM in annotations) return ["a database with standbys cannot be scaled", "remove the autoscaler"];
   if (anonymous !== undefined) return [`the replicas would share the anonymous volume ${anonymous}`, scale];
-  const fix =
-    WARM_UP_SECONDS in annotations
-      ? 'add "x-trireme: { writers: many }" to the service and apply the file'
-      : `annotate the workload with ${WRITERS}=many`;
+  const fix = isComposeService(workload)
+    ? 'add "x-trireme: { writers: many }" to the service and apply the file'
+    : `annotate the workload with ${WRITERS}=many`;
   const message = `a second pod would write the volume ${exclusiveVolumes(workload).join(", ")} too, which corrupts a database`;
   if (template.spec.containers.some(({ image }) => isDatabaseImage(image))) return [message, "keep one replica"];
   return [`${message}; if this program can share its files, ${fix}`];

@@ -1,4 +1,5 @@
-import { JOBS, type Job, PODS, type Pod } from "@trireme/api";
+import { CRONJOBS, type CronJob, JOBS, JOB_DEFINITION, type Job, PODS, type Pod } from "@trireme/api";
+import { isComposeService } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { FakeCluster } from "../../../testing/fake-api.ts";
 import { JobController } from "./controller.ts";
@@ -8,11 +9,11 @@ import { isTracked } from "./tracking.ts";
 const KEY = "default/work";
 const LABELS = { "batch.kubernetes.io/controller-uid": "job" };
 
-function setup(spec: Partial<Job["spec"]>) {
+function setup(spec: Partial<Job["spec"]>, metadata = {}) {
   const cluster = new FakeCluster();
   const controller = new JobController(cluster.context);
   cluster.put(JOBS, {
-    metadata: { name: "work", namespace: "default", uid: "job" },
+    metadata: { name: "work", namespace: "default", uid: "job", ...metadata },
     spec: {
       selector: { matchLabels: LABELS },
       template: { metadata: { labels: LABELS }, spec: { restartPolicy: "Never", containers: [{ name: "c" }] } },
@@ -46,6 +47,36 @@ it("creates each pod once with a stale cache, and reports completion", async () 
   expect(pods()).toHaveLength(3);
   expect(job()!.status).toMatchObject({ succeeded: 3, conditions: [{}, { type: "Complete", status: "True" }] });
   expect(cluster.events.filter((line) => line === "Job work: Completed: Job completed")).toHaveLength(1);
+});
+
+const TASK = { annotations: { [JOB_DEFINITION]: "1" } };
+
+it.each([
+  ["a task of a compose file", TASK, true],
+  ["a manifest", {}, false],
+])("marks the pods of %s as a compose service, directly and on a schedule: %j %s", async (_, marks, isMarked) => {
+  const direct = setup({}, marks);
+  const scheduled = setup({}, { ownerReferences: [{ kind: "CronJob", name: "nightly", controller: true }] });
+  const metadata = { name: "nightly", namespace: "default", ...marks };
+  scheduled.cluster.put(CRONJOBS, { metadata, spec: { jobTemplate: { spec: direct.job()!.spec } } } as CronJob);
+  scheduled.cluster.deliver();
+  for (const { controller, pods } of [direct, scheduled]) {
+    await controller.reconcile(KEY);
+    expect(pods().map(isComposeService)).toEqual([isMarked]);
+  }
+});
+
+it("marks the running pod of a task of 0.5.0 in place", async () => {
+  const { cluster, job, pods, settle } = setup({}, TASK);
+  await settle();
+  const { template } = job()!.spec;
+  const [pod] = pods();
+  cluster.put(PODS, { ...pod, metadata: { ...pod!.metadata, annotations: { own: "kept" } } } as Pod);
+  cluster.deliver();
+  await settle();
+  expect(pods().map(isComposeService)).toEqual([true]);
+  expect(pods()[0]!.metadata).toMatchObject({ uid: pod!.metadata.uid, annotations: { own: "kept" } });
+  expect(job()!.spec.template).toEqual(template);
 });
 
 it("passes the completion index to the pods of an Indexed Job", async () => {

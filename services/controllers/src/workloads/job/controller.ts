@@ -1,7 +1,8 @@
 import { JOBS, type Job, type JobCondition, MANIFEST_SERVICE, type Pod, findCondition } from "@trireme/api";
 import { ignoring } from "@trireme/base";
+import { TASK_MARKER, isComposeService } from "@trireme/contracts";
 import type { ControllerContext } from "../../shared/context.ts";
-import { withKind } from "../../shared/ownership.ts";
+import { controllerOf, withKind } from "../../shared/ownership.ts";
 import { inParallel } from "../../shared/parallel.ts";
 import { PodController, type SyncResult } from "../pod-controller.ts";
 import { decideJob } from "./decide.ts";
@@ -34,9 +35,22 @@ export class JobController extends PodController<Job> {
       return { status, failure: finalizerError, requeueAfterMs: RELEASE_RECHECK_MS };
     if (isExpired && this.mayDestroy(job)) await this.expire(job);
     const missing = actions.filter((action) => action.type === "create");
-    const createError = await this.createPods(job, missing, (pod) => podOf(job, pod, this.context.prng));
+    const isTask = this.isComposeTask(job);
+    const createError = await this.createPods(job, missing, (pod) => podOf(job, pod, this.context.prng, isTask));
     const deleteError = finalizerError ?? (await this.deletePods(job, actions));
-    return { status, failure: createError ?? deleteError, requeueAfterMs };
+    // The controller of 0.5.0 has created pods without the marker. Other writes of a pod would conflict with this one.
+    const unmarked = isTask && actions.length === 0 ? pods.filter((pod) => lacksMarker(job, pod)) : [];
+    const [markError] = await inParallel(unmarked, (pod) =>
+      this.patchMetadata(job, pod, { annotations: { ...pod.metadata.annotations, ...TASK_MARKER } }),
+    );
+    return { status, failure: createError ?? deleteError ?? markError, requeueAfterMs };
+  }
+
+  /** Whether a Job is a task of a compose file, or one run of a scheduled task. */
+  private isComposeTask(job: Job): boolean {
+    const owner = controllerOf(job);
+    const cronJob = owner?.kind === "CronJob" && this.context.caches.cronJobs.get(job.metadata.namespace!, owner.name);
+    return isComposeService(cronJob || job);
   }
 
   /** A release needs the Job of a manifest until its verdict. */
@@ -65,6 +79,10 @@ export class JobController extends PodController<Job> {
       }
     }
   }
+}
+
+function lacksMarker(job: Job, pod: Pod): boolean {
+  return controllerOf(pod)?.uid === job.metadata.uid && !isComposeService(pod);
 }
 
 function conditionKey(condition: JobCondition): string {

@@ -98,7 +98,7 @@ class JobModel implements Model {
 
   private create(wanted: NewPod): void {
     const { job, world } = this;
-    const pod = world.create(job, podOf(job, wanted, this.prng));
+    const pod = world.create(job, podOf(job, wanted, this.prng, false));
     const running =
       job.spec.podReplacementPolicy === "Failed" ? world.pods.filter((one) => !isPodTerminal(one)) : world.active;
     expect(running.length).toBeLessThanOrEqual(job.spec.suspend === true ? 0 : job.spec.parallelism!);

@@ -1,5 +1,5 @@
 import { COMPLETED, type Container, type Pod } from "@trireme/api";
-import { ON_FAILURE, ON_SUCCESS, PART_OF_LABEL } from "@trireme/contracts";
+import { ON_FAILURE, ON_SUCCESS, WARM_UP_SECONDS } from "@trireme/contracts";
 import { describe, expect, it } from "vitest";
 import { restartOf } from "./crash-delay.ts";
 import type { ContainerFact, PodFacts, SandboxFact } from "../facts.ts";
@@ -503,7 +503,7 @@ describe("nextStep", () => {
 });
 
 describe("crash delays", () => {
-  const service = pod({ enableServiceLinks: false }, { labels: { [PART_OF_LABEL]: "default" } });
+  const service = pod({}, { annotations: { [WARM_UP_SECONDS]: "6" } });
 
   it.each([
     ["Kubernetes' backoff for a manifest", pod(), [0, 10, 20, 40, 300], 600_000],

@@ -1,5 +1,5 @@
 import { type Container, PIDS_LIMIT, type Pod, type PodSpec, TMPFS_OPTIONS } from "@trireme/api";
-import { PART_OF_LABEL } from "@trireme/contracts";
+import { WARM_UP_SECONDS } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { securityEdit, withImageSources } from "./oci-spec.ts";
 
@@ -33,9 +33,9 @@ it.each([
 
 /** Applies the edit twice to a container of a compose service. */
 function edited(container: Omit<Container, "name">, given: object, annotations = {}) {
-  const metadata = { name: "p", namespace: "shop", labels: { [PART_OF_LABEL]: "shop" }, annotations };
+  const metadata = { name: "p", namespace: "shop", annotations: { [WARM_UP_SECONDS]: "6", ...annotations } };
   const volumes = [{ name: "v", emptyDir: { medium: "Memory" } }];
-  const pod = { metadata, spec: { enableServiceLinks: false, containers: [], volumes } } as Pod;
+  const pod = { metadata, spec: { containers: [], volumes } } as Pod;
   const edit = securityEdit(pod, { name: "c", ...container }, "6.1.0", "sandbox") ?? String;
   return JSON.parse(edit(edit(JSON.stringify({ ...JSON.parse(SPEC), ...given }))));
 }

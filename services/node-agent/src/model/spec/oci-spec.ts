@@ -1,7 +1,7 @@
 /** Edits of a container's OCI runtime specification, for settings that CRI lacks. Pure. */
 import { posix } from "node:path";
 import { type Container, type ContainerStatus, PIDS_LIMIT, type Pod, type VolumeMount } from "@trireme/api";
-import { isComposePod } from "@trireme/contracts";
+import { isComposeService } from "@trireme/contracts";
 import { TriremeError } from "@trireme/base";
 import { supplementalGroups } from "./cri-config.ts";
 import { type ImageSpec, copiesImage, isolateCopy } from "./image-copy.ts";
@@ -45,7 +45,7 @@ export function securityEdit(
   // Docker adds none of the image's groups to a user that has a group.
   const isStrict =
     pod.spec.securityContext?.supplementalGroupsPolicy === "Strict" ||
-    (isComposePod(pod) && container.securityContext?.runAsGroup !== undefined);
+    (isComposeService(pod) && container.securityContext?.runAsGroup !== undefined);
   const pids = /^[1-9]\d{0,8}$/.exec(pod.metadata.annotations?.[PIDS_LIMIT + container.name] ?? "")?.[0];
   const options = (container.volumeMounts ?? []).flatMap((mount) =>
     [...(isRecursive(pod, mount, kernel) ? ["rro"] : []), ...tmpfsOptions(pod, mount.name).flags].map((option) => ({
@@ -86,7 +86,7 @@ export function withImageSources(json: string, sources: ReadonlyMap<string, stri
 
 function isRecursive(pod: Pod, { name, readOnly, recursiveReadOnly }: VolumeMount, kernel: string): boolean {
   // Since version 25, `:ro` of Docker includes the mounts below a folder.
-  const mode = recursiveReadOnly ?? (isComposePod(pod) ? "IfPossible" : "Disabled");
+  const mode = recursiveReadOnly ?? (isComposeService(pod) ? "IfPossible" : "Disabled");
   if (!readOnly || mode === "Disabled") return false;
   const [major = 0, minor = 0] = kernel.split(".").map((part) => Number.parseInt(part, 10));
   // mount_setattr(2) exists since Linux 5.12. Runtimes other than runc may ignore the option `rro`.

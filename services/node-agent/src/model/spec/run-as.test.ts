@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { PART_OF_LABEL, commandWithUsers } from "@trireme/contracts";
+import { WARM_UP_SECONDS, commandWithUsers } from "@trireme/contracts";
 import {
   checkExecUser,
   hookCommandsOf,
@@ -76,7 +76,7 @@ it("lets no image give a numeric user or group another ID", () => {
 });
 
 it("lets an exec select its user only where that gives no access to the node", () => {
-  const metadata = { name: "a", namespace: "shop", labels: { [PART_OF_LABEL]: "shop" } };
+  const metadata = { name: "a", namespace: "shop", annotations: { [WARM_UP_SECONDS]: "6" } };
   const check =
     (spec: object, uid = 1) =>
     () =>
@@ -87,7 +87,7 @@ it("lets an exec select its user only where that gives no access to the node", (
 });
 
 it("lets a hook select its user only in a compose service that may run as root", () => {
-  const metadata = { name: "a", namespace: "shop", labels: { [PART_OF_LABEL]: "shop" } };
+  const metadata = { name: "a", namespace: "shop", annotations: { [WARM_UP_SECONDS]: "6" } };
   const command = commandWithUsers([
     { user: "root", line: "a" },
     { user: "", line: "b" },

@@ -1,5 +1,5 @@
 import { type Container, type Pod, podSecurityViolations } from "@trireme/api";
-import { isComposePod, RUN_AS_USERNAME, hookSteps } from "@trireme/contracts";
+import { isComposeService, RUN_AS_USERNAME, hookSteps } from "@trireme/contracts";
 import { TriremeError } from "@trireme/base";
 
 /** The user that an image runs as, by name or UID. If neither is set, it runs as root. */
@@ -86,11 +86,16 @@ export function nonRootError({ user, nonRoot }: UserSettings, image: ImageUser, 
 }
 
 /**
- * Returns the commands of a hook, each with its user or "" for that of the container. Only a compose service may name
- * users, and only if its spec could also run the container as root.
+ * Only a compose service may run commands as other users, and only if its spec could also run the container as root. Its
+ * marker can be added to any running pod, so the immutable spec must also disable service links, as the converter does.
  */
+function mayChangeUser(pod: Pod, container: Container): boolean {
+  return isComposeService(pod) && pod.spec.enableServiceLinks === false && !userSettings(pod, container).nonRoot;
+}
+
+/** Returns the commands of a hook, each with its user or "" for that of the container. */
 export function hookCommandsOf(pod: Pod, container: Container, command: readonly string[]) {
-  const steps = isComposePod(pod) && !userSettings(pod, container).nonRoot ? hookSteps(command) : undefined;
+  const steps = mayChangeUser(pod, container) ? hookSteps(command) : undefined;
   return (
     steps?.map(({ line, user }) => ({ user, args: ["/bin/sh", "-c", line] })) ?? [{ user: "", args: [...command] }]
   );
@@ -104,7 +109,7 @@ export function checkExecUser(pod: Pod, name: string, uid: number | undefined): 
   const container = pod.spec.containers.find((one) => one.name === name);
   const subject = { annotations: pod.metadata.annotations ?? {}, spec: pod.spec };
   const isConfined = podSecurityViolations({ level: "baseline", version: "latest" }, subject).length === 0;
-  if (container && isComposePod(pod) && !userSettings(pod, container).nonRoot && (isConfined || uid === 0)) return;
+  if (container && mayChangeUser(pod, container) && (isConfined || uid === 0)) return;
   const needs = "a compose service without runAsNonRoot that runs as root or has no host access";
   throw new TriremeError("BadRequest", `a command as another user needs ${needs}`, { fix: "use `tri run --user`" });
 }

@@ -1,5 +1,5 @@
 import type { Pod, Service } from "@trireme/api";
-import { PART_OF_LABEL, REPLICATED_CLAIM } from "@trireme/contracts";
+import { PART_OF_LABEL, REPLICATED_CLAIM, WARM_UP_SECONDS } from "@trireme/contracts";
 import { describe, expect, it } from "vitest";
 import { serviceEnvironment } from "./service-environment.ts";
 
@@ -47,7 +47,7 @@ describe("serviceEnvironment", () => {
   });
 
   it("is empty for a compose service, unless it has a token", () => {
-    const metadata = { name: "p", namespace: "shop", labels: { [PART_OF_LABEL]: "shop" } };
+    const metadata = { name: "p", namespace: "shop", annotations: { [WARM_UP_SECONDS]: "6" } };
     const sizeWith = (automountServiceAccountToken: boolean): number =>
       serviceEnvironment({ ...pod({ enableServiceLinks: false, automountServiceAccountToken }), metadata }, services)
         .size;
@@ -58,12 +58,17 @@ describe("serviceEnvironment", () => {
     const metadata = {
       name: "db-0",
       namespace: "shop",
-      labels: { [PART_OF_LABEL]: "shop" },
-      annotations: { [REPLICATED_CLAIM]: "data" },
+      annotations: { [WARM_UP_SECONDS]: "6", [REPLICATED_CLAIM]: "data" },
       ownerReferences: [{ apiVersion: "apps/v1", kind: "StatefulSet", name: "db", uid: "u", controller: true }],
     };
     const member = { ...pod({ enableServiceLinks: false, automountServiceAccountToken: false }), metadata };
     expect(serviceEnvironment(member, services).has("KUBERNETES_SERVICE_HOST")).toBe(true);
+  });
+
+  it("has the API for a manifest that only resembles a compose service", () => {
+    const metadata = { name: "p", namespace: "shop", labels: { [PART_OF_LABEL]: "shop" } };
+    const hardened = { ...pod({ enableServiceLinks: false, automountServiceAccountToken: false }), metadata };
+    expect(serviceEnvironment(hardened, services).has("KUBERNETES_SERVICE_HOST")).toBe(true);
   });
 
   it("contains only the API without service links, unless the namespace has a Service `kubernetes`", () => {

@@ -1,5 +1,5 @@
 import type { Pod, Service } from "@trireme/api";
-import { isMember, isComposePod } from "@trireme/contracts";
+import { isMember, isComposeService } from "@trireme/contracts";
 
 /** The `kubernetes` Service, whose environment variables are injected in all namespaces. */
 const API_SERVICE = { namespace: "default", name: "kubernetes" };
@@ -10,7 +10,7 @@ const API_SERVICE = { namespace: "default", name: "kubernetes" };
  * since programs detect Kubernetes by them. A member of a database mounts its token itself. Pure.
  */
 export function serviceEnvironment(pod: Pod, services: readonly Service[]): Map<string, string> {
-  if (isComposePod(pod) && pod.spec.automountServiceAccountToken === false && !isMember(pod)) return new Map();
+  if (isComposeService(pod) && pod.spec.automountServiceAccountToken === false && !isMember(pod)) return new Map();
   const chosen = new Map<string, Service>();
   for (const service of services) {
     const { namespace = "default", name } = service.metadata;

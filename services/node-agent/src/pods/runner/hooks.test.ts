@@ -1,5 +1,5 @@
 import type { Pod } from "@trireme/api";
-import { PART_OF_LABEL, commandWithUsers } from "@trireme/contracts";
+import { WARM_UP_SECONDS, commandWithUsers } from "@trireme/contracts";
 import { silentLogger } from "@trireme/telemetry";
 import { expect, it } from "vitest";
 import type { ContainerFact } from "../../model/facts.ts";
@@ -9,7 +9,7 @@ import { LifecycleHooks, type LifecycleHooksOptions } from "./hooks.ts";
 async function stop(...lines: string[]) {
   const command = commandWithUsers(lines.map((line) => ({ user: "", line })));
   const pod: Pod = {
-    metadata: { name: "web", namespace: "shop", labels: { [PART_OF_LABEL]: "shop" } },
+    metadata: { name: "web", namespace: "shop", annotations: { [WARM_UP_SECONDS]: "6" } },
     spec: { enableServiceLinks: false, containers: [{ name: "web", lifecycle: { preStop: { exec: { command } } } }] },
   };
   const steps: string[] = [];

@@ -3,7 +3,7 @@ import { join, resolve } from "node:path";
 import { type Container, type Pod, containersOf, parseQuantity } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
 import type { Cri, DeepPartial, Mount } from "@trireme/cri";
-import { EMPTY_TMPFS, isComposePod } from "@trireme/contracts";
+import { EMPTY_TMPFS, isComposeService } from "@trireme/contracts";
 import { isOlder, versionOf } from "@trireme/machine";
 import { mountTmpfs, unmountAll } from "../../storage/volumes/mounts.ts";
 import { mountsOf } from "../../model/spec/cri-config.ts";
@@ -75,7 +75,7 @@ export class PodVolumes {
     const files = {
       "/etc/hosts": await this.writeHosts(pod, podIP),
       // Programs detect a container by this file of Docker.
-      ...(isComposePod(pod) && { "/.dockerenv": await volumes.writeFile(uid, "dockerenv", "") }),
+      ...(isComposeService(pod) && { "/.dockerenv": await volumes.writeFile(uid, "dockerenv", "") }),
       [container.terminationMessagePath ?? TERMINATION_PATH]: await volumes.writeFile(
         uid,
         terminationFile(container.name, attempt),
@@ -97,7 +97,7 @@ export class PodVolumes {
     const subPaths = await volumes.bindSubPaths(uid, container, prepared, env);
     await this.makeLogDirectory(pod, container);
     // As in Docker, a service with `read_only` can write no file that the node adds.
-    const isReadOnly = isComposePod(pod) && container.securityContext?.readOnlyRootFilesystem === true;
+    const isReadOnly = isComposeService(pod) && container.securityContext?.readOnlyRootFilesystem === true;
     return mountsOf(container, prepared, subPaths, files, isReadOnly, volumeImages);
   }
 

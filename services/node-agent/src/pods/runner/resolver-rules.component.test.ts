@@ -1,7 +1,7 @@
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { systemClock } from "@trireme/base";
-import { PART_OF_LABEL } from "@trireme/contracts";
+import { WARM_UP_SECONDS } from "@trireme/contracts";
 import { expect, it, onTestFinished, vi } from "vitest";
 import { SandboxRunner, type SandboxRunnerOptions } from "./sandboxes.ts";
 
@@ -22,8 +22,8 @@ it("loads the DNS rules of a compose pod in the pod's network namespace", async 
     parallel: { total: 1, perGroup: 1 },
     clock: systemClock,
   } as unknown as SandboxRunnerOptions);
-  const metadata = { name: "web", namespace: "shop", labels: { [PART_OF_LABEL]: "shop" } };
-  await runner.create({ metadata, spec: { containers: [], enableServiceLinks: false } }, 0);
+  const metadata = { name: "web", namespace: "shop", annotations: { [WARM_UP_SECONDS]: "6" } };
+  await runner.create({ metadata, spec: { containers: [] } }, 0);
   const [namespace, ...rules] = readFileSync(`${dir}/nsenter.log`, "utf8").split("\n");
   expect(namespace).toBe("--net=/proc/4242/ns/net");
   expect(rules.join("\n")).toContain("dnat to 192.0.2.1");
