@@ -17,6 +17,7 @@ export {
 export { DNS_NAMESPACE, DNS_SERVICE, DNS_SLICE } from "./cluster-dns.ts";
 export * from "./event-actions.ts";
 export * from "./compose/marker.ts";
+export { unsavedPaths } from "./compose/unsaved-paths.ts";
 export * from "./volumes/member-workload.ts";
 export * from "./images/databases.ts";
 export * from "./nodes/disk-pressure.ts";

@@ -1,22 +1,34 @@
-import { REPLICATED_CLAIM } from "@trireme/api";
+import { WARM_UP_SECONDS } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
+import { COPY_TOOLS } from "@trireme/contracts";
 import { expect, it } from "vitest";
-import { podsToDrain } from "./drain.ts";
+import { type DrainOptions, podsToDrain } from "./drain.ts";
 
-const podOf = (name: string, annotations = {}) => ({
-  metadata: {
-    name: `${name}-0`,
-    namespace: "shop",
-    annotations,
-    ownerReferences: [{ kind: "StatefulSet", name, controller: true }],
-  },
-  spec: { containers: [], volumes: [{ name: "compose-tools", emptyDir: {} }] },
+const SERVICE = { [WARM_UP_SECONDS]: "6" };
+
+function podOf(name: string, annotations = {}, volumeMounts: object[] = []) {
+  const ownerReferences = [{ kind: "ReplicaSet", name: "web", controller: true }];
+  const spec = {
+    initContainers: [{ name: "copy-busybox", volumeMounts: [{ name: "compose-tools", mountPath: COPY_TOOLS }] }],
+    containers: [{ name: "web", volumeMounts }],
+    volumes: ["compose-tools", "data"].map((volume) => ({ name: volume, emptyDir: {} })),
+  };
+  return { metadata: { name, namespace: "shop", annotations, ownerReferences }, spec };
+}
+
+async function refusalsFor(items: object[], options: DrainOptions = {}): Promise<string[]> {
+  const client = { resource: () => ({ list: () => Promise.resolve({ items }) }) } as unknown as ApiClient;
+  return (await podsToDrain(client, "node1", options)).refusals;
+}
+
+it("needs a flag for the emptyDirs of a manifest, but not for the helpers of a compose service", async () => {
+  expect(await refusalsFor([podOf("manifest"), podOf("service", SERVICE)])).toEqual([
+    "cannot delete Pods with local storage (use --delete-emptydir-data to override): shop/manifest",
+  ]);
 });
 
-it("needs a flag for the emptyDirs of any pod but a member of a database", async () => {
-  const items = [podOf("cache"), podOf("db", { [REPLICATED_CLAIM]: "data" })];
-  const client = { resource: () => ({ list: () => Promise.resolve({ items }) }) } as unknown as ApiClient;
-  const { pods, refusals } = await podsToDrain(client, "node1", {});
-  expect(pods).toHaveLength(2);
-  expect(refusals).toEqual([expect.stringMatching(/--delete-emptydir-data.*: shop\/cache-0$/)]);
+it("names the files that the replicas of a compose service would lose, unless the flag permits it", async () => {
+  const pods = ["a", "b"].map((name) => podOf(name, SERVICE, [{ name: "data", mountPath: "/data" }]));
+  expect(await refusalsFor(pods)).toEqual([expect.stringContaining("web of shop would lose its files in /data")]);
+  expect(await refusalsFor(pods, { deleteEmptydirData: true })).toEqual([]);
 });

@@ -13,7 +13,7 @@ import {
 } from "@trireme/api";
 import { TriremeError, errorFrom, ignoring } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
-import { isMember } from "@trireme/contracts";
+import { isComposeService, unsavedPaths } from "@trireme/contracts";
 
 /** The flags of `kubectl drain` that select pods and control their eviction. */
 export interface DrainOptions {
@@ -71,9 +71,9 @@ export async function podsToDrain(
     const keys = items.filter((pod) => !isPodTerminal(pod) && matches(pod)).map(keyOf);
     return isAllowed || keys.length === 0 ? [] : [`cannot delete ${what}: ${keys.join(", ")}`];
   };
-  // A member of a database keeps its data in its claim, and only programs in these volumes.
   const hasLocalData = (pod: Pod): boolean =>
-    !isDaemon(pod) && !isMember(pod) && (pod.spec.volumes ?? []).some((one) => one.emptyDir);
+    !isDaemon(pod) && !isComposeService(pod) && (pod.spec.volumes ?? []).some((one) => one.emptyDir);
+  const services = items.filter((pod) => isComposeService(pod) && !isDaemon(pod) && !isPodTerminal(pod));
   return {
     pods: items
       .filter((pod) => !isDaemon(pod))
@@ -90,8 +90,18 @@ export async function podsToDrain(
         hasLocalData,
         options.deleteEmptydirData,
       ),
+      ...new Set(options.deleteEmptydirData ? [] : services.flatMap(describeLosses)),
     ],
   };
+}
+
+/** Names the files that a compose service would lose. Its file has no emptyDir, so the message does not use the word. */
+function describeLosses(pod: Pod): string[] {
+  return unsavedPaths(pod).map(
+    ({ service, path }) =>
+      `the service ${service} of ${pod.metadata.namespace} would lose its files in ${path}, which no named volume keeps` +
+      " (use --delete-emptydir-data to override)",
+  );
 }
 
 /**

@@ -57,7 +57,7 @@ export function withDrainOptions(command: Command): Command {
   withNodes(command);
   for (const option of [
     ...flag("ignore-daemonsets", "skip DaemonSet pods instead of failing"),
-    ...flag("delete-emptydir-data", "evict pods with emptyDir volumes, whose data is lost"),
+    ...flag("delete-emptydir-data", "also evict pods that lose files, as in emptyDir volumes"),
     ...flag("force", "evict pods without a controller, which are not replaced"),
     ...flag("disable-eviction", "delete pods regardless of disruption budgets"),
   ]) {
