@@ -37,7 +37,7 @@ afterEach(() => {
 
 const up = (...flags: string[]) => upCommand().parseAsync(["-f", dir, "--yes", ...flags], { from: "user" });
 
-it.each([[[]], [["--small"]]])("refuses the move with %j, and names the open ports", async (flags) => {
+it.each([[[]], [["--small"]], [["--dry-run"]]])("refuses the move with %j, and names the open ports", async (flags) => {
   await expect(up(...flags)).rejects.toMatchObject({
     message: expect.stringContaining("the port 80 closes to other machines"),
     problems: [{ fix: expect.stringContaining("`tri server --with-node --install`") }],

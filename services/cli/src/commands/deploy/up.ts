@@ -79,8 +79,15 @@ export function upCommand(): Command {
 async function showPlan(source: Source, { access, local, name }: Target, options: Options): Promise<void> {
   if (local === undefined || findCluster(local) !== undefined)
     return withClient(access, async (one) => printPlan(one.client, await planFiles(one, source, options)));
+  await checkMoveIntoNewCluster(source, { ...options, cluster: local });
   createProgress().note(`${name} does not exist, and would be started; the images and ports are not checked`);
   await printFirstPlan(source, options);
+}
+
+/** An existing cluster may have the project already, so the deploy checks that case. */
+async function checkMoveIntoNewCluster({ projectName }: Source, options: UpOptions & ApplyOptions): Promise<void> {
+  if (projectName === undefined || options.import === false) return;
+  checkLocalMove(projectName, runningAmong(await readContainers(projectName)), options);
 }
 
 export function localUpCommand(): Command {
@@ -130,9 +137,7 @@ async function run(source: Source, options: UpOptions & ApplyOptions, destinatio
   if (options.strict && conversion?.report.some(({ outcome }) => outcome === "ignored"))
     printReport(conversion, options);
   const found = findCluster(options.cluster);
-  // Only an existing cluster may have the project already. The deploy checks that case.
-  if (found === undefined && source.projectName !== undefined && options.import !== false)
-    checkLocalMove(source.projectName, runningAmong(await readContainers(source.projectName)), options);
+  if (found === undefined) await checkMoveIntoNewCluster(source, options);
   const { driver, line, omission } = chooseDriver(
     {
       cluster: options.cluster,
