@@ -54,6 +54,13 @@ const where = { cri: undefined as never, container, containerId: "c0", ip: HOST 
 const http = (path: string, more: object = {}, timeoutSeconds = 30) =>
   check({ httpGet: { path, port: httpPort, ...more }, timeoutSeconds }, where);
 
+it("connects to no port of the node for a pod that has lost its address", async () => {
+  const port = httpPort;
+  for (const probe of [{ httpGet: { path: "/moved", port } }, { tcpSocket: { port } }, { grpc: { port: grpcPort } }]) {
+    expect(await check(probe, { ...where, ip: "" })).toEqual({ ok: false, message: "the pod has no IP address" });
+  }
+});
+
 describe("an HTTP probe", () => {
   it("follows redirects to the same host and accepts those to another one", async () => {
     expect(await http("/moved")).toEqual({ ok: true, message: "" });

@@ -18,6 +18,12 @@ export function portOf(port: number | string, container: Container): number {
   return named;
 }
 
+/** Returns the address of a probe or hook. Throws if the pod has lost its own, since Node would connect to loopback. */
+export function hostOf(podIP: string, { host }: { readonly host?: string | undefined } = {}): string {
+  if (!host && !podIP) throw new TriremeError("ServiceUnavailable", "the pod has no IP address");
+  return host || podIP;
+}
+
 /** Number of characters of a redirect's body that are reported in an event. */
 const MAX_REDIRECT_BODY = 512;
 
@@ -171,17 +177,22 @@ export async function check(
   try {
     if (probe.httpGet !== undefined) {
       const port = portOf(probe.httpGet.port, where.container);
-      return await httpCheck(probe.httpGet, probe.httpGet.host || where.ip, port, timeoutMs, where.signal);
+      return await httpCheck(probe.httpGet, hostOf(where.ip, probe.httpGet), port, timeoutMs, where.signal);
     }
     if (probe.tcpSocket !== undefined) {
       const port = portOf(probe.tcpSocket.port, where.container);
-      const host = probe.tcpSocket.host || where.ip;
+      const host = hostOf(where.ip, probe.tcpSocket);
       const ports = [...new Set([port, ...(where.ports ?? [])])];
       const results = await Promise.all(ports.map((one) => tcpCheck(host, one, timeoutMs)));
       return results.find(({ ok }) => ok) ?? results[0]!;
     }
     if (probe.grpc !== undefined) {
-      return await grpcCheck(atPort(where.ip, probe.grpc.port), probe.grpc.service ?? "", timeoutMs, where.signal);
+      return await grpcCheck(
+        atPort(hostOf(where.ip), probe.grpc.port),
+        probe.grpc.service ?? "",
+        timeoutMs,
+        where.signal,
+      );
     }
     if (probe.exec !== undefined) {
       const result = await where.cri.execSync(where.containerId, probe.exec.command ?? [], timeoutSeconds);

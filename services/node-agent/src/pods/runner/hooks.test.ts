@@ -1,16 +1,21 @@
-import type { Pod } from "@trireme/api";
+import type { LifecycleHandler, Pod } from "@trireme/api";
 import { WARM_UP_SECONDS, commandWithUsers } from "@trireme/contracts";
 import { silentLogger } from "@trireme/telemetry";
-import { expect, it } from "vitest";
+import { expect, it, vi } from "vitest";
 import type { ContainerFact } from "../../model/facts.ts";
 import { LifecycleHooks, type LifecycleHooksOptions } from "./hooks.ts";
 
+const warn = vi.fn<typeof silentLogger.warn>();
+
 /** Runs a preStop hook with a grace period of 30 s. Each step takes 10 s, and the step `false` fails. */
-async function stop(...lines: string[]) {
-  const command = commandWithUsers(lines.map((line) => ({ user: "", line })));
+const stop = (...lines: string[]) =>
+  stopWith({ exec: { command: commandWithUsers(lines.map((line) => ({ user: "", line }))) } });
+
+/** The pod has no address. */
+async function stopWith(preStop: LifecycleHandler) {
   const pod: Pod = {
     metadata: { name: "web", namespace: "shop", annotations: { [WARM_UP_SECONDS]: "6" } },
-    spec: { enableServiceLinks: false, containers: [{ name: "web", lifecycle: { preStop: { exec: { command } } } }] },
+    spec: { enableServiceLinks: false, containers: [{ name: "web", lifecycle: { preStop } }] },
   };
   const steps: string[] = [];
   const warnings: string[] = [];
@@ -23,7 +28,7 @@ async function stop(...lines: string[]) {
     index: { readContainer: async () => ({ state: "running" }) },
     events: { warning: (_: Pod, reason: string) => warnings.push(reason) },
     clock: { monotonic: () => steps.length * 10_000 },
-    log: silentLogger,
+    log: { ...silentLogger, warn },
   } as unknown as LifecycleHooksOptions);
   await hooks.preStop(pod, { name: "web", id: "c" } as ContainerFact, "", 30);
   return { steps, warnings };
@@ -39,4 +44,9 @@ it("reports a step that fails, and runs no later one", async () => {
 
 it("starts no step after the grace period", async () => {
   expect((await stop("a", "b", "c", "d", "e")).steps).toHaveLength(3);
+});
+
+it.each(["httpGet", "tcpSocket"])("does not send the %s of a pod without an address to the node", async (kind) => {
+  await stopWith({ [kind]: { port: 1 } });
+  expect(warn.mock.lastCall?.[1]).toMatchObject({ err: { message: "the pod has no IP address" } });
 });

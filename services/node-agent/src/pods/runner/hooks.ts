@@ -8,7 +8,7 @@ import type { PodEvents } from "../../model/lifecycle/messages.ts";
 import { hookCommandsOf } from "../../model/spec/run-as.ts";
 import { execSilently } from "../../runtime/exec-output.ts";
 import type { RuntimeIndex } from "../../runtime/runtime-index.ts";
-import { portOf, requestOnce, tcpCheck } from "../probes/checks.ts";
+import { hostOf, portOf, requestOnce, tcpCheck } from "../probes/checks.ts";
 import { processAs } from "./user-process.ts";
 
 /** Timeout for postStart hooks. Kubelet has none, which lets a hung hook block its pod forever. */
@@ -104,7 +104,7 @@ export class LifecycleHooks {
       const port = portOf(httpGet.port, container);
       await requestOnce(
         httpGet,
-        httpGet.host || podIP,
+        hostOf(podIP, httpGet),
         port,
         timeoutMs,
         `kube-lifecycle/1.${KUBERNETES_MINOR}`,
@@ -112,7 +112,7 @@ export class LifecycleHooks {
       );
     } else if (tcpSocket !== undefined) {
       const port = portOf(tcpSocket.port, container);
-      const { ok, message } = await tcpCheck(tcpSocket.host || podIP, port, timeoutMs);
+      const { ok, message } = await tcpCheck(hostOf(podIP, tcpSocket), port, timeoutMs);
       if (!ok) throw new TriremeError("InternalError", message);
     } else if (pause !== undefined) {
       await sleep(Math.min(Number(pause.seconds) * 1000, timeoutMs), signal);
