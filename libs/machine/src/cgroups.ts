@@ -17,8 +17,12 @@ export function cgroupRoots(mounts = readFileSync("/proc/self/mounts", "utf8")):
 
 /** Returns the mount point of the hierarchy with the memory controller, if there is one. */
 export function memoryRoot(roots = cgroupRoots()): string | undefined {
-  const has = (file: string) => (root: string) => existsSync(join(root, file));
-  return roots.find(has("memory.limit_in_bytes")) ?? roots.find(has("cgroup.controllers"));
+  return roots.find((root) => existsSync(join(root, "memory.limit_in_bytes"))) ?? unifiedRoot(roots);
+}
+
+/** Returns the mount point of cgroup v2, which a hybrid machine has beside the hierarchies of v1. */
+export function unifiedRoot(roots = cgroupRoots()): string | undefined {
+  return roots.find((root) => existsSync(join(root, "cgroup.controllers")));
 }
 
 /**

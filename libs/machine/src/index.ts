@@ -20,6 +20,7 @@ export {
   signalProcess,
   terminateGroups,
   thawGroup,
+  unifiedRoot,
 } from "./cgroups.ts";
 export { isCpuStarved } from "./cpu.ts";
 export {
@@ -123,7 +124,7 @@ export {
   shutdownFileOf,
   supervisorCommand,
 } from "./processes/processes.ts";
-export { runtimeCgroupOf } from "./processes/containerd-launch.ts";
+export { containerdCommand, prepareContainerd, runtimeCgroupOf } from "./processes/containerd-launch.ts";
 export { USERNS_BUNDLE, USERNS_HANDLER } from "./processes/userns-runtime.ts";
 export { removedReason } from "./processes/removed.ts";
 export {

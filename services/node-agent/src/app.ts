@@ -8,7 +8,7 @@ import { delegatedAuthorizer } from "@trireme/client";
 import { filterServers } from "@trireme/controller";
 import { type Cri, createCri } from "@trireme/cri";
 import { projectOfNamespace } from "@trireme/contracts";
-import { findKubeletDir, findVarLog, mountLogs } from "@trireme/machine";
+import { DEFAULT_RANGES, findKubeletDir, findVarLog, mountLogs, readHostFile } from "@trireme/machine";
 import { RetentionClock } from "@trireme/system";
 import { type Logger, MetricsServer, type Registry, createRegistry } from "@trireme/telemetry";
 import { ClusterConnection } from "./cluster/cluster-connection.ts";
@@ -42,6 +42,7 @@ import { PeerIdentity, rejectPeers } from "./cluster/peer-identity.ts";
 import { Registration } from "./node/registration.ts";
 import { GrpcServer } from "./node/server/grpc-server.ts";
 import { StatusWriter } from "./pods/status/status-writer.ts";
+import { PullFilter } from "./traffic/pull-filter.ts";
 import { PolicyEnforcer } from "./traffic/policy/enforcer.ts";
 import { RecordsHandler } from "./pods/records/records-handler.ts";
 import { UsageRecorder } from "./pods/records/usage-recorder.ts";
@@ -62,6 +63,7 @@ export class Agent {
   private readonly log: Logger;
   private readonly varLog: string;
   private readonly cri: Cri;
+  private readonly pulls: PullFilter;
   private readonly cluster: ClusterConnection;
   private readonly peerIdentity: PeerIdentity;
   private readonly images: ImageSharing;
@@ -91,10 +93,13 @@ export class Agent {
     const shared = { metrics, clock, log };
     this.config = config;
     this.log = log;
-    this.cri = createCri({
+    const ranges = readHostFile(config.dir) ?? DEFAULT_RANGES;
+    this.pulls = new PullFilter({ ...config, ranges, warn: this.warn, clock });
+    const runtime = createCri({
       socket: config.criSocket,
       observe: (operation, seconds, failed) => metrics.runtimeOperation(operation, seconds, failed),
     });
+    this.cri = { ...runtime, pullImage: (...request) => this.pulls.run(() => runtime.pullImage(...request)) };
     this.cluster = new ClusterConnection(config, registry, clock, log);
     const { bus, client, events, informers, servers } = this.cluster;
     const acks = new LeaseAcks({ node: config.name, client, clock, log });
@@ -197,6 +202,7 @@ export class Agent {
     this.run(
       new PacketFilter({ dir, address, informers, settings, policies, ports, network, index, warn, clock, log }),
     );
+    this.pulls.start();
     await this.run(kernel);
     const machine = await readMachine(
       { ...config, allocatable: kubelet.allocatable, wireguardKey: network.publicKey },

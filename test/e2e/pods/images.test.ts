@@ -158,6 +158,18 @@ describe("a private registry", () => {
     }
   };
 
+  it("is not contacted at an address of the node that the setting does not name", async () => {
+    const spec = { containers: [{ name: "app", image: "127.0.0.1:5443/team/app:1" }] };
+    await applyText(
+      JSON.stringify({ apiVersion: "v1", kind: "Pod", metadata: { name: "inward", namespace: NS }, spec }),
+    );
+    await expect
+      .poll(() => kubectl("get", "events", "-n", NS, "--field-selector=involvedObject.name=inward"), {
+        timeout: 30_000,
+      })
+      .toContain("Nodes do not pull from 127.0.0.1:5443");
+  });
+
   it("runs a Deployment with imagePullSecrets", async () => {
     await deploy("right");
     await kubectl("rollout", "status", "-n", NS, "deployment/right", "--timeout=60s");

@@ -2,7 +2,7 @@
 import { existsSync, mkdirSync, readFileSync } from "node:fs";
 import { totalmem } from "node:os";
 import { replaceFileSync } from "@trireme/system";
-import { createWithParents, memoryRoot } from "../cgroups.ts";
+import { createWithParents, memoryRoot, unifiedRoot } from "../cgroups.ts";
 import type { Machine } from "../machine.ts";
 import { findProgram } from "../required-programs.ts";
 import { USERNS_SCRIPT, usernsRuntimeOf } from "./userns-runtime.ts";
@@ -10,7 +10,10 @@ import { USERNS_SCRIPT, usernsRuntimeOf } from "./userns-runtime.ts";
 const SHIM = "containerd-shim-runc-v2";
 const MIB = 1024 ** 2;
 
-/** Returns the cgroup of containerd (`containerd`) and its shims (`shims`). It exists in the memory hierarchy. */
+/**
+ * Returns the cgroup of containerd (`containerd`) and its shims (`shims`). It exists in the memory hierarchy, and in
+ * that of cgroup v2, by which the packet filter recognizes containerd.
+ */
 export const runtimeCgroupOf = (cgroup: string): string => `${cgroup}/runtime`;
 
 /** An eighth of the machine. The lower bound leaves room for the most pods and pulls that a node runs. */
@@ -45,16 +48,16 @@ exec "$@"`,
 ];
 
 /**
- * Takes containerd's folder, the folder of the runtime's cgroup, the memory limit, the shim and the command.
+ * Takes containerd's folder, the two folders of the runtime's cgroup, the memory limit, the shim and the command.
  *
  * Each health check writes to the folder `state`, so the first start after a boot mounts a tmpfs there.
  *
  * containerd deletes the bundle of a running container if the shim that it records is no longer installed. An empty
  * record makes it search PATH. On a `noexec` file system no shim could leave the cgroup, so there is no limit.
  */
-const START = `dir=$1 limit=\${TRIREME_CONTAINERD_MEMORY:-$3}
-export TRIREME_RUNTIME_CGROUP="$2" TRIREME_SHIM="$4" PATH="$1/bin:$PATH"
-shift 4
+const START = `dir=$1 limit=\${TRIREME_CONTAINERD_MEMORY:-$4}
+export TRIREME_RUNTIME_CGROUP="$2" TRIREME_UNIFIED_CGROUP="$3" TRIREME_SHIM="$5" PATH="$1/bin:$PATH"
+shift 5
 tasks=$dir/state/io.containerd.runtime.v2.task
 if [ ! -d "$tasks" ]; then
   mkdir -p "$dir/state"
@@ -71,6 +74,7 @@ if [ -x "$dir/bin/${SHIM}" ]; then
   put memory.max "$limit"; put memory.swap.max 0
   put memory.limit_in_bytes "$limit"; put memory.swappiness 0
   put cgroup.procs $$
+  [ ! -d "$TRIREME_UNIFIED_CGROUP/containerd" ] || echo $$ >"$TRIREME_UNIFIED_CGROUP/containerd/cgroup.procs"
 else
   echo "cannot execute the files in $dir/bin, so containerd has no memory limit" >&2
 fi
@@ -78,7 +82,9 @@ exec "$@"`;
 
 /** The option ShimCgroup moves a shim only after its start, and what it has allocated would stay containerd's. */
 const SHIM_SCRIPT = `#!/bin/sh -e
-[ ! -d "$TRIREME_RUNTIME_CGROUP/shims" ] || echo $$ >"$TRIREME_RUNTIME_CGROUP/shims/cgroup.procs"
+for group in "$TRIREME_RUNTIME_CGROUP" "$TRIREME_UNIFIED_CGROUP"; do
+  [ ! -d "$group/shims" ] || echo $$ >"$group/shims/cgroup.procs"
+done
 exec "$TRIREME_SHIM" "$@"
 `;
 
@@ -104,17 +110,17 @@ exit 1
 /** Returns the command of a node's containerd. It does not depend on the PATH of a supervisor, which may be older. */
 export function containerdCommand({ dir, cgroup }: Machine): string[] {
   const [containerd, shim] = ["containerd", SHIM].map((name) => findProgram(name) ?? name);
-  const group = `${memoryRoot() ?? "/nonexistent"}${runtimeCgroupOf(cgroup)}`;
+  const groups = [memoryRoot(), unifiedRoot()].map((root) => `${root ?? "/nonexistent"}${runtimeCgroupOf(cgroup)}`);
   return [
     ...WITH_CONTAINER_LIMITS,
-    ...["sh", "-c", START, "sh", `${dir}/containerd`, group, String(memoryLimitBytes()), shim!],
+    ...["sh", "-c", START, "sh", `${dir}/containerd`, ...groups, String(memoryLimitBytes()), shim!],
     ...[containerd!, "-c", `${dir}/containerd/config.toml`],
   ];
 }
 
 /** Creates the cgroups and the programs that {@link containerdCommand} needs. */
 export function prepareContainerd({ dir, cgroup }: Machine): void {
-  const roots = [memoryRoot() ?? []].flat();
+  const roots = [memoryRoot() ?? [], unifiedRoot() ?? []].flat();
   for (const name of ["containerd", "shims"]) createWithParents(`${runtimeCgroupOf(cgroup)}/${name}`, roots);
   writeScripts(dir);
 }

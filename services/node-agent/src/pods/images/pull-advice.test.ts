@@ -25,6 +25,10 @@ describe("pullAdvice", () => {
     ["limits the rate of pulls: run `tri login docker.io`", { error: limited, isLocal: true }],
     ["limits the rate of pulls: try again later", { error: limited, used: ["a"] }],
     ['add the line "docker.io" and the CA\'s certificate to the setting images.registries', { error: untrusted }],
+    [
+      "Nodes do not pull from 127.0.0.1:5000",
+      { error: new TriremeError("InternalError", "dial tcp 127.0.0.1:5000: connect: protocol not available") },
+    ],
     ["check its names, its expiry and the node's clock", { error: expired }],
     ['add the line "http://docker.io" to the setting images.registries', { error: plain }],
   ])("%s", (expected, failure) => {

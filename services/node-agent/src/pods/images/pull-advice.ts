@@ -23,6 +23,9 @@ export const REJECTED = /\b40[13]\b|unauthorized|forbidden|authorization failed|
 /** Matches a registry's rate limit, which is lowest without a login. */
 const RATE_LIMITED = /429 Too Many Requests|toomanyrequests/i;
 
+/** Matches the errors with which the node's packet filter refuses a connection of containerd, over IPv4 and IPv6. */
+const FILTERED = /dial tcp (\S+): connect: (?:protocol not available|permission denied)/;
+
 /** Returns the action for the event of a failed pull. */
 export function pullAction({ image, error, isLocal, used }: PullFailure): string {
   if (RATE_LIMITED.test(error.message)) return EVENT_ACTIONS.awaitRateLimit;
@@ -42,6 +45,9 @@ export function pullAdvice({ image, error, isLocal, used, usedNode, given }: Pul
   }
   const tls = tlsAdvice(registry, error.message);
   if (tls !== undefined) return tls;
+  const [, inward] = FILTERED.exec(error.message) ?? [];
+  if (inward !== undefined)
+    return `Nodes do not pull from ${inward}, which is an address of the node, the cluster or the cloud: if your registry is there, add its host and port to ${SETTING}`;
   if (isRejected && used.length > 0) {
     return `Registry ${registry} rejected the credentials of Secret ${quoted(used)}: check its user name and password`;
   }

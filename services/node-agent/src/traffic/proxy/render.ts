@@ -35,7 +35,7 @@ const MARK = "0x4000";
 const METADATA = ["169.254.169.254", "169.254.0.23", "169.254.42.42", "100.100.100.200"];
 const AZURE_WIRESERVER = "168.63.129.16";
 /** Clouds also serve a machine's disks and agents at link-local addresses, and trust every client on the machine. */
-const CLOUD_SERVICES = ["169.254.0.0/16", AZURE_WIRESERVER, ...METADATA];
+export const CLOUD_SERVICES = ["169.254.0.0/16", AZURE_WIRESERVER, ...METADATA];
 
 /**
  * Returns the sets and chains for the given Service ports. Their names do not depend on other Services, so an update
