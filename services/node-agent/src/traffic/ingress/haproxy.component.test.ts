@@ -726,6 +726,19 @@ it("takes client and scheme from the headers of a trusted proxy", async () => {
   expect(await exchange("127.0.0.2", forged)).toContain(" 403 ");
 });
 
+it("counts the requests of an IPv6 /64 together, and those of each IPv4 address apart", async () => {
+  await trust([LOCAL], "x-forwarded");
+  const lastStatus = async (prefix: string): Promise<unknown> => {
+    let statuses: unknown[] = [];
+    for (let host = 1; host <= 7; host++)
+      statuses = await statusesOf("rpm.test", 1, { "x-forwarded-for": prefix + host });
+    return statuses[0];
+  };
+  expect(await lastStatus("2001:db8:0:1::")).toBe(503);
+  expect(await statusesOf("rpm.test", 1, { "x-forwarded-for": "2001:db8:0:2::1" })).toEqual([200]);
+  for (const prefix of ["203.0.113.", "::ffff:203.0.113.1"]) expect(await lastStatus(prefix)).toBe(200);
+});
+
 it("does not limit the connections of a trusted proxy", async () => {
   await trust(["127.0.0.2"], "x-forwarded");
   const open = await openIdle("127.0.0.2", 0.9 * CAPACITY);

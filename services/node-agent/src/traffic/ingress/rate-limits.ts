@@ -46,7 +46,10 @@ export function rateLimits(options: IngressOptions, key: string): string[] {
   };
   const rules = [
     ...clientConditions(unlimitedSources).map((matches) => `set-var(txn.unlimited) bool(1) if ${matches}`),
-    `track-sc2 ${CLIENT},concat(@${key}),sha1 table limits.${namespaceOf(key)} if ${isLimited}`,
+    // An IPv6 client has a whole /64. A trusted proxy may report an IPv4 client in the mapped form.
+    `set-var(txn.counted) ${CLIENT},ipmask(32,64)`,
+    `set-var(txn.counted) ${CLIENT} if { ${CLIENT} -m ip ::ffff:0:0/96 }`,
+    `track-sc2 var(txn.counted),concat(@${key}),sha1 table limits.${namespaceOf(key)} if ${isLimited}`,
     ...(maxConnections ? [`${reject} { sc_conn_cur(2) gt ${maxConnections} }`] : []),
     `set-var(txn.now) date(0,us),div(${1_000_000 / TICKS_PER_SECOND})`,
     ...(requestsPerMinute ? bucket(FIRST, 60, requestsPerMinute) : bucket(FIRST, 1, requestsPerSecond)),
