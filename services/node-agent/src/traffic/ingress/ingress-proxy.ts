@@ -73,6 +73,15 @@ export interface IngressProxyOptions {
   readonly log: Logger;
 }
 
+/** The Ingresses of a namespace that haproxy has rejected. They stay so until the namespace's own files pass a check. */
+interface Rejection {
+  readonly uids: Set<string | undefined>;
+  /** The version of these files at their last check. */
+  checked?: string;
+}
+
+const namespaceOf = ({ metadata }: Ingress): string => metadata.namespace ?? "";
+
 /** Configures this node's haproxy from the cluster's Ingresses. Haproxy runs only while an Ingress exists. */
 export class IngressProxy {
   readonly traffic: TrafficReader;
@@ -85,8 +94,8 @@ export class IngressProxy {
   /** The wanted IPv6 ports on which haproxy can listen. */
   private ipv6Ports: readonly number[] = [];
   private defaultCertificate = "";
-  /** The resourceVersion of each Ingress that haproxy rejected, keyed by UID. */
-  private readonly rejected = new Map<string, string | undefined>();
+  /** By namespace. */
+  private readonly rejected = new Map<string, Rejection>();
   /** Resolves when the reload in progress, if any, has finished. */
   private reloading: Promise<void> = Promise.resolve();
   private reloadedAt = Number.NEGATIVE_INFINITY;
@@ -101,10 +110,7 @@ export class IngressProxy {
     this.haproxy = new Haproxy(options.dir);
     this.traffic = new TrafficReader(this.haproxy, options.clock, options.log, new RequestLog(this.haproxy, options));
     this.files = new ConfigFiles(options.dir);
-    this.secrets = new Secrets(options.watcher, () => {
-      this.rejected.clear();
-      this.requestUpdate();
-    });
+    this.secrets = new Secrets(options.watcher, () => this.requestUpdate());
   }
 
   async start(): Promise<void> {
@@ -182,23 +188,50 @@ export class IngressProxy {
   private async update(): Promise<void> {
     const { ingressClasses, ingresses } = this.options.informers;
     const all = managedIngresses(ingresses.list(), ingressClasses.list());
-    const versions = new Map(all.map(({ metadata }) => [metadata.uid ?? "", metadata.resourceVersion]));
-    for (const [uid, version] of this.rejected) if (versions.get(uid) !== version) this.rejected.delete(uid);
-    const managed = all.flatMap((one) =>
-      this.rejected.has(one.metadata.uid ?? "") ? (closedIngress(one) ?? []) : one,
-    );
-    if (managed.length === 0) return this.end();
+    if (all.length === 0) return this.end();
+    // Each round rejects a further Ingress of this list, so that new ones cannot postpone the changes of others.
+    while (!(await this.apply(all)));
+    await this.checkRejected(all);
+  }
+
+  /** Returns false if haproxy has rejected further Ingresses, and so nothing has changed. */
+  private async apply(all: readonly Ingress[]): Promise<boolean> {
+    const managed = all.flatMap((one) => (this.isRejected(one) ? (closedIngress(one) ?? []) : one));
     this.plan = this.planOf(managed);
     this.traffic.follow(this.plan.targets);
-    await this.readSecrets(this.plan);
+    await this.readSecrets([this.plan, ...[...this.rejected.keys()].map((namespace) => this.ownPlan(all, namespace))]);
     const present: ServerState = await this.haproxy.servers().catch(() => new Map());
     await this.probeIpv6();
     const files = this.filesOf(this.plan, present);
     const needsReload = (await this.haproxy.structure()) !== files.structure;
-    if (needsReload && this.options.clock.monotonic() - this.reloadedAt < RELOAD_GAP_MS) return this.requestUpdate();
+    if (needsReload && this.options.clock.monotonic() - this.reloadedAt < RELOAD_GAP_MS) {
+      this.requestUpdate();
+      return true;
+    }
     if (this.files.current === files.version) this.files.update(files);
-    else await this.replace(files, managed, present);
+    else if (!(await this.replace(files, managed, present))) return false;
     await this.load(files);
+    return true;
+  }
+
+  private isRejected(ingress: Ingress): boolean {
+    return this.rejected.get(namespaceOf(ingress))?.uids.has(ingress.metadata.uid) ?? false;
+  }
+
+  private ownPlan(all: readonly Ingress[], namespace: string): IngressPlan {
+    return this.planOf(all.filter((one) => namespaceOf(one) === namespace));
+  }
+
+  /** Ends the rejections of the namespaces whose own files have changed, and are now accepted. */
+  private async checkRejected(all: readonly Ingress[]): Promise<void> {
+    for (const [namespace, rejection] of this.rejected) {
+      const files = this.filesOf(this.ownPlan(all, namespace), new Map());
+      if (files.version === rejection.checked) continue;
+      rejection.checked = files.version;
+      if (!(await this.files.accepts(files, (dir) => this.haproxy.check(dir)))) continue;
+      this.rejected.delete(namespace);
+      this.requestUpdate();
+    }
   }
 
   private async probeIpv6(): Promise<void> {
@@ -208,12 +241,15 @@ export class IngressProxy {
     this.ipv6Ports = (await this.haproxy.availablePorts(wanted, log)).map(({ port }) => port);
   }
 
-  private async replace(files: ProxyFiles, ingresses: readonly Ingress[], present: ServerState): Promise<void> {
+  /** Returns false if haproxy rejects the files because of further Ingresses. */
+  private async replace(files: ProxyFiles, ingresses: readonly Ingress[], present: ServerState): Promise<boolean> {
     try {
       await this.files.replace(files, (dir) => this.haproxy.check(dir));
-    } catch (error) {
-      await this.findRejected(ingresses, present);
-      throw error;
+      return true;
+    } catch (err) {
+      if (!(await this.findRejected(ingresses, present))) throw err;
+      this.options.log.warn("haproxy rejected ingresses", { err });
+      return false;
     }
   }
 
@@ -244,19 +280,22 @@ export class IngressProxy {
   }
 
   /**
-   * Finds the Ingresses that make haproxy reject its files. The next update omits or closes them. The only known cause
-   * is an apr1 hash or `auth-url` with a haproxy that lacks Lua.
+   * Finds the Ingresses that make haproxy reject its files, and returns whether there are new ones. The known causes are
+   * a certificate chain that only Node loads, and an apr1 hash or `auth-url` with a haproxy that lacks Lua.
    */
-  private async findRejected(managed: readonly Ingress[], present: ServerState): Promise<void> {
+  private async findRejected(managed: readonly Ingress[], present: ServerState): Promise<boolean> {
     const found = await searchAccepted(managed, (some) =>
       this.files.accepts(this.filesOf(this.planOf(some), present), (dir) => this.haproxy.check(dir)),
     );
-    for (const ingress of found?.rejected ?? []) {
-      this.rejected.set(ingress.metadata.uid ?? "", ingress.metadata.resourceVersion);
+    const added = found?.rejected.filter((one) => !this.isRejected(one)) ?? [];
+    for (const ingress of added) {
+      const uids = this.rejected.get(namespaceOf(ingress))?.uids ?? new Set();
+      this.rejected.set(namespaceOf(ingress), { uids: uids.add(ingress.metadata.uid) });
       const message = `node ${this.options.node} does not serve this Ingress, because haproxy rejects its configuration`;
       const object = { ...ingress, apiVersion: apiVersionOf(INGRESSES), kind: INGRESSES.kind };
       this.options.events.warning(object, "IngressRejected", message);
     }
+    return added.length > 0;
   }
 
   /** Applies the configuration through the runtime API if possible, and by reloading haproxy otherwise. */
@@ -294,6 +333,7 @@ export class IngressProxy {
 
   private async end(): Promise<void> {
     this.plan = undefined;
+    this.rejected.clear();
     this.secrets.follow([]);
     this.traffic.follow([]);
     const isRunning = (await this.haproxy.structure()) !== undefined;
@@ -319,9 +359,13 @@ export class IngressProxy {
   }
 
   /** Loads newly referenced Secrets and the self-signed default certificate. */
-  private async readSecrets({ certificates, targets }: IngressPlan): Promise<void> {
+  private async readSecrets(plans: readonly IngressPlan[]): Promise<void> {
     const shared = sharedCertificates(this.options.settings.current["ingress.acme-dns-names"]);
-    const wanted = [...shared, ...certificates, ...targets.flatMap(({ users }) => users ?? [])];
+    const own = plans.flatMap(({ certificates, targets }) => [
+      ...certificates,
+      ...targets.flatMap(({ users }) => users ?? []),
+    ]);
+    const wanted = [...shared, ...own];
     this.defaultCertificate ||= await this.selfSigned();
     const { clock } = this.options;
     await pollUntil(() => this.secrets.follow(wanted), { intervalMs: POLL_MS, timeoutMs: SECRETS_MS, clock });
