@@ -35,13 +35,14 @@ import type { DnsConfig } from "./config.ts";
 import { Forwarder, nameserversOf } from "./forwarder.ts";
 import { DnsMetrics } from "./metrics.ts";
 import { DnsServer, type DnsServerOptions } from "./server.ts";
+import { indexTenants } from "./tenants.ts";
 import { type Zone, buildZone } from "./zone.ts";
 
 const RESOLV_CONF = "/etc/resolv.conf";
 /** The file changes when the machine joins another network. It is polled, because it may be replaced or be a link. */
 const RESOLV_CONF_POLL_MS = 5_000;
 
-type ClusterDnsOptions = Omit<DnsConfig, "hostDir"> & Pick<DnsServerOptions, "isClient">;
+type ClusterDnsOptions = Omit<DnsConfig, "hostDir"> & Pick<DnsServerOptions, "isClient" | "namespaceOf">;
 
 /** Creates the clients of the API and the bus, which follow the list of servers. */
 function connect(config: ClusterDnsOptions, log: Logger, registry: Registry) {
@@ -82,6 +83,7 @@ export class ClusterDns {
   private readonly factory: InformerFactory;
   private readonly services: Informer<Service>;
   private readonly slices: Informer<EndpointSlice>;
+  private readonly namespaces: Informer<KubeObject>;
   /** Whether the users of a namespace may run privileged pods, and could therefore intercept any traffic anyway. */
   private readonly isTrusted: (namespace: string) => boolean;
   private readonly metricsServer: MetricsServer;
@@ -91,7 +93,7 @@ export class ClusterDns {
   private zone: Zone | undefined;
 
   constructor(config: ClusterDnsOptions, log: Logger, registry: Registry) {
-    const { address, clusterDnsDomain, isClient, port } = config;
+    const { address, clusterDnsDomain, isClient, namespaceOf, port } = config;
     this.config = config;
     this.log = log;
     const { tls, servers, client, bus } = connect(config, log, registry);
@@ -118,6 +120,7 @@ export class ClusterDns {
     );
     this.reloadNameservers = () => forwarder.setServers(nameserversOf(readResolvConf(), [address]));
     const namespaces = this.factory.informer<KubeObject>(NAMESPACES);
+    this.namespaces = namespaces;
     namespaces.onChange(() => (this.zone = undefined));
     let defaults = defaultPodSecurity(clusterSettings(undefined));
     this.isTrusted = (one) => {
@@ -144,6 +147,7 @@ export class ClusterDns {
       address,
       port,
       isClient,
+      namespaceOf,
       zone: () => this.currentZone(),
       forwarder,
       metrics: new DnsMetrics(registry, `dns://${address}:${port}`, clusterDnsDomain),
@@ -175,7 +179,7 @@ export class ClusterDns {
   }
 
   private get hasSynced(): boolean {
-    return this.services.hasSynced && this.slices.hasSynced;
+    return this.services.hasSynced && this.slices.hasSynced && this.namespaces.hasSynced;
   }
 
   /** Whether the address is that of the DNS Service or of any node's DNS server. */
@@ -187,9 +191,11 @@ export class ClusterDns {
 
   private currentZone(): Zone | undefined {
     if (!this.hasSynced) return undefined;
-    const { services, slices } = this;
+    if (this.zone !== undefined) return this.zone;
+    const { config, isTrusted, namespaces, services, slices } = this;
+    const tenants = indexTenants(services.list(), (name) => namespaces.get("", name));
     const serial = Math.max(services.revision, slices.revision);
-    this.zone ??= buildZone(this.config.clusterDnsDomain, services.list(), slices.list(), serial, this.isTrusted);
+    this.zone = buildZone(config.clusterDnsDomain, services.list(), slices.list(), serial, isTrusted, tenants);
     return this.zone;
   }
 }

@@ -1,6 +1,7 @@
+import { parseIpv4 } from "@trireme/api";
 import { collectWhenIdle, systemClock } from "@trireme/base";
 import { parseConfigOrExit } from "@trireme/config";
-import { isAllowedSource, readAllowList, watchAllowList } from "@trireme/machine";
+import { isAllowedSource, readAllowList, readPodNamespace, watchAllowList } from "@trireme/machine";
 import { createLogger, createRegistry, serveProfiles } from "@trireme/telemetry";
 import { ClusterDns } from "./app.ts";
 import { dnsFlags } from "./config.ts";
@@ -19,7 +20,11 @@ watchAllowList(config.hostDir, () => {
   }
 }).unref();
 const dns = new ClusterDns(
-  { ...config, isClient: (source) => isAllowedSource(allowed, source) },
+  {
+    ...config,
+    isClient: (source) => isAllowedSource(allowed, source),
+    namespaceOf: (source) => readPodNamespace(config.hostDir, parseIpv4(source)!),
+  },
   log,
   createRegistry(),
 );

@@ -8,6 +8,8 @@ const MAX_NAMES = 16;
 const listOf = ({ metadata }: Service, annotation: string): string[] =>
   metadata.annotations?.[annotation]?.toLowerCase().split(",", MAX_NAMES) ?? [];
 
+export const networksOf = (service: Service): string[] => listOf(service, NETWORKS);
+
 /** Whether a Service is a name of a compose service whose pods have addresses of their own. */
 export const isComposeName = ({ metadata: { annotations = {} } }: Service): boolean =>
   ALL_PORTS in annotations || POD_ADDRESSES in annotations;
@@ -34,7 +36,7 @@ export function peerLookup(services: readonly Service[], isTrusted: (namespace: 
     void map.set(key, (map.get(key) ?? new Set<string>()).add(item));
   const namespaceOf = ({ metadata }: Service): string => metadata.namespace ?? "";
   for (const service of services) {
-    for (const network of listOf(service, NETWORKS)) {
+    for (const network of networksOf(service)) {
       add(joined, namespaceOf(service), network);
       for (const owner of networkOwners(network)) {
         add(owned, owner, network);
@@ -54,7 +56,7 @@ export function peerLookup(services: readonly Service[], isTrusted: (namespace: 
     const isShared = (network: string): boolean =>
       Boolean(joined.get(namespace)?.has(network) || owned.get(namespace)?.has(network));
     const isOwnedByPeer = (peer: Service): boolean => owners.get(namespace)?.has(namespaceOf(peer)) ?? false;
-    const peers = byName.get(name)?.filter((peer) => listOf(peer, NETWORKS).some(isShared) || isOwnedByPeer(peer));
+    const peers = byName.get(name)?.filter((peer) => networksOf(peer).some(isShared) || isOwnedByPeer(peer));
     return peers?.toSorted((a, b) => (ageOf(a) < ageOf(b) ? -1 : 1))[0];
   };
 }

@@ -4,7 +4,7 @@ import { connect, createServer } from "node:net";
 import type { AddressInfo } from "node:net";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { type Service, parseIpv4, parsePort } from "@trireme/api";
-import type { StubDomain } from "@trireme/contracts";
+import { DNS_ALIASES, type StubDomain } from "@trireme/contracts";
 import { createRegistry, silentLogger } from "@trireme/telemetry";
 import { decode, encode } from "dns-packet";
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
@@ -20,6 +20,8 @@ import { buildZone } from "./zone.ts";
 
 const HOST = "127.0.0.1";
 const STRANGER = "127.0.0.66";
+const PODS: Record<string, string> = { "127.0.0.2": "shop", "127.0.0.3": "blog" };
+const OTHER_NODE = "127.0.0.4";
 const registry = createRegistry({ processMetrics: false });
 const service: Service = { metadata: { name: "web", namespace: "default" }, spec: { clusterIP: "10.96.0.9" } };
 let zone: Zone | undefined;
@@ -43,9 +45,9 @@ const at = (port: number) => ({ address: parseIpv4(HOST)!, port: parsePort(port)
 const now = (): number => performance.now();
 const rcode = (bytes: Buffer): number => bytes[3]! & 15;
 
-function queryUdp(bytes: Buffer): Promise<Buffer> {
+function queryUdp(bytes: Buffer, address = HOST): Promise<Buffer> {
   return new Promise((resolve) => {
-    const socket = createSocket("udp4");
+    const socket = createSocket("udp4").bind(0, address);
     socket.on("message", (message) => {
       socket.close();
       resolve(message);
@@ -85,6 +87,7 @@ beforeAll(async () => {
   port = await freePort();
   server = new DnsServer({
     isClient: (address) => address !== STRANGER,
+    namespaceOf: (address) => PODS[address],
     address: HOST,
     port,
     zone: () => zone,
@@ -246,4 +249,46 @@ it("sends nothing to a stranger, over UDP or TCP", async () => {
   await queryUdp(queryFor("member.example"));
   expect(received).toEqual([]);
   expect(forwarded).not.toContain("stranger.example");
+});
+
+describe("the names of the tenant shop", () => {
+  const [ofShop, ofBlog] = Object.keys(PODS) as [string, string];
+  const db = (namespace: string, clusterIP: string): Service => ({
+    metadata: { name: "db", namespace, annotations: { [DNS_ALIASES]: "payments.example" } },
+    spec: { clusterIP },
+  });
+
+  /** Returns the first address of a name, as the resolver of a pod finds it. */
+  async function search(name: string, source: string): Promise<unknown> {
+    for (const suffix of [`.${PODS[source] ?? "blog"}.svc.cluster.local`, ".svc.cluster.local", ".cluster.local", ""]) {
+      const [answer] = decode(await queryUdp(queryFor(name + suffix), source)).answers ?? [];
+      if (answer?.type === "A") return answer.data;
+    }
+    return undefined;
+  }
+
+  beforeAll(() => {
+    const tenants = { has: (one: string) => one === "shop", admits: (one: string, client: string) => one === client };
+    zone = buildZone("cluster.local", [db("shop", "10.96.0.1"), db("wiki", "10.96.0.2")], [], 1, undefined, tenants);
+  });
+
+  it.each([
+    ["payments.example.shop", ofBlog, "192.0.2.1"],
+    ["DB.Shop", ofBlog, "192.0.2.1"],
+    ["db.shop.svc.cluster.local", ofBlog, "10.96.0.1"],
+    ["payments.example", ofShop, "10.96.0.1"],
+    ["db.shop", ofShop, "10.96.0.1"],
+    ["db.shop", HOST, "10.96.0.1"],
+    ["db.wiki", ofShop, "10.96.0.2"],
+    ["db.wiki.svc.cluster.local", ofBlog, "10.96.0.2"],
+  ])("hide no name of the internet: %s from %s is %s", async (name, source, address) => {
+    expect(await search(name, source)).toBe(address);
+  });
+
+  it("reach another node later than the response of that node's own server", async () => {
+    const query = queryFor("db.shop.svc.cluster.local");
+    const codes: number[] = [];
+    await Promise.all([OTHER_NODE, ofBlog].map(async (source) => codes.push(rcode(await queryUdp(query, source)))));
+    expect(codes).toEqual([RCODE.NXDOMAIN, RCODE.NOERROR]);
+  });
 });

@@ -2,7 +2,7 @@ import { createSocket } from "node:dgram";
 import { once } from "node:events";
 import { type Socket, createServer } from "node:net";
 import { setImmediate as nextTurn } from "node:timers/promises";
-import { ReadBuffer } from "@trireme/base";
+import { ReadBuffer, sleep } from "@trireme/base";
 import { FairSet } from "@trireme/overload";
 import { type Packet, encode } from "dns-packet";
 import type { Logger } from "@trireme/telemetry";
@@ -20,7 +20,7 @@ import {
   withAnswers,
 } from "./message.ts";
 import type { DnsMetrics } from "./metrics.ts";
-import type { Zone } from "./zone.ts";
+import { type Zone, nxdomain, tenantOf } from "./zone.ts";
 
 /** Maximum number of TCP connections. When it is exceeded, the client with the most connections loses one. */
 const MAX_TCP_CLIENTS = 256;
@@ -28,6 +28,11 @@ const MAX_TCP_CLIENTS = 256;
 const MAX_WAITING = 1024;
 /** Maximum number of queries that one iteration of the event loop runs, and of datagrams that libuv reads in it. */
 const MAX_BATCH = 32;
+/**
+ * The queries of another node's pods come from that node's address, so any tenant's names are answered. musl queries all
+ * its servers at once. With this delay, it takes the response of its own node, which has identified the pod.
+ */
+const FALLBACK_DELAY_MS = 300;
 const TCP_IDLE_MS = 10_000;
 /** Maximum message size over TCP, limited by the two-byte length prefix. */
 const MAX_TCP_BYTES = 65_535;
@@ -37,6 +42,8 @@ export interface DnsServerOptions {
   readonly port: number;
   /** Whether an address may send queries. Others get no response, since the source of a datagram may be forged. */
   readonly isClient: (address: string) => boolean;
+  /** Returns the namespace of a client, if it is a pod of this node. */
+  readonly namespaceOf?: ((address: string) => string | undefined) | undefined;
   /** Returns undefined until the informers have synced. Queries then get SERVFAIL, so clients try the next server. */
   readonly zone: () => Zone | undefined;
   readonly forwarder: Forwarder;
@@ -158,7 +165,8 @@ export class DnsServer {
     const { metrics } = this.options;
     const started = performance.now();
     metrics.request(protocol, bytes.length);
-    const { packet, target } = this.localResponse(query, source);
+    const { packet, target, isDelayed } = this.localResponse(query, source);
+    if (isDelayed) await sleep(FALLBACK_DELAY_MS);
     const complete = packet && target ? await this.withAddresses(query, packet, target, protocol, source) : packet;
     const response =
       complete === undefined
@@ -172,13 +180,20 @@ export class DnsServer {
    * Answers from the cluster zone. `packet` is unset if the query must be forwarded. `target` is an external CNAME
    * target that still needs resolving.
    */
-  private localResponse(query: Query, source: string): { readonly packet?: Packet; readonly target?: string } {
+  private localResponse(query: Query, source: string): { packet?: Packet; target?: string; isDelayed?: boolean } {
     const opcode = ((query.packet.flags ?? 0) >> 11) & 0xf;
     if (opcode !== 0) return { packet: responseWithCode(query, RCODE.NOTIMP) };
     const zone = this.options.zone();
     if (zone === undefined) return { packet: responseWithCode(query, RCODE.SERVFAIL) };
-    const { result, ...target } = resolveWithAliases(zone, query.question, source);
-    return result.type === "notzone" ? {} : { packet: responseOf(query, result, this.rotation++), ...target };
+    const tenant = tenantOf(zone, query.question.name);
+    const client = tenant && this.options.namespaceOf?.(source);
+    const isHidden = tenant !== undefined && client !== undefined && !zone.tenants.admits(tenant, client);
+    const { result, ...target } = isHidden
+      ? { result: nxdomain(zone) }
+      : resolveWithAliases(zone, query.question, source);
+    if (result.type === "notzone") return {};
+    const isDelayed = tenant !== undefined && client === undefined && source !== this.options.address;
+    return { packet: responseOf(query, result, this.rotation++), ...target, isDelayed };
   }
 
   /** Resolves an external CNAME target upstream and appends its addresses to the response. */

@@ -9,6 +9,7 @@ import {
   plainName,
   usesPodAddresses,
 } from "./containers.ts";
+import { NO_TENANTS, type Tenants } from "./tenants.ts";
 
 /** A DNS record in dns-packet's format. */
 export type ZoneRecord =
@@ -68,6 +69,7 @@ export interface Zone {
   readonly aliases: ReadonlyMap<string, Entry>;
   readonly containers: Containers;
   readonly peerOf: PeerLookup;
+  readonly tenants: Tenants;
   readonly namespaces: ReadonlySet<string>;
   /** PTR names by IP address. */
   readonly reverse: ReadonlyMap<string, readonly string[]>;
@@ -80,6 +82,7 @@ export function buildZone(
   slices: readonly EndpointSlice[],
   serial: number,
   isTrusted: (namespace: string) => boolean = () => false,
+  tenants = NO_TENANTS,
 ): Zone {
   const backends = new Map<string, Map<string, Backend>>();
   for (const slice of slices) {
@@ -124,7 +127,7 @@ export function buildZone(
     if (!reverse.has(ip) && isWireName(name)) addReverse(ip, name);
   }
   const peerOf = peerLookup(services, isTrusted);
-  return { domain, serial, entries, aliases, containers, peerOf, namespaces, reverse };
+  return { domain, serial, entries, aliases, containers, peerOf, tenants, namespaces, reverse };
 }
 
 /** Whether a name is valid in DNS (RFC 1035, 2.3.4). Kubernetes allows longer labels in an ExternalName. */
@@ -170,6 +173,16 @@ export function resolve(
   return { type: "records", records: records.answers, additionals: records.additionals };
 }
 
+/** Returns the tenant whose namespace contains a full name. */
+export function tenantOf({ domain, namespaces, tenants }: Zone, fullName: string): string | undefined {
+  const name = fullName.toLowerCase().replace(/\.$/, "");
+  const suffix = `.svc.${domain}`;
+  const namespace = name.endsWith(suffix) ? name.slice(0, -suffix.length).split(".").at(-1)! : "";
+  return namespaces.has(namespace) && tenants.has(namespace) ? namespace : undefined;
+}
+
+export const nxdomain = (zone: Zone): Resolution => ({ type: "nxdomain", soa: soaOf(zone) });
+
 function resolveReverse(zone: Zone, question: { name: string; type: string }, name: string): Resolution {
   const ip = name.slice(0, -".in-addr.arpa".length).split(".").toReversed().join(".");
   const names = zone.reverse.get(ip);
@@ -205,9 +218,11 @@ function lookup(zone: Zone, name: string, qname: string, type: string, client?: 
   if (kind === "pod") return resolvePod(labels, qname, type, zone);
   if (kind !== "svc") return undefined;
   if (namespace === undefined) return found([]);
+  const host = labels.slice(0, -2).join(".");
+  // A resolver has appended its first search domain to a tenant's full name, which cannot be a name of the internet.
+  if (tenantOf(zone, host) !== undefined) return lookup(zone, host, qname, type, client);
   if (!zone.namespaces.has(namespace)) return undefined;
   if (labels.length === 2) return found([]);
-  const host = labels.slice(0, -2).join(".");
   const peer = client?.namespace === namespace ? client : undefined;
   const find = (one: string): Found | undefined => resolveHost(zone, namespace, one, { qname, type, peer });
   return (

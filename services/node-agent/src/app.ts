@@ -2,13 +2,20 @@ import { mkdir } from "node:fs/promises";
 import { availableParallelism, totalmem } from "node:os";
 import { join } from "node:path";
 import { ActorSystem } from "@trireme/actor";
-import type { Pod } from "@trireme/api";
+import type { Ipv4, Pod } from "@trireme/api";
 import { errorFrom, systemClock as clock } from "@trireme/base";
 import { delegatedAuthorizer } from "@trireme/client";
 import { filterServers } from "@trireme/controller";
 import { type Cri, createCri } from "@trireme/cri";
 import { projectOfNamespace } from "@trireme/contracts";
-import { DEFAULT_RANGES, findKubeletDir, findVarLog, mountLogs, readHostFile } from "@trireme/machine";
+import {
+  DEFAULT_RANGES,
+  findKubeletDir,
+  findVarLog,
+  mountLogs,
+  readHostFile,
+  writePodNamespace,
+} from "@trireme/machine";
 import { RetentionClock } from "@trireme/system";
 import { type Logger, MetricsServer, type Registry, createRegistry } from "@trireme/telemetry";
 import { ClusterConnection } from "./cluster/cluster-connection.ts";
@@ -111,6 +118,7 @@ export class Agent {
       informers,
       settings: () => this.kubelet.settings.current,
       publish: (pod) => api.statuses.flush(pod),
+      onAssigned: (address, namespace) => this.identifyToDns(address, namespace),
       clock,
       log,
     });
@@ -178,6 +186,15 @@ export class Agent {
 
   private readonly runFor = <T>(namespace: string, job: () => Promise<T>): Promise<T> =>
     this.kubelet.cgroups.runFor(this.tenants.of(namespace), job);
+
+  /** A full disk must not keep policies from being enforced. */
+  private identifyToDns(address: Ipv4, namespace: string): void {
+    try {
+      writePodNamespace(this.config.dir, address, namespace);
+    } catch (err) {
+      this.log.error("failed to record the namespace of a pod address", { address, namespace, err });
+    }
+  }
 
   /** Records a Warning event on the Node. */
   private readonly warn = (reason: string, message: string): void => {

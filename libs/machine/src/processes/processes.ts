@@ -6,6 +6,7 @@ import { CLIENT_AUTHORITIES_FILE, type ServerAddress } from "@trireme/pki";
 import { type HostFile, hasHadStore, initialStore } from "../host-file.ts";
 import { ALLOW_LIST_FILES, type Machine, PORTS, isNode } from "../machine.ts";
 import { findProgram } from "../required-programs.ts";
+import { POD_NAMESPACES } from "../pod-namespaces.ts";
 import { containerdCommand } from "./containerd-launch.ts";
 import { removedFileOf } from "./removed.ts";
 import { USERS } from "./sandbox.ts";
@@ -115,6 +116,7 @@ const ACCESS: Partial<Record<keyof typeof USERS, Omit<Sandbox, "user" | "dir">>>
   },
   dns: {
     inputs: [...Object.values(ALLOW_LIST_FILES), "pki/nats-creds/dns.json", "pki/ca.crt", ...pair("dns")],
+    reads: [POD_NAMESPACES],
     capability: "net_bind_service",
   },
   ingress: { reads: ["ingress"], owns: ["ingress/run"], capability: "net_bind_service" },

@@ -36,7 +36,8 @@ it.each([
   const clock = new ManualClock(0);
   const [pods, policies, namespaces, nodes] = Array.from({ length: 4 }, () => unavailable) as never[];
   const informers = { pods: pods!, policies: policies!, namespaces: namespaces!, nodes: nodes!, peers: () => pods! };
-  const enforcer = new PolicyEnforcer({ dir, informers, clock, ...others });
+  const onAssigned = vi.fn<() => void>();
+  const enforcer = new PolicyEnforcer({ dir, informers, clock, ...others, onAssigned });
   enforcer.start();
   const pod = { metadata: { name: "p", namespace }, spec: { hostNetwork: title === "with hostNetwork" } } as Pod;
   let result: boolean | undefined;
@@ -54,6 +55,7 @@ it.each([
       { timeout: 20_000 },
     )
     .toBe(starts);
+  expect(onAssigned.mock.calls).toEqual(pod.spec.hostNetwork ? [] : [["192.0.2.99", namespace]]);
   enforcer.stop();
   rmSync(dir, { recursive: true });
 });

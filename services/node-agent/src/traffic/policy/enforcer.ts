@@ -7,7 +7,7 @@ import type { ClusterSettings } from "@trireme/contracts";
 import { BRIDGE_SYSCTLS, runTool, setSysctls, tryTool } from "@trireme/machine";
 import type { Logger } from "@trireme/telemetry";
 import { forwardedSource, outsiderSource } from "../network/sources.ts";
-import { LocalPods, byAddress, podAddress } from "./local-pods.ts";
+import { LocalPods, type OnAssigned, byAddress, podAddress } from "./local-pods.ts";
 import { NODE_CLIENTS, withEnforcedLevels } from "./peers.ts";
 import { LOCAL_PODS, NO_RULES, type PolicyRules, type PolicyState, policyRules, selects } from "./policy-rules.ts";
 import { POLICY_TABLE, renderBase, renderIpv6, renderChanges } from "./render.ts";
@@ -48,6 +48,8 @@ export interface PolicyEnforcerOptions {
   readonly settings: () => ClusterSettings;
   /** Writes a pod's queued status, which has its address, without a batching delay. */
   readonly publish: (pod: Pod) => void;
+  /** Called with a pod's address before its containers start, and with those of the pods that already run. */
+  readonly onAssigned?: OnAssigned;
   readonly clock: Clock;
   readonly log: Logger;
 }
@@ -61,7 +63,7 @@ export interface PolicyGate {
 /** Keeps the nftables rules of this network namespace in sync with NetworkPolicies. */
 export class PolicyEnforcer implements PolicyGate {
   private readonly options: PolicyEnforcerOptions;
-  private readonly local = new LocalPods();
+  private readonly local: LocalPods;
   private readonly saved: SavedPolicies;
   /** Whether the rules come from the saved policies until the caches have synced. */
   private usesSaved = false;
@@ -82,6 +84,7 @@ export class PolicyEnforcer implements PolicyGate {
 
   constructor(options: PolicyEnforcerOptions) {
     this.options = options;
+    this.local = new LocalPods(options.onAssigned);
     this.saved = new SavedPolicies(join(options.dir, "policies.json"));
   }
 

@@ -20,16 +20,24 @@ export function byAddress(pods: readonly Pod[]): Map<Ipv4, Pod> {
 
 const createdAt = ({ metadata }: Pod): string => metadata.creationTimestamp ?? "";
 
+export type OnAssigned = (address: Ipv4, namespace: string) => void;
+
 /**
  * Local pods by IP. An entry stays until its IP is reused, since the containers of a force-deleted pod may still be
  * running. The size of the pod CIDR therefore bounds the map.
  */
 export class LocalPods {
   private readonly pods = new Map<Ipv4, Pod>();
+  private readonly onAssigned: OnAssigned | undefined;
+
+  constructor(onAssigned?: OnAssigned) {
+    this.onAssigned = onAssigned;
+  }
 
   /** Records the IP assigned to a pod's sandbox. */
   start(pod: Pod, address: Ipv4): void {
     this.pods.set(address, pod);
+    this.onAssigned?.(address, pod.metadata.namespace ?? "");
   }
 
   /** Refreshes the pods from the API. Keeps the locally recorded IPs, since `status.podIP` may be stale. */
@@ -41,7 +49,7 @@ export class LocalPods {
     }
     for (const [address, pod] of byAddress(current)) {
       const owner = this.pods.get(address);
-      if (owner === undefined || !byUid.has(owner.metadata.uid)) this.pods.set(address, pod);
+      if (owner === undefined || !byUid.has(owner.metadata.uid)) this.start(pod, address);
     }
   }
 
