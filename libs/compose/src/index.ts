@@ -16,6 +16,7 @@ export * from "./deployed/folders.ts";
 export * from "./deployed/images.ts";
 export * from "./deployed/members.ts";
 export * from "./deployed/revisions.ts";
+export { isMovedMount } from "./deployed/moved-mounts.ts";
 export * from "./deployed/one-off.ts";
 export { parseEnvFile } from "./load/env-file.ts";
 export { sharedVolumesOf } from "./deployed/shared-volumes.ts";

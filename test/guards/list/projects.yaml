@@ -341,3 +341,6 @@
     - it: never replaces the project's folder
       code: " && mayReplace(data, containers)"
       without: ""
+    - it: as a destination
+      code: isMovedMount(file, labelOf(one, "service"), mount)
+      without: "true"

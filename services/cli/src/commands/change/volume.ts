@@ -12,8 +12,8 @@ import { cliError } from "../../shared/errors/problem.ts";
 import { printLine, printNote } from "../../kubectl/objects/output.ts";
 import { ignoreForbidden, selectedNamespace } from "../../kubectl/objects/scope.ts";
 import { createProgress, formatBytes } from "../../shared/progress.ts";
-import { currentProject } from "../../shared/compose/read.ts";
 import { interruptible } from "../../shared/interrupt.ts";
+import { currentProject, readProject } from "../../shared/compose/read.ts";
 import { moveOut } from "../../projects/project/move-out.ts";
 import { openDestination, openSource } from "../../projects/volumes/endpoints.ts";
 import { describeVolumes, listVolumes } from "../../projects/volumes/list.ts";
@@ -185,7 +185,12 @@ function exportCommand(): Command {
           throw cliError("usage", `--all needs the compose file of ${project}`, {
             fix: "run it in the project's folder; COMPOSE_FILE and COMPOSE_PROJECT_NAME select other files and names",
           });
-        return moveOut(access, project, { replace, confirm: confirmUnless(yes), progress: createProgress() });
+        return moveOut(access, project, {
+          readProject: (named) => readProject([], { named, secrets: "unknown" }),
+          replace,
+          confirm: confirmUnless(yes),
+          progress: createProgress(),
+        });
       }
       if (all || replace || word === undefined || to === undefined)
         throw cliError("usage", "an export needs either a volume and a destination, or --all [--replace]");

@@ -32,9 +32,9 @@ it.each([
   vi.stubEnv("DOCKER_HOST", "ssh://old");
   const access = { client: { resource: () => ({ list: async () => CLAIMS }) } } as unknown as Access;
   const mounts = [{ type, source, target: "/mnt", isWritable: mode === "rw" }];
-  const state = { volumes: [], containers: [{ labels: LABELS, mounts } as unknown as DockerContainer] };
+  const containers = [{ labels: LABELS, mounts } as unknown as DockerContainer];
   const note = vi.fn<(text: string) => void>();
-  const { copies } = await planCopies(access, "shop", [WORKLOAD as KubeObject], state, { note } as never);
+  const { copies } = await planCopies(access, "shop", [WORKLOAD as KubeObject], containers, { note } as never);
   expect(copies.map(({ data }) => data.source)).toEqual(isCopied ? [source] : []);
   expect(note).toHaveBeenCalledTimes(isCopied ? 0 : 1);
 });

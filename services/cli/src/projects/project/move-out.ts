@@ -2,6 +2,7 @@
 import { basename, join } from "node:path";
 import { type KubeObject, PERSISTENTVOLUMECLAIMS, type PersistentVolumeClaim } from "@trireme/api";
 import { sleep } from "@trireme/base";
+import { type Project, isMovedMount } from "@trireme/compose";
 import {
   IMPORT_STAGING,
   MOVE_STATE,
@@ -25,7 +26,6 @@ import type { ClaimRef } from "../volumes/copy-pod.ts";
 import {
   type DockerContainer,
   type DockerData,
-  type DockerState,
   docker,
   isRemoteEngine,
   readDocker,
@@ -40,6 +40,8 @@ import { listManagedSecrets } from "./secrets.ts";
 import { findMachine } from "./storage.ts";
 
 interface MoveOutOptions {
+  /** Reads the caller's compose file, with the profiles of these services. */
+  readonly readProject: (services: readonly string[]) => Project;
   readonly replace?: boolean | undefined;
   readonly confirm: (consequence: string) => Promise<void>;
   readonly progress: Progress;
@@ -73,9 +75,10 @@ export async function moveOut(access: Access, project: string, options: MoveOutO
   const state = (await readDocker())!;
   const containers = containersOf(project, state);
   checkMountedFolders(containers, namesLostUnderDocker(members, containers));
-  const { copies, missing } = await planCopies(access, project, members, state, progress);
+  const file = options.readProject(containers.map((one) => labelOf(one, "service")));
+  const { copies, missing } = await planCopies(access, project, members, withMovedMounts(containers, file), progress);
   if (copies.length > 0) {
-    await using shell = await openDockerShell(copies[0]!.claim);
+    await using shell = await openDockerShell();
     for (const { data } of copies) {
       const { name } = dockerSource(data);
       checkStopped(usersOfData(state, data), name);
@@ -151,18 +154,25 @@ async function copyStopped(
   }
 }
 
+/** Returns the containers with only the mounts that may receive data. The file decides, since a tenant writes the pods. */
+function withMovedMounts(containers: readonly DockerContainer[], file: Project): DockerContainer[] {
+  return containers.map((one) => ({
+    ...one,
+    mounts: one.mounts.filter((mount) => isMovedMount(file, labelOf(one, "service"), mount)),
+  }));
+}
+
 /** Finds the place in Docker of each claim that the services write. `missing` names the data that has none. */
 export async function planCopies(
   access: Access,
   namespace: string,
   members: readonly KubeObject[],
-  state: DockerState,
+  containers: readonly DockerContainer[],
   progress: Progress,
 ): Promise<{ copies: Copy[]; missing: string[] }> {
   const { client } = access;
   const { items } = await client.resource<PersistentVolumeClaim>(PERSISTENTVOLUMECLAIMS, namespace).list();
   const specs = members.map((one) => podSpecOf(withoutMembers(one)));
-  const containers = containersOf(namespace, state);
   const isSameMachine = !isRemoteEngine() && (await findMachine(access)) !== undefined;
   const missing: string[] = [];
   const copies = items.flatMap(({ metadata: { name, annotations = {} }, spec }) => {

@@ -1,4 +1,5 @@
 /** The decisions of a move in either direction, with stand-ins for Docker and for the copies. */
+import { loadProject } from "@trireme/compose";
 import { MOVE_STATE, STOPPED, VOLUME_ANNOTATIONS } from "@trireme/contracts";
 import { listMembers, startStopped } from "@trireme/release";
 import { beforeEach, expect, it, vi } from "vitest";
@@ -83,9 +84,18 @@ function runUntilStopped(): void {
   });
 }
 
-function leave(replace = true): Promise<void> {
+function leave(replace = true, services = "web: { image: web, volumes: [./data:/data] }"): Promise<void> {
   const client = clientWith({ [VOLUME_ANNOTATIONS.source]: "folder:./data" });
-  return moveOut({ client } as never, "shop", { replace, confirm: vi.fn(), progress } as never);
+  const content = Buffer.from(`services: { ${services} }`);
+  const info = { type: "file", bytes: content.length, mode: 0o644, uid: 0, gid: 0 } as const;
+  const paths: [string] = ["/srv/shop/compose.yaml"];
+  const files = {
+    read: () => content,
+    list: () => [],
+    stat: (path: string) => (paths.includes(path) ? info : undefined),
+  };
+  const readProject = () => loadProject({ paths, files, environment: new Map() });
+  return moveOut({ client } as never, "shop", { readProject, replace, confirm: vi.fn(), progress } as never);
 }
 
 function stopped(name: string, uid: string): object {
@@ -169,6 +179,22 @@ it("never replaces the project's folder, and fails for the lack of its data", as
   setContainer({ source: "/srv/shop" });
   await expect(leave()).rejects.toThrow("Docker lacks the data of data");
   expect(hasSwitched()).toBe(false);
+});
+
+const SOCKET = "/var/run/docker.sock";
+const TRAEFIK = `web: { image: traefik, command: [--providers.docker], volumes: ["${SOCKET}:${SOCKET}", ./data:/data] }`;
+
+it.each([
+  ["Docker's socket", SOCKET, `web: { image: web, volumes: ["${SOCKET}:/data"] }`],
+  ["a folder of the machine", "/etc", "web: { image: web, volumes: [/etc:/data] }"],
+  ["a path with host access", "/opt", "web: { image: web, volumes: [/opt:/data], x-trireme: { host_access: true } }"],
+  ["a folder of a proxy that is left out", "/srv/shop/data", TRAEFIK],
+  ["a folder that the file does not mount", "/srv/shop/data", "web: { image: web }"],
+  ["a folder of a service that the file lacks", "/srv/shop/data", "api: { image: api, volumes: [./data:/data] }"],
+])("lets no pod's mount select %s as a destination", async (_, source, services) => {
+  setContainer({ source });
+  await expect(leave(true, services)).rejects.toThrow("no Docker container of shop mounts the counterpart");
+  expect(run).not.toHaveBeenCalled();
 });
 
 it("changes neither side once another command has taken the export over", async () => {
