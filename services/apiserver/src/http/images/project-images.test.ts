@@ -230,6 +230,17 @@ describe("a pulled image", () => {
   });
 });
 
+it.each(["busybox:1.35.0-uclibc", "docker.io/library/busybox:1.35.0-uclibc", "trireme.local/patroni:1"])(
+  "refuses a push or a copy under the built-in name %s",
+  async (image) => {
+    const { images } = create({ nodes: { a: "" } });
+    await expect(images.commit(REQUEST, image, rootOf(EVIL))).rejects.toThrow("reserved for a built-in image");
+    await expect(images.copy(REQUEST, "other.trireme.local/a:1", image)).rejects.toThrow(
+      "reserved for a built-in image",
+    );
+  },
+);
+
 describe("a compromised node", () => {
   const genuine = { image: { config: { Healthcheck: { Test: ["1"] } } } };
 

@@ -21,6 +21,7 @@ import {
   type NodeImage,
   type NodeInspectRequest,
   type NodeInspection,
+  PATRONI_IMAGE,
   PROJECT_IMAGES_PATH,
   type ProjectImageList,
   heldImageName,
@@ -109,7 +110,8 @@ export class ProjectImages {
     if (isPulledImageName(projectImageName(namespace, image)))
       return { status: "missing", message: "its tag is reserved for pulls; use the image's name in its registry" };
     const listed = await this.parts.list.read();
-    const name = [projectImageName(namespace, image), referenceOf(image)].find((one) => listed.has(one));
+    const own = isBuiltInImage(image) ? [] : [projectImageName(namespace, image)];
+    const name = [...own, referenceOf(image)].find((one) => listed.has(one));
     if (name !== undefined) {
       const pushed = listed.get(name)!;
       const pin = pinnedImageName(namespace, image, pushed);
@@ -416,6 +418,10 @@ export class ProjectImages {
 function pushedName({ namespace }: ProjectRequest, image: string): string {
   const name = projectImageName(namespace, image);
   if (isPulledImageName(name)) throw new TriremeError("BadRequest", `the tag of ${image} is reserved for pulls`);
+  if (isBuiltInImage(image) || image === PATRONI_IMAGE) {
+    const fix = "give your image another name or tag";
+    throw new TriremeError("BadRequest", `the name ${image} is reserved for a built-in image`, { fix });
+  }
   return name;
 }
 

@@ -1,4 +1,4 @@
-import { type InspectRequest, type Inspection, referenceOf } from "@trireme/contracts";
+import { type InspectRequest, type Inspection, isBuiltInImage, referenceOf } from "@trireme/contracts";
 import type { Progress } from "../../shared/progress.ts";
 import type { ImageApi } from "../images/image-api.ts";
 import { pushArchive } from "../images/push-archive.ts";
@@ -19,7 +19,7 @@ export async function inspectAsRunning(
   progress: Progress,
 ): Promise<Inspection> {
   const { image } = request;
-  if (image.includes("@")) return api.inspect(request, progress);
+  if (image.includes("@") || isBuiltInImage(image)) return api.inspect(request, progress);
   const digests = JSON.parse(await docker(["image", "inspect", "--format={{json .RepoDigests}}", imageId])) as string[];
   const digest = digests.find((one) => repositoryOf(one) === repositoryOf(image))?.split("@")[1];
   const pulled = await api.inspect(digest ? { ...request, image: `${image}@${digest}` } : request, progress);

@@ -1,6 +1,6 @@
 import type { Pod } from "@trireme/api";
 import { ManualClock, TriremeError } from "@trireme/base";
-import { heldImageName } from "@trireme/contracts";
+import { BUSYBOX_IMAGE, heldImageName, projectImageName } from "@trireme/contracts";
 import { silentLogger } from "@trireme/telemetry";
 import { beforeEach, describe, expect, it } from "vitest";
 import type { ContainerFact, ImageFact } from "../../model/facts.ts";
@@ -10,6 +10,7 @@ import { PullRecords } from "./pull-records.ts";
 const pod: Pod = { metadata: { name: "p", namespace: "ns", uid: "u" }, spec: { containers: [] } };
 const PINNED = `app:1@sha256:${"a".repeat(64)}`;
 const HELD = heldImageName("ns", PINNED);
+const OWN_BUSYBOX = projectImageName("ns", BUSYBOX_IMAGE);
 const settle = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
 describe("ImagePuller", () => {
@@ -64,7 +65,7 @@ describe("ImagePuller", () => {
       nodeCredentials: (image) => (image.startsWith("private") ? [{ username: "node", password: "expired" }] : []),
       records: new PullRecords({ path: "", save: async () => undefined }, clock, silentLogger),
       pushed: {
-        includes: (name) => name.startsWith("pushed") || name === HELD,
+        includes: (name) => name.startsWith("pushed") || name === HELD || name === OWN_BUSYBOX,
         provide: async (name) => {
           const id = pushed.get(name);
           if (id === undefined) throw new TriremeError("NotFound", "no other node has it");
@@ -198,6 +199,12 @@ describe("ImagePuller", () => {
     await settle();
     expect(calls).toEqual([PINNED]);
     expect(await puller.resolve("other", HELD, "IfNotPresent", [])).toHaveProperty("reason", "ErrImagePull");
+  });
+
+  it("runs the built-in busybox although the namespace has pushed its own under that name", async () => {
+    pushed.set(OWN_BUSYBOX, "sha256:tenant");
+    local.set(BUSYBOX_IMAGE, "sha256:built-in");
+    expect(await ensure(BUSYBOX_IMAGE)).toEqual({ state: "present", ref: "sha256:built-in" });
   });
 
   it("pulls a held image that no node has", async () => {

@@ -5,6 +5,7 @@ import {
   EVENT_ACTIONS,
   PATRONI_IMAGE,
   heldImageName,
+  isBuiltInImage,
   isImageName,
   projectImageName,
   projectOfImage,
@@ -150,7 +151,9 @@ export class ImagePuller {
       return { reason: "ErrImagePull", message: `only pods of the namespace "${owner}" may use its images` };
     }
     const own = projectImageName(namespace, image);
-    if (owner !== undefined || pushed.includes(own)) return this.findPushed(pod, own, containers, events);
+    // Trireme runs its built-in images in the namespace too, so a push that 0.5.0 has accepted must not replace them.
+    const isOwn = owner !== undefined || (pushed.includes(own) && !isBuiltInImage(image));
+    if (isOwn) return this.findPushed(pod, own, containers, events);
     if (pushed.includes(image)) return this.findPushed(pod, image, containers, events);
     // The namespace has pulled this digest before, so it needs neither credentials nor the registry.
     const held = heldImageName(namespace, image);
