@@ -59,6 +59,7 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
     "mount",
     "rsync",
   ],
+  "services/node-agent/src/storage/backups/fresh-copies.component.test.ts": ["containers", "mount", "rsync"],
   "services/node-agent/src/storage/backups/instant.component.test.ts": ["containers", "mount", "rsync"],
   "services/node-agent/src/storage/backups/volume-backups.component.test.ts": [
     "containers",

@@ -109,6 +109,13 @@
     - it: whose epoch is from before a restore
       code: "isConfirmed(view)"
       without: "true"
+- file: services/node-agent/src/storage/volumes/local-plugin.ts
+  destroys: the data of a newer epoch, by giving its folder to a pod of the earlier one
+  test: services/node-agent/src/storage/volumes/local-plugin.component.test.ts
+  guards:
+    - it: refuses a folder that was switched
+      code: "const stamp = await this.checkFolder(volume, pod, isManaged);"
+      without: "const stamp = await readStamp(root, volume.metadata.name);"
 - file: services/node-agent/src/node/fencing/volume-fences.ts
   destroys: what was written after the backup of the cluster's state, by restarting a fenced writer
   test: services/node-agent/src/node/fencing/volume-fences.component.test.ts

@@ -144,3 +144,13 @@
     - it: starts no writer after a reboot
       code: "readdirSync(root) : []"
       without: "[] : []"
+    - it: keeps the deadline of the stored record
+      code: "if (deadline < fence.times.deadline) "
+      without: ""
+- file: services/node-agent/src/storage/backups/fresh-copies.ts
+  destroys: the writes of a lost node beyond max_loss, by recording an old copy as fresh
+  test: services/node-agent/src/storage/backups/fresh-copies.component.test.ts
+  guards:
+    - it: copies a group again
+      code: "isUnchanged &&= await"
+      without: "isUnchanged = await"

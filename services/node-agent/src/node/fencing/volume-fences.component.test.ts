@@ -198,6 +198,17 @@ it("keeps the fence while it can read its record, but not withdraw it", async ()
   expect([world.isFresh, world.killedAt]).toEqual([true, 118]);
 });
 
+it("keeps the deadline of the stored record if the write of a newer copy is lost", async () => {
+  const world = new World();
+  await world.copy();
+  await world.pass(60);
+  world.failing = "writes";
+  await expect(world.copy()).rejects.toThrow("no majority");
+  world.failing = "requests";
+  await world.pass(130);
+  expect([world.isFresh, world.killedAt]).toEqual([true, 118]);
+});
+
 it("guards a record whose write has an unknown outcome", async () => {
   const world = new World();
   world.failing = "responses";
