@@ -1,5 +1,5 @@
-import type { Node } from "@trireme/api";
-import { LOCAL_PATH_ROOT, orphanedFoldersOn } from "@trireme/contracts";
+import type { Node, Pod } from "@trireme/api";
+import { LOCAL_PATH_ROOT, NAME_LABEL, type SecondServer, orphanedFoldersOn, secondServersOn } from "@trireme/contracts";
 import { sh } from "@trireme/diagnosis";
 import type { Context, Finding } from "./facts.ts";
 
@@ -27,6 +27,48 @@ export function orphanFindings({ nodes }: Context): Finding[] {
       },
     ];
   });
+}
+
+const serviceOf = ({ metadata }: Pod): string => metadata.labels?.[NAME_LABEL] ?? metadata.name;
+
+/** Returns one finding for each volume of a database on which a second server runs. */
+export function secondServerFindings({ nodes, pods }: Context): Finding[] {
+  return [...nodes.values()].flatMap((node) =>
+    secondServersOn(node).flatMap((server): Finding[] => {
+      const pod = pods.find(
+        ({ metadata, spec }) => metadata.uid === server.pod && spec.nodeName === node.metadata.name,
+      );
+      const volume = pod?.spec.volumes?.find(({ name }) => name === server.volume);
+      if (pod === undefined || volume === undefined) return [];
+      const service = serviceOf(pod);
+      // The pods of one service overlap only if its file permits several writers.
+      if (pods.some((one) => one.metadata.uid === server.otherPod && serviceOf(one) === service)) return [];
+      const name = volume.persistentVolumeClaim?.claimName ?? volume.name;
+      const { subject, stop } = describeServer(server, node.metadata.name);
+      return [
+        {
+          id: `second-server/${service}/${name}`,
+          type: "SecondDatabase",
+          severity: "Critical",
+          summary: `a second server runs on the data of ${service}`,
+          reason: `${subject} can also write the volume ${name}, and two servers corrupt a database`,
+          fix: `${stop}; then check the data, and restore a backup if it is damaged`,
+          delayMs: 0,
+        },
+      ];
+    }),
+  );
+}
+
+/** A container that stops cleanly writes its stale state to the folder, so the advice is to kill it. */
+function describeServer({ container, otherPod, pid }: SecondServer, node: string): { subject: string; stop: string } {
+  if (container !== undefined) {
+    const stop = `run \`docker kill ${container}\` on ${node}, and do not start that container again`;
+    return { subject: `the Docker container ${container} on ${node}`, stop };
+  }
+  if (otherPod === undefined) return { subject: `the process ${pid} on ${node}`, stop: `end that process on ${node}` };
+  const stop = "stop the other service with `tri stop`, and give it another folder";
+  return { subject: "another service of the cluster", stop };
 }
 
 /** A node reports its own root, so that text must not read as another command. */

@@ -16,7 +16,7 @@ import type { Context, Finding, HealthFacts } from "./facts.ts";
 import { applicationsOf } from "./grouping.ts";
 import { jobFindings } from "./jobs.ts";
 import { machineFindings } from "./machines.ts";
-import { orphanFindings } from "./folders.ts";
+import { orphanFindings, secondServerFindings } from "./folders.ts";
 import { maxLossFindings } from "./max-loss.ts";
 import { type TrafficMemory, decideProbation } from "./probation.ts";
 import { releaseFindings } from "./release.ts";
@@ -91,6 +91,7 @@ export function decideReport(facts: HealthFacts, previous: HealthReport | undefi
     ...applications.flatMap(({ workloads }) => workloads.flatMap(settingsFindings)),
     ...backupFindings(context),
     ...maxLossFindings(context),
+    ...secondServerFindings(context),
     ...verificationFindings(context),
     ...budgetFindings(context),
     ...certificateFindings(context),

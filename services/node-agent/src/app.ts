@@ -59,6 +59,7 @@ import { runtimeHandlers } from "./pods/runner/runtime-handlers.ts";
 import { ApiClaimSource } from "./storage/volumes/claims.ts";
 import { ApiConfigSource } from "./cluster/config-source.ts";
 import { ApiConfigWatcher } from "./cluster/config-watch.ts";
+import { SecondServerReporter } from "./storage/second-servers/reporter.ts";
 import { VolumeManager } from "./storage/volume-manager.ts";
 import { SizeLimits } from "./storage/volumes/size-limits.ts";
 import { ApiTokenSource } from "./storage/volumes/tokens.ts";
@@ -318,6 +319,7 @@ export class Agent {
     });
     this.run(this.sizeLimits);
     this.run(this.diskBudgets);
+    this.run(new SecondServerReporter({ ...informers, node: config.name, client, clock, log }));
   }
 
   private createData(): NodeData {

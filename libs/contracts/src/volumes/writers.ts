@@ -4,7 +4,9 @@ import {
   type Container,
   type Deployment,
   type KubeObject,
+  type Node,
   type PodSpec,
+  SECOND_SERVERS,
   type StatefulSet,
   type VolumeMount,
   WRITERS,
@@ -53,4 +55,34 @@ export function exclusiveVolumes(workload: KubeObject): string[] {
   const isConverted = isComposeService(workload);
   const owners = pod.containers.filter(({ image }) => (isConverted && stopsFirst) || isDatabaseImage(image));
   return writtenVolumes(pod, owners).filter((volume) => !volume.startsWith("/"));
+}
+
+/** A process of a node that runs on the folder of a database, outside of its pod. */
+export interface SecondServer {
+  /** The UID of the database's pod, and the name of the volume in it. */
+  readonly pod: string;
+  readonly volume: string;
+  readonly pid: number;
+  /** The short ID of the process's Docker container. */
+  readonly container?: string | undefined;
+  /** The UID of the process's pod. */
+  readonly otherPod?: string | undefined;
+}
+
+/** The others are reported once these have ended. */
+const MAX_SECOND_SERVERS = 50;
+
+export function formatSecondServers(servers: readonly SecondServer[]): string {
+  const entries = servers.map((one) => [one.pod, one.volume, one.pid, one.container, one.otherPod].join("/"));
+  return entries.toSorted().slice(0, MAX_SECOND_SERVERS).join(",");
+}
+
+/** Drops malformed entries, since their text becomes part of a command. */
+export function secondServersOn({ metadata }: Node): SecondServer[] {
+  return (metadata.annotations?.[SECOND_SERVERS]?.split(",", MAX_SECOND_SERVERS) ?? []).flatMap((entry) => {
+    const match = /^([\w-]+)\/([\w-]+)\/(\d{1,10})\/([0-9a-f]{12})?\/([\w-]+)?$/.exec(entry);
+    if (match === null) return [];
+    const [, pod = "", volume = "", pid, container, otherPod] = match;
+    return { pod, volume, pid: Number(pid), container, otherPod };
+  });
 }

@@ -20,6 +20,7 @@ import type { UsageCache } from "@trireme/bus";
 import type { Change, Informer } from "@trireme/controller";
 import {
   ORPHANED_FOLDERS,
+  SECOND_SERVERS,
   SETTINGS_CONFIGMAP,
   SET_ASIDE,
   budgetOf,
@@ -281,6 +282,7 @@ function isRelevant({ type, object, old }: Change<Node>): boolean {
     node.spec?.unschedulable ?? false,
     node.metadata.annotations?.[SET_ASIDE] ?? "",
     node.metadata.annotations?.[ORPHANED_FOLDERS] ?? "",
+    node.metadata.annotations?.[SECOND_SERVERS] ?? "",
     node.status?.conditions?.map(({ status, reason }) => `${status} ${reason}`) ?? [],
   ];
   return type !== "modified" || !jsonEqual(outline(object), outline(old!));

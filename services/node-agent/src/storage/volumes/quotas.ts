@@ -4,20 +4,34 @@ import { confined, runTool } from "@trireme/machine";
 /** First quota project ID used for volumes. High enough to avoid the IDs that administrators usually choose. */
 const FIRST_PROJECT = 2 ** 31;
 
-/** Returns the mount that contains `path`. See proc(5) for `mountinfo`. Pure. */
-export function mountOf(
-  mountinfo: string,
-  path: string,
-): { point: string; type: string; options: string[] } | undefined {
-  const mounts = mountinfo.split("\n").flatMap((line) => {
+export interface Mount {
+  readonly point: string;
+  /** The device numbers of the file system, and the folder in it that is mounted. */
+  readonly device: string;
+  readonly root: string;
+  readonly isWritable: boolean;
+  readonly type: string;
+  /** Those of the file system. */
+  readonly options: string[];
+}
+
+const unescaped = (path: string): string =>
+  path.replaceAll(/\\(\d{3})/g, (_, octal: string) => String.fromCharCode(parseInt(octal, 8)));
+
+/** See proc(5) for `mountinfo`. Pure. */
+export function parseMounts(mountinfo: string): Mount[] {
+  return mountinfo.split("\n").flatMap((line) => {
     const [mount = "", source = ""] = line.split(" - ");
-    const point = (mount.split(" ")[4] ?? "").replaceAll(/\\(\d{3})/g, (_, octal: string) =>
-      String.fromCharCode(parseInt(octal, 8)),
-    );
-    const isParent = point === "/" || path === point || path.startsWith(`${point}/`);
+    const [device = "", root = "", point = "", flags = ""] = mount.split(" ").slice(2).map(unescaped);
     const [type = "", , options = ""] = source.split(" ");
-    return point !== "" && isParent ? [{ point, type, options: options.split(",") }] : [];
+    const isWritable = flags.startsWith("rw");
+    return point === "" ? [] : { point, device, root, isWritable, type, options: options.split(",") };
   });
+}
+
+/** Returns the mount that contains `path`. Pure. */
+export function mountOf(mountinfo: string, path: string): Mount | undefined {
+  const mounts = parseMounts(mountinfo).filter(({ point }) => point === "/" || `${path}/`.startsWith(`${point}/`));
   // The longest mount point wins. Among mounts on the same directory, the last shadows the rest.
   return mounts.toSorted((a, b) => a.point.length - b.point.length).at(-1);
 }

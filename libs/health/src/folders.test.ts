@@ -1,0 +1,37 @@
+import type { Pod } from "@trireme/api";
+import { NAME_LABEL, SECOND_SERVERS, type SecondServer, formatSecondServers } from "@trireme/contracts";
+import { expect, it } from "vitest";
+import { World, node } from "../testing/world.ts";
+
+function podOf(uid: string): Pod {
+  const volumes = [{ name: "v", persistentVolumeClaim: { claimName: "db-data" } }];
+  const metadata = { name: uid, uid, labels: { [NAME_LABEL]: "db" } };
+  return { kind: "Pod", metadata, spec: { nodeName: "node1", containers: [], volumes } } as Pod;
+}
+
+function alertsOf(server: Partial<SecondServer>, reporter = "node1") {
+  const [name, own] = node(reporter);
+  const annotations = { [SECOND_SERVERS]: formatSecondServers([{ pod: "old", volume: "v", pid: 7, ...server }]) };
+  const nodes = new Map([node("node1"), [name, { ...own, metadata: { ...own.metadata, annotations } }]]);
+  const { report } = new World().run(1, { workloads: [], pods: [podOf("old"), podOf("new")], routes: [], nodes });
+  return report.alerts?.filter(({ type }) => type === "SecondDatabase");
+}
+
+it("raises a critical alert for a second server, with the command that ends it", () => {
+  expect(alertsOf({ container: "0123456789ab" })).toMatchObject([
+    {
+      severity: "Critical",
+      summary: "a second server runs on the data of db",
+      reason: expect.stringContaining("the volume db-data"),
+      fix: expect.stringContaining("`docker kill 0123456789ab` on node1"),
+    },
+  ]);
+  expect(alertsOf({ otherPod: "foreign" })).toMatchObject([{ fix: expect.stringContaining("tri stop") }]);
+  expect(alertsOf({})).toMatchObject([{ reason: expect.stringContaining("the process 7 on node1") }]);
+});
+
+it("raises none for a pod of the same service, a malformed report, or that of another node", () => {
+  expect(alertsOf({ otherPod: "new" })).toEqual([]);
+  expect(alertsOf({ container: "a; reboot" })).toEqual([]);
+  expect(alertsOf({}, "node2")).toEqual([]);
+});
