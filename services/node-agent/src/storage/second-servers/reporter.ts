@@ -14,7 +14,7 @@ const MAX_ENTRIES = 2000;
 /** The number of processes that are read in one turn of the event loop, in about 5 ms. */
 const BATCH = 200;
 /** A process may end at any time, and the kernel may hide it. */
-const UNREADABLE = ["ENOENT", "ESRCH", "EINVAL", "EACCES", "EPERM"];
+const UNREADABLE = ["ENOENT", "ESRCH", "EINVAL", "EACCES", "EPERM"] as const;
 
 interface SecondServerReporterOptions {
   readonly node: string;
