@@ -1,10 +1,10 @@
 /** Goal: no second project writes the folder of a database or of a project, and each advised way on works. */
-import { mkdirSync, symlinkSync, writeFileSync } from "node:fs";
+import { mkdirSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { resolve } from "node:path";
 import { type KubeObject, NAMESPACES, PERSISTENTVOLUMES, type PersistentVolume } from "@trireme/api";
 import { EXCLUSIVE_FOLDER, READ_ONLY_FOLDER, VOLUME_ANNOTATIONS } from "@trireme/contracts";
 import { createVolumes } from "@trireme/release";
-import { afterAll, beforeEach, expect, it, vi } from "vitest";
+import { afterAll, beforeEach, expect, it, onTestFinished, vi } from "vitest";
 import { run, startCluster } from "./cluster.ts";
 
 const { client, enter, stop } = await startCluster();
@@ -106,6 +106,24 @@ it("protects the folders of 0.5.0, and only warns two projects that share one al
   await annotate(first, { [READ_ONLY_FOLDER]: null });
   await annotate(second, { [EXCLUSIVE_FOLDER]: null });
   expect(await apply(second, "postgres:2", `${outside}:/data`)).toContain(`warning: ${refusal()}`);
+});
+
+it("refuses a folder of its own that a container of another project writes under Docker", async () => {
+  const container = {
+    Name: "/production-db-1",
+    State: { Running: true },
+    HostConfig: { RestartPolicy: {} },
+    NetworkSettings: {},
+    Config: { Labels: { "com.docker.compose.project": "production" } },
+    Mounts: [resolve("data"), outside].map((Source) => ({ Type: "bind", Source, Destination: Source, RW: true })),
+  };
+  const docker = `${process.env["PATH"]}/docker`;
+  const script = `#!/bin/sh\ncase $1 in ps) echo id ;; container) echo '${JSON.stringify([container])}' ;; esac\n`;
+  writeFileSync(docker, script, { mode: 0o755 });
+  vi.stubEnv("DOCKER_HOST", undefined);
+  onTestFinished(() => rmSync(docker));
+  await expect(apply(second, "web", "./data:/data")).rejects.toThrow("the Docker container production-db-1 writes");
+  await apply(second, "web", `./data:/data:ro ${outside}:/media`);
 });
 
 it("gives a folder to at most one of two projects whose plans have both passed", async () => {

@@ -2,19 +2,21 @@
 import { statSync } from "node:fs";
 import { basename, dirname, relative } from "node:path";
 import { type KubeObject, PERSISTENTVOLUMECLAIMS, type PersistentVolumeClaim, type PodSpec } from "@trireme/api";
-import { type Conversion, type ProjectVolume, serviceName } from "@trireme/compose";
+import { type Conversion, type ProjectVolume, isWithin, serviceName } from "@trireme/compose";
 import { sh } from "@trireme/diagnosis";
 import { IMPORT_FINGERPRINT, IMPORT_READ_ONLY, IMPORT_STATE, MOVE_STATE } from "@trireme/contracts";
+import { writtenFolders } from "@trireme/release";
 import type { Access } from "../../shared/access/access.ts";
 import { CliError, cliError, hasProblems } from "../../shared/errors/problem.ts";
 import type { Change } from "../../kubectl/manifests/apply.ts";
-import { printLine } from "../../kubectl/objects/output.ts";
+import { printLine, printable } from "../../kubectl/objects/output.ts";
 import { type Progress, formatBytes } from "../../shared/progress.ts";
-import { type ProjectFiles, confinedFiles } from "../../shared/project-files.ts";
+import { type ProjectFiles, confinedFiles, realPath } from "../../shared/project-files.ts";
 import { checkHostNames, namesLostOnCluster } from "../move/host-names.ts";
 import { containersOf, dataBehind, labelOf, serviceContainers } from "../volumes/compose-containers.ts";
 import type { ClaimRef } from "../volumes/copy-pod.ts";
 import {
+  type DockerContainer,
   type DockerData,
   type DockerState,
   abandonedVolume,
@@ -83,6 +85,27 @@ function ofProject(project: string, docker: DockerState | undefined): DockerStat
   return { volumes: docker?.volumes ?? [], containers: containersOf(project, docker) };
 }
 
+/**
+ * Throws if a container of another project writes a folder that would belong to this one. A mount around the folder
+ * does not count, since tools that manage projects have one.
+ */
+async function checkNoOtherProject(project: string, folder: string, docker: typeof readDocker): Promise<void> {
+  const state = await docker().catch(() => undefined);
+  const own = containersOf(project, state);
+  const writes = ({ isWritable, source, type }: DockerContainer["mounts"][number]): boolean =>
+    type === "bind" && isWritable && isWithin(realPath(source), realPath(folder));
+  const other = state?.containers.find((one) => one.isRunning && !own.includes(one) && one.mounts.some(writes));
+  if (other === undefined || isRemoteEngine()) return;
+  const problem = `the Docker container ${other.name} writes it, and a second writer can corrupt the data`;
+  throw cliError("conflict", printable(`${project} cannot write ${folder}: ${problem}`), {
+    fix: [
+      `for a separate folder, put a variable into its path, as in \`\${DATA:-./data}\`, and set it in the env file of ${project};`,
+      "if one of the two only reads the folder, add `:ro` to its mount;",
+      "to move Docker's project into the cluster, deploy it under its own name",
+    ].join("\n"),
+  });
+}
+
 /** Returns the copies that a deployment needs. Throws if one is not possible or not safe. Changes nothing. */
 export async function planFills(
   client: Access["client"],
@@ -104,8 +127,10 @@ export async function planFills(
     const claim = { client, namespace, name };
     const volume = conversion?.volumes.find((one) => one.claim === name);
     if (volume?.folder !== undefined) {
-      if (volume.folder.isNew && isWritten(specs, name))
-        await checkFolderUnused(volume.folder.path, async () => ofProject(namespace, await docker()));
+      if (!volume.folder.isNew || !isWritten(specs, name)) continue;
+      const isExclusive = writtenFolders(conversion!).some((one) => one.claim === name && one.isExclusive);
+      if (isExclusive) await checkNoOtherProject(namespace, volume.folder.path, docker);
+      await checkFolderUnused(volume.folder.path, async () => ofProject(namespace, await docker()));
       continue;
     }
     const live = items.find(({ metadata }) => metadata.name === name);
