@@ -49,10 +49,23 @@ it("leaves the task out, also when the old file follows, and never returns to th
   expect([await task(), await history()]).toEqual([undefined, "1 good, 2 rejected, 1 good, 3 failed, 1 good"]);
 });
 
-it("skips a revision that has failed requests, but not with its data", async () => {
-  for (const version of [1, 2, 3]) await up(version);
+async function failRequestsOfSecond(): Promise<void> {
   const body = [{ op: "add", path: "/status/revisions/1/failedRequests", value: true }];
   await projects().patch(name, { type: "json", subresource: "status", body });
+}
+
+it("only warns of a revision that has failed requests", async () => {
+  for (const version of [1, 2, 3]) await up(version);
+  await failRequestsOfSecond();
+  expect(await run("tri rollback --dry-run")).toMatch(/warning: revision 2 was failing requests.*\n.* to revision 2/);
+});
+
+it("skips that revision with rollback_on_errors, but not with its data", async () => {
+  for (const version of [1, 2]) await up(version);
+  const web = { image: "web3", expose: [80], "x-trireme": { host: "shop.test", site_check: "none" } };
+  writeFileSync("compose.yaml", JSON.stringify({ services: { web }, "x-trireme": { rollback_on_errors: true } }));
+  await run("tri apply");
+  await failRequestsOfSecond();
   expect(await run("tri rollback --dry-run")).toMatch(/2 was failing requests, and is skipped\n.* to revision 1/);
   await expect(run("tri rollback --data --yes")).rejects.toThrow("--to-revision 2 or 1");
 });

@@ -101,7 +101,7 @@ export interface PodUsage extends Usage {
 export interface Traffic {
   readonly windowMs: number;
   readonly requests: number;
-  /** Responses with a status from 500, from a pod or from the proxy. */
+  /** Responses with a status from 500 except 501 and 505, from a pod or from the proxy. */
   readonly errors: number;
   /** Mean time until the response began. */
   readonly latencyMs: number;

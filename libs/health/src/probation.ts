@@ -193,7 +193,7 @@ function fixOf(context: ProbationContext): string {
   if (!rollback) return suspectRelease(context, namespace, time)?.fix ?? forward;
   // A failed correction returns to the revision that it should have repaired.
   const hasFailedBefore = revisions.some((one) => one.revision === revision && !one.rollback && one.failedRequests);
-  const older = hasFailedBefore ? previousRevision(revisions) : undefined;
+  const older = hasFailedBefore ? previousRevision(revisions, { skipsFailing: true }) : undefined;
   if (older !== undefined) return `tri rollback ${namespace} --to-revision ${older.revision}`;
   const command = dataRollbackCommand(project!, revision);
   if (command === undefined || project!.spec.restore !== undefined) return forward;

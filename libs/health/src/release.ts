@@ -37,7 +37,7 @@ export function suspectRelease({ project }: Pick<Context, "project">, applicatio
   const { phase, revisions = [] } = project?.status ?? {};
   if (project?.metadata.name !== application || (phase !== "Succeeded" && phase !== "Recovered")) return undefined;
   const latest = revisions.at(-1);
-  const before = latest?.rollback ? undefined : previousRevision(revisions);
+  const before = latest?.rollback ? undefined : previousRevision(revisions, { skipsFailing: true });
   const afterMs = Date.parse(since) - Date.parse(latest?.time ?? "");
   if (before === undefined || !(afterMs >= 0 && afterMs <= PROBATION_MS)) return undefined;
   return { ...latest!, before: before.revision, fix: sh`tri rollback ${application} --to-revision ${before.revision}` };

@@ -1,4 +1,11 @@
-import { type COMMIT_FIELDS, type KubeObject, type Project, type ProjectRevision, jsonEqual } from "@trireme/api";
+import {
+  type COMMIT_FIELDS,
+  type KubeObject,
+  type Project,
+  type ProjectRevision,
+  ROLLBACK_ON_ERRORS,
+  jsonEqual,
+} from "@trireme/api";
 import { parseJson } from "@trireme/base";
 import type { ProjectVersion } from "@trireme/compose";
 import { VERSION_OF, VOLUME_ANNOTATIONS } from "@trireme/contracts";
@@ -55,17 +62,31 @@ export function lastGoodRevision<T extends ProjectRevision>(history: readonly T[
 }
 
 /**
- * Returns the target of a rollback: the last good revision before the current one that did not fail requests when it
- * last ran. An unfinished rollback repeats.
+ * Returns the last good revision before the current one. With `skipsFailing`, it did not fail requests when it last ran.
+ * An unfinished rollback repeats.
  */
-export function previousRevision<T extends ProjectRevision>(history: readonly T[]): T | undefined {
+export function previousRevision<T extends ProjectRevision>(
+  history: readonly T[],
+  { skipsFailing = false } = {},
+): T | undefined {
   const current = history.at(-1);
-  const hasFailed = (revision: number) => history.findLast((one) => one.revision === revision)!.failedRequests;
+  const isSkipped = (revision: number) =>
+    skipsFailing && history.findLast((one) => one.revision === revision)!.failedRequests;
   const isEarlier = ({ digest, revision }: T): boolean =>
     revision === current!.revision
       ? current!.outcome !== "good"
-      : revision < current!.revision && digest !== current!.digest && !hasFailed(revision);
+      : revision < current!.revision && digest !== current!.digest && !isSkipped(revision);
   return lastGoodRevision(history.filter(isEarlier));
+}
+
+/** Whether a project lets failed requests decide. Any visitor can cause them, so otherwise they are only reported. */
+export function rollsBackOnErrors(objects: readonly KubeObject[] = []): boolean {
+  return objects.some(({ metadata }) => metadata.annotations?.[ROLLBACK_ON_ERRORS] === "true");
+}
+
+/** Returns the target of a rollback that names none. */
+export function defaultRollback(history: readonly Revision[]): Revision | undefined {
+  return previousRevision(history, { skipsFailing: rollsBackOnErrors(history.at(-1)?.version.objects) });
 }
 
 /** Whether the data has returned to an older revision since `revision` last ran. That has undone its tasks. */

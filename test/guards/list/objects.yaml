@@ -162,7 +162,7 @@
   test: services/controllers/src/workloads/project/pins.test.ts
   guards:
     - it: holds the images of the running and the previous revision
-      code: ", previousRevision(revisions)]"
+      code: ", defaultRollback(revisions)]"
       without: "]"
     - it: holds the images of the running and the previous revision
       code: used.has(name)

@@ -6,6 +6,7 @@ import { type ProjectVersion, isConverted, isExternalVolume } from "@trireme/com
 import {
   asMember,
   decodeVersion,
+  defaultRollback,
   encodeVersion,
   idOf,
   isClaim,
@@ -14,7 +15,6 @@ import {
   ownerOf,
   ownsClaims,
   planRelease,
-  previousRevision,
   readDeployed,
   removalOf,
   rollbackRequest,
@@ -79,7 +79,7 @@ export async function planMembers(
 /** `revision` is 0 for the previous good one. Throws NotFound if there is no such revision. */
 export async function planRollback(api: Api, name: string, revision: number): Promise<PlannedRequest> {
   const deployed = await readDeployed(api, name);
-  const target = revision || previousRevision(deployed.revisions)?.revision;
+  const target = revision || defaultRollback(deployed.revisions)?.revision;
   if (target === undefined) throw new TriremeError("NotFound", `${name} has no earlier good revision`);
   const plan = await planRelease(api, rollbackRequest(deployed, target));
   refuse(plan.obstacles.map((message) => ({ id: "conflict", message })));

@@ -5,7 +5,7 @@ import type { Access } from "../../shared/access/access.ts";
 import { plainLine } from "../../shared/colour.ts";
 import { isCompose } from "../../shared/compose/read.ts";
 import { cliError } from "../../shared/errors/problem.ts";
-import { printLine } from "../../kubectl/objects/output.ts";
+import { printLine, printNote } from "../../kubectl/objects/output.ts";
 import { namedNamespace } from "../../kubectl/objects/scope.ts";
 import { createProgress } from "../../shared/progress.ts";
 import { deploy, planDeploy } from "../../projects/project/deploy.ts";
@@ -13,6 +13,7 @@ import {
   type Deployed,
   type Revision,
   changedNames,
+  defaultRollback,
   describeCommit,
   hasReturned,
   isClaim,
@@ -99,7 +100,7 @@ async function rollBackProject(
   const { toRevision = 0 } = options;
   if (options.data) rejectRepetition(name, deployed, toRevision);
   const found =
-    toRevision === 0 ? previousRevision(history) : history.findLast(({ revision }) => revision === toRevision);
+    toRevision === 0 ? defaultRollback(history) : history.findLast(({ revision }) => revision === toRevision);
   if (found === undefined) {
     const wanted =
       toRevision === 0 ? `good revision before revision ${history.at(-1)!.revision}` : `revision ${toRevision}`;
@@ -129,9 +130,12 @@ async function rollBackProject(
 
 /** Any visitor can cause failed requests, so they must not decide how much data a rollback discards. */
 function reportSkipped(history: readonly Revision[], target: Revision, { data }: RollbackOptions): void {
-  const { revision } = previousRevision(history.map((one) => ({ ...one, failedRequests: false })))!;
-  if (revision === target.revision) return;
+  const { failedRequests, revision } = previousRevision(history)!;
   const cause = `revision ${revision} was failing requests`;
+  if (revision === target.revision) {
+    if (failedRequests) printNote(`warning: ${cause} when it was replaced; --to-revision selects another`);
+    return;
+  }
   if (data) throw cliError("conflict", cause, { fix: `choose with --to-revision ${revision} or ${target.revision}` });
   printLine(`${cause}, and is skipped`);
 }

@@ -1,12 +1,16 @@
-import { expect, it } from "vitest";
-import { testedImages } from "./promotion.ts";
+import { ROLLBACK_ON_ERRORS } from "@trireme/api";
+import { expect, it, vi } from "vitest";
+import { readHistory } from "./history.ts";
+import { readTestedImages, testedImages } from "./promotion.ts";
+
+vi.mock("./history.ts");
 
 const PINS = {
   web: { image: "staging-web", reference: "staging.trireme.local/web:1-sha256.0123456789ab", architectures: [] },
   db: { image: "postgres:17", reference: `postgres:17@sha256:${"a".repeat(64)}`, architectures: [] },
 };
 
-function promote({ spec = {}, status = {}, revision = {}, services = {} }) {
+function staging({ spec = {}, status = {}, revision = {}, services = {} }) {
   const latest = { digest: "d", outcome: "good", commit: "old", version: { pins: PINS }, ...revision };
   const conditions = [{ type: "Finished", status: "True" }];
   const project = {
@@ -16,7 +20,12 @@ function promote({ spec = {}, status = {}, revision = {}, services = {} }) {
   };
   const named = Object.entries({ web: "shop-web", db: "postgres:17", ...services });
   const target = { builds: [{ image: "shop-web" }], images: named.map(([service, image]) => ({ service, image })) };
-  return testedImages("staging", { project, revisions: [latest] } as never, target as never, { commit: "new" });
+  return { record: { project, revisions: [latest] } as never, target: target as never };
+}
+
+function promote(changes: Parameters<typeof staging>[0]) {
+  const { record, target } = staging(changes);
+  return testedImages("staging", record, target, { commit: "new" });
 }
 
 it("returns the built and the pulled digests, also for a commit that has changed nothing", () => {
@@ -36,4 +45,23 @@ it.each([
   [{ services: { db: "shop-web" } }, "postgres:17, not shop-web"],
 ])("refuses %j", (changes, reason) => {
   expect(() => promote(changes)).toThrow(reason);
+});
+
+it("only warns of failed requests, unless the project rolls back on them", async () => {
+  const since = "2026-01-01T00:00:00Z";
+  const alert = { id: "r", type: "ReleaseFailed", severity: "Warning", since, summary: "it fails requests" };
+  const report = { metadata: { name: "staging" }, alerts: [alert], probation: { alert } };
+  const client = { resource: () => ({ list: async () => ({ items: [report] }) }) };
+  const read = (annotations: object) => {
+    const { record, target } = staging({
+      revision: { version: { pins: PINS, objects: [{ metadata: { annotations } }] } },
+    });
+    vi.mocked(readHistory).mockResolvedValue(record);
+    return readTestedImages(client as never, "staging", target, { commit: "new" });
+  };
+  const write = vi.spyOn(process.stderr, "write").mockReturnValue(true);
+  expect((await read({})).size).toBe(2);
+  expect(write.mock.calls).toEqual([[expect.stringContaining("warning: it fails requests")]]);
+  write.mockRestore();
+  await expect(read({ [ROLLBACK_ON_ERRORS]: "true" })).rejects.toThrow("cannot use the images of staging");
 });

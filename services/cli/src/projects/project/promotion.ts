@@ -4,7 +4,8 @@ import type { ApiClient } from "@trireme/client";
 import { type Conversion, isPin } from "@trireme/compose";
 import { pinnedImageName, projectOfImage } from "@trireme/contracts";
 import { sentenceOf, verdictOf } from "@trireme/health";
-import { type Commit, type ProjectRecord, releaseProgress } from "@trireme/release";
+import { type Commit, type ProjectRecord, releaseProgress, rollsBackOnErrors } from "@trireme/release";
+import { printNote } from "../../kubectl/objects/output.ts";
 import { ignoreForbidden } from "../../kubectl/objects/scope.ts";
 import { plainLine } from "../../shared/colour.ts";
 import { type CliError, cliError } from "../../shared/errors/problem.ts";
@@ -50,7 +51,7 @@ export function testedImages(from: string, { project, revisions }: ProjectRecord
   return references;
 }
 
-/** Like {@link testedImages}, and also throws if `from` is down. Changes nothing. */
+/** Like {@link testedImages}, and also throws if `from` is down, or has opted in to a verdict of its visitors. Changes nothing. */
 export async function readTestedImages(client: ApiClient, from: string, target: Target, commit: Commit) {
   const record = await ignoreForbidden(readHistory(client, from));
   if (record === undefined)
@@ -63,7 +64,10 @@ export async function readTestedImages(client: ApiClient, from: string, target: 
   const problem = problems.find(
     ({ id }) => state === "Down" || items.some(({ probation }) => probation?.alert?.id === id),
   );
-  if (problem !== undefined) throw refusal(from, sentenceOf(problem, Date.now()));
+  if (problem === undefined) return references;
+  const sentence = sentenceOf(problem, Date.now());
+  if (state === "Down" || rollsBackOnErrors(record.revisions.at(-1)!.version.objects)) throw refusal(from, sentence);
+  printNote(plainLine(`warning: ${sentence}`));
   return references;
 }
 

@@ -1,4 +1,4 @@
-import { type Project, ROLLBACK_ON_ERRORS } from "@trireme/api";
+import type { Project } from "@trireme/api";
 import { projectStore } from "@trireme/client";
 import { projectUser } from "@trireme/contracts";
 import { releaseKeyOf } from "@trireme/health";
@@ -9,6 +9,7 @@ import {
   previousRevision,
   readMembers,
   rollbackRequest,
+  rollsBackOnErrors,
   submitRelease,
 } from "@trireme/release";
 import type { ControllerContext, ReconcilerSpec } from "../../shared/context.ts";
@@ -39,7 +40,7 @@ export class RollbackController implements ReconcilerSpec {
     const { alert, failedService, release } = caches.healthReports.get(name, name)?.probation ?? {};
     const project = caches.projects.get(name, name);
     if (alert === undefined || project === undefined || releaseKeyOf(project) !== release) return;
-    if (!caches.ingresses.list(name).some((one) => one.metadata.annotations?.[ROLLBACK_ON_ERRORS] === "true")) return;
+    if (!rollsBackOnErrors(caches.ingresses.list(name))) return;
     const { generation, revision, rollback } = project.status!.revisions!.at(-1)!;
     // Any later request prevails. The rollback is such a request too, so it is not repeated.
     if (rollback || generation !== project.metadata.generation || this.refused.get(name) === release) return;
@@ -54,7 +55,7 @@ export class RollbackController implements ReconcilerSpec {
     const { generation, name } = project.metadata;
     const { origins = [], skipServices: skipped = [], timeoutSeconds } = project.spec;
     const entries = project.status!.revisions!;
-    const previous = previousRevision(entries);
+    const previous = previousRevision(entries, { skipsFailing: true });
     if (previous === undefined) return "there is no good revision before it";
     const client = this.context.client.as(projectUser(name));
     const store = projectStore(client, name);

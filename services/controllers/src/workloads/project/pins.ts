@@ -1,7 +1,7 @@
 /** Decides which images of a project the nodes hold. Pure. */
 import { isPin } from "@trireme/compose";
 import { type ProjectImageList, heldImageName } from "@trireme/contracts";
-import { type Revision, lastGoodRevision, previousRevision } from "@trireme/release";
+import { type Revision, defaultRollback, lastGoodRevision } from "@trireme/release";
 
 export type ListedPins = ProjectImageList["images"];
 
@@ -17,7 +17,7 @@ export function pinChanges(project: string, listed: ListedPins, revisions: reado
     const pins = some.flatMap((one) => Object.values(one?.version.pins ?? {})).filter(isPin);
     return new Set(pins.map(({ reference }) => heldImageName(project, reference)));
   };
-  const held = namesOf([revisions.at(-1), lastGoodRevision(revisions), previousRevision(revisions)]);
+  const held = namesOf([revisions.at(-1), lastGoodRevision(revisions), defaultRollback(revisions)]);
   const used = namesOf(revisions);
   return listed.flatMap(({ name, spare }): PinChange[] => {
     if (held.has(name)) return spare ? [{ name, to: "held" }] : [];

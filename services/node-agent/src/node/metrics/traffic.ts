@@ -13,7 +13,7 @@ export function renderTraffic(totals: ReadonlyMap<string, Counts>): string {
     }
   };
   each("tri_ingress_requests_total", "Requests for a Service through Ingresses.", (one) => one.requests);
-  each("tri_ingress_errors_total", "Responses with a status from 500.", (one) => one.errors);
+  each("tri_ingress_errors_total", "Responses with a status from 500, except 501 and 505.", (one) => one.errors);
   each("tri_ingress_latency_seconds_total", "Time until the responses began.", (one) => one.micros / 1e6);
   return out.text();
 }

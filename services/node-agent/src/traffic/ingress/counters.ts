@@ -30,6 +30,9 @@ export const WORKER = "proc.worker";
 /** A line of the global section. */
 export const WORKER_SETTING = `  set-var ${WORKER} ${NOW}`;
 
+/** A healthy server responds so to an unknown method or version of HTTP, which any visitor can send. */
+export const UNSUPPORTED: readonly number[] = [501, 505];
+
 export function variablesOf(service: string): Variables {
   const id = digestOf(service).slice(0, 20);
   const respondedAt = `proc.responded_${id[0]}`;
@@ -51,7 +54,7 @@ export function countingRules(service: string | undefined): string[] {
       `set-var(${requests}) int(0),set-var(${errors}),set-var(${micros}) ${isCounted} !{ var(${requests}) -m found }`,
       `set-var(${micros}) var(${micros}),add(txn.micros) ${isCounted}`,
       `set-var(${requests}) var(${requests}),add(1) ${isCounted}`,
-      `set-var(${errors}) var(${errors}),add(1) ${isCounted} { status ge 500 }`,
+      `set-var(${errors}) var(${errors}),add(1) ${isCounted} { status ge 500 } !{ status ${UNSUPPORTED.join(" ")} }`,
       `set-var(${respondedAt}) ${NOW} ${isCounted}`,
     ].map((rule) => `  http-after-response ${rule}`),
   ];

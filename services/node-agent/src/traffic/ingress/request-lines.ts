@@ -1,5 +1,6 @@
 /** Haproxy writes failed and slow requests to a ring buffer. This file renders its rules and parses its lines. Pure. */
 import { MAX_FAILING_PATH } from "@trireme/bus";
+import { UNSUPPORTED } from "./counters.ts";
 
 export const RING = "requests";
 /** Holds about 2,500 requests. All namespaces share it. */
@@ -55,7 +56,7 @@ export function parseRequests(output: string, afterMicros: number): LoggedReques
   for (const [, time, backend, status, state, waitMicros, totalMs, method, encoded] of unread.matchAll(LINE)) {
     const micros = Number(time);
     const hasResponse = waitMicros !== "-";
-    const hasFailed = hasResponse && Number(status) >= 500;
+    const hasFailed = hasResponse && Number(status) >= 500 && !UNSUPPORTED.includes(Number(status));
     const ms = hasResponse ? Math.round(Number(waitMicros) / 1000) : Number(totalMs);
     if (micros <= afterMicros || (!hasFailed && ms < SLOW_MS)) continue;
     const path = withoutTokens(printable(Buffer.from(encoded!, "base64").toString("latin1")));
