@@ -50,7 +50,7 @@ test/e2e/compose/workflow.test.ts: 457
 test/e2e/control-plane/bus.test.ts: 16
 test/e2e/control-plane/elections.test.ts: 8
 test/e2e/control-plane/raft.test.ts: 11
-test/e2e/examples/blog.test.ts: unmeasured
+test/e2e/examples/blog.test.ts: 304
 test/e2e/examples/migrators.test.ts: 268
 test/e2e/examples/operator.test.ts: unmeasured
 test/e2e/examples/orders.test.ts: unmeasured
@@ -61,7 +61,7 @@ test/e2e/failures/healing.test.ts: 68
 test/e2e/failures/images.test.ts: unmeasured
 test/e2e/failures/kill-matrix.test.ts: 71
 test/e2e/failures/lost-server.test.ts: 63
-test/e2e/failures/machine-down.test.ts: unmeasured
+test/e2e/failures/machine-down.test.ts: 435
 test/e2e/failures/silence.test.ts: unmeasured
 test/e2e/failures/wrong-clock.test.ts: unmeasured
 test/e2e/local-cluster/purge.test.ts: 6
@@ -72,11 +72,11 @@ test/e2e/network/conformance.test.ts: 37
 test/e2e/network/drain.test.ts: 33
 test/e2e/network/ingress.test.ts: 76
 test/e2e/network/network-policy.test.ts: 20
-test/e2e/network/rollouts-under-load.test.ts: unmeasured
+test/e2e/network/rollouts-under-load.test.ts: 112
 test/e2e/observability/faults.test.ts: unmeasured
 test/e2e/observability/health.test.ts: unmeasured
 test/e2e/observability/notifications.test.ts: unmeasured
-test/e2e/observability/prometheus.test.ts: unmeasured
+test/e2e/observability/prometheus.test.ts: 359
 test/e2e/observability/records.test.ts: 29
 test/e2e/observability/scrape.test.ts: 18
 test/e2e/observability/trace.test.ts: 26
@@ -106,7 +106,7 @@ test/e2e/operations/subnets.test.ts: unmeasured
 test/e2e/operations/system-runtime.test.ts: unmeasured
 test/e2e/operations/three-machines.test.ts: 408
 test/e2e/operations/three-machines.test.ts --exhaustive: unmeasured
-test/e2e/operations/tutorial.test.ts: unmeasured
+test/e2e/operations/tutorial.test.ts: 140
 test/e2e/operations/upgrade.test.ts: 306
 test/e2e/operations/verify.test.ts: unmeasured
 test/e2e/pods/conformance.test.ts: 45
@@ -151,7 +151,7 @@ test/e2e/web/host.test.ts: 54
 test/e2e/web/interface.test.ts: 214
 test/e2e/web/releases.test.ts: unmeasured
 test/e2e/web/settings.test.ts: unmeasured
-test/e2e/workloads/autoscaling.test.ts: unmeasured
+test/e2e/workloads/autoscaling.test.ts: 91
 test/e2e/workloads/cronjobs.test.ts: 31
 test/e2e/workloads/deployment.test.ts: 34
 test/e2e/workloads/kinds.test.ts: 46
