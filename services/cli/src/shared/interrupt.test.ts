@@ -26,12 +26,12 @@ it("prints the innermost state, and ends the process before the work can report 
   expect(await interrupt("SIGINT")).toEqual(["interrupted: it continues", "clean up", "kill SIGINT", "failure"]);
 });
 
-it.each([
+it.each<[NodeJS.Signals, () => Promise<string | undefined>, string]>([
   ["SIGINT", async () => "it is cancelled", "interrupted: it is cancelled"],
   ["SIGINT", async () => undefined, "interrupted: it continues"],
   ["SIGINT", () => Promise.reject(new Error("no server")), "(no server), so assume that it continues"],
   ["SIGHUP", async () => "it is cancelled", "interrupted: it continues"],
-] as const)("says only what the cluster has decided, after %s (%#)", async (signal, cancel, line) => {
+])("says only what the cluster has decided, after %s (%#)", async (signal, cancel, line) => {
   expect((await interrupt(signal, cancel))[0]).toContain(line);
 });
 

@@ -89,11 +89,13 @@ it("cancels a release during its backup, but not a later one", () => {
   const state = releasing([task], { step: "Plan", data: { type: "Backup" } });
   const after = (generation: number) => {
     const { metadata } = cancelPatch({ metadata: { ...state.project.metadata, generation } }).body;
-    const project = { ...state.project, metadata: { ...state.project.metadata, ...metadata } };
+    const status = { revisions: [entry(1, "good"), { ...entry(2), generation: state.project.metadata.generation! }] };
+    const project = { ...state.project, metadata: { ...state.project.metadata, ...metadata }, status };
     return decideBackup({ ...state, project, request: { metadata: { name: "" }, spec: {} } }).status;
   };
   const { generation = 0 } = state.project.metadata;
   expect(after(generation)).toMatchObject({ phase: "Interrupted", message: "nothing was applied" });
+  expect(after(generation)?.revisions).toEqual([entry(1, "good")]);
   expect(after(generation - 1)).toBeUndefined();
 });
 

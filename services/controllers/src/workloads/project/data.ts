@@ -101,11 +101,12 @@ function reject(state: InRelease, problem: ProjectProblem, outcome = "nothing wa
   return { status: finish(state, "Failed", outcome, change) };
 }
 
-/** A user has wanted this, so it is no failure. */
+/** A user has wanted this, so it is no failure. Its revision has never run, and leaves the history. */
 function cancel(state: InRelease): Decision {
   const { project } = state;
   const problems = withProblems(project, [{ id: "interrupted", message: "the release was cancelled" }]);
-  return { status: finish(state, "Interrupted", "nothing was applied", { revisions: unapplied(project), problems }) };
+  const revisions = project.status?.revisions?.filter(({ generation }) => generation !== project.metadata.generation);
+  return { status: finish(state, "Interrupted", "nothing was applied", { revisions: revisions ?? [], problems }) };
 }
 
 /** The time for the data does not count against the timeout of the release. */
