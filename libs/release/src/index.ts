@@ -8,7 +8,6 @@
 export * from "./deletions.ts";
 export * from "./edit.ts";
 export { keyOfField, subjectOf } from "./file-terms.ts";
-export { hasNewImage, isTask } from "./migrations.ts";
 export * from "./origins.ts";
 export * from "./overrides.ts";
 export * from "./pins.ts";
