@@ -5,6 +5,7 @@ import {
   BASELINE,
   checkpoint,
   deleted,
+  entry,
   member,
   releasing,
   result,
