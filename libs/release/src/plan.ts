@@ -22,11 +22,12 @@ import {
 import { IMPORT_READ_ONLY, IMPORT_STATE, MOVE_STATE, PORT_CONFLICT, ingressHostsOf } from "@trireme/contracts";
 import { asMember, isClaim, leavingMembers, writtenBy } from "./deletions.ts";
 import { watchManagersOf } from "./overrides.ts";
-import { commitOf, isSameVersion } from "./revisions.ts";
+import { commitOf, dataRollbackCommand, isSameVersion, lastGoodRevision } from "./revisions.ts";
 import { rollbackProblems, withCurrentClasses } from "./rollback-data.ts";
 import { idOf, serviceNames, versionOf, withoutSkipped } from "./selection.ts";
 import type { ProjectRecord } from "./store.ts";
 import { type Difference, type ObjectChange, recordedChanges, summarize } from "./summary.ts";
+import { hasNewImage, isTask } from "./tasks.ts";
 import { undeclaredConflict, undeclaredServices } from "./undeclared.ts";
 
 /** What a cluster holds of a project. */
@@ -232,4 +233,29 @@ export function obstaclesSince(reviewed: Plan, fresh: Plan): readonly string[] {
     reviewed.deployed.project?.metadata.generation === fresh.deployed.project?.metadata.generation &&
     jsonEqual(stepsOf(reviewed), stepsOf(fresh));
   return isSame ? fresh.obstacles : [...fresh.obstacles, "The project has changed since this plan. Show it again."];
+}
+
+/** Whether a plan has a new image or runs a task, in a project that has written to a volume. */
+export function mayMigrate({ deployed }: ReleaseRequest, changes: readonly ObjectChange[]): boolean {
+  const { members, revisions } = deployed;
+  if (members.flatMap((one) => podSpecOf(one) ?? []).flatMap(writtenBy).length === 0) return false;
+  const changed = changes.flatMap(({ object, result }) => (result === "unchanged" ? [] : object));
+  const completed = lastGoodRevision(revisions)?.completedTasks;
+  return hasNewImage(changed, members) || changed.some((one) => isTask(one, completed));
+}
+
+/** Returns the warning for a plan that {@link mayMigrate}, if it needs one. */
+export function dataWarning({ deployed, spec, version }: ReleaseRequest, hasBackups: boolean): string | undefined {
+  const { restore, rollbackTo } = spec;
+  if (rollbackTo === undefined) {
+    const loss = "backups are off, so there will be no way back for the data if the new version migrates it";
+    return hasBackups ? undefined : `${loss}; \`tri backup enable\` turns them on`;
+  }
+  const current = deployed.revisions.at(-1)?.revision ?? 0;
+  if (restore !== undefined || rollbackTo >= current) return undefined;
+  const command = deployed.project && dataRollbackCommand(deployed.project, rollbackTo);
+  const way = command
+    ? `\`${command}\` also returns the data`
+    : `--data also returns the data, if \`tri backup list -n ${version.name}\` has a backup of revision ${rollbackTo}`;
+  return `the data may be newer than the code, since revision ${current} may have migrated it; ${way}`;
 }

@@ -47,13 +47,22 @@ import {
   hasBackups,
 } from "@trireme/contracts";
 import { isClaim } from "./deletions.ts";
-import { type Change, type Deployed, type Plan, type ReleaseRequest, createsNamespace, planOf } from "./plan.ts";
+import {
+  type Change,
+  type Deployed,
+  type Plan,
+  type ReleaseRequest,
+  createsNamespace,
+  dataWarning,
+  mayMigrate,
+  planOf,
+} from "./plan.ts";
 import { desiredState, hasOlderData } from "./revisions.ts";
 import { idOf, selectedObjects } from "./selection.ts";
 import { isRolledOut } from "./service-state.ts";
 import { readRecord, storeOf } from "./store.ts";
 import { nodeDownProblems } from "./stranded.ts";
-import { dataWarning, inheritedTasks, mayMigrate, planTasks, runsAgain } from "./tasks.ts";
+import { inheritedTasks, planTasks, runsAgain } from "./tasks.ts";
 
 /** The errors that a repeated request would get as well. */
 export const REJECTIONS: readonly ErrorCode[] = ["BadRequest", "Forbidden", "Invalid", "RequestEntityTooLarge"];

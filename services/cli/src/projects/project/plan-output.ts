@@ -8,7 +8,7 @@ import { type Paint, isTerminal, painter, plainLine } from "../../shared/colour.
 import type { Change } from "../../kubectl/manifests/apply.ts";
 import { formatPlan } from "../../kubectl/manifests/diff.ts";
 import type { PublishedUrls } from "../../kubectl/manifests/urls.ts";
-import { printLine } from "../../kubectl/objects/output.ts";
+import { printLine, printNote } from "../../kubectl/objects/output.ts";
 import type { Target } from "../../kubectl/objects/resolve.ts";
 import { hasRollouts } from "../../kubectl/objects/rollout.ts";
 
@@ -64,14 +64,14 @@ export async function printPlan(
   process.stdout.write(lines.map((line) => `${line}\n`).join(""));
   if (lines.length === 0 || others.some(({ result }) => result !== "unchanged"))
     process.stdout.write(formatPlan(others, paint));
-  if (plan?.dataWarning) printLine(`warning: ${plan.dataWarning}`);
+  if (plan?.dataWarning) printNote(`warning: ${plan.dataWarning}`);
 }
 
 /** Prints what an apply is about to change in a compose project. */
 export function printChanges(plan: Plan): void {
   const lines = formatSummary(differencesOf(plan));
   for (const line of lines.length > 0 ? lines : [`project ${plan.version.name} unchanged`]) printLine(line);
-  if (plan.dataWarning) printLine(`warning: ${plan.dataWarning}`);
+  if (plan.dataWarning) printNote(`warning: ${plan.dataWarning}`);
 }
 
 /** Describes the objects in the namespace of a project that its files do not account for. */
