@@ -103,11 +103,7 @@ export class Agent {
     this.log = log;
     const ranges = readHostFile(config.dir) ?? DEFAULT_RANGES;
     this.pulls = new PullFilter({ ...config, ranges, warn: this.warn, clock });
-    const runtime = createCri({
-      socket: config.criSocket,
-      observe: (operation, seconds, failed) => metrics.runtimeOperation(operation, seconds, failed),
-    });
-    this.cri = { ...runtime, pullImage: (...request) => this.pulls.run(() => runtime.pullImage(...request)) };
+    this.cri = this.createRuntime(metrics);
     this.cluster = new ClusterConnection(config, registry, clock, log);
     const { bus, client, events, informers, servers } = this.cluster;
     const acks = new LeaseAcks({ node: config.name, client, clock, log });
@@ -187,6 +183,15 @@ export class Agent {
 
   private readonly runFor = <T>(namespace: string, job: () => Promise<T>): Promise<T> =>
     this.kubelet.cgroups.runFor(this.tenants.of(namespace), job);
+
+  /** Returns the client of the container runtime. All pulls pass the filter. */
+  private createRuntime(metrics: AgentMetrics): Cri {
+    const cri = createCri({
+      socket: this.config.criSocket,
+      observe: (operation, seconds, failed) => metrics.runtimeOperation(operation, seconds, failed),
+    });
+    return { ...cri, pullImage: (...request) => this.pulls.run(() => cri.pullImage(...request)) };
+  }
 
   /** A full disk must not keep policies from being enforced. */
   private identifyToDns(address: Ipv4, namespace: string): void {
