@@ -3,7 +3,7 @@
 import { cpSync, existsSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { sleep } from "@trireme/base";
 import { COPY_FOLDER, COPY_TOOLS, TASK_MARKER } from "@trireme/contracts";
-import { PART_OF_LABEL, POD_FQDN } from "@trireme/contracts";
+import { POD_FQDN } from "@trireme/contracts";
 import { inspectPrograms, isOlder, processIdOf, writePidFile } from "@trireme/machine";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { Agent, podOf } from "./agent-process.ts";

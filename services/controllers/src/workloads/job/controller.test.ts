@@ -58,7 +58,8 @@ it.each([
   const direct = setup({}, marks);
   const scheduled = setup({}, { ownerReferences: [{ kind: "CronJob", name: "nightly", controller: true }] });
   const metadata = { name: "nightly", namespace: "default", ...marks };
-  scheduled.cluster.put(CRONJOBS, { metadata, spec: { jobTemplate: { spec: direct.job()!.spec } } } as CronJob);
+  const spec = { schedule: "@daily", jobTemplate: { spec: direct.job()!.spec } };
+  scheduled.cluster.put(CRONJOBS, { metadata, spec } as CronJob);
   scheduled.cluster.deliver();
   for (const { controller, pods } of [direct, scheduled]) {
     await controller.reconcile(KEY);
