@@ -12,6 +12,7 @@ import { sh } from "@trireme/diagnosis";
 import { DEPENDS_ON, isStopped, parseDependencies, selectableLabelsOf } from "@trireme/contracts";
 import { budgetFindings } from "./budget.ts";
 import type { Context, Explanation, Finding, Route } from "./facts.ts";
+import { secondServerFindings } from "./folders.ts";
 import type { Application } from "./grouping.ts";
 import { MAINTENANCE_MS } from "./pod.ts";
 import { explain, explainByMachine, subjectOf } from "./reason.ts";
@@ -54,7 +55,9 @@ export function assessApplication(context: ApplicationContext, application: Appl
   const { now, previous } = context;
   const services = application.workloads.map((workload) => assessService(context, workload));
   const ofPods = withProbation(context, name, excused(context, name, services));
-  const judged = ofPods.state === "Healthy" ? (routeFaultOf(context, name, services) ?? ofPods) : ofPods;
+  const fault =
+    ofPods.state === "Healthy" && (secondServerOf(context, services) ?? routeFaultOf(context, name, services));
+  const judged = fault || ofPods;
   const assessed = withFullBudget(context, withMachineFault(context, services, judged));
   const { state, service, symptom } = assessed;
   const since = previous?.state === state ? previous.since : formatTime(now);
@@ -115,6 +118,13 @@ function withProbation({ namespace, probation }: ApplicationContext, name: strin
   const isExplained = state === "Healthy" || (symptom !== undefined && state !== "Down");
   if (probation?.alert === undefined || name !== namespace || !isExplained) return assessed;
   return { state: "Degraded", reason: probation.alert.reason, fix: probation.alert.fix, isQuiet: true };
+}
+
+/** A database still responds while a second server corrupts its data. That has an alert of its own. */
+function secondServerOf(context: Context, services: readonly Service[]): Assessment | undefined {
+  const pods = services.flatMap(({ workload }) => workload.pods);
+  const [found] = secondServerFindings({ ...context, pods });
+  return found && { state: "Degraded", reason: found.reason, fix: found.fix, cause: found.id, isQuiet: true };
 }
 
 /** Such a fault only degrades an application, since other routes may work, or another proxy may have a certificate. */

@@ -1,21 +1,31 @@
 import type { Pod } from "@trireme/api";
 import { NAME_LABEL, SECOND_SERVERS, type SecondServer, formatSecondServers } from "@trireme/contracts";
 import { expect, it } from "vitest";
-import { World, node } from "../testing/world.ts";
+import { World, deployment, node, pod } from "../testing/world.ts";
+import { verdictOf } from "./verdict.ts";
 
 function podOf(uid: string): Pod {
+  const { metadata, spec, ...rest } = pod("db", "node1");
   const volumes = [{ name: "v", persistentVolumeClaim: { claimName: "db-data" } }];
-  const metadata = { name: uid, uid, labels: { [NAME_LABEL]: "db" } };
-  return { kind: "Pod", metadata, spec: { nodeName: "node1", containers: [], volumes } } as Pod;
+  const labels = { ...metadata.labels, [NAME_LABEL]: "db" };
+  return { ...rest, metadata: { ...metadata, uid, labels }, spec: { ...spec, volumes } };
 }
 
-function alertsOf(server: Partial<SecondServer>, reporter = "node1") {
+function reportOf(server: Partial<SecondServer>, reporter = "node1") {
   const [name, own] = node(reporter);
   const annotations = { [SECOND_SERVERS]: formatSecondServers([{ pod: "old", volume: "v", pid: 7, ...server }]) };
   const nodes = new Map([node("node1"), [name, { ...own, metadata: { ...own.metadata, annotations } }]]);
-  const { report } = new World().run(1, { workloads: [], pods: [podOf("old"), podOf("new")], routes: [], nodes });
-  return report.alerts?.filter(({ type }) => type === "SecondDatabase");
+  const facts = { workloads: [deployment("db")], pods: [podOf("old"), podOf("new")], routes: [], nodes };
+  return new World().run(30, facts).report;
 }
+
+const alertsOf = (...report: Parameters<typeof reportOf>) => reportOf(...report).alerts;
+
+it("degrades the application of the database, and lists the problem once", () => {
+  const report = reportOf({});
+  expect(report.applications).toMatchObject([{ state: "Degraded" }]);
+  expect(verdictOf([report]).problems).toMatchObject([{ id: "second-server/db/db-data" }]);
+});
 
 it("raises a critical alert for a second server, with the command that ends it", () => {
   expect(alertsOf({ container: "0123456789ab" })).toMatchObject([

@@ -104,13 +104,13 @@ export function verdictOf(reports: readonly HealthReport[]): Verdict {
   return { state, summary: summary || "no application is running", problems };
 }
 
-/** Whether the only problem of an application is a release or a scheduled job that has an alert. */
+/** Whether the only problem of an application is a release, a second server or a scheduled job that has an alert. */
 function isRepeated(
   { namespace, reason, services = [] }: ApplicationHealth & { namespace: string },
   alerts: readonly Problem[],
 ): boolean {
-  const releases = alerts.filter((one) => one.namespace === namespace && one.id.startsWith("release/"));
-  if (reason !== undefined && releases.some((one) => one.reason === reason)) return true;
+  const causes = alerts.filter((one) => one.namespace === namespace && /^(?:release|second-server)\//.test(one.id));
+  if (reason !== undefined && causes.some((one) => one.reason === reason)) return true;
   const [only, ...others] = services.filter(({ state }) => isProblem(state));
   if (only?.kind !== "CronJob" || others.length > 0) return false;
   return alerts.some((one) => one.namespace === namespace && one.id === `job/${only.name}`);
