@@ -20,9 +20,10 @@ export function checkLocalMove(
 ): void {
   if (running.length === 0 || isClusterNamed) return;
   const refusal = `${project} is running under Docker, and moves into the local cluster only if you name that cluster`;
+  const again = process.env.TRIREME_CLUSTER === undefined ? "again" : "without TRIREME_CLUSTER";
   throw cliError("usage", printable(`${refusal}. ${closingPorts(running)}`), {
     fix: [
-      "for a live site, run `tri server --with-node --install` on its machine, and then this command again;",
+      `for a live site, run \`tri server --with-node --install\` on its machine, and then this command ${again};`,
       "if you have a cluster of real machines, select it with --context;",
       `for development, add \`--cluster ${cluster}\` to move the project, or --no-import to leave Docker alone`,
     ].join("\n"),
