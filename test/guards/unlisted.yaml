@@ -20,7 +20,7 @@ Temporary files, locks and markers of its own:
 
 Configuration, caches and credentials that are generated again:
   - libs/machine/src/processes/containerd-launch.ts
-  - libs/machine/src/{firewall/firewalld,join/change-address}.ts
+  - libs/machine/src/{firewall/firewalld,join/change-address,pod-namespaces}.ts
   - services/apiserver/src/backups/{off-site,pruner}.ts
   - services/supervisor/src/{jobs,view}.ts
   - services/balancer/src/node-ports.ts

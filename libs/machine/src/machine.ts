@@ -38,6 +38,9 @@ export const POD_TUNNELS = { vxlan: "trireme-vxlan", wireguard: "trireme-wg" } a
 /** The only interfaces on which packets have the addresses of pods. */
 export const POD_INTERFACES: readonly string[] = [POD_BRIDGE, ...Object.values(POD_TUNNELS)];
 
+/** The folder of the data directory in which the agent records the namespace of each pod address. */
+export const POD_NAMESPACES = "pod-namespaces";
+
 /** The files of the data directory that define which sources the machine admits. */
 export const ALLOW_LIST_FILES = {
   host: "host.json",

@@ -6,8 +6,7 @@ import { mkdirSync, readFileSync } from "node:fs";
 import type { Ipv4 } from "@trireme/api";
 import { ignoringSync } from "@trireme/base";
 import { replaceFileSync } from "@trireme/system";
-
-export const POD_NAMESPACES = "pod-namespaces";
+import { POD_NAMESPACES } from "./machine.ts";
 
 /** Returns the namespace of the pod that has, or last had, an address. `dir` is the machine's data directory. */
 export function readPodNamespace(dir: string, address: Ipv4): string | undefined {
