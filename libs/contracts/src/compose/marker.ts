@@ -3,8 +3,7 @@
  * template of each service that keeps running. The template of a task lacks it, because a changed template runs the task
  * again. The pods of a task get it from their creator, with {@link TASK_MARKER}.
  */
-import { JOB_DEFINITION, type KubeObject, type Pod, WARM_UP_SECONDS, podTemplateOf } from "@trireme/api";
-import { isMember } from "../volumes/standbys.ts";
+import { JOB_DEFINITION, type KubeObject, WARM_UP_SECONDS, podTemplateOf } from "@trireme/api";
 
 export const TASK_MARKER: Readonly<Record<string, string>> = { [WARM_UP_SECONDS]: "0" };
 
@@ -17,6 +16,3 @@ export function isComposeService(object: KubeObject): boolean {
   if (template !== undefined && object.metadata.annotations?.[JOB_DEFINITION] !== undefined) return true;
   return (template ?? object).metadata?.annotations?.[WARM_UP_SECONDS] !== undefined;
 }
-
-/** A member of a database keeps Kubernetes' delays, so that a primary that keeps crashing loses its lock to a standby. */
-export const hasDockerBackoff = (pod: Pod): boolean => isComposeService(pod) && !isMember(pod);

@@ -15,6 +15,7 @@ import {
   type StatefulSet,
   jsonEqual,
 } from "@trireme/api";
+import { isComposeService } from "../compose/marker.ts";
 import { recordOf, withCopies } from "./record.ts";
 
 export const MIN_STANDBYS = 2;
@@ -80,6 +81,9 @@ export function membershipOf({ metadata }: Pick<Pod, "metadata">): Membership | 
 }
 
 export const isMember = (pod: Pick<Pod, "metadata">): boolean => membershipOf(pod) !== undefined;
+
+/** A member of a database keeps Kubernetes' delays, so that a primary that keeps crashing loses its lock to a standby. */
+export const hasDockerBackoff = (pod: Pod): boolean => isComposeService(pod) && !isMember(pod);
 
 /** Returns the name of the members' ServiceAccount, Secret and PodDisruptionBudget. */
 export const standbysNameOf = (workload: string): string => `${workload}-standbys`;
