@@ -29,6 +29,8 @@ const sh = (script: string, cwd = work): Promise<string> =>
     cwd,
   });
 
+const psqlPath = (): string => globSync("/usr/lib/postgresql/*/bin/psql")[0]!;
+
 class Database {
   readonly project: string;
   /** The rows that the database must have. */
@@ -108,13 +110,32 @@ class Database {
     });
   }
 
+  /**
+   * Inserts a row, keeps the connection idle until the standbys have read each other's positions, and then inserts rows
+   * until the connection is reset. Returns the acknowledged rows.
+   */
+  async writeAcrossElection(): Promise<number[]> {
+    const first = this.lastRow + 1;
+    this.lastRow += 100_000;
+    const inserts = "seq -f 'insert into rows values (%.0f) returning id;'";
+    const text = await this.sh(`exec 3< <(timeout 90 tri logs db --follow --tail 0 2>&1); logs=$!
+      { ${inserts} ${first} ${first}; grep -qm 2 'Got response from' <&3; touch compared
+        ${inserts} ${first + 1} ${this.lastRow}; } |
+        timeout -sKILL 120 ${psqlPath()} '${this.url}' -qAt -v ON_ERROR_STOP=1 || true
+      kill $logs || true; rm compared`);
+    return (text.match(/^\d+$/gm) ?? []).map(Number);
+  }
+
+  private get url(): string {
+    return `postgres://app:secret@127.0.0.1:${15_400 + this.major}/app?connect_timeout=3&sslmode=disable`;
+  }
+
   private async insert(signal: AbortSignal): Promise<void> {
-    const url = `postgres://app:secret@127.0.0.1:${15_400 + this.major}/app?connect_timeout=3&sslmode=disable`;
-    const psql = globSync("/usr/lib/postgresql/*/bin/psql")[0]!;
     while (!signal.aborted) {
       const id = ++this.lastRow;
       // The client is killed, since a cancelled commit reports success.
-      const { code } = await run("timeout", ["-sKILL", "10", psql, url, "-c", `insert into rows values (${id})`]);
+      const psql = [psqlPath(), this.url, "-c", `insert into rows values (${id})`];
+      const { code } = await run("timeout", ["-sKILL", "10", ...psql]);
       if (code === 0) this.acknowledged.push(id);
       await sleep(500);
     }
@@ -187,6 +208,22 @@ it("loses no row with the machine of the primary", TIMEOUT, async () => {
   await failOver();
   await each(async (db) => {
     expect(await db.sh("tri exec db -- psql -U app -Atc 'select pg_is_in_recovery()'")).toBe("f\n");
+  });
+});
+
+it("loses no row of an open connection if Patroni hangs while its PostgreSQL works", TIMEOUT, async () => {
+  await each(async (db) => {
+    const { pod } = await db.primary();
+    // Patroni is the first child of the container's init process.
+    const signal = (name: string) =>
+      db.sh(`tri exec ${pod} -- sh -c 'set -- $(cat /proc/1/task/1/children); kill -${name} $1'`);
+    await db.pause();
+    await signal("STOP");
+    const rows = await db.writeAcrossElection().finally(() => signal("CONT"));
+    expect(rows).not.toEqual([]);
+    db.acknowledged.push(...rows);
+    expect((await db.primary()).pod).not.toBe(pod);
+    await db.isWhole();
   });
 });
 
