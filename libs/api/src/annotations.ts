@@ -220,6 +220,8 @@ export const OWN_TLS_ACME = annotation("trireme.dev/tls-acme", "Ingress", "user"
 });
 /** Rolls back a release of the project that fails clearly more requests than the release before it. */
 export const ROLLBACK_ON_ERRORS = annotation("trireme.dev/rollback-on-errors", "Ingress", "user", "boolean");
+/** `password`, `allow_list` or both, with a comma: a release may remove these restrictions from the Ingress's routes. */
+export const UNRESTRICTED = annotation("trireme.dev/unrestricted", "Ingress", "user", "text");
 /** The default backend applies only to the hosts in the rules of its Ingress. */
 export const OWN_HOSTS_ONLY = annotation("trireme.dev/own-hosts-only", "Ingress", "apiserver", "boolean");
 /** The Ingress was written for another class or a missing one, so its hosts were not checked against their owners. */

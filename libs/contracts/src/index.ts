@@ -81,6 +81,7 @@ export {
 } from "./ingress/options.ts";
 export * from "./ingress/plan.ts";
 export { MAX_REQUEST_PATH } from "./ingress/regex.ts";
+export * from "./ingress/restrictions.ts";
 export type { IngressCertificate } from "./ingress/secrets.ts";
 export * from "./ingress/shared-certificates.ts";
 export {
