@@ -39,7 +39,7 @@ const ISOLATED: Readonly<Record<string, string>> = {
 };
 
 /** External packages without side effects, which pure packages may import. */
-const PURE_PACKAGES = new Set(["@bufbuild/protobuf", "@noble/hashes", "ipaddr.js", "re2js", "yaml"]);
+const PURE_PACKAGES = new Set(["@bufbuild/protobuf", "@noble/hashes", "ipaddr.js", "re2js", "smol-toml", "yaml"]);
 
 /** Exceptions that allow one service to import another. */
 const COMPOSITION: Readonly<Record<string, readonly string[]>> = {

@@ -1,4 +1,4 @@
-import { type Ingress, type KubeObject, ROLLBACK_ON_ERRORS, podSpecOf, toBase64 } from "@trireme/api";
+import { type Ingress, type KubeObject, ROLLBACK_ON_ERRORS, UNRESTRICTED, podSpecOf, toBase64 } from "@trireme/api";
 import { HOST_VARIABLE, HTPASSWD_KEY, NGINX_PREFIX, PROXY_PREFIX } from "@trireme/contracts";
 import { checksum, sortedByKey } from "../names.ts";
 import type { Context } from "./context.ts";
@@ -7,7 +7,7 @@ import { containerPorts } from "./ports.ts";
 import { caddyRoutes } from "./proxies/caddy.ts";
 import type { Proxy } from "./proxies/detect.ts";
 import { nginxProxyRoutes } from "./proxies/nginx-proxy.ts";
-import { ownRoutes } from "./proxies/own.ts";
+import { ownRoutes, waivedBy, withoutReplaced } from "./proxies/own.ts";
 import { keyOf, resolveRoutes } from "./proxies/resolve.ts";
 import { type Route, coversPath, isRedirect, protectionOf, withoutSlash } from "./proxies/route.ts";
 import { traefikRoutes } from "./proxies/traefik.ts";
@@ -22,9 +22,10 @@ export const TLS_ACME = "kubernetes.io/tls-acme";
 export function addIngresses(context: Context, proxies: readonly Proxy[]): void {
   const services = [...context.services.values()];
   const converted = [traefikRoutes, nginxProxyRoutes, caddyRoutes].flatMap((routesOf) => routesOf(context, proxies));
-  const resolved = resolveRoutes([...services.flatMap((one) => ownRoutes(context, one)), ...converted]).flatMap(
-    withExactRewrite,
-  );
+  const resolved = resolveRoutes([
+    ...services.flatMap((one) => ownRoutes(context, one)),
+    ...withoutReplaced(converted),
+  ]).flatMap(withExactRewrite);
   for (const { backend } of resolved) backend?.service.routed.push(backend.port);
   // A redirect needs no backend, but an Ingress does.
   const service = services.find(({ routed }) => routed.length > 0) ?? services[0];
@@ -143,8 +144,14 @@ function addObjects(context: Context, routes: readonly ServedRoute[]): void {
       );
     const others = secureHosts(group).filter((host) => !hosts.includes(host));
     const tls = route.certificate ? [{ hosts: others, secretName: route.certificate }] : tlsOf(hosts, others);
+    const waived = waivedBy(service.source).join();
     context.add("Ingress", name, service, {
-      annotations: { ...(hosts.length > 0 && { [TLS_ACME]: "true" }), ...annotationsOf(route, routes), ...rollback },
+      annotations: {
+        ...(hosts.length > 0 && { [TLS_ACME]: "true" }),
+        ...annotationsOf(route, routes),
+        ...rollback,
+        ...(waived && { [UNRESTRICTED]: waived }),
+      },
       spec: { ingressClassName, tls, rules: group.map(ruleOf) },
     });
   }

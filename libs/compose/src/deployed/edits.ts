@@ -6,6 +6,7 @@ import {
   type KubeObject,
   type Secret,
   type Service,
+  UNRESTRICTED,
   envNameProblems,
   jsonEqual,
   podSpecOf,
@@ -248,7 +249,11 @@ function editRules(objects: KubeObject[], service: string, change: (rules: Rules
   const all = ingressesOf(objects);
   const own = all.filter((one) => ownerOf(one) === ownerOf(workload));
   // A new host would bypass a password or a list of addresses.
-  if (own.some(({ metadata }) => Object.keys(metadata.annotations ?? {}).some((key) => key !== TLS_ACME)))
+  if (
+    own.some(({ metadata }) =>
+      Object.keys(metadata.annotations ?? {}).some((key) => key !== TLS_ACME && key !== UNRESTRICTED),
+    )
+  )
     reject(`the routes of ${service} have settings of a reverse proxy; change them in the compose file`);
   if (own.some((one) => !usesAcme(one) && ingressSecrets(one).length > 0))
     reject(`${service} has its own certificate; change its hosts in the compose file`);

@@ -211,6 +211,7 @@ export const SERVICE = object({
     ...all("port https", honoured("Ingress")),
     certificate: honoured("the stored secret with the certificate and the key of its hosts"),
     password: honoured("the stored secret with the NAME:PASSWORD that visitors must enter"),
+    allow_list: honoured("none permits a release that removes the allow list of its routes"),
     redirect_from: honoured("host names that redirect to its first host", texts),
     restart_unhealthy: honoured("a failing healthcheck restarts the container"),
     copy_files: honoured("read-only files are copies, which a rollback restores"),

@@ -1,6 +1,18 @@
 import { fromBase64 } from "@trireme/api";
 import type { Value } from "../../value.ts";
 import type { Context, Service } from "../context.ts";
+import { variablesOf } from "../environment.ts";
+import {
+  CADDY_FLAGS,
+  CADDY_GLOBAL_OPTIONS,
+  CADDY_IGNORED,
+  CADDY_TLS,
+  CADDY_UPSTREAM_OPTIONS,
+  FORWARDED_HEADERS,
+  failUnknown,
+} from "./known.ts";
+import { mountsOf } from "./mounted-files.ts";
+import { isUnread } from "./own.ts";
 import {
   HOST,
   type Match,
@@ -16,7 +28,7 @@ import {
   withOptions,
   withUsers,
 } from "./route.ts";
-import { labelsOf } from "./traefik-settings.ts";
+import { flagsOf, labelsOf } from "./traefik-settings.ts";
 import type { Proxy } from "./detect.ts";
 
 /** A line of a Caddyfile, with its block. */
@@ -27,25 +39,15 @@ interface Directive {
   readonly at: Value;
 }
 
-/** Unsupported directives that do not restrict access. Any other directive may. */
-const HARMLESS = /^(?:log|log_skip|request_body|handle_errors|tracing|metrics|push|rate_limit)$/;
 const ADDRESS = /^(?:(https?):\/\/)?([^:/]*)(?::(80|443))?\/?$/;
 const UPSTREAMS = /^\{\{\s*upstreams(?:\s+(https?|h2c))?(?:\s+(\d{1,5}))?\s*\}\}$/;
 const PROTOCOLS: Readonly<Record<string, string>> = { https: "HTTPS", h2c: "GRPC" };
 
 /** Returns the routes of the labels of caddy-docker-proxy. */
 export function caddyRoutes(context: Context, proxies: readonly Proxy[]): Route[] {
-  for (const { kind, source } of proxies) {
-    const words = [...source.list("command"), ...(source.get("command") ? [source.require("command")] : [])];
-    const file =
-      source.given("environment.CADDY_DOCKER_CADDYFILE_PATH") ??
-      words.find(({ text }) => text.includes("-caddyfile-path"));
-    if (kind === "caddy")
-      file?.fail("the sites and snippets of this Caddyfile would be lost with the proxy", "move them to labels");
-  }
-  const owners = [...context.services.values(), ...proxies].filter(
-    ({ source }) => source.list("x-trireme.host").length === 0,
-  );
+  const proxy = proxies.find(({ kind }) => kind === "caddy");
+  if (proxy) checkProxy(context, proxy.source);
+  const owners = [...context.services.values(), ...proxies].filter(({ source }) => !isUnread(source));
   const blocks = owners.flatMap(({ key, note, source }) => {
     const labels = labelsOf(source).filter(([name]) => /^caddy(?:_\d+)?(?:\.|$)/.test(name));
     return directivesOf(labels).map((site) => ({ ...site, note, service: context.services.get(key) }));
@@ -67,6 +69,7 @@ export function caddyRoutes(context: Context, proxies: readonly Proxy[]): Route[
         const origin: Origin = {
           name,
           at,
+          owner: service,
           note: (outcome, reason) => note("labels", outcome, `${name}: ${reason}`, at),
         };
         const root: Route = {
@@ -82,6 +85,8 @@ export function caddyRoutes(context: Context, proxies: readonly Proxy[]): Route[
         return { root, service, block: expand(block) };
       }),
   );
+  for (const { block, words } of proxy || sites.length > 0 ? blocks : [])
+    if (words.length === 0) checkGlobalOptions(block, "");
   // The blocks of several services for one address form one site.
   return [...Map.groupBy(sites, ({ root }) => `${root.scheme} ${root.host}`).values()].flatMap((parts) => {
     const routes = parts.flatMap(({ block, root, service }) => handlersOf(root, block, service));
@@ -91,6 +96,31 @@ export function caddyRoutes(context: Context, proxies: readonly Proxy[]): Route[
       parts[0]!.root.origin,
     );
   });
+}
+
+/** Fails for the settings of the proxy's container that are not known. */
+function checkProxy({ project }: Context, source: Value): void {
+  const { flags, others } = flagsOf(source);
+  const variables = variablesOf(source, "environment").flatMap(([name, text]) => {
+    const key = /^CADDY_DOCKER_(.+)/.exec(name)?.[1]?.toLowerCase().replaceAll("_", "-");
+    return key && text ? [[key, source.require("environment").fields.get(name)!] as const] : [];
+  });
+  const options = [...flags, ...variables];
+  const file =
+    options.find(([key]) => key === "caddyfile-path")?.[1] ??
+    mountsOf(project, source).find(({ target }) => /Caddyfile$/i.test(target))?.at ??
+    project.root.entries("configs").flatMap(([, config]) => config.get("labels.caddy") ?? [])[0];
+  file?.fail("the sites and snippets of this Caddyfile would be lost with the proxy", "move them to labels");
+  for (const [key, at] of options) if (!CADDY_FLAGS(key)) failUnknown(at, `the option ${key}`);
+  const word = others.find(({ text }) => !/^(?:(?:.*\/)?caddy|docker-proxy)$/.test(text));
+  if (word) failUnknown(word, `"${word.text}" in the proxy's command`);
+}
+
+function checkGlobalOptions(options: readonly Directive[], parent: string): void {
+  for (const { at, block, name } of options) {
+    if (!CADDY_GLOBAL_OPTIONS(parent + name)) failUnknown(at, `Caddy's global option ${parent}${name}`);
+    checkGlobalOptions(block, `${parent}${name}.`);
+  }
 }
 
 /** Nests labels by their dotted keys. Numbers before and after a name only order and separate directives. */
@@ -135,12 +165,11 @@ function handlersOf(parent: Route, block: readonly Directive[], service: Service
         "$request_uri",
       );
       // In Caddy, a redirect precedes the other handlers.
-      return [
-        withOptions(
-          { ...route, priority: 1 },
-          { [/^(?:permanent|30[18])$/.test(code) ? "permanent-redirect" : "temporal-redirect"]: url },
-        ),
-      ].filter(isRedirect);
+      const redirect = withOptions(
+        { ...route, priority: 1 },
+        { [/^(?:permanent|30[18])$/.test(code) ? "permanent-redirect" : "temporal-redirect"]: url },
+      );
+      return isRedirect(redirect) ? [redirect] : failUnknown(at, "this redirect");
     }
     if (name !== "reverse_proxy") {
       const [inner = route] = name === "handle_path" ? stripPrefixes(route, [route.path]) : [];
@@ -158,8 +187,11 @@ function handlersOf(parent: Route, block: readonly Directive[], service: Service
       (words.length === 1 && UPSTREAMS.exec(words[0]!)) ||
       at.fail("only {{upstreams}} can receive requests", "use {{upstreams PORT}} on the service that receives them");
     if (service === undefined) return [];
-    for (const option of directive.block)
+    for (const option of directive.block) {
+      const isUsual = option.name === "header_up" && FORWARDED_HEADERS(option.words[0]?.toLowerCase() ?? "");
+      if (!isUsual && !CADDY_UPSTREAM_OPTIONS(option.name)) failUnknown(option.at, `${option.name} of reverse_proxy`);
       route.origin.note("ignored", `${option.name} of reverse_proxy is not supported`);
+    }
     return [
       withOptions(
         { ...route, backend: { service, port: at.with(port).integer(1, 65_535) } },
@@ -180,8 +212,8 @@ function applyDirectives(
     (routes, directive) => {
       const { name } = directive;
       if (/^(?:reverse_proxy|redir|handle|handle_path|route|@.*)$/.test(name)) return routes;
-      if (name === "tls" && !directive.block.some((option) => option.name === "client_auth")) return routes;
-      if (HARMLESS.test(name)) {
+      if (name === "tls" && directive.block.every((option) => CADDY_TLS(option.name))) return routes;
+      if (CADDY_IGNORED(name)) {
         origin.note("ignored", `${name} is not supported`);
         return routes;
       }

@@ -5,6 +5,7 @@ import type { Project } from "../../load/load.ts";
 import type { Value } from "../../value.ts";
 import type { Context } from "../context.ts";
 import type { Note } from "../report.ts";
+import { failUnknown } from "./known.ts";
 import { labelsOf, staticSettings } from "./traefik-settings.ts";
 
 /** Why the services other than reverse proxies are left out. */
@@ -17,6 +18,13 @@ export const REPLACED_PROXY =
   "it needs the Docker socket; the cluster's ingress proxy serves its routes on ports 80 and 443";
 
 type Kind = "traefik" | "nginx-proxy" | "caddy" | keyof typeof REPLACED;
+
+const IMAGES: Partial<Record<Kind, string>> = {
+  traefik: "traefik",
+  "nginx-proxy": "nginxproxy/nginx-proxy",
+  caddy: "lucaslorentz/caddy-docker-proxy",
+};
+const ANY_ADDRESS = /^(?:0\.0\.0\.0|::|)$/;
 
 export interface Proxy {
   readonly key: string;
@@ -147,24 +155,50 @@ export function leaveOut(context: Context, project: Project, kinds: ReadonlyMap<
     const note = context.report.noteFor(`services.${key}`, source);
     const reason = ownValue(REPLACED, kind);
     note(source.get("image") ? "image" : "build", "adapted", `left out: ${reason ?? REPLACED_PROXY}`);
-    return reason ? [] : { key, kind, source, ports: publicPorts(context, source, note), note };
+    const template = source.list("volumes").find((mount) => mount.get("target")?.text.includes("docker-gen/templates"));
+    if (template) failUnknown(template, "this template");
+    if (reason !== undefined) return [];
+    const [first] = [...kinds].find(([, other]) => other === kind)!;
+    if (first !== key)
+      source.fail(`${first} is such a proxy too, and the cluster has one ingress proxy`, "merge the two");
+    checkImage(source, kind);
+    return { key, kind, source, ports: publicPorts(context, source, kind, note), note };
   });
 }
 
-function publicPorts({ target }: Context, source: Value, note: Note): Set<number> | undefined {
+/** Fails if the proxy may have files that the project lacks. */
+function checkImage(source: Value, kind: Kind): void {
+  const fix = `use the image ${IMAGES[kind]}, and mount its settings from the project's folder`;
+  const isOfficial = /^(?:traefik|nginx|nginx-proxy|caddy-docker-proxy)$/.test(programOf(source));
+  const own = source.get("build") ?? (isOfficial ? undefined : source.get("image"));
+  own?.fail("this image may have settings that restrict access, and they cannot be read", fix);
+  source
+    .list("volumes_from")[0]
+    ?.fail("these volumes may have settings that restrict access", "list the proxy's own mounts in volumes");
+}
+
+function publicPorts({ project, target }: Context, source: Value, kind: Kind, note: Note): Set<number> | undefined {
   const message =
     "the routes of this proxy would become public, because Ingresses are served on all addresses of the nodes";
+  const advice = "and give the routes that are not public a password or an allow list";
   const mode = source.get("network_mode");
-  if (mode?.text.includes(":")) mode.fail(message, "remove this key, and restrict the routes with an allowlist");
-  const all = source.list("ports");
-  if (all.length === 0) {
-    if (mode?.text !== "host") note("ports", "ignored", "the proxy publishes no port, but its routes are now public");
-    return undefined;
-  }
+  if (mode?.text.includes(":")) mode.fail(message, `remove this key, ${advice}`);
+  if (mode?.text === "host") return undefined;
+  const all = source.list("ports").filter((port) => port.get("protocol")?.text !== "udp");
+  const targetOf = (port: Value): number => Number(port.get("target")?.text);
   // Only this machine can reach a local cluster.
-  const open = all.filter((port) => target === "local" || /^(?:0\.0\.0\.0|::|)$/.test(port.get("host_ip")?.text ?? ""));
-  if (open.length === 0)
-    all[0]!.fail(message, "remove the address from the port, and restrict the routes with an allowlist");
+  const open = all.filter((port) => target === "local" || ANY_ADDRESS.test(port.get("host_ip")?.text ?? ""));
+  if (target !== "local") {
+    // The other ports of Traefik, such as that of its dashboard, are checked with the routers of their entry points.
+    const mayServe = (port: Value): boolean =>
+      kind !== "traefik" || open.length === 0 || [80, 443].includes(targetOf(port));
+    all
+      .find((port) => mayServe(port) && !open.map(targetOf).includes(targetOf(port)))
+      ?.fail(message, `remove the address from the port, ${advice}`);
+    if (all.length === 0) source.fail(`it publishes no port, so ${message}`, `publish ports 80 and 443, ${advice}`);
+    closingOption(project, source)?.fail(message, `remove this key, ${advice}`);
+  }
+  if (all.length === 0) return undefined;
   const moved = [...new Set(open.flatMap((port) => port.given("published")?.text ?? []))].filter(
     (port) => port !== "80" && port !== "443",
   );
@@ -174,5 +208,15 @@ function publicPorts({ target }: Context, source: Value, note: Note): Set<number
       "adapted",
       `nothing listens on ${moved.join(", ")}; HTTP routes are on port 80, and HTTPS routes on 443`,
     );
-  return new Set(open.map((port) => Number(port.get("target")?.text)));
+  return new Set(open.map(targetOf));
+}
+
+/** Returns the option of a network that keeps the published ports of a service from being public. */
+function closingOption({ root }: Project, source: Value): Value | undefined {
+  const names = source.entries("networks").map(([name]) => name);
+  const networks = (names.length > 0 ? names : ["default"]).map((name) => root.get("networks")?.fields.get(name));
+  if (networks.every((network) => network?.isTrue("internal"))) return networks[0]!.get("internal");
+  return networks
+    .map((network) => network?.get("driver_opts")?.fields.get("com.docker.network.bridge.host_binding_ipv4"))
+    .find((address) => address !== undefined && !ANY_ADDRESS.test(address.text));
 }

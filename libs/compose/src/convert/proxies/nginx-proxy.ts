@@ -5,7 +5,9 @@ import type { Context, Service } from "../context.ts";
 import { variablesOf } from "../environment.ts";
 import { isExternal } from "../stored-files.ts";
 import type { Proxy } from "./detect.ts";
-import { mountedFiles } from "./mounted-files.ts";
+import { FORWARDED_HEADERS, NGINX_DIRECTIVES, NGINX_LABELS, NGINX_VARIABLES, failUnknown } from "./known.ts";
+import { knownFiles, mountedFiles, mountsOf } from "./mounted-files.ts";
+import { isUnread } from "./own.ts";
 import {
   HOST,
   type Origin,
@@ -20,6 +22,7 @@ import {
   withOptions,
   withUsers,
 } from "./route.ts";
+import { labelsOf } from "./traefik-settings.ts";
 
 interface Location {
   readonly host: string;
@@ -31,12 +34,20 @@ interface Location {
 
 const FOLDER = "/etc/nginx";
 const DEFAULT_HSTS = "max-age=31536000";
-/** Directives of nginx that restrict access. */
-const RESTRICTS = /^[^#\n]*\b(?:auth_basic|auth_request|deny|ssl_verify_client|return\s+4\d\d)\b/m;
+const LABEL = "com.github.nginx-proxy.nginx-proxy.";
+/** The mounts of the proxy that are read. */
+const READ_MOUNT = /^\/etc\/nginx\/(?:certs|htpasswd|vhost\.d|conf\.d|proxy\.conf|network_internal\.conf)(?:\/|$)/;
+const HARMLESS_MOUNT =
+  /\.sock$|^\/(?:etc\/(?:nginx\/dhparam|acme\.sh|localtime|timezone)|usr\/share\/nginx\/html|var\/(?:log|cache))(?:\/|$)/;
+/** The block that acme-companion adds to the files of vhost.d. */
+const CHALLENGES = /^location \^~ \/\.well-known\/acme-challenge\/ \{[^{}#"']*\}/gm;
+/** A comment, the end of a directive, or a word. */
+const NGINX_TOKEN = /#.*|[;{}]|"(?:[^"\\]|\\[^])*"|'(?:[^'\\]|\\[^])*'|(?:[^\s;{\\]|\\[^])+/g;
 
 /** Returns the routes of nginx-proxy's variables. */
 export function nginxProxyRoutes(context: Context, proxies: readonly Proxy[]): Route[] {
   const proxy = proxies.find(({ kind }) => kind === "nginx-proxy");
+  if (proxy) checkProxy(context, proxy.source);
   const services = [...context.services.values()];
   // Some applications, such as Pi-hole, use VIRTUAL_HOST themselves.
   const holdsWebPort = ({ source }: Service): boolean =>
@@ -51,8 +62,21 @@ export function nginxProxyRoutes(context: Context, proxies: readonly Proxy[]): R
       );
   if (proxy === undefined && services.some(holdsWebPort)) return [];
   return services
-    .filter((service) => (proxy ?? expectsProxy(service)) && service.source.list("x-trireme.host").length === 0)
+    .filter((service) => (proxy ?? expectsProxy(service)) && !isUnread(service.source))
     .flatMap((service) => routesOf(context, service, proxy));
+}
+
+/** Fails for the settings of the proxy's container that are not known. */
+function checkProxy({ project }: Context, source: Value): void {
+  const command = source.get("entrypoint") ?? source.get("command");
+  if (command) failUnknown(command, "the proxy's own command");
+  for (const [name, text] of variablesOf(source, "environment")) {
+    // nginx would also accept an address with the port.
+    if (NGINX_VARIABLES(name) || (/^HTTPS?_PORT$/.test(name) && /^\d*$/.test(text))) continue;
+    failUnknown(source.require("environment").fields.get(name)!, `the variable ${name}`);
+  }
+  for (const { at, target } of mountsOf(project, source))
+    if (!READ_MOUNT.test(target) && !HARMLESS_MOUNT.test(target)) failUnknown(at, `the content of ${target}`);
 }
 
 function routesOf(context: Context, service: Service, proxy: Proxy | undefined): Route[] {
@@ -65,9 +89,15 @@ function routesOf(context: Context, service: Service, proxy: Proxy | undefined):
   const name = variable("VIRTUAL_HOST_MULTIPORTS") ? "VIRTUAL_HOST_MULTIPORTS" : "VIRTUAL_HOST";
   const at = variable(name);
   if (at === undefined) return [];
+  for (const [key, label] of labelsOf(source))
+    if (key.startsWith(LABEL) && !NGINX_LABELS(key.slice(LABEL.length))) failUnknown(label, `the label ${key}`);
+  const otherPort = variable("EXTERNAL_HTTP_PORT") ?? variable("EXTERNAL_HTTPS_PORT");
+  if (otherPort) failUnknown(otherPort, "a port of its own");
+  const access = variable("NETWORK_ACCESS")?.oneOf("internal", "external");
   const origin: Origin = {
     name,
     at,
+    owner: service,
     note: (outcome, reason) => service.note("environment", outcome, `${name}: ${reason}`, at),
   };
   const locations =
@@ -92,7 +122,7 @@ function routesOf(context: Context, service: Service, proxy: Proxy | undefined):
   return locations.flatMap((location) => {
     const host = location.host.toLowerCase();
     let route = routeOf(service, { ...location, host }, origin);
-    if (own.get("NETWORK_ACCESS") === "internal") route = withAllowlist(route, PRIVATE_RANGES);
+    if (access === "internal") route = withAllowlist(route, PRIVATE_RANGES);
     if (proxy) route = withMountedSettings(context, proxy, route, certificates);
     const method = setting("HTTPS_METHOD") ?? "redirect";
     const hasCertificate =
@@ -111,6 +141,8 @@ function multiports(at: Value): Location[] {
   const [document] = parseFile(at.origin.place.file, at.text, at.origin.scope, (text) => text);
   return [...(document?.fields ?? [])].flatMap(([host, paths]) =>
     (paths.fields.size > 0 ? [...paths.fields] : [["/", paths] as const]).map(([path, options]) => {
+      const unknown = [...options.fields.keys()].find((key) => !["port", "dest", "proto"].includes(key));
+      if (unknown !== undefined) failUnknown(at, `the key ${unknown}`);
       const port = options.given("port");
       return {
         host,
@@ -139,6 +171,20 @@ function routeOf(service: Service, { dest, host, path, port, proto }: Location, 
   });
 }
 
+/** Returns the name of the first directive in a file of nginx that is not known to be harmless. */
+function unknownDirective(text: string): string | undefined {
+  const directives: string[][] = [[]];
+  for (const [token] of text.replaceAll(CHALLENGES, "").matchAll(NGINX_TOKEN)) {
+    if (/^[;{}]$/.test(token)) directives.push([]);
+    else if (!token.startsWith("#")) directives.at(-1)!.push(token);
+  }
+  const isHarmless = ([name, field = ""]: string[]): boolean =>
+    name === undefined ||
+    NGINX_DIRECTIVES(name) ||
+    (name === "proxy_set_header" && FORWARDED_HEADERS(field.toLowerCase()));
+  return directives.find((words) => !isHarmless(words))?.[0];
+}
+
 /** Applies the files in the proxy's container that concern a host. */
 function withMountedSettings(
   { project }: Context,
@@ -147,27 +193,27 @@ function withMountedSettings(
   certificates: readonly string[],
 ): Route {
   const { host, origin } = route;
-  const isOwn = (name: string): boolean => name === host || name.startsWith(`${host}_`);
+  const isOwn = (name: string): boolean => `${name.toLowerCase()}_`.startsWith(`${host}_`);
   const fix = `restrict it with a file ${FOLDER}/htpasswd/${host} or NETWORK_ACCESS=internal instead`;
-  if (certificates.includes(`${host}.ca.crt`) || certificates.includes("ca.crt"))
+  if (certificates.some((name) => [`${host}.ca.crt`, "ca.crt"].includes(name.toLowerCase())))
     refuse(origin, "the ingress proxy does not verify client certificates", fix);
   const snippets = [
-    ...mountedFiles(project, source, `${FOLDER}/vhost.d`).filter(
+    ...knownFiles(project, source, `${FOLDER}/vhost.d`).filter(
       ({ target }) => isOwn(baseName(target)) || baseName(target).startsWith("default"),
     ),
     // The proxy generates default.conf.
-    ...mountedFiles(project, source, `${FOLDER}/conf.d`).filter(({ target }) => baseName(target) !== "default.conf"),
-    ...mountedFiles(project, source, `${FOLDER}/network_internal.conf`),
+    ...knownFiles(project, source, `${FOLDER}/conf.d`).filter(({ target }) => baseName(target) !== "default.conf"),
+    ...["proxy", "network_internal"].flatMap((name) => knownFiles(project, source, `${FOLDER}/${name}.conf`)),
   ];
   for (const { read, target } of snippets) {
-    if (RESTRICTS.test(read()))
-      refuse(origin, `${target} restricts access, and the ingress proxy does not read nginx's files`, fix);
+    const directive = unknownDirective(read());
+    if (directive !== undefined) {
+      const reason = `${directive} in ${target} may restrict access, and the ingress proxy does not read nginx's files`;
+      refuse(origin, reason, `remove that directive; if it protects the site, ${fix}`);
+    }
     origin.note("ignored", `the ingress proxy does not read ${target}`);
   }
-  const files = mountedFiles(project, source, `${FOLDER}/htpasswd`);
-  const mount = source.list("volumes").find((one) => one.get("target")?.text.startsWith(`${FOLDER}/htpasswd`));
-  if (mount && mount.get("type")?.text !== "bind")
-    refuse(origin, `its users may be in a volume at ${FOLDER}/htpasswd`, "mount them from a folder of the project");
+  const files = knownFiles(project, source, `${FOLDER}/htpasswd`);
   const [file, ...others] = files.filter(({ target }) => isOwn(baseName(target)));
   if (file === undefined) return route;
   if (others.length > 0 || baseName(file.target) !== host)

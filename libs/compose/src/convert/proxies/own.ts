@@ -1,10 +1,18 @@
 /** The routes of `x-trireme.host`, with the keys that depend on it. */
-import { LOGINS_FORMAT, NGINX_PREFIX, PROXY_PREFIX, parseLogins } from "@trireme/contracts";
+import {
+  LOGINS_FORMAT,
+  NGINX_PREFIX,
+  PROXY_PREFIX,
+  RESTRICTIONS,
+  type Restriction,
+  parseLogins,
+  restrictionsOf,
+} from "@trireme/contracts";
 import { dnsLabel } from "../../names.ts";
 import type { Value } from "../../value.ts";
 import type { Context, Service } from "../context.ts";
 import { containerPorts } from "../ports.ts";
-import { HOST, type Route } from "./route.ts";
+import { HOST, type Route, refuse } from "./route.ts";
 
 /** The keys that name a stored secret, with the content that it needs. */
 const SECRET_KEYS = {
@@ -21,11 +29,44 @@ const SECRET_KEYS = {
   },
 };
 
+/** Returns the restrictions that a service gives up with `none`. */
+export function waivedBy(source: Value): Restriction[] {
+  source.get("x-trireme.allow_list")?.oneOf("none");
+  return RESTRICTIONS.filter((key) => source.get(`x-trireme.${key}`)?.text === "none");
+}
+
+const hasHost = (source: Value): boolean => source.list("x-trireme.host").length > 0;
+
+/** Whether the keys of `x-trireme` decide all about a service's routes, so that its settings for a proxy do not matter. */
+export const isUnread = (source: Value): boolean =>
+  hasHost(source) && RESTRICTIONS.every((key) => source.get(`x-trireme.${key}`) !== undefined);
+
+/** Returns a proxy's routes without those that `x-trireme.host` replaces. Fails if that would remove a restriction. */
+export function withoutReplaced(routes: readonly Route[]): Route[] {
+  return routes.filter(({ annotations, backend, origin }) => {
+    const { owner } = origin;
+    if (owner === undefined || !hasHost(owner.source)) return true;
+    const hasPassword = backend?.service === owner && owner.source.get("x-trireme.password") !== undefined;
+    const lost = restrictionsOf(annotations).filter((one) => backend && !waivedBy(owner.source).includes(one));
+    if (lost.includes("allow_list")) {
+      const fix = "remove x-trireme.host; to serve all addresses, add `allow_list: none` to x-trireme";
+      refuse(origin, "x-trireme.host replaces it, and has no allow list", fix);
+    }
+    if (lost.includes("password") && !hasPassword) {
+      const fix = "name a stored secret in x-trireme.password; to open the site, add `password: none` to x-trireme";
+      refuse(origin, "x-trireme.host replaces it, and has no password", fix);
+    }
+    origin.note("adapted", "x-trireme.host replaces it");
+    return false;
+  });
+}
+
 export function ownRoutes(context: Context, service: Service): Route[] {
   const { note, source } = service;
   const isSticky = source.given("x-trireme.balancing")?.text === "sticky";
   if (source.list("x-trireme.host").length === 0) {
-    source.given("x-trireme.password")?.fail("a password protects only a host name", "add x-trireme.host");
+    if (!waivedBy(source).includes("password"))
+      source.given("x-trireme.password")?.fail("a password protects only a host name", "add x-trireme.host");
     for (const key of ["port", "https", "certificate", "redirect_from", ...(isSticky ? ["balancing"] : [])])
       if (source.get(`x-trireme.${key}`)) note(`x-trireme.${key}`, "ignored", "it needs x-trireme.host");
     return [];

@@ -201,7 +201,6 @@ describe("Traefik's routers", () => {
     ];
     const files = {
       "rules/a.yml": "http: {middlewares: {lan: {ipAllowList: {sourceRange: [10.0.0.0/8]}}}}",
-      "rules/template.yml": "{{ range }}: [",
       "t.yml":
         'entryPoints: {web: {address: ":80", http: {redirections: {entryPoint: {to: s}}}}, s: {address: ":443", http: {middlewares: [lan@file]}}}\nproviders: {docker: {exposedByDefault: false}, file: {directory: /rules}}',
       "t.toml":
@@ -282,7 +281,7 @@ describe("Traefik's middlewares", () => {
   it.each([
     [["ratelimit.average=1"]],
     [["headers.customResponseHeaders.Content-Length=1"]],
-    [["redirectregex.regex=^http://a.test/old/(.*)", "redirectregex.replacement=http://a.test/new/$1"]],
+    [["replacepathregex.regex=^/.well-known/ca(l|rd)dav", "replacepathregex.replacement=/dav/"]],
   ])("keeps the route without %j, and reports it", (options) => {
     expect(withMiddleware(...options)).toMatchObject({
       routes: ["http://a.test/ web:80"],
@@ -450,7 +449,7 @@ describe("the proxy's service", () => {
 
 describe("nginx-proxy", () => {
   const proxy = {
-    build: "./proxy",
+    image: "nginxproxy/nginx-proxy",
     ports: ["80:80"],
     volumes: [
       "/var/run/docker.sock:/tmp/docker.sock",
@@ -460,7 +459,10 @@ describe("nginx-proxy", () => {
   };
   const acme = { image: "nginxproxy/acme-companion", volumes: [SOCKET], volumes_from: ["proxy"] };
   const withVariables = (variables: string[], files = {}) =>
-    converted({ proxy, acme, web: { environment: ["VIRTUAL_HOST=a.test", ...variables] } }, files);
+    converted(
+      { proxy, acme, web: { environment: ["VIRTUAL_HOST=a.test", ...variables] } },
+      { "nginx/htpasswd/.keep": "", "nginx/vhost.d/.keep": "", ...files },
+    );
 
   it.each([
     [[], ["http://a.test/ web:80"]],

@@ -38,6 +38,8 @@ export interface Origin {
   /** For example `router web`. */
   readonly name: string;
   readonly at: Value;
+  /** The service whose labels or variables have the setting. Undefined for a proxy, and for `x-trireme.host`. */
+  readonly owner?: Service | undefined;
   readonly note: (outcome: Noted, reason: string) => void;
 }
 

@@ -1,3 +1,4 @@
+import { TRAEFIK_IGNORED_MIDDLEWARES, TRAEFIK_MIDDLEWARES } from "./known.ts";
 import { redirectByRegex } from "./redirect-regex.ts";
 import {
   type Route,
@@ -21,18 +22,8 @@ export interface Middlewares {
   readonly read: (path: string) => string | undefined;
 }
 
-/** Unsupported types that do not restrict access. Any other type may. */
-const HARMLESS = new Set([
-  "circuitbreaker",
-  "errors",
-  "grpcweb",
-  "inflightreq",
-  "passtlsclientcert",
-  "ratelimit",
-  "retry",
-  "replacepathregex",
-  "stripprefixregex",
-]);
+/** Expressions for these paths lead clients to services such as CalDAV, and hide no page. */
+const DISCOVERY = /^[^|]*\/\\?\.well-known\/(?:[^|()]|\([^()]*\))*$/;
 /** Bounds chains, which may contain themselves. */
 const MAX_MIDDLEWARES = 100;
 
@@ -72,6 +63,19 @@ function apply(route: Route, name: string, type: string, options: Settings, { re
     origin.note("ignored", `middleware ${name}: ${subject} is not supported`);
     return route;
   };
+  const lacks = (subject: string): never =>
+    refuse(
+      origin,
+      `its middleware ${name} has ${subject}, which may restrict access, and which the ingress proxy lacks`,
+      "remove that; basicauth and ipallowlist can restrict access",
+    );
+  const skipExpression = (): Route =>
+    DISCOVERY.test(options.text("regex") ?? "") ? skip("this expression") : lacks("an expression");
+  if (TRAEFIK_IGNORED_MIDDLEWARES(type)) return skip(type);
+  if (type === "replacepathregex") return skipExpression();
+  if (!TRAEFIK_MIDDLEWARES(type, "")) lacks(`the type ${type}`);
+  for (const [key, { text }] of options.entries)
+    if (!TRAEFIK_MIDDLEWARES(`${type}.${key}`, text)) lacks(`the option ${type}.${key}`);
   switch (type) {
     case "chain":
     case "contenttype":
@@ -81,14 +85,16 @@ function apply(route: Route, name: string, type: string, options: Settings, { re
     case "redirectregex": {
       const regex = options.text("regex") ?? "";
       const replacement = options.text("replacement") ?? "";
-      return redirectByRegex(route, regex, replacement, options.isTrue("permanent")) ?? skip("this expression");
+      return redirectByRegex(route, regex, replacement, options.isTrue("permanent")) ?? skipExpression();
     }
     case "stripprefix":
       return stripPrefixes(route, options.list("prefixes"));
     case "addprefix":
       return rewritten(route, withoutSlash(options.text("prefix") ?? "") + (route.rewrite ?? route.path));
-    case "replacepath":
-      return withOptions({ ...route, rewrite: undefined }, { "rewrite-target": options.text("path") });
+    case "replacepath": {
+      const result = withOptions({ ...route, rewrite: undefined }, { "rewrite-target": options.text("path") });
+      return result.annotations === route.annotations ? lacks("a path") : result;
+    }
     case "compress":
       return compressed(route);
     case "buffering":
@@ -118,12 +124,8 @@ function apply(route: Route, name: string, type: string, options: Settings, { re
         removed.map((header) => [header, ""]),
       );
     }
-    default: {
-      const reason = `its middleware ${name} has the type ${type}, which the ingress proxy lacks`;
-      return HARMLESS.has(type)
-        ? skip(type)
-        : refuse(origin, reason, "use basicauth or ipallowlist, or remove it from the router");
-    }
+    default:
+      return lacks(`the type ${type}`);
   }
 }
 

@@ -1,14 +1,17 @@
-import { resolvePath } from "../../files.ts";
+import { wildcardOf } from "@trireme/contracts";
 import type { Value } from "../../value.ts";
 import type { Context, Service } from "../context.ts";
 import type { Proxy } from "./detect.ts";
+import { TRAEFIK_LABELS, checkKnown } from "./known.ts";
 import { mountedFiles } from "./mounted-files.ts";
+import { isUnread } from "./own.ts";
 import { keyOf } from "./resolve.ts";
 import {
   type Match,
   NO_TIMEOUT,
   type Origin,
   type Route,
+  coversPath,
   exposedPorts,
   isInspected,
   isRedirect,
@@ -18,7 +21,7 @@ import {
 } from "./route.ts";
 import { type Middlewares, applyMiddlewares } from "./traefik-middlewares.ts";
 import { parseRule } from "./traefik-rule.ts";
-import { Settings, fileSettings, labelsOf, staticSettings } from "./traefik-settings.ts";
+import { Settings, checkedSettings, fileSettings, labelsOf, pathIn, unambiguous } from "./traefik-settings.ts";
 
 /** A service with its labels below `traefik`. */
 interface Labelled {
@@ -38,11 +41,30 @@ interface Router {
 const SECURE_NAME = /secure|https|tls|ssl|443/;
 const PRIVATE_NAME =
   /internal|intranet|private|local|admin|vpn|tailscale|tailnet|wireguard|(?:\b|_)lan(?:\b|_)|^traefik$/;
+/** An entry point that listens on all addresses. */
+const PUBLIC_ADDRESS = /^(?:0\.0\.0\.0|\[::\])?:(\d+)(?:\/tcp)?$/i;
 const PROTOCOLS: Readonly<Record<string, string>> = { https: "HTTPS", h2c: "GRPC" };
 
 /** Returns the routes of the labels of Traefik 2 and 3. */
 export function traefikRoutes(context: Context, proxies: readonly Proxy[]): Route[] {
   return new Traefik(context, proxies).routes();
+}
+
+/** Fails if a service would get the requests that the proxy has ended. */
+function checkUnserved(blocked: Route, routes: readonly Route[]): void {
+  const coversHost = (outer: Route, inner: Route): boolean =>
+    [inner.host, wildcardOf(inner.host), ""].includes(outer.host);
+  const served = routes.find(
+    (route) =>
+      route.backend !== undefined &&
+      route.scheme === blocked.scheme &&
+      route.priority <= blocked.priority &&
+      (coversHost(route, blocked) || coversHost(blocked, route)) &&
+      (coversPath(route, blocked) || coversPath(blocked, route)),
+  );
+  if (served === undefined) return;
+  const reason = `it keeps requests from ${served.origin.name}, which an Ingress cannot do`;
+  refuse(blocked.origin, reason, "route it to the same service, with the middleware ipallowlist");
 }
 
 class Traefik {
@@ -52,31 +74,25 @@ class Traefik {
   private readonly options: Settings;
   private readonly file: Settings;
   private readonly labelled: readonly Labelled[];
+  /** The routes whose requests the proxy itself ends, so that they reach no service. */
+  private readonly blocking: Route[] = [];
 
   constructor(context: Context, proxies: readonly Proxy[]) {
     const { project } = context;
-    const [proxy, second] = proxies.filter(({ kind }) => kind === "traefik");
-    second?.source.fail(`${proxy?.key} is also a Traefik, and the cluster has one ingress proxy`, "merge the two");
+    const proxy = proxies.find(({ kind }) => kind === "traefik");
     this.context = context;
     this.proxy = proxy;
-    this.options = proxy ? staticSettings(project, proxy.source) : new Settings();
+    this.options = proxy ? checkedSettings(project, proxy.source) : new Settings();
     this.file = proxy ? fileSettings(project, proxy.source, this.options) : new Settings();
     this.labelled = [...context.services.values(), ...proxies].map(({ key, source }) => ({
       key,
       source,
-      labels: new Settings(labelsOf(source)).below("traefik"),
+      labels: unambiguous(labelsOf(source).filter(([name]) => /^traefik\./i.test(name))).below("traefik"),
     }));
   }
 
   routes(): Route[] {
-    for (const [key, at] of this.file.entries) {
-      const name = /^(?:http|tcp|udp)\.routers\.([^.]+)\.service$/.exec(key)?.[1];
-      if (name === undefined || at.text.endsWith("@internal")) continue;
-      this.proxy?.source.fail(
-        `router ${name}@file would be lost: only the routers in labels become Ingresses`,
-        "move it to the labels of a service, or remove it",
-      );
-    }
+    for (const kind of ["http", "tcp", "udp"]) this.checkFileRouters(kind);
     const routers = this.labelled.flatMap((owner) => this.routersOf(owner));
     const excluded: [Match, Origin][] = [];
     // An HTTP router can redirect to its HTTPS twin, whatever its own middlewares are.
@@ -92,7 +108,24 @@ class Traefik {
         `add a router for ${match.path}, or remove the negation`,
       );
     }
+    for (const blocked of this.blocking) checkUnserved(blocked, routes);
     return routes;
+  }
+
+  /** Fails for a router of a file, unless it serves the proxy's own pages or redirects to HTTPS. */
+  private checkFileRouters(kind: string): void {
+    const routers = this.file.below(`${kind}.routers`);
+    for (const name of routers.names) {
+      const service = routers.text(`${name}.service`) ?? "";
+      const redirects = routers
+        .list(`${name}.middlewares`)
+        .some((one) => this.definitionOf(`${one}@file`.toLowerCase()).has("redirectscheme"));
+      if (service === "noop@internal" ? redirects : service.endsWith("@internal")) continue;
+      this.proxy?.source.fail(
+        `router ${name}@file would be lost: only the routers in labels become Ingresses`,
+        "move it to the labels of a service, or remove it",
+      );
+    }
   }
 
   private provider(key: string): string | undefined {
@@ -110,31 +143,38 @@ class Traefik {
     }
     const required = [...constraints.matchAll(label)];
     const all = new Map(labelsOf(source));
-    return (
-      (labels.text("enable") ?? this.provider("exposedbydefault"))?.toLowerCase() !== "false" &&
-      required.every(([, name = "", text]) => all.get(name)?.text === text)
-    );
+    const isExposed = labels.entries.has("enable")
+      ? labels.isTrue("enable")
+      : /^(?:true|t|1)$/i.test(this.provider("exposedbydefault") ?? "true");
+    return isExposed && required.every(([, name = "", text]) => all.get(name)?.text === text);
   }
 
   private routersOf(owner: Labelled): Router[] {
     const { key, labels, source } = owner;
     const note = this.context.report.noteFor(`services.${key}`, source);
+    const service = this.context.services.get(key);
+    const hasHost = source.list("x-trireme.host").length > 0;
     const originOf = (name: string, at = source): Origin => ({
       name,
       at,
+      owner: service,
       note: (outcome, reason) =>
         note(at.origin.path.includes(".deploy.") ? "deploy.labels" : "labels", outcome, `${name}: ${reason}`, at),
     });
     const first = (settings: Settings): Value | undefined =>
       settings.entries.get("rule") ?? settings.entries.values().next().value;
     const all = labels.below("http.routers");
-    if (!this.isEnabled(owner) || source.list("x-trireme.host").length > 0) {
-      if (all.names.length === 0 || labels.text("enable") === "false") return [];
-      const reason = this.isEnabled(owner)
-        ? "x-trireme.host replaces them"
-        : "the proxy's exposedByDefault or constraints exclude the service";
-      originOf("Traefik's routers", first(all)).note("adapted", reason);
+    if (isUnread(source)) return [];
+    if (!this.isEnabled(owner)) {
+      const reason = "the proxy's exposedByDefault or constraints exclude the service";
+      if (all.names.length > 0 && labels.text("enable") !== "false")
+        originOf("Traefik's routers", first(all)).note("adapted", reason);
       return [];
+    }
+    if (hasHost || labels.has("http")) {
+      const constraints = this.provider("constraints")?.toLowerCase() ?? "";
+      const others = [...labels.entries].filter(([name]) => !constraints.includes(`\`traefik.${name}\``));
+      checkKnown(others, TRAEFIK_LABELS, (name) => `the label traefik.${name}`);
     }
     for (const kind of ["tcp", "udp"]) {
       for (const name of labels.below(`${kind}.routers`).names) {
@@ -145,7 +185,7 @@ class Traefik {
       }
     }
     const [, legacy] = [...labels.entries].find(([name]) => name.endsWith("frontend.rule")) ?? [];
-    if (legacy !== undefined && all.names.length === 0) {
+    if (legacy !== undefined && all.names.length === 0 && !hasHost) {
       const fix = "use traefik.http.routers.NAME.rule";
       if (this.proxy) legacy.fail("the labels of Traefik 1 are not supported", fix);
       originOf("the labels of Traefik 1", legacy).note("ignored", fix);
@@ -175,7 +215,8 @@ class Traefik {
     const names = [given, defaults, defined.names].find(({ length }) => length > 0) ?? [""];
     const hasTls = options.has("tls");
     return names.flatMap((name): [Route["scheme"], string][] => {
-      const port = /:(\d+)(?:\/tcp)?$/.exec(defined.text(`${name}.address`) ?? "")?.[1];
+      const port = PUBLIC_ADDRESS.exec(defined.text(`${name}.address`) ?? "")?.[1];
+      if (port === undefined && defined.names.some((one) => defined.has(`${one}.address`))) return [];
       const isPublic = port && this.proxy?.ports ? this.proxy.ports.has(Number(port)) : !PRIVATE_NAME.test(name);
       // An entry point such as `internal:8443` is usually closed by a firewall.
       if (!isPublic || (PRIVATE_NAME.test(name) && port !== "80" && port !== "443")) return [];
@@ -216,6 +257,8 @@ class Traefik {
         options.text(`tls.${key}`) ?? this.options.text(`entrypoints.${entryPoint}.http.tls.${key}`);
       if (scheme === "https") {
         this.checkTls(origin, tls("options"));
+        // The TLS settings of a router replace all those of its entry point.
+        if (options.has("tls")) this.checkTls(origin, options.text("tls.options"));
         this.checkResolver(origin, tls("certresolver"));
       }
       const names = [...this.options.list(`entrypoints.${entryPoint}.http.middlewares`), ...own];
@@ -236,6 +279,7 @@ class Traefik {
         return found.flatMap((route) => {
           if (isRedirect(route) || (route.redirectsToHttps && route.scheme === "http")) return route;
           for (const one of except) exclude({ ...one, host: match.host });
+          if (definition === undefined && !route.redirectsToHttps) this.blocking.push(route);
           return definition ? this.withBackend(route, ...definition) : [];
         });
       });
@@ -334,6 +378,6 @@ class Traefik {
   private readonly middlewares: Middlewares = {
     definitionOf: (name) => this.definitionOf(name),
     read: (path) =>
-      this.proxy && mountedFiles(this.context.project, this.proxy.source, resolvePath("/", path))[0]?.read(),
+      this.proxy && mountedFiles(this.context.project, this.proxy.source, pathIn(this.proxy.source, path))[0]?.read(),
   };
 }
