@@ -103,3 +103,14 @@ it("detects a plan that is out of date", () => {
   expect(obstaclesSince(plan, planned(WEB.replace("nginx", "nginx:2")))).toHaveLength(1);
   expect(obstaclesSince(plan, planned(WEB, { ...NOTHING, project }))).toHaveLength(1);
 });
+
+it("has a problem if a host would lose its password, unless the file says so", () => {
+  const site = (keys: string): string =>
+    `services: {web: {image: nginx, expose: [80], x-trireme: {host: a.test, ${keys}}}}`;
+  const deployed = running(site("password: LOGIN"));
+  expect(planned(site(""), deployed)).toMatchObject({
+    problems: [{ message: "a.test/ would lose its password" }],
+    obstacles: [expect.stringContaining("add `password: none` to x-trireme of the service web")],
+  });
+  expect(planned(site("password: none"), deployed).obstacles).toEqual([]);
+});

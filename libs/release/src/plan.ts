@@ -18,6 +18,7 @@ import {
   addedFields,
   isAmong,
   isExternalVolume,
+  restrictionProblems,
 } from "@trireme/compose";
 import { IMPORT_READ_ONLY, IMPORT_STATE, MOVE_STATE, PORT_CONFLICT, ingressHostsOf } from "@trireme/contracts";
 import { asMember, isClaim, leavingMembers, writtenBy } from "./deletions.ts";
@@ -150,20 +151,23 @@ export function planOf(request: ReleaseRequest, dryRuns: readonly Change[]): Pla
       "To start them with the data of Docker or of another project, run `tri up` instead.",
     ),
   ];
+  const changes = [...deletions, ...dryRuns];
+  const others = deployed.members.filter((one) => !changes.some(({ object }) => idOf(object) === idOf(one)));
+  const after = [...others, ...dryRuns.map((one) => one.after ?? one.object)];
+  const opened = spec.rollbackTo === undefined ? restrictionProblems(deployed.members, after) : [];
+  const problems = [...request.problems, ...opened];
   const obstacles = [
-    ...request.problems.map(({ message, fix }) => (fix === undefined ? message : `${message}\nFix: ${fix}`)),
+    ...problems.map(({ message, fix }) => (fix === undefined ? message : `${message}\nFix: ${fix}`)),
     ...importObstacles(deployed, dryRuns),
     ...dryRuns.flatMap(refusals),
   ];
-  const changes = [...deletions, ...dryRuns];
   // Old pods mount versions of files that no change names.
-  const others = deployed.members.filter((one) => !changes.some(({ object }) => idOf(object) === idOf(one)));
   const differences = summarize(
     changes,
     others.filter(({ kind }) => kind === "ConfigMap" || kind === "Secret"),
   );
   const unusedVolumes = claimNames(unused);
-  return { ...request, changes, unusedVolumes, differences, obstacles, cautions: [...new Set(cautions)] };
+  return { ...request, problems, changes, unusedVolumes, differences, obstacles, cautions: [...new Set(cautions)] };
 }
 
 /** Adds the fields that the objects have beyond the file. */

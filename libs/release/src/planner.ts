@@ -37,7 +37,7 @@ import {
   parseJson,
   reasonOf,
 } from "@trireme/base";
-import { memberSelector } from "@trireme/compose";
+import { describeKeptRestrictions, memberSelector, withKeptRestrictions } from "@trireme/compose";
 import {
   COMPOSE_MANAGER,
   type ClusterSettings,
@@ -249,7 +249,9 @@ export async function planRelease(
   request: ReleaseRequest,
   isApplied?: (object: KubeObject, member: KubeObject) => boolean,
 ): Promise<Plan> {
-  const { conversion, deployed, spec, version } = request;
+  const { conversion, deployed, spec } = request;
+  const isRollback = spec.rollbackTo !== undefined;
+  const version = isRollback ? withKeptRestrictions(request.version, deployed.members) : request.version;
   const objects = conversion?.objects ?? selectedObjects(version.objects, spec.skipServices ?? []);
   const changes: Change[] = [];
   for (const object of objects) {
@@ -267,7 +269,11 @@ export async function planRelease(
   const planned = withTaskPlan(request, changes);
   const blocked = request.isOneOff ? [] : await blockedByNodes(api, request, planned);
   const problems = [...request.problems, ...denied, ...blocked];
-  return planOf({ ...request, problems, dataWarning: await readDataWarning(api, request, planned) }, planned);
+  const warning = await readDataWarning(api, request, planned);
+  const plan = planOf({ ...request, version, problems, dataWarning: warning }, planned);
+  // The controller recognizes a rollback by the unchanged version, and adds the restrictions itself.
+  const kept = isRollback ? describeKeptRestrictions(request.version, deployed.members) : [];
+  return { ...plan, version: request.version, cautions: [...plan.cautions, ...kept] };
 }
 
 async function readDataWarning(api: Api, request: ReleaseRequest, changes: readonly Change[]) {

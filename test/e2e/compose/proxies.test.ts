@@ -139,3 +139,9 @@ it("stops at a restriction that it cannot enforce", async () => {
   expect([code === 0, stderr]).toEqual([false, expect.stringContaining("router admin would be open to everyone")]);
   expect([await adminStatus(), await adminStatus("ada:second")]).toEqual([401, 200]);
 });
+
+it("stops a release that removes the password", async () => {
+  const { code, stderr } = await apply("compress=true");
+  expect([code === 0, stderr]).toEqual([false, expect.stringContaining(`${HOST}/admin would lose its password`)]);
+  expect(await adminStatus()).toBe(401);
+});

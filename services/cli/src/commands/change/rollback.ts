@@ -9,6 +9,7 @@ import { printLine, printNote } from "../../kubectl/objects/output.ts";
 import { namedNamespace } from "../../kubectl/objects/scope.ts";
 import { createProgress } from "../../shared/progress.ts";
 import { deploy, planDeploy } from "../../projects/project/deploy.ts";
+import { describeKeptRestrictions } from "@trireme/compose";
 import {
   type Deployed,
   type Revision,
@@ -122,6 +123,7 @@ async function rollBackProject(
   if (found.commit) printLine(plainLine(`commit: ${describeCommit(found)}`));
   if (found.outcome === "rejected")
     progress.note(`warning: an earlier rollback has rejected revision ${found.revision}`);
+  for (const line of describeKeptRestrictions(request.version, deployed.members)) progress.note(plainLine(line));
   if (!dryRun) await deploy(access, desired, { progress, timeoutMs: waitTimeout(options), timeout, rollback: false });
   else if (data && found === history.at(-1)) printLine("That revision is the current one, so only its data changes.");
   else await printPlan(access.client, await planDeploy(access, desired, { progress }));

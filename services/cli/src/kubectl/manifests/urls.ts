@@ -176,6 +176,7 @@ interface Answer {
   readonly scheme: string;
   /** The status code, if the response was HTTP. */
   readonly status?: number | undefined;
+  readonly asksForPassword?: boolean;
 }
 
 /** Many NAT routers do not forward a connection from the inside to their own public address. */
@@ -211,7 +212,8 @@ export async function probe(
     const tls = { ...options, servername: host ?? "", rejectUnauthorized: false };
     const request = scheme === "https" ? getHttps(tls) : getHttp(options);
     request.on("response", (response) => {
-      const answer = { scheme, status: response.statusCode };
+      const asksForPassword = /^(?:basic|digest)\b/i.test(response.headers["www-authenticate"] ?? "");
+      const answer = { scheme, status: response.statusCode, ...(asksForPassword && { asksForPassword }) };
       if (response.statusCode !== 404) resolve(answer);
       response.once("data", (part: Buffer) => resolve(String(part) === NO_INGRESS_TEXT ? undefined : answer));
       response.on("close", () => resolve(answer));

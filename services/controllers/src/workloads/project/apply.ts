@@ -9,6 +9,7 @@ import {
   isConditionTrue,
   restartPatch,
 } from "@trireme/api";
+import { restrictionProblems, shieldingMembers } from "@trireme/compose";
 import { isPodCompleted } from "@trireme/contracts";
 import {
   asMember,
@@ -145,11 +146,21 @@ function blockedByNodes(planned: Planned): ProjectProblem[] {
   return nodeDownProblems(planned, attempts, { isRollback: release.isRollback === true, restarted });
 }
 
+/** The version of a return already has the restrictions. A dry run also shows those that were added by hand. */
+function lostRestrictions(planned: Planned): ProjectProblem[] {
+  const { attempts, members, release } = planned;
+  if (isReturn(release)) return [];
+  const results = new Map(attempts.map(({ after, object }) => [idOf(object), after]));
+  const after = membersAfter(planned, members).map((one) => results.get(idOf(one)) ?? one);
+  return restrictionProblems(members, after);
+}
+
 export function decidePlan(planned: Planned): Decision {
   const { attempts, members, project, release } = planned;
   if (isRetried(planned)) return { recheckMs: RETRY_MS };
   const rejected = rejections(planned);
   const obstacles = [...rejected, ...orphanConflicts(planned, members)];
+  if (rejected.length === 0) obstacles.push(...lostRestrictions(planned));
   if (rejected.length === 0)
     obstacles.push(...lostSites(members, membersAfter(planned, members)), ...blockedByNodes(planned));
   if (obstacles.length > 0) {
@@ -212,7 +223,10 @@ function planWorkloads(planned: Planned): Release & { readonly gatedServices: st
   const inTheWay = removedMembers(planned, members).filter((one) =>
     arriving.some((other) => !isAmong(held, other) && conflicts(one, other, arriving)),
   );
-  const obsolete = [...replaced, ...inTheWay].flatMap((one) => (isAmong(held, one) ? [] : one.metadata.uid!));
+  // A restricted path would be open until its new route is applied, so the old route stays until the verdict.
+  const shielding = shieldingMembers(members, inTheWay);
+  const cleared = inTheWay.filter((one) => !shielding.includes(one));
+  const obsolete = [...replaced, ...cleared].flatMap((one) => (isAmong(held, one) ? [] : one.metadata.uid!));
   const changed = [
     ...new Set([...release.changed, ...arriving.filter(isRolledOut).map(({ metadata }) => metadata.name)]),
   ];

@@ -3,6 +3,7 @@ import {
   DEPLOYMENTS,
   INGRESSES,
   JOBS,
+  type KubeObject,
   MEMBER_KINDS,
   type Project,
   type ProjectRevision,
@@ -12,7 +13,7 @@ import {
   isPodReady,
 } from "@trireme/api";
 import { errorFrom, hasCode, ignoring } from "@trireme/base";
-import type { ProjectVersion } from "@trireme/compose";
+import { type ProjectVersion, withKeptRestrictions } from "@trireme/compose";
 import { GRADE, type Visit, probesOf, releaseKeyOf } from "@trireme/health";
 import {
   type ClaimNodes,
@@ -185,14 +186,16 @@ export class Observer {
     const history = credited.at(-1)?.outcome === "good" ? withCompletions(credited, statesOf(live)) : credited;
     const current = latest && { ...history.at(-1)!, version: latest.version };
     const good = isCredited ? current : earlier;
-    const { version, skipped } = withSkippedServices(project, wanted, good?.version, live.members);
+    const rollbackTo = await this.rollbackTarget(project, history, secrets, wanted);
+    const { version: whole, skipped } = withSkippedServices(project, wanted, good?.version, live.members);
+    const version = rollbackTo === undefined ? whole : restricted(whole, live.members, skipped);
+    if (typeof version === "string") return { type: "Unreadable", ...moment, reason: version };
     const known = [latest, good, given && { ...given, version: wanted }].find(
       (one) => one && isSameVersion(one.version, version),
     );
     const source = known ? { secretName: known.secretName, digest: known.digest } : await this.write(version);
     if (typeof source === "string") return { type: "Unreadable", ...moment, reason: source };
     const working = workingEndpoints(visits);
-    const rollbackTo = await this.rollbackTarget(project, history, secrets, wanted);
     const completedTasks = inheritedTasks([good ?? [], current ?? []].flat(), version, live.members);
     const { probation } = this.context.caches.healthReports.get(store.name, store.name) ?? {};
     const failsRequests = probation?.alert !== undefined && probation.release === releaseKeyOf(project);
@@ -243,8 +246,9 @@ export class Observer {
     const { members } = this;
     const version = await this.version(release.source);
     if (release.step === "Return") {
-      const target = await this.target(fallback({ ...moment, release })!, version);
-      return { type: "Return", ...moment, release, target, members: await members.list() };
+      const present = await members.list();
+      const target = await this.target(fallback({ ...moment, release })!, version, present, release);
+      return { type: "Return", ...moment, release, target, members: present };
     }
     if (typeof version === "string") return { type: "Unreadable", ...moment, reason: version };
     const state = { ...moment, release, version };
@@ -327,10 +331,20 @@ export class Observer {
     return { type: "Verify", ...verifying, visits, logs: new Map(await Promise.all(logs)) };
   }
 
-  private async target(entry: ProjectRevision, failed: ProjectVersion | string): Promise<Revision | string> {
+  private async target(
+    entry: ProjectRevision,
+    failed: ProjectVersion | string,
+    members: readonly KubeObject[],
+    { skipped }: Release,
+  ): Promise<Revision | string> {
     const stored = await this.version(entry);
     if (typeof stored === "string") return stored;
-    const version = typeof failed === "string" ? stored : withCurrentClasses(stored, failed);
+    const version = restricted(
+      typeof failed === "string" ? stored : withCurrentClasses(stored, failed),
+      members,
+      skipped,
+    );
+    if (typeof version === "string") return version;
     const source = isSameVersion(version, stored) ? entry : await this.write(version);
     return typeof source === "string" ? source : { ...entry, ...source, version };
   }
@@ -356,6 +370,16 @@ export class Observer {
       if (!hasCode(thrown, REJECTIONS)) throw thrown;
       return errorFrom(thrown).message;
     });
+  }
+}
+
+/** Returns the target of a rollback with the present restrictions, or why they cannot be added. */
+function restricted(target: ProjectVersion, members: readonly KubeObject[], skipped: readonly string[]) {
+  try {
+    return withKeptRestrictions(target, members, skipped);
+  } catch (thrown) {
+    // The API has not validated the target, so a repetition would fail in the same way.
+    return errorFrom(thrown).message;
   }
 }
 
