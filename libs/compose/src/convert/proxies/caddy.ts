@@ -47,11 +47,14 @@ const PROTOCOLS: Readonly<Record<string, string>> = { https: "HTTPS", h2c: "GRPC
 export function caddyRoutes(context: Context, proxies: readonly Proxy[]): Route[] {
   const proxy = proxies.find(({ kind }) => kind === "caddy");
   if (proxy) checkProxy(context, proxy.source);
-  const owners = [...context.services.values(), ...proxies].filter(({ source }) => !isUnread(source));
-  const blocks = owners.flatMap(({ key, note, source }) => {
+  const all = [...context.services.values(), ...proxies].flatMap(({ key, note, source }) => {
     const labels = labelsOf(source).filter(([name]) => /^caddy(?:_\d+)?(?:\.|$)/.test(name));
-    return directivesOf(labels).map((site) => ({ ...site, note, service: context.services.get(key) }));
+    const owner = { note, service: context.services.get(key), isRead: !isUnread(source) };
+    return directivesOf(labels).map((site) => ({ ...site, ...owner }));
   });
+  // The block of a site that other services share may restrict their routes too.
+  const addresses = all.flatMap(({ isRead, words }) => (isRead ? addressesOf(words) : []));
+  const blocks = all.filter(({ isRead, words }) => isRead || addressesOf(words).some((one) => addresses.includes(one)));
   const expand = (directives: readonly Directive[]): Directive[] =>
     directives.flatMap(
       (one) => (one.name === "import" && blocks.find(({ words }) => words[0] === `(${one.words[0]})`)?.block) || one,
@@ -97,6 +100,9 @@ export function caddyRoutes(context: Context, proxies: readonly Proxy[]): Route[
     );
   });
 }
+
+const addressesOf = (words: readonly string[]): string[] =>
+  words.flatMap((word) => word.split(",")).flatMap((word) => ADDRESS.exec(word.toLowerCase())?.[2] || []);
 
 /** Fails for the settings of the proxy's container that are not known. */
 function checkProxy({ project }: Context, source: Value): void {

@@ -291,6 +291,22 @@ describe("x-trireme.host on a service with a restricted route", () => {
     expect(served("traefik", withHost(change, { password: "LOGIN", allow_list: "none" }))).toEqual(["password"]);
   });
 
+  it("does not drop the restrictions that its labels give to another service", () => {
+    const login = {
+      image: "app",
+      expose: [80],
+      "x-trireme": { host: "b.test", password: "LOGIN", allow_list: "none" },
+    };
+    const beside = (kind: Kind, labels: string[]): Change => ({
+      top: { services: { login: { ...login, labels }, web: { image: "app", labels: ORDINARY[kind].labels } } },
+    });
+    const site = ["caddy=a.test", `caddy.basic_auth.${USER.replace(":", "=")}`];
+    expect(served("caddy", beside("caddy", site))).toEqual(["password", "password"]);
+    const router = ["rule=PathPrefix(`/admin`)", "service=web", "middlewares=m"];
+    const labels = [...router.map((one) => `traefik.http.routers.b.${one}`), `${MIDDLEWARE}.basicauth.users=${USER}`];
+    expect(() => served("traefik", beside("traefik", labels))).toThrow("has no password");
+  });
+
   it("accepts no allow list of its own", () => {
     expect(() => served("traefik", withHost({}, { allow_list: "10.0.0.0/8" }))).toThrow("invalid value");
   });

@@ -7,7 +7,7 @@
 import type { Value } from "../../value.ts";
 
 /** Returns whether a setting is known. */
-export type Known = (key: string, text?: string) => boolean;
+type Known = (key: string, text?: string) => boolean;
 
 function known(...patterns: string[]): Known {
   const expressionOf = (parts: readonly string[]): string =>

@@ -164,7 +164,9 @@ class Traefik {
     const first = (settings: Settings): Value | undefined =>
       settings.entries.get("rule") ?? settings.entries.values().next().value;
     const all = labels.below("http.routers");
-    if (isUnread(source)) return [];
+    // A router to another service may restrict the routes of that service.
+    const targets = all.names.flatMap((name) => all.text(`${name}.service`)?.toLowerCase().split("@")[0] ?? []);
+    if (isUnread(source) && targets.every((name) => labels.has(`http.services.${name}`))) return [];
     if (!this.isEnabled(owner)) {
       const reason = "the proxy's exposedByDefault or constraints exclude the service";
       if (all.names.length > 0 && labels.text("enable") !== "false")
