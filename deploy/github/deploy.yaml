@@ -4,7 +4,8 @@
 # 2. Commit the client trireme-VERSION.tgz, and the variables of your compose file in preview.env, staging.env and
 #    production.env. Passwords belong in `tri secret set`, once for each project.
 # 3. In the repository's settings, create the environments preview, staging and production. Give each its own
-#    kubeconfig as the secret DEPLOY_KUBECONFIG.
+#    kubeconfig as the secret DEPLOY_KUBECONFIG. Never store one as a secret of the repository, which every branch
+#    can read. GitHub Free has no environments for private repositories, so do not use this workflow there.
 # 4. Restrict staging and production to the branch main. Otherwise, any branch can read their secrets.
 #    To approve each release, give production a required reviewer.
 #

@@ -23,8 +23,8 @@ function sidebar() {
 function adapt(markdown) {
   markdown.core.ruler.before("block", "comments", (state) => {
     state.src = state.src
-      .replaceAll(/<!-- run: (\w+) -->$/gm, "_Run by the test suite `$1`._")
-      .replaceAll("<!-- not run -->\n", "_Not run by a test._\n")
+      .replaceAll(/<!-- run: (\w+).* -->$/gm, "_Run by the test suite `$1`._")
+      .replaceAll(/<!-- not run(.*) -->$/gm, "_Not run by a test$1._")
       .replaceAll(/^ *<!--.*-->$/gm, "");
   });
   markdown.core.ruler.push("links", (state) => {

@@ -3,23 +3,23 @@
  *
  * - A block whose first line is a comment with a file name, such as `# compose.yaml`, is written to that file.
  * - A `diff` block is applied to compose.yaml.
- * - A shell block with the mark `run: SUITE` runs as one script. It must succeed, unless it says `# exits with N`.
- * - A `text` block is an excerpt of the output of the shell block before it.
+ * - A shell block runs as one script if its mark names the running test file, as `run: machines/guides` does. It must
+ *   succeed, unless it says `# exits with N`.
+ * - A `text` block is an excerpt of the output of the shell block before it, in the first test that the mark names.
  */
-import { readFileSync } from "node:fs";
-import { join } from "node:path";
+import { globSync, readFileSync } from "node:fs";
+import { join, relative } from "node:path";
 import { expect } from "vitest";
 import type { Finished } from "./process.ts";
 
-const BLOCK = /^```(\w+)\n([^]*?)^```$(?:\s*<!-- run: (\w+) -->)?/gm;
+const ROOT = join(import.meta.dirname, "../..");
+const BLOCK = /^```(\w+)\n([^]*?)^```$(?:\s*<!-- run: (.*) -->)?/gm;
 const FILE_NAME = /^(?:#|\/\/) ([\w-]*\.\w+)\n/;
 
 /** Runs a script with `sh -e` in the reader's folder. */
 export type Shell = (script: string, input?: string) => Promise<Finished>;
 
 export interface Reading {
-  /** The marks of the shell blocks that run. Default: `e2e`. */
-  readonly suites?: readonly string[];
   /** The headings of the sections that run. Default: all. */
   readonly only?: readonly string[];
   /** Texts in the blocks of the page, and their replacements. */
@@ -35,29 +35,70 @@ export async function outputOf(shell: Shell, script: string, input = "", expecte
   return stdout;
 }
 
+interface Block {
+  /** The page, the section and the position in it. */
+  readonly id: string;
+  readonly language: string;
+  readonly code: string;
+  /** The tests that its mark names. */
+  readonly tests: readonly string[];
+}
+
+/** The IDs of the shell blocks that have run as expected in this test file. */
+const typed = new Set<string>();
+
+/** Returns the name of the running test file in marks. */
+const runningTest = (): string => relative(join(ROOT, "test"), expect.getState().testPath!).replace(/\.test\.ts$/, "");
+
+function readSections(path: string): { heading: string; blocks: Block[] }[] {
+  const sections = readFileSync(join(ROOT, path), "utf8").split(/^## /m);
+  return sections.map((section) => {
+    const heading = section.slice(0, section.indexOf("\n"));
+    const blocks = [...section.matchAll(BLOCK)].map(([, language = "", code = "", mark], at) => ({
+      id: `${path}, "${heading}", block ${at + 1}`,
+      language,
+      code,
+      tests: mark?.split(" ") ?? [],
+    }));
+    return { heading, blocks };
+  });
+}
+
 /** `path` is relative to the checkout. Prints each command with its output, from which the excerpts are taken. */
 export async function followPage(path: string, shell: Shell, reading: Reading = {}): Promise<void> {
-  const { suites = ["e2e"], only, replace = {}, after = {} } = reading;
-  const sections = readFileSync(join(import.meta.dirname, "../..", path), "utf8").split(/^## /m);
-  const headings = sections.map((section) => section.slice(0, section.indexOf("\n")));
+  const { only, replace = {}, after = {} } = reading;
+  const sections = readSections(path);
+  const headings = sections.map(({ heading }) => heading);
   expect(headings).toEqual(expect.arrayContaining([...Object.keys(after), ...(only ?? [])]));
-  for (const [at, section] of sections.entries()) {
-    if (only !== undefined && !only.includes(headings[at]!)) continue;
-    let output = "";
-    for (const [, language, written = "", suite = ""] of section.matchAll(BLOCK)) {
+  for (const { heading, blocks } of sections) {
+    if (only !== undefined && !only.includes(heading)) continue;
+    let excerpted: string | undefined;
+    for (const { id, language, code: written, tests } of blocks) {
       const code = Object.entries(replace).reduce((text, [from, to]) => text.replaceAll(from, to), written);
       const file = FILE_NAME.exec(code)?.[1];
+      if (language === "sh") excerpted = undefined;
       if (file !== undefined) await outputOf(shell, `cat >${file}`, code);
       else if (language === "diff") await applyDiff(shell, code);
-      else if (language === "text")
-        expect.soft(missingLines(code, output), `${path}, in the output\n${output}`).toEqual([]);
-      else if (suites.includes(suite)) {
-        output = await outputOf(shell, code, "", Number(/# exits with (\d+)/.exec(code)?.[1] ?? 0));
+      else if (language === "text" && excerpted !== undefined)
+        expect.soft(missingLines(code, excerpted), `${id}, in the output\n${excerpted}`).toEqual([]);
+      else if (tests.includes(runningTest())) {
+        const output = await outputOf(shell, code, "", Number(/# exits with (\d+)/.exec(code)?.[1] ?? 0));
         process.stdout.write(`$ ${code}${output}\n`);
+        typed.add(id);
+        if (tests[0] === runningTest()) excerpted = output;
       }
     }
-    await after[headings[at]!]?.();
+    await after[heading]?.();
   }
+}
+
+/** Fails unless each block whose mark names the running test file has run. It is the last test of such a file. */
+export function expectAllTyped(): void {
+  const pages = globSync("docs/{tutorial,guides}/*.md", { cwd: ROOT });
+  const blocks = pages.flatMap(readSections).flatMap((section) => section.blocks);
+  const marked = blocks.filter(({ tests }) => tests.includes(runningTest())).map(({ id }) => id);
+  expect(marked).not.toEqual([]);
+  expect(marked.filter((id) => !typed.has(id))).toEqual([]);
 }
 
 async function applyDiff(shell: Shell, diff: string): Promise<void> {

@@ -17,6 +17,7 @@ import { startGateway } from "../../services/apiserver/testing/gateway.ts";
 import { createRecoveryKey } from "../../services/cli/src/admin/backup/recovery-key.ts";
 import { saveStateFile, withRepository, withStateFile } from "../../services/cli/src/admin/backup/to-repository.ts";
 import { createStore } from "../../services/node-agent/testing/snapshot-store.ts";
+import { expectAllTyped } from "../e2e/page.ts";
 import { must } from "../e2e/process.ts";
 import { keysOf, startVersionedBucket } from "../e2e/versioned-bucket.ts";
 
@@ -107,3 +108,5 @@ it("the volume and the state return after an attacker with that key has overwrit
   await restored.plain.run(["check", "--read-data"]);
   expect(denied).toContain("put-bucket-lifecycle-configuration");
 });
+
+it("has typed each block of the manual that names this file", expectAllTyped);

@@ -20,6 +20,7 @@ const COMMAND_MS = 240_000;
 /** Long enough for an emulated machine on a busy processor. */
 const BOOT_MS = 900_000;
 const ROOT_MS = 1_800_000;
+const REBOOT = "systemd-run --on-active=100ms --timer-property=AccuracySec=1ms systemctl reboot";
 
 /** A network namespace with a switch and no uplink. Commands run in it with this machine's files. */
 export class Lab extends Shell {
@@ -186,10 +187,10 @@ export class TestMachine extends Shell {
     await this.#powerOff();
   }
 
-  /** Shuts the machine down in order, and boots it again. */
-  async reboot(): Promise<void> {
+  /** Shuts the machine down in order, and boots it again. `request` runs the command that starts the shutdown. */
+  async reboot(request: () => Promise<unknown> = () => this.ok(REBOOT)): Promise<void> {
     const exited = this.#exited();
-    await this.ok("systemd-run --on-active=100ms --timer-property=AccuracySec=1ms systemctl reboot");
+    await request();
     await exited;
     await this.#powerOff();
     await this.boot();

@@ -2,7 +2,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { within } from "../e2e/process.ts";
 import type { Lab } from "./lab.ts";
-import { visit } from "./reader.ts";
 
 const PAUSE_MS = 500;
 const RESUME_MS = 420_000;
@@ -11,16 +10,16 @@ export class Ledger {
   /** The numbers of the acknowledged writes, which rise. */
   readonly acknowledged: number[] = [];
   readonly #lab: Lab;
-  readonly #address: string;
+  readonly #curl: (query: string | number) => string;
   readonly #writing: Promise<void>;
   #next = 1;
   #isStopped = false;
   #longestPauseMs = 0;
 
-  /** Starts to write, one number at a time. */
-  constructor(lab: Lab, address: string) {
+  /** Starts to write, one number at a time. `curl` returns a command that requests ledger.sh, in the lab's folder. */
+  constructor(lab: Lab, curl: (query: string | number) => string) {
     this.#lab = lab;
-    this.#address = address;
+    this.#curl = curl;
     this.#writing = this.#write();
   }
 
@@ -59,7 +58,7 @@ export class Ledger {
   }
 
   #request(query: string | number): string {
-    return `cd ${this.#lab.dir}; ${visit(this.#address, `/cgi-bin/ledger?${query}`)} --connect-timeout 3`;
+    return `cd ${this.#lab.dir}; ${this.#curl(query)} --connect-timeout 3`;
   }
 
   async #write(): Promise<void> {

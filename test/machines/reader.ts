@@ -36,7 +36,7 @@ export function visit(address: string, path = "/"): string {
 }
 
 /** Starts an ACME issuer that ends with the lab. Returns its URL. */
-async function startIssuer(lab: Lab, target: TestMachine): Promise<string> {
+export async function startIssuer(lab: Lab, target: TestMachine): Promise<string> {
   const command = [join(import.meta.dirname, "issuer.ts"), lab.address, target.address, lab.dir];
   const issuer = spawn("nsenter", [`--net=/run/netns/${lab.netns}`, process.execPath, ...command], {
     env: { ...process.env, TMPDIR: lab.dir },

@@ -8,7 +8,7 @@ import { NEXT_VERSION } from "../next-build.ts";
 import type { TestMachine } from "./lab.ts";
 
 const RELEASE_MS = 600_000;
-const ARCH = process.arch === "x64" ? "amd64" : process.arch;
+export const ARCH = process.arch === "x64" ? "amd64" : process.arch;
 let built: Promise<string> | undefined;
 
 /** Builds this checkout's release for this machine, once, unless TRIREME_TEST_RELEASE names one. Returns its folder. */

@@ -10,7 +10,7 @@ import { afterAll, beforeAll, beforeEach, expect, it } from "vitest";
 import { helloImages } from "../../deploy/images/hello.ts";
 import { layerOf, packImages } from "../../deploy/images/image.ts";
 import type { Any } from "../e2e/cluster.ts";
-import { followPage, outputOf } from "../e2e/page.ts";
+import { expectAllTyped, followPage, outputOf } from "../e2e/page.ts";
 import { within } from "../e2e/process.ts";
 import { type Lab, type TestMachine, openLab } from "./lab.ts";
 import { Ledger } from "./ledger.ts";
@@ -70,7 +70,7 @@ async function type(command: string): Promise<void> {
 
 function follow(...only: string[]): Promise<void> {
   const replace = { "--acme-email": `${reader.acmeOptions} --address-hook assign.sh --acme-email` };
-  return followPage("docs/guides/three-machines.md", reader.shell, { suites: ["machines"], only, replace });
+  return followPage("docs/guides/three-machines.md", reader.shell, { only, replace });
 }
 
 /** Adds a file to the shop's project. */
@@ -175,7 +175,7 @@ it("adds uploads away from the database, and a cache and two projects beside it"
 
 it("gives the cluster one address, the database standbys, and the other volumes a limit", async () => {
   await follow(SURVIVAL);
-  ledger = new Ledger(lab, FLOATING_IP);
+  ledger = new Ledger(lab, (query) => visit(FLOATING_IP, `/cgi-bin/ledger?${query}`));
   await ledger.nextWrite();
   await add("variable");
   await add("keys");
@@ -257,3 +257,5 @@ it.each([0, 1, 2])("reboots machine %i, and loses neither a row nor an upload", 
   await expectNoLoss();
   expect(await ledger.missing("uploads")).toEqual(missingUploads);
 });
+
+it("has typed each block of the manual that names this file", expectAllTyped);

@@ -6,6 +6,7 @@ import { readFileSync, realpathSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { ROOT } from "../e2e/cluster.ts";
+import { type Shell, expectAllTyped, followPage } from "../e2e/page.ts";
 import { must, within } from "../e2e/process.ts";
 import manifest from "../package.json" with { type: "json" };
 import { SLOW, asUser, setUpDockerHost } from "./docker-host.ts";
@@ -42,6 +43,17 @@ let lab: Lab, machine: TestMachine, before: string;
 const ok = (script: string, input = ""): Promise<string> =>
   machine.ok(asUser(`export npm_config_offline=true NO_COLOR=1; cd shop; ${script}`), { ...SLOW, input });
 
+/** Types the commands of a section of the guide. Returns their output. */
+async function follow(heading: string): Promise<string> {
+  let stdout = "";
+  const shell: Shell = async (script) => {
+    stdout = await ok(script);
+    return { code: 0, stdout, stderr: "" };
+  };
+  await followPage("docs/guides/testing.md", shell, { only: [heading] });
+  return stdout;
+}
+
 beforeAll(async () => {
   const release = await releaseDir();
   lab = await openLab("testcontainers");
@@ -65,14 +77,16 @@ beforeAll(async () => {
 afterAll(() => lab.close());
 
 it("installs, and passes strict tsc", async () => {
-  await ok(`npm init --yes --init-type=module; ${INSTALL} ${TYPES}`);
+  await ok("npm init --yes --init-type=module");
+  await follow("Install");
+  await ok(TYPES);
   await ok("cat >compose.yaml", COMPOSE);
   await ok("cat >failover.test.ts", blocks("ts")[0]);
   await ok("npx tsc --noEmit --strict --module nodenext --target esnext --types node failover.test.ts");
 });
 
 it("passes the test of the guide, and leaves nothing", async () => {
-  expect(await ok(RUN)).toContain("1 passed");
+  expect(await follow("Write the test")).toContain("1 passed");
   expect(await ok(LEFTOVERS)).toBe(before);
 });
 
@@ -103,3 +117,5 @@ it("runs two clusters at once, and removes both after SIGKILL to the test's proc
   await within(120_000, "nothing is left", async () => expect(await ok(LEFTOVERS)).toBe(before));
   expect(await ok("ls killed/*/hosts/node1/log/agent.log | wc -l")).toBe("2\n");
 });
+
+it("has typed each block of the manual that names this file", expectAllTyped);

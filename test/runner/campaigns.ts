@@ -50,7 +50,7 @@ export const BEFORE_RELEASE = {
     "storage/peer-backups",
     "web/host",
   ]),
-  machines: paths("machines", ["recovery", "three-machines"]),
+  machines: paths("machines", ["live-site", "recovery", "three-machines"]),
 };
 
 /**

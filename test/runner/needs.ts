@@ -165,6 +165,7 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   "test/machines/": LAB,
   "test/machines/lab.test.ts": [...LAB, "docker-registry"],
   "test/machines/laptop.test.ts": [...LAB, "dnsmasq", "slirp4netns"],
+  "test/machines/live-site.test.ts": [...LAB, "docker-registry", "moto_server"],
   "test/machines/npm.test.ts": ["git"],
   "test/machines/pins.test.ts": ["bsdtar", "containers", "curl", "git", "mount"],
   "test/machines/release.test.ts": [...LAB, "qemu-aarch64"],

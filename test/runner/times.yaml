@@ -212,6 +212,7 @@ test/machines/firewalls.test.ts: unmeasured
 test/machines/guides.test.ts: unmeasured
 test/machines/lab.test.ts: unmeasured
 test/machines/laptop.test.ts: unmeasured
+test/machines/live-site.test.ts: 720
 test/machines/lost-machines.test.ts: unmeasured
 test/machines/npm.test.ts: unmeasured
 test/machines/packages.test.ts: unmeasured

@@ -43,18 +43,41 @@ export function checkFileNames({ path, text }: RepoFile, paths: readonly string[
     .map(([, name]) => ({ path, rule: "files", message: `${name} does not exist` }));
 }
 
-/**
- * Checks that a comment follows each shell block: `<!-- not run -->`, or `<!-- run: SUITE -->` if tests in test/SUITE
- * read their commands from it. `isRead` reports whether a file of a suite names the page.
- */
-export function checkMarks({ path, text }: RepoFile, isRead: (suite: string) => boolean): Violation[] {
-  return shellBlocksOf(text).flatMap(({ code, after }) => {
-    const mark = /^\s*<!-- (?:not run|run: (\w+)) -->/.exec(after);
-    if (mark !== null && (mark[1] === undefined || isRead(mark[1]))) return [];
-    const problem =
-      mark === null ? "add <!-- not run --> or <!-- run: SUITE --> after it" : `test/${mark[1]} does not read the page`;
-    return [{ path, rule: "commands", message: `block "${code.split("\n")[0]}": ${problem}` }];
+/** Returns whether a page belongs to the tutorial or the guides, whose commands tests type. */
+export const isGuide = (path: string): boolean => /^docs\/(?:tutorial|guides)\//.test(path);
+
+/** Returns the first line of each shell block of a document, and the comment that follows the block. */
+export function marksOf(text: string): { command: string; mark: string }[] {
+  return shellBlocksOf(text).map(({ code, after }) => ({
+    command: code.split("\n")[0]!,
+    mark: /^\s*<!-- (.*) -->/.exec(after)?.[1] ?? "",
+  }));
+}
+
+/** Checks the comment after each shell block of a page. CONTRIBUTING.md has the rules. */
+export function checkMarks({ path, text }: RepoFile, files: readonly RepoFile[]): Violation[] {
+  return marksOf(text).flatMap(({ command, mark }) => {
+    const problem = isGuide(path) ? problemInGuide(mark, files) : problemElsewhere(mark, path, files);
+    return problem === undefined ? [] : [{ path, rule: "commands", message: `block "${command}": ${problem}` }];
   });
+}
+
+/** A test that ends with `expectAllTyped` fails unless it has typed each block that names it. */
+function problemInGuide(mark: string, files: readonly RepoFile[]): string | undefined {
+  if (/^not run: \S/.test(mark)) return undefined;
+  const tests = /^run: (.*)/.exec(mark)?.[1]!.split(" ");
+  if (tests === undefined) return "add <!-- run: SUITE/FILE --> or <!-- not run: REASON --> after it";
+  const textOf = (test: string): string => files.find(({ path }) => path === `test/${test}.test.ts`)?.text ?? "";
+  const unchecked = tests.find((test) => !/^ *it\(".*", expectAllTyped\);$/m.test(textOf(test)));
+  return unchecked === undefined ? undefined : `test/${unchecked}.test.ts does not end with the test expectAllTyped`;
+}
+
+function problemElsewhere(mark: string, page: string, files: readonly RepoFile[]): string | undefined {
+  if (mark === "not run") return undefined;
+  const suite = /^run: (\w+)$/.exec(mark)?.[1];
+  if (suite === undefined) return "add <!-- run: SUITE --> or <!-- not run --> after it";
+  const isRead = files.some(({ path, text }) => path.startsWith(`test/${suite}/`) && text.includes(page));
+  return isRead ? undefined : `test/${suite} does not read the page`;
 }
 
 function shellBlocksOf(text: string): { code: string; after: string }[] {

@@ -56,13 +56,25 @@ describe("the manual", () => {
   });
 
   it("marks each shell block as run by a test or not", () => {
-    const readers = (page: string) => (suite: string) =>
-      files.some(({ path, text }) => path.startsWith(`test/${suite}/`) && text.includes(page));
-    expect(pages.flatMap((page) => checkMarks(page, readers(page.path)))).toEqual([]);
-    const violations = ["", "<!-- run: soak -->", "<!-- run: e2e -->", "<!-- not run -->"].map(
-      (mark) => checkMarks(planted(`${shell("ls")}\n${mark}`), (suite) => suite === "e2e").length,
-    );
-    expect(violations).toEqual([1, 1, 0, 0]);
+    expect(pages.flatMap((page) => checkMarks(page, files))).toEqual([]);
+  });
+
+  it.each([
+    ["docs/reference/x.md", ["run: e2e", "not run"]],
+    ["docs/guides/x.md", ["run: e2e/checked", "not run: it needs a provider"]],
+  ])("accepts in %s only the marks %j", (path, accepted) => {
+    const tests = [
+      { path: "test/e2e/checked.test.ts", text: 'it("ends", expectAllTyped);' },
+      { path: "test/e2e/unchecked.test.ts", text: `followPage("${path}");` },
+    ];
+    const run = ["soak", "e2e", "e2e/checked", "e2e/missing", "e2e/checked e2e/unchecked"].map((it) => `run: ${it}`);
+    const isAccepted = (mark: string): boolean =>
+      checkMarks({ path, text: `${shell("ls")}\n<!-- ${mark} -->` }, tests).length === 0;
+    expect(["", ...run, "not run", "not run: it needs a provider"].filter(isAccepted)).toEqual(accepted);
+  });
+
+  it("lists the blocks that do not run on one screen", () => {
+    expect(texts.get("docs/reference/not-run.md")!.split("\n").length).toBeLessThanOrEqual(24);
   });
 
   it("starts and ends the tutorial with the commands of the README", () => {

@@ -1,5 +1,5 @@
 /** Renders the pages of docs/reference from the code. `UPDATE=1 ./tri test tidy` writes them. */
-import { basename } from "node:path";
+import { basename, relative } from "node:path";
 import { stripVTControlCharacters } from "node:util";
 import { OWN_KEYS, type OwnKey } from "@trireme/api";
 import { describeClusterSettings } from "@trireme/contracts";
@@ -7,7 +7,7 @@ import { ALIASES } from "../../services/cli/src/commands/conventions.ts";
 import { fullHelp } from "../../services/cli/src/commands/help.ts";
 import { createProgram } from "../../services/cli/src/commands/program.ts";
 import { TABLE_PATH } from "./annotations.ts";
-import { MAX_COLUMNS } from "./documents.ts";
+import { MAX_COLUMNS, isGuide, marksOf } from "./documents.ts";
 import type { RepoFile } from "./repo.ts";
 
 export type Command = Awaited<ReturnType<typeof createProgram>>;
@@ -22,7 +22,25 @@ export async function renderReference(files: readonly RepoFile[]): Promise<Recor
     "annotations.md": annotationsPage(files.find(({ path }) => path === TABLE_PATH)!.text),
     "metrics.md": metricsPage(files),
     "grpc.md": grpcPage(API_PROTOS.map((wanted) => files.find(({ path }) => path === wanted)!)),
+    "not-run.md": notRunPage(files.filter(({ path }) => isGuide(path))),
   };
+}
+
+function notRunPage(guides: readonly RepoFile[]): string {
+  const items = guides.flatMap(({ path, text }) =>
+    marksOf(text).flatMap(({ command, mark }) => {
+      const reason = /^not run: (.*)/.exec(mark)?.[1];
+      const link = `[${basename(path)}](../${relative("docs", path)})`;
+      return reason === undefined ? [] : [prose(`\`${command}\` in ${link}: ${reason}.`, "- ")];
+    }),
+  );
+  return page("Commands that no test runs", [
+    prose(
+      "Tests type the shell blocks of the tutorial and the guides. They fill in names and IDs, and use local " +
+        "stand-ins for a registry, a bucket, a heartbeat service and Let's Encrypt. Only these blocks do not run:",
+    ),
+    items.join("\n"),
+  ]);
 }
 
 function page(title: string, blocks: readonly string[]): string {

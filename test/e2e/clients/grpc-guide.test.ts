@@ -18,7 +18,7 @@ import {
   settledStatus,
   triOk,
 } from "../cluster.ts";
-import { type Shell, followPage, outputOf } from "../page.ts";
+import { type Shell, expectAllTyped, followPage, outputOf } from "../page.ts";
 import { eventually, must, run } from "../process.ts";
 
 /** Debian has no grpcurl, and its grpc_tools cannot parse `optional`. */
@@ -132,4 +132,6 @@ describe.skipIf(!hasConda)("the guide to gRPC", { timeout: LONG_MS }, () => {
     const added = read("watch.log").match(/ADDED .*/g)!;
     expect(added).toEqual([...new Set(added)]);
   });
+
+  it("has typed each block of the manual that names this file", expectAllTyped);
 });

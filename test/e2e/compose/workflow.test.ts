@@ -13,6 +13,7 @@ import { type Engine, startPrivateEngine } from "../../containers/engine.ts";
 import { PrivateRegistry } from "../../integration/registry.ts";
 import { apiRequest } from "../api-request.ts";
 import { type Any, ROOT, ownCluster } from "../cluster.ts";
+import { expectAllTyped, followPage } from "../page.ts";
 import { must, within } from "../process.ts";
 
 vi.setConfig({ testTimeout: 400_000, hookTimeout: 600_000 });
@@ -93,8 +94,7 @@ beforeAll(async () => {
   await bash("git init; npm install --global ./*.tgz");
   await commit("1");
   await bash("git checkout --detach");
-  const guide = readFileSync(join(ROOT, "docs/guides/ci.md"), "utf8").split("## GitHub")[1]!;
-  for (const [, block] of guide.matchAll(/```sh\n([^`]*)```\s+<!-- run/g)) await admin(block!);
+  await followPage("docs/guides/ci.md", async (script) => ({ code: 0, stdout: await admin(script), stderr: "" }));
 });
 
 afterAll(async () => {
@@ -179,3 +179,5 @@ it("removes the access to staging with the user", async () => {
   await tri("user remove ci --project shop");
   expect(await tri("get rolebindings -A")).not.toContain("user.shop.ci");
 });
+
+it("has typed each block of the manual that names this file", expectAllTyped);

@@ -10,7 +10,7 @@ import { pipeline } from "node:stream";
 import { startProgram } from "@trireme/system";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { CLUSTER, ROOT } from "../cluster.ts";
-import { followPage } from "../page.ts";
+import { expectAllTyped, followPage } from "../page.ts";
 import { must } from "../process.ts";
 import { GUIDE, keysOf, startVersionedBucket } from "../versioned-bucket.ts";
 
@@ -104,3 +104,5 @@ it(
     await ok("tri backup now shop; tri cluster backup");
   },
 );
+
+it("has typed each block of the manual that names this file", expectAllTyped);

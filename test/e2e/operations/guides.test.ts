@@ -5,7 +5,7 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { CLUSTER, ROOT } from "../cluster.ts";
-import { type Shell, followPage, outputOf } from "../page.ts";
+import { type Shell, expectAllTyped, followPage, outputOf } from "../page.ts";
 import { buildPostgresImages } from "../postgres/build.ts";
 import { within } from "../process.ts";
 import { SHARED_MOUNTS, openMachine } from "./closed-machine.ts";
@@ -80,6 +80,7 @@ describe("the guides", { timeout: LONG_MS }, () => {
       expect(await production()).toBe(before);
     };
     await followPage("docs/guides/staging.md", shell, {
+      only: ["Start staging", "Work with staging", "Rehearse on the real data", "Remove them"],
       after: {
         "Start staging": async () => {
           for (let i = 0; i < 2; i++) await order("staging.shop.localhost");
@@ -135,3 +136,5 @@ describe("the guides", { timeout: LONG_MS }, () => {
     await shows(2, 2)();
   });
 });
+
+it("has typed each block of the manual that names this file", expectAllTyped);

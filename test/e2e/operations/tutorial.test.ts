@@ -1,7 +1,7 @@
 /** Goal: the tutorial does what it says. Method: follow the page on a closed machine, with default settings. */
 import { expect, it, onTestFinished } from "vitest";
 import { type Any, CLUSTER } from "../cluster.ts";
-import { followPage, outputOf } from "../page.ts";
+import { expectAllTyped, followPage, outputOf } from "../page.ts";
 import { eventually } from "../process.ts";
 import { SHARED_MOUNTS, openMachine } from "./closed-machine.ts";
 
@@ -28,3 +28,5 @@ it("deploys, scales, updates, rolls back, and survives a machine", { timeout: 90
     },
   });
 });
+
+it("has typed each block of the manual that names this file", expectAllTyped);

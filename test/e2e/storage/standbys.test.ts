@@ -9,7 +9,7 @@ import { join } from "node:path";
 import { sleep } from "@trireme/base";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { CLUSTER, ROOT, kubectlPath } from "../cluster.ts";
-import { followPage } from "../page.ts";
+import { expectAllTyped, followPage } from "../page.ts";
 import { type Major, buildPostgresImages, volumeOf } from "../postgres/build.ts";
 import { must, run, within } from "../process.ts";
 import { IS_EXHAUSTIVE } from "../schedule.ts";
@@ -341,3 +341,5 @@ it("changes the number of standbys, and leaves nothing after down --volumes", TI
     await expect(sh(`${kubectl} get namespace ${db.project}`)).rejects.toThrow("NotFound");
   });
 });
+
+it("has typed each block of the manual that names this file", expectAllTyped);

@@ -6,8 +6,12 @@ const PROGRAM = "app/cgi-bin/index.cgi";
 const debian = blog.at(-1)!.layers.slice(0, -1);
 const program: LayerRecipe = { from: "files", copy: { [PROGRAM]: "shop.sh" }, executable: [PROGRAM] };
 
-export const images: readonly ImageRecipe[] = [1, 2, 3, 4].map((version) => ({
+export const images: readonly ImageRecipe[] = [1, 2, 3, 4, 10, 11, 12].map((version) => ({
   name: `registry.example.com/shop:${version}`,
   layers: [...debian, program],
-  config: { entrypoint: [`/${PROGRAM}`], env: ["PATH=/usr/lib/postgresql/15/bin:/usr/bin", `VERSION=${version}`] },
+  config: {
+    entrypoint: [`/${PROGRAM}`],
+    cmd: ["start"],
+    env: ["PATH=/usr/lib/postgresql/15/bin:/usr/bin", `VERSION=${version}`],
+  },
 }));
