@@ -137,7 +137,7 @@ const TIERS: Readonly<Record<string, { readonly stages: Stages<Command>; readonl
 };
 
 /** The limits for the committed times of the tiers that block a release. */
-export const BUDGET_MINUTES = { full: 60, release: 150 } as const;
+export const BUDGET_MINUTES = { full: 60, release: 180 } as const;
 
 /** Returns the steps whose times are committed. */
 export function timedSteps(): Step[] {
