@@ -49,3 +49,13 @@ it.each([
 ])("ignores %s", (_, other) => {
   expect(find(other)).toEqual([]);
 });
+
+it("does not compare each mount of a pod's spec with each mount of its processes", () => {
+  const paths = Array.from({ length: 20_000 }, (_, index) => `/data/${index % 1000}`);
+  const containers = [{ image: "postgres:16", volumeMounts: paths.map((mountPath) => ({ name: "data", mountPath })) }];
+  const mounts = paths.slice(0, 1000).map((path) => `/own:${path}`);
+  const processes = [container(inPod(OWN), mounts, postgres("/"))];
+  const before = process.cpuUsage();
+  expect(findSecondServers([{ ...POD, spec: { containers } } as Pod], processes, MACHINE)).toEqual([]);
+  expect(process.cpuUsage(before).user).toBeLessThan(2_000_000);
+});

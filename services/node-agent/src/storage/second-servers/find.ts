@@ -22,7 +22,8 @@ export const isServerProgram = (comm: string): boolean =>
 /** Where the images of databases have their data. Other mounts, such as /backups, may be shared on purpose. */
 const DATA_TARGET = /^\/(?:bitnami|data|meili_data|opt|var\/lib)(?:\/|$)/;
 
-const podOf = ({ cgroup }: Process): string | undefined => /\/pod([0-9a-f-]{36})\//.exec(cgroup)?.[1];
+export const podOf = ({ cgroup }: Pick<Process, "cgroup">): string | undefined =>
+  /\/pod([0-9a-f-]{36})\//.exec(cgroup)?.[1];
 
 /** A way in which a process uses a folder. Two processes with the same key are servers on the same data. */
 interface Use {
@@ -76,11 +77,13 @@ export function findSecondServers(
   const byPod = Map.groupBy(processes, podOf);
   return pods.flatMap(({ metadata: { uid = "" }, spec }) => {
     const own = (byPod.get(uid) ?? []).flatMap((one) => [...workingDirectory(one), ...dataMounts(one, true)]);
+    const others = new Map<string, Process>();
+    for (const { key, target } of own) {
+      const other = others.get(target) ?? users.get(key)?.find(({ process }) => podOf(process) !== uid)?.process;
+      if (other !== undefined) others.set(target, other);
+    }
     return spec.containers.flatMap(databaseMounts).flatMap(({ mountPath, name }) => {
-      const found = own
-        .filter(({ target }) => target === resolve("/", mountPath))
-        .flatMap(({ key }) => users.get(key) ?? [])
-        .find(({ process }) => podOf(process) !== uid)?.process;
+      const found = others.get(resolve("/", mountPath));
       return found === undefined ? [] : { pod: uid, volume: name, pid: found.pid, ...ownerOf(found) };
     });
   });

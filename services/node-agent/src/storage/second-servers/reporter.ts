@@ -1,4 +1,4 @@
-import { readFileSync, readdirSync, readlinkSync } from "node:fs";
+import { closeSync, openSync, readFileSync, readSync, readdirSync, readlinkSync } from "node:fs";
 import { setImmediate } from "node:timers/promises";
 import { NODES, type Node, type Pod, SECOND_SERVERS } from "@trireme/api";
 import { type Clock, ignoringSync, untilNextPeriod } from "@trireme/base";
@@ -6,15 +6,17 @@ import type { ApiClient } from "@trireme/client";
 import { databaseVolumes, formatSecondServers } from "@trireme/contracts";
 import type { Informer } from "@trireme/controller";
 import type { Logger } from "@trireme/telemetry";
-import { type Process, findSecondServers, isServerProgram } from "./find.ts";
+import { type Process, findSecondServers, isServerProgram, podOf } from "./find.ts";
 
 const PERIOD_MS = 10_000;
-/** Bounds the reads of mount tables. Each container needs one or two. */
-const MAX_ENTRIES = 2000;
+/** The bytes of mount tables that are read for each pod, which chooses its mounts and the names of its processes. */
+const POD_BYTES = 64 * 1024;
+/** The same for all other processes together. Each container needs one or two tables of about 5 KiB. */
+const MACHINE_BYTES = 8 * 1024 ** 2;
 /** The number of processes that are read in one turn of the event loop, in about 5 ms. */
 const BATCH = 200;
-/** A process may end at any time, and the kernel may hide it. */
-const UNREADABLE = ["ENOENT", "ESRCH", "EINVAL", "EACCES", "EPERM"] as const;
+/** A process may end at any time, and the kernel may hide it, or refuse the path of its working directory. */
+const UNREADABLE = ["ENOENT", "ESRCH", "EINVAL", "EACCES", "EPERM", "ENAMETOOLONG"] as const;
 
 interface SecondServerReporterOptions {
   readonly node: string;
@@ -25,21 +27,43 @@ interface SecondServerReporterOptions {
   readonly log: Logger;
 }
 
+/** Returns as much of a file as fits into `buffer`. */
+function readStart(path: string, buffer: Buffer): Buffer {
+  const fd = openSync(path, "r");
+  try {
+    for (let length = 0; ;) {
+      const count = readSync(fd, buffer, length, buffer.length - length, null);
+      if (count === 0) return buffer.subarray(0, length);
+      length += count;
+    }
+  } finally {
+    closeSync(fd);
+  }
+}
+
 /** Returns the first process of each mount namespace, and of each server with its working directory. */
-async function readProcesses(): Promise<Process[]> {
+export async function readProcesses(proc = "/proc"): Promise<Process[]> {
   const found = new Map<string, Process>();
-  const pids = readdirSync("/proc")
+  const bytesLeft = new Map<string | undefined, number>([[undefined, MACHINE_BYTES]]);
+  const buffer = Buffer.allocUnsafe(MACHINE_BYTES);
+  const pids = readdirSync(proc)
     .map(Number)
     .filter((pid) => pid > 0);
   for (const [index, pid] of pids.entries()) {
-    if (found.size === MAX_ENTRIES) break;
     if (index % BATCH === 0) await setImmediate();
     ignoringSync(UNREADABLE, () => {
-      const read = (name: string): string => readFileSync(`/proc/${pid}/${name}`, "utf8");
+      const read = (name: string): string => readFileSync(`${proc}/${pid}/${name}`, "utf8");
       const comm = read("comm").trimEnd();
-      const server = isServerProgram(comm) ? { comm, cwd: readlinkSync(`/proc/${pid}/cwd`) } : undefined;
-      const key = JSON.stringify([readlinkSync(`/proc/${pid}/ns/mnt`), server]);
-      if (!found.has(key)) found.set(key, { pid, server, cgroup: read("cgroup"), mountinfo: read("mountinfo") });
+      const server = isServerProgram(comm) ? { comm, cwd: readlinkSync(`${proc}/${pid}/cwd`) } : undefined;
+      const key = JSON.stringify([readlinkSync(`${proc}/${pid}/ns/mnt`), server]);
+      if (found.has(key)) return;
+      const cgroup = read("cgroup");
+      const pod = podOf({ cgroup });
+      const left = bytesLeft.get(pod) ?? POD_BYTES;
+      if (left === 0) return;
+      const table = readStart(`${proc}/${pid}/mountinfo`, buffer.subarray(0, left));
+      bytesLeft.set(pod, left - table.length);
+      found.set(key, { pid, server, cgroup, mountinfo: table.toString() });
     });
   }
   return [...found.values()];
