@@ -41,6 +41,33 @@ it("accepts no extension type other than undefined and the timestamp", () => {
   expect(types.filter((type) => forms(type).some(isAccepted))).toEqual([0x00, 0xff]);
 });
 
+it("needs little memory for maps whose keys are numbers in a string", () => {
+  const program = `const { pack, unpack } = await import("./msgpack.ts");
+    console.log(unpack(pack(JSON.parse('[' + Array(30_000).fill('{"1023":1}') + ']'))).length);`;
+  const args = ["--max-old-space-size=64", "-e", program];
+  expect(execFileSync(process.execPath, args, { cwd: import.meta.dirname, encoding: "utf8" })).toBe("30000\n");
+});
+
+it.each(["", "\ufeff"])("decodes all types of values beside such a key, with the prefix %j", (prefix) => {
+  const sized = [3, 20, 300, 70_000].map((length) => ({
+    text: prefix + "x".repeat(length),
+    list: Array.from({ length }, () => ({})),
+    map: Object.fromEntries(Array.from({ length: length % 1000 }, (_, index) => [`k${index}`, index])),
+  }));
+  const numbers = [-1, -100, -1000, -100_000, 0.1, 2n ** 60n, -(2n ** 60n)];
+  const dates = [0, 1, -1].map((time) => new Date(time));
+  const value = [sized, numbers, dates, null, undefined, true, { 7: { 8: [{ "9a": false }] } }];
+  expect(unpack(pack(value))).toStrictEqual(value);
+  for (const length of [3, 300, 70_000]) {
+    const [bytes] = unpack(pack([Buffer.alloc(length, 0xc1), { 7: prefix }])) as [Uint8Array];
+    expect(Buffer.alloc(length, 0xc1).equals(bytes)).toBe(true);
+  }
+});
+
+it("rejects a key that is no string", () => {
+  expect(() => unpack(Uint8Array.of(0x81, 0xcd, 0x03, 0xff, 0x01))).toThrow("a key is not a string");
+});
+
 it("does not convert a peer's value to a string when it rejects the version", () => {
   const codec = createCodec("sample", () => undefined);
   expect(() => codec.decode(pack({ v: { toString: 1 } }))).toThrow("sample: unsupported version of type object");
