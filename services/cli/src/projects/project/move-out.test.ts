@@ -38,3 +38,20 @@ it.each([
   expect(copies.map(({ data }) => data.source)).toEqual(isCopied ? [source] : []);
   expect(note).toHaveBeenCalledTimes(isCopied ? 0 : 1);
 });
+
+it.each([
+  ["/srv/shop/data", "rw", false],
+  ["/srv/shop/data", "ro", true],
+  ["/srv/shop/data/uploads", "rw", true],
+  ["/srv/shop", "rw", true],
+])("beside %s, mounted %s, data/uploads receives a copy: %s", async (source, mode, isCopied) => {
+  vi.stubEnv("DOCKER_HOST", "ssh://old");
+  const access = { client: { resource: () => ({ list: async () => CLAIMS }) } } as unknown as Access;
+  const mounts = [
+    { type: "bind", source, target: "/other", isWritable: mode === "rw" },
+    { type: "bind", source: "/srv/shop/data/uploads", target: "/mnt", isWritable: true },
+  ];
+  const containers = [{ labels: LABELS, mounts } as unknown as DockerContainer];
+  const { copies } = await planCopies(access, "shop", [WORKLOAD as KubeObject], containers, { note() {} } as never);
+  expect(copies).toHaveLength(isCopied ? 1 : 0);
+});

@@ -2,7 +2,7 @@
 import { basename, join } from "node:path";
 import { type KubeObject, PERSISTENTVOLUMECLAIMS, type PersistentVolumeClaim } from "@trireme/api";
 import { sleep } from "@trireme/base";
-import { type Project, isMovedMount } from "@trireme/compose";
+import { type Project, isMovedMount, isWithin } from "@trireme/compose";
 import {
   IMPORT_STAGING,
   MOVE_STATE,
@@ -201,8 +201,14 @@ export async function planCopies(
 
 /** Whether data is a volume of the project, or its containers can write it. A tenant controls the pods' mounts. */
 function mayReplace({ source }: DockerData, containers: readonly DockerContainer[]): boolean {
+  const holdsProject = (path: string): boolean =>
+    containers.some((one) => `${labelOf(one, "project.working_dir")}/`.startsWith(join(path, "/")));
   // The folder of the project has newer code and compose files than its copy.
-  if (containers.some((one) => `${labelOf(one, "project.working_dir")}/`.startsWith(join(source, "/")))) return false;
+  if (holdsProject(source)) return false;
+  // In a folder that a tenant fills, the path may be a link to anywhere, which Docker would follow.
+  const isAround = ({ isWritable, source: outer }: DockerContainer["mounts"][number]): boolean =>
+    isWritable && outer !== source && isWithin(source, outer) && !holdsProject(outer);
+  if (containers.some(({ mounts }) => mounts.some(isAround))) return false;
   return containers.some(
     (one) =>
       source.startsWith(`${labelOf(one, "project")}_`) ||
