@@ -137,7 +137,8 @@ export * from "./values/cluster-ports.ts";
 export { type FieldError, Problems } from "./values/field-error.ts";
 export { indexRanges } from "./values/index-ranges.ts";
 export { allAt, fieldsOfPath, firstAt, parseJsonPath, valueAt } from "./values/json-path.ts";
-export { type JsonObject, MAX_DEPTH, checkDepth, isObject, jsonEqual } from "./values/json.ts";
+export { type JsonObject, MAX_DEPTH, checkPatch, isObject, jsonEqual } from "./values/json.ts";
+export { NumericMaps } from "./values/numeric-maps.ts";
 export {
   dns1035LabelProblems,
   dnsLabelProblems,

@@ -58,6 +58,8 @@ test("bounds the values and services of a version, but not the JSON in its files
   const many = ['"', ...Array.from({ length: 100_000 }, () => ({}))];
   expect(await read({ many })).toBe("it has more than 200000 values");
   expect(await read({ many: JSON.stringify(many) })).toBeTypeOf("object");
+  const numeric = Array.from({ length: 1001 }, () => ({ 10: "" }));
+  expect(await read({ numeric })).toContain("more than 1000 maps");
   expect(await read({ inactive: Array.from({ length: 2001 }, String) })).toBe("it names too many services");
 });
 

@@ -6,6 +6,7 @@ import {
   type Api,
   type KubeObject,
   MEMBER_KINDS,
+  NumericMaps,
   PROJECTS,
   type Project,
   type ProjectRevision,
@@ -149,6 +150,7 @@ export function checkedVersion(project: string, version: ProjectVersion): Projec
       return "it is malformed";
     if (objects.length > MAX_OBJECTS) return `it has more than ${MAX_OBJECTS} objects`;
     if (inactive.length + declared.length > 2 * MAX_OBJECTS) return "it names too many services";
+    new NumericMaps().addAll(version);
     const twice = [...Map.groupBy(objects, idOf)].find(([, same]) => same.length > 1);
     if (twice !== undefined) return `it has ${twice[0]} twice`;
     return objects.map((object) => objectProblem(project, object)).find(Boolean) ?? version;

@@ -1,4 +1,4 @@
-import { MAX_DEPTH, checkDepth, isObject, jsonEqual } from "@trireme/api";
+import { MAX_DEPTH, NumericMaps, checkPatch, isObject, jsonEqual } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
 
 /** Maximum number of operations in a patch, as in Kubernetes. */
@@ -36,9 +36,10 @@ export function jsonPatch(document: unknown, operations: unknown, { skipsIfTestF
       `a JSON patch may have at most ${MAX_OPERATIONS} operations, got ${operations.length}`,
     );
   }
-  checkDepth(operations);
+  checkPatch(operations);
   const root = { value: structuredClone(document), shifted: 0 };
   let copied = 0;
+  const numericMaps = new NumericMaps();
   for (const [index, raw] of operations.entries()) {
     const operation = readOperation(raw, index);
     const at = new Pointer(root, operation.path, index);
@@ -68,7 +69,9 @@ export function jsonPatch(document: unknown, operations: unknown, { skipsIfTestF
         if (copied > MAX_COPIED) {
           throw new TriremeError("RequestEntityTooLarge", `a JSON patch may copy at most ${MAX_COPIED} bytes`);
         }
-        at.add(structuredClone(value));
+        const copy = structuredClone(value);
+        numericMaps.addAll(copy);
+        at.add(copy);
         break;
       }
       default:

@@ -1,8 +1,8 @@
-import { checkDepth, isObject } from "@trireme/api";
+import { checkPatch, isObject } from "@trireme/api";
 
 /** Applies a JSON merge patch (RFC 7396). Does not modify its inputs. */
 export function jsonMergePatch(target: unknown, patch: unknown): unknown {
-  checkDepth(patch);
+  checkPatch(patch);
   return merge(target, patch);
 }
 

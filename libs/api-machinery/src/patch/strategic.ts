@@ -1,4 +1,4 @@
-import { type Field, type JsonObject, type Message, type Presence, checkDepth, isObject } from "@trireme/api";
+import { type Field, type JsonObject, type Message, type Presence, checkPatch, isObject } from "@trireme/api";
 import { TriremeError, ownValue } from "@trireme/base";
 import { keyElement } from "../apply/field-set.ts";
 import { mergeRepeated } from "./repeated-keys.ts";
@@ -15,7 +15,7 @@ const SET_ORDER = "$setElementOrder/";
  */
 export function strategicMergePatch(schema: Message, original: unknown, patch: unknown): unknown {
   if (!isObject(patch)) throw new TriremeError("BadRequest", "a strategic merge patch must be an object");
-  checkDepth(patch);
+  checkPatch(patch);
   return mergeObject(schema, isObject(original) ? original : {}, patch);
 }
 

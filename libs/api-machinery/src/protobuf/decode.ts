@@ -2,6 +2,7 @@ import {
   type KubeObject,
   MAX_ELEMENTS,
   type Message,
+  NumericMaps,
   type Scalar,
   formatTime,
   list,
@@ -43,14 +44,15 @@ export function decodeProtobuf(body: Uint8Array): KubeObject {
   }
   const raw = unknown.get(2);
   if (raw === undefined) throw new TriremeError("BadRequest", "the protobuf body contains no object");
-  const object = decodeMessage(message, bytesOf(raw), { depth: 0, seen: { messages: 0 } });
+  const seen = { messages: 0, numericMaps: new NumericMaps() };
+  const object = decodeMessage(message, bytesOf(raw), { depth: 0, seen });
   return { ...object, apiVersion, kind } as unknown as KubeObject;
 }
 
 /** State for enforcing decoder limits: the current nesting depth and the number of messages decoded so far. */
 interface Nesting {
   readonly depth: number;
-  readonly seen: { messages: number };
+  readonly seen: { messages: number; readonly numericMaps: NumericMaps };
 }
 
 function decodeMessage(message: Message, bytes: Uint8Array, above: Nesting): Record<string, unknown> {
@@ -81,6 +83,7 @@ function decodeMessage(message: Message, bytes: Uint8Array, above: Nesting): Rec
     } else if (shape === "map") {
       const map = (result[name] ??= {}) as Record<string, unknown>;
       const [key, value] = decodeEntry(of, bytesOf(read.value), within);
+      seen.numericMaps.add(map, key);
       Object.defineProperty(map, key, { value, enumerable: true, configurable: true, writable: true });
     } else {
       const value = decodeValue(of, read.value, within);

@@ -1,5 +1,6 @@
 import { TriremeError, exactNumber, ownValue } from "@trireme/base";
 import { isObject } from "../values/json.ts";
+import { NumericMaps } from "../values/numeric-maps.ts";
 import { shorten } from "../values/shorten.ts";
 import { closest } from "../values/suggest.ts";
 import type { Field, Message, Presence } from "./message.ts";
@@ -56,6 +57,7 @@ export function decodeStrict<T extends KubeObject>(
     throw new TriremeError("BadRequest", `the body must be a ${schema.name} object, got ${describeValue(value)}`);
   }
   checkKind(schema, value);
+  new NumericMaps().addAll(value);
   const decoder = new Decoder(repeated);
   const isCustom = "custom" in of && of.custom !== undefined;
   const object = isCustom ? decoder.custom(of, value) : decoder.message(schema, value, "", 0);

@@ -1,4 +1,5 @@
 import { TriremeError } from "@trireme/base";
+import { NumericMaps } from "./numeric-maps.ts";
 
 export type JsonObject = Record<string, unknown>;
 
@@ -9,8 +10,9 @@ export function isObject(value: unknown): value is JsonObject {
   return typeof value === "object" && value !== null && !Array.isArray(value);
 }
 
-/** Throws BadRequest if a value is nested too deeply. */
-export function checkDepth(value: unknown): void {
+/** Throws if a patch is nested too deeply, or has too many {@link NumericMaps}. */
+export function checkPatch(value: unknown): void {
+  new NumericMaps().addAll(value);
   // Iterative, since the JSON parser accepts nesting that would exhaust the stack.
   let level: unknown[] = [value];
   for (let depth = 0; level.length > 0; depth++) {
