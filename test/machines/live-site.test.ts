@@ -35,6 +35,7 @@ const visit = (port = 8000): Promise<string> =>
 const serves = (version: number) => async () => expect(await visit()).toContain(`version ${version},`);
 const hasRelease = (name: string) => async () => expect(await ledger.read("release")).toBe(name);
 const dockerServices = (): Promise<string> => server.ok("docker ps --format '{{.Names}}' | sort");
+const copyFromServer = (options = ""): Promise<string> => spare.ok(`rsync -a ${options} old:shop/ shop`);
 
 /** A colleague's computer, or that of a CI job. It has a copy of the project's files, and none of its data. */
 const laptop: Shell = (script) =>
@@ -205,11 +206,11 @@ it("rolls back", async () => {
 });
 
 it("undoes a removal, and an earlier command", async () => {
-  await sh("tri create configmap mistake -n shop");
+  await sh("echo x | tri secret set mistake");
   const id = /^(\w+) .*mistake/m.exec(await sh("tri history"))![1]!;
   await sh("tri down --volumes");
   await follow("undo", { only: ["Undo a command"], replace: { "4711c": id } });
-  expect(await sh("tri get configmaps -n shop")).not.toContain("mistake");
+  expect(await sh("tri secret list")).not.toContain("mistake");
 });
 
 it("finds out why a release fails", async () => {
@@ -288,7 +289,11 @@ it("restores the cluster on a new machine", async () => {
   );
   const shell = terminalOf(lab, spare);
   await outputOf(shell, "cat >key.txt", recoveryKey);
-  await follow("backups", { only: ["After the loss of the cluster"] }, shell);
+  // Since the guide to staging, the code is mounted with `:ro`.
+  const replace = { "key.txt": "key.txt # exits with 1" };
+  expect(await follow("backups", { only: ["After the loss of the cluster"], replace }, shell)).toContain("extensions");
+  await copyFromServer("--exclude data --exclude uploads");
+  await follow("backups", { only: ["Bind mounts on the new machine"] }, shell);
   const rows = await eventually("the restored site", () =>
     lab.ok(`curl -fsS -m 20 --noproxy '*' 'http://${spare.address}:8000/cgi-bin/extensions/ledger?rows'`),
   );
@@ -298,12 +303,8 @@ it("restores the cluster on a new machine", async () => {
 });
 
 it("moves the project from Docker to that machine", async () => {
-  await spare.ok("umask 077; cat >.ssh/id_ed25519", { input: readFileSync(lab.sshKey, "utf8") });
-  await spare.ok(
-    `set -e; apt-get install -y docker-cli rsync; echo ${server.address} old >>/etc/hosts
-    ssh-keyscan -t ed25519 old >>.ssh/known_hosts; rsync -a old:shop/ shop`,
-    SLOW,
-  );
+  await spare.ok("apt-get install -y docker-cli", SLOW);
+  await copyFromServer();
   await follow("from-compose", { only: ["Move to another machine"] }, terminalOf(lab, spare));
   expect(await dockerServices()).toBe("");
   site = spare;

@@ -63,7 +63,7 @@ export function terminalOf(lab: Lab, machine: TestMachine): Shell {
     [/\/ # $/, "exit"],
   ];
   return (script, input = "") => {
-    const session = `set -e; ${UNTIL_CTRL_C}; mkdir -p shop; cd shop\n${script}`;
+    const session = `set -e; export COMPOSE_ANSI=never; ${UNTIL_CTRL_C}; mkdir -p shop; cd shop\n${script}`;
     if (input !== "") return machine.run(session, { input });
     return typeOn(`${lab.dir}/laptop/bin/ssh`, machine.address, session, answers);
   };
@@ -96,12 +96,14 @@ async function startProviders(lab: Lab, server: TestMachine): Promise<string> {
   return directory;
 }
 
-/** Lets Docker serve the shop on `server`. `spare` stays bare. Returns the URL of the ACME issuer. */
+/** Lets Docker serve the shop on `server`. `spare` only gets a login there. Returns the URL of the ACME issuer. */
 export async function serveWithDocker(lab: Lab, server: TestMachine, spare: TestMachine): Promise<string> {
   prepareLaptop(lab, server);
   await lab.startRegistry([await buildPostgresImages(), await buildShopImages()], [server, spare]);
   const directory = await startProviders(lab, server);
   await server.ok(`echo ${server.address} ${HOST} staging.${HOST} shop-trial.${HOST} >>/etc/hosts`);
+  await spare.ok(`echo ${server.address} old >>/etc/hosts; ssh-keyscan -t ed25519 old >>.ssh/known_hosts`);
+  await spare.ok("umask 077; cat >.ssh/id_ed25519", { input: readFileSync(lab.sshKey, "utf8") });
   await server.ok("mkdir -p shop/extensions; cat >shop/compose.yaml", { input: COMPOSE });
   await server.ok("install /dev/stdin shop/extensions/ledger", {
     input: readFileSync(join(import.meta.dirname, "ledger.sh"), "utf8"),
