@@ -1,5 +1,5 @@
 /** The changes to `status.revisions`: a log of releases, in which a rollback repeats the number of its target. Pure. */
-import { type KubeObject, type Project, type ProjectRevision, formatTime } from "@trireme/api";
+import { type KubeObject, type Project, type ProjectRevision, controllerOf, formatTime } from "@trireme/api";
 import {
   MAX_RECORDED_TASKS,
   type ServiceState,
@@ -75,7 +75,9 @@ interface Observed {
 }
 
 /** Records the completions among the workloads of the current revision. One that runs again is no longer a task. */
-export function withCompletions(history: History, services: readonly Observed[]): ProjectRevision[] {
+export function withCompletions(history: History, workloads: readonly Observed[]): ProjectRevision[] {
+  // The runs of a schedule have the labels of the project, but belong to no revision.
+  const services = workloads.filter(({ workload }) => controllerOf(workload) === undefined);
   const namesOf = (matches: (state: ServiceState) => boolean): string[] =>
     services.flatMap(({ state, workload }) => (matches(state) ? workload.metadata.name : []));
   const running = namesOf(isRunning);
