@@ -1,6 +1,6 @@
 import { randomUUID } from "node:crypto";
 import { chmodSync, statSync, writeFileSync } from "node:fs";
-import type { ProjectSpec } from "@trireme/api";
+import { type ProjectSpec, podImages, podSpecOf } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
 import { isApplied } from "@trireme/compose";
 import { MOVE_STATE, PATRONI_IMAGE } from "@trireme/contracts";
@@ -160,7 +160,9 @@ export async function deploy(access: Access, desired: DesiredState, options: Dep
   const { client } = access;
   const { progress, timeoutMs } = options;
   const { changes, plan } = await timed(progress, "plan", () => planDeploy(access, desired, options));
-  const hasStandbys = changes.some(({ manifest }) => JSON.stringify(manifest.object).includes(PATRONI_IMAGE));
+  const hasStandbys = changes.some(({ manifest }) =>
+    podImages({ spec: podSpecOf(manifest.object) }).includes(PATRONI_IMAGE),
+  );
   // Other clusters have the kit of their release.
   if (hasStandbys && localClusterOf(access) !== undefined) ensureBuilt("patroni");
   await using lock = plan && (await lockIfMoving(client, plan, changes, desired, progress));
