@@ -10,8 +10,13 @@ const USED_EXTENSIONS = new Set([0x00, 0xff]);
 export function scan(bytes: Buffer): { hasNumericKey: boolean } {
   let position = 0;
   let hasNumericKey = false;
-  const read = (size: number): number => bytes.readUIntBE((position += size) - size, size);
-  const skip = (length: number): void => void (position += length);
+  const skip = (length: number): void => {
+    position += length;
+  };
+  const read = (size: number): number => {
+    skip(size);
+    return bytes.readUIntBE(position - size, size);
+  };
   /** Returns undefined for the token of another type. */
   const stringLength = (token: number): number | undefined => {
     if (token >= 0xa0 && token <= 0xbf) return token - 0xa0;
