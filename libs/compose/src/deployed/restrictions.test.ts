@@ -2,7 +2,7 @@
  * Goal: a release that removes a restriction is found, and a rollback keeps it. Method: convert two files, and compare
  * their objects. The routes of a rollback are planned as the ingress proxy does.
  */
-import type { Ingress, KubeObject, Service } from "@trireme/api";
+import { type Ingress, type KubeObject, type Service, UNRESTRICTED } from "@trireme/api";
 import { COMPOSE_MANAGER, NAME_LABEL, NGINX_PREFIX, planIngresses } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { projectOf } from "../../testing/project.ts";
@@ -164,6 +164,34 @@ it("finds an expression and a default backend that open a route", () => {
   const fallback = ingress({ defaultBackend: backend });
   expect(restrictionProblems([before, fallback], [before, fallback])).toEqual([]);
   expect(restrictionProblems([before, fallback], [fallback])).toHaveLength(1);
+});
+
+const series = <T>(length: number, one: (index: number) => T): T[] => Array.from({ length }, (_, index) => one(index));
+const PASSWORD = { [`${NGINX_PREFIX}auth-secret`]: "users" };
+
+function manifest(annotations: object, texts: string[], hosts = ["a.test"]): Ingress[] {
+  const paths = texts.map((path) => ({ path, pathType: "Prefix", backend: {} }));
+  const rules = hosts.map((host) => ({ host, http: { paths } }));
+  return [{ kind: "Ingress", metadata: { name: "web", annotations }, spec: { rules } } as Ingress];
+}
+
+const usualPaths = series(1000, (index) => `/api/v1/things/${index}`);
+const longPaths = series(500, (index) => `/${"a".repeat(1000)}${index}`);
+const manyHosts = series(3000, (index) => `h${index}.test`);
+const manyAnnotations = Object.fromEntries(series(20_000, (index) => [`k${index}`, ""]));
+
+it.each([
+  ["long paths", manifest(PASSWORD, longPaths)],
+  ["many annotations", manifest(manyAnnotations, usualPaths.slice(0, 100))],
+  ["many hosts that lose a password", manifest({}, ["/"], manyHosts)],
+])("refuses to compare a tenant's %s, which would block the controller", (_, after) => {
+  expect(() => restrictionProblems(manifest(PASSWORD, ["/"], [""]), after)).toThrow("too many routes");
+});
+
+it("compares 1,000 usual paths, and reads a long annotation in linear time", () => {
+  expect(restrictionProblems(manifest(PASSWORD, usualPaths), manifest(PASSWORD, usualPaths))).toEqual([]);
+  const after = manifest({ [UNRESTRICTED]: `${" ".repeat(250_000)}allow_list , password` }, ["/"]);
+  expect(restrictionProblems(manifest(PASSWORD, ["/"]), after)).toEqual([]);
 });
 
 it("keeps the users of a password in a rollback, although its target says none", () => {

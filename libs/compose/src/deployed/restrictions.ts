@@ -29,9 +29,10 @@ const addressOf = ({ host, path }: Opening): string => `${host || "*"}${path}`;
  * project. Throws Invalid if there are too many routes.
  */
 export function restrictionProblems(before: readonly KubeObject[], after: readonly KubeObject[]): ProjectProblem[] {
+  const waived = new Map(ingressesOf(after).map((one) => [one, waivedRestrictions(one)]));
   const problems = openings(oldestFirst(before), oldestFirst(after)).flatMap((opening) => {
     const { ingress, item } = opening.after;
-    const lost = opening.lost.filter((kind) => !waivedRestrictions(ingress).includes(kind));
+    const lost = opening.lost.filter((kind) => !waived.get(ingress)!.includes(kind));
     return lost.map((kind): ProjectProblem => {
       const consent = isFromManifest(ingress)
         ? `give the Ingress ${ingress.metadata.name} the annotation \`${UNRESTRICTED}: ${opening.lost.join()}\``
@@ -91,9 +92,10 @@ export function withKeptRestrictions(
       !others.some(({ kind, metadata }) => kind === "Secret" && metadata.name === object.metadata.name),
   );
   // Restrictions are applied before the open routes that contain their paths.
-  const isOpen = ({ metadata }: Ingress): number => Number(restrictionsOf(metadata.annotations).length === 0);
-  const ordered = ingresses.toSorted((a, b) => isOpen(a) - isOpen(b));
-  return { ...target, objects: [...others, ...secrets.map(copyOfSecret), ...ordered] };
+  const { closed = [], open = [] } = Object.groupBy(ingresses, ({ metadata }) =>
+    restrictionsOf(metadata.annotations).length > 0 ? "closed" : "open",
+  );
+  return { ...target, objects: [...others, ...secrets.map(copyOfSecret), ...closed, ...open] };
 }
 
 /** Returns a name for a part of an Ingress, and adds it to `names`. */

@@ -21,6 +21,8 @@ interface Rule {
   readonly type: "exact" | "prefix" | "partial" | "regex" | "default";
   /** All paths that it matches start with this text. */
   readonly path: string;
+  /** The steps that it takes to copy its annotations. */
+  readonly weight: number;
 }
 
 /** Some requests that `before` restricts, and that `after` serves without that restriction. */
@@ -34,8 +36,11 @@ export interface Opening {
 
 /** Stands for the rest of a path that no rule names. */
 const REST = "\0";
-/** Bounds the time for a project's routes, which a tenant chooses. It suffices for 2,000 paths of one host. */
-const MAX_COMPARISONS = 20_000_000;
+/** Bounds the time for a project's routes, which a tenant chooses. It suffices for 1,000 usual paths of one host. */
+const MAX_STEPS = 200_000_000;
+/** A comparison of two paths takes a further step for each character. */
+const STEPS = { comparison: 16, annotation: 400 };
+const MAX_OPENINGS = 2000;
 
 const kindsOf = ({ authSecret, authUrl, sources }: IngressOptions): Restriction[] =>
   RESTRICTIONS.filter((kind) => (kind === "password" ? (authSecret ?? authUrl) : sources) !== undefined);
@@ -44,17 +49,25 @@ export const restrictionsOf = (annotations: Annotations | undefined): Restrictio
   kindsOf(parseIngressOptions(annotations).options);
 
 export const waivedRestrictions = ({ metadata }: Ingress): Restriction[] =>
-  RESTRICTIONS.filter((kind) => metadata.annotations?.[UNRESTRICTED]?.split(/\s*,\s*/).includes(kind));
+  RESTRICTIONS.filter((kind) => metadata.annotations?.[UNRESTRICTED]?.split(",").some((one) => one.trim() === kind));
+
+const sum = (numbers: readonly number[]): number => numbers.reduce((a, b) => a + b, 0);
+
+function tooMany(): never {
+  throw new TriremeError("Invalid", "the project has too many routes to compare their restrictions; divide it");
+}
 
 const withoutSlash = (path: string): string => path.replace(/\/$/, "");
 
 function rulesOf(ingress: Ingress): Rule[] {
   const { options } = parseIngressOptions(ingress.metadata.annotations);
   const { defaultBackend, rules = [] } = ingress.spec ?? {};
+  const annotations = Object.entries(ingress.metadata.annotations ?? {});
+  const weight = sum(annotations.map(([key, text]) => STEPS.annotation + key.length + text.length));
   const own = rules.flatMap(({ host = "", http }) =>
     (http?.paths ?? []).map((item): Rule => {
       const literal = parseLiteralPath(item, options);
-      const rule = { ingress, options, host, item };
+      const rule = { ingress, options, host, item, weight };
       if (typeof literal !== "object") return { ...rule, type: "regex", path: literalStartOf(item.path ?? "") };
       if (literal.isExact) return { ...rule, type: "exact", path: literal.path };
       if (options.hasPartialPaths) return { ...rule, type: "partial", path: literal.path };
@@ -63,8 +76,9 @@ function rulesOf(ingress: Ingress): Rule[] {
   );
   if (defaultBackend === undefined) return own;
   const item: HTTPIngressPath = { path: "/", pathType: "Prefix", backend: defaultBackend };
+  const fallback = { ingress, options, item, weight, type: "default", path: "" } as const;
   const hosts = rules.length === 0 ? [""] : rules.map(({ host = "" }) => host);
-  return [...own, ...hosts.map((host): Rule => ({ ingress, options, host, item, type: "default", path: "" }))];
+  return [...own, ...hosts.map((host): Rule => ({ ...fallback, host }))];
 }
 
 /** Of two rules that match a request, the one with the higher rank gets it. */
@@ -91,7 +105,7 @@ function samplesOf({ path, type }: Rule): string[] {
 function matches({ item, path, type }: Rule, sample: string, source: Rule): boolean {
   if (type === "regex") return item.path === source.item.path;
   if (type === "exact") return sample === path;
-  return type === "partial" ? sample.startsWith(path) : `${sample}/`.startsWith(`${path}/`);
+  return (type === "partial" || (sample[path.length] ?? "/") === "/") && sample.startsWith(path);
 }
 
 /**
@@ -102,14 +116,16 @@ export function openings(before: readonly Ingress[], after: readonly Ingress[]):
   const old = Map.groupBy(before.flatMap(rulesOf), ({ host }) => host);
   const next = Map.groupBy(after.flatMap(rulesOf), ({ host }) => host);
   if (![...old.values()].flat().some(({ options }) => kindsOf(options).length > 0)) return [];
-  let comparisons = 0;
+  let steps = 0;
+  let count = 0;
   return [...new Set([...old.keys(), ...next.keys()])].flatMap((host) => {
     const oldRules = rulesFor(old, host);
     const nextRules = rulesFor(next, host);
     const all = [...oldRules, ...nextRules];
-    comparisons += all.length ** 2;
-    if (comparisons > MAX_COMPARISONS)
-      throw new TriremeError("Invalid", "the project has too many routes to compare their restrictions; divide it");
+    // Each rule is compared with all others, and a rollback may give it the annotations of any other.
+    const heaviest = all.reduce((most, { weight }) => Math.max(most, weight), 0);
+    steps += all.length * (heaviest + sum(all.map(({ item }) => STEPS.comparison + (item.path?.length ?? 0))));
+    if (steps > MAX_STEPS) tooMany();
     const found = all.flatMap((source) =>
       samplesOf(source).flatMap((sample): Opening[] => {
         const was = oldRules.find((rule) => matches(rule, sample, source));
@@ -120,9 +136,11 @@ export function openings(before: readonly Ingress[], after: readonly Ingress[]):
         return lost.length === 0 ? [] : [{ host, path: path || "/", lost, before: was, after: is }];
       }),
     );
-    return [...Map.groupBy(found, (one) => one.after).values()].flatMap((same) => [
+    const distinct = [...Map.groupBy(found, (one) => one.after).values()].flatMap((same) => [
       ...new Map(same.map((one) => [one.before, one])).values(),
     ]);
+    count += distinct.length;
+    return count > MAX_OPENINGS ? tooMany() : distinct;
   });
 }
 
