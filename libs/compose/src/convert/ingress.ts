@@ -4,13 +4,11 @@ import { checksum, sortedByKey } from "../names.ts";
 import type { Context } from "./context.ts";
 import { awaitedConditions } from "./dependencies.ts";
 import { containerPorts } from "./ports.ts";
-import { caddyRoutes } from "./proxies/caddy.ts";
 import type { Proxy } from "./proxies/detect.ts";
-import { nginxProxyRoutes } from "./proxies/nginx-proxy.ts";
 import { ownRoutes, waivedBy, withoutReplaced } from "./proxies/own.ts";
 import { keyOf, resolveRoutes } from "./proxies/resolve.ts";
 import { type Route, coversPath, isRedirect, protectionOf, withoutSlash } from "./proxies/route.ts";
-import { traefikRoutes } from "./proxies/traefik.ts";
+import { proxyRoutes } from "./proxies/sources.ts";
 
 type ServedRoute = Route & { readonly backend: NonNullable<Route["backend"]> };
 
@@ -21,7 +19,7 @@ export const TLS_ACME = "kubernetes.io/tls-acme";
 /** Adds the Ingresses for `x-trireme.host` and for the settings of reverse proxies. */
 export function addIngresses(context: Context, proxies: readonly Proxy[]): void {
   const services = [...context.services.values()];
-  const converted = [traefikRoutes, nginxProxyRoutes, caddyRoutes].flatMap((routesOf) => routesOf(context, proxies));
+  const converted = proxyRoutes(context, proxies);
   const resolved = resolveRoutes([
     ...services.flatMap((one) => ownRoutes(context, one)),
     ...withoutReplaced(converted),

@@ -22,6 +22,7 @@ import {
   compressed,
   coversPath,
   isRedirect,
+  protectionOf,
   refuse,
   stripPrefixes,
   withHeaders,
@@ -56,9 +57,10 @@ export function caddyRoutes(context: Context, proxies: readonly Proxy[]): Route[
   const addresses = all.flatMap(({ isRead, words }) => (isRead ? addressesOf(words) : []));
   const blocks = all.filter(({ isRead, words }) => isRead || addressesOf(words).some((one) => addresses.includes(one)));
   const expand = (directives: readonly Directive[]): Directive[] =>
-    directives.flatMap(
-      (one) => (one.name === "import" && blocks.find(({ words }) => words[0] === `(${one.words[0]})`)?.block) || one,
-    );
+    directives.flatMap((one) => {
+      const snippets = one.name === "import" ? blocks.filter(({ words }) => words[0] === `(${one.words[0]})`) : [];
+      return snippets.length > 0 ? snippets.flatMap(({ block }) => block) : one;
+    });
   // Blocks without an address are global options, and blocks with parentheses are snippets.
   const sites = blocks.flatMap(({ at, block, note, service, words }) =>
     words
@@ -92,7 +94,15 @@ export function caddyRoutes(context: Context, proxies: readonly Proxy[]): Route[
     if (words.length === 0) checkGlobalOptions(block, "");
   // The blocks of several services for one address form one site.
   return [...Map.groupBy(sites, ({ root }) => `${root.scheme} ${root.host}`).values()].flatMap((parts) => {
-    const routes = parts.flatMap(({ block, root, service }) => handlersOf(root, block, service));
+    const handlers = parts.flatMap(({ block, root, service }) =>
+      block.flatMap((one) => handlersOf(root, [one], service).map((route) => ({ name: one.name, route }))),
+    );
+    const routes = handlers.map(({ route }) => route);
+    // In Caddy, blocks precede a reverse_proxy beside them, even if its path is longer.
+    for (const { name, route } of handlers) {
+      if (name === "reverse_proxy" && routes.some((one) => protectionOf(one) !== "" && coversPath(one, route)))
+        refuse(route.origin, `a block with basic_auth gets the requests for ${route.path}`, "use handle for each path");
+    }
     return applyDirectives(
       routes,
       parts.flatMap(({ block }) => block),

@@ -110,6 +110,12 @@ export function findProxies(project: Project): Map<string, Kind> {
   return found;
 }
 
+/** Returns the key `profiles` of a proxy that the file has, but that is not active. */
+export function inactiveProxy(project: Project, kind: Kind): Value | undefined {
+  const inactive = project.root.entries("services").filter(([key]) => !project.services.has(key));
+  return inactive.find(([, source]) => kindOf(project, source) === kind)?.[1].get("profiles");
+}
+
 /** Returns why each service is left out, by key. */
 export function leftOutServices(project: Project): Map<string, string> {
   return new Map([...findProxies(project)].map(([key, kind]) => [key, ownValue(REPLACED, kind) ?? REPLACED_PROXY]));

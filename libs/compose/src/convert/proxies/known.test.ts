@@ -90,6 +90,8 @@ describe.each(["traefik", "caddy", "nginx"] as const)("the container of %s", (ki
     ],
     ["an image that is built", { proxy: { build: "." } }, "cannot be read"],
     ["the volumes of another service", { proxy: { volumes_from: ["web"] } }, "these volumes"],
+    ["a profile that is not active", { proxy: { profiles: ["prod"] } }, "its profile is not active"],
+    ["no port for its routes", { proxy: { ports: ["2019:2019"] } }, "would be open to everyone"],
     ["a script", { proxy: { entrypoint: "/start.sh" } }, "may restrict access"],
   ])("stops with %s", (_, change, message) => expect(() => served(kind, change)).toThrow(message));
 
@@ -210,7 +212,20 @@ describe("Traefik", () => {
       },
       "look private",
     ],
+    [{ proxy: { ports: ["80:80"] }, labels: [`${ROUTER}.tls=true`] }, "look private"],
   ])("stops, case %#", (change, message) => expect(() => served("traefik", change)).toThrow(message));
+
+  it.each([
+    ["/admin", "redirectscheme.scheme=https"],
+    ["/admin/", `basicauth.users=${USER}`],
+  ])("stops if the excluded /admin has only a router for %s with %s", (path, option) => {
+    const labels = [
+      "traefik.http.routers.b.rule=Host(`a.test`) && !PathPrefix(`/admin`)",
+      `${ROUTER}.rule=Host(\`a.test\`) && PathPrefix(\`${path}\`)`,
+      ...middleware(option).labels!,
+    ];
+    expect(() => served("traefik", { web: { labels } })).toThrow("excludes /admin");
+  });
 });
 
 describe("caddy-docker-proxy", () => {
@@ -226,12 +241,23 @@ describe("caddy-docker-proxy", () => {
     [{ proxy: { labels: ["caddy.default_bind=100.64.0.1"] } }, "global option default_bind"],
     [{ proxy: { labels: ["caddy.servers.listener_wrappers.future="] } }, "servers.listener_wrappers"],
     [{ proxy: { environment: ["CADDY_DOCKER_LABEL_PREFIX=public"] } }, "label-prefix"],
+    [{ proxy: { ports: ["80:80"] } }, "does not publish its port 443"],
+    [
+      { labels: ["caddy.route.reverse_proxy={{upstreams}}", `caddy.route.basic_auth.${USER.replace(":", "=")}`] },
+      "a block with basic_auth gets the requests",
+    ],
     [file("/etc/caddy/Caddyfile", ""), "would be lost"],
     [{ labels: ["caddy.tls.import=mutual"] }, "directive tls"],
     [{ labels: ["caddy.reverse_proxy.method=GET"] }, "method of reverse_proxy"],
     [{ labels: ["caddy.reverse_proxy.header_up=-X-User"] }, "header_up of reverse_proxy"],
     [{ labels: ["caddy.redir=/admin* https://{host} x/"] }, "this redirect"],
   ])("stops with %j", (change, message) => expect(() => served("caddy", change)).toThrow(message));
+
+  it("imports all parts of a snippet", () => {
+    const labels = ["caddy.import=s", "caddy_1=(s)", "caddy_1.encode=gzip"];
+    const proxy = { labels: ["caddy=(s)", `caddy.basic_auth.${USER.replace(":", "=")}`] };
+    expect(served("caddy", { labels, proxy })).toEqual(["password"]);
+  });
 });
 
 describe("nginx-proxy", () => {
@@ -243,6 +269,7 @@ describe("nginx-proxy", () => {
     file("/etc/nginx/conf.d/a.conf", "proxy_read_timeout 300; server_tokens off; access_log off;"),
     { mounts: ["data:/etc/nginx/certs", "./html:/usr/share/nginx/html"] },
     { proxy: { environment: ["DEFAULT_HOST=a.test", "ENABLE_IPV6=true", "LOG_JSON=true", "HTTP_PORT=80"] } },
+    { proxy: { environment: ["HTTP_PORT=8080"], ports: ["80:8080"] } },
     { labels: ["com.github.nginx-proxy.nginx-proxy.keepalive=auto"] },
   ])("serves the route with %j", (change) => expect(served("nginx", change)).toEqual(["open"]));
 
@@ -261,6 +288,26 @@ describe("nginx-proxy", () => {
     [{ web: { environment: ["VIRTUAL_HOST=a.test", "EXTERNAL_HTTP_PORT=81"] } }, "a port of its own"],
     [{ labels: ["com.github.nginx-proxy.nginx-proxy.ssl_verify_client=on"] }, "ssl_verify_client"],
   ])("stops with %j", (change, message) => expect(() => served("nginx", change)).toThrow(message));
+});
+
+describe("the settings for another proxy", () => {
+  const caddy = [...ORDINARY.caddy.labels, `caddy.basic_auth.${USER.replace(":", "=")}`];
+  const traefik = [...ORDINARY.traefik.labels, ...middleware(`basicauth.users=${USER}`).labels!];
+  const environment = ["VIRTUAL_HOST=pi.hole"];
+
+  it("give no route beside the project's own proxy", () => {
+    expect(served("traefik", { web: { environment, labels: [] } })).toEqual([]);
+    const htpasswd = file("/etc/nginx/htpasswd/a.test", USER);
+    expect(served("nginx", { ...htpasswd, labels: ORDINARY.traefik.labels })).toEqual(["password"]);
+  });
+
+  it.each<Keys>([
+    { labels: traefik, environment },
+    { labels: [...traefik, ...ORDINARY.caddy.labels] },
+    { labels: [...caddy, ...ORDINARY.traefik.labels, `${ROUTER}.tls=true`] },
+  ])("bypass no password if the proxy belongs to another project, case %#", (web) => {
+    expect(served("traefik", { top: { services: { web: { image: "app", ...web } } } })).toEqual(["password"]);
+  });
 });
 
 describe("x-trireme.host on a service with a restricted route", () => {

@@ -450,7 +450,7 @@ describe("the proxy's service", () => {
 describe("nginx-proxy", () => {
   const proxy = {
     image: "nginxproxy/nginx-proxy",
-    ports: ["80:80"],
+    ports: ["80:80", "443:443"],
     volumes: [
       "/var/run/docker.sock:/tmp/docker.sock",
       "./nginx/htpasswd:/etc/nginx/htpasswd",
@@ -500,7 +500,7 @@ describe("nginx-proxy", () => {
 describe("caddy-docker-proxy", () => {
   const proxy = {
     image: "lucaslorentz/caddy-docker-proxy:ci-alpine",
-    ports: ["80:80"],
+    ports: ["80:80", "443:443"],
     volumes: [SOCKET],
     labels: ["caddy.email=a@a.test"],
   };

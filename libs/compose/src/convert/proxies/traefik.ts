@@ -102,7 +102,8 @@ class Traefik {
       return this.routesOf(router, hasTwin, (match) => excluded.push([match, router.origin]));
     });
     for (const [match, { at, name }] of excluded) {
-      if (routes.some((route) => keyOf(route) === keyOf(match) && route.origin.name !== name)) continue;
+      const others = routes.filter((route) => route.origin.name !== name && (route.backend ?? isRedirect(route)));
+      if (others.some((route) => keyOf(route) === keyOf(match) && coversPath(route, match))) continue;
       at.fail(
         `${name} excludes ${match.path}, which an Ingress cannot do`,
         `add a router for ${match.path}, or remove the negation`,
@@ -222,6 +223,8 @@ class Traefik {
       const isPublic = port && this.proxy?.ports ? this.proxy.ports.has(Number(port)) : !PRIVATE_NAME.test(name);
       // An entry point such as `internal:8443` is usually closed by a firewall.
       if (!isPublic || (PRIVATE_NAME.test(name) && port !== "80" && port !== "443")) return [];
+      // Visitors reach a router with TLS at its other entry points, which may be private.
+      if (hasTls && port === "80" && names.length > 1) return [];
       if (hasTls || defined.has(`${name}.http.tls`)) return [["https", name]];
       if (port !== "443" && !SECURE_NAME.test(name.replace("insecure", ""))) return [["http", name]];
       return given.length > 0 || defined.names.some((one) => this.redirects(one)) || names.length === 1
