@@ -212,6 +212,7 @@ describe("Traefik", () => {
       },
       "look private",
     ],
+    [{ proxy: { ports: ["8080:8080"], command: ["--providers.docker"] } }, "look private"],
     [{ proxy: { ports: ["80:80"] }, labels: [`${ROUTER}.tls=true`] }, "look private"],
   ])("stops, case %#", (change, message) => expect(() => served("traefik", change)).toThrow(message));
 

@@ -218,7 +218,9 @@ class Traefik {
     const names = [given, defaults, defined.names].find(({ length }) => length > 0) ?? [""];
     const hasTls = options.has("tls");
     return names.flatMap((name): [Route["scheme"], string][] => {
-      const port = PUBLIC_ADDRESS.exec(defined.text(`${name}.address`) ?? "")?.[1];
+      // Without entry points, Traefik listens on port 80.
+      const address = name === "" ? ":80" : defined.text(`${name}.address`);
+      const port = PUBLIC_ADDRESS.exec(address ?? "")?.[1];
       if (port === undefined && defined.names.some((one) => defined.has(`${one}.address`))) return [];
       const isPublic = port && this.proxy?.ports ? this.proxy.ports.has(Number(port)) : !PRIVATE_NAME.test(name);
       // An entry point such as `internal:8443` is usually closed by a firewall.
