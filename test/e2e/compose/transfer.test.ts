@@ -141,7 +141,7 @@ it("an import replaces data only on request, and only with a complete source", a
 });
 
 it("the first apply stops no container unasked, repeats an interrupted copy, and brings all data", async () => {
-  expect(await tri("apply")).toMatchObject({ code: 2, stderr: expect.stringContaining("confirm with --yes") });
+  expect(await tri("apply")).toMatchObject({ code: 2, stderr: expect.stringContaining("is running under Docker") });
   expect((await getJson("deployments,statefulsets", "-n", NS)).items).toEqual([]);
   setContainer(false);
 

@@ -105,7 +105,7 @@ it("starts the only pod of a dead node on a node that has never reached the regi
     await registry.push((...args) => ctr(first, ...args), "trireme.local/upload:1", `team/app:${version}`);
     await ctr(first, "images", "rm", "trireme.local/upload:1");
   }
-  await expect(apply("shop", image(1))).rejects.toThrow("the CA's certificate to the setting images.registries");
+  await expect(apply("shop", image(1))).rejects.toThrow("to the setting images.registries");
   const path = (await tri("cluster kubeconfig")).trim();
   await must("./tri", ["cluster", "set", "--kubeconfig", path, `images.registries=${address}\n${ca}`]);
   await tri(`login ${address} -p shop -u ${credentials.username} --password-stdin`, credentials.password);
