@@ -136,6 +136,9 @@ it("keeps no revision of a rollback whose restore has failed, so that an undo re
   const project = { ...state.project, status: { revisions: [...ran, { ...ran[0]!, revision: 3, generation: 2 }] } };
   const request = { metadata: { name: "r" }, spec: {}, status: { phase: "Failed" } };
   expect(decideRestore({ ...state, project, request, members: [] }).status?.revisions).toEqual(ran);
+  // A rollback that keeps a password has a version of its own.
+  const kept = { ...project, status: { revisions: [...ran, { ...entry(3), generation: 2, rollback: true }] } };
+  expect(decideRestore({ ...state, project: kept, request, members: [] }).status?.revisions).toEqual(ran);
   // This rollback has added no revision.
   expect(decideRestore({ ...state, request, members: [] }).status?.revisions).toHaveLength(2);
 });

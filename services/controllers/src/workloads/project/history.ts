@@ -104,6 +104,8 @@ export function withOutcome(history: History = [], outcome: "good" | "failed", m
 export function unapplied({ metadata, spec, status }: Project): ProjectRevision[] {
   const earlier = status?.revisions?.slice(0, -1) ?? [];
   const latest = status?.revisions?.at(-1);
-  const isAdded = latest?.generation === metadata.generation && earlier.some((one) => one.digest === latest?.digest);
+  // A rollback that keeps a restriction has a version that no earlier revision has.
+  const hasReturned = latest?.rollback || earlier.some((one) => one.digest === latest?.digest);
+  const isAdded = latest?.generation === metadata.generation && hasReturned;
   return spec.restore !== undefined && isAdded ? earlier : withOutcome(status?.revisions, "failed");
 }
