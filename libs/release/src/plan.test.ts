@@ -114,3 +114,12 @@ it("has a problem if a host would lose its password, unless the file says so", (
   });
   expect(planned(site("password: none"), deployed).obstacles).toEqual([]);
 });
+
+it("plans a one-off pod although the file replaces a route with a password, since it applies no route", () => {
+  const site = (name: string): string => `services:
+  web: {image: nginx, expose: [80], x-trireme: {host: a.test}}
+  ${name}: {image: nginx, expose: [80], x-trireme: {host: a.test/admin, password: LOGIN}}`;
+  const request = planned(site("new"), running(site("old")), true);
+  expect(request.problems).toEqual([]);
+  expect(planOf({ ...request, isOneOff: true }, []).problems).toEqual([]);
+});

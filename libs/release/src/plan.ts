@@ -154,7 +154,8 @@ export function planOf(request: ReleaseRequest, dryRuns: readonly Change[]): Pla
   const changes = [...deletions, ...dryRuns];
   const others = deployed.members.filter((one) => !changes.some(({ object }) => idOf(object) === idOf(one)));
   const after = [...others, ...dryRuns.map((one) => one.after ?? one.object)];
-  const opened = spec.rollbackTo === undefined ? restrictionProblems(deployed.members, after) : [];
+  const mayOpen = spec.rollbackTo === undefined && !request.isOneOff;
+  const opened = mayOpen ? restrictionProblems(deployed.members, after) : [];
   const problems = [...request.problems, ...opened];
   const obstacles = [
     ...problems.map(({ message, fix }) => (fix === undefined ? message : `${message}\nFix: ${fix}`)),
