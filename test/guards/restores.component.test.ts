@@ -70,6 +70,17 @@ it("a restore shows what is lost, and needs a confirmation", async () => {
   expect(await restores()).toEqual([]);
 });
 
+it("Ctrl-C cancels a restore that has changed nothing", async () => {
+  const kill = vi.spyOn(process, "kill").mockReturnValue(true);
+  const output = run("tri backup restore -n shop --yes").catch(String);
+  await expect.poll(restores, WAIT).toHaveLength(1);
+  process.emit("SIGINT", "SIGINT");
+  expect(await output).toContain("interrupted: the restore is cancelled, and no data has changed");
+  kill.mockRestore();
+  const [restore] = await restores();
+  await client.resource(PROJECTRESTORES, "shop").delete(restore!.metadata.name);
+});
+
 it("a rollback with data shows what is lost, and needs a confirmation", async () => {
   writeFileSync("compose.yaml", JSON.stringify({ services: { web: { image: "web" } } }));
   await run("tri apply --detach");

@@ -100,6 +100,11 @@ describe.each(["traefik", "caddy", "nginx"] as const)("the container of %s", (ki
     { ports: ["0.0.0.0:80:80", "443:443", "127.0.0.1:443:443"] },
     { ports: [], network_mode: "host" },
   ])("is replaced with %j", (proxy) => expect(served(kind, { proxy })).toEqual(["open"]));
+
+  it("is replaced if only one of its networks is internal", () => {
+    const change = { proxy: { networks: ["back", "default"] }, top: { networks: { back: { internal: true } } } };
+    expect(served(kind, change)).toEqual(["open"]);
+  });
 });
 
 describe("Traefik", () => {

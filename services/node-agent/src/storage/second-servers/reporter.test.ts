@@ -1,0 +1,28 @@
+import { SECOND_SERVERS } from "@trireme/api";
+import { expect, it } from "vitest";
+import { SecondServerReporter } from "./reporter.ts";
+
+type Options = ConstructorParameters<typeof SecondServerReporter>[0];
+
+/** Returns the patches of one report of a node without databases. */
+async function patchesOf(annotations: object, hasSynced: boolean): Promise<unknown[]> {
+  const patches: unknown[] = [];
+  const periods: (() => void)[] = [];
+  const reporter = new SecondServerReporter({
+    node: "n1",
+    nodes: { get: () => ({ metadata: { name: "n1", annotations } }) },
+    pods: { hasSynced, list: () => [] },
+    client: { resource: () => ({ patch: async (_: string, { body }: { body: object }) => patches.push(body) }) },
+    clock: { now: () => 0, monotonic: () => 0, after: (_: number, run: () => void) => (periods.push(run), () => {}) },
+  } as unknown as Options);
+  reporter.start();
+  periods[0]!();
+  await expect.poll(() => periods).toHaveLength(2);
+  return patches;
+}
+
+it("ends the report of a second server once it knows the pods, and otherwise writes nothing", async () => {
+  const reported = { [SECOND_SERVERS]: "uid/data/7//" };
+  expect(await patchesOf(reported, true)).toEqual([{ metadata: { annotations: { [SECOND_SERVERS]: null } } }]);
+  expect([await patchesOf(reported, false), await patchesOf({}, true)]).toEqual([[], []]);
+});
