@@ -1,6 +1,7 @@
 /** Goal: commands and controllers replace data only on request. Method: no agent runs, so no restore starts. */
 import { writeFileSync } from "node:fs";
 import {
+  BACKUP_FOLDER,
   HOSTNAME_LABEL,
   type KubeObject,
   NAMESPACES,
@@ -19,8 +20,8 @@ import {
   type ProjectBackup,
   type ProjectRestore,
 } from "@trireme/api";
-import { VOLUME_HAS_DATA, recordPatch, snapshotsOfClaim } from "@trireme/contracts";
-import { afterAll, beforeAll, expect, it, vi } from "vitest";
+import { VOLUME_HAS_DATA, activeReplacementOf, recordPatch, snapshotsOfClaim } from "@trireme/contracts";
+import { afterAll, beforeAll, expect, it, onTestFinished, vi } from "vitest";
 import { run, startCluster } from "./cluster.ts";
 
 const { client, enter, stop } = await startCluster();
@@ -64,6 +65,20 @@ async function recover(spec: NodeRecoverySpec) {
   return (await api.get(name)).status;
 }
 
+/** Lets a restore start and wait for its agent until the test ends. Otherwise it may fail before Ctrl-C cancels it. */
+async function admitRestore(): Promise<void> {
+  const set = async (conditions: object[] | null, isSaved: string | null): Promise<void> => {
+    await nodes.patch("lost", { type: "merge", subresource: "status", body: { status: { conditions } } });
+    const body = { metadata: { annotations: { [BACKUP_FOLDER]: isSaved } } };
+    for (const name of ["db", "uploads"]) await volumes.patch(name, { type: "merge", body });
+  };
+  await set([{ type: "Ready", status: "True" }], "true");
+  onTestFinished(async () => {
+    await expect.poll(async () => (await volumes.list()).items.some(activeReplacementOf), WAIT).toBe(false);
+    await set(null, null);
+  });
+}
+
 it("a restore shows what is lost, and needs a confirmation", async () => {
   await expect(run("tri backup restore -n shop")).rejects.toThrow(/not confirmed[^]*db, uploads[^]*since\s+2099-01-01/);
   await expect(run("tri volume restore db -n shop")).rejects.toThrow(/data of uploads stays[^]*not confirmed/);
@@ -71,6 +86,7 @@ it("a restore shows what is lost, and needs a confirmation", async () => {
 });
 
 it("Ctrl-C cancels a restore that has changed nothing", async () => {
+  await admitRestore();
   const kill = vi.spyOn(process, "kill").mockReturnValue(true);
   const output = run("tri backup restore -n shop --yes").catch(String);
   await expect.poll(restores, WAIT).toHaveLength(1);
@@ -100,6 +116,7 @@ it("a rollback with data shows what is lost, and needs a confirmation", async ()
 it("Ctrl-C cancels a rollback with data that has changed nothing", async () => {
   const project = () => client.resource<Project>(PROJECTS, "shop").get("shop");
   await expect.poll(async () => (await project()).status?.phase, WAIT).toBe("Succeeded");
+  await admitRestore();
   const kill = vi.spyOn(process, "kill").mockReturnValue(true);
   const output = run("tri rollback --to-revision 1 --data --yes").catch(String);
   await expect.poll(restores, WAIT).toHaveLength(1);
