@@ -1,5 +1,5 @@
 import type { EndpointSlice, Ipv4, Ipv4Cidr, Service } from "@trireme/api";
-import { HOST_IP } from "@trireme/contracts";
+import { HOST_IP, IPV6_PORTS } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { foreignListeners, foreignPorts, freePorts } from "../network/host-sockets.ts";
 import { relayedPorts } from "./ipv6-ports.ts";
@@ -91,6 +91,7 @@ it("listens on loopback, but never on the ports of sshd and the cluster", () => 
 
 it("serves only the allocated ports of a load balancer, even if its status names a removed node", () => {
   const frozen = service(80);
+  frozen.metadata.annotations = { ...frozen.metadata.annotations, [IPV6_PORTS]: "80,81" };
   frozen.spec.ports = [{ port: 80 }, { port: 81 }, { port: 81, protocol: "UDP" }];
   frozen.status = { loadBalancer: { ingress: [{ ip: "172.30.0.99", ports: [{ port: 81, protocol: "TCP" }] }] } };
   const rules = portRules([frozen], [], "n1", { ...network, loadBalancer: "nodes" });
