@@ -1,7 +1,7 @@
 import { serviceState } from "@trireme/release";
 import { expect, it } from "vitest";
-import { entry, job, live } from "../../../testing/project-fixture.ts";
-import { completedTasksOf, withCompletions } from "./history.ts";
+import { entry, job, live, releasing } from "../../../testing/project-fixture.ts";
+import { completedTasksOf, withCompletions, withRollback } from "./history.ts";
 
 it("records a completed task, but no run of a schedule", () => {
   const run = job("report-29984601", true);
@@ -9,4 +9,10 @@ it("records a completed task, but no run of a schedule", () => {
   const jobs = [job("migrate", true), { ...run, metadata: { ...run.metadata, ownerReferences } }];
   const observed = jobs.map((workload) => ({ workload, state: serviceState(workload, live(jobs)) }));
   expect(completedTasksOf(withCompletions([entry(1, "good")], observed))).toEqual(["migrate"]);
+});
+
+it("keeps the commit in a rollback whose version has gained a password", () => {
+  const history = [{ ...entry(1, "good"), commit: "abc" }, entry(2, "failed")];
+  const returned = withRollback(history, 1, { ...entry(1), digest: "with a password" }, releasing([]));
+  expect(returned.at(-1)).toMatchObject({ revision: 1, commit: "abc" });
 });

@@ -26,8 +26,9 @@ export function withRollback(history: History, revision: number, entry: Entry, m
 
 function withEntry(history: History, entry: Entry, revision: number, { project, now }: Moment): ProjectRevision[] {
   const { generation = 0 } = project.metadata;
-  // A return to a version also returns to its commit.
-  const commit = commitOf(history.findLast(({ digest }) => digest === entry.digest) ?? {});
+  // A return to a version also returns to its commit. One that keeps a restriction has only its number in common.
+  const same = history.findLast(({ digest }) => digest === entry.digest);
+  const commit = commitOf(same ?? history.findLast((one) => one.revision === revision) ?? {});
   return withoutExpired([...history, { ...commit, ...entry, generation, revision, time: formatTime(now) }]);
 }
 
