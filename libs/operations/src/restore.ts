@@ -75,10 +75,11 @@ export async function cancelRestore(client: Api, namespace: string, name: string
   const api = client.resource<ProjectRestore>(PROJECTRESTORES, namespace);
   for (; ; await sleep(POLL_MS)) {
     const live = await ignoring("NotFound", api.get(name));
-    const { phase, step } = live?.status ?? {};
+    const { message, phase, reason, step } = live?.status ?? {};
     if (phase === "Succeeded") return "the data is already restored, and the services continue to start";
     if (step === "Waiting" || step === "Switching") return undefined;
-    if (phase === "Failed") return "the restore is cancelled, and no data has changed";
+    if (reason === "Cancelled") return "the restore is cancelled, and no data has changed";
+    if (phase === "Failed") return `the restore has failed by itself, and no data has changed: ${message}`;
     if (live !== undefined && !isCancelRequested(live)) await api.patch(name, cancelPatch(live));
   }
 }

@@ -110,13 +110,11 @@ async function awaitRelease(
   const isOver = releaseProgress(submitted, applied) === "finished";
   const final = isOver ? applied : await follow(client, submitted, show);
   const { phase, message: outcome = "", problems = [], warnings = [] } = final.status ?? {};
-  if (phase === "Succeeded") {
-    tree.finish([...rows(final), ...scheduledRows(namespace, manifests)], outcome);
-    // A request without changes shows an earlier release, whose warnings were printed then.
-    if (final !== submitted) for (const text of warnings) printNote(plainLine(`warning: ${text}`));
-    return;
-  }
-  tree.abandon(rows(final));
+  if (phase === "Succeeded") tree.finish([...rows(final), ...scheduledRows(namespace, manifests)], outcome);
+  else tree.abandon(rows(final));
+  // A request without changes shows an earlier release, whose warnings were printed then.
+  if (final !== submitted) for (const text of warnings) printNote(plainLine(`warning: ${text}`));
+  if (phase === "Succeeded") return;
   throw failureOf(
     problems.map((one) => locatedProblem(one, manifests)),
     outcome,

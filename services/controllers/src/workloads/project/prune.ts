@@ -123,7 +123,7 @@ export function decidePrune(pruning: Pruning): Decision {
     ...nodeDownWarnings({ ...live, members: remaining }),
     ...(unchecked.warnings ?? []),
   ];
-  const record = { ...inventory(remaining), ...unchecked, warnings };
+  const record = { ...inventory(remaining), ...unchecked, warnings: [...new Set(warnings)] };
   const omitted = describeOmitted(pruning);
   // A clean-up that keeps failing must not hold up the release.
   const mayCleanUp = pruning.stepMs < timeoutMs + REFUSED_MS;
