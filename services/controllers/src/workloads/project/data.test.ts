@@ -59,7 +59,7 @@ it("applies nothing before the backup has succeeded, and records it", () => {
   const after = (phase: string) =>
     decideBackup({ ...state, request: { metadata: { name: "" }, spec: {}, status: { phase } } });
   expect(after("Running").status).toBeUndefined();
-  expect([result(after("Failed")), after("Failed").status?.message]).toEqual(["Failed failed", "nothing was applied"]);
+  expect([result(after("Failed")), after("Failed").status?.message]).toEqual(["Failed", "nothing was applied"]);
   expect(after("Failed").status?.problems?.[0]?.fix).toContain("--no-backup");
   expect(checkpoint(after("Succeeded"))?.data).toEqual({ type: "Done" });
   expect(after("Succeeded").status?.revisions?.at(-1)?.backup).toMatch(/^before-release-/);
@@ -83,7 +83,15 @@ it("goes on without the volumes that are out of reach, and names them", () => {
   expect(partial.status?.warnings).toEqual(["volume rows has no backup from before this release: n2 is down"]);
   const empty = after({ ...lost, reason: "HolderUnavailable" });
   expect([checkpoint(empty)?.data, empty.status?.revisions?.at(-1)?.backup]).toEqual([{ type: "Done" }, undefined]);
-  expect(result(after(lost, { name: "files", reason: "RepositoryUnusable" }))).toBe("Failed failed");
+  expect(result(after(lost, { name: "files", reason: "RepositoryUnusable" }))).toBe("Failed");
+});
+
+it("keeps no revision of a release whose backup has failed, so that a rollback leaves the running one", () => {
+  const state = releasing([task], { step: "Plan", data: { type: "Backup" } });
+  const ran = [entry(1, "good"), entry(2, "good")];
+  const status = { revisions: [...ran, { ...entry(3), generation: state.project.metadata.generation! }] };
+  const request = { metadata: { name: "" }, spec: {}, status: { phase: "Failed" } };
+  expect(decideBackup({ ...state, project: { ...state.project, status }, request }).status?.revisions).toEqual(ran);
 });
 
 it("cancels a release during its backup, but not a later one", () => {

@@ -16,7 +16,7 @@ import { isCancelRequested, isOutOfReach } from "@trireme/contracts";
 import { hasNewImage, hasOlderData, idOf, isTask, lastGoodRevision, runsAgain } from "@trireme/release";
 import { type Attempt, appliedObjects, decidePlan } from "./apply.ts";
 import { fail } from "./failure.ts";
-import { unapplied } from "./history.ts";
+import { unapplied, withoutRequested } from "./history.ts";
 import { removedMembers } from "./prune.ts";
 import {
   type Decision,
@@ -97,16 +97,17 @@ export function dataRequest({ metadata, spec }: Project): ProjectBackup | Projec
 function reject(state: InRelease, problem: ProjectProblem, outcome = "nothing was applied"): Decision {
   const { project, release } = state;
   if (release.hasSuperseded && project.spec.restore === undefined) return fail(state, [problem]);
-  const change = { revisions: unapplied(project), problems: withProblems(project, [problem]) };
+  const revisions = project.spec.restore === undefined ? withoutRequested(project) : unapplied(project);
+  const change = { revisions, problems: withProblems(project, [problem]) };
   return { status: finish(state, "Failed", outcome, change) };
 }
 
-/** A user has wanted this, so it is no failure. Its revision has never run, and leaves the history. */
+/** A user has wanted this, so it is no failure. */
 function cancel(state: InRelease): Decision {
   const { project } = state;
   const problems = withProblems(project, [{ id: "interrupted", message: "the release was cancelled" }]);
-  const revisions = project.status?.revisions?.filter(({ generation }) => generation !== project.metadata.generation);
-  return { status: finish(state, "Interrupted", "nothing was applied", { revisions: revisions ?? [], problems }) };
+  const revisions = withoutRequested(project);
+  return { status: finish(state, "Interrupted", "nothing was applied", { revisions, problems }) };
 }
 
 /** The time for the data does not count against the timeout of the release. */

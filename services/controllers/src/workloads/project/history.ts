@@ -110,3 +110,11 @@ export function unapplied({ metadata, spec, status }: Project): ProjectRevision[
   const isAdded = latest?.generation === metadata.generation && hasReturned;
   return spec.restore !== undefined && isAdded ? earlier : withOutcome(status?.revisions, "failed");
 }
+
+/**
+ * Returns the history after a release that has ended at its backup. Its revision has never run. As the latest one, it
+ * would give its number to later backups, and make the running revision the target of a rollback.
+ */
+export function withoutRequested({ metadata, status }: Project): ProjectRevision[] {
+  return status?.revisions?.filter(({ generation }) => generation !== metadata.generation) ?? [];
+}
