@@ -144,6 +144,8 @@ it("says that the data has no way back without backups, and may be newer after a
   expect(await release("v2")).toContain("backups are off, so there will be no way back for the data");
   expect(await run("tri plan")).not.toContain("no way back");
   expect(await run("tri rollback --dry-run")).toMatch(/the data may be newer than the code.*--data/);
+  await run("tri down");
+  expect(await release("v3")).toContain("no way back");
 });
 
 it("the dry run of up is the plan, and changes nothing", async () => {

@@ -241,9 +241,13 @@ export function obstaclesSince(reviewed: Plan, fresh: Plan): readonly string[] {
 }
 
 /** Whether a plan has a new image or runs a task, in a project that has written to a volume. */
-export function mayMigrate({ deployed }: ReleaseRequest, changes: readonly ObjectChange[]): boolean {
+export function mayMigrate({ deployed, version }: ReleaseRequest, changes: readonly ObjectChange[]): boolean {
   const { members, revisions } = deployed;
-  if (members.flatMap((one) => podSpecOf(one) ?? []).flatMap(writtenBy).length === 0) return false;
+  const writtenIn = (objects: readonly KubeObject[]): string[] =>
+    objects.flatMap((one) => podSpecOf(one) ?? []).flatMap(writtenBy);
+  // After `tri down`, only the claims are left.
+  const kept = members.filter(isClaim).map(({ metadata }) => metadata.name);
+  if (writtenIn(members).length === 0 && !writtenIn(version.objects).some((one) => kept.includes(one))) return false;
   const changed = changes.flatMap(({ object, result }) => (result === "unchanged" ? [] : object));
   const completed = lastGoodRevision(revisions)?.completedTasks;
   return hasNewImage(changed, members) || changed.some((one) => isTask(one, completed));
