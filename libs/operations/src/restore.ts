@@ -78,8 +78,11 @@ export async function cancelRestore(client: Api, namespace: string, name: string
     const { message, phase, reason, step } = live?.status ?? {};
     if (phase === "Succeeded") return "the data is already restored, and the services continue to start";
     if (step === "Waiting" || step === "Switching") return undefined;
-    if (reason === "Cancelled") return "the restore is cancelled, and no data has changed";
-    if (phase === "Failed") return `the restore has failed by itself, and no data has changed: ${message}`;
+    if (phase === "Failed") {
+      const outcome = reason === "Cancelled" ? "is cancelled" : `has failed by itself (${message})`;
+      const restart = `; the services that it has stopped start again, see \`tri ps -n ${namespace}\``;
+      return `the restore ${outcome}, and no data has changed${step === "Stopping" ? restart : ""}`;
+    }
     if (live !== undefined && !isCancelRequested(live)) await api.patch(name, cancelPatch(live));
   }
 }

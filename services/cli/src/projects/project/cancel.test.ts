@@ -39,7 +39,7 @@ it.each<[string, ProjectStatus]>([
 
 it.each<[ProjectRestoreStatus, string | undefined]>([
   [{ phase: "Failed", reason: "Cancelled" }, "the restore is cancelled, and no data has changed"],
-  [{ phase: "Failed", message: "no room" }, "the restore has failed by itself, and no data has changed: no room"],
+  [{ phase: "Failed", message: "no room" }, "the restore has failed by itself (no room), and no data has changed"],
   [{ phase: "Failed", step: "Switching" }, undefined],
   [{ step: "Waiting" }, undefined],
   [{ phase: "Succeeded" }, "the data is already restored, and the services continue to start"],
