@@ -106,6 +106,9 @@ it("protects the folders of 0.5.0, and only warns two projects that share one al
   await annotate(first, { [READ_ONLY_FOLDER]: null });
   await annotate(second, { [EXCLUSIVE_FOLDER]: null });
   expect(await apply(second, "postgres:2", `${outside}:/data`)).toContain(`warning: ${refusal()}`);
+  // A project that holds only the claim would become the second writer, as after the undo of a handover.
+  await run(`tri down -p ${second}`);
+  await expect(apply(second, "postgres:2", `${outside}:/data`)).rejects.toThrow(refusal());
 });
 
 it("refuses a folder of its own that a container of another project writes under Docker", async () => {

@@ -244,6 +244,9 @@
     - it: for a project that is down
       code: annotations?.[EXCLUSIVE_FOLDER] === "true"
       without: annotations?.[EXCLUSIVE_FOLDER] === "never"
+    - it: only warns two projects that share one already
+      code: " && (await hasWriter(api, own))"
+      without: ""
     - it: no later writer or database
       code: " && (!folder.isExclusive || (await isExclusive(api, own)))"
       without: ""

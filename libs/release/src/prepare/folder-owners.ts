@@ -13,6 +13,7 @@ import {
 import { ProblemError, ignoring } from "@trireme/base";
 import { type Conversion, type ProjectVolume, isWithin } from "@trireme/compose";
 import { EXCLUSIVE_FOLDER, VOLUME_ANNOTATIONS, databaseVolumes, projectFolders } from "@trireme/contracts";
+import { writtenBy } from "../deletions.ts";
 import { listMembers } from "../planner.ts";
 import { WORKLOAD_RESOURCES } from "./storage.ts";
 
@@ -76,6 +77,12 @@ async function isExclusive(api: Api, { claim, project, volume }: Held): Promise<
   return object !== undefined && isExclusiveClaim(object, await listMembers(api, project, WORKLOAD_RESOURCES));
 }
 
+/** Whether a deployed service writes the folder. A claim alone may have returned by an undo, after a handover. */
+async function hasWriter(api: Api, { claim, project }: Held): Promise<boolean> {
+  const workloads = await listMembers(api, project, WORKLOAD_RESOURCES);
+  return workloads.flatMap((one) => podSpecOf(one) ?? []).some((pod) => writtenBy(pod).includes(claim));
+}
+
 /**
  * Throws Conflict if the files would make the project a second writer of a folder that belongs to one. Returns a
  * warning for each such folder that two projects write already. A caller who may not list volumes gets no folder.
@@ -92,7 +99,8 @@ export async function checkFolderOwners(api: Api, conversion: Volumes, realPath:
     const other = folder.isExclusive ? others[0] : await findExclusive(api, others);
     if (other === undefined) continue;
     const own = held.find(({ path, project }) => project === conversion.name && path === folder.path);
-    const isKept = own !== undefined && !folder.isNew && (!folder.isExclusive || (await isExclusive(api, own)));
+    const isWriting = own !== undefined && !folder.isNew && (await hasWriter(api, own));
+    const isKept = isWriting && (!folder.isExclusive || (await isExclusive(api, own)));
     const shared = `the project ${other.project} writes ${other.path}`;
     if (isKept)
       warnings.push(`${shared}, and ${conversion.name} also writes ${folder.label}, which can corrupt the data`);
