@@ -271,7 +271,8 @@ it("changes a setting, saves the state, and reboots without Docker's containers"
 it("does not start Docker after a refused export, and leaves", async () => {
   await sh("tri exec -T web sh -c 'echo cluster >/cache/writer'");
   lastSaved = await ledger.nextWrite();
-  await sh("tri backup now; tri cluster backup");
+  // The next test restores this state. The cluster would otherwise save a later one, in which the project has left.
+  await sh("tri backup now; tri cluster backup; tri backup disable");
   const only = ["Leave again"];
   await expect(follow("from-compose", { only })).rejects.toThrow("--replace");
   expect(await dockerServices()).toBe("");
