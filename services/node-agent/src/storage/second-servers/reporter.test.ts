@@ -8,12 +8,16 @@ type Options = ConstructorParameters<typeof SecondServerReporter>[0];
 async function patchesOf(annotations: object, hasSynced: boolean): Promise<unknown[]> {
   const patches: unknown[] = [];
   const periods: (() => void)[] = [];
+  const after = (_: number, run: () => void): (() => void) => {
+    periods.push(run);
+    return () => {};
+  };
   const reporter = new SecondServerReporter({
     node: "n1",
     nodes: { get: () => ({ metadata: { name: "n1", annotations } }) },
     pods: { hasSynced, list: () => [] },
     client: { resource: () => ({ patch: async (_: string, { body }: { body: object }) => patches.push(body) }) },
-    clock: { now: () => 0, monotonic: () => 0, after: (_: number, run: () => void) => (periods.push(run), () => {}) },
+    clock: { now: () => 0, monotonic: () => 0, after },
   } as unknown as Options);
   reporter.start();
   periods[0]!();
