@@ -71,7 +71,7 @@ it("upgrades Trireme, restarts a machine, and gives up that of the database", as
     if (!script.includes("reboot")) return shell(script);
     let stdout = "";
     await other.reboot(async () => (stdout = await sh(script)));
-    await until("the machine is back", () => sh("tri status"));
+    await until("the machine is back", async () => expect(await sh(`tri get node ${other.name}`)).toMatch(/ Ready\b/));
     return { code: 0, stdout, stderr: "" };
   };
   await followPage("docs/guides/maintenance.md", rebooting, {
