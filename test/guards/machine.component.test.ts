@@ -25,7 +25,9 @@ beforeEach(() => {
 
 /** Runs a command where it sees none of the real machine's settings, clusters, processes and links. */
 function tri(args: string, prepare = ":"): { status: number | null; stderr: string } {
-  const script = `mount --bind lib /var/lib
+  // The mounts of a real cluster would stay in the table, though hidden. They are detached in this namespace only.
+  const script = `findmnt -rno TARGET | grep ^/var/lib/trireme/ | tac | xargs -r umount --lazy --quiet || :
+    mount --bind lib /var/lib
     for folder in /run /sys/fs/cgroup /etc; do mount -t tmpfs none $folder; done
     ${prepare}
     "$0" "$1" ${args}`;
