@@ -211,7 +211,7 @@ describe.concurrent("releases", { timeout: TIMEOUT_MS }, () => {
           "x-trireme": { kind },
         }),
       };
-      const runs = async () => (await triOk("logs", "-n", name, "db")).match(/url:\/seed/g)?.length;
+      const runs = async () => (await triOk("logs", "-n", name, "db")).match(/GET \/seed/g)?.length;
       await expectExit(0, apply(name, { services }));
       await triOk("delete", "pod", (await podsOf(name, "seed"))[0].metadata.name, "-n", name);
       await eventually("the new pod has completed", async () => {
