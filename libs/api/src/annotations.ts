@@ -59,6 +59,8 @@ export const ONE_OFF = label("trireme.dev/one-off", "Pod", "client", "name");
 export const DIRECT_STREAMS = annotation("trireme.dev/direct-streams", "Pod", "client", "name");
 /** The containers that are compose services of their own, and have joined the pod with `network_mode`. */
 export const JOINED_SERVICES = annotation("trireme.dev/joined-services", "Pod", "client", "list");
+/** The command that prints the number of waiting jobs, as a list of words. It runs in the first container. */
+export const BACKLOG_COMMAND = annotation("trireme.dev/backlog-command", "Pod", "client", "JSON");
 /** The volumes that no second pod of the service may mount. */
 export const ANONYMOUS_VOLUMES = annotation("trireme.dev/anonymous-volumes", "Pod", "client", "list");
 /** Pods with the same value share volumes, and have an affinity for each other. */
@@ -190,6 +192,8 @@ export const IPV6_PORTS = annotation("trireme.dev/ipv6-ports", "Service", ["user
 export const LOOPBACK_PORTS = annotation("trireme.dev/loopback-ports", "Service", "apiserver", "list");
 /** With `least-busy`, pods with lower CPU usage receive more connections. */
 export const LOAD_BALANCING = annotation("trireme.dev/load-balancing", "Service", "user", "text");
+/** The port whose HTTP requests the nodes' proxies count, balance and drain, also for clients inside the cluster. */
+export const HTTP_PORT = annotation("trireme.dev/http-port", "Service", "user", "integer");
 /** The weights of the endpoints, such as `10.244.1.2=100,10.244.2.2=40`. */
 export const ENDPOINT_WEIGHTS = annotation("trireme.dev/endpoint-weights", "EndpointSlice", "controller", "list");
 /** The networks that the pods share with other projects, which then resolve the Service by its short name. */

@@ -20,12 +20,16 @@ export {
 } from "./jwt.ts";
 export {
   type Ack,
+  type Backlog,
+  type Demand,
+  type Means,
   type PodUsage,
   type DiskUsage,
   type Sample,
   type Traffic,
   type StreamMessage,
   type Usage,
+  DEMAND_WINDOWS_MS,
   MAX_FAILING_PATH,
   MAX_LATENCY_MS,
   MAX_REQUESTS,

@@ -92,7 +92,12 @@ export interface Usage {
 export interface PodUsage extends Usage {
   readonly windowMs: number;
   readonly containers: Readonly<Record<string, Usage>>;
+  /** The last result of the pod's backlog command, if it has one. */
+  readonly backlog?: Backlog;
 }
+
+/** The number of waiting jobs that a command has printed, or the reason why it has printed none. */
+export type Backlog = { readonly jobs: number } | { readonly error: string };
 
 /**
  * The requests for one Service to which a node's ingress proxy has responded within the last `windowMs`, about 30 s.
@@ -109,7 +114,22 @@ export interface Traffic {
   readonly recent?: { readonly requests: number; readonly errors: number; readonly failingPaths: readonly string[] };
 }
 
+/** One figure, as its mean over each of the {@link DEMAND_WINDOWS_MS}. */
+export type Means = Readonly<Record<keyof typeof DEMAND_WINDOWS_MS, number>>;
+
+/** The load that visitors put on one Service. Unlike {@link Traffic}, it includes requests that get no response. */
+export interface Demand {
+  /** The requests per second that arrive. Those that a rule of an Ingress redirects, denies or limits do not count. */
+  readonly arrivals: Means;
+  /** The requests per second that get a response other than an error, while their visitor still waits. */
+  readonly answers: Means;
+  /** The requests that wait in a proxy or are in progress, including WebSockets and streams. */
+  readonly open: Means;
+}
+
 export const RECENT_MS = 6000;
+/** `latest` is the interval of the samples. */
+export const DEMAND_WINDOWS_MS = { latest: 2000, recent: RECENT_MS, long: 30_000 } as const;
 /** Limits on the failing paths of a Service. Visitors choose them, and alerts show them. */
 export const MAX_FAILING_PATH = 60;
 const MAX_FAILING_PATHS = 3;
@@ -136,6 +156,8 @@ export interface Sample extends Usage {
   readonly pods: Readonly<Record<string, PodUsage>>;
   /** By `<namespace>/<service>`. Services without requests are omitted. Absent if the agent cannot read the counters. */
   readonly traffic?: Readonly<Record<string, Traffic>>;
+  /** Has the keys and the limits of `traffic`, and omits idle Services. Agents of 0.5.0 do not send it. */
+  readonly demand?: Readonly<Record<string, Demand>>;
   /** Set if `traffic` is truncated. It is complete for the namespaces that have fewer entries than this. */
   readonly trafficLimit?: number;
   readonly disk?: DiskUsage;

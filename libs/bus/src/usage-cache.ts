@@ -2,7 +2,16 @@ import type { Clock } from "@trireme/base";
 import type { Registry } from "@trireme/telemetry";
 import type { Bus } from "./bus.ts";
 import { listen } from "./listen.ts";
-import { type PodUsage, RECENT_MS, type Sample, type Traffic, commonestPaths, sampleCodec } from "./messages.ts";
+import {
+  type Demand,
+  type Means,
+  type PodUsage,
+  RECENT_MS,
+  type Sample,
+  type Traffic,
+  commonestPaths,
+  sampleCodec,
+} from "./messages.ts";
 import { hasAllTraffic } from "./sample-size.ts";
 import { ALL, nodeOfSubject } from "./subjects.ts";
 
@@ -108,6 +117,18 @@ export class UsageCache {
       errors: parts.reduce((sum, { errors }) => sum + errors, 0),
       failingPaths: commonestPaths(parts.flatMap(({ failingPaths }) => failingPaths)),
     };
+  }
+
+  /** Returns the sum of the load on a Service through all nodes, or undefined if it is idle. */
+  demand(namespace: string, service: string): Demand | undefined {
+    const key = `${namespace}/${service}`;
+    const parts = [...this.newest.values()].flatMap((one) => (this.isFresh(one) && one.sample.demand?.[key]) || []);
+    if (parts.length === 0) return undefined;
+    const sumOf = (figure: keyof Demand): Means => {
+      const over = (window: keyof Means): number => parts.reduce((sum, part) => sum + part[figure][window], 0);
+      return { latest: over("latest"), recent: over("recent"), long: over("long") };
+    };
+    return { arrivals: sumOf("arrivals"), answers: sumOf("answers"), open: sumOf("open") };
   }
 
   /** Whether {@link traffic} includes all recent requests for a namespace through a node. */

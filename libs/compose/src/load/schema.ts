@@ -202,7 +202,13 @@ export const SERVICE = object({
   mem_reservation: honoured("requests"),
   "x-trireme": object({
     kind: honoured("kind of the workload"),
-    autoscale: honoured("HorizontalPodAutoscaler", object(all("min max cpu memory requests_per_second", text))),
+    autoscale: honoured(
+      "HorizontalPodAutoscaler",
+      object({
+        ...all("min max cpu memory requests_per_second concurrent_requests per_replica", text),
+        backlog: words,
+      }),
+    ),
     ...all("schedule timezone", honoured("CronJob")),
     balancing: honoured("how connections are distributed among the pods"),
     writers: honoured("one or many pods on its volumes"),

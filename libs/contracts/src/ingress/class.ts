@@ -17,9 +17,6 @@ export const INGRESS_SERVICE = { namespace: "kube-system", name: "ingress" } as 
 /** The body of the ingress proxy's own response with the status 404. */
 export const NO_INGRESS_TEXT = "no Ingress has this host and path";
 
-/** The metric of a Service that autoscalers can use without an adapter. */
-export const REQUESTS_PER_SECOND = "requests-per-second";
-
 /** Annotations that enable automatic ACME certificates for an Ingress. */
 export const TLS_ACME = ["kubernetes.io/tls-acme", OWN_TLS_ACME];
 
