@@ -57,7 +57,7 @@ describe("workloads", () => {
     expect(container.resources).toEqual({ requests: { cpu: "100m" } });
   });
 
-  it("scales by requests only with an Ingress", () => {
+  it("scales by the requests that arrive", () => {
     const autoscale = "autoscale: {max: 5, requests_per_second: 50}";
     const { container, find } = converted({ web: `x-trireme: {host: a.test, port: 80, ${autoscale}}` });
     const object = {
@@ -67,7 +67,13 @@ describe("workloads", () => {
     };
     expect(find("HorizontalPodAutoscaler")).toMatchObject({ spec: { metrics: [{ type: "Object", object }] } });
     expect(container.resources).toBeUndefined();
-    expect(() => converted({ web: `x-trireme: {${autoscale}}` })).toThrow("through an Ingress");
+  });
+
+  it("scales by open requests, also without a host name", () => {
+    const { find } = converted({ web: "expose: [80], x-trireme: {autoscale: {max: 5, concurrent_requests: 4}}" });
+    const object = { describedObject: { name: "web" }, metric: { name: "concurrent-requests" } };
+    const metrics = [{ object: { ...object, target: { averageValue: "4" } } }];
+    expect(find("HorizontalPodAutoscaler")).toMatchObject({ spec: { metrics } });
   });
 
   it.each([".env", "pw", "conf/a"])("keeps the content of %s out of the template, which changes with it", (file) => {

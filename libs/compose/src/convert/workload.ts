@@ -6,7 +6,6 @@ import {
   ON_SUCCESS,
   JOINED_SERVICES,
   POD_HOSTNAME,
-  REQUESTS_PER_SECOND,
   RESTARTS_WITH,
   WARM_UP_SECONDS,
   WRITERS,
@@ -25,14 +24,12 @@ import { ownsData, ownsNode } from "./exclusive.ts";
 import { isDatabase } from "./images.ts";
 import { pinToRelease } from "./old-pods.ts";
 import { type Port, containerPorts } from "./ports.ts";
+import { autoscalerSpec } from "./scaling/autoscaler.ts";
 
 /** Replaces any number of pods in two steps. */
 const DEFAULT_SURGE = "50%";
 
 const UNLIMITED_RETRIES = 2 ** 31 - 1;
-const DEFAULT_UTILIZATION = 70;
-/** Default requests for autoscaled services, because an autoscaler measures utilization relative to the request. */
-const DEFAULT_REQUESTS = { cpu: "100m", memory: "128Mi" };
 
 interface Restart {
   readonly key: string;
@@ -302,50 +299,5 @@ function rollingUpdate(step: number | string, stopsFirst: boolean): object {
   return {
     type: "RollingUpdate",
     rollingUpdate: { maxSurge: stopsFirst ? 0 : step, maxUnavailable: stopsFirst ? step : 0 },
-  };
-}
-
-/** Returns a metric for each service of the pod that an Ingress routes to. */
-function requestMetrics(context: Context, { note, pod }: Service, target: Value): object[] {
-  const routed = [...context.services.values()].filter((one) => one.pod === pod && one.routed.length > 0);
-  if (routed.length === 0)
-    target.fail("only requests through an Ingress are counted, and the service has none", "add x-trireme.host");
-  if (context.isPortable)
-    note("x-trireme.autoscale", "adapted", `other clusters need a metrics adapter for ${REQUESTS_PER_SECOND}`);
-  return routed.map(({ name }) => ({
-    type: "Object",
-    object: {
-      describedObject: { apiVersion: "v1", kind: "Service", name },
-      metric: { name: REQUESTS_PER_SECOND },
-      target: { type: "AverageValue", averageValue: String(target.integer(1)) },
-    },
-  }));
-}
-
-function autoscalerSpec(context: Context, service: Service, kind: WorkloadKind, options: Value): object {
-  const { name, note, pod, source } = service;
-  const rate = options.given("requests_per_second");
-  const minReplicas = options.given("min")?.integer(1) ?? Math.max(1, replicasOf(source));
-  const wanted = (["cpu", "memory"] as const).filter((resource) => options.given(resource));
-  const metrics = (wanted.length > 0 || rate ? wanted : (["cpu"] as const)).map((resource) => {
-    for (const container of pod.spec.containers) {
-      const requests = ((container.resources ??= {}).requests ??= {});
-      if ((requests[resource] ?? "0") !== "0") continue;
-      requests[resource] = container.resources.limits?.[resource] ?? DEFAULT_REQUESTS[resource];
-      note(
-        "x-trireme.autoscale",
-        "adapted",
-        `no ${resource} is reserved, so the target refers to ${requests[resource]}`,
-      );
-    }
-    const percent = options.given(resource);
-    const averageUtilization = percent?.with(percent.text.replace(/\s*%$/, "")).integer(1) ?? DEFAULT_UTILIZATION;
-    return { type: "Resource", resource: { name: resource, target: { type: "Utilization", averageUtilization } } };
-  });
-  return {
-    scaleTargetRef: { apiVersion: "apps/v1", kind, name },
-    minReplicas,
-    maxReplicas: options.require("max").integer(minReplicas),
-    metrics: [...metrics, ...(rate ? requestMetrics(context, service, rate) : [])],
   };
 }

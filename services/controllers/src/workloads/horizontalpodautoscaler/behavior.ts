@@ -66,12 +66,7 @@ export function applyBehavior(
   const floor = Math.min(desired, ...since(up.stabilizationWindowSeconds));
   const ceiling = Math.max(desired, ...since(down.stabilizationWindowSeconds));
   const stable = Math.max(floor, Math.min(ceiling, current));
-  const history = {
-    ...before,
-    recommended: [...past.filter(({ atMs }) => atMs > now - MAX_WINDOW_MS), { atMs: now, replicas: desired }].slice(
-      -MAX_HISTORY,
-    ),
-  };
+  const history = withRecommendation({ ...before, recommended: past }, desired, now);
   return { ...applyLimits(spec, current, stable, { up, down }, history, now), able: ableOf(desired, stable), history };
 }
 
@@ -150,6 +145,13 @@ function limitOf(rules: Rules, direction: "up" | "down", current: number, histor
   const widest = direction === "up" ? Math.max : Math.min;
   const narrowest = direction === "up" ? Math.min : Math.max;
   return rules.selectPolicy === "Min" ? narrowest(...limits) : widest(...limits);
+}
+
+/** Records a recommendation in the history. Of successive equal ones, only the last decides anything. */
+export function withRecommendation(history: History, replicas: number, now: number): History {
+  const kept = history.recommended.filter(({ atMs }) => atMs > now - MAX_WINDOW_MS);
+  if (kept.at(-1)?.replicas === replicas) kept.pop();
+  return { ...history, recommended: [...kept, { atMs: now, replicas }].slice(-MAX_HISTORY) };
 }
 
 /** Records a scale event in the history. */

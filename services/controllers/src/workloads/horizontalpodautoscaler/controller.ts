@@ -1,9 +1,12 @@
 import {
+  type Deployment,
   HORIZONTALPODAUTOSCALERS,
   type HorizontalPodAutoscaler,
   type KubeObject,
   type MetricSpec,
   type Scale,
+  type StatefulSet,
+  formatLabelSelector,
   parseLabelSelector,
   requirementsMatch,
   resourceForKind,
@@ -11,6 +14,7 @@ import {
 } from "@trireme/api";
 import { TriremeError, errorFrom, hasCode } from "@trireme/base";
 import type { UsageCache } from "@trireme/bus";
+import { isComposeService, isReleased } from "@trireme/contracts";
 import { canonical } from "../../shared/canonical.ts";
 import type { ControllerContext, Outcome, ReconcilerSpec } from "../../shared/context.ts";
 import { withKind } from "../../shared/ownership.ts";
@@ -19,10 +23,12 @@ import type { CustomResources, ServedResource } from "../../shared/custom-resour
 import type { Reading } from "./custom-metrics.ts";
 import { decideAutoscaler, unscalable } from "./decide.ts";
 import { MetricsClient } from "./metrics-client.ts";
-import { readRequestRate, requestedService } from "./request-rate.ts";
+import { readRequests, requestMetricOf } from "./requests.ts";
 
 /** Sync interval of an autoscaler. Usage samples arrive every two seconds. */
 const SYNC_MS = 3_000;
+/** Sync interval of a compose service's autoscaler, which reads only caches. */
+const SERVICE_SYNC_MS = 500;
 /** Sync interval of an autoscaler that queries an adapter. It is Kubernetes' default, for which adapters are sized. */
 const ADAPTER_SYNC_MS = 15_000;
 
@@ -76,13 +82,13 @@ export class AutoscalerController implements ReconcilerSpec {
     const state = this.stateOf(key, autoscaler);
     const target = autoscaler.spec.scaleTargetRef;
     const now = this.context.clock.now();
+    const service = this.serviceOf(autoscaler);
     let scale: Scale;
     let resource: ServedResource;
     try {
       resource = this.scalableResource(target.apiVersion ?? "", target.kind);
-      scale = (await this.context.client
-        .resource(resource, namespace)
-        .subresource("GET", target.name, "scale")) as Scale;
+      const client = this.context.client.resource(resource, namespace);
+      scale = service ? scaleOf(service) : ((await client.subresource("GET", target.name, "scale")) as Scale);
     } catch (thrown) {
       if (hasCode(thrown, "Fenced")) throw thrown;
       const { message } = errorFrom(thrown);
@@ -95,10 +101,9 @@ export class AutoscalerController implements ReconcilerSpec {
     const { readings, usesAdapter } = await this.read(autoscaler.spec.metrics ?? [], namespace, selector);
     const pods = this.selected(namespace, selector);
     const statusReplicas = scale.status?.replicas ?? 0;
-    const decision = decideAutoscaler(
-      { autoscaler, specReplicas, statusReplicas, pods, readings, history: state.history },
-      now,
-    );
+    const observed = { autoscaler, specReplicas, statusReplicas, pods, readings, history: state.history };
+    const demand = this.usage.demand(namespace, target.name);
+    const decision = decideAutoscaler({ ...observed, service: service && { demand } }, now);
     state.history = decision.history;
     const self = withKind(HORIZONTALPODAUTOSCALERS, autoscaler);
     if (decision.failure !== undefined)
@@ -112,21 +117,31 @@ export class AutoscalerController implements ReconcilerSpec {
       this.context.events.normal(self, "SuccessfulRescale", `New size: ${replicas}; reason: ${decision.reason}`);
     }
     await this.writeStatus(autoscaler, decision.status, state);
-    return { requeueAfterMs: usesAdapter ? ADAPTER_SYNC_MS : SYNC_MS };
+    return { requeueAfterMs: usesAdapter ? ADAPTER_SYNC_MS : service ? SERVICE_SYNC_MS : SYNC_MS };
+  }
+
+  /** Returns the target of an autoscaler that a compose file declares. Any other autoscaler has Kubernetes' rules. */
+  private serviceOf(autoscaler: HorizontalPodAutoscaler): Deployment | StatefulSet | undefined {
+    const { deployments, statefulSets } = this.context.caches;
+    const { apiVersion, kind, name } = autoscaler.spec.scaleTargetRef;
+    if (apiVersion !== "apps/v1" || !isReleased(autoscaler)) return undefined;
+    const cache = kind === "Deployment" ? deployments : kind === "StatefulSet" ? statefulSets : undefined;
+    const workload = cache?.get(autoscaler.metadata.namespace ?? "", name);
+    return workload && isComposeService(workload) ? workload : undefined;
   }
 
   /** Reads the Pods, Object and External metrics. An adapter may have the requests of a Service without an Ingress. */
   private async read(metrics: readonly MetricSpec[], namespace: string, selector: string) {
     const readings = new Map<MetricSpec, Reading>();
     for (const metric of metrics) {
-      const service = requestedService(metric);
-      const reading = service && readRequestRate(this.context.caches, this.usage, namespace, service);
+      const requests = requestMetricOf(metric);
+      const reading = requests && readRequests(this.context.caches, this.usage, namespace, requests);
       if (reading) readings.set(metric, reading);
     }
     const others = metrics.filter((metric) => !readings.has(metric));
     const adapted = await this.metrics.read(others, namespace, selector);
     for (const [metric, reading] of adapted) {
-      const service = requestedService(metric);
+      const service = requestMetricOf(metric)?.service;
       const isUnrouted = service !== undefined && "error" in reading;
       readings.set(metric, isUnrouted ? { error: `no Ingress routes to ${service}, and ${reading.error}` } : reading);
     }
@@ -183,6 +198,18 @@ export class AutoscalerController implements ReconcilerSpec {
       .updateStatus(written as HorizontalPodAutoscaler);
     state.writtenMs = this.context.clock.monotonic();
   }
+}
+
+/** Returns the subresource `scale` of a cached workload. */
+function scaleOf({ metadata, spec, status }: Deployment | StatefulSet): Scale {
+  const { name, namespace, uid, resourceVersion } = metadata;
+  return {
+    apiVersion: "autoscaling/v1",
+    kind: "Scale",
+    metadata: { name, namespace, uid, resourceVersion } as Scale["metadata"],
+    spec: { replicas: spec.replicas ?? 1 },
+    status: { replicas: status?.replicas ?? 0, selector: formatLabelSelector(spec.selector) },
+  };
 }
 
 /** Returns the status without the fields that change with every sample. */

@@ -1,7 +1,8 @@
-import type { MetricSpec, MetricTarget, Pod } from "@trireme/api";
+import type { MetricSpec, MetricTarget } from "@trireme/api";
 import { ManualClock } from "@trireme/base";
 import { describe, expect, it } from "vitest";
 import { recommendFromReading } from "./custom-metrics.ts";
+import type { MeasuredPod } from "./metrics.ts";
 import { MetricsClient } from "./metrics-client.ts";
 
 const metric = { name: "load", selector: { matchLabels: { queue: "a" } } };
@@ -15,7 +16,8 @@ const object = (apiVersion: string, kind: string): MetricSpec => ({
 });
 
 describe("a workload of four pods, of which three are ready,", () => {
-  const pods = ["True", "True", "True", "False"].map((status, i): { pod: Pod } => ({
+  const pods = ["True", "True", "True", "False"].map((status, i): MeasuredPod => ({
+    usage: undefined,
     pod: {
       metadata: { name: `p${i}` },
       spec: { containers: [] },
@@ -40,7 +42,7 @@ describe("a workload of four pods, of which three are ready,", () => {
   ])("%s", (_, spec, values, expected) => {
     const samples = values.map((value, i) => ({ name: `p${i}`, milli: value * 1000 }));
     const workload = { specReplicas: 4, statusReplicas: 4, pods };
-    expect(recommendFromReading(spec, { samples }, workload, { up: 0.1, down: 0.1 })).toMatchObject(expected);
+    expect(recommendFromReading(spec, { samples }, workload, { up: 0.1, down: 0.1 }, 0)).toMatchObject(expected);
   });
 });
 

@@ -1,14 +1,17 @@
 /** Replica counts for Pods, Object and External metrics. All values are in thousandths. */
-import {
-  type MetricSpec,
-  type MetricTarget,
-  type MetricValueStatus,
-  type Pod,
-  Quantity,
-  parseQuantity,
-} from "@trireme/api";
+import { type MetricSpec, type MetricTarget, type MetricValueStatus, Quantity, parseQuantity } from "@trireme/api";
+import type { Demand } from "@trireme/bus";
 import { isActive, isReady } from "../../shared/ownership.ts";
-import { type MetricFailure, type Recommendation, type Tolerances, isWithin, replicasFor } from "./metrics.ts";
+import {
+  type MeasuredPod,
+  type MetricFailure,
+  type Recommendation,
+  type Tolerances,
+  isWithin,
+  replicasFor,
+} from "./metrics.ts";
+import { requestMetricOf } from "./requests.ts";
+import { replicasForRequests } from "./service-rules.ts";
 
 export interface Sample {
   /** Name of the described object. Empty for external metrics. */
@@ -16,15 +19,17 @@ export interface Sample {
   readonly milli: number;
 }
 
-/** The values of one metric. `incomplete` is the reason why they may be too low. */
+/** The values of one metric. `incomplete` is the reason why they may be too low. A metric of requests has `demand`. */
 export type Reading =
-  | { readonly samples: readonly Sample[]; readonly incomplete?: string }
+  | { readonly samples: readonly Sample[]; readonly incomplete?: string; readonly demand?: Demand }
   | { readonly error: string };
 
 interface Workload {
   readonly specReplicas: number;
   readonly statusReplicas: number;
-  readonly pods: readonly { readonly pod: Pod }[];
+  readonly pods: readonly MeasuredPod[];
+  /** Set for a compose service. */
+  readonly service?: object | undefined;
 }
 
 /** A replica count with the measurement behind it, or the reason why there is none. */
@@ -36,6 +41,7 @@ export function recommendFromReading(
   reading: Reading,
   workload: Workload,
   tolerances: Tolerances,
+  now: number,
 ): Recommendation | MetricFailure {
   const { type, pods, object, external } = spec;
   const { metric, target } = (pods ?? object ?? external)!;
@@ -47,7 +53,9 @@ export function recommendFromReading(
   if ("error" in reading) return failed(reading.error);
   if (reading.samples.length === 0) return failed("no metrics returned from the metrics API");
   if (targetValue(target) <= 0) return failed("the target value must be positive");
-  const estimate = (pods === undefined ? fromTotal : fromPods)(reading.samples, target, workload, tolerances);
+  const estimate =
+    fromDemand(spec, reading.demand, workload, now) ??
+    (pods === undefined ? fromTotal : fromPods)(reading.samples, target, workload, tolerances);
   if (typeof estimate === "string") return failed(estimate);
   const { replicas, current } = estimate;
   if (reading.incomplete !== undefined && replicas < workload.specReplicas) return failed(reading.incomplete);
@@ -55,6 +63,20 @@ export function recommendFromReading(
     return { replicas, name, status: { type, object: { metric, current, describedObject: object.describedObject } } };
   }
   return { replicas, name, status: { type, [pods === undefined ? "external" : "pods"]: { metric, current } } };
+}
+
+/** Estimates from the requests for a compose service. Returns undefined for other metrics and workloads. */
+function fromDemand(
+  spec: MetricSpec,
+  demand: Demand | undefined,
+  workload: Workload,
+  now: number,
+): Estimate | undefined {
+  const figure = requestMetricOf(spec)?.figure;
+  if (workload.service === undefined || figure === undefined || demand === undefined) return undefined;
+  const replicas = replicasForRequests(figure, demand, targetValue(spec.object!.target) / 1000, workload, now);
+  const milli = (demand[figure].recent * 1000) / Math.max(1, workload.statusReplicas);
+  return { replicas, current: { averageValue: format(milli) } };
 }
 
 function fromPods(

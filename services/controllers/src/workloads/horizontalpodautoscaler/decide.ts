@@ -4,10 +4,12 @@ import {
   type HorizontalPodAutoscalerStatus,
   type MetricSpec,
   type MetricStatus,
+  Quantity,
   parseQuantity,
   formatTime,
 } from "@trireme/api";
-import { type History, applyBehavior } from "./behavior.ts";
+import type { Demand } from "@trireme/bus";
+import { type History, applyBehavior, withRecommendation } from "./behavior.ts";
 import { type Reading, recommendFromReading } from "./custom-metrics.ts";
 import {
   DEFAULT_TOLERANCE,
@@ -17,6 +19,7 @@ import {
   type MetricFailure,
   recommend,
 } from "./metrics.ts";
+import { replicasForCpu } from "./service-rules.ts";
 
 /** Observed state of an autoscaler's target. */
 export interface ObservedTarget {
@@ -28,6 +31,8 @@ export interface ObservedTarget {
   /** Readings of the Pods, Object and External metrics. */
   readonly readings: ReadonlyMap<MetricSpec, Reading>;
   readonly history: History;
+  /** Set for a compose service, which has its own rules. `demand` is absent if no requests are counted for it. */
+  readonly service?: { readonly demand: Demand | undefined } | undefined;
 }
 
 export interface AutoscalerDecision {
@@ -43,7 +48,7 @@ export interface AutoscalerDecision {
 
 type ConditionUpdate = Omit<HorizontalPodAutoscalerCondition, "lastTransitionTime">;
 
-/** Computes the desired replica count using Kubernetes' HPA algorithm. */
+/** Computes the desired replica count by Kubernetes' algorithm, or for a compose service by `service-rules.ts`. */
 export function decideAutoscaler(observed: ObservedTarget, now: number): AutoscalerDecision {
   const { autoscaler, specReplicas: current, history } = observed;
   const { minReplicas = 1, maxReplicas } = autoscaler.spec;
@@ -89,7 +94,9 @@ export function decideAutoscaler(observed: ObservedTarget, now: number): Autosca
     const text = `the HPA was unable to compute the replica count: ${message}`;
     const active: ConditionUpdate = { type: "ScalingActive", status: "False", reason, message: text };
     const decision = decisionOf(observed, current, "", [able, active], statuses, now);
-    return { ...decision, failure: { reason, message } };
+    // The window before a service shrinks then begins when its samples return.
+    const kept = observed.service === undefined ? history : withRecommendation(history, current, now);
+    return { ...decision, history: kept, failure: { reason, message } };
   }
   const active: ConditionUpdate = {
     type: "ScalingActive",
@@ -97,7 +104,13 @@ export function decideAutoscaler(observed: ObservedTarget, now: number): Autosca
     reason: "ValidMetricFound",
     message: `the HPA was able to successfully calculate a replica count from ${best.name}`,
   };
-  const allowed = applyBehavior(autoscaler, current, best.replicas, history, now);
+  const allowed = applyBehavior(
+    observed.service ? inOneStep(autoscaler) : autoscaler,
+    current,
+    best.replicas,
+    history,
+    now,
+  );
   const found: ConditionUpdate[] = [
     { type: "AbleToScale", status: "True", ...allowed.able },
     active,
@@ -105,6 +118,29 @@ export function decideAutoscaler(observed: ObservedTarget, now: number): Autosca
   ];
   const reason = best.replicas > current ? `${best.name} above target` : "All metrics below target";
   return decisionOf({ ...observed, history: allowed.history }, allowed.replicas, reason, found, statuses, now);
+}
+
+/** Replaces the default limit on growth, which at most doubles the replicas in 15 s. */
+function inOneStep(autoscaler: HorizontalPodAutoscaler): HorizontalPodAutoscaler {
+  const { spec } = autoscaler;
+  const scaleUp = { policies: [{ type: "Pods", value: spec.maxReplicas, periodSeconds: 1 }] };
+  return { ...autoscaler, spec: { ...spec, behavior: { scaleUp, ...spec.behavior } } };
+}
+
+/** Returns undefined unless the metric is the CPU utilization of a compose service. */
+function recommendServiceCpu(
+  { resource }: MetricSpec,
+  observed: ObservedTarget,
+  now: number,
+): Recommendation | MetricFailure | undefined {
+  const percent = resource?.name === "cpu" ? resource.target.averageUtilization : undefined;
+  if (observed.service === undefined || percent === undefined) return undefined;
+  const found = replicasForCpu(percent, observed.service.demand, observed, now);
+  if (typeof found === "string")
+    return { failure: "FailedGetResourceMetric", message: `failed to get cpu utilization: ${found}` };
+  const current = { averageUtilization: found.percent, averageValue: Quantity.ofMilli(found.cpuMillis).toString() };
+  const status = { type: "Resource", resource: { name: "cpu", current } };
+  return { replicas: found.replicas, status, name: "cpu resource utilization (percentage of request)" };
 }
 
 function recommendAll(
@@ -120,8 +156,8 @@ function recommendAll(
     const reading = readings.get(metric);
     const recommendation =
       reading === undefined
-        ? recommend(metric, specReplicas, pods, tolerances, now)
-        : recommendFromReading(metric, reading, observed, tolerances);
+        ? (recommendServiceCpu(metric, observed, now) ?? recommend(metric, specReplicas, pods, tolerances, now))
+        : recommendFromReading(metric, reading, observed, tolerances, now);
     if ("failure" in recommendation) {
       failures.push(recommendation);
       // Clients match metrics and their statuses by position.

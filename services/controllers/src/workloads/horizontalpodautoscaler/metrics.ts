@@ -150,7 +150,7 @@ function isStarting(pod: Pod, { atMs, windowMs }: { atMs: number; windowMs: numb
 }
 
 /** Returns a pod's request for a resource, or an error if a container has none. */
-function requestOf(pod: Pod, name: string, only: string | undefined): number | string {
+export function requestOf(pod: Pod, name: string, only: string | undefined): number | string {
   let sum = 0;
   const sidecars = (pod.spec.initContainers ?? []).filter(({ restartPolicy }) => restartPolicy === "Always");
   for (const { name: container, resources } of [...pod.spec.containers, ...sidecars]) {

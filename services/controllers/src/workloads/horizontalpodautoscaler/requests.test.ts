@@ -1,8 +1,16 @@
 /** Goal: an autoscaler follows the requests of all nodes, and never scales down on a part of them. */
-import { HORIZONTALPODAUTOSCALERS, INGRESSCLASSES, INGRESSES, type KubeObject, NODES } from "@trireme/api";
+import {
+  DEPLOYMENTS,
+  HORIZONTALPODAUTOSCALERS,
+  INGRESSCLASSES,
+  INGRESSES,
+  type KubeObject,
+  NODES,
+  SERVICES,
+} from "@trireme/api";
 import { UsageCache } from "@trireme/bus";
 import type { ApiClient } from "@trireme/client";
-import { INGRESS_CONTROLLER } from "@trireme/contracts";
+import { COMPOSE_MANAGER, HTTP_PORT, INGRESS_CONTROLLER, WARM_UP_SECONDS } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { FakeCluster } from "../../../testing/fake-api.ts";
 import { AutoscalerController } from "./controller.ts";
@@ -14,27 +22,44 @@ const object = {
 };
 const spec = {
   scaleTargetRef: { apiVersion: "apps/v1", kind: "Deployment", name: "web" },
-  maxReplicas: 8,
+  maxReplicas: 20,
   metrics: [{ type: "Object", object }],
   behavior: { scaleDown: { stabilizationWindowSeconds: 0 } },
 };
 
-/** Reconciles an autoscaler of 4 replicas. `rates` are those of two ready nodes, null for one without a sample. */
-async function reconcile(rates: readonly (number | null)[], ingressClassName = "own") {
+interface Variant {
+  readonly ingressClassName?: string;
+  /** The field manager of the autoscaler. */
+  readonly manager?: string;
+  readonly podAnnotations?: Record<string, string>;
+  readonly serviceAnnotations?: Record<string, string>;
+}
+
+/**
+ * Reconciles an autoscaler of 4 replicas. `rates` are those of two ready nodes, null for one without a sample. In the
+ * last two seconds, twice as many have arrived.
+ */
+async function reconcile(rates: readonly (number | null)[], variant: Variant = {}) {
+  const { ingressClassName = "own", manager = "kubectl", podAnnotations = {}, serviceAnnotations = {} } = variant;
   const cluster = new FakeCluster();
   const usage = new UsageCache(cluster.clock);
   const put = (resource: typeof NODES, metadata: object, rest: object) =>
     cluster.put(resource, { metadata, ...rest } as KubeObject);
   const metadata = { namespace: "shop", name: "web" };
-  put(HORIZONTALPODAUTOSCALERS, metadata, { spec });
+  put(HORIZONTALPODAUTOSCALERS, { ...metadata, managedFields: [{ manager }] }, { spec });
+  const template = { metadata: { annotations: podAnnotations }, spec: { containers: [] } };
+  put(DEPLOYMENTS, metadata, { spec: { replicas: 4, selector: { matchLabels: { app: "web" } }, template } });
+  put(SERVICES, { ...metadata, annotations: serviceAnnotations }, { spec: {} });
   put(INGRESSCLASSES, { name: "own" }, { spec: { controller: INGRESS_CONTROLLER } });
   put(INGRESSES, metadata, { spec: { ingressClassName, defaultBackend: { service: { name: "web" } } } });
   put(NODES, { name: "lost" }, { status: { conditions: [{ type: "Ready", status: "Unknown" }] } });
   for (const [index, rate] of rates.entries()) {
     const node = `n${index}`;
     put(NODES, { name: node }, { status: { conditions: [{ type: "Ready", status: "True" }] } });
-    const traffic = rate ? { "shop/web": { windowMs: 30_000, requests: 30 * rate, errors: 0, latencyMs: 1 } } : {};
-    if (rate !== null) usage.set({ v: 1, node, atMs: 0, windowMs: 1, cpuMillis: 0, memoryBytes: 0, pods: {}, traffic });
+    const means = { latest: 2 * (rate ?? 0), recent: rate ?? 0, long: rate ?? 0 };
+    const demand = rate ? { "shop/web": { arrivals: means, answers: means, open: means } } : {};
+    const machine = { atMs: 0, windowMs: 1, cpuMillis: 0, memoryBytes: 0, pods: {} };
+    if (rate !== null) usage.set({ v: 1, node, ...machine, traffic: {}, demand });
   }
   cluster.deliver();
   let scale = { spec: { replicas: 4 }, status: { replicas: 4 } };
@@ -62,5 +87,24 @@ it.each([
 
 it("does not take a Service behind another ingress controller for idle", async () => {
   const event = expect.stringContaining("no Ingress routes to web, and no APIService serves");
-  expect(await reconcile([0, 0], "other")).toEqual({ replicas: 4, event, requeueAfterMs: 15_000 });
+  expect(await reconcile([0, 0], { ingressClassName: "other" })).toEqual({
+    replicas: 4,
+    event,
+    requeueAfterMs: 15_000,
+  });
+});
+
+it("counts the requests for a Service with an HTTP port, without an Ingress", async () => {
+  const variant = { ingressClassName: "other", serviceAnnotations: { [HTTP_PORT]: "80" } };
+  expect(await reconcile([25, 35], variant)).toMatchObject({ replicas: 6 });
+});
+
+const COMPOSE_POD = { [WARM_UP_SECONDS]: "6" };
+
+it.each<[string, Variant, number, number]>([
+  ["the autoscaler of a compose file", { manager: COMPOSE_MANAGER, podAnnotations: COMPOSE_POD }, 12, 500],
+  ["a hand-written autoscaler of a compose service", { podAnnotations: COMPOSE_POD }, 6, 3000],
+  ["a released manifest", { manager: COMPOSE_MANAGER }, 6, 3000],
+])("chooses the rules for %s", async (_, variant, replicas, requeueAfterMs) => {
+  expect(await reconcile([25, 35], variant)).toMatchObject({ replicas, requeueAfterMs });
 });
