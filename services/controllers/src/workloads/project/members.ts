@@ -2,6 +2,7 @@ import {
   CONTROLLERREVISIONS,
   DAEMONSETS,
   DEPLOYMENTS,
+  type Deployment,
   type KubeObject,
   PODS,
   type Pod,
@@ -13,7 +14,7 @@ import {
 } from "@trireme/api";
 import { errorFrom, hasCode, ignoring, parseJson } from "@trireme/base";
 import { type ApiClient, type ResourceClient, type ResourceRef, errorFromResponse, queryString } from "@trireme/client";
-import { IMAGE_API_PATH, type ProjectImageList, isPinnedImageName } from "@trireme/contracts";
+import { IMAGE_API_PATH, type ProjectImageList, isComposeService, isPinnedImageName } from "@trireme/contracts";
 import type { Probe, Site, Visit } from "@trireme/health";
 import {
   type Change,
@@ -34,6 +35,8 @@ import type { ListedPins, PinChange } from "./pins.ts";
 
 const MAX_MESSAGE_LENGTH = 2000;
 const PROBE_TIMEOUT_MS = 5_000;
+/** Owns the number of replicas from the release that adds an autoscaler until that changes it. */
+const AUTOSCALE_MANAGER = "tri-autoscale";
 
 /** The requests for the objects of one project. `client` has the project's identity; `signal` ends its writes. */
 export class Members {
@@ -170,7 +173,8 @@ export class Members {
   private async write(object: KubeObject, before: KubeObject | undefined): Promise<KubeObject> {
     const { apiVersion, kind, metadata } = object;
     // Without the precondition, a request that has timed out could overwrite a later release.
-    const precondition = before && { resourceVersion: before.metadata.resourceVersion! };
+    const kept = before && (await this.keepReplicas(object, before));
+    const precondition = kept && { resourceVersion: kept.metadata.resourceVersion! };
     this.signal.throwIfAborted();
     let after = await applyObject(this.client, asApplied({ ...object, metadata: { ...metadata, ...precondition } }));
     if (podSpecOf(after) === undefined) return after;
@@ -180,6 +184,17 @@ export class Members {
       after = await this.clientFor(object).patch(metadata.name, { type: "apply", body, fieldManager });
     }
     return this.patch(after, resumePatch(after, object));
+  }
+
+  /** An apply resets a field that it no longer sets, so a service that gets an autoscaler would fall to one replica. */
+  private async keepReplicas(object: KubeObject, before: KubeObject): Promise<KubeObject> {
+    const { replicas } = (before as Partial<Deployment>).spec ?? {};
+    if (!isComposeService(object) || replicas === undefined || (object as Deployment).spec.replicas !== undefined)
+      return before;
+    const { name, resourceVersion } = before.metadata;
+    const { apiVersion, kind } = object;
+    const body = { apiVersion, kind, metadata: { name, resourceVersion }, spec: { replicas } };
+    return this.clientFor(object).patch(name, { type: "apply", body, fieldManager: AUTOSCALE_MANAGER });
   }
 
   private clientFor(object: KubeObject): ResourceClient<KubeObject> {
