@@ -100,6 +100,25 @@ it("scales up with the requests, records them, and scales down without them", as
   expect(empty.errorsPerSecond).toEqual(empty.requestsPerSecond);
 }, 240_000);
 
+it("keeps the minimum of `tri scale` until the next release, and the replicas when autoscale returns", async () => {
+  const file = join(dir, "compose.yaml");
+  const range = async (): Promise<number[]> => {
+    const { spec } = await getJson("hpa", "web", "-n", NAME);
+    return [spec.minReplicas, spec.maxReplicas];
+  };
+  expect(await triOk("scale", "web=2", "-n", NAME)).toContain("web: scaled to at least 2, and with the load up to 3");
+  await eventually("the idle service has grown", async () => expect(await replicas()).toBe(2));
+  expect(await triOk("scale", "web=4", "-n", NAME)).toContain("web: scaled to 4, until the next `tri up`");
+  expect(await range()).toEqual([4, 4]);
+  await triOk("apply", "-f", file);
+  expect(await range()).toEqual([1, 3]);
+  writeFileSync(file, COMPOSE.replace(/, autoscale: .*?}/, "").replace("  web:\n", "  web:\n    scale: 2\n"));
+  await triOk("apply", "-f", file);
+  writeFileSync(file, COMPOSE);
+  await triOk("apply", "-f", file);
+  expect(await replicas()).toBe(2);
+});
+
 it("records the size of a volume", async () => {
   await within(150_000, "the volume is measured", async () => {
     expect(Math.round(Math.max(...(await seriesOf(VOLUME_USAGE_PATH, "data")).usedBytes) / 2 ** 20)).toBe(3);

@@ -1,6 +1,6 @@
-import { HORIZONTALPODAUTOSCALERS, type HorizontalPodAutoscaler, type Scale } from "@trireme/api";
+import { type Deployment, HORIZONTALPODAUTOSCALERS, type HorizontalPodAutoscaler, type Scale } from "@trireme/api";
 import { isConverted } from "@trireme/compose";
-import { STOPPED } from "@trireme/contracts";
+import { STOPPED, isComposeService, isReleased } from "@trireme/contracts";
 import { Command } from "commander";
 import { ignoreNotFound } from "../../shared/access/access.ts";
 import { cliError } from "../../shared/errors/problem.ts";
@@ -33,7 +33,7 @@ interface Change {
 
 export function scaleCommand(): Command {
   const command = new Command("scale")
-    .description("set the number of replicas")
+    .description("set the number of replicas, or the minimum of a service with autoscale")
     .argument("<names...>", "NAME=COUNT..., or with --replicas: services, KIND NAME... or KIND/NAME...")
     .option("--replicas <count>", "the new number of replicas", count(0))
     .option("--current-replicas <count>", "fail unless this is the current number", count(0))
@@ -107,19 +107,42 @@ async function checkScalable({ client }: Scope, target: Target, expected: number
   return expected === undefined ? [] : [{ op: "test", path: "/spec", value: (found as Scale).spec }];
 }
 
-async function scale({ client }: Scope, { target, replicas }: Change, precondition: readonly object[]): Promise<void> {
-  const { name, namespace } = target.object.metadata;
-  const body = [...precondition, { op: "add", path: "/spec", value: { replicas } }];
-  await clientFor(client, target).patch(name, { type: "json", subresource: "scale", body });
-  printLine(isConverted(target) ? `${name}: scaled to ${replicas}` : `${nameOf(target)} scaled`);
-  const autoscalers = await ignoreForbidden(
-    client.resource<HorizontalPodAutoscaler>(HORIZONTALPODAUTOSCALERS, namespace).list(),
-  );
-  for (const { metadata, spec } of autoscalers?.items ?? []) {
-    if (replicas === 0 || spec?.scaleTargetRef.name !== name || spec.scaleTargetRef.kind !== target.resource.kind)
-      continue;
+async function scale(scope: Scope, { target, replicas }: Change, precondition: readonly object[]): Promise<void> {
+  const { name } = target.object.metadata;
+  // An autoscaler is inactive at zero replicas.
+  const autoscalers = replicas === 0 ? [] : await autoscalersOf(scope, target);
+  const own = isComposeService(target.object) ? autoscalers.find(isReleased) : undefined;
+  if (own !== undefined) await setMinimum(scope, own, replicas);
+  // The autoscaler removes replicas once the load allows it.
+  if (own === undefined || ((target.object as Deployment).spec.replicas ?? 1) === 0) {
+    const body = [...precondition, { op: "add", path: "/spec", value: { replicas } }];
+    await clientFor(scope.client, target).patch(name, { type: "json", subresource: "scale", body });
+  }
+  if (own === undefined) printLine(isConverted(target) ? `${name}: scaled to ${replicas}` : `${nameOf(target)} scaled`);
+  else printLine(`${name}: ${rangeText(replicas, own.spec.maxReplicas)}, until the next \`tri up\``);
+  for (const { metadata } of autoscalers.filter((one) => one !== own)) {
     printNote(
       `Warning: horizontalpodautoscaler/${metadata.name} controls the number of replicas and may change it again`,
     );
   }
+}
+
+function rangeText(min: number, max: number): string {
+  return min >= max ? `scaled to ${min}` : `scaled to at least ${min}, and with the load up to ${max}`;
+}
+
+async function autoscalersOf({ client }: Scope, { object, resource }: Target): Promise<HorizontalPodAutoscaler[]> {
+  const { name, namespace } = object.metadata;
+  const all = await ignoreForbidden(
+    client.resource<HorizontalPodAutoscaler>(HORIZONTALPODAUTOSCALERS, namespace).list(),
+  );
+  return (all?.items ?? []).filter(
+    ({ spec }) => spec.scaleTargetRef.name === name && spec.scaleTargetRef.kind === resource.kind,
+  );
+}
+
+/** The next release applies the range of the file again. */
+async function setMinimum({ client }: Scope, { metadata, spec }: HorizontalPodAutoscaler, min: number): Promise<void> {
+  const body = { spec: { minReplicas: min, ...(min > spec.maxReplicas && { maxReplicas: min }) } };
+  await client.resource(HORIZONTALPODAUTOSCALERS, metadata.namespace).patch(metadata.name, { type: "merge", body });
 }
