@@ -14,6 +14,7 @@ export {
   isRefusal,
   matchesAuditQuery,
 } from "./audit-event.ts";
+export * from "./autoscaler-text.ts";
 export * from "./autoscaling.ts";
 export { DNS_NAMESPACE, DNS_SERVICE, DNS_SLICE } from "./cluster-dns.ts";
 export * from "./event-actions.ts";
