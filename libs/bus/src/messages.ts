@@ -100,17 +100,22 @@ export interface PodUsage extends Usage {
 export type Backlog = { readonly jobs: number } | { readonly error: string };
 
 /**
- * The requests for one Service to which a node's ingress proxy has responded within the last `windowMs`, about 30 s.
- * Those that a rule of the Ingress redirects, denies or limits do not count.
+ * The requests for one Service that a node's proxy has answered, or that have failed, within the last `windowMs`, about
+ * 30 s. Those that a rule of the Ingress redirects, denies or limits do not count.
  */
 export interface Traffic {
   readonly windowMs: number;
   readonly requests: number;
-  /** Responses with a status from 500 except 501 and 505, from a pod or from the proxy. */
+  /** Responses with a status from 500 except 501 and 505, and requests that their visitors abandoned after 2 s. */
   readonly errors: number;
-  /** Mean time until the response began. */
+  /** Mean time until the response began or the visitor left. */
   readonly latencyMs: number;
-  /** The last {@link RECENT_MS} of the window, which distinguish lasting errors from a burst. */
+  /** The 95th percentile of that time on one node. Agents of 0.5.0 do not send it. */
+  readonly p95Ms?: number;
+  /**
+   * The responses of the last {@link RECENT_MS}, which distinguish lasting errors from a burst. They can roll back a
+   * release, so they omit abandoned requests: any stranger can abandon a long poll.
+   */
   readonly recent?: { readonly requests: number; readonly errors: number; readonly failingPaths: readonly string[] };
 }
 
@@ -158,7 +163,7 @@ export interface Sample extends Usage {
   readonly traffic?: Readonly<Record<string, Traffic>>;
   /** Has the keys and the limits of `traffic`, and omits idle Services. Agents of 0.5.0 do not send it. */
   readonly demand?: Readonly<Record<string, Demand>>;
-  /** Set if `traffic` is truncated. It is complete for the namespaces that have fewer entries than this. */
+  /** Set if `traffic` and `demand` are truncated. They are complete for namespaces with fewer Services than this. */
   readonly trafficLimit?: number;
   readonly disk?: DiskUsage;
 }
@@ -181,22 +186,38 @@ function isRecent(value: unknown): boolean {
   return failingPaths.every((path) => isText(path, MAX_FAILING_PATH) && FAILING_PATH.test(path));
 }
 
+const isAmount = (value: unknown, max: number): boolean => typeof value === "number" && value >= 0 && value <= max;
+
 function isTraffic(value: unknown): boolean {
   if (!isRecord(value)) return false;
-  const { errors, latencyMs, recent, requests, windowMs } = value;
+  const { errors, latencyMs, p95Ms = 0, recent, requests, windowMs } = value;
   if (recent !== undefined && !isRecent(recent)) return false;
-  if (!isCount(windowMs, 1) || !isCount(requests, 1) || !isCount(errors) || typeof latencyMs !== "number") return false;
-  return errors <= requests && requests <= MAX_REQUESTS && latencyMs >= 0 && latencyMs <= MAX_LATENCY_MS;
+  if (!isCount(windowMs, 1) || !isCount(requests, 1) || !isCount(errors)) return false;
+  return (
+    errors <= requests && requests <= MAX_REQUESTS && [latencyMs, p95Ms].every((ms) => isAmount(ms, MAX_LATENCY_MS))
+  );
 }
 
-function checkTraffic({ traffic = {}, trafficLimit = 0 }: Readonly<Record<string, unknown>>): string | undefined {
+function isMeans(value: unknown): boolean {
+  return isRecord(value) && Object.keys(DEMAND_WINDOWS_MS).every((window) => isAmount(value[window], MAX_REQUESTS));
+}
+
+function isDemand(value: unknown): boolean {
+  return isRecord(value) && [value["arrivals"], value["answers"], value["open"]].every(isMeans);
+}
+
+function checkServices(name: string, isValid: (value: unknown) => boolean, services: unknown = {}): string | undefined {
+  if (!isRecord(services)) return `${name} must be a map`;
+  const keys = Object.keys(services);
+  if (keys.length > MAX_SERVICES) return `${name} must have at most ${MAX_SERVICES} keys`;
+  if (!keys.every((key) => SERVICE_KEY.test(key))) return `the keys of ${name} must be <namespace>/<service>`;
+  const invalid = keys.find((key) => !isValid(services[key]));
+  return invalid && `${name}[${invalid}] must be a count of requests`;
+}
+
+function checkTraffic({ demand, traffic, trafficLimit = 0 }: Readonly<Record<string, unknown>>): string | undefined {
   if (!isCount(trafficLimit)) return "trafficLimit must be a non-negative integer";
-  if (!isRecord(traffic)) return "traffic must be a map";
-  const keys = Object.keys(traffic);
-  if (keys.length > MAX_SERVICES) return `traffic must have at most ${MAX_SERVICES} keys`;
-  if (!keys.every((key) => SERVICE_KEY.test(key))) return "the keys of traffic must be <namespace>/<service>";
-  const invalid = keys.find((key) => !isTraffic(traffic[key]));
-  return invalid && `traffic[${invalid}] must be a count of requests`;
+  return checkServices("traffic", isTraffic, traffic) ?? checkServices("demand", isDemand, demand);
 }
 
 function isDisk(value: unknown): boolean {

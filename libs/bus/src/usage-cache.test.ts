@@ -47,8 +47,14 @@ it("accepts samples of a node only from that node", async () => {
 });
 
 const ONE: Traffic = { windowMs: 30_000, requests: 30, errors: 3, latencyMs: 10 };
+const MEANS = { latest: 3, recent: 2, long: 0.5 };
+const DEMAND = { arrivals: MEANS, answers: { latest: 0, recent: 0, long: 0 }, open: MEANS };
 const RECENT = { requests: 6, errors: 1, failingPaths: ["/a"] };
-const withTraffic = (node: string, traffic: Record<string, Traffic>): Sample => ({ ...sampleOf(node, 1), traffic });
+const withTraffic = (node: string, traffic: Record<string, Traffic>): Sample => ({
+  ...sampleOf(node, 1),
+  traffic,
+  demand: Object.fromEntries(Object.keys(traffic).map((key) => [key, DEMAND])),
+});
 const services = (namespace: string, length: number): Record<string, Traffic> =>
   Object.fromEntries(
     Array.from({ length }, (_, n) => [`${namespace}/${`s${n}`.padEnd(63, "x")}`, { ...ONE, requests: 100 + n }]),
@@ -68,6 +74,21 @@ it("sums the traffic of the nodes' latest samples", () => {
   expect(cache.traffic("ns", "web")?.requests).toBe(90);
   cache.set(sampleOf("n3", 1));
   expect(["n1", "n2", "n3"].map((node) => cache.hasTrafficOf(node, "ns"))).toEqual([false, true, false]);
+});
+
+it("sums the demand of a Service that answers nobody, and reports that of an agent of 0.5.0 as incomplete", () => {
+  const clock = new ManualClock(0);
+  const cache = new UsageCache(clock);
+  for (const node of ["expired", "n1", "n2"]) {
+    clock.advance(SAMPLE_TTL_MS - 1000);
+    cache.set({ ...sampleOf(node, 1), traffic: {}, demand: { "ns/web": DEMAND } });
+  }
+  const twice = { latest: 6, recent: 4, long: 1 };
+  expect(cache.demand("ns", "web")).toEqual({ ...DEMAND, arrivals: twice, open: twice });
+  expect([cache.traffic("ns", "web"), cache.recentTraffic("ns", "web")]).toEqual([undefined, undefined]);
+  cache.set({ ...sampleOf("n2", 1), traffic: { "ns/web": ONE } });
+  expect(cache.demand("ns", "web")).toEqual(DEMAND);
+  expect(["n1", "n2"].map((node) => cache.hasTrafficOf(node, "ns"))).toEqual([true, false]);
 });
 
 it("sums the recent traffic of the samples of the last 6 s", () => {
@@ -110,11 +131,17 @@ it.each<object>([
     .map((change) => ({ traffic: { "ns/web": { ...ONE, ...change } } })),
   { traffic: { "ns/web": { ...ONE, recent: { ...RECENT, errors: 7 } } } },
   { traffic: { "ns/web": { ...ONE, recent: { ...RECENT, failingPaths: ["/ run this"] } } } },
+  { traffic: { "ns/web": { ...ONE, p95Ms: -1 } } },
+  { demand: { web: DEMAND } },
+  { demand: { "ns/web": { arrivals: MEANS } } },
+  ...[NaN, Infinity, -1, "1"].map((long) => ({ demand: { "ns/web": { ...DEMAND, open: { ...MEANS, long } } } })),
   { trafficLimit: "1" },
   { disk: { usedBytes: 2, capacityBytes: 1 } },
   { disk: { usedBytes: -1, capacityBytes: 1 } },
 ])("rejects the malformed sample %#", (change) => {
-  expect(() => sampleCodec.decode(sampleCodec.encode({ ...sampleOf("n1", 1), ...change }))).toThrow(/traffic|disk/);
+  expect(() => sampleCodec.decode(sampleCodec.encode({ ...sampleOf("n1", 1), ...change }))).toThrow(
+    /traffic|demand|disk/,
+  );
 });
 
 it.each([0, 200_000])("truncates the traffic of the largest namespace, beside %i bytes of pods", (bytes) => {
@@ -127,5 +154,6 @@ it.each([0, 200_000])("truncates the traffic of the largest namespace, beside %i
   expect(Object.keys(cache.node("n1")!.traffic!)).toEqual(
     expect.arrayContaining(["small/a", "small/b", Object.keys(large).at(-1)]),
   );
+  expect(Object.keys(cache.node("n1")!.demand!)).toEqual(Object.keys(cache.node("n1")!.traffic!));
   expect(["large", "small", "idle"].map((name) => cache.hasTrafficOf("n1", name))).toEqual([false, true, true]);
 });

@@ -12,7 +12,7 @@ import {
   commonestPaths,
   sampleCodec,
 } from "./messages.ts";
-import { hasAllTraffic } from "./sample-size.ts";
+import { hasAllTraffic, servicesOf } from "./sample-size.ts";
 import { ALL, nodeOfSubject } from "./subjects.ts";
 
 /** How long a sample stays valid: about seven sampling intervals. */
@@ -30,7 +30,7 @@ interface Entry {
 export class UsageCache {
   private readonly clock: Clock;
   private readonly newest = new Map<string, Entry>();
-  /** The entries of `newest` that have traffic for a Service. */
+  /** The entries of `newest` that have traffic or demand for a Service. */
   private readonly byService = new Map<string, Set<Entry>>();
 
   constructor(clock: Clock) {
@@ -61,7 +61,7 @@ export class UsageCache {
     const entry = { sample, receivedMs: this.clock.monotonic() };
     this.remove(node);
     this.newest.set(node, entry);
-    for (const key of Object.keys(sample.traffic ?? {})) {
+    for (const key of servicesOf(sample)) {
       this.byService.set(key, (this.byService.get(key) ?? new Set<Entry>()).add(entry));
     }
   }
@@ -92,8 +92,8 @@ export class UsageCache {
     const oldestMs = this.clock.monotonic() - SAMPLE_TTL_MS;
     const key = `${namespace}/${service}`;
     for (const { receivedMs, sample } of this.byService.get(key) ?? []) {
-      if (receivedMs < oldestMs) continue;
-      const part = sample.traffic![key]!;
+      const part = sample.traffic?.[key];
+      if (part === undefined || receivedMs < oldestMs) continue;
       requests += part.requests;
       errors += part.errors;
       totalMs += part.latencyMs * part.requests;
@@ -110,7 +110,7 @@ export class UsageCache {
     const oldestMs = this.clock.monotonic() - RECENT_MS;
     const parts = [...(this.byService.get(key) ?? [])]
       .filter(({ receivedMs }) => receivedMs > oldestMs)
-      .flatMap(({ sample }) => sample.traffic![key]!.recent ?? []);
+      .flatMap(({ sample }) => sample.traffic?.[key]?.recent ?? []);
     if (parts.length === 0) return undefined;
     return {
       requests: parts.reduce((sum, { requests }) => sum + requests, 0),
@@ -122,7 +122,9 @@ export class UsageCache {
   /** Returns the sum of the load on a Service through all nodes, or undefined if it is idle. */
   demand(namespace: string, service: string): Demand | undefined {
     const key = `${namespace}/${service}`;
-    const parts = [...this.newest.values()].flatMap((one) => (this.isFresh(one) && one.sample.demand?.[key]) || []);
+    const parts = [...(this.byService.get(key) ?? [])]
+      .filter((entry) => this.isFresh(entry))
+      .flatMap(({ sample }) => sample.demand?.[key] ?? []);
     if (parts.length === 0) return undefined;
     const sumOf = (figure: keyof Demand): Means => {
       const over = (window: keyof Means): number => parts.reduce((sum, part) => sum + part[figure][window], 0);
@@ -131,7 +133,7 @@ export class UsageCache {
     return { arrivals: sumOf("arrivals"), answers: sumOf("answers"), open: sumOf("open") };
   }
 
-  /** Whether {@link traffic} includes all recent requests for a namespace through a node. */
+  /** Whether {@link traffic} and {@link demand} include all recent requests for a namespace through a node. */
   hasTrafficOf(node: string, namespace: string): boolean {
     const sample = this.node(node);
     return sample !== undefined && hasAllTraffic(sample, namespace);
@@ -141,7 +143,7 @@ export class UsageCache {
     const entry = this.newest.get(node);
     if (entry === undefined) return;
     this.newest.delete(node);
-    for (const key of Object.keys(entry.sample.traffic ?? {})) {
+    for (const key of servicesOf(entry.sample)) {
       const entries = this.byService.get(key)!;
       entries.delete(entry);
       if (entries.size === 0) this.byService.delete(key);

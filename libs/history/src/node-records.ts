@@ -134,8 +134,14 @@ export type UsageHistory = SeriesHistory<"cpuMillicores" | "memoryBytes">;
 /** Selects the Services or claims of a namespace, or of all. */
 export type NamespaceQuery = Pick<PodQuery, "namespace" | "since" | "until">;
 
-/** A series for each Service that had requests through an Ingress. Errors are responses with a status from 500. */
-export type TrafficHistory = SeriesHistory<"requestsPerSecond" | "errorsPerSecond" | "latencyMs">;
+/**
+ * A series for each Service that had requests through a proxy. Requests are those that were answered or have failed, and
+ * errors are the failed ones. The mean and the 95th percentile measure the time until the response began or the visitor
+ * left. Version 0.5.0 has recorded neither arrivals nor the percentile.
+ */
+export type TrafficHistory = SeriesHistory<
+  "arrivalsPerSecond" | "requestsPerSecond" | "errorsPerSecond" | "latencyMs" | "p95Ms"
+>;
 
 /** A series for each claim whose volume is on a node's own disk. */
 export type VolumeHistory = SeriesHistory<"usedBytes">;

@@ -127,7 +127,7 @@ export async function startHollowNode(host: Machine, token: JoinOptions, log: Lo
     network: { onNode: () => {}, isRemoved: false, problem: undefined },
   });
   const heartbeat = new Heartbeat(bus, name, clock);
-  const idle = { index: { running: () => [] }, traffic: { sample: () => ({}) } };
+  const idle = { index: { running: () => [] }, traffic: { sample: async () => ({ traffic: {}, demand: {} }) } };
   const sampler = new UsageSampler({ ...shared, ...idle, cgroups: { pathOf: () => host.cgroup }, dir: host.dir });
 
   cluster.start();

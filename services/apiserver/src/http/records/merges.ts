@@ -94,16 +94,22 @@ export const mergeUsage = (query: NodeQuery): Merge<UsageHistory> =>
 export const mergeVolumes = (query: NodeQuery): Merge<VolumeHistory> =>
   mergeSeries(query, ["usedBytes"], (first) => first);
 
-/** Adds up the requests through all nodes. */
+/** Adds up the requests through all nodes. Each node's times have the weight of its requests. */
 export function mergeTraffic(query: NodeQuery): Merge<TrafficHistory> {
-  return mergeSeries(query, ["requestsPerSecond", "errorsPerSecond", "latencyMs"], (a, b) => {
+  const fields = ["requestsPerSecond", "arrivalsPerSecond", "errorsPerSecond", "latencyMs", "p95Ms"] as const;
+  return mergeSeries(query, fields, (a, b) => {
     const sum = (of: (point: typeof a) => number | null): number => (of(a) ?? 0) + (of(b) ?? 0);
-    const requests = sum((one) => one.requestsPerSecond);
-    const waitMs = sum((one) => (one.latencyMs ?? 0) * one.requestsPerSecond!);
+    const mean = (field: "latencyMs" | "p95Ms"): number | null => {
+      const weight = sum((one) => (one[field] === null ? 0 : one.requestsPerSecond));
+      return weight === 0 ? null : sum((one) => (one[field] ?? 0) * one.requestsPerSecond!) / weight;
+    };
     return {
-      requestsPerSecond: requests,
+      requestsPerSecond: sum((one) => one.requestsPerSecond),
+      // A node of 0.5.0 reports no arrivals.
+      arrivalsPerSecond: sum((one) => one.arrivalsPerSecond ?? one.requestsPerSecond),
       errorsPerSecond: sum((one) => one.errorsPerSecond),
-      latencyMs: requests === 0 ? null : waitMs / requests,
+      latencyMs: mean("latencyMs"),
+      p95Ms: mean("p95Ms"),
     };
   });
 }
@@ -122,7 +128,7 @@ function mergeSeries<F extends string>(
     Object.fromEntries(fields.map((field) => [field, value(field)])) as Record<F, T>;
   const pointOf = (series: Series | undefined, at: number): Point<F> | undefined =>
     series !== undefined && isAmount(series[fields[0]][at])
-      ? byField((field) => (isAmount(series[field][at]) ? series[field][at]! : null))
+      ? byField((field) => (isAmount(series[field]?.[at]) ? series[field][at]! : null))
       : undefined;
   const lastStep = (series: Series): number => series[fields[0]].findLastIndex((value) => value !== null);
   return {

@@ -3,7 +3,7 @@ import { dirname } from "node:path";
 import { deserialize, serialize } from "node:v8";
 import { HOSTNAME_LABEL, type PersistentVolume, type Pod, type Service, splitKey } from "@trireme/api";
 import { type Clock, Semaphore, TriremeError } from "@trireme/base";
-import type { Sample, Traffic, Usage } from "@trireme/bus";
+import type { Sample, Usage } from "@trireme/bus";
 import { usedBytesOf } from "@trireme/contracts";
 import {
   type NodeQuery,
@@ -30,8 +30,8 @@ const WEEK_MS = 7 * 86_400_000;
 
 /** Memory has the maximum, since a limit applies to the peak. */
 const USAGE = { cpuMillis: "mean", memoryBytes: "max" } as const;
-/** All are per second. The mean latency of a step is `waitMs / requests`. */
-const TRAFFIC = { requests: "mean", errors: "mean", waitMs: "mean" } as const;
+/** All are per second. The mean latency of a step is `waitMs / requests`, and its percentile `p95Ms / requests`. */
+const TRAFFIC = { arrivals: "mean", requests: "mean", errors: "mean", waitMs: "mean", p95Ms: "mean" } as const;
 const VOLUME = { usedBytes: "max" } as const;
 
 export interface UsageRecorderOptions {
@@ -91,6 +91,8 @@ export class UsageRecorder {
     try {
       const saved = deserialize(await readFile(file)) as State;
       if (saved.format === this.state.format) this.state = saved;
+      const { services } = this.state;
+      for (const [uid, one] of services) services.set(uid, { ...one, rings: createRings(TRAFFIC, one.rings) });
     } catch (err) {
       if ((err as NodeJS.ErrnoException).code !== "ENOENT") log.warn("failed to read saved usage", { err });
     }
@@ -110,7 +112,7 @@ export class UsageRecorder {
       const pod = this.options.pods.get(namespace, name);
       if (pod !== undefined) this.addPod(pod, sample.atMs, usage);
     }
-    if (sample.traffic !== undefined) this.addTraffic(sample.traffic, sample.atMs);
+    if (sample.traffic !== undefined) this.addTraffic(sample);
     // Volumes are measured once a minute at most, so the first sample of each step suffices.
     if (node[0]!.samples === 1) for (const volume of this.options.volumes.list()) this.addVolume(volume, sample.atMs);
     for (const all of [pods, services, claims]) {
@@ -134,10 +136,17 @@ export class UsageRecorder {
   queryTraffic(query: NodeQuery): TrafficHistory {
     return select(this.state.services, query, (rings, grid) => {
       const requestsPerSecond = readRings(rings, "requests", grid, roundRate);
-      const latencyMs = readRings(rings, "waitMs", grid, Number).map((waitMs, at) =>
-        requestsPerSecond[at] ? roundRate(waitMs! / requestsPerSecond[at]) : null,
-      );
-      return { requestsPerSecond, errorsPerSecond: readRings(rings, "errors", grid, roundRate), latencyMs };
+      const perRequest = (field: "waitMs" | "p95Ms"): (number | null)[] =>
+        readRings(rings, field, grid, Number).map((ms, at) =>
+          ms !== null && requestsPerSecond[at] ? roundRate(ms / requestsPerSecond[at]) : null,
+        );
+      return {
+        arrivalsPerSecond: readRings(rings, "arrivals", grid, roundRate),
+        requestsPerSecond,
+        errorsPerSecond: readRings(rings, "errors", grid, roundRate),
+        latencyMs: perRequest("waitMs"),
+        p95Ms: perRequest("p95Ms"),
+      };
     });
   }
 
@@ -154,9 +163,9 @@ export class UsageRecorder {
   }
 
   /** A Service has a series from its first request on, with zeros for the times without any. */
-  private addTraffic(traffic: Readonly<Record<string, Traffic>>, time: number): void {
+  private addTraffic({ atMs: time, demand = {}, traffic = {} }: Sample): void {
     const { services } = this.options;
-    for (const key of Object.keys(traffic)) {
+    for (const key of Object.keys({ ...traffic, ...demand })) {
       const { name, namespace } = splitKey(key);
       const { creationTimestamp = "", uid } = services.get(namespace, name)?.metadata ?? {};
       if (uid === undefined) continue;
@@ -165,10 +174,16 @@ export class UsageRecorder {
     }
     for (const { identity, namespace, rings, uid } of this.state.services.values()) {
       if (services.get(namespace, identity.name)?.metadata.uid !== uid) continue;
-      const { errors = 0, latencyMs = 0, requests = 0, windowMs = 1 } = traffic[`${namespace}/${identity.name}`] ?? {};
+      const key = `${namespace}/${identity.name}`;
+      const { errors = 0, latencyMs = 0, p95Ms = 0, requests = 0, windowMs = 1 } = traffic[key] ?? {};
       const rate = (count: number): number => (count * 1000) / windowMs;
-      const rates = { requests: rate(requests), errors: rate(errors), waitMs: rate(requests * latencyMs) };
-      addToRings(rings, TRAFFIC, time, rates);
+      addToRings(rings, TRAFFIC, time, {
+        arrivals: demand[key]?.arrivals.long ?? 0,
+        requests: rate(requests),
+        errors: rate(errors),
+        waitMs: rate(requests * latencyMs),
+        p95Ms: rate(requests * p95Ms),
+      });
     }
   }
 

@@ -16,11 +16,11 @@ interface RingPosition {
 
 const namesOf = <F extends string>(fields: Fields<F>): F[] => Object.keys(fields) as F[];
 
-/** Returns a ring for each of {@link USAGE_RESOLUTIONS}. */
-export function createRings<F extends string>(fields: Fields<F>): Ring<F>[] {
-  return USAGE_RESOLUTIONS.map(({ stepMs, steps }) => {
+/** Returns a ring for each of {@link USAGE_RESOLUTIONS}. It has the values of `saved`, which may lack newer fields. */
+export function createRings<F extends string>(fields: Fields<F>, saved: readonly Ring<never>[] = []): Ring<F>[] {
+  return USAGE_RESOLUTIONS.map(({ stepMs, steps }, index) => {
     const values = namesOf(fields).map((name) => [name, new Float32Array(steps).fill(Number.NaN)]);
-    return { ...Object.fromEntries(values), stepMs, newest: 0, samples: 0 } as Ring<F>;
+    return { ...Object.fromEntries(values), stepMs, newest: 0, samples: 0, ...saved[index] } as Ring<F>;
   });
 }
 

@@ -16,7 +16,7 @@ it("publishes the node's requests and disk", async () => {
     cgroups: { pathOf: () => "/" },
     dir,
     index: { running: () => [] },
-    traffic: { sample: () => ({ "n/web": web }) },
+    traffic: { sample: async () => ({ traffic: { "n/web": web } }) },
   };
   const sampler = new UsageSampler({ ...sources, bus, node: "n1", clock, log });
   sampler.start();

@@ -39,7 +39,7 @@ export interface UsageSamplerOptions {
   readonly index: { running(): readonly SampledContainer[] };
   /** The node's data directory. */
   readonly dir: string;
-  readonly traffic: { sample(): Sample["traffic"] };
+  readonly traffic: { sample(): Promise<Pick<Sample, "traffic" | "demand">> };
   /** Whether this machine is the whole cluster. */
   readonly isStandalone?: () => boolean;
   /** Receives every sample, even while the bus is disconnected. */
@@ -74,7 +74,7 @@ export class UsageSampler {
   }
 
   private sample(roots: CgroupRoots): void {
-    const { bus, cgroups, clock, index, isStandalone, node } = this.options;
+    const { cgroups, clock, index, isStandalone, node } = this.options;
     this.cancel = clock.after(untilNextPeriod(clock, SAMPLE_MS), () => this.sample(roots));
     const running = index.running();
     const isEmpty = running.length === 0 && isStandalone?.() === true;
@@ -82,15 +82,18 @@ export class UsageSampler {
     const read = (id: string, uid: string): Counters | undefined => readCounters(roots, `${cgroups.pathOf(uid)}/${id}`);
     const at = { wallMs: clock.now(), monotonicMs: clock.monotonic() };
     const usage = takeSample(node, this.rates, running, { read, readMachine }, at);
-    const traffic = this.options.traffic.sample();
-    const { disk } = this;
     if (at.monotonicMs >= this.nextDiskMs) void this.measureDisk();
-    if (usage !== undefined) {
-      if (isEmpty) this.emptySampleAt = at.monotonicMs;
-      const sample = { ...usage, ...(traffic && { traffic }), ...(disk && { disk }) };
-      this.options.recorder?.add(sample);
-      if (bus.status() === "connected") bus.publish(sampleSubject(node), encodeSample(sample));
-    }
+    if (usage === undefined) return;
+    if (isEmpty) this.emptySampleAt = at.monotonicMs;
+    void this.publish(usage);
+  }
+
+  private async publish(usage: Sample): Promise<void> {
+    const { bus, node, recorder, traffic } = this.options;
+    const { disk } = this;
+    const sample = { ...usage, ...(await traffic.sample()), ...(disk && { disk }) };
+    recorder?.add(sample);
+    if (bus.status() === "connected") bus.publish(sampleSubject(node), encodeSample(sample));
   }
 
   /** The blocks that are reserved for root count as used, as they do for evictions. */

@@ -5,7 +5,7 @@ import { type Clock, TriremeError, sleepOn } from "@trireme/base";
 import type { BoundPort } from "@trireme/contracts";
 import { readLivePid, runTool, signalProcess } from "@trireme/machine";
 import type { Logger } from "@trireme/telemetry";
-import { parseVariables } from "./counters.ts";
+import { type Values, WAITS_BYTES, parseOpenRequests, parseVariables } from "./counters.ts";
 import { certificateChanges, hasEntries, linesOf, partsOf } from "./live-changes.ts";
 import { CERTIFICATE_LIST, CONFIG_FILE, type ProxyFiles } from "./render.ts";
 import { RING, RING_BYTES } from "./request-lines.ts";
@@ -18,7 +18,9 @@ const BATCH = 50;
 /** Far more than the state of all servers. */
 const MAX_OUTPUT = 64 * 1024 * 1024;
 /** Limit for the output of one `get var`. */
-const MAX_VARIABLE_OUTPUT = 128;
+const MAX_VARIABLE_OUTPUT = 128 + WAITS_BYTES;
+/** The proxy keeps a worker for at most this many reloads. */
+const MAX_OLD_WORKERS = 32;
 const POLL_MS = 50;
 /** Worker startup timeout, long enough for a busy machine. */
 const START_MS = 15_000;
@@ -61,15 +63,33 @@ export class Haproxy {
     return parseServerState(await this.request("show servers state"));
   }
 
-  /** Returns the integer variables of one worker that are set. */
-  async variables(names: readonly string[]): Promise<Map<string, number>> {
-    const command = names.map((name) => `get var ${name}`).join(";");
-    return parseVariables(await this.request(command, { maxOutput: names.length * MAX_VARIABLE_OUTPUT }));
+  /** Returns the process IDs of the workers that finish their connections after a reload. */
+  async oldWorkers(): Promise<number[]> {
+    const [, list = ""] = (await this.request("show proc", { socket: "master.sock" })).split("# old workers", 2);
+    return [...list.matchAll(/^(\d{1,9}) +worker /gm)].slice(0, MAX_OLD_WORKERS).map(([, pid]) => Number(pid));
   }
 
-  /** Returns the lines of the latest failed and slow requests. Haproxy may add lines while it sends them. */
-  requests(): Promise<string> {
-    return this.request(`show events ${RING}`, { maxOutput: 4 * RING_BYTES });
+  /** Returns the variables of a worker that are set. */
+  async variables(names: readonly string[], pid?: number): Promise<Values> {
+    const command = names.map((name) => `get var ${name}`).join(";");
+    return parseVariables(await this.requestWorker(pid, command, names.length * MAX_VARIABLE_OUTPUT));
+  }
+
+  /** Returns the open requests of a worker, by backend. */
+  async openRequests(pid?: number): Promise<Map<string, number>> {
+    // The type 2 selects backends.
+    return parseOpenRequests(await this.requestWorker(pid, "show stat -1 2 -1", MAX_OUTPUT));
+  }
+
+  /** Returns the lines of a worker's latest failed and slow requests. It may add lines while it sends them. */
+  requests(pid?: number): Promise<string> {
+    return this.requestWorker(pid, `show events ${RING}`, 4 * RING_BYTES);
+  }
+
+  /** Sends a command to the current worker or, through the master, to the old one with `pid`. */
+  private requestWorker(pid: number | undefined, command: string, maxOutput: number): Promise<string> {
+    if (pid === undefined) return this.request(command, { maxOutput });
+    return this.request(`@!${pid};${command}`, { socket: "master.sock", maxOutput });
   }
 
   async run(commands: readonly string[]): Promise<void> {

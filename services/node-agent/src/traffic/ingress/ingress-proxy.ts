@@ -108,7 +108,7 @@ export class IngressProxy {
   constructor(options: IngressProxyOptions) {
     this.options = options;
     this.haproxy = new Haproxy(options.dir);
-    this.traffic = new TrafficReader(this.haproxy, options.clock, options.log, new RequestLog(this.haproxy, options));
+    this.traffic = new TrafficReader(this.haproxy, options.clock, options.log, new RequestLog(options));
     this.files = new ConfigFiles(options.dir);
     this.secrets = new Secrets(options.watcher, () => this.requestUpdate());
   }

@@ -156,6 +156,8 @@ function globalSection(structure: string, { dir }: ProxyAddress, scripts: readon
     "  timeout http-request 15s",
     "  timeout http-keep-alive 60s",
     ...keepAlive("srvtcpka"),
+    // Ends a request when its visitor closes the connection. Set only in a backend, it misses HTTP/1 in haproxy 2.6.
+    "  option abortonclose",
     "  retries 3",
     "  option redispatch 1",
     // A server may close a keep-alive connection while a request is in flight.

@@ -1,30 +1,36 @@
 /** Haproxy writes failed and slow requests to a ring buffer. This file renders its rules and parses its lines. Pure. */
 import { MAX_FAILING_PATH } from "@trireme/bus";
-import { UNSUPPORTED } from "./counters.ts";
+import { NOW, UNSUPPORTED } from "./counters.ts";
 
 export const RING = "requests";
 /** Holds about 2,500 requests. All namespaces share it. */
 export const RING_BYTES = 256 * 1024;
-/** A request is slow if its response begins after this time. */
-export const SLOW_MS = 2000;
+/** The variable with the time of the newest line. */
+export const LOGGED_AT = "proc.logged";
+/** A request is slow if its response begins after this time. A visitor who leaves earlier has met no failure. */
+const SLOW_MICROS = 2_000_000;
 const MAX_PATH_BYTES = 200;
 
 export const RING_SECTION = [`ring ${RING}`, "  format raw", "  maxlen 1024", `  size ${RING_BYTES}`];
 
 /** The path has no query. It is encoded, so that no client can forge a line. */
 const PATH = `%[var(txn.original),bytes(0,${MAX_PATH_BYTES}),base64]`;
-const LINE = /^(\d{16}) (\S+) (-?\d{1,3}) (\S\S) (-|\d{1,15}) (\d{1,12}) (\S{1,20}) ([\w+/=]{1,300})$/gm;
+const TIMES = `%[var(txn.micros)] %[${NOW},sub(txn.forwarded)]`;
+const LINE = /^(\d{16}) (\S+) (-?\d{1,3}) (\S\S) (-|\d{1,15}) (\d{1,16}) ([-1]) (\S{1,20}) ([\w+/=]{1,300})$/gm;
 
 /** Lines of the frontend. Requests have the level `info` by default, which the ring omits. */
 export const LOG_SETTINGS = [
   `  log ring@${RING} format raw daemon notice`,
-  `  log-format "%[date(0,us)] %b %ST %ts %[var(txn.micros)] %Ta %HM ${PATH}"`,
+  `  log-format "%[${NOW},set-var(${LOGGED_AT})] %b %ST %ts ${TIMES} %[var(txn.uploads)] %HM ${PATH}"`,
 ];
 
 /** Follow the counting rules of a backend. The proxy's own responses skip `http-response`, so they are logged. */
 export const LOG_RULES = [
   "  http-request set-log-level notice",
-  `  http-response set-log-level silent if { status lt 500 } { date(0,us),sub(txn.forwarded) lt ${SLOW_MS * 1000} }`,
+  // While a body is incomplete, the pod may be waiting for the visitor.
+  "  http-request set-var(txn.received) req.body_len",
+  "  http-request set-var(txn.uploads) int(1) if { req.body_size,sub(txn.received) gt 0 } || { req.hdr(transfer-encoding) -m found }",
+  `  http-response set-log-level silent if { status lt 500 } { ${NOW},sub(txn.forwarded) lt ${SLOW_MICROS} }`,
 ];
 
 /** By haproxy's termination state. */
@@ -34,6 +40,8 @@ const CAUSES = new Map([
   ["SH", "the pod closed the connection"],
   ["sH", "the pod did not respond in time"],
   ["PH", "the response of the pod is invalid"],
+  ["CQ", "the client closed the connection before a pod was free"],
+  ["CC", "the client closed the connection"],
   ["CH", "the client closed the connection"],
   ["CD", "the client closed the connection"],
 ]);
@@ -44,28 +52,34 @@ export interface LoggedRequest {
   readonly backend: string;
   readonly path: string;
   readonly hasFailed: boolean;
+  /** Whether it has failed because its visitor left before the response. */
+  readonly isAbandoned: boolean;
+  /** The time until the response began, or until the end of a request without one. */
+  readonly waitMicros: number;
   /** Its line in the log of the project. */
   readonly text: string;
 }
 
-/** Returns the failed and slow requests that ended after `afterMicros`, oldest first. Skips malformed lines. */
-export function parseRequests(output: string, afterMicros: number): LoggedRequest[] {
+/** Returns the failed and slow requests that ended between two times. Skips malformed lines. */
+export function parseRequests(output: string, afterMicros: number, untilMicros: number): LoggedRequest[] {
   const requests: LoggedRequest[] = [];
   // Most of a full ring precedes the last known line.
   const unread = output.slice(output.indexOf(`\n${afterMicros} `) + 1);
-  for (const [, time, backend, status, state, waitMicros, totalMs, method, encoded] of unread.matchAll(LINE)) {
+  for (const [, time, backend, status, state, responded, ended, uploads, method, encoded] of unread.matchAll(LINE)) {
     const micros = Number(time);
-    const hasResponse = waitMicros !== "-";
-    const hasFailed = hasResponse && Number(status) >= 500 && !UNSUPPORTED.includes(Number(status));
-    const ms = hasResponse ? Math.round(Number(waitMicros) / 1000) : Number(totalMs);
-    if (micros <= afterMicros || (!hasFailed && ms < SLOW_MS)) continue;
+    const hasResponse = responded !== "-";
+    const waitMicros = Number(hasResponse ? responded : ended);
+    const isSlow = waitMicros >= SLOW_MICROS;
+    const isAbandoned = !hasResponse && isSlow && uploads === "-";
+    const hasFailed = hasResponse ? Number(status) >= 500 && !UNSUPPORTED.includes(Number(status)) : isAbandoned;
+    if (micros <= afterMicros || micros > untilMicros || (!hasFailed && !isSlow)) continue;
     const path = withoutTokens(printable(Buffer.from(encoded!, "base64").toString("latin1")));
     const cause = CAUSES.has(state!) ? ` (${CAUSES.get(state!)})` : "";
-    const result = `${hasResponse ? status : "-"} ${ms}ms${cause}`;
+    const result = `${hasResponse ? status : "-"} ${Math.round(waitMicros / 1000)}ms${cause}`;
     const text = `${hasFailed ? "failed" : "slow"} request: ${printable(method!)} ${path} ${result}`;
-    requests.push({ micros, backend: backend!, path, hasFailed, text });
+    requests.push({ micros, backend: backend!, path, hasFailed, isAbandoned, waitMicros, text });
   }
-  return requests.toSorted((a, b) => a.micros - b.micros);
+  return requests;
 }
 
 const printable = (text: string): string => text.replaceAll(/[^!-~]/g, "_");

@@ -3,40 +3,29 @@ import type { Clock } from "@trireme/base";
 import { commonestPaths } from "@trireme/bus";
 import type { IngressPlan, IngressTarget } from "@trireme/contracts";
 import { REQUEST_LOG } from "@trireme/history";
-import type { Logger } from "@trireme/telemetry";
-import type { Haproxy } from "./haproxy.ts";
-import { type LoggedRequest, parseRequests, patternOf } from "./request-lines.ts";
+import { type LoggedRequest, patternOf } from "./request-lines.ts";
 
 /** Maximum number of lines for a Service in one reading, which is 10 per second. */
 const MAX_LINES = 20;
 /** How long a path counts as failing. */
 const FAILING_MS = 20_000;
-/** Minimum interval between warnings. */
-const WARN_MS = 60_000;
 
 export interface RequestLogOptions {
   /** Stores entries in the format of CRI as the log of a container. Never rejects. */
   readonly archive: { appendLogs(container: string, entries: ReadonlyMap<Pod, string>): Promise<void> };
   readonly clock: Clock;
-  readonly log: Logger;
 }
 
-/** Moves the failed and slow requests of each Service from haproxy to the node's logs. */
+/** Stores the failed and slow requests of each Service in the node's logs. */
 export class RequestLog {
-  private readonly haproxy: Pick<Haproxy, "requests">;
   private readonly options: RequestLogOptions;
   private targets: ReadonlyMap<string, IngressTarget> = new Map();
-  /** The time of the last stored request. An earlier agent has stored those before the start. */
-  private lastMicros: number;
   /** The failed paths of the recent readings, by `<namespace>/<service>`. */
   private failures: readonly { readonly at: number; readonly paths: ReadonlyMap<string, string[]> }[] = [];
-  private warnedAt = Number.NEGATIVE_INFINITY;
-  private reading: Promise<void> | undefined;
+  private isWriting = false;
 
-  constructor(haproxy: Pick<Haproxy, "requests">, options: RequestLogOptions) {
-    this.haproxy = haproxy;
+  constructor(options: RequestLogOptions) {
     this.options = options;
-    this.lastMicros = options.clock.now() * 1000;
   }
 
   follow(targets: IngressPlan["targets"]): void {
@@ -48,28 +37,9 @@ export class RequestLog {
     return commonestPaths(this.failures.flatMap(({ paths }) => paths.get(service) ?? []));
   }
 
-  /** Stores the new requests, or joins the reading in progress. Never rejects. */
-  read(): Promise<void> {
-    this.reading ??= this.store()
-      .catch((err: unknown) => this.warn(err))
-      .finally(() => (this.reading = undefined));
-    return this.reading;
-  }
-
-  private warn(err: unknown): void {
-    const { clock, log } = this.options;
-    if (clock.monotonic() < this.warnedAt + WARN_MS) return;
-    this.warnedAt = clock.monotonic();
-    log.warn("failed to read request log", { err });
-  }
-
-  private async store(): Promise<void> {
+  /** Stores the requests of one reading. Drops their lines while a stalled disk blocks those of an earlier one. */
+  add(requests: readonly LoggedRequest[]): void {
     const { archive, clock } = this.options;
-    const output = await this.haproxy.requests();
-    // After the clock was set back, neither the ring's old lines nor the last time may hide new requests.
-    const nowMicros = (clock.now() + 1) * 1000;
-    const requests = parseRequests(output, this.lastMicros).filter(({ micros }) => micros <= nowMicros);
-    this.lastMicros = requests.at(-1)?.micros ?? Math.min(this.lastMicros, nowMicros);
     const entries = new Map<Pod, string>();
     const paths = new Map<string, string[]>();
     const serviceOf = ({ backend }: LoggedRequest) => this.targets.get(backend)?.backend?.service;
@@ -83,7 +53,9 @@ export class RequestLog {
     }
     const at = clock.monotonic();
     this.failures = [...this.failures.filter((one) => one.at > at - FAILING_MS), { at, paths }];
-    if (entries.size > 0) await archive.appendLogs(REQUEST_LOG.container, entries);
+    if (entries.size === 0 || this.isWriting) return;
+    this.isWriting = true;
+    void archive.appendLogs(REQUEST_LOG.container, entries).finally(() => (this.isWriting = false));
   }
 }
 
