@@ -22,14 +22,14 @@ libs/contracts/src/volumes/epochs.ts:
 libs/diagnosis/src/claim.ts:
   tri apply: test/guards/commands.component.test.ts
   kubectl replace: test/e2e/observability/why.test.ts
+libs/contracts/src/volumes/folder-owners.ts:
+  tri down: test/guards/folders.component.test.ts
+  tri delete pvc: test/guards/folders.component.test.ts
+  tri delete pv: null
 libs/diagnosis/src/remedies.ts:
   tri volume move: test/e2e/storage/backups.test.ts
 libs/diagnosis/src/unscheduled.ts:
   kubectl create: test/e2e/observability/why.test.ts
-libs/release/src/prepare/folder-owners.ts:
-  tri down: test/guards/folders.component.test.ts
-  tri delete pvc: test/guards/folders.component.test.ts
-  tri delete pv: null
 libs/release/src/rollback-data.ts:
   tri rollback: test/guards/commands.component.test.ts
 services/cli/src/commands/inspect/history.ts:

@@ -1,8 +1,8 @@
 /** Goal: no second project writes the folder of a database or of a project, and each advised way on works. */
 import { mkdirSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { resolve } from "node:path";
-import { type KubeObject, NAMESPACES, PERSISTENTVOLUMES, type PersistentVolume } from "@trireme/api";
-import { EXCLUSIVE_FOLDER, READ_ONLY_FOLDER, VOLUME_ANNOTATIONS } from "@trireme/contracts";
+import { type KubeObject, NAMESPACES, PERSISTENTVOLUMES, type PersistentVolume, STATEFULSETS } from "@trireme/api";
+import { EXCLUSIVE_FOLDER, VOLUME_ANNOTATIONS } from "@trireme/contracts";
 import { createVolumes } from "@trireme/release";
 import { afterAll, beforeEach, expect, it, onTestFinished, vi } from "vitest";
 import { run, startCluster } from "./cluster.ts";
@@ -45,6 +45,26 @@ async function annotate(project: string, annotations: object): Promise<void> {
     await volumes.patch(metadata.name, { type: "merge", body: { metadata: { annotations } } });
 }
 
+const phaseOf = async (project: string) => (await volumesOf(project))[0]?.status?.phase;
+
+async function workloadsOf(project: string): Promise<string[]> {
+  return (await run(`tri get deployments,statefulsets -o name -n ${project}`)).match(/^\S+\/\S+$/gm) ?? [];
+}
+
+/** The first half of a handover. */
+async function giveUp(project: string): Promise<void> {
+  await expect.poll(() => phaseOf(project)).toBe("Bound");
+  const [volume] = await volumesOf(project);
+  await run(`tri down -p ${project}`);
+  await run(`tri delete pvc ${volume!.spec.claimRef!.name} -n ${project}`);
+  await expect.poll(() => phaseOf(project)).toBe("Released");
+}
+
+async function lastChanges(project: string, length: number): Promise<string[]> {
+  const rows = (await run(`tri history -n ${project}`)).trim().split("\n");
+  return rows.slice(-length).map((row) => row.trim().split(" ")[0]!);
+}
+
 const refusal = (): string => `the project ${first} writes`;
 
 it("refuses a folder of the project, its parents, its parts and links to it, also in a plan", async () => {
@@ -68,7 +88,7 @@ it("keeps the folder of a database for a project that is down, until the advised
   const [, down, remove] = /`(tri down [^`]+)` and `(tri delete pvc [^`]+)`/.exec(error)!;
   await run(down!);
   await run(remove!);
-  await expect.poll(async () => (await volumesOf(first))[0]?.status?.phase).toBe("Released");
+  await expect.poll(() => phaseOf(first)).toBe("Released");
   await apply(second, "postgres", `${outside}:/data`);
   await expect(apply(first, "postgres", `${outside}:/data`)).rejects.toThrow(`the project ${second} writes`);
 });
@@ -96,19 +116,50 @@ it("allows readers, configuration files, sockets and other folders, but no later
   await expect(apply(`${first}-b`, "postgres", media)).rejects.toThrow(`the project ${first}-a writes`);
 });
 
-it("protects the folders of 0.5.0, and only warns two projects that share one already", async () => {
+it("protects the folders of 0.5.0 from a client of any version", async () => {
   await deployFirst("postgres", `${outside}:/data`);
   await annotate(first, { [EXCLUSIVE_FOLDER]: null });
   await expect(apply(second, "web", `${outside}:/data`)).rejects.toThrow(refusal());
-  // Hides the folder while the second project takes it, which 0.5.0 allowed.
-  await annotate(first, { [READ_ONLY_FOLDER]: "true" });
-  await apply(second, "postgres", `${outside}:/data`, "--wait");
-  await annotate(first, { [READ_ONLY_FOLDER]: null });
-  await annotate(second, { [EXCLUSIVE_FOLDER]: null });
-  expect(await apply(second, "postgres:2", `${outside}:/data`)).toContain(`warning: ${refusal()}`);
-  // A project that holds only the claim would become the second writer, as after the undo of a handover.
+  const [{ spec }] = (await volumesOf(first)) as [PersistentVolume];
+  const volume = { metadata: { name: second }, spec: { ...spec, claimRef: { namespace: second, name: "data" } } };
+  await expect(volumes.create(volume)).rejects.toThrow(refusal());
+});
+
+it("only warns two projects that share one already, until one of them is down", async () => {
+  const mount = `${outside}:/data`;
+  await deployFirst("web", mount);
+  await apply(second, "web", mount, "--wait");
+  // As in 0.5.0, both run a database, and neither volume has a mark.
+  const body = { spec: { template: { spec: { containers: [{ name: "app", image: "postgres" }] } } } };
+  for (const project of [first, second])
+    await client.resource(STATEFULSETS, project).patch("app", { type: "strategic", body });
+  expect(await apply(second, "postgres:2", mount, "--wait")).toContain(`warning: ${refusal()}`);
   await run(`tri down -p ${second}`);
-  await expect(apply(second, "postgres:2", `${outside}:/data`)).rejects.toThrow(refusal());
+  await expect(apply(second, "postgres:2", mount)).rejects.toThrow(refusal());
+  await expect(run(`tri undo --yes -n ${second}`)).rejects.toThrow(refusal());
+  expect(await workloadsOf(second)).toEqual([]);
+});
+
+it("undoes a handover only once the folder has been handed back", async () => {
+  await deployFirst("postgres", "./data:/data");
+  await giveUp(first);
+  const [down, deletion] = await lastChanges(first, 2);
+  await apply(second, "postgres", "./data:/data", "--wait");
+  for (const id of [deletion, down])
+    await expect(run(`tri undo --yes ${id}`)).rejects.toThrow(`the project ${second} writes`);
+  expect(await workloadsOf(first)).toEqual([]);
+
+  await giveUp(second);
+  for (const id of [deletion, down]) await run(`tri undo --yes ${id}`);
+  await expect.poll(() => phaseOf(first)).toBe("Bound");
+  expect(await workloadsOf(first)).toHaveLength(1);
+});
+
+it("lets a former owner share a folder on which it no longer runs a database", async () => {
+  await deployFirst("postgres", `${outside}:/data`);
+  await giveUp(first);
+  await apply(second, "web", `${outside}:/data`, "--wait");
+  await deployFirst("web", `${outside}:/data`);
 });
 
 it("refuses a folder of its own that a container of another project writes under Docker", async () => {

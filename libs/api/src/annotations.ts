@@ -279,7 +279,7 @@ export const DETACH_FENCES = annotation("trireme.dev/detach-fences", "CSIDriver"
 export const ATTACHED_VOLUME = annotation("trireme.dev/volume", "VolumeAttachment", "controller", "text");
 /** Nodes mount the hostPath volume read-only for every pod, and no import replaces it. */
 export const READ_ONLY_FOLDER = annotation("trireme.dev/read-only", PV, ["client", "controller"], "boolean");
-/** The folder of the hostPath volume belongs to its project. An apply refuses a second project that would write it. */
+/** The folder of the hostPath volume belongs to its project. Admission refuses a second project that would write it. */
 export const EXCLUSIVE_FOLDER = annotation("trireme.dev/exclusive", PV, "client", "boolean");
 /** The disk space that the volume's node has last measured, within a few percent. The claim has a copy. */
 export const USED_BYTES = annotation("trireme.dev/used-bytes", [PV, PVC], ["node", "controller"], "integer", {

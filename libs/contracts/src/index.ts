@@ -145,6 +145,7 @@ export * from "./volumes/backup-verdict.ts";
 export * from "./volumes/classes.ts";
 export * from "./volumes/deleted-volumes.ts";
 export * from "./volumes/driver-volumes.ts";
+export * from "./volumes/folder-owners.ts";
 export * from "./volumes/folders.ts";
 export * from "./volumes/local-path.ts";
 export * from "./volumes/patroni.ts";

@@ -234,21 +234,40 @@
       code: " || found.isEmpty) return"
       without: ") return"
 
-- file: libs/release/src/prepare/folder-owners.ts
+- file: libs/contracts/src/volumes/folder-owners.ts
   destroys: the data in a folder of the machine, by a second project that writes it
   test: test/guards/folders.component.test.ts
   guards:
     - it: its parents, its parts and links
-      code: " || isWithin(theirs, ours)"
+      code: " || theirs.startsWith(ours)"
       without: ""
     - it: for a project that is down
       code: annotations?.[EXCLUSIVE_FOLDER] === "true"
       without: annotations?.[EXCLUSIVE_FOLDER] === "never"
+
+- file: services/apiserver/src/admission/plugins/folder-owners.ts
+  destroys: the data in a folder of the machine, by a second project that writes it
+  test: test/guards/folders.component.test.ts
+  guards:
+    - it: from a client of any version
+      code: "!== folder.project) return [folder]"
+      without: "!== folder.project) return []"
+    - it: undoes a handover only once
+      code: isSameClaim || isHeld(before.volume)
+      without: "true"
     - it: only warns two projects that share one already
-      code: " && (await hasWriter(api, own))"
+      code: isUndo === true
+      without: "false"
+
+- file: libs/release/src/prepare/folder-owners.ts
+  destroys: the data in a folder of the machine, by a second project that writes it
+  test: test/guards/folders.component.test.ts
+  guards:
+    - it: only warns two projects that share one already
+      code: " && writesClaim(objectsOf(own.project), own.claim)"
       without: ""
     - it: no later writer or database
-      code: " && (!folder.isExclusive || (await isExclusive(api, own)))"
+      code: "(!folder.isExclusive || isExclusiveFolder(own, objectsOf)) && "
       without: ""
 
 - file: libs/release/src/prepare/volumes.ts

@@ -1,86 +1,65 @@
-/**
- * A folder of a machine that a database writes belongs to one project, and so does a written folder within the
- * project's own. Otherwise a second project from the same files, such as staging, would write the data of the first.
- */
+/** Applies the rule of admission before anything is written, with the links of the caller's machine resolved. */
 import {
   type Api,
   type KubeObject,
   PERSISTENTVOLUMECLAIMS,
   PERSISTENTVOLUMES,
   type PersistentVolume,
-  podSpecOf,
 } from "@trireme/api";
 import { ProblemError, ignoring } from "@trireme/base";
 import { type Conversion, type ProjectVolume, isWithin } from "@trireme/compose";
-import { EXCLUSIVE_FOLDER, VOLUME_ANNOTATIONS, databaseVolumes, projectFolders } from "@trireme/contracts";
-import { writtenBy } from "../deletions.ts";
+import {
+  EXCLUSIVE_FOLDER,
+  type ObjectsOf,
+  type RealPath,
+  VOLUME_ANNOTATIONS,
+  type VolumeFolder,
+  type WritableFolder,
+  adviseHandover,
+  describeRival,
+  findRival,
+  heldFolders,
+  isExclusiveClaim,
+  isExclusiveFolder,
+  overlappingFolders,
+  writesClaim,
+} from "@trireme/contracts";
 import { listMembers } from "../planner.ts";
 import { WORKLOAD_RESOURCES } from "./storage.ts";
 
 export type Volumes = Pick<Conversion, "name" | "objects" | "volumes">;
 
-/** Resolves the symbolic links in a path of the caller's machine. */
-export type RealPath = (path: string) => string;
-
 /** A folder that the files write. */
-interface Written extends NonNullable<ProjectVolume["folder"]> {
-  readonly claim: string;
+interface Written extends WritableFolder, Pick<NonNullable<ProjectVolume["folder"]>, "isNew"> {
   /** The path relative to the project's folder, if the files name it so. */
   readonly label: string;
   readonly isExclusive: boolean;
 }
 
-/** A folder that a deployed project can write. */
-interface Held {
-  readonly volume: PersistentVolume;
-  readonly project: string;
-  readonly claim: string;
-  readonly path: string;
-  readonly node?: string | undefined;
-}
-
-/** Whether a claim's folder belongs to one project. A configuration file that only lacks `:ro` does not. */
-function isExclusiveClaim(
-  { metadata: { annotations = {}, name } }: KubeObject,
-  objects: readonly KubeObject[],
-): boolean {
-  const source = annotations[VOLUME_ANNOTATIONS.source] ?? "";
-  if (/^folder:\.(?:[/\n]|$)/.test(source)) return true;
-  if (source.startsWith("file:./") && VOLUME_ANNOTATIONS.mounts in annotations) return true;
-  return objects.flatMap((one) => podSpecOf(one) ?? []).some((pod) => databaseVolumes(pod).includes(name));
-}
-
 /** Returns the folders of the caller's machine that the files write. */
-export function writtenFolders({ objects, volumes }: Volumes): Written[] {
+export function writtenFolders({ name: project, objects, volumes }: Volumes): Written[] {
   return volumes.flatMap(({ claim, folder, isReadOnly }) => {
     const object = objects.find(({ kind, metadata }) => kind === "PersistentVolumeClaim" && metadata.name === claim);
     if (object === undefined || folder === undefined || folder.isBorrowed || isReadOnly !== false) return [];
     const label = /^\w+:(\..*)/.exec(object.metadata.annotations?.[VOLUME_ANNOTATIONS.source] ?? "")?.[1];
-    return { ...folder, claim, label: label ?? folder.path, isExclusive: isExclusiveClaim(object, objects) };
+    return { ...folder, project, claim, label: label ?? folder.path, isExclusive: isExclusiveClaim(claim, objects) };
   });
 }
 
-/** A project holds a folder from the creation of its volume until the deletion of its claim, also while it is down. */
-function heldFolders(volumes: readonly PersistentVolume[]): Held[] {
-  return volumes.flatMap((volume) => {
-    const { name: claim = "", namespace: project = "", uid } = volume.spec.claimRef ?? {};
-    const [folder] = projectFolders(project, [volume]);
-    const isGone = uid ? volume.status?.phase === "Released" : volume.metadata.deletionTimestamp !== undefined;
-    return folder === undefined || folder.readOnly || isGone ? [] : { ...folder, volume, project, claim };
-  });
+async function readObjects(api: Api, projects: readonly string[]): Promise<ObjectsOf> {
+  const objects = new Map<string, KubeObject[]>();
+  for (const project of new Set(projects)) {
+    const claims = await api.resource<KubeObject>(PERSISTENTVOLUMECLAIMS, project).list();
+    objects.set(project, [...claims.items, ...(await listMembers(api, project, WORKLOAD_RESOURCES))]);
+  }
+  return (project) => objects.get(project) ?? [];
 }
 
-/** The volumes of 0.5.0 have no mark until their project is applied again. */
-async function isExclusive(api: Api, { claim, project, volume }: Held): Promise<boolean> {
-  if (volume.metadata.annotations?.[EXCLUSIVE_FOLDER] === "true") return true;
-  const object = await ignoring("NotFound", api.resource<KubeObject>(PERSISTENTVOLUMECLAIMS, project).get(claim));
-  return object !== undefined && isExclusiveClaim(object, await listMembers(api, project, WORKLOAD_RESOURCES));
-}
-
-/** Whether a deployed service writes the folder. A claim alone may have returned by an undo, after a handover. */
-async function hasWriter(api: Api, { claim, project }: Held): Promise<boolean> {
-  const workloads = await listMembers(api, project, WORKLOAD_RESOURCES);
-  return workloads.flatMap((one) => podSpecOf(one) ?? []).some((pod) => writtenBy(pod).includes(claim));
+/** Whether a deployed service writes the folder already, and the files claim no more of it. */
+function isKept(folder: Written, held: readonly VolumeFolder[], objectsOf: ObjectsOf): boolean {
+  const own = held.find(({ path, project }) => project === folder.project && path === folder.path);
+  if (own === undefined || folder.isNew) return false;
+  return (!folder.isExclusive || isExclusiveFolder(own, objectsOf)) && writesClaim(objectsOf(own.project), own.claim);
 }
 
 /**
@@ -95,18 +74,18 @@ export async function checkFolderOwners(api: Api, conversion: Volumes, realPath:
   const problems: { id: "conflict"; message: string; fix: string }[] = [];
   const warnings: string[] = [];
   for (const folder of written) {
-    const others = held.filter((one) => one.project !== conversion.name && overlap(one, folder, realPath));
-    const other = folder.isExclusive ? others[0] : await findExclusive(api, others);
-    if (other === undefined) continue;
-    const own = held.find(({ path, project }) => project === conversion.name && path === folder.path);
-    const isWriting = own !== undefined && !folder.isNew && (await hasWriter(api, own));
-    const isKept = isWriting && (!folder.isExclusive || (await isExclusive(api, own)));
-    const shared = `the project ${other.project} writes ${other.path}`;
-    if (isKept)
-      warnings.push(`${shared}, and ${conversion.name} also writes ${folder.label}, which can corrupt the data`);
-    else {
-      const message = `${conversion.name} cannot write ${folder.label}: ${shared}, and a second writer can corrupt the data`;
-      problems.push({ id: "conflict", message, fix: waysOn(conversion.name, folder, other, realPath) });
+    const overlapping = overlappingFolders(folder, held, realPath);
+    if (overlapping.length === 0) continue;
+    const projects = [folder, ...overlapping].map(({ project }) => project);
+    const objectsOf = await readObjects(api, projects);
+    const rival = findRival(folder.isExclusive, overlapping, objectsOf);
+    if (rival === undefined) continue;
+    if (isKept(folder, held, objectsOf)) {
+      const shared = `the project ${rival.project} writes ${rival.path}`;
+      warnings.push(`${shared}, and ${folder.project} also writes ${folder.label}, which can corrupt the data`);
+    } else {
+      const message = `${folder.project} cannot write ${folder.label}: ${describeRival(rival)}`;
+      problems.push({ id: "conflict", message, fix: waysOn(folder, rival, realPath) });
     }
   }
   const causes = problems.map(({ message }) => message);
@@ -114,32 +93,15 @@ export async function checkFolderOwners(api: Api, conversion: Volumes, realPath:
   return warnings;
 }
 
-async function findExclusive(api: Api, folders: readonly Held[]): Promise<Held | undefined> {
-  for (const folder of folders) if (await isExclusive(api, folder)) return folder;
-  return undefined;
-}
-
-/** Without a node, a folder is on all nodes. */
-function overlap(held: Held, folder: Written, realPath: RealPath): boolean {
-  if (held.node !== undefined && folder.node !== undefined && held.node !== folder.node) return false;
-  const theirs = realPath(held.path);
-  const ours = realPath(folder.path);
-  return isWithin(ours, theirs) || isWithin(theirs, ours);
-}
-
-function waysOn(project: string, { claim, label, path }: Written, other: Held, realPath: RealPath): string {
+function waysOn({ claim, label, path, project }: Written, other: VolumeFolder, realPath: RealPath): string {
   const variable = `${claim.toUpperCase().replaceAll("-", "_").replace(/^\d/, "_$&")}_FOLDER`;
   // The new folder must lie beside that of the other project, and not within it.
   const isBeside = !label.endsWith(".") && isWithin(realPath(other.path), realPath(path));
   const separate = `${isBeside ? label : other.path}-${project}`;
-  const { metadata, spec } = other.volume;
-  const release = spec.claimRef?.uid
-    ? `run \`tri down -p ${other.project}\` and \`tri delete pvc ${other.claim} -n ${other.project}\``
-    : `run \`tri delete pv ${metadata.name}\``;
   return [
     `for a separate folder, write \`\${${variable}:-${label}}\` in the compose file, and \`${variable}=${separate}\` in the env file of ${project};`,
     "if one of the projects only reads the folder, add `:ro` to its mount;",
-    `if ${other.project} no longer needs the folder, ${release}; the files stay`,
+    adviseHandover(other),
   ].join("\n");
 }
 

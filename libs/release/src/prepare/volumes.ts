@@ -10,10 +10,10 @@ import {
 } from "@trireme/api";
 import { hasCode, ignoring } from "@trireme/base";
 import { type NodeFolder, type ProjectVersion, folderModeChanges } from "@trireme/compose";
-import { ENFORCE_LABEL, PART_OF_LABEL, READ_ONLY_FOLDER } from "@trireme/contracts";
+import { ENFORCE_LABEL, EXCLUSIVE_FOLDER, PART_OF_LABEL, READ_ONLY_FOLDER, type RealPath } from "@trireme/contracts";
 import { listMembers } from "../planner.ts";
 import { markSavedFolders } from "./folder-backups.ts";
-import { type RealPath, type Volumes, checkFolderOwners, markExclusiveFolders } from "./folder-owners.ts";
+import { type Volumes, checkFolderOwners, markExclusiveFolders } from "./folder-owners.ts";
 import { WORKLOAD_RESOURCES, mayCreate, readFolders } from "./storage.ts";
 
 type Note = (text: string) => void;
@@ -65,7 +65,9 @@ async function createFolderVolumes(api: Api, { name, objects, volumes }: Volumes
     await persistentVolumes.create(volume).catch((thrown: unknown) => {
       if (!hasCode(thrown, "AlreadyExists")) throw thrown;
       // The name contains the path, so this volume was released by an earlier claim for the same folder.
-      const body = { spec: { claimRef: { uid: null, resourceVersion: null } } };
+      // Admission must judge the new use of the folder, and not the earlier one.
+      const annotations = { [EXCLUSIVE_FOLDER]: null, [READ_ONLY_FOLDER]: isReadOnly ? "true" : null };
+      const body = { metadata: { annotations }, spec: { claimRef: { uid: null, resourceVersion: null } } };
       return persistentVolumes.patch(volume.metadata.name, { type: "merge", body });
     });
     created.push(volume.metadata.name);
