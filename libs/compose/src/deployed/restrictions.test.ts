@@ -202,6 +202,12 @@ it("keeps the users of a password in a rollback, although its target says none",
   expect(secretsOf(objects)).toEqual(secretsOf(objectsOf({ web: routed("/ auth") })));
 });
 
+it("widens the route of /admin in a rollback, since the proxy cannot hold a second one for /adminX", () => {
+  const members = membersOf({ web: routed("/", "/admin auth") });
+  const { objects } = withKeptRestrictions(versionOf({ web: own("a.test"), admin: own("a.test/admin") }), members);
+  expect(routesOf(objects)).toEqual(["a.test/ web", "a.test/admin* admin password"]);
+});
+
 it("applies the kept route of a skipped service", () => {
   const members = membersOf({ web: own("a.test"), admin: locked("a.test/admin") });
   const { objects } = withKeptRestrictions(versionOf({ web: own("a.test") }), members, ["web"]);

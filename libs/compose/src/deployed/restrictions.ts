@@ -1,5 +1,6 @@
 /** No release removes a password or an allow list unless its file says so, and no rollback removes one. */
 import { type Ingress, type KubeObject, type ProjectProblem, type Secret, UNRESTRICTED } from "@trireme/api";
+import { TriremeError } from "@trireme/base";
 import {
   MANIFEST_SERVICE,
   NAME_LABEL,
@@ -15,6 +16,9 @@ import { isConverted, isFromManifest, ownerOf } from "./members.ts";
 import type { ProjectVersion } from "./revisions.ts";
 
 const NOUNS: Readonly<Record<Restriction, string>> = { password: "password", allow_list: "allow list" };
+
+/** A route needs a round for each kind of restriction and one to become partial, and may then open a longer path. */
+const MAX_ROUNDS = 8;
 
 /** Of two Ingresses for one path, the proxy uses the older. */
 function oldestFirst(objects: readonly KubeObject[]): Ingress[] {
@@ -56,7 +60,7 @@ export function shieldingMembers(members: readonly KubeObject[], leaving: readon
 
 /** Describes what {@link withKeptRestrictions} adds to the target of a rollback. */
 export function describeKeptRestrictions({ objects }: ProjectVersion, members: readonly KubeObject[]): string[] {
-  const opened = openings(oldestFirst(members), ingressesOf(objects));
+  const opened = openings(oldestFirst(members), oldestFirst(objects));
   const lines = opened.flatMap((one) =>
     one.lost.map((kind) => `${addressOf(one)} keeps its ${NOUNS[kind]}, which that revision lacks`),
   );
@@ -73,14 +77,24 @@ export function withKeptRestrictions(
   members: readonly KubeObject[],
   skipped: readonly string[] = [],
 ): ProjectVersion {
-  const original = ingressesOf(target.objects);
-  const opened = openings(oldestFirst(members), original);
+  const before = oldestFirst(members);
+  let ingresses = ingressesOf(target.objects);
+  const names = new Set(ingresses.map(({ metadata }) => metadata.name));
+  const opened: Opening[] = [];
+  for (let round = 0; ; round++) {
+    const ordered = oldestFirst(ingresses);
+    const found = openings(before, ordered);
+    if (found.length === 0) break;
+    if (round === MAX_ROUNDS) {
+      const fix = "apply the files of that revision instead";
+      throw new TriremeError("Invalid", `${addressOf(found[0]!)} cannot keep its restrictions in a rollback; ${fix}`);
+    }
+    opened.push(...found);
+    ingresses = withRestrictions(ordered, found, (ingress) => unusedName(ingress, names)).flatMap((parts) =>
+      parts.map((part, index) => (index > 0 && skipped.includes(ownerOf(part) ?? "") ? withoutOwner(part) : part)),
+    );
+  }
   if (opened.length === 0) return target;
-  const names = new Set(original.map(({ metadata }) => metadata.name));
-  const ingresses = original.flatMap((ingress) => {
-    const [first, ...added] = withRestrictions(ingress, opened, () => unusedName(ingress, names));
-    return [first!, ...(skipped.includes(ownerOf(ingress) ?? "") ? added.map(withoutOwner) : added)];
-  });
   const others = target.objects.filter(({ kind }) => kind !== "Ingress");
   // A stored secret is no member, and outlasts any rollback.
   const needed = opened.flatMap(({ before, lost }) => (lost.includes("password") ? before.options.authSecret : []));

@@ -70,7 +70,8 @@ function rulesOf(ingress: Ingress): Rule[] {
       const rule = { ingress, options, host, item, weight };
       if (typeof literal !== "object") return { ...rule, type: "regex", path: literalStartOf(item.path ?? "") };
       if (literal.isExact) return { ...rule, type: "exact", path: literal.path };
-      if (options.hasPartialPaths) return { ...rule, type: "partial", path: literal.path };
+      const isPartial = options.hasPartialPaths && !literal.path.endsWith("/");
+      if (isPartial) return { ...rule, type: "partial", path: literal.path };
       return { ...rule, type: "prefix", path: withoutSlash(literal.path) };
     }),
   );
@@ -86,6 +87,17 @@ function rankOf({ item, path, type }: Rule): number {
   if (type === "default") return -1;
   if (type === "exact") return Number.MAX_SAFE_INTEGER;
   return type === "regex" ? item.path!.length : path.length + Number(type === "prefix");
+}
+
+/** The proxy holds one rule for each key of a host. So the prefix `/a` excludes the partial one, which matches `/ab`. */
+function keyOf(host: string, { item, path, type }: Rule): string {
+  return [host, type === "partial" ? "prefix" : type, type === "regex" ? item.path : path].join(" ");
+}
+
+/** Returns the rules that the proxy holds, by their keys. Of two rules with one key, the earlier one applies. */
+function heldRules(ingresses: readonly Ingress[]): Map<string, Rule> {
+  const byKey = Map.groupBy(ingresses.flatMap(rulesOf), (rule) => keyOf(rule.host, rule));
+  return new Map([...byKey].map(([key, [first]]) => [key, first!]));
 }
 
 /** Returns the rules that apply to a host, in the order in which the proxy tries them. */
@@ -109,12 +121,12 @@ function matches({ item, path, type }: Rule, sample: string, source: Rule): bool
 }
 
 /**
- * Returns the requests that lose a restriction. A request that is no longer served, or only redirected, loses none. Of
- * two equal rules, the earlier one applies. Throws Invalid if there are too many routes.
+ * Returns the requests that lose a restriction. A request that is no longer served, or only redirected, loses none.
+ * Throws Invalid if there are too many routes.
  */
 export function openings(before: readonly Ingress[], after: readonly Ingress[]): Opening[] {
-  const old = Map.groupBy(before.flatMap(rulesOf), ({ host }) => host);
-  const next = Map.groupBy(after.flatMap(rulesOf), ({ host }) => host);
+  const old = Map.groupBy(heldRules(before).values(), ({ host }) => host);
+  const next = Map.groupBy(heldRules(after).values(), ({ host }) => host);
   if (![...old.values()].flat().some(({ options }) => kindsOf(options).length > 0)) return [];
   let steps = 0;
   let count = 0;
@@ -150,70 +162,87 @@ interface Route {
   readonly annotations: Annotations;
 }
 
-/** Returns a route for the requests of an opening, with the backend of `after` and the restrictions of `before`. */
-function closingRoute({ after, before, host, lost }: Opening): Route {
+/** Returns a route that matches as `shape` does, and that is otherwise `base` with the restrictions of the opening. */
+function closingRoute({ before, host, lost }: Opening, shape: Rule, base: Rule): Route {
   const kept = Object.entries(before.ingress.metadata.annotations ?? {}).filter(
     ([key, text]) =>
       isRestriction(key, text) && lost.includes(key.endsWith("-source-range") ? "allow_list" : "password"),
   );
-  const { [UNRESTRICTED]: _waived, ...own } = after.ingress.metadata.annotations ?? {};
+  const { [UNRESTRICTED]: _waived, ...own } = base.ingress.metadata.annotations ?? {};
   const annotations: Record<string, string> = { ...own, ...Object.fromEntries(kept) };
-  if (coversRule(before, after)) return { host, item: after.item, annotations };
+  if (rankOf(shape) === rankOf(base) && keyOf(host, shape) === keyOf(host, base))
+    return { host, item: base.item, annotations };
 
   const partial = `${PROXY_PREFIX}partial-paths`;
-  if (before.type === "partial") annotations[partial] = "true";
+  if (shape.type === "partial") annotations[partial] = "true";
   else delete annotations[partial];
-  const { backend } = after.item;
-  if (before.type === "regex") {
+  const { backend } = base.item;
+  if (shape.type === "regex") {
     annotations[`${NGINX_PREFIX}use-regex`] = "true";
-    return { host, item: { ...before.item, backend }, annotations };
+    return { host, item: { ...shape.item, backend }, annotations };
   }
-  const pathType = before.type === "exact" ? "Exact" : "Prefix";
-  const { rewrite } = after.options;
-  if (rewrite?.group === undefined) return { host, item: { path: before.path || "/", pathType, backend }, annotations };
-  // The rewrite replaces the prefix of `after`, so the rest of the longer path joins its target.
-  const target = withoutSlash(rewrite.path) + before.path.slice(withoutSlash(after.path).length);
+  const pathType = shape.type === "exact" ? "Exact" : "Prefix";
+  const { rewrite } = base.options;
+  if (rewrite?.group === undefined) return { host, item: { path: shape.path || "/", pathType, backend }, annotations };
+  // The rewrite replaces the prefix of `base`, so the rest of the longer path joins its target.
+  const target = withoutSlash(rewrite.path) + shape.path.slice(withoutSlash(base.path).length);
   annotations[`${NGINX_PREFIX}rewrite-target`] = pathType === "Exact" ? target : `${withoutSlash(target)}/$2`;
-  if (pathType === "Exact") return { host, item: { path: before.path, pathType, backend }, annotations };
-  const path = `${withoutSlash(before.path)}(/|$)(.*)`;
-  return { host, item: { path, pathType: "ImplementationSpecific", backend }, annotations };
+  if (pathType === "Exact") return { host, item: { path: shape.path, pathType, backend }, annotations };
+  return { host, item: { path: `${shape.path}(/|$)(.*)`, pathType: "ImplementationSpecific", backend }, annotations };
 }
 
-/** Whether `inner` is at least as specific as `outer`. The proxy cannot hold two rules that differ only in a slash. */
-const coversRule = (outer: Rule, inner: Rule): boolean =>
-  rankOf(inner) >= rankOf(outer) ||
-  ([outer, inner].every(({ type }) => type === "prefix" || type === "partial") &&
-    withoutSlash(outer.path) === withoutSlash(inner.path));
-
 /**
- * Returns the Ingresses that replace `ingress`, so that `opened` keep their restrictions. Annotations apply to a whole
+ * Returns the Ingresses that replace each of `ingresses`, with one restricted route for each key that has an opening.
+ * That route may take requests from others, so the caller must compare the result again. Annotations apply to a whole
  * Ingress, so each set of them needs one. The first keeps the name, and the others take theirs from `newName`.
  */
-export function withRestrictions(ingress: Ingress, opened: readonly Opening[], newName: () => string): Ingress[] {
-  const own = opened.filter(({ after }) => after.ingress === ingress);
-  if (own.length === 0) return [ingress];
+export function withRestrictions(
+  ingresses: readonly Ingress[],
+  opened: readonly Opening[],
+  newName: (ingress: Ingress) => string,
+): Ingress[][] {
+  const held = heldRules(ingresses);
+  const closing = new Map<string, { readonly opening: Opening; readonly route: Route; readonly owner: Ingress }>();
+  for (const opening of opened) {
+    const { after, before, host } = opening;
+    const shape = rankOf(before) > rankOf(after) && keyOf(host, before) !== keyOf(host, after) ? before : after;
+    const key = keyOf(host, shape);
+    const base = held.get(key) ?? after;
+    if (!closing.has(key))
+      closing.set(key, { opening, route: closingRoute(opening, shape, base), owner: base.ingress });
+  }
+  const byOwner = Map.groupBy(closing.values(), ({ owner }) => owner);
+  return ingresses.map((ingress) => {
+    const own = byOwner.get(ingress) ?? [];
+    const rules = rulesOf(ingress).filter(({ type }) => type !== "default");
+    const unchanged = rules.filter((rule) => !closing.has(keyOf(rule.host, rule)));
+    if (own.length === 0 && unchanged.length === rules.length) return [ingress];
+    const { annotations = {} } = ingress.metadata;
+    const routes = [
+      ...unchanged.map(({ host, item }) => ({ host, item, annotations })),
+      ...own.map(({ route }) => route),
+    ];
+    // Another controller may ignore the restrictions.
+    const className = own[0]?.opening.before.ingress.spec?.ingressClassName;
+    return divided(ingress, routes, className, () => newName(ingress));
+  });
+}
+
+/** Returns a copy of an Ingress for each set of annotations among `routes`. */
+function divided(
+  ingress: Ingress,
+  routes: readonly Route[],
+  ingressClassName: string | undefined,
+  newName: () => string,
+): Ingress[] {
   const { metadata } = ingress;
   const { defaultBackend, ...spec } = ingress.spec;
-  const { ingressClassName } = own[0]!.before.ingress.spec ?? {};
-  const closing = own.map(closingRoute);
-  const open = rulesOf(ingress)
-    .filter(
-      (rule) => rule.type !== "default" && !closing.some(({ host, item }) => host === rule.host && item === rule.item),
-    )
-    .map(({ host, item }): Route => ({ host, item, annotations: metadata.annotations ?? {} }));
-  // One rule may replace several restricted ones, of which the first applies.
-  const distinct = Map.groupBy([...open, ...closing], ({ host, item }) => `${host} ${item.pathType} ${item.path}`);
-  const routes = [...distinct.values()].map((same) => ({
-    ...same[0]!,
-    annotations: Object.assign({}, ...same.toReversed().map(({ annotations }) => annotations)) as Annotations,
-  }));
   const groups = [...Map.groupBy(routes, ({ annotations }) => JSON.stringify(annotations)).values()];
   return groups.map((group, index) => ({
     ...ingress,
     metadata: { ...metadata, name: index === 0 ? metadata.name : newName(), annotations: group[0]!.annotations },
     spec: {
       ...spec,
-      // Another controller may ignore the restrictions.
       ...(ingressClassName && { ingressClassName }),
       ...(index === 0 && defaultBackend && { defaultBackend }),
       rules: group.map(({ host, item }) => ({ ...(host !== "" && { host }), http: { paths: [item] } })),
