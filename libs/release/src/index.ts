@@ -8,7 +8,6 @@
 export * from "./deletions.ts";
 export * from "./edit.ts";
 export { keyOfField, subjectOf } from "./file-terms.ts";
-export * from "./origins.ts";
 export * from "./overrides.ts";
 export * from "./pins.ts";
 export * from "./plan.ts";

@@ -13,12 +13,11 @@ export type { ClusterObjects, ClusterView } from "./cluster-view.ts";
 export { type NodeExplanation, explainScheduling } from "./explain.ts";
 export type { FilterName, Remedy } from "./filter.ts";
 export { hostPortKeys, hostPortsOf, isPortFree } from "./host-ports.ts";
-export { matchesNodeSelector } from "./node-affinity.ts";
+export { matchesNodeSelector, tolerates, untoleratedTaint } from "./node-affinity.ts";
 export { controllerUid } from "./pod-info.ts";
 export { type ClusterEvent, eventsBetween, mayBecomeSchedulable } from "./queueing-hints.ts";
 export { addTo, amountsOf, podRequests } from "./resources.ts";
 export { type Placement, type ScheduleResult, type Unschedulable, schedule } from "./schedule.ts";
-export { tolerates, untoleratedTaint } from "./taints.ts";
 export {
   BIND_COMPLETED,
   boundVolumesOf,

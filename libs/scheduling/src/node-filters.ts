@@ -4,10 +4,15 @@ import { BUDGET_RESOURCES, type BudgetResource, type Tenancy, tenancyOf } from "
 import type { ClusterView } from "./cluster-view.ts";
 import { type Filter, type Rejection, podKeys, resolvable, unresolvable } from "./filter.ts";
 import { hostPortsOf, isPortFree } from "./host-ports.ts";
-import { matchesNodeSelector, pinnedNodes, unmetRequirements } from "./node-affinity.ts";
+import {
+  SCHEDULING_EFFECTS,
+  matchesNodeSelector,
+  pinnedNodes,
+  unmetRequirements,
+  untoleratedTaint,
+} from "./node-affinity.ts";
 import type { NodeState } from "./node-state.ts";
 import type { PodInfo } from "./pod-info.ts";
-import { SCHEDULING_EFFECTS, untoleratedTaint } from "./taints.ts";
 
 const NOT_PINNED = unresolvable("NodeAffinity", "node(s) didn't satisfy plugin(s) [NodeAffinity]");
 const CORDONED = unresolvable("NodeUnschedulable", "node(s) were unschedulable");

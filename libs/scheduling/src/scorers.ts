@@ -1,13 +1,12 @@
 import type { Node } from "@trireme/api";
 import type { ClusterState } from "./cluster-state.ts";
 import { imageLocality } from "./image-locality.ts";
-import { matchesTerm } from "./node-affinity.ts";
+import { matchesTerm, untoleratedTaint } from "./node-affinity.ts";
 import type { NodeSet } from "./node-set.ts";
 import type { NodeState } from "./node-state.ts";
 import { podAffinityPoints } from "./pod-affinity.ts";
 import type { PodInfo } from "./pod-info.ts";
 import type { ResourceAmounts } from "./resources.ts";
-import { untoleratedTaint } from "./taints.ts";
 import { defaultSpreadPenalty, spreadPenalty } from "./topology-spread.ts";
 
 /** Scores the node with this index. */

@@ -3,10 +3,9 @@ import { type LabelSelectorShape, type PodSpec, labelSelectorMatches, labelSelec
 import { ownValue } from "@trireme/base";
 import type { ClusterState, PodQuery } from "./cluster-state.ts";
 import { type Filter, addLabel, resolvable, unresolvable } from "./filter.ts";
-import { matchesNodeSelector } from "./node-affinity.ts";
+import { SCHEDULING_EFFECTS, matchesNodeSelector, untoleratedTaint } from "./node-affinity.ts";
 import { DomainSums } from "./pod-counts.ts";
 import { type PodInfo, selectorOf } from "./pod-info.ts";
-import { SCHEDULING_EFFECTS, untoleratedTaint } from "./taints.ts";
 
 type Constraint = NonNullable<PodSpec["topologySpreadConstraints"]>[number];
 type Scope = Pick<Constraint, "topologyKey" | "nodeAffinityPolicy" | "nodeTaintsPolicy">;
