@@ -31,7 +31,7 @@ export * from "./groups/core/nodes/address.ts";
 export { podPrinter, summarizePod } from "./groups/core/pods/columns.ts";
 export { containersOf, podImages } from "./groups/core/pods/containers.ts";
 export { type KeyedSelector, mergeLabelKeys, withMergedLabelKeys } from "./groups/core/pods/label-keys.ts";
-export { isPodReady, isPodTerminal } from "./groups/core/pods/phase.ts";
+export { isPodReady, isPodTerminal, isPodUnschedulable } from "./groups/core/pods/phase.ts";
 export { qosClassOf } from "./groups/core/pods/qos.ts";
 export * from "./groups/core/pods/references.ts";
 export {

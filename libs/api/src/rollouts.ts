@@ -48,14 +48,20 @@ export function revisionsAmong(objects: readonly KubeObject[], workload: KubeObj
     .toSorted((a, b) => Number(a.number - b.number));
 }
 
+/** Returns the revision of a ReplicaSet or ControllerRevision, or 0. A rollback gives its target the highest. */
+export function revisionNumberOf(object: KubeObject): bigint {
+  const revision = (object as ControllerRevision).revision ?? object.metadata.annotations?.[REVISION];
+  const [digits = 0] = /^\d+$/.exec(String(revision)) ?? [];
+  return BigInt(digits);
+}
+
 function toRevision(object: KubeObject): WorkloadRevision {
-  const { revision, data = object } = object as ControllerRevision;
+  const { data = object } = object as ControllerRevision;
   const { annotations = {} } = object.metadata;
   const template: PodTemplateSpec & { $patch?: string } = structuredClone((data as ReplicaSet).spec?.template ?? {});
   delete template.$patch;
   delete template.metadata?.labels?.[POD_TEMPLATE_HASH];
-  const [digits = 0] = /^\d+$/.exec(String(revision ?? annotations[REVISION])) ?? [];
-  return { number: BigInt(digits), cause: annotations[CHANGE_CAUSE], template, object };
+  return { number: revisionNumberOf(object), cause: annotations[CHANGE_CAUSE], template, object };
 }
 
 /** Returns the JSON patch that restores the pod template of a revision. */

@@ -2,6 +2,7 @@ import type {
   CSIDriver,
   CSINode,
   CSIStorageCapacity,
+  HorizontalPodAutoscaler,
   KubeObject,
   Namespace,
   Node,
@@ -9,6 +10,7 @@ import type {
   PersistentVolumeClaim,
   Pod,
   PodDisruptionBudget,
+  ReplicaSet,
   Service,
   StorageClass,
 } from "@trireme/api";
@@ -26,6 +28,8 @@ export interface ClusterView {
   namespaces(): readonly Namespace[];
   services(namespace: string): readonly Service[];
   budgets(namespace: string): readonly PodDisruptionBudget[];
+  replicaSet(namespace: string, name: string): ReplicaSet | undefined;
+  autoscalers(namespace: string): readonly HorizontalPodAutoscaler[];
 }
 
 /** The objects of all namespaces that scheduling depends on. An omitted list is empty. */
@@ -41,11 +45,14 @@ export interface ClusterObjects {
   readonly namespaces?: readonly Namespace[];
   readonly services?: readonly Service[];
   readonly budgets?: readonly PodDisruptionBudget[];
+  readonly replicaSets?: readonly ReplicaSet[];
+  readonly autoscalers?: readonly HorizontalPodAutoscaler[];
 }
 
 /** Returns a view of plain lists. */
 export function viewOf(objects: ClusterObjects): ClusterView {
   const claims = byNamespace(objects.claims);
+  const replicaSets = byNamespace(objects.replicaSets);
   return {
     claim: (namespace, name) => claims(namespace).find(({ metadata }) => metadata.name === name),
     volume: byName(objects.volumes),
@@ -58,6 +65,8 @@ export function viewOf(objects: ClusterObjects): ClusterView {
     namespaces: () => objects.namespaces ?? [],
     services: byNamespace(objects.services),
     budgets: byNamespace(objects.budgets),
+    replicaSet: (namespace, name) => replicaSets(namespace).find(({ metadata }) => metadata.name === name),
+    autoscalers: byNamespace(objects.autoscalers),
   };
 }
 

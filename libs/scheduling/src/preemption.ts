@@ -6,6 +6,7 @@ import { type FilterChain, summarize } from "./filter-chain.ts";
 import type { Rejection } from "./filter.ts";
 import type { NodeState } from "./node-state.ts";
 import type { PodInfo } from "./pod-info.ts";
+import { isPreempted, yieldingPods } from "./yielding.ts";
 
 /** The node to nominate for a pod. */
 export interface Preemption {
@@ -23,6 +24,9 @@ interface Candidate {
   readonly cost: readonly number[];
 }
 
+/** Returns the priority of a pod, or slightly less if it yields to the pending pod. */
+type Rank = (pod: PodInfo) => number;
+
 type Refusal = Pick<Rejection, "reasons">;
 
 /** The search ends after this many candidates, unless all of them violate a disruption budget. */
@@ -31,19 +35,22 @@ const ENOUGH_CANDIDATES = 100;
 const NOT_HELPFUL: Refusal = { reasons: ["Preemption is not helpful for scheduling"] };
 const NO_VICTIMS: Refusal = { reasons: ["No preemption victims found for incoming pod"] };
 
-/** Chooses a node and victims of lower priority for a pod that all nodes rejected. `refusal` says why there are none. */
+/** Chooses a node and victims of lower rank for a pod that all nodes rejected. `refusal` says why there are none. */
 export function preempt(
-  { nodes: { all }, view }: ClusterState,
+  cluster: ClusterState,
   chain: FilterChain,
   { rejections, nominated }: { readonly rejections: readonly Rejection[]; readonly nominated: NodeState | undefined },
   prng: Prng,
 ): { readonly preemption?: Preemption; readonly refusal?: string } {
   const { pod, priority } = chain.pod;
   if (pod.spec.preemptionPolicy === "Never") return { refusal: "not eligible due to preemptionPolicy=Never." };
+  const { all } = cluster.nodes;
+  const yielding = yieldingPods(cluster, chain.pod);
+  const rank: Rank = (one) => one.priority - (yielding.get(one) ?? 0);
   if (
     nominated !== undefined &&
     rejections[nominated.index]!.isResolvable &&
-    hasTerminatingVictim(nominated, priority)
+    nominated.pods.some((one) => one.isTerminating && rank(one) < priority && isPreempted(one))
   ) {
     const preemption = { node: nominated.name, victims: [], displaced: [] };
     return { preemption, refusal: "not eligible due to a terminating pod on the nominated node." };
@@ -55,7 +62,7 @@ export function preempt(
   for (let i = 0; i < all.length; i++) {
     if (i - refusals.length >= ENOUGH_CANDIDATES && best?.cost[0] === 0) break;
     const node = all[(first + i) % all.length]!;
-    const found = rejections[node.index]!.isResolvable ? dryRun(view, chain, node) : NOT_HELPFUL;
+    const found = rejections[node.index]!.isResolvable ? dryRun(cluster.view, chain, node, rank) : NOT_HELPFUL;
     if ("reasons" in found) refusals.push(found);
     else if (best === undefined || isLess(found.cost, best.cost)) best = found;
   }
@@ -64,27 +71,23 @@ export function preempt(
   return { preemption: { node: best.node.name, victims: best.victims.map((one) => one.pod), displaced } };
 }
 
-function hasTerminatingVictim({ pods }: NodeState, priority: number): boolean {
-  const isPreempted = ({ status }: Pod): boolean =>
-    (status?.conditions ?? []).some(
-      ({ type, reason }) => type === "DisruptionTarget" && reason === "PreemptionByScheduler",
-    );
-  return pods.some((one) => one.isTerminating && one.priority < priority && isPreempted(one.pod));
-}
-
-/** Removes all pods of lower priority from a copy of the node, then adds back as many as the new pod allows. */
-function dryRun(view: ClusterView, chain: FilterChain, node: NodeState): Candidate | Refusal {
+/** Removes all pods of lower rank from a copy of the node, then adds back as many as the new pod allows. */
+function dryRun(view: ClusterView, chain: FilterChain, node: NodeState, rank: Rank): Candidate | Refusal {
   const { priority } = chain.pod;
-  const lower = node.pods.filter((pod) => pod.priority < priority);
+  const ranked = node.pods.filter((pod) => rank(pod) < priority).toSorted(byImportance(rank));
+  // Only a higher priority may violate a disruption budget.
+  const peers = ranked.filter((pod) => pod.priority === priority && !pod.isTerminating);
+  const spared = violatingPods(view, peers.toReversed());
+  const lower = ranked.filter((pod) => !spared.has(pod));
   if (lower.length === 0) return NO_VICTIMS;
-  const trial = node.withPods(node.pods.filter((pod) => pod.priority >= priority));
+  const trial = node.withPods(node.pods.filter((pod) => !lower.includes(pod)));
   chain.update(lower, node, -1);
   const rejection = chain.reject(trial);
   if (rejection !== undefined) {
     chain.update(lower, node, 1);
     return rejection;
   }
-  const running = lower.filter((pod) => !pod.isTerminating).toSorted(byImportance);
+  const running = lower.filter((pod) => !pod.isTerminating);
   const violating = violatingPods(view, running);
   const victims: PodInfo[] = [];
   for (const pod of [...violating, ...running.filter((one) => !violating.has(one))]) {
@@ -96,11 +99,11 @@ function dryRun(view: ClusterView, chain: FilterChain, node: NodeState): Candida
     victims.push(pod);
   }
   chain.update([...victims, ...lower.filter((pod) => pod.isTerminating)], node, 1);
-  return { node, victims, cost: costOf(victims, violating) };
+  return { node, victims, cost: costOf(victims, violating, rank) };
 }
 
-function byImportance(a: PodInfo, b: PodInfo): number {
-  return b.priority - a.priority || a.startedAt - b.startedAt || (a.key < b.key ? -1 : 1);
+function byImportance(rank: Rank): (a: PodInfo, b: PodInfo) => number {
+  return (a, b) => rank(b) - rank(a) || a.startedAt - b.startedAt || (a.key < b.key ? -1 : 1);
 }
 
 /** Returns the pods whose eviction would violate a PodDisruptionBudget if `pods` were evicted in order. */
@@ -121,11 +124,11 @@ function violatingPods(view: ClusterView, pods: readonly PodInfo[]): Set<PodInfo
 }
 
 /** Kubernetes' order: budget violations, highest priority, sum of priorities, number of victims, latest start. */
-function costOf(victims: readonly PodInfo[], violating: ReadonlySet<PodInfo>): number[] {
-  const [first] = victims.toSorted(byImportance);
+function costOf(victims: readonly PodInfo[], violating: ReadonlySet<PodInfo>, rank: Rank): number[] {
+  const [first] = victims.toSorted(byImportance(rank));
   return [
     victims.filter((pod) => violating.has(pod)).length,
-    first?.priority ?? -Infinity,
+    first === undefined ? -Infinity : rank(first),
     // The offset makes all priorities positive, so that an additional victim never lowers the sum.
     victims.reduce((sum, { priority }) => sum + priority + 2 ** 31, 0),
     victims.length,

@@ -1,5 +1,6 @@
 import { type Node, type Pod, isPodTerminal, keyOf } from "@trireme/api";
 import { type Prng, errorFrom, unreachable } from "@trireme/base";
+import { isComposeService } from "@trireme/contracts";
 import {
   eventsBetween,
   ClusterState,
@@ -41,6 +42,8 @@ export type Message =
   | { readonly type: "node"; readonly key: string; readonly object: Node | undefined }
   | { readonly type: "pod"; readonly key: string; readonly object: Pod | undefined }
   | { readonly type: "claim"; readonly key: string }
+  /** A ReplicaSet in the namespace `key` has another revision, or another number of available pods. */
+  | { readonly type: "replicas"; readonly key: string }
   | { readonly type: "event"; readonly key: "storageChanged" | "namespaceChanged" }
   /** Schedules the next pod. */
   | { readonly type: "turn"; readonly now: number }
@@ -103,6 +106,8 @@ export class SchedulerCore {
         return this.queue.activateAll((pod) =>
           claimNamesOf(pod).some((name) => `${pod.metadata.namespace}/${name}` === message.key),
         );
+      case "replicas":
+        return this.queue.activateAll((pod) => pod.metadata.namespace === message.key && isComposeService(pod));
       case "event":
         return this.queue.notify({ type: message.key });
       case "turn": {

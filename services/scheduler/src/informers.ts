@@ -5,6 +5,8 @@ import {
   type CSINode,
   CSISTORAGECAPACITIES,
   type CSIStorageCapacity,
+  HORIZONTALPODAUTOSCALERS,
+  type HorizontalPodAutoscaler,
   type KubeObject,
   NAMESPACES,
   NODES,
@@ -18,10 +20,13 @@ import {
   type PersistentVolumeClaim,
   type Pod,
   type PodDisruptionBudget,
+  REPLICASETS,
+  type ReplicaSet,
   SERVICES,
   STORAGECLASSES,
   type Service,
   type StorageClass,
+  revisionNumberOf,
 } from "@trireme/api";
 import type { Informer, InformerFactory } from "@trireme/controller";
 import type { ClusterView } from "@trireme/scheduling";
@@ -40,6 +45,8 @@ export interface SchedulerInformers {
   readonly namespaces: Informer<Namespace>;
   readonly services: Informer<Service>;
   readonly budgets: Informer<PodDisruptionBudget>;
+  readonly replicaSets: Informer<ReplicaSet>;
+  readonly autoscalers: Informer<HorizontalPodAutoscaler>;
 }
 
 export function createInformers(factory: Pick<InformerFactory, "informer">): SchedulerInformers {
@@ -53,6 +60,8 @@ export function createInformers(factory: Pick<InformerFactory, "informer">): Sch
     // The scheduler has no permission for these streams of the bus.
     drivers: factory.informer(CSIDRIVERS, { subject: null }),
     capacities: factory.informer(CSISTORAGECAPACITIES, { subject: null }),
+    replicaSets: factory.informer(REPLICASETS, { subject: null }),
+    autoscalers: factory.informer(HORIZONTALPODAUTOSCALERS, { subject: null }),
     namespaces: factory.informer(NAMESPACES),
     services: factory.informer(SERVICES),
     budgets: factory.informer(PODDISRUPTIONBUDGETS),
@@ -73,12 +82,14 @@ export function viewOf(informers: SchedulerInformers): ClusterView {
     namespaces: () => namespaces.list(),
     services: byNamespace(services),
     budgets: byNamespace(budgets),
+    replicaSet: (namespace, name) => informers.replicaSets.get(namespace, name),
+    autoscalers: byNamespace(informers.autoscalers),
   };
 }
 
 /** Sends a message for each later change that affects pending pods. Returns a function that unsubscribes. */
 export function subscribe(informers: SchedulerInformers, deliver: (message: Message) => void): () => void {
-  const { pods, nodes, claims, volumes, classes, csiNodes, drivers, capacities, namespaces } = informers;
+  const { pods, nodes, claims, volumes, classes, csiNodes, drivers, capacities, namespaces, replicaSets } = informers;
   // An informer first replays its cache, which the `started` message already contains.
   let send: typeof deliver | undefined;
   const stops = [
@@ -89,6 +100,10 @@ export function subscribe(informers: SchedulerInformers, deliver: (message: Mess
       send?.({ type: "pod", key, object: type === "deleted" ? undefined : object }),
     ),
     claims.onChange(({ key }) => send?.({ type: "claim", key })),
+    replicaSets.onChange(({ object, old }) => {
+      if (old === undefined || progressOf(old) !== progressOf(object))
+        send?.({ type: "replicas", key: object.metadata.namespace ?? "" });
+    }),
     namespaces.onChange(() => send?.({ type: "event", key: "namespaceChanged" })),
     ...[volumes, classes, csiNodes, drivers, capacities].map((one) =>
       one.onChange(() => send?.({ type: "event", key: "storageChanged" })),
@@ -99,6 +114,8 @@ export function subscribe(informers: SchedulerInformers, deliver: (message: Mess
     for (const stop of stops) stop();
   };
 }
+
+const progressOf = (set: ReplicaSet): string => `${revisionNumberOf(set)} ${set.status?.availableReplicas ?? 0}`;
 
 function byNamespace<T extends KubeObject>(informer: Informer<T>): (namespace: string) => readonly T[] {
   informer.addIndex("namespace", ({ metadata }) => [metadata.namespace ?? ""]);

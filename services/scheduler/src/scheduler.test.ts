@@ -102,6 +102,8 @@ class Fixture {
       namespaces: none,
       services: none,
       budgets: none,
+      replicaSets: none,
+      autoscalers: none,
     };
     this.scheduler = new Scheduler({
       client: { resource } as unknown as ApiClient,

@@ -273,12 +273,14 @@ const COMPONENT_ROLES: readonly ClusterRole[] = [
     // For preemption.
     ruleFor("delete", CORE, "pods"),
     ruleFor(READ_VERBS, "policy", "poddisruptionbudgets"),
+    ruleFor(READ_VERBS, "apps", "replicasets"),
+    ruleFor(READ_VERBS, "autoscaling", "horizontalpodautoscalers"),
     EVENTS_OF_BOTH_GROUPS,
     // Only kube-scheduler, which runs with this role as a second scheduler, needs these.
     ruleFor("create", LEASES, "leases"),
     { ...ruleFor(`${READ_VERBS} update`, LEASES, "leases"), resourceNames: ["kube-scheduler"] },
     ruleFor(READ_VERBS, CORE, "replicationcontrollers"),
-    ruleFor(READ_VERBS, "apps", "replicasets", "statefulsets"),
+    ruleFor(READ_VERBS, "apps", "statefulsets"),
     ruleFor(READ_VERBS, "storage.k8s.io", "volumeattachments"),
     ruleFor(READ_VERBS, "resource.k8s.io", "deviceclasses", "resourceclaims", "resourceslices"),
   ]),
