@@ -22,9 +22,10 @@ export function runtimeFailure(message = ""): "UnknownUser" | "WrongArchitecture
 }
 
 /** Classifies the message of the condition PodScheduled. */
-export function schedulingFailure(message = ""): "NoNodes" | "Tainted" | undefined {
+export function schedulingFailure(message = ""): "NoNodes" | "Tainted" | "Full" | undefined {
   if (message.startsWith("no nodes available")) return "NoNodes";
-  return message.includes("taint") ? "Tainted" : undefined;
+  if (message.includes("taint")) return "Tainted";
+  return message.includes("Insufficient") ? "Full" : undefined;
 }
 
 /** `kind` is in lower case. */

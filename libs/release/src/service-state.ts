@@ -38,6 +38,7 @@ import {
   standbyCountOf,
 } from "@trireme/contracts";
 import { startsFirst, writtenBy } from "./deletions.ts";
+import { isNominated, onlyPodFix, roomOf, shortOfRoom } from "./room.ts";
 
 /** A service is `waiting` while its dependencies are not up. */
 export type Phase = "ready" | "starting" | "waiting" | "failing";
@@ -52,6 +53,8 @@ interface Failure {
   readonly isCrashLoop?: boolean;
   /** How long the run before that exit has lasted at least. */
   readonly ranMs?: number;
+  /** Whether a pod has no room. That can recur between the steps of a release, and counts anew each time. */
+  readonly lacksRoom?: boolean;
 }
 
 interface Diagnosis {
@@ -99,6 +102,8 @@ export interface ServiceState extends Diagnosis {
 export interface Dependents {
   readonly pods: readonly Pod[];
   readonly replicaSets: readonly ReplicaSet[];
+  /** The members of its project, which include its autoscaler. */
+  readonly members?: readonly KubeObject[];
 }
 
 /** Longer than Kubernetes' back-off before the third start, so that a program can succeed once its database is up. */
@@ -129,6 +134,7 @@ const NO_NODES = {
     "the cluster has no nodes: to run pods on a server, run `tri server --with-node --install` there,\n" +
     "or join another machine with a token from `tri cluster token create`",
 } as const;
+const NO_ROOM = { ...PERSISTENT, lacksRoom: true } as const;
 const PHASES: readonly Phase[] = ["failing", "starting", "waiting"];
 
 const RUNNING = { phase: "ready", activity: "running", status: "Running" } as const;
@@ -216,8 +222,9 @@ function crashesOf(pods: readonly Pod[]): Crashes {
 
 function presentState(workload: KubeObject, pods: readonly Pod[], dependents: Dependents, role: Role): ServiceState {
   const { isServer, isAwaited = false } = role;
+  const room = roomOf(workload, currentSets(workload, dependents), pods, dependents.members ?? []);
   const [worst] = decisivePods(workload, pods)
-    .flatMap((pod) => diagnose(pod) ?? [])
+    .flatMap((pod) => (room.excused.includes(pod) ? [] : (diagnose(pod, workload) ?? [])))
     .toSorted((a, b) => PHASES.indexOf(a.phase) - PHASES.indexOf(b.phase));
   if (workload.kind === "Job") return jobState(workload as Job, pods, worst, isAwaited);
   const { kind = "" } = workload;
@@ -234,6 +241,8 @@ function presentState(workload: KubeObject, pods: readonly Pod[], dependents: De
   if (wanted > 0 && pods.filter(worksInRuns).length === wanted && surplus <= 0 && worst?.failure === undefined)
     return { ...counts, ...RUNNING, ready: wanted };
   if ((workload as Deployment).spec.paused === true) return { ...counts, ...PAUSED };
+  if (room.isComplete && worst === undefined)
+    return { ...counts, ...RUNNING, status: shortOfRoom(room.excused.length) };
   const isDone = rolloutState(kind, workload) === undefined && worst === undefined;
   if (standbyCountOf(workload) > 0 && wanted > 0) {
     const hasPrimary = pods.filter(isPodReady).some(isPrimary);
@@ -345,18 +354,18 @@ function outOfMemory(message = ""): string {
   return message === "" ? "out of memory" : `out of memory; ${message}`;
 }
 
+/** Matches by template: with Recreate, the old ReplicaSet has the highest revision until its pods are gone. */
+function currentSets(workload: KubeObject, { replicaSets }: Dependents): ReplicaSet[] {
+  const { template } = (workload as Deployment).spec;
+  return ownedBy(workload, replicaSets).filter(({ spec }) => templatesEqual(spec.template, template));
+}
+
 /** Returns the pods of the latest template. Older pods are ignored, since the update may fix their failures. */
-export function currentPods(workload: KubeObject, { pods, replicaSets }: Dependents): Pod[] {
-  if (workload.kind === "Job") return ownedBy(workload, pods);
+export function currentPods(workload: KubeObject, dependents: Dependents): Pod[] {
+  if (workload.kind === "Job") return ownedBy(workload, dependents.pods);
   if (!isObserved(workload)) return [];
-  const active = pods.filter(({ status }) => status?.phase !== "Failed");
-  if (workload.kind === "Deployment") {
-    // Match by template: with Recreate, the old ReplicaSet has the highest revision until its pods are gone.
-    const { template } = (workload as Deployment).spec;
-    return ownedBy(workload, replicaSets)
-      .filter(({ spec }) => templatesEqual(spec.template, template))
-      .flatMap((set) => ownedBy(set, active));
-  }
+  const active = dependents.pods.filter(({ status }) => status?.phase !== "Failed");
+  if (workload.kind === "Deployment") return currentSets(workload, dependents).flatMap((set) => ownedBy(set, active));
   const revision = (workload as StatefulSet).status?.updateRevision;
   return ownedBy(workload, active).filter(
     ({ metadata }) => revision === undefined || metadata.labels?.["controller-revision-hash"] === revision,
@@ -364,16 +373,18 @@ export function currentPods(workload: KubeObject, { pods, replicaSets }: Depende
 }
 
 /** Words the classification of a pod. It passes no deadlines, since a release measures them on a monotonic clock. */
-function diagnose(pod: Pod): Diagnosis | undefined {
+function diagnose(pod: Pod, workload: KubeObject): Diagnosis | undefined {
   const { reason, container } = classifyPod(pod);
   if (reason === undefined) return undefined;
   const { message } = findCondition(pod.status, "PodScheduled") ?? {};
   if (reason === "Gated") return { phase: "waiting", status: message ?? "Waiting" };
   if (reason === "Unschedulable") {
+    if (isNominated(pod)) return { phase: "starting", status: "Waiting for another pod to stop and make room" };
     const cause = schedulingFailure(message);
+    const fix = cause === "Full" ? onlyPodFix(workload) : undefined;
     // A taint is not a failure: nodes are tainted while they start or recover.
-    const failure = cause === "NoNodes" ? NO_NODES : cause === "Tainted" ? undefined : PERSISTENT;
-    return { phase: "failing", status: `${reason}: ${message}`, failure };
+    const failure = cause === "NoNodes" ? NO_NODES : cause === "Tainted" ? undefined : NO_ROOM;
+    return { phase: "failing", status: `${reason}: ${message}`, failure, ...(fix && { fix }) };
   }
   if (container === undefined) return { phase: "starting", status: "Starting" };
   const { name, state, lastState } = container;

@@ -44,7 +44,8 @@ export function changesNothing(plan: Plan): boolean {
 export function isAsReleased(plan: Plan, current: Project, dependents: Dependents): boolean {
   const workloads = plan.changes.flatMap(({ before }) => (before && isRolledOut(before) ? before : []));
   const isAsRecorded = (workload: KubeObject): boolean => {
-    const now = serviceState(workload, dependents, { isAwaited: isAwaited(workload, plan.version.objects) });
+    const members = plan.version.objects;
+    const now = serviceState(workload, { ...dependents, members }, { isAwaited: isAwaited(workload, members) });
     const recorded = current.status?.services?.find(({ name }) => name === workload.metadata.name);
     return (["phase", "status", "ready", "desired"] as const).every((key) => now[key] === recorded?.[key]);
   };

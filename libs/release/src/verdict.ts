@@ -34,6 +34,10 @@ export interface Watched {
   /** The exits of its containers until the end of the grace period. */
   exitsInGrace?: number | undefined;
   probingSince?: number | undefined;
+  /** The most replicas that were ready at once. */
+  mostReady?: number;
+  /** Whether a pod had no room at the previous observation. */
+  lackedRoom?: boolean;
   /** When a standby was last seen to copy its primary. */
   copyingAt?: number;
   /** The longest grace period for which it has waited. */
@@ -144,6 +148,12 @@ export function failedServices<T extends Watched>(services: readonly T[], now: n
     if (service.state.phase !== "ready") service.unreadyAt = now;
     if (service.state.isCopying) service.copyingAt = now;
     if (service.state.stopMs) service.stopMs = Math.max(service.stopMs ?? 0, service.state.stopMs);
+    const lacksRoom = service.state.failure?.lacksRoom === true;
+    if (service.lackedRoom && !lacksRoom) service.failingSince = undefined;
+    service.lackedRoom = lacksRoom;
+    // While an autoscaler adds replicas, there is always one that starts.
+    if (service.state.ready > (service.mostReady ?? Infinity)) service.probingSince = undefined;
+    service.mostReady = Math.max(service.mostReady ?? 0, service.state.ready);
     service.probingSince = service.state.isProbing ? (service.probingSince ?? now) : undefined;
   }
   // A service may be unready or crash only because another is not up yet, so its time counts from then.

@@ -261,6 +261,43 @@ describe.concurrent("releases", { timeout: TIMEOUT_MS }, () => {
     expect(await received()).toBe("topic");
   });
 
+  it("releases and rolls back on a full node, where a worker's only pod precedes extra replicas", async () => {
+    const name = "releases-full";
+    const [node] = (await getJson("nodes")).items;
+    const { cpu } = node.status.allocatable;
+    const cores = Number.parseFloat(cpu) / (cpu.endsWith("m") ? 1000 : 1);
+    // The node has room for three such pods.
+    const deploy = {
+      resources: { reservations: { cpus: (cores * 0.26).toFixed(3) } },
+      placement: { constraints: [`node.hostname == ${node.metadata.name}`] },
+    };
+    const web = (change: object): object =>
+      site(8_619, { deploy, "x-trireme": { copy_files: true, autoscale: { min: 4, max: 4 } }, ...change });
+    const release = (code: number, services: object): Promise<string> => expectExit(code, apply(name, { services }));
+    const running = async (service: string): Promise<string[]> =>
+      (await podsOf(name, service)).flatMap((pod) => (pod.status.phase === "Running" ? pod.metadata.name : []));
+
+    await release(0, { web: web({}) });
+    const before = await eventually("three replicas run", async () => {
+      const pods = await running("web");
+      expect(pods).toHaveLength(3);
+      return pods;
+    });
+    const url = `http://${address}:8619/`;
+    await eventually("the site responds", () => fetchText(url));
+    const load = startLoad(url, BUSYBOX_RATES);
+    expect(await release(1, { web: web({ command: "false" }) })).toContain("rolled back to revision 1");
+    expect((await running("web")).filter((pod) => before.includes(pod))).toHaveLength(2);
+
+    const next = { web: web({ environment: { VERSION: 2 } }), worker: busybox({ command: "sleep 1000", deploy }) };
+    expect(await release(0, next)).toContain("2/4  Running, but 2 more replicas have no room");
+    expect(await release(0, next)).toContain("2 more replicas have no room");
+    const [worker] = await running("worker");
+    await kubectl("delete", "pod", "-n", name, worker!);
+    await eventually("the worker runs again", async () => expect(await running("worker")).toHaveLength(1));
+    expectNoneFailed(sumOf([await load.stop()]), 100);
+  });
+
   it("applies only the named services, and does not replace a worker by one that ends at once", async () => {
     const name = "releases-named";
     const project = (worker: string, other: string): object => ({

@@ -4,6 +4,7 @@ import {
   PODS,
   REPLICASETS,
   type ReplicaSet,
+  isPodUnschedulable,
   keyOf,
   labelSelectorMatches,
   splitKey,
@@ -51,9 +52,9 @@ export class DeploymentController implements ReconcilerSpec {
           else if (controllerOf(set) === undefined) for (const key of this.deploymentsOf(set)) enqueue(key);
         }
       }),
-      // The Recreate strategy waits until all old pods are deleted.
+      // The Recreate strategy waits until all old pods are deleted, and a rolling update drops those without room.
       this.context.caches.pods.onChange(({ type, object }) => {
-        const owner = type === "deleted" ? controllerKey(object, REPLICASETS) : undefined;
+        const owner = type === "deleted" || isPodUnschedulable(object) ? controllerKey(object, REPLICASETS) : undefined;
         if (owner === undefined) return;
         const { namespace, name } = splitKey(owner);
         const set = this.context.caches.replicaSets.get(namespace, name);

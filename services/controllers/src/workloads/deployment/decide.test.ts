@@ -1,4 +1,4 @@
-import { AUTO_ROLLBACK, type Deployment, type Pod, type ReplicaSet } from "@trireme/api";
+import { AUTO_ROLLBACK, type Deployment, type Pod, type ReplicaSet, WARM_UP_SECONDS } from "@trireme/api";
 import { describe, expect, it } from "vitest";
 import { type DeploymentDecision, decideDeployment } from "./decide.ts";
 import { rollingLimits } from "./limits.ts";
@@ -344,4 +344,34 @@ it.each([
   }
   expect(restored).toEqual(expected);
   expect(current.status?.conditions?.at(-1)?.reason).toBe("ProgressDeadlineExceeded");
+});
+
+describe("a rolling update on a full node", () => {
+  const ready: Pod = { metadata: { name: "ready" }, spec: { containers: [] } };
+  const conditions = [{ type: "PodScheduled", status: "False", reason: "Unschedulable" }] as const;
+  const waiting: Pod = { ...ready, status: { conditions: [...conditions] } };
+
+  /** Returns the new size of the old set, of which three pods serve, while no new pod is available. */
+  function oldSize(annotations: Record<string, string>, size: number, replicas: number): number | undefined {
+    const version = (image: string, count: number): Deployment => {
+      const strategy = { rollingUpdate: { maxSurge: "50%", maxUnavailable: 0 } };
+      const one = deployment({ replicas: count, strategy }, image);
+      one.spec.template.metadata!.annotations = annotations;
+      return one;
+    };
+    const old = stored(first(version("web:1", 12)), { replicas: size, available: 3 });
+    const next = stored(first(version("web:2", 12)), { replicas: Math.min(12, 18 - size), available: 0 });
+    const pods = Array.from({ length: size }, (_, i) => (i < 3 ? ready : waiting));
+    return sizes(decide(version("web:2", replicas), [old, next], pods))[old.metadata.name] ?? size;
+  }
+
+  it("drops the old pods of a compose service that have no room", () => {
+    expect(oldSize({ [WARM_UP_SECONDS]: "6" }, 12, 12)).toBe(3);
+    expect(oldSize({}, 12, 12)).toBe(12);
+  });
+
+  it("keeps the serving pods of a compose service that is scaled down meanwhile", () => {
+    expect(oldSize({ [WARM_UP_SECONDS]: "6" }, 3, 4)).toBe(3);
+    expect(oldSize({}, 3, 4)).toBe(2);
+  });
 });

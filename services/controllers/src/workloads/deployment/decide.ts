@@ -11,7 +11,7 @@ import {
   templatesEqual,
 } from "@trireme/api";
 import { DEPLOYMENTS } from "@trireme/api";
-import { isLostSingleton } from "@trireme/contracts";
+import { isComposeService, isLostSingleton } from "@trireme/contracts";
 import { byAge, claim, controllerReference } from "../../shared/ownership.ts";
 import {
   REVISION,
@@ -24,7 +24,7 @@ import {
 } from "./annotations.ts";
 import { isRollingUpdate, replicasOf } from "./limits.ts";
 import { becameStable, rollbackTarget } from "./rollback.ts";
-import { newSetReplicas, scaleProportionally, scaleDownOldSets } from "./rolling.ts";
+import { newSetReplicas, scaleProportionally, scaleDownOldSets, withoutUnschedulable } from "./rolling.ts";
 import { deploymentStatus, isComplete, isProgressStale } from "./status.ts";
 import { templateHash } from "./template.ts";
 
@@ -104,18 +104,22 @@ function planFor(observed: DeploymentObserved, { newSet, old }: Plan): Plan {
     const kept = newSet === undefined ? undefined : withRevision(scaled.get(newSet)!, nextRevision(old), deployment);
     return { newSet: kept, old: old.map((set) => scaled.get(set)!), rolling: false, ...(condition && { condition }) };
   }
-  const plan = isRollingUpdate(deployment) ? rollingUpdate(deployment, newSet, old) : recreate(observed, newSet, old);
+  const plan = isRollingUpdate(deployment) ? rollingUpdate(observed, newSet, old) : recreate(observed, newSet, old);
   // The "resumed" condition restarts the progress deadline. If the plan sets its own condition, that one wins.
   return { ...(condition && { condition }), ...plan };
 }
 
-function rollingUpdate(deployment: Deployment, newSet: ReplicaSet | undefined, old: readonly ReplicaSet[]): Plan {
+function rollingUpdate(observed: DeploymentObserved, newSet: ReplicaSet | undefined, old: readonly ReplicaSet[]): Plan {
+  const { deployment, podsOf } = observed;
+  const placed = isComposeService(deployment)
+    ? old.map((set) => withoutUnschedulable(deployment, set, podsOf(set)))
+    : old;
   const current = newSet ?? newReplicaSet(deployment, nextRevision(old));
   const revised = withRevision(current, nextRevision(old), deployment);
   const grown = withReplicas(revised, newSetReplicas(deployment, revised, old), deployment);
   return {
     newSet: grown,
-    old: scaleDownOldSets(deployment, grown, old),
+    old: scaleDownOldSets(deployment, grown, placed),
     rolling: true,
     ...progressCondition(deployment, newSet, grown),
   };

@@ -1,5 +1,6 @@
-import type { Deployment, ReplicaSet } from "@trireme/api";
-import { byAge } from "../../shared/ownership.ts";
+import { type Deployment, type Pod, type ReplicaSet, isPodUnschedulable } from "@trireme/api";
+import { isComposeService } from "@trireme/contracts";
+import { byAge, isActive } from "../../shared/ownership.ts";
 import { maxReplicasOf, withReplicas } from "./annotations.ts";
 import { availableOf, availableTotal, desiredTotal, replicasOf, rollingLimits } from "./limits.ts";
 
@@ -13,6 +14,16 @@ export function newSetReplicas(deployment: Deployment, newSet: ReplicaSet, other
   const isShrinking = (newSet.status?.availableReplicas ?? 0) > newReplicas;
   if (surge <= 0 || isShrinking) return newReplicas;
   return newReplicas + Math.min(surge, desired - newReplicas);
+}
+
+/**
+ * Shrinks an old ReplicaSet of a compose service to the pods that have room. On a full node, the scheduler preempts an
+ * old pod for each new one, and the old pod's replacement would compete for that room.
+ */
+export function withoutUnschedulable(deployment: Deployment, set: ReplicaSet, pods: readonly Pod[]): ReplicaSet {
+  const active = pods.filter(isActive);
+  const placed = active.filter((pod) => !isPodUnschedulable(pod)).length;
+  return placed < active.length && placed < replicasOf(set) ? withReplicas(set, placed, deployment) : set;
 }
 
 /**
@@ -53,6 +64,8 @@ export function scaleProportionally(deployment: Deployment, active: readonly Rep
   const desired = replicasOf(deployment);
   const allowed = desired > 0 ? desired + rollingLimits(deployment).maxSurge : 0;
   const toAdd = allowed - desiredTotal(active);
+  // The old pods may be the only ones that serve. The rolling update removes the surplus, unavailable pods first.
+  if (toAdd < 0 && desired > 0 && isComposeService(deployment) && !deployment.spec.paused) return [...active];
   const order = active.toSorted((a, b) => replicasOf(b) - replicasOf(a) || (toAdd > 0 ? byAge(b, a) : byAge(a, b)));
   const sizes = new Map<ReplicaSet, number>();
   let added = 0;

@@ -1,0 +1,98 @@
+import type { KubeObject } from "@trireme/api";
+import { WARM_UP_SECONDS } from "@trireme/contracts";
+import { expect, it } from "vitest";
+import { type Dependents, type ServiceState, serviceState } from "./service-state.ts";
+import { type Watched, failedServices } from "./verdict.ts";
+
+const FULL = { type: "PodScheduled", status: "False", reason: "Unschedulable", message: "1 Insufficient cpu" };
+const READY = {
+  phase: "Running",
+  conditions: [{ type: "Ready", status: "True" }],
+  containerStatuses: [{ name: "c", ready: true, restartCount: 0, state: { running: {} } }],
+};
+const STATUSES = {
+  available: READY,
+  observed: READY,
+  waiting: { conditions: [FULL] },
+  nominated: { conditions: [FULL], nominatedNodeName: "n1" },
+};
+
+interface Situation {
+  readonly pods: readonly (keyof typeof STATUSES)[];
+  readonly old?: number;
+  readonly isFixed?: boolean;
+  readonly isManifest?: boolean;
+}
+
+function stateOf({ pods, old = 0, isFixed, isManifest }: Situation): ServiceState {
+  const template = {
+    metadata: { annotations: isManifest ? {} : { [WARM_UP_SECONDS]: "6" } },
+    spec: { containers: [] },
+  };
+  const available = pods.filter((one) => one === "available").length;
+  const workload = {
+    apiVersion: "apps/v1",
+    kind: "Deployment",
+    metadata: { name: "web", uid: "web" },
+    spec: { replicas: pods.length, template },
+    status: { replicas: pods.length + old, updatedReplicas: pods.length, availableReplicas: available + old },
+  };
+  const set = {
+    metadata: { uid: "set", ownerReferences: [{ uid: "web" }] },
+    spec: { template },
+    status: { availableReplicas: available },
+  };
+  const autoscaler = { kind: "HorizontalPodAutoscaler", spec: { scaleTargetRef: { kind: "Deployment", name: "web" } } };
+  const dependents = {
+    pods: pods.map((one) => ({
+      metadata: { ownerReferences: [{ uid: "set" }] },
+      spec: template.spec,
+      status: STATUSES[one],
+    })),
+    replicaSets: [set],
+    members: isFixed ? [] : [autoscaler],
+  };
+  return serviceState(workload, dependents as unknown as Dependents);
+}
+
+it.each<[string, Situation]>([
+  ["ready: Running, but 1 more replica has no room", { pods: ["available", "waiting"] }],
+  ["ready: Running, but 2 more replicas have no room", { pods: ["available", "waiting", "waiting"] }],
+  ["starting: Waiting for another pod to stop and make room", { pods: ["available", "nominated", "waiting"] }],
+  ["starting: Started, checking that it stays up", { pods: ["available", "observed", "waiting"] }],
+  ["starting: Started, checking that it stays up", { pods: ["observed", "waiting"], old: 1, isFixed: true }],
+  ["failing: Unschedulable: 1 Insufficient cpu", { pods: ["available", "waiting"], old: 1 }],
+  ["failing: Unschedulable: 1 Insufficient cpu", { pods: ["available", "waiting"], isFixed: true }],
+  ["failing: Unschedulable: 1 Insufficient cpu", { pods: ["available", "waiting"], isManifest: true }],
+  ["failing: Unschedulable: 1 Insufficient cpu", { pods: ["waiting", "waiting"] }],
+])("is %s with %j", (expected, situation) => {
+  const { phase, status } = stateOf(situation);
+  expect(`${phase}: ${status}`).toBe(expected);
+});
+
+it("names stop-first if the only pod has no room for a second", () => {
+  expect(stateOf({ pods: ["waiting"], old: 1 }).fix).toContain("deploy.update_config.order: stop-first");
+  expect(stateOf({ pods: ["waiting"] }).fix).toBeUndefined();
+});
+
+/** Returns the second at which a service with these states fails. */
+function failsAt(stateAt: (second: number) => ServiceState): number {
+  const workload: KubeObject = { metadata: { name: "web" } };
+  const service: Watched = { workload, state: stateAt(0), isUpdate: true };
+  for (let second = 0; second < 300; second++) {
+    Object.assign(service, { state: stateAt(second) });
+    if (failedServices([service], second * 1000).length > 0) return second;
+  }
+  return Infinity;
+}
+
+it("fails for lack of room only if that lasts", () => {
+  const stuck = stateOf({ pods: ["available", "waiting"], old: 1 });
+  const moving = stateOf({ pods: ["available", "nominated"] });
+  expect(failsAt((second) => (second % 10 === 0 || second > 100 ? stuck : moving))).toBe(125);
+});
+
+it("gives each replica that an autoscaler adds its own time to start", () => {
+  const probing = { phase: "starting", status: "", desired: 12, isProbing: true, startMs: 0 } as const;
+  expect(failsAt((second) => ({ ...probing, ready: Math.min(5, Math.floor(second / 20)) }))).toBe(160);
+});

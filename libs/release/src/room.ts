@@ -1,0 +1,64 @@
+/** How a release treats the pods of a compose service that have no room. Pure. */
+import {
+  type Deployment,
+  type HorizontalPodAutoscaler,
+  type KubeObject,
+  type Pod,
+  type ReplicaSet,
+  isPodUnschedulable,
+} from "@trireme/api";
+import { isComposeService, isOnLostNode } from "@trireme/contracts";
+
+/** Whether the scheduler has preempted pods for this one, which waits until they have stopped. */
+export const isNominated = ({ status }: Pod): boolean => Boolean(status?.nominatedNodeName);
+
+export interface Room {
+  /** The pods without room that are no sign of a failure. */
+  readonly excused: readonly Pod[];
+  /** Whether all other replicas are updated and available. */
+  readonly isComplete: boolean;
+}
+
+/**
+ * Excuses pods without room while other new pods start, since the scheduler replaces old pods in steps. Those of an
+ * autoscaled service stay excused once no old pod is left. `sets` and `pods` are those of the latest template.
+ */
+export function roomOf(
+  workload: KubeObject,
+  sets: readonly ReplicaSet[],
+  pods: readonly Pod[],
+  members: readonly KubeObject[],
+): Room {
+  const waiting = pods.filter((pod) => isPodUnschedulable(pod) && !isNominated(pod));
+  if (workload.kind !== "Deployment" || !isComposeService(workload) || waiting.length === 0) return NONE;
+  const available = sets.reduce((sum, { status }) => sum + (status?.availableReplicas ?? 0), 0);
+  const others = pods.filter((pod) => !waiting.includes(pod) && !isOnLostNode(pod));
+  if (others.length > available) return { excused: waiting, isComplete: false };
+  const { spec, status } = workload as Deployment;
+  const hasOldPods = (status?.replicas ?? 0) > (status?.updatedReplicas ?? 0);
+  if (others.length === 0 || hasOldPods || !members.some((one) => scales(one, workload))) return NONE;
+  return { excused: waiting, isComplete: others.length + waiting.length >= (spec.replicas ?? 1) };
+}
+
+const NONE: Room = { excused: [], isComplete: false };
+
+function scales(object: KubeObject, { kind, metadata }: KubeObject): boolean {
+  if (object.kind !== "HorizontalPodAutoscaler") return false;
+  const target = (object as HorizontalPodAutoscaler).spec.scaleTargetRef;
+  return target.kind === kind && target.name === metadata.name;
+}
+
+/** Returns the status of a service that runs with fewer replicas than its autoscaler requests. */
+export function shortOfRoom(count: number): string {
+  return `Running, but ${count === 1 ? "1 more replica has" : `${count} more replicas have`} no room`;
+}
+
+/** Returns the way forward for a compose service whose only pod serves on, since no second one fits beside it. */
+export function onlyPodFix(workload: KubeObject): string | undefined {
+  const { spec, status } = workload as Deployment;
+  if (!isComposeService(workload) || spec.replicas !== 1 || status?.replicas !== 2) return undefined;
+  return (
+    "the new pod has no room beside the only old one, which was not stopped: lower deploy.resources.reservations,\n" +
+    "or accept downtime with `deploy.update_config.order: stop-first`"
+  );
+}
