@@ -1,4 +1,4 @@
-import { existsSync, mkdirSync, readFileSync } from "node:fs";
+import { mkdirSync } from "node:fs";
 import { availableParallelism } from "node:os";
 import { join } from "node:path";
 import type { ActorSystem } from "@trireme/actor";
@@ -34,12 +34,13 @@ import { PodAdmission } from "./pods/admission.ts";
 import { removeLeftovers } from "./pods/leftovers.ts";
 import { ManifestStore } from "./pods/manifest-store.ts";
 import type { PodEvents } from "./model/lifecycle/messages.ts";
+import { withReportedResources } from "./model/lifecycle/resize.ts";
 import type { BridgePorts } from "./traffic/network/bridge-ports.ts";
 import type { PolicyGate } from "./traffic/policy/enforcer.ts";
 import { guardedExec } from "./runtime/exec-output.ts";
 import { ImageQuarantine, runtimeKills } from "./runtime/image-quarantine.ts";
 import { PodCgroups } from "./runtime/pod-cgroups.ts";
-import { PodHost } from "./runtime/pod-host.ts";
+import { PodHost, readResolvConf } from "./runtime/pod-host.ts";
 import { PodPauses } from "./runtime/pod-pauses.ts";
 import { PodSet } from "./pods/pod-set.ts";
 import { RecordShares } from "./runtime/record-shares.ts";
@@ -334,6 +335,8 @@ export class Kubelet {
     this.collector.start();
     this.evictions.start();
     this.shutdown.start();
+    for (const pod of api.pods.list())
+      this.cgroups.updateShares(withReportedResources(pod), this.index.get(pod.metadata.uid ?? "")?.containers ?? []);
     // Waits for the logs of deleted pods to be moved, which would otherwise be removed as leftovers.
     await this.archive.trim();
     const bound = new Set(api.pods.list().map((pod) => pod.metadata.uid));
@@ -442,8 +445,4 @@ export class Kubelet {
       log,
     });
   }
-}
-
-function readResolvConf(): string {
-  return existsSync("/etc/resolv.conf") ? readFileSync("/etc/resolv.conf", "utf8") : "";
 }

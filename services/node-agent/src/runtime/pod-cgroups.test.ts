@@ -2,7 +2,7 @@ import { existsSync, mkdirSync, mkdtempSync, readFileSync, readdirSync, rmSync, 
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Pod } from "@trireme/api";
-import type { Budget } from "@trireme/contracts";
+import { type Budget, TASK_MARKER } from "@trireme/contracts";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { limitsOf } from "../model/limits.ts";
 import { PodCgroups } from "./pod-cgroups.ts";
@@ -15,6 +15,7 @@ afterEach(() => rmSync(dir, { recursive: true }));
 
 const container = (cpu: string) => ({ name: "c", image: "x", resources: { requests: { cpu } } });
 const pod = { metadata: { uid: "u1" }, spec: { containers: [container("1"), container("500m")] } } as unknown as Pod;
+const service = { ...pod, metadata: { ...pod.metadata, annotations: TASK_MARKER } };
 const read = (path: string): string => readFileSync(join(dir, path), "utf8");
 
 /** Creates the files that the kernel would create. */
@@ -39,6 +40,21 @@ describe("the cgroup of a pod", () => {
     expect(read("pids/t/pods/podu1/pids.max")).toBe("max");
   });
 
+  it.each([
+    ["cgroup rw,cpu", "cpu.shares", ["2560", "1024", "1536"]],
+    ["cgroup2 rw", "cpu.weight", ["250", "100", "150"]],
+  ])("gives the running containers of a compose service Docker's weight and their requests: %s", (type, file, all) => {
+    const groups = ["t/pods/podu1", "t/pods/podu1/id-db", "t/pods/podu1/id-web"];
+    for (const group of groups) withFiles(group, file);
+    const containers = [{ name: "db" }, { ...container("500m"), name: "web" }];
+    const running = ["db", "web", "removed"].map((name) => ({ id: `id-${name}`, name }));
+    const cgroups = new PodCgroups("/t/pods", () => 100, `cgroup ${dir} ${type} 0 0`);
+    cgroups.updateShares({ ...pod, spec: { containers } }, running);
+    expect(read(`${groups[1]}/${file}`)).toBe("");
+    cgroups.updateShares({ ...service, spec: { containers } }, running);
+    expect(groups.map((group) => read(`${group}/${file}`))).toEqual(all);
+  });
+
   it("enables controllers in its parents, version 2", () => {
     for (const group of [".", "t", "t/pods"]) {
       withFiles(group, "cgroup.subtree_control");
@@ -49,7 +65,7 @@ describe("the cgroup of a pod", () => {
     cgroups.ensure(pod);
     expect(read("t/pods/cgroup.subtree_control")).toBe("+pids");
     expect(read("t/pods/podu1/pids.max")).toBe("100");
-    expect(read("t/pods/podu1/cpu.weight")).toBe("59");
+    expect(read("t/pods/podu1/cpu.weight")).toBe("150");
   });
 
   it.each([
@@ -129,6 +145,20 @@ describe("the cgroup of a tenant", () => {
     expect(read(`${SHOP}/cpu.shares`)).toBe("1536");
     const quotaOf = (cpu: string) => cgroups.withinBudget("u1", limitsOf({ resources: { limits: { cpu } } })).cpuQuota;
     expect(["4", "100m", "0"].map(quotaOf)).toEqual([50_000n, 10_000n, 0n]);
+  });
+
+  it.each([
+    ["cgroup rw,cpu", "cpu.shares", "1536", "3584"],
+    ["cgroup2 rw", "cpu.weight", "150", "350"],
+  ])("weighs no more than one container that reserves the budget: %s", (type, file, limited, lifted) => {
+    withFiles(SHOP, file);
+    withFiles(`${SHOP}/podu1`, file);
+    const cgroups = startAgent(type);
+    cgroups.ensure(service, "project-shop");
+    expect(read(`${SHOP}/${file}`)).toBe(limited);
+    budget = {};
+    cgroups.updateBudgets();
+    expect(read(`${SHOP}/${file}`)).toBe(lifted);
   });
 
   it("explains a kill only once it has run out of memory", () => {

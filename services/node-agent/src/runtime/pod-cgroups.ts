@@ -2,10 +2,19 @@ import { existsSync, mkdirSync, readFileSync, readdirSync, rmdirSync, writeFileS
 import { join } from "node:path";
 import type { Pod } from "@trireme/api";
 import { ignoringSync } from "@trireme/base";
-import { type Budget, type Tenancy, formatBudget, workAccount } from "@trireme/contracts";
+import { type Budget, type Tenancy, formatBudget, isComposeService, workAccount } from "@trireme/contracts";
 import { inCgroups } from "@trireme/machine";
 import { type CgroupRoots, findCgroupRoots, readCounters } from "./usage/cgroup-files.ts";
-import { type LinuxLimits, limitsOf, memoryLimitOf, overheadOf } from "../model/limits.ts";
+import { findContainer } from "../model/containers.ts";
+import {
+  type LinuxLimits,
+  MAX_SHARES,
+  SHARES_PER_CPU,
+  limitsIn,
+  limitsOf,
+  memoryLimitOf,
+  overheadOf,
+} from "../model/limits.ts";
 
 const PREFIX = "pod";
 /** Memory for the sandbox and for the runtime while it starts a container, in addition to the containers' limits. */
@@ -18,7 +27,6 @@ const ACCOUNT = /^(?:project|work)-(.+)/;
 const PROGRAMS = "programs";
 /** The copiers and restic of a small backup need up to this much, whatever the budget of their project is. */
 const MIN_WORK_BYTES = 512 * 1024 * 1024;
-const SHARES_PER_CPU = 1024;
 
 /** Locates the cgroups of pods. That of a container lies beneath, and is named after its ID. */
 export type CgroupPaths = Pick<PodCgroups, "pathOf">;
@@ -76,6 +84,19 @@ export class PodCgroups {
     // Files in a tmpfs outlive the container that wrote them, and then count only here.
     if (memory !== undefined) for (const file of MEMORY_LIMITS) this.write(group, file, String(memory));
     this.write(group, "pids.max", this.limitText());
+    this.setShares(group, sharesOf(pod));
+    this.settle(this.accounts.get(uid));
+  }
+
+  /** Sets the CPU shares of a pod that an earlier agent has started, and in a compose service those of its containers. */
+  updateShares(pod: Pod, containers: readonly { readonly id: string; readonly name: string }[]): void {
+    const { uid = "" } = pod.metadata;
+    const group = this.pathOf(uid);
+    for (const { id, name } of isComposeService(pod) ? containers : []) {
+      const { cpuShares } = limitsIn(pod, findContainer(pod, name) ?? {});
+      // The runtime may remove the cgroup of a container at any time.
+      ignoringSync(["ENOENT", "ENODEV"], () => this.setShares(join(group, id), Number(cpuShares)));
+    }
     this.setShares(group, sharesOf(pod));
     this.settle(this.accounts.get(uid));
   }
@@ -186,11 +207,14 @@ export class PodCgroups {
       this.removeGroup(hasPods ? join(group, PROGRAMS) : group);
       if (!hasPods) return true;
     }
-    // An account competes for the CPU as its members would without it.
+    // An account competes for the CPU as its members would without it. Any tenant can add containers with Docker's
+    // shares, so it weighs no more than one container that reserves the whole budget.
+    const { cpu = Infinity } = this.limitsOf(account);
+    const most = Math.min(MAX_SHARES, Math.floor(SHARES_PER_CPU * (1 + cpu / 1000)));
     const members = this.childrenOf(group).filter((name) => name.startsWith(PREFIX) || name === PROGRAMS);
     for (const [file, min, max] of [
-      ["cpu.shares", 2, 262_144],
-      ["cpu.weight", 1, 10_000],
+      ["cpu.shares", 2, most],
+      ["cpu.weight", 1, weightOf(most)],
     ] as const) {
       const sum = members.reduce((total, name) => total + Number(this.read(join(group, name), file) ?? 0), 0);
       this.write(group, file, String(Math.min(max, Math.max(min, sum))));
@@ -319,7 +343,7 @@ function removeGroup(path: string): void {
 /** Returns a pod's CPU shares: max(sum of containers and sidecars, largest init container), plus pod overhead. */
 function sharesOf(pod: Pod): number {
   const { spec } = pod;
-  const shares = (container: Pod["spec"]["containers"][number]): number => Number(limitsOf(container).cpuShares);
+  const shares = (container: Pod["spec"]["containers"][number]): number => Number(limitsIn(pod, container).cpuShares);
   const inits = spec.initContainers ?? [];
   const concurrent = [...spec.containers, ...inits.filter((one) => one.restartPolicy === "Always")].map(shares);
   const largest = Math.max(
@@ -329,7 +353,7 @@ function sharesOf(pod: Pod): number {
   return largest + Number(overheadOf(pod)?.cpuShares ?? 0);
 }
 
-/** Converts cgroup v1 CPU shares (2 to 262144) to a cgroup v2 weight (1 to 10000), as runc does. */
+/** Converts cgroup v1 CPU shares to a cgroup v2 weight (1 to 10000). The default of 1024 becomes the default of 100. */
 function weightOf(shares: number): number {
-  return Math.min(10_000, Math.floor(1 + ((shares - 2) * 9999) / 262_142));
+  return Math.min(10_000, Math.ceil((100 * shares) / SHARES_PER_CPU));
 }

@@ -1,3 +1,4 @@
+import { existsSync, readFileSync } from "node:fs";
 import { readFile } from "node:fs/promises";
 import { join } from "node:path";
 import type { Node, Pod, Service } from "@trireme/api";
@@ -75,4 +76,9 @@ export class PodHost {
       this.options.services.list(),
     );
   }
+}
+
+/** Returns the machine's resolver configuration. */
+export function readResolvConf(): string {
+  return existsSync("/etc/resolv.conf") ? readFileSync("/etc/resolv.conf", "utf8") : "";
 }

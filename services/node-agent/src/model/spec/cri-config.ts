@@ -7,7 +7,7 @@ import { type BlockDevice, mountsAndDevices } from "./devices.ts";
 import { ProgramSize, expand } from "./expand.ts";
 import { CONTAINER_NAME, CRASH_STEP, IMAGE, POD_NAME, POD_NAMESPACE, POD_UID, RESTART_COUNT } from "../labels.ts";
 import { ROOT_ID, TERMINATION_POLICY, VOLUME_IMAGES } from "../labels.ts";
-import { type LinuxLimits, limitsOf, overheadOf } from "../limits.ts";
+import { type LinuxLimits, limitsIn, overheadOf } from "../limits.ts";
 import { oomScoreOf } from "./oom-score.ts";
 import { portMappingsOf } from "./port-mappings.ts";
 import { type ImageUser, runAs } from "./run-as.ts";
@@ -185,7 +185,7 @@ export function containerConfig(
   const own = container.securityContext;
   const privileged = own?.privileged ?? false;
   const bare = privileged || own?.procMount === "Unmasked";
-  const { limits = limitsOf(container) } = settings;
+  const { limits = limitsIn(pod, container) } = settings;
   const ids = idMappings(settings.rootId);
   const mounts = settings.mounts.map((mount) => ({ ...mount, uidMappings: ids, gidMappings: ids }));
   const volumeImages = [...new Set(mounts.flatMap(({ image }) => image?.image ?? []))].join();

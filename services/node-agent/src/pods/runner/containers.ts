@@ -25,7 +25,7 @@ import { type ContainerFact, type PodFacts, newestOf } from "../../model/facts.t
 import { isRunning } from "../../model/lifecycle/killing.ts";
 import type { PodActor, PodEvents } from "../../model/lifecycle/messages.ts";
 import { securityEdit } from "../../model/spec/oci-spec.ts";
-import { limitsOf } from "../../model/limits.ts";
+import { limitsIn } from "../../model/limits.ts";
 import type { PodCgroups } from "../../runtime/pod-cgroups.ts";
 import type { PodHost } from "../../runtime/pod-host.ts";
 import { type ImageUser, nonRootError, parseImageUser, userIdError, userSettings } from "../../model/spec/run-as.ts";
@@ -179,7 +179,7 @@ export class ContainerRunner {
       logPath: join(container.name, `${attempt}.log`),
       memoryBytes: host.environmentSources(pod, podIP).allocatable.memoryBytes,
       seccompDefault: settings.current["pods.seccomp-default"],
-      limits: cgroups.withinBudget(facts.runtime.uid, limitsOf(container)),
+      limits: cgroups.withinBudget(facts.runtime.uid, limitsIn(pod, container)),
       imageUser,
       rootId,
       ...targetOf(container, facts),

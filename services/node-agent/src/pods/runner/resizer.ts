@@ -3,7 +3,7 @@ import { TriremeError } from "@trireme/base";
 import type { Cri } from "@trireme/cri";
 import { findContainer } from "../../model/containers.ts";
 import type { PodFacts } from "../../model/facts.ts";
-import { limitsOf } from "../../model/limits.ts";
+import { limitsIn, limitsOf } from "../../model/limits.ts";
 import { type PodCgroups, podMemoryLimit } from "../../runtime/pod-cgroups.ts";
 import { actualResources } from "../../model/lifecycle/resize.ts";
 import type { StepOf } from "../../model/step.ts";
@@ -25,7 +25,7 @@ export class Resizer {
     const changes = containers.map((instance) => ({
       instance,
       from: limitsOf({ resources: actualResources(facts, instance) }),
-      to: cgroups.withinBudget(uid, limitsOf(findContainer(pod, instance.name) ?? {})),
+      to: cgroups.withinBudget(uid, limitsIn(pod, findContainer(pod, instance.name) ?? {})),
     }));
     const lowered = changes.filter(({ from, to }) => to.memoryLimitInBytes < (from.memoryLimitInBytes || Infinity));
     for (const { instance, to } of lowered) {
