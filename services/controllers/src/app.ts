@@ -232,7 +232,7 @@ function createReconcilers(
     new CloneController(contextOf("clone-controller")),
     new VerificationScheduler(contextOf("clone-controller"), usage),
     new DependencyController(contextOf("dependency-controller")),
-    new EndpointSliceController(contextOf("endpointslice-controller"), usage),
+    new EndpointSliceController(contextOf("endpointslice-controller")),
     new EndpointsController(contextOf("endpoint-controller")),
     nodes,
     new GarbageCollector(contextOf("generic-garbage-collector"), informers.collected, custom),

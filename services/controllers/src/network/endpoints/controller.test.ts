@@ -23,7 +23,7 @@ function setup() {
   const cluster = new FakeCluster();
   const controllers = [
     new EndpointsController(cluster.context),
-    new EndpointSliceController(cluster.context, { pod: () => undefined }),
+    new EndpointSliceController(cluster.context),
   ];
   const queues = controllers.map((controller) => {
     const keys = new Set<string>();

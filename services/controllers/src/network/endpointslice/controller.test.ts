@@ -9,7 +9,7 @@ it.each([
   [1000, 500],
 ])("with %i nodes, the writes for a Service are %i ms apart", async (nodes, periodMs) => {
   const cluster = new FakeCluster();
-  const controller = new EndpointSliceController(cluster.context, { pod: () => undefined });
+  const controller = new EndpointSliceController(cluster.context);
   for (let i = 0; i < nodes; i++) cluster.put(NODES, { metadata: { name: `n${i}` } } as Node);
   const spec = { selector: { app: "web" }, ports: [{ port: 80, targetPort: 80 }] };
   cluster.put(SERVICES, { metadata: { name: "web", namespace: "default" }, spec } as unknown as Service);

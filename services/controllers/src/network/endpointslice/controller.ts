@@ -1,7 +1,5 @@
-import { ENDPOINTSLICES, type EndpointSlice, type Service, keyOf, splitKey } from "@trireme/api";
+import { ENDPOINTSLICES, type EndpointSlice, type Service, splitKey } from "@trireme/api";
 import { ignoring } from "@trireme/base";
-import type { UsageCache } from "@trireme/bus";
-import { prefersLeastBusy } from "@trireme/contracts";
 import {
   BY_SERVICE,
   type ControllerContext,
@@ -15,10 +13,6 @@ import { type ServiceEndpoints, endpointGroups, sourcesOf } from "../pod-endpoin
 import { hasSelector, watchServices } from "../service-pods.ts";
 import { type EndpointSliceObserved, decideEndpointSlices, serviceOwner } from "./decide.ts";
 import { isMirrored, mirrorOwner, mirroredGroups } from "./mirror.ts";
-import { decideWeights, withWeights } from "./weights.ts";
-
-/** Interval between weight updates. Each usage sample is a CPU average over up to 6 s. */
-const WEIGHING_MS = 10_000;
 
 /**
  * Every node receives every write of a slice, so in large clusters the writes for a Service are at least a batch period
@@ -33,16 +27,12 @@ export class EndpointSliceController implements ReconcilerSpec {
   readonly name = "endpointslice";
   readonly workers = 8;
   private readonly context: ControllerContext;
-  private readonly usage: Pick<UsageCache, "pod">;
   private readonly expectations = new Expectations();
-  /** When each Service's weights were last computed. */
-  private readonly weighedAt = new Map<string, number>();
   /** When each Service's slices were last written, during its batch period. */
   private readonly writtenAt = new Map<string, number>();
 
-  constructor(context: ControllerContext, usage: Pick<UsageCache, "pod">) {
+  constructor(context: ControllerContext) {
     this.context = context;
-    this.usage = usage;
   }
 
   watch(enqueue: (key: string) => void): () => void {
@@ -64,7 +54,6 @@ export class EndpointSliceController implements ReconcilerSpec {
     if (service === undefined || service.metadata.deletionTimestamp !== undefined) {
       // The garbage collector deletes the slices with their owner.
       this.expectations.forget(key);
-      this.weighedAt.delete(key);
       this.writtenAt.delete(key);
       return;
     }
@@ -93,9 +82,7 @@ export class EndpointSliceController implements ReconcilerSpec {
     });
     if (failure !== undefined) throw failure;
     if (actions.length > 0) this.writtenAt.set(key, this.context.clock.monotonic());
-    const weighed = await this.weigh(service, actions.length === 0 ? slices : []);
-    if (desired.changesInMs === undefined) return weighed;
-    return { requeueAfterMs: Math.min(desired.changesInMs, weighed?.requeueAfterMs ?? Infinity) };
+    if (desired.changesInMs !== undefined) return { requeueAfterMs: desired.changesInMs };
   }
 
   /** Returns the rest of a Service's batch period. The first change after a quiet period does not wait. */
@@ -105,29 +92,6 @@ export class EndpointSliceController implements ReconcilerSpec {
     if (writtenAt === undefined) return 0;
     const nodes = caches.nodes.list().length;
     return nodes < BATCH.fromNodes ? 0 : writtenAt + Math.min(nodes * BATCH.msPerNode, BATCH.maxMs) - clock.monotonic();
-  }
-
-  /** Updates endpoint weights if the Service opts in to least-busy balancing, and clears them otherwise. */
-  private async weigh(service: Service, slices: readonly EndpointSlice[]): Promise<Outcome | undefined> {
-    const key = keyOf(service);
-    const { clock } = this.context;
-    const isWeighted = prefersLeastBusy(service);
-    // Wait until usage reflects the previous update.
-    const waitMs = (this.weighedAt.get(key) ?? Number.NEGATIVE_INFINITY) + WEIGHING_MS - clock.monotonic();
-    if (isWeighted && waitMs > 0) return { requeueAfterMs: waitMs };
-    if (isWeighted) this.weighedAt.set(key, clock.monotonic());
-    else this.weighedAt.delete(key);
-    const { namespace = "" } = service.metadata;
-    const updates = isWeighted
-      ? decideWeights(slices, ({ nodeName = "", targetRef }) => {
-          return this.usage.pod(nodeName, namespace, targetRef?.name ?? "")?.cpuMillis;
-        })
-      : slices.flatMap((slice) => withWeights(slice, new Map()));
-    const api = this.context.client.resource<EndpointSlice>(ENDPOINTSLICES, namespace);
-    for (const slice of updates) {
-      this.expectations.wrote(key, this.context.caches.endpointSlices, await api.update(slice));
-    }
-    return isWeighted ? { requeueAfterMs: WEIGHING_MS } : undefined;
   }
 
   private fromPods(service: Service): Desired {

@@ -1,9 +1,7 @@
 import type { EndpointSlice } from "@trireme/api";
-import { MAX_WEIGHT, endpointWeights } from "@trireme/contracts";
 import fc from "fast-check";
 import { expect, it } from "vitest";
 import { MAX_ENDPOINTS_PER_SLICE, decideEndpointSlices, serviceOwner } from "./decide.ts";
-import { decideWeights } from "./weights.ts";
 
 const owner = serviceOwner({ metadata: { name: "web", uid: "s" }, spec: {} });
 const ranges = fc.record({ port: fc.constantFrom(80, 81, 82), first: fc.nat(100), length: fc.nat(150) });
@@ -42,21 +40,4 @@ it("never drops a desired endpoint or overfills a slice, and converges after par
     }
   });
   fc.assert(property, { numRuns: 50 });
-});
-
-it("weights never starve an endpoint or favor a busier one, and settle under constant usage", () => {
-  const property = fc.property(fc.array(fc.nat(4000), { minLength: 1, maxLength: 5 }), (samples) => {
-    const usage = samples.toSorted((a, b) => a - b);
-    const endpoints = endpointsOf(0, usage.length);
-    let written: EndpointSlice[] = [{ metadata: { name: "web" }, addressType: "IPv4", endpoints }];
-    for (let round = 0; round < 30 && written.length > 0; round++) {
-      const present = endpointWeights(written[0]!);
-      const weights = endpoints.map(({ addresses }) => present.get(addresses[0]!) ?? MAX_WEIGHT);
-      expect(weights).toEqual(weights.toSorted((a, b) => b - a));
-      expect(weights.at(-1)).toBeGreaterThanOrEqual(10);
-      written = decideWeights(written, (endpoint) => usage[endpoints.indexOf(endpoint)]);
-    }
-    expect(written).toEqual([]);
-  });
-  fc.assert(property);
 });

@@ -8,7 +8,6 @@ import {
   parseIpv4,
   parsePort,
 } from "@trireme/api";
-import { MAX_WEIGHT, endpointWeights } from "@trireme/contracts";
 import type { Report } from "./fault.ts";
 import { type NodeNetwork, isPodAddress, isPrivatePort } from "./node-network.ts";
 
@@ -16,8 +15,6 @@ import { type NodeNetwork, isPodAddress, isPrivatePort } from "./node-network.ts
 export interface Target {
   readonly ip: Ipv4;
   readonly port: Port;
-  /** Relative share of connections. Defaults to the maximum weight. */
-  readonly weight?: number;
   readonly isTerminating?: true;
 }
 
@@ -49,7 +46,6 @@ export function endpointsOf(
   for (const slice of slices) {
     const number = parsePort(portsOf(slice).get(portKey(port)));
     if (number === undefined) continue;
-    const weights = endpointWeights(slice);
     for (const endpoint of slice.endpoints ?? []) {
       const text = endpoint.addresses?.[0];
       const pool = poolOf(endpoint);
@@ -65,13 +61,7 @@ export function endpointsOf(
         continue;
       }
       const { hints } = endpoint;
-      const weight = weights.size === 0 ? undefined : (weights.get(ip) ?? MAX_WEIGHT);
-      const target: Target = {
-        ip,
-        port: number,
-        ...(weight === undefined ? {} : { weight }),
-        ...(pool === "ready" ? {} : { isTerminating: true }),
-      };
+      const target: Target = { ip, port: number, ...(pool === "ready" ? {} : { isTerminating: true }) };
       const entry = { target, ...(hints === undefined ? {} : { hints }) };
       (pool === "ready" ? ready : terminating).set(`${ip}:${number}`, entry);
     }
@@ -88,19 +78,17 @@ export function endpointsOf(
 }
 
 /** A target for the ports that a Service does not list. */
-export type PodTarget = Pick<Target, "ip" | "weight">;
+export type PodTarget = Pick<Target, "ip">;
 
 /** Returns the ready pods or, if there are none, the pods that are not terminating. */
 export function podsOf(slices: readonly EndpointSlice[], network: NodeNetwork): Entry<PodTarget>[] {
-  const all = slices.flatMap((slice) => {
-    const weights = endpointWeights(slice);
-    return (slice.endpoints ?? []).flatMap((endpoint) => {
+  const all = slices
+    .flatMap(({ endpoints }) => endpoints ?? [])
+    .flatMap((endpoint) => {
       const ip = parseIpv4(endpoint.addresses?.[0]);
       if (ip === undefined || !isPodAddress(network, ip) || endpoint.conditions?.terminating) return [];
-      const target = { ip, ...(weights.size > 0 && { weight: weights.get(ip) ?? MAX_WEIGHT }) };
-      return { target, hints: endpoint.hints, isReady: poolOf(endpoint) === "ready" };
+      return { target: { ip }, hints: endpoint.hints, isReady: poolOf(endpoint) === "ready" };
     });
-  });
   const ready = all.filter(({ isReady }) => isReady);
   const distinct = new Map((ready.length > 0 ? ready : all).map((one) => [one.target.ip, one]));
   return [...distinct.values()].toSorted((a, b) => (a.target.ip < b.target.ip ? -1 : 1)).slice(0, MAX_TARGETS);

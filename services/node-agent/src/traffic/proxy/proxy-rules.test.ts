@@ -54,15 +54,6 @@ it("forwards the API at the virtual IP to its own server if that is ready, and t
   expect(rulesWith(false, "published").join()).toMatch(/masquerade.* dnat .*{ 0 : 172.30.0.11 }$/);
 });
 
-it("targets get connections by the weights in the slice", () => {
-  const web = slice("web", [at("10.244.1.2", "n1"), at("10.244.2.3", "n2")]);
-  web.metadata.annotations = { "trireme.dev/endpoint-weights": "10.244.1.2=40,10.244.2.3=999" };
-  const rules = portRules([service("web", {})], [web], "n1");
-  expect([...proxyTable(rules, network).chains.values()].flatMap((chain) => chain.rules)).toContain(
-    "meta l4proto tcp dnat to numgen random mod 140 map { 0-39 : 10.244.1.2 . 8080, 40-139 : 10.244.2.3 . 8080 }",
-  );
-});
-
 it("forwards all ports of an annotated Service to pods, preferring ready ones", () => {
   const web = service("web", {});
   web.metadata.annotations = { "trireme.dev/all-ports": "true" };
@@ -80,7 +71,7 @@ it("forwards all ports of an annotated Service to pods, preferring ready ones", 
   expect(staleFlows(before, after)).toEqual([["--orig-dst", "10.96.0.10", "--reply-src", "10.244.1.2"]]);
 });
 
-it("applies hints and weights to the ports that a Service does not list", () => {
+it("applies hints to the ports that a Service does not list", () => {
   const web = service("web", {});
   web.metadata.annotations = { "trireme.dev/all-ports": "true" };
   const ruleOf = (one: EndpointSlice) =>
@@ -90,9 +81,6 @@ it("applies hints and weights to the ports that a Service does not list", () => 
   const pods = [at("10.244.1.2", "n1"), at("10.244.1.3", "n2")];
   const hinted = pods.map((one) => ({ ...one, hints: { forNodes: [{ name: one.nodeName }] } }));
   expect(ruleOf(slice("web", hinted))).toContain("mod 1 map { 0 : 10.244.1.2 }");
-  const weighted = slice("web", pods);
-  weighted.metadata.annotations = { "trireme.dev/endpoint-weights": "10.244.1.2=40" };
-  expect(ruleOf(weighted)).toContain("mod 140 map { 0-39 : 10.244.1.2, 40-139 : 10.244.1.3 }");
 });
 
 describe("portRules", () => {

@@ -9,7 +9,7 @@ import {
   formatIpv4,
   ipv4Bounds,
 } from "@trireme/api";
-import { MAX_WEIGHT, isShareablePort } from "@trireme/contracts";
+import { isShareablePort } from "@trireme/contracts";
 import { PORTS } from "@trireme/machine";
 import { BRIDGE, TUNNELS } from "../network/interfaces.ts";
 import { type NftChain, type NftSet, type NftTable, mergeTables } from "../network/nft-table.ts";
@@ -376,14 +376,8 @@ function selectTarget(rule: PortRule, targets: readonly Target[]): string[] {
   return [`${match} dnat to jhash ip saddr mod ${targets.length} seed 0x1 map { ${list.join(", ")} }`];
 }
 
-/** Renders a random choice. With weights, each target owns a range of numbers as wide as its weight. */
+/** Renders a random choice. */
 function atRandom(targets: readonly (PodTarget & Partial<Target>)[]): string {
-  const isWeighted = targets.some(({ weight }) => weight !== undefined);
-  let total = 0;
-  const ranges = targets.map(({ ip, port, weight = MAX_WEIGHT }) => {
-    const first = total;
-    total += isWeighted ? weight : 1;
-    return `${isWeighted ? `${first}-${total - 1}` : first} : ${port === undefined ? ip : `${ip} . ${port}`}`;
-  });
-  return `numgen random mod ${total} map { ${ranges.join(", ")} }`;
+  const list = targets.map(({ ip, port }, index) => `${index} : ${port === undefined ? ip : `${ip} . ${port}`}`);
+  return `numgen random mod ${targets.length} map { ${list.join(", ")} }`;
 }
