@@ -190,12 +190,16 @@ export const IPV6_PORTS = annotation("trireme.dev/ipv6-ports", "Service", ["user
 });
 /** Set by admission for tenants: only the listed ports, if any, are also served on loopback. */
 export const LOOPBACK_PORTS = annotation("trireme.dev/loopback-ports", "Service", "apiserver", "list");
-/** With `least-busy`, pods with lower CPU usage receive more connections. */
+/** With `even`, pods receive HTTP requests in turn. The default is `least-busy`: the pod with the fewest open ones. */
 export const LOAD_BALANCING = annotation("trireme.dev/load-balancing", "Service", "user", "text");
 /** The port whose HTTP requests the nodes' proxies count, balance and drain, also for clients inside the cluster. */
 export const HTTP_PORT = annotation("trireme.dev/http-port", "Service", "user", "integer");
-/** The weights of the endpoints, such as `10.244.1.2=100,10.244.2.2=40`. */
-export const ENDPOINT_WEIGHTS = annotation("trireme.dev/endpoint-weights", "EndpointSlice", "controller", "list");
+/** The Service under whose name the requests to the HTTP port count. It must have the same selector and HTTP port. */
+export const ALIAS_OF = annotation("trireme.dev/alias-of", "Service", "client", "name");
+/** The number of requests that a node's proxy sends to each pod at once. The others wait in its queue. */
+export const REQUESTS_PER_POD = annotation("trireme.dev/requests-per-pod", "Service", "user", "integer");
+/** The number of pods for which the nodes' proxies keep room, so that growth to it needs no reload. */
+export const EXPECTED_PODS = annotation("trireme.dev/expected-pods", "Service", "user", "integer");
 /** The networks that the pods share with other projects, which then resolve the Service by its short name. */
 export const NETWORKS = annotation("trireme.dev/networks", "Service", "client", "list", { clone: "drops" });
 /** Ends in a network's name. Marks the pods that have joined it, and the namespaces that an administrator admits. */

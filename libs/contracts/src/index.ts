@@ -48,7 +48,7 @@ export * from "./compose/published-urls.ts";
 export * from "./compose/releases.ts";
 export { isStopped } from "./compose/stopped.ts";
 export { CONTROLLER_ACCOUNTS, type ControllerAccount, controllerUser } from "./controller-accounts.ts";
-export * from "./endpoint-weights.ts";
+export * from "./balancing.ts";
 export { isImageName, referenceOf, registryHost, registryOf, repositoryOf } from "./images/image-name.ts";
 export {
   IMAGES_RESOURCE,

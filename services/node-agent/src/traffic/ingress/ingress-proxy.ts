@@ -17,6 +17,7 @@ import {
   type ClusterSettings,
   INGRESS_SERVICE,
   type IngressPlan,
+  balancingOf,
   closedIngress,
   managedIngresses,
   planIngresses,
@@ -352,7 +353,7 @@ export class IngressProxy {
       const own = byService.get(`${metadata.namespace}/${metadata.name}`) ?? [];
       const all = endpointsOf(own, backend.port, network, () => undefined);
       const endpoints = preferredTargets(all, this.options.node, network.zone);
-      return [{ name, namespace: metadata.namespace, endpoints }];
+      return [{ name, namespace: metadata.namespace, endpoints, expected: balancingOf(backend.service).expectedPods }];
     });
     const namespaces = Map.groupBy(backends, ({ namespace }) => namespace);
     return new Map([...namespaces.values()].flatMap((own) => assignNamespace(present, own)));

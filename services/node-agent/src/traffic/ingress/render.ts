@@ -7,8 +7,8 @@ import {
   MAX_REQUEST_PATH,
   NO_INGRESS_TEXT,
   OTHER_HOSTS,
-  prefersLeastBusy,
 } from "@trireme/contracts";
+import { balancedServers } from "./balancing.ts";
 import { APR1_FILE, APR1_SCRIPT, type UserList, authentication, needsScript, userSections } from "./basic-auth.ts";
 import { CLIENTS_SECTION, SCHEME, type TrustSettings, clientConditions, clientRules, removeAliases } from "./client.ts";
 import { WORKER_SETTING, countingRules } from "./counters.ts";
@@ -19,7 +19,7 @@ import { limitSections, rateLimits } from "./rate-limits.ts";
 import { LOG_RULES, LOG_SETTINGS, RING_SECTION } from "./request-lines.ts";
 import { AMBIGUOUS, NORMALIZED_PATH, SITE, UNAMBIGUOUS_HOST, UNAMBIGUOUS_PATH, lookup, routeMaps } from "./routing.ts";
 import { shareRules } from "./shares.ts";
-import { type ServerState, type Slots, serverName } from "./slots.ts";
+import { type ServerState, type Slots } from "./slots.ts";
 import { type WebBackend, isWebTarget, webBackend } from "./web-interface.ts";
 import { STICKY_MAP, stickyEntries, stickyRules } from "./sticky.ts";
 
@@ -245,14 +245,8 @@ function backend(
     ];
   }
   const serverOptions = web?.serverOptions ?? SERVER_OPTIONS[options.protocol ?? "HTTP"];
-  const servers = slotsOf(name).map((slot, index) => {
-    const address = slot === undefined ? "0.0.0.0:0" : `${slot.ip}:${slot.port}`;
-    return `  server ${serverName(index)} ${address}${serverOptions}${slot === undefined ? " disabled" : ""}`;
-  });
-  const idempotent = "{ method GET HEAD OPTIONS PUT DELETE }";
   return [
     `backend ${name}`,
-    `  http-request disable-l7-retry unless ${idempotent}`,
     ...access(options),
     ...redirect(options),
     ...(web?.rules ?? []),
@@ -272,8 +266,7 @@ function backend(
     ...countingRules(target.service),
     ...(target.service === undefined ? [] : LOG_RULES),
     ...(options.pinsClients ? stickyRules(name, target.service) : []),
-    ...(prefersLeastBusy(served.service) ? ["  balance leastconn"] : []),
-    ...servers,
+    ...balancedServers(served.service, slotsOf(name), serverOptions),
   ];
 }
 

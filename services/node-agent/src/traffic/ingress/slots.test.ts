@@ -13,6 +13,11 @@ it("endpoints keep their slots, and new ones use free slots", () => {
   expect(addresses(assignSlots(first, []))).toEqual([undefined, undefined, undefined, undefined]);
 });
 
+it("keeps room for the expected endpoints, unless the namespace would have too many slots", () => {
+  const sizeOf = (expected: number) => assignNamespace(new Map(), [{ name: "b", endpoints: [at(1)], expected }])[0]![1].length;
+  expect([0, 12, 13, 9000].map(sizeOf)).toEqual([4, 16, 32, 4]);
+});
+
 it("a namespace cannot multiply its endpoints by its backends", () => {
   const endpoints = Array.from({ length: 100 }, (_, index) => at(index));
   const backends = Array.from({ length: 1000 }, (_, index) => ({ name: `b${index}`, endpoints }));

@@ -13,11 +13,12 @@ const MAX_NAMESPACE_SLOTS = 8192;
 
 /**
  * Assigns endpoints to server slots. Existing endpoints keep their slot, which preserves statistics and connections. If
- * slots run out, the count grows to the next power of two that leaves room for a rolling update.
+ * slots run out, the count grows to the next power of two that leaves room for a rolling update. There
+ * is room for `expected` endpoints from the start.
  */
-export function assignSlots(before: Slots, endpoints: readonly Target[]): Slots {
+export function assignSlots(before: Slots, endpoints: readonly Target[], expected = 0): Slots {
   const missing = new Map(endpoints.map((endpoint) => [keyOf(endpoint), endpoint]));
-  const slots = Array.from({ length: sizeOf(before, endpoints) }, (_, index) => {
+  const slots = Array.from({ length: sizeOf(before, endpoints, expected) }, (_, index) => {
     const present = before[index];
     return present !== undefined && missing.delete(keyOf(present)) ? present : undefined;
   });
@@ -26,17 +27,20 @@ export function assignSlots(before: Slots, endpoints: readonly Target[]): Slots 
 }
 
 /**
- * Assigns the slots of one namespace's backends. If they need too many, each gets an equal share and serves a subset of
- * its endpoints. The subsets start at different endpoints, to spread the load.
+ * Assigns the slots of one namespace's backends. If they need too many, they get none for expected endpoints. If they
+ * still do, each gets an equal share and serves a subset of its endpoints. The subsets start at different endpoints, to
+ * spread the load.
  */
 export function assignNamespace(
   present: ServerState,
-  backends: readonly { readonly name: string; readonly endpoints: readonly Target[] }[],
+  backends: readonly { readonly name: string; readonly endpoints: readonly Target[]; readonly expected?: number }[],
 ): [name: string, Slots][] {
   const before = (name: string): Slots => present.get(name) ?? [];
-  const total = backends.reduce((sum, { endpoints, name }) => sum + sizeOf(before(name), endpoints), 0);
+  const total = backends.reduce((sum, one) => sum + sizeOf(before(one.name), one.endpoints, one.expected), 0);
   if (total <= MAX_NAMESPACE_SLOTS)
-    return backends.map(({ endpoints, name }) => [name, assignSlots(before(name), endpoints)]);
+    return backends.map(({ endpoints, expected, name }) => [name, assignSlots(before(name), endpoints, expected)]);
+  if (backends.some(({ expected }) => expected))
+    return assignNamespace(present, backends.map((one) => ({ ...one, expected: 0 })));
   const share = Math.max(MIN_SLOTS, Math.floor(MAX_NAMESPACE_SLOTS / backends.length));
   return backends.map(({ endpoints, name }, index) => {
     const first = (index * share) % Math.max(1, endpoints.length);
@@ -45,8 +49,8 @@ export function assignNamespace(
   });
 }
 
-function sizeOf(before: Slots, { length }: readonly Target[]): number {
-  return Math.max(MIN_SLOTS, length <= before.length ? before.length : slotsFor(length));
+function sizeOf(before: Slots, { length }: readonly Target[], expected = 0): number {
+  return Math.max(MIN_SLOTS, slotsFor(expected), length <= before.length ? before.length : slotsFor(length));
 }
 
 /** Returns the runtime API commands that update servers. Additions precede removals to keep backends available. */
