@@ -1,5 +1,8 @@
-/** The annotations of a Service that the nodes' HTTP proxies read. An invalid value counts as absent. */
+/** What decides the pod that receives a request. */
 import { EXPECTED_PODS, LOAD_BALANCING, REQUESTS_PER_POD, type Service } from "@trireme/api";
+
+/** The condition of a ready pod that has opened none of its ports yet. Its Services prefer their other pods. */
+export const PORTS_CLOSED = "trireme.dev/PortsClosed";
 
 export interface Balancing {
   /** Whether pods receive requests in turn, instead of by their open requests. */
@@ -10,6 +13,7 @@ export interface Balancing {
   readonly expectedPods: number;
 }
 
+/** Reads the annotations of a Service. An invalid value counts as absent. */
 export function balancingOf({ metadata: { annotations = {} } }: Pick<Service, "metadata">): Balancing {
   return {
     isEven: annotations[LOAD_BALANCING] === "even",

@@ -1,5 +1,5 @@
 import { PROVEN, type Pod, formatTime } from "@trireme/api";
-import { MANIFEST_SERVICE, SERVE_UNREADY, WARM_UP_SECONDS } from "@trireme/contracts";
+import { MANIFEST_SERVICE, PORTS_CLOSED, SERVE_UNREADY, WARM_UP_SECONDS } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { decideTraffic } from "./release-traffic.ts";
 
@@ -59,4 +59,13 @@ it("the only old pod gets no traffic between the warm-up of a good revision and 
   const proven = pod("b", 7);
   proven.metadata.annotations![PROVEN] = "true";
   expect([...decideTraffic([pod("a", 60), proven], NOW).serving]).toEqual([proven]);
+});
+
+it("an added pod serves before it listens only if no other pod does", () => {
+  const closed = pod("a2", 1);
+  closed.status!.conditions!.push({ type: PORTS_CLOSED, status: "True" });
+  const servesBeside = (...others: Pod[]): boolean => decideTraffic([...others, closed], NOW).serving.has(closed);
+  expect(servesBeside(pod("a1", 60))).toBe(false);
+  expect(servesBeside(pod("a1", 60, { deleted: true }))).toBe(true);
+  expect(servesBeside()).toBe(true);
 });

@@ -1,7 +1,8 @@
-import { PROVEN, type Pod, controllerOf } from "@trireme/api";
+import { PROVEN, type Pod, controllerOf, findCondition } from "@trireme/api";
 import {
   MANIFEST_SERVICE,
   OBSERVATION_SECONDS,
+  PORTS_CLOSED,
   SERVE_UNREADY,
   WARM_UP_SECONDS,
   isPodCompleted,
@@ -17,7 +18,7 @@ export interface Traffic {
 
 /** Decides which pods of a Service serve: the ready ones, unless `WARM_UP_SECONDS` or `SERVE_UNREADY` applies. */
 export function decideTraffic(pods: readonly Pod[], now: number): Traffic {
-  const ready = pods.filter((pod) => isReady(pod) && !isPodCompleted(pod));
+  const ready = preferListening(pods.filter((pod) => isReady(pod) && !isPodCompleted(pod)));
   const active = ready.filter(isActive);
   if (active.length === 0)
     return { serving: new Set([...ready, ...pods.filter(servesUnready)]), changesInMs: undefined };
@@ -39,6 +40,12 @@ export function decideTraffic(pods: readonly Pod[], now: number): Traffic {
     changesInMs = Math.min(changesInMs ?? leftMs, leftMs);
   }
   return { serving, changesInMs };
+}
+
+/** Omits the pods that do not listen yet, unless no other pod would remain. */
+function preferListening(ready: readonly Pod[]): readonly Pod[] {
+  const listening = ready.filter(({ status }) => findCondition(status, PORTS_CLOSED) === undefined);
+  return listening.some(isActive) ? listening : ready;
 }
 
 const warmUpSeconds = ({ metadata: { annotations = {} } }: Pod): number =>

@@ -7,7 +7,7 @@ import {
   findCondition,
   keyOf,
 } from "@trireme/api";
-import { holderOf, scopeLabelOf } from "@trireme/contracts";
+import { PORTS_CLOSED, holderOf, scopeLabelOf } from "@trireme/contracts";
 import { BY_NODE, combineSubscriptions } from "../shared/context.ts";
 import type { Informers } from "../shared/informers.ts";
 import { isLost } from "../shared/ownership.ts";
@@ -75,6 +75,7 @@ function endpointFields({ metadata, spec, status }: Pod): string {
     status?.phase,
     ready?.status,
     ready?.reason,
+    findCondition(status, PORTS_CLOSED)?.status,
     status?.containerStatuses?.map(({ state }) => state?.running?.startedAt),
   ]);
 }

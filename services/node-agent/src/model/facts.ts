@@ -72,6 +72,8 @@ export interface ProbeFact {
   /** Whether the startup probe has succeeded. True if there is no startup probe. */
   readonly started: boolean | undefined;
   readonly ready: boolean | undefined;
+  /** Set once the container has opened one of its awaited ports, or the wait has ended. */
+  readonly listens?: boolean;
   /** The probe that reached its failure threshold: the container must be killed. */
   readonly failed?: "startup" | "liveness";
 }

@@ -12,7 +12,7 @@ import {
   qosClassOf,
 } from "@trireme/api";
 import { ownValue } from "@trireme/base";
-import { onSuccessOf } from "@trireme/contracts";
+import { PORTS_CLOSED, onSuccessOf } from "@trireme/contracts";
 import {
   type ContainerFact,
   type NodeIdentity,
@@ -27,6 +27,7 @@ import { reportedCompletion, staysEnded } from "./completion.ts";
 import { restartOf } from "./crash-delay.ts";
 import { hookOf } from "./hooks.ts";
 import { isRunning, isSidecar } from "./killing.ts";
+import { hasClosedPorts } from "./listening.ts";
 import { type Role, restarts } from "./next-step.ts";
 import { probeFact } from "./probe-state.ts";
 import { RESIZE_FAILURE, actualResources } from "./resize.ts";
@@ -247,6 +248,7 @@ export const AGENT_CONDITIONS: ReadonlySet<string> = new Set([
   "Initialized",
   "Ready",
   "ContainersReady",
+  PORTS_CLOSED,
   RESIZE_PENDING,
   RESIZE_IN_PROGRESS,
 ]);
@@ -301,6 +303,7 @@ function conditionsOf(
     make("Initialized", initialized ? undefined : notInitialized, initialized),
     make("Ready", gated, gated === undefined),
     make("ContainersReady", why, why === undefined),
+    ...(hasClosedPorts(facts, now) ? [make(PORTS_CLOSED, undefined, true)] : []),
     ...disrupted,
     ...resizeConditions(facts).map(([type, details]) => make(type, details, true)),
     // As in kubelet, the node confirms its binding for each generation.

@@ -1,12 +1,14 @@
 import type { Container, Pod, Probe } from "@trireme/api";
-import type { Clock } from "@trireme/base";
+import { type Clock, sleepOn } from "@trireme/base";
 import type { Cri } from "@trireme/cri";
 import { PROBE_PORTS } from "@trireme/contracts";
 import type { PostMortem } from "@trireme/history";
 import type { ContainerFact } from "../../model/facts.ts";
+import { LISTEN_TIMEOUT_MS, awaitedPorts } from "../../model/lifecycle/listening.ts";
 import type { PodActor, PodEvents } from "../../model/lifecycle/messages.ts";
 import type { PodPauses } from "../../runtime/pod-pauses.ts";
 import { check, portsIn } from "./checks.ts";
+import { openPorts } from "./open-ports.ts";
 import {
   type ProbeKind,
   type ProbeState,
@@ -21,6 +23,8 @@ import {
 const KEPT_FAILURES = 5;
 /** Interval of an exec probe while the runtime is down. */
 const RUNTIME_RETRY_MS = 1000;
+/** Interval of the search for an open port. */
+const LISTEN_POLL_MS = 500;
 
 /** Success and failure counts for one container probe. */
 export interface ProbeTally {
@@ -60,6 +64,7 @@ export class ContainerProbes {
   private reported = "";
   private readonly stopping = new AbortController();
   private isTerminating = false;
+  private listens = false;
 
   constructor(dependencies: ProbeDependencies, target: ProbeTarget, actor: PodActor) {
     this.dependencies = dependencies;
@@ -87,6 +92,7 @@ export class ContainerProbes {
     } else {
       this.begin("startup");
     }
+    void this.awaitListening();
     this.report();
   }
 
@@ -106,6 +112,22 @@ export class ContainerProbes {
     this.actor = actor;
     this.reported = "";
     this.report();
+  }
+
+  private async awaitListening(): Promise<void> {
+    const { clock, cri } = this.dependencies;
+    const { container, pod, running } = this.target;
+    const { signal } = this.stopping;
+    const ports = awaitedPorts(pod, container);
+    if (ports.length === 0) return;
+    const isOpen = async (): Promise<boolean> => {
+      const { pid } = await cri.podSandboxProcess(running.sandboxId);
+      return (await openPorts(pid)).some((port) => ports.includes(port));
+    };
+    const isOver = (): boolean => signal.aborted || clock.now() >= running.startedAt + LISTEN_TIMEOUT_MS;
+    while (!isOver() && !(await isOpen().catch(() => false))) await sleepOn(clock, LISTEN_POLL_MS);
+    this.listens = true;
+    if (!signal.aborted) this.report();
   }
 
   private begin(kind: ProbeKind): void {
@@ -179,7 +201,7 @@ export class ContainerProbes {
 
   private report(): void {
     const { container, running } = this.target;
-    const fact = probeFact(container, [...this.states.values()]);
+    const fact = { ...probeFact(container, [...this.states.values()]), ...(this.listens && { listens: true }) };
     const text = JSON.stringify(fact);
     if (text === this.reported) return;
     this.reported = text;

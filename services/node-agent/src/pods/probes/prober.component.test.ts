@@ -4,8 +4,9 @@ import { createServer as createHttp2Server } from "node:http2";
 import type { AddressInfo, Server } from "node:net";
 import type { Pod } from "@trireme/api";
 import { ManualClock, TriremeError } from "@trireme/base";
+import { WARM_UP_SECONDS } from "@trireme/contracts";
 import type { Cri } from "@trireme/cri";
-import { expect, it } from "vitest";
+import { expect, it, onTestFinished } from "vitest";
 import type { ContainerFact } from "../../model/facts.ts";
 import type { PodMessage } from "../../model/lifecycle/messages.ts";
 import { Prober } from "./prober.ts";
@@ -131,4 +132,42 @@ it("does not count an exec probe while the runtime is down", async () => {
     await new Promise(setImmediate);
   }
   expect([calls, prober.tallies()[0]?.failed]).toEqual([12, 2]);
+});
+
+it.each(["opens", "never opens"])("waits for an exposed port that %s, without connecting to it", async (outcome) => {
+  const server = createServer();
+  onTestFinished(() => void server.close());
+  let connections = 0;
+  await once(server.on("connection", () => connections++).listen(0), "listening");
+  const { port } = server.address() as AddressInfo;
+  server.close();
+  const clock = new ManualClock(0);
+  let searches = 0;
+  const podSandboxProcess = async () => {
+    searches += 1;
+    return { pid: process.pid };
+  };
+  const events = { normal: () => undefined, warning: () => undefined };
+  const pauses = new PodPauses("/none", [], { pathOf: String });
+  const prober = new Prober({ cri: { podSandboxProcess } as unknown as Cri, events, clock, pauses });
+  onTestFinished(() => prober.stop());
+  const exposed: Pod = {
+    metadata: { ...pod.metadata, annotations: { [WARM_UP_SECONDS]: "6" } },
+    spec: { containers: [{ name: "c", ports: [{ containerPort: port }] }] },
+  };
+  let fact = {};
+  const send = (message: PodMessage): boolean => Boolean(message.type === "probe" && (fact = message.fact));
+  const after = <T>(ms: number, value: () => T) => {
+    const read = (): T => {
+      clock.advance(ms);
+      return value();
+    };
+    return expect.poll(read, { timeout: 20_000 });
+  };
+  prober.sync(exposed, [running], "", { send });
+  await after(100, () => searches).toBeGreaterThan(1);
+  expect(fact).toEqual({ started: true, ready: true });
+  if (outcome === "opens") await once(server.listen(port), "listening");
+  await after(outcome === "opens" ? 100 : 60_000, () => fact).toMatchObject({ listens: true });
+  expect(connections).toBe(0);
 });
