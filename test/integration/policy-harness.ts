@@ -23,6 +23,7 @@ interface Objects {
   readonly slices?: EndpointSlice[];
   readonly allowsMetadata?: boolean;
   readonly virtualIp?: Ipv4;
+  readonly proxiedPorts?: string[];
 }
 
 const addressOf = (node: number): Ipv4 => `192.0.2.${node}` as Ipv4;
@@ -57,6 +58,7 @@ const informers: PolicyEnforcerOptions["informers"] = {
   policies: source(() => [isolated, ...objects.policies]),
   namespaces: source(() => objects.namespaces),
   nodes: source(() => nodes),
+  services: source(() => objects.services ?? []),
   peers: () => source(() => objects.pods),
 };
 const log = { ...silentLogger, error: (text: string, keys?: object) => console.error(text, keys) };
@@ -81,6 +83,7 @@ const proxy = new ServiceProxy({
     podCidrs: NODES.map(cidrOf),
     allowsMetadata: objects.allowsMetadata ?? false,
     ...(objects.virtualIp && { virtualIp: { ip: objects.virtualIp, servers: [] } }),
+    proxiedPorts: objects.proxiedPorts ?? [],
     servers: [],
     nodes: NODES.map(addressOf),
   }),

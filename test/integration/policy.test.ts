@@ -1,6 +1,7 @@
 // Goal: exactly the connections that NetworkPolicies allow are possible. Method: nine pods in three namespaces on two
 // nodes, each in a network namespace with real connections, and the agent's rules for each node.
 import { INGRESS_PORTS, MONITOR_PORT, type NetworkPolicy } from "@trireme/api";
+import { HTTP_PORT } from "@trireme/contracts";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { BROADCAST, type Sender, arp, ethernet, sendFrames, udp } from "./frames.ts";
 import {
@@ -291,5 +292,70 @@ describe("a port of the bridge", () => {
       [BROADCAST, to.mac].map((mac) => ethernet(own.mac, mac, udp(own.address, address))),
     );
     expect(await delivered("ya", frames, ethernet(own.mac, to.mac, udp(own.address, to.address)))).toBe(count);
+  });
+});
+
+describe("the HTTP port of a Service", () => {
+  const SERVICES = ["a", "c"].map((name, index) => ({ name, clusterIP: `10.96.0.${20 + index}` }));
+  const targetOf = ({ clusterIP }: { clusterIP: string }): string => `tcp:${clusterIP}:8000`;
+  /** By default no endpoint exists, so only the proxy can respond. */
+  const objects = (endpoint = "10.244.1.99") => ({
+    services: SERVICES.map(({ clusterIP, name }) => ({
+      metadata: { name, namespace: "x", uid: name, annotations: { [HTTP_PORT]: "8000" } },
+      spec: { clusterIP, selector: { pod: name }, ports: [{ port: 8000, targetPort: "http" }] },
+    })),
+    slices: SERVICES.map(({ name }) => ({
+      metadata: { name, namespace: "x", labels: { "kubernetes.io/service-name": name } },
+      endpoints: [{ addresses: [endpoint] }],
+      ports: [{ port: 80 }],
+    })),
+    proxiedPorts: SERVICES.map(({ clusterIP }) => `${clusterIP}:8000`),
+  });
+  const target = targetOf(SERVICES[0]!);
+
+  it.each([...SINGLE.filter((_, index) => index % 3 === 0), ...COMBINED].map((given) => ({ given })))(
+    "leads to the proxy only for the clients that $given allows",
+    async ({ given }) => {
+      const policies = given.some((one) => one.includes("<")) ? [...given, "x/* < kube-system/*"] : given;
+      await apply(policies, objects());
+      // A copy of the pod lacks the exception for a pod's connections to itself.
+      const expected = PODS.flatMap((client) =>
+        SERVICES.filter(({ name }) => allows(policies, { ...client }, find(`x${name}`), "tcp:80")).map(
+          (service) => `${client.id} ${targetOf(service)}`,
+        ),
+      );
+      await expectReached(
+        connect(
+          PODS.map(({ id }) => id),
+          SERVICES.map(targetOf),
+        ),
+        expected,
+      );
+    },
+    60_000,
+  );
+
+  it("is a plain connection if the pods do not admit the proxy, or the proxy lacks the backend", async () => {
+    await apply(["x/a < y/a"], objects(find("xa").address));
+    await expectReached(connect(["ya", "za"], [target]), [`ya ${target}`]);
+    await apply(["x/a < y/a"], objects());
+    await expectReached(connect(["ya"], [target]), []);
+    await apply([], { ...objects(find("xa").address), proxiedPorts: [] });
+    await expectReached(connect(["ya"], [target]), [`ya ${target}`]);
+  });
+
+  it("is the only way to the proxy's listener", async () => {
+    await apply([], objects());
+    const listeners = [1, 2].map((node) => `tcp:10.244.${node}.1:${INGRESS_PORTS.http}`);
+    await expectReached(connect(["ya", "n2"], [target, ...listeners]), [`ya ${target}`]);
+  });
+
+  it("loses a connection that a new policy forbids", async () => {
+    await apply([], objects());
+    await expectReached(connect(["ya", "za"], [target]), [`ya ${target}`, `za ${target}`]);
+    await apply(["x/a < kube-system/*,z/a"], objects());
+    const hasEnded = (id: string): boolean => messagesOf(id).some(({ ended }) => ended);
+    await expect.poll(() => hasEnded("ya"), { timeout: 20_000 }).toBe(true);
+    expect(hasEnded("za")).toBe(false);
   });
 });

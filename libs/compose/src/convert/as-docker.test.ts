@@ -129,7 +129,7 @@ it.each([
   ["x-trireme: {balancing: closest}", ["PreferSameNode", undefined]],
   ["x-trireme: {balancing: least-busy}", [undefined, "least-busy"]],
   ["labels: [trireme.dev/load-balancing=least-busy]", [undefined, "least-busy"]],
-  ["x-trireme: {balancing: even}", [undefined, undefined]],
+  ["x-trireme: {balancing: even}", [undefined, "even"]],
 ])("%s applies to all Services", (web, expected) => {
   const services = converted(`ports: [81:1], container_name: box, ${web}`).all<Service>("Service");
   const found = services.map(({ metadata, spec }) => [
@@ -137,6 +137,51 @@ it.each([
     metadata.annotations![x.LOAD_BALANCING],
   ]);
   expect(found).toEqual([expected, expected, expected]);
+});
+
+describe("the HTTP port", () => {
+  const annotationsOf = (web: string) =>
+    converted(web)
+      .all<Service>("Service")
+      .map(({ metadata }) => metadata.annotations!);
+  const warningsOf = (web: string) =>
+    converted(web).report.flatMap(({ outcome, reason }) => (outcome === "ignored" ? reason : []));
+
+  it.each([
+    ["expose: [3000, 53/udp], x-trireme: {balancing: least-busy}", "3000"],
+    ["expose: [3000, 9229], x-trireme: {balancing: least-busy, port: 9229}", "9229"],
+    ["x-trireme: {balancing: least-busy, port: 3000}", "3000"],
+    ["expose: [3000, 9229], x-trireme: {host: a.test, autoscale: {max: 2, requests_per_second: 1}}", "3000"],
+    ["expose: [3000], x-trireme: {autoscale: {max: 2, concurrent_requests: 1}}", "3000"],
+    ["expose: [3000], x-trireme: {host: a.test, autoscale: {max: 2, cpu: 70}}", undefined],
+  ])("of %s is %s", (web, port) => {
+    const [{ metadata, spec }] = converted(web).all<Service>("Service") as [Service];
+    expect(metadata.annotations![x.HTTP_PORT]).toBe(port);
+    expect(spec.ports!.map((one) => one.port)).toContain(Number(port ?? 3000));
+    expect(warningsOf(web)).toEqual([]);
+  });
+
+  it("has the limits of the autoscaler, and aliases count under the service's name", () => {
+    const web = "expose: [80], container_name: box, x-trireme: {autoscale: {max: 12, concurrent_requests: 3}}";
+    const found = annotationsOf(web).map((one) => [one[x.ALIAS_OF], one[x.EXPECTED_PODS], one[x.REQUESTS_PER_POD]]);
+    expect(found).toHaveLength(2);
+    expect(found).toContainEqual([undefined, "12", "3"]);
+    expect(found).toContainEqual(["web", "12", "3"]);
+  });
+
+  it.each([
+    ["expose: [1, 2]", /the port of the requests is unknown.*add x-trireme\.port/s],
+    ["expose: [1], deploy: {endpoint_mode: dnsrr}", /requests are not counted.*add x-trireme\.host/s],
+  ])("is needed by an autoscaler: %s", (web, message) => {
+    expect(() => converted(`${web}, x-trireme: {autoscale: {max: 2, concurrent_requests: 1}}`)).toThrow(message);
+  });
+
+  it.each([
+    ["expose: [1, 2]", "add x-trireme.port"],
+    ["ports: [81:80]", "on the published ports, which bypass the proxy"],
+  ])("least-busy warns of %s", (web, message) => {
+    expect(warningsOf(`${web}, x-trireme: {balancing: least-busy}`)).toEqual([expect.stringContaining(message)]);
+  });
 });
 
 describe("what needs Docker", () => {

@@ -1,22 +1,40 @@
 import type { PodSpec } from "@trireme/api";
-import { ALL_PORTS, DNS_ALIASES, HOST_GATEWAY, POD_ADDRESSES, POD_FQDN, POD_HOSTNAME } from "@trireme/contracts";
+import {
+  ALIAS_OF,
+  ALL_PORTS,
+  DNS_ALIASES,
+  HOST_GATEWAY,
+  HTTP_PORT,
+  POD_ADDRESSES,
+  POD_FQDN,
+  POD_HOSTNAME,
+} from "@trireme/contracts";
 import { MAX_PORTS } from "../load/short-syntax.ts";
 import { dnsLabel, serviceName } from "../names.ts";
 import type { Value } from "../value.ts";
 import { type Context, type Service, assign, hasHostAccess } from "./context.ts";
 import { edgesOf } from "./dependencies.ts";
 import { hostNamesOf } from "./host-names.ts";
-import { balancingOf, networkAnnotation } from "./networks.ts";
-import { type Port, containerPorts, distinctPorts, portName, tcp } from "./ports.ts";
+import { networkAnnotation } from "./networks.ts";
+import { type Port, containerPorts, declaredPorts, distinctPorts, portName, targetOf, tcp } from "./ports.ts";
+import { balancingOf, httpPortOf, notePublished, scalingAnnotations } from "./proxies/balancing.ts";
 
 /** A Service with a cluster IP must list a port, even if it forwards all ports. */
 const PLACEHOLDER = tcp(80);
+
+const tcpNumbers = (ports: readonly Port[]): number[] =>
+  ports.flatMap(({ port, protocol }) => (protocol === "TCP" ? port : []));
 
 /** Adds one Service for each name of a service. `routed` are the ports that its Ingress uses. */
 export function addServices(context: Context, service: Service, routed: readonly Port[]): void {
   const { container, note, pod, source } = service;
   const names = hostNamesOf(context, service);
-  const declared = distinctPorts([...routed, ...containerPorts(source)]);
+  const resolvesToPods =
+    source.given("deploy.endpoint_mode")?.oneOf("vip", "dnsrr") === "dnsrr" || pod.spec.hostNetwork === true;
+  const httpPort = httpPortOf(context, service, tcpNumbers(declaredPorts(source)), resolvesToPods);
+  const http = httpPort === undefined ? [] : [tcp(httpPort)];
+  if (tcpNumbers(source.list("ports").map(targetOf)).some((port) => port === httpPort)) notePublished(service);
+  const declared = distinctPorts([...routed, ...http, ...containerPorts(source)]);
   assign(container, {
     ports: containerPorts(source)
       .slice(0, MAX_PORTS)
@@ -25,13 +43,10 @@ export function addServices(context: Context, service: Service, routed: readonly
   // A release checks the listed ports.
   const ports = context.isPortable
     ? distinctPorts([...declared, ...mentionedPorts(context, names)])
-    : knownPorts(context, service);
+    : distinctPorts([...http, ...knownPorts(context, service)]);
   // Prefer a cluster IP, because proxies such as nginx resolve a name only once. On other clusters, a cluster IP
   // forwards only the listed ports.
-  const isHeadless =
-    source.given("deploy.endpoint_mode")?.oneOf("vip", "dnsrr") === "dnsrr" ||
-    pod.spec.hostNetwork === true ||
-    (context.isPortable && (declared.length === 0 || ports.length > MAX_PORTS));
+  const isHeadless = resolvesToPods || (context.isPortable && (declared.length === 0 || ports.length > MAX_PORTS));
   // Without any sign of a port, a service is neither such a proxy nor updated without downtime.
   const balancing = balancingOf(service);
   if (isHeadless && balancing.key)
@@ -70,6 +85,9 @@ export function addServices(context: Context, service: Service, routed: readonly
     const annotations = {
       ...networkAnnotation(context, service),
       ...balancing.annotations,
+      ...scalingAnnotations(context, service),
+      ...(httpPort !== undefined && { [HTTP_PORT]: String(httpPort) }),
+      ...(httpPort !== undefined && name !== service.name && { [ALIAS_OF]: service.name }),
       ...(!isHeadless && { [ALL_PORTS]: "true" }),
       ...(hasPodAddresses && { [POD_ADDRESSES]: String(isPortless) }),
       ...(invalid.length > 0 && { [DNS_ALIASES]: invalid.map(([host]) => host).join(",") }),

@@ -1,5 +1,5 @@
-/** Networks that a project shares with others, balancing, and fixed addresses. */
-import { LOAD_BALANCING, NETWORKS, NETWORK_LABEL } from "@trireme/contracts";
+/** Networks that a project shares with others, and fixed addresses. */
+import { NETWORKS, NETWORK_LABEL } from "@trireme/contracts";
 import { dnsLabel } from "../names.ts";
 import { type Value, definitionOf } from "../value.ts";
 import type { Context, Service } from "./context.ts";
@@ -48,20 +48,6 @@ export function sharedName(key: string, definition: Value | undefined): string |
 export function networkAnnotation(context: Context, service: Attached): Record<string, string> {
   const names = sharedNetworks(context, service);
   return names.length === 0 ? {} : { [NETWORKS]: names.join() };
-}
-
-/** Returns the key that selects a service's balancing, and its fields in a Service. `even` and `sticky` have none. */
-export function balancingOf({ source }: Service): {
-  key?: string;
-  annotations?: Record<string, string>;
-  spec?: object;
-} {
-  const key = source.given("x-trireme.balancing") ? "x-trireme.balancing" : "labels";
-  const labels = [...source.entries("labels"), ...source.entries("deploy.labels")];
-  const given = source.given("x-trireme.balancing") ?? labels.find(([name]) => name === LOAD_BALANCING)?.[1];
-  const choice = given?.oneOf("even", "closest", "least-busy", "sticky");
-  if (choice === "closest") return { key, spec: { trafficDistribution: "PreferSameNode" } };
-  return choice === "least-busy" ? { key, annotations: { [LOAD_BALANCING]: choice } } : {};
 }
 
 /** Returns the label of the pods that have joined a network. */

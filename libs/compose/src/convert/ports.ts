@@ -17,7 +17,8 @@ import { checksum, dnsLabel } from "../names.ts";
 import type { Value } from "../value.ts";
 import { type Context, type Service, assign } from "./context.ts";
 import { wellKnownPorts } from "./images.ts";
-import { balancingOf, isInternal } from "./networks.ts";
+import { isInternal } from "./networks.ts";
+import { balancingOf } from "./proxies/balancing.ts";
 
 export interface Port {
   readonly port: number;
@@ -42,14 +43,18 @@ export const targetOf = (item: Value): Port => ({
   protocol: protocolOf(item.given("protocol")),
 });
 
-/** Returns the ports that a service declares, and those of its image if that is a common server. */
-export function containerPorts(source: Value): Port[] {
+/** Returns the ports of the keys `ports` and `expose`. */
+export function declaredPorts(source: Value): Port[] {
   const exposed = source.list("expose").flatMap((item) => {
     const [range = "", protocol = "tcp"] = item.text.split("/");
     return portRange(item.with(range)).map((port) => ({ port, protocol: protocolOf(item.with(protocol)) }));
   });
-  return distinctPorts([...source.list("ports").map(targetOf), ...exposed, ...wellKnownPorts(source).map(tcp)]);
+  return distinctPorts([...source.list("ports").map(targetOf), ...exposed]);
 }
+
+/** Returns the ports that a service declares, and those of its image if that is a common server. */
+export const containerPorts = (source: Value): Port[] =>
+  distinctPorts([...declaredPorts(source), ...wellKnownPorts(source).map(tcp)]);
 
 /** A published port, and the item of `ports` that requests it. */
 export interface Binding extends PublishedPort {

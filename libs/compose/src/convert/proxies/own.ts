@@ -12,6 +12,7 @@ import { dnsLabel } from "../../names.ts";
 import type { Value } from "../../value.ts";
 import type { Context, Service } from "../context.ts";
 import { containerPorts } from "../ports.ts";
+import { needsHttpPort } from "./balancing.ts";
 import { HOST, type Route, refuse } from "./route.ts";
 
 /** The keys that name a stored secret, with the content that it needs. */
@@ -67,7 +68,8 @@ export function ownRoutes(context: Context, service: Service): Route[] {
   if (source.list("x-trireme.host").length === 0) {
     if (!waivedBy(source).includes("password"))
       source.given("x-trireme.password")?.fail("a password protects only a host name", "add x-trireme.host");
-    for (const key of ["port", "https", "certificate", "redirect_from", ...(isSticky ? ["balancing"] : [])])
+    const port = needsHttpPort(service) ? [] : ["port"];
+    for (const key of [...port, "https", "certificate", "redirect_from", ...(isSticky ? ["balancing"] : [])])
       if (source.get(`x-trireme.${key}`)) note(`x-trireme.${key}`, "ignored", "it needs x-trireme.host");
     return [];
   }

@@ -53,7 +53,7 @@ it("keeps a rejection until the files of its namespace pass a check, and loads t
   const informers = {
     ingresses: listed(all),
     ingressClasses: listed([{ metadata: { name: "trireme" }, spec: { controller: INGRESS_CONTROLLER } }]),
-    services: { get },
+    services: { get, list: () => [] },
     slices: listed([]),
   };
   const secrets = new Map<string, Map<string, Buffer>>();

@@ -8,6 +8,7 @@ import {
   type IngressClass,
   type Service,
   apiVersionOf,
+  jsonEqual,
 } from "@trireme/api";
 import { type Clock, backoffDelay, pollUntil } from "@trireme/base";
 import type { EventRecorder, Informer } from "@trireme/controller";
@@ -15,8 +16,10 @@ import {
   ACME_THUMBPRINT,
   ANY_HOST,
   type ClusterSettings,
+  HTTP_PORT,
   INGRESS_SERVICE,
   type IngressPlan,
+  type IngressTarget,
   balancingOf,
   closedIngress,
   managedIngresses,
@@ -27,8 +30,10 @@ import {
 import { createCa } from "@trireme/pki";
 import type { Logger } from "@trireme/telemetry";
 import { searchAccepted } from "../network/search-accepted.ts";
+import { proxySource } from "../network/sources.ts";
 import type { LiveConfig } from "../../cluster/live-config.ts";
 import { endpointsOf, preferredTargets } from "../proxy/endpoints.ts";
+import { type HttpPort, addressOf, httpPortsOf } from "../proxy/http-ports.ts";
 import { ingressIpv6Ports } from "../proxy/ipv6-ports.ts";
 import type { NodeNetwork } from "../proxy/node-network.ts";
 import { slicesByService } from "../proxy/service-rules.ts";
@@ -36,6 +41,7 @@ import type { ConfigWatcher } from "../../cluster/config-watch.ts";
 import { userListsOf } from "./basic-auth.ts";
 import { ConfigFiles, writeGroupFile } from "./config-files.ts";
 import { Haproxy } from "./haproxy.ts";
+import { INNER_MAP, innerTargets } from "./inner-proxy.ts";
 import { type CertificateFile, MAX_CONNECTIONS, type ProxyFiles, proxyFiles } from "./render.ts";
 import { RequestLog, type RequestLogOptions } from "./request-log.ts";
 import { Secrets } from "./secrets.ts";
@@ -65,6 +71,8 @@ export interface IngressProxyOptions {
     readonly slices: Informer<EndpointSlice>;
   };
   readonly network: () => NodeNetwork;
+  /** Called when {@link IngressProxy.proxiedPorts} has changed. */
+  readonly onProxiedPorts: () => void;
   readonly settings: Pick<LiveConfig<ClusterSettings>, "current" | "onChange" | "synced">;
   readonly watcher: ConfigWatcher;
   readonly tls: { readonly ca: Buffer };
@@ -83,15 +91,18 @@ interface Rejection {
 
 const namespaceOf = ({ metadata }: Ingress): string => metadata.namespace ?? "";
 
-/** Configures this node's haproxy from the cluster's Ingresses. Haproxy runs only while an Ingress exists. */
+/** Configures this node's haproxy from the Ingresses and the HTTP ports of Services. It runs only while any exist. */
 export class IngressProxy {
   readonly traffic: TrafficReader;
+  /** The HTTP ports that haproxy has loaded, as `cluster IP:port`. */
+  proxiedPorts: readonly string[] = [];
   private readonly options: IngressProxyOptions;
   private readonly haproxy: Haproxy;
   private readonly files: ConfigFiles;
   private readonly secrets: Secrets;
-  /** Undefined while there are no Ingresses. */
+  /** Undefined while haproxy is not needed. */
   private plan: IngressPlan | undefined;
+  private httpPorts: readonly HttpPort[] = [];
   /** The wanted IPv6 ports on which haproxy can listen. */
   private ipv6Ports: readonly number[] = [];
   private defaultCertificate = "";
@@ -122,7 +133,9 @@ export class IngressProxy {
     ingresses.onChange(() => this.requestUpdate());
     ingressClasses.onChange(() => this.requestUpdate());
     settings.onChange(() => this.plan !== undefined && this.requestUpdate());
-    services.onChange(() => this.plan !== undefined && this.requestUpdate());
+    services.onChange(({ object }) => {
+      if (this.plan !== undefined || object.metadata.annotations?.[HTTP_PORT] !== undefined) this.requestUpdate();
+    });
     this.requestUpdate();
   }
 
@@ -178,6 +191,7 @@ export class IngressProxy {
       this.failures = 0;
     } catch (err) {
       this.options.log.error("failed to configure haproxy", { err });
+      this.setProxiedPorts([]);
       delay = backoffDelay(RETRY_BACKOFF, this.failures);
       this.failures += 1;
     } finally {
@@ -187,9 +201,10 @@ export class IngressProxy {
   }
 
   private async update(): Promise<void> {
-    const { ingressClasses, ingresses } = this.options.informers;
+    const { ingressClasses, ingresses, services } = this.options.informers;
     const all = managedIngresses(ingresses.list(), ingressClasses.list());
-    if (all.length === 0) return this.end();
+    this.httpPorts = httpPortsOf(services.list());
+    if (all.length === 0 && this.httpPorts.length === 0) return this.end();
     // Each round rejects a further Ingress of this list, so that new ones cannot postpone the changes of others.
     while (!(await this.apply(all)));
     await this.checkRejected(all);
@@ -199,7 +214,7 @@ export class IngressProxy {
   private async apply(all: readonly Ingress[]): Promise<boolean> {
     const managed = all.flatMap((one) => (this.isRejected(one) ? (closedIngress(one) ?? []) : one));
     this.plan = this.planOf(managed);
-    this.traffic.follow(this.plan.targets);
+    this.traffic.follow(this.targetsOf(this.plan));
     await this.readSecrets([this.plan, ...[...this.rejected.keys()].map((namespace) => this.ownPlan(all, namespace))]);
     const present: ServerState = await this.haproxy.servers().catch(() => new Map());
     await this.probeIpv6();
@@ -212,7 +227,18 @@ export class IngressProxy {
     if (this.files.current === files.version) this.files.update(files);
     else if (!(await this.replace(files, managed, present))) return false;
     await this.load(files);
+    this.setProxiedPorts(files.files.has(INNER_MAP) ? this.httpPorts.map(addressOf) : []);
     return true;
+  }
+
+  private setProxiedPorts(ports: readonly string[]): void {
+    if (jsonEqual(ports, this.proxiedPorts)) return;
+    this.proxiedPorts = ports;
+    this.options.onProxiedPorts();
+  }
+
+  private targetsOf({ targets }: IngressPlan): IngressTarget[] {
+    return [...targets, ...innerTargets(this.httpPorts)];
   }
 
   private isRejected(ingress: Ingress): boolean {
@@ -264,6 +290,8 @@ export class IngressProxy {
   private filesOf(plan: IngressPlan, present: ServerState): ProxyFiles {
     const { address, dir, informers } = this.options;
     const { annotations } = informers.services.get(INGRESS_SERVICE.namespace, INGRESS_SERVICE.name)?.metadata ?? {};
+    const { podCidr } = this.options.network();
+    const listener = podCidr && `${proxySource(podCidr)}:${INGRESS_PORTS.http}`;
     const proxy = {
       address,
       httpPort: INGRESS_PORTS.http,
@@ -274,6 +302,7 @@ export class IngressProxy {
       trust: this.options.settings.current,
       ca: this.options.tls.ca.toString(),
       thumbprint: annotations?.[ACME_THUMBPRINT] ?? "",
+      inner: listener && this.httpPorts.length > 0 ? { listener, ports: this.httpPorts } : undefined,
     };
     const users = userListsOf(plan.targets, (namespace, secret) => this.secrets.dataOf(namespace, secret));
     const slots = this.slotsOf(plan, informers.slices.list(), present);
@@ -334,6 +363,7 @@ export class IngressProxy {
 
   private async end(): Promise<void> {
     this.plan = undefined;
+    this.setProxiedPorts([]);
     this.rejected.clear();
     this.secrets.follow([]);
     this.traffic.follow([]);
@@ -347,7 +377,7 @@ export class IngressProxy {
   private slotsOf(plan: IngressPlan, slices: readonly EndpointSlice[], present: ServerState): ServerState {
     const network = this.options.network();
     const byService = slicesByService(slices);
-    const backends = plan.targets.flatMap(({ backend, name }) => {
+    const backends = this.targetsOf(plan).flatMap(({ backend, name }) => {
       if (backend === undefined) return [];
       const { metadata } = backend.service;
       const own = byService.get(`${metadata.namespace}/${metadata.name}`) ?? [];

@@ -13,6 +13,7 @@ import { APR1_FILE, APR1_SCRIPT, type UserList, authentication, needsScript, use
 import { CLIENTS_SECTION, SCHEME, type TrustSettings, clientConditions, clientRules, removeAliases } from "./client.ts";
 import { WORKER_SETTING, countingRules } from "./counters.ts";
 import { AUTH_FILE, AUTH_SCRIPT, externalAuthentication } from "./external-auth.ts";
+import { type InnerProxy, innerMap, innerSections } from "./inner-proxy.ts";
 import { PROXY_GID } from "../network/sources.ts";
 import { byVersion, digestOf, keepAlive, processSettings, textOf } from "./process.ts";
 import { limitSections, rateLimits } from "./rate-limits.ts";
@@ -39,6 +40,8 @@ export interface ProxyAddress {
   readonly thumbprint?: string;
   /** The CA of the apiservers, as PEM. */
   readonly ca?: string;
+  /** Set if Services have HTTP ports. */
+  readonly inner?: InnerProxy | undefined;
 }
 
 /** A PEM-encoded certificate chain and private key. */
@@ -103,6 +106,7 @@ export function proxyFiles(
     // Haproxy loads a map only if a rule references it.
     ...(challenges(proxy.thumbprint).length === 0 ? [] : [["acme.map", textOf(automatic)] as const]),
     ...(sticky.length === 0 ? [] : [[STICKY_MAP, textOf(pinned)] as const]),
+    ...(proxy.inner === undefined ? [] : [innerMap(proxy.inner)]),
     ...scripts,
     ...(web === undefined ? [] : [web.file]),
     [CERTIFICATE_LIST, textOf(list)],
@@ -119,6 +123,7 @@ export function proxyFiles(
       ...plan.targets.flatMap((target) =>
         backend(target, state, users.get(target.name), isWebTarget(target) ? web : undefined),
       ),
+      ...(proxy.inner === undefined ? [] : innerSections(proxy.inner, proxy.capacity, state)),
     ]);
   const withoutEndpoints = configOf("", (name) => (slots.get(name) ?? []).map(() => undefined));
   const structure = digestOf([withoutEndpoints, list[0], ...scripts.values()].join(""));

@@ -8,13 +8,14 @@ const addresses = (slots: ReturnType<typeof assignSlots>) => slots.map((slot) =>
 it("endpoints keep their slots, and new ones use free slots", () => {
   const first = assignSlots([], [at(1), at(2), at(3)]);
   expect(addresses(first)).toEqual(["1", "2", "3", undefined]);
-  expect(addresses(assignSlots(first, [at(4), at(3), at(1)]))).toEqual(["1", "4", "3", undefined]);
+  expect(addresses(assignSlots(first, [at(4), at(3), at(1)]))).toEqual(["1", undefined, "3", "4"]);
   expect(assignSlots(first, [1, 2, 3, 4, 5].map(at))).toHaveLength(8);
   expect(addresses(assignSlots(first, []))).toEqual([undefined, undefined, undefined, undefined]);
 });
 
 it("keeps room for the expected endpoints, unless the namespace would have too many slots", () => {
-  const sizeOf = (expected: number) => assignNamespace(new Map(), [{ name: "b", endpoints: [at(1)], expected }])[0]![1].length;
+  const sizeOf = (expected: number) =>
+    assignNamespace(new Map(), [{ name: "b", endpoints: [at(1)], expected }])[0]![1].length;
   expect([0, 12, 13, 9000].map(sizeOf)).toEqual([4, 16, 32, 4]);
 });
 

@@ -22,8 +22,12 @@ export function assignSlots(before: Slots, endpoints: readonly Target[], expecte
     const present = before[index];
     return present !== undefined && missing.delete(keyOf(present)) ? present : undefined;
   });
+  const free = [...slots.keys()].filter((index) => slots[index] === undefined);
+  // Haproxy would reuse the busy connections of a slot's last endpoint, so such a slot is filled last.
+  const order = free.toSorted((a, b) => Number(before[a] !== undefined) - Number(before[b] !== undefined));
   const rest = missing.values();
-  return slots.map((slot) => slot ?? rest.next().value);
+  for (const index of order) slots[index] = rest.next().value;
+  return slots;
 }
 
 /**
@@ -40,7 +44,10 @@ export function assignNamespace(
   if (total <= MAX_NAMESPACE_SLOTS)
     return backends.map(({ endpoints, expected, name }) => [name, assignSlots(before(name), endpoints, expected)]);
   if (backends.some(({ expected }) => expected))
-    return assignNamespace(present, backends.map((one) => ({ ...one, expected: 0 })));
+    return assignNamespace(
+      present,
+      backends.map((one) => ({ ...one, expected: 0 })),
+    );
   const share = Math.max(MIN_SLOTS, Math.floor(MAX_NAMESPACE_SLOTS / backends.length));
   return backends.map(({ endpoints, name }, index) => {
     const first = (index * share) % Math.max(1, endpoints.length);

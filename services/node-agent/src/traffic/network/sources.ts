@@ -7,6 +7,8 @@ import { USERS } from "@trireme/machine";
 export const PROXY_GID = USERS.ingress;
 /** Likewise for the port relay. */
 export const RELAY_GIDS = [USERS.relay, USERS["udp-relay"]];
+/** Packet mark by which the NetworkPolicies allow the Service rules to send a new connection to haproxy. */
+export const HTTP_MARK = "0x1000";
 
 /**
  * Returns the source address of a node's proxy: the gateway of its pods. Unlike the node's address, it is never the

@@ -35,7 +35,14 @@ it.each([
   if (saved !== undefined) writeFileSync(join(dir, "policies.json"), saved);
   const clock = new ManualClock(0);
   const [pods, policies, namespaces, nodes] = Array.from({ length: 4 }, () => unavailable) as never[];
-  const informers = { pods: pods!, policies: policies!, namespaces: namespaces!, nodes: nodes!, peers: () => pods! };
+  const informers = {
+    pods: pods!,
+    policies: policies!,
+    namespaces: namespaces!,
+    nodes: nodes!,
+    services: nodes!,
+    peers: () => pods!,
+  };
   const onAssigned = vi.fn<() => void>();
   const enforcer = new PolicyEnforcer({ dir, informers, clock, ...others, onAssigned });
   enforcer.start();
@@ -70,6 +77,7 @@ it("the deletion of a running pod schedules an update", () => {
     policies: unavailable,
     namespaces: unavailable,
     nodes: unavailable,
+    services: unavailable,
   };
   new PolicyEnforcer({ dir: "/nonexistent", informers: informers as never, clock, ...others }).start();
   expect(after).toHaveBeenCalledOnce();
@@ -96,6 +104,7 @@ it.each([
     policies: synced({ metadata: { name: "db", namespace: "shop" }, spec }),
     namespaces: synced({ metadata: { name: "tenant" } }),
     nodes: synced(),
+    services: synced(),
   };
   const settings = () => clusterSettings({ "pod-security.enforce": level });
   const enforcer = new PolicyEnforcer({ dir, informers, clock: systemClock, ...others, settings });

@@ -1,17 +1,19 @@
 import { join } from "node:path";
-import type { Ipv4, Namespace, NetworkPolicy, Node, Pod } from "@trireme/api";
+import type { Ipv4, Namespace, NetworkPolicy, Node, Pod, Service } from "@trireme/api";
 import { internalIpv4, parseIpv4, parseIpv4Cidr } from "@trireme/api";
 import { type Clock, TriremeError, sleepOn } from "@trireme/base";
 import type { Change, Informer } from "@trireme/controller";
-import type { ClusterSettings } from "@trireme/contracts";
+import { type ClusterSettings, HTTP_PORT } from "@trireme/contracts";
 import { BRIDGE_SYSCTLS, runTool, setSysctls, tryTool } from "@trireme/machine";
 import type { Logger } from "@trireme/telemetry";
 import { forwardedSource, outsiderSource } from "../network/sources.ts";
+import { httpPortsOf } from "../proxy/http-ports.ts";
 import { LocalPods, type OnAssigned, byAddress, podAddress } from "./local-pods.ts";
 import { NODE_CLIENTS, withEnforcedLevels } from "./peers.ts";
-import { LOCAL_PODS, NO_RULES, type PolicyRules, type PolicyState, policyRules, selects } from "./policy-rules.ts";
+import { LOCAL_PODS, NO_RULES, type PolicyRules, type PolicyState, policyRules } from "./policy-rules.ts";
 import { POLICY_TABLE, renderBase, renderIpv6, renderChanges } from "./render.ts";
 import { SavedPolicies } from "./saved-policies.ts";
+import { selects } from "./selection.ts";
 
 /** Minimum interval between updates: GAP_FACTOR times the last update's duration, clamped to these bounds. */
 const GAP_MS = 20;
@@ -29,7 +31,7 @@ const PEERS_MS = 100;
 /** How long the repair of other tables waits for that of the policies. */
 const REPAIR_WAIT_MS = 2000;
 
-type Source<T extends Pod | NetworkPolicy | Namespace | Node> = Pick<
+type Source<T extends Pod | NetworkPolicy | Namespace | Node | Service> = Pick<
   Informer<T>,
   "hasSynced" | "list" | "onChange" | "synced"
 >;
@@ -42,6 +44,7 @@ export interface PolicyEnforcerOptions {
     readonly policies: Source<NetworkPolicy>;
     readonly namespaces: Source<Namespace>;
     readonly nodes: Source<Node>;
+    readonly services: Source<Service>;
     /** Returns the cluster-wide pod informer. Not called until a policy exists, since many clusters have none. */
     readonly peers: () => Source<Pod>;
   };
@@ -89,11 +92,15 @@ export class PolicyEnforcer implements PolicyGate {
   }
 
   start(): void {
-    const { namespaces, nodes, pods, policies } = this.options.informers;
-    for (const { synced } of [namespaces, nodes, pods, policies]) void synced.then(() => this.requestUpdate());
+    const { namespaces, nodes, pods, policies, services } = this.options.informers;
+    for (const { synced } of [namespaces, nodes, pods, policies, services])
+      void synced.then(() => this.requestUpdate());
     policies.onChange(() => this.requestUpdate());
     namespaces.onChange(() => this.requestUpdate());
     pods.onChange((change) => this.onPod(change));
+    services.onChange(({ object, old }) => {
+      if ([object, old].some((one) => one?.metadata.annotations?.[HTTP_PORT] !== undefined)) this.requestUpdate();
+    });
     nodes.onChange(({ object, old, type }) => {
       if (type === "deleted" || old === undefined || isMoved(old, object)) this.requestUpdate();
     });
@@ -162,8 +169,8 @@ export class PolicyEnforcer implements PolicyGate {
   }
 
   private hasSynced(): boolean {
-    const { namespaces, nodes, pods, policies } = this.options.informers;
-    if (![namespaces, nodes, pods, policies].every((informer) => informer.hasSynced)) return false;
+    const { namespaces, nodes, pods, policies, services } = this.options.informers;
+    if (![namespaces, nodes, pods, policies, services].every((informer) => informer.hasSynced)) return false;
     if (policies.list().length === 0) return true;
     if (this.peers === undefined) {
       this.peers = this.options.informers.peers();
@@ -244,7 +251,7 @@ export class PolicyEnforcer implements PolicyGate {
   }
 
   private async update(verify: boolean): Promise<void> {
-    const { namespaces, nodes, pods, policies } = this.options.informers;
+    const { namespaces, nodes, pods, policies, services } = this.options.informers;
     this.local.update(pods.list());
     const cluster = {
       policies: policies.list(),
@@ -256,7 +263,8 @@ export class PolicyEnforcer implements PolicyGate {
     // Local state overrides the API for this node's pods, because it is newer.
     const peers = new Map([...byAddress(this.peers?.list() ?? []), ...this.local.running(pods.list())]);
     this.usesSaved = false;
-    await this.install({ ...cluster, peers, local: new Map(this.local.all()) }, verify);
+    const httpPorts = httpPortsOf(services.list());
+    await this.install({ ...cluster, httpPorts, peers, local: new Map(this.local.all()) }, verify);
     await this.saved.save(cluster);
   }
 

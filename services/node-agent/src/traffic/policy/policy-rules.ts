@@ -1,9 +1,13 @@
 import { createHash } from "node:crypto";
 import type { Ipv4, Ipv4Cidr, Namespace, NetworkPolicy, NetworkPolicyPeer, NetworkPolicyPort, Pod } from "@trireme/api";
-import { labelSelectorMatches, parsePort } from "@trireme/api";
+import { parsePort } from "@trireme/api";
 import { ADMITS_PUBLISHED, NAME_LABEL, TARGET_PORT } from "@trireme/contracts";
+import { proxySource } from "../network/sources.ts";
+import type { HttpPort } from "../proxy/http-ports.ts";
+import { httpClients } from "./http-clients.ts";
 import { DNS, INGRESS, NODE_CLIENTS, type NodeProcess, Peers, groupOf } from "./peers.ts";
 import { type Range, addressRange, coversAll, mergeRanges, portRange, rangesOf, withAliases } from "./ranges.ts";
+import { type Direction, isolates, rulesOf, selects } from "./selection.ts";
 
 /** Inputs to a node's policy rules. `peers` and `local` exclude host-network pods. */
 export interface PolicyState {
@@ -18,10 +22,11 @@ export interface PolicyState {
   /** Pairs of an address and a source IP in a pod CIDR that represents it in the tunnel. */
   readonly aliases: readonly (readonly [Ipv4, Ipv4])[];
   readonly podCidrs: readonly Ipv4Cidr[];
+  readonly httpPorts?: readonly HttpPort[];
 }
 
 export interface AddressSet {
-  readonly type: "address" | "range" | "pair";
+  readonly type: "address" | "range" | "pair" | "route";
   readonly elements: ReadonlySet<string>;
 }
 
@@ -38,10 +43,12 @@ export interface PolicyRules {
 
 export const NO_RULES: PolicyRules = { sets: new Map(), chains: new Map(), ingress: new Map(), egress: new Map() };
 
-type Direction = "ingress" | "egress";
-
 /** Set of (IP, same IP) pairs for local pods, used to always allow a pod's traffic to itself. */
 export const LOCAL_PODS = "local-pods";
+/** Set of the (client, cluster IP, port) of the connections that may pass the node's haproxy. */
+export const HTTP_CLIENTS = "http-clients";
+/** Set of the addresses at which haproxy receives these connections. */
+export const HTTP_PROXIES = "http-proxies";
 
 /**
  * Rules match on conntrack tuples rather than packet headers. The client is the original source, and the server is the
@@ -60,22 +67,8 @@ const PROTOCOLS: ReadonlyMap<string, string> = new Map([
 
 /** Computes the nftables rules that enforce NetworkPolicies for a node's pods. Pure. */
 export function policyRules(state: PolicyState): PolicyRules {
-  if (state.policies.length === 0) return NO_RULES;
+  if (state.policies.length === 0 && !state.httpPorts?.length) return NO_RULES;
   return new Builder(state).build();
-}
-
-/** Returns whether the policy restricts connections of the selected pods in this direction. */
-function isolates({ spec }: NetworkPolicy, direction: Direction): boolean {
-  const types = spec.policyTypes ?? [];
-  if (types.length > 0) return types.includes(direction === "ingress" ? "Ingress" : "Egress");
-  return direction === "ingress" || (spec.egress ?? []).length > 0;
-}
-
-/** Returns whether the policy selects the pod. */
-export function selects({ metadata, spec }: NetworkPolicy, pod: Pod): boolean {
-  return (
-    metadata.namespace === pod.metadata.namespace && labelSelectorMatches(spec.podSelector ?? {}, pod.metadata.labels)
-  );
 }
 
 class Builder {
@@ -112,6 +105,8 @@ class Builder {
     }
     const pairs = [...local.keys()].map((address) => `${address} . ${address}`);
     this.sets.set(LOCAL_PODS, { type: "pair", elements: new Set(pairs) });
+    this.sets.set(HTTP_CLIENTS, { type: "route", elements: new Set(httpClients(this.state, this.peers)) });
+    this.addresses(HTTP_PROXIES, this.state.podCidrs.map(proxySource));
     return { sets: this.sets, chains: this.chains, ...isolated };
   }
 
@@ -139,13 +134,9 @@ class Builder {
   }
 
   /** Returns the nftables accept rules for the connections that a policy allows. */
-  private allowed({ metadata, spec }: NetworkPolicy, direction: Direction): string[] {
-    const namespace = metadata.namespace ?? "";
-    const rules =
-      direction === "ingress"
-        ? (spec.ingress ?? []).map(({ from, ports }) => ({ peers: from ?? [], ports: ports ?? [] }))
-        : (spec.egress ?? []).map(({ to, ports }) => ({ peers: to ?? [], ports: ports ?? [] }));
-    const lines = rules.flatMap(({ peers, ports }) => {
+  private allowed(policy: NetworkPolicy, direction: Direction): string[] {
+    const namespace = policy.metadata.namespace ?? "";
+    const lines = rulesOf(policy, direction).flatMap(({ peers, ports }) => {
       const matches = this.peerMatches(peers, namespace, direction === "ingress" ? CLIENT : SERVER);
       const served = this.portMatches(ports);
       const servers = direction === "egress" ? [DNS, INGRESS] : [];

@@ -1,6 +1,7 @@
-import { PROXY_GID } from "../network/sources.ts";
+import { INGRESS_PORTS } from "@trireme/api";
+import { HTTP_MARK, PROXY_GID } from "../network/sources.ts";
 import { BRIDGE } from "../network/interfaces.ts";
-import { type AddressSet, LOCAL_PODS, type PolicyRules } from "./policy-rules.ts";
+import { type AddressSet, HTTP_CLIENTS, HTTP_PROXIES, LOCAL_PODS, type PolicyRules } from "./policy-rules.ts";
 
 /** The nftables table that enforces NetworkPolicies. */
 export const POLICY_TABLE = "trireme-policy";
@@ -10,7 +11,15 @@ const TYPES: Readonly<Record<AddressSet["type"], string>> = {
   address: "type ipv4_addr;",
   range: "type ipv4_addr; flags interval;",
   pair: "type ipv4_addr . ipv4_addr;",
+  route: "type ipv4_addr . ipv4_addr . inet_service;",
 };
+
+/** The sets to which base chains refer. They are never deleted. */
+const BASE_SETS = new Map([
+  [LOCAL_PODS, TYPES.pair],
+  [HTTP_CLIENTS, TYPES.route],
+  [HTTP_PROXIES, TYPES.address],
+]);
 
 /** Maximum set elements per command, to bound the line length. */
 const MAX_ELEMENTS = 1000;
@@ -21,7 +30,7 @@ const MAX_ELEMENTS = 1000;
  * restricted.
  */
 const BASE = [
-  `add set ${TABLE} ${LOCAL_PODS} { ${TYPES.pair} }`,
+  ...[...BASE_SETS].map(([name, type]) => `add set ${TABLE} ${name} { ${type} }`),
   `add map ${TABLE} ingress { type ipv4_addr : verdict; }`,
   `add map ${TABLE} egress { type ipv4_addr : verdict; }`,
   `add chain ${TABLE} deny`,
@@ -35,7 +44,24 @@ const BASE = [
   ...baseChain("egress", "input", 1, "saddr", "ct original ip saddr"),
   `add chain ${TABLE} ingress-output { type filter hook output priority 1; }`,
   `add rule ${TABLE} ingress-output meta skgid ${PROXY_GID} ct reply ip saddr vmap @ingress`,
+  ...httpChains(),
 ];
+
+/**
+ * Marks the new connections that the Service rules may send to haproxy. Its listener receives no packet of any other
+ * connection, so that a change of the policies also ends established ones.
+ */
+function httpChains(): string[] {
+  const isAllowed = `meta l4proto tcp ct original ip saddr . ct original ip daddr . ct original proto-dst @${HTTP_CLIENTS}`;
+  return [
+    `add chain ${TABLE} http-prerouting { type filter hook prerouting priority mangle; }`,
+    `add rule ${TABLE} http-prerouting ct state new iifname "${BRIDGE}" ${isAllowed} meta mark set meta mark or ${HTTP_MARK}`,
+    `add chain ${TABLE} http-input`,
+    `add rule ${TABLE} http-input ${isAllowed} accept`,
+    `add rule ${TABLE} http-input goto deny`,
+    `insert rule ${TABLE} egress-input tcp dport ${INGRESS_PORTS.http} ip daddr @${HTTP_PROXIES} goto http-input`,
+  ];
+}
 
 function baseChain(map: string, hook: string, priority: number, header: string, connection: string): string[] {
   const name = `${map}-${hook}`;
@@ -68,7 +94,7 @@ export function renderIpv6(): string {
 export function renderChanges(before: PolicyRules, after: PolicyRules): string[] {
   const newChains = [...after.chains].filter(([name]) => !before.chains.has(name));
   const oldChains = [...before.chains.keys()].filter((name) => !after.chains.has(name)).toReversed();
-  const oldSets = [...before.sets.keys()].filter((name) => !after.sets.has(name) && name !== LOCAL_PODS);
+  const oldSets = [...before.sets.keys()].filter((name) => !after.sets.has(name));
   return [
     ...[...after.sets].flatMap(([name, set]) => changeSet(name, before.sets.get(name), set)),
     ...newChains.map(([name]) => `add chain ${TABLE} ${name}`),
@@ -77,8 +103,7 @@ export function renderChanges(before: PolicyRules, after: PolicyRules): string[]
     ...changeMap("egress", before.egress, after.egress),
     ...changeBroadcast(before.ingress.size > 0, after.ingress.size > 0),
     ...oldChains.map((name) => `delete chain ${TABLE} ${name}`),
-    ...oldSets.map((name) => `delete set ${TABLE} ${name}`),
-    ...(after.sets.has(LOCAL_PODS) || !before.sets.has(LOCAL_PODS) ? [] : [`flush set ${TABLE} ${LOCAL_PODS}`]),
+    ...oldSets.map((name) => `${BASE_SETS.has(name) ? "flush" : "delete"} set ${TABLE} ${name}`),
   ];
 }
 
@@ -90,7 +115,7 @@ function changeBroadcast(wasDropped: boolean, isDropped: boolean): string[] {
 
 function changeSet(name: string, before: AddressSet | undefined, after: AddressSet): string[] {
   const old = before?.elements ?? new Set<string>();
-  const isNew = before === undefined && name !== LOCAL_PODS;
+  const isNew = before === undefined && !BASE_SETS.has(name);
   return [
     ...(isNew ? [`add set ${TABLE} ${name} { ${TYPES[after.type]} }`] : []),
     ...elements(

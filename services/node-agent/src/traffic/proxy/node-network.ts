@@ -41,6 +41,8 @@ export interface NodeNetwork {
   readonly freePorts?: readonly string[];
   /** The ports that other programs have bound on one further address of this machine, in the same form. */
   readonly foreignPorts?: readonly string[];
+  /** The HTTP ports of Services for which this node's haproxy has backends, as `cluster IP:port`. */
+  readonly proxiedPorts?: readonly string[];
 }
 
 export const NO_NETWORK: NodeNetwork = { podCidrs: [], servers: [], nodes: [] };

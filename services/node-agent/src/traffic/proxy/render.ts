@@ -15,6 +15,7 @@ import { BRIDGE, TUNNELS } from "../network/interfaces.ts";
 import { type NftChain, type NftSet, type NftTable, mergeTables } from "../network/nft-table.ts";
 import { tunnelSource } from "../network/paths.ts";
 import {
+  HTTP_MARK,
   PROXY_GID,
   RELAY_GIDS,
   forwardedSource,
@@ -142,12 +143,18 @@ function chainsOf({ clusterIP, port, protocol, sourceRanges }: PortRule) {
   return { internal: `svc/${name}`, external, balanced: sourceRanges === undefined ? external : `lb/${name}` };
 }
 
+/** Returns the rule that sends the clients that the NetworkPolicies have marked to the node's haproxy. */
+function toProxy({ proxy }: PortRule): string[] {
+  if (proxy === undefined) return [];
+  return [`meta mark & ${HTTP_MARK} == ${HTTP_MARK} meta l4proto tcp dnat to ${proxy}:${INGRESS_PORTS.http}`];
+}
+
 /** Returns the chains of a Service port. */
 function serviceChains(rule: PortRule): [string, NftChain][] {
   const { externalIPs, loadBalancerIPs, nodePort, sourceRanges, targets } = rule;
   const { balanced, external, internal } = chainsOf(rule);
   const chains = clientChains(rule);
-  if (targets.length > 0) chains.push(chain(internal, ...selectTarget(rule, targets)));
+  if (targets.length > 0) chains.push(chain(internal, ...toProxy(rule), ...selectTarget(rule, targets)));
   if (clusterTargets(rule).length > 0 && (nodePort !== undefined || externalIPs.length + loadBalancerIPs.length > 0)) {
     chains.push(chain(external, ...externalRules(rule)));
     if (sourceRanges !== undefined) {

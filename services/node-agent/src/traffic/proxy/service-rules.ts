@@ -11,6 +11,7 @@ import {
   parsePort,
 } from "@trireme/api";
 import { ALL_PORTS, HOST_IP, SOURCE_RANGES, isAllocated, isShareablePort, selectsPrimary } from "@trireme/contracts";
+import { proxySource } from "../network/sources.ts";
 import type { PodTarget, Target } from "./endpoints.ts";
 import { endpointsOf, podsOf, preferredTargets } from "./endpoints.ts";
 import type { Report } from "./fault.ts";
@@ -47,6 +48,8 @@ export interface PortRule {
   readonly fallback?: readonly PodTarget[];
   /** Set if the Service selects the primary of a database, whose predecessor must keep no connection. */
   readonly hasPrimary?: true;
+  /** Set if the node's haproxy serves the port of the cluster IP, at this address. */
+  readonly proxy?: Ipv4;
 }
 
 /** Returns all internal and external targets of a Service port. May contain duplicates. */
@@ -130,12 +133,17 @@ export function portRules(
           : { targets }),
         ...(preferred.length > 0 ? { localTargets: preferred } : {}),
         ...(service.spec.externalTrafficPolicy === "Local" ? { localTargets: local() } : {}),
+        ...(protocol === "tcp" && proxyOf(network, clusterIP, number)),
         ...(selectsPrimary(service) && { hasPrimary: true }),
         ...(port === fallbackPort ? { fallback: preferredTargets(podsOf(own, network), nodeName, network.zone) } : {}),
       });
     }
   }
   return out.toSorted((a, b) => (a.key < b.key ? -1 : a.key > b.key ? 1 : a.protocol < b.protocol ? -1 : 1));
+}
+
+function proxyOf({ podCidr, proxiedPorts }: NodeNetwork, clusterIP: Ipv4, port: Port): Pick<PortRule, "proxy"> {
+  return podCidr !== undefined && proxiedPorts?.includes(`${clusterIP}:${port}`) ? { proxy: proxySource(podCidr) } : {};
 }
 
 /** Kubernetes' maximum and default session affinity timeout. */
