@@ -59,7 +59,10 @@ export const ONE_OFF = label("trireme.dev/one-off", "Pod", "client", "name");
 export const DIRECT_STREAMS = annotation("trireme.dev/direct-streams", "Pod", "client", "name");
 /** The containers that are compose services of their own, and have joined the pod with `network_mode`. */
 export const JOINED_SERVICES = annotation("trireme.dev/joined-services", "Pod", "client", "list");
-/** The command that prints the number of waiting jobs, as a list of words. It runs in the first container. */
+/**
+ * The command that prints the number of waiting jobs, as a list of words. It runs in the first container. An update of
+ * the pod cannot add, change or remove it.
+ */
 export const BACKLOG_COMMAND = annotation("trireme.dev/backlog-command", "Pod", "client", "JSON");
 /** The volumes that no second pod of the service may mount. */
 export const ANONYMOUS_VOLUMES = annotation("trireme.dev/anonymous-volumes", "Pod", "client", "list");

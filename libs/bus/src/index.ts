@@ -31,6 +31,7 @@ export {
   type Usage,
   DEMAND_WINDOWS_MS,
   MAX_FAILING_PATH,
+  MAX_JOBS,
   MAX_LATENCY_MS,
   MAX_REQUESTS,
   RECENT_MS,

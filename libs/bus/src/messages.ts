@@ -99,6 +99,16 @@ export interface PodUsage extends Usage {
 /** The number of waiting jobs that a command has printed, or the reason why it has printed none. */
 export type Backlog = { readonly jobs: number } | { readonly error: string };
 
+/** Limits on a {@link Backlog}. Thousandths of a job stay exact, and an error fits into a condition. */
+export const MAX_JOBS = 1e9;
+const BACKLOG_ERROR = /^[ -~]{1,100}$/;
+
+function isBacklog(value: unknown): boolean {
+  if (!isRecord(value)) return false;
+  const { error, jobs } = value;
+  return "jobs" in value ? isCount(jobs) && jobs <= MAX_JOBS : typeof error === "string" && BACKLOG_ERROR.test(error);
+}
+
 /**
  * The requests for one Service that a node's proxy has answered, or that have failed, within the last `windowMs`, about
  * 30 s. Those that a rule of the Ingress redirects, denies or limits do not count.
@@ -235,6 +245,8 @@ export const sampleCodec: Codec<Sample> = createCodec<Sample>("sample", (m) => {
       return `pods[${key}] must be a usage sample`;
     if (!Object.values(pod["containers"]).every(isUsage))
       return `pods[${key}].containers must be a map of usage samples`;
+    if (pod["backlog"] !== undefined && !isBacklog(pod["backlog"]))
+      return `pods[${key}].backlog must be a count of jobs or a short error`;
   }
   if (m["disk"] !== undefined && !isDisk(m["disk"])) return "disk must have usedBytes of at most capacityBytes";
   return checkTraffic(m);

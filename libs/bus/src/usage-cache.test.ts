@@ -157,3 +157,15 @@ it.each([0, 200_000])("truncates the traffic of the largest namespace, beside %i
   expect(Object.keys(cache.node("n1")!.demand!)).toEqual(Object.keys(cache.node("n1")!.traffic!));
   expect(["large", "small", "idle"].map((name) => cache.hasTrafficOf("n1", name))).toEqual([false, true, true]);
 });
+
+it("accepts only a bounded backlog", () => {
+  const decode = (backlog: unknown) => () => {
+    const pod = { cpuMillis: 0, memoryBytes: 0, windowMs: 1, containers: {}, backlog };
+    sampleCodec.decode(sampleCodec.encode({ ...sampleOf("n1", 1), pods: { "shop/worker": pod as never } }));
+  };
+  for (const valid of [{ jobs: 0 }, { jobs: 1e9 }, { error: "exited with code 1" }])
+    expect(decode(valid)).not.toThrow();
+  const counts = [{ jobs: -1 }, { jobs: 0.5 }, { jobs: 1e9 + 1 }, { jobs: "1", error: "a" }];
+  for (const invalid of [...counts, 1, {}, { error: "a".repeat(101) }, { error: "\u001b[2J" }])
+    expect(decode(invalid)).toThrow("backlog");
+});

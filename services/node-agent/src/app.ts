@@ -51,6 +51,7 @@ import { GrpcServer } from "./node/server/grpc-server.ts";
 import { StatusWriter } from "./pods/status/status-writer.ts";
 import { PullFilter } from "./traffic/pull-filter.ts";
 import { PolicyEnforcer } from "./traffic/policy/enforcer.ts";
+import { Backlogs } from "./pods/probes/backlogs.ts";
 import { RecordsHandler } from "./pods/records/records-handler.ts";
 import { UsageRecorder } from "./pods/records/usage-recorder.ts";
 import { PodStreams } from "./node/streams/pod-streams.ts";
@@ -275,8 +276,9 @@ export class Agent {
       }),
     ).then((node) => {
       this.run(new Heartbeat(bus, name, clock, isStandalone));
+      const backlogs = new Backlogs({ pods: informers.pods, cri: kubelet.commands, pauses: kubelet.pauses, clock });
       const sources = { cgroups, index, dir, isStandalone, traffic: network.traffic };
-      this.run(new UsageSampler({ ...sources, bus, node: name, recorder: this.usage, clock, log }));
+      this.run(new UsageSampler({ ...sources, backlogs, bus, node: name, recorder: this.usage, clock, log }));
       this.isReady = true;
       log.info("agent ready", { podCidr: node.spec?.podCIDR });
     });

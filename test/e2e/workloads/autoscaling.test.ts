@@ -2,11 +2,13 @@
  * Goal: the metrics of pods are accurate, and an autoscaler scales up and down within its limits and policies, and does
  * nothing without metrics. Method: a shell loop that is busy until a file exists, and a container that uses a fixed
  * amount of memory; results are compared with the kernel's counters; then all nats-servers are frozen. The limits are
- * small, so that a loaded machine can provide them.
+ * small, so that a loaded machine can provide them. A worker follows a queue of files, and loses none when it is removed.
  */
 import { setTimeout as sleep } from "node:timers/promises";
-import { readFileSync } from "node:fs";
-import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 import {
   type Any,
   applyText,
@@ -19,6 +21,7 @@ import {
   leaveNamespace,
   livePods,
   status,
+  triOk,
   tryKubectl,
 } from "../cluster.ts";
 import { expectThat, must, eventually } from "../process.ts";
@@ -178,3 +181,41 @@ describe("autoscaling", () => {
     });
   });
 });
+
+/** A job is a file, which moves from `waiting` to `taken`, and after 3 s to `done`. `$$` is compose's dollar sign. */
+const WORK = `trap 'stopping=1' TERM; cd /jobs; mkdir -p waiting taken done
+until [ "$$stopping" ]; do
+  job=$$(ls waiting | shuf -n 1)
+  if [ "$$job" ] && mv waiting/$$job taken/; then sleep 3; mv taken/$$job done/; else sleep 1; fi
+done`;
+
+it("scales a worker by its backlog, and lets a removed one finish its job", async () => {
+  const name = "backlog";
+  const dir = mkdtempSync(join(tmpdir(), "backlog-"));
+  onTestFinished(() => rmSync(dir, { recursive: true }));
+  onTestFinished(() => leaveNamespace(name));
+  const worker = {
+    image: "trireme.local/hello:1",
+    entrypoint: ["sh", "-c", WORK],
+    volumes: ["jobs:/jobs"],
+    stop_grace_period: "1m",
+    "x-trireme": { writers: "many", autoscale: { max: 4, backlog: "ls /jobs/waiting | wc -l", per_replica: 20 } },
+  };
+  writeFileSync(join(dir, "compose.yaml"), JSON.stringify({ name, services: { worker }, volumes: { jobs: {} } }));
+  await ensureCluster();
+  await triOk("apply", "-f", join(dir, "compose.yaml"));
+  const inWorker = async (script: string): Promise<string> =>
+    (await kubectl("exec", "deployment/worker", "-n", name, "--", "sh", "-c", `cd /jobs; ${script}`)).trim();
+  const count = async (folder: string): Promise<number> => Number(await inWorker(`ls ${folder} | wc -l`));
+
+  await inWorker("cd waiting && touch $(seq 400)");
+  const began = performance.now();
+  await eventually("four workers have a job", async () => expect(await count("taken")).toBe(4));
+  console.log(`400 waiting jobs: four workers after ${((performance.now() - began) / 1000).toFixed(1)} s`);
+
+  await kubectl("patch", "hpa", "worker", "-n", name, "--type=merge", "-p", '{"spec":{"maxReplicas":1}}');
+  await eventually("one pod is left", async () => expect((await getJson("pods", "-n", name)).items).toHaveLength(1));
+  await inWorker("mv waiting held; mkdir waiting");
+  await eventually("no job is left unfinished", async () => expect(await count("taken")).toBe(0));
+  expect((await count("held")) + (await count("done"))).toBe(400);
+}, 240_000);

@@ -1,5 +1,5 @@
 /** Goal: `pods/resize` changes only resources, within quota and limits. Method: a pipeline on an in-memory store. */
-import { type KubeObject, PODS, type Pod, RESOURCEQUOTAS, type Resource } from "@trireme/api";
+import { BACKLOG_COMMAND, type KubeObject, PODS, type Pod, RESOURCEQUOTAS, type Resource } from "@trireme/api";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { ADMIN, type Fixture, startPipeline } from "../../testing/fixture.ts";
 
@@ -67,4 +67,13 @@ describe("pods/resize", () => {
     await report({ resources: cpu("3") }, [infeasible]);
     await expect(resize({ resources: cpu("4") })).rejects.toThrow("exceeded quota");
   });
+});
+
+it.each([undefined, "status", "resize", "ephemeralcontainers"])("cannot add a backlog command: %s", async (part) => {
+  const body = { metadata: { annotations: { [BACKLOG_COMMAND]: "cat /run/secrets/pin" } } };
+  const outcome = await patch(PODS, part, body).then(
+    ({ metadata }) => metadata.annotations?.[BACKLOG_COMMAND] ?? "dropped",
+    (error: Error) => error.message,
+  );
+  expect(outcome).toMatch(part === undefined ? /may not be added/ : /^dropped$|may not be added/);
 });

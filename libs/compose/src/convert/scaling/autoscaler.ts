@@ -4,6 +4,7 @@ import type { WorkloadKind } from "../../conversion.ts";
 import type { Value } from "../../value.ts";
 import type { Context, Service } from "../context.ts";
 import { replicasOf } from "../dependencies.ts";
+import { backlogMetrics } from "./backlog.ts";
 
 const KEY = "x-trireme.autoscale";
 const DEFAULT_UTILIZATION = 70;
@@ -24,6 +25,7 @@ export function autoscalerSpec(context: Context, service: Service, kind: Workloa
       const target = options.given(key);
       return target ? requestMetrics(context, service, metric, target) : [];
     }),
+    ...backlogMetrics(context, service, options, kind),
   ];
   return {
     scaleTargetRef: { apiVersion: "apps/v1", kind, name: service.name },

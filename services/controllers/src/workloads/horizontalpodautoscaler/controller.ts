@@ -18,6 +18,7 @@ import { isComposeService, isReleased } from "@trireme/contracts";
 import { canonical } from "../../shared/canonical.ts";
 import type { ControllerContext, Outcome, ReconcilerSpec } from "../../shared/context.ts";
 import { withKind } from "../../shared/ownership.ts";
+import { isBacklog, readBacklog } from "./backlog.ts";
 import { type History, NO_HISTORY, withScaling } from "./behavior.ts";
 import type { CustomResources, ServedResource } from "../../shared/custom-resources.ts";
 import type { Reading } from "./custom-metrics.ts";
@@ -98,8 +99,12 @@ export class AutoscalerController implements ReconcilerSpec {
     }
     const specReplicas = scale.spec.replicas ?? 0;
     const selector = scale.status?.selector ?? "";
-    const { readings, usesAdapter } = await this.read(autoscaler.spec.metrics ?? [], namespace, selector);
+    const metrics = autoscaler.spec.metrics ?? [];
+    const backlogs = metrics.filter((metric) => isBacklog(metric, target));
+    const others = metrics.filter((metric) => !backlogs.includes(metric));
+    const { readings, usesAdapter } = await this.read(others, namespace, selector);
     const pods = this.selected(namespace, selector);
+    for (const metric of backlogs) readings.set(metric, readBacklog(pods));
     const statusReplicas = scale.status?.replicas ?? 0;
     const observed = { autoscaler, specReplicas, statusReplicas, pods, readings, history: state.history };
     const demand = this.usage.demand(namespace, target.name);

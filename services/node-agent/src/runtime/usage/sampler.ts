@@ -2,6 +2,7 @@ import { readFileSync } from "node:fs";
 import { statfs } from "node:fs/promises";
 import { type Clock, isSamePeriod, untilNextPeriod } from "@trireme/base";
 import {
+  type Backlog,
   type Bus,
   type DiskUsage,
   type PodUsage,
@@ -37,6 +38,8 @@ export interface UsageSamplerOptions {
   readonly node: string;
   readonly cgroups: CgroupPaths;
   readonly index: { running(): readonly SampledContainer[] };
+  /** Returns the backlogs of workers, by the keys of their pods. */
+  readonly backlogs?: { sample(running: readonly SampledContainer[]): ReadonlyMap<string, Backlog> };
   /** The node's data directory. */
   readonly dir: string;
   readonly traffic: { sample(): Promise<Pick<Sample, "traffic" | "demand">> };
@@ -74,14 +77,14 @@ export class UsageSampler {
   }
 
   private sample(roots: CgroupRoots): void {
-    const { cgroups, clock, index, isStandalone, node } = this.options;
+    const { backlogs, cgroups, clock, index, isStandalone, node } = this.options;
     this.cancel = clock.after(untilNextPeriod(clock, SAMPLE_MS), () => this.sample(roots));
     const running = index.running();
     const isEmpty = running.length === 0 && isStandalone?.() === true;
     if (isEmpty && isSamePeriod(clock.monotonic(), this.emptySampleAt, EMPTY_SAMPLE_MS)) return;
     const read = (id: string, uid: string): Counters | undefined => readCounters(roots, `${cgroups.pathOf(uid)}/${id}`);
     const at = { wallMs: clock.now(), monotonicMs: clock.monotonic() };
-    const usage = takeSample(node, this.rates, running, { read, readMachine }, at);
+    const usage = takeSample(node, this.rates, running, { read, readMachine }, at, backlogs?.sample(running));
     if (at.monotonicMs >= this.nextDiskMs) void this.measureDisk();
     if (usage === undefined) return;
     if (isEmpty) this.emptySampleAt = at.monotonicMs;
@@ -122,6 +125,7 @@ export function takeSample(
   running: readonly SampledContainer[],
   { read, readMachine }: Readers,
   at: { readonly wallMs: number; readonly monotonicMs: number },
+  backlogs?: ReadonlyMap<string, Backlog>,
 ): Sample | undefined {
   rates.keep(new Set([MACHINE, ...running.map(({ container }) => container.id)]));
   const byPod = new Map<string, Map<string, Rate | undefined>>();
@@ -138,7 +142,8 @@ export function takeSample(
   const pods: Record<string, PodUsage> = {};
   for (const [key, containers] of byPod) {
     const usage = sumOf(containers);
-    if (usage !== undefined) pods[key] = usage;
+    const backlog = backlogs?.get(key);
+    if (usage !== undefined) pods[key] = { ...usage, ...(backlog && { backlog }) };
   }
   return { v: 1, node, atMs: at.wallMs, ...machine, pods };
 }
