@@ -5,7 +5,7 @@ libs/compose/src/convert/storage/binds.ts:
 libs/compose/src/convert/storage/claims.ts:
   tri delete pvc: test/guards/commands.component.test.ts
 libs/compose/src/convert/storage/classes.ts:
-  tri volume move: null
+  tri volume move: test/e2e/storage/compose-classes.test.ts
 libs/compose/src/convert/storage/standbys.ts:
   tri volume move: null
 libs/compose/src/convert/storage/volumes.ts:

@@ -260,6 +260,8 @@ export const VOLUME_ANNOTATIONS = {
   nfs: annotation("trireme.dev/volume-nfs", PVC, "client", "text", IF_SHARED),
   /** The checksum of the local files at the last apply. */
   checksum: annotation("trireme.dev/volume-checksum", PVC, "client", "checksum", COPIED),
+  /** Replicas write the claim, and no single writer does. A move makes it ReadWriteMany if the new class has that mode. */
+  shareable: annotation("trireme.dev/volume-shareable", PVC, "client", "boolean", COPIED),
 } as const;
 /**
  * `pending` until the first import into a new volume is complete, `switching` while a later import replaces the data,

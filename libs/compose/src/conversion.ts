@@ -83,6 +83,8 @@ export interface Storage {
    * are its folders rather than copies.
    */
   readonly machine?: { readonly node: string | undefined; readonly canShare: boolean } | undefined;
+  /** Whether the cluster is known to have only one node, so that no volume restricts its pods. */
+  readonly hasOneNode?: boolean | undefined;
   /** Whether the caller creates the PersistentVolumes of NFS exports. */
   readonly canMountNfs?: boolean | undefined;
   /** The named volumes of all projects that can share them. */

@@ -4,6 +4,7 @@ import {
   PODS,
   type PersistentVolumeClaim,
   type Pod,
+  isMultiNode,
   isPodReady,
   isPodTerminal,
   jsonEqual,
@@ -13,6 +14,7 @@ import {
   COPY_LABEL,
   NO_REQUEST,
   type ReplaceRequest,
+  VOLUME_ANNOTATIONS,
   phaseRule,
   progressOf,
   replaceRequestOf,
@@ -51,8 +53,19 @@ export function moveClaims(
   return replace({ client, namespace, name }, request, print, interruptible);
 }
 
-export function moveToClass(claim: Claim, ref: string, print: Print, interruptible: Interruptible): Promise<void> {
-  return replace(claim, { id: crypto.randomUUID(), source: "class", ref }, print, interruptible);
+export async function moveToClass(
+  claim: Claim,
+  ref: string,
+  print: Print,
+  interruptible: Interruptible,
+): Promise<void> {
+  await replace(claim, { id: crypto.randomUUID(), source: "class", ref }, print, interruptible);
+  const { metadata, spec } = await apiOf(claim).get(claim.name);
+  if (metadata.annotations?.[VOLUME_ANNOTATIONS.shareable] !== "true") return;
+  const place = isMultiNode(spec.accessModes) ? "can run on several machines" : "run on one machine";
+  print(`volume ${claim.name}: its pods ${place}`);
+  // Only a release changes the affinity of the pods.
+  print(`if the compose file gives it a storage_class, change that to ${ref}; then run \`tri up\``);
 }
 
 async function replace(

@@ -47,6 +47,7 @@ import {
   hasBackups,
 } from "@trireme/contracts";
 import { isClaim } from "./deletions.ts";
+import { withLiveStorage } from "./rollback-data.ts";
 import {
   type Change,
   type Deployed,
@@ -75,10 +76,11 @@ export interface Applied {
   readonly fieldManager: string;
 }
 
-export function asApplied(object: KubeObject) {
+/** `live` is the object in the cluster, if the caller has read it. */
+export function asApplied(object: KubeObject, live?: KubeObject) {
   return {
     resource: resourceForKind(object.apiVersion ?? "", object.kind ?? "")!,
-    object,
+    object: live && isClaim(object) ? withLiveStorage(object, live) : object,
     fieldManager: COMPOSE_MANAGER,
   };
 }
@@ -263,7 +265,10 @@ export async function planRelease(
       break;
     }
     if (before?.kind === "Namespace") changes.push(changeOf(object, before, before));
-    else changes.push(member ? changeOf(object, member, member) : await planObject(api, asApplied(object), before));
+    else
+      changes.push(
+        member ? changeOf(object, member, member) : await planObject(api, asApplied(object, before), before),
+      );
   }
   const denied = await podSecurityProblems(api, version.name, changes, createsNamespace(changes));
   const planned = withTaskPlan(request, changes);

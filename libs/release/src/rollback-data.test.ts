@@ -1,7 +1,13 @@
 import type { KubeObject } from "@trireme/api";
 import { VOLUME_ANNOTATIONS } from "@trireme/contracts";
 import { describe, expect, it } from "vitest";
-import { holdingsBefore, recoveryProblems, rollbackProblems, withCurrentClasses } from "./rollback-data.ts";
+import {
+  holdingsBefore,
+  recoveryProblems,
+  rollbackProblems,
+  withCurrentClasses,
+  withLiveStorage,
+} from "./rollback-data.ts";
 
 function db(claimName?: string, readOnly = false): KubeObject {
   const containers = [{ volumeMounts: [{ name: "v", mountPath: "/data", readOnly }] }];
@@ -84,4 +90,17 @@ it("a rollback keeps the class of a volume that has moved since the revision", (
   const data = claim("data", { [VOLUME_ANNOTATIONS.source]: "volume:data" });
   const on = (storageClassName: string) => uninspected({ ...data, spec: { storageClassName } } as KubeObject).version;
   expect(withCurrentClasses(on("local-path"), on("disk"))).toEqual(on("disk"));
+});
+
+it("applies the claim of an older revision with the modes and the class of its last move", () => {
+  const annotations = { [VOLUME_ANNOTATIONS.source]: "volume:uploads" };
+  const claimWith = (spec: object, metadata: object = { annotations }) => ({
+    metadata: { name: "uploads", ...metadata },
+    spec: { accessModes: ["ReadWriteOnce"], ...spec },
+  });
+  const moved = claimWith({ accessModes: ["ReadWriteMany"], storageClassName: "files" });
+  expect(withLiveStorage(claimWith({ storageClassName: "local-path" }), moved)).toEqual(moved);
+  expect(withLiveStorage(claimWith({}), moved)).toEqual(claimWith({ accessModes: ["ReadWriteMany"] }));
+  const ofManifest = claimWith({}, {});
+  expect(withLiveStorage(ofManifest, moved)).toBe(ofManifest);
 });

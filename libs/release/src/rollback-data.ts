@@ -50,6 +50,18 @@ export function withCurrentClasses(target: ProjectVersion, current: ProjectVersi
   return { ...target, objects };
 }
 
+/**
+ * Returns a compose file's claim with the modes and the class that it has in the cluster. A move changes them without a
+ * revision, and no apply can change them back.
+ */
+export function withLiveStorage(claim: KubeObject, live: KubeObject): KubeObject {
+  const { metadata, spec } = claim as PersistentVolumeClaim;
+  if (metadata.annotations?.[VOLUME_ANNOTATIONS.source] === undefined || spec.volumeName !== undefined) return claim;
+  const { accessModes, storageClassName } = (live as PersistentVolumeClaim).spec;
+  const named = spec.storageClassName !== undefined && { storageClassName };
+  return { ...claim, spec: { ...spec, accessModes, ...named } } as KubeObject;
+}
+
 /** Returns the reasons against a rollback that a user requests. `current` are the members of the project. */
 export function rollbackProblems(current: readonly KubeObject[], target: Target): ProjectProblem[] {
   const { objects } = target.version;

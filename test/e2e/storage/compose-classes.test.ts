@@ -51,6 +51,37 @@ volumes: { uploads: {}, rows: {} }`);
   await triOk("down", "-f", folder, "--volumes");
 });
 
+it("frees the replicas of a local volume with the move that an apply names", async () => {
+  const fileWith = (className: string, version = 1): string => `
+services:
+  web: { ${APP}, scale: 2, user: "0", environment: [V=${version}], volumes: [pictures:/data, "cache:/cache"] }
+  thumbs: { ${APP}, volumes: ["pictures:/data:ro"] }
+volumes:
+  pictures: { x-trireme: { storage_class: ${className} } }
+  cache: { x-trireme: { storage_class: ${className} } }`;
+  const webPods = () => livePods("app.kubernetes.io/name=web", NS);
+  const nodeCount = async (): Promise<number> => new Set((await webPods()).map(({ spec }) => spec.nodeName)).size;
+  await apply(fileWith("local-path"));
+  await apply(fileWith("local-path", 2));
+  await triOk("exec", "-n", NS, "web", "--", "sh", "-c", "echo kept >/data/file");
+  expect(await nodeCount()).toBe(1);
+
+  const { stdout, stderr } = await tri(["plan", "-f", folder]);
+  const moves = [...(stdout + stderr).matchAll(/replicas of web on one machine; to spread them, run `tri (.*?)`/g)];
+  expect(moves).toHaveLength(2);
+  for (const [, command] of moves) {
+    const output = await triOk(...command!.split(" "));
+    expect(output).toMatch(/can run on several machines\n.*change that to folder; then run `tri up`/);
+  }
+  // The stored revisions have the old class and mode.
+  await triOk("rollback", NS, "--yes");
+  await apply(fileWith("folder"));
+  expect(await nodeCount()).toBe(2);
+  for (const { metadata } of await webPods())
+    expect(await kubectl("exec", metadata.name, "-n", NS, "--", "cat", "/data/file")).toContain("kept");
+  await triOk("down", "-f", folder, "--volumes");
+});
+
 it("names an NFS server that cannot be mounted, and removes its volume", async () => {
   const text = `
 services: { files: { ${APP}, volumes: [share:/data] } }

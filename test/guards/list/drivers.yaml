@@ -64,6 +64,12 @@
     - it: no claim that it has not created
       code: "|| !claim.metadata.name.startsWith(PREFIX)"
       without: ""
+    - it: never shares the volume of a single writer
+      code: 'metadata.annotations?.[VOLUME_ANNOTATIONS.shareable] !== "true"'
+      without: "false"
+    - it: has got a single writer meanwhile
+      code: "!jsonEqual(holder.spec.accessModes, accessModes)"
+      without: "false"
 - file: libs/contracts/src/volumes/deleted-volumes.ts
   destroys: the CSI volume of a deleted claim
   test: services/controllers/src/storage/persistentvolume/driver-volumes.test.ts

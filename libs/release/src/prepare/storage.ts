@@ -8,6 +8,7 @@ import {
   type KubeObject,
   NAMESPACES,
   NETWORKPOLICIES,
+  NODES,
   type NetworkPolicy,
   PERSISTENTVOLUMECLAIMS,
   PERSISTENTVOLUMES,
@@ -48,15 +49,17 @@ export async function readStorage(
   let review: Promise<boolean> | undefined;
   const mayCreateVolumes = (): Promise<boolean> => (review ??= mayCreate(api, PERSISTENTVOLUMES));
   const hasNamedVolumes = volumes.some(({ origin }) => origin && "dockerVolume" in origin);
-  const [machine, shared, policies, folders] = await Promise.all([
+  const [machine, shared, policies, folders, nodes] = await Promise.all([
     findMachine?.(mayCreateVolumes),
     hasNamedVolumes ? ignoring("Forbidden", readSharedVolumes(api, mayCreateVolumes)) : undefined,
     api.resource<NetworkPolicy>(NETWORKPOLICIES, name).list(),
     readFolders(api, name),
+    volumes.length > 0 ? ignoring("Forbidden", api.resource(NODES).list({ limit: 2 })) : undefined,
   ]);
   return {
     machine,
     shared,
+    hasOneNode: nodes?.items.length === 1,
     canMountNfs: volumes.some(({ nfs }) => nfs) && (await mayCreateVolumes()),
     claims,
     policies: policies.items,

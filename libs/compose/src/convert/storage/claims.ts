@@ -1,5 +1,5 @@
 /** The claims of a project. Annotations record what each one holds, so that a later conversion finds it again. */
-import { HOSTNAME_LABEL, type PersistentVolumeClaim, isMultiNode } from "@trireme/api";
+import { HOSTNAME_LABEL, type PersistentVolumeClaim } from "@trireme/api";
 import { BACKUP_EXCLUDED, PART_OF_LABEL, VOLUME_ANNOTATIONS, VOLUME_GROUP_LABEL } from "@trireme/contracts";
 import type { ProjectVolume } from "../../conversion.ts";
 import { checksum, dnsLabel } from "../../names.ts";
@@ -7,7 +7,7 @@ import type { Value } from "../../value.ts";
 import { type Claim, type Context, type Draft, quantityOf } from "../context.ts";
 import { type ExistingClaim, type MountPoint, formatMount, isReplacedBy } from "../existing.ts";
 import { isExternal, objectName } from "../stored-files.ts";
-import { accessModesOf, checkClass } from "./classes.ts";
+import { accessModesOf, checkClass, checkSpread, isEverywhere, isShareable } from "./classes.ts";
 import { maxLossOf } from "./max-loss.ts";
 import { nfsVolumeSpec } from "./nfs.ts";
 
@@ -106,6 +106,7 @@ export function addClaims(context: Context): ProjectVolume[] {
     const { definition, existing, folder, holdsData, name, nfs, origin, sources } = claim;
     const project = context.project.name;
     checkClass(context, claim);
+    checkSpread(context, claim);
     const mounts = claim.mounts.map(({ service, target }) => ({ service, target }));
     // Keep the recorded spellings, so that an apply from another machine changes nothing.
     const isSame = existing?.sources.some((one) => sources.includes(one)) && existing.folder?.path === folder?.path;
@@ -118,6 +119,7 @@ export function addClaims(context: Context): ProjectVolume[] {
       ...(folder && { [VOLUME_ANNOTATIONS.folder]: folder.path }),
       ...(folder?.node !== undefined && { [VOLUME_ANNOTATIONS.node]: folder.node }),
       ...(nfs && { [VOLUME_ANNOTATIONS.nfs]: nfs.address }),
+      ...(!context.isPortable && isShareable(context, claim) && { [VOLUME_ANNOTATIONS.shareable]: "true" }),
       ...(claim.checksum !== undefined && { [VOLUME_ANNOTATIONS.checksum]: claim.checksum }),
     };
     const spec = { ...claimSpec(claim, project), accessModes: accessModesOf(context, claim) };
@@ -147,12 +149,10 @@ export function addClaims(context: Context): ProjectVolume[] {
  * claim needs none: the scheduler keeps its pods together.
  */
 export function colocate(context: Context, isReplicated: (pod: Draft) => boolean): void {
-  const isEverywhere = (claim: Claim): boolean =>
-    claim.folder ? claim.folder.node === undefined : isMultiNode(accessModesOf(context, claim));
   const claimsOf = ({ spec }: Draft): string[] =>
     (spec.volumes ?? [])
       .flatMap((one) => one.persistentVolumeClaim?.claimName ?? [])
-      .filter((name) => !isEverywhere(context.claims.get(name)!));
+      .filter((name) => !isEverywhere(context, context.claims.get(name)!));
   const left = new Set(context.owners.map(({ pod }) => pod).filter((pod) => claimsOf(pod).length > 0));
   for (const first of left) {
     const group = new Set([first]);

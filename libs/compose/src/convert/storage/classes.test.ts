@@ -1,5 +1,5 @@
 import { type PersistentVolumeClaim, type StorageClass, podSpecOf } from "@trireme/api";
-import { MAX_LOSS } from "@trireme/contracts";
+import { MAX_LOSS, VOLUME_ANNOTATIONS } from "@trireme/contracts";
 import { describe, expect, it } from "vitest";
 import { projectOf } from "../../../testing/project.ts";
 import { type Conversion, type Storage, convert } from "../../index.ts";
@@ -46,11 +46,14 @@ describe("storage classes", () => {
     ["web: {image: app, scale: 2, volumes: [/a]}", "ReadWriteOnce,ReadWriteOnce"],
   ])("{%s} is %s on a shared file system", (services, modes) => {
     expect(modesIn(applied(services, [LOCAL, FILES]))).toBe(modes);
+    // A move must give the same modes as a new project gets.
+    const { annotations = {} } = claimsIn(applied(services, [LOCAL]))[0]!.metadata;
+    expect(VOLUME_ANNOTATIONS.shareable in annotations).toBe(modes === "ReadWriteMany");
   });
 
   it("takes the modes from the named class, or else from the newest default", () => {
     const onDisk = applied(TWO, [LOCAL, DISK, FILES]);
-    expect([modesIn(onDisk), ...onDisk.warnings]).toEqual(["ReadWriteOnce", expect.stringContaining("on one node")]);
+    expect([modesIn(onDisk), ...onDisk.warnings]).toEqual(["ReadWriteOnce", expect.stringContaining("on one machine")]);
     expect(claimsIn(applied(TWO, [DISK, FILES], "x-trireme: {storage_class: files, size: 2g}"))[0]!.spec).toEqual({
       accessModes: ["ReadWriteMany"],
       storageClassName: "files",
@@ -68,7 +71,7 @@ describe("storage classes", () => {
     const shared = applied(services, [FILES]);
     expect(podIn(local).affinity).toBeDefined();
     expect(podIn(shared).affinity).toBeUndefined();
-    expect(applied(services, [LOCAL, FILES], "", after(local))).toEqual(local);
+    expect(applied(services, [LOCAL, FILES], "", after(local))).toEqual({ ...local, warnings: expect.any(Array) });
     expect(applied(services, [FILES, DISK], "", after(shared, "files"))).toEqual(shared);
     expect(modesIn(applied(TWO, [FILES], "", after(applied(ONE, [FILES]), "files")))).toBe("ReadWriteOnce");
     expect(() => applied(services, [FILES], "x-trireme: {storage_class: files}", after(local))).toThrow(
@@ -80,6 +83,48 @@ describe("storage classes", () => {
     const services = `db: {image: app, volumes: ["${mount}"]}`;
     expect(podIn(applied(services, [LOCAL])).initContainers).toBeUndefined();
     expect(podIn(applied(services, [DISK])).initContainers![1]!.args).toEqual(["", expect.any(String), "", ""]);
+  });
+});
+
+describe("a volume that keeps replicas on one machine", () => {
+  const sentence = (services: string, way: string): string =>
+    `the volume a keeps all replicas of ${services} on one machine; to spread them, ${way}`;
+  const GUIDE = "see docs/guides/uploads.md";
+
+  it.each([
+    [TWO, "web"],
+    ["web: {image: app, x-trireme: {autoscale: {min: 1, max: 4, cpu: 70}}, volumes: [a:/a]}", "web"],
+    [`${ONE}, reader: {image: app, scale: 2, volumes: ["a:/a:ro"]}`, "reader"],
+    [`${TWO}, worker: {image: app, scale: 2, volumes: ["a:/a:ro"]}`, "web and worker"],
+  ])("is named for {%s}", (services, tied) => {
+    expect(applied(services, [LOCAL]).warnings).toEqual([sentence(tied, GUIDE)]);
+  });
+
+  it("is not named without replicas, on shared storage, with one node, or without a cluster", () => {
+    const conversions = [
+      applied(ONE, [LOCAL]),
+      applied("web: {image: app, scale: 2, volumes: [/a]}", [LOCAL]),
+      applied(TWO, [FILES]),
+      applied(TWO, [LOCAL], "", { hasOneNode: true }),
+      convert(fileOf(TWO, ""), { target: "trireme" }),
+    ];
+    expect(conversions.flatMap(({ warnings }) => warnings)).toEqual([]);
+  });
+
+  it("gets the command for a move only if that would share it", () => {
+    const warningsOf = (services: string) =>
+      applied(services, [LOCAL, FILES], "", after(applied(services, [LOCAL]))).warnings;
+    expect(warningsOf(TWO)).toEqual([expect.stringContaining("run `tri volume move a --class files -n ")]);
+    const readers = `${ONE}, reader: {image: app, scale: 2, volumes: ["a:/a:ro"]}`;
+    expect(warningsOf(readers)).toEqual([sentence("reader", GUIDE)]);
+  });
+
+  it("can be a folder of a machine", () => {
+    const warningsOn = (node: string | undefined) =>
+      applied("web: {image: app, scale: 2, volumes: [./data:/a]}", [LOCAL], "", { machine: { node, canShare: true } })
+        .warnings;
+    expect(warningsOn("n1")).toEqual([expect.stringMatching(/^the folder \S+data keeps all replicas of web on one/)]);
+    expect(warningsOn(undefined)).toEqual([]);
   });
 });
 

@@ -9,6 +9,7 @@ import {
   controllerOf,
   isMultiNode,
   isPodTerminal,
+  jsonEqual,
   mayRebind,
   parseTime,
 } from "@trireme/api";
@@ -18,7 +19,9 @@ import {
   LOCAL_PATH_PROVISIONER,
   type ReplaceRequest,
   type Replacement,
+  VOLUME_ANNOTATIONS,
   VOLUME_HAS_DATA,
+  hasReadWriteMany,
   isDriverVolume,
   recordOf,
   replaceRequestOf,
@@ -35,12 +38,18 @@ import {
   withAnnotations,
   withProvisioner,
 } from "./claim-decision.ts";
-import { type Refusal, claimOf, isRefusal, refusal, startReplacement } from "./start-replacement.ts";
+import { type Refusal, claimOf, isRefusal, refusal, startReplacement, usersOf } from "./start-replacement.ts";
 
 const PREFIX = "tri-move-";
 const PROVISION_TIMEOUT_MS = 5 * 60_000;
 
 const sizeOf = ({ spec }: PersistentVolumeClaim) => storageOf(spec.resources?.requests);
+
+/** Returns the access modes of a claim after its move. Only a shareable claim gets those that its target allows. */
+function modesAfter({ metadata, spec }: PersistentVolumeClaim, isTargetShared: boolean): string[] {
+  if (metadata.annotations?.[VOLUME_ANNOTATIONS.shareable] !== "true") return spec.accessModes ?? [];
+  return [isTargetShared ? "ReadWriteMany" : "ReadWriteOnce"];
+}
 
 /** Returns the name of the temporary claim, if the claim has a request for another class. */
 export function targetClaimOf(claim: PersistentVolumeClaim): string | undefined {
@@ -71,8 +80,16 @@ export function startClassMove(
   if (storageClass === undefined) return refusal(`the cluster has no StorageClass "${ref}"`, "UnknownClass");
   const alone = startReplacement(observed, volume, { id, source: "class", ref });
   if (isRefusal(alone)) return alone;
-  if (volume.spec.storageClassName === ref) return { ...alone, phase: "Done", message: `already of the class ${ref}` };
-  const { accessModes = [], resources = {} } = claim.spec;
+  const { accessModes: present = [], resources = {} } = claim.spec;
+  const accessModes = modesAfter(claim, hasReadWriteMany(storageClass));
+  if (volume.spec.storageClassName === ref && jsonEqual(accessModes, present))
+    return { ...alone, phase: "Done", message: `already of the class ${ref}` };
+  // Pods on several nodes may have other volumes there, and could then not follow this one.
+  const nodes = new Set(usersOf(observed, [volume]).map(({ spec }) => spec.nodeName));
+  if (isMultiNode(present) && !isMultiNode(accessModes) && nodes.size > 1)
+    return refusal(
+      `volume ${claimOf(volume)} is in use on several nodes, which the class ${ref} does not support: stop its services`,
+    );
   if (storageClass.provisioner === LOCAL_PATH_PROVISIONER && isMultiNode(accessModes))
     return refusal(`volume ${claimOf(volume)} is shared between nodes, which the class ${ref} does not support`);
   if (!canProvisionOn(storageClass, observed.node(alone.node)!))
@@ -112,15 +129,18 @@ export function rebind(
   const users = [...pods, ...(sibling?.(claimOf(target))?.pods ?? [])].filter((pod) => !isPodTerminal(pod));
   if (users.length > 0) return users.flatMap((pod) => (pod.metadata.deletionTimestamp ? [] : { type: "stopPod", pod }));
   if (!mayRebind(claim.status, volumeName, storageClassName)) return [];
+  const accessModes = modesAfter(claim, target.spec.accessModes?.includes("ReadWriteMany") ?? false);
   if (target.spec.claimRef?.uid === claim.metadata.uid) {
     const provisioner = isDriverVolume(target) ? target.metadata.annotations?.[PROVISIONED_BY] : undefined;
-    const spec = { ...claim.spec, volumeName, storageClassName };
+    const spec = { ...claim.spec, volumeName, storageClassName, accessModes };
     return [{ type: "writeClaim", claim: withProvisioner({ ...claim, spec }, provisioner) }];
   }
   // A tenant can expand or replace the temporary claim during the move.
   const holder = sibling?.(claimOf(target))?.claim;
   if (holder === undefined || holder.metadata.uid !== target.spec.claimRef?.uid || sizeOf(holder) !== sizeOf(claim))
     return "a claim was resized or deleted during the move";
+  // A release during the move may have given the claim a single writer, which a shared volume would not fence.
+  if (!jsonEqual(holder.spec.accessModes, accessModes)) return "the writers of the volume changed during the move";
   if (replacementOf(target)?.phase !== "Done") {
     const done = withRecord(target, { operation: { ...current, volumes: [volumeName], phase: "Done" } });
     return [{ type: "writeRecord", volume: withCopies(done, { snapshots: recordOf(volume).copies?.snapshots }) }];

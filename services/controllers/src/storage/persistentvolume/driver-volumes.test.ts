@@ -1,5 +1,6 @@
 /** Goal: requests and deletions for CSI and NFS volumes. Method: both controllers' decisions, applied one at a time. */
 import {
+  ACCESS_MODES,
   CSI_NODE_ID_ANNOTATION,
   HOSTNAME_LABEL,
   type Node,
@@ -21,6 +22,8 @@ const DAY = 86_400_000;
 const namespace = { metadata: { name: "ns", uid: "ns" } };
 const classes = [
   { metadata: { name: "local" }, provisioner: x.LOCAL_PATH_PROVISIONER, volumeBindingMode: "WaitForFirstConsumer" },
+  { metadata: { name: "files", annotations: { [ACCESS_MODES]: "ReadWriteOnce,ReadWriteMany" } }, provisioner: "d" },
+  { metadata: { name: "disks" }, provisioner: "d" },
 ];
 const claimRef = { name: "db", namespace: "ns", uid: "c" };
 const MOVE = { source: "class", ref: "local" } as const;
@@ -134,7 +137,18 @@ class World {
     const [nodeName] = /n\d/.exec(JSON.stringify(object))!;
     if (object.kind === "Pod")
       this.pods.set(object.metadata.name, { ...object, spec: { ...object.spec, nodeName } } as Pod);
-    else this.claims.set(object.metadata.name, object as PersistentVolumeClaim);
+    else this.create(object as PersistentVolumeClaim);
+  }
+
+  /** Also acts as the provisioner of the driver. */
+  private create(claim: PersistentVolumeClaim): void {
+    const { name } = claim.metadata;
+    const { accessModes = [], storageClassName = "" } = claim.spec;
+    this.claims.set(name, claim);
+    if (storageClassName === "local") return;
+    const source = { csi: { driver: "d", volumeHandle: "new" }, capacity: { storage: "1Gi" } };
+    const spec = { ...source, accessModes, storageClassName, claimRef: { ...claimRef, name, uid: "new" } };
+    this.volumes.set("pvc-new", { metadata: { name: "pvc-new" }, spec });
   }
 
   /** Also reports the phase of an agent. */
@@ -285,6 +299,48 @@ describe("a move to another class", () => {
     const ownerReferences = [{ kind: "PersistentVolumeClaim", name: "db", controller: true }];
     world.claims.set("clone", claimOf({ name: "clone", uid: "o", ownerReferences }));
     expect(world.run().claims.size).toBe(2);
+  });
+});
+
+describe("the access mode after a move", () => {
+  function withMode(mode: string, isShareable: boolean, storageClassName = "cloud"): World {
+    const world = new World();
+    for (const { spec } of [world.claim, world.disk]) Object.assign(spec, { accessModes: [mode], storageClassName });
+    return isShareable ? world.annotate(x.VOLUME_ANNOTATIONS.shareable, "true") : world;
+  }
+  const stateOf = ({ claim: { spec }, volumes }: World): unknown[] => [
+    spec.volumeName,
+    ...spec.accessModes!,
+    ...volumes.get(spec.volumeName!)!.spec.accessModes!,
+  ];
+
+  it.each([
+    ["ReadWriteOnce", "cloud", "files", "ReadWriteMany"],
+    ["ReadWriteOnce", "files", "files", "ReadWriteMany"],
+    ["ReadWriteOnce", "cloud", "disks", "ReadWriteOnce"],
+    ["ReadWriteMany", "files", "local", "ReadWriteOnce"],
+  ])("of a shareable %s claim from %s to %s is %s", (mode, from, ref, expected) => {
+    const world = withMode(mode, true, from).request({ ...MOVE, ref });
+    expect(stateOf(world.run())).toEqual(["pvc-new", expected, expected]);
+  });
+
+  it("never shares the volume of a single writer", () => {
+    const world = withMode("ReadWriteOnce", false).request({ ...MOVE, ref: "files" });
+    expect(stateOf(world.run())).toEqual(["pvc-new", "ReadWriteOnce", "ReadWriteOnce"]);
+  });
+
+  it("does not share a volume that has got a single writer meanwhile", () => {
+    const world = withMode("ReadWriteOnce", true).request({ ...MOVE, ref: "files" });
+    world.run(40, "Preparing").annotate(x.VOLUME_ANNOTATIONS.shareable, "false").run();
+    expect(stateOf(world)).toEqual(["disk", "ReadWriteOnce", "ReadWriteOnce"]);
+    expect(world.outcome).toContain("writers of the volume changed");
+  });
+
+  it("stays shared while pods on several nodes use the volume", () => {
+    const world = withMode("ReadWriteMany", true);
+    world.pods.set("other", podOn("n1"));
+    expect(world.request(MOVE).run().outcome).toContain("in use on several nodes");
+    expect(stateOf(world)).toEqual(["disk", "ReadWriteMany", "ReadWriteMany"]);
   });
 });
 

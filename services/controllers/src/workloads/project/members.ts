@@ -81,7 +81,7 @@ export class Members {
       const before = await ignoring("NotFound", this.clientFor(object).get(object.metadata.name));
       const attempt = await this.attempt(object, before, async () =>
         dryRun
-          ? planObject(this.client, asApplied(object), before)
+          ? planObject(this.client, asApplied(object, before), before)
           : changeOf(object, before, await this.write(object, before)),
       );
       attempts.push(attempt);
@@ -176,7 +176,8 @@ export class Members {
     const kept = before && (await this.keepReplicas(object, before));
     const precondition = kept && { resourceVersion: kept.metadata.resourceVersion! };
     this.signal.throwIfAborted();
-    let after = await applyObject(this.client, asApplied({ ...object, metadata: { ...metadata, ...precondition } }));
+    const applied = asApplied({ ...object, metadata: { ...metadata, ...precondition } }, before);
+    let after = await applyObject(this.client, applied);
     if (podSpecOf(after) === undefined) return after;
     for (const fieldManager of watchManagersOf(after)) {
       // An apply without fields removes those that the manager owns.

@@ -18,7 +18,7 @@ import { can } from "../../api/access.ts";
 import { request } from "../../api/http.ts";
 import { api } from "../../api/operations.ts";
 import { list, readSecrets } from "../../api/release.ts";
-import { CLASSES, POLICIES } from "../../model/kinds.ts";
+import { CLASSES, NODES, POLICIES } from "../../model/kinds.ts";
 import { type Pasted, convertPasted, loadPasted } from "../../model/pasted-project.ts";
 
 /** Longer than the timeout of an apiserver, whose error is the more precise one. */
@@ -48,11 +48,12 @@ export async function preparePasted(pasted: Pasted, options: PlanOptions): Promi
   const pins = await resolveImages(draft, revisions, options);
   const workloads = members.filter(podSpecOf);
   const policies = await list(POLICIES, name);
+  const hasOneNode = (await can({ verb: "list", kind: NODES })) && (await list(NODES, undefined)).length === 1;
   const checksumKey = checksumKeyOf(revisions) ?? (await WEB_CODEC.sha256(name + KEY_SEED));
   const conversion = convertPasted(project, location.hostname, {
     checksumKey,
     images: new Map([...pins].map(([{ key }, pin]) => [key, imageInfoOf(pin)])),
-    storage: { claims, workloads, policies, kept, switched: kept },
+    storage: { claims, workloads, policies, kept, switched: kept, hasOneNode },
     classes: (await can({ verb: "list", kind: CLASSES })) ? await list(CLASSES, undefined) : undefined,
   });
   options.report("Checking the objects");

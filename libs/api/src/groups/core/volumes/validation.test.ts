@@ -130,6 +130,16 @@ describe("a PersistentVolumeClaim", () => {
     ]);
   });
 
+  it("changes its access modes only together with the volume of a move", () => {
+    const problems = (phase: string, from: string): number => {
+      const status = { data: { progress: { id: "r", phase, volumeName: "w", storageClassName: "c" } } };
+      const before = { ...claim({ volumeName: from, storageClassName: "c" }), status };
+      const after = claim({ volumeName: "w", storageClassName: "c", accessModes: ["ReadWriteMany"] });
+      return updated(PERSISTENTVOLUMECLAIMS, before, after).length;
+    };
+    expect([problems("Switching", "v"), problems("Switching", "w"), problems("Done", "w")]).toEqual([0, 1, 1]);
+  });
+
   it("can set its volume and class once, and cannot change other fields", () => {
     expect(updated(PERSISTENTVOLUMECLAIMS, claim(), claim({ volumeName: "v", storageClassName: "c" }))).toEqual([]);
     const refused = [expect.stringContaining("spec: Forbidden: spec is immutable after creation except")];

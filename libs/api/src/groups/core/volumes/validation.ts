@@ -121,6 +121,8 @@ export function validatePersistentVolumeClaimUpdate(
 ): void {
   const next = { ...spec };
   if (mayRebind(status, next.volumeName, next.storageClassName)) {
+    // The new volume may have other modes. They change only in the write that switches to it.
+    if (next.volumeName !== old.volumeName) next.accessModes = old.accessModes!;
     next.volumeName = old.volumeName!;
     if (old.storageClassName === undefined) delete next.storageClassName;
     else next.storageClassName = old.storageClassName;
