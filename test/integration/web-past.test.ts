@@ -53,7 +53,16 @@ function trafficOf(query: NodeQuery): TrafficHistory {
   const { start, stepMs, steps } = gridOf(query, Date.now());
   const errorsPerSecond = Array.from({ length: steps }, (_, at) => Number(at === Math.floor((FAULT - start) / stepMs)));
   const steady = errorsPerSecond.map(() => 5);
-  const series = [{ name: "web", errorsPerSecond, requestsPerSecond: steady, latencyMs: steady }];
+  const series = [
+    {
+      name: "web",
+      errorsPerSecond,
+      requestsPerSecond: steady,
+      latencyMs: steady,
+      arrivalsPerSecond: steady,
+      p95Ms: steady,
+    },
+  ];
   return { start, stepMs, series, problems: [] };
 }
 

@@ -76,8 +76,8 @@ afterAll(async () => {
 it("counts each request and each error once", async () => {
   for (const node of nodes) for (let n = 0; n < 5; n++) expect(await send(node, "/empty")).toBe(503);
   await eventually("the counters have all requests", async () => {
-    const counts = [await total("requests", "empty"), await total("errors", "empty")];
-    expect(counts).toEqual([5 * nodes.length, 5 * nodes.length]);
+    const counts = await Promise.all(["arrivals", "requests", "errors"].map((metric) => total(metric, "empty")));
+    expect(counts).toEqual(counts.map(() => 5 * nodes.length));
   });
 });
 

@@ -166,6 +166,22 @@ it("adds up the traffic of all nodes, also of those without pods", async () => {
   });
 });
 
+it("merges arrivals and percentiles, also with a node of 0.5.0", async () => {
+  const web = (requests: number, more: object) => ({
+    series: [
+      { namespace: "shop", name: "web", requestsPerSecond: [requests], errorsPerSecond: [0], latencyMs: [1], ...more },
+    ],
+  });
+  const { get, time } = create({
+    a: web(1, { arrivalsPerSecond: [10], p95Ms: [100] }),
+    b: web(3, { arrivalsPerSecond: [30], p95Ms: [500] }),
+    old: web(4, {}),
+  });
+  expect((await get(TRAFFIC_PATH, `namespace=shop&since=${time.now}`)).series).toMatchObject([
+    { requestsPerSecond: [8], arrivalsPerSecond: [44], p95Ms: [400] },
+  ]);
+});
+
 it("uses fine steps for the last hour, and coarse ones for at most a week", () => {
   const now = 1000 * HOUR;
   expect(gridOf({}, now)).toEqual({ start: now - HOUR, stepMs: 15_000, steps: 241 });

@@ -15,7 +15,9 @@ it("lists each project with its worst state, its requests and its first URLs", (
     "",
   ]);
   const web = { namespace: "shop", name: "web", requestsPerSecond: [4, 6, null], errorsPerSecond: [0, 1, null] };
-  expect(formatProjects(reports, () => [], [{ ...web, latencyMs: [] }]).split("\n")).toEqual([
+  expect(
+    formatProjects(reports, () => [], [{ ...web, arrivalsPerSecond: [], latencyMs: [], p95Ms: [] }]).split("\n"),
+  ).toEqual([
     "PROJECT   STATUS    REQUESTS   ERRORS   URL",
     "shop      Down      300/min    10.0%",
     "wiki      Stopped   -          -",

@@ -1,9 +1,10 @@
-import { mkdtempSync, rmSync } from "node:fs";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { deserialize, serialize } from "node:v8";
 import { HOSTNAME_LABEL, type Pod } from "@trireme/api";
 import type { Clock } from "@trireme/base";
-import type { Traffic } from "@trireme/bus";
+import type { Sample, Traffic } from "@trireme/bus";
 import { USED_BYTES } from "@trireme/contracts";
 import { silentLogger } from "@trireme/telemetry";
 import { afterAll, expect, it } from "vitest";
@@ -61,22 +62,52 @@ it("drops the oldest pods of the namespace that has the most", async () => {
   expect([names.length, names.includes("web"), names.includes("job-0")]).toEqual([1000, true, false]);
 });
 
-const TRAFFIC = { windowMs: 30_000, requests: 3, errors: 1, latencyMs: 20 };
+const TRAFFIC = { windowMs: 30_000, requests: 3, errors: 1, latencyMs: 20, p95Ms: 40 };
+const NO_MEANS = { latest: 0, recent: 0, long: 0 };
+const DEMAND = { arrivals: { ...NO_MEANS, long: 70 }, answers: NO_MEANS, open: NO_MEANS };
 
-function addTraffic(recorder: UsageRecorder, seconds: number, traffic?: Record<string, Traffic>): void {
+function addTraffic(
+  recorder: UsageRecorder,
+  seconds: number,
+  traffic?: Record<string, Traffic>,
+  demand: Sample["demand"] = {},
+): void {
   const usage = { cpuMillis: 0, memoryBytes: 0, windowMs: 1, pods: {} };
-  recorder.add({ v: 1, node: "n1", atMs: START + seconds * 1000, ...usage, ...(traffic && { traffic }) });
+  recorder.add({ v: 1, node: "n1", atMs: START + seconds * 1000, ...usage, ...(traffic && { traffic, demand }) });
 }
 
 it("keeps the rates of a Service, with zero for no requests and a gap for unknown ones", async () => {
   const recorder = await open("traffic");
   addTraffic(recorder, 0, { "shop/web": TRAFFIC });
-  addTraffic(recorder, 2, { "shop/web": { ...TRAFFIC, requests: 9, errors: 2, latencyMs: 100 } });
-  addTraffic(recorder, 15, {});
+  addTraffic(recorder, 2, { "shop/web": { ...TRAFFIC, requests: 9, errors: 2, latencyMs: 100, p95Ms: 200 } });
+  addTraffic(recorder, 15, {}, { "shop/web": DEMAND });
   addTraffic(recorder, 30);
-  const values = { requestsPerSecond: [0.2, 0, null], errorsPerSecond: [0.05, 0, null], latencyMs: [80, null, null] };
+  const values = {
+    arrivalsPerSecond: [0, 70, null],
+    p95Ms: [160, null, null],
+    requestsPerSecond: [0.2, 0, null],
+    errorsPerSecond: [0.05, 0, null],
+    latencyMs: [80, null, null],
+  };
   expect(recorder.queryTraffic(query(15_000, 3)).series).toEqual([{ namespace: "shop", name: "web", ...values }]);
   expect(recorder.queryTraffic({ ...query(15_000, 3), namespace: "other" }).series).toEqual([]);
+});
+
+it("continues the series of 0.5.0, which lack the arrivals and the percentile", async () => {
+  const first = await open("upgrade");
+  addTraffic(first, 0, { "shop/web": TRAFFIC });
+  await first.stop();
+  const saved = deserialize(readFileSync(join(dir, "upgrade")));
+  for (const ring of saved.services.get("web").rings) {
+    delete ring.arrivals;
+    delete ring.p95Ms;
+  }
+  writeFileSync(join(dir, "upgrade"), serialize(saved));
+  const recorder = await open("upgrade");
+  addTraffic(recorder, 15, { "shop/web": TRAFFIC }, { "shop/web": DEMAND });
+  expect(recorder.queryTraffic(query(15_000, 2)).series).toMatchObject([
+    { arrivalsPerSecond: [null, 70], requestsPerSecond: [0.1, 0.1], latencyMs: [20, 20], p95Ms: [null, 40] },
+  ]);
 });
 
 it("hides the Services and claims of an earlier namespace with the same name", async () => {

@@ -76,9 +76,10 @@ export function countingRules(service: string | undefined): string[] {
   const zero = `int(0),set-var(${requests}),set-var(${errors}),set-var(${micros})`;
   return [
     ...[
-      `set-var(txn.forwarded) ${NOW},set-var(${usedAt})`,
+      `set-var(txn.forwarded) ${NOW}`,
       `set-var(${arrivals}) ${zero} unless { var(${arrivals}) -m found }`,
       `set-var(${arrivals}) var(${arrivals}),add(1)`,
+      `set-var(${usedAt}) ${NOW}`,
     ].map((rule) => `  http-request ${rule}`),
     // The proxy itself responds with 400 to a visitor who has closed the connection. That skips this rule.
     "  http-response set-var(txn.from_pod) bool(1) if { status 400 }",

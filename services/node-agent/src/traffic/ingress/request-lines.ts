@@ -21,7 +21,7 @@ const LINE = /^(\d{16}) (\S+) (-?\d{1,3}) (\S\S) (-|\d{1,15}) (\d{1,16}) ([-1]) 
 /** Lines of the frontend. Requests have the level `info` by default, which the ring omits. */
 export const LOG_SETTINGS = [
   `  log ring@${RING} format raw daemon notice`,
-  `  log-format "%[${NOW},set-var(${LOGGED_AT})] %b %ST %ts ${TIMES} %[var(txn.uploads)] %HM ${PATH}"`,
+  `  log-format "%[${NOW},set-var(${LOGGED_AT})] %b %ST %ts ${TIMES} %[var(txn.uploads)] %[capture.req.method] ${PATH}"`,
 ];
 
 /** Follow the counting rules of a backend. The proxy's own responses skip `http-response`, so they are logged. */

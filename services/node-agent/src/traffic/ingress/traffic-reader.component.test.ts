@@ -148,7 +148,7 @@ const openRequests = (service: string): Promise<number> =>
 const untilOpen = (service: string, count: number): Promise<void> =>
   expect.poll(() => openRequests(service), { timeout: 20_000 }).toBe(count);
 /** Outlasts the 2 s after which a request is slow. */
-const loseVisitorsPatience = (): Promise<void> => sleepOn(systemClock, 2200);
+const untilSlow = (): Promise<void> => sleepOn(systemClock, 2200);
 
 /** Each sends a request, and returns a function with which its visitor leaves. */
 const VISITORS = {
@@ -169,6 +169,14 @@ const VISITORS = {
   },
 };
 const visit = VISITORS["HTTP/1.1 close"];
+
+/** Opens requests one after the other, since two threads may count simultaneous ones once. */
+async function openAll(service: string, visits: readonly (() => () => void)[]): Promise<(() => void)[]> {
+  const before = await openRequests(service);
+  const leaves: (() => void)[] = [];
+  for (const start of visits) await untilOpen(service, before + leaves.push(start()));
+  return leaves;
+}
 
 it.each([
   ["web", "/200", 200, "web", 1, 0],
@@ -236,15 +244,18 @@ it("reports the demand on a full service that answers nobody, and the visitors w
   await reader.read();
   const leaveFirst = visit("full", "/hang");
   await once(app, "request");
-  const queued = Array.from({ length: 9 }, (_, n) => Object.values(VISITORS)[n % 2]!("full", "/hang"));
-  await untilOpen("full", 10);
+  const visits = [visit, VISITORS["HTTP/2 reset"]].map((send) => () => send("full", "/hang"));
+  const queued = await openAll(
+    "full",
+    Array.from({ length: 9 }, (_, n) => visits[n % 2]!),
+  );
   clock.advance(2000);
   const waiting = await reader.sample();
   expect(waiting.traffic).toEqual({});
   expect(waiting.demand).toMatchObject({
     "n/full": { arrivals: { latest: 5 }, answers: { latest: 0 }, open: { latest: 10 } },
   });
-  await loseVisitorsPatience();
+  await untilSlow();
   for (const leave of queued) leave();
   await untilOpen("full", 1);
   leaveFirst();
@@ -258,16 +269,23 @@ it("reports the demand on a full service that answers nobody, and the visitors w
 
 it("counts an event stream and an upload as open, and their ends as no failures", async () => {
   const counts = await counted("web", async () => {
-    const uploads = ["Content-Length: 9\r\n", "Transfer-Encoding: chunked\r\n"].map((one) =>
-      visit("web", "/hang", one),
-    );
-    const streams = Object.values(VISITORS).map((send) => send("web", "/events"));
-    await untilOpen("web", 5);
-    await loseVisitorsPatience();
-    for (const leave of [...uploads, ...streams]) leave();
+    const bodies = ["Content-Length: 9\r\n", "Transfer-Encoding: chunked\r\n"];
+    const uploads = bodies.map((header) => () => visit("web", "/hang", header));
+    const streams = Object.values(VISITORS).map((send) => () => send("web", "/events"));
+    const visitors = await openAll("web", [...uploads, ...streams]);
+    await untilSlow();
+    for (const leave of visitors) leave();
     await untilOpen("web", 0);
   });
   expect(counts).toMatchObject({ arrivals: 5, requests: 3, errors: 0 });
+});
+
+it("ends the request of a client that closes its sending side, which is no failure", async () => {
+  const counts = await counted("web", async () => {
+    const socket = connectTcp(ports[0]!, LOCAL).end("GET /hang HTTP/1.1\r\nHost: web\r\n\r\n");
+    await once(socket.resume(), "close");
+  });
+  expect(counts).toMatchObject({ requests: 0, errors: 0 });
 });
 
 it("reports the latency of one slow request after many fast ones", async () => {
@@ -348,8 +366,7 @@ it("limits the logged requests of each Service", async () => {
 
 it("counts the open and the abandoned requests of an old worker, also after a restart of the agent", async () => {
   const counts = await counted("web", async () => {
-    const visitors = [visit("web", "/hang"), visit("web", "/events")];
-    await untilOpen("web", 2);
+    const visitors = await openAll("web", [() => visit("web", "/hang"), () => visit("web", "/events")]);
     await haproxy.load(await configure(99), true, systemClock);
     visitors.push(visit("web", "/events"));
     await untilOpen("web", 3);
@@ -357,7 +374,7 @@ it("counts the open and the abandoned requests of an old worker, also after a re
     next.follow(plan.targets);
     await next.read();
     expect(next.totals.get("n/web")).toMatchObject({ arrivals: 0, open: 3 });
-    await loseVisitorsPatience();
+    await untilSlow();
     visitors[0]!();
     await untilOpen("web", 2);
     await reader.read();
