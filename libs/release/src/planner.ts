@@ -265,10 +265,8 @@ export async function planRelease(
       break;
     }
     if (before?.kind === "Namespace") changes.push(changeOf(object, before, before));
-    else
-      changes.push(
-        member ? changeOf(object, member, member) : await planObject(api, asApplied(object, before), before),
-      );
+    else if (member) changes.push(changeOf(object, member, member));
+    else changes.push(await planObject(api, asApplied(object, before), before));
   }
   const denied = await podSecurityProblems(api, version.name, changes, createsNamespace(changes));
   const planned = withTaskPlan(request, changes);
@@ -321,7 +319,11 @@ function withTaskPlan(
 
 /** Dry-runs the objects of a new project together with their namespace. */
 async function planCreation(api: Api, objects: readonly KubeObject[]): Promise<Change[]> {
-  const outcomes = await applyManifest(api, objects.map(asApplied), true);
+  const outcomes = await applyManifest(
+    api,
+    objects.map((one) => asApplied(one)),
+    true,
+  );
   return objects.map((object, i) => {
     const { after = object, warnings = [], error } = outcomes[i]!;
     if (error !== undefined && !hasCode(error, [...REJECTIONS, "NotFound"])) throw error;

@@ -58,7 +58,7 @@ export async function removeProject(
   const { projects } = storeOf(client, name);
   const project = await ignoreNotFound(projects.get(name));
   const members = (await listMembers(client, name))
-    .map(asApplied)
+    .map((one) => asApplied(one))
     .filter((one) => (isConverted(one) || isAmong(one, objects)) && !isExternalVolume(one, objects));
   if (members.length === 0 && project === undefined) return note(`there is no project "${name}"`);
   const origins = claimOrigin(project, objectsOf(members), conversion);
