@@ -17,7 +17,11 @@ export type ResourceName = Pick<Resource, "group" | "version" | "resource" | "na
 export interface ResourceApi<T> {
   get(name: string): Promise<T>;
   /** The items have their `apiVersion` and `kind`. */
-  list(options?: { labelSelector?: string; fieldSelector?: string }): Promise<{ readonly items: readonly T[] }>;
+  list(options?: {
+    labelSelector?: string;
+    fieldSelector?: string;
+    limit?: number;
+  }): Promise<{ readonly items: readonly T[] }>;
   create(object: T): Promise<T>;
   update(object: T): Promise<T>;
   patch(name: string, patch: Patch): Promise<T>;
