@@ -54,7 +54,7 @@ function nodeWith(pods: readonly Pod[], exec: (id: string) => ReturnType<typeof 
   return { after, commands };
 }
 
-it.each([
+it.each<readonly [() => ReturnType<typeof printed>, object]>([
   [() => printed("0"), { jobs: 0 }],
   [() => printed("   400\r\n\n"), { jobs: 400 }],
   [() => printed("9".repeat(30)), { jobs: 1e9 }],

@@ -68,7 +68,7 @@ export class Backlogs {
       const isDue = last === undefined || now - last.atMs >= PAUSE_MS;
       if (isDue && !this.counting.has(workload)) void this.count(nextWorker(own, last));
     }
-    return new Map(this.results.values().map(({ backlog, key }) => [key, backlog]));
+    return new Map([...this.results.values()].map(({ backlog, key }) => [key, backlog]));
   }
 
   private workerOf({ container, pod: { name, namespace, uid } }: SampledContainer): Worker | undefined {
