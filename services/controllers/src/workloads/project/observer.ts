@@ -1,6 +1,7 @@
 import {
   DAEMONSETS,
   DEPLOYMENTS,
+  HORIZONTALPODAUTOSCALERS,
   INGRESSES,
   JOBS,
   type KubeObject,
@@ -71,7 +72,7 @@ import {
 } from "./release.ts";
 import { type Live, type Tracked, dueProbes, trackedServices, withVisits } from "./verify.ts";
 
-const VERIFIED_KINDS = [DEPLOYMENTS, STATEFULSETS, DAEMONSETS, JOBS];
+const VERIFIED_KINDS = [DEPLOYMENTS, STATEFULSETS, DAEMONSETS, JOBS, HORIZONTALPODAUTOSCALERS];
 /** A refusal is quick, and a port that does not serve HTTP must not delay each release. */
 const REFUSAL_MS = 1000;
 
@@ -319,8 +320,8 @@ export class Observer {
   }
 
   private async verify(state: InRelease, tracked: readonly Tracked[]): Promise<Observation> {
-    const workloads = await this.memberCache.list(VERIFIED_KINDS);
-    const live = { ...(await this.members.withPods(workloads)), ...this.claimNodes() };
+    const members = await this.memberCache.list(VERIFIED_KINDS);
+    const live = { ...(await this.members.withPods(members)), ...this.claimNodes() };
     const verifying = { ...state, tracked, live };
     const sites = releaseSites(state.version.objects);
     const visits = await this.members.visit(dueProbes(verifying), sites);

@@ -80,11 +80,13 @@ export async function waitForServices(
 async function observe(client: ApiClient, namespace: string, services: readonly Tracked[]): Promise<Tracked[]> {
   // Workloads are read first, so that their pods are at least as recent as their status.
   const workloads = await Promise.all(services.map(({ manifest }) => tryGet<KubeObject>(client, pathOf(manifest))));
-  const [pods, replicaSets] = await Promise.all([
+  const [pods, replicaSets, autoscalers] = await Promise.all([
     tryGet<{ items: Pod[] }>(client, `/api/v1/namespaces/${namespace}/pods`),
     tryGet<{ items: ReplicaSet[] }>(client, `/apis/apps/v1/namespaces/${namespace}/replicasets`),
+    tryGet<{ items: KubeObject[] }>(client, `/apis/autoscaling/v2/namespaces/${namespace}/horizontalpodautoscalers`),
   ]);
-  const dependents = { pods: pods?.items ?? [], replicaSets: replicaSets?.items ?? [] };
+  const members = (autoscalers?.items ?? []).map((one) => ({ ...one, kind: "HorizontalPodAutoscaler" }));
+  const dependents = { pods: pods?.items ?? [], replicaSets: replicaSets?.items ?? [], members };
   const all = services.map(({ workload }) => workload);
   const observed = services.map(async (earlier, i) => {
     const live = workloads[i];
