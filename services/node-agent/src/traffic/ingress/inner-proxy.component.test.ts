@@ -174,7 +174,7 @@ async function hold(host: string): Promise<string> {
 
 async function requestsOf(service: string): Promise<number> {
   const { requests } = variablesOf(service);
-  return (await haproxy.variables([requests])).get(requests) ?? 0;
+  return (await haproxy.variables([requests])).get(requests)?.[0] ?? 0;
 }
 
 it("spreads the requests of one connection over idle pods, and avoids a busy one", async () => {
@@ -203,7 +203,7 @@ it("counts and logs the requests to an alias under the name of its Service", asy
   await send(HOSTS.alias, { path: "/broken" });
   await expect.poll(() => requestsOf("n/web"), WAIT).toBeGreaterThan(before);
   await expect
-    .poll(async () => parseRequests(await haproxy.requests(), 0), WAIT)
+    .poll(async () => parseRequests(await haproxy.requests(), 0, Infinity), WAIT)
     .toContainEqual(expect.objectContaining({ backend: "n:::web:h1", path: "/broken", hasFailed: true }));
 });
 

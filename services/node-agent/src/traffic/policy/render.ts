@@ -53,13 +53,18 @@ const BASE = [
  */
 function httpChains(): string[] {
   const isAllowed = `meta l4proto tcp ct original ip saddr . ct original ip daddr . ct original proto-dst @${HTTP_CLIENTS}`;
+  const atProxy = `meta l4proto tcp ct reply proto-src ${INGRESS_PORTS.http} ct reply ip saddr @${HTTP_PROXIES}`;
   return [
+    `add chain ${TABLE} http-proxy`,
+    `add rule ${TABLE} http-proxy ${isAllowed} accept`,
+    `add rule ${TABLE} http-proxy tcp flags rst accept`,
+    `add rule ${TABLE} http-proxy goto deny`,
     `add chain ${TABLE} http-prerouting { type filter hook prerouting priority mangle; }`,
     `add rule ${TABLE} http-prerouting ct state new iifname "${BRIDGE}" ${isAllowed} meta mark set meta mark or ${HTTP_MARK}`,
-    `add chain ${TABLE} http-input`,
-    `add rule ${TABLE} http-input ${isAllowed} accept`,
-    `add rule ${TABLE} http-input goto deny`,
-    `insert rule ${TABLE} egress-input tcp dport ${INGRESS_PORTS.http} ip daddr @${HTTP_PROXIES} goto http-input`,
+    // In the input hook, a reset would reach a bridged client with the translated address.
+    ...["http-prerouting", "egress-input", "ingress-output"].map(
+      (chain) => `insert rule ${TABLE} ${chain} ${atProxy} goto http-proxy`,
+    ),
   ];
 }
 
