@@ -128,6 +128,6 @@ function runningFacts(pod: Pod, node: NodeIdentity, ip: string, now: number): Po
     state: "running" as const,
   }));
   const sandboxes = [{ id: uid, attempt: 0, ready: true, ip, createdAt: now }];
-  const probes = Object.fromEntries(containers.map(({ id }) => [id, { started: true, ready: true }]));
+  const probes = Object.fromEntries(containers.map(({ id }) => [id, { started: true, ready: true, listens: true }]));
   return { ...facts, pod, probes, runtime: { ...facts.runtime, sandboxes, containers } };
 }

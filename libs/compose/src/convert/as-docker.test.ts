@@ -170,10 +170,11 @@ describe("the HTTP port", () => {
   });
 
   it.each([
-    ["expose: [1, 2]", /the port of the requests is unknown.*add x-trireme\.port/s],
-    ["expose: [1], deploy: {endpoint_mode: dnsrr}", /requests are not counted.*add x-trireme\.host/s],
-  ])("is needed by an autoscaler: %s", (web, message) => {
-    expect(() => converted(`${web}, x-trireme: {autoscale: {max: 2, concurrent_requests: 1}}`)).toThrow(message);
+    ["expose: [1, 2]", "add x-trireme.port"],
+    ["expose: [1], deploy: {endpoint_mode: dnsrr}", "add x-trireme.host"],
+  ])("is needed by an autoscaler: %s", (web, fix) => {
+    const convert = () => converted(`${web}, x-trireme: {autoscale: {max: 2, concurrent_requests: 1}}`);
+    expect(convert).toThrow(expect.objectContaining({ fix }));
   });
 
   it.each([

@@ -21,10 +21,7 @@ const MANAGED = { "endpoints.kubernetes.io/managed-by": "endpoint-controller" };
 
 function setup() {
   const cluster = new FakeCluster();
-  const controllers = [
-    new EndpointsController(cluster.context),
-    new EndpointSliceController(cluster.context),
-  ];
+  const controllers = [new EndpointsController(cluster.context), new EndpointSliceController(cluster.context)];
   const queues = controllers.map((controller) => {
     const keys = new Set<string>();
     controller.watch((key) => void keys.add(key));

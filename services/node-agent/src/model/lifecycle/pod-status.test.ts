@@ -1,6 +1,8 @@
 import type { Container, Pod, PodStatus } from "@trireme/api";
+import { PORTS_CLOSED, WARM_UP_SECONDS } from "@trireme/contracts";
 import { describe, expect, it } from "vitest";
 import type { ContainerFact, PodFacts, SandboxFact } from "../facts.ts";
+import { LISTEN_TIMEOUT_MS } from "./listening.ts";
 import { podStatus } from "./pod-status.ts";
 
 const NOW = Date.parse("2026-11-22T10:00:00Z");
@@ -32,9 +34,10 @@ function statusOf(
   containers: ContainerFact[],
   change: Partial<Omit<PodFacts, "pod">> & { sandboxes?: SandboxFact[] } = {},
   last?: PodStatus,
+  annotations = {},
 ): PodStatus {
   const pod: Pod = {
-    metadata: { name: "p", namespace: "ns", uid: "u" },
+    metadata: { name: "p", namespace: "ns", uid: "u", annotations },
     spec: { containers: [{ name: "c", image: "img:1" }], ...spec },
   };
   const facts = {
@@ -135,4 +138,19 @@ it("keeps a deleted pod ready until its probe fails, unlike one that a shutdown 
   expect(readyOf(true, { endingSince: NOW })).toBe("True");
   expect(readyOf(false, { endingSince: NOW })).toBe("False");
   expect(readyOf(true, { ended: { phase: "Failed", graceSeconds: 5 } })).toBe("False");
+});
+
+it("a compose service without a probe is ready at once, and reports closed ports for a limited time", () => {
+  const spec = { containers: [{ name: "c", ports: [{ containerPort: 80 }] }] };
+  const compose = { [WARM_UP_SECONDS]: "6" };
+  const starting = statusOf(spec, [fact()], {}, undefined, compose);
+  expect(["Ready", PORTS_CLOSED].map((type) => conditionOf(starting, type)?.status)).toEqual(["True", "True"]);
+  const probes = { "c-0": { started: true, ready: true, listens: true } };
+  const others = [
+    statusOf(spec, [fact()], { probes }, starting, compose),
+    statusOf(spec, [fact({ startedAt: NOW - LISTEN_TIMEOUT_MS })], {}, starting, compose),
+    statusOf({}, [fact()], {}, undefined, compose),
+    statusOf(spec, [fact()]),
+  ];
+  expect(others.flatMap((status) => conditionOf(status, PORTS_CLOSED) ?? [])).toEqual([]);
 });

@@ -11,13 +11,13 @@ it("frequent changes do not postpone an update", async () => {
   const dir = mkdtempSync(join(tmpdir(), "ingress-"));
   onTestFinished(() => rmSync(dir, { recursive: true }));
   const clock = new ManualClock();
-  const listeners: (() => void)[] = [];
+  const listeners: ((change: object) => void)[] = [];
   const informer = { list: vi.fn<() => []>(() => []), onChange: (listener: () => void) => listeners.push(listener) };
   const informers = { ingresses: informer, ingressClasses: informer, services: informer, slices: informer };
   const proxy = new IngressProxy({ dir, clock, informers, settings: informer, log: silentLogger } as never);
   await proxy.start();
   for (let change = 0; change < 10; change++) {
-    for (const listener of listeners) listener();
+    for (const listener of listeners) listener({ object: { metadata: {} } });
     clock.advance(100);
   }
   proxy.stop();

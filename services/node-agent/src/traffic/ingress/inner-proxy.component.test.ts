@@ -207,6 +207,16 @@ it("counts and logs the requests to an alias under the name of its Service", asy
     .toContainEqual(expect.objectContaining({ backend: "n:::web:h1", path: "/broken", hasFailed: true }));
 });
 
+it("counts an open request until its client leaves", async () => {
+  const openRequests = async () => (await haproxy.openRequests()).get("n:::web:h1");
+  const socket = connect(port, HOSTS.web);
+  socket.write("GET /held HTTP/1.1\r\nHost: web\r\n\r\n");
+  await expect.poll(() => held.length, WAIT).toBe(1);
+  await expect.poll(openRequests, WAIT).toBe(1);
+  socket.destroy();
+  await expect.poll(openRequests, WAIT).toBeUndefined();
+});
+
 it("passes a WebSocket", async () => {
   const sent = request({
     host: HOSTS.web,
