@@ -1,5 +1,6 @@
 /** Draws the output of `tri bench` in docs/data. `UPDATE=1 ./tri test tidy` writes the plots. */
 import { type Figure, median } from "../bench/report/figures.ts";
+import { ENOUGH, QUIET_RATE, QUIET_SECONDS, RUSH_RATE, type Round } from "../bench/rush/round.ts";
 import type { Loss } from "../bench/swarm.ts";
 
 const WIDTH = 690;
@@ -177,5 +178,70 @@ export function renderEveryday(text: string): string {
     ),
     ...SYSTEMS.map(({ name }, column) => label(xOf(column), TOP + 4, "start", name)),
     ...rows,
+  ]);
+}
+
+const RUSH = { width: 290, requests: 120, replicas: 60, arrivals: "#333", ready: "#718096" };
+
+/** Returns the elements of one system: its requests above its replicas. `most` has the tops of the two scales. */
+function rushPanel(rounds: readonly Round[], left: number, most: { requests: number; replicas: number }): string[] {
+  const seconds = median(rounds.map(({ secondsToEnough }) => secondsToEnough));
+  const failedPercent = median(rounds.map((one) => one.failedPercent));
+  const { answers, arrivals, failed, ready, system } = rounds.find((one) => one.secondsToEnough === seconds)!;
+  const xOf = (second: number): number => Math.round(left + (RUSH.width * second) / arrivals.length);
+  const chart = (bottom: number, height: number, top: number, step: number) => {
+    const yOf = (value: number): number => Math.round(bottom - (height * value) / top);
+    const steps = (values: readonly number[]): string => values.map((one, i) => `V${yOf(one)}H${xOf(i + 1)}`).join("");
+    return {
+      grid: Array.from({ length: top / step + 1 }, (_, i) => i * step).flatMap((tick) => [
+        `<path d="M${left} ${yOf(tick)}h${RUSH.width}" stroke="#e2e2e2"/>`,
+        label(left - 6, yOf(tick) + 4, "end", String(tick)),
+      ]),
+      area: (values: readonly number[], fill: string, opacity: number): string =>
+        `<path d="M${left} ${bottom}${steps(values)}V${bottom}" fill="${fill}" opacity="${opacity}"/>`,
+      line: (values: readonly number[], stroke: string): string =>
+        `<path d="M${left} ${yOf(values[0]!)}${steps(values)}" fill="none" stroke="${stroke}" stroke-width="1.5"/>`,
+    };
+  };
+  const requests = chart(240, RUSH.requests, most.requests, most.requests / 2);
+  const replicas = chart(330, RUSH.replicas, most.replicas, most.replicas / 3);
+  const rushSeconds = arrivals.length - QUIET_SECONDS;
+  const when = seconds < rushSeconds ? `after ${seconds} s` : `not within ${rushSeconds} s`;
+  const ticks = Array.from({ length: Math.floor(rushSeconds / 15) + 1 }, (_, i) => 15 * i);
+  return [
+    `<text x="${left}" y="74" font-weight="bold">${system}</text>`,
+    label(left, 90, "start", `${ENOUGH} replicas ${when}, ${Number(failedPercent.toFixed(1))} % failed`),
+    label(left, 113, "start", "requests per second"),
+    ...requests.grid,
+    requests.area(failed, COLORS.behind, 0.6),
+    requests.line(arrivals, RUSH.arrivals),
+    requests.line(answers, COLORS.ahead),
+    label(left, 263, "start", "ready replicas"),
+    ...replicas.grid,
+    replicas.area(ready, RUSH.ready, 0.6),
+    ...ticks.map((tick) => label(xOf(QUIET_SECONDS + tick), 347, "middle", `${tick} s`)),
+  ];
+}
+
+/** Returns an SVG image with a panel for each system of `tri bench rush`. It shows the round of the median time. */
+export function renderRush(text: string): string {
+  const rounds = parseLines<Round>(text).filter((line) => "system" in line);
+  const systems = [...Map.groupBy(rounds, ({ system }) => system).values()];
+  const topOf = (values: readonly number[], step: number): number => step * Math.ceil(Math.max(...values) / step);
+  const rates = rounds.flatMap(({ answers, arrivals }) => [...answers, ...arrivals]);
+  const sizes = rounds.flatMap(({ ready }) => ready);
+  const most = { requests: topOf(rates, RUSH_RATE), replicas: topOf(sizes, 12) };
+  const key = (x: number, height: number, fill: string, name: string): string[] => [
+    `<rect x="${x}" y="${39 - height / 2}" width="16" height="${height}" fill="${fill}"/>`,
+    label(x + 21, 43, "start", name),
+  ];
+  const method = `Medians of ${systems[0]!.length} rounds on one Trireme cluster.`;
+  return image(380, [
+    heading(20, `The load steps from ${QUIET_RATE} to ${RUSH_RATE} requests per second, and a replica serves 10`),
+    ...key(40, 2, RUSH.arrivals, "arrivals"),
+    ...key(130, 2, COLORS.ahead, "answers"),
+    ...key(225, 10, `${COLORS.behind}99`, "arrivals that fail: visitors leave after 5 to 15 s"),
+    ...systems.flatMap((own, column) => rushPanel(own, 40 + 345 * column, most)),
+    label(8, 371, "start", `${method} Kubernetes' rules are a hand-written autoscaler on the same metric.`),
   ]);
 }
