@@ -1,5 +1,6 @@
 import type { KubeObject } from "@trireme/api";
 import { ON_SUCCESS, PART_OF_LABEL } from "@trireme/contracts";
+import { previousRevision } from "@trireme/release";
 import { expect, it } from "vitest";
 import {
   ANSWERED,
@@ -44,10 +45,10 @@ it("removes a service before the verdict only if it is in the way", () => {
 });
 
 it.each([
-  ["rejected", 0, false, "Failed failed"],
+  ["rejected", 0, false, "Failed"],
   ["rejected", 0, true, "Return failed"],
   ["unavailable", 59_000, false, ""],
-  ["unavailable", 60_000, false, "Failed failed"],
+  ["unavailable", 60_000, false, "Failed"],
 ] as const)("a dry run that is %s after %i ms; supersedes: %s", (outcome, stepMs, hasSuperseded, expected) => {
   const attempts = [{ ...attempt(web, outcome), message: "no" }];
   expect(result(decidePlan({ pods: [], ...releasing([web], { hasSuperseded }), stepMs, attempts, members: [] }))).toBe(
@@ -69,6 +70,18 @@ it("applies nothing if a site would lose its endpoints", () => {
   const mistyped = { ...SERVICE, spec: { type: "LoadBalancer", selector: { app: "typo" }, ports: [{ port: 80 }] } };
   const { status } = decidePlan({ pods: [], ...releasing([web, mistyped]), attempts: [], members: [web, SERVICE] });
   expect(status).toMatchObject({ phase: "Failed", problems: [{ message: expect.stringContaining("no endpoints") }] });
+});
+
+it("leaves no revision of a rejected plan, so that a rollback leaves the version that runs", () => {
+  const state = releasing([web]);
+  const { metadata, status } = state.project;
+  const entry = (revision: number) => ({ revision, digest: `d${revision}`, secretName: "s", cause: "apply", time: "" });
+  const good = [1, 2].map((revision) => ({ ...entry(revision), outcome: "good" as const }));
+  const revisions = [...good, { ...entry(3), generation: metadata.generation! }];
+  const project = { ...state.project, status: { ...status, revisions } };
+  const attempts = [{ ...attempt(web, "rejected"), message: "no" }];
+  const decision = decidePlan({ pods: [], ...state, project, attempts, members: [] });
+  expect(previousRevision(decision.status!.revisions!)?.revision).toBe(1);
 });
 
 it("holds a service that stops first until each task before it has completed", () => {
@@ -164,7 +177,7 @@ it("starts no renamed database beside the old one, whichever client requests it"
       }),
     ),
   );
-  expect(results).toEqual(["Failed failed", "Clear"]);
+  expect(results).toEqual(["Failed", "Clear"]);
 });
 
 it("rolls back if an object is rejected after its dry run has passed", () => {

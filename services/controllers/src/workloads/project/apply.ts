@@ -31,7 +31,7 @@ import {
 } from "@trireme/release";
 import { checkedSites, lostSites, servesAny } from "./endpoints.ts";
 import { fail } from "./failure.ts";
-import { completedTasksOf, unapplied, withRejection } from "./history.ts";
+import { completedTasksOf, unapplied, withRejection, withoutRequested } from "./history.ts";
 import { notDeleted, removedMembers } from "./prune.ts";
 import {
   type Decision,
@@ -168,7 +168,7 @@ export function decidePlan(planned: Planned): Decision {
       return fail(planned, obstacles);
     return {
       status: finish(planned, "Failed", "nothing was applied", {
-        revisions: unapplied(project),
+        revisions: release.isRollback || project.spec.restore ? unapplied(project) : withoutRequested(project),
         problems: withProblems(project, obstacles),
       }),
     };

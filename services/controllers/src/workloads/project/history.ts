@@ -112,8 +112,8 @@ export function unapplied({ metadata, spec, status }: Project): ProjectRevision[
 }
 
 /**
- * Returns the history after a release that has ended at its backup. Its revision has never run. As the latest one, it
- * would give its number to later backups, and make the running revision the target of a rollback.
+ * Returns the history after a release that has ended at its plan or backup. Its revision has never run. As the latest
+ * one, it would give its number to later backups, and make the running revision the target of a rollback.
  */
 export function withoutRequested({ metadata, status }: Project): ProjectRevision[] {
   return status?.revisions?.filter(({ generation }) => generation !== metadata.generation) ?? [];
