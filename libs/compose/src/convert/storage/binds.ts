@@ -4,6 +4,7 @@ import { checksum, dnsLabel } from "../../names.ts";
 import type { Value } from "../../value.ts";
 import { checksumOfFiles, isConfigurationFile, isState } from "./bind-content.ts";
 import { Bind, bindsOf, boundPath, isNodePath, mountedPaths, targetOf } from "./bind-sources.ts";
+import { isGivenTo } from "./borrowed.ts";
 import { claimFor, describeClaim, nameFor } from "./claims.ts";
 import { type Claim, type Context, type Service, hasHostAccess } from "../context.ts";
 import { isReplicated } from "../dependencies.ts";
@@ -194,8 +195,12 @@ class BindMount {
       context.warnings.add(`${problem}; ${fix}`);
     }
     if (isLocal) this.note("honoured", `the ${subject} itself`);
-    else
-      this.note("adapted", `stays the ${subject} ${folder.path} of the cluster's machine; nothing is copied from here`);
+    else {
+      // After the loss of its machine, the volume has another path than its claim records.
+      const isAtPath = isGivenTo(context, claim.name, folder);
+      const place = isAtPath ? `the ${subject} ${folder.path} of the cluster's machine` : `in the volume ${claim.name}`;
+      this.note("adapted", `stays ${place}; nothing is copied from here`);
+    }
     // Docker fills an empty volume from the image, but never a bind mount.
     const isSeeded = mount.get("type")?.text === "volume" && !mount.isTrue("volume.nocopy");
     return {

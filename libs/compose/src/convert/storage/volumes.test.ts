@@ -370,6 +370,17 @@ describe("a folder that the project has been given", () => {
     expect(applied(reader, { ...here, after }).volumes).toMatchObject([{ folder: { path: folder.path } }]);
   });
 
+  it("is named to another machine only while its volume has that path", () => {
+    const after = applied(writer, { files: ROWS, machine: HERE });
+    const { claim } = after.volumes[0]!;
+    const notesAt = (path: string): string => {
+      const folders = [{ ...folder, volumeName: `shop.${claim}.1`, path }];
+      return JSON.stringify(applied(writer, { files: ROWS, after, folders }).report);
+    };
+    expect(notesAt(folder.path)).toContain("stays the folder /shop/data of the cluster's machine");
+    expect(notesAt("/var/lib/restored")).toContain(`stays in the volume ${claim};`);
+  });
+
   it("is not copied into a tenant's claim", () => {
     const after = applied(writer, { files: ROWS });
     expect(refusal(() => applied(writer, { ...here, after }))).toContain("--switch-volumes web");
