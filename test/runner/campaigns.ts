@@ -30,6 +30,7 @@ export const BEFORE_RELEASE = {
     "compose/images",
     "compose/ports",
     "compose/users",
+    "examples/uploads",
     "failures/fencing",
     "failures/kill-matrix",
     "network/certificates",

@@ -121,6 +121,7 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   "test/e2e/compose/move.test.ts": [...E2E, "dockerd"],
   "test/e2e/failures/images.test.ts": [...E2E, "docker-registry"],
   "test/e2e/examples/blog.test.ts": [...E2E, ...BROWSER],
+  "test/e2e/examples/uploads.test.ts": [...E2E, "rclone"],
   "test/e2e/examples/migrators.test.ts": [...POSTGRES, "rclone", "restic", "rsync"],
   "test/e2e/examples/shop.test.ts": [...E2E, "pebble", "rclone", "restic", "rsync"],
   "test/e2e/network/certificates.test.ts": [...E2E, "knotd", "knsupdate", "pebble"],

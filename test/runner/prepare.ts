@@ -14,6 +14,7 @@ const DOWNLOADS: Readonly<Record<string, () => readonly string[]>> = {
   chaos: () => builderOf(join(ROOT, "deploy/examples/blog")),
   "test/containers/containers": baseImageBuilder,
   "test/e2e/examples/blog": () => builderOf(join(ROOT, "deploy/examples/blog")),
+  "test/e2e/examples/uploads": () => builderOf(join(ROOT, "deploy/examples/blog")),
   "test/e2e/storage/clones": () => builderOf(join(ROOT, "deploy/examples/blog")),
   "test/machines/virtual-machine": () => ["bash", "test/machines/debian-root.sh"],
 };

@@ -78,7 +78,8 @@ const nodeImage = (name: string, tag: string, ports: readonly string[]): ImageRe
   name: `trireme.local/blog-${name}:${tag}`,
   layers: [layout, base, icu, node, program(name)],
   config: {
-    entrypoint: ["/usr/bin/node", "--enable-source-maps", `/app/${name}.cjs`],
+    // The image has no certificate store, which Debian's Node would use for a bucket behind HTTPS.
+    entrypoint: ["/usr/bin/node", "--enable-source-maps", "--use-bundled-ca", `/app/${name}.cjs`],
     env: ["NODE_ENV=production", `VERSION=${tag}`],
     exposedPorts: ports,
     user: APP,

@@ -3,6 +3,7 @@ import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { LIMITS, toNewArticle, toNewComment } from "./backend/article.ts";
+import { folderStore } from "./backend/stores.ts";
 import { readUpload, saveUpload } from "./backend/uploads.ts";
 import { mailPage } from "./mail/page.ts";
 import { RequestError } from "./shared/http.ts";
@@ -59,9 +60,10 @@ it("stores an upload once, and serves it only by its name and never as a page", 
   const folder = mkdtempSync(join(tmpdir(), "uploads-"));
   onTestFinished(() => rmSync(folder, { recursive: true }));
   const body = Buffer.from("<script></script>");
-  const [name] = await Promise.all([saveUpload(folder, body), saveUpload(folder, body)]);
+  const stores = [folderStore(folder)];
+  const [name] = await Promise.all([saveUpload(stores, body), saveUpload(stores, body)]);
   expect(readdirSync(folder)).toEqual([name]);
-  expect(await readUpload(folder, name)).toEqual({ status: 200, body, type: "application/octet-stream" });
+  expect(await readUpload(stores, name)).toEqual({ status: 200, body, type: "application/octet-stream" });
   for (const other of [`../${basename(folder)}/${name}`, "0".repeat(64)])
-    await expect(readUpload(folder, other)).rejects.toMatchObject({ status: 404 });
+    await expect(readUpload(stores, other)).rejects.toMatchObject({ status: 404 });
 });

@@ -2,9 +2,10 @@ import type { IncomingMessage } from "node:http";
 import { openDatabase } from "../shared/database.ts";
 import { type Reply, RequestError, closeServer, readBody, readJson, serve } from "../shared/http.ts";
 import { openQueue } from "../shared/queue.ts";
-import { numberSetting, setting } from "../shared/settings.ts";
+import { numberSetting } from "../shared/settings.ts";
 import { toNewArticle, toNewComment } from "./article.ts";
 import { createArticles } from "./articles.ts";
+import { openStores } from "./stores.ts";
 import { MAX_UPLOAD_BYTES, readUpload, saveUpload } from "./uploads.ts";
 
 /** Starts the REST API. Returns a function that stops it. */
@@ -12,7 +13,7 @@ export async function startBackend(): Promise<() => Promise<void>> {
   const database = openDatabase();
   const queue = openQueue();
   const articles = createArticles(database);
-  const uploads = setting("UPLOADS");
+  const uploads = openStores();
 
   async function post(request: IncomingMessage): Promise<Reply> {
     const { id, mail } = await articles.post(toNewArticle(await readJson(request)));
