@@ -1,5 +1,6 @@
 /**
- * Goal: the page alone leads to the path, the stack trace and the commit of a fault three days ago.
+ * Goal: the page alone leads to the path, the stack trace and the commit of a fault three days ago. It
+ * also shows a rush that is under way.
  * Method: Chromium and an apiserver without nodes. The test serves the records of nodes, since it cannot wait for days.
  * With SCREENSHOTS=FOLDER, it saves a picture of each step.
  */
@@ -15,14 +16,16 @@ import {
   type NodeQuery,
   TRAFFIC_PATH,
   type TrafficHistory,
+  USAGE_PATH,
 } from "@trireme/history";
 import type { Browser, Page } from "playwright-core";
-import { afterAll, afterEach, beforeAll, expect, it } from "vitest";
+import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
 import { buildUi } from "../../deploy/bundles/ui.ts";
 import { gridOf, parseQuery } from "../../services/apiserver/src/http/records/parse-query.ts";
 import { type ServerFixture, sendTo, startServer } from "../../services/apiserver/testing/server-fixture.ts";
 import { launchBrowser } from "../e2e/browser.ts";
 import { NARROW, type Tab, WIDE, logIn, overflows, violations } from "../e2e/web/tab.ts";
+import { BLOG, createBlog, rushRecords } from "./web-rush.ts";
 
 const HOUR = 3_600_000;
 /** In the middle of a chart of seven days. */
@@ -127,7 +130,7 @@ async function checkLayout(step: string): Promise<void> {
   for (const size of [NARROW, WIDE]) {
     await page.setViewportSize(size);
     await expect.poll(() => overflows(page), { timeout: 10_000 }).toEqual([]);
-    if (folder) await page.screenshot({ path: join(folder, `${step}-${size.width}.png`) });
+    if (folder) await page.screenshot({ path: join(folder, `${step}-${size.width}.png`), fullPage: true });
   }
   expect(await violations(page)).toEqual([]);
 }
@@ -137,9 +140,9 @@ const press = (name: string): Promise<void> => page.getByRole("button", { name }
 it("leads from a spike to the path, the stack trace and the commit", async () => {
   await tab.open(`${PROJECT}/usage`);
   await page.getByRole("radio", { name: "7d" }).click();
-  await page.getByText("aaaaaaa").waitFor();
+  await page.getByRole("list", { name: "Releases of this time" }).getByText("aaaaaaa").waitFor();
   await checkLayout("charts");
-  await page.getByRole("img", { name: "Errors" }).locator(".u-over").click();
+  await page.getByRole("img", { name: "Failures" }).locator(".u-over").click();
   await page.getByText("POST /checkout").click();
   const dialog = page.getByRole("dialog");
   await dialog.getByText("cart.js:42").waitFor();
@@ -178,4 +181,79 @@ it("shows the alerts of a range, and keeps the range on the next tab", async () 
   await page.getByText("Nothing has happened in this period.").waitFor();
   await page.getByRole("link", { name: "Logs", exact: true }).click();
   await page.getByText("INFO served n=2002").waitFor();
+});
+
+describe("a rush", () => {
+  const project = `/projects/${BLOG}/${BLOG}`;
+  let hasOldNodes = false;
+  const cellsOf = (service: string): Promise<string[]> =>
+    page.getByRole("table", { name: "Services" }).getByRole("row", { name: service }).getByRole("cell").allInnerTexts();
+  const legendOf = (chart: string): Promise<string[]> =>
+    page.getByRole("img", { name: chart }).locator(".u-series:not(:first-child)").allTextContents();
+  const poll = (read: () => Promise<string[]>) => expect.poll(read, { timeout: 20_000 });
+
+  beforeAll(async () => {
+    await createBlog(write);
+    // The page ignores HealthReports while the controllers have no leader.
+    await page.route("**/componentstatuses/controller-manager", (route) => route.fulfill({ json: {} }));
+    await page.route(
+      ({ pathname, searchParams }) =>
+        [TRAFFIC_PATH, USAGE_PATH].includes(pathname) && searchParams.get("namespace") === BLOG,
+      (route) => route.fulfill({ json: rushRecords(new URL(route.request().url()), hasOldNodes) }),
+    );
+  });
+
+  it("leads the summary, in a row and in a chart", async () => {
+    await tab.open(project);
+    const replicas = "4 of 2 to 4 replicas\n18 of 7 requests/s each\nNeeds more than its maximum";
+    await poll(() => cellsOf("backend")).toEqual([
+      "backend",
+      "Down",
+      "70/s",
+      "43%",
+      "9.5 s",
+      replicas,
+      expect.anything(),
+    ]);
+    await poll(() => legendOf("Traffic and replicas of backend")).toEqual(["Arrivals70/s", "Answers40/s", "Replicas4"]);
+    await page.getByRole("button", { name: "Revision 2" }).focus();
+    await page.keyboard.press("Shift+Tab");
+    await page.keyboard.press("Tab");
+    await page.locator(".tooltip").getByText("Cache the feed").waitFor();
+    await checkLayout("rush");
+    await page.emulateMedia({ colorScheme: "dark" });
+    await page.getByLabel("Chart of").selectOption("frontend");
+    await poll(() => legendOf("Traffic and replicas of frontend")).toEqual(["Arrivals3/s", "Answers3/s", "Replicas1"]);
+    await checkLayout("rush-dark");
+    await page.emulateMedia({ colorScheme: "light" });
+  });
+
+  it("is not contradicted by ready replicas on the overview", async () => {
+    await tab.open("/");
+    const row = page.getByRole("row", { name: BLOG });
+    await row.getByText("Affects backend").waitFor();
+    expect(await row.locator(".shape.ok").count()).toBe(0);
+    expect(await page.locator(".health").innerText()).not.toContain("replicas");
+    await checkLayout("rush-overview");
+  });
+
+  it("has a line for each service that ran, and none for a pod", async () => {
+    await tab.open(`${project}/usage`);
+    await poll(() => legendOf("Memory")).toEqual(["backend256 MiB", "frontend64 MiB", "db64 MiB"]);
+    await checkLayout("rush-usage");
+    await page.getByLabel("Service").selectOption("backend");
+    await poll(() => legendOf("Memory")).toEqual(["highest replica64 MiB", "mean of replicas64 MiB"]);
+  });
+
+  it("has its scaling on the timeline", async () => {
+    await tab.open(`${project}/timeline`);
+    await page.getByText("The autoscaler scaled backend").waitFor();
+    await checkLayout("rush-timeline");
+  });
+
+  it("shows the finished requests of nodes that count no arrivals", async () => {
+    hasOldNodes = true;
+    await tab.open(project);
+    await poll(async () => (await cellsOf("backend")).slice(2, 5)).toEqual(["70/s", "43%", "–"]);
+  });
 });

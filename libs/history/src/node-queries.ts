@@ -19,6 +19,9 @@ export const LOG_TIMEOUTS = { searchMs: 15_000, nodeMs: 25_000, clientMs: 60_000
 /** Maximum number of pods in a page of logs. */
 export const MAX_LISTED_PODS = 1000;
 
+/** Maximum number of series in a response. It has those that were measured last. */
+export const MAX_SERIES = 100;
+
 /** The resolutions of usage, finest first. Each covers a little more than an hour, a day or a week. */
 export const USAGE_RESOLUTIONS = [
   { stepMs: 15_000, steps: 256 },

@@ -185,7 +185,7 @@ it("restores a deleted Deployment, and scales it", async () => {
   await activate(button("Scale pages"));
   await tabTo(page.getByLabel("Replicas"));
   await page.keyboard.type("3\n");
-  await shows("3/3");
+  await page.getByRole("cell", { name: "3 replicas", exact: true }).waitFor();
 });
 
 it("deploys a pasted compose file after it has shown the plan", async () => {

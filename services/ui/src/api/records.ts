@@ -1,5 +1,5 @@
 /** Reads of endpoints that have no watch. They are repeated while a page shows them and its tab is visible. */
-import { keepPreviousData, useQuery } from "@tanstack/react-query";
+import { keepPreviousData, queryOptions, useQueries, useQuery } from "@tanstack/react-query";
 import type { ComponentStatus, KubeObject } from "@trireme/api";
 import type { Diagnosis } from "@trireme/diagnosis";
 import { CLUSTER_PATH, type ClusterStatus, WHY_PATH } from "@trireme/contracts";
@@ -92,16 +92,49 @@ async function readSeries<T extends SeriesHistory<never>>(
   return hasFiner ? read<T>(path, { ...query, range: { since, until: Date.now() } }, signal) : history;
 }
 
-/** Reads the history of usage, traffic or volumes, which need the same permission. */
-export function useSeries<T extends SeriesHistory<never>>(path: string, query: Ranged<UsageQuery>, isWanted = true) {
-  const kind = metricsOf(query.node === undefined ? PODS : NODES);
-  return useQuery({
+/** Nodes take a sample every two seconds. In a younger step some have none yet, so a sum over nodes would dip. */
+const YOUNG_STEP_MS = 4000;
+
+function withoutYoungStep<T extends SeriesHistory<never>>(history: T, now: number): T {
+  const settled = (values: unknown[]): unknown[] => {
+    const ageMs = now - history.start - (values.length - 1) * history.stepMs;
+    return ageMs < YOUNG_STEP_MS ? values.slice(0, -1) : values;
+  };
+  const series = history.series.map((one) =>
+    Object.fromEntries(Object.entries(one).map(([key, value]) => [key, Array.isArray(value) ? settled(value) : value])),
+  );
+  return { ...history, series };
+}
+
+/** The histories of usage, traffic and volumes need the same permission. */
+function useCanReadSeries(query: Ranged<UsageQuery> | undefined): boolean {
+  const kind = metricsOf(query?.node === undefined ? PODS : NODES);
+  return useCan({ verb: "list", kind, namespace: query?.namespace }) === true;
+}
+
+function seriesQuery<T extends SeriesHistory<never>>(path: string, query: Ranged<UsageQuery>, enabled: boolean) {
+  return queryOptions({
     queryKey: [path, query],
-    queryFn: ({ signal }) => readSeries<T>(path, query, signal),
-    enabled: useCan({ verb: "list", kind, namespace: query.namespace }) === true && isWanted,
-    refetchInterval: 10_000,
+    queryFn: async ({ signal }) => {
+      const now = Date.now();
+      return withoutYoungStep(await readSeries<T>(path, query, signal), now);
+    },
+    enabled,
+    // The shortest period is the one with which a person follows a rush.
+    refetchInterval: query.range === "15m" ? 5000 : 10_000,
     placeholderData: keepPreviousData,
   });
+}
+
+/** Reads the history of usage, traffic or volumes. */
+export function useSeries<T extends SeriesHistory<never>>(path: string, query: Ranged<UsageQuery>, isWanted = true) {
+  return useQuery(seriesQuery<T>(path, query, useCanReadSeries(query) && isWanted));
+}
+
+/** Like {@link useSeries}, for several queries of one namespace. */
+export function useSeriesOfEach<T extends SeriesHistory<never>>(path: string, all: readonly Ranged<UsageQuery>[]) {
+  const isAllowed = useCanReadSeries(all[0]);
+  return useQueries({ queries: all.map((query) => seriesQuery<T>(path, query, isAllowed)) });
 }
 
 type Usage = Record<string, string>;

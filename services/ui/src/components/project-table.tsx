@@ -1,17 +1,14 @@
 import { Link } from "@tanstack/react-router";
 import { useTraffic } from "../api/lists.ts";
-import type { ProjectView } from "../model/projects.ts";
+import { type ProjectView, describeState } from "../model/projects.ts";
 import { counted } from "../model/format.ts";
 import { projectLink } from "../model/links.ts";
 import { urgencyOf } from "../model/status.ts";
 import { publishedUrls, trafficTo } from "../model/traffic.ts";
 import { Icon } from "./icon.tsx";
 import { Command, Empty } from "./page.tsx";
-import { PodCount, StatusLabel } from "./status.tsx";
+import { StatusLabel } from "./status.tsx";
 import { type Column, Table } from "./table.tsx";
-
-const total = ({ workloads }: ProjectView, key: "ready" | "wanted"): number =>
-  workloads.reduce((sum, one) => sum + one[key], 0);
 
 const COLUMNS: readonly Column<ProjectView>[] = [
   {
@@ -33,17 +30,10 @@ const COLUMNS: readonly Column<ProjectView>[] = [
     cell: ({ status }) => <StatusLabel status={status} />,
   },
   {
-    name: "Replicas",
-    width: "10.5rem",
+    name: "Details",
+    width: "13rem",
     className: "optional",
-    sortBy: (one) => total(one, "wanted"),
-    cell: (one) => (
-      <PodCount
-        pods={one.workloads.flatMap(({ pods }) => pods)}
-        ready={total(one, "ready")}
-        wanted={total(one, "wanted")}
-      />
-    ),
+    cell: (one) => <span className="muted">{describeState([one])}</span>,
   },
   { name: "Address", className: "optional", cell: (one) => <Urls of={one} limit={1} /> },
 ];

@@ -89,19 +89,28 @@ export function RangeReleases({ releases, range }: { releases: readonly ProjectR
   if (shown.length === 0) return undefined;
   return (
     <ol className="range-releases" aria-label="Releases of this time">
-      {shown.map(({ commit, commitSubject = "", failedRequests, outcome, revision, rollback, time }, index) => (
+      {shown.map((release, index) => (
         <li key={index}>
-          <strong>
-            {rollback ? "Rollback to revision" : "Revision"} {revision}
-          </strong>{" "}
-          {commit && <code title={printable(commit)}>{printable(commit.slice(0, 7))}</code>} {printable(commitSubject)}{" "}
-          <span className="muted">
-            released {formatMoment(Date.parse(time))}
-            {failedRequests && ", failed requests"}
-            {outcome !== undefined && outcome !== "good" && `, ${outcome}`}
-          </span>
+          <Release of={release} />
         </li>
       ))}
     </ol>
+  );
+}
+
+export function Release({ of }: { of: ProjectRevision }) {
+  const { commit, commitSubject = "", failedRequests, outcome, revision, rollback, time } = of;
+  return (
+    <>
+      <strong>
+        {rollback ? "Rollback to revision" : "Revision"} {revision}
+      </strong>{" "}
+      {commit && <code title={printable(commit)}>{printable(commit.slice(0, 7))}</code>} {printable(commitSubject)}{" "}
+      <span className="muted">
+        released {formatMoment(Date.parse(time))}
+        {failedRequests && ", failed requests"}
+        {outcome !== undefined && outcome !== "good" && `, ${outcome}`}
+      </span>
+    </>
   );
 }

@@ -1,14 +1,19 @@
 import { useWindowVirtualizer } from "@tanstack/react-virtual";
 import { type ReactNode, useMemo, useState } from "react";
 
+type Layout = "optional" | "wrapped" | "figure" | "prose";
+
 export interface Column<T> {
   readonly name: string;
   readonly cell: (row: T) => ReactNode;
   /** A CSS width. Columns without one share the rest. */
   readonly width?: string;
   readonly sortBy?: (row: T) => string | number;
-  /** `optional` columns are left out on narrow screens, and a `wrapped` one gets a line of its own. */
-  readonly className?: "number" | "optional" | "wrapped" | "number optional" | "number wrapped" | undefined;
+  /**
+   * On narrow screens, `optional` columns are left out, a `wrapped` one gets a line of its own, and those of `figure`
+   * share a line. `prose` also gets its own, and may take several lines on any screen.
+   */
+  readonly className?: Layout | "number" | `number ${Layout}` | undefined;
 }
 
 interface TableProps<T> {
@@ -79,7 +84,11 @@ export function Table<T>({ label, columns, rows, keyOf }: TableProps<T>) {
         {sorted.slice(first, end).map((row, i) => (
           <tr key={keyOf(row)} aria-rowindex={first + i + 2}>
             {columns.map(({ name, cell, className }) => (
-              <td key={name} className={className} data-label={className === "wrapped" ? name : undefined}>
+              <td
+                key={name}
+                className={className}
+                data-label={className === "wrapped" || className === "number figure" ? name : undefined}
+              >
                 {cell(row)}
               </td>
             ))}

@@ -16,6 +16,7 @@ import { type ReactNode, useState } from "react";
 import { useList } from "../api/lists.ts";
 import { useHistory, usePostMortems } from "../api/records.ts";
 import { useNow } from "../api/store.ts";
+import { isScaling, notableOf } from "../model/events.ts";
 import { formatMoment, formatUser, printable } from "../model/format.ts";
 import { PODS, PROJECTS, REPORTS } from "../model/kinds.ts";
 import { objectLink } from "../model/links.ts";
@@ -61,11 +62,10 @@ export function Timeline({ query, pods, includes = () => true, releases = [], ch
   const ends = usePostMortems(pods && { ...pods, range }).data;
   const projects = useList(PROJECTS).items;
   const entries = [changes, events].flatMap(({ data }) => data?.entries ?? []).filter(includes);
+  const allEvents = entries.filter((entry) => entry.type === "event").filter((event) => !isAlert(event));
   const all: Item[] = [
     ...groupByCommand(entries).map((entry) => ({ ...entry.changes[0]!, id: entry.id, entry })),
-    ...entries
-      .filter((entry) => entry.type === "event")
-      .filter((event) => !isAlert(event) && (routine || isNotable(event))),
+    ...(routine ? allEvents : notableOf(allEvents)),
     ...(alerts.data?.entries ?? []).filter((entry) => entry.type === "event").filter(isAlert),
     ...(ends?.items ?? []).map((end) => ({
       ...end,
@@ -118,9 +118,10 @@ export function Timeline({ query, pods, includes = () => true, releases = [], ch
 /** Whether an item is the start or the end of an alert. */
 const isAlert = (item: Item): boolean => item.type === "event" && item.object.kind === REPORTS.kind;
 
-/** The row of a release already shows its rollback. */
-const isNotable = ({ severity, object, reason }: EventEntry): boolean =>
-  severity === "Warning" && !(object.kind === PROJECTS.kind && reason === "RolledBack");
+function laneOf(item: Item): keyof typeof LANES {
+  if (item.type !== "event") return item.type;
+  return isAlert(item) ? "alert" : isScaling(item) ? "scaling" : "event";
+}
 
 function textOf(item: Item, projects: readonly Project[]): string {
   if (item.type === "end") return `${item.namespace} ${item.pod} ${describeEnd(item)} ${item.lastLines.join(" ")}`;
@@ -132,7 +133,7 @@ function textOf(item: Item, projects: readonly Project[]): string {
 
 /** Repeated failures and events share one line. */
 function groupOf(item: Item): string {
-  if (item.type === "change" || isAlert(item)) return item.id;
+  if (item.type === "change" || ["alert", "scaling"].includes(laneOf(item))) return item.id;
   return item.type === "end"
     ? `${item.namespace}/${item.pod}/${describeEnd(item)}`
     : `${item.object.uid}/${item.reason}/${item.message}`;
@@ -141,7 +142,7 @@ function groupOf(item: Item): string {
 function toneOf(item: Item): Tone {
   if (item.type !== "event") return item.type === "end" ? "failed" : "ok";
   if (item.severity === "Warning") return "warning";
-  return isAlert(item) ? "ok" : "idle";
+  return isAlert(item) ? "ok" : isScaling(item) ? "busy" : "idle";
 }
 
 function Line({ item, times }: { item: Item; times: number }) {
@@ -171,6 +172,13 @@ function Line({ item, times }: { item: Item; times: number }) {
             {item.object.namespace} · {formatMoment(item.time)}
           </span>
         </div>
+      ) : isScaling(item) ? (
+        <div className="entry-text">
+          <span>
+            The autoscaler scaled <strong>{item.object.name}</strong>
+          </span>
+          <span className="muted">{printable(item.message)}</span>
+        </div>
       ) : (
         <div className="entry-text">
           <span>
@@ -184,7 +192,7 @@ function Line({ item, times }: { item: Item; times: number }) {
   );
 }
 
-const LANES = { change: "Changes", alert: "Alerts", end: "Failures", event: "Events" } as const;
+const LANES = { change: "Changes", scaling: "Scaling", alert: "Alerts", end: "Failures", event: "Events" } as const;
 /** The positions on a lane. Each shows its most recent item. */
 const SLOTS = 160;
 
@@ -212,7 +220,7 @@ function Axis({ items, range }: { items: readonly Item[]; range: Range }) {
           <div>
             {[
               ...Map.groupBy(
-                items.filter((item) => (isAlert(item) ? "alert" : item.type) === type),
+                items.filter((item) => laneOf(item) === type),
                 slotOf,
               ),
             ].map(([slot, [item]]) => (

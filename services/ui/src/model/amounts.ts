@@ -8,8 +8,8 @@ export interface Amounts {
 }
 
 export const MEASURES = [
-  { key: "cpu", name: "CPU", format: formatCpu },
-  { key: "memory", name: "Memory", format: formatBytes },
+  { key: "cpu", field: "cpuMillicores", name: "CPU", format: formatCpu },
+  { key: "memory", field: "memoryBytes", name: "Memory", format: formatBytes },
 ] as const;
 
 export function amountsOf(quantities: Readonly<Record<string, string>> | undefined): Amounts {

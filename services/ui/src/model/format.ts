@@ -21,6 +21,14 @@ export function formatCpu(millicores: number): string {
   return counted(Number((millicores / 1000).toFixed(millicores < 1000 ? 3 : 1)), "core");
 }
 
+const short = (value: number, digits: number): string =>
+  value.toLocaleString("en", { maximumSignificantDigits: digits });
+
+export const formatRate = (perSecond: number): string => `${short(perSecond, perSecond < 100 ? 2 : 3)}/s`;
+export const formatMs = (ms: number): string => (ms < 1000 ? `${short(ms, 3)} ms` : `${short(ms / 1000, 2)} s`);
+/** A small share is not rounded to zero. */
+export const formatShare = (share: number): string => `${short(100 * share, share < 0.01 ? 1 : 2)}%`;
+
 /** The clock of the browser may be behind that of the servers, so a time in the future has the age 0. */
 export function formatAge(time: number, now: number): string {
   return humanDuration(Math.max(0, now - time));

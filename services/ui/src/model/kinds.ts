@@ -30,6 +30,11 @@ export const REPLICASETS = define<api.ReplicaSet>("apps/v1", "ReplicaSet", "repl
 export const REVISIONS = define("apps/v1", "ControllerRevision", "controllerrevisions");
 export const JOBS = define<api.Job>("batch/v1", "Job", "jobs");
 export const CRONJOBS = define<api.CronJob>("batch/v1", "CronJob", "cronjobs");
+export const AUTOSCALERS = define<api.HorizontalPodAutoscaler>(
+  "autoscaling/v2",
+  "HorizontalPodAutoscaler",
+  "horizontalpodautoscalers",
+);
 export const INGRESSES = define<api.Ingress>("networking.k8s.io/v1", "Ingress", "ingresses");
 export const CLASSES = define<api.StorageClass>("storage.k8s.io/v1", "StorageClass", "storageclasses", false);
 export const POLICIES = define<api.NetworkPolicy>("networking.k8s.io/v1", "NetworkPolicy", "networkpolicies");

@@ -1,10 +1,10 @@
 import type { ProjectRevision } from "@trireme/api";
-import type { LogLine } from "@trireme/history";
+import type { EventEntry, LogLine } from "@trireme/history";
 import { expect, it } from "vitest";
+import { notableOf } from "./events.ts";
 import { readContext } from "./log-tail.ts";
 import { readable } from "./log-text.ts";
-import { PERIODS, flagsOf, parseRange, releasesIn, searchOf, spikeNear } from "./range.ts";
-import { linesOf } from "./series.ts";
+import { PERIODS, flagsOf, parseRange, releasesIn, searchOf, spikeNear, ticksOf } from "./range.ts";
 
 const NOW = Date.parse("2026-01-10T12:00:00Z");
 const HOUR = PERIODS["1h"];
@@ -25,10 +25,39 @@ it("selects the highest step near a click, or the nearest of equal steps", () =>
   expect(spikeNear(times, [[0, 0, 0, 0, 0]], 1.9 * HOUR, HOUR).until).toBe(3 * HOUR);
 });
 
-it("keeps the spike of an early pod among many", () => {
-  const present = ["c", "d", "e", "f", "g"].map((name) => ({ name, values: [null, null, 1] }));
-  const all = [{ name: "a", values: [9, null, null] }, { name: "b", values: [1, 2, null] }, ...present];
-  expect(linesOf(all)).toEqual([...present, { name: "highest of 2 others", values: [9, 2, null] }]);
+it("gives releases that are close together one tick, and one in the last step the end of the axis", () => {
+  const all = [0.5, 1, 1.1, 2, 3.5, 4].map((hours, at) => ({
+    revision: at,
+    time: new Date(hours * HOUR).toISOString(),
+  }));
+  const ticks = ticksOf(all as ProjectRevision[], [HOUR, 2 * HOUR, 3 * HOUR], 200, 24);
+  expect(ticks.map(({ left, releases }) => [left, releases.map(({ revision }) => revision)])).toEqual([
+    [0, [1, 2]],
+    [100, [3]],
+    [200, [4]],
+  ]);
+});
+
+it("shows scaling and failures on a timeline, but no probes of a container that starts", () => {
+  const event = (seconds: number, reason: string, message = "") => ({
+    time: 1000 * seconds,
+    severity: reason === "Unhealthy" ? "Warning" : "Normal",
+    reason,
+    message,
+    object: { uid: "pod" },
+  });
+  const routine = [
+    event(0, "Started"),
+    event(1, "Unhealthy", "Readiness probe failed: refused"),
+    event(90, "Unhealthy", "Startup probe failed: refused"),
+  ];
+  const notable = [
+    event(0, "SuccessfulRescale"),
+    event(2, "Unhealthy", "Liveness probe failed: refused"),
+    event(90, "Unhealthy", "Readiness probe failed: refused"),
+    { ...event(1, "Unhealthy", "Readiness probe failed: refused"), object: { uid: "other" } },
+  ];
+  expect(notableOf([...routine, ...notable] as EventEntry[])).toEqual(notable);
 });
 
 it("lists the releases of a range, and the last release before it", () => {

@@ -24,6 +24,7 @@ import {
 } from "@trireme/contracts";
 import { HELM_RELEASE, applicationsOf } from "@trireme/health";
 import { qualifiedResource } from "@trireme/history";
+import { counted, listed } from "./format.ts";
 import { CRONJOBS, DAEMONSETS, DEPLOYMENTS, JOBS, type Kind, PODS, STATEFULSETS } from "./kinds.ts";
 import { type Status, healthStatus, isProblem, podStatus } from "./status.ts";
 
@@ -118,6 +119,21 @@ function toWorkload(object: KubeObject, pods: readonly PodView[], health: Applic
 export function hasFailingPods({ status, pods, ready, wanted }: Workload): boolean {
   const hasCrashed = ({ pod }: PodView) => pod.status?.containerStatuses?.some(({ restartCount }) => restartCount > 1);
   return isProblem(status) && (ready < wanted || pods.some((one) => isProblem(one.status) || hasCrashed(one)));
+}
+
+/**
+ * Returns the number of ready replicas. If a project has a problem, it names the affected workloads instead: all
+ * replicas of a site that is down may be ready.
+ */
+export function describeState(projects: readonly ProjectView[]): string {
+  const workloads = projects.flatMap((one) => one.workloads);
+  if (projects.some(({ status }) => isProblem(status))) {
+    const affected = workloads.filter(({ status }) => isProblem(status)).map(({ object }) => object.metadata.name);
+    return affected.length > 0 ? `Affects ${listed(affected)}` : "";
+  }
+  const count = (key: "ready" | "wanted"): number => workloads.reduce((sum, one) => sum + one[key], 0);
+  if (count("wanted") === 0) return "";
+  return `${count("ready").toLocaleString("en")} of ${counted(count("wanted"), "replica")} ready`;
 }
 
 function templateOf(object: KubeObject): PodTemplateSpec {

@@ -69,3 +69,26 @@ export function releasesIn(all: readonly ProjectRevision[], range: Range, now: n
   );
   return begun.slice(Math.max(0, previous));
 }
+
+/** Returns the time in which releases ran, with a minute on each side. */
+export function around(releases: readonly ProjectRevision[]): Bounds {
+  const { time, durationSeconds = 0 } = releases.at(-1)!;
+  return { since: Date.parse(releases[0]!.time) - 60_000, until: Date.parse(time) + 1000 * durationSeconds + 60_000 };
+}
+
+/** Places releases on an axis of `widthPx`. A release within `gapPx` of a tick shares that tick. */
+export function ticksOf(all: readonly ProjectRevision[], times: readonly number[], widthPx: number, gapPx: number) {
+  const [first = 0, second = 0] = times;
+  const last = times.at(-1) ?? 0;
+  const ticks: { left: number; releases: ProjectRevision[] }[] = [];
+  for (const release of all) {
+    const time = Date.parse(release.time);
+    // The last time is the start of a step.
+    if (time < first || time >= last + (second - first)) continue;
+    const left = widthPx * Math.min(1, (time - first) / (last - first));
+    const previous = ticks.at(-1);
+    if (previous !== undefined && left - previous.left < gapPx) previous.releases.push(release);
+    else ticks.push({ left, releases: [release] });
+  }
+  return ticks;
+}

@@ -12,7 +12,7 @@ import { ChangeLine } from "../components/change.tsx";
 import { Card, Command, Empty, Loading, Notice, Page, Problems } from "../components/page.tsx";
 import { Shape } from "../components/status.tsx";
 import { allocatableOf, amountsOfPod, sum } from "../model/amounts.ts";
-import type { ProjectView } from "../model/projects.ts";
+import { type ProjectView, describeState } from "../model/projects.ts";
 import { counted, printable } from "../model/format.ts";
 import { quorumOf } from "../model/elections.ts";
 import { CONFIGMAPS, NODES, VOLUMES } from "../model/kinds.ts";
@@ -36,12 +36,9 @@ export function OverviewPage() {
   const incidents = useIncidents(projects);
   // The cards then have the news, and the verdict is only their heading.
   const isBrief = incidents.length > 0 && verdict.problems.length > 0 && quorum?.tone !== "failed";
-  const count = (key: "ready" | "wanted"): number =>
-    projects.flatMap(({ workloads }) => workloads).reduce((total, workload) => total + workload[key], 0);
+  const replicas = describeState(projects);
   const facts = [
-    !isLoading &&
-      count("wanted") > 0 &&
-      `${count("ready").toLocaleString("en")} of ${counted(count("wanted"), "replica")} ready.`,
+    replicas && `${replicas}.`,
     nodes.length > 0 && `${nodes.filter(isNodeReady).length} of ${counted(nodes.length, "node")} ready.`,
     quorum?.label,
   ];

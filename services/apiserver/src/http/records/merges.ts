@@ -7,6 +7,7 @@ import {
   type LogPage,
   MAX_LISTED_PODS,
   MAX_RECORD_BYTES,
+  MAX_SERIES,
   NewestLines,
   type NodeQuery,
   type PostMortem,
@@ -18,8 +19,6 @@ import {
   type VolumeHistory,
   sizeOfRecord,
 } from "@trireme/history";
-
-export const MAX_SERIES = 100;
 
 const LINE_TIME = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{9}Z$/;
 

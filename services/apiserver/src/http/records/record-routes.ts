@@ -3,6 +3,7 @@ import { INGRESSES, NAMESPACES, NODES, type Node, PODS, type Pod } from "@trirem
 import {
   LOGS_PATH,
   LOG_TIMEOUTS,
+  MAX_SERIES,
   type NodeQuery,
   POST_MORTEMS_PATH,
   TRAFFIC_PATH,
@@ -21,7 +22,6 @@ import { type Route, get } from "../routes.ts";
 import { FanOut } from "./fan-out.ts";
 import {
   type IsBound,
-  MAX_SERIES,
   type Merge,
   mergeLogs,
   mergePostMortems,

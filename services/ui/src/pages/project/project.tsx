@@ -1,4 +1,4 @@
-import { Link, useNavigate, useSearch } from "@tanstack/react-router";
+import { Link, useSearch } from "@tanstack/react-router";
 import { type Project, isConditionTrue } from "@trireme/api";
 import { applicationNameOf } from "@trireme/health";
 import type { HistoryEntry } from "@trireme/history";
@@ -7,14 +7,12 @@ import { useIncidents, useList, useProjects } from "../../api/lists.ts";
 import { Urls, describeSource } from "../../components/project-table.tsx";
 import { ObjectEditor, deferred } from "../../components/deferred.tsx";
 import { Logs } from "../../components/logs.tsx";
-import { Card, Loading, Notice, Page, Select, Tabs } from "../../components/page.tsx";
-import { RangeChoice, RangeReleases, useRange } from "../../components/range.tsx";
+import { Loading, Notice, Page, Select, Tabs } from "../../components/page.tsx";
+import { useRange } from "../../components/range.tsx";
 import { Shell } from "../../components/shell.tsx";
 import { StatusLabel } from "../../components/status.tsx";
 import { StopButtons } from "../../components/workload-actions.tsx";
 import { Timeline } from "../../components/timeline.tsx";
-import { RequestCharts, type TimeAxis, UsageCharts, VolumeCharts } from "../../components/usage.tsx";
-import { amountsOfPod } from "../../model/amounts.ts";
 import { affects } from "../../model/incidents.ts";
 import {
   type ProjectView,
@@ -26,12 +24,13 @@ import {
 } from "../../model/projects.ts";
 import { projectLink, command, triCommand } from "../../model/links.ts";
 import { PROJECTS } from "../../model/kinds.ts";
-import { type Range, flagsOf, searchOf } from "../../model/range.ts";
+import { type Range, flagsOf } from "../../model/range.ts";
 import { Notifications } from "../notifications/channels.tsx";
 import { Incidents } from "../recovery/incidents.tsx";
-import { LatestRelease, LiveCommit, Releases } from "./releases.tsx";
+import { LatestRelease, Releases } from "./releases.tsx";
 import { Rollout } from "./rollout.tsx";
 import { Summary } from "./summary.tsx";
+import { Usage } from "./usage.tsx";
 
 const Settings = deferred(async () => (await import("./settings.tsx")).ProjectSettings);
 const Volumes = deferred(async () => (await import("./volumes.tsx")).Volumes);
@@ -49,7 +48,7 @@ const TABS = [
   "Terminal",
 ];
 const PARENT = { to: "/projects", label: "Projects" };
-/** Each has requests and charts of its own. */
+/** Each has a word in the command, and requests of its own. */
 const MAX_WORKLOADS = 8;
 
 export function ProjectPage({ namespace, name, tab = "summary" }: { namespace: string; name: string; tab?: string }) {
@@ -178,7 +177,7 @@ function viewOf(tab: string, view: View): { verb: readonly string[]; content: Re
         content: <Shell namespace={namespace} pods={first!.pods.map((one) => one.pod)} controls={choice} />,
       };
     default:
-      return { verb: ["ps"], content: <Summary project={project} /> };
+      return { verb: ["ps"], content: <Summary project={project} record={record} /> };
   }
 }
 
@@ -193,7 +192,6 @@ function State({ project, record, projects }: Pick<View, "project" | "record"> &
     <>
       <Incidents incidents={incidents} />
       {record && !isHidden && <LatestRelease record={record} />}
-      {record && <LiveCommit record={record} />}
     </>
   );
 }
@@ -233,41 +231,4 @@ function concerns({ name, workloads }: ProjectView): (entry: HistoryEntry) => bo
     if (label === name || names.has(entry.object.name)) return true;
     return label === undefined && own.some((prefix) => entry.object.name.startsWith(`${prefix}-`));
   };
-}
-
-function Usage({ project, record, workloads, choice, range }: View) {
-  const { namespace } = project;
-  const navigate = useNavigate();
-  const releases = record?.status?.revisions ?? [];
-  const axis: TimeAxis = {
-    range,
-    releases,
-    onSelect(bounds, container) {
-      void navigate({
-        to: projectLink(project, "logs"),
-        search: { ...searchOf(bounds), ...(container && { container }) },
-      });
-    },
-  };
-  const marksOf = ({ object: { metadata }, template }: Workload) => {
-    const pod = { metadata, spec: template.spec! };
-    return { request: amountsOfPod(pod), limit: amountsOfPod(pod, "limits") };
-  };
-  return (
-    <>
-      <div className="toolbar">
-        {choice}
-        <RangeChoice />
-        <span className="muted">Click a chart to read the logs of that time.</span>
-      </div>
-      <RangeReleases releases={releases} range={range} />
-      <RequestCharts namespace={namespace} workloads={workloads} axis={axis} />
-      {workloads.slice(0, MAX_WORKLOADS).map((workload) => (
-        <Card key={workload.object.metadata.uid} title={workload.object.metadata.name}>
-          <UsageCharts query={{ namespace, ...podQueryOf([workload]) }} axis={axis} marks={marksOf(workload)} />
-        </Card>
-      ))}
-      <VolumeCharts namespace={namespace} workloads={workloads} axis={axis} />
-    </>
-  );
 }

@@ -1,0 +1,26 @@
+import { probeFailure } from "@trireme/diagnosis";
+import type { EventEntry } from "@trireme/history";
+import { PROJECTS } from "./kinds.ts";
+
+/** A container that is not ready this soon after its start may still be starting. */
+const START_MS = 60_000;
+
+export const isScaling = ({ reason }: EventEntry): boolean => reason === "SuccessfulRescale";
+
+/** Returns the events that are not routine: scaling, and the warnings that no other row of a timeline explains. */
+export function notableOf(events: readonly EventEntry[]): EventEntry[] {
+  const starts = Map.groupBy(
+    events.filter(({ reason }) => reason === "Started"),
+    ({ object }) => object.uid,
+  );
+  const isStarting = ({ reason, message, object, time }: EventEntry): boolean => {
+    const probe = reason === "Unhealthy" ? probeFailure(message).probe : undefined;
+    // A start that never succeeds ends with a post-mortem.
+    if (probe !== "readiness") return probe === "startup";
+    return (starts.get(object.uid) ?? []).some((start) => start.time <= time && time < start.time + START_MS);
+  };
+  // The row of a release already shows its rollback.
+  const isRollback = ({ object, reason }: EventEntry): boolean =>
+    object.kind === PROJECTS.kind && reason === "RolledBack";
+  return events.filter((one) => isScaling(one) || (one.severity === "Warning" && !isStarting(one) && !isRollback(one)));
+}
