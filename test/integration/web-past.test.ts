@@ -251,6 +251,15 @@ describe("a rush", () => {
     await checkLayout("rush-timeline");
   });
 
+  it("gets more replicas by a higher minimum, which the autoscaler does not undo", async () => {
+    await tab.open(project);
+    await press("Scale backend");
+    await page.getByText("This sets the minimum").waitFor();
+    await page.getByRole("spinbutton", { name: "Replicas" }).fill("6");
+    await page.keyboard.press("Enter");
+    await page.getByText("4 of 6 to 6 replicas").waitFor();
+  });
+
   it("shows the finished requests of nodes that count no arrivals", async () => {
     hasOldNodes = true;
     await tab.open(project);

@@ -7,12 +7,14 @@ import {
   manualRun,
   restartPatch,
 } from "@trireme/api";
-import { isStopped } from "@trireme/contracts";
+import { isComposeService, isReleased, isStopped } from "@trireme/contracts";
 import { useState } from "react";
 import { patch, send } from "../api/http.ts";
+import { useList } from "../api/lists.ts";
+import { scales } from "../model/load.ts";
 import { WORKLOAD_KINDS, hasRollouts, isScalable, referenceTo } from "../model/projects.ts";
 import { counted } from "../model/format.ts";
-import { CRONJOBS, JOBS, type Kind, PODS, pathOf } from "../model/kinds.ts";
+import { AUTOSCALERS, CRONJOBS, JOBS, type Kind, PODS, pathOf } from "../model/kinds.ts";
 import { command, triCommand } from "../model/links.ts";
 import { Button, Confirm, DialogButton } from "./action.tsx";
 
@@ -125,18 +127,29 @@ export function RunNow({ onClose, ...target }: DialogProps) {
   );
 }
 
+/** Like `tri scale`, it sets the minimum of a service with `autoscale`, whose autoscaler would undo another change. */
 function Scale({ onClose, ...target }: DialogProps) {
   const { metadata, spec } = target.object as Deployment;
+  const { namespace, name } = metadata;
+  const autoscalers = useList(AUTOSCALERS, { namespace }).items;
+  const own = autoscalers.find((one) => isComposeService(target.object) && isReleased(one) && scales(one, target));
   const [text, setText] = useState(String(spec.replicas ?? 1));
+  const replicas = Number(text);
+  const scale = () => patch(`${pathOf(target.kind, namespace, name)}/scale`, { spec: { replicas } });
   const run = async (): Promise<string> => {
-    await patch(`${pathOf(target.kind, metadata.namespace, metadata.name)}/scale`, {
-      spec: { replicas: Number(text) },
-    });
-    return `${metadata.name} is scaled to ${counted(Number(text), "replica")}.`;
+    // An autoscaler is inactive at zero replicas.
+    if (own === undefined || replicas === 0) {
+      await scale();
+      return `${name} is scaled to ${counted(replicas, "replica")}.`;
+    }
+    const range = { minReplicas: replicas, maxReplicas: Math.max(replicas, own.spec.maxReplicas) };
+    await patch(pathOf(AUTOSCALERS, namespace, own.metadata.name), { spec: range });
+    if (spec.replicas === 0) await scale();
+    return `${name} is scaled to at least ${counted(replicas, "replica")}.`;
   };
   return (
     <Confirm
-      title={`Scale ${metadata.name}`}
+      title={`Scale ${name}`}
       verb="Scale"
       command={commandOf(target, "scale", `=${text}`)}
       run={run}
@@ -154,7 +167,9 @@ function Scale({ onClose, ...target }: DialogProps) {
         />
       </label>
       <p className="muted">
-        An autoscaler, or the next apply of a file that sets the replicas, changes the number again.
+        {own === undefined
+          ? "An autoscaler, or the next apply of a file that sets the replicas, changes the number again."
+          : "This sets the minimum of its autoscaler, until the next release."}
       </p>
     </Confirm>
   );

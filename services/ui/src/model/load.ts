@@ -30,13 +30,17 @@ export interface LoadFacts {
   readonly autoscalers: readonly HorizontalPodAutoscaler[];
 }
 
+export function scales(
+  { spec }: HorizontalPodAutoscaler,
+  { kind, object }: Pick<Workload, "kind" | "object">,
+): boolean {
+  return spec.scaleTargetRef.kind === kind.kind && spec.scaleTargetRef.name === object.metadata.name;
+}
+
 /** `history` and `autoscalers` must be those of the workload's namespace. */
 export function withLoad(workload: Workload, { history, services, autoscalers }: LoadFacts): LoadedWorkload {
   const names = services.filter((one) => selects(one, workload)).map(({ metadata }) => metadata.name);
-  const autoscaler = autoscalers.find(
-    ({ spec: { scaleTargetRef: target } }) =>
-      target.kind === workload.kind.kind && target.name === workload.object.metadata.name,
-  );
+  const autoscaler = autoscalers.find((one) => scales(one, workload));
   return { ...workload, requests: history && requestsOf(history, names), autoscaler };
 }
 
