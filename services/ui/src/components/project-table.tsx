@@ -31,7 +31,7 @@ const COLUMNS: readonly Column<ProjectView>[] = [
   },
   {
     name: "Details",
-    width: "13rem",
+    width: "11.5rem",
     className: "optional",
     cell: (one) => <span className="muted">{describeState([one])}</span>,
   },
