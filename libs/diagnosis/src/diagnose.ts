@@ -7,6 +7,7 @@ import type { Facts } from "./facts.ts";
 import { fixIn, sh } from "./fixes.ts";
 import { diagnoseIngress, withCertificates } from "./ingress.ts";
 import { diagnoseNode } from "./node.ts";
+import { withOverload } from "./overload.ts";
 import { diagnosePod, diagnosePods } from "./pod.ts";
 import { diagnoseProject } from "./project.ts";
 import { diagnoseService } from "./service.ts";
@@ -48,7 +49,7 @@ export function diagnose(
   const object = { ...listed, kind };
   const { deletionTimestamp, finalizers = [] } = object.metadata;
   if (deletionTimestamp === undefined || finalizers.length === 0)
-    return withCertificates(facts, object, explain(facts, object as never));
+    return withOverload(facts, object, withCertificates(facts, object, explain(facts, object as never)));
   const fixes = [fixIn(object, "Find what still uses it", sh`tri describe ${referenceTo(object)}`)];
   return problem(object, `is being deleted, and is waiting for the finalizers ${finalizers.join(", ")}`, { fixes });
 }

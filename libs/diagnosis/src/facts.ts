@@ -16,6 +16,7 @@ const LOCAL = {
   replicaSets: api.REPLICASETS,
   nodes: api.NODES,
   classes: api.STORAGECLASSES,
+  reports: api.HEALTHREPORTS,
 };
 
 /** Resources that are only needed for a Project. */

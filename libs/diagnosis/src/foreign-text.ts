@@ -28,6 +28,11 @@ export function schedulingFailure(message = ""): "NoNodes" | "Tainted" | "Full" 
   return message.includes("Insufficient") ? "Full" : undefined;
 }
 
+/** Whether the message of the condition PodScheduled names a node without room for the pod. */
+export function mentionsFullNode(message = ""): boolean {
+  return /Insufficient (?:cpu|memory|ephemeral-storage)|Too many pods/.test(message);
+}
+
 /** `kind` is in lower case. */
 export type CreationFailure =
   | { readonly reason: "RunsAsRoot" }

@@ -13,6 +13,7 @@ import { lostWritersOf } from "./failover.ts";
 import { fixIn, sh, workloadOf } from "./fixes.ts";
 import { diagnoseNode } from "./node.ts";
 import { ADD_FIRST_NODE, fixOf, isSetByNode, obstacleOf } from "./remedies.ts";
+import { diagnoseLackOfRoom, lackOfRoom } from "./room.ts";
 
 /** Maximum number of nodes listed for a pod, beginning with those that need the smallest change. */
 const MAX_NODES = 20;
@@ -21,6 +22,8 @@ const MAX_NODES = 20;
 export function diagnoseUnscheduled(facts: Facts, pod: Pod): Diagnosis {
   const causes = [...claimProblems(facts, pod), ...lostWritersOf(facts, pod)];
   if (causes.length > 0) return problem(pod, "is waiting for a volume", { causes });
+  const lack = lackOfRoom(facts, pod);
+  if (lack !== undefined) return diagnoseLackOfRoom(pod, lack);
   const { nodes, cluster } = facts;
   if (cluster === undefined) {
     const command = sh`tri why pod/${pod.metadata.name}`;
