@@ -6,25 +6,26 @@ import {
   type Probation,
   formatTime,
   isPodReady,
-  podTemplateOf,
 } from "@trireme/api";
-import { sh } from "@trireme/diagnosis";
-import { DEPENDS_ON, isStopped, parseDependencies, selectableLabelsOf } from "@trireme/contracts";
+import { classifyPod, isOverloaded, sh } from "@trireme/diagnosis";
+import { isStopped } from "@trireme/contracts";
+import { autoscalerFindings } from "./autoscaler.ts";
 import { budgetFindings } from "./budget.ts";
 import type { Context, Explanation, Finding, Route } from "./facts.ts";
 import { secondServerFindings } from "./folders.ts";
-import type { Application } from "./grouping.ts";
+import type { Overload } from "./overload.ts";
 import { MAINTENANCE_MS } from "./pod.ts";
 import { explain, explainByMachine, subjectOf } from "./reason.ts";
 import { isReleasing, releaseCause, suspectRelease } from "./release.ts";
 import { symptomOf } from "./routes.ts";
-import { type Service, assessService, isDatabase } from "./service.ts";
+import { type Service, dependenciesOf, indexed, isDatabase, serves } from "./service.ts";
 import { quoted } from "./text.ts";
 import { isProblem } from "./verdict.ts";
 
 export interface ApplicationContext extends Context {
   readonly previous: ApplicationHealth | undefined;
   readonly probation: Probation | undefined;
+  readonly overloads: readonly Overload[];
   /** The usual latency of each route, in milliseconds. */
   readonly usualMs: ReadonlyMap<string, number>;
   /** Whether the cause of a problem may be diagnosed, which reads all pods of the namespace. */
@@ -37,7 +38,7 @@ interface Assessment extends Explanation {
   readonly service?: Service | undefined;
   /** The id of the symptom that the reason describes. */
   readonly symptom?: string | undefined;
-  /** Whether the state raises no alert. Scheduled jobs, releases and certificates have separate alerts. */
+  /** Whether the state raises no alert. Scheduled jobs, releases, overloads and certificates have separate alerts. */
   readonly isQuiet?: boolean;
   /** Whether it repeats the previous report. */
   readonly isKept?: boolean;
@@ -50,15 +51,15 @@ const BOOT_MS = 60_000;
 /** An Ingress may be applied before its Service or its Secret. */
 const ROUTE_FAULT_MS = 30_000;
 
-export function assessApplication(context: ApplicationContext, application: Application) {
-  const { name } = application;
+export function assessApplication(context: ApplicationContext, name: string, services: readonly Service[]) {
   const { now, previous } = context;
-  const services = application.workloads.map((workload) => assessService(context, workload));
-  const ofPods = withProbation(context, name, excused(context, name, services));
+  // No check repeats the report of an overload, which may have ended.
+  const checked = isOverloaded(previous) ? { ...context, previous: undefined } : context;
+  const ofPods = withProbation(context, name, excused(checked, name, services));
   const fault =
     ofPods.state === "Healthy" && (secondServerOf(context, services) ?? routeFaultOf(context, name, services));
   const judged = fault || ofPods;
-  const assessed = withFullBudget(context, withMachineFault(context, services, judged));
+  const assessed = withOverload(context, withFullBudget(context, withMachineFault(context, services, judged)));
   const { state, service, symptom } = assessed;
   const since = previous?.state === state ? previous.since : formatTime(now);
   const { reason, fix } = withSuspect(context, name, assessed, since);
@@ -76,11 +77,16 @@ export function assessApplication(context: ApplicationContext, application: Appl
     ...(symptom && { symptom }),
     services: shown,
   };
-  if (!isProblem(state) || assessed.isQuiet) return { health, findings: [] };
+  const severity = state === "Down" ? "Critical" : "Warning";
+  const findings: Finding[] = [
+    ...(isOverloaded({ symptom }) ? context.overloads.map(({ finding }): Finding => ({ ...finding, severity })) : []),
+    ...services.flatMap((one) => autoscalerFindings(context, one)),
+  ];
+  if (!isProblem(state) || assessed.isQuiet) return { health, findings };
   const finding: Finding = {
     id: `application/${name}`,
     type: `Application${state}`,
-    severity: state === "Down" ? "Critical" : "Warning",
+    severity,
     summary: `${name} is ${state.toLowerCase()}`,
     reason,
     fix,
@@ -88,7 +94,24 @@ export function assessApplication(context: ApplicationContext, application: Appl
     since,
     delayMs: alertDelayMs(service, services),
   };
-  return { health, findings: [finding] };
+  return { health, findings: [...findings, finding] };
+}
+
+/** An overload explains failed requests and healthchecks. It hides neither a fault with a cause nor an outage of pods. */
+function withOverload({ overloads: [first] }: ApplicationContext, assessed: Assessment): Assessment {
+  const { cause, service, state, symptom } = assessed;
+  const isBusy = service?.culprit && !isDatabase(service) && classifyPod(service.culprit).reason === "Unhealthy";
+  if (first === undefined || cause !== undefined || (state === "Down" && !symptom && !isBusy)) return assessed;
+  const { fix, id, reason, summary } = first.finding;
+  return {
+    state: state === "Down" ? "Down" : "Degraded",
+    service: first.service,
+    reason: `${summary}: ${reason}`,
+    fix,
+    symptom: id,
+    cause: id,
+    isQuiet: true,
+  };
 }
 
 /** Names a recent release, if the site has broken or one of its new pods has taken the application down. */
@@ -259,23 +282,6 @@ function worstSymptom(context: ApplicationContext, fronts: readonly { route: Rou
 }
 
 export const urgencyOf = ({ state }: { readonly state: string }): number => HEALTH_STATES.indexOf(state as HealthState);
-
-function templateOf({ workload: { object } }: Service) {
-  return object.kind === "Pod" ? (object as Pod) : podTemplateOf(object);
-}
-
-function serves(service: Service, { selector }: Route): boolean {
-  const labels = selectableLabelsOf(templateOf(service) ?? {});
-  // This runs for each pair of a workload and a route, so it builds no matcher.
-  return service.desired > 0 && Object.keys(selector).every((key) => labels[key] === selector[key]);
-}
-
-function dependenciesOf(service: Service, byName: ReadonlyMap<string, Service>): Service[] {
-  const names = parseDependencies(templateOf(service)?.metadata?.annotations?.[DEPENDS_ON] ?? "") ?? [];
-  return names.flatMap((one) => byName.get(one.service) ?? []);
-}
-
-const indexed = (services: readonly Service[]) => new Map(services.map((one) => [one.name, one]));
 
 /** Returns the services that visitors need: the exposed services, databases, and the dependencies of both. */
 function essentialOf(services: readonly Service[], fronts: readonly { readonly service: Service }[]): Set<Service> {

@@ -3,6 +3,7 @@ import type {
   ConfigMap,
   EndpointSlice,
   Event,
+  HorizontalPodAutoscaler,
   KubeObject,
   Node,
   PersistentVolume,
@@ -41,6 +42,8 @@ export interface HealthFacts {
   readonly project?: Project | undefined;
   readonly backups: readonly ProjectBackup[];
   readonly clones: readonly ProjectClone[];
+  readonly autoscalers: readonly HorizontalPodAutoscaler[];
+  readonly loads: readonly Load[];
   readonly routes: readonly Route[];
   readonly routeFaults: readonly RouteFault[];
   readonly certificates: readonly Certificate[];
@@ -94,6 +97,16 @@ interface Disk {
 export interface Counts {
   readonly requests: number;
   readonly errors: number;
+}
+
+/** The demand on a Service that is not idle. Each figure is a mean over the last 6 s, or over the last 30 s. */
+export interface Load {
+  readonly selector: Readonly<Record<string, string>>;
+  /** The requests per second that arrive, and those that are served while their visitor waits. */
+  readonly arrivals: { readonly recent: number };
+  readonly answers: { readonly recent: number; readonly long: number };
+  /** The requests that wait or are in progress. */
+  readonly open: { readonly recent: number };
 }
 
 /** A Service that visitors reach, through an Ingress or a published port. */
@@ -160,6 +173,8 @@ export interface Certificate {
 /** The input of every check. */
 export interface Context extends HealthFacts {
   readonly timers: Timers;
+  /** The time since the previous decision. */
+  readonly elapsedMs: number;
   /** Whether a node is cordoned. */
   readonly isDraining: boolean;
   /** The alerts of the previous report, by id. */

@@ -18,11 +18,12 @@ import { jobFindings } from "./jobs.ts";
 import { machineFindings } from "./machines.ts";
 import { orphanFindings, secondServerFindings } from "./folders.ts";
 import { maxLossFindings } from "./max-loss.ts";
+import { type Capacity, assessLoad, withoutRushErrors } from "./overload.ts";
 import { type TrafficMemory, decideProbation } from "./probation.ts";
 import { releaseFindings } from "./release.ts";
 import { MIN_REQUESTS } from "./routes.ts";
 import { serverFindings } from "./servers.ts";
-import { settingsFindings } from "./service.ts";
+import { assessService, settingsFindings } from "./service.ts";
 import { bounded } from "./text.ts";
 import { Timers } from "./timers.ts";
 
@@ -32,6 +33,8 @@ export interface Memory {
   /** The moving average of each route's latency, in milliseconds. */
   readonly usualMs: ReadonlyMap<string, number>;
   readonly traffic: TrafficMemory | undefined;
+  /** By the name of a workload that has had requests. */
+  readonly capacities: ReadonlyMap<string, Capacity>;
   readonly at: number;
 }
 
@@ -66,19 +69,29 @@ export function decideReport(facts: HealthFacts, previous: HealthReport | undefi
   const context: Context = {
     ...facts,
     timers,
+    elapsedMs: Math.max(0, now - (memory?.at ?? now)),
     isDraining,
     raised: new Map(previous?.alerts?.map((one) => [one.id, one])),
   };
   const before = new Map(previous?.applications?.map((one) => [one.name, one]));
-  const usualMs = usualLatencies(facts, memory);
   let diagnoses = 0;
   const mayDiagnose = (): boolean => diagnoses++ < MAX.diagnoses;
   const pods = facts.pods.filter(({ metadata: { labels = {} } }) => !(ONE_OFF in labels || COPY_LABEL in labels));
   const applications = applicationsOf([...facts.workloads, ...pods]);
-  const { probation, memory: traffic } = decideProbation(context, previous, memory?.traffic);
-  const assessed = applications.map((one) =>
-    assessApplication({ ...context, previous: before.get(one.name), usualMs, mayDiagnose, probation }, one),
-  );
+  const loaded = applications.map(({ name, workloads }) => {
+    const services = workloads.map((workload) => assessService(context, workload));
+    const load = assessLoad(context, services, memory?.capacities, before.get(name)?.symptom);
+    return { name, services, ...load, routes: withoutRushErrors(facts.routes, load) };
+  });
+  // A project has the name of its namespace.
+  const ofProject = { ...context, routes: loaded.find(({ name }) => name === facts.namespace)?.routes ?? facts.routes };
+  const usualMs = usualLatencies(ofProject, memory);
+  const { probation, memory: traffic } = decideProbation(ofProject, previous, memory?.traffic);
+  const assessed = loaded.map(({ name, overloads, routes, services }) => {
+    const own = { previous: before.get(name), overloads, routes, usualMs, mayDiagnose, probation };
+    return assessApplication({ ...context, ...own }, name, services);
+  });
+  const capacities = new Map(loaded.flatMap((one) => one.capacities));
   const machines = cluster ? machineFindings(context, cluster) : [];
   const alerts = decideAlerts(context, [
     ...machines,
@@ -102,7 +115,7 @@ export function decideReport(facts: HealthFacts, previous: HealthReport | undefi
     certificates: hostCertificates(facts),
     // A report without applications may be deleted.
     probation: applications.length > 0 ? probation : undefined,
-    memory: { timers: timers.started, usualMs, traffic, at: now },
+    memory: { timers: timers.started, usualMs, traffic, capacities, at: now },
     wakeAt: timers.wakeAt,
   };
 }
@@ -149,8 +162,8 @@ function withinBounds(applications: readonly ApplicationHealth[]): ApplicationHe
     .toSorted((a, b) => (a.name < b.name ? -1 : 1));
 }
 
-function usualLatencies({ now, routes }: HealthFacts, memory: Memory | undefined): Map<string, number> {
-  const weight = Math.min(1, Math.max(0, now - (memory?.at ?? now)) / USUAL_MS);
+function usualLatencies({ elapsedMs, routes }: Context, memory: Memory | undefined): Map<string, number> {
+  const weight = Math.min(1, elapsedMs / USUAL_MS);
   const usualMs = new Map<string, number>();
   for (const { service, traffic } of routes) {
     const latestMs = traffic && traffic.requests >= MIN_REQUESTS ? traffic.latencyMs : undefined;

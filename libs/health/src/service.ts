@@ -12,19 +12,23 @@ import {
   finishedCondition,
   isPodReady,
   podSpecOf,
+  podTemplateOf,
 } from "@trireme/api";
 import { isFuture } from "@trireme/base";
 import { type Shortfall, isVolumeFailing, shortfallOf } from "@trireme/diagnosis";
 import {
+  DEPENDS_ON,
   isDatabaseImage,
   isMember,
   isPrimary,
   isStopped,
   memberReportOf,
+  parseDependencies,
   replicatedClaimOf,
+  selectableLabelsOf,
   standbyNodesOf,
 } from "@trireme/contracts";
-import type { Context, Finding } from "./facts.ts";
+import type { Context, Finding, Route } from "./facts.ts";
 import type { Workload } from "./grouping.ts";
 import { cannotWrite, lostNodeOf, podState, volumesOf } from "./pod.ts";
 import { isReleasing } from "./release.ts";
@@ -139,6 +143,23 @@ export function isDatabase({ workload: { object } }: Pick<Service, "workload">):
   if (hasStandbys(object)) return true;
   return /^(?:db|database)$/.test(name) || [name, ...containers.map(({ image }) => image)].some(isDatabaseImage);
 }
+
+function templateOf({ workload: { object } }: Service) {
+  return object.kind === "Pod" ? (object as Pod) : podTemplateOf(object);
+}
+
+export function serves(service: Service, { selector }: Pick<Route, "selector">): boolean {
+  const labels = selectableLabelsOf(templateOf(service) ?? {});
+  // This runs for each pair of a workload and a route, so it builds no matcher.
+  return service.desired > 0 && Object.keys(selector).every((key) => labels[key] === selector[key]);
+}
+
+export function dependenciesOf(service: Service, byName: ReadonlyMap<string, Service>): Service[] {
+  const names = parseDependencies(templateOf(service)?.metadata?.annotations?.[DEPENDS_ON] ?? "") ?? [];
+  return names.flatMap((one) => byName.get(one.service) ?? []);
+}
+
+export const indexed = (services: readonly Service[]) => new Map(services.map((one) => [one.name, one]));
 
 const hasStandbys = (object: KubeObject): boolean =>
   object.kind === "StatefulSet" && replicatedClaimOf(object as StatefulSet) !== undefined;

@@ -73,10 +73,11 @@ export function verdictOf(reports: readonly HealthReport[]): Verdict {
     const word = state === "Healthy" ? "up" : state.toLowerCase();
     return names.length === 0 ? [] : [`${listed(names)} ${names.length === 1 ? "is" : "are"} ${word}`];
   };
+  const symptoms = new Set(all.map(({ namespace, symptom }) => `${namespace} ${symptom}`));
   const alerts = reports
     .flatMap(({ metadata: { name: namespace }, alerts: own = [] }) => own.map((alert) => ({ ...alert, namespace })))
-    // The state of an application is more recent than its alert.
-    .filter(({ id }) => !id.startsWith("application/"))
+    // The state of an application is more recent than its alert, and names its overload.
+    .filter(({ id, namespace }) => !id.startsWith("application/") && !symptoms.has(`${namespace} ${id}`))
     .toSorted(
       (a, b) => Number(a.cause !== undefined) - Number(b.cause !== undefined) || a.severity.localeCompare(b.severity),
     );
@@ -133,6 +134,9 @@ function problemOf(application: ApplicationHealth & { namespace: string; label: 
     fix,
   };
 }
+
+/** Whether a problem is a second server on the data of a database, which corrupts it while the site still works. */
+export const isSecondServer = ({ id }: Problem): boolean => id.startsWith("second-server/");
 
 /** Whether a problem is about backups. A general warning of missing backups would then repeat it. */
 export const hasBackupAlert = ({ problems }: Verdict): boolean => problems.some(({ id }) => /^backups?\//.test(id));

@@ -87,6 +87,8 @@ export class World {
     events: [],
     backups: [],
     clones: [],
+    autoscalers: [],
+    loads: [],
     routeFaults: [],
     certificates: [],
     servedHosts: [],

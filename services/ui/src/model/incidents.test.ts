@@ -92,6 +92,8 @@ describe("incidents", () => {
     expect(cards({ reports, records: released("2026-01-01T09:00:00Z") })).toEqual([
       ["application/shop", "Restart db…"],
     ]);
+    const overloaded = [report("shop", ["overload/db"], [{ ...DOWN, symptom: "overload/db" }])];
+    expect(cards({ reports: overloaded, records: released("2026-01-01T11:59:00Z") })).toEqual([["application/shop"]]);
     const failed = [report("shop", ["release/shop", "application/shop<release/shop"], [DOWN])];
     expect(cards({ reports: failed, records: record({ phase: "Failed", rollbackRevision: 7 }) })).toEqual([
       ["release/shop", "application/shop", "Roll back to revision 7…"],

@@ -8,6 +8,7 @@ import {
   findCondition,
   isNodeReady,
 } from "@trireme/api";
+import { isOverloaded } from "@trireme/diagnosis";
 import { CLUSTER_NAMESPACE, type Problem, suspectRelease, verdictOf } from "@trireme/health";
 import { CRONJOBS } from "./kinds.ts";
 import { type ProjectView, type Workload, hasRollouts } from "./projects.ts";
@@ -30,6 +31,8 @@ export interface Entry extends Problem {
   readonly record: Project | undefined;
   /** The release that it has followed, if nothing else explains it. */
   readonly suspect: ReturnType<typeof suspectRelease>;
+  /** Whether too many requests cause it. */
+  readonly isOverload: boolean;
   /** Set if it is about a node that is lost. Only that node has the data of the volumes. */
   readonly lost: { readonly node: string; readonly volumes: readonly PersistentVolume[] } | undefined;
 }
@@ -143,14 +146,16 @@ function entryOf(problem: Problem, { projects, records, reports }: Facts, losses
   // A release that fails only the requests of visitors has succeeded, so its status has no problems.
   const isInStatus = type === "release" && !["Succeeded", "Recovered"].includes(record?.status?.phase ?? "");
   const volumes = type === "node" ? losses.get(name) : undefined;
+  const isOverload = type === "application" && isOverloaded(report?.applications?.find((one) => one.name === name));
+  const isExplained = isInStatus || isOverload || cause !== undefined;
   return {
     ...problem,
     cause,
+    isOverload,
     project,
     workloads: impaired.slice(0, MAX_WORKLOADS),
     record: isInStatus ? record : undefined,
-    suspect:
-      project && !isInStatus && !cause ? suspectRelease({ project: record }, project.name, problem.since) : undefined,
+    suspect: project && !isExplained ? suspectRelease({ project: record }, project.name, problem.since) : undefined,
     lost: volumes && { node: name, volumes },
   };
 }
@@ -162,11 +167,11 @@ function lostNodeOf({ pods, wanted }: Workload, losses: Losses): string | undefi
   return serving.length < wanted ? lost[0]?.pod.spec.nodeName : undefined;
 }
 
-function actionsOf({ id, namespace, cause, lost, record, suspect, workloads }: Entry): Action[] {
+function actionsOf({ id, namespace, cause, isOverload, lost, record, suspect, workloads }: Entry): Action[] {
   if (lost) return [{ type: "recover", node: lost.node }];
   if (id.startsWith("backup/")) return cause?.startsWith("node/") ? [] : [{ type: "backup", namespace }];
   // Neither a restart nor a rollback removes another cause.
-  if (cause !== undefined) return [];
+  if (cause !== undefined || isOverload) return [];
   const revision = record?.status?.rollbackRevision ?? suspect?.before;
   return [
     ...workloads.flatMap((workload): Action[] => {

@@ -8,6 +8,7 @@ import {
   PROJECTS,
   SERVICES,
 } from "@trireme/api";
+import type { Demand } from "@trireme/bus";
 import { beforeEach, expect, it } from "vitest";
 import { FakeCluster } from "../../../testing/fake-api.ts";
 import { HealthController, type HealthSources } from "./controller.ts";
@@ -23,6 +24,7 @@ let queued: string[];
 let probes: string[];
 let status: string;
 let isPending: boolean;
+let demand: Demand | undefined;
 let report: Parameters<HealthSources["watchEvidence"]>[0];
 
 function putPod(annotations = {}): void {
@@ -48,12 +50,18 @@ beforeEach(() => {
   probes = [];
   status = "200";
   isPending = false;
+  demand = undefined;
   const raw = async (_: string, path: string) => {
     probes.push(path);
     return { status: 200, headers: {}, body: Buffer.from(status) };
   };
   Object.assign(cluster.context.client, { raw });
-  const usage = { node: () => undefined, traffic: () => undefined, recentTraffic: () => undefined };
+  const usage = {
+    node: () => undefined,
+    traffic: () => undefined,
+    recentTraffic: () => undefined,
+    demand: () => demand,
+  };
   const watchEvidence: HealthSources["watchEvidence"] = (listener) => {
     report = listener;
     return () => undefined;
@@ -147,4 +155,15 @@ it("does not blame a pod on a machine that only this server cannot reach", async
 it("writes nothing into a namespace that is being deleted", async () => {
   cluster.put(NAMESPACES, { metadata: { name: "blog", deletionTimestamp: "2026-11-22T10:00:00Z" } });
   expect(await run(2)).toBeUndefined();
+});
+
+it("reports an overload from the demand on a Service, and does not write each sample", async () => {
+  const means = (value: number) => ({ latest: value, recent: value, long: value });
+  await run(2);
+  demand = { arrivals: means(70), answers: means(20), open: means(300) };
+  const overloaded = await run(40);
+  expect(overloaded?.alerts).toMatchObject([{ id: "overload/web", reason: expect.stringMatching(/^70 requests/) }]);
+  demand = { ...demand, arrivals: means(74) };
+  expect(await run(40)).toEqual(overloaded);
+  expect(await controller.reconcile("blog")).toEqual({ requeueAfterMs: 5000 });
 });

@@ -48,11 +48,11 @@ import {
 import { withKind } from "../../shared/ownership.ts";
 import { alertEvents } from "./alert-events.ts";
 import { Prober } from "./prober.ts";
-import { type FaultSources, routeFaultsOf, routesOf } from "./routes.ts";
+import { type FaultSources, loadsOf, routeFaultsOf, routesOf } from "./routes.ts";
 import { ServerSampler } from "./server-sampler.ts";
 
 export interface HealthSources extends FaultSources {
-  readonly usage: Pick<UsageCache, "node" | "recentTraffic" | "traffic">;
+  readonly usage: Pick<UsageCache, "demand" | "node" | "recentTraffic" | "traffic">;
   readonly certificates: (namespace: string) => readonly Certificate[];
   readonly servedHosts: (namespace: string) => readonly ServedHost[];
   /** Passes the evidence of all machines to a listener, until the returned function is called. */
@@ -62,7 +62,7 @@ export interface HealthSources extends FaultSources {
 /** The changes of this time share one decision and one write for each namespace. It grows with the number of pods. */
 const BATCH = { minMs: 1_000, maxMs: 10_000, msPerPod: 2 };
 /** How often facts without events are read: responses, disks and servers, and the age of backups and certificates. */
-const RECHECK_MS = { failing: 5_000, samples: 10_000, other: 30_000 };
+const RECHECK_MS = { failing: 5_000, loads: 5_000, samples: 10_000, other: 30_000 };
 /** A server that starts this soon after the creation of the cluster is not restarting. */
 const CREATION_MS = 30_000;
 
@@ -113,6 +113,11 @@ export class HealthController implements ReconcilerSpec {
       ...[...local, caches.services, caches.statefulSets, caches.warnings].map((informer: Informer<KubeObject>) =>
         informer.onChange(({ object, old }) => isMemberHeartbeat(object, old) || mark(object.metadata.namespace)),
       ),
+      // An autoscaler also writes each new reading.
+      caches.autoscalers.onChange(({ object, old }) => {
+        const outline = (one: typeof old): unknown => [one?.spec, one?.status?.conditions?.map(({ reason }) => reason)];
+        if (old === undefined || !jsonEqual(outline(object), outline(old))) mark(object.metadata.namespace);
+      }),
       caches.backups.onChange(({ object }) =>
         [object.metadata.namespace, CLUSTER_NAMESPACE].forEach((one) => mark(one)),
       ),
@@ -242,6 +247,8 @@ export class HealthController implements ReconcilerSpec {
       project: caches.projects.get(namespace, namespace),
       backups: caches.backups.list(namespace),
       clones: caches.clones.list(namespace),
+      autoscalers: caches.autoscalers.list(namespace),
+      loads: loadsOf(caches, usage, namespace),
       routes: routesOf({ caches, usage, prober, evidence }, namespace, () => this.enqueue(namespace)),
       routeFaults: routeFaultsOf(caches, this.sources, namespace),
       certificates: certificates(namespace),
@@ -263,10 +270,13 @@ export class HealthController implements ReconcilerSpec {
   }
 }
 
-function recheckMs({ certificates, cluster, events, routeFaults, routes, servedHosts, volumes }: HealthFacts): number {
+function recheckMs(facts: HealthFacts): number {
+  const { autoscalers, certificates, cluster, events, loads, routeFaults, routes, servedHosts, volumes } = facts;
   if (routes.some(({ probes }) => probes.some(({ required, visits }) => visits.some(({ grade }) => grade < required))))
     return RECHECK_MS.failing;
-  if (cluster !== undefined || routes.length + routeFaults.length + certificates.length > 0) return RECHECK_MS.samples;
+  if (cluster === undefined && loads.length > 0) return RECHECK_MS.loads;
+  const sampled = routes.length + routeFaults.length + certificates.length + autoscalers.length;
+  if (cluster !== undefined || sampled > 0) return RECHECK_MS.samples;
   return volumes.length + events.length + servedHosts.length > 0 ? RECHECK_MS.other : Infinity;
 }
 

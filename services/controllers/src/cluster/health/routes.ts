@@ -3,6 +3,7 @@ import type { UsageCache } from "@trireme/bus";
 import { INGRESS_SERVICE, type IngressProblem, copyMarkOf, managedIngresses } from "@trireme/contracts";
 import {
   type Evidence,
+  type Load,
   type Route,
   type RouteFault,
   type Site,
@@ -50,6 +51,14 @@ export function routesOf(sources: RouteSources, namespace: string, onChange: () 
   const reachable = probed.length === 0 ? [] : pods.filter(mayProbe);
   const results = prober.results(namespace, { sites: probed, pods: reachable }, onChange);
   return routes.map((route) => ({ ...route, probes: results.filter(({ service }) => service === route.service) }));
+}
+
+/** Returns the demand on the Services of a namespace, including those that only other pods use. */
+export function loadsOf(caches: Informers, usage: Pick<UsageCache, "demand">, namespace: string): Load[] {
+  return caches.services.list(namespace).flatMap(({ metadata, spec: { selector = {} } }) => {
+    const demand = usage.demand(namespace, metadata.name);
+    return demand !== undefined && Object.keys(selector).length > 0 ? { selector, ...demand } : [];
+  });
 }
 
 /** The latest results of the controllers of Ingresses and of load balancers. */

@@ -1,0 +1,43 @@
+import { type HorizontalPodAutoscaler, findCondition, parseQuantity } from "@trireme/api";
+import { REQUESTS_PER_SECOND } from "@trireme/contracts";
+import { sh } from "@trireme/diagnosis";
+import type { Context, Finding } from "./facts.ts";
+import type { Service } from "./service.ts";
+
+/** New pods have no metrics at first. */
+const BLIND_MS = 60_000;
+
+export function autoscalerOf({ autoscalers }: Context, { kind, name }: Service): HorizontalPodAutoscaler | undefined {
+  return autoscalers.find(({ spec: { scaleTargetRef: target } }) => target.kind === kind && target.name === name);
+}
+
+/** Returns the requests per second that each replica should get, if that is a target. */
+export function declaredRateOf(autoscaler: HorizontalPodAutoscaler | undefined): number | undefined {
+  const metric = autoscaler?.spec.metrics?.find(({ object }) => object?.metric.name === REQUESTS_PER_SECOND);
+  const target = metric?.object?.target.averageValue;
+  return target === undefined ? undefined : parseQuantity(target).milli / 1000;
+}
+
+/** Whether an autoscaler lacks a metric for its decision. */
+export function isBlind({ status }: HorizontalPodAutoscaler): boolean {
+  const active = findCondition(status, "ScalingActive");
+  return active?.status === "False" && active.reason !== "ScalingDisabled";
+}
+
+/** Omits the message of the autoscaler, which names pods and may quote the output of a backlog command. */
+export function autoscalerFindings(context: Context, service: Service): Finding[] {
+  const autoscaler = autoscalerOf(context, service);
+  // A service without a ready pod has no metrics, and another cause.
+  if (autoscaler === undefined || service.ready === 0 || !isBlind(autoscaler)) return [];
+  return [
+    {
+      id: `autoscaler/${service.name}`,
+      type: "AutoscalerFailing",
+      severity: "Warning",
+      summary: `${service.name} does not scale`,
+      reason: "its autoscaler cannot read its metric",
+      fix: sh`tri describe ${`hpa/${autoscaler.metadata.name}`} -n ${context.namespace}`,
+      delayMs: BLIND_MS,
+    },
+  ];
+}
