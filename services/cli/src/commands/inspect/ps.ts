@@ -1,7 +1,9 @@
 import {
   type CronJob,
   HEALTHREPORTS,
+  HORIZONTALPODAUTOSCALERS,
   type HealthReport,
+  type HorizontalPodAutoscaler,
   type KubeObject,
   PODS,
   POD_TEMPLATE_HASH,
@@ -13,10 +15,10 @@ import {
   scheduleOf,
   summarizePod,
 } from "@trireme/api";
-import { isCopying, isMember, isOnLostNode, isPrimary, isStopped } from "@trireme/contracts";
+import { autoscalerText, isCopying, isMember, isOnLostNode, isPrimary, isStopped } from "@trireme/contracts";
 import { Command } from "commander";
 import { readProblems } from "../../shared/access/verdict.ts";
-import { painter } from "../../shared/colour.ts";
+import { painter, plainLine } from "../../shared/colour.ts";
 import { podUrls } from "../../kubectl/manifests/pod-urls.ts";
 import {
   type OutputOptions,
@@ -74,10 +76,11 @@ async function withoutIdleDefault(scope: Scope): Promise<Scope> {
 
 async function ps(scope: Scope, words: readonly string[], options: PsOptions): Promise<void> {
   const isListing = !options.quiet && !options.services && isTable(options.output);
-  const [{ pods: all, targets }, listed, urlsOf, problems] = await Promise.all([
+  const [{ pods: all, targets }, listed, urlsOf, autoscalers = [], problems] = await Promise.all([
     selectPods(scope, words),
     isListing && words.length === 0 ? listWorkloads(scope) : [],
     isListing ? podUrls(scope) : () => [],
+    isListing ? ignoreForbidden(listIn<HorizontalPodAutoscaler>(scope, HORIZONTALPODAUTOSCALERS, {})) : [],
     isListing
       ? readProblems(scope.client, listIn<HealthReport>(scope, HEALTHREPORTS, {}), painter(process.stderr))
       : [],
@@ -103,7 +106,19 @@ async function ps(scope: Scope, words: readonly string[], options: PsOptions): P
         ? "All pods have completed; -a lists them."
         : `No pods found${scope.namespace ? "; -A includes all projects" : ""}.`,
     );
-  for (const line of problems) printNote(line);
+  for (const line of [...scalingLines(scope, autoscalers, pods), ...problems]) printNote(line);
+}
+
+/** Returns a line for each autoscaled service that has a listed pod. */
+function scalingLines(scope: Scope, autoscalers: readonly HorizontalPodAutoscaler[], pods: readonly Pod[]): string[] {
+  const byService = Map.groupBy(pods, (pod) => `${pod.metadata.namespace}/${serviceOf(pod)}`);
+  const hasProjects = needsNamespaceColumn(scope, pods);
+  return autoscalers.flatMap((autoscaler) => {
+    const { name } = autoscaler.spec.scaleTargetRef;
+    const key = `${autoscaler.metadata.namespace}/${name}`;
+    const replicas = autoscaler.status?.currentReplicas ?? byService.get(key)?.length ?? 0;
+    return byService.has(key) ? plainLine(`${hasProjects ? key : name}: ${autoscalerText(autoscaler, replicas)}`) : [];
+  });
 }
 
 function tableOf(

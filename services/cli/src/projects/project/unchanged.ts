@@ -9,7 +9,7 @@ import {
   type ReplicaSet,
 } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
-import { sentenceOf, verdictOf } from "@trireme/health";
+import { isSecondServer, sentenceOf, verdictOf } from "@trireme/health";
 import { type Plan, changesNothing, isAsReleased, startPatch } from "@trireme/release";
 import { ignoreNotFound } from "../../shared/access/access.ts";
 import { plainLine } from "../../shared/colour.ts";
@@ -31,14 +31,16 @@ export async function unchangedProject(client: ApiClient, plan: Plan): Promise<P
   return project && isAsReleased(plan, project, dependents) ? project : undefined;
 }
 
-/** Warns if a project is down although its plan has changed nothing, for example because ready pods serve errors. */
+/**
+ * After a plan that has changed nothing, warns if the project is down, for example because ready pods serve errors, or
+ * if a second server runs on the data of its database.
+ */
 export async function outageWarnings(client: ApiClient, { changes, version: { name } }: Plan): Promise<string[]> {
   // After a change or a start, the report is still about the earlier state.
   if (changes.some(({ before, result }) => result !== "unchanged" || startPatch(before!))) return [];
   const list = await ignoreForbidden(ignoreNotFound(client.resource<HealthReport>(HEALTHREPORTS, name).list()));
   const { state, problems } = verdictOf(list?.items ?? []);
-  if (state !== "Down") return [];
   return problems
-    .slice(0, 1)
+    .filter((one, index) => isSecondServer(one) || (state === "Down" && index === 0))
     .map((one) => plainLine(`warning: ${sentenceOf(one, Date.now())}; see \`tri why ${name}\``));
 }

@@ -13,6 +13,14 @@ it("counts an unknown health as a failure", async () => {
   expect([verdict.state, isFailure(verdict)]).toEqual(["Unknown", true]);
 });
 
+it.each([
+  ["second-server/db/data", true],
+  ["backup/data", false],
+])("counts the alert %s as a failure: %s", (id, expected) => {
+  const problems = [{ id, namespace: "shop", severity: "Critical", since: "", summary: "" }];
+  expect(isFailure({ state: "Degraded", summary: "", problems })).toBe(expected);
+});
+
 const LOST = [{ name: "s1", version: "1", raft: { role: "candidate" } }, { name: "s2" }, { name: "s3" }];
 const FULL = [{ name: "s1", version: "1", raft: { role: "leader", alarms: [{ type: "NOSPACE" }] } }];
 

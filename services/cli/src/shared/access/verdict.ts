@@ -7,6 +7,7 @@ import {
   NO_LEADER,
   type Problem,
   type Verdict,
+  isSecondServer,
   lostMajority,
   outageVerdict,
   rejectedWrites,
@@ -60,9 +61,9 @@ async function verdictFrom(client: ApiClient, reports: Promise<readonly HealthRe
   }
 }
 
-/** Whether an application is down, or the cluster has failed to report its health. */
-export function isFailure({ state }: Verdict): boolean {
-  return state === "Down" || state === "Unknown";
+/** Whether an application is down, a database has a second server, or the cluster has failed to report its health. */
+export function isFailure({ problems, state }: Verdict): boolean {
+  return state === "Down" || state === "Unknown" || problems.some(isSecondServer);
 }
 
 /** Returns the problems with their fixes, or else one line on the whole. */
