@@ -128,9 +128,26 @@ groups:
           description: No server runs the controllers, or they are not scraped. TriremeHealth and TriremeNodeNotReady cannot fire.
           runbook: >-
             `tri status` names the cause. If it shows no problem, check the targets of the job kube-state-metrics.
+      - alert: TriremeOverloaded
+        # The cluster tells an overload from a fault. The figures appear if the Service has the name of the workload.
+        expr: |
+          max by (namespace, service, severity) (
+            label_replace(tri_alert{job="kube-state-metrics", type="Overloaded"}, "service", "$1", "id", "overload/(.*)")
+          )
+        annotations:
+          summary: "{{ $labels.service }} in namespace {{ $labels.namespace }} is overloaded."
+          description: >-
+            More requests arrive than it can serve.
+            {{- $of := printf "{namespace=%q, service=%q}[1m]" $labels.namespace $labels.service }}
+            {{- range printf "sum(rate(tri_ingress_arrivals_total%s))" $of | query }}
+            {{ printf "%.0f" .Value }} arrive each second.{{ end }}
+            {{- range printf "sum(rate(tri_ingress_requests_total%s) - rate(tri_ingress_errors_total%s))" $of $of | query }}
+            {{ printf "%.0f" .Value }} are served.{{ end }}
+          runbook: >-
+            `tri status` names what limits the service, and the fix.
       - alert: TriremeHealth
-        # An alert with a cause is the effect of another one. Lost machines and the quota have the rules above.
-        expr: max by (namespace, id, type, severity) (tri_alert{job="kube-state-metrics", cause="", type!~"NodeLost|ServerLost|StoreFilling"})
+        # An alert with a cause is the effect of another one. Lost machines, the quota and overloads have their own rules.
+        expr: max by (namespace, id, type, severity) (tri_alert{job="kube-state-metrics", cause="", type!~"NodeLost|Overloaded|ServerLost|StoreFilling"})
         annotations:
           summary: "{{ $labels.type }}: {{ $labels.id }} in namespace {{ $labels.namespace }}."
           description: An application, release, scheduled job, backup, certificate, server, disk, process, network or clock needs a person.

@@ -224,3 +224,24 @@ tests:
       - expr: count by (id, severity) (ALERTS{alertname="TriremeHealth", alertstate="firing"})
         eval_time: 1m
         exp_samples: [{ labels: '{id="application/x", severity="critical"}', value: 1 }]
+
+  - name: overloaded
+    interval: 15s
+    input_series:
+      - series: 'tri_alert{job="kube-state-metrics", namespace="x", id="overload/web", type="Overloaded", severity="warning"}'
+        values: "1x20"
+      - { series: 'tri_ingress_arrivals_total{namespace="x", service="web", node="a"}', values: "0+600x20" }
+      - { series: 'tri_ingress_arrivals_total{namespace="x", service="web", node="b"}', values: "0+450x20" }
+      - { series: 'tri_ingress_arrivals_total{namespace="x", service="api", node="a"}', values: "0+900x20" }
+      - { series: 'tri_ingress_requests_total{namespace="x", service="web", node="a"}', values: "0+600x20" }
+      - { series: 'tri_ingress_errors_total{namespace="x", service="web", node="a"}', values: "0+300x20" }
+    alert_rule_test:
+      - { alertname: TriremeHealth, eval_time: 2m, exp_alerts: [] }
+      - alertname: TriremeOverloaded
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: { namespace: x, service: web, severity: warning }
+            exp_annotations:
+              summary: web in namespace x is overloaded.
+              description: More requests arrive than it can serve. 70 arrive each second. 20 are served.
+              runbook: "`tri status` names what limits the service, and the fix."
