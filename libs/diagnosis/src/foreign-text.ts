@@ -22,10 +22,9 @@ export function runtimeFailure(message = ""): "UnknownUser" | "WrongArchitecture
 }
 
 /** Classifies the message of the condition PodScheduled. */
-export function schedulingFailure(message = ""): "NoNodes" | "Tainted" | "Full" | undefined {
+export function schedulingFailure(message = ""): "NoNodes" | "Tainted" | undefined {
   if (message.startsWith("no nodes available")) return "NoNodes";
-  if (message.includes("taint")) return "Tainted";
-  return message.includes("Insufficient") ? "Full" : undefined;
+  return message.includes("taint") ? "Tainted" : undefined;
 }
 
 /** Whether the message of the condition PodScheduled names a node without room for the pod. */

@@ -6,6 +6,7 @@ export { gatherFacts } from "./facts.ts";
 export {
   creationFailure,
   isPullFailure,
+  mentionsFullNode,
   probeFailure,
   runtimeFailure,
   schedulingFailure,

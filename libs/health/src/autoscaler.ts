@@ -1,5 +1,5 @@
 import { type HorizontalPodAutoscaler, findCondition, parseQuantity } from "@trireme/api";
-import { REQUESTS_PER_SECOND } from "@trireme/contracts";
+import { REQUESTS_PER_SECOND, scales } from "@trireme/contracts";
 import { sh } from "@trireme/diagnosis";
 import type { Context, Finding } from "./facts.ts";
 import type { Service } from "./service.ts";
@@ -8,7 +8,7 @@ import type { Service } from "./service.ts";
 const BLIND_MS = 60_000;
 
 export function autoscalerOf({ autoscalers }: Context, { kind, name }: Service): HorizontalPodAutoscaler | undefined {
-  return autoscalers.find(({ spec: { scaleTargetRef: target } }) => target.kind === kind && target.name === name);
+  return autoscalers.find((one) => scales(one, kind, name));
 }
 
 /** Returns the requests per second that each replica should get, if that is a target. */
@@ -24,7 +24,7 @@ export function isBlind({ status }: HorizontalPodAutoscaler): boolean {
   return active?.status === "False" && active.reason !== "ScalingDisabled";
 }
 
-/** Omits the message of the autoscaler, which names pods and may quote the output of a backlog command. */
+/** Omits the message of the autoscaler, which names pods. */
 export function autoscalerFindings(context: Context, service: Service): Finding[] {
   const autoscaler = autoscalerOf(context, service);
   // A service without a ready pod has no metrics, and another cause.

@@ -61,7 +61,7 @@ export function symptomOf(context: RouteContext, route: Route): Symptom | undefi
     return confirmed("errors", {
       id: failing,
       state: "Degraded",
-      message: "responds to many requests with server errors",
+      message: "responds to many requests with server errors, or not in time",
     });
   const limitMs = Math.max(SLOW.ms, SLOW.factor * (usualMs ?? Infinity)) / (isKnown(slow) ? 2 : 1);
   if (latencyMs <= limitMs) return undefined;

@@ -7,7 +7,7 @@ import {
   type ReplicaSet,
   isPodUnschedulable,
 } from "@trireme/api";
-import { isComposeService, isOnLostNode } from "@trireme/contracts";
+import { isComposeService, isOnLostNode, scales } from "@trireme/contracts";
 
 /** Whether the scheduler has preempted pods for this one, which waits until they have stopped. */
 export const isNominated = ({ status }: Pod): boolean => Boolean(status?.nominatedNodeName);
@@ -36,16 +36,14 @@ export function roomOf(
   if (others.length > available) return { excused: waiting, isComplete: false };
   const { spec, status } = workload as Deployment;
   const hasOldPods = (status?.replicas ?? 0) > (status?.updatedReplicas ?? 0);
-  if (others.length === 0 || hasOldPods || !members.some((one) => scales(one, workload))) return NONE;
+  if (others.length === 0 || hasOldPods || !members.some((one) => isAutoscalerOf(one, workload))) return NONE;
   return { excused: waiting, isComplete: others.length + waiting.length >= (spec.replicas ?? 1) };
 }
 
 const NONE: Room = { excused: [], isComplete: false };
 
-function scales(object: KubeObject, { kind, metadata }: KubeObject): boolean {
-  if (object.kind !== "HorizontalPodAutoscaler") return false;
-  const target = (object as HorizontalPodAutoscaler).spec.scaleTargetRef;
-  return target.kind === kind && target.name === metadata.name;
+function isAutoscalerOf(object: KubeObject, { kind, metadata }: KubeObject): boolean {
+  return object.kind === "HorizontalPodAutoscaler" && scales(object as HorizontalPodAutoscaler, kind, metadata.name);
 }
 
 /** Returns the status of a service that runs with fewer replicas than its autoscaler requests. */

@@ -19,6 +19,7 @@ import {
   classifyPod,
   creationFailure,
   exitsOnPurpose,
+  mentionsFullNode,
   runtimeFailure,
   schedulingFailure,
   withoutRuntimePrefix,
@@ -381,7 +382,7 @@ function diagnose(pod: Pod, workload: KubeObject): Diagnosis | undefined {
   if (reason === "Unschedulable") {
     if (isNominated(pod)) return { phase: "starting", status: "Waiting for another pod to stop and make room" };
     const cause = schedulingFailure(message);
-    const fix = cause === "Full" ? onlyPodFix(workload) : undefined;
+    const fix = mentionsFullNode(message) ? onlyPodFix(workload) : undefined;
     // A taint is not a failure: nodes are tainted while they start or recover.
     const failure = cause === "NoNodes" ? NO_NODES : cause === "Tainted" ? undefined : NO_ROOM;
     return { phase: "failing", status: `${reason}: ${message}`, failure, ...(fix && { fix }) };

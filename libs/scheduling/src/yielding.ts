@@ -8,7 +8,7 @@
  * keeps do not depend on the pending pod, so decisions whose deletions are still in flight cannot add up to an outage.
  */
 import { type ReplicaSet, controllerOf, findCondition, isPodReady, revisionNumberOf } from "@trireme/api";
-import { isComposeService } from "@trireme/contracts";
+import { isComposeService, scales } from "@trireme/contracts";
 import type { ClusterState } from "./cluster-state.ts";
 import type { ClusterView } from "./cluster-view.ts";
 import type { PodInfo } from "./pod-info.ts";
@@ -93,7 +93,7 @@ const serviceOf = (set: ReplicaSet): string | undefined => controllerOf(set)?.ui
 function minimumOf(view: ClusterView, set: ReplicaSet): number {
   const autoscaler = view
     .autoscalers(set.metadata.namespace ?? "")
-    .find(({ spec: { scaleTargetRef: to } }) => to.kind === "Deployment" && to.name === controllerOf(set)?.name);
+    .find((one) => scales(one, "Deployment", controllerOf(set)?.name));
   return autoscaler === undefined ? Infinity : Math.max(1, autoscaler.spec.minReplicas ?? 1);
 }
 

@@ -7,11 +7,10 @@ import {
   manualRun,
   restartPatch,
 } from "@trireme/api";
-import { isComposeService, isReleased, isStopped } from "@trireme/contracts";
+import { isComposeAutoscaler, isStopped, scales } from "@trireme/contracts";
 import { useState } from "react";
 import { patch, send } from "../api/http.ts";
 import { useList } from "../api/lists.ts";
-import { scales } from "../model/load.ts";
 import { WORKLOAD_KINDS, hasRollouts, isScalable, referenceTo } from "../model/projects.ts";
 import { counted } from "../model/format.ts";
 import { AUTOSCALERS, CRONJOBS, JOBS, type Kind, PODS, pathOf } from "../model/kinds.ts";
@@ -132,7 +131,7 @@ function Scale({ onClose, ...target }: DialogProps) {
   const { metadata, spec } = target.object as Deployment;
   const { namespace, name } = metadata;
   const autoscalers = useList(AUTOSCALERS, { namespace }).items;
-  const own = autoscalers.find((one) => isComposeService(target.object) && isReleased(one) && scales(one, target));
+  const own = autoscalers.find((one) => scales(one, target.kind.kind, name) && isComposeAutoscaler(one, target.object));
   const [text, setText] = useState(String(spec.replicas ?? 1));
   const replicas = Number(text);
   const scale = () => patch(`${pathOf(target.kind, namespace, name)}/scale`, { spec: { replicas } });

@@ -1,6 +1,6 @@
 /** The load on each workload of a project: its requests, and what its autoscaler makes of them. */
 import type { HorizontalPodAutoscaler, Service } from "@trireme/api";
-import { autoscalerRange } from "@trireme/contracts";
+import { autoscalerRange, scales } from "@trireme/contracts";
 import type { SeriesHistory } from "@trireme/history";
 import { counted } from "./format.ts";
 import type { Workload } from "./projects.ts";
@@ -30,17 +30,10 @@ export interface LoadFacts {
   readonly autoscalers: readonly HorizontalPodAutoscaler[];
 }
 
-export function scales(
-  { spec }: HorizontalPodAutoscaler,
-  { kind, object }: Pick<Workload, "kind" | "object">,
-): boolean {
-  return spec.scaleTargetRef.kind === kind.kind && spec.scaleTargetRef.name === object.metadata.name;
-}
-
 /** `history` and `autoscalers` must be those of the workload's namespace. */
 export function withLoad(workload: Workload, { history, services, autoscalers }: LoadFacts): LoadedWorkload {
   const names = services.filter((one) => selects(one, workload)).map(({ metadata }) => metadata.name);
-  const autoscaler = autoscalers.find((one) => scales(one, workload));
+  const autoscaler = autoscalers.find((one) => scales(one, workload.kind.kind, workload.object.metadata.name));
   return { ...workload, requests: history && requestsOf(history, names), autoscaler };
 }
 

@@ -1,6 +1,6 @@
 import { type Deployment, HORIZONTALPODAUTOSCALERS, type HorizontalPodAutoscaler, type Scale } from "@trireme/api";
 import { isConverted } from "@trireme/compose";
-import { STOPPED, isComposeService, isReleased } from "@trireme/contracts";
+import { STOPPED, isComposeAutoscaler, scales } from "@trireme/contracts";
 import { Command } from "commander";
 import { ignoreNotFound } from "../../shared/access/access.ts";
 import { cliError } from "../../shared/errors/problem.ts";
@@ -111,7 +111,7 @@ async function scale(scope: Scope, { target, replicas }: Change, precondition: r
   const { name } = target.object.metadata;
   // An autoscaler is inactive at zero replicas.
   const autoscalers = replicas === 0 ? [] : await autoscalersOf(scope, target);
-  const own = isComposeService(target.object) ? autoscalers.find(isReleased) : undefined;
+  const own = autoscalers.find((one) => isComposeAutoscaler(one, target.object));
   if (own !== undefined) await setMinimum(scope, own, replicas);
   // The autoscaler removes replicas once the load allows it.
   if (own === undefined || ((target.object as Deployment).spec.replicas ?? 1) === 0) {
@@ -136,9 +136,7 @@ async function autoscalersOf({ client }: Scope, { object, resource }: Target): P
   const all = await ignoreForbidden(
     client.resource<HorizontalPodAutoscaler>(HORIZONTALPODAUTOSCALERS, namespace).list(),
   );
-  return (all?.items ?? []).filter(
-    ({ spec }) => spec.scaleTargetRef.name === name && spec.scaleTargetRef.kind === resource.kind,
-  );
+  return (all?.items ?? []).filter((one) => scales(one, resource.kind, name));
 }
 
 /** The next release applies the range of the file again. */

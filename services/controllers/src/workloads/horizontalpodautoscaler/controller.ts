@@ -14,7 +14,7 @@ import {
 } from "@trireme/api";
 import { TriremeError, errorFrom, hasCode } from "@trireme/base";
 import type { UsageCache } from "@trireme/bus";
-import { isComposeService, isReleased } from "@trireme/contracts";
+import { isComposeAutoscaler } from "@trireme/contracts";
 import { canonical } from "../../shared/canonical.ts";
 import type { ControllerContext, Outcome, ReconcilerSpec } from "../../shared/context.ts";
 import { withKind } from "../../shared/ownership.ts";
@@ -125,14 +125,14 @@ export class AutoscalerController implements ReconcilerSpec {
     return { requeueAfterMs: usesAdapter ? ADAPTER_SYNC_MS : service ? SERVICE_SYNC_MS : SYNC_MS };
   }
 
-  /** Returns the target of an autoscaler that a compose file declares. Any other autoscaler has Kubernetes' rules. */
+  /** Returns the target of an autoscaler that a compose file declares. */
   private serviceOf(autoscaler: HorizontalPodAutoscaler): Deployment | StatefulSet | undefined {
     const { deployments, statefulSets } = this.context.caches;
     const { apiVersion, kind, name } = autoscaler.spec.scaleTargetRef;
-    if (apiVersion !== "apps/v1" || !isReleased(autoscaler)) return undefined;
+    if (apiVersion !== "apps/v1") return undefined;
     const cache = kind === "Deployment" ? deployments : kind === "StatefulSet" ? statefulSets : undefined;
     const workload = cache?.get(autoscaler.metadata.namespace ?? "", name);
-    return workload && isComposeService(workload) ? workload : undefined;
+    return workload && isComposeAutoscaler(autoscaler, workload) ? workload : undefined;
   }
 
   /** Reads the Pods, Object and External metrics. An adapter may have the requests of a Service without an Ingress. */
