@@ -1,7 +1,7 @@
 /** The metric for the jobs that wait for a worker. It comes from the nodes' samples, not from an adapter. */
 import type { HorizontalPodAutoscaler, MetricSpec } from "@trireme/api";
 import { BACKLOG } from "@trireme/contracts";
-import type { Reading } from "./custom-metrics.ts";
+import type { Reading } from "./reading.ts";
 import type { MeasuredPod } from "./metrics.ts";
 
 /** Whether a metric is the backlog of the workload that its autoscaler scales. */

@@ -21,7 +21,7 @@ import { withKind } from "../../shared/ownership.ts";
 import { isBacklog, readBacklog } from "./backlog.ts";
 import { type History, NO_HISTORY, withScaling } from "./behavior.ts";
 import type { CustomResources, ServedResource } from "../../shared/custom-resources.ts";
-import type { Reading } from "./custom-metrics.ts";
+import type { Reading } from "./reading.ts";
 import { decideAutoscaler, unscalable } from "./decide.ts";
 import { MetricsClient } from "./metrics-client.ts";
 import { readRequests, requestMetricOf } from "./requests.ts";

@@ -10,19 +10,9 @@ import {
   isWithin,
   replicasFor,
 } from "./metrics.ts";
+import type { Reading, Sample } from "./reading.ts";
 import { requestMetricOf } from "./requests.ts";
 import { replicasForRequests } from "./service-rules.ts";
-
-export interface Sample {
-  /** Name of the described object. Empty for external metrics. */
-  readonly name: string;
-  readonly milli: number;
-}
-
-/** The values of one metric. `incomplete` is the reason why they may be too low. A metric of requests has `demand`. */
-export type Reading =
-  | { readonly samples: readonly Sample[]; readonly incomplete?: string; readonly demand?: Demand }
-  | { readonly error: string };
 
 interface Workload {
   readonly specReplicas: number;

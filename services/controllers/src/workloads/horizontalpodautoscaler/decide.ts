@@ -10,7 +10,7 @@ import {
 } from "@trireme/api";
 import type { Demand } from "@trireme/bus";
 import { type History, applyBehavior, withRecommendation } from "./behavior.ts";
-import { type Reading, recommendFromReading } from "./custom-metrics.ts";
+import { recommendFromReading } from "./custom-metrics.ts";
 import {
   DEFAULT_TOLERANCE,
   type MeasuredPod,
@@ -19,6 +19,7 @@ import {
   type MetricFailure,
   recommend,
 } from "./metrics.ts";
+import type { Reading } from "./reading.ts";
 import { replicasForCpu } from "./service-rules.ts";
 
 /** Observed state of an autoscaler's target. */

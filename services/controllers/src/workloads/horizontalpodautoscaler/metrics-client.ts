@@ -9,7 +9,7 @@ import {
 import { type Clock, TriremeError, errorFrom, ignoring } from "@trireme/base";
 import { type ApiClient, errorFromResponse } from "@trireme/client";
 import type { CustomResources } from "../../shared/custom-resources.ts";
-import type { Reading, Sample } from "./custom-metrics.ts";
+import type { Reading, Sample } from "./reading.ts";
 
 const CUSTOM = { group: "custom.metrics.k8s.io", versions: ["v1beta2", "v1beta1"] };
 const EXTERNAL = { group: "external.metrics.k8s.io", versions: ["v1beta1"] };

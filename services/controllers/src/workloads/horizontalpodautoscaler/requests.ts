@@ -9,7 +9,7 @@ import {
   managedIngresses,
 } from "@trireme/contracts";
 import type { ControllerContext } from "../../shared/context.ts";
-import type { Reading } from "./custom-metrics.ts";
+import type { Reading } from "./reading.ts";
 
 type Caches = ControllerContext["caches"];
 
