@@ -1,6 +1,6 @@
 /** The objects and the records of a blog whose backend has been at ten times its load for three minutes. */
 import { WARM_UP_SECONDS, formatTime } from "@trireme/api";
-import { COMPOSE_MANAGER, NAME_LABEL, PART_OF_LABEL, REQUESTS_PER_SECOND } from "@trireme/contracts";
+import { NAME_LABEL, PART_OF_LABEL, REQUESTS_PER_SECOND } from "@trireme/contracts";
 import { TRAFFIC_PATH } from "@trireme/history";
 import { gridOf, parseQuery } from "../../services/apiserver/src/http/records/parse-query.ts";
 
@@ -27,7 +27,7 @@ type Write = (path: string, body?: object, method?: string) => Promise<Record<st
 export async function createBlog(write: Write): Promise<void> {
   async function create(root: string, resource: string, object: Named, status?: object) {
     const path = `${root}/namespaces/${BLOG}/${resource}`;
-    const created = await write(`${path}?fieldManager=${COMPOSE_MANAGER}`, object);
+    const created = await write(path, object);
     if (status) await write(`${path}/${object.metadata.name}/status`, { ...created, status }, "PUT");
     return created["metadata"] as { uid: string };
   }
@@ -56,7 +56,7 @@ export async function createBlog(write: Write): Promise<void> {
 
 const MEASURED = { describedObject: { kind: "Service", name: "backend" }, metric: { name: REQUESTS_PER_SECOND } };
 const AUTOSCALER = {
-  metadata: { name: "backend" },
+  metadata: { name: "backend", labels: { [PART_OF_LABEL]: BLOG, [NAME_LABEL]: "backend" } },
   spec: {
     scaleTargetRef: { apiVersion: "apps/v1", kind: "StatefulSet", name: "backend" },
     minReplicas: 2,

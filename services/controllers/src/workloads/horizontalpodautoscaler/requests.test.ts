@@ -10,7 +10,7 @@ import {
 } from "@trireme/api";
 import { UsageCache } from "@trireme/bus";
 import type { ApiClient } from "@trireme/client";
-import { COMPOSE_MANAGER, HTTP_PORT, INGRESS_CONTROLLER, WARM_UP_SECONDS } from "@trireme/contracts";
+import { HTTP_PORT, INGRESS_CONTROLLER, NAME_LABEL, PART_OF_LABEL, WARM_UP_SECONDS } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { FakeCluster } from "../../../testing/fake-api.ts";
 import { AutoscalerController } from "./controller.ts";
@@ -29,8 +29,8 @@ const spec = {
 
 interface Variant {
   readonly ingressClassName?: string;
-  /** The field manager of the autoscaler. */
-  readonly manager?: string;
+  /** Those of the autoscaler. */
+  readonly labels?: Record<string, string>;
   readonly podAnnotations?: Record<string, string>;
   readonly serviceAnnotations?: Record<string, string>;
 }
@@ -40,13 +40,13 @@ interface Variant {
  * last two seconds, twice as many have arrived.
  */
 async function reconcile(rates: readonly (number | null)[], variant: Variant = {}) {
-  const { ingressClassName = "own", manager = "kubectl", podAnnotations = {}, serviceAnnotations = {} } = variant;
+  const { ingressClassName = "own", labels = {}, podAnnotations = {}, serviceAnnotations = {} } = variant;
   const cluster = new FakeCluster();
   const usage = new UsageCache(cluster.clock);
   const put = (resource: typeof NODES, metadata: object, rest: object) =>
     cluster.put(resource, { metadata, ...rest } as KubeObject);
   const metadata = { namespace: "shop", name: "web" };
-  put(HORIZONTALPODAUTOSCALERS, { ...metadata, managedFields: [{ manager }] }, { spec });
+  put(HORIZONTALPODAUTOSCALERS, { ...metadata, labels }, { spec });
   const template = { metadata: { annotations: podAnnotations }, spec: { containers: [] } };
   put(DEPLOYMENTS, metadata, { spec: { replicas: 4, selector: { matchLabels: { app: "web" } }, template } });
   put(SERVICES, { ...metadata, annotations: serviceAnnotations }, { spec: {} });
@@ -100,11 +100,12 @@ it("counts the requests for a Service with an HTTP port, without an Ingress", as
 });
 
 const COMPOSE_POD = { [WARM_UP_SECONDS]: "6" };
+const OF_SERVICE = { [PART_OF_LABEL]: "shop", [NAME_LABEL]: "web" };
 
 it.each<[string, Variant, number, number]>([
-  ["the autoscaler of a compose file", { manager: COMPOSE_MANAGER, podAnnotations: COMPOSE_POD }, 12, 500],
+  ["the autoscaler of a compose file", { labels: OF_SERVICE, podAnnotations: COMPOSE_POD }, 12, 500],
   ["a hand-written autoscaler of a compose service", { podAnnotations: COMPOSE_POD }, 6, 3000],
-  ["a released manifest", { manager: COMPOSE_MANAGER }, 6, 3000],
+  ["a manifest with the same labels", { labels: OF_SERVICE }, 6, 3000],
 ])("chooses the rules for %s", async (_, variant, replicas, requeueAfterMs) => {
   expect(await reconcile([25, 35], variant)).toMatchObject({ replicas, requeueAfterMs });
 });
