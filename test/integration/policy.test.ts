@@ -309,7 +309,7 @@ describe("the HTTP port of a Service", () => {
       endpoints: [{ addresses: [endpoint] }],
       ports: [{ port: 80 }],
     })),
-    proxiedPorts: SERVICES.map(({ clusterIP }) => `${clusterIP}:8000`),
+    proxiedPorts: SERVICES.map(({ clusterIP }) => `x/${clusterIP}:8000`),
   });
   const target = targetOf(SERVICES[0]!);
 
@@ -340,7 +340,7 @@ describe("the HTTP port of a Service", () => {
     await expectReached(connect(["ya", "za"], [target]), [`ya ${target}`]);
     await apply(["x/a < y/a"], objects());
     await expectReached(connect(["ya"], [target]), []);
-    await apply([], { ...objects(find("xa").address), proxiedPorts: [] });
+    await apply([], { ...objects(find("xa").address), proxiedPorts: [`y/${SERVICES[0]!.clusterIP}:8000`] });
     await expectReached(connect(["ya"], [target]), [`ya ${target}`]);
   });
 

@@ -33,7 +33,7 @@ import { searchAccepted } from "../network/search-accepted.ts";
 import { proxySource } from "../network/sources.ts";
 import type { LiveConfig } from "../../cluster/live-config.ts";
 import { endpointsOf, preferredTargets } from "../proxy/endpoints.ts";
-import { type HttpPort, addressOf, httpPortsOf } from "../proxy/http-ports.ts";
+import { type HttpPort, httpPortsOf } from "../proxy/http-ports.ts";
 import { ingressIpv6Ports } from "../proxy/ipv6-ports.ts";
 import type { NodeNetwork } from "../proxy/node-network.ts";
 import { slicesByService } from "../proxy/service-rules.ts";
@@ -94,7 +94,7 @@ const namespaceOf = ({ metadata }: Ingress): string => metadata.namespace ?? "";
 /** Configures this node's haproxy from the Ingresses and the HTTP ports of Services. It runs only while any exist. */
 export class IngressProxy {
   readonly traffic: TrafficReader;
-  /** The HTTP ports that haproxy has loaded, as `cluster IP:port`. */
+  /** The HTTP ports that haproxy has loaded, by their keys. */
   proxiedPorts: readonly string[] = [];
   private readonly options: IngressProxyOptions;
   private readonly haproxy: Haproxy;
@@ -227,7 +227,7 @@ export class IngressProxy {
     if (this.files.current === files.version) this.files.update(files);
     else if (!(await this.replace(files, managed, present))) return false;
     await this.load(files);
-    this.setProxiedPorts(files.files.has(INNER_MAP) ? this.httpPorts.map(addressOf) : []);
+    this.setProxiedPorts(files.files.has(INNER_MAP) ? this.httpPorts.map(({ key }) => key) : []);
     return true;
   }
 

@@ -1,6 +1,6 @@
 /** Renders the frontend and the backends for the connections from pods to the HTTP ports of Services. Pure. */
 import type { IngressTarget } from "@trireme/contracts";
-import { type HttpPort, addressOf } from "../proxy/http-ports.ts";
+import type { HttpPort } from "../proxy/http-ports.ts";
 import { balancedServers, serverLines } from "./balancing.ts";
 import { countingRules } from "./counters.ts";
 import { byVersion, keepAlive, textOf } from "./process.ts";
@@ -48,7 +48,7 @@ export function innerTargets(ports: readonly HttpPort[]): InnerTarget[] {
 }
 
 export function innerMap({ ports }: InnerProxy): [name: string, content: string] {
-  return [INNER_MAP, textOf(ports.map((one) => `${addressOf(one)} ${prefixOf(one)}`))];
+  return [INNER_MAP, textOf(ports.map((one) => `${one.clusterIP}:${one.port} ${prefixOf(one)}`))];
 }
 
 export function innerSections(proxy: InnerProxy, capacity: number, slotsOf: (name: string) => Slots): string[] {

@@ -1,19 +1,19 @@
 /** Selects the ports of Services whose connections from pods may pass the node's haproxy. Pure. */
 import { type Ipv4, type Port, type Service, type ServicePort, jsonEqual, parseIpv4, parsePort } from "@trireme/api";
 import { ALIAS_OF, HTTP_PORT, selectsPrimary } from "@trireme/contracts";
+import { proxiedKey } from "./node-network.ts";
 import { byAge } from "./service-rules.ts";
 
 /** Each costs three backends, and an element of a set for each pod of the node. */
 const MAX_NAMESPACE_PORTS = 100;
 
 export interface HttpPort {
+  readonly key: string;
   readonly clusterIP: Ipv4;
   readonly port: Port;
   /** The port that serves and counts the requests: that of the Service itself, unless it is an alias. */
   readonly backend: { readonly service: Service; readonly port: ServicePort };
 }
-
-export const addressOf = ({ clusterIP, port }: Pick<HttpPort, "clusterIP" | "port">): string => `${clusterIP}:${port}`;
 
 export function httpPortsOf(services: readonly Service[]): HttpPort[] {
   const annotated = services.filter(({ metadata }) => metadata.annotations?.[HTTP_PORT] !== undefined);
@@ -35,7 +35,7 @@ function httpPortOf(service: Service): HttpPort | undefined {
   // Only the rules of nftables implement these.
   if (spec.sessionAffinity === "ClientIP" || spec.internalTrafficPolicy === "Local" || selectsPrimary(service))
     return undefined;
-  return { clusterIP, port, backend: { service, port: listed } };
+  return { key: proxiedKey(service, port), clusterIP, port, backend: { service, port: listed } };
 }
 
 function isAlias({ backend: alias }: HttpPort, { backend: main }: HttpPort): boolean {

@@ -5,6 +5,7 @@ import {
   type Port,
   PRIVATE_NODE_PORTS,
   PRIVATE_SERVER_PORTS,
+  type Service,
   includesPort,
   ipv4Contains,
   parseIpv4,
@@ -41,9 +42,13 @@ export interface NodeNetwork {
   readonly freePorts?: readonly string[];
   /** The ports that other programs have bound on one further address of this machine, in the same form. */
   readonly foreignPorts?: readonly string[];
-  /** The HTTP ports of Services for which this node's haproxy has backends, as `cluster IP:port`. */
+  /** The HTTP ports of Services for which this node's haproxy has backends, by {@link proxiedKey}. */
   readonly proxiedPorts?: readonly string[];
 }
+
+/** Has the namespace, since another one may take a released cluster IP before haproxy has dropped its backend. */
+export const proxiedKey = ({ metadata, spec }: Service, port: Port): string =>
+  `${metadata.namespace}/${spec.clusterIP}:${port}`;
 
 export const NO_NETWORK: NodeNetwork = { podCidrs: [], servers: [], nodes: [] };
 

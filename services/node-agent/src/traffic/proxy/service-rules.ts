@@ -16,7 +16,7 @@ import type { PodTarget, Target } from "./endpoints.ts";
 import { endpointsOf, podsOf, preferredTargets } from "./endpoints.ts";
 import type { Report } from "./fault.ts";
 import type { NodeNetwork } from "./node-network.ts";
-import { NO_NETWORK, isPodAddress, isPoolAddress } from "./node-network.ts";
+import { NO_NETWORK, isPodAddress, isPoolAddress, proxiedKey } from "./node-network.ts";
 
 /** Transport protocols of Services, as nft names them. */
 export type Protocol = "tcp" | "udp" | "sctp";
@@ -133,7 +133,7 @@ export function portRules(
           : { targets }),
         ...(preferred.length > 0 ? { localTargets: preferred } : {}),
         ...(service.spec.externalTrafficPolicy === "Local" ? { localTargets: local() } : {}),
-        ...(protocol === "tcp" && proxyOf(network, clusterIP, number)),
+        ...(protocol === "tcp" && proxyOf(network, service, number)),
         ...(selectsPrimary(service) && { hasPrimary: true }),
         ...(port === fallbackPort ? { fallback: preferredTargets(podsOf(own, network), nodeName, network.zone) } : {}),
       });
@@ -142,8 +142,10 @@ export function portRules(
   return out.toSorted((a, b) => (a.key < b.key ? -1 : a.key > b.key ? 1 : a.protocol < b.protocol ? -1 : 1));
 }
 
-function proxyOf({ podCidr, proxiedPorts }: NodeNetwork, clusterIP: Ipv4, port: Port): Pick<PortRule, "proxy"> {
-  return podCidr !== undefined && proxiedPorts?.includes(`${clusterIP}:${port}`) ? { proxy: proxySource(podCidr) } : {};
+function proxyOf({ podCidr, proxiedPorts }: NodeNetwork, service: Service, port: Port): Pick<PortRule, "proxy"> {
+  return podCidr !== undefined && proxiedPorts?.includes(proxiedKey(service, port))
+    ? { proxy: proxySource(podCidr) }
+    : {};
 }
 
 /** Kubernetes' maximum and default session affinity timeout. */
