@@ -18,6 +18,7 @@ import { type AddressInfo, type Server, connect, createServer as createTcpServer
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
+import { setImmediate } from "node:timers/promises";
 import type { Ipv4, Port, Service } from "@trireme/api";
 import { ALIAS_OF, HTTP_PORT, LOAD_BALANCING, REQUESTS_PER_POD, planIngresses } from "@trireme/contracts";
 import { createCa } from "@trireme/pki";
@@ -257,7 +258,12 @@ it("connects a client that waits for its server", async () => {
 
 it("queues a bounded number of requests, and gives them to a pod that becomes ready", async () => {
   await hold(HOSTS.queued);
-  const answers = Array.from({ length: MAX_QUEUE + 20 }, () => send(HOSTS.queued));
+  const answers: ReturnType<typeof send>[] = [];
+  while (answers.length < MAX_QUEUE + 20) {
+    answers.push(send(HOSTS.queued));
+    // A connection that stays silent while this process opens the others would become a plain one.
+    await setImmediate();
+  }
   expect(await Promise.race(answers)).toMatchObject({ status: 503, body: "too many requests are waiting" });
   const state = (endpoints: Target[]) => new Map([["n:::queued:h1", assignSlots([], endpoints)]]);
   await haproxy.run(serverCommands(state([pods.a!]), state([pods.a!, pods.b!])));
