@@ -104,7 +104,8 @@ function withOverload({ overloads: [first] }: ApplicationContext, assessed: Asse
   if (first === undefined || cause !== undefined || (state === "Down" && !symptom && !isBusy)) return assessed;
   const { fix, id, reason, summary } = first.finding;
   return {
-    state: state === "Down" ? "Down" : "Degraded",
+    // The check of a site is one request among many, and a full service fails it by chance.
+    state: state === "Down" && !first.isServing ? "Down" : "Degraded",
     service: first.service,
     reason: `${summary}: ${reason}`,
     fix,

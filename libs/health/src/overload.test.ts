@@ -231,6 +231,11 @@ describe("behind the project's own nginx", () => {
   });
 });
 
+it("is not down while visitors are served, although the check of the site is rejected", () => {
+  const shedding = { ...visitors(70, 20, 2), routes: [route([503, 503])] };
+  expect(watch(released(), 60, shedding)).toEqual([expect.stringContaining(OVERLOADED)]);
+});
+
 it("holds the figures while they vary a little, and follows a large change", () => {
   const world = released(autoscaled(2));
   const texts = [70, 75, 64, 78].flatMap((arrivals) => watch(world, 15, visitors(arrivals, 20)));

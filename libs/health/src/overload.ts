@@ -57,6 +57,8 @@ export interface Capacity {
 export interface Overload {
   readonly service: Service;
   readonly finding: Finding;
+  /** Whether it still serves some of its visitors. */
+  readonly isServing: boolean;
 }
 
 export interface LoadState {
@@ -90,7 +92,11 @@ export function assessLoad(
   const overloaded = tracked.filter(({ capacity }) => isShown(context, capacity.episode));
   const blamed = withoutCallers(context, services, overloaded);
   return {
-    overloads: blamed.map((one) => ({ service: one.service, finding: findingOf(context, services, one) })),
+    overloads: blamed.map((one) => ({
+      service: one.service,
+      finding: findingOf(context, services, one),
+      isServing: Math.round(one.capacity.episode!.shown.answers) > 0,
+    })),
     hasRushErrors: tracked.some(({ capacity }) => capacity.episode !== undefined),
     capacities: tracked.map(({ service, capacity }) => [service.name, capacity]),
   };
