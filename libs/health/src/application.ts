@@ -9,11 +9,11 @@ import {
 } from "@trireme/api";
 import { classifyPod, isOverloaded, sh } from "@trireme/diagnosis";
 import { isStopped } from "@trireme/contracts";
-import { autoscalerFindings } from "./autoscaler.ts";
 import { budgetFindings } from "./budget.ts";
 import type { Context, Explanation, Finding, Route } from "./facts.ts";
 import { secondServerFindings } from "./folders.ts";
-import type { Overload } from "./overload.ts";
+import type { Overload } from "./overload/assess.ts";
+import { autoscalerFindings } from "./overload/autoscaler.ts";
 import { MAINTENANCE_MS } from "./pod.ts";
 import { explain, explainByMachine, subjectOf } from "./reason.ts";
 import { isReleasing, releaseCause, suspectRelease } from "./release.ts";

@@ -18,7 +18,7 @@ import { jobFindings } from "./jobs.ts";
 import { machineFindings } from "./machines.ts";
 import { orphanFindings, secondServerFindings } from "./folders.ts";
 import { maxLossFindings } from "./max-loss.ts";
-import { type Capacity, assessLoad, withoutRushErrors } from "./overload.ts";
+import { type Capacity, assessLoad, withoutRushErrors } from "./overload/assess.ts";
 import { type TrafficMemory, decideProbation } from "./probation.ts";
 import { releaseFindings } from "./release.ts";
 import { MIN_REQUESTS } from "./routes.ts";

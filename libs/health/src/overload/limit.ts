@@ -3,9 +3,9 @@ import { type HorizontalPodAutoscaler, podSpecOf } from "@trireme/api";
 import { exclusiveVolumes, isComposeService } from "@trireme/contracts";
 import { UPLOADS_GUIDE, classifyPod, describeLackOfRoom, lackOfRoom, sh } from "@trireme/diagnosis";
 import { declaredRateOf, isBlind } from "./autoscaler.ts";
-import type { Context } from "./facts.ts";
-import { whyCommand } from "./reason.ts";
-import { type Service, dependenciesOf, indexed, isDatabase } from "./service.ts";
+import type { Context } from "../facts.ts";
+import { whyCommand } from "../reason.ts";
+import { type Service, dependenciesOf, indexed, isDatabase } from "../service.ts";
 
 interface Limit {
   readonly clause: string;

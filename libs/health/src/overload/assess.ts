@@ -5,9 +5,9 @@
 import { type HorizontalPodAutoscaler, formatTime } from "@trireme/api";
 import { overloadId } from "@trireme/diagnosis";
 import { autoscalerOf, declaredRateOf } from "./autoscaler.ts";
-import type { Context, Finding, Load, Route } from "./facts.ts";
+import type { Context, Finding, Load, Route } from "../facts.ts";
 import { DRAINING, limitOf } from "./limit.ts";
-import { type Service, dependenciesOf, indexed, serves } from "./service.ts";
+import { type Service, dependenciesOf, indexed, serves } from "../service.ts";
 
 /** The period of the figures `recent`, in seconds. */
 const RECENT_SECONDS = 6;

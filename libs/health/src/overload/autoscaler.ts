@@ -1,8 +1,8 @@
 import { type HorizontalPodAutoscaler, findCondition, parseQuantity } from "@trireme/api";
 import { REQUESTS_PER_SECOND, scales } from "@trireme/contracts";
 import { sh } from "@trireme/diagnosis";
-import type { Context, Finding } from "./facts.ts";
-import type { Service } from "./service.ts";
+import type { Context, Finding } from "../facts.ts";
+import type { Service } from "../service.ts";
 
 /** New pods have no metrics at first. */
 const BLIND_MS = 60_000;

@@ -2,9 +2,9 @@
 import type { HorizontalPodAutoscaler, KubeObject, PersistentVolumeClaim, Pod } from "@trireme/api";
 import { WARM_UP_SECONDS, WRITERS } from "@trireme/contracts";
 import { describe, expect, it } from "vitest";
-import { BACKING_OFF, CREATING, World, at, deployment, pod, project, route } from "../testing/world.ts";
-import type { HealthFacts, Load } from "./facts.ts";
-import { verdictOf } from "./verdict.ts";
+import { BACKING_OFF, CREATING, World, at, deployment, pod, project, route } from "../../testing/world.ts";
+import type { HealthFacts, Load } from "../facts.ts";
+import { verdictOf } from "../verdict.ts";
 
 type Facts = Partial<HealthFacts>;
 
