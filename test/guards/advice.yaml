@@ -28,6 +28,8 @@ libs/contracts/src/volumes/folder-owners.ts:
   tri delete pv: null
 libs/diagnosis/src/remedies.ts:
   tri volume move: test/e2e/storage/backups.test.ts
+libs/diagnosis/src/room.ts:
+  tri volume move: null
 libs/diagnosis/src/unscheduled.ts:
   kubectl create: test/e2e/observability/why.test.ts
 libs/release/src/rollback-data.ts:
