@@ -245,7 +245,7 @@
       code: annotations?.[EXCLUSIVE_FOLDER] === "true"
       without: annotations?.[EXCLUSIVE_FOLDER] === "never"
 
-- file: services/apiserver/src/admission/plugins/folder-owners.ts
+- file: services/apiserver/src/admission/folder-owners.ts
   destroys: the data in a folder of the machine, by a second project that writes it
   test: test/guards/folders.component.test.ts
   guards:

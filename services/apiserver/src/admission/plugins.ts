@@ -7,7 +7,7 @@ import { dependsOn } from "./plugins/depends-on.ts";
 import { deprecations } from "./plugins/deprecations.ts";
 import { deviceAdminAccess } from "./plugins/device-admin-access.ts";
 import { cloneAuthor, copies, copyMarks, unconfirmedCopies } from "./copies.ts";
-import { folderOwners } from "./plugins/folder-owners.ts";
+import { folderOwners } from "./folder-owners.ts";
 import { tenantGrants } from "./grants.ts";
 import { hostPorts } from "./plugins/host-ports.ts";
 import { limitRanger } from "./plugins/limit-ranger.ts";

@@ -7,7 +7,7 @@ import {
   VOLUME_ANNOTATIONS,
 } from "@trireme/contracts";
 import { afterAll, beforeAll, beforeEach, expect, it } from "vitest";
-import { ADMIN, type Fixture, startPipeline } from "../../../testing/fixture.ts";
+import { ADMIN, type Fixture, startPipeline } from "../../testing/fixture.ts";
 
 const REFUSAL = "the project default writes";
 const EXCLUSIVE = { annotations: { [EXCLUSIVE_FOLDER]: "true" } };

@@ -28,9 +28,9 @@ import {
   writableFolderOf,
   writesClaim,
 } from "@trireme/contracts";
-import type { AdmissionRequest, ClusterReads } from "../../registry/admission.ts";
-import { forbidden } from "../../registry/errors.ts";
-import { type AdmissionPlugin, isCore } from "../plugin.ts";
+import type { AdmissionRequest, ClusterReads } from "../registry/admission.ts";
+import { forbidden } from "../registry/errors.ts";
+import { type AdmissionPlugin, isCore } from "./plugin.ts";
 
 const WORKLOADS = [DEPLOYMENTS, STATEFULSETS, DAEMONSETS, JOBS, CRONJOBS] as Resource[];
 
