@@ -5,7 +5,7 @@ export const TABLE_PATH = "libs/api/src/annotations.ts";
 /** The names under our domains that are neither annotations nor labels of API objects. */
 const OTHER_NAMES = [
   /^(?:external\.)?trireme\.dev\/(?:v1(?:\/images)?|projects|projectbackups|healthreports)$/, // API groups and resources
-  /^trireme\.dev\/(?:ingress|local-path|revision\.v1|serves)$|^trireme\.io\/Announced$/, // values of fields
+  /^trireme\.dev\/(?:PortsClosed|ingress|local-path|revision\.v1|serves)$|^trireme\.io\/Announced$/, // values of fields
   /^trireme\.dev\/(?:changed|primary|server|servers|sessions)$/, // in audit events, kubeconfigs and tokens
   /^trireme\.io\/(?:certificate-authority|client-certificate|host-id)$/, // extras of users
   /^trireme\.io\/(?:crash-step|diff-id|image|project|pushed|synced|root-id|volume-images)$/, // in containerd

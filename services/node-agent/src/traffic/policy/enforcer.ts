@@ -10,10 +10,10 @@ import { forwardedSource, outsiderSource } from "../network/sources.ts";
 import { httpPortsOf } from "../proxy/http-ports.ts";
 import { LocalPods, type OnAssigned, byAddress, podAddress } from "./local-pods.ts";
 import { NODE_CLIENTS, withEnforcedLevels } from "./peers.ts";
-import { LOCAL_PODS, NO_RULES, type PolicyRules, type PolicyState, policyRules } from "./policy-rules.ts";
+import { LOCAL_PODS, NO_RULES, type PolicyRules, policyRules } from "./policy-rules.ts";
 import { POLICY_TABLE, renderBase, renderIpv6, renderChanges } from "./render.ts";
 import { SavedPolicies } from "./saved-policies.ts";
-import { selects } from "./selection.ts";
+import { type PolicyState, selects } from "./selection.ts";
 
 /** Minimum interval between updates: GAP_FACTOR times the last update's duration, clamped to these bounds. */
 const GAP_MS = 20;

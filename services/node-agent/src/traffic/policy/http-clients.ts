@@ -7,9 +7,8 @@ import { type Labels, ipv4Number, labelSelectorMatches } from "@trireme/api";
 import { proxySource } from "../network/sources.ts";
 import type { HttpPort } from "../proxy/http-ports.ts";
 import { INGRESS, type Peers, groupOf } from "./peers.ts";
-import type { PolicyState } from "./policy-rules.ts";
 import { portRange, rangesOf, withAliases } from "./ranges.ts";
-import { type Direction, isolates, rulesOf, selects } from "./selection.ts";
+import { type Direction, type PolicyState, isolates, rulesOf, selects } from "./selection.ts";
 
 /** One end of a connection: pods that no policy distinguishes, other than by their addresses. */
 interface Party {

@@ -6,7 +6,8 @@ import type { Ipv4, Ipv4Cidr, Namespace, NetworkPolicy, Pod } from "@trireme/api
 import { ADMITS_PUBLISHED, ENFORCE_LABEL, TARGET_PORT, clusterSettings } from "@trireme/contracts";
 import { describe, expect, it } from "vitest";
 import { withEnforcedLevels } from "./peers.ts";
-import { type PolicyRules, type PolicyState, policyRules } from "./policy-rules.ts";
+import { type PolicyRules, policyRules } from "./policy-rules.ts";
+import type { PolicyState } from "./selection.ts";
 import { renderChanges } from "./render.ts";
 
 const namespace = (name: string): Namespace => ({

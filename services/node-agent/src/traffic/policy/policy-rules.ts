@@ -1,29 +1,12 @@
 import { createHash } from "node:crypto";
-import type { Ipv4, Ipv4Cidr, Namespace, NetworkPolicy, NetworkPolicyPeer, NetworkPolicyPort, Pod } from "@trireme/api";
+import type { Ipv4, NetworkPolicy, NetworkPolicyPeer, NetworkPolicyPort, Pod } from "@trireme/api";
 import { parsePort } from "@trireme/api";
 import { ADMITS_PUBLISHED, NAME_LABEL, TARGET_PORT } from "@trireme/contracts";
 import { proxySource } from "../network/sources.ts";
-import type { HttpPort } from "../proxy/http-ports.ts";
 import { httpClients } from "./http-clients.ts";
 import { DNS, INGRESS, NODE_CLIENTS, type NodeProcess, Peers, groupOf } from "./peers.ts";
 import { type Range, addressRange, coversAll, mergeRanges, portRange, rangesOf, withAliases } from "./ranges.ts";
-import { type Direction, isolates, rulesOf, selects } from "./selection.ts";
-
-/** Inputs to a node's policy rules. `peers` and `local` exclude host-network pods. */
-export interface PolicyState {
-  readonly policies: readonly NetworkPolicy[];
-  readonly namespaces: readonly Namespace[];
-  /** All pods in the cluster. */
-  readonly peers: ReadonlyMap<Ipv4, Pod>;
-  /** The pods on this node. */
-  readonly local: ReadonlyMap<Ipv4, Pod>;
-  /** Addresses of the nodes, which run the cluster DNS and the ingress proxies. */
-  readonly nodes: readonly Ipv4[];
-  /** Pairs of an address and a source IP in a pod CIDR that represents it in the tunnel. */
-  readonly aliases: readonly (readonly [Ipv4, Ipv4])[];
-  readonly podCidrs: readonly Ipv4Cidr[];
-  readonly httpPorts?: readonly HttpPort[];
-}
+import { type Direction, type PolicyState, isolates, rulesOf, selects } from "./selection.ts";
 
 export interface AddressSet {
   readonly type: "address" | "range" | "pair" | "route";

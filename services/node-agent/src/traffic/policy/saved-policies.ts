@@ -1,6 +1,6 @@
 import { readFileSync } from "node:fs";
 import { replaceFile } from "@trireme/system";
-import type { PolicyState } from "./policy-rules.ts";
+import type { PolicyState } from "./selection.ts";
 
 /** The inputs of the rules other than pods, whose addresses may have changed by the time of a reboot. */
 export type ClusterPolicies = Omit<PolicyState, "local" | "peers">;

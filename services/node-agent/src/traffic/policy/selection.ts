@@ -1,10 +1,30 @@
 import {
+  type Ipv4,
+  type Ipv4Cidr,
+  type Namespace,
   type NetworkPolicy,
   type NetworkPolicyPeer,
   type NetworkPolicyPort,
   type Pod,
   labelSelectorMatches,
 } from "@trireme/api";
+import type { HttpPort } from "../proxy/http-ports.ts";
+
+/** Inputs to a node's policy rules. `peers` and `local` exclude host-network pods. */
+export interface PolicyState {
+  readonly policies: readonly NetworkPolicy[];
+  readonly namespaces: readonly Namespace[];
+  /** All pods in the cluster. */
+  readonly peers: ReadonlyMap<Ipv4, Pod>;
+  /** The pods on this node. */
+  readonly local: ReadonlyMap<Ipv4, Pod>;
+  /** Addresses of the nodes, which run the cluster DNS and the ingress proxies. */
+  readonly nodes: readonly Ipv4[];
+  /** Pairs of an address and a source IP in a pod CIDR that represents it in the tunnel. */
+  readonly aliases: readonly (readonly [Ipv4, Ipv4])[];
+  readonly podCidrs: readonly Ipv4Cidr[];
+  readonly httpPorts?: readonly HttpPort[];
+}
 
 export type Direction = "ingress" | "egress";
 
