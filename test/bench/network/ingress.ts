@@ -33,6 +33,7 @@ const proxy = new IngressProxy({
   address: parseIpv4(node)!,
   informers,
   network: () => ({ podCidrs: [], servers: [], nodes: [] }),
+  onProxiedPorts: () => undefined,
   settings: { current: clusterSettings({}), onChange: () => undefined, synced: Promise.resolve() },
   watcher: {} as never,
   archive: { appendLogs: () => Promise.resolve() },

@@ -676,7 +676,7 @@ it("changes endpoints without a reload, and backends with one", async () => {
   await haproxy.run(serverCommands(present, new Map(slots)));
   expect((await send("a.example", "/shop")).body).toMatch(/^other /);
   expect(await statusesOf("sso.test", 1, { verdict: "200" })).toEqual([200]);
-  await haproxy.run(["set server n::web:80/s1 state maint"]);
+  await haproxy.run(["set server n::web:80/s2 state maint"]);
   expect(await statusesOf("sso.test", 1, { verdict: "200" }), "no endpoint for auth-url").toEqual([500]);
   const files = filesFor([...INGRESSES, ingress("new", "new.test", ["/"], { "proxy-read-timeout": "9" })], ports.other);
   await configFiles.replace(files, (path) => haproxy.check(path));
