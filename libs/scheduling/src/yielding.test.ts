@@ -45,7 +45,7 @@ function placed(name: string, traits: Traits = {}): Pod {
     conditions: [{ type: "Ready", status: traits.isCrashing ? "False" : "True" }],
     containerStatuses: [{ state: traits.isCrashing ? { waiting: {} } : { running: {} } }],
   };
-  return { metadata, spec: { ...spec, nodeName: traits.node ?? "n1" }, status } as Pod;
+  return { metadata, spec: { ...spec, nodeName: traits.node ?? "n1" }, status } as unknown as Pod;
 }
 
 const replicas = (owner: string, count: number, traits?: Traits): Pod[] =>

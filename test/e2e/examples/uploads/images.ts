@@ -15,7 +15,7 @@ export const images: readonly ImageRecipe[] = [
   {
     name: "docker.io/dxflrs/garage:v2.2.0",
     layers: [...debian, program("garage", "garage-2.2.0/bin/garage")],
-    config: { cmd: ["/garage", "server"] },
+    config: { entrypoint: ["/garage", "server"] },
   },
   {
     name: "docker.io/rclone/rclone:1.75",
