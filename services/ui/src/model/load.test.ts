@@ -45,6 +45,10 @@ describe("replicas", () => {
     expect(totalUsageOf(history, "memoryBytes").values).toEqual([4, 4, 6, 6]);
   });
 
+  it("include those that have started in the newest step", () => {
+    expect(replicasOf(usage([4, 4], [null, 4], [null, 4])).values).toEqual([1, 3]);
+  });
+
   it("are unknown while pods that a full response has left out may have run", () => {
     const lasting = Array.from({ length: MAX_SERIES - 1 }, () => [1, 1, 1]);
     expect(replicasOf(usage(...lasting, [1, 1, null])).values).toEqual([null, null, MAX_SERIES - 1]);
@@ -72,12 +76,12 @@ describe("the load on a workload", () => {
       [1, 60, 80],
       [1, 10, 20],
     ]);
-    expect(presentOf(requests!)).toEqual({ arrivals: 70, failed: 0.25, p95Ms: 300 });
+    expect(presentOf(requests!)).toEqual({ arrivals: 80, failed: 0.25, p95Ms: 300 });
   });
 
   it("adds up its Services, also those without the newer figures", () => {
-    expect(presentOf(loaded("web", [OLD]).requests!)).toEqual({ arrivals: 20, failed: 0.25, p95Ms: null });
-    expect(presentOf(loaded("web", [NEW, { ...OLD, name: "web-public" }]).requests!).arrivals).toBe(90);
+    expect(presentOf(loaded("web", [OLD]).requests!)).toEqual({ arrivals: 30, failed: 0.25, p95Ms: null });
+    expect(presentOf(loaded("web", [NEW, { ...OLD, name: "web-public" }]).requests!).arrivals).toBe(110);
   });
 
   it("ranks it for the chart", () => {

@@ -4,7 +4,7 @@ import { autoscalerRange, scales } from "@trireme/contracts";
 import type { SeriesHistory } from "@trireme/history";
 import { counted } from "./format.ts";
 import type { Workload } from "./projects.ts";
-import { type Series, type Values, combined, highest, mean, measuredOf, reduced, total } from "./series.ts";
+import { type Series, type Values, combined, highest, measuredOf, reduced, total } from "./series.ts";
 import { selects } from "./traffic.ts";
 
 type Finished = SeriesHistory<"requestsPerSecond" | "errorsPerSecond">;
@@ -64,7 +64,7 @@ export function presentOf(requests: Requests): Record<"arrivals" | "failed" | "p
   const failures = total(measuredOf(newest("failures")));
   const finished = failures + total(measuredOf(newest("answers")));
   return {
-    arrivals: reduced(newest("arrivals"), mean),
+    arrivals: measuredOf(newest("arrivals")).at(-1) ?? null,
     failed: finished > 0 ? failures / finished : null,
     p95Ms: reduced(newest("p95Ms"), highest),
   };

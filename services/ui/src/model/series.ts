@@ -82,6 +82,8 @@ export function replicasOf({ start, stepMs, series }: UsageHistory): Series {
   const knownAfter = series.length < MAX_SERIES ? -1 : Math.min(...lastSteps);
   const values = Array.from({ length }, (_, at) => {
     if (at <= knownAfter || measuredIn(at) === 0) return null;
+    // The pods that a rush has just added have no later step yet.
+    if (at === length - 1) return measuredIn(at);
     return Math.max(1, measuredIn(at - 1, at), measuredIn(at, at + 1));
   });
   return { start, stepMs, values };

@@ -64,7 +64,7 @@ it("drops the oldest pods of the namespace that has the most", async () => {
 
 const TRAFFIC = { windowMs: 30_000, requests: 3, errors: 1, latencyMs: 20, p95Ms: 40 };
 const NO_MEANS = { latest: 0, recent: 0, long: 0 };
-const DEMAND = { arrivals: { ...NO_MEANS, long: 70 }, answers: NO_MEANS, open: NO_MEANS };
+const DEMAND = { arrivals: { ...NO_MEANS, recent: 70 }, answers: NO_MEANS, open: NO_MEANS };
 
 function addTraffic(
   recorder: UsageRecorder,

@@ -178,7 +178,7 @@ export class UsageRecorder {
       const { errors = 0, latencyMs = 0, p95Ms = 0, requests = 0, windowMs = 1 } = traffic[key] ?? {};
       const rate = (count: number): number => (count * 1000) / windowMs;
       addToRings(rings, TRAFFIC, time, {
-        arrivals: demand[key]?.arrivals.long ?? 0,
+        arrivals: demand[key]?.arrivals.recent ?? 0,
         requests: rate(requests),
         errors: rate(errors),
         waitMs: rate(requests * latencyMs),

@@ -42,7 +42,7 @@ export interface UsageSamplerOptions {
   readonly backlogs?: { sample(running: readonly SampledContainer[]): ReadonlyMap<string, Backlog> };
   /** The node's data directory. */
   readonly dir: string;
-  readonly traffic: { sample(): Promise<Pick<Sample, "traffic" | "demand">> };
+  readonly traffic: { sample(): Promise<Pick<Sample, "traffic" | "demand"> & { recentTraffic?: Sample["traffic"] }> };
   /** Whether this machine is the whole cluster. */
   readonly isStandalone?: () => boolean;
   /** Receives every sample, even while the bus is disconnected. */
@@ -94,8 +94,9 @@ export class UsageSampler {
   private async publish(usage: Sample): Promise<void> {
     const { bus, node, recorder, traffic } = this.options;
     const { disk } = this;
-    const sample = { ...usage, ...(await traffic.sample()), ...(disk && { disk }) };
-    recorder?.add(sample);
+    const { recentTraffic, ...load } = await traffic.sample();
+    const sample = { ...usage, ...load, ...(disk && { disk }) };
+    recorder?.add({ ...sample, ...(recentTraffic && { traffic: recentTraffic }) });
     if (bus.status() === "connected") bus.publish(sampleSubject(node), encodeSample(sample));
   }
 

@@ -35,6 +35,7 @@ it("reports the last 30 s, and the last 6 s", () => {
   expect(meter.load(100_000)).toEqual({
     traffic: { "n/web": { windowMs: 30_000, requests: 150, errors: 15, latencyMs: 2.5, p95Ms: 2.5, recent } },
     demand: { "n/web": { arrivals: always(6), answers: always(4.5), open: always(0.013) } },
+    recentTraffic: { "n/web": { windowMs: 6000, requests: 30, errors: 3, latencyMs: 2.5, p95Ms: 2.5 } },
   });
   expect(meter.totals.get("n/web")).toEqual({ arrivals: 600, requests: 500, errors: 50, micros: 1_250_000, open: 0 });
 });
@@ -97,7 +98,7 @@ it("takes no step back, and ignores a worker that has been replaced", () => {
 
 it("drops the counts of a Service that no Ingress names", () => {
   const meter = meterOf(reading(1), reading(1, { requests: 5 }), { ...reading(2), counters: new Map() });
-  expect([meter.totals.size, meter.load(4000)]).toEqual([0, { traffic: {}, demand: {} }]);
+  expect([meter.totals.size, meter.load(4000)]).toEqual([0, { traffic: {}, demand: {}, recentTraffic: {} }]);
 });
 
 it("omits the truncated end of a list", () => {

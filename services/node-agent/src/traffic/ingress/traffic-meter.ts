@@ -41,7 +41,10 @@ export interface Totals extends Counts {
   readonly open: number;
 }
 
-export type Load = Pick<Sample, "traffic" | "demand">;
+export interface Load extends Pick<Sample, "traffic" | "demand"> {
+  /** The traffic of the last {@link RECENT_MS}, for the history: a longer mean would show a rush late. */
+  readonly recentTraffic?: Sample["traffic"];
+}
 
 /** Converts readings of haproxy's workers to totals and to moving windows. Times are monotonic. Performs no I/O. */
 export class TrafficMeter {
@@ -90,15 +93,20 @@ export class TrafficMeter {
     if (nowMs - toMs > STALE_MS) return {};
     const windowMs = Math.max(1, Math.round(toMs - fromMs));
     const traffic: Record<string, Traffic> = {};
+    const recentTraffic: Record<string, Traffic> = {};
     const demand: Record<string, Demand> = {};
+    const recentFromMs =
+      this.times.find((atMs) => atMs > toMs - RECENT_MS - HALF_STEP_MS && atMs < toMs) ?? this.times.at(-2)!;
     for (const [service, steps] of this.steps) {
       demand[service] = demandOf(steps, fromMs, toMs);
       if (steps.every(({ requests }) => requests === 0)) continue;
       const recent = { ...recentOf(steps, nowMs), failingPaths: failingPaths(service) };
       traffic[service] = { windowMs, ...resultsOf(steps), recent };
+      const last = steps.filter((step) => step.toMs > recentFromMs && step.requests > 0);
+      if (last.length > 0) recentTraffic[service] = { windowMs: Math.max(1, toMs - recentFromMs), ...resultsOf(last) };
     }
     // In a shorter time, a single request would be a high rate.
-    return windowMs < HALF_STEP_MS ? { traffic } : { traffic, demand };
+    return windowMs < HALF_STEP_MS ? { traffic } : { traffic, demand, recentTraffic };
   }
 
   /** Returns undefined for a reading that is only a baseline, since its worker may be far older than the agent. */
