@@ -17,26 +17,45 @@ interface Party {
   readonly addresses: readonly Ipv4[];
   /** The policies that isolate it, in the direction of its part in the connection. */
   readonly policies: readonly NetworkPolicy[];
+  /** The characters of these policies. */
+  readonly size: number;
 }
 
 interface Server extends Party {
-  readonly pod: Pod;
+  /** The numbers of its named TCP ports. */
+  readonly ports: ReadonlyMap<string, number>;
+}
+
+/** The pods of a server, and the port to which a Service leads. */
+interface Destination {
+  readonly server: Server;
   readonly port: number | undefined;
 }
+
+/**
+ * The characters of policies that are evaluated for the connections from one namespace to another, or to itself. The
+ * work grows with the product of Services, clients, servers and rules, all of which a tenant chooses. Beyond this
+ * bound, connections are direct.
+ */
+const MAX_EVALUATED = 4_000_000;
 
 /** Returns the elements `client . cluster IP . port`. The client and the proxy must be allowed to reach every pod. */
 export function httpClients(state: PolicyState, peers: Peers): string[] {
   const { httpPorts = [], local, podCidrs, policies } = state;
   if (httpPorts.length === 0) return [];
   const judge = new Judge(state, peers);
-  const clients = [...local].map(([address, pod]) => judge.partyOf(pod, [address], "egress"));
-  const proxy = { ...INGRESS, addresses: podCidrs.map(proxySource), policies: [] };
+  const clients = [...Map.groupBy(local, ([, pod]) => groupOf(pod)).values()].map((own) =>
+    judge.partyOf(own, "egress"),
+  );
+  const proxy = { ...INGRESS, addresses: podCidrs.map(proxySource), policies: [], size: 0 };
   return httpPorts.flatMap(({ backend, clusterIP, port }) => {
-    const servers = judge.serversOf(backend);
-    const reachesAll = (client: Party): boolean => servers.every((server) => judge.allows(client, server));
+    const destinations = judge.destinationsOf(backend);
+    const reachesAll = (client: Party): boolean => destinations.every((one) => judge.allows(client, one));
     // Without policies, the agent does not watch the pods of other nodes.
-    if (policies.length > 0 && (servers.length === 0 || !reachesAll(proxy))) return [];
-    return clients.filter(reachesAll).map(({ addresses }) => `${addresses[0]} . ${clusterIP} . ${port}`);
+    if (policies.length > 0 && (destinations.length === 0 || !reachesAll(proxy))) return [];
+    return clients
+      .filter(reachesAll)
+      .flatMap(({ addresses }) => addresses.map((one) => `${one} . ${clusterIP} . ${port}`));
   });
 }
 
@@ -45,6 +64,10 @@ class Judge {
   private readonly peers: Peers;
   private readonly policies: ReadonlyMap<string | undefined, readonly NetworkPolicy[]>;
   private readonly pods: ReadonlyMap<string | undefined, readonly [Ipv4, Pod][]>;
+  /** By namespace. */
+  private readonly servers = new Map<string | undefined, readonly Server[]>();
+  /** The evaluated characters, by the namespaces of client and server. */
+  private readonly evaluated = new Map<string, number>();
 
   constructor(state: PolicyState, peers: Peers) {
     this.state = state;
@@ -53,35 +76,54 @@ class Judge {
     this.pods = Map.groupBy(state.peers, ([, { metadata }]) => metadata.namespace);
   }
 
-  partyOf(pod: Pod, addresses: readonly Ipv4[], direction: Direction): Party {
+  /** `group` has pods with the same namespace and labels. */
+  partyOf(group: readonly [Ipv4, Pod][], direction: Direction): Party {
+    const [, pod] = group[0]!;
     const { labels, namespace = "" } = pod.metadata;
     const policies = (this.policies.get(namespace) ?? []).filter(
       (one) => selects(one, pod) && isolates(one, direction),
     );
-    return { namespace, labels, addresses, policies };
+    const size = policies.reduce((sum, one) => sum + sizeOf(one), 0);
+    return { namespace, labels, addresses: group.map(([address]) => address), policies, size };
   }
 
-  serversOf({ port: { port, targetPort = port }, service }: HttpPort["backend"]): Server[] {
+  destinationsOf({ port: { port, targetPort = port }, service }: HttpPort["backend"]): Destination[] {
     const selector = { matchLabels: service.spec.selector ?? {} };
-    const all = this.pods.get(service.metadata.namespace) ?? [];
-    const selected = all.filter(([, { metadata }]) => labelSelectorMatches(selector, metadata.labels));
-    const groups = Map.groupBy(selected, ([, pod]) => groupOf(pod) + JSON.stringify(namedPorts(pod)));
-    return [...groups.values()].map((group) => {
-      const [, pod] = group[0]!;
-      const addresses = group.map(([address]) => address);
-      return { ...this.partyOf(pod, addresses, "ingress"), pod, port: numberOf(targetPort, pod) };
-    });
+    return this.serversIn(service.metadata.namespace)
+      .filter(({ labels }) => labelSelectorMatches(selector, labels))
+      .map((server) => ({ server, port: typeof targetPort === "number" ? targetPort : server.ports.get(targetPort) }));
   }
 
-  allows(client: Party, server: Server): boolean {
-    return this.admits(client, "egress", server, server) && this.admits(server, "ingress", client, server);
+  allows(client: Party, to: Destination): boolean {
+    const { server } = to;
+    const pair = `${client.namespace}/${server.namespace}`;
+    const evaluated = (this.evaluated.get(pair) ?? 0) + client.size + server.size;
+    if (evaluated > MAX_EVALUATED) return false;
+    this.evaluated.set(pair, evaluated);
+    return this.admits(client, "egress", server, to) && this.admits(server, "ingress", client, to);
   }
 
-  private admits({ namespace, policies }: Party, direction: Direction, peer: Party, server: Server): boolean {
+  private serversIn(namespace: string | undefined): readonly Server[] {
+    const known = this.servers.get(namespace);
+    if (known !== undefined) return known;
+    const groups = Map.groupBy(
+      this.pods.get(namespace) ?? [],
+      ([, pod]) => groupOf(pod) + JSON.stringify(namedPorts(pod)),
+    );
+    const servers = [...groups.values()].map((group) => ({
+      ...this.partyOf(group, "ingress"),
+      // Of two ports with one name, the first applies.
+      ports: new Map(namedPorts(group[0]![1]).toReversed()),
+    }));
+    this.servers.set(namespace, servers);
+    return servers;
+  }
+
+  private admits({ namespace, policies }: Party, direction: Direction, peer: Party, to: Destination): boolean {
     const rules = policies.flatMap((policy) => rulesOf(policy, direction));
     return (
       policies.length === 0 ||
-      rules.some(({ peers, ports }) => hasPort(ports, server) && this.hasPeer(peers, namespace, peer))
+      rules.some(({ peers, ports }) => hasPort(ports, to) && this.hasPeer(peers, namespace, peer))
     );
   }
 
@@ -93,20 +135,26 @@ class Judge {
   }
 }
 
-function hasPort(ports: readonly NetworkPolicyPort[], { pod, port }: Server): boolean {
+function hasPort(ports: readonly NetworkPolicyPort[], { port, server }: Destination): boolean {
   const matches = (one: NetworkPolicyPort): boolean => {
     if (port === undefined || (one.protocol ?? "TCP") !== "TCP") return false;
-    if (typeof one.port === "string") return numberOf(one.port, pod) === port;
+    if (typeof one.port === "string") return server.ports.get(one.port) === port;
     const range = portRange(one);
     return range !== undefined && range.first <= port && port <= range.last;
   };
   return ports.length === 0 || ports.some(matches);
 }
 
-const numberOf = (port: number | string, pod: Pod): number | undefined =>
-  typeof port === "number" ? port : namedPorts(pod).find(({ name }) => name === port)?.containerPort;
-
-function namedPorts({ spec }: Pod) {
+function namedPorts({ spec }: Pod): [name: string, port: number][] {
   const ports = [...(spec.containers ?? []), ...(spec.initContainers ?? [])].flatMap((one) => one.ports ?? []);
-  return ports.filter(({ name, protocol = "TCP" }) => name && protocol === "TCP");
+  return ports.flatMap(({ containerPort, name, protocol = "TCP" }) =>
+    name && protocol === "TCP" ? [[name, containerPort]] : [],
+  );
+}
+
+const sizes = new WeakMap<NetworkPolicy, number>();
+
+function sizeOf(policy: NetworkPolicy): number {
+  if (!sizes.has(policy)) sizes.set(policy, JSON.stringify(policy.spec).length);
+  return sizes.get(policy)!;
 }
