@@ -1,6 +1,6 @@
 /** Renders the rules that determine a request's client and scheme, and report them to the backend. */
 import { type ClusterSettings, parseSourceRange } from "@trireme/contracts";
-import { addressShareRules } from "./shares.ts";
+import { type Pool, addressShareRules } from "./shares.ts";
 
 export type TrustSettings = Pick<ClusterSettings, "ingress.trusted-proxies" | "ingress.trusted-proxy-protocol">;
 
@@ -48,17 +48,17 @@ export function removeAliases(...names: readonly string[]): string {
 export const CLIENTS_SECTION = ["backend clients", "  stick-table type ipv6 size 20k expire 10s store conn_cur"];
 
 /**
- * Renders the frontend's rules that share its `capacity` among addresses, except those of trusted proxies, and that set
+ * Renders the frontend's rules that share its `pool` among addresses, except those of trusted proxies, and that set
  * {@link CLIENT}, {@link SCHEME} and the headers about them.
  */
-export function clientRules(settings: TrustSettings, capacity: number): string[] {
+export function clientRules(settings: TrustSettings, pool: Pool): string[] {
   const groups = groupsOf(settings["ingress.trusted-proxies"].flatMap((text) => parseSourceRange(text) ?? []));
   const protocol = groups.length === 0 ? undefined : settings["ingress.trusted-proxy-protocol"];
   const unlessForwarded = (name: string): string =>
     protocol === "x-forwarded" ? ` unless trusted { req.hdr(${name}) -m found }` : "";
   return [
     ...groups.map((some) => `acl trusted src ${some}`),
-    ...addressShareRules("clients", capacity, groups.length === 0 ? "TRUE" : "!trusted"),
+    ...addressShareRules("clients", pool, groups.length === 0 ? "TRUE" : "!trusted"),
     ...(protocol === "proxy" ? ["tcp-request connection expect-proxy layer4 if trusted"] : []),
     "http-request set-var(txn.client) src",
     "http-request set-var(txn.scheme) ssl_fc,iif(https,http)",

@@ -35,6 +35,8 @@ import { parseRequests } from "./request-lines.ts";
 import { assignSlots, serverCommands } from "./slots.ts";
 
 const WAIT = { timeout: 20_000 };
+/** A namespace's half of it holds a full queue. */
+const CAPACITY = 2400;
 /** The example of RFC 6455. */
 const HANDSHAKE = { key: "dGhlIHNhbXBsZSBub25jZQ==", accept: "s3pPLMBiTxaQ9kYGzzhZRbK+xOo=" };
 const dir = mkdtempSync(join(tmpdir(), "inner-"));
@@ -44,6 +46,7 @@ const servers: Server[] = [];
 const held: { readonly pod: string; readonly response: ServerResponse }[] = [];
 const pods: Record<string, Target> = {};
 let port: Port;
+let ingressPort: Port;
 let process: ChildProcess;
 
 const HOSTS = {
@@ -102,6 +105,7 @@ beforeAll(async () => {
   };
   const [inner, http, https] = await Promise.all([1, 2, 3].map(() => listen(createTcpServer())));
   port = inner!.port;
+  ingressPort = http!.port;
   const ports = httpPortsOf(Object.entries(HOSTS).map(serviceOf));
   const slots = new Map(
     innerTargets(ports).map(({ backend, name }) => [
@@ -115,7 +119,7 @@ beforeAll(async () => {
     httpPort: http!.port,
     httpsPort: https!.port,
     dir,
-    capacity: 10_000,
+    capacity: CAPACITY,
     trust: { "ingress.trusted-proxies": [], "ingress.trusted-proxy-protocol": "x-forwarded" } as const,
     inner: { listener: `0.0.0.0:${port}`, ports },
   };
@@ -250,6 +254,12 @@ it.each(["*1\r\n$4\r\nPING\r\n", "GET key\r\n", "\0\0\0\b", "\u0016\u0003\u0001"
   },
 );
 
+it.each(["PRINT", "GET_ALL"])("treats the method %s, which a visitor can choose, as HTTP/1", async (method) => {
+  const before = await requestsOf("n/web");
+  expect(await send(HOSTS.web, { method })).toMatchObject({ status: 400 });
+  await expect.poll(() => requestsOf("n/web"), WAIT).toBe(before + 1);
+});
+
 it("connects a client that waits for its server", async () => {
   const socket = connect(port, HOSTS.raw);
   expect(String(await once(socket, "data"))).toBe("hello ");
@@ -269,4 +279,37 @@ it("queues a bounded number of requests, and gives them to a pod that becomes re
   await haproxy.run(serverCommands(state([pods.a!]), state([pods.a!, pods.b!])));
   const served = (await Promise.all(answers)).filter(({ status }) => status === 200);
   expect(new Set(served.map(({ body }) => body))).toEqual(new Set(["b"]));
+});
+
+it("counts the streams of HTTP/2 towards the share of their namespace", async () => {
+  const sessions = Array.from({ length: CAPACITY / 200 + 1 }, () => connectHttp2(`http://${HOSTS.grpc}:${port}`));
+  onTestFinished(() => sessions.forEach((session) => session.destroy()));
+  const statuses = [];
+  for (const session of sessions) {
+    const streams = Array.from({ length: 100 }, () => session.request({ ":method": "POST" }));
+    for (const [headers] of await Promise.all(streams.map((one) => once(one, "response"))))
+      statuses.push(headers[":status"]);
+  }
+  expect(new Set(statuses)).toEqual(new Set([200, 503]));
+  expect(statuses.filter((status) => status === 200).length).toBeLessThanOrEqual(CAPACITY / 2);
+});
+
+it("counts its connections when the frontend of the Ingresses decides whether it is nearly full", async () => {
+  await expect.poll(async () => (await haproxy.openRequests()).size, WAIT).toBe(0);
+  /** Returns whether the proxy serves a new connection, which stays open. */
+  const isServed = (to: Port, host: string, bytes: string): Promise<boolean> => {
+    const socket = connect(to, host).on("error", () => undefined);
+    onTestFinished(() => void socket.destroy());
+    socket.write(bytes);
+    return new Promise((resolve) => socket.on("data", () => resolve(true)).on("close", () => resolve(false)));
+  };
+  /** Opens a percentage of the capacity, and returns the percentage that is served. */
+  const open = async (percent: number, ...request: Parameters<typeof isServed>): Promise<number> => {
+    const served = [];
+    for (let done = 0; done < percent; done++)
+      served.push(...(await Promise.all(Array.from({ length: CAPACITY / 100 }, () => isServed(...request)))));
+    return (100 * served.filter(Boolean).length) / CAPACITY;
+  };
+  expect(await open(45, port, HOSTS.raw, "\0")).toBe(45);
+  expect(await open(50, ingressPort, "127.0.0.1", "GET / HTTP/1.1\r\nHost: a\r\n\r\n")).toBeCloseTo(40, -1);
 });

@@ -5,7 +5,7 @@ import { balancedServers, serverLines } from "./balancing.ts";
 import { countingRules } from "./counters.ts";
 import { byVersion, keepAlive, textOf } from "./process.ts";
 import { LOG_RULES, LOG_SETTINGS } from "./request-lines.ts";
-import { shareRules } from "./shares.ts";
+import { BUSY, type Pool, shareRules } from "./shares.ts";
 import type { Slots } from "./slots.ts";
 
 export interface InnerProxy {
@@ -19,6 +19,9 @@ export const INNER_MAP = "inner.map";
 const UNLIMITED = "24d";
 /** A client that has sent no request by then may be waiting for its server, and gets a plain connection. */
 const INSPECTION = "1s";
+/** The start of an HTTP/2 connection. Every request of HTTP/1 is longer. */
+const PREFACE = "PRI * HTTP/2.0";
+const NAMESPACE = "var(sess.service),field(1,:)";
 
 /** A pod receives the protocol that its client has sent. Haproxy needs a backend for each. */
 const PROTOCOLS = ["h1", "h2", "tcp"] as const;
@@ -51,15 +54,15 @@ export function innerMap({ ports }: InnerProxy): [name: string, content: string]
   return [INNER_MAP, textOf(ports.map((one) => `${one.clusterIP}:${one.port} ${prefixOf(one)}`))];
 }
 
-export function innerSections(proxy: InnerProxy, capacity: number, slotsOf: (name: string) => Slots): string[] {
+export function innerSections(proxy: InnerProxy, pool: Pool, slotsOf: (name: string) => Slots): string[] {
   return [
-    ...frontend(proxy.listener, capacity),
-    ...innerTargets(proxy.ports).flatMap((one) => backend(one, slotsOf(one.name))),
+    ...frontend(proxy.listener, pool),
+    ...innerTargets(proxy.ports).flatMap((one) => backend(one, slotsOf(one.name), pool)),
   ];
 }
 
 /** The destination before its translation selects the Service. The kernel supplies it, so no client can forge it. */
-function frontend(listener: string, capacity: number): string[] {
+function frontend(listener: string, pool: Pool): string[] {
   const starts = (pattern: string): string => `{ req.payload(0,0) -m reg '^${pattern}' }`;
   const isOpen = "!{ var(sess.protocol) -m found }";
   return [
@@ -76,21 +79,20 @@ function frontend(listener: string, capacity: number): string[] {
     "  tcp-request session set-var(sess.port) dst_port",
     `  tcp-request session set-var(sess.service) dst,concat(:,sess.port),map_str(${INNER_MAP})`,
     "  tcp-request session reject unless { var(sess.service) -m found }",
-    ...shareRules("var(sess.service),field(1,:)", "ingress", capacity, "reject").map(
-      (rule) => `  tcp-request session ${rule}`,
-    ),
+    ...shareRules(NAMESPACE, "ingress", pool, "reject").map((rule) => `  tcp-request session ${rule}`),
     `  tcp-request inspect-delay ${INSPECTION}`,
     ...[
       `set-var(sess.protocol) str(tcp) if ${isOpen} { req.payload(0,1) -m found } !{ req.payload(0,1) -m reg ^[A-Z] }`,
-      `set-var(sess.protocol) str(h2) if ${isOpen} { req.payload(0,3) -m str PRI }`,
-      `set-var(sess.protocol) str(h1) if ${isOpen} ${starts(String.raw`[A-Z-]+ \S+ HTTP/1\.[01]\r?\n`)}`,
+      // Behind a project's own proxy, a visitor chooses the method, which must not select the backend.
+      `set-var(sess.protocol) str(h2) if ${isOpen} { req.payload(0,${PREFACE.length}) -m str '${PREFACE}' }`,
+      `set-var(sess.protocol) str(h1) if ${isOpen} ${starts(String.raw`\S+ \S+ HTTP/1\.[01]\r?\n`)}`,
       `set-var(sess.protocol) str(tcp) if ${isOpen}`,
     ].map((rule) => `  tcp-request content ${rule}`),
     "  use_backend %[var(sess.service)]:%[var(sess.protocol)]",
   ];
 }
 
-function backend(target: InnerTarget, slots: Slots): string[] {
+function backend(target: InnerTarget, slots: Slots, pool: Pool): string[] {
   const { name, protocol, service } = target;
   const head = [`backend ${name}`, `  timeout server ${UNLIMITED}`, `  timeout tunnel ${UNLIMITED}`];
   if (protocol === "tcp")
@@ -106,6 +108,10 @@ function backend(target: InnerTarget, slots: Slots): string[] {
     ...head,
     // A pod may close an idle connection at any moment, and a POST on it could not be repeated.
     ...(protocol === "h1" ? ["  option http-server-close"] : []),
+    // The frontend counts a connection once, but each of its streams takes buffers, which all namespaces share.
+    ...(protocol === "h2"
+      ? shareRules(NAMESPACE, "ingress", pool, BUSY, 2).map((rule) => `  http-request ${rule}`)
+      : []),
     "  http-request set-var(txn.original) path",
     ...countingRules(service),
     ...LOG_RULES,

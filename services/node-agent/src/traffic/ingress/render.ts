@@ -19,7 +19,7 @@ import { byVersion, digestOf, keepAlive, processSettings, textOf } from "./proce
 import { limitSections, rateLimits } from "./rate-limits.ts";
 import { LOG_RULES, LOG_SETTINGS, RING_SECTION } from "./request-lines.ts";
 import { AMBIGUOUS, NORMALIZED_PATH, SITE, UNAMBIGUOUS_HOST, UNAMBIGUOUS_PATH, lookup, routeMaps } from "./routing.ts";
-import { shareRules } from "./shares.ts";
+import { BUSY, type Pool, shareRules } from "./shares.ts";
 import { type ServerState, type Slots } from "./slots.ts";
 import { type WebBackend, isWebTarget, webBackend } from "./web-interface.ts";
 import { STICKY_MAP, stickyEntries, stickyRules } from "./sticky.ts";
@@ -112,6 +112,7 @@ export function proxyFiles(
     [CERTIFICATE_LIST, textOf(list)],
     ...named.map(({ file, pem }) => [file, pem] as const),
   ]);
+  const pool = { capacity: proxy.capacity, frontends: proxy.inner === undefined ? ["ingress"] : ["ingress", "inner"] };
   const configOf = (structure: string, state: (name: string) => Slots): string =>
     textOf([
       ...globalSection(structure, proxy, [...scripts.keys()]),
@@ -119,11 +120,11 @@ export function proxyFiles(
       ...limitSections(plan.targets),
       ...CLIENTS_SECTION,
       ...RING_SECTION,
-      ...frontend(proxy),
+      ...frontend(proxy, pool),
       ...plan.targets.flatMap((target) =>
         backend(target, state, users.get(target.name), isWebTarget(target) ? web : undefined),
       ),
-      ...(proxy.inner === undefined ? [] : innerSections(proxy.inner, proxy.capacity, state)),
+      ...(proxy.inner === undefined ? [] : innerSections(proxy.inner, pool, state)),
     ]);
   const withoutEndpoints = configOf("", (name) => (slots.get(name) ?? []).map(() => undefined));
   const structure = digestOf([withoutEndpoints, list[0], ...scripts.values()].join(""));
@@ -174,15 +175,13 @@ function globalSection(structure: string, { dir }: ProxyAddress, scripts: readon
 
 const HOST = "var(txn.host)";
 const TARGET = "var(txn.target)";
-const BUSY =
-  'return status 503 content-type text/plain string "too many requests for this namespace" hdr connection close';
 
 /**
  * Renders the frontend, which selects a backend by host (exact, then wildcard) and then by path (exact, then longest
  * prefix or expression). Unmatched requests fall back to rules without a host and, for unknown hosts, to the default backend.
  */
-function frontend(proxy: ProxyAddress): string[] {
-  const { address, capacity, httpPort, httpsPort, ipv6Ports = [], thumbprint, trust } = proxy;
+function frontend(proxy: ProxyAddress, pool: Pool): string[] {
+  const { address, httpPort, httpsPort, ipv6Ports = [], thumbprint, trust } = proxy;
   const tls = `ssl crt-list ${CERTIFICATE_LIST} alpn h2,http/1.1`;
   const unless = (name: string): string => `if !{ ${name} -m found }`;
   return [
@@ -194,7 +193,7 @@ function frontend(proxy: ProxyAddress): string[] {
     ...LOG_SETTINGS,
     // For each namespace, the requests in progress and the rate of password checks.
     "  stick-table type string len 64 size 20k expire 1m store conn_cur,gpc0_rate(10s)",
-    ...clientRules(trust, capacity),
+    ...clientRules(trust, pool),
     ...UNAMBIGUOUS_HOST,
     `  http-request return status 414 content-type text/plain string "the path is too long" if { path,length gt ${MAX_REQUEST_PATH} }`,
     `  http-request set-var(txn.host) 'req.hdr(host),regsub(":[0-9]*$",),lower,rtrim(.)'`,
@@ -208,7 +207,7 @@ function frontend(proxy: ProxyAddress): string[] {
     `  http-request set-var(txn.target) str(${OTHER_HOSTS}/),map_beg(prefix.map) ${unless(TARGET)} { ${SITE} -m str * }`,
     `  http-request return status 404 content-type text/plain string "${NO_INGRESS_TEXT}" ${unless(TARGET)}`,
     ...UNAMBIGUOUS_PATH,
-    ...shareRules(`${TARGET},field(1,:)`, "ingress", capacity, BUSY).map((rule) => `  http-request ${rule}`),
+    ...shareRules(`${TARGET},field(1,:)`, "ingress", pool, BUSY).map((rule) => `  http-request ${rule}`),
     `  use_backend %[${TARGET}]`,
   ];
 }

@@ -96,7 +96,9 @@ function frontend(
     ...binds.toSorted(),
     `maxconn ${capacity}`,
     `stick-table type string len 64 size ${capacity + 1} expire 1s store conn_cur`,
-    ...shareRules("so_name,field(1,/)", name, capacity, "reject").map((rule) => `tcp-request session ${rule}`),
+    ...shareRules("so_name,field(1,/)", name, { capacity, frontends: [name] }, "reject").map(
+      (rule) => `tcp-request session ${rule}`,
+    ),
     ...rules,
   ];
   return [`frontend ${name}`, ...lines.map((line) => `  ${line}`)];
