@@ -73,7 +73,14 @@ export function preempt(
 
 /** Removes all pods of lower rank from a copy of the node, then adds back as many as the new pod allows. */
 function dryRun(view: ClusterView, chain: FilterChain, node: NodeState, rank: Rank): Candidate | Refusal {
-  const { priority } = chain.pod;
+  const { namespace, priority } = chain.pod;
+  // A peer of another project yields only its room. Any tenant can write an anti-affinity that selects it.
+  const update = (pods: readonly PodInfo[], sign: 1 | -1): void =>
+    chain.update(
+      pods.filter((pod) => pod.priority < priority || pod.namespace === namespace),
+      node,
+      sign,
+    );
   const ranked = node.pods.filter((pod) => rank(pod) < priority).toSorted(byImportance(rank));
   // Only a higher priority may violate a disruption budget.
   const peers = ranked.filter((pod) => pod.priority === priority && !pod.isTerminating);
@@ -81,10 +88,10 @@ function dryRun(view: ClusterView, chain: FilterChain, node: NodeState, rank: Ra
   const lower = ranked.filter((pod) => !spared.has(pod));
   if (lower.length === 0) return NO_VICTIMS;
   const trial = node.withPods(node.pods.filter((pod) => !lower.includes(pod)));
-  chain.update(lower, node, -1);
+  update(lower, -1);
   const rejection = chain.reject(trial);
   if (rejection !== undefined) {
-    chain.update(lower, node, 1);
+    update(lower, 1);
     return rejection;
   }
   const running = lower.filter((pod) => !pod.isTerminating);
@@ -92,13 +99,13 @@ function dryRun(view: ClusterView, chain: FilterChain, node: NodeState, rank: Ra
   const victims: PodInfo[] = [];
   for (const pod of [...violating, ...running.filter((one) => !violating.has(one))]) {
     trial.add(pod);
-    chain.update([pod], node, 1);
+    update([pod], 1);
     if (chain.reject(trial) === undefined) continue;
     trial.remove(pod);
-    chain.update([pod], node, -1);
+    update([pod], -1);
     victims.push(pod);
   }
-  chain.update([...victims, ...lower.filter((pod) => pod.isTerminating)], node, 1);
+  update([...victims, ...lower.filter((pod) => pod.isTerminating)], 1);
   return { node, victims, cost: costOf(victims, violating, rank) };
 }
 

@@ -107,6 +107,31 @@ describe("the first pod of a service", () => {
     expect(victimsOf(WORKER, shop, from(2))).toBe("web-1-c");
     expect(victimsOf(WORKER, [...shop, ...replicas("web-1", 2)], from(2))).toBe("web-1-b");
   });
+
+  describe("of a hostile project", () => {
+    const spec = { minReplicas: 2, scaleTargetRef: { kind: "Deployment", name: "web" } };
+    const autoscalers = [{ metadata: { namespace: "shop" }, spec } as HorizontalPodAutoscaler];
+
+    it("cannot preempt with an anti-affinity", () => {
+      const term = { topologyKey: "host", labelSelector: {}, namespaces: ["shop"] };
+      const pod = pending("job-z", { kind: "Job", cpu: "0" });
+      pod.spec.affinity = { podAntiAffinity: { requiredDuringSchedulingIgnoredDuringExecution: [term] } };
+      const nodes = [
+        { metadata: { name: "n1", labels: { host: "n1" } }, status: { allocatable: { cpu: "9", pods: "9" } } },
+      ];
+      const pods = [
+        ...replicas("web-1", 2, { namespace: "shop", node: "n2" }),
+        placed("web-1-c", { namespace: "shop" }),
+      ];
+      expect(victimsOf(pod, pods, { autoscalers, nodes: [...nodes, { metadata: { name: "n2" } }] })).toBeUndefined();
+    });
+
+    it("cannot fill the minimum of a service with pods that name its ReplicaSet", () => {
+      const shop = replicas("web-1", 2, { namespace: "shop" });
+      const forged = shop.map((pod) => ({ ...pod, metadata: { ...pod.metadata, namespace: "blog" } }));
+      expect(victimsOf(WORKER, [...shop, ...forged], { autoscalers })).toBeUndefined();
+    });
+  });
 });
 
 describe("a pod of a release", () => {

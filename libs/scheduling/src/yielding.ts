@@ -39,7 +39,7 @@ export function yieldingPods(cluster: ClusterState, pending: PodInfo): ReadonlyM
   const { all } = cluster.nodes;
   const placed = all.flatMap(({ pods }) => pods);
   const siblings = [...placed, ...all.flatMap(({ nominated }) => nominated)].filter(
-    ({ key, owner }) => owner === pending.owner && key !== pending.key,
+    ({ key, namespace, owner }) => owner === pending.owner && namespace === pending.namespace && key !== pending.key,
   );
   const started = siblings.filter((pod) => !pod.isTerminating).length;
   // Only a first pod concerns other projects.
@@ -74,8 +74,7 @@ function replaceablePods(old: readonly Replicas[], started: number, available: n
 /** Groups the compose pods of Deployments, the most valuable first. Members of a database belong to a StatefulSet. */
 function replicasAmong(view: ClusterView, pods: readonly PodInfo[]): Replicas[] {
   const compose = pods.filter(({ pod }) => isComposeService(pod));
-  return [...Map.groupBy(compose, ({ owner }) => owner).values()].flatMap((own) => {
-    const set = replicaSetOf(view, own[0]!);
+  return [...Map.groupBy(compose, (pod) => replicaSetOf(view, pod))].flatMap(([set, own]) => {
     if (set === undefined || serviceOf(set) === undefined) return [];
     const active = own.filter((pod) => !pod.isTerminating).toSorted(byValue);
     return { set, active, leaving: own.filter((pod) => pod.isTerminating) };
