@@ -36,9 +36,9 @@ function nodeWith(pods: readonly Pod[], exec: (id: string) => ReturnType<typeof 
     pauses: new PodPauses("/none", [], { pathOf: String }),
     clock,
   });
-  const running = pods.flatMap(({ metadata: { name } }) =>
+  const running = pods.flatMap(({ metadata: { name, namespace = "" } }) =>
     ["joined", "main"].map((container) => ({
-      pod: { namespace: "shop", name, uid: name },
+      pod: { namespace, name, uid: name },
       container: { id: `${name}.${container}`, name: container },
     })),
   );
@@ -72,6 +72,11 @@ it("runs the command every 4 s in the first container of one pod", async () => {
   const { after, commands } = nodeWith([worker("b"), worker("a")], () => printed("5"));
   expect(await after(10)).toEqual({ "shop/a": { jobs: 5 } });
   expect(commands).toEqual(Array.from({ length: 3 }, () => "a.main count,jobs"));
+});
+
+it("counts for a workload although a pod of another namespace names the same controller", async () => {
+  const { after } = nodeWith([worker("a", { namespace: "evil" }), worker("b")], () => printed("5"));
+  expect(await after(10)).toEqual({ "evil/a": { jobs: 5 }, "shop/b": { jobs: 5 } });
 });
 
 it("moves on to a pod in which the command works", async () => {

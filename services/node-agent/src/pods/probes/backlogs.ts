@@ -24,7 +24,7 @@ export interface BacklogsOptions {
 
 /** A running container that can count the jobs of its workload. */
 interface Worker {
-  /** The UID of the pod's controller. */
+  /** The pod's namespace and the UID of its controller. A pod can name the UID of any object. */
   readonly workload: string;
   /** The pod's `<namespace>/<name>`. */
   readonly key: string;
@@ -76,9 +76,9 @@ export class Backlogs {
     const command = pod?.metadata.annotations?.[BACKLOG_COMMAND];
     if (command === undefined || pod?.metadata.uid !== uid || pod.metadata.deletionTimestamp !== undefined) return;
     // A pod of `tri run` has the annotations of its service, but no controller.
-    const workload = controllerOf(pod)?.uid;
-    if (workload === undefined || container.name !== pod.spec.containers[0]!.name) return;
-    return { workload, key: `${namespace}/${name}`, uid, containerId: container.id, command };
+    const owner = controllerOf(pod)?.uid;
+    if (owner === undefined || container.name !== pod.spec.containers[0]!.name) return;
+    return { workload: `${namespace}/${owner}`, key: `${namespace}/${name}`, uid, containerId: container.id, command };
   }
 
   private async count({ command, containerId, key, uid, workload }: Worker): Promise<void> {
