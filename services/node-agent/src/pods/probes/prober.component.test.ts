@@ -9,6 +9,7 @@ import type { Cri } from "@trireme/cri";
 import { expect, it, onTestFinished } from "vitest";
 import type { ContainerFact } from "../../model/facts.ts";
 import type { PodMessage } from "../../model/lifecycle/messages.ts";
+import { openPorts } from "./open-ports.ts";
 import { Prober } from "./prober.ts";
 import { PodPauses } from "../../runtime/pod-pauses.ts";
 
@@ -170,4 +171,13 @@ it.each(["opens", "never opens"])("waits for an exposed port that %s, without co
   if (outcome === "opens") await once(server.listen(port), "listening");
   await after(outcome === "opens" ? 100 : 60_000, () => fact).toMatchObject({ listens: true });
   expect(connections).toBe(0);
+});
+
+it("reads only the start of a long table of sockets", async () => {
+  const servers = Array.from({ length: 1000 }, () => createServer().listen(0, "127.0.0.1"));
+  onTestFinished(() => servers.forEach((server) => server.close()));
+  await Promise.all(servers.map((server) => once(server, "listening")));
+  const { length } = await openPorts(process.pid);
+  expect(length).toBeGreaterThan(400);
+  expect(length).toBeLessThan(servers.length);
 });
