@@ -1,6 +1,6 @@
 /** `tri stop` and `tri watch` change workloads in fields that the compose file does not set. A release undoes that. */
 import { type Deployment, type Job, type KubeObject, type Pod, controllerOf, finishedCondition } from "@trireme/api";
-import { STOPPED, isStopped, stopsAfter } from "@trireme/contracts";
+import { STOPPED, isComposeService, isStopped, stopsAfter } from "@trireme/contracts";
 
 /** Prefix of the field managers of `tri watch`. The name of a container follows. */
 export const WATCH_MANAGER = "tri-watch-";
@@ -38,8 +38,18 @@ function patchOf({ kind = "" }: KubeObject, saved: string | null, replicas: numb
   return { metadata, spec: { template: { spec: { nodeSelector: { [STOPPED]: saved && "true" } } } } };
 }
 
+/** Whether a service with `autoscale` has been scaled to zero, where its autoscaler is inactive. */
+function isScaledToZero(live: KubeObject, applied: KubeObject): boolean {
+  if (!SCALABLE.has(applied.kind ?? "") || !isComposeService(applied)) return false;
+  const saved = live.metadata.annotations?.[STOPPED] ?? "0";
+  return (
+    (applied as Deployment).spec.replicas === undefined && (live as Deployment).spec.replicas === 0 && saved === "0"
+  );
+}
+
 /** Returns the patch that starts a workload after an apply. A number of replicas in the file takes precedence. */
 export function resumePatch(live: KubeObject, applied: KubeObject): object | undefined {
+  if (isScaledToZero(live, applied)) return patchOf(live, null, 1);
   const patch = startPatch(live);
   return patch && (applied as Deployment).spec.replicas !== undefined ? patchOf(live, null, undefined) : patch;
 }

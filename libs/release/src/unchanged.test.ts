@@ -2,7 +2,7 @@ import type { Api, Deployment, KubeObject, Pod, Project } from "@trireme/api";
 import { convert, isApplied, loadProject } from "@trireme/compose";
 import { COMPOSE_MANAGER, STOPPED } from "@trireme/contracts";
 import { expect, it } from "vitest";
-import { WATCH_MANAGER } from "./overrides.ts";
+import { WATCH_MANAGER, resumePatch } from "./overrides.ts";
 import { type Deployed, type Plan, fileRequest } from "./plan.ts";
 import { planRelease } from "./planner.ts";
 import { storedForm } from "./revisions.ts";
@@ -23,9 +23,9 @@ function requestOf(text: string, deployed: Deployed, commit?: string) {
   return fileRequest(deployed, whole, { pins: new Map(), report: "", spec });
 }
 
-/** Returns the project after a good release of {@link FILE}, with one replica of `web` available. */
-function released() {
-  const version = storedForm(requestOf(FILE, NOTHING).version);
+/** Returns the project after a good release of a file, with one replica of `web` available. */
+function released(text = FILE) {
+  const version = storedForm(requestOf(text, NOTHING).version);
   const members = structuredClone(version.objects) as KubeObject[];
   for (const { metadata } of members) metadata.managedFields = [{ manager: COMPOSE_MANAGER }];
   const web = members.find(({ kind }) => kind === "Deployment") as Deployment;
@@ -103,4 +103,25 @@ it("needs a release if a service is not ready, or if another request has arrived
   expect(isAsReleased(plan, later, NO_PODS)).toBe(false);
   deployed.web.status!.availableReplicas = 0;
   expect(isAsReleased(plan, deployed.project, NO_PODS)).toBe(false);
+});
+
+it.each([
+  [0, undefined, 1],
+  [0, "0", 1],
+  [0, "3", 3],
+  [3, undefined, undefined],
+])("resumes a service with autoscale that has %d replicas, and %s before a stop", async (replicas, saved, resumed) => {
+  const text = FILE.replace("restart:", "x-trireme: {autoscale: {max: 5}}, restart:");
+  const deployed = released(text);
+  const { web } = deployed;
+  const applied = structuredClone(web);
+  web.spec.replicas = replicas;
+  if (saved !== undefined) web.metadata.annotations = { ...web.metadata.annotations, [STOPPED]: saved };
+  expect((resumePatch(web, applied) as Deployment | undefined)?.spec.replicas).toBe(resumed);
+  expect(changesNothing(await planned(deployed, text))).toBe(resumed === undefined);
+});
+
+it("leaves the Deployment of a manifest at zero replicas", () => {
+  const applied = { kind: "Deployment", metadata: { name: "web" }, spec: { template: {} } };
+  expect(resumePatch({ ...applied, spec: { ...applied.spec, replicas: 0 } } as KubeObject, applied)).toBeUndefined();
 });

@@ -1,7 +1,7 @@
 /** Recognizes a request whose release would do nothing, so that a client need not submit it. Pure. */
 import { COMMIT_FIELDS, type KubeObject, type Project, type ProjectSpec, controllerOf, jsonEqual } from "@trireme/api";
 import { isVersion } from "@trireme/compose";
-import { hasEnded, startPatch, watchManagersOf } from "./overrides.ts";
+import { hasEnded, resumePatch, watchManagersOf } from "./overrides.ts";
 import type { Plan, ReleaseRequest } from "./plan.ts";
 import { isSameVersion } from "./revisions.ts";
 import { idOf } from "./selection.ts";
@@ -25,14 +25,16 @@ export function isRepeated({ deployed: { project, revisions }, spec, version }: 
 
 /** Whether a plan repeats the last release, and finds each object as that release has left it. */
 export function changesNothing(plan: Plan): boolean {
-  const isOverridden = (live: KubeObject): boolean =>
-    live.metadata.deletionTimestamp !== undefined || startPatch(live) !== undefined || watchManagersOf(live).length > 0;
+  const isOverridden = (live: KubeObject, object: KubeObject): boolean =>
+    live.metadata.deletionTimestamp !== undefined ||
+    resumePatch(live, object) !== undefined ||
+    watchManagersOf(live).length > 0;
   // A release deletes the old versions of secrets once their pods are gone.
   const isOldSecret = (object: KubeObject): boolean =>
     object.kind === "Secret" && isVersion({ object }) && !plan.version.objects.map(idOf).includes(idOf(object));
   return (
     isRepeated(plan) &&
-    plan.changes.every(({ before, result }) => result === "unchanged" && !isOverridden(before!)) &&
+    plan.changes.every(({ before, object, result }) => result === "unchanged" && !isOverridden(before!, object)) &&
     !plan.deployed.members.some(isOldSecret)
   );
 }
