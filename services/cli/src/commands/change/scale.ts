@@ -107,7 +107,11 @@ async function checkScalable({ client }: Scope, target: Target, expected: number
   return expected === undefined ? [] : [{ op: "test", path: "/spec", value: (found as Scale).spec }];
 }
 
-async function scale(scope: Scope, { target, replicas }: Change, precondition: readonly object[]): Promise<void> {
+export async function scale(
+  scope: Scope,
+  { target, replicas }: Change,
+  precondition: readonly object[],
+): Promise<void> {
   const { name } = target.object.metadata;
   // An autoscaler is inactive at zero replicas.
   const autoscalers = replicas === 0 ? [] : await autoscalersOf(scope, target);
