@@ -114,3 +114,11 @@ it.each([
   enforcer.stop();
   expect(scripts.join().includes("192.0.2.99")).toBe(isAdmitted);
 });
+
+it("replaces no table before the Services are known, since that would reset the proxied connections", async () => {
+  const synced = { ...unavailable, hasSynced: true };
+  const informers = { pods: synced, policies: synced, namespaces: synced, nodes: synced, services: unavailable };
+  const clock = new ManualClock(0);
+  const enforcer = new PolicyEnforcer({ dir: "/nonexistent", informers: informers as never, clock, ...others });
+  expect(await Promise.race([enforcer.repair(), new Promise((resolve) => setImmediate(resolve))])).toBe(false);
+});
