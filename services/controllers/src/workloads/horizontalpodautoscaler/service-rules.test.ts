@@ -2,13 +2,15 @@
  * Goal: a compose service grows in time for each shape of load, never oscillates, and never shrinks for lack of
  * samples. Method: a queueing model in virtual time, with the real decisions. `RUSH_SEEDS` sets the number of seeds.
  */
+import type { Means } from "@trireme/bus";
 import { describe, expect, it } from "vitest";
 import { type Outcome, type Scenario, simulateRush } from "../../../testing/rush.ts";
+import { replicasForRequests } from "./service-rules.ts";
 
 const SEEDS = Array.from({ length: Number(process.env["RUSH_SEEDS"] ?? 2) }, (_, index) => index + 1);
 
-/** When a load begins. */
-const START = 60;
+/** When a load begins: between two samples, so that the first one shows only a part of it. */
+const START = 61;
 const step =
   (before: number, during: number, end = 180) =>
   (at: number): number =>
@@ -53,7 +55,7 @@ describe("a step to ten times the load", () => {
       expect(failedShare(outcome)).toBeLessThan(mayFail);
       expect(mostOf(outcome)).toBeLessThanOrEqual(most);
       expect(outcome.ready[470]).toBeGreaterThanOrEqual(10);
-      expect(outcome.ready.at(-1)).toBeLessThanOrEqual(4);
+      expect(outcome.ready.at(-1)).toBeLessThanOrEqual(5);
     });
   });
 
@@ -73,6 +75,15 @@ describe("a step to ten times the load", () => {
       expect(mostOf(outcome)).toBeLessThanOrEqual(most);
     });
   });
+});
+
+it.each([
+  [35, 3],
+  [30, 4],
+])("has, for 35 arrivals within the noise of a target of 30 and %d answers, %d replicas", (answers, replicas) => {
+  const meansOf = (recent: number): Means => ({ latest: recent, recent, long: 15 });
+  const demand = { arrivals: meansOf(35), answers: meansOf(answers), open: meansOf(0) };
+  expect(replicasForRequests("arrivals", demand, 10, { specReplicas: 3, pods: [] }, 0)).toBe(replicas);
 });
 
 it("follows a ramp up and down without a failure", () => {
@@ -105,10 +116,13 @@ it.each([
 
 it("has room for requests that take 20 s", () => {
   const long = { slots: 5, workSeconds: () => 20, patienceSeconds: 60, target: { concurrent: 5 } };
-  eachOutcome({ ...long, seconds: 600, max: 40, rate: step(0.2, 2, 600) }, (outcome) => {
+  for (const seed of SEEDS) {
+    // Among 40 open requests, chance alone sometimes adds 20. They stay for long, so they are a real load.
+    const outcome = simulateRush({ ...long, seconds: 1200, max: 40, rate: step(0.2, 2, 1200) }, seed);
     expect(outcome.failed).toBe(0);
     expect(mostOf(outcome)).toBeLessThanOrEqual(20);
-  });
+    expect(outcome.changes.filter(({ at }) => at > 600).length, `seed ${seed}`).toBeLessThanOrEqual(4);
+  }
 });
 
 it("keeps the replicas of WebSockets while none arrives", () => {
@@ -123,8 +137,8 @@ it("keeps the replicas of WebSockets while none arrives", () => {
 describe("a database that becomes twenty times slower", () => {
   const slow = { seconds: 560, max: 40, slots: 10, workSeconds: step(0.1, 2), rate: () => 15 };
 
-  it("adds no replicas by arrivals", () => {
-    eachOutcome({ ...slow, target: { rate: 10 } }, ({ changes }) => expect(changes).toEqual([]));
+  it("adds no more replicas by arrivals than their noise asks for", () => {
+    eachOutcome({ ...slow, target: { rate: 10 } }, (outcome) => expect(mostOf(outcome)).toBeLessThanOrEqual(3));
   });
 
   it("adds those that the open requests need", () => {

@@ -20,6 +20,7 @@ const WARM_UP_MS = 30_000;
 /** A container that has run this long is warm, even if its healthcheck keeps changing its readiness. */
 const MAX_START_MS = 5 * 60_000;
 
+const RECENT_SECONDS = DEMAND_WINDOWS_MS.recent / 1000;
 const WINDOWS = ["latest", "recent", "long"] as const;
 
 /** The desired size and the pods of a service. */
@@ -36,7 +37,13 @@ export function replicasForRequests(
   size: ServiceSize,
   now: number,
 ): number {
-  if (figure === "arrivals") return replicasForMeans(demand.arrivals, target, 1000, size.specReplicas);
+  if (figure === "arrivals") {
+    const { answers, arrivals } = demand;
+    const needed = replicasForMeans(arrivals, target, 1000, size.specReplicas);
+    // Arrivals above the target are no noise if the service falls behind them.
+    const isBehind = arrivals.recent > answers.recent * (1 + DEFAULT_TOLERANCE) + SKEW / RECENT_SECONDS;
+    return isBehind ? Math.max(needed, Math.ceil(arrivals.recent / target)) : needed;
+  }
   const needed = replicasForMeans(demand.open, target * OPEN_UTILIZATION, DEMAND_WINDOWS_MS.latest, size.specReplicas);
   // A queue grows with every second of an overload, but the replicas need only keep up with the arrivals.
   const answers = Math.max(demand.answers.latest, demand.answers.recent);

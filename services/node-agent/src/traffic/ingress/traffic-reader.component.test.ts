@@ -411,7 +411,7 @@ it("reports neither the past of a running haproxy nor a false zero after a resta
   expect(await next.sample()).toEqual({});
   clock.advance(2000);
   await next.read();
-  expect(await next.sample()).toEqual({ traffic: {}, demand: {} });
+  expect(await next.sample()).toEqual({ traffic: {}, recentTraffic: {}, demand: {} });
 });
 
 it("returns the previous reading if haproxy hangs", async () => {
