@@ -35,8 +35,8 @@ const web = (...more: Pod[]): Facts => ({
   pods: [pod("web", "node1"), pod("web", "node2"), pod("db", "node1"), ...more],
 });
 
-function autoscaled(maxReplicas: number, status: object = {}): Facts {
-  const object = { metric: { name: "requests-per-second" }, target: { averageValue: "7" } };
+function autoscaled(maxReplicas: number, status: object = {}, name = "requests-per-second", target = "7"): Facts {
+  const object = { metric: { name }, target: { averageValue: target } };
   const spec = { scaleTargetRef: { kind: "Deployment", name: "web" }, maxReplicas, metrics: [{ object }] };
   return { autoscalers: [{ metadata: { name: "web" }, spec, status } as unknown as HorizontalPodAutoscaler] };
 }
@@ -152,6 +152,24 @@ describe("the limit of an overload", () => {
     expect(watch(world, 60, visitors(70))).toEqual(["Healthy"]);
     expect(world.begun).toEqual([]);
   });
+});
+
+describe("a program that serves two requests at once, each for a second", () => {
+  const slow = { ...autoscaled(2, {}, "concurrent-requests", "2"), ...visitors(3, 3, 3) };
+
+  it("is overloaded at a few requests per second, and the fix proposes enough replicas", () => {
+    expect(watch(released(slow), 120, visitors(10, 4))).toEqual([
+      expect.stringMatching(/10 requests arrive each second, 4 are served; .* `tri scale web=6 -n blog`/),
+    ]);
+  });
+
+  it("has a fault if it hangs under its usual load", () => {
+    expect(watch(released(slow), 120, visitors(4, 0)).at(-1)).toContain("tri rollback blog --to-revision 1");
+  });
+});
+
+it("proposes replicas by the rate that is served, not by a target that is too high", () => {
+  expect(watch(released(autoscaled(2), 3), 60, visitors(30, 4))).toEqual([expect.stringContaining("web=18 ")]);
 });
 
 describe("a release", () => {

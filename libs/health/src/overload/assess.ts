@@ -4,7 +4,7 @@
  */
 import { type HorizontalPodAutoscaler, formatTime } from "@trireme/api";
 import { overloadId } from "@trireme/diagnosis";
-import { autoscalerOf, declaredRateOf } from "./autoscaler.ts";
+import { autoscalerOf, declaredConcurrencyOf, declaredRateOf } from "./autoscaler.ts";
 import type { Context, Finding, Load, Route } from "../facts.ts";
 import { DRAINING, limitOf } from "./limit.ts";
 import { type Service, dependenciesOf, indexed, serves } from "../service.ts";
@@ -46,11 +46,13 @@ interface Episode {
   readonly shown: Figures & { readonly at: number };
 }
 
-/** The memory of one workload. `served` and `replicas` change neither while it fails nor during an episode. */
+/** The memory of one workload. Its figures change neither while it fails nor during an episode. */
 export interface Capacity {
   /** The highest rate that it has recently served, in requests per second. */
   readonly served: number;
   readonly replicas: number;
+  /** The mean duration of a request, as last measured. */
+  readonly requestSeconds?: number | undefined;
   readonly episode?: Episode | undefined;
 }
 
@@ -135,8 +137,11 @@ function leavesUnserved({ arrivals, answers }: Figures, episode: Episode | undef
 }
 
 /** Returns the requests per second that one replica is known, declared or assumed to serve. */
-function ratePerReplica(autoscaler: Observed["autoscaler"], { served, replicas }: Capacity): number {
-  return Math.max(served / replicas, declaredRateOf(autoscaler) ?? ASSUMED_RATE);
+function ratePerReplica(autoscaler: Observed["autoscaler"], capacity: Capacity): number {
+  const { replicas, requestSeconds = 0, served } = capacity;
+  // By Little's law, a limit of open requests also limits their rate.
+  const possible = (declaredConcurrencyOf(autoscaler) ?? Infinity) / requestSeconds;
+  return Math.max(served / replicas, declaredRateOf(autoscaler) ?? Math.min(ASSUMED_RATE, possible));
 }
 
 function isRush(arrivals: number, autoscaler: Observed["autoscaler"], capacity: Capacity): boolean {
@@ -155,7 +160,8 @@ function advance(context: Context, observed: Observed, capacity: Capacity, isRep
   const { load, service } = observed;
   if (episode !== undefined || leavesUnserved(load, episode) || service.ready === 0) return { ...capacity, episode };
   const kept = Math.exp(-context.elapsedMs / USUAL_MS) * Math.min(1, service.ready / capacity.replicas);
-  return { served: Math.max(load.steadyAnswers, kept * capacity.served), replicas: service.ready };
+  const requestSeconds = load.answers > 0 ? load.open / load.answers : capacity.requestSeconds;
+  return { served: Math.max(load.steadyAnswers, kept * capacity.served), replicas: service.ready, requestSeconds };
 }
 
 function nextEpisode(context: Context, observed: Observed, capacity: Capacity, isReported: boolean) {
@@ -213,7 +219,9 @@ function withoutCallers({ routes }: Context, services: readonly Service[], overl
 function findingOf(context: Context, services: readonly Service[], tracked: Tracked): Finding {
   const { autoscaler, capacity, service } = tracked;
   const { shown, since } = capacity.episode!;
-  const rate = Math.max(ratePerReplica(autoscaler, capacity), shown.answers / Math.max(1, service.ready));
+  // A full service shows its real rate, which may be far below the declared or assumed one.
+  const measured = Math.max(capacity.served / capacity.replicas, shown.answers / Math.max(1, service.ready));
+  const rate = Math.round(shown.answers) > 0 ? measured : ratePerReplica(autoscaler, capacity);
   const needed = Math.ceil((RUSH.factor * shown.arrivals) / rate);
   const limit = isRush(shown.arrivals, autoscaler, capacity)
     ? limitOf(context, services, { service, autoscaler, since, needed })

@@ -1,5 +1,5 @@
 import { type HorizontalPodAutoscaler, findCondition, parseQuantity } from "@trireme/api";
-import { REQUESTS_PER_SECOND, scales } from "@trireme/contracts";
+import { CONCURRENT_REQUESTS, REQUESTS_PER_SECOND, scales } from "@trireme/contracts";
 import { sh } from "@trireme/diagnosis";
 import type { Context, Finding } from "../facts.ts";
 import type { Service } from "../service.ts";
@@ -13,7 +13,16 @@ export function autoscalerOf({ autoscalers }: Context, { kind, name }: Service):
 
 /** Returns the requests per second that each replica should get, if that is a target. */
 export function declaredRateOf(autoscaler: HorizontalPodAutoscaler | undefined): number | undefined {
-  const metric = autoscaler?.spec.metrics?.find(({ object }) => object?.metric.name === REQUESTS_PER_SECOND);
+  return targetOf(autoscaler, REQUESTS_PER_SECOND);
+}
+
+/** Returns the requests that each replica works on at once, if that is a target. */
+export function declaredConcurrencyOf(autoscaler: HorizontalPodAutoscaler | undefined): number | undefined {
+  return targetOf(autoscaler, CONCURRENT_REQUESTS);
+}
+
+function targetOf(autoscaler: HorizontalPodAutoscaler | undefined, name: string): number | undefined {
+  const metric = autoscaler?.spec.metrics?.find(({ object }) => object?.metric.name === name);
   const target = metric?.object?.target.averageValue;
   return target === undefined ? undefined : parseQuantity(target).milli / 1000;
 }
