@@ -174,7 +174,8 @@ function compareService(old: State | undefined, next: State | undefined, changes
     const ports = next.ports.length > 0 ? `, ports ${next.ports.join(", ")}` : "";
     return [{ text: `new, image ${image}${ports}${next.standbys > 0 ? `, ${next.standbys} standbys` : ""}` }];
   }
-  const wasStopped = isStopped(old.workload);
+  const isAutoscaledToZero = (old.workload as Deployment).spec.replicas === 0 && typeof next.replicas === "string";
+  const wasStopped = isStopped(old.workload) || isAutoscaledToZero;
   const arrow = (key: string, a: unknown, b: unknown): string[] =>
     String(a) === String(b) ? [] : [`${key} ${String(a) || "none"} -> ${String(b) || "none"}`];
   const list = (key: "ports" | "hosts" | "volumes"): string[] =>

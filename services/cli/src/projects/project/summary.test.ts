@@ -132,6 +132,13 @@ it("keeps the number of replicas of a stopped service, unless the file or a late
   expect(resumePatch(stopped, workload("db", 0, 0))).toHaveProperty("spec", { replicas: undefined });
 });
 
+it("announces the start of an autoscaled service that was scaled to zero", () => {
+  const next = objectsOf("services: { web: { image: web, x-trireme: { autoscale: { max: 3 } } } }");
+  const applied = next.find(({ kind }) => kind === "Deployment") as Deployment;
+  const old = next.map((one) => (one === applied ? { ...applied, spec: { ...applied.spec, replicas: 0 } } : one));
+  expect(linesOf(old, next)).toEqual([expect.stringMatching(/^web: .*start/)]);
+});
+
 it("says that an apply closes an existing project, without a restart", () => {
   const next = objectsOf("services: { web: { image: web } }");
   const old = next.filter(({ kind }) => kind !== "NetworkPolicy");

@@ -10,7 +10,7 @@ import {
 } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
 import { isSecondServer, sentenceOf, verdictOf } from "@trireme/health";
-import { type Plan, changesNothing, isAsReleased, startPatch } from "@trireme/release";
+import { type Plan, changesNothing, isAsReleased, resumePatch } from "@trireme/release";
 import { ignoreNotFound } from "../../shared/access/access.ts";
 import { plainLine } from "../../shared/colour.ts";
 import { retrying } from "../../kubectl/manifests/apply.ts";
@@ -37,7 +37,7 @@ export async function unchangedProject(client: ApiClient, plan: Plan): Promise<P
  */
 export async function outageWarnings(client: ApiClient, { changes, version: { name } }: Plan): Promise<string[]> {
   // After a change or a start, the report is still about the earlier state.
-  if (changes.some(({ before, result }) => result !== "unchanged" || startPatch(before!))) return [];
+  if (changes.some(({ before, object, result }) => result !== "unchanged" || resumePatch(before!, object))) return [];
   const list = await ignoreForbidden(ignoreNotFound(client.resource<HealthReport>(HEALTHREPORTS, name).list()));
   const { state, problems } = verdictOf(list?.items ?? []);
   return problems
