@@ -299,7 +299,7 @@ describe("the HTTP port of a Service", () => {
   const SERVICES = ["a", "c"].map((name, index) => ({ name, clusterIP: `10.96.0.${20 + index}` }));
   const targetOf = ({ clusterIP }: { clusterIP: string }): string => `tcp:${clusterIP}:8000`;
   /** By default no endpoint exists, so only the proxy can respond. */
-  const objects = (endpoint = "10.244.1.99") => ({
+  const objects = (endpoint = "10.244.1.98") => ({
     services: SERVICES.map(({ clusterIP, name }) => ({
       metadata: { name, namespace: "x", uid: name, annotations: { [HTTP_PORT]: "8000" } },
       spec: { clusterIP, selector: { pod: name }, ports: [{ port: 8000, targetPort: "http" }] },
