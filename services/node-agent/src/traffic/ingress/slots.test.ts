@@ -16,7 +16,7 @@ it("endpoints keep their slots, and new ones use free slots", () => {
 it("keeps room for the expected endpoints, unless the namespace would have too many slots", () => {
   const sizeOf = (expected: number) =>
     assignNamespace(new Map(), [{ name: "b", endpoints: [at(1)], expected }])[0]![1].length;
-  expect([0, 12, 13, 9000].map(sizeOf)).toEqual([4, 16, 32, 4]);
+  expect([0, 4, 25, 26, 9000].map(sizeOf)).toEqual([4, 32, 32, 64, 4]);
 });
 
 it("a namespace cannot multiply its endpoints by its backends", () => {

@@ -8,6 +8,8 @@ export type Slots = readonly (Target | undefined)[];
 export type ServerState = ReadonlyMap<string, Slots>;
 
 const MIN_SLOTS = 4;
+/** For a backend that expects to grow. In a rush, its owner may raise a small maximum while requests are queued. */
+const MIN_GROWING_SLOTS = 32;
 /** Each backend has its own slots, so a namespace could otherwise multiply its pods by its rewritten paths. */
 const MAX_NAMESPACE_SLOTS = 8192;
 
@@ -57,7 +59,8 @@ export function assignNamespace(
 }
 
 function sizeOf(before: Slots, { length }: readonly Target[], expected = 0): number {
-  return Math.max(MIN_SLOTS, slotsFor(expected), length <= before.length ? before.length : slotsFor(length));
+  const least = expected > 0 ? Math.max(MIN_GROWING_SLOTS, slotsFor(expected)) : MIN_SLOTS;
+  return Math.max(least, length <= before.length ? before.length : slotsFor(length));
 }
 
 /** Returns the runtime API commands that update servers. Additions precede removals to keep backends available. */
