@@ -57,6 +57,10 @@ describe("workloads", () => {
     expect(container.resources).toEqual({ requests: { cpu: "100m" } });
   });
 
+  it("says why a maximum is too low", () => {
+    expect(() => converted({ web: "scale: 5, x-trireme: {autoscale: {max: 3}}" })).toThrow("at least 5 replicas");
+  });
+
   it("scales by the requests that arrive", () => {
     const autoscale = "autoscale: {max: 5, requests_per_second: 50}";
     const { container, find } = converted({ web: `x-trireme: {host: a.test, port: 80, ${autoscale}}` });

@@ -27,10 +27,14 @@ export function autoscalerSpec(context: Context, service: Service, kind: Workloa
     }),
     ...backlogMetrics(context, service, options, kind),
   ];
+  const max = options.require("max");
+  const maxReplicas = max.integer(1);
+  if (maxReplicas < minReplicas)
+    max.fail(`the service has at least ${minReplicas} replicas`, 'raise "max", or set a lower "min"');
   return {
     scaleTargetRef: { apiVersion: "apps/v1", kind, name: service.name },
     minReplicas,
-    maxReplicas: options.require("max").integer(minReplicas),
+    maxReplicas,
     metrics: metrics.length > 0 ? metrics : [resourceMetric(service, "cpu", undefined)],
   };
 }
