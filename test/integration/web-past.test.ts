@@ -257,7 +257,7 @@ describe("a rush", () => {
     await page.getByText("This sets the minimum").waitFor();
     await page.getByRole("spinbutton", { name: "Replicas" }).fill("6");
     await page.keyboard.press("Enter");
-    await page.getByText("4 of 6 to 6 replicas").waitFor();
+    await page.getByText("4 of 6 replicas").waitFor();
   });
 
   it("shows the finished requests of nodes that count no arrivals", async () => {

@@ -24,6 +24,7 @@ test("names the range and the reading", () => {
     [measured("requests-per-second", { averageValue: "6513m" })],
   );
   expect(autoscalerText(rate, 4)).toBe("4 of 2 to 12 replicas, 6.5 of 7 requests/s each");
+  expect(autoscalerText({ ...rate, spec: { ...rate.spec, maxReplicas: 2 } }, 1)).toMatch(/^1 of 2 replicas, /);
 });
 
 test("matches readings by position, and marks a missing one", () => {

@@ -11,7 +11,8 @@ const UNITS: ReadonlyMap<string, string> = new Map([
 
 /** Returns a text such as `4 of 2 to 12 replicas`. */
 export function autoscalerRange({ spec }: HorizontalPodAutoscaler, replicas: number): string {
-  return `${replicas} of ${spec.minReplicas ?? 1} to ${spec.maxReplicas} replicas`;
+  const { maxReplicas, minReplicas = 1 } = spec;
+  return `${replicas} of ${minReplicas < maxReplicas ? `${minReplicas} to ` : ""}${maxReplicas} replicas`;
 }
 
 /** Returns a text for each metric, such as `6.5 of 7 requests/s each`. A missing reading is a question mark. */
