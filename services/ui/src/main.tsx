@@ -7,7 +7,6 @@ import { queries } from "./api/access.ts";
 import { token } from "./api/session.ts";
 import { connect } from "./api/watches.ts";
 import { deferred } from "./components/deferred.tsx";
-import { ProjectPage } from "./pages/project/project.tsx";
 import { ProjectsPage } from "./pages/projects.tsx";
 import { Crash, Layout, NotFound } from "./pages/layout.tsx";
 import { LoginPage } from "./pages/login.tsx";
@@ -20,7 +19,7 @@ import { TimelinePage } from "./pages/timeline.tsx";
 const PAGES: Record<string, (params: never) => ReactNode> = {
   "/": OverviewPage,
   "/projects": ProjectsPage,
-  "/projects/$namespace/$name/{-$tab}": ProjectPage,
+  "/projects/$namespace/$name/{-$tab}": deferred(async () => (await import("./pages/project/project.tsx")).ProjectPage),
   "/deploy": deferred(async () => (await import("./pages/deploy/deploy.tsx")).DeployPage),
   "/map/{-$tab}": deferred(async () => (await import("./pages/map/map.tsx")).MapPage),
   "/timeline": TimelinePage,
