@@ -63,7 +63,7 @@ volumes:
   const nodeCount = async (): Promise<number> => new Set((await webPods()).map(({ spec }) => spec.nodeName)).size;
   await apply(fileWith("local-path"));
   await apply(fileWith("local-path", 2));
-  await triOk("exec", "-n", NS, "web", "--", "sh", "-c", "echo kept >/data/file");
+  await kubectl("exec", "deployment/web", "-n", NS, "--", "sh", "-c", "echo kept >/data/file");
   expect(await nodeCount()).toBe(1);
 
   const { stdout, stderr } = await tri(["plan", "-f", folder]);
