@@ -9,7 +9,7 @@ import { ALIASES, canonicalArguments } from "../../services/cli/src/commands/con
 import { COMMAND_NAMES, createProgram } from "../../services/cli/src/commands/program.ts";
 import { checkAnchors, checkMarks, checkWidth, triCommandsOf } from "./documents.ts";
 import { checkLayers } from "./layers.ts";
-import { renderEveryday, renderLosses, renderPlot } from "./plot.ts";
+import { renderEveryday, renderLosses, renderPlot, renderRush } from "./plot.ts";
 import { type Command, renderReference } from "./reference.ts";
 import { ROOT, type RepoFile, readRepo } from "./repo.ts";
 
@@ -106,6 +106,14 @@ describe("the manual", () => {
     const plot = renderLosses(readFileSync(join(ROOT, "docs/data/swarm.jsonl"), "utf8"));
     if (process.env.UPDATE === "1") writeFileSync(path, plot);
     expect(plot.match(/(?:leader|follower) lost/g)).toHaveLength(6);
+    expect(readFileSync(path, "utf8")).toBe(plot);
+  });
+
+  it("has a plot of a rush; UPDATE=1 rewrites it", () => {
+    const path = join(ROOT, "docs/images/rush.svg");
+    const plot = renderRush(readFileSync(join(ROOT, "docs/data/rush.jsonl"), "utf8"));
+    if (process.env.UPDATE === "1") writeFileSync(path, plot);
+    expect(plot).toContain("Medians of 3 rounds");
     expect(readFileSync(path, "utf8")).toBe(plot);
   });
 
