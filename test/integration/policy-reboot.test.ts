@@ -18,7 +18,8 @@ import { PolicyEnforcer } from "./services/node-agent/src/traffic/policy/enforce
 const policy = { metadata: { namespace: "shop" }, spec: { ingress: [{ from: [{ podSelector: {} }] }] } };
 async function agent(hasSynced, ...addresses) {
   const source = (...items) => ({ hasSynced, list: () => (hasSynced ? items : []), synced: Promise.resolve(), onChange() {} });
-  const informers = { pods: source(), policies: source(policy), namespaces: source(), nodes: source(), peers: source };
+  const empty = { pods: source(), namespaces: source(), nodes: source(), services: source() };
+  const informers = { ...empty, policies: source(policy), peers: source };
   const enforcer = new PolicyEnforcer({ dir: process.argv[1], informers, settings: clusterSettings, clock, log });
   const pod = (podIP) => ({ metadata: { namespace: "shop", uid: podIP }, spec: {}, status: { podIP } });
   const results = await Promise.allSettled(addresses.map((one) => enforcer.enforced(pod(one), one)));
