@@ -35,6 +35,7 @@ export * from "./groups/storage/schema.ts";
 export * from "./groups/trireme/backup.ts";
 export * from "./groups/trireme/clone.ts";
 export * from "./groups/trireme/recovery.ts";
+export * from "./groups/trireme/release.ts";
 export * from "./groups/trireme/restore.ts";
 export * from "./groups/trireme/health.ts";
 export * from "./groups/trireme/image.ts";

@@ -8,6 +8,8 @@
 export * from "./deletions.ts";
 export * from "./edit.ts";
 export { keyOfField, subjectOf } from "./file-terms.ts";
+export * from "./lifecycle/states.ts";
+export * from "./lifecycle/stored.ts";
 export * from "./overrides.ts";
 export * from "./pins.ts";
 export * from "./plan.ts";

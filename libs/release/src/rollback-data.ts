@@ -3,6 +3,8 @@ import {
   type KubeObject,
   type PersistentVolumeClaim,
   type ProjectProblem,
+  type ReleaseHoldings,
+  type ReleaseMount,
   type Service,
   podSecurityViolations,
   podSpecOf,
@@ -13,16 +15,11 @@ import { VOLUME_ANNOTATIONS } from "@trireme/contracts";
 import type { Revision } from "./revisions.ts";
 import { ownerOf } from "./selection.ts";
 
-export interface ClaimMount extends MountPoint {
-  readonly claim: string;
-  readonly isReadOnly: boolean;
-}
-
 type Target = Pick<Revision, "revision" | "version">;
 
 const isWorkload = (object: KubeObject): boolean => podSpecOf(object)?.containers !== undefined;
 
-function claimMounts(objects: readonly KubeObject[]): ClaimMount[] {
+function claimMounts(objects: readonly KubeObject[]): ReleaseMount[] {
   return liveMounts(objects.filter(isWorkload)).flatMap(({ volume, ...mount }) => {
     const claim = volume.persistentVolumeClaim?.claimName;
     return claim === undefined ? [] : { ...mount, claim };
@@ -72,17 +69,11 @@ export function rollbackProblems(current: readonly KubeObject[], target: Target)
   return [...recoveryProblems(holdingsBefore(current, []), target), ...dataProblems(target, missing)];
 }
 
-/** The mounts that a rollback must keep, and the privileges that it must not exceed. */
-export interface Holdings {
-  readonly mounts: readonly ClaimMount[];
-  readonly privileges: readonly string[];
-}
-
 /**
  * Returns the holdings of a project before the release of `desired`. Only data that is older than the release counts:
  * the data of previous mounts, and imported data for a mount that had no claim.
  */
-export function holdingsBefore(before: readonly KubeObject[], desired: readonly KubeObject[]): Holdings {
+export function holdingsBefore(before: readonly KubeObject[], desired: readonly KubeObject[]): ReleaseHoldings {
   const previous = claimMounts(before);
   const unused = before.filter(({ metadata }) => metadata.annotations?.[VOLUME_ANNOTATIONS.source] === undefined);
   const free = new Set(claimNames(unused));
@@ -93,11 +84,11 @@ export function holdingsBefore(before: readonly KubeObject[], desired: readonly 
 }
 
 /** Returns the reasons against the return from a failed release. */
-export function recoveryProblems(held: Holdings, target: Target): ProjectProblem[] {
+export function recoveryProblems(held: ReleaseHoldings, target: Target): ProjectProblem[] {
   return [...accessProblems(held.privileges, target), ...dataProblems(target, displaced(held.mounts, target))];
 }
 
-function displaced(mounts: readonly ClaimMount[], { version: { objects, pins } }: Target): string[] {
+function displaced(mounts: readonly ReleaseMount[], { version: { objects, pins } }: Target): string[] {
   const services = objects.filter(isWorkload).map(({ metadata }) => metadata.name);
   const restored = Map.groupBy(claimMounts(objects), describe);
   return mounts.flatMap((mount) => {

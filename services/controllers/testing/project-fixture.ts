@@ -1,10 +1,11 @@
 /** Inputs for the pure steps of the project controller. */
-import type { Deployment, KubeObject, Pod, ProjectRevision, ProjectSpec } from "@trireme/api";
+import type { Deployment, KubeObject, Pod, ProjectRevision, ProjectSpec, ReleaseBaseline } from "@trireme/api";
 import { COMPOSE_MANAGER, DEPENDS_ON, NAME_LABEL, WARM_UP_SECONDS } from "@trireme/contracts";
-import type { Baseline, Decision, InRelease, Release } from "../src/workloads/project/release.ts";
+import { type Release, type ReleaseKind, type RequestedRelease, releaseIn, storedRelease } from "@trireme/release";
+import type { Decision, InRelease } from "../src/workloads/project/release.ts";
 import type { Live } from "../src/workloads/project/verify.ts";
 
-export const BASELINE: Baseline = {
+export const BASELINE: ReleaseBaseline = {
   services: ["web"],
   running: [],
   unready: [],
@@ -79,9 +80,22 @@ export function entry(revision: number, outcome?: "good" | "failed" | "rejected"
 
 export const version = (...objects: KubeObject[]) => ({ name: "shop", objects, inactive: [], pins: {} });
 
+/** The fields in which a release differs from the update of {@link releasing}. */
+export interface Change extends Partial<Omit<RequestedRelease, "kind">> {
+  readonly kind?: ReleaseKind;
+  readonly returnsTo?: number;
+  readonly finalMessage?: string;
+}
+
+export const ROLLBACK: Change = { kind: "Rollback" };
+export const AUTOMATIC_ROLLBACK: Change = { kind: "AutomaticRollback", returnsTo: 1 };
+
 /** Returns the release of revision 2, which changes `web`. Revision 1 is good. */
-export function releasing(objects: KubeObject[], change: Partial<Release> = {}, spec: ProjectSpec = {}): InRelease {
-  const release: Release = {
+export function releasing(objects: KubeObject[], change: Change = {}, spec: ProjectSpec = {}): InRelease {
+  const release = {
+    kind: "Update",
+    hasSuperseded: false,
+    removesOrphans: false,
     step: "Verify",
     startedAt: 0,
     source: source(2),
@@ -89,13 +103,13 @@ export function releasing(objects: KubeObject[], change: Partial<Release> = {}, 
     skipped: [],
     changed: ["web"],
     ...change,
-  };
-  const status = { observedGeneration: 2, revisions: [entry(1, "good"), entry(2)], release: { ...release } };
+  } as Release;
+  const status = { observedGeneration: 2, revisions: [entry(1, "good"), entry(2)], release: storedRelease(release) };
   const project = { metadata: { name: "shop", generation: 2 }, spec, status };
   return { project, release, version: version(...objects), now: 0, stepMs: 0 };
 }
 
-export const checkpoint = ({ status }: Decision) => status?.release as Release | undefined;
+export const checkpoint = (decision: Decision): Release | undefined => releaseIn(decision);
 export const deleted = ({ deletions = [] }: Decision) => deletions.map(({ metadata }) => metadata.uid);
 
 /** Returns the next step or the final phase, and the outcome of the latest revision. */

@@ -48,7 +48,7 @@ export const TRIREME_DESCRIPTIONS: Readonly<Record<string, string>> = {
   "ProjectStatus.warnings": "The warnings of the latest release.",
   "ProjectStatus.gatedServices": "Services whose new Pods get the readiness gate trireme.dev/serves.",
   "ProjectStatus.rollbackRevision": "The good revision that can replace a failed release that was left in place.",
-  "ProjectStatus.release": "Checkpoint of the controller. Its format is internal.",
+  "ProjectStatus.release": "Checkpoint of the controller, from which a new leader continues. Its fields may change.",
   ProjectFolder: "A file or folder of a machine that the project may mount.",
   "ProjectFolder.volumeName": "Name of its PersistentVolume.",
   "ProjectFolder.path": "Path on the machine.",

@@ -14,7 +14,7 @@ export const BUGS: readonly Bug<string>[] = [
     "gate no pod in a rollback",
     "apply.ts",
     "&& servesAny(workload, sites)",
-    "&& servesAny(workload, sites) && !release.returnsTo",
+    "&& servesAny(workload, sites) && release.kind !== 'AutomaticRollback'",
   ),
   bug("open every gate after a failed release", "endpoints.ts", "one.pod === pod && isWorse(one)", "false"),
   bug("roll back a site that serves after a task", "failure.ts", "serving.length === 0", "true"),

@@ -61,7 +61,7 @@ export class Oracle {
   get step(): string {
     const { metadata, status } = this.project ?? {};
     if (metadata?.generation !== status?.observedGeneration) return "Accept";
-    const { step = "Done" } = (status?.release ?? {}) as { step?: string };
+    const { step = "Done" } = status?.release ?? {};
     return status?.phase === "RollingBack" ? `${step} back` : step;
   }
 

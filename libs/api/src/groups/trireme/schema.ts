@@ -1,14 +1,10 @@
 /** Projects. `kubectl explain project` describes the fields. */
-import { type Infer, anything, bool, int32, int64, list, packageOf, ref, str, time } from "../../schema/message.ts";
+import { type Infer, bool, int32, int64, list, packageOf, ref, str, time } from "../../schema/message.ts";
 import { Condition, ObjectMeta } from "../../schema/meta.ts";
+import { ProjectRelease, ProjectSource } from "./release.ts";
 import { ProjectRestoreSpec } from "./restore.ts";
 
 const trireme = packageOf("dev.trireme.v1", "trireme.dev", "v1");
-
-const ProjectSource = trireme.atomic("ProjectSource", {
-  secretName: str(1).required(),
-  digest: str(2).required(),
-});
 
 const ProjectOrigin = trireme.atomic("ProjectOrigin", {
   folder: str(1).required(),
@@ -123,7 +119,7 @@ export const ProjectStatus = trireme("ProjectStatus", {
   hosts: list(9, "string"),
   images: list(10, "string"),
   gatedServices: list(11, "string"),
-  release: anything(12),
+  release: ref(12, ProjectRelease),
   folders: list(13, ProjectFolder),
   rollbackRevision: int64(14).safe(),
   uncheckedSites: list(15, "string"),

@@ -1,5 +1,5 @@
 /** Goal: Ctrl-C cancels only a release that has applied nothing, and reports the decision of the controllers. */
-import { CANCEL, PROJECTS, type Project, type ProjectRestoreStatus, type ProjectStatus } from "@trireme/api";
+import { CANCEL, PROJECTS, type Project, type ProjectRelease, type ProjectRestoreStatus, type ProjectStatus } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
 import { expect, it } from "vitest";
 import { cancelRelease } from "./cancel.ts";
@@ -9,7 +9,7 @@ const SUBMITTED: Project = { metadata, spec: { restore: { name: "r" } } };
 const ENDED = { message: "nothing was applied", conditions: [{ type: "Finished", status: "True" }] } as ProjectStatus;
 
 const planning = (type?: string, more = {}): ProjectStatus => ({
-  release: { step: "Plan", ...(type && { data: { type } }), ...more },
+  release: { step: "Plan", ...(type && { data: { type } }), ...more } as ProjectRelease,
 });
 
 /** Each read returns the next status of its resource. Returns the outcome, and the requests that were to be cancelled. */
@@ -31,7 +31,7 @@ it("waits for the plan, and then cancels a release during its backup", async () 
 
 it.each<[string, ProjectStatus]>([
   ["has its backup", planning("Done")],
-  ["applies its objects", { release: { step: "Apply" } }],
+  ["applies its objects", planning(undefined, { step: "Apply" })],
   ["has superseded an unfinished one", planning("Backup", { hasSuperseded: true })],
 ])("leaves a release that %s", async (_, status) => {
   expect(await cancel([status, ENDED])).toEqual([undefined, []]);

@@ -11,6 +11,7 @@ import {
   type Project,
   type ProjectRestore,
   type ProjectRestoreSpec,
+  type ProjectStatus,
 } from "@trireme/api";
 import * as x from "@trireme/contracts";
 import fc from "fast-check";
@@ -274,10 +275,10 @@ it.each([
   [{ step: "Plan", data: { type: "Restore" } }, "Succeeded", "2"],
   [{ step: "Done" }, "Cancelled", "live"],
 ])("switches for a release only once its workloads are gone: %j", (later, outcome, data) => {
-  const releasing = (release: Record<string, unknown>): Project => ({
+  const releasing = (release: object): Project => ({
     metadata: { name: "ns" },
     spec: { restore: { name: "r1" } },
-    status: { release },
+    status: { release } as ProjectStatus,
   });
   const world = new World().request({}, { ownerReferences: [{ kind: "Project", controller: true }] });
   world.project = releasing({ step: "Plan", data: { type: "Restore", stopping: ["web"] } });

@@ -17,9 +17,8 @@ import {
   parseDependencies,
   standbyCountOf,
 } from "@trireme/contracts";
-import { type ClaimNodes, hasEnded, unavailableWorkloads } from "@trireme/release";
+import { type ClaimNodes, hasEnded, isReturn, releaseIn, unavailableWorkloads } from "@trireme/release";
 import { isReady } from "../../shared/ownership.ts";
-import { isReturn, releaseIn } from "../project/release.ts";
 
 /** The objects in the namespace of a gated pod. */
 export interface DependencyState extends ClaimNodes {

@@ -2,21 +2,7 @@ import { formatTime } from "@trireme/api";
 import { CONFIG_CHECKSUM } from "@trireme/contracts";
 import { GRADE } from "@trireme/health";
 import { expect, it } from "vitest";
-import {
-  BASELINE,
-  BROKEN,
-  READY,
-  checkpoint,
-  deleted,
-  entry,
-  live,
-  member,
-  pod,
-  releasing,
-  source,
-  version,
-  workload,
-} from "../../../testing/project-fixture.ts";
+import { AUTOMATIC_ROLLBACK, BASELINE, BROKEN, READY, checkpoint, deleted, entry, live, member, pod, releasing, source, version, workload } from "../../../testing/project-fixture.ts";
 import { type Request, decideAccept, isProven, leavesOrphan, withSkippedServices } from "./accept.ts";
 
 const web = workload("web");
@@ -104,7 +90,7 @@ it.each([
 
 it("answers for the deletions of a release that has timed out on them", () => {
   const supersedes = (obsolete: string[]) =>
-    checkpoint(accept({ project: releasing([], { step: "Done", obsolete }).project }))?.hasSuperseded;
+    accept({ project: releasing([], { step: "Done", obsolete }).project }).status?.release?.hasSuperseded;
   expect([supersedes([]), supersedes(["StatefulSet/db"])]).toEqual([false, true]);
 });
 
@@ -116,7 +102,7 @@ it("credits no revision that has yet to remove a service of the last good one", 
 });
 
 it.each([
-  ["a rollback has yet to remove", { returnsTo: 1 }, {}],
+  ["a rollback has yet to remove", AUTOMATIC_ROLLBACK, {}],
   ["is terminating", {}, { deletionTimestamp: formatTime(0) }],
 ])("leaves a service out of the baseline that %s", (_, release, metadata) => {
   const { project } = releasing([], { step: "Prune", ...release });
@@ -143,7 +129,7 @@ it.each([false, true])("records an orphan in its last good form unless it is rem
 });
 
 it("supersedes a rollback that has not pruned yet", () => {
-  const { project } = releasing([], { step: "Prune", returnsTo: 1 });
+  const { project } = releasing([], { step: "Prune", ...AUTOMATIC_ROLLBACK });
   const status = { ...project.status, phase: "RollingBack" };
   expect(checkpoint(accept({ project: { ...project, status } }))).toMatchObject({ hasSuperseded: true });
 });
@@ -158,7 +144,7 @@ it.each([
 ] as const)("the good version again, after a rollback that %s", (_, status, working, outcome, expected) => {
   const template = { metadata: { annotations: { [CONFIG_CHECKSUM]: "1" } }, spec: { containers: [] } };
   const same = version(workload("web", {}, { template }), workload("db", {}, { template }));
-  const { project } = releasing([], { step: "Done", returnsTo: 1, baseline: { ...BASELINE, endpoints } });
+  const { project } = releasing([], { step: "Done", ...AUTOMATIC_ROLLBACK, baseline: { ...BASELINE, endpoints } });
   const request = { project, working, version: same, good: { ...entry(1), version: same } };
   const decision = accept({ ...request, history: [entry(3, outcome)], live: live([web], pod("web", status)) });
   expect(checkpoint(decision)).toMatchObject(expected);

@@ -4,6 +4,8 @@ import {
   type KubeObject,
   type Project,
   type ProjectRevision,
+  type ReleaseBaseline,
+  type ReleaseEndpoint,
   type Secret,
   RESTARTED_AT,
   podTemplateOf,
@@ -11,6 +13,7 @@ import {
 import type { ProjectVersion } from "@trireme/compose";
 import { CONFIG_CHECKSUM, NAME_LABEL, PART_OF_LABEL, isStopped } from "@trireme/contracts";
 import {
+  type Release,
   type Revision,
   type VersionSource,
   changedNames,
@@ -19,8 +22,10 @@ import {
   holdingsBefore,
   isCompleted,
   isPartOf,
+  isRequested,
   isRolledOut,
   isRunning,
+  releaseIn,
   revisionObjects,
   selectedObjects,
   serviceNames,
@@ -29,20 +34,9 @@ import {
   withoutNulls,
 } from "@trireme/release";
 import type { Attempt } from "./apply.ts";
-import { type Endpoint, distinctEndpoints, movedEndpoints } from "./endpoints.ts";
+import { distinctEndpoints, movedEndpoints } from "./endpoints.ts";
 import { withRevision, withRollback, withTasks } from "./history.ts";
-import {
-  type Baseline,
-  type Decision,
-  type Moment,
-  REFUSED_MS,
-  type Release,
-  advance,
-  awaitsDeletions,
-  finish,
-  isUnderWay,
-  releaseIn,
-} from "./release.ts";
+import { type Decision, type Moment, REFUSED_MS, advance, awaitsDeletions, finish, isUnderWay } from "./release.ts";
 import { type Live, stamp } from "./verify.ts";
 
 /** A client stores a version before it writes the spec, so an unused Secret is kept for this long. */
@@ -133,7 +127,7 @@ export interface Request extends Moment {
   readonly secrets: readonly Secret[];
   readonly live: Live;
   /** The endpoints that respond with a status below 500. */
-  readonly working: readonly Endpoint[];
+  readonly working: readonly ReleaseEndpoint[];
 }
 
 /** Returns the history with the requested release. A repetition of the current one adds no entry, and keeps its commit. */
@@ -169,16 +163,16 @@ export function decideAccept(request: Request): Decision {
     .map(({ metadata }) => metadata.name)
     .filter((name) => broken.includes(name) && history.at(-1)?.outcome === "failed");
   const release: Release = {
+    kind: request.rollbackTo === undefined ? "Update" : "Rollback",
     step: "Plan",
     startedAt: now,
     source,
     baseline: baseline(request),
-    skipped,
+    skipped: [...skipped],
     changed: [...new Set([...changed, ...Object.keys(restartTimes(request))])],
     stale,
     hasSuperseded: isUnderWay(project) || awaitsDeletions(project) || project.status?.phase === "RollingBack",
-    ...(request.rollbackTo !== undefined && { isRollback: true }),
-    ...(project.spec.removeOrphans && { removesOrphans: true }),
+    removesOrphans: project.spec.removeOrphans === true,
   };
   const used = [...revisions, project.spec.source ?? source];
   const isOld = (secret: Secret): boolean =>
@@ -194,7 +188,7 @@ export function decideAccept(request: Request): Decision {
 /** Returns the workloads that a rollback has changed, if it has not repaired the project. */
 function leftBroken({ project, live, working }: Request): readonly string[] {
   const earlier = releaseIn(project);
-  if (earlier?.returnsTo === undefined) return [];
+  if (earlier?.kind !== "AutomaticRollback") return [];
   const fails = (one: KubeObject): boolean =>
     earlier.changed.includes(one.metadata.name) && serviceState(one, live).phase !== "ready";
   const lacksEndpoint = distinctEndpoints([...working, ...earlier.baseline.endpoints]).length > working.length;
@@ -210,7 +204,7 @@ const remainingServices = (members: readonly KubeObject[]): string[] =>
  */
 function readded({ project, good, version, skipped }: Request): string[] {
   const earlier = releaseIn(project);
-  if (earlier?.step !== "Prune" || !earlier.removesOrphans || good === undefined) return [];
+  if (earlier?.step !== "Prune" || !isRequested(earlier) || !earlier.removesOrphans || good === undefined) return [];
   const kept = [...serviceNames(good.version.objects), ...good.version.inactive, ...earlier.skipped, ...skipped];
   return serviceNames(version.objects).filter((name) => !kept.includes(name));
 }
@@ -229,11 +223,11 @@ function restartTimes({ project, live }: Request): Record<string, string> {
 }
 
 /** Returns the state before the release. After an unfinished or failed release, inherits that release's baseline. */
-function baseline(request: Request): Baseline {
+function baseline(request: Request): ReleaseBaseline {
   const { project, version, live, working } = request;
-  const { step = "Prune", baseline: earlier, returnsTo } = releaseIn(project) ?? {};
+  const { step = "Prune", baseline: earlier, kind } = releaseIn(project) ?? {};
   // Until a rollback has pruned, the services that the failed release has added still exist.
-  const inherited = step === "Prune" && returnsTo === undefined ? undefined : earlier;
+  const inherited = step === "Prune" && kind !== "AutomaticRollback" ? undefined : earlier;
   const states = live.members
     .filter(isRolledOut)
     .map((one) => ({ name: one.metadata.name, ...serviceState(one, live) }));

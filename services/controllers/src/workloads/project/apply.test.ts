@@ -2,21 +2,7 @@ import type { KubeObject } from "@trireme/api";
 import { ON_SUCCESS, PART_OF_LABEL } from "@trireme/contracts";
 import { previousRevision } from "@trireme/release";
 import { expect, it } from "vitest";
-import {
-  ANSWERED,
-  BASELINE,
-  READY,
-  SERVICE,
-  after,
-  job,
-  checkpoint,
-  deleted,
-  member,
-  pod,
-  releasing,
-  result,
-  workload,
-} from "../../../testing/project-fixture.ts";
+import { ANSWERED, AUTOMATIC_ROLLBACK, BASELINE, READY, SERVICE, after, checkpoint, deleted, job, member, pod, releasing, result, workload } from "../../../testing/project-fixture.ts";
 import { type Attempt, decideApply, decideClear, decideOverdue, decidePlan, dueObjects } from "./apply.ts";
 
 const web = workload("web");
@@ -60,7 +46,7 @@ it.each([
   ["without a healthcheck", web, {}, ["web"]],
   ["with one", workload("web", { containers: [{ readinessProbe: { exec: {} } }] }), {}, ["web"]],
   ["that stops first", workload("web", {}, { strategy: { type: "Recreate" } }), {}, []],
-  ["in a rollback", web, { returnsTo: 1 }, ["web"]],
+  ["in a rollback", web, AUTOMATIC_ROLLBACK, ["web"]],
 ])("the gate of a published service %s", (_, object, change, gated) => {
   const state = releasing([object, SERVICE], { baseline: { ...BASELINE, endpoints: [ANSWERED] }, ...change });
   expect(decidePlan({ pods: [], ...state, attempts: [], members: [] }).status?.gatedServices).toEqual(gated);
@@ -138,13 +124,19 @@ it("deletes by force only a terminating pod without data on a node that is down"
 });
 
 it("continues a rollback that has timed out on a deletion, once the workload is gone", () => {
-  const state = releasing([web], { step: "Clear", obsolete: ["Deployment/web"], returnsTo: 1 });
+  const state = releasing([web], { step: "Clear", obsolete: ["Deployment/web"], ...AUTOMATIC_ROLLBACK });
   const failed = decideClear({ pods: [], ...state, members: [web], stepMs: 301_000 });
   expect(failed.status?.phase).toBe("Failed");
   const later = { ...state, release: checkpoint(failed)!, now: 9e6 };
   expect(decideOverdue({ ...later, members: [web] })).toEqual({ recheckMs: expect.any(Number) });
   const resumed = checkpoint(decideOverdue({ ...later, members: [] }));
-  expect(resumed).toMatchObject({ step: "Plan", obsolete: [], returnsTo: 1, startedAt: 9e6 });
+  expect(resumed).toMatchObject({ step: "Replan", obsolete: [], returnsTo: 1, startedAt: 9e6 });
+});
+
+it("rolls back if a plan is refused after the release has deleted a workload", () => {
+  const state = releasing([web], { step: "Replan", obsolete: [] });
+  const attempts = [{ ...attempt(web, "rejected"), message: "no" }];
+  expect(result(decidePlan({ pods: [], ...state, attempts, members: [] }))).toBe("Return failed");
 });
 
 it("restarts only the ended pods of unchanged servers", () => {

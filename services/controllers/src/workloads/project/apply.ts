@@ -12,12 +12,16 @@ import {
 import { restrictionProblems, shieldingMembers } from "@trireme/compose";
 import { isPodCompleted } from "@trireme/contracts";
 import {
+  type Release,
   asMember,
   conflicts,
   dependentsOf,
+  hasChangedNothing,
   hasEnded,
   idOf,
   isAwaited,
+  isRequested,
+  isReturn,
   isRolledOut,
   type Running,
   nodeDownProblems,
@@ -38,11 +42,9 @@ import {
   type InRelease,
   RECHECK_MS,
   REFUSED_MS,
-  type Release,
   abandonedAmong,
   advance,
   finish,
-  isReturn,
   timeBudget,
   withProblems,
 } from "./release.ts";
@@ -71,7 +73,7 @@ export const appliedObjects = ({ version, release }: Pick<InRelease, "version" |
 /** Returns the times of restart that a release gives to workloads, by name. */
 export function restartsOf({ project, release }: Pick<InRelease, "project" | "release">): Map<string, string> {
   const before = Object.entries(release.baseline.restartedAt ?? {});
-  if (release.returnsTo !== undefined) return new Map(before);
+  if (release.kind === "AutomaticRollback") return new Map(before);
   const requested = before.filter(([name]) => project.spec.restartServices?.includes(name));
   return new Map(requested.map(([name]) => [name, new Date(release.startedAt).toISOString()]));
 }
@@ -102,7 +104,7 @@ function rejections({ attempts }: Attempted): ProjectProblem[] {
 
 /** A renamed database must not start beside the old one, which stays as an orphan. */
 function orphanConflicts(state: InRelease, members: readonly KubeObject[]): ProjectProblem[] {
-  if (state.project.spec.removeOrphans || state.release.returnsTo !== undefined) return [];
+  if (state.project.spec.removeOrphans || state.release.kind === "AutomaticRollback") return [];
   const objects = appliedObjects(state);
   const declared = { services: [...(state.version.declared ?? []), ...serviceNames(objects)], volumes: [] };
   return [undeclaredConflict(members.map(asMember), { declared, objects }) ?? []].flat();
@@ -141,9 +143,9 @@ type Planned = Attempted & Running;
 /** Only the first plan of a request can refuse it before anything has stopped. */
 function blockedByNodes(planned: Planned): ProjectProblem[] {
   const { attempts, release } = planned;
-  if (release.obsolete ?? release.data ?? release.returnsTo ?? release.stays) return [];
+  if (release.step !== "Plan" || !isRequested(release)) return [];
   const restarted = [...restartsOf(planned).keys()];
-  return nodeDownProblems(planned, attempts, { isRollback: release.isRollback === true, restarted });
+  return nodeDownProblems(planned, attempts, { isRollback: release.kind === "Rollback", restarted });
 }
 
 /** The version of a return already has the restrictions. A dry run also shows those that were added by hand. */
@@ -158,23 +160,23 @@ function lostRestrictions(planned: Planned): ProjectProblem[] {
 export function decidePlan(planned: Planned): Decision {
   const { attempts, members, project, release } = planned;
   if (isRetried(planned)) return { recheckMs: RETRY_MS };
+  const isRollback = release.kind === "Rollback";
   const rejected = rejections(planned);
   const obstacles = [...rejected, ...orphanConflicts(planned, members)];
   if (rejected.length === 0) obstacles.push(...lostRestrictions(planned));
   if (rejected.length === 0)
     obstacles.push(...lostSites(members, membersAfter(planned, members)), ...blockedByNodes(planned));
   if (obstacles.length > 0) {
-    if (release.returnsTo !== undefined || release.hasSuperseded || release.stamps || release.stays)
-      return fail(planned, obstacles);
+    if (!hasChangedNothing(release)) return fail(planned, obstacles);
     return {
       status: finish(planned, "Failed", "nothing was applied", {
-        revisions: release.isRollback || project.spec.restore ? unapplied(project) : withoutRequested(project),
+        revisions: isRollback || project.spec.restore ? unapplied(project) : withoutRequested(project),
         problems: withProblems(project, obstacles),
       }),
     };
   }
   const { revisions: stored = [] } = project.status ?? {};
-  const history = release.isRollback ? withRejection(stored) : stored;
+  const history = isRollback ? withRejection(stored) : stored;
   // A second plan must not repeat the tasks that this release has run.
   const applied = attempts.flatMap(({ object }) => (wasApplied(planned, object) ? object.metadata.name : []));
   const isEarlier = (name: string): boolean => !applied.includes(name);
@@ -194,14 +196,14 @@ export function decidePlan(planned: Planned): Decision {
     attempts: attempts.filter(({ object }) => !isAmong(omitted, object)),
     release: {
       ...release,
-      omitted,
+      omitted: [...omitted],
       changed: [...release.changed, ...repeated],
       stale: [...(release.stale ?? []), ...jobs],
     },
   });
   // The data may have been restored since the tasks of a newer revision ran.
   const isForward =
-    release.isRollback && !project.spec.restore && history.at(-1)!.revision > (history.at(-2)?.revision ?? Infinity);
+    isRollback && !project.spec.restore && history.at(-1)!.revision > (history.at(-2)?.revision ?? Infinity);
   const dueTasks = [...new Set([...due, ...(isForward ? omitted : [])])];
   return { status: advance(planned, next, { dueTasks, gatedServices, revisions: history }) };
 }
@@ -273,7 +275,7 @@ export interface Overdue extends Omit<InRelease, "version"> {
 export function decideOverdue(overdue: Overdue): Decision {
   const { members, now, release } = overdue;
   if (obsoleteAmong(members, release).length > 0) return { recheckMs: OVERDUE_RECHECK_MS };
-  return { status: advance(overdue, { ...release, step: "Plan", obsolete: [], startedAt: now }), recheckMs: 0 };
+  return { status: advance(overdue, { ...release, step: "Replan", obsolete: [], startedAt: now }), recheckMs: 0 };
 }
 
 export function decideApply(applied: Attempted & { readonly pods: readonly Pod[] }): Decision {

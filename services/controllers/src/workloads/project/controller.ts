@@ -10,7 +10,7 @@ import {
   isConditionTrue,
   jsonEqual,
 } from "@trireme/api";
-import { hasCode, ignoring } from "@trireme/base";
+import { AssertionError, hasCode, ignoring } from "@trireme/base";
 import { projectStore } from "@trireme/client";
 import { type Change } from "@trireme/controller";
 import {
@@ -28,6 +28,7 @@ import { Members } from "./members.ts";
 import { Observer } from "./observer.ts";
 import { mayRecover } from "./recovery.ts";
 import { currentStep } from "./release.ts";
+import { assertRules } from "./rules.ts";
 
 /** Indexes the pods with a closed readiness gate by namespace. */
 const GATED = "serves-gate";
@@ -116,6 +117,8 @@ export class ProjectController implements ReconcilerSpec {
       } catch (thrown) {
         if (life.signal.aborted) return;
         if (hasCode(thrown, "Fenced")) this.host.onFenced();
+        // The state is durable, so each leader that exited would fail in the same way, and end the controllers of all.
+        else if (thrown instanceof AssertionError) log.error("release step refused", { project: name, err: thrown });
         else if (!hasCode(thrown, "Conflict")) log.warn("release step failed", { project: name, err: thrown });
         self.send({ type: "failed" });
       }
@@ -135,6 +138,7 @@ export class ProjectController implements ReconcilerSpec {
   private async act(members: Members, { project, decision }: Effect & { type: "act" }): Promise<Message> {
     const { client, clock, events } = this.context;
     const { admitted = [], deletions = [], status } = decision;
+    if (project !== undefined) assertRules(project, decision);
     for (const { object, body } of decision.patches ?? []) await members.patch(object, body);
     for (const object of deletions) await members.delete(object);
     for (const pod of decision.abandoned ?? []) await members.abandon(pod);

@@ -19,12 +19,12 @@ export function observeBackups({ caches }: ControllerContext, project: string) {
   };
 }
 
-/** Creates the backup or the restore that a release waits for, and returns it. Undefined if it waits for neither. */
+/** Creates the object that the step `Backup` or `Restore` waits for, and returns it. */
 export async function observeData(
   { client }: ControllerContext,
   members: Members,
   state: InRelease,
-): Promise<Observation | undefined> {
+): Promise<Observation> {
   const ensure = async <T extends ProjectBackup | ProjectRestore>(resource: Resource<T>): Promise<T | string> => {
     const api = client.resource<T>(resource, state.project.metadata.name);
     const request = dataRequest(state.project) as T;
@@ -35,8 +35,6 @@ export async function observeData(
       return errorFrom(thrown).message;
     }
   };
-  const type = state.release.step === "Plan" && state.release.data?.type;
-  if (type === "Backup") return { type, ...state, request: await ensure(PROJECTBACKUPS) };
-  if (type !== "Restore") return undefined;
-  return { type, ...state, request: await ensure(PROJECTRESTORES), members: await members.list() };
+  if (state.release.step === "Backup") return { type: "Backup", ...state, request: await ensure(PROJECTBACKUPS) };
+  return { type: "Restore", ...state, request: await ensure(PROJECTRESTORES), members: await members.list() };
 }

@@ -1,27 +1,17 @@
 import type { KubeObject, ProjectBackupVolume, ProjectRestoreStatus, ProjectSpec } from "@trireme/api";
 import { cancelPatch } from "@trireme/contracts";
 import { expect, it } from "vitest";
-import {
-  BASELINE,
-  checkpoint,
-  deleted,
-  entry,
-  member,
-  releasing,
-  result,
-  workload,
-} from "../../../testing/project-fixture.ts";
+import { AUTOMATIC_ROLLBACK, BASELINE, type Change, ROLLBACK, checkpoint, deleted, entry, member, releasing, result, workload } from "../../../testing/project-fixture.ts";
 import type { Attempt } from "./apply.ts";
 import { decideBackup, decidePlanWithData, decideRestore } from "./data.ts";
-import type { Release } from "./release.ts";
 
 const db = (image: string): KubeObject => workload("db", { containers: [{ name: "db", image }] });
 const web = workload("web");
 const task = member("Job", "migrate", {}, { spec: { template: { spec: { containers: [] } } } });
 const changed = (object: KubeObject, before = object): Attempt => ({ object, before, result: "changed" });
-const ROLLBACK = { restore: { name: "r" }, onFailure: "Keep" };
+const WITH_DATA = { restore: { name: "r" }, onFailure: "Keep" };
 
-function plan(attempts: Attempt[], spec: ProjectSpec = {}, change: Partial<Release> = {}, backups = {}) {
+function plan(attempts: Attempt[], spec: ProjectSpec = {}, change: Change = {}, backups = {}) {
   const members = attempts.flatMap(({ before }) => before ?? []);
   const state = releasing(
     attempts.map(({ object }) => object),
@@ -35,11 +25,11 @@ it.each([
   ["a changed task", changed(task), "Backup"],
   ["a new image", changed(db("shop:2"), db("shop:1")), "Backup"],
   ["a new image and kind", { object: db("shop:2"), result: "changed" } as const, "Backup"],
-  ["another change of a database", changed(db("postgres:15")), undefined],
-  ["an unchanged task", { ...changed(task), result: "unchanged" } as const, undefined],
-  ["a changed service", changed(web), undefined],
-])("the backup before %s", (_, attempt, type) => {
-  expect(plan([attempt])?.data?.type).toBe(type);
+  ["another change of a database", changed(db("postgres:15")), "Apply"],
+  ["an unchanged task", { ...changed(task), result: "unchanged" } as const, "Apply"],
+  ["a changed service", changed(web), "Apply"],
+])("the backup before %s", (_, attempt, step) => {
+  expect(plan([attempt])?.step).toBe(step);
 });
 
 it("takes no backup if they are off, skipped or taken, or on the way back", () => {
@@ -47,47 +37,47 @@ it("takes no backup if they are off, skipped or taken, or on the way back", () =
   const others = [
     plan(attempts, {}, {}, { hasBackups: false }),
     plan(attempts, { skipBackup: true }),
-    plan(attempts, {}, { returnsTo: 1 }),
-    plan(attempts, {}, { isRollback: true }),
-    plan(attempts, {}, { stamps: {} }),
+    plan(attempts, {}, AUTOMATIC_ROLLBACK),
+    plan(attempts, {}, ROLLBACK),
+    plan(attempts, {}, { step: "Replan" }),
   ];
-  expect([...others, plan(attempts, {}, { data: { type: "Done" } })].map((one) => one?.step)).not.toContain("Plan");
+  expect(others.map((one) => one?.step)).toEqual(others.map(() => "Apply"));
 });
 
 it("applies nothing before the backup has succeeded, and records it", () => {
-  const state = releasing([task], { step: "Plan", data: { type: "Backup" } });
+  const state = releasing([task], { step: "Backup" });
   const after = (phase: string) =>
     decideBackup({ ...state, request: { metadata: { name: "" }, spec: {}, status: { phase } } });
   expect(after("Running").status).toBeUndefined();
   expect([result(after("Failed")), after("Failed").status?.message]).toEqual(["Failed", "nothing was applied"]);
   expect(after("Failed").status?.problems?.[0]?.fix).toContain("--no-backup");
-  expect(checkpoint(after("Succeeded"))?.data).toEqual({ type: "Done" });
+  expect(checkpoint(after("Succeeded"))?.step).toBe("Replan");
   expect(after("Succeeded").status?.revisions?.at(-1)?.backup).toMatch(/^before-release-/);
 });
 
 it("takes a backup before the first release only if the data has outlasted its services", () => {
   const first = (wasSaved: boolean) =>
     plan([{ object: db("shop:2"), result: "changed" }], {}, { baseline: { ...BASELINE, services: [] } }, { wasSaved });
-  expect([first(false)?.data, first(true)?.data]).toEqual([undefined, { type: "Backup" }]);
+  expect([first(false)?.step, first(true)?.step]).toEqual(["Apply", "Backup"]);
 });
 
 it("goes on without the volumes that are out of reach, and names them", () => {
   const after = (...volumes: ProjectBackupVolume[]) => {
     const request = { metadata: { name: "" }, spec: {}, status: { phase: "Failed", volumes } };
-    return decideBackup({ ...releasing([task], { step: "Plan", data: { type: "Backup" } }), request });
+    return decideBackup({ ...releasing([task], { step: "Backup" }), request });
   };
   const lost = { name: "rows", reason: "NodeUnavailable", message: "n2 is down" };
   const partial = after({ name: "files", snapshot: "s" }, lost);
-  expect(checkpoint(partial)?.data).toEqual({ type: "Done" });
+  expect(checkpoint(partial)?.step).toBe("Replan");
   expect(partial.status?.revisions?.at(-1)?.backup).toBeDefined();
   expect(partial.status?.warnings).toEqual(["volume rows has no backup from before this release: n2 is down"]);
   const empty = after({ ...lost, reason: "HolderUnavailable" });
-  expect([checkpoint(empty)?.data, empty.status?.revisions?.at(-1)?.backup]).toEqual([{ type: "Done" }, undefined]);
+  expect([checkpoint(empty)?.step, empty.status?.revisions?.at(-1)?.backup]).toEqual(["Replan", undefined]);
   expect(result(after(lost, { name: "files", reason: "RepositoryUnusable" }))).toBe("Failed");
 });
 
 it("keeps no revision of a release whose backup has failed, so that a rollback leaves the running one", () => {
-  const state = releasing([task], { step: "Plan", data: { type: "Backup" } });
+  const state = releasing([task], { step: "Backup" });
   const ran = [entry(1, "good"), entry(2, "good")];
   const status = { revisions: [...ran, { ...entry(3), generation: state.project.metadata.generation! }] };
   const request = { metadata: { name: "" }, spec: {}, status: { phase: "Failed" } };
@@ -95,7 +85,7 @@ it("keeps no revision of a release whose backup has failed, so that a rollback l
 });
 
 it("cancels a release during its backup, but not a later one", () => {
-  const state = releasing([task], { step: "Plan", data: { type: "Backup" } });
+  const state = releasing([task], { step: "Backup" });
   const after = (generation: number) => {
     const { metadata } = cancelPatch({ metadata: { ...state.project.metadata, generation } }).body;
     const status = { revisions: [entry(1, "good"), { ...entry(2), generation: state.project.metadata.generation! }] };
@@ -110,10 +100,10 @@ it("cancels a release during its backup, but not a later one", () => {
 
 it("stops the changed services only for the switch of a restore, and applies the old code only after it", () => {
   const members = [web, db("postgres")];
-  const release = plan([changed(web), { ...changed(members[1]!), result: "unchanged" }], ROLLBACK)!;
+  const release = plan([changed(web), { ...changed(members[1]!), result: "unchanged" }], WITH_DATA)!;
   const next = (status: ProjectRestoreStatus, left = members) =>
     decideRestore({
-      ...releasing(members, release, ROLLBACK),
+      ...releasing(members, release, WITH_DATA),
       request: { metadata: { name: "r" }, spec: {}, status },
       members: left,
     });
@@ -126,20 +116,18 @@ it("stops the changed services only for the switch of a restore, and applies the
     ["Deployment/web"],
     undefined,
   ]);
-  expect(checkpoint(next({ step: "Waiting" }, members.slice(1)))).toMatchObject({
-    step: "Plan",
-    data: { type: "Restore" },
-  });
-  expect(checkpoint(next({ phase: "Succeeded" }))?.data).toEqual({ type: "Done" });
+  const stopped = checkpoint(next({ step: "Waiting" }, members.slice(1)));
+  expect([stopped?.step, stopped?.stopping]).toEqual(["Restore", undefined]);
+  expect(checkpoint(next({ phase: "Succeeded" }))?.step).toBe("Replan");
 });
 
 it("does not stop a StatefulSet that would take its claims along", () => {
   const owner = workload("db", {}, { persistentVolumeClaimRetentionPolicy: { whenDeleted: "Delete" } });
-  expect(plan([changed(owner)], ROLLBACK)?.step).toBe("Done");
+  expect(plan([changed(owner)], WITH_DATA)?.step).toBe("Done");
 });
 
 it("keeps no revision of a rollback whose restore has failed, so that an undo returns to the code that ran", () => {
-  const state = releasing([web], { step: "Plan", data: { type: "Restore" } }, ROLLBACK);
+  const state = releasing([web], { step: "Restore" }, WITH_DATA);
   const ran = state.project.status!.revisions!;
   const project = { ...state.project, status: { revisions: [...ran, { ...ran[0]!, revision: 3, generation: 2 }] } };
   const request = { metadata: { name: "r" }, spec: {}, status: { phase: "Failed" } };

@@ -1,6 +1,6 @@
 /**
  * The part of a release that concerns its data: a backup before a change that may migrate it, or the restore that the
- * spec requests. It runs between two plans. The stored step stays `Plan`, which every release of Trireme can read. Pure.
+ * spec requests. It runs between `Plan` and `Replan`. Pure.
  */
 import {
   type KubeObject,
@@ -13,7 +13,19 @@ import {
   podSpecOf,
 } from "@trireme/api";
 import { isCancelRequested, isOutOfReach } from "@trireme/contracts";
-import { hasNewImage, hasOlderData, idOf, isTask, lastGoodRevision, runsAgain } from "@trireme/release";
+import {
+  type Release,
+  hasChangedNothing,
+  hasNewImage,
+  hasOlderData,
+  idOf,
+  isRequested,
+  isReturn,
+  isTask,
+  lastGoodRevision,
+  releaseIn,
+  runsAgain,
+} from "@trireme/release";
 import { type Attempt, appliedObjects, decidePlan } from "./apply.ts";
 import { fail } from "./failure.ts";
 import { unapplied, withoutRequested } from "./history.ts";
@@ -24,12 +36,9 @@ import {
   MAX_PROBLEMS,
   RECHECK_MS,
   REFUSED_MS,
-  type Release,
   advance,
   currentStep,
   finish,
-  isReturn,
-  releaseIn,
   timeBudget,
   withProblems,
 } from "./release.ts";
@@ -62,11 +71,9 @@ function goesForward({ project: { spec, status }, release }: InRelease): boolean
 export function decidePlanWithData(planned: Planned): Decision {
   const { attempts, hasBackups, members, project, release } = planned;
   const decision = decidePlan(planned);
-  const next = decision.status?.release as Release | undefined;
-  const isAccepted = next !== undefined && !["Plan", "Return", "Done"].includes(next.step);
-  // A release plans again after its tasks, and after a failure.
-  const isRepeated = Boolean(release.data ?? release.stamps ?? release.returnsTo ?? project.status?.problems?.length);
-  if (!isAccepted || isRepeated) return decision;
+  const next = releaseIn(decision);
+  const isAccepted = next?.step === "Clear" || next?.step === "Apply";
+  if (!isAccepted || release.step !== "Plan" || !isRequested(release)) return decision;
   if (project.spec.restore !== undefined) {
     const changing = attempts.flatMap(({ before, result }) => (result === "unchanged" ? [] : (before ?? [])));
     const stopping = [...changing, ...removedMembers(planned, members)].filter((one) => podSpecOf(one) !== undefined);
@@ -75,14 +82,14 @@ export function decidePlanWithData(planned: Planned): Decision {
     );
     if (owner)
       return reject(planned, { id: "data-at-risk", message: `stopping ${idOf(owner)} would delete its claims` });
-    const data = { type: "Restore", stopping: stopping.map(({ metadata }) => metadata.uid!) } as const;
-    return { status: advance(planned, { ...release, data }) };
+    const uids = stopping.map(({ metadata }) => metadata.uid!);
+    return { status: advance(planned, { ...release, step: "Restore", stopping: uids }) };
   }
   const hasData = release.baseline.services.length > 0 || planned.wasSaved;
   if (!hasBackups || project.spec.skipBackup || !hasData || !goesForward(planned)) return decision;
   if (!mayMigrate(planned, next)) return decision;
   const message = "backing up the volumes before a new image or a changed task";
-  return { status: advance(planned, { ...release, data: { type: "Backup" } }, { message }) };
+  return { status: advance(planned, { ...release, step: "Backup" }, { message }) };
 }
 
 /** Returns the object that the present step waits for. Its name is the same for every attempt of one release. */
@@ -96,7 +103,7 @@ export function dataRequest({ metadata, spec }: Project): ProjectBackup | Projec
 
 function reject(state: InRelease, problem: ProjectProblem, outcome = "nothing was applied"): Decision {
   const { project, release } = state;
-  if (release.hasSuperseded && project.spec.restore === undefined) return fail(state, [problem]);
+  if (!hasChangedNothing(release) && project.spec.restore === undefined) return fail(state, [problem]);
   const revisions = project.spec.restore === undefined ? withoutRequested(project) : unapplied(project);
   const change = { revisions, problems: withProblems(project, [problem]) };
   return { status: finish(state, "Failed", outcome, change) };
@@ -111,7 +118,7 @@ function cancel(state: InRelease): Decision {
 }
 
 /** The time for the data does not count against the timeout of the release. */
-const resumed = ({ release, now }: InRelease): Release => ({ ...release, data: { type: "Done" }, startedAt: now });
+const resumed = ({ release, now }: InRelease): Release => ({ ...release, step: "Replan", startedAt: now });
 
 interface Awaiting<T> extends InRelease {
   /** The object, or why the API has rejected it. */
@@ -124,7 +131,7 @@ function statusOf<T extends ProjectBackup | ProjectRestore>({ request }: Awaitin
 
 /** A volume that is out of reach does not stop a release, which must work while a machine is down. */
 export function decideBackup(state: Awaiting<ProjectBackup>): Decision {
-  if (isCancelRequested(state.project) && !state.release.hasSuperseded) return cancel(state);
+  if (isCancelRequested(state.project) && hasChangedNothing(state.release)) return cancel(state);
   const { phase, message, volumes = [] } = statusOf(state);
   if (phase !== "Succeeded" && phase !== "Failed") return { recheckMs: RECHECK_MS };
   const unsaved = phase === "Failed" ? volumes.filter(({ snapshot }) => !snapshot) : [];
@@ -162,7 +169,7 @@ export function decideRestore(state: Awaiting<ProjectRestore> & { readonly membe
   }
   const hasStopped = step === "Waiting" || step === "Switching";
   const stopped = "the services that differ are stopped; run the command again, or `tri up`";
-  if (reason === "Cancelled" && !hasStopped && !release.hasSuperseded) return cancel(state);
+  if (reason === "Cancelled" && !hasStopped && hasChangedNothing(release)) return cancel(state);
   if (phase === "Failed") {
     const problem = { id: "backup-failed", message: `the restore failed: ${message}` };
     return reject(state, problem, hasStopped ? stopped : "nothing was changed");
@@ -170,9 +177,9 @@ export function decideRestore(state: Awaiting<ProjectRestore> & { readonly membe
   // Each new message restarts the timeout, which so limits only the wait for the workloads.
   if (message !== (state.project.status?.message ?? ""))
     return { status: advance(state, { ...release, startedAt: state.now }, { message }) };
-  if (!hasStopped || release.data?.stopping === undefined) return { recheckMs: RECHECK_MS };
-  const left = members.filter(({ metadata }) => release.data?.stopping?.includes(metadata.uid!));
-  if (left.length === 0) return { status: advance(state, { ...release, data: { type: "Restore" } }, { message }) };
+  if (!hasStopped || release.stopping === undefined) return { recheckMs: RECHECK_MS };
+  const left = members.filter(({ metadata }) => release.stopping?.includes(metadata.uid!));
+  if (left.length === 0) return { status: advance(state, { ...release, stopping: undefined }, { message }) };
   if (state.now - release.startedAt > Math.max(timeBudget(state).timeoutMs, REFUSED_MS))
     return reject(state, { id: "not-ready", message: `${idOf(left[0]!)} is still terminating` }, stopped);
   return { deletions: left.filter(({ metadata }) => !metadata.deletionTimestamp), recheckMs: RECHECK_MS };
@@ -180,8 +187,6 @@ export function decideRestore(state: Awaiting<ProjectRestore> & { readonly membe
 
 /** Whether the restore of a release may switch the data, has to wait for its workloads, or has lost its release. */
 export function restoreGate(project: Project | undefined, name: string): "Open" | "Closed" | "Cancelled" {
-  const isCurrent = project?.spec.restore?.name === name && currentStep(project) === "Plan";
-  const data = isCurrent ? releaseIn(project)?.data : undefined;
-  if (data?.type !== "Restore") return "Cancelled";
-  return data.stopping === undefined ? "Open" : "Closed";
+  if (project?.spec.restore?.name !== name || currentStep(project) !== "Restore") return "Cancelled";
+  return releaseIn(project)!.stopping === undefined ? "Open" : "Closed";
 }

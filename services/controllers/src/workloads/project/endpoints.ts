@@ -4,14 +4,13 @@ import {
   type Pod,
   type ProjectProblem,
   type ProjectStatus,
+  type ReleaseEndpoint,
   isConditionTrue,
   podTemplateOf,
 } from "@trireme/api";
 import { SERVES_GATE } from "@trireme/contracts";
 import {
-  type Address,
   GRADE,
-  type Grade,
   MAX_SITES,
   type Probe,
   type Site,
@@ -26,37 +25,32 @@ import {
 } from "@trireme/health";
 import { ownerOf } from "@trireme/release";
 
-/** A site that has responded without a server error. */
-export interface Endpoint extends Address {
-  readonly grade: Grade;
-}
-
-export function distinctEndpoints(endpoints: readonly Endpoint[]): Endpoint[] {
+export function distinctEndpoints(endpoints: readonly ReleaseEndpoint[]): ReleaseEndpoint[] {
   return [...new Map(endpoints.map((one) => [keyOfSite(one), one])).values()].slice(0, MAX_SITES);
 }
 
-export function workingEndpoints(visits: readonly Visit[]): Endpoint[] {
+export function workingEndpoints(visits: readonly Visit[]): ReleaseEndpoint[] {
   return visits.flatMap(({ grade, site: { service, port, host, path } }) =>
     grade > GRADE.error ? { service, port, host, path, grade } : [],
   );
 }
 
 /** Returns the sites of `spec.workingSites`. They were seen through another proxy, so any response but an error passes. */
-export function movedEndpoints(objects: readonly KubeObject[], addresses: readonly string[] = []): Endpoint[] {
+export function movedEndpoints(objects: readonly KubeObject[], addresses: readonly string[] = []): ReleaseEndpoint[] {
   return sitesOf(objects)
     .filter((site) => addresses.includes(addressOf(site)))
     .map(({ service, port, host, path }) => ({ service, port, host, path, grade: GRADE.refusal }));
 }
 
 /** Returns the grade of a site before the release. Either its route or its host may have changed since. */
-function gradeBefore({ host, path, port, service }: Site, before: readonly Endpoint[]): Grade {
+function gradeBefore({ host, path, port, service }: Site, before: readonly ReleaseEndpoint[]): number {
   const same = before.filter((one) => one.path === path);
   const found =
     same.find((one) => one.host === host) ?? same.find((one) => one.service === service && one.port === port);
   return found?.grade ?? GRADE.silent;
 }
 
-export const requiredGrade = ({ isDeclared, site }: Probe, before: readonly Endpoint[]): Grade =>
+export const requiredGrade = ({ isDeclared, site }: Probe, before: readonly ReleaseEndpoint[]): number =>
   isDeclared ? GRADE.answer : gradeBefore(site, before);
 
 /** A release also checks the ports that only other services use. */
@@ -64,20 +58,20 @@ export const releaseSites = (objects: readonly KubeObject[]): Site[] =>
   [...sitesOf(objects), ...internalSitesOf(objects)].slice(0, MAX_SITES);
 
 /** An internal port may not serve HTTP, so it gets a request only if its service changes, or if it has responded. */
-export function dueSites(objects: readonly KubeObject[], changed: readonly string[], before: readonly Endpoint[] = []) {
+export function dueSites(objects: readonly KubeObject[], changed: readonly string[], before: readonly ReleaseEndpoint[] = []) {
   const isDue = (site: Site): boolean =>
     changed.includes(ownerOf(site.backend!) ?? "") || gradeBefore(site, before) > GRADE.silent;
   return releaseSites(objects).filter((site) => !site.isInternal || isDue(site));
 }
 
 /** Returns the sites of a version that have responded before the release. */
-export const checkedSites = (objects: readonly KubeObject[], before: readonly Endpoint[]): Site[] =>
+export const checkedSites = (objects: readonly KubeObject[], before: readonly ReleaseEndpoint[]): Site[] =>
   releaseSites(objects).filter((site) => gradeBefore(site, before) > GRADE.silent);
 
 export const HOST_KEY = "`x-trireme: {site_check: example.com}`";
 
 /** Returns the sites of a version that are neither known to answer, nor reported as unchecked. */
-export function doubtfulSites(objects: readonly KubeObject[], before: readonly Endpoint[], status: ProjectStatus = {}) {
+export function doubtfulSites(objects: readonly KubeObject[], before: readonly ReleaseEndpoint[], status: ProjectStatus = {}) {
   return sitesOf(objects).filter(
     (site) => gradeBefore(site, before) < GRADE.answer && !status.uncheckedSites?.includes(addressOf(site)),
   );

@@ -1,22 +1,13 @@
 import { holdingsBefore } from "@trireme/release";
 import { expect, it } from "vitest";
-import {
-  BASELINE,
-  checkpoint,
-  entry,
-  releasing,
-  result,
-  source,
-  version,
-  workload,
-} from "../../../testing/project-fixture.ts";
+import { AUTOMATIC_ROLLBACK, BASELINE, ROLLBACK, checkpoint, entry, releasing, result, source, version, workload } from "../../../testing/project-fixture.ts";
 import { decideReturn, decideUnreadable, fail } from "./failure.ts";
 
 it.each([
   ["an update", {}, {}, "Return failed"],
   ["an update with Keep", {}, { onFailure: "Keep" }, "Failed failed"],
   ["the last good version", { source: source(1) }, {}, "Failed failed"],
-  ["a rollback", { returnsTo: 1 }, {}, "Failed failed"],
+  ["a rollback", AUTOMATIC_ROLLBACK, {}, "Failed failed"],
 ])("the failure of %s", (_, change, spec, expected) =>
   expect(result(fail(releasing([], change, spec), []))).toBe(expected),
 );
@@ -67,12 +58,13 @@ it.each([
   ["only what had failed before", ["web"], "Failed failed"],
 ])("a rollback that fails in %s", (_, working, expected) => {
   const remains = { source: source(2), revision: 2, working: ["web"], others: ["worker"], tasks: ["migrate"] };
-  const state = releasing([], { source: source(1), returnsTo: 1, remains });
+  const state = releasing([], { source: source(1), ...AUTOMATIC_ROLLBACK, remains });
   state.project.status!.revisions![1]!.backup = "b";
   const decision = fail(state, [], {}, { working, others: [], tasks: [], serving: [] });
   expect(result(decision)).toBe(expected);
-  const { stays = decision.status?.message, ...next } = checkpoint(decision)!;
-  expect(stays).toMatch(/the task migrate .*`tri rollback --data shop --to-revision 1`/);
+  const next = checkpoint(decision)!;
+  const message = next.kind === "Reinstatement" ? next.finalMessage : decision.status?.message;
+  expect(message).toMatch(/the task migrate .*`tri rollback --data shop --to-revision 1`/);
   if (next.step === "Plan") expect(next).toMatchObject({ source: source(2), skipped: ["worker"] });
 });
 
@@ -86,7 +78,7 @@ it.each([
   ["Keep", "Failed failed"],
   ["RollBack", "Return failed"],
 ])("a requested rollback that fails with %s offers nothing that would be refused", (onFailure, expected) => {
-  const state = releasing([], { source: source(1), isRollback: true }, { onFailure, rollbackTo: 1 });
+  const state = releasing([], { source: source(1), ...ROLLBACK }, { onFailure, rollbackTo: 1 });
   const revisions = [entry(1, "good"), entry(2, "rejected"), { ...entry(1), rollback: true, generation: 2 }];
   const decision = fail({ ...state, project: { ...state.project, status: { revisions } } }, []);
   expect(result(decision)).toBe(expected);
@@ -98,7 +90,7 @@ it.each([
   ["web", "`tri rollback --data shop --to-revision 1`"],
   ["redis", "revision 1 is applied, but redis did not become ready; see `tri why -n shop`"],
 ])("a requested rollback offers older data only for a service that it has changed: %s", (name, text) => {
-  const state = releasing([], { source: source(1), isRollback: true, changed: ["web"] }, { onFailure: "Keep" });
+  const state = releasing([], { source: source(1), ...ROLLBACK, changed: ["web"] }, { onFailure: "Keep" });
   const revisions = [entry(1, "good"), { ...entry(2, "rejected"), backup: "b" }, { ...entry(1), rollback: true }];
   const services = [{ name, kind: "Deployment", phase: "starting", ready: 1, desired: 1, status: "" }];
   const { status } = fail({ ...state, project: { ...state.project, status: { revisions } } }, [], { services });
@@ -109,7 +101,7 @@ it.each([
   [0, "Return failed"],
   [1, "Failed failed"],
 ])("a requested rollback that leaves a service with %i ready pods: %s", (ready, expected) => {
-  const change = { source: source(1), isRollback: true, baseline: { ...BASELINE, running: ["web"] } };
+  const change = { source: source(1), ...ROLLBACK, baseline: { ...BASELINE, running: ["web"] } };
   const state = releasing([], change, { onFailure: "Keep", rollbackTo: 1 });
   const revisions = [entry(1, "good"), entry(2, "rejected"), { ...entry(1), rollback: true, generation: 2 }];
   const services = [{ name: "web", kind: "Deployment", phase: "failing", ready, desired: 1, status: "" }];

@@ -1,18 +1,25 @@
 /** Decides whether a failed release ends or is rolled back. Pure. */
-import type { KubeObject, ProjectProblem, ProjectRevision, ProjectStatus } from "@trireme/api";
-import { type Revision, dataRollbackCommand, lastGoodRevision, recoveryProblems, serviceNames } from "@trireme/release";
+import type { KubeObject, ProjectProblem, ProjectRevision, ProjectStatus, ReleaseRemains } from "@trireme/api";
+import {
+  type AutomaticRollback,
+  type Reinstatement,
+  type Revision,
+  dataRollbackCommand,
+  isRequested,
+  lastGoodRevision,
+  recoveryProblems,
+  releaseIn,
+  serviceNames,
+} from "@trireme/release";
 import { withOutcome, withRollback } from "./history.ts";
 import {
   type Decision,
   type InRelease,
   type Moment,
-  type Release,
-  type Remains,
   advance,
   currentStep,
   finish,
   isUnderWay,
-  releaseIn,
   withProblems,
 } from "./release.ts";
 
@@ -21,9 +28,9 @@ type Failing = Pick<InRelease, keyof Moment | "release">;
 /** Returns the revision that a failure could return to. */
 export function fallback({ project, release }: Pick<Failing, "project" | "release">): ProjectRevision | undefined {
   const { revisions = [] } = project.status ?? {};
-  if (release.returnsTo !== undefined) return undefined;
+  if (release.kind === "AutomaticRollback") return undefined;
   // A rollback has rejected the revision that it leaves, so only its own request or an outage permits a return.
-  if (release.isRollback) {
+  if (release.kind === "Rollback") {
     const isAdded = revisions.at(-1)?.generation === project.metadata.generation;
     return isAdded && (project.spec.onFailure === "RollBack" || release.step === "Return")
       ? revisions.at(-2)
@@ -34,7 +41,7 @@ export function fallback({ project, release }: Pick<Failing, "project" | "releas
 }
 
 export const rollsBack = (failing: Failing): boolean =>
-  failing.project.spec.onFailure !== "Keep" && !failing.release.stays && fallback(failing) !== undefined;
+  failing.project.spec.onFailure !== "Keep" && isRequested(failing.release) && fallback(failing) !== undefined;
 
 /** Whether a release has left a service that ran before without a ready pod. */
 function hasStoppedService({ release: { baseline, changed } }: Failing, { services = [] }: ProjectStatus): boolean {
@@ -44,12 +51,12 @@ function hasStoppedService({ release: { baseline, changed } }: Failing, { servic
 /** Whether a requested rollback is undone, since it has caused an outage. The later version needs the later data. */
 function undoesRollback(failing: Failing, change: ProjectStatus): boolean {
   const { project, release } = failing;
-  if (!release.isRollback || project.spec.restore !== undefined || !hasStoppedService(failing, change)) return false;
+  if (release.kind !== "Rollback" || project.spec.restore !== undefined || !hasStoppedService(failing, change)) return false;
   return fallback({ project, release: { ...release, step: "Return" } }) !== undefined;
 }
 
 /** The state of the services when a release has failed. */
-export interface Aftermath extends Omit<Remains, "source" | "revision"> {
+export interface Aftermath extends Omit<ReleaseRemains, "source" | "revision"> {
   /** The changed services that already serve visitors, directly or behind another service. */
   readonly serving: readonly string[];
 }
@@ -62,7 +69,7 @@ export function fail(
   { serving, ...seen }: Aftermath = { working: [], others: [], tasks: [], serving: [] },
 ): Decision {
   const { project, release } = failing;
-  const { changed, remains, source } = release;
+  const { source } = release;
   const revisions = withOutcome(project.status?.revisions, "failed", failing);
   const failed = { ...change, revisions, problems: withProblems(project, found) };
   if (rollsBack(failing) || (seen.tasks.length === 0 && undoesRollback(failing, change))) {
@@ -73,19 +80,18 @@ export function fail(
     const why = `visitors already get the new version of ${serving.join(", ")}`;
     return { status: finish(failing, "Failed", staying(failing, left, why), failed) };
   }
-  // Only a rollback that has broken what worked is undone.
-  const working = release.returnsTo === undefined ? [] : (remains?.working ?? []);
-  const isWorse =
-    working.some((name) => changed.includes(name)) && working.some((name) => !seen.working.includes(name));
-  if (remains === undefined || !isWorse) return { status: leaveInPlace(failing, "the release stays in place", failed) };
-  const next: Release = {
+  if (release.kind !== "AutomaticRollback" || !hasBrokenMore(release, seen.working))
+    return { status: leaveInPlace(failing, "the release stays in place", failed) };
+  const remains = release.remains!;
+  const next: Reinstatement = {
+    kind: "Reinstatement",
     step: "Plan",
     startedAt: failing.now,
     source: remains.source,
     baseline: release.baseline,
-    changed,
+    changed: release.changed,
     skipped: remains.others,
-    stays: staying(failing, remains, `revision ${release.returnsTo} no longer works`),
+    finalMessage: staying(failing, remains, `revision ${release.returnsTo} no longer works`),
   };
   const entry = { ...remains.source, cause: `return to ${remains.revision}`, outcome: "failed" } as const;
   return {
@@ -93,12 +99,19 @@ export function fail(
   };
 }
 
-const staying = (failing: Failing, remains: Remains, why: string): string =>
+/** Whether a rollback has changed a service that worked in the failed release, and not all of those work now. */
+function hasBrokenMore({ changed, remains }: AutomaticRollback, working: readonly string[]): boolean {
+  const worked = remains?.working ?? [];
+  return worked.some((name) => changed.includes(name)) && worked.some((name) => !working.includes(name));
+}
+
+const staying = (failing: Failing, remains: ReleaseRemains, why: string): string =>
   `revision ${remains.revision} stays, because ${why}${dataAdvice(failing, remains)}`;
 
-function dataAdvice(failing: Failing, { tasks }: Remains): string {
+function dataAdvice(failing: Failing, { tasks }: ReleaseRemains): string {
+  const { release } = failing;
   // After a failed return, the default of that command is a revision before the last good one.
-  const revision = failing.release.returnsTo ?? fallback(failing)!.revision;
+  const revision = release.kind === "AutomaticRollback" ? release.returnsTo : fallback(failing)!.revision;
   const cause = tasks.length === 0 ? "the release" : `the task ${tasks.join(", ")}`;
   return `; ${cause} may have changed the data: ${remedies(failing, revision)}`;
 }
@@ -108,7 +121,7 @@ export function migrationWarnings(state: InRelease): string[] {
   const { project, release } = state;
   const { dueTasks = [], revisions = [] } = project.status ?? {};
   const [left, target] = revisions.slice(-2);
-  if (!release.isRollback || target === undefined || target.restored || left!.revision <= target.revision) return [];
+  if (release.kind !== "Rollback" || target === undefined || target.restored || left!.revision <= target.revision) return [];
   const own = serviceNames(state.version.objects);
   const differs = (name: string) =>
     !own.includes(name) || (release.omitted?.includes(name) && !dueTasks.includes(name));
@@ -127,15 +140,17 @@ function remedies({ project }: Failing, revision: number): string {
 /** Returns the final status of a release that has failed and is not rolled back. */
 export function leaveInPlace(failing: Failing, state: string, change: ProjectStatus): ProjectStatus {
   const { name } = failing.project.metadata;
-  const { held = [], remains, returnsTo, stays } = failing.release;
-  if (stays !== undefined) return finish(failing, "Failed", stays, change);
-  if (returnsTo !== undefined) {
+  const { release } = failing;
+  if (release.kind === "Reinstatement") return finish(failing, "Failed", release.finalMessage, change);
+  if (release.kind === "AutomaticRollback") {
+    const { remains, returnsTo } = release;
     const mayHaveMigrated = remains && (remains.tasks.length > 0 || dataRollbackCommand(failing.project, returnsTo));
     const advice = mayHaveMigrated ? dataAdvice(failing, remains) : `; see \`tri why -n ${name}\``;
     return finish(failing, "Failed", `the rollback to revision ${returnsTo} failed as well${advice}`, change);
   }
-  if (failing.release.isRollback) return finish(failing, "Failed", describeFailedRollback(failing, change), change);
+  if (release.kind === "Rollback") return finish(failing, "Failed", describeFailedRollback(failing, change), change);
   const good = fallback(failing);
+  const { held = [] } = release;
   const waiting = held.length > 0 ? `; the next apply updates ${held.join(", ")}` : "";
   const advice = good ? `; \`tri rollback ${name} --to-revision ${good.revision}\` restores the last good version` : "";
   const offered = good && { rollbackRevision: good.revision };
@@ -170,7 +185,7 @@ export function decideUnreadable(moment: Moment & { readonly reason: string }): 
   const { project } = moment;
   if (!isUnderWay(project)) return { status: finish(moment, "Failed", "nothing was applied", { problems }) };
   const release = releaseIn(project)!;
-  const isReturning = currentStep(project) === "Accept" && release.returnsTo !== undefined;
+  const isReturning = currentStep(project) === "Accept" && release.kind === "AutomaticRollback";
   return isReturning ? { status: advance(moment, release, { problems }) } : fail({ ...moment, release }, problems);
 }
 
@@ -196,7 +211,8 @@ export function decideReturn(returning: Returning): Decision {
   const known = [...release.baseline.services, ...serviceNames(members)];
   const skipped = [...release.skipped, ...serviceNames(version.objects).filter((name) => !known.includes(name))];
   const { baseline, changed, remains } = release;
-  const next: Release = {
+  const next: AutomaticRollback = {
+    kind: "AutomaticRollback",
     step: "Plan",
     startedAt: now,
     source,

@@ -20,6 +20,7 @@ import {
   type ClaimNodes,
   type ProjectStore,
   REJECTIONS,
+  type Release,
   type Revision,
   type VersionSource,
   changedNames,
@@ -30,11 +31,13 @@ import {
   idOf,
   inheritedTasks,
   isPartOf,
+  isReturn,
   isRolledOut,
   isSameVersion,
   lastGoodRevision,
   listVersionSecrets,
   readRecord,
+  releaseIn,
   serviceNames,
   serviceState,
   withCurrentClasses,
@@ -61,15 +64,7 @@ import { withCompletions, withOutcome } from "./history.ts";
 import { MemberCache } from "./member-cache.ts";
 import type { Members } from "./members.ts";
 import { PROOF_MS, type Recovering, mayRecover } from "./recovery.ts";
-import {
-  type InRelease,
-  type Moment,
-  type Release,
-  awaitsDeletions,
-  currentStep,
-  isReturn,
-  releaseIn,
-} from "./release.ts";
+import { type InRelease, type Moment, awaitsDeletions, currentStep } from "./release.ts";
 import { type Live, type Tracked, dueProbes, trackedServices, withVisits } from "./verify.ts";
 
 const VERIFIED_KINDS = [DEPLOYMENTS, STATEFULSETS, DAEMONSETS, JOBS, HORIZONTALPODAUTOSCALERS];
@@ -253,10 +248,12 @@ export class Observer {
     }
     if (typeof version === "string") return { type: "Unreadable", ...moment, reason: version };
     const state = { ...moment, release, version };
-    const waiting = await observeData(this.context, members, state);
-    if (waiting !== undefined) return waiting;
     switch (release.step) {
+      case "Backup":
+      case "Restore":
+        return observeData(this.context, members, state);
       case "Plan":
+      case "Replan":
         return {
           type: "Plan",
           ...state,

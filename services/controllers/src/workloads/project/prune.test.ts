@@ -1,17 +1,7 @@
 import type { KubeObject, Pod } from "@trireme/api";
 import { COPY_LABEL, VERSION_OF } from "@trireme/contracts";
 import { expect, it } from "vitest";
-import {
-  BASELINE,
-  deleted,
-  live,
-  member,
-  ofService,
-  pod,
-  releasing,
-  result,
-  workload,
-} from "../../../testing/project-fixture.ts";
+import { AUTOMATIC_ROLLBACK, BASELINE, deleted, live, member, ofService, pod, releasing, result, workload } from "../../../testing/project-fixture.ts";
 import { decidePrune } from "./prune.ts";
 import type { InRelease } from "./release.ts";
 
@@ -32,13 +22,13 @@ it("deletes only the requested claims, and their copy pods", () => {
 });
 
 it("deletes no claim in a rollback", () => {
-  const decision = prune(releasing([], { returnsTo: 1 }, { deleteVolumes }), [claim("a")]);
+  const decision = prune(releasing([], AUTOMATIC_ROLLBACK, { deleteVolumes }), [claim("a")]);
   expect([deleted(decision), result(decision)]).toEqual([[], "RolledBack"]);
 });
 
 it("releases the image of a failed release after its rollback", () => {
   const pins = [{ name: "web:2", to: "spare" }] as const;
-  const state = { ...releasing([], { returnsTo: 1 }), live: live([]), controllerRevisions: [], pins };
+  const state = { ...releasing([], AUTOMATIC_ROLLBACK), live: live([]), controllerRevisions: [], pins };
   expect(decidePrune(state).pins).toEqual(pins);
 });
 
@@ -63,7 +53,7 @@ it("keeps a skipped service, and any volume that may belong to it", () => {
 });
 
 it("rolls back only the services that the failed release has added", () => {
-  const state = releasing([web], { returnsTo: 1, baseline: { ...BASELINE, services: ["web", "orphan"] } });
+  const state = releasing([web], { ...AUTOMATIC_ROLLBACK, baseline: { ...BASELINE, services: ["web", "orphan"] } });
   expect(deleted(prune(state, [web, workload("orphan"), workload("added")]))).toEqual(["Deployment/added"]);
 });
 

@@ -18,6 +18,7 @@ import type { Visit } from "@trireme/health";
 import {
   idOf,
   isClaim,
+  isReturn,
   leavingMembers,
   nodeDownWarnings,
   serviceNames,
@@ -35,7 +36,6 @@ import {
   REFUSED_MS,
   abandonedAmong,
   finish,
-  isReturn,
   omittedAmong,
   pending,
   timeBudget,
@@ -48,7 +48,7 @@ export function removedMembers(
   { project: { spec }, release, version }: InRelease,
   members: readonly KubeObject[],
 ): KubeObject[] {
-  const isBack = release.returnsTo !== undefined;
+  const isBack = release.kind === "AutomaticRollback";
   const older = release.baseline.services.filter((name) => !serviceNames(version.objects).includes(name));
   const scope = { skipServices: [...release.skipped], removeOrphans: isBack || spec.removeOrphans === true };
   const isUsed = usedByPods(version.objects);
@@ -128,7 +128,7 @@ export function decidePrune(pruning: Pruning): Decision {
   // A clean-up that keeps failing must not hold up the release.
   const mayCleanUp = pruning.stepMs < timeoutMs + REFUSED_MS;
   const pins = mayCleanUp ? (pruning.pins ?? []) : [];
-  if (release.returnsTo === undefined) {
+  if (release.kind !== "AutomaticRollback") {
     const message = `revision ${project.status?.revisions?.at(-1)?.revision} is running${omitted}`;
     const cleanUp = mayCleanUp && { pins, readOnlyFolders: unwrittenFolders(pruning, remaining) };
     return { ...cleanUp, deletions, status: finish(pruning, "Succeeded", message, record) };

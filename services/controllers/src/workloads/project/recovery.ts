@@ -1,7 +1,8 @@
 /** A failed release that stays in place can still become good, as after a slow start. Pure. */
 import { type Project, type ProjectRevision } from "@trireme/api";
+import { releaseIn } from "@trireme/release";
 import { withOutcome } from "./history.ts";
-import { type Decision, type Moment, finish, releaseIn } from "./release.ts";
+import { type Decision, type Moment, finish } from "./release.ts";
 
 /** The interval between proofs. A site can recover without an event, and events must not multiply the cost. */
 export const PROOF_MS = 15_000;
@@ -9,9 +10,9 @@ export const PROOF_MS = 15_000;
 /** Whether the current revision was applied, has failed, and is not good yet. */
 export function mayRecover(project: Project | undefined): project is Project {
   if (project?.status?.phase !== "Failed" || project.spec.suspend || project.metadata.deletionTimestamp) return false;
-  const { returnsTo, stamps } = releaseIn(project) ?? {};
+  const { kind, stamps } = releaseIn(project) ?? {};
   const { outcome = "failed" } = project.status.revisions?.at(-1) ?? {};
-  return outcome === "failed" && stamps !== undefined && returnsTo === undefined;
+  return outcome === "failed" && stamps !== undefined && kind !== "AutomaticRollback";
 }
 
 export interface Recovering extends Moment {

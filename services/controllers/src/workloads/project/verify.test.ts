@@ -2,25 +2,8 @@ import { HEALTH_PROBE, type KubeObject, type Pod } from "@trireme/api";
 import { SERVES_GATE } from "@trireme/contracts";
 import { GRADE, type Probe, gradeOf, probesOf, sitesOf } from "@trireme/health";
 import { expect, it } from "vitest";
-import {
-  ANSWERED,
-  BASELINE,
-  BROKEN,
-  READY,
-  SERVICE,
-  after,
-  deleted,
-  job,
-  live,
-  member,
-  ofService,
-  pod,
-  releasing,
-  result,
-  workload,
-} from "../../../testing/project-fixture.ts";
+import { ANSWERED, AUTOMATIC_ROLLBACK, BASELINE, BROKEN, type Change, READY, ROLLBACK, SERVICE, after, deleted, job, live, member, ofService, pod, releasing, result, workload } from "../../../testing/project-fixture.ts";
 import { type Endpoint, decideGates, doubtfulSites, reportUnchecked } from "./endpoints.ts";
-import type { Release } from "./release.ts";
 import { type Probed, decideVerify, dueProbes, stamp } from "./verify.ts";
 
 const web = workload("web");
@@ -28,7 +11,7 @@ const GATE = { readinessGates: [{ conditionType: SERVES_GATE }] };
 const gated = pod("web", { conditions: READY.conditions.slice(1) }, GATE);
 const visited = (probe: Probe, status: number) => ({ ...probe, status, grade: gradeOf(status, probe.expected) });
 
-function observed(own: Pod, change: Partial<Release> = {}, current = web): Probed {
+function observed(own: Pod, change: Change = {}, current = web): Probed {
   const state = releasing([web, SERVICE], { stamps: { "Deployment/web": stamp(web) }, ...change });
   return { ...state, live: live([current], own), tracked: [], visits: [], logs: new Map() };
 }
@@ -43,9 +26,9 @@ it.each([
   expect(result(decideVerify(observed(pod("web"), {}, current)))).toBe(expected);
 });
 
-it.each<[Partial<Release>, string]>([
+it.each<[Change, string]>([
   [{ changed: [] }, "Prune good"],
-  [{ isRollback: true }, "Prune good"],
+  [ROLLBACK, "Prune good"],
   [{}, "Verify"],
 ])("waits for a volume on a node that is down only to prove a change: %j", (change, expected) => {
   const volumes = [{ name: "v", persistentVolumeClaim: { claimName: "data" } }];
@@ -62,7 +45,7 @@ it("requires a running service to keep running, except in a rollback", () => {
   const terminated = { exitCode: 0, startedAt: "2026-01-01T00:00:00Z", finishedAt: "2026-01-01T00:00:01Z" };
   const ended = pod("web", { ...READY, containerStatuses: [{ name: "c", ready: true, state: { terminated } }] });
   const baseline = { ...BASELINE, running: ["web"] };
-  const results = [{ baseline }, {}, { baseline, returnsTo: 1 }].map((one) =>
+  const results = [{ baseline }, {}, { baseline, ...AUTOMATIC_ROLLBACK }].map((one) =>
     result(decideVerify(observed(ended, one))),
   );
   expect(results).toEqual(["Return failed", "Prune good", "Prune good"]);
@@ -152,7 +135,7 @@ it.each([
 });
 
 /** Returns the first observation of a release that changes all of `all`. Their sites respond with `status`. */
-function releaseOf(all: readonly KubeObject[], pods: readonly Pod[], status: number, change: Partial<Release> = {}) {
+function releaseOf(all: readonly KubeObject[], pods: readonly Pod[], status: number, change: Change = {}) {
   const stamps = Object.fromEntries(all.map((one) => [one.metadata.uid!, stamp(one)]));
   const changed = all.map(({ metadata }) => metadata.name);
   const release = { stamps, changed, baseline: { ...BASELINE, endpoints: [ANSWERED] }, ...change };

@@ -13,6 +13,7 @@ import {
   idOf,
   isAwaited,
   isCompleted,
+  isReturn,
   isRolledOut,
   evaluate,
   ownerOf,
@@ -38,7 +39,6 @@ import {
   abandonedAmong,
   advance,
   finish,
-  isReturn,
   omittedAmong,
   pending,
   timeBudget,
@@ -228,7 +228,7 @@ function decideOutcome(probed: Probed): Decision & { readonly tracked: readonly 
   const { services: tracked, verdict } = evaluate(observed, stepMs, { ...timeBudget(probed), settleMs: SETTLE_MS });
   const tasks = tracked.filter(({ workload }) => isAwaited(workload, version.objects));
   if (held.length > 0 && tasks.every(({ state }) => state.phase === "ready"))
-    return { tracked, status: advance(probed, { ...release, step: "Plan" }) };
+    return { tracked, status: advance(probed, { ...release, step: "Replan" }) };
   if (verdict.type === "failed") return { tracked, ...decideFailed(probed, tracked, verdict) };
   if (verdict.type === "ready" && !isDraining(probed, tracked)) return { tracked, ...decideReady(probed, tracked) };
   const failed = failedVisits(probed).map(({ pod }) => pod);
@@ -256,7 +256,7 @@ function isDraining(probed: Probed, tracked: readonly Tracked[]): boolean {
 function decideReady(probed: Probed, tracked: readonly Tracked[]): Decision {
   const { project, release, version } = probed;
   const services = tracked.map(serviceStatus);
-  if (release.stays !== undefined) return { status: finish(probed, "Failed", release.stays, { services }) };
+  if (release.kind === "Reinstatement") return { status: finish(probed, "Failed", release.finalMessage, { services }) };
   const waiting = leftWaiting(probed);
   const hasRun = (object: KubeObject): boolean => {
     const found = tracked.find(({ workload }) => idOf(workload) === idOf(object));
@@ -298,7 +298,7 @@ function decideFailed(
       error?.status === 503 && state.container?.pod === error.pod.metadata.name && (state.writesAlone || hasWriter),
   );
   const objection = isInMaintenance ? "a service that responds with 503 may be migrating its data" : verdict.objection;
-  const target = release.isRollback ? project.spec.rollbackTo : release.returnsTo;
+  const target = rollbackTarget(probed);
   const found = verdict.failed
     .map((one) => serviceProblem(one, verdict.isLate, !objection && rollsBack(probed)))
     // The place and the fix refer to the file, which is not that of an earlier revision.
@@ -306,6 +306,11 @@ function decideFailed(
   if (objection === undefined) return fail(probed, found, { services }, aftermath(probed, tracked));
   const change = { services, problems: withProblems(project, found) };
   return { status: leaveInPlace(probed, `nothing was rolled back, because ${objection}`, change) };
+}
+
+function rollbackTarget({ project, release }: InRelease): number | undefined {
+  if (release.kind === "AutomaticRollback") return release.returnsTo;
+  return release.kind === "Rollback" ? project.spec.rollbackTo : undefined;
 }
 
 /** Whether the new pods of a service are ready and answer, and only have to stay so. They may have migrated data. */
