@@ -1,5 +1,5 @@
 /** Goal: `pods/resize` changes only resources, within quota and limits. Method: a pipeline on an in-memory store. */
-import { BACKLOG_COMMAND, type KubeObject, PODS, type Pod, RESOURCEQUOTAS, type Resource } from "@trireme/api";
+import { BACKLOG_COMMAND, BACKUP_HOOKS, type KubeObject, PODS, type Pod, RESOURCEQUOTAS, type Resource } from "@trireme/api";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { ADMIN, type Fixture, startPipeline } from "../../testing/fixture.ts";
 
@@ -69,11 +69,13 @@ describe("pods/resize", () => {
   });
 });
 
-it.each([undefined, "status", "resize", "ephemeralcontainers"])("cannot add a backlog command: %s", async (part) => {
-  const body = { metadata: { annotations: { [BACKLOG_COMMAND]: "cat /run/secrets/pin" } } };
-  const outcome = await patch(PODS, part, body).then(
-    ({ metadata }) => metadata.annotations?.[BACKLOG_COMMAND] ?? "dropped",
-    (error: Error) => error.message,
-  );
-  expect(outcome).toMatch(part === undefined ? /may not be added/ : /^dropped$|may not be added/);
+describe.each([BACKLOG_COMMAND, ...Object.values(BACKUP_HOOKS)])("the annotation %s", (key) => {
+  it.each([undefined, "status", "resize", "ephemeralcontainers"])("cannot be added to a pod: %s", async (part) => {
+    const body = { metadata: { annotations: { [key]: "cat /run/secrets/pin" } } };
+    const outcome = await patch(PODS, part, body).then(
+      ({ metadata }) => metadata.annotations?.[key] ?? "dropped",
+      (error: Error) => error.message,
+    );
+    expect(outcome).toMatch(part === undefined ? /may not be added/ : /^dropped$|may not be added/);
+  });
 });

@@ -1,4 +1,4 @@
-import { BACKLOG_COMMAND } from "../../../../annotations.ts";
+import { BACKLOG_COMMAND, BACKUP_HOOKS } from "../../../../annotations.ts";
 import { validateIp } from "../../../../behavior/ip.ts";
 import { validateAnnotations, validateLabels, validateSelector } from "../../../../behavior/metadata.ts";
 import { labelSelectorMatches } from "../../../../objects/selectors.ts";
@@ -215,9 +215,11 @@ export function validatePodUpdate(pod: Pod, old: Pod, problems: Problems): void 
     return problems.forbidden(`spec.${list}`, "pod updates may not add or remove containers");
   }
   validateEphemeral(pod.spec, old.spec, problems);
-  // The node runs this command, and the permission to patch a pod does not include that to exec.
-  if (pod.metadata.annotations?.[BACKLOG_COMMAND] !== old.metadata.annotations?.[BACKLOG_COMMAND])
-    problems.forbidden(`metadata.annotations[${BACKLOG_COMMAND}]`, "may not be added, changed or removed");
+  // The cluster runs these commands, and the permission to patch a pod does not include that to exec.
+  for (const key of [BACKLOG_COMMAND, ...Object.values(BACKUP_HOOKS)]) {
+    if (pod.metadata.annotations?.[key] !== old.metadata.annotations?.[key])
+      problems.forbidden(`metadata.annotations[${key}]`, "may not be added, changed or removed");
+  }
   const kept = new Set((pod.spec.tolerations ?? []).map(tolerationKey));
   if ((old.spec.tolerations ?? []).some((toleration) => !kept.has(tolerationKey(toleration)))) {
     problems.forbidden("spec.tolerations", "existing toleration can not be modified except its tolerationSeconds");
