@@ -1,5 +1,13 @@
 /** Goal: `pods/resize` changes only resources, within quota and limits. Method: a pipeline on an in-memory store. */
-import { BACKLOG_COMMAND, BACKUP_HOOKS, type KubeObject, PODS, type Pod, RESOURCEQUOTAS, type Resource } from "@trireme/api";
+import {
+  BACKLOG_COMMAND,
+  BACKUP_HOOKS,
+  type KubeObject,
+  PODS,
+  type Pod,
+  RESOURCEQUOTAS,
+  type Resource,
+} from "@trireme/api";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { ADMIN, type Fixture, startPipeline } from "../../testing/fixture.ts";
 

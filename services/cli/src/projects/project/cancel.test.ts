@@ -1,5 +1,12 @@
 /** Goal: Ctrl-C cancels only a release that has applied nothing, and reports the decision of the controllers. */
-import { CANCEL, PROJECTS, type Project, type ProjectRelease, type ProjectRestoreStatus, type ProjectStatus } from "@trireme/api";
+import {
+  CANCEL,
+  PROJECTS,
+  type Project,
+  type ProjectRelease,
+  type ProjectRestoreStatus,
+  type ProjectStatus,
+} from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
 import { expect, it } from "vitest";
 import { cancelRelease } from "./cancel.ts";

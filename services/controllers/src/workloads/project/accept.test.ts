@@ -2,7 +2,22 @@ import { formatTime } from "@trireme/api";
 import { CONFIG_CHECKSUM } from "@trireme/contracts";
 import { GRADE } from "@trireme/health";
 import { expect, it } from "vitest";
-import { AUTOMATIC_ROLLBACK, BASELINE, BROKEN, READY, checkpoint, deleted, entry, live, member, pod, releasing, source, version, workload } from "../../../testing/project-fixture.ts";
+import {
+  AUTOMATIC_ROLLBACK,
+  BASELINE,
+  BROKEN,
+  READY,
+  checkpoint,
+  deleted,
+  entry,
+  live,
+  member,
+  pod,
+  releasing,
+  source,
+  version,
+  workload,
+} from "../../../testing/project-fixture.ts";
 import { type Request, decideAccept, isProven, leavesOrphan, withSkippedServices } from "./accept.ts";
 
 const web = workload("web");

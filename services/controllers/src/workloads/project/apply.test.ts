@@ -2,7 +2,22 @@ import type { KubeObject } from "@trireme/api";
 import { ON_SUCCESS, PART_OF_LABEL } from "@trireme/contracts";
 import { previousRevision } from "@trireme/release";
 import { expect, it } from "vitest";
-import { ANSWERED, AUTOMATIC_ROLLBACK, BASELINE, READY, SERVICE, after, checkpoint, deleted, job, member, pod, releasing, result, workload } from "../../../testing/project-fixture.ts";
+import {
+  ANSWERED,
+  AUTOMATIC_ROLLBACK,
+  BASELINE,
+  READY,
+  SERVICE,
+  after,
+  checkpoint,
+  deleted,
+  job,
+  member,
+  pod,
+  releasing,
+  result,
+  workload,
+} from "../../../testing/project-fixture.ts";
 import { type Attempt, decideApply, decideClear, decideOverdue, decidePlan, dueObjects } from "./apply.ts";
 
 const web = workload("web");

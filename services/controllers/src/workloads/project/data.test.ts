@@ -1,7 +1,19 @@
 import type { KubeObject, ProjectBackupVolume, ProjectRestoreStatus, ProjectSpec } from "@trireme/api";
 import { cancelPatch } from "@trireme/contracts";
 import { expect, it } from "vitest";
-import { AUTOMATIC_ROLLBACK, BASELINE, type Change, ROLLBACK, checkpoint, deleted, entry, member, releasing, result, workload } from "../../../testing/project-fixture.ts";
+import {
+  AUTOMATIC_ROLLBACK,
+  BASELINE,
+  type Change,
+  ROLLBACK,
+  checkpoint,
+  deleted,
+  entry,
+  member,
+  releasing,
+  result,
+  workload,
+} from "../../../testing/project-fixture.ts";
 import type { Attempt } from "./apply.ts";
 import { decideBackup, decidePlanWithData, decideRestore } from "./data.ts";
 

@@ -58,7 +58,11 @@ export const releaseSites = (objects: readonly KubeObject[]): Site[] =>
   [...sitesOf(objects), ...internalSitesOf(objects)].slice(0, MAX_SITES);
 
 /** An internal port may not serve HTTP, so it gets a request only if its service changes, or if it has responded. */
-export function dueSites(objects: readonly KubeObject[], changed: readonly string[], before: readonly ReleaseEndpoint[] = []) {
+export function dueSites(
+  objects: readonly KubeObject[],
+  changed: readonly string[],
+  before: readonly ReleaseEndpoint[] = [],
+) {
   const isDue = (site: Site): boolean =>
     changed.includes(ownerOf(site.backend!) ?? "") || gradeBefore(site, before) > GRADE.silent;
   return releaseSites(objects).filter((site) => !site.isInternal || isDue(site));
@@ -71,7 +75,11 @@ export const checkedSites = (objects: readonly KubeObject[], before: readonly Re
 export const HOST_KEY = "`x-trireme: {site_check: example.com}`";
 
 /** Returns the sites of a version that are neither known to answer, nor reported as unchecked. */
-export function doubtfulSites(objects: readonly KubeObject[], before: readonly ReleaseEndpoint[], status: ProjectStatus = {}) {
+export function doubtfulSites(
+  objects: readonly KubeObject[],
+  before: readonly ReleaseEndpoint[],
+  status: ProjectStatus = {},
+) {
   return sitesOf(objects).filter(
     (site) => gradeBefore(site, before) < GRADE.answer && !status.uncheckedSites?.includes(addressOf(site)),
   );

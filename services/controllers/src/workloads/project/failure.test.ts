@@ -1,6 +1,17 @@
 import { holdingsBefore } from "@trireme/release";
 import { expect, it } from "vitest";
-import { AUTOMATIC_ROLLBACK, BASELINE, ROLLBACK, checkpoint, entry, releasing, result, source, version, workload } from "../../../testing/project-fixture.ts";
+import {
+  AUTOMATIC_ROLLBACK,
+  BASELINE,
+  ROLLBACK,
+  checkpoint,
+  entry,
+  releasing,
+  result,
+  source,
+  version,
+  workload,
+} from "../../../testing/project-fixture.ts";
 import { decideReturn, decideUnreadable, fail } from "./failure.ts";
 
 it.each([

@@ -51,7 +51,8 @@ function hasStoppedService({ release: { baseline, changed } }: Failing, { servic
 /** Whether a requested rollback is undone, since it has caused an outage. The later version needs the later data. */
 function undoesRollback(failing: Failing, change: ProjectStatus): boolean {
   const { project, release } = failing;
-  if (release.kind !== "Rollback" || project.spec.restore !== undefined || !hasStoppedService(failing, change)) return false;
+  if (release.kind !== "Rollback" || project.spec.restore !== undefined || !hasStoppedService(failing, change))
+    return false;
   return fallback({ project, release: { ...release, step: "Return" } }) !== undefined;
 }
 
@@ -121,7 +122,8 @@ export function migrationWarnings(state: InRelease): string[] {
   const { project, release } = state;
   const { dueTasks = [], revisions = [] } = project.status ?? {};
   const [left, target] = revisions.slice(-2);
-  if (release.kind !== "Rollback" || target === undefined || target.restored || left!.revision <= target.revision) return [];
+  if (release.kind !== "Rollback" || target === undefined || target.restored || left!.revision <= target.revision)
+    return [];
   const own = serviceNames(state.version.objects);
   const differs = (name: string) =>
     !own.includes(name) || (release.omitted?.includes(name) && !dueTasks.includes(name));

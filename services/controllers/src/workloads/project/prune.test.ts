@@ -1,7 +1,18 @@
 import type { KubeObject, Pod } from "@trireme/api";
 import { COPY_LABEL, VERSION_OF } from "@trireme/contracts";
 import { expect, it } from "vitest";
-import { AUTOMATIC_ROLLBACK, BASELINE, deleted, live, member, ofService, pod, releasing, result, workload } from "../../../testing/project-fixture.ts";
+import {
+  AUTOMATIC_ROLLBACK,
+  BASELINE,
+  deleted,
+  live,
+  member,
+  ofService,
+  pod,
+  releasing,
+  result,
+  workload,
+} from "../../../testing/project-fixture.ts";
 import { decidePrune } from "./prune.ts";
 import type { InRelease } from "./release.ts";
 

@@ -1,14 +1,7 @@
 import type { ProjectSpec, ProjectStatus } from "@trireme/api";
 import type { Ending } from "@trireme/release";
 import { expect, it } from "vitest";
-import {
-  AUTOMATIC_ROLLBACK,
-  type Change,
-  entry,
-  member,
-  releasing,
-  source,
-} from "../../../testing/project-fixture.ts";
+import { AUTOMATIC_ROLLBACK, type Change, entry, member, releasing, source } from "../../../testing/project-fixture.ts";
 import { advance, finish } from "./release.ts";
 import { assertRules } from "./rules.ts";
 

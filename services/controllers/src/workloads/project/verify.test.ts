@@ -1,9 +1,28 @@
-import { HEALTH_PROBE, type KubeObject, type Pod } from "@trireme/api";
+import { HEALTH_PROBE, type KubeObject, type Pod, type ReleaseEndpoint } from "@trireme/api";
 import { SERVES_GATE } from "@trireme/contracts";
 import { GRADE, type Probe, gradeOf, probesOf, sitesOf } from "@trireme/health";
 import { expect, it } from "vitest";
-import { ANSWERED, AUTOMATIC_ROLLBACK, BASELINE, BROKEN, type Change, READY, ROLLBACK, SERVICE, after, deleted, job, live, member, ofService, pod, releasing, result, workload } from "../../../testing/project-fixture.ts";
-import { type Endpoint, decideGates, doubtfulSites, reportUnchecked } from "./endpoints.ts";
+import {
+  ANSWERED,
+  AUTOMATIC_ROLLBACK,
+  BASELINE,
+  BROKEN,
+  type Change,
+  READY,
+  ROLLBACK,
+  SERVICE,
+  after,
+  deleted,
+  job,
+  live,
+  member,
+  ofService,
+  pod,
+  releasing,
+  result,
+  workload,
+} from "../../../testing/project-fixture.ts";
+import { decideGates, doubtfulSites, reportUnchecked } from "./endpoints.ts";
 import { type Probed, decideVerify, dueProbes, stamp } from "./verify.ts";
 
 const web = workload("web");
@@ -67,7 +86,7 @@ it("a new leader watches before it applies a timeout that has passed", () => {
 });
 
 /** Probes a pod once a second until something follows. The last of `codes` repeats. */
-function probe(own: Pod, codes: readonly number[], before: Endpoint = ANSWERED, objects = [web, SERVICE]): string {
+function probe(own: Pod, codes: readonly number[], before: ReleaseEndpoint = ANSWERED, objects = [web, SERVICE]): string {
   let state = observed(own, { baseline: { ...BASELINE, endpoints: [before] } });
   const old = { ...own, spec: { containers: [] }, metadata: { ...ofService("web"), name: "old" } };
   state = { ...state, version: { ...state.version, objects }, live: { ...state.live, pods: [old, own] } };
@@ -198,7 +217,7 @@ it("plans the held services once their task has completed", () => {
     const objects = [...state.version.objects, after("migrate", web)];
     return result(decideVerify({ ...state, version: { ...state.version, objects } }));
   };
-  expect([step(false), step(true)]).toEqual(["Verify", "Plan"]);
+  expect([step(false), step(true)]).toEqual(["Verify", "Replan"]);
 });
 
 it.each([
