@@ -208,7 +208,7 @@ it("counts and logs the requests to an alias under the name of its Service", asy
   await send(HOSTS.alias, { path: "/broken" });
   await expect.poll(() => requestsOf("n/web"), WAIT).toBeGreaterThan(before);
   await expect
-    .poll(async () => parseRequests(await haproxy.requests(), 0, Infinity), WAIT)
+    .poll(async () => parseRequests(await haproxy.requests(), 0), WAIT)
     .toContainEqual(expect.objectContaining({ backend: "n:::web:h1", path: "/broken", hasFailed: true }));
 });
 

@@ -5,7 +5,7 @@ import { NOW, UNSUPPORTED } from "./counters.ts";
 export const RING = "requests";
 /** Holds about 2,500 requests. All namespaces share it. */
 export const RING_BYTES = 256 * 1024;
-/** The variable with the time of the newest line. */
+/** The variable that changes just before each line is written. */
 export const LOGGED_AT = "proc.logged";
 /** A request is slow if its response begins after this time. A visitor who leaves earlier has met no failure. */
 const SLOW_MICROS = 2_000_000;
@@ -60,19 +60,27 @@ export interface LoggedRequest {
   readonly text: string;
 }
 
-/** Returns the failed and slow requests that ended between two times. Skips malformed lines. */
-export function parseRequests(output: string, afterMicros: number, untilMicros: number): LoggedRequest[] {
+/**
+ * Returns the lines of a ring that follow `lastLine`, and the line that is now the last. All lines are new once that one
+ * has been overwritten. Times would not do as a position: each thread of haproxy has a cached clock of its own.
+ */
+export function unreadLines(ring: string, lastLine: string): { unread: string; lastLine: string } {
+  const start = lastLine === "" ? -1 : ring.lastIndexOf(`${lastLine}\n`);
+  const unread = (start < 0 ? ring : ring.slice(start + lastLine.length)).trimEnd();
+  return { unread, lastLine: unread.slice(unread.lastIndexOf("\n") + 1) || lastLine };
+}
+
+/** Returns the failed and slow requests that ended after a time. Skips malformed lines. */
+export function parseRequests(lines: string, afterMicros: number): LoggedRequest[] {
   const requests: LoggedRequest[] = [];
-  // Most of a full ring precedes the last known line.
-  const unread = output.slice(output.indexOf(`\n${afterMicros} `) + 1);
-  for (const [, time, backend, status, state, responded, ended, uploads, method, encoded] of unread.matchAll(LINE)) {
+  for (const [, time, backend, status, state, responded, ended, uploads, method, encoded] of lines.matchAll(LINE)) {
     const micros = Number(time);
     const hasResponse = responded !== "-";
     const waitMicros = Number(hasResponse ? responded : ended);
     const isSlow = waitMicros >= SLOW_MICROS;
     const isAbandoned = !hasResponse && isSlow && uploads === "-";
     const hasFailed = hasResponse ? Number(status) >= 500 && !UNSUPPORTED.includes(Number(status)) : isAbandoned;
-    if (micros <= afterMicros || micros > untilMicros || (!hasFailed && !isSlow)) continue;
+    if (micros <= afterMicros || (!hasFailed && !isSlow)) continue;
     const path = withoutTokens(printable(Buffer.from(encoded!, "base64").toString("latin1")));
     const cause = CAUSES.has(state!) ? ` (${CAUSES.get(state!)})` : "";
     const result = `${hasResponse ? status : "-"} ${Math.round(waitMicros / 1000)}ms${cause}`;

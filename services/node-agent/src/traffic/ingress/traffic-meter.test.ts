@@ -90,6 +90,11 @@ it("adds up the workers across a reload, and takes an old worker that it has not
   expect(demandOf(meter)).toMatchObject({ arrivals: always(10), open: always(9) });
 });
 
+it("loses no arrival of an old worker that has missed a reading", () => {
+  const meter = meterOf(reading(1, { arrivals: 5 }), reading(2), [reading(2), reading(1, { arrivals: 7 })]);
+  expect(meter.totals.get("n/web")?.arrivals).toBe(2);
+});
+
 it("takes no step back, and ignores a worker that has been replaced", () => {
   const at = (worker: number, requests: number): Reading => reading(worker, { requests });
   const meter = meterOf(at(1, 900), at(1, 899), [at(2, 3), at(1, 899)], at(1, 905), at(2, 4));

@@ -54,7 +54,8 @@ export class TrafficMeter {
   private steps: ReadonlyMap<string, readonly Step[]> = new Map();
   /** The times of the readings that bound the steps of the window. */
   private times: readonly number[] = [];
-  private last: readonly Reading[] = [];
+  /** The last reading of each worker within the window. The current worker is the first. */
+  private last: readonly (Reading & { readonly atMs: number })[] = [];
   /** The start time of the newest worker. */
   private newest: number | undefined;
 
@@ -81,7 +82,11 @@ export class TrafficMeter {
     this.totals = totals;
     this.steps = steps;
     this.times = [...this.times, atMs].filter((_, index, all) => (all[index + 1] ?? atMs) > atMs - WINDOW_MS);
-    this.last = readings;
+    // An old worker does not respond while the master reloads. Its next reading must not count as a baseline.
+    const missed = this.last.filter(
+      (one) => one.atMs > atMs - WINDOW_MS && readings.every(({ worker }) => worker !== one.worker),
+    );
+    this.last = [...readings.map((one) => ({ ...one, atMs })), ...missed];
     this.newest = Math.max(this.newest ?? 0, current.worker);
   }
 

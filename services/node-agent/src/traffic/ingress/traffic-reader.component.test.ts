@@ -337,7 +337,7 @@ it("logs failed and slow requests once, without queries, cookies or unprintable 
     send("closed", "/500"),
   ]);
   leave();
-  await expect.poll(() => logging.read().then(() => lines.length)).toBeGreaterThanOrEqual(7);
+  await expect.poll(() => logging.read().then(() => lines)).toHaveLength(7);
   await logging.read();
   expect(lines.toSorted()).toEqual([
     "empty.ingress app=empty stderr F failed request: GET /%9B 503 (no pod accepted the connection)",

@@ -11,7 +11,7 @@ import {
   variablesOf,
 } from "./counters.ts";
 import type { Haproxy } from "./haproxy.ts";
-import { LOGGED_AT, type LoggedRequest, parseRequests } from "./request-lines.ts";
+import { LOGGED_AT, type LoggedRequest, parseRequests, unreadLines } from "./request-lines.ts";
 import type { RequestLog } from "./request-log.ts";
 import { type Load, type Totals, TrafficMeter } from "./traffic-meter.ts";
 
@@ -29,6 +29,12 @@ interface WorkerReading extends Reading {
   readonly atMs: number;
   /** The failed and slow requests since the previous reading. */
   readonly logged: readonly LoggedRequest[];
+  /** The position in its ring. */
+  readonly lastLine: string;
+  /** The wall time before which its lines have been stored by an earlier agent, or are too old. */
+  readonly sinceMicros: number;
+  /** Whether it has announced a line. Haproxy may have written that only after the ring was read. */
+  readonly hasLogged: boolean;
 }
 
 /** Reads the requests for each Service from haproxy. */
@@ -122,12 +128,14 @@ export class TrafficReader {
     const atMs = this.clock.monotonic();
     const isIdle = known?.open.size === 0 && !groups.some(hasChanged);
     const open = isIdle ? known.open : await this.readOpen(pid);
-    const afterMicros = known?.head.get(LOGGED_AT)?.[0] ?? this.lastMicros;
-    const [untilMicros = 0] = head.get(LOGGED_AT) ?? [];
-    const ring = hasChanged(LOGGED_AT) ? await this.haproxy.requests(pid) : "";
-    const logged = parseRequests(ring, afterMicros, untilMicros);
+    const hasLogged = hasChanged(LOGGED_AT);
+    const ring = hasLogged || known?.hasLogged ? await this.haproxy.requests(pid) : "";
+    const { unread, lastLine } = unreadLines(ring, known?.lastLine ?? "");
+    const sinceMicros = known?.sinceMicros ?? this.lastMicros;
+    const logged = parseRequests(unread, sinceMicros);
     const waits = logged.filter((one) => one.isAbandoned).map((one) => [one.backend, one.waitMicros] as const);
-    return { worker, counters, open, abandoned: this.byService(waits), head, atMs, logged };
+    const abandoned = this.byService(waits);
+    return { worker, counters, open, abandoned, head, atMs, logged, lastLine, sinceMicros, hasLogged };
   }
 
   /** Reads the counters that `cached` does not return. Returns undefined if another worker responds. */
