@@ -32,6 +32,7 @@ const FOLDER_LAYERS: Readonly<Record<string, Layers>> = {
     ["images", "settings"],
     ["compose", "ingress", "nodes", "notifications", "restore-gap.ts"],
   ],
+  "libs/release": [["states"]],
   "libs/machine": [
     ["join"],
     ["identities", "firewall", "kernel.ts"],

@@ -3,6 +3,7 @@ import { basename, relative } from "node:path";
 import { stripVTControlCharacters } from "node:util";
 import { OWN_KEYS, type OwnKey } from "@trireme/api";
 import { describeClusterSettings } from "@trireme/contracts";
+import { GRACE } from "@trireme/release";
 import { ALIASES } from "../../services/cli/src/commands/conventions.ts";
 import { fullHelp } from "../../services/cli/src/commands/help.ts";
 import { createProgram } from "../../services/cli/src/commands/program.ts";
@@ -23,7 +24,40 @@ export async function renderReference(files: readonly RepoFile[]): Promise<Recor
     "metrics.md": metricsPage(files),
     "grpc.md": grpcPage(API_PROTOS.map((wanted) => files.find(({ path }) => path === wanted)!)),
     "not-run.md": notRunPage(files.filter(({ path }) => isGuide(path))),
+    "releases.md": withGracePeriods(files.find(({ path }) => path === "docs/reference/releases.md")!.text),
   };
+}
+
+const GENERATED_PART =
+  /(?<=<!-- Generated from \S+grace-periods\.ts\. Do not edit\. -->)[^]*(?=<!-- End of the generated part\. -->)/;
+
+/** Replaces the generated part of a page that is otherwise written by hand. */
+function withGracePeriods(text: string): string {
+  if (!GENERATED_PART.test(text)) throw new Error("releases.md lacks the comments around its grace periods");
+  const periods = Object.values(GRACE);
+  const failures = periods.flatMap((one) => ("failsIf" in one ? [[one.failsIf, timeOf(one.ms)]] : []));
+  const limits = periods.flatMap((one) => ("meaning" in one ? [[timeOf(one.ms), one.meaning]] : []));
+  const tables = [table([["a service fails if", "after"], ...failures]), table([["time", "other limits"], ...limits])];
+  return text.replace(GENERATED_PART, () => `\n\n${tables.join("\n\n")}\n\n`);
+}
+
+function timeOf(ms: number): string {
+  const seconds = ms / 1000;
+  if (seconds <= 120) return `${seconds} s`;
+  return seconds <= 7200 ? `${seconds / 60} minutes` : `${seconds / 3600} hours`;
+}
+
+/** Pads the columns as the formatter does. The first row is the header. */
+function table(rows: readonly (readonly string[])[]): string {
+  const widths = rows[0]!.map((_, i) => Math.max(...rows.map((row) => row[i]!.length)));
+  return rows
+    .toSpliced(
+      1,
+      0,
+      widths.map((width) => "-".repeat(width)),
+    )
+    .map((row) => `| ${row.map((cell, i) => cell.padEnd(widths[i]!)).join(" | ")} |`)
+    .join("\n");
 }
 
 function notRunPage(guides: readonly RepoFile[]): string {

@@ -26,6 +26,8 @@ export * from "./rollback-data.ts";
 export * from "./secrets.ts";
 export * from "./selection.ts";
 export * from "./service-state.ts";
+export * from "./states/grace-periods.ts";
+export * from "./states/table.ts";
 export * from "./stop.ts";
 export * from "./store.ts";
 export * from "./stranded.ts";

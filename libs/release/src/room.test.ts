@@ -1,8 +1,9 @@
 import type { KubeObject } from "@trireme/api";
 import { WARM_UP_SECONDS } from "@trireme/contracts";
 import { expect, it } from "vitest";
-import { type Dependents, type ServiceState, serviceState } from "./service-state.ts";
-import { type Watched, failedServices } from "./verdict.ts";
+import { type Dependents, serviceState } from "./service-state.ts";
+import { type ServiceState, inState } from "./states/table.ts";
+import { type Watched, applyGracePeriods } from "./verdict.ts";
 
 const FULL = { type: "PodScheduled", status: "False", reason: "Unschedulable", message: "1 Insufficient cpu" };
 const READY = {
@@ -71,17 +72,18 @@ it.each<[string, Situation]>([
 });
 
 it("names stop-first if the only pod has no room for a second", () => {
-  expect(stateOf({ pods: ["waiting"], old: 1 }).fix).toContain("deploy.update_config.order: stop-first");
-  expect(stateOf({ pods: ["waiting"] }).fix).toBeUndefined();
+  expect(stateOf({ pods: ["waiting"], old: 1 }).composeFix).toContain("deploy.update_config.order: stop-first");
+  expect(stateOf({ pods: ["waiting"] }).composeFix).toBeUndefined();
 });
 
 /** Returns the second at which a service with these states fails. */
 function failsAt(stateAt: (second: number) => ServiceState): number {
   const workload: KubeObject = { metadata: { name: "web" } };
-  const service: Watched = { workload, state: stateAt(0), isUpdate: true };
+  let service: Watched = { workload, state: stateAt(0), isUpdate: true };
   for (let second = 0; second < 300; second++) {
-    Object.assign(service, { state: stateAt(second) });
-    if (failedServices([service], second * 1000).length > 0) return second;
+    const { services, failing } = applyGracePeriods([{ ...service, state: stateAt(second) }], second * 1000);
+    if (failing.length > 0) return second;
+    service = services[0]!;
   }
   return Infinity;
 }
@@ -93,6 +95,6 @@ it("fails for lack of room only if that lasts", () => {
 });
 
 it("gives each replica that an autoscaler adds its own time to start", () => {
-  const probing = { phase: "starting", status: "", desired: 12, isProbing: true, startMs: 0 } as const;
-  expect(failsAt((second) => ({ ...probing, ready: Math.min(5, Math.floor(second / 20)) }))).toBe(160);
+  const probing = (ready: number) => inState({ ready, desired: 12, startMs: 0 }, { type: "Probing", port: 80 });
+  expect(failsAt((second) => probing(Math.min(5, Math.floor(second / 20))))).toBe(160);
 });

@@ -46,17 +46,8 @@ function isAutoscalerOf(object: KubeObject, { kind, metadata }: KubeObject): boo
   return object.kind === "HorizontalPodAutoscaler" && scales(object as HorizontalPodAutoscaler, kind, metadata.name);
 }
 
-/** Returns the status of a service that runs with fewer replicas than its autoscaler requests. */
-export function shortOfRoom(count: number): string {
-  return `Running, but ${count === 1 ? "1 more replica has" : `${count} more replicas have`} no room`;
-}
-
-/** Returns the way forward for a compose service whose only pod serves on, since no second one fits beside it. */
-export function onlyPodFix(workload: KubeObject): string | undefined {
+/** Whether a compose service with one replica has an old pod beside its new one. */
+export function hasOnlyOldPod(workload: KubeObject): boolean {
   const { spec, status } = workload as Deployment;
-  if (!isComposeService(workload) || spec.replicas !== 1 || status?.replicas !== 2) return undefined;
-  return (
-    "the new pod has no room beside the only old one, which was not stopped: lower deploy.resources.reservations,\n" +
-    "or accept downtime with `deploy.update_config.order: stop-first`"
-  );
+  return isComposeService(workload) && spec.replicas === 1 && status?.replicas === 2;
 }

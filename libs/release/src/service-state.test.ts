@@ -1,7 +1,8 @@
 import type { KubeObject } from "@trireme/api";
 import { describe, expect, it } from "vitest";
-import { PRIMARY_LABELS, STANDBYS_LABEL, WARM_UP_SECONDS } from "@trireme/contracts";
-import { type Dependents, isRunning, serviceState } from "./service-state.ts";
+import { ON_FAILURE, ON_SUCCESS, PRIMARY_LABELS, STANDBYS_LABEL, WARM_UP_SECONDS } from "@trireme/contracts";
+import { type Dependents, type Role, serviceState } from "./service-state.ts";
+import { isRunning } from "./states/table.ts";
 
 describe("serviceState", () => {
   const template = (image: string, labels = {}) => ({ metadata: { labels }, spec: { containers: [{ image }] } });
@@ -34,8 +35,8 @@ describe("serviceState", () => {
   it("proposes a node if the cluster has none", () => {
     const metadata = { name: "p", ownerReferences: [{ uid: "10" }] };
     const pods = [{ metadata, spec: {}, ...unscheduled("Unschedulable", "no nodes available to schedule pods") }];
-    const { failure } = serviceState(deployment, { pods, replicaSets } as unknown as Dependents);
-    expect(failure?.fix).toMatch(/tri server --with-node --install[^]*tri cluster token create/);
+    const { fix } = serviceState(deployment, { pods, replicaSets } as unknown as Dependents);
+    expect(fix).toMatch(/tri server --with-node --install[^]*tri cluster token create/);
   });
 
   it("waits for the grace period of a pod of the old template", () => {
@@ -49,8 +50,8 @@ describe("serviceState", () => {
     const conditions = [{ type: "ReplicaFailure", status: "True", message }];
     const metadata = { ...deployment.metadata, namespace: "shop" };
     const workload = { ...deployment, metadata, status: { ...deployment.status, conditions } };
-    const { failure } = serviceState(workload, { pods: [], replicaSets: [] });
-    expect(failure?.fix).toContain("kubectl -n shop edit quota tri.limits");
+    const { fix } = serviceState(workload, { pods: [], replicaSets: [] });
+    expect(fix).toContain("kubectl -n shop edit quota tri.limits");
   });
 
   it.each([
@@ -78,7 +79,8 @@ describe("serviceState", () => {
   ])("%s", (expected, pod) => expect(summary(pod)).toBe(expected));
 
   it.each([
-    ["a server that ends at once", true, "00:01", "failing"],
+    ["a server that ends at once", true, "00:05", "failing"],
+    ["a server that ends after 6 s", true, "00:06", "ready"],
     ["a task that replaces one that was still running", true, "00:30", "ready"],
     ["a task", false, "00:01", "ready"],
   ])("after exit code 0 of %s", (_, isServer, end, phase) => {
@@ -101,6 +103,50 @@ describe("serviceState", () => {
     const workload = { ...deployment, status: { ...deployment.status, replicas } };
     expect(summary(pod, "10", workload)).toMatch(`${phase} /`);
   });
+
+  const typeOf = (pod: object | undefined, workload: object = {}): string => {
+    const { metadata, ...rest } = { metadata: {}, ...pod };
+    const ownerReferences = [{ uid: "10" }, { uid: "web" }];
+    const pods = pod
+      ? [{ metadata: { name: "p", ownerReferences, ...metadata }, spec: { containers: [] }, ...rest }]
+      : [];
+    return serviceState({ ...deployment, ...workload }, { pods, replicaSets } as unknown as Dependents).type;
+  };
+  const READY = { status: { conditions: [{ type: "Ready", status: "True" }] } };
+  const stopped = (annotation: string, exitCode: number) => ({
+    metadata: { annotations: { [`${annotation}c`]: "stop" } },
+    ...container({ restartCount: 0, state: { terminated: { exitCode } } }),
+  });
+
+  it.each([
+    ["Starting", waiting("ContainerCreating", "")],
+    ["Initializing", { status: { initContainerStatuses: [{ name: "i", state: { running: {} } }] } }],
+    ["Ended", stopped(ON_SUCCESS, 0)],
+    ["Exited", stopped(ON_FAILURE, 1)],
+    ["BackingOff", crashing],
+    ["CrashLoop", { ...crashing, metadata: { annotations: { [WARM_UP_SECONDS]: "6" } } }],
+    ["WrongArchitecture", waiting("ErrImagePull", "no match for platform")],
+    ["Started", READY],
+  ])("names the state %s of a pod", (type, pod) => expect(typeOf(pod)).toBe(type));
+
+  const withSpec = (spec: object) => ({ spec: { ...deployment.spec, ...spec } });
+  const withStatus = (status: object) => ({ status: { ...deployment.status, ...status } });
+  const withCondition = (type: string) => withStatus({ conditions: [{ type, status: "True" }] });
+
+  it.each([
+    ["Running", withStatus({ replicas: 1, updatedReplicas: 1, availableReplicas: 1 }), READY],
+    ["Stopped", withSpec({ replicas: 0 }), undefined],
+    ["Paused", withSpec({ paused: true }), READY],
+    ["Replacing", withStatus({ replicas: 2 }), READY],
+    ["Started", withStatus({ replicas: 1 }), READY],
+    ["Rejected", withCondition("ReplicaFailure"), undefined],
+    ["Starting", { kind: "Job" }, undefined],
+    ["Probing", { kind: "Job" }, container({ state: { running: {} } })],
+    ["Completing", { kind: "Job" }, { status: { phase: "Succeeded" } }],
+    ["Completed", { kind: "Job", ...withCondition("Complete") }, undefined],
+    ["JobFailed", { kind: "Job", ...withCondition("Failed") }, undefined],
+    ["Suspended", { kind: "Job", ...withSpec({ suspend: true }) }, undefined],
+  ])("names the state %s of %j", (type, workload, pod) => expect(typeOf(pod, workload)).toBe(type));
 
   it("ignores the pods of the version that is being replaced", () => {
     expect(summary(crashing, "9")).toBe("starting / Starting");
@@ -144,6 +190,31 @@ describe("a database with standbys", () => {
   const lost = { status: { phase: "Running", conditions: unreachable } };
   const nodeless = { status: { phase: "Pending", conditions } };
 
+  function stateOf(members: readonly { status: object }[], role: Role, progress = {}) {
+    const pods = members.map(({ status, ...metadata }, i) => ({
+      metadata: { name: `db-${i}`, ownerReferences: [{ uid: "db", controller: true }], ...metadata },
+      spec: { nodeName: `node${i}` },
+      status,
+    }));
+    const count = members.filter(({ status }) => status === ready).length;
+    const set = {
+      kind: "StatefulSet",
+      metadata: { name: "db", uid: "db" },
+      spec: { replicas: 3, selector: { matchLabels: { [STANDBYS_LABEL]: "2" } }, template: {} },
+      status: { replicas: 3, updatedReplicas: 3, readyReplicas: count, availableReplicas: count, ...progress },
+    };
+    return serviceState(set, { pods, replicaSets: [] } as unknown as Dependents, role);
+  }
+
+  it.each([
+    ["UpdateStalled", {}],
+    ["UpdateDeferred", { isReturn: true }],
+    ["UpdateDeferred", { mayLackStandby: true }],
+  ])("is %s if a member is down before the update of the others: %j", (type, role) => {
+    const state = stateOf([primary, standby, lost], role, { updateRevision: "new", updatedReplicas: 0 });
+    expect(state).toMatchObject({ type, node: "node2" });
+  });
+
   it.each<[string, { status: object }[], boolean?]>([
     ["ready / Running", [primary, standby, standby]],
     ["starting / Electing a primary", [standby, standby, standby]],
@@ -157,19 +228,7 @@ describe("a database with standbys", () => {
     ["failing / Unschedulable: no node", [primary, nodeless, nodeless]],
     ["starting / Started, not healthy yet", [primary, { status: probing() }, { status: probing() }], true],
   ])("is %s", (expected, members, mayLackStandby = false) => {
-    const pods = members.map(({ status, ...metadata }, i) => ({
-      metadata: { name: `db-${i}`, ownerReferences: [{ uid: "db", controller: true }], ...metadata },
-      spec: { nodeName: `node${i}` },
-      status,
-    }));
-    const count = members.filter(({ status }) => status === ready).length;
-    const set = {
-      kind: "StatefulSet",
-      metadata: { name: "db", uid: "db" },
-      spec: { replicas: 3, selector: { matchLabels: { [STANDBYS_LABEL]: "2" } }, template: {} },
-      status: { replicas: 3, updatedReplicas: 3, readyReplicas: count, availableReplicas: count },
-    };
-    const state = serviceState(set, { pods, replicaSets: [] } as unknown as Dependents, { mayLackStandby });
+    const state = stateOf(members, { mayLackStandby });
     expect(`${state.phase} / ${state.status}`).toBe(expected);
     expect(isRunning(state)).toBe(state.phase === "ready");
   });

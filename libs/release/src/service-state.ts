@@ -1,3 +1,4 @@
+/** Classifies a workload with its pods as one of the named states of a service. Pure. */
 import {
   type ContainerStatus,
   type Deployment,
@@ -39,65 +40,17 @@ import {
   standbyCountOf,
 } from "@trireme/contracts";
 import { startsFirst, writtenBy } from "./deletions.ts";
-import { isNominated, onlyPodFix, roomOf, shortOfRoom } from "./room.ts";
-
-/** A service is `waiting` while its dependencies are not up. */
-export type Phase = "ready" | "starting" | "waiting" | "failing";
-
-type ErrorId = "not-ready" | "image-not-found" | "wrong-architecture";
-
-interface Failure {
-  readonly id: ErrorId;
-  readonly graceMs: number;
-  readonly fix?: string;
-  /** Whether a container keeps exiting under Docker's backoff. */
-  readonly isCrashLoop?: boolean;
-  /** How long the run before that exit has lasted at least. */
-  readonly ranMs?: number;
-  /** Whether a pod has no room. That can recur between the steps of a release, and counts anew each time. */
-  readonly lacksRoom?: boolean;
-}
-
-interface Diagnosis {
-  readonly phase: Phase;
-  /** A sentence for people. No code reads it. */
-  readonly status: string;
-  /** What a ready service does. Undefined for a Job that has not completed. */
-  readonly activity?: "running" | "completed" | "stopped" | "paused";
-  /** Set if the service is unlikely to start. It counts as failed once this state has lasted for `graceMs`. */
-  readonly failure?: Failure | undefined;
-  /** Replaces the usual advice after a failure. */
-  readonly fix?: string;
-  /** Whether a container runs, but has not passed its probes. */
-  readonly isProbing?: boolean;
-  /** Whether a standby copies its primary, which takes as long as the database is large. */
-  readonly isCopying?: boolean;
-  /** The grace period of an old pod that must stop before the new one starts. */
-  readonly stopMs?: number;
-  /** The container that is not ready. */
-  readonly container?: { readonly pod: string; readonly name: string; readonly hasLog: boolean };
-}
-
-/** The containers of a service that have restarted. A restart can be too quick for any observation to show its exit. */
-interface Crashes {
-  readonly exits: number;
-  /** The state of the service at such an exit, if a container runs after its second or a later exit. */
-  readonly last: Diagnosis | undefined;
-}
-
-export interface ServiceState extends Diagnosis {
-  readonly ready: number;
-  readonly desired: number;
-  /** The time that its health checks allow for a start. Undefined unless it comes from a compose file. */
-  readonly startMs?: number | undefined;
-  /** Whether it writes a volume, and stops before its replacement starts. */
-  readonly writesAlone?: boolean;
-  /** Whether it is a Job that runs, and so has no result yet. */
-  readonly isRunningJob?: boolean;
-  readonly crashes?: Crashes;
-  /** Whether it replaces a version that was running, and its file requests no longer `monitor`. */
-  readonly failsFast?: boolean;
-}
+import { hasOnlyOldPod, isNominated, roomOf } from "./room.ts";
+import { GRACE } from "./states/grace-periods.ts";
+import {
+  type Crashes,
+  type NamedState,
+  type Phase,
+  type ServiceState,
+  type Traits,
+  inState,
+  meaningOf,
+} from "./states/table.ts";
 
 /** The objects in the namespace of a workload. */
 export interface Dependents {
@@ -107,46 +60,9 @@ export interface Dependents {
   readonly members?: readonly KubeObject[];
 }
 
-/** Longer than Kubernetes' back-off before the third start, so that a program can succeed once its database is up. */
-const PERSISTENT = { id: "not-ready", graceMs: 25_000 } as const;
-/** The next exit after this time counts, which with Docker's backoff comes about 28 s after the first. */
-const CRASH_LOOP = { id: "not-ready", graceMs: 20_000, isCrashLoop: true } as const;
-const NO_IMAGE = { id: "image-not-found", graceMs: 3_000 } as const;
-const FINAL = { id: "not-ready", graceMs: 0 } as const;
-/** The grace period covers a container that a probe has stopped, which is about to restart. */
-const ENDED = {
-  id: "not-ready",
-  graceMs: 2_000,
-  fix: "a service with ports or a healthcheck must keep running: start its program in the foreground,\nor declare it as a task with `x-trireme: {kind: Job}`",
-} as const;
-const FAILED = {
-  ...ENDED,
-  fix: "correct the service, or add `restart: unless-stopped` if it only has to try again",
-} as const;
-const ENDED_AT_ONCE = {
-  ...FINAL,
-  fix: "its previous version kept running: start its program in the foreground,\nor declare it as a task with `x-trireme: {kind: Job}`",
-} as const;
-/** A former server that exits within this time has failed, even with code 0. The default of `minReadySeconds`. */
-const AT_ONCE_MS = 6_000;
-const NO_NODES = {
-  ...PERSISTENT,
-  fix:
-    "the cluster has no nodes: to run pods on a server, run `tri server --with-node --install` there,\n" +
-    "or join another machine with a token from `tri cluster token create`",
-} as const;
-const NO_ROOM = { ...PERSISTENT, lacksRoom: true } as const;
+/** The phases that a pod can have, the worst first. */
 const PHASES: readonly Phase[] = ["failing", "starting", "waiting"];
-
-const RUNNING = { phase: "ready", activity: "running", status: "Running" } as const;
-const COMPLETED = { phase: "ready", activity: "completed", status: "Completed" } as const;
-const STOPPED = { phase: "ready", activity: "stopped", status: "Stopped" } as const;
-const PAUSED = { phase: "ready", activity: "paused", status: "Paused" } as const;
-
-/** Whether a service is ready, and has neither completed nor been stopped. */
-export const isRunning = ({ activity }: ServiceState): boolean => activity === "running";
-
-export const isCompleted = ({ activity }: ServiceState): boolean => activity === "completed";
+const STARTING = { type: "Starting", message: "" } as const;
 
 /** Whether {@link serviceState} applies to an object. */
 export function isRolledOut({ apiVersion, kind = "" }: KubeObject): boolean {
@@ -171,7 +87,7 @@ export interface Role {
 export const awaitsNode = (pod: Pod): boolean => isOnLostNode(pod) || classifyPod(pod).reason === "Unschedulable";
 
 /** Returns the state of an unfinished database that serves, and lacks only standbys. */
-function degradedState(database: KubeObject, dependents: Dependents, role: Role): Diagnosis | undefined {
+function degradedState(database: KubeObject, dependents: Dependents, role: Role): NamedState | undefined {
   const members = ownedBy(database, dependents.pods);
   const serving = members.filter(isPodReady);
   if (serving.length < 2 || !serving.some(isPrimary)) return undefined;
@@ -179,11 +95,9 @@ function degradedState(database: KubeObject, dependents: Dependents, role: Role)
   const lacksNodes = missing.length > 0 && serving.length + missing.length === standbyCountOf(database) + 1;
   if (!lacksNodes && !role.mayLackStandby) return undefined;
   const node = missing.find(isOnLostNode)?.spec.nodeName;
-  const cause = `a standby is missing${node ? `: node ${node} is down` : ""}`;
   const current = currentPods(database, dependents);
-  if (serving.every((pod) => current.includes(pod))) return { ...RUNNING, status: `Running, but ${cause}` };
-  if (role.mayLackStandby || role.isReturn) return { ...RUNNING, status: `Running, but not updated while ${cause}` };
-  return { phase: "starting", status: `Not updated while ${cause}`, fix: nodeFix(node) };
+  if (serving.every((pod) => current.includes(pod))) return { type: "LacksStandby", node };
+  return { type: role.mayLackStandby || role.isReturn ? "UpdateDeferred" : "UpdateStalled", node };
 }
 
 /** Leaves out the members that lack a node, if enough others have one to accept commits. */
@@ -192,20 +106,19 @@ function decisivePods(workload: KubeObject, pods: readonly Pod[]): readonly Pod[
   return standbyCountOf(workload) > 0 && placed.length >= 2 ? placed : pods;
 }
 
-const nodeFix = (node = "the member's node"): string => `start or replace ${node}, and run the command again`;
-
-/** Summarizes a Deployment, StatefulSet, DaemonSet or Job. Pure. */
+/** Summarizes a Deployment, StatefulSet, DaemonSet or Job. */
 export function serviceState(workload: KubeObject, dependents: Dependents, role: Role = {}): ServiceState {
   const pods = currentPods(workload, dependents);
   const crashes = crashesOf(pods.filter(hasDockerBackoff));
   const monitorSeconds = Number((workload as Deployment).spec.template?.metadata?.annotations?.[WARM_UP_SECONDS]);
   const failsFast = role.isServer === true && monitorSeconds <= OBSERVATION_SECONDS;
-  return { ...presentState(workload, pods, dependents, role), crashes, failsFast };
+  const present = presentState(workload, pods, dependents, role);
+  return inState({ ...present, crashes, failsFast }, present);
 }
 
 function crashesOf(pods: readonly Pod[]): Crashes {
   let exits = 0;
-  let last: Diagnosis | undefined;
+  let last: NamedState | undefined;
   for (const pod of pods) {
     const { containerStatuses = [], initContainerStatuses = [] } = pod.status ?? {};
     for (const container of [...initContainerStatuses, ...containerStatuses].filter((one) => one.restartCount > 0)) {
@@ -221,12 +134,17 @@ function crashesOf(pods: readonly Pod[]): Crashes {
   return { exits, last };
 }
 
-function presentState(workload: KubeObject, pods: readonly Pod[], dependents: Dependents, role: Role): ServiceState {
+function presentState(
+  workload: KubeObject,
+  pods: readonly Pod[],
+  dependents: Dependents,
+  role: Role,
+): NamedState & Traits {
   const { isServer, isAwaited = false } = role;
   const room = roomOf(workload, currentSets(workload, dependents), pods, dependents.members ?? []);
   const [worst] = decisivePods(workload, pods)
     .flatMap((pod) => (room.excused.includes(pod) ? [] : (diagnose(pod, workload) ?? [])))
-    .toSorted((a, b) => PHASES.indexOf(a.phase) - PHASES.indexOf(b.phase));
+    .toSorted((a, b) => PHASES.indexOf(meaningOf(a).phase) - PHASES.indexOf(meaningOf(b).phase));
   if (workload.kind === "Job") return jobState(workload as Job, pods, worst, isAwaited);
   const { kind = "" } = workload;
   const { wanted, surplus, available = 0 } = countsOf(kind, workload);
@@ -234,38 +152,38 @@ function presentState(workload: KubeObject, pods: readonly Pod[], dependents: De
   const ended = isServer ? pods.find(hasEndedAtOnce) : undefined;
   if (ended !== undefined) {
     const container = { pod: ended.metadata.name, name: ended.status!.containerStatuses![0]!.name, hasLog: true };
-    return { ...counts, container, phase: "failing", status: "Exited with code 0", failure: ENDED_AT_ONCE };
+    return { ...counts, type: "EndedAtOnce", container };
   }
   if (wanted > 0 && pods.length === wanted && pods.every(isPodCompleted))
-    return { ...counts, ...COMPLETED, ready: wanted };
+    return { ...counts, type: "Completed", ready: wanted };
+  const hasFailure = worst !== undefined && meaningOf(worst).failure !== undefined;
   // Otherwise each run of a worker would count as a start, and postpone the failure of the other services.
-  if (wanted > 0 && pods.filter(worksInRuns).length === wanted && surplus <= 0 && worst?.failure === undefined)
-    return { ...counts, ...RUNNING, ready: wanted };
-  if ((workload as Deployment).spec.paused === true) return { ...counts, ...PAUSED };
-  if (room.isComplete && worst === undefined)
-    return { ...counts, ...RUNNING, status: shortOfRoom(room.excused.length) };
+  if (wanted > 0 && pods.filter(worksInRuns).length === wanted && surplus <= 0 && !hasFailure)
+    return { ...counts, type: "Running", ready: wanted };
+  if ((workload as Deployment).spec.paused === true) return { ...counts, type: "Paused" };
+  if (room.isComplete && worst === undefined) return { ...counts, type: "ShortOfRoom", count: room.excused.length };
   const isDone = rolloutState(kind, workload) === undefined && worst === undefined;
   if (standbyCountOf(workload) > 0 && wanted > 0) {
     const hasPrimary = pods.filter(isPodReady).some(isPrimary);
-    if (isDone && !hasPrimary) return { ...counts, phase: "starting", status: "Electing a primary", isProbing: true };
+    if (isDone && !hasPrimary) return { ...counts, type: "ElectingPrimary" };
     const degraded = isDone ? undefined : degradedState(workload, dependents, role);
     if (degraded !== undefined) return { ...counts, ...degraded };
   }
-  if (isDone) return { ...counts, ...(counts.desired === 0 ? STOPPED : RUNNING) };
+  if (isDone) return { ...counts, type: wanted === 0 ? "Stopped" : "Running" };
   const rejected = findCondition((workload as Deployment).status, "ReplicaFailure", "True");
   if (rejected !== undefined) return { ...counts, ...diagnoseRejection(workload, rejected.message ?? "") };
   const all = allPods(workload, dependents);
   const node = all.find((pod) => isOnLostNode(pod) && !isDisposable(pod))?.spec.nodeName;
   const lacksOnlyNode =
     pods.filter(isPodReady).length < wanted && pods.every((pod) => isPodReady(pod) || awaitsNode(pod));
-  if (node !== undefined && lacksOnlyNode && !startsFirst(workload))
-    return { ...counts, phase: "waiting", status: `Waiting for node ${node}, which is down`, fix: nodeFix(node) };
+  if (node !== undefined && lacksOnlyNode && !startsFirst(workload)) return { ...counts, type: "WaitingForNode", node };
   const stopMs = worst === undefined && pods.length < wanted ? gracePeriodOf(all) : 0;
-  if (stopMs > 0) return { ...counts, phase: "starting", status: "Waiting for the old pod to stop", stopMs };
+  if (stopMs > 0) return { ...counts, type: "WaitingForOldPod", stopMs };
+  if (worst !== undefined) return { ...counts, ...worst };
+  if (pods.length === 0) return { ...counts, ...STARTING };
+  if (counts.startMs !== undefined) return { ...counts, type: "Observed" };
   const replaces = ((workload as Deployment).status?.replicas ?? 0) > wanted;
-  const started = replaces ? "Replacing old pods" : "Started";
-  const status = counts.startMs === undefined ? started : "Started, checking that it stays up";
-  return { ...counts, ...(worst ?? { phase: "starting", status: pods.length === 0 ? "Starting" : status }) };
+  return { ...counts, type: replaces ? "Replacing" : "Started" };
 }
 
 /** Returns the pods of all templates of a workload, also those that terminate. */
@@ -279,13 +197,10 @@ function gracePeriodOf(pods: readonly Pod[]): number {
   return 1000 * Math.max(0, ...pods.map(({ metadata }) => metadata.deletionGracePeriodSeconds ?? 0));
 }
 
-function diagnoseRejection({ metadata }: KubeObject, status: string): Diagnosis {
-  const cause = creationFailure(status);
-  if (cause?.reason !== "QuotaExceeded") return { phase: "failing", status, failure: PERSISTENT };
-  const fix =
-    "an update needs room for new pods beside the old ones: reduce the project, or have an administrator run\n" +
-    `\`kubectl -n ${metadata.namespace} edit quota ${cause.name}\``;
-  return { phase: "failing", status, failure: { ...PERSISTENT, fix } };
+function diagnoseRejection({ metadata }: KubeObject, message: string): NamedState {
+  const cause = creationFailure(message);
+  if (cause?.reason !== "QuotaExceeded") return { type: "Rejected", message };
+  return { type: "QuotaExceeded", message, quota: cause.name, namespace: metadata.namespace };
 }
 
 /** Whether a pod without checks has shown that it works, by a run that has ended on purpose. */
@@ -301,11 +216,12 @@ function worksInRuns(pod: Pod): boolean {
 
 function hasEndedAtOnce(pod: Pod): boolean {
   const isShort = ({ state }: ContainerStatus): boolean =>
-    Date.parse(state?.terminated?.finishedAt ?? "") - Date.parse(state?.terminated?.startedAt ?? "") < AT_ONCE_MS;
+    Date.parse(state?.terminated?.finishedAt ?? "") - Date.parse(state?.terminated?.startedAt ?? "") <
+    GRACE.shortRun.ms;
   return isPodCompleted(pod) && pod.status!.containerStatuses!.every(isShort);
 }
 
-function traitsOf(workload: KubeObject): Pick<ServiceState, "startMs" | "writesAlone"> {
+function traitsOf(workload: KubeObject): Pick<Traits, "startMs" | "writesAlone"> {
   const { metadata, spec } = (workload as Deployment).spec.template ?? {};
   const annotations = metadata?.annotations ?? {};
   const hasOwnClaims = ((workload as StatefulSet).spec.volumeClaimTemplates ?? []).length > 0;
@@ -319,23 +235,28 @@ function traitsOf(workload: KubeObject): Pick<ServiceState, "startMs" | "writesA
 }
 
 /** A running Job counts as ready, because it may run forever, unless another service awaits its completion. */
-function jobState(job: Job, pods: readonly Pod[], worst: Diagnosis | undefined, isAwaited: boolean): ServiceState {
+function jobState(
+  job: Job,
+  pods: readonly Pod[],
+  worst: NamedState | undefined,
+  isAwaited: boolean,
+): NamedState & Traits {
   const counts = { ready: job.status?.succeeded ?? 0, desired: job.spec.completions ?? 1 };
-  if (isConditionTrue(job.status, "Complete")) return { ...counts, ...COMPLETED };
-  if (job.spec.suspend === true) return { ...counts, phase: "ready", status: "Suspended" };
-  const failed = findCondition(job.status, "Failed", "True");
-  if (failed) return { ...counts, status: jobFailure(job, pods), ...worst, phase: "failing", failure: FINAL };
+  if (isConditionTrue(job.status, "Complete")) return { ...counts, type: "Completed" };
+  if (job.spec.suspend === true) return { ...counts, type: "Suspended" };
+  if (isConditionTrue(job.status, "Failed")) {
+    const cause = worst === undefined ? jobFailure(job, pods) : meaningOf(worst).status;
+    return { ...counts, type: "JobFailed", cause, container: worst?.container };
+  }
   const running = pods.filter(isPodReady);
   const [pod] = running;
   if (pod !== undefined && isAwaited) {
     const container = { pod: pod.metadata.name, name: pod.spec.containers[0]?.name ?? "", hasLog: true };
-    return { ...counts, phase: "waiting", status: "Still running", isRunningJob: true, container };
+    return { ...counts, type: "TaskRunning", job: job.metadata.name, namespace: job.metadata.namespace, container };
   }
-  if (pod !== undefined) {
-    const status = "Still running, and may yet fail; check with `tri ps`";
-    return { ...counts, ready: running.length, phase: "ready", status, isRunningJob: true };
-  }
-  return { ...counts, ...(worst ?? { phase: "starting", status: pods.length > 0 ? "Completing" : "Starting" }) };
+  if (pod !== undefined) return { ...counts, type: "JobRunning", ready: running.length };
+  if (worst !== undefined) return { ...counts, ...worst };
+  return pods.length > 0 ? { ...counts, type: "Completing" } : { ...counts, ...STARTING };
 }
 
 /** Describes why a Job has failed. The exit code is known only while one of its `pods` exists. */
@@ -373,59 +294,50 @@ export function currentPods(workload: KubeObject, dependents: Dependents): Pod[]
   );
 }
 
-/** Words the classification of a pod. It passes no deadlines, since a release measures them on a monotonic clock. */
-function diagnose(pod: Pod, workload: KubeObject): Diagnosis | undefined {
+/** Names the state of a pod. It passes no deadlines, since a release measures them on a monotonic clock. */
+function diagnose(pod: Pod, workload: KubeObject): NamedState | undefined {
   const { reason, container } = classifyPod(pod);
   if (reason === undefined) return undefined;
   const { message } = findCondition(pod.status, "PodScheduled") ?? {};
-  if (reason === "Gated") return { phase: "waiting", status: message ?? "Waiting" };
+  if (reason === "Gated") return { type: "Gated", message: message ?? "Waiting" };
   if (reason === "Unschedulable") {
-    if (isNominated(pod)) return { phase: "starting", status: "Waiting for another pod to stop and make room" };
-    const cause = schedulingFailure(message);
-    const fix = mentionsFullNode(message) ? onlyPodFix(workload) : undefined;
-    // A taint is not a failure: nodes are tainted while they start or recover.
-    const failure = cause === "NoNodes" ? NO_NODES : cause === "Tainted" ? undefined : NO_ROOM;
-    return { phase: "failing", status: `${reason}: ${message}`, failure, ...(fix && { fix }) };
+    if (isNominated(pod)) return { type: "Preempting" };
+    const keepsOnlyPod = mentionsFullNode(message) && hasOnlyOldPod(workload);
+    return { type: schedulingFailure(message) ?? "NoRoom", message: message ?? "", keepsOnlyPod };
   }
-  if (container === undefined) return { phase: "starting", status: "Starting" };
+  if (container === undefined) return STARTING;
   const { name, state, lastState } = container;
   const hasLog = state?.waiting === undefined || lastState?.terminated !== undefined;
   return { ...diagnoseContainer(pod, container, reason), container: { pod: pod.metadata.name, name, hasLog } };
 }
 
-function diagnoseContainer(pod: Pod, { name, state, lastState }: ContainerStatus, reason: PodReason): Diagnosis {
+function diagnoseContainer(pod: Pod, { name, state, lastState }: ContainerStatus, reason: PodReason): NamedState {
   const { reason: waiting = "", message = "" } = state?.waiting ?? {};
-  const status = `${waiting}: ${withoutRuntimePrefix(message)}`;
+  const unstarted = { reason: waiting, message: withoutRuntimePrefix(message) };
   const ofRuntime = runtimeFailure(message);
-  if (ofRuntime === "UnknownUser")
-    return { phase: "failing", status: "Its user is not in /etc/passwd of the image", failure: FINAL };
-  if (ofRuntime === "WrongArchitecture")
-    return { phase: "failing", status, failure: { ...FINAL, id: "wrong-architecture" } };
-  if (reason === "NoImage" || reason === "CannotStart")
-    return { phase: "failing", status, failure: reason === "NoImage" ? NO_IMAGE : PERSISTENT };
-  if (reason === "Initializing") return { phase: "starting", status: reason };
-  if (reason === "Creating") return { phase: "starting", status: message === "" ? "Starting" : `Starting: ${message}` };
+  if (ofRuntime === "UnknownUser") return { type: ofRuntime };
+  if (ofRuntime === "WrongArchitecture") return { type: ofRuntime, ...unstarted };
+  if (reason === "NoImage" || reason === "CannotStart") return { type: reason, ...unstarted };
+  if (reason === "Initializing") return { type: reason };
+  if (reason === "Creating") return { type: "Starting", message };
   if (reason === "Probing" || reason === "Unhealthy") {
     // Patroni exits if a copy fails.
     if (isCopying(pod) && lastState?.terminated === undefined)
-      return { phase: "waiting", status: `${pod.metadata.name} copies the primary`, isCopying: true };
+      return { type: "CopyingPrimary", pod: pod.metadata.name };
     const port = pod.spec.containers?.find((one) => one.name === name)?.startupProbe?.tcpSocket?.port;
-    const missing = port === undefined ? "healthy" : `listening on port ${port}`;
-    return { phase: "starting", status: `Started, not ${missing} yet`, isProbing: true };
+    return { type: "Probing", port };
   }
   const exit = (state?.terminated ?? lastState?.terminated)!;
-  const exited = `Exited with code ${exit.exitCode}`;
-  const isOutOfMemory = exit.reason === "OOMKilled" && exit.exitCode !== 0;
+  const { exitCode } = exit;
+  const isOutOfMemory = exit.reason === "OOMKilled" && exitCode !== 0;
   const cause = isOutOfMemory ? outOfMemory(exit.message) : withoutRuntimePrefix(exit.message ?? "");
-  if (reason === "Exited") {
-    const failure = exit.exitCode === 0 ? ENDED : FAILED;
-    return { phase: "failing", status: isOutOfMemory ? `${exited}: ${cause}` : exited, failure };
-  }
+  if (reason === "Exited")
+    return exitCode === 0 ? { type: "Ended" } : { type: "Exited", exitCode, cause: isOutOfMemory ? cause : "" };
+  if (reason !== "CrashLoop") return { type: "Restarting", exitCode, cause };
+  if (!hasDockerBackoff(pod)) return { type: "BackingOff", exitCode, cause };
   // The times have whole seconds.
   const ranMs = Math.max(0, Date.parse(exit.finishedAt ?? "") - Date.parse(exit.startedAt ?? "") - 1000 || 0);
-  const loop = hasDockerBackoff(pod) ? { ...CRASH_LOOP, ranMs } : PERSISTENT;
-  const failure = reason === "CrashLoop" ? loop : undefined;
-  return { phase: "failing", status: cause ? `${exited}: ${cause}` : exited, failure };
+  return { type: "CrashLoop", exitCode, cause, ranMs };
 }
 
 function ownedBy<T extends KubeObject>(owner: KubeObject, objects: readonly T[]): T[] {

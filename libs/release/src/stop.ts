@@ -17,7 +17,7 @@ import { isConverted } from "@trireme/compose";
 import { DEPENDS_ON, NAME_LABEL, RESTARTS_WITH, isOnLostNode, isStopped, parseDependencies } from "@trireme/contracts";
 import { hasEnded, isFinished, startPatch, stopPatch } from "./overrides.ts";
 import { asApplied } from "./planner.ts";
-import { DEFAULT_TIMEOUT_MS } from "./verdict.ts";
+import { DEFAULT_TIMEOUT_MS } from "./states/grace-periods.ts";
 
 /** A workload, with what its client needs to address it. */
 interface Held {

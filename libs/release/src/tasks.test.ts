@@ -25,7 +25,7 @@ describe("a running Job", () => {
   const running = (dependsOn: string): Watched => {
     const dependents = { pods: [pod], replicaSets: [] } as unknown as Dependents;
     const state = serviceState(job("data"), dependents, { isAwaited: isAwaited(job("data"), [web(dependsOn)]) });
-    return { workload: job("data"), state, isUpdate: false, unreadyAt: 0 };
+    return { workload: job("data"), state, isUpdate: false, memory: { unreadyAt: 0 } };
   };
 
   it("holds up the release only if a service awaits its completion", () => {

@@ -1,26 +1,31 @@
+import { AssertionError } from "@trireme/base";
 import { DEPENDS_ON, WARM_UP_SECONDS } from "@trireme/contracts";
 import { describe, expect, it } from "vitest";
-import { type Dependents, type ServiceState, serviceState } from "./service-state.ts";
-import { type Watched, evaluate, failedServices, isBusy, timeoutOf } from "./verdict.ts";
+import { type Dependents, serviceState } from "./service-state.ts";
+import { DEFAULT_TIMEOUT_MS } from "./states/grace-periods.ts";
+import { type NamedState, type ServiceState, type Traits, inState } from "./states/table.ts";
+import { type Watched, applyGracePeriods, evaluate, isBusy, timeoutOf } from "./verdict.ts";
 import { dueLogPath } from "./watched.ts";
 
 const workload = { metadata: { name: "web" } };
+const WAIT = { elapsedMs: 0, timeoutMs: 300_000, settleMs: 0 };
+
+const composeState = (named: NamedState, traits: Partial<Traits> = {}): ServiceState =>
+  inState({ ready: 0, desired: 1, startMs: 0, ...traits }, named);
+const probing = composeState({ type: "Probing", port: undefined });
+const crashing = composeState({ type: "BackingOff", exitCode: 1, cause: "" });
+const ready = composeState({ type: "Running" });
+const stopping = (stopMs: number): ServiceState => composeState({ type: "WaitingForOldPod", stopMs });
 
 describe("the verdict", () => {
-  const probing: ServiceState = { phase: "starting", status: "", ready: 0, desired: 1, isProbing: true, startMs: 0 };
-  const crashing: ServiceState = {
-    ...probing,
-    phase: "failing",
-    isProbing: false,
-    failure: { id: "not-ready", graceMs: 25_000 },
-  };
-  const ready: ServiceState = { ...probing, phase: "ready", isProbing: false };
-
-  /** Returns the second at which `service` fails. `step` changes the services before each check. */
-  function failsAt(service: Watched, others: Watched[] = [], step = (_second: number): void => {}): number {
+  /** Returns the second at which `service` fails. `step` changes each other service before each check. */
+  function failsAt(service: Watched, others: Watched[] = [], step = (one: Watched, _second: number) => one): number {
+    let services = [service, ...others];
     for (let second = 0; second < 1_000; second++) {
-      step(second);
-      if (failedServices([service, ...others], second * 1000).includes(service)) return second;
+      const observed = services.map((one, i) => (i === 0 ? one : step(one, second)));
+      const result = applyGracePeriods(observed, second * 1000);
+      ({ services } = result);
+      if (result.failing.includes(services[0]!)) return second;
     }
     return Infinity;
   }
@@ -35,12 +40,62 @@ describe("the verdict", () => {
 
   it("gives a migration time while it logs, and its clients time after it", () => {
     const database: Watched = { workload, state: { ...probing, writesAlone: true }, isUpdate: true };
-    const migrate = (second: number): void => {
-      database.loggedAt = second * 1000;
-      expect(isBusy(database, second * 1000)).toBe(second <= 200);
-      if (second === 200) Object.assign(database, { state: ready });
+    const migrate = (earlier: Watched, second: number): Watched => {
+      const one = { ...earlier, memory: { ...earlier.memory, loggedAt: second * 1000 } };
+      expect(isBusy(one, second * 1000)).toBe(second <= 200);
+      return second === 200 ? { ...one, state: ready } : one;
     };
     expect(failsAt({ workload, state: probing, isUpdate: true }, [database], migrate)).toBe(259);
+  });
+
+  it("counts the only writer of a volume as busy for 15 s after a log line", () => {
+    const writer = { workload, state: { ...probing, writesAlone: true }, isUpdate: true, memory: { loggedAt: 1_000 } };
+    expect([15_999, 16_000].map((now) => isBusy(writer, now))).toEqual([true, false]);
+    expect(isBusy({ ...writer, state: probing }, 1_000)).toBe(false);
+    expect(isBusy({ ...writer, memory: { loggedAt: 1_000, failingSince: 0 } }, 1_000)).toBe(false);
+  });
+
+  it.each([
+    [60_000, Infinity],
+    [61_000, 25],
+  ])("beside an old pod that may take %d ms to stop, a crash fails at second %d", (stopMs, second) => {
+    const other = { workload, state: stopping(stopMs), isUpdate: true };
+    expect(failsAt({ workload, state: crashing, isUpdate: true }, [other])).toBe(second);
+  });
+
+  it("extends the timeout by the longest grace period that it has seen", () => {
+    let services: Watched[] = [];
+    for (const state of [stopping(90_000), stopping(10_000), probing])
+      ({ services } = evaluate([{ ...services[0], workload, state, isUpdate: true }], 0, WAIT));
+    expect(timeoutOf(services, 300_000)).toBe(390_000);
+  });
+
+  it.each([
+    ["Waiting for the old pod to stop", 59_000, stopping(90_000)],
+    ["Waiting for the old pod to stop (1 min)", 60_000, stopping(90_000)],
+    ["db-1 copies the primary (0 min)", 0, composeState({ type: "CopyingPrimary", pod: "db-1" })],
+    ["Started, not healthy yet", 60_000, probing],
+  ])("shows %s after %d ms", (status, elapsedMs, state) => {
+    const { services } = evaluate([{ workload, state, isUpdate: true }], 0, { ...WAIT, elapsedMs });
+    expect(services[0]!.state.status).toBe(status);
+  });
+
+  it("times out after five minutes by default", () => {
+    const services = [{ workload, state: composeState({ type: "Started" }), isUpdate: true }];
+    const at = (elapsedMs: number) => evaluate(services, 0, { ...WAIT, elapsedMs, timeoutMs: DEFAULT_TIMEOUT_MS });
+    expect([at(300_000).verdict.type, at(300_001).verdict.type]).toEqual(["wait", "failed"]);
+  });
+
+  it("does not change its input", () => {
+    const observed = Object.freeze({ workload, state: crashing, isUpdate: true, memory: Object.freeze({}) });
+    expect(evaluate([observed], 5, WAIT).services[0]!.memory).toMatchObject({ failingSince: 5, unreadyAt: 5 });
+  });
+
+  it("asserts that each observation has a later time and a new state", () => {
+    const early = { workload, state: probing, isUpdate: true, memory: { unreadyAt: 2 } };
+    expect(() => evaluate([early], 1, WAIT)).toThrow(AssertionError);
+    const blocked = composeState({ type: "Blocked", covered: probing });
+    expect(() => evaluate([{ ...early, state: blocked }], 2, WAIT)).toThrow(AssertionError);
   });
 
   const service = (name: string, state: ServiceState, more: Partial<Watched> = {}, needs = ""): Watched => {
@@ -48,8 +103,8 @@ describe("the verdict", () => {
     const deployment = { metadata: { name }, spec };
     return { workload: deployment, state, isUpdate: true, ...more };
   };
-  const missing = { ...crashing, failure: { id: "image-not-found", graceMs: 0 } } as const;
-  const running = { ...ready, phase: "waiting", isRunningJob: true } as const;
+  const missing = composeState({ type: "WrongArchitecture", reason: "", message: "" });
+  const running = composeState({ type: "TaskRunning", job: "migrate", namespace: "shop" });
   const ran = service("migrate", ready, { hasRun: true });
 
   it("names the cause before the services that depend on it", () => {
@@ -68,8 +123,7 @@ describe("the verdict", () => {
     ["a task that runs", {}, [service("migrate", running)], "wait"],
     ["a task that depends on it", {}, [service("migrate", running, {}, "worker")], "failed"],
   ])("on a failed worker beside %s", (_, more, others, type) => {
-    const wait = { elapsedMs: 0, timeoutMs: 300_000, settleMs: 0 };
-    expect(evaluate([service("worker", missing, more), ...others], 0, wait).verdict.type).toBe(type);
+    expect(evaluate([service("worker", missing, more), ...others], 0, WAIT).verdict.type).toBe(type);
   });
 
   it("objects to a rollback that would interrupt a task after the timeout", () => {
@@ -87,18 +141,16 @@ it.each([
   ["db=started", "failed"],
   ["other=started", "wait"],
 ])("a crashing database beside a service that logs and depends on %s", (dependsOn, type) => {
-  const base = { status: "", ready: 0, desired: 1, startMs: 0, writesAlone: true };
   const spec = { template: { metadata: { annotations: { [DEPENDS_ON]: dependsOn } } } };
   const client = { ...workload, spec };
-  const failure = { id: "not-ready", graceMs: 25_000 } as const;
   const services: Watched[] = [
     {
       workload: { metadata: { name: "db" } },
-      state: { ...base, phase: "failing", failure },
+      state: { ...crashing, writesAlone: true },
       isUpdate: true,
-      failingSince: 0,
+      memory: { failingSince: 0 },
     },
-    { workload: client, state: { ...base, phase: "starting", isProbing: true }, isUpdate: true, loggedAt: 30_000 },
+    { workload: client, state: { ...probing, writesAlone: true }, isUpdate: true, memory: { loggedAt: 30_000 } },
   ];
   expect(evaluate(services, 30_000, { elapsedMs: 30_000, timeoutMs: 300_000, settleMs: 0 }).verdict.type).toBe(type);
 });
@@ -110,7 +162,7 @@ it.each([
   let services: Watched[] = [{ workload } as Watched];
   let second = 0;
   for (; ; second += 100) {
-    const state = { phase: "waiting", status: "", ready: 1, desired: 3, isCopying: second <= copySeconds } as const;
+    const state = composeState(second <= copySeconds ? { type: "CopyingPrimary", pod: "db-1" } : { type: "Started" });
     const wait = { elapsedMs: second * 1000, timeoutMs: 300_000, settleMs: 0 };
     const result = evaluate([{ ...services[0]!, state }], second * 1000, wait);
     if (result.verdict.type === "failed") break;
@@ -144,7 +196,7 @@ describe("a compose service that crashes", () => {
     let services: Watched[] = [];
     for (let second = 0; ; second++) {
       const now = second * 1000;
-      const database: ServiceState = { phase: second < upAt ? "starting" : "ready", status: "", ready: 0, desired: 1 };
+      const database = second < upAt ? composeState({ type: "Started" }) : ready;
       const web = { ...services[0], workload: set, isUpdate: true, state: stateAt(second) };
       const db = { ...services[1], workload: { metadata: { name: "db" } }, isUpdate: true, state: database };
       const result = evaluate([web, db], now, { elapsedMs: now, timeoutMs: 300_000, settleMs: 0 });

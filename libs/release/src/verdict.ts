@@ -1,21 +1,12 @@
 /** Decides when the wait for a release has failed. Pure; times are monotonic milliseconds. */
 import type { KubeObject } from "@trireme/api";
-import type { ServiceState } from "./service-state.ts";
+import { assert } from "@trireme/base";
+import { GRACE } from "./states/grace-periods.ts";
+import { type ServiceMemory, remember } from "./states/memory.ts";
+import { type ServiceState, inState, isProbing, stopMsOf, uncovered } from "./states/table.ts";
 import { dependentsOf } from "./tasks.ts";
 
-export const DEFAULT_TIMEOUT_MS = 300_000;
-/** How long a running container may stay unready, unless its health checks allow more. */
-const UPDATE_START_MS = 60_000;
-/** A first start may include the initialization of a database. */
-const FIRST_START_MS = 120_000;
-/** How long a release waits for the first copies of standbys. */
-const MAX_COPY_MS = 6 * 3_600_000;
-/** A service with a volume counts as busy for this long after its last new log line. */
-const BUSY_MS = 15_000;
-/** How long the pod of a Job must stay ready. Jobs lack `minReadySeconds`; this is its default for services. */
-const JOB_SETTLE_MS = 6_000;
-/** How long a service that was running may crash if no other service can be the cause: about five starts. */
-const FAST_FAILURE_MS = 3_000;
+const MINUTE_MS = 60_000;
 
 export interface Watched {
   readonly workload: KubeObject;
@@ -26,27 +17,10 @@ export interface Watched {
   readonly wasBroken?: boolean;
   /** Whether it is a task that the release has started, and that may have changed data. */
   readonly hasRun?: boolean;
-  /** When the service was last seen unready. */
-  unreadyAt?: number;
-  failingSince?: number | undefined;
-  /** The exits of its containers at the previous observation. */
-  exits?: number | undefined;
-  /** The exits of its containers until the end of the grace period. */
-  exitsInGrace?: number | undefined;
-  probingSince?: number | undefined;
-  /** The most replicas that were ready at once. */
-  mostReady?: number;
-  /** Whether a pod had no room at the previous observation. */
-  lackedRoom?: boolean;
-  /** When a standby was last seen to copy its primary. */
-  copyingAt?: number;
-  /** The longest grace period for which it has waited. */
-  stopMs?: number;
-  /** When new lines last appeared in the log. */
-  loggedAt?: number;
   /** The last lines of the log. */
-  log?: readonly string[];
-  logDueAt?: number | undefined;
+  readonly log?: readonly string[];
+  /** From the result of the previous {@link evaluate}. */
+  readonly memory?: ServiceMemory;
 }
 
 export type Verdict<T> =
@@ -66,7 +40,7 @@ export interface Wait {
   readonly settleMs: number;
 }
 
-/** Evaluates the present states of services. Also returns the services with their new times, for the next call. */
+/** Evaluates the present states of services. Also returns the services with their new memory, for the next call. */
 export function evaluate<T extends Watched>(
   observed: readonly T[],
   now: number,
@@ -75,25 +49,22 @@ export function evaluate<T extends Watched>(
   // The log lines of a service are no progress while its database fails.
   const databases = observed.filter(({ state }) => state.writesAlone && state.failure !== undefined);
   const blocked = dependentsAmong(observed, databases);
-  const stateOf = (one: T): ServiceState => {
-    const { isCopying, phase, status, stopMs } = one.state;
-    // A client takes a status that stays the same for a stalled controller.
-    if (isCopying || (stopMs && elapsedMs >= 60_000))
-      return { ...one.state, status: `${status} (${Math.floor(elapsedMs / 60_000)} min)` };
-    return phase === "starting" && blocked.includes(one) ? { ...one.state, ...WAITING } : one.state;
-  };
-  const services = observed.map((one) => ({
+  const current = observed.map((one) => ({
     ...one,
-    state: missedCrash(one) ?? stateOf(one),
-    exits: one.state.crashes?.exits,
+    state: missedCrash(one) ?? shownState(one.state, blocked.includes(one), elapsedMs),
   }));
-  const failing = failedServices(services, now);
+  const { services, failing } = applyGracePeriods(current, now);
   const unready = services.filter(({ state }) => state.phase !== "ready");
+  assert(
+    failing.every((one) => unready.includes(one)),
+    "a service that is ready has not failed",
+  );
   if (unready.length === 0 && services.every((one) => isSettled(one, now, settleMs)))
     return { services, verdict: { type: "ready" } };
   // The timeout starts again when a copy ends.
-  const sinceCopyMs = Math.min(...services.map(({ copyingAt = -Infinity }) => now - copyingAt));
-  const isLate = Math.min(elapsedMs, elapsedMs > MAX_COPY_MS ? Infinity : sinceCopyMs) > timeoutOf(services, timeoutMs);
+  const sinceCopyMs = Math.min(...services.map(({ memory }) => now - (memory?.copyingAt ?? -Infinity)));
+  const countedMs = elapsedMs > GRACE.standbyCopy.ms ? elapsedMs : Math.min(elapsedMs, sinceCopyMs);
+  const isLate = countedMs > timeoutOf(services, timeoutMs);
   const busy = services.find((one) => isBusy(one, now) || (isLate && isRunningTask(one)));
   const failed = isLate ? unready : busy === undefined && !awaitsOthers(services, failing) ? failing : [];
   if (failed.length === 0) return { services, verdict: { type: "wait" } };
@@ -111,14 +82,22 @@ export function evaluate<T extends Watched>(
   };
 }
 
-/** Returns the state after a repeated exit since the previous observation, if the container has already restarted. */
-export function missedCrash({ state, exits = Infinity }: Watched): ServiceState | undefined {
-  const { crashes, failure, phase } = state;
-  if (crashes?.last === undefined || crashes.exits <= exits || phase === "ready" || failure) return undefined;
-  return { ...state, ...crashes.last, isProbing: false };
+/** Adds the minutes to the sentence of a long wait, and blocks any other start whose database fails. */
+function shownState(state: ServiceState, hasFailingDatabase: boolean, elapsedMs: number): ServiceState {
+  assert(state.type !== "Blocked", "each observation has a new state");
+  // A client takes a status that stays the same for a stalled controller.
+  if (uncovered(state).type === "CopyingPrimary" || (stopMsOf(state) > 0 && elapsedMs >= MINUTE_MS))
+    return { ...state, status: `${state.status} (${Math.floor(elapsedMs / MINUTE_MS)} min)` };
+  if (state.phase !== "starting" || !hasFailingDatabase) return state;
+  return inState(state, { type: "Blocked", covered: state, container: state.container });
 }
 
-const WAITING = { phase: "waiting", isProbing: false } as const;
+/** Returns the state after a repeated exit since the previous observation, if the container has already restarted. */
+export function missedCrash({ state, memory }: Watched): ServiceState | undefined {
+  const { crashes, failure, phase } = state;
+  if (crashes?.last === undefined || phase === "ready" || failure) return undefined;
+  return crashes.exits > (memory?.exits ?? Infinity) ? inState(state, crashes.last) : undefined;
+}
 
 function dependentsAmong<T extends Watched>(all: readonly T[], some: readonly T[]): T[] {
   const names = dependentsOf(
@@ -128,8 +107,8 @@ function dependentsAmong<T extends Watched>(all: readonly T[], some: readonly T[
   return all.filter(({ workload }) => names.includes(workload.metadata.name));
 }
 
-const isRunningTask = ({ state, failingSince }: Watched): boolean =>
-  state.phase === "waiting" && state.isRunningJob === true && failingSince === undefined;
+const isRunningTask = ({ state, memory }: Watched): boolean =>
+  state.type === "TaskRunning" && memory?.failingSince === undefined;
 
 /**
  * Whether a failure waits until each other service is ready, has failed, or depends on a failed service. Once a task
@@ -142,70 +121,82 @@ function awaitsOthers(services: readonly Watched[], failed: readonly Watched[]):
   return services.some((one) => one.state.phase !== "ready" && !decided.includes(one));
 }
 
-/** Updates the times of the services from their states, and returns those that have failed. */
-export function failedServices<T extends Watched>(services: readonly T[], now: number): T[] {
-  for (const service of services) {
-    if (service.state.phase !== "ready") service.unreadyAt = now;
-    if (service.state.isCopying) service.copyingAt = now;
-    if (service.state.stopMs) service.stopMs = Math.max(service.stopMs ?? 0, service.state.stopMs);
-    const lacksRoom = service.state.failure?.lacksRoom === true;
-    if (service.lackedRoom && !lacksRoom) service.failingSince = undefined;
-    service.lackedRoom = lacksRoom;
-    // While an autoscaler adds replicas, there is always one that starts.
-    if (service.state.ready > (service.mostReady ?? Infinity)) service.probingSince = undefined;
-    service.mostReady = Math.max(service.mostReady ?? 0, service.state.ready);
-    service.probingSince = service.state.isProbing ? (service.probingSince ?? now) : undefined;
-  }
+/** Returns the services with their memory of this observation, and those among them whose grace period is over. */
+export function applyGracePeriods<T extends Watched>(
+  observed: readonly T[],
+  now: number,
+): { services: T[]; failing: T[] } {
+  const all = observed.map((one) => ({ ...one, memory: remember(one.memory ?? {}, one.state, now) }));
   // A service may be unready or crash only because another is not up yet, so its time counts from then.
-  const lastReadyAt = Math.max(...services.map(({ state, unreadyAt }) => (state.phase === "ready" && unreadyAt) || 0));
-  const overdue = services.filter((service) => now >= startDeadline(service, lastReadyAt));
-  const othersAreStarting = services.some(
-    (one) => isStarting(one.state) && one.failingSince === undefined && !overdue.includes(one),
-  );
-  const haveOthersStarted = services.some(
-    ({ state, unreadyAt }) => unreadyAt !== undefined && (state.phase === "ready" || state.phase === "starting"),
-  );
-  return services.filter((service) => {
-    const { crashes, failsFast, failure } = service.state;
-    if (failure === undefined) return overdue.includes(service) && !othersAreStarting;
-    if (service.failingSince === undefined || (othersAreStarting && failure.id === "not-ready"))
-      service.failingSince = now;
-    const failingMs = now - service.failingSince;
-    if (!failure.isCrashLoop || service.wasBroken) return failingMs >= failure.graceMs;
-    if (failsFast && !haveOthersStarted) return failingMs + (failure.ranMs ?? 0) >= FAST_FAILURE_MS;
-    // Its database may have come up during the backoff, so only a further exit proves the failure.
-    if (failingMs < failure.graceMs) service.exitsInGrace = crashes?.exits;
-    return (crashes?.exits ?? 0) > (service.exitsInGrace ?? 0);
+  const lastReadyAt = Math.max(...all.map(({ state, memory }) => (state.phase === "ready" && memory.unreadyAt) || 0));
+  const overdue = all.filter((one) => now >= startDeadline(one, lastReadyAt));
+  const others = {
+    areStarting: all.some(
+      (one) => isStarting(one.state) && one.memory.failingSince === undefined && !overdue.includes(one),
+    ),
+    haveStarted: all.some(
+      ({ state, memory }) => memory.unreadyAt !== undefined && (state.phase === "ready" || state.phase === "starting"),
+    ),
+  };
+  const results = all.map((one) => {
+    const { memory, hasFailed } = judge(one, overdue.includes(one), others, now);
+    return { service: { ...one, memory }, hasFailed };
   });
+  return {
+    services: results.map(({ service }) => service),
+    failing: results.filter(({ hasFailed }) => hasFailed).map(({ service }) => service),
+  };
+}
+
+/** Starts or continues the grace period of one service. `isOverdue` is set once its start has timed out. */
+function judge(
+  { state, memory: earlier = {}, wasBroken }: Watched,
+  isOverdue: boolean,
+  others: { readonly areStarting: boolean; readonly haveStarted: boolean },
+  now: number,
+): { memory: ServiceMemory; hasFailed: boolean } {
+  const { crashes, failsFast, failure } = state;
+  if (failure === undefined) return { memory: earlier, hasFailed: isOverdue && !others.areStarting };
+  const failingSince = others.areStarting && failure.id === "not-ready" ? now : (earlier.failingSince ?? now);
+  const memory = { ...earlier, failingSince };
+  const failingMs = now - failingSince;
+  if (state.type !== "CrashLoop" || wasBroken) return { memory, hasFailed: failingMs >= failure.graceMs };
+  if (failsFast && !others.haveStarted) return { memory, hasFailed: failingMs + state.ranMs >= GRACE.fastFailure.ms };
+  // Its database may have come up during the backoff, so only a further exit proves the failure.
+  if (failingMs < failure.graceMs) return { memory: { ...memory, exitsInGrace: crashes?.exits }, hasFailed: false };
+  return { memory, hasFailed: (crashes?.exits ?? 0) > (memory.exitsInGrace ?? 0) };
 }
 
 /** A worker may finish its job for many minutes, which must not delay the failure of another service. */
-const isStarting = ({ phase, stopMs = 0 }: ServiceState): boolean => phase === "starting" && stopMs <= UPDATE_START_MS;
+const isStarting = (state: ServiceState): boolean =>
+  state.phase === "starting" && stopMsOf(state) <= GRACE.updateStart.ms;
 
 /** Returns when a start times out. New log lines extend a first start, and the start of a volume's only writer. */
-function startDeadline({ state, isUpdate, probingSince, loggedAt = 0 }: Watched, lastReadyAt: number): number {
+function startDeadline({ state, isUpdate, memory = {} }: Watched, lastReadyAt: number): number {
+  const { probingSince, loggedAt = 0 } = memory;
   if (probingSince === undefined || state.startMs === undefined) return Infinity;
   const since = Math.max(probingSince, lastReadyAt);
-  const timeoutMs = isUpdate ? UPDATE_START_MS : FIRST_START_MS;
+  const timeoutMs = isUpdate ? GRACE.updateStart.ms : GRACE.firstStart.ms;
   const progressAt = state.writesAlone || !isUpdate ? Math.max(since, loggedAt) : since;
   return Math.max(since + state.startMs, progressAt + timeoutMs);
 }
 
 /** Whether a ready service has stayed so for long enough. A `settleMs` of 0 waits for none. */
-export function isSettled({ state, unreadyAt = -Infinity }: Watched, now: number, settleMs: number): boolean {
+export function isSettled({ state, memory }: Watched, now: number, settleMs: number): boolean {
   // The controller has already watched the pods of a compose service for its `minReadySeconds`.
   if (state.startMs !== undefined || settleMs === 0) return true;
-  return now - unreadyAt >= (state.isRunningJob ? JOB_SETTLE_MS : settleMs);
+  return now - (memory?.unreadyAt ?? -Infinity) >= (state.type === "JobRunning" ? GRACE.jobSettle.ms : settleMs);
 }
 
 /** Whether a rollback might interrupt the initialization or the migration of a volume. */
-export function isBusy({ state, failingSince, loggedAt = -Infinity }: Watched, now: number): boolean {
-  return Boolean(state.isProbing && state.writesAlone) && failingSince === undefined && now - loggedAt < BUSY_MS;
+export function isBusy({ state, memory = {} }: Watched, now: number): boolean {
+  const { failingSince, loggedAt = -Infinity } = memory;
+  return isProbing(state) && state.writesAlone === true && failingSince === undefined && now - loggedAt < GRACE.busy.ms;
 }
 
 /** Extends a timeout of at least the default to the longest stop and start that the services allow. */
 export function timeoutOf(services: readonly Watched[], timeoutMs: number): number {
-  if (timeoutMs < DEFAULT_TIMEOUT_MS) return timeoutMs;
-  const stopMs = Math.max(0, ...services.map((one) => one.stopMs ?? 0));
-  return stopMs + Math.max(timeoutMs, ...services.map(({ state }) => (state.startMs ?? 0) + UPDATE_START_MS));
+  if (timeoutMs < GRACE.timeout.ms) return timeoutMs;
+  const stopMs = Math.max(0, ...services.map(({ memory }) => memory?.stopMs ?? 0));
+  return stopMs + Math.max(timeoutMs, ...services.map(({ state }) => (state.startMs ?? 0) + GRACE.updateStart.ms));
 }

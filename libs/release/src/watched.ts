@@ -3,6 +3,7 @@ import { type KubeObject, type ProjectProblem, type ProjectService, podSpecOf } 
 import { isFromManifest } from "@trireme/compose";
 import { isReleased } from "@trireme/contracts";
 import { runtimeFailure } from "@trireme/diagnosis";
+import { isProbing } from "./states/table.ts";
 import { type Watched, missedCrash } from "./verdict.ts";
 
 /** How much of a log to request. The cause of a crash often precedes a stack trace. */
@@ -15,7 +16,7 @@ const LOG_INTERVAL_MS = 3_000;
 
 /** Returns the path of the log of a service that is not ready, if it is due. */
 export function dueLogPath(service: Watched, now: number): string | undefined {
-  const { workload, state, logDueAt = Infinity } = service;
+  const { workload, state, memory: { logDueAt = Infinity } = {} } = service;
   const crash = missedCrash(service);
   const { container, phase } = crash ?? state;
   // The log of a failing service is always read, because a rollback deletes the pod.
@@ -27,13 +28,14 @@ export function dueLogPath(service: Watched, now: number): string | undefined {
 /** Records a read of the log. `text` is undefined if none was due, or if it has failed. */
 export function withLog<T extends Watched>(service: T, text: string | undefined, now: number): T {
   if ((missedCrash(service) ?? service.state).container?.hasLog !== true) return service;
-  const logDueAt = now < (service.logDueAt ?? 0) ? service.logDueAt : now + LOG_INTERVAL_MS;
+  const { logDueAt = 0 } = service.memory ?? {};
+  const memory = { ...service.memory, logDueAt: now < logDueAt ? logDueAt : now + LOG_INTERVAL_MS };
   const lines = (text ?? "").split("\n").flatMap((one) => (one.trim() ? shownLine(one) : []));
-  if (lines.length === 0) return { ...service, logDueAt };
+  if (lines.length === 0) return { ...service, memory };
   const firstError = lines.slice(0, -SHOWN_LINES).find((line) => /error|exception|fatal|panic/i.test(line));
   const log = [...(firstError === undefined ? [] : [firstError, "..."]), ...lines.slice(-SHOWN_LINES)];
   const isNew = service.log !== undefined && service.log.join("\n") !== log.join("\n");
-  return { ...service, log, logDueAt, ...(isNew && { loggedAt: now }) };
+  return { ...service, log, memory: isNew ? { ...memory, loggedAt: now } : memory };
 }
 
 /** Removes colours, and the characters with which a container's output could control a terminal. */
@@ -68,19 +70,12 @@ export function serviceProblem(
   if (id !== "not-ready") return { id, message, kind, name, field: imageField(workload, container?.name) };
   const why = isUndone ? "" : `see \`tri why ${name} -n ${namespace}\`; then `;
   if (isFromManifest(workload) || (!isReleased(workload) && state.startMs === undefined)) {
-    const fix =
-      failure?.fix ?? `${why}correct the manifest${isLate ? " or raise the timeout," : ""} and deploy it again`;
+    const fix = state.fix ?? `${why}correct the manifest${isLate ? " or raise the timeout," : ""} and deploy it again`;
     return { id, message, kind, name, field: "metadata.name", fix };
   }
   const usual = `${why}correct the service and run \`tri up\` again`;
-  const slow = state.isRunningJob
-    ? `follow it with \`tri logs ${name} -f -n ${namespace}\`, or run \`tri up\` again with a longer --timeout`
-    : undefined;
-  const fix =
-    state.fix ??
-    failure?.fix ??
-    slow ??
-    (state.isProbing && state.startMs !== undefined ? slowStartFix(isLate) : usual);
+  const isSlow = isProbing(state) && state.startMs !== undefined;
+  const fix = state.composeFix ?? state.fix ?? (isSlow ? slowStartFix(isLate) : usual);
   return { id, message, kind, name, field: "metadata.name", fix };
 }
 

@@ -63,7 +63,7 @@ export function followWorkload(
     const earlier = service?.workload.metadata.generation === workload.metadata.generation && service;
     const observed: Watched = { ...earlier, workload, state, isUpdate: false };
     const now = clock.monotonic();
-    const log = now >= (observed.logDueAt ?? Infinity) ? await readLog(parts, call, observed) : undefined;
+    const log = now >= (observed.memory?.logDueAt ?? Infinity) ? await readLog(parts, call, observed) : undefined;
     const times = { elapsedMs: now - startedAt, timeoutMs, settleMs: 0 };
     const { verdict, services } = evaluate([withLog(observed, log, now)], now, times);
     service = services[0]!;

@@ -64,7 +64,7 @@ export function isProven(planned: readonly Attempt[], live: Live, servers: reado
     if (before === undefined || !isRolledOut(before)) return result === "unchanged";
     const isApplied = result === "unchanged" || (after !== undefined && stamp(before) === stamp(after));
     const state = serviceState(before, live, { isServer: servers.includes(before.metadata.name) });
-    if ((object as Deployment).spec.replicas === 0) return isApplied && state.activity === "stopped";
+    if ((object as Deployment).spec.replicas === 0) return isApplied && state.type === "Stopped";
     return isApplied && (isRunning(state) || isCompleted(state));
   });
 }

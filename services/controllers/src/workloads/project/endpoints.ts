@@ -23,7 +23,7 @@ import {
   portOf,
   sitesOf,
 } from "@trireme/health";
-import { ownerOf } from "@trireme/release";
+import { HOST_KEY, ownerOf } from "@trireme/release";
 
 export function distinctEndpoints(endpoints: readonly ReleaseEndpoint[]): ReleaseEndpoint[] {
   return [...new Map(endpoints.map((one) => [keyOfSite(one), one])).values()].slice(0, MAX_SITES);
@@ -71,8 +71,6 @@ export function dueSites(
 /** Returns the sites of a version that have responded before the release. */
 export const checkedSites = (objects: readonly KubeObject[], before: readonly ReleaseEndpoint[]): Site[] =>
   releaseSites(objects).filter((site) => gradeBefore(site, before) > GRADE.silent);
-
-export const HOST_KEY = "`x-trireme: {site_check: example.com}`";
 
 /** Returns the sites of a version that are neither known to answer, nor reported as unchecked. */
 export function doubtfulSites(

@@ -12,6 +12,7 @@ import type { ProjectVersion } from "@trireme/compose";
 import { PART_OF_LABEL, isDisposable, isOnLostNode } from "@trireme/contracts";
 import {
   DEFAULT_TIMEOUT_MS,
+  GRACE,
   type Ending,
   type Release,
   type ReleaseStep,
@@ -57,8 +58,6 @@ export interface InRelease extends Moment {
 export const RECHECK_MS = 1000;
 /** How long a deletion is repeated. A webhook or a policy may refuse it for ever. */
 export const REFUSED_MS = 60_000;
-/** Minimum timeout of a rollback, even if the release had a shorter timeout. */
-const MIN_ROLLBACK_MS = 120_000;
 /** An outage of the control plane uses up a timeout, so a leader watches at least this long before it applies one. */
 const MIN_WATCH_MS = 30_000;
 export const MAX_PROBLEMS = 20;
@@ -98,7 +97,7 @@ export function currentStep(project: Project | undefined): ReleaseStep | "Accept
 /** Returns the time that counts against the timeout of a release, and that timeout. */
 export function timeBudget({ project, release, now, stepMs }: InRelease): { elapsedMs: number; timeoutMs: number } {
   const wantedMs = (project.spec.timeoutSeconds ?? 0) * 1000 || DEFAULT_TIMEOUT_MS;
-  const timeoutMs = Math.max(wantedMs, release.kind === "AutomaticRollback" ? MIN_ROLLBACK_MS : 0);
+  const timeoutMs = Math.max(wantedMs, release.kind === "AutomaticRollback" ? GRACE.rollback.ms : 0);
   return { timeoutMs, elapsedMs: stepMs < MIN_WATCH_MS ? stepMs : Math.max(stepMs, now - release.startedAt) };
 }
 

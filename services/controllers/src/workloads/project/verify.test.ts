@@ -85,8 +85,28 @@ it("a new leader watches before it applies a timeout that has passed", () => {
   expect([at(29_000), at(30_000)]).toEqual(["Verify", "Return failed"]);
 });
 
+it("gives an automatic rollback two minutes, although the timeout is shorter", () => {
+  const state = observed(pod("web", {}), AUTOMATIC_ROLLBACK);
+  const project = { ...state.project, spec: { timeoutSeconds: 1 } };
+  const waits = (stepMs: number): boolean => result(decideVerify({ ...state, project, stepMs })) === "Verify";
+  expect([waits(120_000), waits(120_001)]).toEqual([true, false]);
+});
+
+it("requires the workload of a manifest to stay ready for two seconds", () => {
+  const plain = workload("web", {}, { template: { metadata: ofService("web"), spec: { containers: [] } } });
+  const stamps = { "Deployment/web": stamp(plain) };
+  const { tracked } = decideVerify(observed(pod("web", {}), { stamps }, { ...plain, status: {} } as KubeObject));
+  const at = (stepMs: number) => result(decideVerify({ ...observed(pod("web"), { stamps }, plain), tracked, stepMs }));
+  expect([at(1_999), at(2_000)]).toEqual(["Verify", "Prune good"]);
+});
+
 /** Probes a pod once a second until something follows. The last of `codes` repeats. */
-function probe(own: Pod, codes: readonly number[], before: ReleaseEndpoint = ANSWERED, objects = [web, SERVICE]): string {
+function probe(
+  own: Pod,
+  codes: readonly number[],
+  before: ReleaseEndpoint = ANSWERED,
+  objects = [web, SERVICE],
+): string {
   let state = observed(own, { baseline: { ...BASELINE, endpoints: [before] } });
   const old = { ...own, spec: { containers: [] }, metadata: { ...ofService("web"), name: "old" } };
   state = { ...state, version: { ...state.version, objects }, live: { ...state.live, pods: [old, own] } };

@@ -5,14 +5,17 @@ import { isStopped } from "@trireme/contracts";
 import { GRADE, type Probe, type Visit, isUp, mayNeedHost, probesOf } from "@trireme/health";
 import {
   type Dependents,
-  type ServiceState,
+  GRACE,
+  type NamedState,
   type Verdict,
   type Watched,
   currentPods,
   requirementsOf,
   idOf,
+  inState,
   isAwaited,
   isCompleted,
+  isProbing,
   isReturn,
   isRolledOut,
   evaluate,
@@ -28,7 +31,7 @@ import {
   withLog,
 } from "@trireme/release";
 import { canonical } from "../../shared/canonical.ts";
-import { HOST_KEY, awaitsAdmission, checkedSites, releaseSites, requiredGrade, servesAny } from "./endpoints.ts";
+import { awaitsAdmission, checkedSites, releaseSites, requiredGrade, servesAny } from "./endpoints.ts";
 import { type Aftermath, fail, fallback, leaveInPlace, rollsBack } from "./failure.ts";
 import { withCompletions, withOutcome } from "./history.ts";
 import {
@@ -66,15 +69,8 @@ export interface Probed extends Verifying {
   readonly logs: ReadonlyMap<string, string | undefined>;
 }
 
-/** How long services must stay ready. Most misconfigured programs exit within this time, and old pods are drained. */
-const SETTLE_MS = 2_000;
-/** How long a wrong response must last. A proxy responds with 502 to 504 while the program behind it starts. */
-const GRACE_MS = { error: 10_000, unavailable: 60_000 };
 /** How long a rollback waits for the removal of pods that never started. A Deployment without a ready pod keeps them. */
 const SCALE_DOWN_MS = 15_000;
-const SILENCE_FIX =
-  "make the program listen on this port of 0.0.0.0, or correct the port; if it only needs more time, raise healthcheck.start_period.\n" +
-  "If the port no longer serves HTTP, set `x-trireme: {site_check: none}`";
 
 /** Identifies a workload with its pod template, and whether it is stopped. A restart or a scaling does not count. */
 export function stamp(workload: KubeObject): string {
@@ -158,34 +154,18 @@ export function withVisits(service: Tracked, probed: Omit<Probed, "logs">): Trac
   const error = own.find(({ status }) => status > 0) ?? own[0];
   if (service.state.phase === "failing") return { ...service, error };
   const isMove = Boolean(probed.project.spec.workingSites?.length);
-  if (error !== undefined) return { ...service, error, state: { ...service.state, ...errorState(error, isMove) } };
-  return { ...service, error, ...(service.error && { failingSince: undefined }) };
+  if (error !== undefined)
+    return { ...service, error, state: inState(service.state, siteState(error, service.state, isMove)) };
+  return { ...service, error, ...(service.error && { memory: { ...service.memory, failingSince: undefined } }) };
 }
 
 /** In a move all services start at once, so a site may respond with any error until its database is up. */
-function errorState({ path, pod, port, site, status }: Visit, isMove: boolean): Partial<ServiceState> {
+function siteState({ path, pod, port, site, status }: Visit, covered: NamedState, isMove: boolean): NamedState {
   const container = { pod: pod.metadata.name, name: podSpecOf(pod)!.containers[0]!.name, hasLog: true };
   const url = site.host + (site.rewrite ? site.path : path);
-  if (status === 0)
-    return {
-      phase: "starting",
-      status: `No response at ${url} from port ${port}`,
-      isProbing: true,
-      container,
-      fix: SILENCE_FIX,
-    };
-  const graceMs = isMove || (status >= 502 && status <= 504) ? GRACE_MS.unavailable : GRACE_MS.error;
-  const check = status < 500 ? status : "PATH";
-  const fix = mayNeedHost(site, status)
-    ? `correct the service; if it now requires a host name, name that with ${HOST_KEY}`
-    : `correct the service, or set \`x-trireme: {site_check: ${check}}\` if this response is expected`;
-  return {
-    phase: "failing",
-    status: `HTTP ${status} at ${url}`,
-    failure: { id: "not-ready", graceMs },
-    container,
-    fix,
-  };
+  if (status === 0) return { type: "SiteSilent", url, port, covered, container };
+  const type = isMove || (status >= 502 && status <= 504) ? "SiteUnavailable" : "SiteError";
+  return { type, url, code: status, needsHost: mayNeedHost(site, status), covered, container };
 }
 
 /** Returns the input with the completed tasks in its status, so that each outcome records them. */
@@ -225,7 +205,10 @@ function decideOutcome(probed: Probed): Decision & { readonly tracked: readonly 
   const observed = trackedServices(probed).map((one) =>
     withLog(withVisits(one, probed), logs.get(idOf(one.workload)), stepMs),
   );
-  const { services: tracked, verdict } = evaluate(observed, stepMs, { ...timeBudget(probed), settleMs: SETTLE_MS });
+  const { services: tracked, verdict } = evaluate(observed, stepMs, {
+    ...timeBudget(probed),
+    settleMs: GRACE.settle.ms,
+  });
   const tasks = tracked.filter(({ workload }) => isAwaited(workload, version.objects));
   if (held.length > 0 && tasks.every(({ state }) => state.phase === "ready"))
     return { tracked, status: advance(probed, { ...release, step: "Replan" }) };
@@ -250,7 +233,8 @@ function isDraining(probed: Probed, tracked: readonly Tracked[]): boolean {
   const hasBackend = tracked.some(
     ({ workload }) => probed.release.changed.includes(workload.metadata.name) && !servesAny(workload, sites),
   );
-  return sites.length > 0 && hasBackend && tracked.some(({ unreadyAt = 0 }) => probed.stepMs - unreadyAt < SETTLE_MS);
+  const isRecent = tracked.some(({ memory }) => probed.stepMs - (memory?.unreadyAt ?? 0) < GRACE.settle.ms);
+  return sites.length > 0 && hasBackend && isRecent;
 }
 
 function decideReady(probed: Probed, tracked: readonly Tracked[]): Decision {
@@ -262,8 +246,7 @@ function decideReady(probed: Probed, tracked: readonly Tracked[]): Decision {
     const found = tracked.find(({ workload }) => idOf(workload) === idOf(object));
     if (found === undefined) return waiting.includes(object.metadata.name);
     const isHeld =
-      found.state.activity === "paused" ||
-      (found.state.activity === "stopped" && (object as Deployment).spec.replicas !== 0);
+      found.state.type === "Paused" || (found.state.type === "Stopped" && (object as Deployment).spec.replicas !== 0);
     return !isHeld || !release.changed.includes(object.metadata.name);
   };
   const unproven = version.objects.filter((one) => release.stamps?.[idOf(one)] !== undefined && !hasRun(one));
@@ -316,7 +299,7 @@ function rollbackTarget({ project, release }: InRelease): number | undefined {
 /** Whether the new pods of a service are ready and answer, and only have to stay so. They may have migrated data. */
 function isUnderObservation({ state, workload }: Tracked, live: Live): boolean {
   const pods = currentPods(workload, live);
-  return state.phase === "starting" && !state.isProbing && pods.length > 0 && pods.every(isPodReady);
+  return state.phase === "starting" && !isProbing(state) && pods.length > 0 && pods.every(isPodReady);
 }
 
 function aftermath(probed: Probed, tracked: readonly Tracked[]): Aftermath {

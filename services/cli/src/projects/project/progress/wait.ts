@@ -3,9 +3,9 @@ import type { KubeObject, Pod, ReplicaSet } from "@trireme/api";
 import { sleep } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import {
-  type ServiceState,
   type Watched,
   dueLogPath,
+  inState,
   isAwaited,
   isRolledOut,
   evaluate,
@@ -24,7 +24,7 @@ import { announceOnInterrupt } from "../../../shared/interrupt.ts";
 const MIN_POLL_MS = 50;
 const MAX_POLL_MS = 500;
 
-const UNKNOWN: ServiceState = { phase: "starting", status: "Status unavailable", ready: 0, desired: 0 };
+const UNKNOWN = inState({ ready: 0, desired: 0 }, { type: "Unknown" });
 
 export interface WaitOptions {
   readonly timeoutMs: number;
