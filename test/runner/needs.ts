@@ -83,6 +83,7 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   "services/node-agent/src/traffic/relay/port-relay.component.test.ts": ["haproxy", "ip", "root"],
   "test/guards/machine.component.test.ts": ["containers", "mount"],
   "test/tidy/shell.test.ts": ["shellcheck"],
+  "services/cli/src/commands/options/confirm.component.test.ts": ["git"],
   "services/cli/src/projects/project/commit.component.test.ts": ["git"],
   "test/tidy/tidy.test.ts": ["git"],
 

@@ -47,6 +47,7 @@ it("finds the backup of claims that were created again", () => {
 it("says what is lost, and permits a mix of instants only with a warning", () => {
   const claims = CLAIMS.slice(0, 2);
   expect(planRestore(claims, [backup(3)], {}, 8 * HOUR)).toEqual({
+    folders: [],
     spec: { backup: "b3", volumes: ["db", "up"] },
     consequence: expect.stringMatching(
       /db, up with backup b3, which is 5h old. Everything written since 1970-01-01T03/,

@@ -94,6 +94,8 @@ export interface RestorePlan {
   readonly consequence: string;
   /** Each starts with `warning: `. */
   readonly warnings: readonly string[];
+  /** The paths of the mounted folders that it replaces. */
+  readonly folders: readonly string[];
 }
 
 export function planRestore(
@@ -122,6 +124,7 @@ export function planRestore(
     spec: { volumes, ...(set.id && { backup: set.id }), ...(mix.length > 0 && { mixInstants: true }) },
     consequence: `This replaces ${names.join(", ")} with ${source}, ${age}. ${loss}, unless you run \`tri undo\` within a day.`,
     warnings: [...mix, ...omitted].map((text) => `warning: ${text}`),
+    folders: set.volumes.flatMap(({ claim }) => folderOf(claim) ?? []),
   };
 }
 

@@ -8,8 +8,9 @@ import { type ScopeOptions, withScope } from "../options/scope-options.ts";
 import { interruptible } from "../../shared/interrupt.ts";
 
 const HELP = `
-All volumes return to one instant, and their pods restart. The code stays; \`tri rollback --data\`
-returns both. \`tri undo\` reverts the restore for a day.`;
+All volumes return to one instant, and their pods restart. That includes any code in a mounted
+folder without :ro. The images and variables stay; \`tri rollback --data\` returns them too.
+\`tri undo\` reverts the restore for a day.`;
 
 /** `backup restore`. */
 export function restoreProjectCommand(): Command {

@@ -2,6 +2,7 @@ import { createInterface } from "node:readline/promises";
 import type { RestorePlan } from "@trireme/operations";
 import { cliError } from "../../shared/errors/problem.ts";
 import { printNote, printable } from "../../kubectl/objects/output.ts";
+import { trackedFiles } from "../../projects/project/commit.ts";
 
 /** Prompts on a terminal. Returns false without one. */
 export async function prompt(question: string, byDefault = false): Promise<boolean> {
@@ -23,7 +24,17 @@ export function confirmUnless(yes = false): typeof confirm {
 }
 
 /** Shows what a restore costs. Throws unless the user confirms, or has done so with `--yes`. */
-export async function confirmRestore({ consequence, warnings }: RestorePlan, yes = false): Promise<void> {
+export async function confirmRestore(plan: RestorePlan, yes = false): Promise<void> {
+  const { consequence, folders } = plan;
+  const warnings = [...plan.warnings, ...(await Promise.all(folders.map(trackedWarning))).flat()];
   for (const line of yes ? [...warnings, consequence] : warnings) printNote(printable(line));
   if (!yes) await confirm(printable(consequence));
+}
+
+async function trackedWarning(folder: string): Promise<string[]> {
+  const [first, ...others] = await trackedFiles(folder);
+  if (first === undefined) return [];
+  const files = others.length === 0 ? first : `${first} and ${others.length} more`;
+  const remedy = "`git restore .` in that folder then brings back the committed files";
+  return [`warning: the backup also replaces files that git tracks in ${folder} (${files}); ${remedy}`];
 }

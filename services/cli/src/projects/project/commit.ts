@@ -8,14 +8,20 @@ import { plainLine } from "../../shared/colour.ts";
 const BRANCH_VARIABLES = ["GITHUB_HEAD_REF", "GITHUB_REF_NAME", "CI_COMMIT_REF_NAME", "BRANCH_NAME"];
 
 /**
- * Returns the commit that a folder has checked out, if any. A pod may have written the repository's configuration, so
- * git must run none of its programs. That rules out `git status`, `git log`, and the fetch of a missing object.
+ * Returns the output of git, which is empty without git or a repository. A pod may have written the repository's
+ * configuration, so git must run none of its programs. That rules out `git status`, `git log`, `git ls-files`, and the
+ * fetch of a missing object.
  */
-export async function readCommit(folder: string, variables = process.env): Promise<Commit> {
+async function runGit(folder: string, args: readonly string[], variables = process.env): Promise<string> {
   const program = findProgram("git");
-  if (program === undefined) return {};
+  if (program === undefined) return "";
   const options = { env: { ...variables, GIT_ALLOW_PROTOCOL: "" }, timeout: 10_000 };
-  const git = async (...args: string[]) => (await tryProgram([program, "-C", folder, ...args], options)).stdout.trim();
+  return (await tryProgram([program, "-C", folder, ...args], options)).stdout.trim();
+}
+
+/** Returns the commit that a folder has checked out, if any. */
+export async function readCommit(folder: string, variables = process.env): Promise<Commit> {
+  const git = (...args: string[]) => runGit(folder, args, variables);
   const commit = await git("rev-parse", "--verify", "HEAD");
   if (!/^[\da-f]{40,64}$/.test(commit)) return {};
   const [object, head] = await Promise.all([git("cat-file", "commit", commit), git("symbolic-ref", "--short", "HEAD")]);
@@ -23,6 +29,12 @@ export async function readCommit(folder: string, variables = process.env): Promi
   const commitSubject = boundedLine(/\n\n(.*)/.exec(object)?.[1]);
   const branch = boundedLine(head || BRANCH_VARIABLES.map((name) => variables[name]).find(Boolean));
   return { commit, ...(commitSubject && { commitSubject }), ...(branch && { branch }) };
+}
+
+/** Returns the files below a folder that its commit has, except those that only keep the folder in git. */
+export async function trackedFiles(folder: string): Promise<string[]> {
+  const names = await runGit(folder, ["ls-tree", "-r", "-z", "--name-only", "HEAD"]);
+  return names.split("\0").filter((name) => name !== "" && !/(?:^|\/)\.git(?:ignore|keep)$/.test(name));
 }
 
 const boundedLine = (text = ""): string => plainLine(text).slice(0, MAX_COMMIT_FIELD_LENGTH).toWellFormed().trim();
