@@ -95,6 +95,16 @@ it("records the commit, and a rollback returns to it", async () => {
   expect(await run("tri rollback --history")).toMatch(/ b{7} on branch-b +apply +failed.*\n.* a{7} on branch-a /);
 });
 
+it("a restart has the commit of the project's folder, and its revision keeps its own", async () => {
+  for (const folder of ["objects", "refs"]) mkdirSync(`.git/${folder}`, { recursive: true });
+  writeFileSync(".git/HEAD", "a".repeat(40));
+  await apply("image: v1");
+  writeFileSync(".git/HEAD", "b".repeat(40));
+  await run("tri restart web");
+  const { spec, status } = await project();
+  expect([spec, ...status!.revisions!].map(({ commit }) => commit?.[0])).toEqual(["b", "a"]);
+});
+
 it("lists a scheduled service after a release, and rejects a misspelt project", async () => {
   expect(await apply('image: v1, x-trireme: {schedule: "0 3 * * *"}')).toMatch(/web +0\/0 +Scheduled \(0 3 /);
   await expect(run("tri ps -p sohp")).rejects.toThrow("there is no project sohp");

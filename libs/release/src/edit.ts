@@ -3,7 +3,7 @@ import { type Project, isConditionTrue, podSpecOf } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
 import { type Edit, type StoredSecret, withEdit } from "@trireme/compose";
 import type { Deployed, ReleaseRequest } from "./plan.ts";
-import { type Revision, changedNames, commitOf } from "./revisions.ts";
+import { type Commit, type Revision, changedNames, commitOf } from "./revisions.ts";
 import { rollbackProblems } from "./rollback-data.ts";
 import { serviceNames } from "./selection.ts";
 import { withDependencies } from "./stop.ts";
@@ -52,13 +52,14 @@ export function editRequest(deployed: Deployed, edit: Edit, secrets: readonly St
 
 /**
  * Requests a release that only replaces the pods of some services, and returns its Project. Returns undefined unless
- * they belong to a good revision that runs, to which a failed restart can return. `id` must be random.
+ * they belong to a good revision that runs, to which a failed restart can return. `id` must be random. `commit` is that
+ * of the project's folder, whose files the new pods may mount.
  */
 export async function submitRestart(
   store: ProjectStore,
   record: ProjectRecord,
   services: readonly string[],
-  { id, timeoutSeconds }: { readonly id: string; readonly timeoutSeconds?: number },
+  { id, timeoutSeconds, commit }: { readonly id: string; readonly timeoutSeconds?: number; readonly commit?: Commit },
 ): Promise<Project | undefined> {
   const base = editedRevision(record);
   if (typeof base === "string" || base.outcome !== "good" || isReleasing(record.project!)) return undefined;
@@ -66,5 +67,6 @@ export async function submitRestart(
   if (!services.every((name) => skipServices.includes(name))) return undefined;
   const { origins = [] } = record.project!.spec;
   const spec = { requestID: `tri-${id}`, cause: "restart", origins, skipServices, restartServices: [...services] };
-  return submitRelease(store, base.version, { ...spec, ...(timeoutSeconds && { timeoutSeconds }) }, record.project);
+  const options = { ...commit, ...(timeoutSeconds && { timeoutSeconds }) };
+  return submitRelease(store, base.version, { ...spec, ...options }, record.project);
 }

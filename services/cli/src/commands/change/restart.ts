@@ -9,7 +9,9 @@ import { type Target, listWorkloads, nameOf, resolveAll, wholeProject } from "..
 import { hasRollouts, rejectPaused, restartRollout, withRollouts } from "../../kubectl/objects/rollout.ts";
 import { createScope } from "../../kubectl/objects/scope.ts";
 import { wholePods } from "../../kubectl/objects/shared-pods.ts";
+import { readCommit } from "../../projects/project/commit.ts";
 import { readHistory } from "../../projects/project/history.ts";
+import { currentOrigin } from "../../projects/project/origin.ts";
 import { waitForServices } from "../../projects/project/progress/wait.ts";
 import { followRelease, rejectProblems } from "../../projects/project/release.ts";
 import { withClient } from "../options/access-options.ts";
@@ -49,7 +51,9 @@ async function restart(client: ApiClient, targets: readonly Target[], options: W
   const timeoutMs = waitTimeout(options, project !== undefined);
   const record = project && (await ignoring("Forbidden", readHistory(client, project)));
   const names = targets.map(({ object }) => object.metadata.name);
-  const request = { id: randomUUID(), timeoutSeconds: Math.ceil(options.timeout / 1000) };
+  const folder = record && currentOrigin(record.project);
+  const commit = folder ? await readCommit(folder) : {};
+  const request = { id: randomUUID(), timeoutSeconds: Math.ceil(options.timeout / 1000), commit };
   const submitted = record && (await submitRestart(storeOf(client, project), record, names, request));
   if (submitted) {
     await followRelease(client, submitted, timeoutMs !== undefined);

@@ -1,7 +1,7 @@
 import { existsSync, realpathSync } from "node:fs";
 import { hostname } from "node:os";
 import type { KubeObject, Project } from "@trireme/api";
-import type { Conversion } from "@trireme/compose";
+import { type Conversion, isWithin } from "@trireme/compose";
 import { VOLUME_ANNOTATIONS } from "@trireme/contracts";
 import { type Origin, rivalOrigins, serviceNames, volumeUsers, withNames, withOrigin } from "@trireme/release";
 import { plainLine } from "../../shared/colour.ts";
@@ -30,4 +30,10 @@ export function claimOrigin(project: Project | undefined, members: readonly Kube
   throw cliError("conflict", plainLine(`the project ${name} has its ${shared} from the folder ${rival.folder}`), {
     fix: `give this project another name with \`name:\` in its file; if it is the same project, add -p ${name}`,
   });
+}
+
+/** Returns the folder from which a project was deployed, if this command runs in it. */
+export function currentOrigin(project: Project | undefined): string | undefined {
+  const isCurrent = ({ folder, machine }: Origin): boolean => machine === hostname() && isWithin(process.cwd(), folder);
+  return project?.spec.origins?.find(isCurrent)?.folder;
 }
