@@ -7,7 +7,7 @@ import type { Facts } from "./facts.ts";
 import { fixIn, sh } from "./fixes.ts";
 import { diagnoseIngress, withCertificates } from "./ingress.ts";
 import { diagnoseNode } from "./node.ts";
-import { withOverload } from "./overload.ts";
+import { withAutoscaler, withOverload } from "./overload.ts";
 import { diagnosePod, diagnosePods } from "./pod.ts";
 import { diagnoseProject } from "./project.ts";
 import { diagnoseService } from "./service.ts";
@@ -48,8 +48,10 @@ export function diagnose(
   }
   const object = { ...listed, kind };
   const { deletionTimestamp, finalizers = [] } = object.metadata;
-  if (deletionTimestamp === undefined || finalizers.length === 0)
-    return withOverload(facts, object, withCertificates(facts, object, explain(facts, object as never)));
+  if (deletionTimestamp === undefined || finalizers.length === 0) {
+    const diagnosis = withCertificates(facts, object, explain(facts, object as never));
+    return withOverload(facts, object, withAutoscaler(facts, object, diagnosis));
+  }
   const fixes = [fixIn(object, "Find what still uses it", sh`tri describe ${referenceTo(object)}`)];
   return problem(object, `is being deleted, and is waiting for the finalizers ${finalizers.join(", ")}`, { fixes });
 }

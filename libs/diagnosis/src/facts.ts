@@ -17,6 +17,7 @@ const LOCAL = {
   nodes: api.NODES,
   classes: api.STORAGECLASSES,
   reports: api.HEALTHREPORTS,
+  autoscalers: api.HORIZONTALPODAUTOSCALERS,
 };
 
 /** Resources that are only needed for a Project. */

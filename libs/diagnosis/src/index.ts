@@ -15,7 +15,7 @@ export {
 export { type Loss, type LossFacts, describeLosses, gatherLossFacts, lossesOf } from "./loss.ts";
 export { isVolumeFailing } from "./mount.ts";
 export { nodesToCheck, withNetwork } from "./network.ts";
-export { isOverloaded, overloadId } from "./overload.ts";
+export { autoscalerId, isOverloaded, overloadId } from "./overload.ts";
 export { UPLOADS_GUIDE, describeLackOfRoom, lackOfRoom } from "./room.ts";
 export { type PodReason, type PodState, classifyPod, deadlinesAt, exitsOnPurpose } from "./pod-state.ts";
 export { sh } from "./fixes.ts";

@@ -20,6 +20,19 @@ it.each([
   expect(diagnose(facts, DEPLOYMENTS, deployment("api")).healthy).toBe(true);
 });
 
+it("shows why an autoscaler has no metric, once that is an alert", () => {
+  const message = "the backlog command of pod web-1 exited with code 1";
+  const conditions = [{ type: "ScalingActive", status: "False", message }];
+  const autoscalers = [{ spec: { scaleTargetRef: { kind: "Deployment", name: "web" } }, status: { conditions } }];
+  const reports = [{ alerts: [{ id: "autoscaler/web", reason: "its backlog command fails" }] }];
+  expect(diagnose(factsWith({ autoscalers }), DEPLOYMENTS, deployment("web")).healthy).toBe(true);
+  expect(diagnose(factsWith({ autoscalers, reports }), DEPLOYMENTS, deployment("web"))).toMatchObject({
+    healthy: false,
+    message: "does not scale: its backlog command fails",
+    details: [message],
+  });
+});
+
 function replica(replicaSet: string, nodeName?: string): KubeObject {
   const ownerReferences = [{ kind: "ReplicaSet", name: replicaSet, controller: true }];
   const conditions = [{ type: "PodScheduled", message: "0/3 nodes are available: 1 Insufficient cpu." }];

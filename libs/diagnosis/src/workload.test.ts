@@ -1,4 +1,5 @@
-import type { Deployment } from "@trireme/api";
+import { type Deployment, RESTARTED_AT } from "@trireme/api";
+import { COMPOSE_MANAGER } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import type { Facts } from "./facts.ts";
 import { diagnoseDeployment } from "./workload.ts";
@@ -38,4 +39,19 @@ it("names the old pod that delays the new ones", () => {
   const pod = podOf("old");
   const metadata = { ...pod.metadata, deletionTimestamp: "1970-01-01T00:00:00Z" };
   expect(causesWith({ ...pod, metadata })).toEqual(["pod/old-pod"]);
+});
+
+it.each([
+  ["a new version", runs("new"), ["tri rollback shop"]],
+  ["a restart", { template: { metadata: { annotations: { [RESTARTED_AT]: "now" } }, spec: specOf("old") } }, []],
+])("offers the rollback of a project only if it undoes %s", (_, spec, commands) => {
+  const { metadata } = object("Deployment", "web", "", "2", spec);
+  const managedFields = [{ manager: COMPOSE_MANAGER }];
+  const deployment = { metadata: { ...metadata, managedFields }, spec } as unknown as Deployment;
+  const replicaSets = [
+    { ...object("ReplicaSet", "old", "web", "1", runs("old")), status: { readyReplicas: 1 } },
+    object("ReplicaSet", "new", "web", "2", spec),
+  ];
+  const facts = { now: 0, replicaSets, pods: [podOf("new")] } as unknown as Facts;
+  expect(diagnoseDeployment(facts, deployment).fixes.map(({ command }) => command)).toEqual(commands);
 });

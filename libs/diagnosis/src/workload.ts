@@ -3,6 +3,7 @@ import {
   type Deployment,
   type Job,
   type KubeObject,
+  RESTARTED_AT,
   type StatefulSet,
   findCondition,
   isConditionTrue,
@@ -42,7 +43,12 @@ export function diagnoseDeployment(facts: Facts, deployment: Deployment): Diagno
     const leaving = old.flatMap((set) => ownedBy(facts.pods, set)).filter((pod) => pod.metadata.deletionTimestamp);
     return { ...diagnosis, causes: diagnosePods(facts, leaving) };
   }
-  if (!old.some((set) => (set.status?.readyReplicas ?? 0) > 0)) return diagnosis;
+  const serving = old.find((set) => (set.status?.readyReplicas ?? 0) > 0);
+  if (serving === undefined) return diagnosis;
+  const restartedAt = spec.template.metadata?.annotations?.[RESTARTED_AT];
+  // A restart adds no revision, so a rollback of the project would undo the release before it.
+  if (isReleased(deployment) && restartedAt !== serving.spec.template?.metadata?.annotations?.[RESTARTED_AT])
+    return { ...diagnosis, details: ["the pods from before the restart are still serving"] };
   const description = "Or return to the previous version";
   const undo = isReleased(deployment)
     ? { description, command: sh`tri rollback ${metadata.namespace!}` }

@@ -1,7 +1,8 @@
 import { type HorizontalPodAutoscaler, findCondition, parseQuantity } from "@trireme/api";
-import { CONCURRENT_REQUESTS, REQUESTS_PER_SECOND, scales } from "@trireme/contracts";
-import { sh } from "@trireme/diagnosis";
+import { BACKLOG, CONCURRENT_REQUESTS, REQUESTS_PER_SECOND, scales } from "@trireme/contracts";
+import { autoscalerId } from "@trireme/diagnosis";
 import type { Context, Finding } from "../facts.ts";
+import { whyCommand } from "../reason.ts";
 import type { Service } from "../service.ts";
 
 /** New pods have no metrics at first. */
@@ -33,19 +34,25 @@ export function isBlind({ status }: HorizontalPodAutoscaler): boolean {
   return active?.status === "False" && active.reason !== "ScalingDisabled";
 }
 
-/** Omits the message of the autoscaler, which names pods. */
+/** The status of a metric has the position of its target, and no value while it cannot be read. */
+function lacksBacklog({ spec, status }: HorizontalPodAutoscaler): boolean {
+  const index = (spec.metrics ?? []).findIndex(({ object }) => object?.metric.name === BACKLOG);
+  return index >= 0 && status?.currentMetrics?.[index]?.object === undefined;
+}
+
+/** Omits the message of the autoscaler, which names pods. `tri why` shows it. */
 export function autoscalerFindings(context: Context, service: Service): Finding[] {
   const autoscaler = autoscalerOf(context, service);
   // A service without a ready pod has no metrics, and another cause.
   if (autoscaler === undefined || service.ready === 0 || !isBlind(autoscaler)) return [];
   return [
     {
-      id: `autoscaler/${service.name}`,
+      id: autoscalerId(service.name),
       type: "AutoscalerFailing",
       severity: "Warning",
       summary: `${service.name} does not scale`,
-      reason: "its autoscaler cannot read its metric",
-      fix: sh`tri describe ${`hpa/${autoscaler.metadata.name}`} -n ${context.namespace}`,
+      reason: lacksBacklog(autoscaler) ? "its backlog command fails" : "its autoscaler cannot read its metric",
+      fix: whyCommand(service.workload.object),
       delayMs: BLIND_MS,
     },
   ];
