@@ -168,6 +168,45 @@ describe("a program that serves two requests at once, each for a second", () => 
   });
 });
 
+/** The visitors of web, whose responses each begin after `seconds`. */
+function waiting(seconds: number, arrivals: number, answers = arrivals, open = seconds * arrivals): Facts {
+  const { loads, routes } = visitors(arrivals, answers, open);
+  return {
+    loads: loads!,
+    routes: [{ ...routes![0]!, traffic: { ...routes![0]!.traffic!, latencyMs: 1000 * seconds } }],
+  };
+}
+
+describe("a program without targets whose responses take a second", () => {
+  it("is overloaded at a few requests per second", () => {
+    expect(watch(released(waiting(1, 1)), 120, waiting(10, 6, 2))).toEqual([
+      expect.stringContaining("web is overloaded: 6 requests arrive each second, 2 are served"),
+    ]);
+  });
+
+  it("has a fault if it hangs under its usual load", () => {
+    expect(watch(released(waiting(1, 1)), 120, waiting(10, 2, 0)).at(-1)).toContain("tri rollback");
+  });
+
+  it("is not mistaken for a fast one with many WebSockets", () => {
+    expect(watch(released(waiting(0.1, 1, 1, 500)), 120, waiting(10, 6, 0)).join()).not.toContain("overloaded");
+  });
+});
+
+it.each([
+  [
+    "lasts while they wait in a queue",
+    waiting(10, 70),
+    "70 requests arrive each second, 70 are served after a long wait",
+  ],
+  ["ends once the queue is empty", waiting(10, 70, 70, 7), "Healthy"],
+  ["ends although WebSockets stay open", waiting(0.1, 70, 70, 700), "Healthy"],
+])("an overload whose requests are all served %s", (_, facts, text) => {
+  const world = released(autoscaled(2));
+  watch(world, 30, visitors(70, 20));
+  expect(watch(world, 20, facts).at(-1)).toContain(text);
+});
+
 it("proposes replicas by the rate that is served, not by a target that is too high", () => {
   expect(watch(released(autoscaled(2), 3), 60, visitors(30, 4))).toEqual([expect.stringContaining("web=18 ")]);
 });
@@ -283,6 +322,14 @@ it("reports an autoscaler that cannot read its metric for a minute", () => {
   const world = released();
   expect(watch(world, 55, inactive("FailedGetObjectMetric"))).toEqual(["Healthy"]);
   expect(watch(world, 10)).toEqual([
-    "web does not scale: its autoscaler cannot read its metric | tri describe hpa/web -n blog",
+    "web does not scale: its autoscaler cannot read its metric | tri why deployment/web -n blog",
   ]);
+});
+
+it.each([
+  [{ type: "Object" }, "its backlog command fails"],
+  [{ type: "Object", object: {} }, "its autoscaler cannot read its metric"],
+])("names the backlog command only if it has no result: %j", (metric, reason) => {
+  const status = { conditions: [{ type: "ScalingActive", status: "False" }], currentMetrics: [metric] };
+  expect(watch(released(), 70, autoscaled(12, status, "backlog")).at(-1)).toContain(reason);
 });

@@ -17,6 +17,8 @@ const UNSERVED = { raise: 0.1, keep: 0.05, requests: 5 };
 const RUSH = { factor: 1.2, deviations: 4 };
 /** The requests per second that a replica without a declared target is assumed to serve. */
 const ASSUMED_RATE = 5;
+/** Requests are queued if they wait longer than both this time and this multiple of their usual time. */
+const QUEUED = { seconds: 2, factor: 5 };
 /** Time constant with which a peak stops counting as the usual load. */
 const USUAL_MS = 3_600_000;
 /** A shorter overload is not reported, and a shorter relief does not end one. */
@@ -53,6 +55,8 @@ export interface Capacity {
   readonly replicas: number;
   /** The mean duration of a request, as last measured. */
   readonly requestSeconds?: number | undefined;
+  /** The mean time until a response begins, as last measured. */
+  readonly responseSeconds?: number | undefined;
   readonly episode?: Episode | undefined;
 }
 
@@ -86,7 +90,7 @@ export function assessLoad(
     const id = overloadId(service.name);
     const isReported = symptom === id || context.raised.has(id);
     const autoscaler = autoscalerOf(context, service);
-    const observed = { service, load, autoscaler };
+    const observed = { service, load, autoscaler, responseSeconds: responseSecondsOf(context, service, load) };
     // A new leader cannot know the usual load. It assumes the present one, unless its predecessor has reported a rush.
     const initial = { served: before || isReported ? 0 : load.arrivals, replicas: Math.max(1, service.ready) };
     return { ...observed, capacity: advance(context, observed, known ?? initial, isReported) };
@@ -116,6 +120,8 @@ interface Observed {
   readonly service: Service;
   readonly load: ReturnType<typeof totalOf>;
   readonly autoscaler: HorizontalPodAutoscaler | undefined;
+  /** Undefined unless the ingress proxy passes requests to the service. */
+  readonly responseSeconds: number | undefined;
 }
 
 type Tracked = Observed & { readonly capacity: Capacity };
@@ -131,21 +137,39 @@ function totalOf(loads: readonly Load[]) {
   };
 }
 
+/** Each figure can be too high: the latency is a mean over 30 s, and the open requests include WebSockets. */
+function responseSecondsOf({ routes }: Context, service: Service, load: Observed["load"]): number | undefined {
+  const latencyMs = routes.find((route) => route.traffic && serves(service, route))?.traffic?.latencyMs;
+  return latencyMs === undefined || load.answers === 0
+    ? undefined
+    : Math.min(latencyMs / 1000, load.open / load.answers);
+}
+
+/** A queue does not shrink once the service serves as many requests as arrive. */
+function isQueued({ responseSeconds = 0 }: Observed, usual: Capacity): boolean {
+  return responseSeconds > Math.max(QUEUED.seconds, QUEUED.factor * (usual.responseSeconds ?? 0));
+}
+
 function leavesUnserved({ arrivals, answers }: Figures, episode: Episode | undefined): boolean {
   const share = episode === undefined ? UNSERVED.raise : UNSERVED.keep;
   return arrivals - answers >= Math.max(share * arrivals, UNSERVED.requests / RECENT_SECONDS);
 }
 
-/** Returns the requests per second that one replica is known, declared or assumed to serve. */
-function ratePerReplica(autoscaler: Observed["autoscaler"], capacity: Capacity): number {
-  const { replicas, requestSeconds = 0, served } = capacity;
-  // By Little's law, a limit of open requests also limits their rate.
-  const possible = (declaredConcurrencyOf(autoscaler) ?? Infinity) / requestSeconds;
-  return Math.max(served / replicas, declaredRateOf(autoscaler) ?? Math.min(ASSUMED_RATE, possible));
+/**
+ * Returns the requests per second that one replica serves: at least as many as it has served before. `answers` is the
+ * rate of the service while it is full, if it has one. That replaces the declared or assumed rate, which may be far off.
+ */
+function ratePerReplica({ autoscaler, service }: Observed, capacity: Capacity, answers = 0): number {
+  const { replicas, requestSeconds = 0, responseSeconds = 0, served } = capacity;
+  const concurrency = declaredConcurrencyOf(autoscaler);
+  // By Little's law, a limit of open requests also limits their rate. A program may work on only one at a time.
+  const possible = concurrency === undefined ? 1 / responseSeconds : concurrency / requestSeconds;
+  const expected = declaredRateOf(autoscaler) ?? Math.min(ASSUMED_RATE, possible);
+  return Math.max(served / replicas, Math.round(answers) > 0 ? answers / Math.max(1, service.ready) : expected);
 }
 
-function isRush(arrivals: number, autoscaler: Observed["autoscaler"], capacity: Capacity): boolean {
-  const rate = ratePerReplica(autoscaler, capacity) * capacity.replicas;
+function isRush(arrivals: number, observed: Observed, capacity: Capacity): boolean {
+  const rate = ratePerReplica(observed, capacity) * capacity.replicas;
   return arrivals > RUSH.factor * rate + RUSH.deviations * Math.sqrt(rate / RECENT_SECONDS);
 }
 
@@ -161,17 +185,19 @@ function advance(context: Context, observed: Observed, capacity: Capacity, isRep
   if (episode !== undefined || leavesUnserved(load, episode) || service.ready === 0) return { ...capacity, episode };
   const kept = Math.exp(-context.elapsedMs / USUAL_MS) * Math.min(1, service.ready / capacity.replicas);
   const requestSeconds = load.answers > 0 ? load.open / load.answers : capacity.requestSeconds;
-  return { served: Math.max(load.steadyAnswers, kept * capacity.served), replicas: service.ready, requestSeconds };
+  const responseSeconds = observed.responseSeconds ?? capacity.responseSeconds;
+  const served = Math.max(load.steadyAnswers, kept * capacity.served);
+  return { served, replicas: service.ready, requestSeconds, responseSeconds };
 }
 
 function nextEpisode(context: Context, observed: Observed, capacity: Capacity, isReported: boolean) {
   const { now, timers } = context;
-  const { autoscaler, load } = observed;
+  const { load } = observed;
   const { episode } = capacity;
-  const fails = leavesUnserved(load, episode);
-  const latest = { arrivals: load.arrivals, answers: load.answers, at: now };
   const isOpen = episode !== undefined && !isOver(context, episode);
-  const rushes = fails && isRush(load.arrivals, autoscaler, capacity);
+  const fails = leavesUnserved(load, episode) || (isOpen && isQueued(observed, capacity));
+  const latest = { arrivals: load.arrivals, answers: load.answers, at: now };
+  const rushes = fails && isRush(load.arrivals, observed, capacity);
   if (isOpen && (fails || isSiteDown(context))) {
     const { since, shown } = episode;
     const rushAt = rushes ? now : episode.rushAt;
@@ -219,11 +245,9 @@ function withoutCallers({ routes }: Context, services: readonly Service[], overl
 function findingOf(context: Context, services: readonly Service[], tracked: Tracked): Finding {
   const { autoscaler, capacity, service } = tracked;
   const { shown, since } = capacity.episode!;
-  // A full service shows its real rate, which may be far below the declared or assumed one.
-  const measured = Math.max(capacity.served / capacity.replicas, shown.answers / Math.max(1, service.ready));
-  const rate = Math.round(shown.answers) > 0 ? measured : ratePerReplica(autoscaler, capacity);
-  const needed = Math.ceil((RUSH.factor * shown.arrivals) / rate);
-  const limit = isRush(shown.arrivals, autoscaler, capacity)
+  const wait = leavesUnserved(shown, capacity.episode) ? "" : " after a long wait";
+  const needed = Math.ceil((RUSH.factor * shown.arrivals) / ratePerReplica(tracked, capacity, shown.answers));
+  const limit = isRush(shown.arrivals, tracked, capacity)
     ? limitOf(context, services, { service, autoscaler, since, needed })
     : DRAINING;
   return {
@@ -231,7 +255,7 @@ function findingOf(context: Context, services: readonly Service[], tracked: Trac
     type: "Overloaded",
     severity: "Warning",
     summary: `${service.name} is overloaded`,
-    reason: `${describeFigures(shown)}; ${limit.clause}`,
+    reason: `${describeFigures(shown)}${wait}; ${limit.clause}`,
     fix: limit.fix,
     since: formatTime(since),
     delayMs: limit.isTransient ? ALERT_DELAY_MS.transient : ALERT_DELAY_MS.limited,
