@@ -21,6 +21,11 @@ const DB = pod("db", "node1");
 const LOST = new Map([node("node1", "Unknown"), node("node2")]);
 const traffic = (requests: number, errors: number, latencyMs = 10) => ({ requests, errors, latencyMs });
 
+/** A site that passes its check. The counts are those of 6 s. */
+function visited(requests: number, errors: number) {
+  return { ...route([200], traffic(5 * requests, 5 * errors)), recent: { requests, errors, failingPaths: [] } };
+}
+
 describe("pods", () => {
   it("a site whose node has died is down, until its replacement serves", () => {
     const world = new World().run(0).run(15, { nodes: LOST, clusterAlerts: [{ id: "node/node1" } as Alert] });
@@ -99,6 +104,19 @@ describe("pods", () => {
     expect([world.state, world.begun]).toEqual([state, []]);
   });
 
+  it("a service whose kind changes in a release is healthy while one of its two workloads serves", () => {
+    const old = { ...deployment("web"), kind: "StatefulSet" };
+    const ownerReferences = [{ kind: "StatefulSet", name: "web", controller: true }];
+    const oldPod = { ...WEB, metadata: { ...WEB.metadata, name: "web-0", ownerReferences } } as Pod;
+    const starting = pod("web", "node1", CREATING, 0);
+    const facts = { project: project("Verifying"), workloads: [old, deployment("web")] };
+    const world = new World().run(40, { ...facts, pods: [oldPod, starting] });
+    expect(world.state).toBe("Healthy");
+    expect(world.run(5, { pods: [starting] }).state).toBe("Starting");
+    const deleted = { ...old, metadata: { ...old.metadata, deletionTimestamp: at(45) } };
+    expect(world.run(5, { workloads: [deleted, deployment("web")], pods: [WEB] }).state).toBe("Healthy");
+  });
+
   it("after a power cut, a site is not healthy until its nodes show that they run pods", () => {
     const booted = { isSilent: false, offsetMs: 0, brokenPaths: [], arePodsReachable: false };
     const running = { ...booted, arePodsReachable: true };
@@ -139,6 +157,19 @@ describe("responses", () => {
     expect(world.run(10, { routes: [route([200], traffic(100, 90))] }).report.alerts).toEqual([]);
   });
 
+  it("a site that fails all visitors is down although it passes its check, until one of them is served", () => {
+    const failing = visited(6, 6);
+    const latest = (requests: number) => [{ ...failing, recent: { requests, errors: 0, failingPaths: [] } }];
+    const world = new World().run(0).run(9, { routes: [failing] });
+    expect([world.state, world.run(1).state]).toEqual([
+      "Healthy",
+      "Down: web responds to all visitors with server errors",
+    ]);
+    expect(world.changeLeader().run(6, { routes: latest(0) }).state).toMatch(/^Down/);
+    expect(world.run(6, { routes: latest(1) }).state).toMatch(/^Degraded/);
+    expect([world.run(6, { routes: [visited(6, 0)] }).state, world.begun]).toEqual(["Healthy", ["application/blog"]]);
+  });
+
   it("a port with another protocol does not prolong an outage of the pods", () => {
     const routes = [route([0], undefined, { required: GRADE.silent })];
     const world = new World().run(30, { routes, pods: [pod("web", "node2", BACKING_OFF), pod("db", "node1")] });
@@ -154,8 +185,8 @@ describe("responses", () => {
     ["it has always responded with 404", route([404], undefined, { required: GRADE.refusal }), "Healthy"],
     ["its Service has no endpoints", { ...route([]), selector: { app: "typo" }, emptyIn: "blog" }, "Down"],
     ["visitors are served", route([500], traffic(100, 1)), "Healthy"],
-    ["only visitors or a node report errors", route([200], traffic(1e6, 1e6)), "Degraded"],
-    ["few requests fail", route([200], traffic(9, 9)), "Healthy"],
+    ["a flood of errors hides that one visitor is served", visited(1e6, 1e6 - 1), "Degraded"],
+    ["few requests fail", { ...visited(2, 2), traffic: traffic(9, 9) }, "Healthy"],
     ["it is always slow", route([200], traffic(50, 0, 30_000)), "Healthy"],
   ])("if %s", (_, one, state) => {
     expect(new World().run(90, { routes: [one] }).state.split(":")[0]).toBe(state);

@@ -16,7 +16,7 @@ import type { Overload } from "./overload/assess.ts";
 import { autoscalerFindings } from "./overload/autoscaler.ts";
 import { MAINTENANCE_MS } from "./pod.ts";
 import { explain, explainByMachine, subjectOf } from "./reason.ts";
-import { isReleasing, releaseCause, suspectRelease } from "./release.ts";
+import { isReleasing, releaseCause, suspectOf } from "./release.ts";
 import { symptomOf } from "./routes.ts";
 import { type Service, dependenciesOf, indexed, isDatabase, serves } from "./service.ts";
 import { quoted } from "./text.ts";
@@ -115,14 +115,15 @@ function withOverload({ overloads: [first] }: ApplicationContext, assessed: Asse
   };
 }
 
-/** Names a recent release, if the site has broken or one of its new pods has taken the application down. */
-function withSuspect(context: Context, name: string, assessed: Assessment, since: string): Explanation {
+/** Names a recent change, if the site has broken or one of its new pods has taken the application down. */
+function withSuspect(context: ApplicationContext, name: string, assessed: Assessment, since: string): Explanation {
   const { cause, isKept, reason, service, state, symptom } = assessed;
-  const suspect = isKept || cause || !reason ? undefined : suspectRelease(context, name, since);
+  const advised = context.previous?.since === since ? context.previous.fix : undefined;
+  const suspect = isKept || cause || !reason ? undefined : suspectOf(context, name, since, advised);
   if (suspect === undefined) return assessed;
   const isNew = (service?.culprit?.metadata.creationTimestamp ?? "") >= suspect.time;
   if (symptom === undefined && !(state === "Down" && isNew)) return assessed;
-  return { reason: `${reason}, soon after the release of revision ${suspect.revision}`, fix: suspect.fix };
+  return { reason: `${reason}, soon after ${suspect.text}`, fix: suspect.fix ?? assessed.fix };
 }
 
 function alertDelayMs(cause: Service | undefined, services: readonly Service[]): number {
@@ -215,9 +216,15 @@ function kept({ previous, raised }: ApplicationContext, name: string): Assessmen
   return { state, reason, fix, symptom, cause: alert?.cause, isQuiet, isKept: true };
 }
 
+/** While a release changes the kind of a service, that service has two workloads, and only one of them has to serve. */
+function activeOf(context: Context, name: string, services: readonly Service[]): Service[] {
+  const serving = new Set(isReleasing(context, name) ? services.flatMap((one) => (one.ready > 0 ? one.name : [])) : []);
+  return services.filter((one) => one.state !== "Stopped" && (one.ready > 0 || !serving.has(one.name)));
+}
+
 function assess(context: ApplicationContext, name: string, services: readonly Service[]): Assessment {
   const { previous, timers } = context;
-  const active = services.filter(({ state }) => state !== "Stopped");
+  const active = activeOf(context, name, services);
   if (active.length === 0) return { state: "Stopped" };
   const fronts = context.routes.flatMap((route) => {
     const service = active.find((one) => serves(one, route));

@@ -15,6 +15,7 @@ import type {
   ReplicaSet,
 } from "@trireme/api";
 import type { ClusterStatus } from "@trireme/contracts";
+import type { LaterChange } from "./changes/later-changes.ts";
 import type { MachineStatus } from "./monitor-protocol.ts";
 import type { Grade, Visit } from "./site.ts";
 import type { Timers } from "./timers.ts";
@@ -179,6 +180,8 @@ export interface Context extends HealthFacts {
   readonly isDraining: boolean;
   /** The alerts of the previous report, by id. */
   readonly raised: ReadonlyMap<string, Alert>;
+  /** The last change of the project, unless that is its latest release. */
+  readonly change?: LaterChange | undefined;
 }
 
 export interface Explanation {

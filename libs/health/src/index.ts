@@ -1,4 +1,5 @@
 /** The verdict on health: how the controller decides it, and how clients show it. */
+export { laterChange, pastRestarts } from "./changes/later-changes.ts";
 export { EVIDENCE_TYPES, starvedCpu, statusFindings } from "./evidence.ts";
 export {
   type Certificate,

@@ -116,8 +116,14 @@ it("raises one alert with the release, the paths and the rollback, until request
   ]);
   const { report } = world;
   expect(world.changeLeader().run(3600).report).toEqual(report);
-  expect(world.run(30, WORKING).state).toMatch(/^Degraded: after the release/);
+  expect(world.run(12, WORKING).state).toMatch(/^Degraded: after the release/);
   expect([world.run(90).state, world.report.alerts, world.begun]).toEqual(["Healthy", [], ["release/blog/2/2"]]);
+});
+
+it("ends a total failure within half a minute after its repair, also with one request a second", () => {
+  const world = afterRelease().run(300, { routes: routesWith({ requests: 6, errors: 6 }) });
+  expect(world.run(12, { routes: routesWith({ requests: 6, errors: 0 }) }).state).toMatch(/^Degraded/);
+  expect([world.run(12).state, world.run(300).begun]).toEqual(["Healthy", ["release/blog/2/2"]]);
 });
 
 it("blames a release neither after 15 minutes, nor while a pod is missing", () => {

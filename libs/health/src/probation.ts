@@ -1,13 +1,15 @@
 /**
- * Compares the share of failed requests after a release with that before it, for each Service. The test is a cumulative
- * sum of log-likelihood ratios (CUSUM; Page, 1954). Each reading adds a limited amount, so one burst never suffices.
+ * Compares the share of failed requests after a release or a restart with that before it, for each Service. The test is
+ * a cumulative sum of log-likelihood ratios (CUSUM; Page, 1954). Each reading adds a limited amount, so one burst never
+ * suffices.
  */
 import { type Alert, type ApplicationHealth, type Probation, type Project, formatTime } from "@trireme/api";
 import { isStopped } from "@trireme/contracts";
-import { dataRollbackCommand, describeCommit, previousRevision } from "@trireme/release";
+import { dataRollbackCommand, previousRevision } from "@trireme/release";
+import type { LaterChange } from "./changes/later-changes.ts";
 import type { Context, Counts, Route } from "./facts.ts";
-import { PROBATION_MS, isReleasing, suspectRelease } from "./release.ts";
-import { listed, quoted } from "./text.ts";
+import { PROBATION_MS, commitClause, describeChange, isReleasing, suspectRelease } from "./release.ts";
+import { listed } from "./text.ts";
 
 /** The period that `Route.recent` covers. */
 const READING_MS = 6000;
@@ -21,11 +23,15 @@ const FAILURE_MS = 86_400_000;
 const WORSE = { factor: 2, margin: 0.05 };
 /** A failure needs five readings. The score then starts at `max`, and needs ten readings to return to 0. */
 const SCORE = { perReading: 2, failure: 8.5, max: 20 };
+/** A failure also ends after this many readings without an error, in which its share would have had this many. */
+const RECOVERY = { readings: 3, errors: 10 };
 
 /** The evidence against a Service, and its requests since the score was last 0. */
 interface Suspicion extends Counts {
   readonly score: number;
   readonly paths: readonly string[];
+  /** The readings and their requests since the last error. */
+  readonly streak: { readonly readings: number; readonly requests: number };
 }
 
 /** By Service. A new leader starts with the baselines of the report, and without suspicions. */
@@ -37,7 +43,7 @@ export interface TrafficMemory {
 
 export type ProbationContext = Pick<
   Context,
-  "namespace" | "now" | "project" | "raised" | "routes" | "timers" | "workloads"
+  "change" | "namespace" | "now" | "project" | "raised" | "routes" | "timers" | "workloads"
 >;
 
 interface Previous {
@@ -46,7 +52,7 @@ interface Previous {
 }
 
 const NONE: Counts = { requests: 0, errors: 0 };
-const UNSUSPECTED: Suspicion = { ...NONE, score: 0, paths: [] };
+const UNSUSPECTED: Suspicion = { ...NONE, score: 0, paths: [], streak: { readings: 0, requests: 0 } };
 
 /** Identifies the latest release of a project. */
 export function releaseKeyOf({ status }: Project): string | undefined {
@@ -54,7 +60,16 @@ export function releaseKeyOf({ status }: Project): string | undefined {
   return latest && `${latest.generation ?? 0}/${latest.revision}`;
 }
 
-/** Returns the probation of the latest release for the next report. It changes only with a release or a verdict. */
+/** The key of a later change equals that of no release, so its failure neither marks a revision nor rolls one back. */
+const changeKeyOf = ({ time }: LaterChange): string => `change/${time}`;
+
+/** Returns the key of the probation that applies now. A failure keeps its key, until a release replaces the failed one. */
+function currentKey({ change }: ProbationContext, release: string, stored: Probation | undefined): string {
+  if (stored?.alert && (stored.release === release || stored.release?.startsWith("change/"))) return stored.release;
+  return change?.type === "restart" ? changeKeyOf(change) : release;
+}
+
+/** Returns the probation for the next report. It changes only with a release, a restart or a verdict. */
 export function decideProbation(
   context: ProbationContext,
   previous: Previous | undefined,
@@ -66,8 +81,9 @@ export function decideProbation(
   const stored = previous?.probation;
   // A release may interrupt a service on purpose, so its requests count neither before nor after it.
   if (isReleasing(context, namespace)) return { probation: { ...stored, ...baselinesOf(memory) }, memory };
-  if (stored?.release !== release) {
-    const probation = { release, ...baselinesOf(memory) };
+  const key = currentKey(context, release, stored);
+  if (stored?.release !== key) {
+    const probation = { release: key, ...baselinesOf(memory) };
     return decideProbation(context, { ...previous, probation }, { ...memory, suspicions: new Map() });
   }
   const isDue = now >= memory.readAt + READING_MS || now < memory.readAt;
@@ -80,6 +96,7 @@ export function decideProbation(
   const probation = withVerdict(context, stored, suspicions);
   // The errors of a failed release must not become the baseline of the next one.
   if (probation.alert && !stored.alert) return { probation, memory: { ...initialMemory(probation), readAt: now } };
+  if (stored.alert && !probation.alert) suspicions.clear();
   const usual = probation.alert ? memory.usual : usualCounts(routes, memory);
   return { probation, memory: { readAt: now, usual, suspicions } };
 }
@@ -135,7 +152,15 @@ function suspicionOf({ service, recent }: Route, probation: Probation, before = 
   const score = Math.min(SCORE.max, before.score + step);
   if (score <= 0) return UNSUSPECTED;
   const paths = recent.failingPaths.length > 0 ? recent.failingPaths : before.paths;
-  return { score, paths, requests: before.requests + recent.requests, errors: before.errors + recent.errors };
+  const longer = { readings: before.streak.readings + 1, requests: before.streak.requests + recent.requests };
+  const streak = recent.errors > 0 ? UNSUSPECTED.streak : longer;
+  return { score, paths, streak, requests: before.requests + recent.requests, errors: before.errors + recent.errors };
+}
+
+/** The score falls as slowly after a total failure as after a slight one, which takes minutes with few visitors. */
+function hasRecovered({ errors, requests, score, streak }: Suspicion = UNSUSPECTED): boolean {
+  const expectedErrors = (streak.requests * errors) / Math.max(1, requests - streak.requests);
+  return score === 0 || (streak.readings >= RECOVERY.readings && expectedErrors >= RECOVERY.errors);
 }
 
 /** Positive if a clearly worse share explains the counts better than the share of the baseline does. */
@@ -151,36 +176,37 @@ function withVerdict(
   stored: Probation,
   suspicions: ReadonlyMap<string, Suspicion>,
 ): Probation {
-  const { now, project } = context;
+  const { change, now, project } = context;
   const { alert, failedService = "", ...passed } = stored;
   if (alert !== undefined) {
-    const isOver = !suspicions.get(failedService)?.score || now > Date.parse(alert.since) + FAILURE_MS;
+    const isOver = hasRecovered(suspicions.get(failedService)) || now > Date.parse(alert.since) + FAILURE_MS;
     return isOver ? passed : stored;
   }
   const { durationSeconds = 0, outcome, time } = project!.status!.revisions!.at(-1)!;
   const failed = [...suspicions].find(([, { score }]) => score >= SCORE.failure);
-  if (!failed || outcome !== "good" || now > Date.parse(time) + 1000 * durationSeconds + PROBATION_MS) return stored;
+  const start = change?.type === "restart" ? Date.parse(change.time) : Date.parse(time) + 1000 * durationSeconds;
+  if (!failed || outcome !== "good" || now > start + PROBATION_MS) return stored;
   const [service, suspicion] = failed;
-  return { ...stored, failedService: service, alert: alertOf(context, stored, service, suspicion) };
+  const blamed = change ? { ...stored, release: changeKeyOf(change) } : stored;
+  return { ...blamed, failedService: service, alert: alertOf(context, blamed, service, suspicion) };
 }
 
 function alertOf(context: ProbationContext, probation: Probation, service: string, suspicion: Suspicion): Alert {
-  const { namespace, now, project } = context;
+  const { change, namespace, now, project } = context;
   const latest = project!.status!.revisions!.at(-1)!;
   const { revision, rollback } = latest;
-  const commit = latest.commit ? `; its commit is ${quoted(describeCommit(latest))}` : "";
   const share = ({ requests, errors }: Counts): string => `${Math.round((100 * errors) / requests)} %`;
-  const event = `the ${rollback ? "rollback to" : "release of"} revision ${revision}`;
-  const change = `from ${share(baselineOf(probation, service)!)} to ${share(suspicion)}`;
+  const event = change ? describeChange(change) : `the ${rollback ? "rollback to" : "release of"} revision ${revision}`;
+  const rise = `from ${share(baselineOf(probation, service)!)} to ${share(suspicion)}`;
   const paths = suspicion.paths.length > 0 ? `, mostly at ${listed(suspicion.paths)}` : "";
   return {
     id: `release/${namespace}/${probation.release}`,
     type: "ReleaseFailed",
     severity: "Warning",
     since: formatTime(now),
-    summary: `revision ${revision} of ${namespace} began to fail requests`,
-    reason: `after ${event}, the failed requests of ${service} rose ${change}${paths}${commit}`,
-    fix: fixOf(context),
+    summary: `${change ? "" : `revision ${revision} of `}${namespace} began to fail requests`,
+    reason: `after ${event}, the failed requests of ${service} rose ${rise}${paths}${commitClause(change ?? latest)}`,
+    fix: change ? `tri logs --since ${change.time} -n ${namespace}` : fixOf(context),
   };
 }
 

@@ -1,13 +1,14 @@
 import { type Project, findCondition } from "@trireme/api";
 import { projectUser } from "@trireme/contracts";
 import { sh } from "@trireme/diagnosis";
-import { previousRevision } from "@trireme/release";
+import { type Commit, describeCommit, previousRevision } from "@trireme/release";
+import type { LaterChange } from "./changes/later-changes.ts";
 import type { Context, Finding } from "./facts.ts";
-import { quoted } from "./text.ts";
+import { listed, quoted } from "./text.ts";
 
 /** An outage that begins this soon after a failed release is its result. */
 const AFTERMATH_MS = 60_000;
-/** A problem that begins this soon after the start of a good release may be its result. */
+/** A problem that begins this soon after the start of a good release, or after another change, may be its result. */
 export const PROBATION_MS = 900_000;
 
 /** Each request has its own alert, so that each failure sends a message. */
@@ -34,14 +35,44 @@ export function releaseCause({ project, raised }: Context, application: string, 
 
 /** Returns the good release that a problem has followed, the revision `before` it, and the command that undoes it. */
 export function suspectRelease({ project }: Pick<Context, "project">, application: string, since: string) {
-  const { phase, revisions = [] } = project?.status ?? {};
-  if (project?.metadata.name !== application || (phase !== "Succeeded" && phase !== "Recovered")) return undefined;
+  const { revisions = [] } = project?.status ?? {};
   const latest = revisions.at(-1);
-  const before = latest?.rollback ? undefined : previousRevision(revisions, { skipsFailing: true });
-  const afterMs = Date.parse(since) - Date.parse(latest?.time ?? "");
-  if (before === undefined || !(afterMs >= 0 && afterMs <= PROBATION_MS)) return undefined;
-  return { ...latest!, before: before.revision, fix: sh`tri rollback ${application} --to-revision ${before.revision}` };
+  if (project?.metadata.name !== application || latest?.outcome !== "good") return undefined;
+  const before = latest.rollback ? undefined : previousRevision(revisions, { skipsFailing: true });
+  if (before === undefined || !isSoonAfter(latest, since)) return undefined;
+  return { ...latest, before: before.revision, fix: sh`tri rollback ${application} --to-revision ${before.revision}` };
 }
+
+function isSoonAfter({ time }: { readonly time: string }, since: string): boolean {
+  const afterMs = Date.parse(since) - Date.parse(time);
+  return afterMs >= 0 && afterMs <= PROBATION_MS;
+}
+
+/**
+ * Returns the last change, if a problem has begun soon after it. Only a release has a fix. That fix stays if it was
+ * `advised` for the same problem, since a user may try a restart first.
+ */
+export function suspectOf(
+  context: Context,
+  application: string,
+  since: string,
+  advised: string | undefined,
+): { readonly time: string; readonly text: string; readonly fix?: string } | undefined {
+  const { change, namespace } = context;
+  const release = suspectRelease(context, application, since);
+  if (release && (change === undefined || release.fix === advised)) {
+    const { fix, revision, time } = release;
+    return { time, fix, text: `the release of revision ${revision}${commitClause(release)}` };
+  }
+  if (change === undefined || application !== namespace || !isSoonAfter(change, since)) return undefined;
+  return { time: change.time, text: describeChange(change) + commitClause(change) };
+}
+
+const CHANGE_WORDS = { restart: "the restart", restore: "the restore", newPods: "the start of new pods" };
+
+export const describeChange = ({ names, type }: LaterChange): string => `${CHANGE_WORDS[type]} of ${listed(names)}`;
+
+export const commitClause = (of: Commit): string => (of.commit ? `; its commit is ${quoted(describeCommit(of))}` : "");
 
 /** A failed release is a problem until a release succeeds, or the project is removed. */
 export function releaseFindings({ project, raised }: Context): Finding[] {

@@ -11,6 +11,7 @@ import { assessApplication, urgencyOf } from "./application.ts";
 import { backupFindings, repositoryFindings, verificationFindings } from "./backups.ts";
 import { budgetFindings } from "./budget.ts";
 import { certificateFindings, hostCertificates } from "./certificates.ts";
+import { laterChange } from "./changes/later-changes.ts";
 import { withoutHarmlessLoad } from "./evidence.ts";
 import type { Context, Finding, HealthFacts } from "./facts.ts";
 import { applicationsOf } from "./grouping.ts";
@@ -66,24 +67,26 @@ export function decideReport(facts: HealthFacts, previous: HealthReport | undefi
   const { cluster, now } = facts;
   const timers = new Timers(memory?.timers ?? new Map(), now);
   const isDraining = [...facts.nodes.values()].some(({ spec }) => spec?.unschedulable);
+  const pods = facts.pods.filter(({ metadata: { labels = {} } }) => !(ONE_OFF in labels || COPY_LABEL in labels));
+  const applications = applicationsOf([...facts.workloads, ...pods]);
+  // A project has the name of its namespace.
+  const members = applications.find(({ name }) => name === facts.namespace)?.workloads ?? [];
   const context: Context = {
     ...facts,
     timers,
     elapsedMs: Math.max(0, now - (memory?.at ?? now)),
     isDraining,
     raised: new Map(previous?.alerts?.map((one) => [one.id, one])),
+    change: facts.project && laterChange(facts.project, members, facts.volumes, now),
   };
   const before = new Map(previous?.applications?.map((one) => [one.name, one]));
   let diagnoses = 0;
   const mayDiagnose = (): boolean => diagnoses++ < MAX.diagnoses;
-  const pods = facts.pods.filter(({ metadata: { labels = {} } }) => !(ONE_OFF in labels || COPY_LABEL in labels));
-  const applications = applicationsOf([...facts.workloads, ...pods]);
   const loaded = applications.map(({ name, workloads }) => {
     const services = workloads.map((workload) => assessService(context, workload));
     const load = assessLoad(context, services, memory?.capacities, before.get(name)?.symptom);
     return { name, services, ...load, routes: withoutRushErrors(facts.routes, load) };
   });
-  // A project has the name of its namespace.
   const ofProject = { ...context, routes: loaded.find(({ name }) => name === facts.namespace)?.routes ?? facts.routes };
   const usualMs = usualLatencies(ofProject, memory);
   const { probation, memory: traffic } = decideProbation(ofProject, previous, memory?.traffic);

@@ -25,7 +25,7 @@ export interface RouteContext extends Context {
 export const MIN_REQUESTS = 10;
 const ERROR_SHARE = { raise: 0.25, keep: 0.1 };
 /** How long a symptom must last. One burst of errors stays in the figures for 30 s. */
-const CONFIRM_MS = { status: 8_000, refusal: 8_000, silence: 15_000, errors: 35_000, slow: 60_000 };
+const CONFIRM_MS = { status: 8_000, refusal: 8_000, silence: 15_000, outage: 10_000, errors: 35_000, slow: 60_000 };
 /** A route is slow above both this latency and this multiple of its usual one. */
 const SLOW = { ms: 2_000, factor: 5 };
 
@@ -54,18 +54,30 @@ export function symptomOf(context: RouteContext, route: Route): Symptom | undefi
     if (symptom !== undefined) return symptom;
   }
   if (!isBusy) return undefined;
-  // One visitor or one node can produce these figures, so they never make an application down.
   const failing = symptomId("errors", route);
+  const outage = symptomId("outage", route);
   const slow = symptomId("slow", route);
-  if (errors / requests >= ERROR_SHARE[isKnown(failing) ? "keep" : "raise"])
-    return confirmed("errors", {
-      id: failing,
-      state: "Degraded",
-      message: "responds to many requests with server errors, or not in time",
-    });
+  const wasDown = isKnown(outage);
+  const down = failsAll(route, wasDown)
+    ? confirmed("outage", { id: outage, state: "Down", message: "responds to all visitors with server errors" })
+    : undefined;
+  if (down || errors / requests >= ERROR_SHARE[wasDown || isKnown(failing) ? "keep" : "raise"]) {
+    const message = "responds to many requests with server errors, or not in time";
+    const degraded = { id: failing, state: "Degraded", message } as const;
+    return down ?? (wasDown ? degraded : confirmed("errors", degraded));
+  }
   const limitMs = Math.max(SLOW.ms, SLOW.factor * (usualMs ?? Infinity)) / (isKnown(slow) ? 2 : 1);
   if (latencyMs <= limitMs) return undefined;
   return confirmed("slow", { id: slow, state: "Slow", message: "responds much later than usual" });
+}
+
+/**
+ * Whether the latest responses to visitors are all errors. One visitor or one node can add any number of errors, but
+ * cannot remove the success of another. A pause of the visitors does not end an outage.
+ */
+function failsAll({ recent, traffic }: Route, wasDown: boolean): boolean {
+  if (recent === undefined || recent.errors < recent.requests) return false;
+  return (traffic?.errors ?? 0) >= MIN_REQUESTS && (recent.requests > 0 || wasDown);
 }
 
 function probeSymptom({ isKnown }: RouteContext, route: Route, { path, required, visits }: Probed) {

@@ -200,7 +200,7 @@ describe.concurrent("faults of projects", LONG, () => {
     const visitors = openLoop(1, () => must("curl", ["-ks", "--resolve", `shop.example.com:443:${address}`, url]));
     finished(async () => void (await visitors.stop()));
     await shell("shop", "web", "rm /tmp/cart.html");
-    const incident = await reported("shop/application/shop", /shop is degraded since .* requests with server errors/);
+    const incident = await reported("shop/application/shop", /shop is down since .* all visitors with server errors/);
     expect(await type(incident.fix)).toContain("GET /cart");
     await shell("shop", "web", PUBLISH);
     await onCall.resolved(incident);
