@@ -2,7 +2,16 @@ import { useNavigate, useSearch } from "@tanstack/react-router";
 import type { ProjectRevision } from "@trireme/api";
 import { useId, useState } from "react";
 import { formatMoment, printable } from "../model/format.ts";
-import { PERIODS, type Period, type Range, boundsOf, parseRange, releasesIn, searchOf } from "../model/range.ts";
+import {
+  type Mark,
+  PERIODS,
+  type Period,
+  type Range,
+  boundsOf,
+  parseRange,
+  releasesIn,
+  searchOf,
+} from "../model/range.ts";
 import { Button, DialogButton, Modal } from "./action.tsx";
 
 /** Returns the range of time in the page's address. */
@@ -98,16 +107,17 @@ export function RangeReleases({ releases, range }: { releases: readonly ProjectR
   );
 }
 
-export function Release({ of }: { of: ProjectRevision }) {
-  const { commit, commitSubject = "", failedRequests, outcome, revision, rollback, time } = of;
+export function Release({ of }: { of: Mark }) {
+  const { commit, commitSubject = "", failedRequests, outcome, restarted, revision, rollback, time } = of;
+  const subject = restarted ? `Restart of ${restarted.join(", ")} in revision` : "Revision";
   return (
     <>
       <strong>
-        {rollback ? "Rollback to revision" : "Revision"} {revision}
+        {rollback ? "Rollback to revision" : subject} {revision}
       </strong>{" "}
       {commit && <code title={printable(commit)}>{printable(commit.slice(0, 7))}</code>} {printable(commitSubject)}{" "}
       <span className="muted">
-        released {formatMoment(Date.parse(time))}
+        {restarted ? "restarted" : "released"} {formatMoment(Date.parse(time))}
         {failedRequests && ", failed requests"}
         {outcome !== undefined && outcome !== "good" && `, ${outcome}`}
       </span>

@@ -92,6 +92,11 @@ describe("incidents", () => {
     expect(cards({ reports, records: released("2026-01-01T09:00:00Z") })).toEqual([
       ["application/shop", "Restart db…"],
     ]);
+    const operation = { phase: "Done", source: "snapshot", since: Date.parse("2026-01-01T11:59:30Z") };
+    const volumes = [{ metadata: {}, spec: { claimRef: { namespace: "shop" } }, status: { data: { operation } } }];
+    expect(cards({ reports, records: released("2026-01-01T11:59:00Z"), volumes })).toEqual([
+      ["application/shop", "Restart db…"],
+    ]);
     const overloaded = [report("shop", ["overload/db"], [{ ...DOWN, symptom: "overload/db" }])];
     expect(cards({ reports: overloaded, records: released("2026-01-01T11:59:00Z") })).toEqual([["application/shop"]]);
     const failed = [report("shop", ["release/shop", "application/shop<release/shop"], [DOWN])];

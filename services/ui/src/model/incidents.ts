@@ -9,7 +9,7 @@ import {
   isNodeReady,
 } from "@trireme/api";
 import { isOverloaded } from "@trireme/diagnosis";
-import { CLUSTER_NAMESPACE, type Problem, suspectRelease, verdictOf } from "@trireme/health";
+import { CLUSTER_NAMESPACE, type Problem, laterChange, suspectRelease, verdictOf } from "@trireme/health";
 import { CRONJOBS } from "./kinds.ts";
 import { type ProjectView, type Workload, hasRollouts } from "./projects.ts";
 import { isProblem, nodeStatus } from "./status.ts";
@@ -29,7 +29,7 @@ export interface Entry extends Problem {
   readonly workloads: readonly Workload[];
   /** The Project, if it is about a release. */
   readonly record: Project | undefined;
-  /** The release that it has followed, if nothing else explains it. */
+  /** The release that it has followed, if nothing else explains it and no other change came later. */
   readonly suspect: ReturnType<typeof suspectRelease>;
   /** Whether too many requests cause it. */
   readonly isOverload: boolean;
@@ -124,7 +124,8 @@ function nodeProblems(nodes: readonly Node[], losses: Losses): Problem[] {
   ];
 }
 
-function entryOf(problem: Problem, { projects, records, reports }: Facts, losses: Losses): Entry {
+function entryOf(problem: Problem, facts: Facts, losses: Losses): Entry {
+  const { projects, records, reports } = facts;
   const [type, name = ""] = problem.id.split("/");
   const isSubject = ({ kind, object }: Workload): boolean => kind === CRONJOBS && object.metadata.name === name;
   const project = projects.find(
@@ -155,9 +156,16 @@ function entryOf(problem: Problem, { projects, records, reports }: Facts, losses
     project,
     workloads: impaired.slice(0, MAX_WORKLOADS),
     record: isInStatus ? record : undefined,
-    suspect: project && !isExplained ? suspectRelease({ project: record }, project.name, problem.since) : undefined,
+    suspect: project && record && !isExplained ? suspectOf(problem, project, record, facts) : undefined,
     lost: volumes && { node: name, volumes },
   };
+}
+
+function suspectOf({ since }: Problem, project: ProjectView, record: Project, { volumes }: Facts): Entry["suspect"] {
+  const running = project.workloads.map(({ object, pods }) => ({ object, pods: pods.map(({ pod }) => pod) }));
+  // The clock of the browser may be behind.
+  if (laterChange(record, running, volumes, Infinity)) return undefined;
+  return suspectRelease({ project: record }, project.name, since);
 }
 
 /** Returns the lost node that has a pod of a workload, unless that pod is replaced. */

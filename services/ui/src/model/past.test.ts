@@ -1,10 +1,11 @@
-import type { ProjectRevision } from "@trireme/api";
+import { type Project, type ProjectRevision, RESTARTED_AT } from "@trireme/api";
 import type { EventEntry, LogLine } from "@trireme/history";
 import { expect, it } from "vitest";
 import { notableOf } from "./events.ts";
 import { readContext } from "./log-tail.ts";
 import { readable } from "./log-text.ts";
-import { PERIODS, flagsOf, parseRange, releasesIn, searchOf, spikeNear, ticksOf } from "./range.ts";
+import type { Workload } from "./projects.ts";
+import { PERIODS, flagsOf, marksOf, parseRange, releasesIn, searchOf, spikeNear, ticksOf } from "./range.ts";
 
 const NOW = Date.parse("2026-01-10T12:00:00Z");
 const HOUR = PERIODS["1h"];
@@ -58,6 +59,22 @@ it("shows scaling and failures on a timeline, but no probes of a container that 
     { ...event(1, "Unhealthy", "Readiness probe failed: refused"), object: { uid: "other" } },
   ];
   expect(notableOf([...routine, ...notable] as EventEntry[])).toEqual(notable);
+});
+
+it("marks the last restart of each service in the revision that ran then", () => {
+  const at = (hour: number): string => `2026-01-10T0${hour}:00:00Z`;
+  const workloads = Object.entries({ web: 2, worker: 2, db: 3, cache: 4 }).map(([name, hour]) => {
+    const template = { metadata: { annotations: { [RESTARTED_AT]: at(hour) } } };
+    return { object: { metadata: { name }, spec: { template } } } as unknown as Workload;
+  });
+  const revisions = [1, 3].map((hour, index) => ({ revision: index + 1, time: at(hour), commit: "a" }));
+  const marks = marksOf({ workloads }, { metadata: {}, spec: {}, status: { revisions } } as Project);
+  expect(marks.map(({ commit, restarted, revision, time }) => [time, revision, restarted ?? commit])).toEqual([
+    [at(1), 1, "a"],
+    [at(2), 1, ["web", "worker"]],
+    [at(3), 2, "a"],
+    [at(4), 2, ["cache"]],
+  ]);
 });
 
 it("lists the releases of a range, and the last release before it", () => {

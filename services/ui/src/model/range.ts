@@ -1,5 +1,7 @@
 /** The range of time that charts, logs and timelines share. Times are milliseconds since the epoch. */
-import type { ProjectRevision } from "@trireme/api";
+import type { Project, ProjectRevision } from "@trireme/api";
+import { pastRestarts } from "@trireme/health";
+import type { ProjectView } from "./projects.ts";
 
 /** Periods in the notation of `--since`, and their lengths in milliseconds. */
 export const PERIODS = { "15m": 900_000, "1h": 3_600_000, "6h": 21_600_000, "24h": 86_400_000, "7d": 604_800_000 };
@@ -58,6 +60,27 @@ export function spikeNear(
     .toSorted((a, b) => b.height - a.height || Math.abs(a.time - clicked) - Math.abs(b.time - clicked));
   const time = highest?.time ?? Math.round(clicked);
   return { since: time - SAMPLE_LAG_MS, until: time + stepMs };
+}
+
+/** A release, or a restart of some services of its revision. */
+export interface Mark extends ProjectRevision {
+  readonly restarted?: readonly string[];
+}
+
+/** Returns the releases of a project and the last restart of each service, oldest first. */
+export function marksOf({ workloads }: Pick<ProjectView, "workloads">, record: Project | undefined): Mark[] {
+  const revisions = record?.status?.revisions ?? [];
+  const objects = workloads.map(({ object }) => object);
+  const restarts = record ? pastRestarts(record, objects, Infinity) : [];
+  return revisions.flatMap((release, index) => {
+    const { cause, digest, revision, secretName } = release;
+    const next = revisions[index + 1];
+    const own = restarts.filter(({ time }) => time > release.time && (next === undefined || time < next.time));
+    const marks = own.map(({ names, ...restart }) => {
+      return { ...restart, cause, digest, revision, secretName, restarted: names };
+    });
+    return [release, ...marks];
+  });
 }
 
 /** Returns the releases whose pods ran in a range, oldest first. Old pods run until the next release has ended. */

@@ -11,7 +11,7 @@ import { AUTOSCALERS } from "../../model/kinds.ts";
 import { projectLink } from "../../model/links.ts";
 import { type LoadedWorkload, type RequestHistory, withLoad } from "../../model/load.ts";
 import { type ProjectView, podQueryOf } from "../../model/projects.ts";
-import { type Range, searchOf } from "../../model/range.ts";
+import { type Range, marksOf, searchOf } from "../../model/range.ts";
 import { replicasOf } from "../../model/series.ts";
 import { trafficTo } from "../../model/traffic.ts";
 
@@ -33,7 +33,7 @@ export function useAxis(project: ProjectView, record: Project | undefined, range
   const navigate = useNavigate();
   return {
     range,
-    releases: record?.status?.revisions ?? [],
+    releases: marksOf(project, record),
     onSelect(bounds, container) {
       void navigate({
         to: projectLink(project, "logs"),

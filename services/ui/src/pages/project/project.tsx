@@ -24,7 +24,7 @@ import {
 } from "../../model/projects.ts";
 import { projectLink, command, triCommand } from "../../model/links.ts";
 import { PROJECTS } from "../../model/kinds.ts";
-import { type Range, flagsOf } from "../../model/range.ts";
+import { type Range, flagsOf, marksOf } from "../../model/range.ts";
 import { Notifications } from "../notifications/channels.tsx";
 import { Incidents } from "../recovery/incidents.tsx";
 import { LatestRelease, Releases } from "./releases.tsx";
@@ -126,7 +126,7 @@ interface View {
 function viewOf(tab: string, view: View): { verb: readonly string[]; content: ReactNode } {
   const { project, record, workloads, selected, choice, pod, range } = view;
   const { namespace, name, source } = project;
-  const releases = record?.status?.revisions ?? [];
+  const releases = marksOf(project, record);
   const [first] = workloads;
   const targets = source === "compose" && !selected ? [name] : workloads.slice(0, MAX_WORKLOADS).map(referenceTo);
   switch (tab) {

@@ -1,9 +1,12 @@
 import { type Project, type ProjectRevision, humanDuration, isConditionTrue } from "@trireme/api";
+import { describeCommit } from "@trireme/release";
 import { DialogButton } from "../../components/action.tsx";
 import { Outcome } from "../../components/change.tsx";
 import { Age, Card, Empty, Facts, Notice } from "../../components/page.tsx";
 import { formatUser, printable } from "../../model/format.ts";
 import { PROJECTS } from "../../model/kinds.ts";
+import type { ProjectView } from "../../model/projects.ts";
+import { marksOf } from "../../model/range.ts";
 import type { Tone } from "../../model/status.ts";
 import { Rollback } from "../recovery/actions.tsx";
 
@@ -31,10 +34,25 @@ export function LatestRelease({ record: { metadata, status = {} } }: { record: P
 }
 
 /** Shows the commit that serves. During a release, and after one that has failed and stayed, pods may differ. */
-export function LiveCommit({ record: { spec, status } }: { record: Project }) {
+export function LiveCommit({ project, record }: { project: ProjectView; record: Project }) {
+  const { spec, status } = record;
   const latest = status?.revisions?.at(-1);
   if (spec.suspend || latest?.outcome !== "good" || !latest.commit) return null;
   const { branch, commit, commitSubject, revision } = latest;
+  const last = marksOf(project, record).at(-1)!;
+  if (last.restarted && status?.folders?.length) {
+    const files = printable(describeCommit(last)) || "Their files";
+    const folders = (
+      <>
+        {files}, as of the restart of {last.restarted.join(", ")} <Age of={last.time} ago />
+      </>
+    );
+    return (
+      <Card title={`Revision ${revision} is live`}>
+        <Facts facts={{ "Mounted folders": folders, "Images and variables": printable(describeCommit(latest)) }} />
+      </Card>
+    );
+  }
   return (
     <Card title={`Revision ${revision} is live`}>
       <Facts

@@ -163,7 +163,7 @@ export function Summary({ project, record }: { project: ProjectView; record: Pro
       {table(isCompose ? "Services" : "Workloads", [STATUS, ...figures, ACTIONS], services)}
       <Problems problems={problems} />
       {table("Schedules", SCHEDULE_COLUMNS, schedules)}
-      {record && <LiveCommit record={record} />}
+      {record && <LiveCommit project={project} record={record} />}
       {!isCompose && <RelatedObjects project={project} />}
       <Card title={`${noun}s`}>
         {pods.length === 0 ? <Empty title="Nothing is running." /> : <PodTable pods={pods} usage={usage} noun={noun} />}
