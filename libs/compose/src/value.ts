@@ -78,6 +78,12 @@ export class Value {
     return this.get(path)?.items ?? [];
   }
 
+  /** Like {@link list}, for a key that may also be a scalar. */
+  oneOrMore(path: string): readonly Value[] {
+    const found = this.get(path);
+    return found?.type === "scalar" ? [found] : (found?.items ?? []);
+  }
+
   entries(path: string): [string, Value][] {
     return [...(this.get(path)?.fields ?? [])];
   }

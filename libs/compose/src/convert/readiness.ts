@@ -64,7 +64,7 @@ export function convertSiteCheck({ note, pod, source }: Service, hasSite: boolea
 function inheritsHealthcheck(context: Context, service: Service): boolean {
   const { source } = service;
   if (source.get("command") === undefined && source.get("entrypoint") === undefined) return true;
-  const listens = ["ports", "expose", "x-trireme.host"].some((key) => source.list(key).length > 0);
+  const listens = ["ports", "expose", "x-trireme.host"].some((key) => source.oneOrMore(key).length > 0);
   return listens || awaitedConditions(context, service).has("healthy");
 }
 

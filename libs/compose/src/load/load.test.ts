@@ -100,6 +100,24 @@ it("merges files across syntaxes", () => {
   });
 });
 
+describe.each(["host", "redirect_from"])("x-trireme.%s", (key) => {
+  it.each([
+    ["a.test", "b.test", "b.test"],
+    ["a.test", "[b.test]", ["b.test"]],
+    ["[a.test, b.test]", "c.test", "c.test"],
+    ["[a.test, b.test]", "[b.test, c.test]", ["a.test", "b.test", "c.test"]],
+    ["[a.test]", "!override [b.test]", ["b.test"]],
+  ])("merges %s and %s in an override file and with extends", (first, second, merged) => {
+    const base = `x-trireme: {${key}: ${first}, port: 80, https: false}`;
+    const over = `x-trireme: {${key}: ${second}, port: 81}`;
+    const files = { more: `services: {web: {${over}}}` };
+    const overridden = projectOf(`services: {web: {${base}}}`, files, { paths: ["/shop/compose.yaml", "/shop/more"] });
+    const extended = projectOf(`services: {base: {${base}}, web: {extends: base, ${over}}}`);
+    for (const project of [overridden, extended])
+      expect(web(project, "x-trireme")).toEqual({ [key]: merged, port: "81", https: "false" });
+  });
+});
+
 it("resolves the paths of extended and included files in their folders", () => {
   const project = projectOf("include: [db/c.yaml]\nservices: {web: {extends: {file: base/c.yaml, service: b}}}", {
     "base/c.yaml": "services: {a: {build: app}, b: {extends: a}}",

@@ -36,7 +36,7 @@ export function waivedBy(source: Value): Restriction[] {
   return RESTRICTIONS.filter((key) => source.get(`x-trireme.${key}`)?.text === "none");
 }
 
-const hasHost = (source: Value): boolean => source.list("x-trireme.host").length > 0;
+export const hasHost = (source: Value): boolean => source.oneOrMore("x-trireme.host").length > 0;
 
 /** Whether the keys of `x-trireme` decide all about a service's routes, so that its settings for a proxy do not matter. */
 export const isUnread = (source: Value): boolean =>
@@ -65,7 +65,7 @@ export function withoutReplaced(routes: readonly Route[]): Route[] {
 export function ownRoutes(context: Context, service: Service): Route[] {
   const { note, source } = service;
   const isSticky = source.given("x-trireme.balancing")?.text === "sticky";
-  if (source.list("x-trireme.host").length === 0) {
+  if (!hasHost(source)) {
     if (!waivedBy(source).includes("password"))
       source.given("x-trireme.password")?.fail("a password protects only a host name", "add x-trireme.host");
     const port = needsHttpPort(service) ? [] : ["port"];
@@ -103,9 +103,9 @@ export function ownRoutes(context: Context, service: Service): Route[] {
       origin,
     };
   };
-  const routes = options.list("host").map((at) => routeOf("x-trireme.host", at));
+  const routes = options.oneOrMore("host").map((at) => routeOf("x-trireme.host", at));
   const redirects = options
-    .list("redirect_from")
+    .oneOrMore("redirect_from")
     .map((at) => redirected(routeOf("x-trireme.redirect_from", at), routes));
   const secret = storedSecret(context, service, "password");
   if (secret === undefined) return [...routes, ...redirects];

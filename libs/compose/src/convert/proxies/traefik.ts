@@ -4,7 +4,7 @@ import type { Context, Service } from "../context.ts";
 import type { Proxy } from "./detect.ts";
 import { TRAEFIK_LABELS, checkKnown } from "./known.ts";
 import { mountedFiles } from "./mounted-files.ts";
-import { isUnread } from "./own.ts";
+import { hasHost, isUnread } from "./own.ts";
 import { keyOf } from "./resolve.ts";
 import {
   type Match,
@@ -154,7 +154,6 @@ class Traefik {
     const { key, labels, source } = owner;
     const note = this.context.report.noteFor(`services.${key}`, source);
     const service = this.context.services.get(key);
-    const hasHost = source.list("x-trireme.host").length > 0;
     const originOf = (name: string, at = source): Origin => ({
       name,
       at,
@@ -174,7 +173,7 @@ class Traefik {
         originOf("Traefik's routers", first(all)).note("adapted", reason);
       return [];
     }
-    if (hasHost || labels.has("http")) {
+    if (hasHost(source) || labels.has("http")) {
       const constraints = this.provider("constraints")?.toLowerCase() ?? "";
       const others = [...labels.entries].filter(([name]) => !constraints.includes(`\`traefik.${name}\``));
       checkKnown(others, TRAEFIK_LABELS, (name) => `the label traefik.${name}`);
@@ -188,7 +187,7 @@ class Traefik {
       }
     }
     const [, legacy] = [...labels.entries].find(([name]) => name.endsWith("frontend.rule")) ?? [];
-    if (legacy !== undefined && all.names.length === 0 && !hasHost) {
+    if (legacy !== undefined && all.names.length === 0 && !hasHost(source)) {
       const fix = "use traefik.http.routers.NAME.rule";
       if (this.proxy) legacy.fail("the labels of Traefik 1 are not supported", fix);
       originOf("the labels of Traefik 1", legacy).note("ignored", fix);
