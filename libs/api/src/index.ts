@@ -135,6 +135,7 @@ export { ageCell, humanAge, humanDuration } from "./values/age.ts";
 export { fromBase64, toBase64 } from "./values/base64.ts";
 export * from "./values/cluster-ports.ts";
 export { type FieldError, Problems } from "./values/field-error.ts";
+export { canonicalHost } from "./values/host-name.ts";
 export { indexRanges } from "./values/index-ranges.ts";
 export { allAt, fieldsOfPath, firstAt, parseJsonPath, valueAt } from "./values/json-path.ts";
 export { type JsonObject, MAX_DEPTH, checkPatch, isObject, jsonEqual } from "./values/json.ts";

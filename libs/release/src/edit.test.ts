@@ -197,6 +197,12 @@ it("applies only the edited service and its dependencies, and requests only the 
   expect(editRequest(deployed("failed"), variable("A", "a"), []).spec.skipServices).toEqual([]);
 });
 
+it("adds a domain as a browser sends it", () => {
+  const { spec, version } = editRequest(deployed(), host("Bücher.test"), []);
+  expect(spec.hosts).toEqual(["xn--bcher-kva.test"]);
+  expect(settingsOf(version.objects).flatMap((one) => one.hosts)).toContain("xn--bcher-kva.test");
+});
+
 it("deletes the Ingress of the last host, and nothing else", () => {
   const request = editRequest(deployed(), { type: "host", host: "web.example.com" }, []);
   const dryRuns = selectedObjects(request.version.objects, ["other"]).map((object) => ({

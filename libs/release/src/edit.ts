@@ -1,5 +1,5 @@
 /** Releases of the latest version, for a client without the project's files: an edit of one setting, or a restart. */
-import { type Project, isConditionTrue, podSpecOf } from "@trireme/api";
+import { type Project, canonicalHost, isConditionTrue, podSpecOf } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
 import { type Edit, type StoredSecret, withEdit } from "@trireme/compose";
 import type { Deployed, ReleaseRequest } from "./plan.ts";
@@ -26,11 +26,12 @@ const isReleasing = ({ metadata, status }: Project): boolean =>
  * Returns the request for an edit. As in `tri up SERVICE`, it applies only the changed services and their dependencies,
  * so the others stay stopped or scaled. Throws Invalid, or Conflict during a release, which it would supersede.
  */
-export function editRequest(deployed: Deployed, edit: Edit, secrets: readonly StoredSecret[]): ReleaseRequest {
+export function editRequest(deployed: Deployed, given: Edit, secrets: readonly StoredSecret[]): ReleaseRequest {
   const base = editedRevision(deployed);
   if (typeof base === "string") throw new TriremeError("Invalid", base);
   if (isReleasing(deployed.project!))
     throw new TriremeError("Conflict", "A release is running. Try again once it has ended.");
+  const edit = given.type === "host" ? { ...given, host: canonicalHost(given.host) } : given;
   const version = { ...base.version, objects: withEdit(base.version, edit, secrets) };
   const workloads = version.objects.filter(podSpecOf).map((object) => ({ object }));
   const changed = changedNames(base.version, version);

@@ -1,5 +1,5 @@
 /** Readiness comes from the file's healthcheck, else from the image's, else from the ports that clients connect to. */
-import { HEALTH_PROBE, type Probe } from "@trireme/api";
+import { HEALTH_PROBE, type Probe, canonicalHost } from "@trireme/api";
 import { PROBE_PORTS, SERVE_UNREADY, START_SECONDS, parseSiteCheck } from "@trireme/contracts";
 import { MAX_PORTS } from "../load/short-syntax.ts";
 import { type Context, type Service, assign } from "./context.ts";
@@ -53,7 +53,7 @@ export function convertHealthcheck(context: Context, service: Service, isHealed:
 export function convertSiteCheck({ note, pod, source }: Service, hasSite: boolean): void {
   const given = source.given("x-trireme.site_check");
   if (given === undefined) return;
-  const text = given.text === "none" ? "false" : given.text;
+  const text = given.text === "none" ? "false" : given.text.replace(/^[^\s/]+/, canonicalHost);
   if (parseSiteCheck(text) === undefined)
     given.invalid('any of a host, a path and a status, such as "example.com/login 401", or none');
   if (hasSite) pod.annotations[HEALTH_PROBE] = text;

@@ -54,6 +54,7 @@ describe("readiness", () => {
   it("records the check of a site, and rejects a path that could leave it", () => {
     const check = (text: string) => web(`ports: [80], x-trireme: {site_check: ${text}}`).annotations[HEALTH_PROBE];
     expect(["/up", "404", "/login 401", "none"].map(check)).toEqual(["/up", "404", "/login 401", "false"]);
+    expect(check("Bücher.test/A 401")).toBe("xn--bcher-kva.test/A 401");
     expect(() => check("/../exec")).toThrow("invalid value");
   });
 

@@ -165,7 +165,7 @@ export const CLUSTER_SETTINGS = {
   ),
   "ingress.acme-dns-names": names(
     isSharedName,
-    'names such as "wiki.example.com" or "*.example.com"',
+    'names such as "wiki.example.com", "*.example.com" or, in Punycode, "xn--bcher-kva.example"',
     "Names whose certificates the cluster orders through the DNS hook. They serve the matching hosts of all projects.",
   ),
   "ingress.trusted-proxies": names(

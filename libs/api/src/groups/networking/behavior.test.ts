@@ -60,6 +60,11 @@ describe("an Ingress", () => {
       { rules: [{ host: "10.0.0.1" }, { host: "*.example.com" }] },
       ['spec.rules[0].host: Invalid value: "10.0.0.1": must be a DNS name, not an IP address'],
     ],
+    [
+      "has host names in ASCII",
+      { rules: [{ host: "bücher.test" }] },
+      ['spec.rules[0].host: Invalid value: "bücher.test": must be written in its ASCII form, "xn--bcher-kva.test"'],
+    ],
   ])("%s", (_, spec, expected) => {
     expect(problems(INGRESSES, spec)).toEqual(expected);
   });

@@ -1,6 +1,7 @@
 import { isIp } from "../../behavior/ip.ts";
 import { immutable } from "../../behavior/metadata.ts";
 import type { Problems } from "../../values/field-error.ts";
+import { canonicalHost } from "../../values/host-name.ts";
 import {
   dnsLabelProblems,
   dnsSubdomainProblems,
@@ -73,6 +74,8 @@ export function validateIngressCreate({ metadata, spec }: Ingress, problems: Pro
 }
 
 function hostProblems(host: string): string[] {
+  const ascii = /\P{ASCII}/u.test(host) ? canonicalHost(host) : host;
+  if (ascii !== host && /^[*a-z\d.-]+$/.test(ascii)) return [`must be written in its ASCII form, "${ascii}"`];
   return host.includes("*") ? wildcardSubdomainProblems(host) : dnsSubdomainProblems(host);
 }
 

@@ -1,4 +1,4 @@
-import { fromBase64 } from "@trireme/api";
+import { canonicalHost, fromBase64 } from "@trireme/api";
 import type { Value } from "../../value.ts";
 import type { Context, Service } from "../context.ts";
 import { variablesOf } from "../environment.ts";
@@ -67,7 +67,8 @@ export function caddyRoutes(context: Context, proxies: readonly Proxy[]): Route[
       .flatMap((word) => word.split(","))
       .filter((word) => /^[^(]/.test(word))
       .map((address) => {
-        const [, scheme, host = "-", port] = ADDRESS.exec(address.toLowerCase()) ?? [];
+        const [, scheme, written = "-", port] = ADDRESS.exec(address.toLowerCase()) ?? [];
+        const host = canonicalHost(written);
         if (host !== "" && !HOST.test(host))
           at.fail(`an Ingress cannot match the address "${address}"`, "use a host name, without a path and a port");
         const name = `site ${address}`;
@@ -112,7 +113,10 @@ export function caddyRoutes(context: Context, proxies: readonly Proxy[]): Route[
 }
 
 const addressesOf = (words: readonly string[]): string[] =>
-  words.flatMap((word) => word.split(",")).flatMap((word) => ADDRESS.exec(word.toLowerCase())?.[2] || []);
+  words
+    .flatMap((word) => word.split(","))
+    .flatMap((word) => ADDRESS.exec(word.toLowerCase())?.[2] || [])
+    .map(canonicalHost);
 
 /** Fails for the settings of the proxy's container that are not known. */
 function checkProxy({ project }: Context, source: Value): void {

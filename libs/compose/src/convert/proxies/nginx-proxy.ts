@@ -1,3 +1,4 @@
+import { canonicalHost } from "@trireme/api";
 import { baseName } from "../../files.ts";
 import { parseFile } from "../../load/parse.ts";
 import type { Value } from "../../value.ts";
@@ -113,7 +114,7 @@ function routesOf(context: Context, service: Service, proxy: Proxy | undefined):
   // The certificate of a host may be requested by any service.
   const certified = [...context.services.values()].flatMap((other) =>
     variablesOf(other.source, "environment").flatMap(([key, text]) =>
-      /^(?:LETSENCRYPT|ACME)_HOST$/.test(key) ? listOf(text.toLowerCase()) : [],
+      /^(?:LETSENCRYPT|ACME)_HOST$/.test(key) ? listOf(text).map(canonicalHost) : [],
     ),
   );
   const certificates = proxy
@@ -157,8 +158,12 @@ function multiports(at: Value): Location[] {
 
 function routeOf(service: Service, { dest, host, path, port, proto }: Location, origin: Origin): Route {
   const { at } = origin;
-  if (!HOST.test(host))
-    at.fail(`an Ingress cannot match the host "${host}"`, "use names such as a.example.com or *.example.com");
+  if (!HOST.test(host)) {
+    // The name is not converted, because the files that restrict a host are named after it.
+    const canonical = canonicalHost(host);
+    const fix = HOST.test(canonical) ? `write it as ${canonical}` : "use names such as a.example.com or *.example.com";
+    at.fail(`an Ingress cannot match the host "${host}"`, fix);
+  }
   if (!/^\/[\w/.~-]*$/.test(path)) at.fail(`an Ingress cannot match the path "${path}"`, "use a prefix such as /api/");
   if (proto && !/^(?:http|grpc)s?$/.test(proto))
     at.fail(`the ingress proxy does not support the protocol ${proto}`, "put a web server in front of the service");

@@ -23,6 +23,13 @@ it("orders a certificate for each name that has no stored one", () => {
   ]);
 });
 
+it("routes and certifies a name and a path as a browser sends them", () => {
+  expect(planIngresses(ingressesOf(objectsOf("host: bücher.test/über")), () => undefined)).toMatchObject({
+    routes: [{ host: "xn--bcher-kva.test", path: "/%C3%BCber" }],
+    certificates: [{ host: "xn--bcher-kva.test" }],
+  });
+});
+
 it("puts a password into no object", () => {
   const text = JSON.stringify(objectsOf("host: a.test, password: LOGIN"));
   expect(text).toContain('auth-secret":"login"');

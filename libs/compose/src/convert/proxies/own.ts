@@ -1,4 +1,5 @@
 /** The routes of `x-trireme.host`, with the keys that depend on it. */
+import { canonicalHost } from "@trireme/api";
 import {
   LOGINS_FORMAT,
   NGINX_PREFIX,
@@ -83,7 +84,7 @@ export function ownRoutes(context: Context, service: Service): Route[] {
   const certificate = storedSecret(context, service, "certificate");
   const routeOf = (key: string, at: Value): Route => {
     const [name = "", ...path] = at.text.split("/");
-    const host = name.toLowerCase();
+    const host = canonicalHost(name);
     if (!HOST.test(host)) at.invalid("a host name such as shop.example.com, optionally with a path");
     const origin: Route["origin"] = {
       name: `${key} of ${service.key}`,
@@ -93,7 +94,8 @@ export function ownRoutes(context: Context, service: Service): Route[] {
     const annotations = isSticky ? { [`${PROXY_PREFIX}sticky`]: "true" } : {};
     return {
       host,
-      path: `/${path.join("/")}`,
+      // Browsers send other characters than ASCII percent-encoded.
+      path: `/${path.join("/")}`.toWellFormed().replaceAll(/\P{ASCII}+/gu, encodeURI),
       type: "prefix",
       scheme,
       priority: 0,

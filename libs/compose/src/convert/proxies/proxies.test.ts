@@ -488,6 +488,12 @@ describe("nginx-proxy", () => {
     expect(() => withVariables(["VIRTUAL_PROTO=fastcgi"])).toThrow("fastcgi");
   });
 
+  it("names the ASCII form of a host", () => {
+    expect(() => converted({ proxy, web: { environment: ["VIRTUAL_HOST=bücher.test"] } })).toThrow(
+      expect.objectContaining({ fix: "write it as xn--bcher-kva.test" }),
+    );
+  });
+
   it("distinguishes a proxy in another project from an application's own variable", () => {
     const web = { environment: ["VIRTUAL_HOST=a.test"], ports: ["8080:80"] };
     expect([converted({ web }).routes, converted({ web: { ...web, networks: ["edge"] } }).routes]).toEqual([
@@ -509,6 +515,7 @@ describe("caddy-docker-proxy", () => {
 
   it.each([
     [SITE, ["https://a.test/ web:81"]],
+    [["caddy=Bücher.test.", "caddy.reverse_proxy={{upstreams}}"], ["https://xn--bcher-kva.test/ web:80"]],
     [
       ["caddy_0=http://a.test, http://b.test", "caddy_0.reverse_proxy={{upstreams}}"],
       ["http://a.test/ web:80", "http://b.test/ web:80"],

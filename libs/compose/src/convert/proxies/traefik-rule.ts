@@ -1,3 +1,4 @@
+import { canonicalHost } from "@trireme/api";
 import { HOST, type Match } from "./route.ts";
 
 /** One alternative of a rule. */
@@ -73,7 +74,7 @@ function termOf(matcher: string, value: string): Term | undefined {
   if (matcher === "hostregexp" && ANY_HOST.test(value)) return { host: "" };
   if (matcher === "host" || matcher === "hostheader" || matcher === "hostregexp") {
     const literal = value.replace(ANY_SUBDOMAIN, "*.").replaceAll(/^\^|\\(?=\.)|\$$/g, "");
-    const host = (matcher === "hostregexp" ? literal : value).toLowerCase();
+    const host = canonicalHost(matcher === "hostregexp" ? literal : value);
     return HOST.test(host) ? { host } : undefined;
   }
   if (matcher !== "path" && matcher !== "pathprefix") return undefined;

@@ -1,3 +1,4 @@
+import { canonicalHost } from "@trireme/api";
 import { LOGIN_CODES_PATH, type LoginCode, UI_PATH } from "@trireme/contracts";
 import { Command } from "commander";
 import { isTunnel } from "../../shared/access/ssh-tunnel.ts";
@@ -17,7 +18,7 @@ export function uiCommand(): Command {
   const command = new Command("ui")
     .description("open the web interface in the browser, logged in as you")
     .option("--no-open", "only print the login link")
-    .option("--host <name>", "from now on, also serve it at https://NAME, with an ACME certificate")
+    .option("--host <name>", "from now on, also serve it at https://NAME, with an ACME certificate", canonicalHost)
     .option("--no-host", "stop serving it under a host name");
   return withAccess(command).action((options: UiOptions) =>
     withClient(options, async ({ client }) => {

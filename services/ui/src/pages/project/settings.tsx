@@ -225,7 +225,7 @@ function Domains({ settings }: { settings: Settings }) {
   const plan: EditProps["plan"] = ({ Domain = "", Service: service = "", Port }, seen) =>
     planEdit(seen, {
       type: "host",
-      host: Domain.trim().toLowerCase(),
+      host: Domain.trim(),
       backend: { service, port: Port ? Number(Port) : undefined },
     });
   const add = <EditButton title="Add a domain" settings={settings} fields={fields} plan={plan} />;
