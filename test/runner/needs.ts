@@ -81,6 +81,7 @@ export const NEEDS: Readonly<Record<string, readonly Need[]>> = {
   "services/node-agent/src/traffic/packet-filter.component.test.ts": ["containers", "ip", "iptables", "nft"],
   "services/node-agent/src/traffic/pull-filter.component.test.ts": ["containers", "ip", "mount", "nft"],
   "services/node-agent/src/traffic/relay/port-relay.component.test.ts": ["haproxy", "ip", "root"],
+  "test/differential/hosts.component.test.ts": ["haproxy", "root"],
   "test/guards/machine.component.test.ts": ["containers", "mount"],
   "test/tidy/shell.test.ts": ["shellcheck"],
   "services/cli/src/commands/options/confirm.component.test.ts": ["git"],

@@ -45,6 +45,7 @@ const SLOW_COMPONENTS = [
   "services/node-agent/src/traffic/relay/port-relay",
   "services/simulator/src/forecast",
   "services/state-store/testing/etcd-script",
+  "test/differential/hosts",
   "test/faults/aborted-requests",
   "test/protos/deploy-compose",
   "test/runner/main",

@@ -124,27 +124,22 @@ it("a wildcard serves a preview and a copy, without an order or a key in their p
 });
 
 it("www redirects with a certificate of its own", async () => {
-  await responds("www.example.test", 301);
+  await responds("www.example.test", 308);
   expect(await visit("www.example.test/a?b")).toContain("location: https://shop.example.test/a?b");
 });
 
-it("all nodes send a client to the same pod, by its cookie or else by its address", async () => {
-  await tri("cluster set ingress.trusted-proxies=0.0.0.0/0");
-  const from = (client: number, node: number, cookie = "a=b") =>
-    visit("shop.example.test", ["-H", `X-Forwarded-For: 192.0.2.${client}`, "-b", cookie], node);
+it("all nodes send a client to the same pod, by its cookie", async () => {
+  const from = (node: number, cookie = "a=b") => visit("shop.example.test", ["-b", cookie], node);
   const podOf = (response: string): string => /web-[\w-]+/.exec(response)![0];
   const podsAt = (node: number, cookie?: string) =>
-    Promise.all(Array.from({ length: 16 }, (_, client) => from(client, node, cookie).then(podOf)));
+    Promise.all(Array.from({ length: 16 }, () => from(node, cookie).then(podOf)));
   for (const node of [0, 1])
     await eventually("clients are spread", async () => expect(new Set(await podsAt(node)).size).toBeGreaterThan(1));
-  expect(await podsAt(0)).toEqual(await podsAt(1));
-  const first = await from(1, 0);
+  const first = await from(0);
   const cookie = /set-cookie: ([^;]+)/.exec(first)![1];
   expect(new Set(await podsAt(1, cookie))).toEqual(new Set([podOf(first)]));
   await kubectl("delete", "pod", podOf(first), "-n", "shop");
-  await eventually("the client has a new pod", async () =>
-    expect(await from(1, 1, cookie)).toMatch(/ 200[^]*set-cookie/),
-  );
+  await eventually("the client has a new pod", async () => expect(await from(1, cookie)).toMatch(/ 200[^]*set-cookie/));
 });
 
 it("a password stops neither the release nor the challenge, and fails closed", async () => {

@@ -15,15 +15,22 @@ type ServedRoute = Route & { readonly backend: NonNullable<Route["backend"]> };
 /** The class of Trireme's ingress proxy. */
 const OWN_CLASS = "trireme";
 export const TLS_ACME = "kubernetes.io/tls-acme";
+/**
+ * The annotations of every route. Traefik and a published port do not limit the time for a response, which long polling
+ * and event streams rely on.
+ */
+export const ROUTE_DEFAULTS = { [`${NGINX_PREFIX}proxy-read-timeout`]: "3600" };
 
 /** Adds the Ingresses for `x-trireme.host` and for the settings of reverse proxies. */
 export function addIngresses(context: Context, proxies: readonly Proxy[]): void {
   const services = [...context.services.values()];
   const converted = proxyRoutes(context, proxies);
-  const resolved = resolveRoutes([
-    ...services.flatMap((one) => ownRoutes(context, one)),
-    ...withoutReplaced(converted),
-  ]).flatMap(withExactRewrite);
+  const own = services.flatMap((one) => ownRoutes(context, one));
+  // The names of x-trireme.host keep their order, whatever their priorities are: the first is in a variable of the pods.
+  const positions = new Map(own.map(({ origin }, index) => [origin, index]));
+  const resolved = resolveRoutes([...own, ...withoutReplaced(converted)])
+    .toSorted((a, b) => (positions.get(a.origin) ?? -1) - (positions.get(b.origin) ?? -1))
+    .flatMap(withExactRewrite);
   for (const { backend } of resolved) backend?.service.routed.push(backend.port);
   // A redirect needs no backend, but an Ingress does.
   const service = services.find(({ routed }) => routed.length > 0) ?? services[0];
@@ -60,6 +67,7 @@ function annotationsOf(route: Route, all: readonly Route[]): Record<string, stri
   return Object.fromEntries(
     sortedByKey(
       Object.entries({
+        ...ROUTE_DEFAULTS,
         ...route.annotations,
         ...(rewrite !== undefined && {
           [`${NGINX_PREFIX}rewrite-target`]: isRegex

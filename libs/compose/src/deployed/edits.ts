@@ -25,7 +25,7 @@ import {
   usesAcme,
 } from "@trireme/contracts";
 import { environmentSecret, variableOf } from "../convert/environment.ts";
-import { TLS_ACME, ingressesOf, pathsOf, setHostVariables, tlsOf } from "../convert/ingress.ts";
+import { ROUTE_DEFAULTS, TLS_ACME, ingressesOf, pathsOf, setHostVariables, tlsOf } from "../convert/ingress.ts";
 import { portName, tcp } from "../convert/ports.ts";
 import { HOST } from "../convert/proxies/route.ts";
 import { SECRET_VARIABLE, referencesOf, replaceMarkers, withSecretVersions } from "../convert/stored-secrets.ts";
@@ -249,11 +249,8 @@ function editRules(objects: KubeObject[], service: string, change: (rules: Rules
   const all = ingressesOf(objects);
   const own = all.filter((one) => ownerOf(one) === ownerOf(workload));
   // A new host would bypass a password or a list of addresses.
-  if (
-    own.some(({ metadata }) =>
-      Object.keys(metadata.annotations ?? {}).some((key) => key !== TLS_ACME && key !== UNRESTRICTED),
-    )
-  )
+  const plain = [TLS_ACME, UNRESTRICTED, ...Object.keys(ROUTE_DEFAULTS)];
+  if (own.some(({ metadata }) => Object.keys(metadata.annotations ?? {}).some((key) => !plain.includes(key))))
     reject(`the routes of ${service} have settings of a reverse proxy; change them in the compose file`);
   if (own.some((one) => !usesAcme(one) && ingressSecrets(one).length > 0))
     reject(`${service} has its own certificate; change its hosts in the compose file`);
@@ -269,7 +266,7 @@ function editRules(objects: KubeObject[], service: string, change: (rules: Rules
     name: service,
     namespace,
     labels,
-    ...(hosts.length > 0 && { annotations: { [TLS_ACME]: "true" } }),
+    annotations: { ...(hosts.length > 0 && { [TLS_ACME]: "true" }), ...ROUTE_DEFAULTS },
   };
   const spec = { ingressClassName: all[0]?.spec?.ingressClassName, tls: tlsOf(hosts, secured(false)), rules };
   put(

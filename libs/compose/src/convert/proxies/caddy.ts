@@ -16,8 +16,8 @@ import { isUnread } from "./own.ts";
 import {
   HOST,
   type Match,
-  NO_TIMEOUT,
   type Origin,
+  REDIRECT_STATUSES,
   type Route,
   compressed,
   coversPath,
@@ -27,6 +27,7 @@ import {
   stripPrefixes,
   withHeaders,
   withOptions,
+  withRedirect,
   withUsers,
 } from "./route.ts";
 import { flagsOf, labelsOf } from "./traefik-settings.ts";
@@ -85,7 +86,7 @@ export function caddyRoutes(context: Context, proxies: readonly Proxy[]): Route[
           scheme: scheme === "http" || port === "80" ? "http" : "https",
           priority: 0,
           backend: undefined,
-          annotations: NO_TIMEOUT,
+          annotations: {},
           origin,
         };
         return { root, service, block: expand(block) };
@@ -184,11 +185,9 @@ function handlersOf(parent: Route, block: readonly Directive[], service: Service
         /\{uri\}$/,
         "$request_uri",
       );
+      const status = code === "permanent" ? 301 : (REDIRECT_STATUSES.find((one) => String(one) === code) ?? 302);
       // In Caddy, a redirect precedes the other handlers.
-      const redirect = withOptions(
-        { ...route, priority: 1 },
-        { [/^(?:permanent|30[18])$/.test(code) ? "permanent-redirect" : "temporal-redirect"]: url },
-      );
+      const redirect = withRedirect({ ...route, priority: 1 }, url, status);
       return isRedirect(redirect) ? [redirect] : failUnknown(at, "this redirect");
     }
     if (name !== "reverse_proxy") {

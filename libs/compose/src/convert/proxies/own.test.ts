@@ -30,6 +30,23 @@ it("routes and certifies a name and a path as a browser sends them", () => {
   });
 });
 
+it.each([
+  ["x-trireme: {host: '*.a.test'}", "x-trireme: {host: b.a.test}", "b.a.test/"],
+  ["x-trireme: {host: a.test}", "labels: {caddy: a.test, caddy.reverse_proxy: '/api/* {{upstreams}}'}", "a.test/api/"],
+])("does not let %s hide %s", (outer, inner, url) => {
+  const text = `services: {outer: {image: app, expose: [80], ${outer}}, inner: {image: app, expose: [80], ${inner}}}`;
+  const { routes, targets } = planIngresses(
+    ingressesOf(convert(projectOf(text), { target: "trireme" }).objects),
+    () => undefined,
+  );
+  const route = routes.find(({ host, path }) => host + path === url);
+  expect(targets.find(({ name }) => name === route?.target)?.service).toBe("shop/inner");
+});
+
+it("gives the pods the first name, even if another has a higher priority", () => {
+  expect(JSON.stringify(objectsOf("host: [a.test, longer.test]"))).toContain('{"name":"TRI_HOST","value":"a.test"}');
+});
+
 it("puts a password into no object", () => {
   const text = JSON.stringify(objectsOf("host: a.test, password: LOGIN"));
   expect(text).toContain('auth-secret":"login"');

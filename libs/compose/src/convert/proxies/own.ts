@@ -14,7 +14,7 @@ import type { Value } from "../../value.ts";
 import type { Context, Service } from "../context.ts";
 import { containerPorts } from "../ports.ts";
 import { needsHttpPort } from "./balancing.ts";
-import { HOST, type Route, refuse } from "./route.ts";
+import { HOST, type Match, type Route, refuse, withRedirect, withStickiness } from "./route.ts";
 
 /** The keys that name a stored secret, with the content that it needs. */
 const SECRET_KEYS = {
@@ -83,29 +83,28 @@ export function ownRoutes(context: Context, service: Service): Route[] {
   if (scheme === "http") options.given("certificate")?.fail("a certificate needs HTTPS", "remove x-trireme.https");
   const certificate = storedSecret(context, service, "certificate");
   const routeOf = (key: string, at: Value): Route => {
-    const [name = "", ...path] = at.text.split("/");
-    const host = canonicalHost(name);
-    if (!HOST.test(host)) at.invalid("a host name such as shop.example.com, optionally with a path");
     const origin: Route["origin"] = {
       name: `${key} of ${service.key}`,
       at,
       note: (outcome, reason) => outcome === "ignored" && note(key, outcome, reason, at),
     };
-    const annotations = isSticky ? { [`${PROXY_PREFIX}sticky`]: "true" } : {};
+    const match = matchOf(at);
     return {
-      host,
-      // Browsers send other characters than ASCII percent-encoded.
-      path: `/${path.join("/")}`.toWellFormed().replaceAll(/\P{ASCII}+/gu, encodeURI),
-      type: "prefix",
+      ...match,
       scheme,
-      priority: 0,
+      priority: priorityOf(match),
+      // The longer paths of other services stay visible, even if their proxy has no priorities.
+      except: [match],
       backend: { service, port },
       certificate,
-      annotations,
+      annotations: {},
       origin,
     };
   };
-  const routes = options.oneOrMore("host").map((at) => routeOf("x-trireme.host", at));
+  const routes = options
+    .oneOrMore("host")
+    .map((at) => routeOf("x-trireme.host", at))
+    .map((route) => (isSticky ? withStickiness(context, route) : route));
   const redirects = options
     .oneOrMore("redirect_from")
     .map((at) => redirected(routeOf("x-trireme.redirect_from", at), routes));
@@ -114,6 +113,23 @@ export function ownRoutes(context: Context, service: Service): Route[] {
   if (source.list("ports").length > 0)
     note("x-trireme.password", "ignored", "on the published ports, which bypass the proxy; replace ports with expose");
   return [...routes.map((route) => withPassword(route, secret)), ...redirects];
+}
+
+function matchOf(at: Value): Match {
+  const [name = "", ...segments] = at.text.toWellFormed().split("/");
+  const host = canonicalHost(name);
+  if (!HOST.test(host)) at.invalid("a host name such as shop.example.com, optionally with a path");
+  // Browsers send other characters than ASCII percent-encoded.
+  return { host, path: `/${segments.join("/")}`.replaceAll(/\P{ASCII}+/gu, encodeURI), type: "prefix" };
+}
+
+/**
+ * Returns the length of Traefik's rule for a match, so that a route keeps its rank among those of other services' labels.
+ * A wildcard ranks below the names that it matches.
+ */
+function priorityOf({ host, path }: Match): number {
+  const rule = `Host(\`${host.replace("*", "")}\`)`;
+  return (path === "/" ? rule : `${rule} && PathPrefix(\`${path}\`)`).length;
 }
 
 function withPassword(route: Route, secret: string): Route {
@@ -132,7 +148,7 @@ function redirected(route: Route, served: readonly Route[]): Route {
   if (host.startsWith("*")) at.fail("a redirect cannot lead to a wildcard", "start x-trireme.host with a plain name");
   if (served.some((one) => one.host === route.host))
     at.fail(`${route.host} is also in x-trireme.host`, "remove it from one of the keys");
-  return { ...route, annotations: { [`${NGINX_PREFIX}permanent-redirect`]: `${scheme}://${host}$request_uri` } };
+  return withRedirect(route, `${scheme}://${host}$request_uri`, 308);
 }
 
 /** Returns the Secret that a key names. It has no versions: a rollback must not restore an old password or certificate. */

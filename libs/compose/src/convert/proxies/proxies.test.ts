@@ -536,6 +536,15 @@ describe("caddy-docker-proxy", () => {
     expect(withLabels(labels)).toMatchObject({ routes, kept: ["web"], ignored: [] }),
   );
 
+  it.each([
+    ["", { temporalCode: 302 }],
+    ["307", { temporalCode: 307 }],
+    ["permanent", { permanentCode: 301 }],
+    ["308", { permanentCode: 308 }],
+  ])("keeps the status of a redirect with the code '%s'", (code, options) => {
+    expect(withLabels(["caddy=a.test", `caddy.redir=https://b.test{uri} ${code}`]).options).toMatchObject(options);
+  });
+
   it("reports that a protected path is case-sensitive", () => {
     const { report } = withLabels([...SITE, "caddy.basic_auth=/admin/*", `caddy.basic_auth.${USER.replace(":", "=")}`]);
     expect(report.map(({ reason }) => reason).join()).toContain("not as /ADMIN/");

@@ -1,5 +1,5 @@
 import { compilePattern } from "@trireme/cel";
-import { type Match, type Route, coversPath, withOptions, withoutSlash } from "./route.ts";
+import { type Match, type Route, coversPath, withRedirect, withoutSlash } from "./route.ts";
 
 /** Bounds the expansion of alternatives. */
 const MAX_PATHS = 16;
@@ -36,7 +36,8 @@ export function redirectByRegex(
     if (location === `https://${host}$request_uri`) return [{ ...route, ...match, redirectsToHttps: true }];
     if (location.includes("tri0")) return undefined;
     const url = location.startsWith("/") ? `${route.scheme}://${route.host}${location}` : location;
-    return [withOptions({ ...route, ...match }, { [isPermanent ? "permanent-redirect" : "temporal-redirect"]: url })];
+    // As in Traefik, a redirect keeps a POST.
+    return [withRedirect({ ...route, ...match }, url, isPermanent ? 308 : 307)];
   };
   const whole = locationOf(route);
   if (whole !== undefined) return whole === null ? undefined : redirect(route, whole);

@@ -1,8 +1,9 @@
 /** The routes that the settings of all reverse proxies are converted to. */
+import { canonicalHost } from "@trireme/api";
 import { NGINX_PREFIX, PROXY_PREFIX, parseHtpasswd, parseIngressOptions } from "@trireme/contracts";
 import { checksum, dnsLabel } from "../../names.ts";
 import type { Value } from "../../value.ts";
-import type { Service } from "../context.ts";
+import type { Context, Service } from "../context.ts";
 import { containerPorts } from "../ports.ts";
 import type { Noted } from "../report.ts";
 
@@ -47,6 +48,7 @@ export const HOST = /^(?:\*\.)?(?:[a-z\d](?:[a-z\d-]*[a-z\d])?\.)*[a-z](?:[a-z\d
 /** The paths that can be rewritten. */
 const PLAIN_PATH = /^\/[\w/.-]*$/;
 const ALLOWLIST = `${NGINX_PREFIX}whitelist-source-range`;
+export const REDIRECT_STATUSES = [301, 302, 303, 307, 308] as const;
 export const PRIVATE_RANGES = ["127.0.0.0/8", "10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16"];
 
 export const withoutSlash = (path: string): string => path.replace(/(?<!\/)\/+$/, "");
@@ -96,8 +98,23 @@ export function withOptions(
   return route;
 }
 
-/** Traefik and Caddy do not limit the time for a response, which long polling and event streams rely on. */
-export const NO_TIMEOUT = qualified(NGINX_PREFIX, { "proxy-read-timeout": "3600" });
+/** Redirects all requests to a URL, which may end with `$request_uri`. Only 307 and 308 keep the method and the body. */
+export function withRedirect(route: Route, url: string, status: (typeof REDIRECT_STATUSES)[number]): Route {
+  const key = status === 301 || status === 308 ? "permanent-redirect" : "temporal-redirect";
+  return withOptions(route, {
+    [key]: url.replace(/(?<=^https?:\/\/)[^/:?#$]+/, canonicalHost),
+    [`${key}-code`]: String(status),
+  });
+}
+
+/**
+ * Balances new visitors, and keeps each with its pod by a cookie. By default, each backend has its own cookie, since
+ * several may share a host.
+ */
+export function withStickiness({ project }: Context, route: Route, cookie?: string): Route {
+  const name = cookie ?? `tri-${checksum([project.name, route.backend?.service.name, route.backend?.port])}`;
+  return withOptions(route, { affinity: "cookie", "session-cookie-name": name });
+}
 
 export const compressed = (route: Route): Route => withOptions(route, { compression: "true" }, PROXY_PREFIX);
 

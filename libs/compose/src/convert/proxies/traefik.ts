@@ -8,7 +8,6 @@ import { hasHost, isUnread } from "./own.ts";
 import { keyOf } from "./resolve.ts";
 import {
   type Match,
-  NO_TIMEOUT,
   type Origin,
   type Route,
   coversPath,
@@ -18,6 +17,7 @@ import {
   refuse,
   withAllowlist,
   withOptions,
+  withStickiness,
 } from "./route.ts";
 import { type Middlewares, applyMiddlewares } from "./traefik-middlewares.ts";
 import { parseRule } from "./traefik-rule.ts";
@@ -273,7 +273,7 @@ class Traefik {
         origin.note("adapted", "the project does not define its middleware, so it redirects to HTTPS");
       return matches.flatMap(({ clients, except, ...match }) => {
         const priority = Number(options.text("priority")) || rule.length;
-        const base: Route = { ...match, except, scheme, priority, origin, backend: undefined, annotations: NO_TIMEOUT };
+        const base: Route = { ...match, except, scheme, priority, origin, backend: undefined, annotations: {} };
         if ((isUnknown && hasTwin) || (scheme === "http" && this.redirects(entryPoint)))
           return { ...base, redirectsToHttps: true };
         const convert = (route: Route): Route[] =>
@@ -330,16 +330,14 @@ class Traefik {
       at.fail(`${name}: the image exposes no port`, `add the label ${label}`);
     if (port === undefined)
       note("adapted", `the image is not inspected, so port 80 is assumed; the label ${label} sets it`);
-    const isSticky = options.has("sticky");
-    return withOptions(
+    const served = withOptions(
       { ...route, backend: { service, port: port ?? 80 } },
       {
         "backend-protocol": PROTOCOLS[options.text("server.scheme") ?? ""],
-        affinity: isSticky ? "cookie" : undefined,
-        "session-cookie-name": options.text("sticky.cookie.name"),
         "upstream-vhost": options.text("passhostheader") === "false" ? `${service.name}:${port ?? 80}` : undefined,
       },
     );
+    return options.has("sticky") ? withStickiness(this.context, served, options.text("sticky.cookie.name")) : served;
   }
 
   /** Fails if the TLS options may require client certificates. */
