@@ -105,7 +105,7 @@ describe.each(["host", "redirect_from"])("x-trireme.%s", (key) => {
     ["a.test", "b.test", "b.test"],
     ["a.test", "[b.test]", ["b.test"]],
     ["[a.test, b.test]", "c.test", "c.test"],
-    ["[a.test, b.test]", "[b.test, c.test]", ["a.test", "b.test", "c.test"]],
+    ["[a.test, b.test]", "[b.test, c.test]", ["b.test", "c.test"]],
     ["[a.test]", "!override [b.test]", ["b.test"]],
   ])("merges %s and %s in an override file and with extends", (first, second, merged) => {
     const base = `x-trireme: {${key}: ${first}, port: 80, https: false}`;

@@ -15,9 +15,8 @@ const texts = short(
   asList,
   listOf(text, (item) => item.text),
 );
-/** Compose expands nothing in an extension, so a scalar replaces an earlier value, and only lists are joined. */
-const hostNames: Shape = { types: ["scalar", "list"], each: text, identity: (item) => item.text };
 const pairs = short(asPairs, mapOf(text));
+/** A later file replaces it as a whole. */
 const words: Shape = { types: ["scalar", "list"], each: text };
 
 const honoured = (reason: string, shape = text): Shape => ({ ...shape, outcome: "honoured", reason });
@@ -215,12 +214,12 @@ export const SERVICE = object({
     balancing: honoured("how connections are distributed among the pods"),
     writers: honoured("one or many pods on its volumes"),
     standbys: honoured("copies of PostgreSQL on other nodes, one of which takes over"),
-    host: honoured("Ingress", hostNames),
+    host: honoured("Ingress", words),
     ...all("port https", honoured("Ingress")),
     certificate: honoured("the stored secret with the certificate and the key of its hosts"),
     password: honoured("the stored secret with the NAME:PASSWORD that visitors must enter"),
     allow_list: honoured("none permits a release that removes the allow list of its routes"),
-    redirect_from: honoured("host names that redirect to its first host", hostNames),
+    redirect_from: honoured("host names that redirect to its first host", words),
     restart_unhealthy: honoured("a failing healthcheck restarts the container"),
     copy_files: honoured("read-only files are copies, which a rollback restores"),
     site_check: honoured("the host, the path and the status that show that its site answers"),
