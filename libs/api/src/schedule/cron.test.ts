@@ -6,8 +6,8 @@ import { formatTimeIn, timeZoneOffsets } from "./time-zone.ts";
 const at = (text: string): number => Date.parse(text);
 
 /** Returns the next `count` scheduled times, in the zone's local time. */
-function starts(schedule: string, from: string, count: number, zone = "UTC"): string[] {
-  const parsed = parseCronSchedule(schedule);
+function starts(schedule: string, from: string, count: number, zone = "UTC", rules?: "cron"): string[] {
+  const parsed = parseCronSchedule(schedule, rules);
   if (typeof parsed === "string") throw new Error(parsed);
   const offsetAt = timeZoneOffsets(zone)!;
   const found: string[] = [];
@@ -87,6 +87,23 @@ describe("daylight saving", () => {
       "2026-11-01T01:30:00-05:00",
       "2026-11-02T01:30:00-05:00",
     ]);
+  });
+
+  it.each([
+    ["30 2 * * *", "Europe/Vienna", "03-28T12:00", "03-29T03:00+02:00 03-30T02:30+02:00"],
+    ["0,30 2,3 * * *", "Europe/Vienna", "03-28T12:00", "03-29T03:00+02:00 03-29T03:30+02:00 03-30T02:00+02:00"],
+    ["30 2 * * *", "Europe/Vienna", "10-24T12:00", "10-25T02:30+02:00 10-26T02:30+01:00"],
+    ["30 2 * * *", "Europe/Vienna", "10-25T01:10", "10-26T02:30+01:00"],
+    ["0 1-3 * * *", "Europe/Vienna", "10-24T12:00", "10-25T01:00+02:00 10-25T02:00+02:00 10-25T03:00+01:00"],
+    ["30 1 * * *", "America/New_York", "10-31T12:00", "11-01T01:30-04:00 11-02T01:30-05:00"],
+    ["@daily", "Asia/Beirut", "03-28T12:00", "03-29T01:00+03:00 03-30T00:00+03:00"],
+    ["15 2 * * *", "Australia/Lord_Howe", "10-03T00:00", "10-04T02:30+11:00 10-05T02:15+11:00"],
+    ["@hourly", "Europe/Vienna", "10-24T23:30", "10-25T02:00+02:00 10-25T02:00+01:00 10-25T03:00+01:00"],
+    ["30 * * * *", "Europe/Vienna", "03-29T00:00", "03-29T01:30+01:00 03-29T03:30+02:00"],
+    ["*/30 2 * * *", "Europe/Vienna", "10-25T00:10", "10-25T02:30+02:00 10-25T02:00+01:00"],
+  ])("under cron, %s in %s starts after %s UTC at %s", (schedule, zone, from, expected) => {
+    const found = starts(schedule, `2026-${from}:00Z`, expected.split(" ").length, zone, "cron");
+    expect(found.map((time) => time.slice(5, 16) + time.slice(19)).join(" ")).toBe(expected);
   });
 
   it("handles clock changes at midnight", () => {

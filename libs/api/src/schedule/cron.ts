@@ -12,6 +12,8 @@ export interface CalendarSchedule {
   readonly daysOfWeek: ReadonlySet<number>;
   /** Whether it is enough for either day-of-month or day-of-week to match. True if both fields are restricted. */
   readonly eitherDay: boolean;
+  /** Whether a local time starts exactly once, even if a change of the clock skips or repeats it. */
+  readonly isFixedTime: boolean;
 }
 
 /** A schedule that fires at a fixed interval (`@every`). */
@@ -53,8 +55,11 @@ const DESCRIPTORS: Readonly<Record<string, string>> = {
 /** Maximum length of a schedule. Listing every value of every field takes about 400 characters. */
 const MAX_LENGTH = 1000;
 
-/** Parses a schedule. Returns an error message if it is invalid. Time zones in the text are not supported. */
-export function parseCronSchedule(text: string): CronSchedule | string {
+/**
+ * Parses a schedule. Returns an error message if it is invalid. Time zones in the text are not supported. With the
+ * `rules` of Vixie cron, a schedule has fixed times unless its minute or its hour begins with a wildcard.
+ */
+export function parseCronSchedule(text: string, rules: "kubernetes" | "cron" = "kubernetes"): CronSchedule | string {
   if (text.length > MAX_LENGTH) return `must be no more than ${MAX_LENGTH} characters`;
   if (text.startsWith("@every ")) return parseInterval(text);
   const expression = text.startsWith("@") ? DESCRIPTORS[text] : text;
@@ -84,6 +89,7 @@ export function parseCronSchedule(text: string): CronSchedule | string {
     months: months.values,
     daysOfWeek: daysOfWeek.values,
     eitherDay: !daysOfMonth.isAny && !daysOfWeek.isAny,
+    isFixedTime: rules === "cron" && !fields.slice(0, 2).some((field) => /^[*?]/.test(field)),
   };
 }
 

@@ -10,10 +10,27 @@ const HORIZON_MS = 5 * 366 * DAY_MS;
 
 /**
  * Returns the first scheduled time after `after`, or undefined if there is none within five years. As in Kubernetes,
- * times skipped by a daylight saving transition do not fire, and repeated times fire twice.
+ * times skipped by a daylight saving transition do not fire, and repeated times fire twice, unless they are fixed times.
  */
 export function nextStart(schedule: CronSchedule, offsetAt: OffsetAt, after: number): number | undefined {
   if (schedule.type === "interval") return Math.floor(after / 1000) * 1000 + schedule.everyMs;
+  return schedule.isFixedTime ? nextFixedTime(schedule, offsetAt, after) : nextMatch(schedule, offsetAt, after);
+}
+
+/** A fixed time starts when the clock first reaches it: after the gap in spring, and before the repetition in autumn. */
+function nextFixedTime(schedule: CalendarSchedule, offsetAt: OffsetAt, after: number): number | undefined {
+  let wall = nextMatch(schedule, () => 0, after + offsetAt(after));
+  while (wall !== undefined) {
+    let instant = wall - Math.max(offsetAt(wall - DAY_MS), offsetAt(wall + DAY_MS));
+    while (instant + offsetAt(instant) < wall) instant += MINUTE_MS;
+    if (instant > after) return instant;
+    wall = nextMatch(schedule, () => 0, wall);
+  }
+  return undefined;
+}
+
+/** Returns the first instant after `after` at which the local time matches. */
+function nextMatch(schedule: CalendarSchedule, offsetAt: OffsetAt, after: number): number | undefined {
   // An empty field such as `,` never matches. Return early instead of scanning five years.
   if ([schedule.minutes, schedule.hours, schedule.months].some((values) => values.size === 0)) return undefined;
   let instant = (Math.floor(after / MINUTE_MS) + 1) * MINUTE_MS;
