@@ -242,9 +242,12 @@ function jobDefinition({ container, source }: Service): Record<string, string> {
 
 function jobSpec({ container, note, pod, source }: Service): object {
   const { attempts, key, policy } = restartOf(source);
-  if (policy === "always") note(key, "adapted", "a Job restarts only after a failure");
+  const restarts = policy === "always" || policy === "on-failure";
+  // As under cron: a run that has failed may already have sent its mail.
+  const retries = restarts && !isScheduled(source);
+  if (restarts && !retries) note(key, "ignored", "a scheduled run has one attempt");
+  else if (policy === "always") note(key, "adapted", "a Job restarts only after a failure");
   if (source.get("deploy.mode")?.text.startsWith("global")) note("deploy.mode", "adapted", "the Job runs on one node");
-  const retries = policy === "always" || policy === "on-failure";
   pod.spec.restartPolicy = retries ? "OnFailure" : "Never";
   // An inherited check is written for the image's server.
   if (source.get("healthcheck") === undefined && container.startupProbe !== undefined) {

@@ -118,6 +118,18 @@ it("a scheduled service is a CronJob that keeps its data", () => {
   expect(() => applied(job("a", "often"))).toThrow("spec.schedule");
 });
 
+it.each([
+  "restart: always",
+  "restart: unless-stopped",
+  "restart: 'on-failure:3'",
+  "deploy: {restart_policy: {condition: any, max_attempts: 3}}",
+])("a scheduled run has one attempt despite %s", (keys) => {
+  const { objects, report } = applied(`services: {job: {image: a, ${keys}, x-trireme: {schedule: "@daily"}}}`);
+  const spec = { backoffLimit: 0, template: { spec: { restartPolicy: "Never" } } };
+  expect(objects.find(podSpecOf)).toMatchObject({ spec: { jobTemplate: { spec } } });
+  expect(report).toContainEqual(expect.objectContaining({ reason: "a scheduled run has one attempt" }));
+});
+
 describe("renewed anonymous volumes", () => {
   const file = (keys: string) => `volumes: {data: {}}
 services: {app: {image: a, ${keys}}, db: {image: a, volumes: [/own]}}`;
