@@ -28,6 +28,7 @@ const WORK: Readonly<Record<ControllerAccount, readonly string[]>> = {
     "list pods",
     "list secrets",
     "patch deployments.apps",
+    "patch jobs.batch",
     "patch persistentvolumeclaims",
     "patch persistentvolumes",
     "update secrets",
@@ -38,7 +39,7 @@ const WORK: Readonly<Record<ControllerAccount, readonly string[]>> = {
     "update clusterroles.rbac.authorization.k8s.io",
     "escalate clusterroles.rbac.authorization.k8s.io",
   ],
-  "cronjob-controller": ["create jobs.batch", "delete jobs.batch", "update cronjobs.batch/status"],
+  "cronjob-controller": ["create jobs.batch", "delete jobs.batch", "patch jobs.batch", "update cronjobs.batch/status"],
   "daemon-set-controller": [
     "create pods",
     "delete pods",

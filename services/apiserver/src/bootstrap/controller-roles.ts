@@ -66,7 +66,7 @@ const RULES: Readonly<Record<ClusterWide, readonly PolicyRule[]>> = {
   "cronjob-controller": [
     ruleFor("get", "batch", "cronjobs"),
     ruleFor("update", "batch", "cronjobs/status"),
-    ruleFor("create delete get", "batch", "jobs"),
+    ruleFor("create delete get patch", "batch", "jobs"),
   ],
   "daemon-set-controller": [
     ruleFor("get", "apps", "daemonsets"),

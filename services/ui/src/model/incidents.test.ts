@@ -4,7 +4,7 @@ import { describe, expect, it } from "vitest";
 import { type Facts, affects, incidentsOf, labelOf } from "./incidents.ts";
 import { DEPLOYMENTS } from "./kinds.ts";
 import { isScalable, projectsOf } from "./projects.ts";
-import { lastRunOf, nextRunOf } from "./schedule.ts";
+import { lastRunOf } from "./schedule.ts";
 
 const SINCE = "2026-01-01T12:00:00Z";
 const metadata = (name: string) => ({ name, namespace: "shop", labels: { "app.kubernetes.io/part-of": "shop" } });
@@ -132,13 +132,12 @@ it("offers Scale for a database only as the way back to one replica", () => {
 
 describe("a schedule", () => {
   const cronJob = (spec: object, status = {}) => ({ metadata: { creationTimestamp: SINCE }, spec, status }) as CronJob;
-  const now = Date.parse("2026-01-01T12:25:00Z");
 
-  it.each([
-    [{ schedule: "0 3 * * *", timeZone: "Europe/Berlin" }, Date.parse("2026-01-02T02:00:00Z")],
-    [{ schedule: "@every 10m" }, Date.parse("2026-01-01T12:30:00Z")],
-    [{ schedule: "0 3 * * *", suspend: true }, undefined],
-  ])("%j has its next run", (spec, expected) => expect(nextRunOf(cronJob(spec), now)).toBe(expected));
+  it("of a compose service has not run at the time of its edit", () => {
+    const template = { metadata: { annotations: { [WARM_UP_SECONDS]: "0" } } };
+    const edited = cronJob({ jobTemplate: { spec: { template } } }, { lastScheduleTime: SINCE });
+    expect(lastRunOf(edited, [])).toBeUndefined();
+  });
 
   it("does not show an older Job as its last run", () => {
     const failed = {

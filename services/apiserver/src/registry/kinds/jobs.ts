@@ -1,4 +1,5 @@
-import type { Job } from "@trireme/api";
+import { type CronJob, type Job, formatTime, scheduleOf } from "@trireme/api";
+import { isComposeService } from "@trireme/contracts";
 import { type Strategy, fieldAt } from "./strategy.ts";
 import { workload } from "./workloads.ts";
 
@@ -17,6 +18,17 @@ export const jobs: Strategy<Job> = {
   orphanWarning:
     "child pods are preserved by default when jobs are deleted; set propagationPolicy=Background to remove them " +
     "or set propagationPolicy=Orphan to suppress this warning",
+};
+
+export const cronJobs: Strategy<CronJob> = {
+  ...workload(["spec", "jobTemplate", "spec", "template"]),
+  // The controller starts the latest time after `lastScheduleTime`. A compose service has missed no time that precedes
+  // its new schedule or its start.
+  prepareForUpdate(cronJob, old, nowMs) {
+    const isResumed = old.spec.suspend === true && cronJob.spec.suspend !== true;
+    if (!isComposeService(cronJob) || (!isResumed && scheduleOf(cronJob) === scheduleOf(old))) return cronJob;
+    return { ...cronJob, status: { ...cronJob.status, lastScheduleTime: formatTime(nowMs) } };
+  },
 };
 
 /** Sets the selector and labels of a new Job unless it has `manualSelector`. */

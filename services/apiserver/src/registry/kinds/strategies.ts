@@ -2,7 +2,7 @@ import { type Resource, groupResource } from "@trireme/api";
 import { certificateRequests } from "./certificate-requests.ts";
 import { events } from "./events.ts";
 import { apiServices, definitions, validatingPolicies } from "./extensions.ts";
-import { jobs } from "./jobs.ts";
+import { cronJobs, jobs } from "./jobs.ts";
 import { leases } from "./leases.ts";
 import { namespaces } from "./namespaces.ts";
 import { nodes } from "./nodes.ts";
@@ -33,7 +33,7 @@ export const STRATEGIES: ReadonlyMap<string, Strategy> = new Map(
     "deployments.apps": { ...workload(), statusResets: "labels" },
     "replicasets.apps": replicaSets,
     "statefulsets.apps": workload(),
-    "cronjobs.batch": workload(["spec", "jobTemplate", "spec", "template"]),
+    "cronjobs.batch": cronJobs,
     "jobs.batch": jobs,
     "poddisruptionbudgets.policy": { hasGeneration: true },
 

@@ -1,4 +1,4 @@
-import { CRONJOBS, type CronJob, type CronJobSpec, JOBS, type Job } from "@trireme/api";
+import { CRONJOBS, type CronJob, type CronJobSpec, JOBS, JOB_DEFINITION, type Job } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
 import { expect, it } from "vitest";
 import { FakeCluster } from "../../../testing/fake-api.ts";
@@ -97,4 +97,27 @@ it("keeps the history limits, and replaces running Jobs with the policy Replace"
   expect(jobs()).toHaveLength(2);
   expect(jobs().map(({ metadata }) => metadata.uid)).not.toContain(running!.metadata.uid);
   expect(cluster.events).toContain(`CronJob tick: SuccessfulDelete: Deleted job ${running!.metadata.name}`);
+});
+
+it("stops the run of an old version once, and starts the new version when that run has ended", async () => {
+  const { cluster, controller, jobs, finish, minute, cronJob } = setup({ concurrencyPolicy: "Forbid" });
+  const settle = async (): Promise<void> => {
+    for (let round = 0; round < 3; round++) {
+      cluster.deliver();
+      await controller.reconcile(KEY);
+    }
+  };
+  minute();
+  await settle();
+  const corrected = structuredClone(cronJob());
+  corrected.metadata.annotations = { [JOB_DEFINITION]: "2" };
+  corrected.spec.jobTemplate.spec.template.spec.containers[0]!.image = "corrected";
+  cluster.put(CRONJOBS, corrected);
+  minute();
+  await settle();
+  expect(jobs().map(({ spec }) => spec.activeDeadlineSeconds)).toEqual([0]);
+  expect(cluster.events.filter((text) => text.includes("RunStopped"))).toHaveLength(1);
+  finish(jobs()[0]!);
+  await settle();
+  expect(jobs().map(({ spec }) => spec.template.spec.containers[0]!.image)).toEqual([undefined, "corrected"]);
 });

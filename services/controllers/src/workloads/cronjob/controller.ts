@@ -1,5 +1,6 @@
 import { CRONJOBS, type CronJob, type CronJobStatus, JOBS, type Job, splitKey } from "@trireme/api";
 import { errorFrom, hasCode, ignoring } from "@trireme/base";
+import { SUPERSEDED } from "@trireme/contracts";
 import { canonical } from "../../shared/canonical.ts";
 import {
   controlledBy,
@@ -44,6 +45,7 @@ export class CronJobController implements ReconcilerSpec {
     const decision = decideCronJob({ cronJob, jobs: children }, this.context.clock.now());
     for (const event of decision.events) recordEvent(this.context.events, withKind(CRONJOBS, cronJob), event);
     for (const job of decision.replaced) await this.remove(key, cronJob, job);
+    for (const job of decision.superseded) await this.supersede(key, cronJob, job);
     await this.writeStatus(key, cronJob, await this.start(key, cronJob, decision));
     for (const job of decision.outdated) await this.remove(key, cronJob, job);
     const { requeueAfterMs } = decision;
@@ -77,6 +79,16 @@ export class CronJobController implements ReconcilerSpec {
     }
     this.expectations.wrote(key, this.context.caches.jobs, job);
     return withStarted(status, job, due.scheduled);
+  }
+
+  /** Stops a run, but keeps its Job as the record of a failure. */
+  private async supersede(key: string, cronJob: CronJob, job: Job): Promise<void> {
+    const { name, namespace, resourceVersion } = job.metadata;
+    const body = { metadata: { resourceVersion }, spec: SUPERSEDED };
+    const written = await this.context.client.resource<Job>(JOBS, namespace).patch(name, { type: "merge", body });
+    this.expectations.wrote(key, this.context.caches.jobs, written);
+    const message = `Stopped the run ${name} of an older version, because the next run is due`;
+    this.context.events.warning(withKind(CRONJOBS, cronJob), "RunStopped", message);
   }
 
   private async remove(key: string, cronJob: CronJob, job: Job): Promise<void> {

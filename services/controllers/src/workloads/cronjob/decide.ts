@@ -4,22 +4,20 @@ import { withKind } from "../../shared/ownership.ts";
 import {
   type CronJob,
   type CronJobStatus,
-  type CronSchedule,
   JOBS,
   type Job,
   type ObjectReference,
-  type OffsetAt,
   finishedCondition,
   formatTime,
   formatTimeIn,
   isManualRun,
   nextStart,
-  parseCronSchedule,
   parseTime,
   passedStarts,
-  timeZoneOffsets,
 } from "@trireme/api";
 import { isFuture } from "@trireme/base";
+import { type Timetable, isComposeService, isSuperseded, timetableOf } from "@trireme/contracts";
+import { givesWay, startDeadlineMs } from "./overlap.ts";
 
 /** Annotation that records a Job's scheduled time. */
 const SCHEDULED_TIMESTAMP = "batch.kubernetes.io/cronjob-scheduled-timestamp";
@@ -27,6 +25,12 @@ const SCHEDULED_TIMESTAMP = "batch.kubernetes.io/cronjob-scheduled-timestamp";
 const MAX_MISSED = 100;
 /** Requeue slightly after the next start is due, to tolerate clock skew. */
 const REQUEUE_MARGIN_MS = 100;
+
+const SKIPPED: EventSpec = {
+  type: "Warning",
+  reason: "RunSkipped",
+  message: "Skipped a run, because the previous run has not ended",
+};
 
 /** Observed state of a CronJob, reflecting all of the controller's own writes. */
 export interface CronJobObserved {
@@ -39,6 +43,8 @@ export interface CronJobDecision {
   readonly events: readonly EventSpec[];
   /** Active Jobs to delete before creating `start`, under the Replace concurrency policy. */
   readonly replaced: readonly Job[];
+  /** Active Jobs of an older version of a compose service, to stop. The due Job starts once they have ended. */
+  readonly superseded: readonly Job[];
   /** The Job to create and its scheduled time. */
   readonly start: { readonly job: Job; readonly scheduled: number } | undefined;
   /** Finished Jobs to delete because they exceed the history limits. */
@@ -48,38 +54,50 @@ export interface CronJobDecision {
   readonly requeueAfterMs: number | undefined;
 }
 
-/** Returns the Jobs to create and delete for a CronJob, and its new status, as Kubernetes' controller does. */
+/**
+ * Returns the Jobs to create and delete for a CronJob, and its new status, as Kubernetes' controller does. A compose
+ * service starts a run only at its time.
+ */
 export function decideCronJob({ cronJob, jobs }: CronJobObserved, now: number): CronJobDecision {
   const { status, events } = updateStatus(cronJob, jobs, now);
   const outdated = outdatedJobs(cronJob, jobs, now);
   const idle: CronJobDecision = {
     events,
     replaced: [],
+    superseded: [],
     start: undefined,
     outdated,
     status,
     requeueAfterMs: undefined,
   };
   if (cronJob.metadata.deletionTimestamp !== undefined || cronJob.spec.suspend === true) return idle;
-  const timetable = timetableOf(cronJob);
+  const timetable = validTimetable(cronJob);
   const withEvents = (...more: EventSpec[]): CronJobDecision => ({ ...idle, events: [...events, ...more] });
   if ("reason" in timetable) return withEvents(timetable);
-  const due = dueStart({ ...cronJob, status }, timetable, now);
+  const due = dueStart({ ...cronJob, status }, timetable, now, now - deadlineMs(cronJob, jobs));
   if ("reason" in due) return withEvents(due);
   const waiting = { requeueAfterMs: due.requeueAfterMs };
   const { scheduled } = due;
   if (scheduled === undefined) return { ...withEvents(...due.events), ...waiting };
-  const isActive = (status.active ?? []).length > 0;
   const policy = cronJob.spec.concurrencyPolicy ?? "Allow";
   // The name encodes the scheduled minute, so an active Job with this name means the run has already started.
   const name = jobName(cronJob, scheduled);
-  if (status.active?.some((one) => one.name === name)) return { ...withEvents(...due.events), ...waiting };
-  if (policy === "Forbid" && isActive) {
+  const hasStarted = status.active?.some((one) => one.name === name) === true;
+  const activeUids = new Set(status.active?.map(({ uid }) => uid));
+  const active = jobs.filter(({ metadata }) => activeUids.has(metadata.uid));
+  if (policy === "Forbid" && active.length > 0 && isComposeService(cronJob)) {
+    if (!hasStarted && active.every((job) => givesWay(cronJob, job)))
+      return { ...withEvents(...due.events), ...waiting, superseded: active.filter((job) => !isSuperseded(job)) };
+    // The time is used up, so that it does not start when the active run ends.
+    const skip = withEvents(...due.events, ...(hasStarted ? [] : [SKIPPED]));
+    return { ...skip, ...waiting, status: { ...status, lastScheduleTime: formatTime(scheduled) } };
+  }
+  if (hasStarted) return { ...withEvents(...due.events), ...waiting };
+  if (policy === "Forbid" && active.length > 0) {
     const message = "Not starting job because prior execution is running and concurrency policy is Forbid";
     return { ...withEvents(...due.events, { type: "Normal", reason: "JobAlreadyActive", message }), ...waiting };
   }
-  const activeUids = new Set(status.active?.map(({ uid }) => uid));
-  const replaced = policy === "Replace" ? jobs.filter(({ metadata }) => activeUids.has(metadata.uid)) : [];
+  const replaced = policy === "Replace" ? active : [];
   return {
     ...withEvents(...due.events),
     ...waiting,
@@ -113,7 +131,7 @@ function updateStatus(
     const { metadata, status } = job;
     const isListed = listed.has(metadata.uid);
     const end = endOf(status);
-    if (end === undefined && !isListed && isManualRun(job)) {
+    if (end === undefined && !isListed && (isManualRun(job) || isComposeService(cronJob))) {
       // Unlike in Kubernetes, the concurrency policy covers it, since two runs may write the same volume.
       listed.set(metadata.uid, objectReference(withKind(JOBS, job)));
     } else if (end === undefined && !isListed) {
@@ -145,22 +163,22 @@ function withoutFuture({ metadata, status = {} }: CronJob, now: number): CronJob
   return isFuture(last, now) ? { ...kept, lastScheduleTime: formatTime(now) } : kept;
 }
 
-interface Timetable {
-  readonly schedule: CronSchedule;
-  readonly offsetAt: OffsetAt;
+/** Parses schedule and time zone. Returns an event if they are invalid, e.g. because the time zone database changed. */
+function validTimetable(cronJob: CronJob): Timetable | EventSpec {
+  const timetable = timetableOf(cronJob);
+  if (!("invalid" in timetable)) return timetable;
+  const { invalid, why } = timetable;
+  const text = JSON.stringify(cronJob.spec[invalid]);
+  return invalid === "timeZone"
+    ? { type: "Warning", reason: "UnknownTimeZone", message: `invalid timeZone: ${text}: ${why}` }
+    : { type: "Warning", reason: "UnparseableSchedule", message: `unparseable schedule: ${text} : ${why}` };
 }
 
-/** Parses schedule and time zone. Returns an event if they are invalid, e.g. because the time zone database changed. */
-function timetableOf({ spec: { schedule: text, timeZone = "UTC" } }: CronJob): Timetable | EventSpec {
-  const offsetAt = timeZoneOffsets(timeZone);
-  if (offsetAt === undefined) {
-    const message = `invalid timeZone: ${JSON.stringify(timeZone)}: unknown time zone ${timeZone}`;
-    return { type: "Warning", reason: "UnknownTimeZone", message };
-  }
-  const schedule = parseCronSchedule(text);
-  if (typeof schedule !== "string") return { schedule, offsetAt };
-  const message = `unparseable schedule: ${JSON.stringify(text)} : ${schedule}`;
-  return { type: "Warning", reason: "UnparseableSchedule", message };
+/** Returns how long after its time a run may start. */
+function deadlineMs(cronJob: CronJob, jobs: readonly Job[]): number {
+  const { startingDeadlineSeconds: seconds } = cronJob.spec;
+  if (seconds !== undefined) return Number(seconds) * 1000;
+  return isComposeService(cronJob) ? startDeadlineMs(cronJob, jobs) : Infinity;
 }
 
 interface Due {
@@ -174,6 +192,7 @@ function dueStart(
   { metadata, spec, status }: CronJob,
   { schedule, offsetAt }: Timetable,
   now: number,
+  notBefore: number,
 ): Due | EventSpec {
   const last = status?.lastScheduleTime ?? metadata.creationTimestamp;
   const after = last === undefined ? now : timeOf(last);
@@ -186,9 +205,7 @@ function dueStart(
   }
   const requeueAfterMs = next + REQUEUE_MARGIN_MS - now;
   if (latest === undefined) return { scheduled: undefined, events: [], requeueAfterMs };
-  const { startingDeadlineSeconds: deadline } = spec;
-  // Start times older than startingDeadlineSeconds are skipped and do not count towards MAX_MISSED.
-  const notBefore = deadline === undefined ? -Infinity : now - Number(deadline) * 1000;
+  // Start times before `notBefore` are skipped and do not count towards MAX_MISSED.
   if (latest < notBefore) {
     const message = `Missed scheduled time to start a job: ${rfc1123(latest)}`;
     return { scheduled: undefined, events: [{ type: "Warning", reason: "MissSchedule", message }], requeueAfterMs };

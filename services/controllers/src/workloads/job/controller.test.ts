@@ -1,5 +1,15 @@
-import { CRONJOBS, type CronJob, JOBS, JOB_DEFINITION, type Job, PODS, type Pod } from "@trireme/api";
-import { isComposeService } from "@trireme/contracts";
+import {
+  CRONJOBS,
+  type CronJob,
+  FENCING,
+  JOBS,
+  JOB_DEFINITION,
+  type Job,
+  PODS,
+  type Pod,
+  isConditionTrue,
+} from "@trireme/api";
+import { LOST_REASONS, isComposeService } from "@trireme/contracts";
 import { expect, it } from "vitest";
 import { FakeCluster } from "../../../testing/fake-api.ts";
 import { JobController } from "./controller.ts";
@@ -65,6 +75,25 @@ it.each([
     await controller.reconcile(KEY);
     expect(pods().map(isComposeService)).toEqual([isMarked]);
   }
+});
+
+it.each([
+  ["a compose service", TASK, {}, true],
+  ["a compose service with fencing", TASK, { [FENCING]: "true" }, false],
+  ["a manifest", {}, {}, false],
+])("fails the scheduled run of %s before its lost node returns: %j %j %s", async (_, marks, annotations, hasFailed) => {
+  const ownerReferences = [{ kind: "CronJob", name: "nightly", controller: true }];
+  const { cluster, job, pods, settle } = setup({ backoffLimit: 0 }, { ownerReferences });
+  const spec = { schedule: "@daily", jobTemplate: { spec: job()!.spec } };
+  cluster.put(CRONJOBS, { metadata: { name: "nightly", namespace: "default", ...marks }, spec } as CronJob);
+  await settle();
+  const [pod] = pods();
+  const evicted = { annotations, deletionTimestamp: "2026-11-22T10:00:30Z", deletionGracePeriodSeconds: 30 };
+  const status = { phase: "Running", conditions: [{ type: "Ready", status: "False", reason: LOST_REASONS.ready }] };
+  cluster.put(PODS, { ...pod, metadata: { ...pod!.metadata, ...evicted }, status } as Pod);
+  cluster.deliver();
+  await settle();
+  expect([pods().length, isConditionTrue(job()!.status, "Failed")]).toEqual([1, hasFailed]);
 });
 
 it("marks the running pod of a task of 0.5.0 in place", async () => {

@@ -1,13 +1,13 @@
-import { JOBS, type Job, type JobCondition, MANIFEST_SERVICE, type Pod, findCondition } from "@trireme/api";
+import { FENCING, JOBS, type Job, type JobCondition, MANIFEST_SERVICE, type Pod, findCondition } from "@trireme/api";
 import { ignoring } from "@trireme/base";
-import { TASK_MARKER, isComposeService } from "@trireme/contracts";
+import { TASK_MARKER, isComposeService, isOnLostNode } from "@trireme/contracts";
 import type { ControllerContext } from "../../shared/context.ts";
 import { controllerOf, withKind } from "../../shared/ownership.ts";
 import { inParallel } from "../../shared/parallel.ts";
 import { PodController, type SyncResult } from "../pod-controller.ts";
 import { decideJob } from "./decide.ts";
 import { podOf } from "./pod.ts";
-import { finalizersOf } from "./tracking.ts";
+import { finalizersOf, isTracked } from "./tracking.ts";
 
 /** How often an expired Job checks for the end of its release. */
 const RELEASE_RECHECK_MS = 500;
@@ -21,8 +21,11 @@ export class JobController extends PodController<Job> {
     super(context, JOBS, context.caches.jobs);
   }
 
-  protected async sync(job: Job, pods: readonly Pod[]): Promise<SyncResult> {
+  protected async sync(job: Job, all: readonly Pod[]): Promise<SyncResult> {
     const { clock, cutoff } = this.context;
+    const isTask = this.isComposeTask(job);
+    // A scheduled run that waited for its lost node would block all later runs.
+    const pods = isTask && controllerOf(job) !== undefined ? all.filter((pod) => !isAbandoned(pod)) : all;
     const decision = decideJob({ job, pods, isLost: this.isNodeLost, cutoff }, clock.now());
     const { actions, status, requeueAfterMs } = decision;
     await this.updateOwnerReferences(job, actions);
@@ -35,7 +38,6 @@ export class JobController extends PodController<Job> {
       return { status, failure: finalizerError, requeueAfterMs: RELEASE_RECHECK_MS };
     if (isExpired && this.mayDestroy(job)) await this.expire(job);
     const missing = actions.filter((action) => action.type === "create");
-    const isTask = this.isComposeTask(job);
     const createError = await this.createPods(job, missing, (pod) => podOf(job, pod, this.context.prng, isTask));
     const deleteError = finalizerError ?? (await this.deletePods(job, actions));
     // The controller of 0.5.0 has created pods without the marker. Other writes of a pod would conflict with this one.
@@ -79,6 +81,12 @@ export class JobController extends PodController<Job> {
       }
     }
   }
+}
+
+/** Whether a pod on a lost node has been evicted and counted. Like a worker, it is awaited only with fencing. */
+function isAbandoned(pod: Pod): boolean {
+  const { annotations, deletionTimestamp } = pod.metadata;
+  return deletionTimestamp !== undefined && !isTracked(pod) && isOnLostNode(pod) && annotations?.[FENCING] !== "true";
 }
 
 function lacksMarker(job: Job, pod: Pod): boolean {

@@ -1,6 +1,6 @@
 import { Link } from "@tanstack/react-router";
 import { type CronJob, type Project, scheduleOf } from "@trireme/api";
-import { autoscalerReadings, shownImageName } from "@trireme/contracts";
+import { autoscalerReadings, nextRunOf, shownImageName } from "@trireme/contracts";
 import { type ReactNode, useState } from "react";
 import { useTraffic } from "../../api/lists.ts";
 import { useUsage } from "../../api/records.ts";
@@ -15,7 +15,7 @@ import { type LoadedWorkload, chartable, describeReplicas, presentOf, scalingRea
 import { type ProjectView, type Workload, referenceTo, referencedNames } from "../../model/projects.ts";
 import { CLAIMS, CONFIGMAPS, CRONJOBS, INGRESSES, type Kind, PODS, SECRETS, SERVICES } from "../../model/kinds.ts";
 import { objectLink, projectLink } from "../../model/links.ts";
-import { lastRunOf, nextRunOf } from "../../model/schedule.ts";
+import { lastRunOf } from "../../model/schedule.ts";
 import { trafficTo } from "../../model/traffic.ts";
 import { LoadChart, useAxis, useLoad } from "./load.tsx";
 import { LiveCommit } from "./releases.tsx";
