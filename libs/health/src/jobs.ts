@@ -1,47 +1,87 @@
-import { type CronJob, finishedCondition, nextStart, parseCronSchedule, timeZoneOffsets } from "@trireme/api";
+import {
+  type CronJob,
+  type Job,
+  type Pod,
+  controllerOf,
+  finishedCondition,
+  isManualRun,
+  nextStart,
+} from "@trireme/api";
+import { MAX_START_DELAY_MS, formatRunTime, isComposeService, isSuperseded, timetableOf } from "@trireme/contracts";
 import { sh } from "@trireme/diagnosis";
 import { jobFailure } from "@trireme/release";
-import type { Context, Finding } from "./facts.ts";
+import type { Context, Explanation, Finding } from "./facts.ts";
 import type { Workload } from "./grouping.ts";
 import { lostNodeOf } from "./pod.ts";
 import { whyCommand } from "./reason.ts";
 import { failedRunOf } from "./service.ts";
 import { quoted } from "./text.ts";
 
-/** How long after its time a run may start. */
-const START_MS = 300_000;
-/** How long a run may delay the next run. A CronJob that forbids overlaps expects runs longer than its period. */
+/** How long a run may delay the next run. A manifest that forbids overlaps expects runs longer than its period. */
 const OVERLAP_MS = 3_600_000;
 
 /** Returns the problem of a CronJob whose last run has failed, or whose next one is overdue. */
-export function jobFindings(context: Context, { object, jobs, pods }: Workload): Finding[] {
+export function jobFindings(context: Context, workload: Workload): Finding[] {
+  const { object, jobs, pods } = workload;
   const cronJob = object as CronJob;
   if (object.kind !== "CronJob" || cronJob.spec.suspend) return [];
-  const { name, namespace } = object.metadata;
+  const { name } = object.metadata;
   const lost = pods.flatMap((pod) => (pod.status?.phase === "Succeeded" ? [] : (lostNodeOf(context, pod) ?? [])))[0];
   const base = { id: `job/${name}`, severity: "Warning", cause: lost && `node/${lost}`, delayMs: 15_000 } as const;
+  // The logs of a run on a lost node cannot be read.
+  const ofNode = lost !== undefined && isComposeService(cronJob) && { fix: sh`tri why ${`node/${lost}`}` };
   const failed = failedRunOf(cronJob, jobs, context.now);
   if (failed !== undefined) {
     const { lastTransitionTime: since } = finishedCondition(failed.status)!;
     const summary = `the scheduled job ${name} is failing`;
-    const reason = quoted(jobFailure(failed, pods));
-    return [{ ...base, type: "JobFailed", summary, reason, fix: whyCommand(failed), since }];
+    return [{ ...base, type: "JobFailed", summary, ...explainFailure(cronJob, failed, pods), ...ofNode, since }];
   }
-  const late = { ...base, type: "JobLate", summary: `the scheduled job ${name} is late` };
-  const { timers } = context;
-  const active = jobs.filter(({ status }) => !finishedCondition(status));
-  const waiting = pods.filter(({ status }) => status?.phase === "Pending").map(({ metadata }) => metadata);
-  const isStuck = waiting.some((one) => timers.hasPassed(timers.timeOf(one.creationTimestamp) + START_MS));
-  if (isStuck && active[0]) return [{ ...late, reason: "its pod does not start", fix: whyCommand(active[0]) }];
-  if (!timers.hasPassed(dueAt(cronJob, timers) + (active[0] ? OVERLAP_MS : START_MS))) return [];
-  if (active[0]) return [{ ...late, reason: "its previous run has not ended", fix: whyCommand(active[0]) }];
-  return [{ ...late, reason: "its run was not started", fix: sh`tri describe cronjob ${name} -n ${namespace}` }];
+  const delay = explainDelay(context, workload);
+  return delay ? [{ ...base, type: "JobLate", summary: `the scheduled job ${name} is late`, ...delay, ...ofNode }] : [];
 }
 
-function dueAt({ metadata, spec, status }: CronJob, timers: Context["timers"]): number {
-  const schedule = parseCronSchedule(spec.schedule);
-  const offsetAt = timeZoneOffsets(spec.timeZone ?? "UTC");
-  if (typeof schedule === "string" || offsetAt === undefined) return Infinity;
-  const last = timers.timeOf(status?.lastScheduleTime ?? metadata.creationTimestamp);
-  return nextStart(schedule, offsetAt, last) ?? Infinity;
+function explainFailure(cronJob: CronJob, failed: Job, pods: readonly Pod[]): Explanation {
+  const reason = quoted(jobFailure(failed, pods));
+  // The logs of a service omit its manual runs.
+  if (!isComposeService(cronJob) || isManualRun(failed)) return { reason, fix: whyCommand(failed) };
+  const { name, namespace } = cronJob.metadata;
+  const fix = sh`tri logs ${name} --tail 50 -n ${namespace}`;
+  if (isSuperseded(failed)) return { reason: "its run had not ended, and was stopped for a newer version", fix };
+  const own = pods.filter((pod) => controllerOf(pod)?.uid === failed.metadata.uid);
+  const hasExited = own.some(({ status }) => status?.containerStatuses?.some(({ state }) => state?.terminated));
+  return { reason: hasExited ? reason : "its run was interrupted", fix };
+}
+
+/** Returns why a run is overdue, or undefined if none is. */
+function explainDelay({ timers }: Context, { object, jobs, pods }: Workload): Explanation | undefined {
+  const cronJob = object as CronJob;
+  const { name, namespace, creationTimestamp } = cronJob.metadata;
+  const active = jobs.find(({ status }) => !finishedCondition(status));
+  const isOverdue = (time: number): boolean => timers.hasPassed(time + MAX_START_DELAY_MS);
+  const waiting = pods.filter(({ status }) => status?.phase === "Pending");
+  if (active && waiting.some(({ metadata }) => isOverdue(timers.timeOf(metadata.creationTimestamp))))
+    return { reason: "its pod does not start", fix: whyCommand(active) };
+  const dueAfter = (time: string | undefined): number => startAfter(cronJob, timers.timeOf(time));
+  const { lastScheduleTime = creationTimestamp, lastSuccessfulTime = lastScheduleTime } = cronJob.status ?? {};
+  if (!isComposeService(cronJob)) {
+    if (!timers.hasPassed(dueAfter(lastScheduleTime) + (active ? OVERLAP_MS : MAX_START_DELAY_MS))) return undefined;
+    if (active) return { reason: "its previous run has not ended", fix: whyCommand(active) };
+    return { reason: "its run was not started", fix: sh`tri describe cronjob ${name} -n ${namespace}` };
+  }
+  if (active) {
+    // The times that a compose service skips advance its `lastScheduleTime`.
+    if (!isOverdue(dueAfter(active.metadata.creationTimestamp))) return undefined;
+    const fix = sh`tri stop ${name} -n ${namespace} && tri start ${name} -n ${namespace}`;
+    return { reason: "its previous run has not ended, so later runs are skipped", fix };
+  }
+  // A manual run that has succeeded makes up for a missed run.
+  const due = Math.max(dueAfter(lastScheduleTime), dueAfter(lastSuccessfulTime));
+  if (!isOverdue(due)) return undefined;
+  const reason = `its run of ${formatRunTime(cronJob, due)} was not started`;
+  return { reason, fix: sh`tri run -n ${namespace} --rm ${name}` };
+}
+
+function startAfter(cronJob: CronJob, time: number): number {
+  const timetable = timetableOf(cronJob);
+  return ("invalid" in timetable ? undefined : nextStart(timetable.schedule, timetable.offsetAt, time)) ?? Infinity;
 }
