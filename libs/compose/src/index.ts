@@ -11,6 +11,7 @@ export { convert } from "./convert/convert.ts";
 export { edgesOf, networkOwner } from "./convert/dependencies.ts";
 export { type MountPoint, liveMounts } from "./convert/existing.ts";
 export * from "./deployed/drift.ts";
+export * from "./deployed/next-runs.ts";
 export * from "./deployed/edits.ts";
 export * from "./deployed/folders.ts";
 export * from "./deployed/images.ts";

@@ -290,14 +290,18 @@ describe.concurrent("as a container", { timeout: 400_000 }, () => {
   });
 
   it("a service runs on its schedule", async () => {
-    const job = service("echo ran; sleep 9999", { stop_grace_period: "1s", "x-trireme": { schedule: "* * * * *" } });
-    const { sh } = project("like-schedule", { job });
-    expect(await sh("tri apply; tri ps")).toContain("Scheduled (* * * * *)");
+    const keys = { restart: "always", stop_grace_period: "1s", "x-trireme": { schedule: "* * * * *" } };
+    const { sh } = project("like-schedule", { job: service("echo ${WORD:-ran}; sleep 9999", keys) });
+    expect(await sh("tri apply; tri ps")).toMatch(/Scheduled \(\* \* \* \* \*\), next run \S+ \d\d:\d\d UTC/);
     expect(await sh("tri run --rm job echo now")).toBe("now\n");
     await sh("until tri logs job | grep -w ran; do sleep 3; done");
+    expect(await sh("echo WORD=corrected >.env; tri apply")).toMatch(/job: next run .* by then is stopped/);
+    await sh("until tri logs job | grep -w corrected; do sleep 3; done");
     expect(await sh("tri stop; tri ps")).toContain("Stopped");
     expect(await sh("tri start; tri ps")).toContain("Scheduled");
-    expect(await sh("sed -i 's/[*] /5 /' compose.yaml; tri plan")).toContain("job: schedule * * * * * -> 5 * * * *");
+    const plan = await sh("sed -i 's/[*] /5 /' compose.yaml; tri plan");
+    expect(plan).toContain("job: schedule * * * * * -> 5 * * * *");
+    expect(plan).toMatch(/^job: next run \S+ \d\d:05 UTC$/m);
     await sh("tri apply; tri down");
     expect(await kubectl("get", "cronjobs,jobs", "-n", "like-schedule", "-o", "name")).toBe("");
   });

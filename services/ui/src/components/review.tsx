@@ -1,3 +1,4 @@
+import { describeNextRuns } from "@trireme/compose";
 import { type Change, type Plan, idOf } from "@trireme/release";
 import { counted, printable } from "../model/format.ts";
 import { Step } from "./change.tsx";
@@ -39,7 +40,7 @@ export function Review({ plan }: { plan: Plan }) {
       >
         <div className="deploy-list">
           <ul>
-            {plan.differences.map(({ subject, text }, i) => (
+            {[...plan.differences, ...describeNextRuns(changes, Date.now())].map(({ subject, text }, i) => (
               <li key={i}>
                 <strong>{printable(subject)}</strong>: {printable(text)}
               </li>

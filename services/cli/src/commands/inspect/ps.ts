@@ -15,7 +15,15 @@ import {
   scheduleOf,
   summarizePod,
 } from "@trireme/api";
-import { autoscalerText, isCopying, isMember, isOnLostNode, isPrimary, isStopped } from "@trireme/contracts";
+import {
+  autoscalerText,
+  describeNextRun,
+  isCopying,
+  isMember,
+  isOnLostNode,
+  isPrimary,
+  isStopped,
+} from "@trireme/contracts";
 import { Command } from "commander";
 import { readProblems } from "../../shared/access/verdict.ts";
 import { painter, plainLine } from "../../shared/colour.ts";
@@ -155,14 +163,18 @@ function tableOf(
   const header = ["PROJECT", "NAME", "SERVICE", ...state(titles), ...(wide ? ["IMAGE"] : []), "PORTS"];
   const others = idle.map((workload) => {
     const { name, namespace = "" } = workload.metadata;
-    const schedule = `${(workload as CronJob).spec.suspend ? "Suspended" : "Scheduled"} (${scheduleOf(workload)})`;
-    const STATUS = isStopped(workload) ? "Stopped" : schedule;
+    const STATUS = isStopped(workload) ? "Stopped" : scheduleStatus(workload as CronJob);
     const SERVICE = [name, ...joinedServices(podTemplateOf(workload))].join();
     const known: Record<string, string> = { PROJECT: namespace, SERVICE, READY: "0/0", STATUS };
     return header.map((title) => known[title] ?? "-");
   });
   const skipped = needsNamespaceColumn(scope, [...pods, ...idle]) ? 0 : 1;
   return [header, ...rows, ...others].map((row) => row.slice(skipped));
+}
+
+function scheduleStatus(cronJob: CronJob): string {
+  if (cronJob.spec.suspend) return `Suspended (${scheduleOf(cronJob)})`;
+  return `Scheduled (${cronJob.spec.schedule}), ${describeNextRun(cronJob, Date.now())}`;
 }
 
 function statusOf(pod: Pod): string {

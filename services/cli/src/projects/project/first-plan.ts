@@ -7,7 +7,7 @@ import { containersOf, namesOf, runningAmong } from "../volumes/compose-containe
 import { readDocker } from "../volumes/docker.ts";
 import { describeFirstFills } from "./fill.ts";
 import { NEW_LOCAL_STORAGE } from "./mounts.ts";
-import { describeStop, formatSummary } from "./plan-output.ts";
+import { describeStop, formatSummary, printNextRuns } from "./plan-output.ts";
 import type { PrepareOptions } from "./prepare.ts";
 import type { Source } from "./source.ts";
 
@@ -27,5 +27,6 @@ export async function printFirstPlan(files: Source, options: Omit<PrepareOptions
   }
   const changes = (conversion?.objects ?? []).map((object) => ({ object, after: object, result: "created" as const }));
   for (const line of formatSummary(summarize(changes))) printLine(line);
+  printNextRuns(changes);
   for (const { object } of files.manifests) printLine(`${object.kind?.toLowerCase()}/${object.metadata.name}: new`);
 }

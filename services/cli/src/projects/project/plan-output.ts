@@ -1,8 +1,8 @@
 import type { KubeObject } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
-import { ACTIVE_KINDS, addedObjects } from "@trireme/compose";
+import { ACTIVE_KINDS, addedObjects, describeNextRuns } from "@trireme/compose";
 import { COMPOSE_MANAGER } from "@trireme/contracts";
-import { type Difference, type Plan, differencesOf } from "@trireme/release";
+import { type Difference, type ObjectChange, type Plan, differencesOf } from "@trireme/release";
 import { structuredPatch } from "diff";
 import { type Paint, isTerminal, painter, plainLine } from "../../shared/colour.ts";
 import type { Change } from "../../kubectl/manifests/apply.ts";
@@ -64,6 +64,7 @@ export async function printPlan(
   process.stdout.write(lines.map((line) => `${line}\n`).join(""));
   if (lines.length === 0 || others.some(({ result }) => result !== "unchanged"))
     process.stdout.write(formatPlan(others, paint));
+  if (plan && !asManifests) printNextRuns(plan.changes);
   if (plan?.dataWarning) printNote(`warning: ${plan.dataWarning}`);
 }
 
@@ -71,7 +72,12 @@ export async function printPlan(
 export function printChanges(plan: Plan): void {
   const lines = formatSummary(differencesOf(plan));
   for (const line of lines.length > 0 ? lines : [`project ${plan.version.name} unchanged`]) printLine(line);
+  printNextRuns(plan.changes.filter(({ result }) => result !== "unchanged"));
   if (plan.dataWarning) printNote(`warning: ${plan.dataWarning}`);
+}
+
+export function printNextRuns(changes: readonly ObjectChange[]): void {
+  for (const line of formatSummary(describeNextRuns(changes, Date.now()))) printLine(line);
 }
 
 /** Describes the objects in the namespace of a project that its files do not account for. */
