@@ -18,7 +18,8 @@ import { write } from "../../kubectl/pods/channels.ts";
 import type { Progress } from "../../shared/progress.ts";
 import { announceOnInterrupt, interruptible } from "../../shared/interrupt.ts";
 import { type ClaimRef, type RunScript, copyPod, waitUntilGone, withCopyPod } from "./copy-pod.ts";
-import type { Destination, Source } from "./endpoints.ts";
+import { readDocker, usersOfData } from "./docker.ts";
+import { type Destination, type Source, checkStopped } from "./endpoints.ts";
 import { decode, metered } from "./entries.ts";
 import { DISCARD, FINISH, INSPECT, RECEIVE, SWITCH, UPLOAD, stagedArchive } from "./import-scripts.ts";
 import { claimsOf, placementOf, serviceOf } from "./mounts.ts";
@@ -125,6 +126,8 @@ function send(
   const warn = (text: string): void => progress.note(printable(text));
   return withProgressBar(progress, { name, total: source.bytes }, async (onBytes) => {
     await receive(stagedArchive(metered(source.read(warn), onBytes)));
+    // A container that has started meanwhile has newer data than the copy.
+    if (source.docker) checkStopped(usersOfData(await readDocker(), source.docker), source.name);
   });
 }
 
