@@ -70,7 +70,7 @@ export class PodVolumes {
     container: Container,
     { attempt, podIP, env, volumeImages }: MountSettings,
   ): Promise<DeepPartial<Mount>[]> {
-    const { volumes } = this.options;
+    const { host, volumes } = this.options;
     const uid = pod.metadata.uid ?? "";
     const files = {
       "/etc/hosts": await this.writeHosts(pod, podIP),
@@ -83,7 +83,7 @@ export class PodVolumes {
         0o666,
       ),
     };
-    const prepared = this.prepared.get(uid) ?? new Map<string, PreparedVolume>();
+    const prepared = await volumes.confirm(pod, host.environmentSources(pod, ""), this.prepared.get(uid) ?? new Map());
     for (const { name } of [...(container.volumeMounts ?? []), ...(container.volumeDevices ?? [])]) {
       await prepared.get(name)?.remote?.check();
     }

@@ -135,6 +135,18 @@ describe("a pod's volumes", () => {
     expect(existsSync(path)).toBe(false);
   });
 
+  it("are not created empty for the restart of a container", async () => {
+    const pod: Pod = {
+      metadata: { name: "p", namespace: "ns", uid: "uid-1" },
+      spec: { containers: [], volumes: [{ name: "v", persistentVolumeClaim: { claimName: "data" } }] },
+    };
+    const prepared = await volumes.prepare(pod, sources);
+    Object.assign(volume.metadata.annotations!, { "trireme.dev/has-data": "true" });
+    expect(await volumes.confirm(pod, sources, prepared)).toBe(prepared);
+    rmSync(prepared.get("v")!.path, { recursive: true });
+    await expect(volumes.confirm(pod, sources, prepared)).rejects.toThrow("has had data");
+  });
+
   it("are not mounted if their switch has begun since they were read", async () => {
     Object.assign(volume, { status: { data: { operation: { phase: "Switching" } } } });
     await expect(prepare({ persistentVolumeClaim: { claimName: "data" } })).rejects.toThrow("being replaced");

@@ -1,4 +1,4 @@
-import { chmod, lstat, mkdir, open, readdir, writeFile as write } from "node:fs/promises";
+import { chmod, lstat, mkdir, open, readdir, stat, writeFile as write } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import type { Container, PersistentVolume, Pod, Volume } from "@trireme/api";
 import { parseQuantity } from "@trireme/api";
@@ -59,6 +59,23 @@ export class Volumes {
   /** Creates all volumes of a pod and returns them by name. Idempotent. */
   prepare(pod: Pod, sources: EnvironmentSources): Promise<ReadonlyMap<string, PreparedVolume>> {
     return this.tasks.run(pod.metadata.uid ?? "", () => this.prepareAll(pod, sources));
+  }
+
+  /**
+   * Returns the volumes for a new container of a prepared pod. Prepares them again if the folder of a claim has gone
+   * missing, since the runtime would create an empty one.
+   */
+  async confirm(
+    pod: Pod,
+    sources: EnvironmentSources,
+    prepared: ReadonlyMap<string, PreparedVolume>,
+  ): Promise<ReadonlyMap<string, PreparedVolume>> {
+    for (const volume of (pod.spec.volumes ?? []).filter((one) => claimNameOf(pod, one) !== undefined)) {
+      const { path, remote } = prepared.get(volume.name) ?? {};
+      const isMissing = path !== undefined && !remote && (await stat(path).catch(ifAbsent(undefined))) === undefined;
+      if (isMissing) return this.prepare(pod, sources);
+    }
+    return prepared;
   }
 
   /** Updates the files of ConfigMap, Secret, projected and downwardAPI volumes. */
