@@ -1,6 +1,6 @@
 /**
- * Thrown on a broken invariant: a bug in Trireme, never a user error. Nothing below a service's main catches it, so the
- * process exits and restarts from durable state.
+ * Thrown on a broken invariant: a bug in Trireme, never a user error. The process exits and restarts from durable state,
+ * unless that state would break the invariant again. Then only the action is refused.
  */
 export class AssertionError extends Error {
   override readonly name = "AssertionError";

@@ -3,7 +3,7 @@
  *
  * Callers must:
  * - throw {@link TriremeError} for expected failures (bad input, network errors) and {@link assert} invariants;
- * - never catch an AssertionError below main.
+ * - catch an AssertionError below main only to refuse an action on durable state, as DESIGN.md says.
  */
 export { AssertionError, assert, assertSafeInteger, unreachable } from "./assert.ts";
 export { BTree } from "./b-tree.ts";

@@ -1,5 +1,5 @@
 import { ActorSystem } from "@trireme/actor";
-import { hasCode } from "@trireme/base";
+import { AssertionError, errorFrom, hasCode } from "@trireme/base";
 import { UsageCache } from "@trireme/bus";
 import {
   type ComponentClients,
@@ -190,16 +190,19 @@ function createControllers(
   { system, onFenced }: ActorHost,
   { clock, log, registry }: ControllersOptions,
 ): readonly Controller[] {
-  const reportFenced = (thrown: unknown): never => {
+  const report = (thrown: unknown, key: string): never => {
     if (hasCode(thrown, "Fenced")) onFenced();
-    throw thrown;
+    if (!(thrown instanceof AssertionError)) throw thrown;
+    // The state is durable, so each leader that exited would fail in the same way, and end the controllers of all.
+    log.error("reconcile refused", { key, err: thrown });
+    throw errorFrom(thrown);
   };
   return reconcilers.map((reconciler) =>
     createController({
       name: reconciler.name,
       workers: reconciler.workers,
       sources: [{ synced, subscribe: (enqueue) => reconciler.watch(enqueue) }],
-      reconcile: (key, signal) => reconciler.reconcile(key, signal).catch(reportFenced),
+      reconcile: (key, signal) => reconciler.reconcile(key, signal).catch((thrown: unknown) => report(thrown, key)),
       system,
       clock,
       log,

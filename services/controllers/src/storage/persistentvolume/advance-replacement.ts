@@ -6,6 +6,7 @@ import {
   type Replacement,
   VOLUME_HAS_DATA,
   activeReplacementOf,
+  copyRecordOf,
   generationOf,
   homeOf,
   isInOutage,
@@ -177,6 +178,8 @@ function podsToStop(observed: ClaimObserved, members: readonly PersistentVolume[
 /** Returns the write that puts a volume into a phase. The write that unblocks a switched volume raises its epoch. */
 export function record(observed: ClaimObserved, volume: PersistentVolume, next: Replacement): ClaimAction {
   const last = replacementOf(volume);
+  const commitsFailover = next.isFailover && next.phase === "Switching";
+  assert(!commitsFailover || copyRecordOf(volume).fenceMs !== undefined, "only a fenced volume fails over");
   const endsSwitch = last?.phase === "Switching" && last.source !== "class";
   // A failed switch on another node has not touched the volume's folder.
   const hasSwitched = endsSwitch && (next.phase === "Done" || !isPinnedElsewhere(volume, next.node));

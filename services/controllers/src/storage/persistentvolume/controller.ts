@@ -11,7 +11,7 @@ import {
   keyOf,
   splitKey,
 } from "@trireme/api";
-import { ignoring } from "@trireme/base";
+import { assert, ignoring } from "@trireme/base";
 import {
   homeOf,
   isFinishedBackup,
@@ -187,6 +187,7 @@ class ClaimController implements ReconcilerSpec {
         return undefined;
       }
       case "deleteClaim":
+        assert(controllerOf(claim)?.kind === "PersistentVolumeClaim", "only the target claim of a move is deleted");
         await ignoring(
           "NotFound",
           api.delete(claim.metadata.name, { preconditions: { uid: claim.metadata.uid ?? "" } }),
@@ -313,6 +314,8 @@ class VolumeController implements ReconcilerSpec {
       }
       case "delete":
         if (await this.isClaimed(volume)) return;
+        assert(volume.status?.phase === "Released", "only a released volume is deleted");
+        assert(volume.spec.persistentVolumeReclaimPolicy === "Delete", "only the policy Delete deletes a volume");
         // Use a resourceVersion precondition, in case the reclaim policy has just been changed to Retain.
         await ignoring("NotFound", api.delete(name, { preconditions: { uid, resourceVersion } }));
         this.context.log.info("deleted released volume", { volume: name, path: volume.spec.local?.path });

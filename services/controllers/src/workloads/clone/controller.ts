@@ -11,7 +11,7 @@ import {
   keyOf,
   splitKey,
 } from "@trireme/api";
-import { errorFrom, ignoring } from "@trireme/base";
+import { assert, errorFrom, ignoring } from "@trireme/base";
 import { RESTORE_SOURCE, copyMarkOf } from "@trireme/contracts";
 import { REJECTIONS } from "@trireme/release";
 import {
@@ -136,9 +136,12 @@ export class CloneController implements ReconcilerSpec {
   private async act(action: Action, clone: ProjectClone): Promise<ProjectCloneStatus | void> {
     switch (action.type) {
       case "deleteNamespace":
-        return this.delete(NAMESPACES as Resource, action.object);
       case "deleteVolume":
-        return this.delete(PERSISTENTVOLUMES as Resource, action.object);
+        assert(copyMarkOf(action.object) !== undefined, "only the namespace and the volumes of a copy are deleted");
+        return this.delete(
+          (action.type === "deleteVolume" ? PERSISTENTVOLUMES : NAMESPACES) as Resource,
+          action.object,
+        );
       case "deleteClone":
         return this.delete(PROJECTCLONES as Resource, action.object);
       case "grant": {

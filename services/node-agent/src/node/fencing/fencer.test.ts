@@ -65,6 +65,7 @@ function setUp() {
       if (world.failing === "writes") throw new Error("no response");
       world.announced = body.metadata.annotations![FENCED_PODS]!;
       world.version += 1;
+      return body;
     },
   };
   const informer = (list: () => unknown[]) => ({ hasSynced: true, list });

@@ -1,5 +1,5 @@
 import { NODES, type Node, PODS, type Pod } from "@trireme/api";
-import { type Clock, TriremeError, errorFrom, sleepOn } from "@trireme/base";
+import { type Clock, TriremeError, assert, errorFrom, sleepOn } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import { FENCED_PODS, fencedPodsOf, fencedPodsValue, fencingPeriodOf, outageOf } from "@trireme/contracts";
 import type { Logger } from "@trireme/telemetry";
@@ -145,7 +145,9 @@ export class Fencer {
     if (value === (node.metadata.annotations?.[FENCED_PODS] ?? null)) return;
     this.announcedAt = resourceVersion;
     const metadata = { resourceVersion, annotations: { [FENCED_PODS]: value } };
-    await client.resource<Node>(NODES).patch(name, { type: "merge", body: { metadata } });
+    const stored = await client.resource<Node>(NODES).patch(name, { type: "merge", body: { metadata } });
+    const dropped = fencedPodsOf(stored).filter((uid) => !wanted.includes(uid));
+    assert(dropped.length === 0, "a pod stays fenced while its Node announces it");
     this.guard(wanted, periodMs);
   }
 

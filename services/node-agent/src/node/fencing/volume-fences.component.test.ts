@@ -30,7 +30,7 @@ class World {
     spec: { claimRef: { namespace: "shop", name: "uploads" }, local: { path: "/pv" }, nodeAffinity: {} },
     status: { phase: "Bound" },
   };
-  failing: "" | "requests" | "writes" | "responses" = "";
+  failing: "" | "requests" | "writes" | "responses" | "changes" = "";
   /** How long each request takes. */
   latencyMs = 0;
   /** The time that has passed while the agent ran no code. */
@@ -66,10 +66,12 @@ class World {
       if (this.failing === "writes") throw new Error("no majority");
       if (metadata.resourceVersion !== this.volume.metadata.resourceVersion)
         throw new TriremeError("Conflict", "stale");
+      if (this.failing === "changes") return this.volume;
       const fields = Object.entries(status!.data!.copies!.fresh!).filter(([, value]) => value !== null);
       this.volume = x.withCopies(this.volume, { fresh: Object.fromEntries(fields) });
       this.change({});
       if (this.failing === "responses") throw new Error("no response");
+      return this.volume;
     };
     const list = () => (this.hasSynced ? [this.volume] : []);
     const volumes = Object.defineProperty({ list, get: () => list()[0] }, "hasSynced", { get: () => this.hasSynced });
@@ -141,6 +143,17 @@ it("kills the writers of a node that is cut off within max_loss of its last reco
   expect([world.isFresh, world.killedAt, await world.mayStart()]).toEqual([true, 118, false]);
   world.failing = "";
   expect([await world.mayStart(), world.isFresh]).toEqual([true, false]);
+});
+
+it("neither extends nor ends a fence after a write that has left the record unchanged", async () => {
+  const world = new World();
+  await world.copy();
+  world.failing = "changes";
+  await world.pass(30);
+  const later = world.fences.extend(world.volume, { ...COPY, id: "0b" }, world.now);
+  await expect(later).rejects.toThrow("only a stored copy extends a fence");
+  await world.pass(100);
+  expect([world.isFresh, world.killedAt]).toEqual([true, 118]);
 });
 
 it("kills nothing if the control plane is away for a minute, or if copies fail", async () => {

@@ -1,7 +1,7 @@
 import { existsSync, mkdirSync, readdirSync, rmSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { CopyRecord, PERSISTENTVOLUMES, type PersistentVolume, type Pod, jsonEqual } from "@trireme/api";
-import { type Clock, KeyedMutex, TriremeError, pollUntil, within } from "@trireme/base";
+import { type Clock, KeyedMutex, TriremeError, assert, pollUntil, within } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import {
   type FreshCopy,
@@ -114,7 +114,8 @@ export class VolumeFences {
       if (fence.times === undefined) throw new TriremeError("Conflict", "the fence of an earlier agent still stands");
       if (deadline < fence.times.deadline) fence.times = times;
       this.arm(fence, live);
-      await this.write(live, { copy, fenceMs });
+      const stored = await this.write(live, { copy, fenceMs });
+      assert(stored.copy?.id === copy.id && stored.copy.at === copy.at, "only a stored copy extends a fence");
       fence.times = times;
       this.arm(fence, live);
     });
@@ -269,14 +270,20 @@ export class VolumeFences {
   }
 
   private async writeUnfenced(live: PersistentVolume, record: CopyRecord): Promise<void> {
-    await this.write(live, record);
+    const stored = await this.write(live, record);
+    assert(stored.fenceMs === undefined, "a fence ends only once the stored record permits no failover");
     this.remove(live.metadata.name);
   }
 
-  /** The revision makes each record differ from the stored one, so no earlier write can commit after this one. */
-  private async write({ metadata: { name, resourceVersion } }: PersistentVolume, record: CopyRecord): Promise<void> {
+  /**
+   * Returns the stored record. The revision makes each record differ from the previous one, so no earlier write can
+   * commit after this one.
+   */
+  private async write({ metadata }: PersistentVolume, record: CopyRecord): Promise<CopyRecord> {
+    const { name, resourceVersion } = metadata;
     const fresh = replacing(CopyRecord, { ...record, revision: Number(resourceVersion) });
     const patch = recordPatch({ resourceVersion }, { copies: { fresh } });
-    await this.timed(this.options.client.resource<PersistentVolume>(PERSISTENTVOLUMES).patch(name, patch));
+    const api = this.options.client.resource<PersistentVolume>(PERSISTENTVOLUMES);
+    return copyRecordOf(await this.timed(api.patch(name, patch)));
   }
 }

@@ -76,7 +76,7 @@ export async function settle(folders: NodeFolders, cached: VolumeView): Promise<
   await checkUnused(folders, path);
   // A backup or a move has created this folder, before any pod.
   if (stamp === undefined && (await entriesOf(path)).length === 0) return rmdir(path);
-  await setAside(folders, view.volume, change);
+  await setAside(folders, view.volume, stamp, change);
   await removeStamp(root, name);
 }
 
@@ -97,15 +97,22 @@ async function carryOver(folders: NodeFolders, volume: PersistentVolume, stamp: 
   await writeStamp(root, name, { epoch: epochOf(volume) });
 }
 
-async function setAside(folders: NodeFolders, volume: PersistentVolume, change: Change): Promise<void> {
+async function setAside(
+  folders: NodeFolders,
+  volume: PersistentVolume,
+  stamp: Stamp | undefined,
+  change: Change,
+): Promise<void> {
   const { clock, localPathRoot: root } = folders;
-  const { name } = volume.metadata;
+  const { deletionTimestamp, name } = volume.metadata;
   const placeOf = (id: string): string => join(workspacePath(root, name, id), OLD);
   // A standby's folder replaces an earlier one, which bounds the space.
   if (change.type === "Standby") await clean(root, name, STANDBY, false);
   const wanted = setAsideId(change, clock.now());
   const id = (await find(placeOf(wanted))) ? setAsideId({ type: "Unknown" }, clock.now()) : wanted;
   assert((await find(placeOf(id))) === undefined, "a folder that is set aside replaces no other");
+  const hasEnded = deletionTimestamp !== undefined || (stamp !== undefined && stamp.epoch < epochOf(volume));
+  assert(hasEnded || isPermanentId(id), "only a folder of an epoch that has ended expires");
   await mkdir(dirname(placeOf(id)), { recursive: true, mode: 0o700 });
   await rename(join(root, name), placeOf(id));
   await flush(root);

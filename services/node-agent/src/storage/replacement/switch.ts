@@ -2,7 +2,7 @@
 // oxlint-disable-next-line no-restricted-imports -- renames the folders of volumes
 import { type FileHandle, mkdir, open, readFile, rename, statfs, symlink, writeFile } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";
-import { TriremeError } from "@trireme/base";
+import { TriremeError, assert } from "@trireme/base";
 import { confined } from "@trireme/machine";
 import { runProgram, syncDirectory } from "@trireme/system";
 import { workspacePath } from "../volumes/claims.ts";
@@ -153,6 +153,7 @@ export async function stepSwitch({ live, workspace, fresh }: Switch): Promise<bo
     });
   } else if (step === "keep") await rename(join(workspace, COPY), old);
   else if (step === "install") {
+    assert(await has(old), "a folder is rewritten only once its data is kept");
     await inFolder(live, fresh, workspace, REWRITE);
     await rename(fresh, `${fresh}.used`);
   }

@@ -1,13 +1,14 @@
 import { lstat, statfs } from "node:fs/promises";
 import { join } from "node:path";
 import { HOSTNAME_LABEL, type PersistentVolume, type Pod, parseQuantity } from "@trireme/api";
-import { KeyedMutex, TriremeError, ignoring } from "@trireme/base";
+import { KeyedMutex, TriremeError, assert, ignoring } from "@trireme/base";
 import {
   type Stamp,
   VOLUME_HAS_DATA,
   copyMarkOf,
   epochOf,
   generationProblem,
+  hasHadData,
   isPinned,
   isPinnedElsewhere,
   isReadOnlyFolder,
@@ -89,6 +90,8 @@ export class LocalPlugin implements VolumePlugin {
     await this.register(own, dir, name);
     // Only the pod's link excludes a switch, and one may have ended since the first check.
     const stamp = await this.checkFolder(volume, pod, isManaged);
+    const isOfEpoch = stamp === undefined || stamp.epoch === epochOf(volume);
+    assert(!isManaged || isOfEpoch, "a folder is mounted only if its stamp is the volume's epoch");
     if (isManaged && (isMember || stamp === undefined))
       await writeStamp(root, volume.metadata.name, isMember ? stampFor(volume, node) : { epoch: epochOf(volume) });
     return own;
@@ -131,6 +134,8 @@ export class LocalPlugin implements VolumePlugin {
     const path = own ?? (await bindIfNested(local!.path, "Directory", await claims.volumes(), target));
     await writeLink(dir, CLAIMS, name, path);
     if (own === undefined) return existingLocalPath(path);
+    const exists = (await ignoring("ENOENT", lstat(own))) !== undefined;
+    assert(exists || !hasHadData(volume), "a volume that has had data never gets an empty folder");
     await makeLocalPath(own);
     await limitSize(own, parseQuantity(volume.spec.capacity?.["storage"] ?? "0").value);
     return own;

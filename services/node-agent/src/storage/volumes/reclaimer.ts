@@ -1,6 +1,15 @@
 import { lstat } from "node:fs/promises";
 import { PERSISTENTVOLUMES, type PersistentVolume } from "@trireme/api";
-import { type Clock, TriremeError, backoffDelay, errorFrom, hasCode, ignoring } from "@trireme/base";
+import {
+  AssertionError,
+  type Clock,
+  TriremeError,
+  assert,
+  backoffDelay,
+  errorFrom,
+  hasCode,
+  ignoring,
+} from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import type { Informer } from "@trireme/controller";
 import { LOCAL_PATH_FINALIZER, VOLUME_DISCARDED, homeOf, isKeptForUndo } from "@trireme/contracts";
@@ -36,6 +45,12 @@ export function reclaimStep(volume: PersistentVolume, node: string): "nothing" |
   if (homeOf(volume) !== node || deletionTimestamp === undefined) return "nothing";
   if (!finalizers.includes(LOCAL_PATH_FINALIZER) || finalizers.includes(VOLUME_PROTECTION)) return "nothing";
   return volume.spec.persistentVolumeReclaimPolicy === "Delete" ? "remove" : "release";
+}
+
+function assertRemovable({ metadata, spec, status }: PersistentVolume): void {
+  const isUnprotected = metadata.deletionTimestamp !== undefined && !metadata.finalizers?.includes(VOLUME_PROTECTION);
+  assert(status?.phase === "Released" || isUnprotected, "the folder of a volume outlasts its claim");
+  assert(spec.persistentVolumeReclaimPolicy === "Delete", "only the reclaim policy Delete removes a folder");
 }
 
 /**
@@ -85,8 +100,9 @@ export class Reclaimer {
       // The precondition excludes a concurrent undo, and the annotation a later one.
       const body = { metadata: { uid, resourceVersion, annotations: { [VOLUME_DISCARDED]: "true" } } };
       try {
+        assertRemovable(volume);
         await client.resource<PersistentVolume>(PERSISTENTVOLUMES).patch(name, { type: "merge", body });
-        await this.removeDirectory(path);
+        await this.removeDirectory(volume, path);
         log.warn("discarded deleted volume to free the disk", { volume: name, bytes });
       } catch (thrown) {
         log.warn("failed to discard deleted volume", { volume: name, err: errorFrom(thrown) });
@@ -106,7 +122,8 @@ export class Reclaimer {
     this.busy.add(name);
     void this.reclaim(volume)
       .catch((thrown: unknown) => {
-        if (failures === 0) log.info("volume not reclaimed yet", { volume: name, err: errorFrom(thrown) });
+        const level = thrown instanceof AssertionError ? "error" : "info";
+        if (failures === 0) log[level]("volume not reclaimed yet", { volume: name, err: errorFrom(thrown) });
         if (this.stopped) return;
         const backoff = backoffDelay(RETRY_BACKOFF, failures);
         this.retries.set(
@@ -121,7 +138,7 @@ export class Reclaimer {
     const { client, localPathRoot, log, node } = this.options;
     const { name, uid, resourceVersion, finalizers = [] } = volume.metadata;
     const path = localPathOf(volume, localPathRoot, node);
-    if (path !== undefined && reclaimStep(volume, node) === "remove") await this.removeDirectory(path);
+    if (path !== undefined && reclaimStep(volume, node) === "remove") await this.removeDirectory(volume, path);
     const remaining = finalizers.filter((finalizer) => finalizer !== LOCAL_PATH_FINALIZER);
     const body = { metadata: { uid, resourceVersion, finalizers: remaining } };
     await ignoring(
@@ -138,7 +155,7 @@ export class Reclaimer {
       .some(({ spec, status }) => spec.hostPath?.path === path && status?.phase !== "Released");
   }
 
-  private async removeDirectory(path: string): Promise<void> {
+  private async removeDirectory(volume: PersistentVolume, path: string): Promise<void> {
     const found = await lstat(path).catch(() => undefined);
     if (found === undefined) return;
     const inUse = await this.options.volumes.pathsInUse();
@@ -150,6 +167,7 @@ export class Reclaimer {
     if (!found.isDirectory()) {
       throw new TriremeError("Invalid", `${path} is not a directory: remove it manually`);
     }
+    assertRemovable(volume);
     await removeTree(path);
   }
 }
