@@ -66,7 +66,7 @@ const SHORT: Stages<Command> = [
       ["sim", "--first=1", "--seeds=10", "--jobs=1"],
       ["sim-control", "--first=1", "--seeds=2", "--jobs=1"],
       // These seeds begin with a failover, a recovery and a restore of the cluster.
-      ["sim-data", "--ci", "--first=7", "--jobs=1"],
+      ["sim-data", "--ci", "--first=8", "--jobs=1"],
     ],
     [
       ["component"],

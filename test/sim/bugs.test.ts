@@ -13,7 +13,9 @@ describe("planted bugs", () => {
     "$name: applies to the current source",
     ({ changes }) => {
       for (const { file, from } of changes) {
-        const folder = /^(state-store|controllers|scheduler|apiserver|node-agent)\//.test(file) ? "services" : "libs";
+        const folder = /^(state-store|controllers|scheduler|apiserver|node-agent|cli)\//.test(file)
+          ? "services"
+          : "libs";
         const text = readFileSync(join(ROOT, folder, file), "utf8");
         expect(text.split(from).length - 1, `occurrences in ${file} of ${from}`).toBe(1);
       }

@@ -1,6 +1,7 @@
 import { ENDPOINTS, type Endpoints, PODS } from "@trireme/api";
-import { SEED, STANDBY_SIGNAL, holderOf, isMember, scopeLabelOf } from "@trireme/contracts";
+import { COPY_LABEL, SEED, STANDBY_SIGNAL, holderOf, isMember, scopeLabelOf } from "@trireme/contracts";
 import { withMember } from "../../../services/apiserver/src/auth/members.ts";
+import { pick } from "../control/scenario.ts";
 import { attempt } from "./agent/kubelet.ts";
 import type { Servers } from "./agent/servers.ts";
 import type { Ledger } from "./ledger.ts";
@@ -11,6 +12,8 @@ import { type Rows, includes } from "./machine/rows.ts";
 
 /** How long the lock outlasts its last renewal. */
 const LOCK_MS = 10_000;
+/** After its first write, a program writes an idle volume in one of this many loops. That is about once a minute. */
+const IDLE_LOOPS = 60;
 
 /** The state that the members of one generation share. */
 interface Database {
@@ -51,20 +54,29 @@ export class Applications {
     this.ledger = ledger;
   }
 
-  async run(container: Container): Promise<never> {
+  async run(container: Container): Promise<void> {
+    // The pod of a copy only runs the scripts of its client.
+    if (container.pod.metadata.labels?.[COPY_LABEL] !== undefined) return;
+    const { prng } = this.context;
     const database = isMember(container.pod) ? this.join(container) : undefined;
+    const claims = [...container.mounts.keys()];
+    const idleClaim = claims.length > 1 || prng.int(0, 4) === 0 ? pick(prng, claims) : undefined;
     for (; ; await idle(container)) {
       if (isFrozen(container)) continue;
       if (database !== undefined) await this.runMember(container, database);
       // A plain PostgreSQL with this file accepts no writes.
-      else if (!folderOf(container).entries.has(STANDBY_SIGNAL)) this.write(container);
+      else if (!folderOf(container).entries.has(STANDBY_SIGNAL)) this.write(container, idleClaim);
     }
   }
 
-  private write(container: Container): void {
+  private write(container: Container, idleClaim?: string): void {
+    const { context, ledger } = this;
+    for (const [claim, folder] of container.mounts) {
+      if (claim === idleClaim && container.isReady && context.prng.int(1, IDLE_LOOPS) > 1)
+        ledger.read(claim, container);
+      else container.process.machine.disk.writeRows(folder, ledger.acknowledge(claim, container, folder));
+    }
     container.isReady = true;
-    for (const [claim, folder] of container.mounts)
-      container.process.machine.disk.writeRows(folder, this.ledger.acknowledge(claim, container, folder));
   }
 
   private join(member: Container): Database {

@@ -5,6 +5,8 @@ type Profile = FaultName | OperationName;
 
 const AGENT = "node-agent/src";
 const CONTROLLERS = "controllers/src/storage";
+const RECLAIMER = `${AGENT}/storage/volumes/reclaimer.ts`;
+const CLI = "cli/src/projects";
 
 function bug(name: string, profile: Profile, file: string, from: string, to: string): Bug<Profile> {
   return { name, profile, changes: [{ file, from, to }] };
@@ -138,4 +140,65 @@ export const BUGS: readonly Bug<Profile>[] = [
     "await this.fencing.pods.permit(pod);",
     "",
   ),
+  bug(
+    "extend a fence before its record has committed",
+    "failover",
+    `${AGENT}/node/fencing/volume-fences.ts`,
+    "if (deadline < fence.times.deadline) ",
+    "",
+  ),
+  bug(
+    "take a group of volumes as unchanged if its last volume is idle",
+    "failover",
+    `${AGENT}/storage/backups/fresh-copies.ts`,
+    "isUnchanged &&= await",
+    "isUnchanged = await",
+  ),
+  bug(
+    "release a move although Docker's containers have started again",
+    "move from Docker",
+    `${CLI}/project/move-in.ts`,
+    "checkStopped(namesOf(running), `the data of ${name}`);",
+    "",
+  ),
+  bug(
+    "keep a copy from Docker whose containers have started during the transfer",
+    "move from Docker",
+    `${CLI}/volumes/transfer.ts`,
+    "if (source.docker) checkStopped(",
+    "if (false) checkStopped(",
+  ),
+  bug(
+    "leave no mark that the release of a move may have begun",
+    "move from Docker",
+    `${CLI}/move/cutover.ts`,
+    'await steps.mark("unconfirmed");',
+    "",
+  ),
+  bug(
+    "let the folder expire that a restore has left on a lost node",
+    "restore",
+    `${CONTROLLERS}/persistentvolume/advance-replacement.ts`,
+    "return tookPart ?",
+    "return true ?",
+  ),
+  // These two also lack the assertion that would refuse them, so that the oracle has to find them.
+  {
+    name: "free a full disk of the volumes of a stopped project",
+    changes: [
+      { file: RECLAIMER, from: "informer.list().filter(isKeptForUndo)", to: "informer.list()" },
+      { file: RECLAIMER, from: '"Released" || isUnprotected', to: '"Released" || true' },
+    ],
+  },
+  {
+    name: "give a new pod an empty folder in place of a missing one",
+    changes: [
+      { file: `${AGENT}/storage/volumes/local-plugin.ts`, from: "await checkNotMissing(volume, path);", to: "" },
+      { file: `${AGENT}/storage/volumes/local-plugin.ts`, from: "exists || !hasHadData(volume)", to: "true" },
+    ],
+  },
+  {
+    name: "restart a container on an empty folder in place of a missing one",
+    changes: [{ file: `${AGENT}/storage/volumes/volumes.ts`, from: "if (isMissing) return", to: "if (false) return" }],
+  },
 ];

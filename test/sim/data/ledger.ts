@@ -40,6 +40,8 @@ interface Write {
   readonly container: Container;
   readonly machine: Machine;
   readonly folder: Inode;
+  /** When its container last wrote or read the claim, in virtual time. */
+  servedAt: number;
 }
 
 /** Judges each write by the rows that were acknowledged before. It reads no object of the API, and no path. */
@@ -47,6 +49,10 @@ export class Ledger {
   /** The `max_loss` of claims, in milliseconds. Claims are named `NAMESPACE/CLAIM`. */
   readonly maxLossMs = new Map<string, number>();
   readonly remainders: Remainder[] = [];
+  /** The last writes to the folders that a user's restore has left behind on a machine that was down. */
+  readonly stranded: Write[] = [];
+  /** The only machine whose rows count, by claim. */
+  readonly sole = new Map<string, Machine>();
   /** The last write that counts, by claim. */
   readonly last = new Map<string, Write>();
   private readonly context: Context;
@@ -63,10 +69,11 @@ export class Ledger {
   /** Returns the next row of a folder. Throws if the container must not serve that folder. */
   acknowledge(claim: string, container: Container, folder: Inode): Row {
     const row = { number: ++this.rows, at: this.context.time.monotonic(), previous: rowsIn(folder) };
-    const write = { claim, row, container, machine: container.process.machine, folder };
+    const write = { claim, row, container, machine: container.process.machine, folder, servedAt: row.at };
     const last = this.last.get(claim);
     const remainder = this.remainders.find((one) => one.folder === folder);
     this.context.count("rows");
+    if ((this.sole.get(claim) ?? write.machine) !== write.machine) this.abandon(write);
     if (this.abandoned.get(folder) === container.pod.metadata.uid) return row;
     if (remainder !== undefined) {
       if (container.pod.metadata.annotations?.[FENCING] === "true")
@@ -79,10 +86,30 @@ export class Ledger {
     if (last?.container !== container) this.context.note(describe(write));
     if (last?.folder === folder && last.container !== container && last.container.process.isAlive)
       throw violation("one writer", `${describe(write)}, beside ${last.container.process.name}`);
-    if (!this.usesConsent(write, last) && row.previous !== last?.row) this.failOver(write, last);
+    // The copy of an idle volume lacks no row, but the writer on the lost machine may add some.
+    const hasRival = this.maxLossMs.has(claim) && last?.machine !== write.machine && last?.container.process.isAlive;
+    if (!this.usesConsent(write, last) && (row.previous !== last?.row || hasRival)) this.failOver(write, last);
     this.last.set(claim, write);
     this.writes.push(write);
     return row;
+  }
+
+  /** Records that a container still serves a claim that it has written. */
+  read(claim: string, container: Container): void {
+    const last = this.last.get(claim);
+    this.context.count("reads of idle volumes");
+    if (last?.container === container) last.servedAt = this.context.time.monotonic();
+  }
+
+  /** Records that the user gives up the rows of all other machines, until the claim leaves {@link sole}. */
+  returnTo(claim: string, machine: Machine): void {
+    const last = this.last.get(claim)!;
+    if (last.machine !== machine) this.abandon(last);
+    this.sole.set(claim, machine);
+    this.last.set(
+      claim,
+      this.writes.findLast((one) => one.claim === claim && one.machine === machine)!,
+    );
   }
 
   allow(contents: Iterable<readonly [string, readonly Rows[]]>): Consent {
@@ -110,13 +137,18 @@ export class Ledger {
     throw violation("one instant", `${name} has ${stale.claim} with ${describeRows(stale.rows)}, which is too early`);
   }
 
+  private abandon({ container, folder }: Write): void {
+    this.abandoned.set(folder, container.pod.metadata.uid);
+  }
+
   /** Returns whether the write is the first on content that a user has requested. */
   private usesConsent(write: Write, last: Write | undefined): boolean {
-    const { claim, folder, row } = write;
+    const { claim, container, folder, row } = write;
     const open = this.consents.filter(({ pending }) => pending.has(claim));
     const used = open.findLast(
       ({ isCommitted, pending }) =>
-        (isCommitted || folder !== last?.folder) && pending.get(claim)!.includes(row.previous),
+        (isCommitted ? container !== last?.container : folder !== last?.folder) &&
+        pending.get(claim)!.includes(row.previous),
     );
     if (used === undefined) {
       // No restore can stop the pods of a machine that is cut off.
@@ -126,8 +158,7 @@ export class Ledger {
     for (const { pending } of open.slice(0, open.indexOf(used) + 1)) pending.delete(claim);
     used.replaced.set(claim, last?.row);
     used.isCommitted = true;
-    if (last?.machine.isReachable === false && last.machine !== write.machine)
-      this.abandoned.set(last.folder, last.container.pod.metadata.uid);
+    if (last?.machine.isReachable === false && last.machine !== write.machine) this.abandon(last);
     this.context.count("volumes restored");
     return true;
   }
@@ -146,7 +177,7 @@ export class Ledger {
   }
 
   private checkLoss({ claim, machine, rows }: Remainder): void {
-    const lostMs = rows.at(-1)!.at - rows[0]!.at;
+    const lostMs = rows.length === 0 ? 0 : rows.at(-1)!.at - rows[0]!.at;
     if (lostMs <= this.maxLossMs.get(claim)!) return;
     throw violation("no row is lost unannounced", `${claim} lacks ${lostMs / 1000} s of the writes on ${machine.name}`);
   }

@@ -11,6 +11,7 @@ export const OPERATIONS = [
   "failover",
   "node recovery",
   "cluster restore",
+  "move from Docker",
 ] as const;
 
 export const FAULTS = [
@@ -29,8 +30,11 @@ export const FAULTS = [
   "full disk",
 ] as const;
 
+/** These do little harm alone, so they occur only as the second fault of a round. */
+export const SECOND_FAULTS = ["missing folder", "stale caches", "expiry"] as const;
+
 export type OperationName = (typeof OPERATIONS)[number];
-export type FaultName = (typeof FAULTS)[number];
+export type FaultName = (typeof FAULTS | typeof SECOND_FAULTS)[number];
 
 export const operationOf = (seed: number): OperationName => OPERATIONS[seed % OPERATIONS.length]!;
 export const faultOf = (seed: number): FaultName => FAULTS[seed % FAULTS.length]!;
@@ -38,6 +42,8 @@ export const faultOf = (seed: number): FaultName => FAULTS[seed % FAULTS.length]
 export const COUNTED = [
   ...OPERATIONS.map((name) => `${name} succeeded` as const),
   ...FAULTS,
+  ...SECOND_FAULTS,
+  "second faults",
   "operations failed",
   "operations with a machine down",
   "faults during an operation",
@@ -49,6 +55,11 @@ export const COUNTED = [
   "primaries elected",
   "containers fenced",
   "unsynced changes lost",
+  "reads of idle volumes",
+  "pods evicted",
+  "folders left on a lost machine",
+  "commands ended early",
+  "Docker starts during a copy",
 ] as const;
 
 export type Counted = (typeof COUNTED)[number];

@@ -12,13 +12,14 @@ import {
 } from "@trireme/operations";
 import { type ReleaseRequest, readDeployed, releaseOutcome, rollbackRequest, submitRelease } from "@trireme/release";
 import { pick } from "../control/scenario.ts";
+import { DockerMove } from "./docker/move.ts";
 import { type Consent, violation } from "./ledger.ts";
 import { rowsIn } from "./machine/disk.ts";
 import type { Rows } from "./machine/rows.ts";
 import type { OperationName } from "./matrix.ts";
 import { settle } from "./oracle.ts";
 import { MAX_LOSS_MS, type Project, claimsOf, convertProject } from "./projects.ts";
-import type { World } from "./world.ts";
+import { PATIENT, type World } from "./world.ts";
 
 /**
  * Acts as a user, and throws a TriremeError if the cluster reports a failure. It calls `begin` after its preparations,
@@ -28,13 +29,6 @@ type Operation = (world: World, project: Project, begin: (steps: number) => void
 
 /** The operations that the restored state of a cluster lacks. */
 const BEFORE_CLUSTER_RESTORE = ["failover", "failover", "move", "restore", "change of standbys", "release"] as const;
-/** The round limits all waits. */
-const PATIENT = {
-  intervalMs: 500,
-  timeoutMs: Infinity,
-  message: "",
-  retryIf: ({ retryable }: TriremeError) => retryable,
-};
 /** The timeline already has the progress of operations. */
 const quiet = (): void => {};
 const failure = (message = ""): TriremeError => new TriremeError("Conflict", message);
@@ -90,8 +84,11 @@ const OPERATIONS: Record<OperationName, Operation> = {
   async restore(world, project, begin) {
     const nodes = await placeStranded(world, project);
     const spec = { ...(await readRestorePlan(world.client, project.name, {})).spec, nodes };
+    const stranded = Object.keys(nodes).map((volume) => world.ledger.last.get(`${project.name}/${volume}`)!);
     begin(10 + 15 * spec.volumes.length);
     await restore(world, project.name, spec, backupContents(world, project.name, spec));
+    if (stranded.length > 0) world.context.count("folders left on a lost machine");
+    world.ledger.stranded.push(...stranded);
   },
 
   async undo(world, project, begin) {
@@ -144,7 +141,7 @@ const OPERATIONS: Record<OperationName, Operation> = {
   },
 
   async failover(world, project, begin) {
-    loseHome(world, project, pick(world.context.prng, ["power", "network"]));
+    await loseHome(world, project, pick(world.context.prng, ["power", "network"]));
     begin(20);
     // A machine that is cut off runs its pods until their fence ends them.
     await sleep(world.lost?.how === "network" ? MAX_LOSS_MS + 15_000 : 30_000);
@@ -152,7 +149,7 @@ const OPERATIONS: Record<OperationName, Operation> = {
 
   async "node recovery"(world, project, begin) {
     const { client, ledger, servers } = world;
-    loseHome(world, project, "power");
+    await loseHome(world, project, "power");
     const { machine } = world.lost!;
     await settle(world);
     const restoresAll = world.context.prng.int(0, 3) === 0;
@@ -196,6 +193,8 @@ const OPERATIONS: Record<OperationName, Operation> = {
     await sleep(5000);
     await pollUntil(() => resolveConflicts(world), PATIENT);
   },
+
+  "move from Docker": (world, _, begin) => new DockerMove(world).run(begin),
 };
 
 export type Outcome = "succeeded" | "failed";
@@ -273,9 +272,12 @@ async function placeStranded(world: World, project: Project): Promise<Record<str
 }
 
 /** Takes down the machine of one of the project's services, unless a machine is down already. */
-function loseHome(world: World, project: Project, how: "power" | "network"): void {
+async function loseHome(world: World, project: Project, how: "power" | "network"): Promise<void> {
+  if (world.lost !== undefined) return;
   const [claim] = claimsOf(project, pick(world.context.prng, project.services));
-  if (world.lost === undefined) world.lose(world.homeOf(claim!)!, how);
+  const home = world.homeOf(claim!)!;
+  await world.awaitMoment(home);
+  world.lose(home, how);
 }
 
 /** Runs the commands that the alerts name. Returns whether each volume is checked, or waits for a machine that is down. */

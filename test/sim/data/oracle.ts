@@ -17,7 +17,7 @@ import type { World } from "./world.ts";
 
 /** The time in which the cluster must settle after the last repair. It includes the longest backoff of a failover. */
 const SETTLE_MS = 420_000;
-/** A claim without a write for this long is not served. */
+/** A claim without a write or a read for this long is not served. */
 const SERVED_MS = 3000;
 /** These alerts must end once all machines are up. */
 const ENDING_ALERTS = ["CopyStale", "FolderOrphaned", "VolumeConflict"];
@@ -37,10 +37,10 @@ export async function settle(world: World): Promise<void> {
   note(`SETTLED: ${verdictOf(world.servers.objects(HEALTHREPORTS)).summary}`);
 }
 
-function isServed({ context, ledger }: World, claim: string): boolean {
-  const { container, row } = ledger.last.get(claim) ?? {};
+export function isServed({ context, ledger }: World, claim: string): boolean {
+  const { container, servedAt } = ledger.last.get(claim) ?? {};
   if (!container?.process.isAlive || !container.process.machine.isReachable) return false;
-  return context.time.monotonic() - row!.at < SERVED_MS;
+  return context.time.monotonic() - servedAt! < SERVED_MS;
 }
 
 function* problems(world: World): Generator<Error> {
@@ -100,8 +100,8 @@ function* falseReports(world: World, project: Project): Generator<Error> {
   const trueStates = isUp ? [lacksStandby ? "Degraded" : "Healthy"] : ["Down", "Degraded"];
   if (!trueStates.includes(state ?? ""))
     yield violation("reports are true", `${project.name} is reported as ${state}, and is ${trueStates.join(" or ")}`);
-  for (const { claim, isBeforeRestore, machine } of world.ledger.remainders) {
-    if (!claims.includes(claim) || !world.machines.includes(machine)) continue;
+  for (const { claim, isBeforeRestore, machine, rows } of world.ledger.remainders) {
+    if (rows.length === 0 || !claims.includes(claim) || !world.machines.includes(machine)) continue;
     if (isBeforeRestore && machine === world.lost?.machine) continue;
     const words = [claim.split("/")[1]!, machine.name];
     const alerts = report?.alerts?.filter(({ type }) => type === "WritesSetAside") ?? [];
@@ -113,10 +113,11 @@ function* falseReports(world: World, project: Project): Generator<Error> {
   }
 }
 
-/** The rows that a failover has left behind must stay in some file of their machine. */
+/** The rows that a failover or a restore has left on a lost machine must stay in some file of that machine. */
 function checkDisks({ ledger }: World): void {
-  for (const { claim, machine, rows } of ledger.remainders) {
-    if (!machine.disk.root.tree().some((file) => includes(file.rows, rows.at(-1))))
+  const remainders = ledger.remainders.map(({ claim, machine, rows }) => ({ claim, machine, row: rows.at(-1) }));
+  for (const { claim, machine, row } of [...remainders, ...ledger.stranded]) {
+    if (!machine.disk.root.tree().some((file) => includes(file.rows, row)))
       throw violation(
         "no row is lost unannounced",
         `${machine.name} has deleted rows of ${claim} that no other machine has`,

@@ -1,33 +1,55 @@
 import nodeCrypto from "node:crypto";
+import { podSpecOf } from "@trireme/api";
 import { createPrng, sleep, within } from "@trireme/base";
 import { backUpProject } from "@trireme/operations";
+import { listMembers, startStopped, stopWorkloads } from "@trireme/release";
 import { VirtualTime } from "@trireme/simulator";
 import { type PlaySeed, type Recorder, objects } from "../control/run-seed.ts";
 import { EPOCH_MS, seedGlobals } from "../control/run.ts";
 import { pick } from "../control/scenario.ts";
 import { NAMESPACE } from "../control/state.ts";
-import { inject } from "./faults.ts";
+import { drawDuration, inject } from "./faults.ts";
 import { violation } from "./ledger.ts";
 import { type Context, running } from "./machine/context.ts";
 import { currentProcess, virtualizeGlobals } from "./machine/globals.ts";
 import type { Machine } from "./machine/machine.ts";
-import { FAULTS, type FaultName, OPERATIONS, type OperationName, faultOf, operationOf } from "./matrix.ts";
+import {
+  FAULTS,
+  type FaultName,
+  OPERATIONS,
+  type OperationName,
+  SECOND_FAULTS,
+  faultOf,
+  operationOf,
+} from "./matrix.ts";
 import { type Outcome, perform, release } from "./operations.ts";
 import { settle } from "./oracle.ts";
-import { generateProjects } from "./projects.ts";
+import { type Project, claimsOf, generateProjects } from "./projects.ts";
 import { World } from "./world.ts";
 
 /** Every operation must end in this time, also while a machine is down. */
 const OPERATION_MS = 900_000;
+/** The multiples of this seed end with a stopped project. It has no common divisor with the lengths of the matrix. */
+const STOP_EVERY = 7;
+const CLEANUP_MS = 6000;
 /** The operations that another user runs at the same time, on any project. */
 const CONCURRENT = ["backup", "release"] as const;
 /** The operations that must succeed if the user repeats them after a fault. A clone may lack the memory. */
 const REPEATABLE: readonly OperationName[] = ["release", "backup", "restore", "undo", "move"];
+/** The second fault comes from one of these lists. The loss of a machine reveals what an earlier step has left. */
+const SECOND: readonly (readonly FaultName[])[] = [["power cut", "network cut"], SECOND_FAULTS, FAULTS];
 const NEED_DATABASE: readonly OperationName[] = ["degraded release", "change of standbys"];
 /** The objects of a new cluster. */
 const DEFAULTS = objects.filter(
   ({ kind, metadata }) => kind !== "Node" && ![metadata.name, metadata.namespace].includes(NAMESPACE),
 );
+
+/** The first fault of a round. */
+interface Fault {
+  readonly name: FaultName;
+  readonly victim: Machine;
+  readonly ms: number;
+}
 
 export const playSeed: PlaySeed = (seed, recorder) => {
   const run = new Run(seed, recorder);
@@ -75,7 +97,9 @@ class Run {
     await Promise.all(world.projects.map(({ name }) => backUpProject(world.client, name, () => {})));
     await settle(world);
     if (this.chance(0.25)) {
-      world.lose(pick(prng, world.machines), pick(prng, ["power", "network"]));
+      const machine = pick(prng, world.machines);
+      await world.awaitMoment(machine);
+      world.lose(machine, pick(prng, ["power", "network"]));
       await (this.chance(0.5) ? settle(world) : sleep(prng.int(0, 45_000)));
     }
     await this.playRound(operationOf(seed), faultOf(seed));
@@ -83,9 +107,30 @@ class Run {
       if (this.chance(0.5)) world.bringBack();
       await this.playRound(pick(prng, OPERATIONS), pick(prng, FAULTS));
     }
-    if (world.lost === undefined) return;
-    world.bringBack();
-    await settle(world);
+    if (world.lost !== undefined) {
+      world.bringBack();
+      await settle(world);
+    }
+    const [kept] = [...world.ledger.stranded, ...world.ledger.remainders];
+    if (kept !== undefined) await this.complete("the cleanup", this.cleanUp(kept.machine));
+    if (seed % STOP_EVERY === 0) await this.complete("the stop", this.stopAndStart(pick(prng, world.projects)));
+  }
+
+  /** Makes a machine delete all that it may. The rows that no pod uses must outlast that. */
+  private async cleanUp(machine: Machine): Promise<true> {
+    await inject(this.world, pick(this.context.prng, ["expiry", "full disk"]), machine, CLEANUP_MS);
+    return true;
+  }
+
+  private async stopAndStart(project: Project): Promise<true> {
+    const { client } = this.world;
+    const workloads = async () =>
+      (await listMembers(client, project.name)).filter(podSpecOf).map((object) => ({ object }));
+    this.context.note(`USER: stops ${project.name}`);
+    await stopWorkloads(client, await workloads(), { sleep });
+    await this.cleanUp(this.world.homeOf(claimsOf(project, project.services[0]!)[0]!)!);
+    await startStopped(client, await workloads());
+    return true;
   }
 
   /** Runs an operation, with a fault at one of its steps or else at its end, and waits for the cluster to settle. */
@@ -93,6 +138,7 @@ class Run {
     const { world } = this;
     const { count, prng } = this.context;
     const due = Promise.withResolvers<Machine | undefined>();
+    const ended = Promise.withResolvers<void>();
     const project = this.chance(0.4) ? world.projects[0]! : pick(prng, world.projects);
     // A restored cluster waits two minutes for a node. The manual sends the user of a later one to an import.
     const limitMs = operation === "cluster restore" ? 100_000 : Infinity;
@@ -110,7 +156,9 @@ class Run {
           prng,
           world.machines.filter(({ bootedAt }) => bootedAt !== undefined),
         );
-      const tasks: Promise<unknown>[] = [inject(world, fault, victim, limitMs)];
+      const ms = drawDuration(prng, limitMs);
+      const tasks: Promise<unknown>[] = [inject(world, fault, victim, ms)];
+      if (this.chance(0.7)) tasks.push(this.addFault({ name: fault, victim, ms }, project, ended.promise, limitMs));
       if (this.chance(0.2)) tasks.push(perform(world, pick(prng, CONCURRENT), pick(prng, world.projects), () => {}));
       await Promise.all(tasks);
     };
@@ -118,6 +166,7 @@ class Run {
       const outcome = await perform(world, operation, project, begin);
       this.trigger = undefined;
       due.resolve(undefined);
+      ended.resolve();
       return outcome;
     };
     const title = `the ${operation} of ${project.name}`;
@@ -127,6 +176,21 @@ class Run {
     if (outcome !== "failed" || !isWhole || !REPEATABLE.includes(operation)) return;
     if ((await this.complete(title, operate())) === "failed")
       throw violation("all that fits runs", `${title} fails again without a fault`);
+  }
+
+  /** Injects another fault during the first, or when the operation has `ended`. Both end within `limitMs`. */
+  private async addFault(first: Fault, project: Project, ended: Promise<void>, limitMs: number): Promise<void> {
+    const { world } = this;
+    const { count, prng, time } = this.context;
+    const deadline = time.monotonic() + limitMs;
+    const others = pick(prng, SECOND).filter((name) => name !== first.name);
+    await (this.chance(0.3) ? ended : sleep(prng.int(0, first.ms)));
+    const homes = project.services.flatMap((service) => world.homeOf(claimsOf(project, service)[0]!) ?? []);
+    const victim = pick(prng, [first.victim, ...homes]);
+    await world.awaitMoment(victim);
+    if (time.monotonic() >= deadline) return;
+    count("second faults");
+    await inject(world, pick(prng, others), victim, drawDuration(prng, deadline - time.monotonic()));
   }
 
   /** Waits for the work of users, and then for the cluster to settle. */

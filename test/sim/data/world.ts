@@ -7,7 +7,7 @@ import {
   PERSISTENTVOLUMES,
   type PersistentVolume,
 } from "@trireme/api";
-import { sleep } from "@trireme/base";
+import { type TriremeError, sleep, within } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import { SETTINGS_CONFIGMAP, claimKeyOf, clusterSettings, ownersOnNode } from "@trireme/contracts";
 import { VirtualProcess } from "@trireme/simulator";
@@ -26,6 +26,17 @@ import { recordChanges } from "./timeline.ts";
 const MEMORY = 2;
 const ON_PEERS = { "backup.peers": "on" };
 const IN_BUCKET = { "backup.repository": "s3:https://example.com/backups" };
+/** Longer than the time between two copies of a volume with `max_loss`. */
+const NEXT_WRITE_MS = 10_000;
+
+export const ADMIN = { name: "admin", groups: ["system:masters"] };
+/** The waits of a user. The round limits them. */
+export const PATIENT = {
+  intervalMs: 500,
+  timeoutMs: Infinity,
+  message: "",
+  retryIf: ({ retryable }: TriremeError) => retryable,
+};
 
 /** The machines, servers and projects of one seed. */
 export class World {
@@ -33,6 +44,7 @@ export class World {
   readonly projects: readonly Project[];
   readonly servers: Servers;
   readonly ledger: Ledger;
+  readonly applications: Applications;
   readonly repositories = new Repositories();
   /** An administrator's client. */
   readonly client: ApiClient;
@@ -40,6 +52,8 @@ export class World {
   machines: Machine[] = [];
   /** The machine that stays off or cut off for a whole round. */
   lost: { readonly machine: Machine; readonly how: "power" | "network" } | undefined;
+  /** Whether the agents take all that they keep for a period as older than that period. */
+  isExpiring = false;
   readonly agents = new Map<string, Agent>();
   private readonly settings: Record<string, string>;
   private readonly agentOptions: AgentOptions;
@@ -49,19 +63,18 @@ export class World {
     this.projects = projects;
     this.servers = new Servers(context, (api) => recordChanges(context, api));
     this.ledger = new Ledger(context);
-    this.client = this.servers.connect(new VirtualProcess(context.time, "user"), {
-      name: "admin",
-      groups: ["system:masters"],
-    });
+    this.client = this.servers.connect(new VirtualProcess(context.time, "user"), ADMIN);
     const destinations = pick(context.prng, [ON_PEERS, IN_BUCKET, { ...ON_PEERS, ...IN_BUCKET }]);
-    this.settings = { ...destinations, "backup.verify-days": "0" };
-    const applications = new Applications(context, this.servers, this.ledger);
+    const keepSeconds = pick(context.prng, ["0", "20", "86400"]);
+    this.settings = { ...destinations, "backup.verify-days": "0", "volumes.keep-deleted-seconds": keepSeconds };
+    this.applications = new Applications(context, this.servers, this.ledger);
     this.agentOptions = {
       servers: this.servers,
       repositories: this.repositories,
       settings: clusterSettings(this.settings),
       destination: (name) => (name === BUCKET ? this.bucket() : this.holder(name)),
-      entrypoint: (container) => applications.run(container),
+      entrypoint: (container) => this.applications.run(container),
+      isExpiring: () => this.isExpiring,
     };
     for (const { claims, service } of this.services())
       for (const claim of service.protection === "max_loss" ? claims : [])
@@ -88,6 +101,7 @@ export class World {
   /** Starts a machine and its agent, unless they run, or the machine has to stay off. */
   revive(machine: Machine): void {
     if (!this.machines.includes(machine) || (this.lost?.machine === machine && this.lost.how === "power")) return;
+    if (machine.powerCuts > 0) return;
     if (machine.bootedAt === undefined) machine.powerOn();
     if (machine.isRunning("agent")) return;
     const process = machine.spawn("agent");
@@ -96,6 +110,12 @@ export class World {
       machine.name,
       running.run(process, () => new Agent(process, this.agentOptions)),
     );
+  }
+
+  /** In half of the calls, waits until a write of the machine is under way, so that a fault leaves it in doubt. */
+  async awaitMoment(machine: Machine): Promise<void> {
+    const { prng, time } = this.context;
+    if (prng.int(0, 1) === 0) await within(time, NEXT_WRITE_MS, this.servers.nextWriteOf(machine));
   }
 
   lose(machine: Machine, how: "power" | "network"): void {

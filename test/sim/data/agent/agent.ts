@@ -26,7 +26,7 @@ import type { Destination, Repositories } from "./repositories.ts";
 import type { Servers } from "./servers.ts";
 
 const DIR = "/data";
-const LOCAL_PATH = join(DIR, "local-path");
+export const LOCAL_PATH = join(DIR, "local-path");
 export const BUCKET = "bucket";
 
 export interface AgentOptions extends Pick<KubeletOptions, "entrypoint"> {
@@ -35,6 +35,8 @@ export interface AgentOptions extends Pick<KubeletOptions, "entrypoint"> {
   readonly settings: ClusterSettings;
   /** Returns the holder of a node's name, or of {@link BUCKET}. */
   readonly destination: (name: string) => Destination;
+  /** Whether each period of retention has passed. */
+  readonly isExpiring: () => boolean;
 }
 
 /** Returns the Node that an agent registers. */
@@ -83,6 +85,7 @@ export class Agent {
       config: { get: notSimulated },
       tokens: { get: notSimulated },
     });
+    const retention = new RetentionClock({ ...shared, file: undefined });
     this.data = new NodeData({
       ...shared,
       dir: DIR,
@@ -95,7 +98,7 @@ export class Agent {
       pauses: createPauses(process),
       hooks: new BackupHooks({ execSync: notSimulated }, { readPod: notSimulated }),
       drivers: new DriverMounts("/var/lib/kubelet", () => pods.list()),
-      cutoff: new RetentionClock({ ...shared, file: undefined }).cutoff,
+      cutoff: (periodMs) => (options.isExpiring() ? process.now() : retention.cutoff(periodMs)),
       projectOf: (namespace) => namespace,
       runFor: (_, job) => job(),
       warn: (reason, message) => this.node && events.warning(this.node, reason, message),

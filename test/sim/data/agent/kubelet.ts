@@ -15,13 +15,20 @@ import type { Informer } from "@trireme/controller";
 import { hasPredecessor } from "../../../../services/node-agent/src/model/predecessor.ts";
 import type { EnvironmentSources } from "../../../../services/node-agent/src/model/spec/environment.ts";
 import type { NodeData } from "../../../../services/node-agent/src/node-data.ts";
+import type { PreparedVolume } from "../../../../services/node-agent/src/storage/volumes/plugin.ts";
 import type { Volumes } from "../../../../services/node-agent/src/storage/volumes/volumes.ts";
+import { pick } from "../../control/scenario.ts";
 import { CGROUPS, type Container, type Process } from "../machine/machine.ts";
 
 /** As in the real kubelet: the wait for the list of pods, after which those with a sandbox start without it. */
 const OFFLINE_AFTER_MS = 3000;
 const RETRY_BACKOFF = { baseMs: 200, maxMs: 10_000 };
 const READINESS = ["ContainersReady", "Ready"];
+/** As in the real eviction manager. */
+const EVICTION_INTERVAL_MS = 10_000;
+const NO_SOURCES = {} as EnvironmentSources;
+
+type Prepared = ReadonlyMap<string, PreparedVolume>;
 
 export interface KubeletOptions {
   readonly process: Process;
@@ -33,10 +40,11 @@ export interface KubeletOptions {
   readonly entrypoint: (container: Container) => Promise<void>;
 }
 
-/** A model of the life of pods. The real code prepares their volumes once, and permits each start of a container. */
+/** A model of the life of pods. The real code prepares their volumes, permits each start, and frees a full disk. */
 export class Kubelet {
   private readonly options: KubeletOptions;
   private readonly managed = new Set<string>();
+  private readonly evicted = new Set<string | undefined>();
 
   constructor(options: KubeletOptions) {
     this.options = options;
@@ -45,10 +53,30 @@ export class Kubelet {
   async start(): Promise<void> {
     const { pods, process, volumes } = this.options;
     pods.onChange(({ object }) => this.manage(object));
+    process.run(() => this.keepDiskFree());
     await Promise.race([pods.synced, sleep(OFFLINE_AFTER_MS)]);
     for (const pod of process.machine.sandboxes.values()) this.manage(pod);
     await pods.synced;
     for (const uid of await volumes.uids()) if (!this.managed.has(uid)) await volumes.remove(uid);
+  }
+
+  /** The disk stays full whatever is removed, so the agent removes all that it may, and then evicts pods. */
+  private async keepDiskFree(): Promise<never> {
+    const { data, pods, process } = this.options;
+    const { machine } = process;
+    const { count, prng } = machine.context;
+    for (; ; await sleep(1000)) {
+      if (!machine.disk.isFull) continue;
+      await data.discard(async () => !machine.disk.isFull);
+      const running = pods.list().filter(({ metadata }) => machine.containerIn(metadata.uid!));
+      if (machine.disk.isFull && running.length > 0) {
+        const pod = pick(prng, running);
+        machine.note(`evicts ${keyOf(pod)}`);
+        count("pods evicted");
+        this.evicted.add(pod.metadata.uid);
+      }
+      await sleep(EVICTION_INTERVAL_MS);
+    }
   }
 
   private manage(pod: Pod): void {
@@ -72,21 +100,21 @@ export class Kubelet {
   }
 
   private wanted(pod: Pod): Pod | undefined {
-    const found = this.latest(pod);
+    const found = this.evicted.has(pod.metadata.uid) ? undefined : this.latest(pod);
     return found === undefined || found.metadata.deletionTimestamp || isPodTerminal(found) ? undefined : found;
   }
 
   private async keepRunning(first: Pod): Promise<void> {
-    const { process } = this.options;
+    const { process, volumes } = this.options;
     const { machine } = process;
-    let paths: ReadonlyMap<string, string> | undefined;
+    let prepared: Prepared | undefined;
     let failures = 0;
     let retryAt = 0;
     for (let pod = this.wanted(first); pod !== undefined; pod = this.wanted(first)) {
       try {
         if (process.monotonic() >= retryAt) {
-          paths ??= await this.prepare(pod);
-          if (machine.containerIn(pod.metadata.uid!) === undefined) await this.startContainer(pod, paths);
+          prepared ??= await volumes.prepare(withOnlyClaims(pod), NO_SOURCES);
+          if (machine.containerIn(pod.metadata.uid!) === undefined) await this.startContainer(pod, prepared);
         }
       } catch (thrown) {
         machine.note(`${keyOf(pod)} waits: ${errorFrom(thrown).message}`);
@@ -96,21 +124,8 @@ export class Kubelet {
     }
   }
 
-  /** Returns the paths of a pod's claims, by `NAMESPACE/CLAIM`. Its other volumes are left out. */
-  private async prepare(pod: Pod): Promise<Map<string, string>> {
-    const volumes = pod.spec.volumes?.filter(({ persistentVolumeClaim }) => persistentVolumeClaim) ?? [];
-    const reduced = { ...pod, spec: { ...pod.spec, volumes } };
-    const prepared = await this.options.volumes.prepare(reduced, {} as EnvironmentSources);
-    return new Map(
-      volumes.map(({ name, persistentVolumeClaim }) => [
-        `${pod.metadata.namespace}/${persistentVolumeClaim!.claimName}`,
-        prepared.get(name)!.path,
-      ]),
-    );
-  }
-
-  private async startContainer(pod: Pod, paths: ReadonlyMap<string, string>): Promise<void> {
-    const { data, entrypoint, process } = this.options;
+  private async startContainer(pod: Pod, prepared: Prepared): Promise<void> {
+    const { data, entrypoint, process, volumes } = this.options;
     const { machine } = process;
     const uid = pod.metadata.uid!;
     machine.sandboxes.set(uid, pod);
@@ -119,10 +134,13 @@ export class Kubelet {
       .filter((one) => one.process.isAlive)
       .map(({ pod: { metadata } }) => ({ namespace: "", uid: "", ...metadata }));
     if (hasPredecessor(pod, running)) throw new Error("the deleted pod of this name still runs");
-    await process.work(50, 700);
+    await process.work(25, 350);
+    const paths = pathsOf(pod, await volumes.confirm(withOnlyClaims(pod), NO_SOURCES, prepared));
+    // The runtime creates a missing folder together with the container, and mounts it at the start.
+    for (const path of paths.values()) machine.disk.makeFolders(path);
+    await process.work(25, 350);
     await data.permit(pod);
-    // The runtime creates a folder that is missing.
-    const mounts = new Map([...paths].map(([claim, path]) => [claim, machine.disk.makeFolders(path)]));
+    const mounts = new Map([...paths].map(([claim, path]) => [claim, machine.disk.get(path)]));
     const container = { pod, process: machine.spawn(keyOf(pod)), mounts, isReady: false };
     machine.containers.set(uid, container);
     machine.note(`starts ${keyOf(pod)}`);
@@ -148,9 +166,11 @@ export class Kubelet {
     const { name, namespace, uid = "" } = pod.metadata;
     while (this.latest(pod) && !this.wanted(pod)) {
       const options = { gracePeriodSeconds: 0, preconditions: { uid } };
-      if (this.latest(pod)?.metadata.deletionTimestamp)
-        await attempt(client.resource(PODS, namespace).delete(name, options));
-      await process.work(50, 500);
+      const present = this.latest(pod)!;
+      const api = client.resource<Pod>(PODS, namespace);
+      if (present.metadata.deletionTimestamp) await attempt(api.delete(name, options));
+      else if (!isPodTerminal(present)) await attempt(api.updateStatus({ ...present, status: evictedStatus(present) }));
+      await process.work(50, isPodTerminal(present) ? 3000 : 500);
     }
     await volumes.remove(uid);
     process.machine.disk.remove(join(CGROUPS, uid));
@@ -175,6 +195,29 @@ export class Kubelet {
 /** Ignores the errors of a request that its caller's loop repeats. */
 export function attempt<T>(request: Promise<T>): Promise<T | undefined> {
   return ignoring(["Conflict", "Forbidden", "NotFound", "ServiceUnavailable", "Unknown"], request);
+}
+
+/** Leaves out the volumes that the model lacks. */
+function withOnlyClaims(pod: Pod): Pod {
+  const volumes = pod.spec.volumes?.filter(({ persistentVolumeClaim }) => persistentVolumeClaim) ?? [];
+  return { ...pod, spec: { ...pod.spec, volumes } };
+}
+
+/** Returns the paths of a pod's claims, by `NAMESPACE/CLAIM`. */
+function pathsOf(pod: Pod, prepared: Prepared): Map<string, string> {
+  return new Map(
+    withOnlyClaims(pod).spec.volumes!.map(({ name, persistentVolumeClaim }) => [
+      `${pod.metadata.namespace}/${persistentVolumeClaim!.claimName}`,
+      prepared.get(name)!.path,
+    ]),
+  );
+}
+
+function evictedStatus(pod: Pod): PodStatus {
+  const status = runningStatus(pod, false);
+  const state = { terminated: { exitCode: 137, finishedAt: formatTime(Date.now()) } };
+  const containerStatuses = status.containerStatuses!.map((one) => ({ ...one, started: false, state }));
+  return { ...status, phase: "Failed", reason: "Evicted", containerStatuses };
 }
 
 function runningStatus({ spec, status = {} }: Pod, ready: boolean): PodStatus {

@@ -13,13 +13,15 @@ import {
 import { createMemoryStore } from "@trireme/store-client";
 import { createLogger } from "../../control/run.ts";
 import { type Context, running } from "../machine/context.ts";
-import { Process } from "../machine/machine.ts";
+import { type Machine, Process } from "../machine/machine.ts";
 
 /** The control plane, and the network between it and all its clients. */
 export class Servers implements Network {
   cluster!: SimulatedCluster;
   /** The share of the requests that are lost or late, and of the events of watches that are late. */
   lossRate = 0;
+  /** Returns the virtual time until which a process receives no events on a subject. */
+  staleUntil: ((process: VirtualProcess, subject: string) => number) | undefined;
   /** The number of faults and operations that keep the servers down. */
   private outages = 1;
   private store = new MvccStore();
@@ -27,6 +29,7 @@ export class Servers implements Network {
   private readonly context: Context;
   private readonly observe: (api: MemoryApi) => void;
   private readonly watches: { close(): void }[] = [];
+  private readonly nextWrites = new Map<Machine, PromiseWithResolvers<void>>();
 
   /** `observe` receives the API of the cluster, and that of each restored one. */
   constructor(context: Context, observe: (api: MemoryApi) => void) {
@@ -95,10 +98,19 @@ export class Servers implements Network {
         this.checkReachable(process);
         const session = await running.run(undefined, () => this.cluster.api.watch(request));
         this.watches.push(session);
+        const { signal } = request.body as { signal?: AbortSignal };
+        if (signal?.aborted) session.close();
+        signal?.addEventListener("abort", () => session.close(), { once: true });
         return session;
       },
     };
     return createVirtualClient({ api, network: this, process, user, onEvent: this.record });
+  }
+
+  /** Resolves when a process of the machine sends its next write, before that arrives. */
+  nextWriteOf(machine: Machine): Promise<void> {
+    if (!this.nextWrites.has(machine)) this.nextWrites.set(machine, Promise.withResolvers());
+    return this.nextWrites.get(machine)!.promise;
   }
 
   isReachableFrom(process: VirtualProcess): boolean {
@@ -112,10 +124,15 @@ export class Servers implements Network {
 
   async request(from: VirtualProcess, { verb }: MemoryRequest, execute: () => Promise<unknown>): Promise<unknown> {
     const { prng, time } = this.context;
+    const isRead = verb === "get" || verb === "list";
+    if (from instanceof Process && !isRead) {
+      this.nextWrites.get(from.machine)?.resolve();
+      this.nextWrites.delete(from.machine);
+    }
     await sleepOn(time, prng.int(1, this.isReachableFrom(from) ? 10 : 3000));
     this.checkReachable(from);
     if (!this.isLossy(from)) return running.run(undefined, execute);
-    if (verb === "get" || verb === "list") throw new TriremeError("ServiceUnavailable", "no response");
+    if (isRead) throw new TriremeError("ServiceUnavailable", "no response");
     // The write may commit after its sender has given up.
     if (prng.int(0, 1) === 0) time.after(prng.int(0, 2000), () => void Promise.allSettled([this.isUp && execute()]));
     throw new TriremeError("Unknown", "no response");
@@ -125,9 +142,11 @@ export class Servers implements Network {
     return [1];
   }
 
-  watchDelay(to: VirtualProcess): number {
+  watchDelay(to: VirtualProcess, subject: string): number {
+    const { prng, time } = this.context;
     this.checkReachable(to);
-    return this.context.prng.int(1, this.isLossy(to) ? 5000 : 20);
+    const staleMs = Math.max(0, (this.staleUntil?.(to, subject) ?? 0) - time.monotonic());
+    return staleMs + prng.int(1, this.isLossy(to) ? 5000 : 20);
   }
 
   /** Users have a reliable connection, so that the oracle has the outcome of their requests. */

@@ -32,6 +32,11 @@ export function virtualizeGlobals(time: VirtualTime): void {
     return timer;
   };
   Object.assign(globalThis, { setTimeout, setInterval, clearTimeout: clear, clearInterval: clear });
+  AbortSignal.timeout = (ms) => {
+    const abort = new AbortController();
+    clock().after(ms, () => abort.abort(new DOMException("the time is up", "TimeoutError")));
+    return abort.signal;
+  };
   Date.now = () => clock().now();
   performance.now = () => clock().monotonic();
 }

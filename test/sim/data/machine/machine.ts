@@ -2,6 +2,7 @@ import { basename } from "node:path";
 import type { Pod } from "@trireme/api";
 import { sleepOn } from "@trireme/base";
 import { VirtualProcess } from "@trireme/simulator";
+import type { ProgramResult } from "@trireme/system";
 import { type Context, running } from "./context.ts";
 import { Disk, type Inode } from "./disk.ts";
 
@@ -47,6 +48,9 @@ export interface Container {
   wake?: () => void;
 }
 
+/** The model of a program that only some machines have. */
+export type Tool = (args: readonly string[]) => Promise<Partial<ProgramResult>>;
+
 /** The state of a node that outlives its agent. */
 export class Machine {
   readonly context: Context;
@@ -56,12 +60,16 @@ export class Machine {
   readonly sandboxes = new Map<string, Pod>();
   /** The last container of each pod, by uid. */
   readonly containers = new Map<string, Container>();
+  /** By the name of the program. */
+  readonly tools = new Map<string, Tool>();
   /** The uids of the paused pods, and the agent whose end thaws them. */
   frozen: { readonly uids: readonly string[]; readonly by: Process } | undefined;
   /** In virtual time. Undefined while the machine is off. */
   bootedAt: number | undefined;
   /** The number of faults that cut off its network. */
   cuts = 0;
+  /** The number of faults that keep it off. */
+  powerCuts = 0;
   clockOffsetMs = 0;
   private processes: Process[] = [];
 

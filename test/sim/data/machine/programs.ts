@@ -9,6 +9,7 @@ export async function runProgram(command: readonly string[]): Promise<string> {
   await currentProcess().work(2, 60);
   const line = command.join(" ");
   if (line.startsWith("sh -c du ")) return "4096";
+  if (line.startsWith("du --summarize ")) return "4096\ttotal";
   // No process maps a file.
   if (line.startsWith("sh -c LC_ALL=C xargs ")) return "";
   if (line.startsWith("sync -f ")) disk().sync();
@@ -19,5 +20,7 @@ export async function runProgram(command: readonly string[]): Promise<string> {
 }
 
 export async function tryProgram(command: readonly string[]): Promise<ProgramResult> {
-  return { code: 0, stdout: await runProgram(command), stderr: "", isTruncated: false, hasTimedOut: false };
+  const tool = currentProcess().machine.tools.get(command[0]!);
+  const result = tool ? await tool(command.slice(1)) : { stdout: await runProgram(command) };
+  return { code: 0, stdout: "", stderr: "", isTruncated: false, hasTimedOut: false, ...result };
 }
