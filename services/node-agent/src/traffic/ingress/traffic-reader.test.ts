@@ -13,7 +13,7 @@ it("logs a line that haproxy writes late, or with an earlier time than the line 
   let announced = 0;
   const source = {
     oldWorkers: async () => [],
-    openRequests: async () => [],
+    openRequests: async () => new Map<string, number>(),
     requests: async () => `${ring}\n`,
     variables: async () =>
       new Map([
