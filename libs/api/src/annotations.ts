@@ -90,7 +90,8 @@ export const PROBE_PORTS = annotation("probe-ports.trireme.dev/", "Pod", "client
 export const ON_SUCCESS = annotation("on-success.trireme.dev/", "Pod", "client", "text");
 /**
  * Ends in a container's name. With `stop`, the container is not restarted after the exit codes 1 to 127. A container
- * that a signal or a reboot has ended restarts, and then also after errors, since its dependencies may start later.
+ * that a signal or a reboot has ended restarts, and then also after errors, since its dependencies may start later. With
+ * a number, it is not restarted after these codes once it has restarted that often.
  */
 export const ON_FAILURE = annotation("on-failure.trireme.dev/", "Pod", "client", "text");
 /** Ends in a container's name. Its volumes in memory are emptied when it restarts. */

@@ -23,6 +23,8 @@ describe("the deletions that follow a release", () => {
     ["a renamed database", workload("StatefulSet", "a", "rw"), workload("StatefulSet", "b", "rw"), false],
     ["a reader that becomes a Deployment", workload("StatefulSet", "a", "ro"), workload("Deployment", "a", "ro"), true],
     ["a service that gets a volume", workload("Deployment", "a"), workload("StatefulSet", "a", "rw"), false],
+    ["a Job that becomes a Deployment", workload("Job", "a"), workload("Deployment", "a"), false],
+    ["a Deployment that returns to a Job", workload("Deployment", "a"), workload("Job", "a"), false],
     ["a name", service("a", "ClusterIP"), service("b", "LoadBalancer"), true],
     ["a published port", service("a", "LoadBalancer"), service("b", "LoadBalancer"), false],
     ["the policy of another service", policy("a"), policy("b"), true],

@@ -66,7 +66,8 @@ export function conflicts(leaving: KubeObject, arriving: KubeObject, all: readon
   if (usesNode(old) && (usesNode(next) || isEntrance(arriving))) return true;
   if (next === undefined) return false;
   // If a service changes its kind, the old and new workloads may overlap only with the order `start-first`.
-  if (leaving.metadata.name === arriving.metadata.name) return !startsFirst(arriving);
+  // A Job has never run beside its successor.
+  if (leaving.metadata.name === arriving.metadata.name) return leaving.kind === "Job" || !startsFirst(arriving);
   if (all.some((one) => podSpecOf(one) && one.metadata.name === leaving.metadata.name)) return false;
   // A renamed database must stop before its successor opens the same volume.
   const stores = new Set(writtenBy(next));

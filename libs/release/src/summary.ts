@@ -218,7 +218,7 @@ function compareService(old: State | undefined, next: State | undefined, changes
     });
   }
   const endsOnError = (state: State): boolean =>
-    Object.keys(annotationsOf(state)).some((key) => key.startsWith(ON_FAILURE));
+    Object.entries(annotationsOf(state)).some(([key, value]) => key.startsWith(ON_FAILURE) && value === "stop");
   if (endsOnError(next) && !endsOnError(old))
     lines.push({ text: "stays ended after an error, since it has no `restart`" });
   if (lines.length === 0 && changed.length > 0 && !isReplaced) {

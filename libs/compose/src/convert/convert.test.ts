@@ -24,6 +24,7 @@ describe("workloads", () => {
     ["volumes: [data:/d]", "StatefulSet"],
     ["volumes: [data:/d], scale: 2", "Deployment"],
     ["restart: no", "Job"],
+    ["restart: on-failure", "Deployment"],
     ["restart: on-failure, ports: [80]", "Deployment"],
     ["deploy: {mode: global}", "DaemonSet"],
     ["x-trireme: {kind: Job}", "Job"],

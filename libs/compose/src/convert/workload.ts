@@ -9,10 +9,11 @@ import {
   RESTARTS_WITH,
   WARM_UP_SECONDS,
   WRITERS,
+  isStopped,
   withMembers,
   writtenVolumes,
 } from "@trireme/contracts";
-import { SINGLETON, type StatefulSet } from "@trireme/api";
+import { SINGLETON, type StatefulSet, isFailedJob, podSpecOf } from "@trireme/api";
 import type { WorkloadKind } from "../conversion.ts";
 import { checksum } from "../names.ts";
 import type { Value } from "../value.ts";
@@ -30,6 +31,7 @@ import { autoscalerSpec } from "./scaling/autoscaler.ts";
 const DEFAULT_SURGE = "50%";
 
 const UNLIMITED_RETRIES = 2 ** 31 - 1;
+const MAX_ATTEMPTS = "deploy.restart_policy.max_attempts";
 
 interface Restart {
   readonly key: string;
@@ -40,7 +42,7 @@ interface Restart {
 function restartOf(source: Value): Restart {
   const key = source.given("deploy.restart_policy.condition") ? "deploy.restart_policy.condition" : "restart";
   const written = source.given(key);
-  const attempts = source.given("deploy.restart_policy.max_attempts")?.integer();
+  const attempts = source.given(MAX_ATTEMPTS)?.integer();
   if (written === undefined) return { key, policy: undefined, attempts };
   const [, always, no, count] =
     /^(?:(always|unless-stopped|any)|(no|none|false)|on-failure(?::(\d{1,9}))?)$/.exec(written.text) ??
@@ -94,6 +96,12 @@ function prepares(context: Context, task: Service, { source }: Service): boolean
 
 /** Returns the kind that follows from the keys of a service, regardless of its volumes. */
 function declaredKind(context: Context, service: Service): WorkloadKind | undefined {
+  const runsOnce = restartOf(service.source).policy === "no" && !isServer(context, service);
+  return requestedKind(context, service) ?? (runsOnce || keepsJob(context, service) ? "Job" : undefined);
+}
+
+/** Returns the kind that the keys other than `restart` require. */
+function requestedKind(context: Context, service: Service): WorkloadKind | undefined {
   const { source } = service;
   const awaited = awaitedConditions(context, service);
   const chosen = source.given("x-trireme.kind");
@@ -105,11 +113,29 @@ function declaredKind(context: Context, service: Service): WorkloadKind | undefi
   if (awaited.has("completed") || mode?.endsWith("-job")) return "Job";
   if (mode === "global") return "DaemonSet";
   if (service.pod.claimTemplates.length > 0) return "StatefulSet";
-  if (isReplicated(source)) return "Deployment";
-  // Long-running servers often set `restart: on-failure`. They must not become Jobs, which have no rolling updates.
-  const { policy } = restartOf(source);
-  const mayEnd = policy === "no" || (policy === "on-failure" && awaited.size === 0);
-  return mayEnd && !isServer(context, service) ? "Job" : undefined;
+  return isReplicated(source) ? "Deployment" : undefined;
+}
+
+/** Whether a service has `restart: on-failure`, one pod of its own, and no sign that it must keep running. */
+function isRetriedWorker(context: Context, service: Service): boolean {
+  if (restartOf(service.source).policy !== "on-failure" || service.name !== service.pod.name) return false;
+  const isNeeded = awaitedConditions(context, service).size > 0 || isServer(context, service);
+  return !isNeeded && requestedKind(context, service) === undefined;
+}
+
+/**
+ * Whether such a service keeps the Job that 0.5.0 has made of it. Another kind would restart a running worker and repeat
+ * a completed task, so the Job stays until the service has changed, has failed or was stopped.
+ */
+function keepsJob(context: Context, service: Service): boolean {
+  const job = context.storage?.workloads.find(({ kind, metadata }) => kind === "Job" && metadata.name === service.name);
+  if (job === undefined || isFailedJob(job) || isStopped(job) || !isRetriedWorker(context, service)) return false;
+  const { containers, restartPolicy } = podSpecOf(job)!;
+  return (
+    restartPolicy === "OnFailure" &&
+    containers[0]?.image === service.container.image &&
+    job.metadata.annotations?.[JOB_DEFINITION] === jobDefinition(service)[JOB_DEFINITION]
+  );
 }
 
 /**
@@ -118,7 +144,11 @@ function declaredKind(context: Context, service: Service): WorkloadKind | undefi
  */
 export function convertRestart(context: Context, service: Service, routed: readonly Port[]): void {
   const { container, note, pod, source } = service;
-  const { key, policy } = restartOf(source);
+  const { attempts, key, policy } = restartOf(source);
+  const isLimited = attempts !== undefined && isRetriedWorker(context, service) && !context.isPortable;
+  if (isLimited && attempts > 0) pod.annotations[ON_FAILURE + container.name] = String(attempts);
+  if (!isLimited && source.get(MAX_ATTEMPTS))
+    note(MAX_ATTEMPTS, "ignored", "it applies to tasks, and to a single worker without dependents");
   if (source.isTrue("x-trireme.restart_unhealthy") && container.livenessProbe === undefined)
     note("x-trireme.restart_unhealthy", "ignored", "the service has no healthcheck");
   if (policy === "always") return;
@@ -135,7 +165,6 @@ export function convertRestart(context: Context, service: Service, routed: reado
 const SUPPORTED: Readonly<Record<string, readonly WorkloadKind[]>> = {
   scale: ["Deployment", "StatefulSet", "Job"],
   "deploy.replicas": ["Deployment", "StatefulSet", "Job"],
-  "deploy.restart_policy.max_attempts": ["Job"],
   "deploy.update_config.order": ["Deployment"],
   "deploy.update_config.parallelism": ["Deployment"],
   "deploy.update_config.delay": ["Deployment", "StatefulSet", "DaemonSet"],

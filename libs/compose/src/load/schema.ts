@@ -53,7 +53,7 @@ const DEPLOY = object({
   }),
   restart_policy: object({
     condition: honoured("like restart"),
-    max_attempts: honoured("backoffLimit of a Job"),
+    max_attempts: honoured("limit of the restarts of a task or a single worker"),
     ...all("delay window", ignored("restarts back off exponentially")),
   }),
   update_config: object({

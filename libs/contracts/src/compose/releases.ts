@@ -15,8 +15,10 @@ import {
 
 /** Whether a container that has exited by itself with this code is neither restarted nor ready. */
 export function stopsAfter(pod: Pod, container: string, exitCode: number | undefined, restarts = 0): boolean {
-  if (exitCode === undefined || exitCode < 0 || exitCode > 127 || (exitCode > 0 && restarts > 0)) return false;
-  return pod.metadata.annotations?.[(exitCode === 0 ? ON_SUCCESS : ON_FAILURE) + container] === "stop";
+  if (exitCode === undefined || exitCode < 0 || exitCode > 127) return false;
+  if (exitCode === 0) return onSuccessOf(pod, container) === "stop";
+  const onFailure = pod.metadata.annotations?.[ON_FAILURE + container] ?? "";
+  return onFailure === "stop" ? restarts === 0 : /^\d+$/.test(onFailure) && restarts >= Number(onFailure);
 }
 
 export function onSuccessOf({ metadata }: Pod, container: string): "complete" | "stop" | undefined {

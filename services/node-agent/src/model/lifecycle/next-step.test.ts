@@ -576,6 +576,16 @@ it.each([
   expect(nextStep(facts({ pod: once, ...change }), NOW).type).toBe(type);
 });
 
+it.each([
+  ["its first error", { exitCode: 1, attempt: 0 }, "startContainer"],
+  ["the error after its first restart", { exitCode: 1, attempt: 1 }, "startContainer"],
+  ["the error after its second restart", { exitCode: 1, attempt: 2 }, "wait"],
+  ["a signal after its second restart", { exitCode: 137, attempt: 2 }, "startContainer"],
+])("a container that may restart twice, after %s", (_, exit, type) => {
+  const twice = pod({}, { annotations: { [`${ON_FAILURE}c`]: "2" } });
+  expect(nextStep(facts({ pod: twice, containers: [exited(exit)] }), NOW).type).toBe(type);
+});
+
 it("treats a container and an image named constructor like any other", () => {
   const stepFor = (name: string, images: PodFacts["images"]) =>
     JSON.stringify(nextStep(facts({ pod: pod({ containers: [{ name, image: name }] }), images }), NOW)).replaceAll(
