@@ -12,6 +12,7 @@ import { printNote } from "../../kubectl/objects/output.ts";
 import { type Target, selectPods, selects } from "../../kubectl/objects/resolve.ts";
 import { type Scope, namespacesOf } from "../../kubectl/objects/scope.ts";
 import { type ContainerRef, defaultContainer, statusOfContainer } from "../../kubectl/pods/containers.ts";
+import { runReader } from "../../kubectl/pods/earlier-runs.ts";
 import { literalOf, searchLogs } from "../../kubectl/pods/log-search.ts";
 import { LogFollower, type LogRequest, instanceOf, printLogs } from "../../kubectl/pods/logs.ts";
 import { podQueryOf, resolvePresentAndPast } from "../../kubectl/pods/past-pods.ts";
@@ -43,7 +44,7 @@ export function logsCommand(): Command {
     .description("print the logs of all pods of services")
     .argument("[names...]", "services, pods or KIND/NAME (default: all pods)")
     .option("-f, --follow", "keep printing, including new pods and restarted containers")
-    .addOption(new Option("--previous", "the logs from before the last restart").conflicts("follow"))
+    .addOption(new Option("--previous", "only the run before the last restart").conflicts("follow"))
     .option("-c, --container <name>", "only this container")
     .option("--all-containers", "all containers of a single pod")
     .option("--since <time>", "only newer lines, also of past pods, e.g. 10m or 2026-01-02T13:00:00Z", parseSince)
@@ -200,6 +201,7 @@ async function logs(scope: Scope, words: readonly string[], options: LogsOptions
     client: scope.client,
     query: { ...since, ...sinceTime, previous, tailLines: tail === -1 ? undefined : tail },
     maxStreams: options.maxLogRequests,
+    readRuns: previous ? undefined : runReader(scope.client, sinceOf(options)),
     printerFor: printers(options, options.logPrefix && (options.prefix === true || !isSingle), pods),
   };
   if (pods.length === 0)

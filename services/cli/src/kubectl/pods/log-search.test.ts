@@ -21,6 +21,8 @@ it("reads all pages of a search, and returns each line once", async () => {
   expect([found?.lines.map(({ text }) => text), found?.problems]).toEqual([["0", "1", "2", "4"], ["a node is down"]]);
   const earlier = await searchLogs(client, { until: Date.parse(all[3]!.time) }, () => true);
   expect(earlier?.lines.map(({ text }) => text)).toEqual(["0", "1", "2", "3"]);
+  const newest = await searchLogs(client, { limit: 4 }, () => true);
+  expect(newest?.lines.map(({ text }) => text)).toEqual(["1", "2", "3", "4"]);
 });
 
 it.each([403, 404])("returns nothing for the status %d", async (code) => {

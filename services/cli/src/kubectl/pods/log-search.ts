@@ -15,25 +15,25 @@ export function literalOf(patterns: readonly RegExp[] = []): string | undefined 
     : undefined;
 }
 
-/** Reads all pages of a search, and keeps the accepted lines. Returns undefined if the caller may not search. */
+/**
+ * Reads the pages of a search, and keeps the accepted lines: all, or the newest `query.limit`. Returns undefined if the
+ * caller may not search.
+ */
 export async function searchLogs(
   client: Pick<ApiClient, "raw">,
   query: LogQuery,
   accepts: (line: LogLine) => boolean,
 ): Promise<Omit<LogPage, "truncated"> | undefined> {
-  const read = (until: number | undefined) =>
-    getIfServed<LogPage>(
-      client,
-      LOGS_PATH,
-      { ...query, until, limit: PAGE_LINES },
-      { timeoutMs: LOG_TIMEOUTS.clientMs },
-    );
-  let page = await read(query.until);
+  const { limit: wanted = Infinity } = query;
+  const read = (until: number | undefined, limit = PAGE_LINES) =>
+    getIfServed<LogPage>(client, LOGS_PATH, { ...query, until, limit }, { timeoutMs: LOG_TIMEOUTS.clientMs });
+  let page = await read(query.until, Math.min(wanted, PAGE_LINES));
   if (page === undefined) return undefined;
   const { pods } = page;
   const pages: LogLine[][] = [];
   const problems = new Set<string>();
   let size = 0;
+  let count = 0;
   let oldest: LogLine | undefined;
   while (page !== undefined) {
     // `until` has whole milliseconds, so a page repeats the first lines of the previous one.
@@ -43,7 +43,8 @@ export async function searchLogs(
     pages.unshift(accepted);
     size += accepted.reduce((sum, { text }) => sum + text.length + LINE_OVERHEAD, 0);
     for (const problem of page.problems) problems.add(problem);
-    if (!page.truncated) break;
+    count += accepted.length;
+    if (!page.truncated || count >= wanted) break;
     oldest = lines[0];
     if (oldest === undefined || size > MAX_CHARACTERS) {
       problems.add(`lines before ${oldest?.time ?? before} are left out; narrow the search with --since or --include`);
@@ -51,5 +52,5 @@ export async function searchLogs(
     }
     page = await read(Date.parse(oldest.time));
   }
-  return { lines: pages.flat(), pods, problems: [...problems] };
+  return { lines: pages.flat().slice(-wanted), pods, problems: [...problems] };
 }

@@ -47,6 +47,40 @@ it("resumes a broken stream without gaps or duplicates", async () => {
   expect(paths.map((path) => /tailLines|sinceTime/.exec(path)?.[0])).toEqual(["tailLines", "sinceTime"]);
 });
 
+/** Returns a container after its restarts, and a request whose search finds the lines of these seconds. */
+function restarted(restartCount: number, request: LogRequest, ...seconds: number[]) {
+  const ref = exited("a", String(restartCount));
+  ref.pod.status!.containerStatuses![0]!.restartCount = restartCount;
+  const readRuns = async () => seconds.map((one) => ({ time: `2026-01-01T00:00:0${one}.000000000Z`, text: `${one}` }));
+  return { ref, request: { ...request, readRuns } };
+}
+
+it("prints the crashed runs before the present one, and each line once", async () => {
+  const served = serve([3, 4]);
+  const { ref, request } = restarted(2, served.request, 1, 2, 3);
+  await printLogs(request, [ref]);
+  expect(served.printed).toEqual(["a1", "a2", "a3", "a4"]);
+});
+
+it("follows the runs that have ended between two updates", async () => {
+  const served = serve([1], [4]);
+  const { ref, request } = restarted(3, served.request, 1, 2, 3);
+  const follower = new LogFollower(request, true);
+  follower.update([exited("a", "0", "Running")], true);
+  follower.update([ref]);
+  await follower.done;
+  expect(served.printed).toEqual(["a1", "a2", "a3", "a4"]);
+});
+
+it("follows no earlier run with --tail 0", async () => {
+  const served = serve([4]);
+  const { ref, request } = restarted(3, served.request, 1, 2, 3);
+  const follower = new LogFollower({ ...request, query: { tailLines: 0 } }, true);
+  follower.update([ref], true);
+  await follower.done;
+  expect(served.printed).toEqual(["a4"]);
+});
+
 it("reads the whole log of a restarted container", async () => {
   const { request, printed, paths } = serve([], [1]);
   const follower = new LogFollower(request, true);

@@ -7,11 +7,19 @@ import { MAX_FAILURES, RETRY_MS, isTransient } from "../objects/follow.ts";
 import { printNote } from "../objects/output.ts";
 import { type ContainerRef, statusOfContainer } from "./containers.ts";
 
+/** Selects the lines from a time in milliseconds since the epoch, or the last ones. */
+export interface RunRange {
+  readonly from: number | undefined;
+  readonly tail: number | undefined;
+}
+
 export interface LogRequest {
   readonly client: Pick<Access["client"], "stream">;
   readonly query: Parameters<typeof queryString>[0];
   /** Maximum number of logs that are read at the same time. */
   readonly maxStreams: number;
+  /** Returns the lines of a container that include those of its earlier runs. Without it, only one run is printed. */
+  readonly readRuns?: ((ref: ContainerRef, range: RunRange) => Promise<readonly LogLine[]>) | undefined;
   /** Returns the function that prints the lines of a container. */
   printerFor(ref: ContainerRef): (line: LogLine) => Promise<void>;
 }
@@ -26,12 +34,20 @@ export function instanceOf(ref: ContainerRef): string | undefined {
   return state?.running || state?.terminated ? containerID : lastState?.terminated?.containerID;
 }
 
-/** Yields the log lines that `lines` has not returned yet. */
+/**
+ * Yields the log lines that `lines` has not returned yet. The stream has only the latest run of a container, and resumes
+ * after the lines of the earlier runs.
+ */
 async function* readLog(
-  { client, query }: LogRequest,
+  { client, query, readRuns }: LogRequest,
   ref: ContainerRef,
   lines: LogLines,
 ): AsyncGenerator<LogLine, undefined> {
+  if (readRuns !== undefined && (statusOfContainer(ref)?.restartCount ?? 0) > 0) {
+    const range = { from: lines.resumeFromMs(), tail: query["tailLines"] as number | undefined };
+    lines.restart();
+    for (const { text, time } of await readRuns(ref, range)) yield* lines.push(Buffer.from(`${time} ${text}\n`));
+  }
   lines.restart();
   const from = lines.resumeFromMs();
   const resume =
@@ -128,9 +144,12 @@ export class LogFollower {
     for (let failures = 0; hasOutput(tail);) {
       const instance = instanceOf(tail.ref);
       const tailLines = instance === tail.initial ? query["tailLines"] : undefined;
+      // Several runs may have ended between two updates. With `--tail 0`, only a printed line shows where they begin.
+      const lacksRuns = query["tailLines"] !== 0 || tail.lines.resumeFromMs() !== undefined;
+      const readRuns = lacksRuns && instance !== tail.finished ? this.request.readRuns : undefined;
       try {
         for await (const line of readLog(
-          { ...this.request, query: { ...query, tailLines, follow: true } },
+          { ...this.request, readRuns, query: { ...query, tailLines, follow: true } },
           tail.ref,
           tail.lines,
         )) {
