@@ -27,6 +27,7 @@ export const SIDE_BY_SIDE = [
   "compose/unchanged",
   "compose/undo",
   "compose/volumes",
+  "compose/words",
   "control-plane/elections",
   "network/conformance",
   "network/network-policy",

@@ -102,7 +102,7 @@ it("an undo starts no release without the claims, and the next one continues it"
   await expect(undo()).rejects.toThrow("Failed to create PersistentVolumeClaim");
   await expect(project()).rejects.toThrow("not found");
   await client.as("system:serviceaccount:kube-system:namespace-controller").resource(LIMITRANGES, name).delete("tiny");
-  expect(await undo()).toContain(`PersistentVolumeClaim ${name}/data created`);
+  expect(await undo()).toContain("volume data: restored");
   await released();
 });
 
@@ -123,5 +123,5 @@ it("undoes down --volumes of a project from before the kind Project", async () =
   await apply("db:1");
   await projects().delete(name);
   await run("tri down -f . --volumes");
-  expect(await undo()).toContain(`PersistentVolumeClaim ${name}/data created`);
+  expect(await undo()).toContain("volume data: restored");
 });

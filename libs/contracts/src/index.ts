@@ -39,6 +39,7 @@ export * from "./compose/converted.ts";
 export * from "./compose/budget.ts";
 export * from "./compose/copy-mark.ts";
 export * from "./compose/depends-on.ts";
+export * from "./compose/file-names.ts";
 export * from "./compose/grants.ts";
 export * from "./compose/labels.ts";
 export * from "./compose/networks.ts";

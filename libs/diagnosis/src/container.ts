@@ -1,5 +1,12 @@
 import type { Container, ContainerStatus, Pod } from "@trireme/api";
-import { EVENT_ACTIONS, isComposeService, isPinnedImageName, registryOf, stopsAfter } from "@trireme/contracts";
+import {
+  EVENT_ACTIONS,
+  NAME_LABEL,
+  isComposeService,
+  isPinnedImageName,
+  registryOf,
+  stopsAfter,
+} from "@trireme/contracts";
 import { amountsOf } from "@trireme/scheduling";
 import { diagnoseMember } from "./database.ts";
 import { type Diagnosis, type Fix, formatAmount, problem } from "./diagnosis.ts";
@@ -124,8 +131,10 @@ export function diagnoseExit(subject: Subject, { reason, exitCode, message }: Te
   if (reason === "StartError")
     return explain("cannot run its command", [setCommand("Set a command that exists in the image")]);
   if (stopsAfter(pod, container.name, status?.state?.terminated?.exitCode, status?.restartCount)) {
+    const { labels = {}, name: podName } = pod.metadata;
+    const start = isComposeService(pod) ? sh`tri start ${labels[NAME_LABEL]}` : sh`tri delete pod ${podName}`;
     const fixes = [
-      complete(fixIn(pod, "Start it again", sh`tri delete pod ${pod.metadata.name}`)),
+      complete(fixIn(pod, "Start it again", start)),
       {
         description: "To restart it automatically, set restart: unless-stopped in the compose file",
         command: "tri apply",
@@ -139,7 +148,8 @@ export function diagnoseExit(subject: Subject, { reason, exitCode, message }: Te
   const previous = status?.state?.terminated === undefined;
   const log = { pod: pod.metadata.name, container: container.name, previous };
   if (exitCode === 0) {
-    const fix = setCommand("Run a program that stays in the foreground (or use a Job for a one-off task)");
+    const task = isComposeService(pod) ? "remove `restart`" : "use a Job";
+    const fix = setCommand(`Run a program that stays in the foreground (or ${task} for a one-off task)`);
     return explain("exits with code 0, but is expected to keep running", [fix], { log });
   }
   const readLog = sh`tri logs pod/${log.pod} -c ${log.container}` + (previous ? " --previous" : "");
@@ -166,8 +176,9 @@ function diagnoseProbe(subject: Subject, field: ProbeField, outcome: string): Di
   const request = httpGet === undefined ? "connects to" : `requests ${httpGet.path} on`;
   const action = exec ? `runs ${exec.command?.join(" ")}` : `${request} port ${(httpGet ?? tcpSocket ?? grpc)?.port}`;
   const check = isComposeService(pod) ? (tcpSocket ? "port check" : "healthcheck") : `${kind} probe`;
+  const output = isComposeService(pod) ? failure.replace(/^\w+ probe failed:?/, "") : failure;
   return problem(pod, `${outcome}: the ${check} of ${nameOf(subject)} fails`, {
-    details: [`the check ${action}`, failure.trim()],
+    details: [`the check ${action}`, output.trim()].filter(Boolean),
     fixes: [change(subject, description, "healthcheck", { [field]: patch })],
     log: { pod: pod.metadata.name, container: container.name, previous: false },
   });

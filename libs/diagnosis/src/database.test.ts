@@ -131,6 +131,6 @@ it("names the standbys that have a part of the rows of a lost primary", () => {
   const claim = { metadata: { name: "data" }, spec: { volumeName: "pv" } };
   expect(diagnoseLostVolume({ now: 0, nodes: [], volumes: [volume] } as unknown as Facts, claim)!.details).toEqual([
     "it has no backup, so its only complete copy is on the disk of n0: /pv",
-    expect.stringMatching(/^db-1 had not caught up, .* `tri exec -T -n shop db-1 -- pg_dumpall /),
+    expect.stringMatching(/^db-1 had not caught up, .* `tri exec -T -p shop db-1 -- pg_dumpall /),
   ]);
 });

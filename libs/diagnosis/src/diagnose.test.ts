@@ -1,4 +1,4 @@
-import { CONFIGMAPS, type KubeObject, NODES, PODS, type Pod } from "@trireme/api";
+import { CONFIGMAPS, DEPLOYMENTS, type KubeObject, NODES, PODS, type Pod } from "@trireme/api";
 import { TriremeError } from "@trireme/base";
 import { DEPENDS_ON, NAME_LABEL, ON_SUCCESS, WARM_UP_SECONDS } from "@trireme/contracts";
 import { expect, it } from "vitest";
@@ -18,7 +18,8 @@ it("quotes values for the shell", () => {
 });
 
 it("quotes the scheduler if the caller cannot read other namespaces", async () => {
-  const pending = pod("api", {}, { conditions: [{ type: "PodScheduled", message: "0/3 nodes are available" }] });
+  const message = "0/3 nodes are available preemption: 3 Preemption is not helpful for scheduling.";
+  const pending = pod("api", {}, { conditions: [{ type: "PodScheduled", message }] });
   const list = async (resource: unknown, namespace: string | undefined): Promise<KubeObject[]> => {
     if (namespace === undefined) throw new TriremeError("Forbidden", "forbidden");
     return resource === PODS ? [pending] : [];
@@ -108,6 +109,18 @@ it.each([
     message: "Readiness probe failed",
   };
   expect(diagnose({ now: 0, events: [event] } as unknown as Facts, PODS, unready).message).toContain(`the ${check} of`);
+});
+
+it.each([
+  ["a manifest", {}, undefined, "tri delete pod api -n shop"],
+  ["a compose file", { [WARM_UP_SECONDS]: "6" }, "api", "tri start api -p shop"],
+])("names a service of %s in its own words", (_, marker, subject, command) => {
+  const containerStatuses = [{ name: "app", state: { terminated: { exitCode: 0 } } }];
+  const ended = pod("api", { nodeName: "n" }, { containerStatuses }, { ...marker, [`${ON_SUCCESS}app`]: "stop" });
+  expect(diagnose({ now: 0 }, PODS, ended).fixes[0]!.command).toBe(command);
+  const workload = { metadata: { name: "api" }, spec: { template: ended } };
+  const diagnosis = diagnose({ now: 0 }, DEPLOYMENTS, workload);
+  expect([diagnosis.object, diagnosis.subject]).toEqual(["deployment/api", subject]);
 });
 
 it("rejects other resources", () => {

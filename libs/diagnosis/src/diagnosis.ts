@@ -1,4 +1,5 @@
 import type { KubeObject } from "@trireme/api";
+import { isFromComposeFile, nameInFile } from "@trireme/contracts";
 
 /** A step that resolves a problem. Upper-case words in `command` are placeholders for the user to fill in. */
 export interface Fix {
@@ -12,6 +13,8 @@ export interface Fix {
 export interface Diagnosis {
   /** `<kind>/<name>`, with the kind in lower case. */
   readonly object: string;
+  /** The name of a service or a volume of a compose file, which people are shown in place of `object`. */
+  readonly subject?: string;
   readonly healthy: boolean;
   /** Set for the problems on which a caller branches. */
   readonly reason?: "CannotCreatePods" | "NotScheduled";
@@ -30,7 +33,17 @@ export function referenceTo({ kind = "", metadata }: KubeObject): string {
 }
 
 export function problem(object: KubeObject, message: string, rest: Partial<Diagnosis> = {}): Diagnosis {
-  return { object: referenceTo(object), healthy: false, message, details: [], causes: [], fixes: [], ...rest };
+  const named = object.kind !== "Pod" && isFromComposeFile(object) && { subject: nameInFile(object) };
+  return {
+    object: referenceTo(object),
+    ...named,
+    healthy: false,
+    message,
+    details: [],
+    causes: [],
+    fixes: [],
+    ...rest,
+  };
 }
 
 export function healthy(object: KubeObject, message: string): Diagnosis {

@@ -1,5 +1,5 @@
 import { type Container, type KubeObject, type Pod, controllerOf } from "@trireme/api";
-import { NAME_LABEL, isComposeService } from "@trireme/contracts";
+import { NAME_LABEL, isComposeService, isFromComposeFile } from "@trireme/contracts";
 import { type Fix, referenceTo } from "./diagnosis.ts";
 import { type Facts, named } from "./facts.ts";
 import type { CreationFailure } from "./foreign-text.ts";
@@ -12,9 +12,21 @@ export function sh(parts: TemplateStringsArray, ...values: readonly unknown[]): 
   return String.raw({ raw: parts }, ...words.map((word) => quote(word.replaceAll(/\p{Cc}/gu, "?"))));
 }
 
+/** Appends the option that selects an object's compose project, or else its namespace. Only `tri` has `-p`. */
+export function inScopeOf(object: KubeObject, command: string): string {
+  const option = command.startsWith("tri ") && isFromComposeFile(object) ? "-p" : "-n";
+  return command + sh` ${option} ${object.metadata.namespace}`;
+}
+
+/** Returns the argument of `tri` that selects an object: the name of a compose service, or else `<kind>/<name>`. */
+export function argumentFor(object: KubeObject): string {
+  const isService = object.kind !== "Pod" && isComposeService(object) && controllerOf(object) === undefined;
+  return isService ? object.metadata.name : referenceTo(object);
+}
+
 /** Returns a fix whose command runs in the object's namespace. */
-export function fixIn({ metadata }: KubeObject, description: string, command: string): Fix {
-  return { description, command: command + sh` -n ${metadata.namespace}` };
+export function fixIn(object: KubeObject, description: string, command: string): Fix {
+  return { description, command: inScopeOf(object, command) };
 }
 
 export const complete = (fix: Fix): Fix => ({ ...fix, isComplete: true });

@@ -27,6 +27,11 @@ export function schedulingFailure(message = ""): "NoNodes" | "Tainted" | undefin
   return message.includes("taint") ? "Tainted" : undefined;
 }
 
+/** Returns the scheduler's message for people. Its part on preemption only repeats the cause before it. */
+export function schedulingCause(message: string): string {
+  return message.replace(/ preemption: .*/s, "").replaceAll(/\bpersistentvolumeclaim\b/gi, "volume");
+}
+
 /** Whether the message of the condition PodScheduled names a node without room for the pod. */
 export function mentionsFullNode(message = ""): boolean {
   return /Insufficient (?:cpu|memory|ephemeral-storage)|Too many pods/.test(message);

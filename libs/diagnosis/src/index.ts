@@ -9,6 +9,7 @@ export {
   mentionsFullNode,
   probeFailure,
   runtimeFailure,
+  schedulingCause,
   schedulingFailure,
   withoutRuntimePrefix,
 } from "./foreign-text.ts";
@@ -18,4 +19,4 @@ export { nodesToCheck, withNetwork } from "./network.ts";
 export { autoscalerId, isOverloaded, overloadId } from "./overload.ts";
 export { UPLOADS_GUIDE, describeLackOfRoom, lackOfRoom } from "./room.ts";
 export { type PodReason, type PodState, classifyPod, deadlinesAt, exitsOnPurpose } from "./pod-state.ts";
-export { sh } from "./fixes.ts";
+export { argumentFor, inScopeOf, sh } from "./fixes.ts";

@@ -39,7 +39,7 @@ export function diagnosePod(facts: Facts, pod: Pod, visited = new Set([pod])): D
   const { state, reason, container } = classifyPod(pod, deadlinesAt(facts.now));
   if (state === "completed") return healthy(pod, "has completed");
   if (status?.phase === "Failed" && status.reason) {
-    const fixes = [complete(fixIn(pod, "Delete it; a workload replaces it", sh`tri delete pod ${metadata.name}`))];
+    const fixes = [complete(fixIn(pod, "Delete it; a new pod replaces it", sh`tri delete pod ${metadata.name}`))];
     return problem(pod, `has failed (${status.reason}): ${status.message}`, { fixes });
   }
   if (!spec.nodeName) return diagnoseUnbound(facts, pod, visited);

@@ -58,7 +58,7 @@ export function fixOf(facts: Facts, pod: Pod, node: string, remedy: Remedy): Fix
     case "provideVolume":
       return { description: `Create a volume for claim ${remedy.claim}`, command: "tri apply -f FILE" };
     case "moveVolume":
-      return fixIn(pod, `Move the volume of claim ${remedy.claim}`, sh`tri volume move ${remedy.claim} --to ${node}`);
+      return fixIn(pod, `Move the volume ${remedy.claim}`, sh`tri volume move ${remedy.claim} --to ${node}`);
     case "raiseMaxSkew":
       return change(`Raise maxSkew for ${remedy.topologyKey} from ${remedy.from} to ${remedy.to}`, {
         topologySpreadConstraints: [{ topologyKey: remedy.topologyKey, maxSkew: remedy.to }],

@@ -1,4 +1,5 @@
 import { POD_TEMPLATE_HASH, type Pod, findCondition } from "@trireme/api";
+import { isComposeService } from "@trireme/contracts";
 import {
   type NodeExplanation,
   type Remedy,
@@ -11,6 +12,7 @@ import { type Diagnosis, type Fix, problem } from "./diagnosis.ts";
 import { type Facts, named } from "./facts.ts";
 import { lostWritersOf } from "./failover.ts";
 import { fixIn, sh, workloadOf } from "./fixes.ts";
+import { schedulingCause } from "./foreign-text.ts";
 import { diagnoseNode } from "./node.ts";
 import { ADD_FIRST_NODE, fixOf, isSetByNode, obstacleOf } from "./remedies.ts";
 import { diagnoseLackOfRoom, lackOfRoom } from "./room.ts";
@@ -29,7 +31,7 @@ export function diagnoseUnscheduled(facts: Facts, pod: Pod): Diagnosis {
     const command = sh`tri why pod/${pod.metadata.name}`;
     const fixes = [fixIn(pod, "For the details of each node, run this as an administrator", command)];
     const message = findCondition(pod.status, "PodScheduled")?.message ?? "the scheduler has not reported a reason";
-    return problem(pod, "is not scheduled", { reason: "NotScheduled", details: [message], fixes });
+    return problem(pod, "is not scheduled", { reason: "NotScheduled", details: [schedulingCause(message)], fixes });
   }
   const explanations = explainScheduling(cluster, pod).nodes.toSorted(
     (a, b) => Number(isUnwanted(a)) - Number(isUnwanted(b)) || Number(isExcluded(a)) - Number(isExcluded(b)),
@@ -98,7 +100,8 @@ function tooManyReplicas(facts: Facts, pod: Pod, best: NodeExplanation): Fix[] |
     return [fixIn(pod, description, sh`kubectl patch ${workload} -p ${patch}`)];
   }
   const description = `The replicas exclude each other, and only ${running.length} fit. Add a node, or run fewer`;
-  return [fixIn(pod, description, sh`tri scale ${workload} --replicas ${running.length}`)];
+  const target = isComposeService(pod) ? workload.split("/")[1] : workload;
+  return [fixIn(pod, description, sh`tri scale ${target} --replicas ${running.length}`)];
 }
 
 /** No other change lets a member of a database run on the node of another. */

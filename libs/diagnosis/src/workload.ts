@@ -9,7 +9,7 @@ import {
   isConditionTrue,
   templatesEqual,
 } from "@trireme/api";
-import { isPodCompleted, isReleased, replicatedClaimOf } from "@trireme/contracts";
+import { isComposeService, isPodCompleted, isReleased, isStopped, replicatedClaimOf } from "@trireme/contracts";
 import { diagnoseDatabase } from "./database.ts";
 import { type Diagnosis, healthy, problem, referenceTo } from "./diagnosis.ts";
 import { type Facts, lastWarning, ownedBy } from "./facts.ts";
@@ -83,13 +83,17 @@ export function diagnoseDaemonSet(facts: Facts, set: DaemonSet): Diagnosis {
 
 export function diagnoseJob(facts: Facts, job: Job): Diagnosis {
   if (isConditionTrue(job.status, "Complete")) return healthy(job, "has completed");
+  if (isStopped(job)) return healthy(job, "is stopped");
   if (job.spec.suspend) {
     const command = sh`kubectl patch ${referenceTo(job)} -p ${{ spec: { suspend: false } }}`;
     return problem(job, "is suspended", { fixes: [fixIn(job, "Resume it", command)] });
   }
   const causes = podProblems(facts, job, job, 1);
   const failed = findCondition(job.status, "Failed");
-  if (failed?.status === "True") return problem(job, `has failed: ${failed.message}`, { causes });
+  if (failed?.status === "True") {
+    const isOfAttempts = failed.reason === "BackoffLimitExceeded" && isComposeService(job);
+    return problem(job, isOfAttempts ? "has failed" : `has failed: ${failed.message}`, { causes });
+  }
   return causes.length > 0 ? problem(job, "has not completed", { causes }) : healthy(job, "is running");
 }
 
@@ -117,7 +121,9 @@ function podProblems(facts: Facts, workload: KubeObject, owner: KubeObject, want
   if (active.length >= wanted) return diagnosePods(facts, active);
   const refusal = lastWarning(facts, owner, /^FailedCreate/)?.replace("Error creating: ", "");
   if (refusal === undefined) return diagnosePods(facts, all);
-  const edit = fixIn(workload, "Correct the pod template", sh`kubectl edit ${referenceTo(workload)}`);
+  const edit = isComposeService(workload)
+    ? { description: "Correct the service in the compose file", command: "tri apply" }
+    : fixIn(workload, "Correct the pod template", sh`kubectl edit ${referenceTo(workload)}`);
   const [fix = edit] = fixesForFailure(owner, creationFailure(refusal));
   return [
     problem(owner, "cannot create pods", { reason: "CannotCreatePods", details: [refusal], fixes: [fix] }),

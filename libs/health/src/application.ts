@@ -7,7 +7,7 @@ import {
   formatTime,
   isPodReady,
 } from "@trireme/api";
-import { classifyPod, isOverloaded, sh } from "@trireme/diagnosis";
+import { argumentFor, classifyPod, inScopeOf, isOverloaded, sh } from "@trireme/diagnosis";
 import { isStopped } from "@trireme/contracts";
 import { budgetFindings } from "./budget.ts";
 import type { Context, Explanation, Finding, Route } from "./facts.ts";
@@ -251,11 +251,9 @@ function assess(context: ApplicationContext, name: string, services: readonly Se
     return byRoot("Down");
   if (symptom && (symptom.state === "Down" || !root || (root.desired === 0 && symptom.state === "Degraded"))) {
     const { state, message, service, isSilent } = symptom;
-    const target = `${service.kind.toLowerCase()}/${service.name}`;
-    const fix =
-      isSilent && service.kind !== "Pod"
-        ? sh`tri restart ${target} -n ${context.namespace}`
-        : sh`tri logs ${target} --tail 50 -n ${context.namespace}`;
+    const target = argumentFor(service.workload.object);
+    const command = isSilent && service.kind !== "Pod" ? sh`tri restart ${target}` : sh`tri logs ${target} --tail 50`;
+    const fix = inScopeOf(service.workload.object, command);
     return { state, service, reason: `${subjectOf(service, services)} ${message}`, fix, symptom: symptom.id };
   }
   const empty = context.routes.find(({ emptyIn }) => emptyIn === name)?.service;

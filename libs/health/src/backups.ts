@@ -110,7 +110,7 @@ export function verificationFindings({ clones, namespace, raised, workloads }: C
       severity: isDamaged ? "Critical" : "Warning",
       summary: `the backups of ${namespace} ${isDamaged ? "fail their verification" : "could not be verified"}`,
       reason: quoted(message),
-      fix: sh`tri backup verify -n ${namespace}`,
+      fix: sh`tri backup verify -p ${namespace}`,
       since: completionTime,
       delayMs: 0,
     },

@@ -54,14 +54,14 @@ function stateOf({ certificates, now }: Facts, served: ServedHost): Omit<HostCer
 }
 
 export function certificateFindings(context: Context): Finding[] {
-  const { certificates, namespace, raised } = context;
+  const { certificates, namespace, project, raised } = context;
   const overdue = certificates.map(({ secret, ingress, hosts, error }): Finding => ({
     id: `certificate/${secret}`,
     type: "CertificateFailed",
     severity: "Warning",
     summary: `the certificate for ${listed(hosts)} is overdue`,
     reason: error ? quoted(error) : (raised.get(`certificate/${secret}`)?.reason ?? "its order does not complete"),
-    fix: ingress && sh`tri why ${`ingress/${ingress}`} -n ${namespace}`,
+    fix: project ? sh`tri why -p ${namespace}` : ingress && sh`tri why ${`ingress/${ingress}`} -n ${namespace}`,
     delayMs: error ? 0 : ORDER_MS,
   }));
   return [...overdue, ...context.servedHosts.flatMap((served) => replacementFinding(context, served) ?? [])];

@@ -37,7 +37,7 @@ it("names the command that continues from a copy that is too old", () => {
   expect(alertsOf(volume(FRESH), { nodes: LOST })).toEqual([]);
   const [alert] = alertsOf(volume({ copy }), { nodes: LOST })!;
   expect(alert).toMatchObject({ severity: "Critical", summary: "volume uploads waits for node1" });
-  expect(alert!.reason).toContain("`tri volume restore uploads -n blog --snapshot 0a --node node2` discards");
+  expect(alert!.reason).toContain("`tri volume restore uploads -p blog --snapshot 0a --node node2` discards");
 });
 
 it("names the writes that a failover has left behind, until their folder is deleted", () => {
@@ -76,7 +76,7 @@ it("bounds what any node can put into the alerts of a volume", () => {
 
 it("names the command that continues from a folder that is newer than the restored state", () => {
   const conflict = x.withRecord(volume(FRESH), { check: { phase: "Conflict", newer: [{ node: "node2", epoch: 1 }] } });
-  const fix = "tri volume move uploads -n blog --to NODE";
+  const fix = "tri volume move uploads -p blog --to NODE";
   expect(alertsOf(conflict, {}, 0)).toMatchObject([{ type: "VolumeConflict", severity: "Critical", fix }]);
 });
 

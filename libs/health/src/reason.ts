@@ -1,6 +1,6 @@
 /** Reduces the diagnosis of a service to one clause and one command. */
 import { type Deployment, type KubeObject, PODS, isConditionTrue, resourceForKind } from "@trireme/api";
-import { type Diagnosis, classifyPod, diagnose, sh } from "@trireme/diagnosis";
+import { type Diagnosis, argumentFor, classifyPod, diagnose, inScopeOf, sh } from "@trireme/diagnosis";
 import { faultOf } from "./evidence.ts";
 import type { Context, Explanation } from "./facts.ts";
 import { pinnedNodeOf, podState, volumesOf } from "./pod.ts";
@@ -13,8 +13,8 @@ export function subjectOf(service: Service, services: readonly Service[]): strin
   return isDatabase(service) && services.filter(isDatabase).length === 1 ? "its database" : service.name;
 }
 
-export function whyCommand({ kind = "", metadata }: KubeObject): string {
-  return sh`tri why ${`${kind.toLowerCase()}/${metadata.name}`} -n ${metadata.namespace}`;
+export function whyCommand(object: KubeObject): string {
+  return inScopeOf(object, sh`tri why ${argumentFor(object)}`);
 }
 
 export function explain(context: Context, service: Service, subject: string): Explanation {
@@ -55,7 +55,7 @@ function explainPods(context: Context, service: Service, subject: string): Expla
   const who = isUpdate ? `the new version of ${service.name}` : subject;
   const [fix] = root.fixes;
   return {
-    reason: `${isOwn ? who : root.object} ${root.message}${detail}`,
+    reason: `${isOwn ? who : (root.subject ?? root.object)} ${root.message}${detail}`,
     fix: fix?.isComplete ? fix.command : why,
     cause: fullDiskOf(context, service),
   };

@@ -146,7 +146,7 @@ describe("backups", () => {
     };
     const world = empty().run(0, { clones: [clone("Verified", -9), clone("Failed", 0)] });
     expect(world.run(60, { clones: [{ ...clone("Restoring", 0), status: {} }] }).report.alerts).toMatchObject([
-      { fix: "tri backup verify -n blog" },
+      { fix: "tri backup verify -p blog" },
     ]);
     expect(world.run(10, { clones: [clone("Failed", 0), clone("Verified", 60)] }).report.alerts).toEqual([]);
 

@@ -1,7 +1,7 @@
 /** Describes an entry of the history in the words of `tri plan`. */
 import type { Project, ProjectRevision } from "@trireme/api";
-import { NAME_LABEL, STOPPED } from "@trireme/contracts";
-import { describeCommit, keyOfField, subjectOf } from "@trireme/release";
+import { NAME_LABEL, PART_OF_LABEL, STOPPED, nameInFile } from "@trireme/contracts";
+import { describeCommit, keyOfField } from "@trireme/release";
 import type { Change, CommandEntry } from "./changes.ts";
 import { isByRelease, isOfProject, isOfRevision } from "./commands.ts";
 
@@ -49,11 +49,18 @@ export function describeEntry({ changes }: Pick<CommandEntry, "changes">, projec
 
 function subjectOfChange(change: Change): string {
   if (isOfRevision(change)) return "stored version";
-  return isWorkload(change) ? change.object.name : subjectOf(change.object.kind, change.object.name);
+  const { kind, name } = change.object;
+  if (isWorkload(change)) return name;
+  if (kind === "ProjectRestore" && change.verb === "create") return "data";
+  // The objects of a manifest, and those that kubectl has changed, keep their kind.
+  if (change.release === undefined && kind !== "PersistentVolumeClaim" && change.labels[PART_OF_LABEL] !== name)
+    return `${kind.toLowerCase()} ${name}`;
+  return nameInFile({ kind, metadata: { name, labels: change.labels } });
 }
 
 function wordsOf(change: Change): string {
   const { verb, fields } = change;
+  if (change.object.kind === "ProjectRestore" && verb === "create") return "restore requested";
   if (verb !== "update") return verb === "create" ? "new" : "removed";
   if (isOfProject(change) && change.release !== undefined) return "release requested";
   // The paths do not show whether the annotation came or went.

@@ -10,7 +10,7 @@ export * from "./node-queries.ts";
 export * from "./node-records.ts";
 export { suspectsOf } from "./suspects.ts";
 
-export { groupByCommand, isCommandId, isOfProject, readEntry } from "./commands.ts";
+export { groupByCommand, isCommandId, isOfProject, isOfRevision, readEntry } from "./commands.ts";
 export { describeEntry } from "./describe.ts";
 export { readChange, readHistory } from "./read.ts";
 

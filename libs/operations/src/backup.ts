@@ -29,7 +29,7 @@ export function backUpProject(
   print: Print,
   interruptible = uninterrupted,
 ): Promise<ProjectBackup> {
-  const state = `the backup continues in the cluster; see \`tri backup list -n ${namespace}\``;
+  const state = `the backup continues in the cluster; see \`tri backup list -p ${namespace}\``;
   return interruptible(state, () => backUp(client, namespace, print));
 }
 

@@ -28,6 +28,7 @@ const CODES = {
   conflict: "Conflict",
   "copy-failed": "BadRequest",
   "invalid-request": "BadRequest",
+  "no-backup": "NotFound",
   "not-found": "NotFound",
   "not-ready": "Timeout",
   "undo-refused": "Conflict",

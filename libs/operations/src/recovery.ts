@@ -186,7 +186,7 @@ export function unsavedProblem(volume: api.PersistentVolume): Problem {
     message: `the volume has no backup; ${copy}${partial ? `. ${partial}` : ""}`,
     fix:
       `join ${homeOf(volume)} again with that folder. To start without the data, run\n` +
-      `\`tri delete pvc ${claimRef?.name} -n ${claimRef?.namespace}\`, and apply the project again`,
+      `\`tri delete pvc ${claimRef?.name} -p ${claimRef?.namespace}\`, and apply the project again`,
   };
 }
 

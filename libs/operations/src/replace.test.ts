@@ -74,6 +74,6 @@ it("selects the fix by the reason of its own failure", async () => {
   const fixOf = (reason?: string): Promise<unknown> =>
     move("Failed", {}, reason).done.catch((error: ProblemError<Problem>) => error.problems[0]!.fix);
   const general = await fixOf("OfLaterRelease");
-  expect(await fixOf("NodeUnavailable")).toContain("tri volume restore data -n shop --node NAME");
+  expect(await fixOf("NodeUnavailable")).toContain("tri volume restore data -p shop --node NAME");
   expect(await fixOf()).toBe(general);
 });

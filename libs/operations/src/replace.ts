@@ -82,7 +82,7 @@ async function replace(
     return runRequest(claim, running, print, interruptible, { isSubmitted: true });
   if (live.status?.phase !== "Bound") {
     throw problemError("conflict", `volume ${name} has no data, because it is on no node`, {
-      fix: `to restore an earlier claim of this name: tri volume restore ${name} -n ${namespace} --node NAME`,
+      fix: `to restore an earlier volume of this name: tri volume restore ${name} -p ${namespace} --node NAME`,
     });
   }
   await runRequest(claim, request, print, interruptible);
@@ -107,7 +107,7 @@ export function runRequest(
     await submitted;
     await awaitRequest(claim, request, print);
   };
-  return interruptible(`${subject} continues in the cluster; see \`tri ps -n ${claim.namespace}\``, work, cancel);
+  return interruptible(`${subject} continues in the cluster; see \`tri ps -p ${claim.namespace}\``, work, cancel);
 }
 
 /**
@@ -217,12 +217,12 @@ export async function awaitRestart(
 ): Promise<void> {
   const areReady = async (): Promise<boolean> => (await readyUsers(client, namespace, claims)) >= count;
   if (await pollUntil(areReady, { intervalMs: POLL_MS, timeoutMs: RESTART_TIMEOUT_MS })) return;
-  const fix = `see \`tri why -n ${namespace}\``;
+  const fix = `see \`tri why -p ${namespace}\``;
   throw problemError("not-ready", `the data of ${claims.join(", ")} is in place, but its pods are not ready`, { fix });
 }
 
 function failure(claim: Claim, { source }: ReplaceRequest, message: string, reason?: ErrorReason): Error {
-  const fix = fixFor(reason, `${claim.name} -n ${claim.namespace}`);
+  const fix = fixFor(reason, `${claim.name} -p ${claim.namespace}`);
   return problemError(source === "kept" ? "undo-refused" : "copy-failed", message, {
     place: placeOf(claim),
     fix,
@@ -230,7 +230,7 @@ function failure(claim: Claim, { source }: ReplaceRequest, message: string, reas
   });
 }
 
-/** Returns the fix for a failed replacement. `volume` is `CLAIM -n NAMESPACE`. */
+/** Returns the fix for a failed replacement. `volume` is `VOLUME -p PROJECT`. */
 export function fixFor(reason: ErrorReason | undefined, volume: string): string {
   const fixes: Partial<Record<ErrorReason, string>> = {
     UnknownClass: "see `tri get storageclasses`",

@@ -38,8 +38,8 @@ export async function readRestorePlan(
   const backups = await client.resource<ProjectBackup>(PROJECTBACKUPS, namespace).list();
   const plan = planRestore(claims.items, backups.items, wanted, Date.now());
   if (plan.spec.volumes.length > 0) return plan;
-  throw problemError("not-found", `${namespace} has no backup${wanted.backup ? ` "${wanted.backup}"` : ""}`, {
-    fix: `see \`tri backup list -n ${namespace}\`, or select a project with -n`,
+  throw problemError("no-backup", `${namespace} has no backup${wanted.backup ? ` "${wanted.backup}"` : ""}`, {
+    fix: `see \`tri backup list -p ${namespace}\`, or select a project with -p`,
   });
 }
 
@@ -65,7 +65,7 @@ export async function restoreProject(
 }
 
 const continuation = (namespace: string): string =>
-  `the restore continues in the cluster, and replaces the data; see \`tri ps -n ${namespace}\`, and then \`tri undo\``;
+  `the restore continues in the cluster, and replaces the data; see \`tri ps -p ${namespace}\`, and then \`tri undo\``;
 
 /**
  * Asks to cancel a restore, and waits for the decision of its controller. Returns the outcome in words, or undefined if
@@ -80,7 +80,7 @@ export async function cancelRestore(client: Api, namespace: string, name: string
     if (step === "Waiting" || step === "Switching") return undefined;
     if (phase === "Failed") {
       const outcome = reason === "Cancelled" ? "is cancelled" : `has failed by itself (${message})`;
-      const restart = `; the services that it has stopped start again, see \`tri ps -n ${namespace}\``;
+      const restart = `; the services that it has stopped start again, see \`tri ps -p ${namespace}\``;
       return `the restore ${outcome}, and no data has changed${step === "Stopping" ? restart : ""}`;
     }
     if (live !== undefined && !isCancelRequested(live)) await api.patch(name, cancelPatch(live));
@@ -101,7 +101,7 @@ export function awaitRestore(
 
 /** Prints the steps of a restore, and waits for the pods that it has stopped. Throws a failure. */
 async function followRestore(client: Api, restore: ProjectRestore, print: Print): Promise<void> {
-  const { name, namespace = "" } = restore.metadata;
+  const { namespace = "" } = restore.metadata;
   const { volumes = [], undo } = restore.spec;
   const stopped = await readyUsers(client, namespace, volumes);
   const show = ({ status }: ProjectRestore): void => print(`volume ${volumes.join(", ")}: ${status?.message}`);
@@ -111,14 +111,14 @@ async function followRestore(client: Api, restore: ProjectRestore, print: Print)
     show(final);
     return awaitRestart(client, namespace, volumes, stopped);
   }
-  const volume = `${volumes.length === 1 ? volumes[0] : "CLAIM"} -n ${namespace}`;
+  const volume = `${volumes.length === 1 ? volumes[0] : "VOLUME"} -p ${namespace}`;
   const fixes: Partial<Record<string, string>> = {
-    Busy: `wait for it; see \`tri get projectrestores,pvc -n ${namespace}\``,
-    NoVolume: `to restore an earlier claim of this name: tri volume restore ${volume} --node NAME`,
+    Busy: `wait for it; see \`tri history -p ${namespace}\``,
+    NoVolume: `to restore an earlier volume of this name: tri volume restore ${volume} --node NAME`,
     SwitchFailed: "the other volumes are restored; remove the cause, and run this command again",
   } satisfies Partial<Record<RestoreFailure, string>>;
   throw problemError(undo ? "undo-refused" : "backup-failed", message, {
-    place: `projectrestore/${name}`,
+    place: `project ${namespace}`,
     fix: fixes[reason ?? ""] ?? fixFor(parseReason(reason), volume),
     reason: parseReason(reason),
   });
@@ -126,7 +126,7 @@ async function followRestore(client: Api, restore: ProjectRestore, print: Print)
 
 /** Describes a restore that has failed during the recovery of a node or a cluster. */
 export function unrestoredProblem(namespace: string, { volumes = [] }: ProjectRestoreSpec, message: string): Problem {
-  const alone = `tri volume restore CLAIM -n ${namespace} --node NAME`;
+  const alone = `tri volume restore VOLUME -p ${namespace} --node NAME`;
   const fix = `remove the cause, and run this command again. To restore one volume or another --snapshot: \`${alone}\``;
   return { id: "backup-failed", place: volumes.map((claim) => `${namespace}/${claim}`).join(", "), message, fix };
 }

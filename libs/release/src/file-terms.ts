@@ -1,10 +1,18 @@
 /** The terms of a compose file for objects and their fields. The first page of the web interface loads this module. */
-import { DEPENDS_ON, HEALTH_PROBE, HOST_GATEWAY, POD_FQDN, POD_HOSTNAME } from "@trireme/api";
+import { DEPENDS_ON, HEALTH_PROBE, HOST_GATEWAY, type KubeObject, POD_FQDN, POD_HOSTNAME } from "@trireme/api";
 
-const NOUNS: Readonly<Record<string, string>> = { PersistentVolumeClaim: "volume" };
+const MODES: Readonly<Record<string, string>> = { CronJob: "scheduled", DaemonSet: "global", Job: "task" };
 
-/** Returns the name of an object that is not a service, such as `volume data`. */
-export const subjectOf = (kind: string, name: string): string => `${NOUNS[kind] ?? kind.toLowerCase()} ${name}`;
+/** Returns how a service runs, which follows from the kind of its workload. */
+export const modeOf = ({ kind = "" }: KubeObject): string => MODES[kind] ?? "replicated";
+
+/** The keys of a compose file, by the fields of a workload's spec that they set. */
+export const WORKLOAD_KEYS: Readonly<Record<string, string>> = {
+  minReadySeconds: "deploy.update_config",
+  strategy: "deploy.update_config",
+  updateStrategy: "deploy.update_config",
+  backoffLimit: "restart",
+};
 
 /** The keys of a compose file, by the fields of a workload, pod or container that they set. */
 export const KEYS: Readonly<Record<string, string>> = {

@@ -7,7 +7,7 @@
  */
 export * from "./deletions.ts";
 export * from "./edit.ts";
-export { keyOfField, subjectOf } from "./file-terms.ts";
+export { keyOfField } from "./file-terms.ts";
 export * from "./lifecycle/states.ts";
 export * from "./lifecycle/stored.ts";
 export * from "./overrides.ts";

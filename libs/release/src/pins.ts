@@ -95,7 +95,7 @@ export async function pinImages(services: readonly ServiceImage[], options: PinO
     const isPushed = !options.isBuilt?.(image) && images.some(({ name }) => name === projectImageName(project, image));
     if (isPushed && service.pull !== "never") {
       const message = `${image} was pushed for this project, and cannot be pulled`;
-      const fix = `\`tri image rm ${image} -n ${project}\` returns to the registry; \`pull_policy: never\` keeps it`;
+      const fix = `\`tri image rm ${image} -p ${project}\` returns to the registry; \`pull_policy: never\` keeps it`;
       if (options.isPlan) warnings.push(`${message}; ${fix}`);
       else if ((options.pull ?? service.pull) === "always")
         problems.add({ id: "image-not-found", message, place, fix });

@@ -91,8 +91,8 @@ it("stops for a port conflict, and only shows other warnings", () => {
   const plan = planOf(planned(WEB), [
     { result: "created", object, warnings: [`${PORT_CONFLICT}80 is taken`, "other"] },
   ]);
-  expect(plan.obstacles).toEqual(["Service/web: 80 is taken; publish another port"]);
-  expect(plan.cautions).toEqual(["Service/web: other"]);
+  expect(plan.obstacles).toEqual(["service web: 80 is taken; publish another port"]);
+  expect(plan.cautions).toEqual(["service web: other"]);
 });
 
 it("detects a plan that is out of date", () => {

@@ -20,7 +20,14 @@ import {
   isExternalVolume,
   restrictionProblems,
 } from "@trireme/compose";
-import { IMPORT_READ_ONLY, IMPORT_STATE, MOVE_STATE, PORT_CONFLICT, ingressHostsOf } from "@trireme/contracts";
+import {
+  IMPORT_READ_ONLY,
+  IMPORT_STATE,
+  MOVE_STATE,
+  PORT_CONFLICT,
+  ingressHostsOf,
+  nameInFile,
+} from "@trireme/contracts";
 import { asMember, isClaim, leavingMembers, writtenBy } from "./deletions.ts";
 import { watchManagersOf } from "./overrides.ts";
 import { commitOf, dataRollbackCommand, isSameVersion, lastGoodRevision } from "./revisions.ts";
@@ -140,7 +147,7 @@ export function planOf(request: ReleaseRequest, dryRuns: readonly Change[]): Pla
     ...(conversion?.warnings ?? []),
     ...(conversion?.access ?? []).map(({ subject, action }) => `${subject} ${action}`),
     ...dryRuns.flatMap(({ object, rejection, warnings = [] }) =>
-      warnings.flatMap((text) => (rejection || text.startsWith(PORT_CONFLICT) ? [] : `${idOf(object)}: ${text}`)),
+      warnings.flatMap((text) => (rejection || text.startsWith(PORT_CONFLICT) ? [] : `${nameInFile(object)}: ${text}`)),
     ),
     ...sentence("Not in this file", (conversion && spec.skipServices) ?? [], "These services are kept."),
     ...sentence("Not in this version", removed, "These services are deleted."),
@@ -223,10 +230,10 @@ export function importObstacles({ claims }: Deployed, changes: readonly Change[]
 
 function refusals({ object, rejection, warnings = [] }: Change): string[] {
   const ports = warnings.flatMap((text) => (text.startsWith(PORT_CONFLICT) ? text.slice(PORT_CONFLICT.length) : []));
-  const fix = object.kind === "Ingress" ? "an Ingress needs ports 80 and 443" : "publish another port";
+  const fix = object.kind === "Ingress" ? "a host name needs ports 80 and 443" : "publish another port";
   return [rejection?.message ?? [], ports.map((text) => `${text}; ${fix}`)]
     .flat()
-    .map((text) => `${idOf(object)}: ${text}`);
+    .map((text) => `${nameInFile(object)}: ${text}`);
 }
 
 /** Returns the obstacles of `fresh`, or one if it differs from `reviewed` in more than creating the namespace. */
@@ -265,6 +272,6 @@ export function dataWarning({ deployed, spec, version }: ReleaseRequest, hasBack
   const command = deployed.project && dataRollbackCommand(deployed.project, rollbackTo);
   const way = command
     ? `\`${command}\` also returns the data`
-    : `--data also returns the data, if \`tri backup list -n ${version.name}\` has a backup of revision ${rollbackTo}`;
+    : `--data also returns the data, if \`tri backup list -p ${version.name}\` has a backup of revision ${rollbackTo}`;
   return `the data may be newer than the code, since revision ${current} may have migrated it; ${way}`;
 }

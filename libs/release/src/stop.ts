@@ -123,7 +123,7 @@ async function waitUntilStopped(
     const left = running.flatMap((pod) => (isOnLostNode(pod) ? [] : pod.metadata.name));
     if (left.length === 0) return running.map(({ spec }) => spec.nodeName!);
     if (waitedMs >= timeoutMs) {
-      const fix = `see \`tri why ${name} -n ${namespace}\``;
+      const fix = `see \`tri why ${name} -p ${namespace}\``;
       const message = `${name} has not stopped yet: ${left.join(", ")} still running`;
       throw new ProblemError("Timeout", [{ id: "not-ready", message, fix }], [message]);
     }

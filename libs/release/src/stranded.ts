@@ -110,11 +110,11 @@ function memberProblem(database: KubeObject, pods: readonly Pod[]): ProjectProbl
   const { name, namespace } = database.metadata;
   const node = missing.spec.nodeName;
   const cause = node ? `is on node ${node}, which is down` : "has no node";
-  const repair = node ? `start or replace ${node}` : `see \`tri why ${name} -n ${namespace}\`, and provide a node`;
+  const repair = node ? `start or replace ${node}` : `see \`tri why ${name} -p ${namespace}\`, and provide a node`;
   return problem(
     database,
     `${name} cannot restart without an outage: its member ${missing.metadata.name} ${cause}`,
-    `${repair}, or leave ${name} as it is.\nTo accept the outage, run \`tri stop ${name} -n ${namespace}\` first`,
+    `${repair}, or leave ${name} as it is.\nTo accept the outage, run \`tri stop ${name} -p ${namespace}\` first`,
   );
 }
 

@@ -27,13 +27,14 @@ import {
   VOLUME_ANNOTATIONS,
   isDatabaseImage,
   isStopped,
+  nameInFile,
   postgresMajor,
   shownImageName,
   standbyCountOf,
   withoutMembers,
 } from "@trireme/contracts";
 import { startsFirst, usesNode, writtenBy } from "./deletions.ts";
-import { KEYS, subjectOf } from "./file-terms.ts";
+import { KEYS, WORKLOAD_KEYS, modeOf } from "./file-terms.ts";
 import { watchManagersOf } from "./overrides.ts";
 import { desiredState } from "./revisions.ts";
 
@@ -92,7 +93,7 @@ export function summarize(changes: readonly ObjectChange[], replaced: readonly K
     if (result === "unchanged" || mounted.some((it) => it.kind === kind && it.name === metadata.name)) return [];
     if (kind === "Namespace" || isVersion(change) || isBookkeeping(change)) return [];
     const detail = kind === "PersistentVolumeClaim" ? volumeDetail(change) : "";
-    return [{ subject: subjectOf(kind, metadata.name), text: RESULTS[result] + detail }];
+    return [{ subject: nameInFile(object), text: RESULTS[result] + detail }];
   });
   return [...services, ...others];
 }
@@ -194,7 +195,8 @@ function compareService(old: State | undefined, next: State | undefined, changes
     ...arrow("standbys", old.standbys || "", next.standbys || ""),
     ...(wasStopped ? [] : arrow("replicas", old.replicas ?? 1, next.replicas ?? 1)),
     ...arrow("schedule", scheduleOf(old.workload) ?? "", scheduleOf(next.workload) ?? ""),
-    ...arrow("kind", old.workload.kind, next.workload.kind),
+    ...arrow("mode", modeOf(old.workload), modeOf(next.workload)),
+    ...(modeOf(old.workload) === modeOf(next.workload) ? arrow("order", orderOf(old), orderOf(next)) : []),
     ...changedSettings(old, next).map((key) => `${key} changed`),
   ];
   const dropped = editsOf(old.workload).filter((key) => !editsOf(next.workload).includes(key));
@@ -222,13 +224,15 @@ function compareService(old: State | undefined, next: State | undefined, changes
   if (endsOnError(next) && !endsOnError(old))
     lines.push({ text: "stays ended after an error, since it has no `restart`" });
   if (lines.length === 0 && changed.length > 0 && !isReplaced) {
-    const fields = changed.flatMap((change) => changedFields(change).map((it) => `${change.object.kind}${it}`));
+    const fields = changed.flatMap(changedFields);
     lines.push({ text: `settings changed (${[...new Set(fields)].join(", ")})` });
   }
   return restarts
     ? [...lines, { topic: "restart", text: restartOfMembers(old, next) ?? restartOf(next, changed) }]
     : lines;
 }
+
+const orderOf = ({ workload }: State): string => (startsFirst(workload) ? "start-first" : "stop-first");
 
 function restartOfMembers({ standbys: before }: State, { standbys, workload }: State): string | undefined {
   if (before + standbys === 0 || workload.spec.replicas === 0) return undefined;
@@ -308,11 +312,12 @@ function changedSettings(old: State, next: State): string[] {
   return [...new Set(fields.map((field) => KEYS[field] ?? field))].filter((key) => !implied.includes(key));
 }
 
-function changedFields({ before, after }: ObjectChange): string[] {
-  if (before === undefined || after === undefined) return [""];
+/** Returns the keys of a changed workload, or the name of another part of its service. */
+function changedFields({ before, after, object }: ObjectChange): string[] {
+  if (before === undefined || after === undefined || !WORKLOADS.has(object.kind ?? "")) return [nameInFile(object)];
   const [old, next] = [before, after].map((one) => fieldsOf(Reflect.get(desiredState(one), "spec") as object));
-  const fields = changedKeys(old!, next!).map(([key]) => ` ${key}`);
-  return fields.length > 0 ? fields : [""];
+  const keys = changedKeys(old!, next!).map(([field]) => WORKLOAD_KEYS[field] ?? field);
+  return keys.length > 0 ? keys : ["labels"];
 }
 
 function fileChanges(old: State, next: State): Line[] {

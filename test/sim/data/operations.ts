@@ -289,7 +289,7 @@ async function resolveConflicts(world: World): Promise<boolean> {
     .flatMap(({ claims }) => claims)
     .filter((claim) => !isConfirmed({ volume: world.volumeOf(claim)!, revision }));
   for (const { fix = "" } of servers.objects(api.HEALTHREPORTS).flatMap(({ alerts = [] }) => alerts)) {
-    const [, name = "", namespace = "", node = ""] = /^tri volume move (\S+) -n (\S+) --to (\S+)$/.exec(fix) ?? [];
+    const [, name = "", namespace = "", node = ""] = /^tri volume move (\S+) -p (\S+) --to (\S+)$/.exec(fix) ?? [];
     const claim = `${namespace}/${name}`;
     if (!open.includes(claim)) continue;
     const [newest] = recordOf(world.volumeOf(claim)!).check?.newer ?? [];

@@ -175,6 +175,14 @@ const SUPPORTED: Readonly<Record<string, readonly WorkloadKind[]>> = {
   "x-trireme.timezone": ["Job"],
 };
 
+const NOUNS: Readonly<Record<WorkloadKind, string>> = {
+  Deployment: "a service without a schedule",
+  StatefulSet: "a service whose pods keep their data",
+  DaemonSet: "a global service",
+  Job: "a task",
+  CronJob: "a scheduled service",
+};
+
 /** Reports that a service runs in another service's pod, and that its workload-level keys are ignored. */
 export function reportSharedPod({ note, pod, source }: Service): void {
   note("network_mode", "adapted", `a container in the pods of ${pod.name}`);
@@ -186,7 +194,7 @@ export function reportSharedPod({ note, pod, source }: Service): void {
 export function addWorkload(context: Context, service: Service, kind: WorkloadKind): void {
   const { name, note, pod, source } = service;
   for (const [key, kinds] of Object.entries(SUPPORTED)) {
-    if (source.get(key) && !kinds.includes(kind)) note(key, "ignored", `it does not apply to a ${kind}`);
+    if (source.get(key) && !kinds.includes(kind)) note(key, "ignored", `it does not apply to ${NOUNS[kind]}`);
   }
   if (
     kind === "StatefulSet" &&
@@ -275,8 +283,8 @@ function jobSpec({ container, note, pod, source }: Service): object {
   // As under cron: a run that has failed may already have sent its mail.
   const retries = restarts && !isScheduled(source);
   if (restarts && !retries) note(key, "ignored", "a scheduled run has one attempt");
-  else if (policy === "always") note(key, "adapted", "a Job restarts only after a failure");
-  if (source.get("deploy.mode")?.text.startsWith("global")) note("deploy.mode", "adapted", "the Job runs on one node");
+  else if (policy === "always") note(key, "adapted", "a task restarts only after a failure");
+  if (source.get("deploy.mode")?.text.startsWith("global")) note("deploy.mode", "adapted", "the task runs on one node");
   pod.spec.restartPolicy = retries ? "OnFailure" : "Never";
   // An inherited check is written for the image's server.
   if (source.get("healthcheck") === undefined && container.startupProbe !== undefined) {
@@ -285,7 +293,7 @@ function jobSpec({ container, note, pod, source }: Service): object {
   }
   delete container.livenessProbe;
   if (source.get("x-trireme.restart_unhealthy"))
-    note("x-trireme.restart_unhealthy", "ignored", "it does not apply to a Job");
+    note("x-trireme.restart_unhealthy", "ignored", "it does not apply to a task");
   const count = replicasOf(source) === 1 ? undefined : replicasOf(source);
   return { completions: count, parallelism: count, backoffLimit: retries ? attempts || UNLIMITED_RETRIES : 0 };
 }

@@ -252,7 +252,7 @@ export const SERVICE = object({
 
 const EXTERNAL = {
   name: adapted("names an external object; others are named after their key"),
-  external: adapted("must exist in the project's namespace", { types: ["scalar", "mapping"], fields: { name: text } }),
+  external: adapted("must exist in the project", { types: ["scalar", "mapping"], fields: { name: text } }),
   labels: LABELS,
 };
 

@@ -126,7 +126,7 @@ export function conflictCommand(volume: PersistentVolume): string | undefined {
   const [newest, second] = check.newer ?? [];
   // The members of a database share an epoch, and a standby may lack the last commits.
   const node = second?.epoch === newest?.epoch ? "NODE_OF_LAST_PRIMARY" : "NODE";
-  return `tri volume move ${name} -n ${namespace} --to ${node}`;
+  return `tri volume move ${name} -p ${namespace} --to ${node}`;
 }
 
 /** Whether the node has compared its stamps with the records since the last restore of the cluster's state. */

@@ -86,7 +86,7 @@ export function partialCopiesOf(volume: PersistentVolume): string | undefined {
   const isPartial = (place: MemberPlace | null): boolean => !!place && !place.hasCopy && place.node !== homeOf(volume);
   const pods = members.flatMap((place, ordinal) => (isPartial(place) ? `${workload}-${ordinal}` : []));
   if (pods.length === 0) return undefined;
-  const exec = `tri exec -T -n ${volume.spec.claimRef?.namespace} ${pods[0]}`;
+  const exec = `tri exec -T -p ${volume.spec.claimRef?.namespace} ${pods[0]}`;
   const dump = `${exec} -- pg_dumpall -h /.trireme/run -U trireme_standbys >dump.sql`;
   return `${pods.join(" and ")} had not caught up, but may have older rows; save them with \`${dump}\``;
 }

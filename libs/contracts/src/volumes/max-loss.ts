@@ -47,5 +47,5 @@ export function freshCopyOf(volume: PersistentVolume): FreshCopy | undefined {
 
 /** Returns the command that continues from a copy of any age. */
 export function copyRestoreCommand({ spec: { claimRef } }: PersistentVolume, { holder, id }: FreshCopy): string {
-  return `tri volume restore ${claimRef?.name} -n ${claimRef?.namespace} --snapshot ${id} --node ${holder}`;
+  return `tri volume restore ${claimRef?.name} -p ${claimRef?.namespace} --snapshot ${id} --node ${holder}`;
 }

@@ -75,7 +75,7 @@ describe("the limit of an overload", () => {
     const world = released(autoscaled(2));
     expect(watch(world, 300, visitors(70, 20))).toEqual([
       `${OVERLOADED}; it is at its maximum of 2 replicas | ` +
-        "run `tri scale web=9 -n blog`, and raise x-trireme.autoscale.max in the compose file",
+        "run `tri scale web=9 -p blog`, and raise x-trireme.autoscale.max in the compose file",
     ]);
     expect(world.begun).toEqual(["overload/web"]);
     expect(world.report.alerts).toMatchObject([{ type: "Overloaded", severity: "Warning", since: at(60) }]);
@@ -84,7 +84,7 @@ describe("the limit of an overload", () => {
   it("is the fixed number of replicas, also if the program rejects the excess at once", () => {
     expect(watch(released(), 300, visitors(70, 20, 2))).toEqual([
       `${OVERLOADED}; it has a fixed number of 2 replicas | ` +
-        "run `tri scale web=9 -n blog`, and add x-trireme.autoscale in the compose file",
+        "run `tri scale web=9 -p blog`, and add x-trireme.autoscale in the compose file",
     ]);
   });
 
@@ -113,7 +113,7 @@ describe("the limit of an overload", () => {
         "move the uploads to a bucket, so that replicas can run on every machine (docs/guides/uploads.md)",
     ]);
     expect(watch(world, 60, visitors(7)).at(-1)).toBe(
-      `blog is degraded: web has no node: ${tied} | tri why deployment/web -n blog`,
+      `blog is degraded: web has no node: ${tied} | tri why web -p blog`,
     );
   });
 
@@ -137,7 +137,7 @@ describe("the limit of an overload", () => {
   it("is an added replica that crashes", () => {
     const facts = { ...visitors(70, 20), ...web(pod("web", "node1", BACKING_OFF)) };
     expect(watch(released(autoscaled(12)), 60, facts)).toEqual([
-      `${OVERLOADED}; some of its replicas do not run | tri why deployment/web -n blog`,
+      `${OVERLOADED}; some of its replicas do not run | tri why web -p blog`,
     ]);
   });
 
@@ -159,7 +159,7 @@ describe("a program that serves two requests at once, each for a second", () => 
 
   it("is overloaded at a few requests per second, and the fix proposes enough replicas", () => {
     expect(watch(released(slow), 120, visitors(10, 4))).toEqual([
-      expect.stringMatching(/10 requests arrive each second, 4 are served; .* `tri scale web=6 -n blog`/),
+      expect.stringMatching(/10 requests arrive each second, 4 are served; .* `tri scale web=6 -p blog`/),
     ]);
   });
 

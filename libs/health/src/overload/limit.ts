@@ -1,7 +1,7 @@
 /** What keeps an overloaded service from growing, and how the user lifts that limit. */
 import { type HorizontalPodAutoscaler, podSpecOf } from "@trireme/api";
 import { exclusiveVolumes, isComposeService } from "@trireme/contracts";
-import { UPLOADS_GUIDE, classifyPod, describeLackOfRoom, lackOfRoom, sh } from "@trireme/diagnosis";
+import { UPLOADS_GUIDE, classifyPod, describeLackOfRoom, inScopeOf, lackOfRoom, sh } from "@trireme/diagnosis";
 import { declaredRateOf, isBlind } from "./autoscaler.ts";
 import type { Context } from "../facts.ts";
 import { whyCommand } from "../reason.ts";
@@ -84,7 +84,7 @@ function fixedLimit(services: readonly Service[], shortage: Shortage): Limit {
 /** `lasting` is the change that outlasts the next release. */
 function scaleFix({ needed, service: { desired, name, workload } }: Shortage, lasting?: string): string {
   const count = Math.min(Math.max(needed, desired + 1), MAX_GROWTH * desired);
-  const command = sh`tri scale ${`${name}=${count}`} -n ${workload.object.metadata.namespace}`;
+  const command = inScopeOf(workload.object, sh`tri scale ${`${name}=${count}`}`);
   return lasting === undefined ? command : `run \`${command}\`, and ${lasting}`;
 }
 

@@ -9,7 +9,15 @@ import {
   finishedCondition,
   isPodTerminal,
 } from "@trireme/api";
-import { VOLUME_NAMESPACE, isDiscarded, isReleased, standbysNameOf } from "@trireme/contracts";
+import {
+  PART_OF_LABEL,
+  VOLUME_NAMESPACE,
+  isDiscarded,
+  isFromComposeFile,
+  isReleased,
+  nameInFile,
+  standbysNameOf,
+} from "@trireme/contracts";
 import { type Change, type ChangeObjects, type ObjectRef, qualifiedResource } from "../changes.ts";
 import { fieldAt, withField, without } from "./fields.ts";
 import { type Decision, nothingLeft, refusal } from "./revert.ts";
@@ -122,6 +130,8 @@ export function scalingsOf(root: Change, changesOfSets: readonly Change[]): Chan
   );
 }
 
+const LOST_TOKENS = "Tokens of deleted ServiceAccounts stay invalid. New pods receive new ones.";
+
 /**
  * Returns the steps that create `roots` and their dependents again. `owners` maps the uids of other owners to those of the
  * objects that have their names now; an owner that no longer exists has no entry.
@@ -155,8 +165,10 @@ export function decideRestore(
   const decisions = restored.map((one) => restoreOne(one, uids));
   const steps = decisions.flatMap((one) => one.steps);
   if (steps.length === 0) return nothingLeft(`${describeObject(roots[0]!.change.object)} has already been restored.`);
+  // The pods of a compose project have no tokens.
+  const isProject = roots.some(({ before: { metadata } }) => metadata.labels?.[PART_OF_LABEL] === metadata.name);
   const losses = [
-    ...decisions.flatMap((one) => one.losses),
+    ...decisions.flatMap((one) => one.losses).filter((loss) => !isProject || loss !== LOST_TOKENS),
     ...finished.map(({ change }) => `${describeObject(change.object)} had finished, and is not run again.`),
     ...bindings.map(({ change }) => `${describeObject(change.object)} grants access: undo change ${change.id} for it.`),
   ];
@@ -287,7 +299,7 @@ function restoreData(
 ): { steps: UndoStep[]; losses: string[]; desired: KubeObject } {
   const volumeName = fieldAt(before, ["spec", "volumeName"]) as string | undefined;
   if (builtInKind(before) !== "PersistentVolumeClaim" || !volumeName) return { steps: [], losses: [], desired };
-  const name = describeObject(change.object);
+  const name = isFromComposeFile(before) ? `The ${nameInFile(before)}` : describeObject(change.object);
   const loss = (text: string): ReturnType<typeof restoreData> => ({ steps: [], losses: [`${name} ${text}.`], desired });
   const isProvisioned = hasProvisionedVolume(before);
   if (volume === "forbidden") {
@@ -323,7 +335,9 @@ function lossesOf(object: KubeObject, name: string): string[] {
   const pods = "Pods are replaced: their memory and their files outside of claims, as in emptyDir volumes, are lost.";
   switch (builtInKind(object)) {
     case "Namespace":
-      return [`Images that were pushed to ${name} are kept as long as deleted volumes, by default for a day.`];
+      return [
+        `Images that were pushed to ${object.metadata.name} are kept as long as deleted volumes, by default for a day.`,
+      ];
     case "Deployment":
     case "StatefulSet":
     case "DaemonSet":
@@ -337,7 +351,7 @@ function lossesOf(object: KubeObject, name: string): string[] {
     case "CronJob":
       return [`The past Jobs of ${name} are lost, and missed runs are skipped.`];
     case "ServiceAccount":
-      return ["Tokens of deleted ServiceAccounts stay invalid. New pods receive new ones."];
+      return [LOST_TOKENS];
     case "Service": {
       const { selector, type } = (object as Service).spec ?? {};
       if (type === "LoadBalancer") return [`${name} may receive another external address.`];

@@ -40,7 +40,7 @@ it.each<[KubeObject, Partial<PortState>, string | undefined]>([
   [service(81, "127.0.0.1"), { others: [service(81, "0.0.0.0", "blog")] }, "already published by Service blog/web"],
   [service(81, "127.0.0.1"), { others: [service(81, "10.0.0.1", "blog")] }, undefined],
   [service(443), { others: [ingress("blog")] }, "already published by Ingress blog/web"],
-  [ingress("shop"), { others: [service(80, "0.0.0.0", "blog")] }, "an Ingress needs ports 80 and 443"],
+  [ingress("shop"), { others: [service(80, "0.0.0.0", "blog")] }, "a host name needs ports 80 and 443"],
   [ingress("shop"), { others: [ingress("blog")] }, undefined],
   [ingress("shop"), { machines: [{ ...node, listeners: [listener("0.0.0.0", 80, "nginx")] }] }, "in use by nginx"],
 ])("checks ports, case %#", (object, state, message) => {

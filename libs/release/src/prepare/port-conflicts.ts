@@ -6,8 +6,10 @@ import {
   HOST_IP,
   INGRESS_BINDINGS,
   type Listener,
+  NAME_LABEL,
   boundPortsOf,
   formatBoundPort,
+  isFromComposeFile,
   isLoopback,
   listenerOn,
   overlaps,
@@ -93,16 +95,20 @@ function objectConflict(object: KubeObject, port: BoundPort, others: readonly Ku
     others.find((one) => !(isIngress && one.kind === "Ingress") && portsOf(one).some((own) => overlaps(own, wanted)));
   const holder = holderOf(port);
   if (holder === undefined) return undefined;
-  const message = `port ${formatBoundPort(port)} is already published by ${holder.kind} ${keyOf(holder)}`;
+  const { labels = {}, namespace } = holder.metadata;
+  const owner = isFromComposeFile(holder)
+    ? `${labels[NAME_LABEL]} of the project ${namespace}`
+    : `${holder.kind} ${keyOf(holder)}`;
+  const message = `port ${formatBoundPort(port)} is already published by ${owner}`;
   if (isIngress) {
-    return { message: `an Ingress needs ports 80 and 443, but ${message}`, fix: "move that Service to another port" };
+    return { message: `a host name needs ports 80 and 443, but ${message}`, fix: "move that service to another port" };
   }
   if (holder.kind === "Ingress") {
     return { message, fix: "publish another port, or share this one by host name: set x-trireme.host instead" };
   }
   let free = port.port + 1;
   while (holderOf({ ...port, port: free })) free += 1;
-  return { message, fix: `publish another port, such as ${free}, or remove that Service` };
+  return { message, fix: `publish another port, such as ${free}, or remove that service` };
 }
 
 function programConflict({ kind }: KubeObject, port: BoundPort, machines: readonly Machine[]): Finding | undefined {
@@ -115,7 +121,7 @@ function programConflict({ kind }: KubeObject, port: BoundPort, machines: readon
     const stop = isDocker
       ? `stop the container there: \`docker stop $(docker ps -q --filter publish=${port.port}/${port.protocol})\``
       : `move or stop that program, which \`sudo ss -lntup 'sport = :${port.port}'\` shows there`;
-    const fix = kind === "Ingress" ? `an Ingress needs ports 80 and 443; ${stop}` : `publish another port, or ${stop}`;
+    const fix = kind === "Ingress" ? `a host name needs ports 80 and 443; ${stop}` : `publish another port, or ${stop}`;
     const isSsh = port.port === 22 && !isDocker;
     return { message, fix: isSsh ? "publish another port, such as 2222" : fix, isReported: true };
   }

@@ -57,7 +57,7 @@ export async function findPortConflicts(
 }
 
 function conflictsOfDryRun({ object, warnings = [] }: Change): PortConflict[] {
-  const advice = object.kind === "Ingress" ? "an Ingress needs ports 80 and 443" : "publish another port";
+  const advice = object.kind === "Ingress" ? "a host name needs ports 80 and 443" : "publish another port";
   const fix = `${advice}; an administrator can see what holds it`;
   return warnings
     .filter((text) => text.startsWith(PORT_CONFLICT))

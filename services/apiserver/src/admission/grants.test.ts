@@ -71,7 +71,7 @@ it("rejects a granted port of a program or of another namespace", async () => {
   await expect(create(1, { type: "NodePort", ports: [{ port: 1, nodePort: 30_500 }] })).rejects.toThrow(program);
   await create(8080);
   await create(8081, {}, "default");
-  const conflict = "port 8081/TCP is already published by another namespace";
+  const conflict = "port 8081/TCP is already published by another project";
   await expect(patch("s8080", moveTo(8081))).rejects.toThrow(conflict);
   expect((await patch("s8080", moveTo(8081), { dryRun: true })).warnings).toEqual([PORT_CONFLICT + conflict]);
 });
@@ -92,7 +92,7 @@ it("admits an Ingress once the proxy has its ports, even if another Service wait
   await create(80, {}, "default");
   const proxy = { metadata: INGRESS_SERVICE, spec: { type: "LoadBalancer", ports: [{ port: 80 }] } };
   await fixture.create({ apiVersion: "v1", kind: "Service", ...proxy } as KubeObject);
-  await expect(createIngress()).rejects.toThrow("port 80/TCP is already published by another namespace");
+  await expect(createIngress()).rejects.toThrow("port 80/TCP is already published by another project");
   const target = { resource: SERVICES as Resource, ...INGRESS_SERVICE, subresource: "status" };
   const body = { status: { loadBalancer: { ingress: [{ ip: NODE }] } } };
   await fixture.pipeline.patch(ADMIN, target, { type: "merge", body });

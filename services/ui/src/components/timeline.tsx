@@ -16,7 +16,7 @@ import { type ReactNode, useState } from "react";
 import { useList } from "../api/lists.ts";
 import { useHistory, usePostMortems } from "../api/records.ts";
 import { useNow } from "../api/store.ts";
-import { isScaling, notableOf } from "../model/events.ts";
+import { isScaling, messageOf, notableOf } from "../model/events.ts";
 import { formatMoment, formatUser, printable } from "../model/format.ts";
 import { PODS, PROJECTS, REPORTS } from "../model/kinds.ts";
 import { objectLink } from "../model/links.ts";
@@ -184,7 +184,7 @@ function Line({ item, times }: { item: Item; times: number }) {
           <span>
             {item.object.kind} <strong>{item.object.name}</strong>: {printable(item.reason)} {repeats}
           </span>
-          <span className="muted">{printable(item.message)}</span>
+          <span className="muted">{printable(messageOf(item))}</span>
         </div>
       )}
       <Age of={item.time} ago />

@@ -1,4 +1,4 @@
-import { probeFailure } from "@trireme/diagnosis";
+import { probeFailure, schedulingCause } from "@trireme/diagnosis";
 import type { EventEntry } from "@trireme/history";
 import { PROJECTS } from "./kinds.ts";
 
@@ -7,6 +7,9 @@ const START_MS = 60_000;
 
 export const isScaling = ({ reason }: EventEntry): boolean => reason === "SuccessfulRescale";
 
+export const messageOf = ({ message, reason }: EventEntry): string =>
+  reason === "FailedScheduling" ? schedulingCause(message) : message;
+
 /** Returns the events that are not routine: scaling, and the warnings that no other row of a timeline explains. */
 export function notableOf(events: readonly EventEntry[]): EventEntry[] {
   const starts = Map.groupBy(
@@ -14,10 +17,13 @@ export function notableOf(events: readonly EventEntry[]): EventEntry[] {
     ({ object }) => object.uid,
   );
   const isStarting = ({ reason, message, object, time }: EventEntry): boolean => {
+    const own = starts.get(object.uid) ?? [];
+    // A pod waits for a moment in each restore, and whenever another pod must make room.
+    if (reason === "FailedScheduling") return own.some((start) => time <= start.time && start.time < time + START_MS);
     const probe = reason === "Unhealthy" ? probeFailure(message).probe : undefined;
     // A start that never succeeds ends with a post-mortem.
     if (probe !== "readiness") return probe === "startup";
-    return (starts.get(object.uid) ?? []).some((start) => start.time <= time && time < start.time + START_MS);
+    return own.some((start) => start.time <= time && time < start.time + START_MS);
   };
   // The row of a release already shows its rollback.
   const isRollback = ({ object, reason }: EventEntry): boolean =>

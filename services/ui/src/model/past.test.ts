@@ -42,17 +42,19 @@ it("gives releases that are close together one tick, and one in the last step th
 it("shows scaling and failures on a timeline, but no probes of a container that starts", () => {
   const event = (seconds: number, reason: string, message = "") => ({
     time: 1000 * seconds,
-    severity: reason === "Unhealthy" ? "Warning" : "Normal",
+    severity: ["Unhealthy", "FailedScheduling"].includes(reason) ? "Warning" : "Normal",
     reason,
     message,
     object: { uid: "pod" },
   });
   const routine = [
+    event(-2, "FailedScheduling"),
     event(0, "Started"),
     event(1, "Unhealthy", "Readiness probe failed: refused"),
     event(90, "Unhealthy", "Startup probe failed: refused"),
   ];
   const notable = [
+    event(-90, "FailedScheduling"),
     event(0, "SuccessfulRescale"),
     event(2, "Unhealthy", "Liveness probe failed: refused"),
     event(90, "Unhealthy", "Readiness probe failed: refused"),

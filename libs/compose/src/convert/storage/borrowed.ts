@@ -31,7 +31,7 @@ export function borrowedFolder(
   const busy = holders.find(({ hasDatabase }) => hasDatabase);
   const writes = source.list("volumes").some((one) => one.get("source") === reference && !one.isTrue("read_only"));
   if (busy !== undefined && writes && isDatabase(source)) {
-    const fix = `run \`tri stop -n ${busy.project}\` first, or choose another name`;
+    const fix = `run \`tri stop -p ${busy.project}\` first, or choose another name`;
     reference.fail(
       `a database of ${busy.project} runs on the volume ${name}, and a second one corrupts it`,
       fix,

@@ -114,7 +114,7 @@ describe("a volume that keeps replicas on one machine", () => {
   it("gets the command for a move only if that would share it", () => {
     const warningsOf = (services: string) =>
       applied(services, [LOCAL, FILES], "", after(applied(services, [LOCAL]))).warnings;
-    expect(warningsOf(TWO)).toEqual([expect.stringContaining("run `tri volume move a --class files -n ")]);
+    expect(warningsOf(TWO)).toEqual([expect.stringContaining("run `tri volume move a --class files -p ")]);
     const readers = `${ONE}, reader: {image: app, scale: 2, volumes: ["a:/a:ro"]}`;
     expect(warningsOf(readers)).toEqual([sentence("reader", GUIDE)]);
   });

@@ -65,7 +65,7 @@ export function checkClass(context: Context, claim: Claim): void {
   const { definition, existing, name } = claim;
   const chosen = definition.given("x-trireme.storage_class");
   if (chosen && existing?.className && chosen.text !== existing.className) {
-    const fix = `name that class, or run \`tri volume move ${name} --class ${chosen.text} -n ${context.project.name}\``;
+    const fix = `name that class, or run \`tri volume move ${name} --class ${chosen.text} -p ${context.project.name}\``;
     chosen.fail(`the volume ${name} has the class ${existing.className}, and an apply moves no data`, fix, "data");
   }
   const single = isMultiNode(accessModesOf(context, claim)) && writersOf(context, claim).find(isSingleWriter);
@@ -100,5 +100,5 @@ function wayToSpread(context: Context, claim: Claim): string {
   if (!claim.holdsData) return "put its files into the image";
   const shared = context.classes?.find(hasReadWriteMany)?.metadata.name;
   if (shared === undefined || !isShareable(context, claim)) return "see docs/guides/uploads.md";
-  return `run \`tri volume move ${claim.name} --class ${shared} -n ${context.project.name}\` after this release`;
+  return `run \`tri volume move ${claim.name} --class ${shared} -p ${context.project.name}\` after this release`;
 }

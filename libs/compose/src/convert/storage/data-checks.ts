@@ -13,7 +13,7 @@ export function checkData(context: Context): void {
   if (storage === undefined) return;
   for (const name of storage.reuse ?? []) {
     if (claims.get(name)?.existing !== undefined) continue;
-    const fix = `name a volume that the service has used at the same path; see \`tri get pvc -n ${project.name}\``;
+    const fix = `name a volume that the service has used at the same path; see \`tri volume ls -p ${project.name}\``;
     project.root.fail(`no mount can reuse the volume ${name}`, fix, "data");
   }
   for (const { definition, existing, folder, name, origin } of claims.values()) {
@@ -30,7 +30,7 @@ export function checkData(context: Context): void {
 }
 
 const importCommand = ({ project }: Context, claim: string, from: string): string =>
-  `tri volume import ${claim} ${from} -n ${project.name}`;
+  `tri volume import ${claim} ${from} -p ${project.name}`;
 
 /** Fails if a mount would no longer show the claim that holds its data. */
 function checkClaimsStay(context: Context, service: Service): void {
@@ -94,7 +94,7 @@ function failForSwitch(
       ? `to keep the data, add \`--reuse-volume ${old.name}\``
       : old.folder && !old.folder.isBorrowed
         ? `to keep the data, mount ${old.folder.path} again, or stop the service and move the folder to the new path`
-        : `to keep the data, undo the change, or save it first: \`tri volume export ${old.name} ./${old.name}.tar -n ${context.project.name}\``;
+        : `to keep the data, undo the change, or save it first: \`tri volume export ${old.name} ./${old.name}.tar -p ${context.project.name}\``;
   return placeOf(service, mount).fail(
     `${mount.target} has its data in ${describe(old)}, but would get ${next}`,
     `${keep};\nto switch on purpose, add \`--switch-volumes ${service.name}\`, which deletes nothing`,
@@ -131,7 +131,7 @@ function checkUnclaimedData(context: Context, service: Service): void {
     if (!onNode && !(isInPod && (isAnonymous || isCovered))) continue;
     const path = claim.folder && `'${claim.folder.path.replaceAll("'", String.raw`'\''`)}'`;
     const into = path && !onNode ? `(mkdir -p ${path} && tar -x -C ${path})` : importCommand(context, claim.name, "-");
-    const copy = `tri exec -T -n ${context.project.name} ${service.name} -- tar -c -C ${mount.target} .`;
+    const copy = `tri exec -T -p ${context.project.name} ${service.name} -- tar -c -C ${mount.target} .`;
     placeOf(service, mount).fail(
       `${mount.target} has its data in ${onNode ? `${volume.hostPath!.path} of its node` : "the running pod"}, but would get the new volume ${claim.name}`,
       `to keep the data, stop its clients and run\n  ${copy} | ${into}\n` +

@@ -132,7 +132,7 @@ function checkClaim(context: Context, service: Service, claim: Claim): void {
   const { definition, existing, folder, mounts, name, nfs } = claim;
   const provisioner = existing?.provisioner ?? classOf(context, claim)?.provisioner ?? LOCAL_PATH_PROVISIONER;
   if (folder !== undefined || nfs !== undefined || provisioner !== LOCAL_PATH_PROVISIONER) {
-    const move = `run \`tri volume move ${name} --class local-path -n ${context.project.name}\` if it has data`;
+    const move = `run \`tri volume move ${name} --class local-path -p ${context.project.name}\` if it has data`;
     definition.fail(
       `${service.key} has standbys, which need a volume of their own on the nodes' disks`,
       `set "x-trireme: { storage_class: local-path }" on the volume, and ${move}`,

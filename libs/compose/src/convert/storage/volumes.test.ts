@@ -123,7 +123,7 @@ describe("named volumes", () => {
   });
 
   it.each([
-    ["a: {external: true}", "tri volume import a docker:a -n shop"],
+    ["a: {external: true}", "tri volume import a docker:a -p shop"],
     ["a: {driver_opts: {type: cifs, device: //nas/x}}", "cannot mount a volume of the type cifs"],
     ["a: {driver: rclone}", "cannot mount a volume of the type rclone"],
   ])("refuses {%s}", (volumes, text) => {

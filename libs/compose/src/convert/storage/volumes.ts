@@ -220,12 +220,7 @@ function anonymousVolume(context: Context, service: Service, item: Listed): Clai
   }
   const isJob = awaitedConditions(context, owner).has("completed") || isScheduled(source);
   if (mode !== "replicated" || (kind ?? "StatefulSet") !== "StatefulSet" || isJob) {
-    service.note(
-      key,
-      "ignored",
-      `${subject}: writes are lost with the pod; only a StatefulSet has a claim per replica`,
-      mount,
-    );
+    service.note(key, "ignored", `${subject}: writes are lost with the pod; name the volume to keep them`, mount);
     return undefined;
   }
   if (replicasOf(source) > MAX_CLAIMED_REPLICAS)
@@ -376,7 +371,7 @@ function checkDriver({ storage }: Context, { note, source }: Pick<Service, "note
   const key = source.get("driver_opts") ? "driver_opts" : "driver";
   if (type === undefined && key === "driver") return;
   if (source.given("x-trireme.storage_class") || exists || type === "tmpfs" || type === undefined)
-    return note(key, "adapted", "the claim's storage class provides the volume");
+    return note(key, "adapted", "the storage class provides the volume");
   const fix = "mount it on the machine and bind that folder, or set x-trireme.storage_class";
   if (storage !== undefined) source.get(key)!.fail(`the nodes cannot mount a volume of the type ${type}`, fix, "data");
   note(key, "ignored", `the nodes cannot mount ${type}, so \`tri apply\` stops; ${fix}`);

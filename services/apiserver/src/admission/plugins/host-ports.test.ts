@@ -28,7 +28,7 @@ it("keeps an older Service from taking a loopback port of another namespace", as
   await create("tenant", "older", "127.0.0.1", [8001]);
   await create("tenant", "balanced", undefined, [8000], "LoadBalancer");
   await create("default", "holder", "127.0.0.1", [8000]);
-  const refusal = "port 127.0.0.1:8000/TCP is already published by another namespace";
+  const refusal = "port 127.0.0.1:8000/TCP is already published by another project";
   const moved = { spec: { ports: portsOf(8000) } };
   await expect(patch("older", moved)).rejects.toThrow(refusal);
   await expect(patch("balanced", { metadata: { annotations: { [HOST_IP]: "0.0.0.0" } } })).rejects.toThrow(refusal);

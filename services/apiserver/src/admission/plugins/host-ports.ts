@@ -40,7 +40,7 @@ export const hostPorts: AdmissionPlugin = {
     const held = new Set(foreign.flatMap(loopbackPortsOf).map(formatBoundPort));
     const taken = wanted.map(formatBoundPort).find((port) => held.has(port));
     if (taken === undefined) return [];
-    throw forbidden(resource, name, `port ${taken} is already published by another namespace; publish another port`);
+    throw forbidden(resource, name, `port ${taken} is already published by another project; publish another port`);
   },
 };
 

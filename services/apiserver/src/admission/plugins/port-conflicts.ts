@@ -87,11 +87,11 @@ export const portConflicts: AdmissionPlugin = {
     const conflicts = added.flatMap((port) => {
       const isHeld = held.some((one) => overlaps(one, port));
       if (!isHeld && !hasListener(port)) return [];
-      const holder = isHeld ? "published by another namespace" : "in use by a program on a node";
+      const holder = isHeld ? "published by another project" : "in use by a program on a node";
       return `port ${formatBoundPort(port)} is already ${holder}`;
     });
     if (conflicts.length === 0 || !isTenant || dryRun) return conflicts.map((text) => PORT_CONFLICT + text);
-    const fix = isService ? "publish another port" : "an Ingress needs ports 80 and 443";
+    const fix = isService ? "publish another port" : "a host name needs ports 80 and 443";
     throw forbidden(resource, name, `${conflicts[0]}; ${fix}`);
   },
 };

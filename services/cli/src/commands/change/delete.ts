@@ -67,7 +67,8 @@ export function deleteCommand(): Command {
       if ((file === undefined) === (words.length === 0)) {
         throw cliError("usage", "specify either objects, such as deployment/web, or -f FILE");
       }
-      return inScope(options, (scope) =>
+      const namespace = options.namespace ?? (file === undefined ? options.projectName : undefined);
+      return inScope({ ...options, namespace }, (scope) =>
         file === undefined ? deleteNamed(scope, words, options) : deleteFiles(scope, file, options),
       );
     },

@@ -5,7 +5,14 @@ import { isConverted } from "@trireme/compose";
 import { startStopped, storeOf, submitRestart, withRestartedDependents } from "@trireme/release";
 import { Command } from "commander";
 import { printLine } from "../../kubectl/objects/output.ts";
-import { type Target, listWorkloads, nameOf, resolveAll, wholeProject } from "../../kubectl/objects/resolve.ts";
+import {
+  type Target,
+  listWorkloads,
+  nameOf,
+  resolveAll,
+  subjectOf,
+  wholeProject,
+} from "../../kubectl/objects/resolve.ts";
 import { hasRollouts, rejectPaused, restartRollout, withRollouts } from "../../kubectl/objects/rollout.ts";
 import { createScope } from "../../kubectl/objects/scope.ts";
 import { wholePods } from "../../kubectl/objects/shared-pods.ts";
@@ -60,8 +67,11 @@ async function restart(client: ApiClient, targets: readonly Target[], options: W
     for (const name of names) printLine(`${name}: restarted`);
     return;
   }
-  for (const target of targets) printLine(`${nameOf(target)} ${await restartRollout(client, target)}`);
-  const started = (await startStopped(client, targets, printLine)).map((one) => ({ ...one, place: nameOf(one) }));
+  for (const target of targets) {
+    await restartRollout(client, target);
+    printLine(project ? `${target.object.metadata.name}: restarted` : `${nameOf(target)} restarted`);
+  }
+  const started = (await startStopped(client, targets, printLine)).map((one) => ({ ...one, place: subjectOf(one) }));
   const outcome = "nothing was rolled back, and the remaining pods restart when they can";
   if (timeoutMs !== undefined)
     await waitForServices(client, started, { timeoutMs, settleMs: 0, urlsOf: () => [], outcome });

@@ -156,8 +156,8 @@ async function planData({ client }: Access, name: string, history: readonly Revi
   const { items } = await client.resource<ProjectBackup>(PROJECTBACKUPS, name).list();
   const backup = backupOfRevision(history, items, revision);
   if (backup === undefined) {
-    throw cliError("not-found", `${name} has no backup from the time of revision ${revision}`, {
-      fix: `select another with --to-revision, or restore any backup with \`tri backup restore ID -n ${name}\``,
+    throw cliError("no-backup", `${name} has no backup from the time of revision ${revision}`, {
+      fix: `select another with --to-revision, or restore any backup with \`tri backup restore ID -p ${name}\``,
     });
   }
   const plan = await readRestorePlan(client, name, { backup });

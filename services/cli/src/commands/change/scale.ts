@@ -1,6 +1,6 @@
 import { type Deployment, HORIZONTALPODAUTOSCALERS, type HorizontalPodAutoscaler, type Scale } from "@trireme/api";
 import { isConverted } from "@trireme/compose";
-import { STOPPED, isComposeAutoscaler, scales } from "@trireme/contracts";
+import { STOPPED, isComposeAutoscaler, isComposeService, scales } from "@trireme/contracts";
 import { Command } from "commander";
 import { ignoreNotFound } from "../../shared/access/access.ts";
 import { cliError } from "../../shared/errors/problem.ts";
@@ -12,6 +12,7 @@ import {
   nameOf,
   resolveAll,
   resolveOne,
+  subjectOf,
 } from "../../kubectl/objects/resolve.ts";
 import { type Scope, ignoreForbidden } from "../../kubectl/objects/scope.ts";
 import { wholePods } from "../../kubectl/objects/shared-pods.ts";
@@ -30,6 +31,13 @@ interface Change {
   readonly target: Target;
   readonly replicas: number;
 }
+
+const INSTEAD_OF_SCALE: Readonly<Record<string, string>> = {
+  CronJob: "it runs on a schedule: set `deploy.replicas` in the compose file, and run `tri up`",
+  DaemonSet: "it has one pod on each node: remove `deploy.mode: global` from the compose file, and run `tri up`",
+  Job: "it is a task: set `deploy.replicas` in the compose file, and run `tri up`",
+  Pod: "name its service, as `tri ps` does",
+};
 
 export function scaleCommand(): Command {
   const command = new Command("scale")
@@ -97,13 +105,15 @@ async function checkScalable({ client }: Scope, target: Target, expected: number
   const found = await ignoreNotFound(
     clientFor(client, target).subresource("GET", target.object.metadata.name, "scale"),
   );
-  if (found === undefined)
-    throw cliError("invalid-request", `${nameOf(target)} cannot be scaled`, {
-      fix: "name a Deployment or StatefulSet",
+  if (found === undefined) {
+    const fix = isComposeService(target.object) ? INSTEAD_OF_SCALE[target.resource.kind] : undefined;
+    throw cliError("invalid-request", `${subjectOf(target)} cannot be scaled`, {
+      fix: fix ?? "name a Deployment or StatefulSet",
     });
+  }
   const current = (found as Scale).spec?.replicas ?? 0;
   if (current !== (expected ?? current))
-    throw cliError("conflict", `${nameOf(target)}: expected replicas to be ${expected}, was ${current}`);
+    throw cliError("conflict", `${subjectOf(target)}: expected replicas to be ${expected}, was ${current}`);
   return expected === undefined ? [] : [{ op: "test", path: "/spec", value: (found as Scale).spec }];
 }
 

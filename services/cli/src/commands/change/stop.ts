@@ -5,7 +5,14 @@ import { isFinished, startWorkloads, stopWorkloads } from "@trireme/release";
 import { parseDuration } from "../../shared/access/duration.ts";
 import { cliError } from "../../shared/errors/problem.ts";
 import { printLine, printNote } from "../../kubectl/objects/output.ts";
-import { type Target, listWorkloads, nameOf, resolveAll, wholeProject } from "../../kubectl/objects/resolve.ts";
+import {
+  type Target,
+  listWorkloads,
+  nameOf,
+  resolveAll,
+  subjectOf,
+  wholeProject,
+} from "../../kubectl/objects/resolve.ts";
 import type { Scope } from "../../kubectl/objects/scope.ts";
 import { wholePods } from "../../kubectl/objects/shared-pods.ts";
 import { waitForServices } from "../../projects/project/progress/wait.ts";
@@ -50,7 +57,7 @@ async function findWorkloads(scope: Scope, words: readonly string[]): Promise<Ta
   );
   if (other === undefined) return found;
   throw cliError("invalid-request", `${nameOf(other)} cannot be stopped or started`, {
-    fix: "name a service of a project, or a workload",
+    fix: "name a service, as `tri ps` does",
   });
 }
 
@@ -71,7 +78,7 @@ async function start(scope: Scope, named: Target[], options: Options, words: str
     const { name } = target.object.metadata;
     if (words.includes(name) && (target.object as Deployment).spec.replicas === 0)
       throw cliError("invalid-request", `${name} has no replica to start`, { fix: `run \`tri scale ${name}=1\`` });
-    if (!isFinished(target.object)) started.push({ ...target, place: nameOf(target) });
+    if (!isFinished(target.object)) started.push({ ...target, place: subjectOf(target) });
     else if (words.length > 0)
       printNote(`${name} has ended and is not started again; \`tri run ${name}\` runs it once more`);
   }

@@ -57,7 +57,7 @@ export function volumeCommand(): Command {
   const command = new Command("volume")
     .description("import, export, back up, restore and move volumes")
     .addHelpText("after", HELP);
-  const list = withScope(new Command("ls").description("show the claims of all namespaces with their backups"));
+  const list = withScope(new Command("ls").description("show the volumes of all projects with their backups"));
   command.addCommand(
     list.action((options: ScopeOptions) =>
       withClient(options, async (access) => {
@@ -86,7 +86,7 @@ function backupCommand(): Command {
       if (!named || status?.volumes?.some(({ name }) => named.claims.some(({ metadata }) => metadata.name === name)))
         return;
       throw cliError("invalid-request", `volume ${named.name} is unused, read-only or excluded from backups`, {
-        fix: `to copy it, run \`tri volume export ${named.name} FILE.tar.gz -n ${namespace}\``,
+        fix: `to copy it, run \`tri volume export ${named.name} FILE.tar.gz -p ${namespace}\``,
       });
     }),
   );

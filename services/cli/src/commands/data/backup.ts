@@ -246,7 +246,9 @@ async function writeBackup(
       return createBackup(file, [{ pkiDir: `${host.dir}/pki`, pending, withSnapshot: fromFiles(host) }], key, about);
     }),
   );
-  return `backup of cluster ${cluster} at revision ${revision}: ${place} (${bytes} bytes, recovery key ${key.id})\n`;
+  // The store's revision tells two files apart. Beside the backups of projects, it would look like one of theirs.
+  const state = place === file ? ` at revision ${revision} of its store` : "";
+  return `backup of cluster ${cluster}${state}: ${place} (${bytes} bytes, recovery key ${key.id})\n`;
 }
 
 function fromFiles(host: StoreHost): BackupSource["withSnapshot"] {

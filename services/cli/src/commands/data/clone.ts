@@ -64,7 +64,7 @@ async function clone(project: string, name: string, options: CloneOptions): Prom
   const progress = createProgress();
   await withClient(options, async (access) => {
     const requested = await request(access, project, name, options);
-    const state = `the copy continues in the cluster; see \`tri get projectclones -n ${project}\``;
+    const state = `the copy continues in the cluster; see \`tri get projectclones -p ${project}\``;
     const result = await interruptible(state, () => awaitClone(access.client, requested, progress));
     if (!isConditionTrue(result.status, "Restored")) {
       await deleteClone(access.client, copyMarkFor(result));
@@ -72,7 +72,7 @@ async function clone(project: string, name: string, options: CloneOptions): Prom
     }
     // The file may repair what keeps the running version from starting in a copy.
     if (!files && !isConditionTrue(result.status, "Ready"))
-      throw cloneError(result, `see \`tri why -n ${name}\`; \`tri down -p ${name}\` removes the copy`);
+      throw cloneError(result, `see \`tri why -p ${name}\`; \`tri down -p ${name}\` removes the copy`);
     await (files ? applyFiles({ ...files, removeOrphans: true }) : printUrls(access, name, progress));
     printLine(`${name} is a copy of ${project} until ${formatTime(expiryOf(result))}`);
   });

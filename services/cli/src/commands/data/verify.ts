@@ -36,7 +36,7 @@ async function verifyBackups(client: ApiClient, projects: readonly string[], tim
     const request = verificationOf(project, randomUUID().slice(0, 5));
     request.spec.timeoutSeconds = Math.ceil(timeoutMs / 1000);
     const created = await client.resource<ProjectClone>(PROJECTCLONES, project).create(request);
-    const state = `the verification continues in the cluster; see \`tri get projectclones -n ${project}\``;
+    const state = `the verification continues in the cluster; see \`tri get projectclones -p ${project}\``;
     const clone = await interruptible(state, () => awaitClone(client, created, createProgress()));
     const fix = isConditionTrue(clone.status, "Restored")
       ? `to inspect the backups in a copy that stays, run \`tri clone ${project} ${project}-test\``

@@ -98,7 +98,7 @@ async function noteOverrides(client: ApiClient, images: readonly string[], progr
   for (const { image: name } of await listPushedImages(client)) {
     const project = projectOfImage(name);
     const image = images.find((one) => project && !projectOfImage(one) && projectImageName(project, one) === name);
-    if (image !== undefined) progress.note(`${project} keeps its own ${image}; to replace it, push with -n ${project}`);
+    if (image !== undefined) progress.note(`${project} keeps its own ${image}; to replace it, push with -p ${project}`);
   }
 }
 

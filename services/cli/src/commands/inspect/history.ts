@@ -24,6 +24,7 @@ import { painter } from "../../shared/colour.ts";
 import { problemsOf } from "../../shared/errors/classify.ts";
 import { CliError, cliError } from "../../shared/errors/problem.ts";
 import { announceOnInterrupt, interruptible } from "../../shared/interrupt.ts";
+import { isVerbose } from "../../shared/progress.ts";
 import {
   type DiffStyle,
   commandRows,
@@ -32,6 +33,7 @@ import {
   formatUndo,
   shownUser,
 } from "../../kubectl/history/format.ts";
+import { groupSteps } from "../../kubectl/history/project-steps.ts";
 import { changesOf, isChangeId, searchedNamespace, sender, withRestores } from "../../kubectl/history/query.ts";
 import { selectChange } from "../../kubectl/history/select.ts";
 import { formatRows, printLine, printNote } from "../../kubectl/objects/output.ts";
@@ -40,6 +42,7 @@ import { followRelease } from "../../projects/project/release.ts";
 import { count } from "../options/cluster-option.ts";
 import { confirm } from "../options/confirm.ts";
 import { type ScopeOptions, inScope, withScope } from "../options/scope-options.ts";
+import { withVerbose } from "../options/verbose.ts";
 
 interface HistoryOptions extends ScopeOptions {
   readonly since?: number;
@@ -94,6 +97,7 @@ export function historyCommands(): Command[] {
     .option("--dry-run", "only show what would be changed")
     .option("-y, --yes", "do not prompt for confirmation")
     .addHelpText("after", UNDO_HELP);
+  withVerbose(undoCommand, "show the difference of each object, also in a project");
   const commands = [
     [historyCommand, history],
     [diffCommand, diff],
@@ -172,7 +176,8 @@ async function undo(scope: Scope, words: readonly string[], options: HistoryOpti
   const send = sender(scope.client, commandHeaders({ ...currentCommand, name: `tri undo ${id}` }));
   const plan = await planWhenTerminated(send, id);
   if (plan.conflicts.length > 0) throw cliError("undo-refused", plan.conflicts.join(" "), { place: `change ${id}` });
-  process.stdout.write(formatUndo(plan, Date.now(), styleOf(options)));
+  const groups = isVerbose() ? undefined : groupSteps(plan.steps);
+  process.stdout.write(formatUndo(plan, groups, Date.now(), styleOf(options)));
   if (options.dryRun) return;
   if (!options.yes) await confirm(`This reverts ${plan.command ? "command" : "change"} ${id}.`);
   printLine("");
@@ -180,12 +185,17 @@ async function undo(scope: Scope, words: readonly string[], options: HistoryOpti
   let done = 0;
   const releases: Project[] = [];
   const restores: ProjectRestore[] = [];
-  const report = ({ verb, object }: UndoPlan["steps"][number], response: unknown): void => {
+  const report = (step: UndoPlan["steps"][number], response: unknown): void => {
+    const { verb, object } = step;
     if (isOfProject({ object })) releases.push(response as Project);
     if (object.apiVersion === "trireme.dev/v1" && object.kind === "ProjectRestore")
       restores.push(response as ProjectRestore);
     done++;
-    printLine(`${describeObject(object)} ${verb}d`);
+    const group = groups?.find(({ steps }) => steps.at(-1) === step);
+    if (groups === undefined) printLine(`${describeObject(object)} ${verb}d`);
+    // A release and a restore have only begun, and report their own outcome.
+    else if (group && !releases.includes(response as Project) && !restores.includes(response as ProjectRestore))
+      printLine(`${group.subject}: ${group.action.done}`);
   };
   try {
     for (const loss of await runUndo(send, plan, report, sleep)) printNote(loss);

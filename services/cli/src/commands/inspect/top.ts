@@ -84,7 +84,7 @@ async function samplePods(scope: Scope, words: readonly string[], { containers }
       : measured.map((one) => row([one], one.name));
   });
   return {
-    header: ["NAMESPACE", ...(containers ? ["POD"] : []), "NAME", "CPU(cores)", "MEMORY(bytes)"].slice(skipped),
+    header: ["PROJECT", ...(containers ? ["POD"] : []), "NAME", "CPU(cores)", "MEMORY(bytes)"].slice(skipped),
     rows,
     metrics: pods.flatMap((pod) => metrics.get(keyOf(pod)) ?? []).map((object) => ({ resource: POD_METRICS, object })),
   };

@@ -55,7 +55,7 @@ export function whyCommand(): Command {
         const failures = new Failures(scope.client);
         const deleted = await Promise.all(missing.map((name) => explainMissing(failures, name)));
         const diagnoses = [...(await diagnoseAll(scope.client, targets, failures)), ...deleted];
-        if (diagnoses.length === 0) printNote("No resources found.");
+        if (diagnoses.length === 0) printNote("No services found.");
         for (const problem of failures.problems) printNote(`Failures may be missing: ${plainLine(problem)}`);
         if (options.output === "json") process.stdout.write(`${JSON.stringify(diagnoses, null, 2)}\n`);
         else if (options.output === "yaml") process.stdout.write(formatYaml(diagnoses));
@@ -185,9 +185,13 @@ function render({ postMortem, suspects = [], ...diagnosis }: Answer, paint: Pain
   return [...chain, ...steps, ...failure, ""].join("\n");
 }
 
-function chainOf({ object, healthy, message, details, causes }: Diagnosis, paint: Paint, prefix: string): string[] {
+function chainOf(
+  { object, subject = object, healthy, message, details, causes }: Diagnosis,
+  paint: Paint,
+  prefix: string,
+): string[] {
   return [
-    `${prefix}${paint(["bold", healthy ? "green" : "red"], object)} ${plainLine(message)}`,
+    `${prefix}${paint(["bold", healthy ? "green" : "red"], plainLine(subject))} ${plainLine(message)}`,
     ...details.map((line) => `    ${plainLine(line)}`),
     ...causes.flatMap((cause) => chainOf(cause, paint, healthy ? "but " : "because ")).map((line) => `  ${line}`),
   ];

@@ -140,7 +140,7 @@ async function select({ access, owner, store }: Channels, name?: string): Promis
   if (found.length > 0) return found;
   // A URL in place of the name is not repeated.
   const what = name === undefined ? "channels" : /^[\w-]+$/.test(name) ? `channel ${name}` : "channel of this name";
-  throw cliError("not-found", `${owner} has no ${what}`, { fix: "see `tri notify list`; -n selects a project" });
+  throw cliError("not-found", `${owner} has no ${what}`, { fix: "see `tri notify list`; -p selects a project" });
 }
 
 async function list({ access, options, owner, store }: Channels): Promise<void> {

@@ -10,6 +10,7 @@ import {
 } from "@trireme/history";
 import { type Paint, plainLine, printable } from "../../shared/colour.ts";
 import { differenceLines } from "../manifests/diff.ts";
+import type { StepGroup } from "./project-steps.ts";
 
 export interface DiffStyle {
   readonly paint: Paint;
@@ -44,12 +45,12 @@ export function commandRows(
     [...new Set(entry.changes.flatMap(({ object }) => object.namespace ?? []))].join(","),
     changesColumn(describeEntry(entry, projects)),
   ]);
-  const all = [["ID", "AGE", "USER", "COMMAND", "NAMESPACE", "CHANGES"], ...rows];
+  const all = [["ID", "AGE", "USER", "COMMAND", "PROJECT", "CHANGES"], ...rows];
   return hasNamespace ? all : all.map((row) => row.toSpliced(4, 1));
 }
 
-export function describeChange({ id, time, user, verb, object }: Change, now: number): string {
-  return `change ${id}: ${shownUser(user)} ${verb}d ${describeObject(object)} ${humanDuration(now - time)} ago`;
+export function describeChange({ id, time, user, verb, object }: Change, now: number, action?: string): string {
+  return `change ${id}: ${shownUser(user)} ${action ?? `${verb}d ${describeObject(object)}`} ${humanDuration(now - time)} ago`;
 }
 
 /** Formats a heading and the difference of two states. Returns "" if they are the same. */
@@ -63,15 +64,26 @@ export function formatDifference(
   return lines.length === 0 ? "" : `${[paint("bold", heading), ...lines].join("\n")}\n`;
 }
 
-export function formatUndo({ change, command, steps, losses }: UndoPlan, now: number, style: DiffStyle): string {
-  const sections = steps.map(({ verb, object, current, desired }) => {
+function formatSteps(steps: UndoPlan["steps"], style: DiffStyle): string[] {
+  return steps.map(({ verb, object, current, desired }) => {
     const heading = `${verb} ${describeObject(object)}`;
     const isBrief = verb !== "update" && steps.length > MAX_DETAILED_STEPS;
     return (isBrief ? "" : formatDifference(heading, current, desired, style)) || `${style.paint("bold", heading)}\n`;
   });
+}
+
+function formatGroup({ action, details, subject }: StepGroup, { paint }: DiffStyle): string {
+  const heading = paint("bold", plainLine(`${action.planned} ${subject}`));
+  return [heading, ...details.map((line) => `  ${plainLine(line)}`), ""].join("\n");
+}
+
+/** Formats the plan of an undo: its `groups` if there are any, and otherwise the difference of each object. */
+export function formatUndo(plan: UndoPlan, groups: readonly StepGroup[] | undefined, now: number, style: DiffStyle) {
+  const { change, command, steps, losses } = plan;
+  const sections = groups?.map((group) => formatGroup(group, style)) ?? formatSteps(steps, style);
   const notes = losses.length === 0 ? "" : `\nNote:\n${losses.map((loss) => `- ${printable(loss)}\n`).join("")}`;
   const subject = command
     ? `command ${command.id}: ${shownUser(command.user)} ran ${command.name || "a release"} ${humanDuration(now - command.time)} ago`
-    : describeChange(change, now);
+    : describeChange(change, now, groups && (change.command?.name ? `ran ${change.command.name}` : "made it"));
   return `Undo ${printable(subject)}\n\n${sections.join("")}${notes}`;
 }

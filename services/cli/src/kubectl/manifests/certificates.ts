@@ -10,6 +10,7 @@ import {
 import type { ApiClient } from "@trireme/client";
 import {
   type ClusterSettings,
+  PART_OF_LABEL,
   SETTINGS_CONFIGMAP,
   clusterSettings,
   sharedCertificateOf,
@@ -34,8 +35,9 @@ export async function certificateNote(client: ApiClient, objects: readonly KubeO
     .filter(({ host }) => !sharedCertificateOf(settings["ingress.acme-dns-names"], host));
   if (missing[0] === undefined) return undefined;
   const hosts = [...new Set(missing.map(({ host }) => host))].join(", ");
-  const { name, namespace } = missing[0].ingress.metadata;
-  return `no certificate for ${hosts} yet, so browsers show a warning; check with \`tri why ingress/${name} -n ${namespace}\``;
+  const { labels, name, namespace } = missing[0].ingress.metadata;
+  const scope = labels?.[PART_OF_LABEL] === namespace ? `-p ${namespace}` : `ingress/${name} -n ${namespace}`;
+  return `no certificate for ${hosts} yet, so browsers show a warning; check with \`tri why ${scope}\``;
 }
 
 /** Returns a warning for each stored secret that is not a valid certificate for the hosts that use it. */

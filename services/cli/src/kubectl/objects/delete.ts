@@ -17,6 +17,7 @@ export async function deleteTargets(
   client: ApiClient,
   targets: readonly Target[],
   deletion: Deletion = {},
+  lineOf = deletedLine,
 ): Promise<void> {
   const { dryRun = false, wait = true, deadline, ...options } = deletion;
   for (const target of targets) {
@@ -24,7 +25,7 @@ export async function deleteTargets(
     const request: DeleteOptions = { propagationPolicy: "Background", ...options, preconditions: { uid } };
     // The object may have been deleted together with an earlier one.
     if (!dryRun) await ignoreNotFound(clientFor(client, target).delete(name, request));
-    printDeleted(target, dryRun);
+    printLine(`${lineOf(target)}${dryRun ? " (dry run)" : ""}`);
   }
   if (dryRun || !wait) return;
   using _state = announceOnInterrupt("the deletion continues in the cluster");
@@ -34,9 +35,7 @@ export async function deleteTargets(
   }
 }
 
-export function printDeleted({ resource, object: { metadata } }: Target, isDryRun = false): void {
+function deletedLine({ resource, object: { metadata } }: Target): string {
   const where = metadata.namespace ? ` from ${metadata.namespace} namespace` : "";
-  printLine(
-    `${qualified(resource.singular, resource)} "${metadata.name}" deleted${where}${isDryRun ? " (dry run)" : ""}`,
-  );
+  return `${qualified(resource.singular, resource)} "${metadata.name}" deleted${where}`;
 }

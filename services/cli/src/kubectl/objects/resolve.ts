@@ -20,11 +20,11 @@ import {
 import { TriremeError } from "@trireme/base";
 import { type ApiClient, type ResourceClient, discoverResources } from "@trireme/client";
 import { REPLACED_PROXY, serviceName } from "@trireme/compose";
-import { INGRESS_PROXY_HOST, JOINED_SERVICES, NAME_LABEL, PART_OF_LABEL } from "@trireme/contracts";
+import { INGRESS_PROXY_HOST, JOINED_SERVICES, NAME_LABEL, PART_OF_LABEL, isComposeService } from "@trireme/contracts";
 import { ignoreNotFound } from "../../shared/access/access.ts";
 import { checkLeftOutHere, leftOutError } from "../../shared/compose/read.ts";
 import { cliError } from "../../shared/errors/problem.ts";
-import { type Scope, ignoreForbidden, listIn, narrowed } from "./scope.ts";
+import { type Scope, ignoreForbidden, listIn, namespacesOf, narrowed } from "./scope.ts";
 
 /** A built-in or custom resource. */
 export type ResourceType = Pick<Resource, "group" | "version" | "resource" | "kind" | "namespaced" | "singular">;
@@ -155,7 +155,7 @@ export async function wholeProject(scope: Scope): Promise<Target[]> {
   const project = await scope.currentProject();
   if (project !== undefined) return listWorkloads(narrowed(scope, project));
   const found = await listWorkloads(scope);
-  const namespaces = [...new Set(found.map(({ object }) => `-n ${object.metadata.namespace}`))];
+  const namespaces = [...new Set(found.map(({ object }) => `-p ${object.metadata.namespace}`))];
   if (scope.isExplicit || found.length === 0 || (scope.selectors.labelSelector && namespaces.length === 1))
     return found;
   throw cliError("ambiguous-name", "no service or project is selected", {
@@ -222,15 +222,18 @@ async function resolveWord(scope: Scope, known: readonly Target[], word: string)
   }
   if (project !== undefined) checkLeftOutHere(word);
   const names = [...new Set(known.map(({ object }) => object.metadata.name))].toSorted().slice(0, MAX_SUGGESTIONS);
-  const where =
-    scope.namespace === undefined
-      ? "any namespace"
-      : `namespace ${[scope.namespace, ...(await scope.projects())].join(", ")}`;
-  const hint = names.length === 0 ? "`tri ps -A` lists the pods of all namespaces" : `use one of: ${names.join(", ")}`;
-  throw cliError("not-found", `no service or pod "${word}" in ${where}`, { fix: hint });
+  const searched = (await namespacesOf(scope)).filter((one) => one !== undefined && one !== "default");
+  const where = searched.length === 0 ? "" : ` in project ${searched.join(", ")}`;
+  const hint = names.length === 0 ? "`tri ps -A` lists the pods of all projects" : `use one of: ${names.join(", ")}`;
+  throw cliError("not-found", `no service or pod "${word}"${where}`, { fix: hint });
 }
 
 function ambiguous(word: string, candidates: readonly Target[]): TriremeError {
+  const projects = new Set(candidates.filter(isService).map(({ object }) => `-p ${object.metadata.namespace}`));
+  if (projects.size === candidates.length) {
+    const fix = `add ${[...projects].toSorted().slice(0, MAX_SUGGESTIONS).join(" or ")}`;
+    return cliError("ambiguous-name", `several projects have a service "${word}"`, { fix });
+  }
   return cliError("ambiguous-name", `"${word}" matches several objects`, {
     fix: `use ${formatCandidates(candidates)}`,
   });
@@ -254,6 +257,14 @@ export function qualified(name: string, { group }: ResourceType): string {
 export function nameOf({ resource, object }: Target): string {
   return `${qualified(resource.singular, resource)}/${object.metadata.name}`;
 }
+
+/** Names a compose service as its file does, and any other object like kubectl. */
+export function subjectOf(target: Target): string {
+  return isService(target) ? target.object.metadata.name : nameOf(target);
+}
+
+const isService = ({ object, owner, resource }: Target): boolean =>
+  owner !== undefined || (resource.kind !== "Pod" && isComposeService(object));
 
 /** Returns the client for an object's resource and namespace. */
 export function clientFor<T extends KubeObject>(client: ApiClient, { resource, object }: Target<T>): ResourceClient<T> {

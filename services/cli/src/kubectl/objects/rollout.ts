@@ -14,7 +14,7 @@ import { TriremeError } from "@trireme/base";
 import type { ApiClient } from "@trireme/client";
 import { isReleased } from "@trireme/contracts";
 import { cliError } from "../../shared/errors/problem.ts";
-import { type Target, clientFor, nameOf } from "./resolve.ts";
+import { type Target, clientFor, nameOf, subjectOf } from "./resolve.ts";
 
 export function hasRollouts({ resource }: Target): boolean {
   return resource.group === "apps" && ["Deployment", "StatefulSet", "DaemonSet"].includes(resource.kind);
@@ -27,12 +27,12 @@ export function withRollouts(found: readonly Target[], words: readonly string[])
     words.some((word) => word.split("/").at(-1) === object.metadata.name);
   const other = found.find((target) => !hasRollouts(target) && (isNamed(target) || !found.some(hasRollouts)));
   if (other === undefined) return found.filter(hasRollouts);
-  throw cliError("invalid-request", `${nameOf(other)} has no rollouts`, {
-    fix:
-      other.resource.group === "batch"
-        ? `\`tri run ${other.object.metadata.name}\` runs a task once more`
-        : "name a Deployment, StatefulSet or DaemonSet",
-  });
+  if (other.resource.group === "batch") {
+    throw cliError("invalid-request", `${subjectOf(other)} is a task, whose pods are not replaced`, {
+      fix: `\`tri run ${other.object.metadata.name}\` runs a task once more`,
+    });
+  }
+  throw cliError("invalid-request", `${nameOf(other)} has no rollouts`, { fix: "name a service, as `tri ps` does" });
 }
 
 /** Returns the revisions of a workload, oldest first. */
@@ -88,5 +88,5 @@ export async function setPaused(client: ApiClient, target: Target, paused: boole
 
 export function rejectPaused(target: Target): void {
   if ((target.object as Deployment).spec?.paused !== true) return;
-  throw new TriremeError("BadRequest", `${nameOf(target)} is paused`, { fix: "run tri rollout resume first" });
+  throw new TriremeError("BadRequest", `${subjectOf(target)} is paused`, { fix: "run tri rollout resume first" });
 }

@@ -91,7 +91,7 @@ async function findProjects(access: Access): Promise<Projects> {
   if (names === undefined || names.includes(current)) return { names: [current], current };
   // Do not fall back to a service of the same name in another project.
   process.stderr.write(
-    `The compose project "${current}" of this folder is not deployed. For another one, add -n ${names.join(" or -n ")}\n`,
+    `The compose project "${current}" of this folder is not deployed. For another one, add -p ${names.join(" or -p ")}\n`,
   );
   return { names: [] };
 }

@@ -3,7 +3,7 @@ import type { ApiClient } from "@trireme/client";
 import { ONE_OFF, isMember, isOnLostNode, isPrimary } from "@trireme/contracts";
 import { cliError } from "../../shared/errors/problem.ts";
 import { printNote } from "../objects/output.ts";
-import { type Target, nameOf, podsOf } from "../objects/resolve.ts";
+import { type Target, podsOf, subjectOf } from "../objects/resolve.ts";
 
 /** One container of a pod. */
 export interface ContainerRef {
@@ -52,16 +52,16 @@ export async function choosePod(client: ApiClient, target: Target, index?: numbe
   if (pod !== undefined) return pod;
   if (index === undefined && running.length > 0) {
     const fix = `try again in a minute, or name one of its pods, such as ${running[0]!.metadata.name}`;
-    throw cliError("not-ready", `${nameOf(target)} has no primary`, { fix });
+    throw cliError("not-ready", `${subjectOf(target)} has no primary`, { fix });
   }
   const node = pods.find(isOnLostNode)?.spec.nodeName;
   if (running.length === 0 && node !== undefined)
-    throw cliError("not-ready", `${nameOf(target)} has no running pod, because node ${node} is down`, {
+    throw cliError("not-ready", `${subjectOf(target)} has no running pod, because node ${node} is down`, {
       fix: `start or replace ${node}`,
     });
   throw cliError(
     "not-ready",
-    `${nameOf(target)} has no running pod${index === undefined ? "" : ` with index ${index}`}`,
+    `${subjectOf(target)} has no running pod${index === undefined ? "" : ` with index ${index}`}`,
   );
 }
 

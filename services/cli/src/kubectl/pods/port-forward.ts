@@ -6,7 +6,7 @@ import { isMember } from "@trireme/contracts";
 import type { Access } from "../../shared/access/access.ts";
 import { cliError } from "../../shared/errors/problem.ts";
 import { printNote } from "../objects/output.ts";
-import { type Target, nameOf } from "../objects/resolve.ts";
+import { type Target, subjectOf } from "../objects/resolve.ts";
 import { type Channels, openChannels, write } from "./channels.ts";
 import { choosePod } from "./containers.ts";
 
@@ -31,7 +31,7 @@ export function parseMapping(text: string, target: Target, pod: Pod): Mapping {
   const ports = ((target.object as Service).spec?.ports ?? []).filter(({ protocol }) => protocol === "TCP");
   const found = ports.find(({ name, port }) => name === remote || port === Number(remote));
   if (found !== undefined) return { local: Number(local ?? found.port), remote: found.targetPort ?? found.port };
-  throw cliError("not-found", `${nameOf(target)} has no TCP port ${remote}`, {
+  throw cliError("not-found", `${subjectOf(target)} has no TCP port ${remote}`, {
     fix: `use one of: ${ports.map(({ port }) => port).join(", ")}`,
   });
 }

@@ -1,5 +1,6 @@
 import { humanDuration } from "@trireme/api";
 import type { ApiClient } from "@trireme/client";
+import { PART_OF_LABEL } from "@trireme/contracts";
 import {
   type Change,
   HISTORY_PATH,
@@ -8,6 +9,7 @@ import {
   type PodQuery,
   type PostMortem,
   type PostMortemList,
+  describeEntry,
   needsRollback,
   suspectsOf,
 } from "@trireme/history";
@@ -54,21 +56,25 @@ export function formatFailure(
 ): string[] {
   const { container, exitCode, finishedAt, message, node, outOfMemory, pod, reason, signal, startedAt } = postMortem;
   const ago = (time: number): string => `${humanDuration(Math.max(0, now - time))} ago`;
+  const isOfProject = postMortem.labels[PART_OF_LABEL] === postMortem.namespace;
   const limit = outOfMemory?.limitBytes;
   const ran = humanDuration(Math.max(0, finishedAt - startedAt));
   const details = [
     `${reason}: exit code ${exitCode}${signal === undefined ? "" : ` (${signal})`} after ${ran}`,
     ...(limit === undefined ? [] : [`memory limit: ${Math.round(limit / MIB)}Mi`]),
     ...(message === undefined ? [] : [message]),
-    ...postMortem.probeFailures.slice(-1).map(({ message: output, probe }) => `${probe} probe: ${output || "failed"}`),
+    ...postMortem.probeFailures
+      .slice(-1)
+      .map(({ message: output, probe }) => `${isOfProject ? "check" : `${probe} probe`}: ${output || "failed"}`),
     ...(withLog ? postMortem.lastLines.slice(-SHOWN_LINES).map((line) => `log: ${line}`) : []),
   ];
   const heading = `Last failure: container ${container} of pod ${pod} on ${node}, ${ago(finishedAt)}`;
   const lines = ["", `  ${plainLine(heading)}`, ...details.map((line) => `    ${plainLine(line)}`)];
   if (suspects[0] === undefined) return lines;
-  const changes = suspects.slice(0, SHOWN_CHANGES).map(({ fields, id, object, time, user, verb }) => {
-    const changed = fields.length === 0 ? "" : `: ${fields.slice(0, SHOWN_FIELDS).join(", ")}`;
-    return `${id}  ${ago(time)}  ${user || "an unknown user"} ${verb}d ${object.kind.toLowerCase()}/${object.name}${changed}`;
+  const changes = suspects.slice(0, SHOWN_CHANGES).map((change) => {
+    const { id, time, user } = change;
+    const text = isOfProject ? ` ${describeEntry({ changes: [change] }, []).text}` : describeFields(change);
+    return `${id}  ${ago(time)}  ${user || "an unknown user"} ${text}`;
   });
   const fix = needsRollback(suspects[0]) ? `tri rollback ${postMortem.namespace}` : `tri undo ${suspects[0].id}`;
   return [
@@ -80,4 +86,9 @@ export function formatFailure(
     "  If the newest change is the cause, revert it:",
     `    ${paint("cyan", plainLine(fix))}`,
   ];
+}
+
+function describeFields({ fields, object, verb }: Change): string {
+  const changed = fields.length === 0 ? "" : `: ${fields.slice(0, SHOWN_FIELDS).join(", ")}`;
+  return `${verb}d ${object.kind.toLowerCase()}/${object.name}${changed}`;
 }

@@ -25,5 +25,5 @@ export async function deleteClone(client: ApiClient, { name, source, uid }: Copy
   await ignoring(["Conflict", "NotFound"], clones.delete(name, { preconditions: { uid } }));
   const isGone = async (): Promise<boolean> => (await readCopyMark(client, name))?.uid !== uid;
   if (await pollUntil(isGone, { intervalMs: POLL_MS, timeoutMs: REMOVAL_MS })) return;
-  throw cliError("not-ready", `${name} is still being removed`, { fix: `see \`tri describe namespace ${name}\`` });
+  throw cliError("not-ready", `${name} is still being removed`, { fix: `see \`tri ps -a -p ${name}\`` });
 }

@@ -92,7 +92,7 @@ export async function warmUp(
     });
     if (!isPrepared)
       throw cliError("not-ready", `no node has received the images and volumes of ${workload.metadata.name} in time`, {
-        fix: `see \`tri events -n ${namespace}\`, or raise --timeout; the Docker containers keep running`,
+        fix: `see \`tri events -p ${namespace}\`, or raise --timeout; the Docker containers keep running`,
       });
   }
 }

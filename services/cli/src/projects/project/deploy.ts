@@ -178,7 +178,7 @@ export async function deploy(access: Access, desired: DesiredState, options: Dep
     const isMove = Boolean(desired.old?.length);
     const release = async (): Promise<() => Promise<void>> => {
       using _state = announceOnInterrupt(
-        `the release may have begun in the cluster; see \`tri ps -n ${version.name}\``,
+        `the release may have begun in the cluster; see \`tri ps -p ${version.name}\``,
       );
       const isPlanOnly = others.length + spec.readOnlyFolders.length + spec.restartServices.length === 0;
       const earlier = isPlanOnly && (await unchangedProject(client, plan));

@@ -25,7 +25,14 @@ import {
   runningUsers,
   usersOfData,
 } from "../volumes/docker.ts";
-import { type Source, checkFolderUnused, checkStopped, dockerSource, folderSource } from "../volumes/endpoints.ts";
+import {
+  type Source,
+  checkFolderUnused,
+  checkStopped,
+  dockerSource,
+  folderSource,
+  shownSource,
+} from "../volumes/endpoints.ts";
 import { isMissing, surveyFolder } from "../volumes/folder.ts";
 import { claimsOf, mountsOf, podSpecOf, serviceOf } from "../volumes/mounts.ts";
 import { annotate, checkUnused, copyEach, fillVolume, importVolume, usersOf } from "../volumes/transfer.ts";
@@ -145,7 +152,7 @@ export async function planFills(
       if (annotations[MOVE_STATE] !== undefined) throw missingOriginal(name);
       throw cliError("conflict", `the import into volume ${name} was interrupted, so its data is incomplete`, {
         place: `persistentvolumeclaim/${name}`,
-        fix: `repeat it: \`tri volume import ${name} SOURCE -n ${namespace} --replace\`${treatment === "fill" && conversion ? NO_IMPORT : ""}`,
+        fix: `repeat it: \`tri volume import ${name} SOURCE -p ${namespace} --replace\`${treatment === "fill" && conversion ? NO_IMPORT : ""}`,
       });
     }
     if (fill !== undefined && treatment === "fill" && pods.length > 0) await checkUnused(claim);
@@ -262,7 +269,7 @@ async function findOriginal(
   if (data === undefined)
     return isRepeated ? undefined : findData(target.claim.namespace, target.volume!, target.files, docker);
   const source = dockerSource(data);
-  checkStopped(usersOfData(state, data), source.name);
+  checkStopped(usersOfData(state, data), shownSource(source));
   return { source };
 }
 
@@ -275,7 +282,7 @@ function changedData(target: Target): Found | undefined {
 }
 
 export function describeFills(fills: readonly Fill[]): string[] {
-  return fills.flatMap(({ claim, source }) => (source ? `volume ${claim.name}: copy from ${source.name}` : []));
+  return fills.flatMap(({ claim, source }) => (source ? `volume ${claim.name}: copy from ${shownSource(source)}` : []));
 }
 
 /** Like {@link describeFills}, for a cluster that does not exist yet. */
@@ -321,7 +328,7 @@ export async function fillVolumes(
       ? await importVolume(claim, source, { replace: true, workloads, progress })
       : await fillVolume(claim, source, { isRefresh, workloads, annotations, progress });
     if (isStale) await annotate(claim, annotations);
-    printLine(`volume ${claim.name}: copied ${formatBytes(bytes)} from ${source.name}`);
+    printLine(`volume ${claim.name}: copied ${formatBytes(bytes)} from ${shownSource(source)}`);
     // A mount of a single file keeps the inode that it started with.
     const stale = workloads.filter(
       (one) => isRefresh && mountsOf(podSpecOf(one), claim.name).some(({ subPath }) => subPath),
@@ -398,7 +405,7 @@ function noteChange(
     : sh`tar -c -C ${shown(dirname(folder))} ${basename(folder)} | tri volume import ${name} -`;
   progress.note(
     `${shown(folder)} has changed since it was copied; volume ${name} keeps its own data. ` +
-      `To overwrite that, run: ${command} -n ${namespace} --replace`,
+      `To overwrite that, run: ${command} -p ${namespace} --replace`,
   );
 }
 

@@ -60,8 +60,10 @@ export async function moveIn(client: ApiClient, move: Move): Promise<void> {
   await warmUp(client, name, objects, move.timeoutMs);
   for (const line of notes) progress.note(printable(line));
   const names = printable(namesOf(planned).join(" "));
+  const copied = fills.flatMap(({ claim, source }) => (source ? claim.name : []));
+  const copy = copied.length === 0 ? "" : `, copies the data of ${copied.join(", ")},`;
   await move.confirm(
-    `This stops the Docker containers ${names}, copies their data, and starts ${name} on the cluster. ` +
+    `This stops the Docker containers ${names}${copy} and starts ${name} on the cluster. ` +
       (move.isLocal ? `${closingPorts(planned)} ` : "") +
       "If they are only for development, use --no-import instead.",
   );

@@ -31,7 +31,7 @@ import {
   readDocker,
   usersOfData,
 } from "../volumes/docker.ts";
-import { type Destination, checkStopped, dockerSource, noDocker } from "../volumes/endpoints.ts";
+import { type Destination, checkStopped, dockerSource, noDocker, shownSource } from "../volumes/endpoints.ts";
 import { DISCARD, FINISH, INSPECT, RECEIVE, SWITCH, stagedArchive } from "../volumes/import-scripts.ts";
 import { mountsOf, podSpecOf } from "../volumes/mounts.ts";
 import { annotate, checkUnused, copyEach, exportVolume } from "../volumes/transfer.ts";
@@ -79,13 +79,16 @@ export async function moveOut(access: Access, project: string, options: MoveOutO
   const { copies, missing } = await planCopies(access, project, members, withMovedMounts(containers, file), progress);
   if (copies.length > 0) {
     await using shell = await openDockerShell();
-    for (const { data } of copies) {
-      const { name } = dockerSource(data);
+    for (const { claim, data } of copies) {
+      const name = shownSource(dockerSource(data));
       checkStopped(usersOfData(state, data), name);
       // Docker fills a new volume from the image.
       const isNew = data.type === "volume" && !before.volumes.includes(data.source);
       if ((await shell.run(data, INSPECT)) !== "empty" && !isNew && !options.replace)
-        throw cliError("file-exists", `${name} already has data`, { fix: "add --replace to overwrite it" });
+        throw cliError("file-exists", `${name} already has data`, {
+          place: `volume ${claim.name}`,
+          fix: "add --replace to overwrite it",
+        });
     }
     await copyStopped(access, members, { copies, shell, containers }, lock, progress);
   }
@@ -126,7 +129,7 @@ async function copyStopped(
     };
     await checkUnused(claim);
     const bytes = await exportVolume(claim, destination, progress);
-    printLine(`volume ${claim.name}: copied ${formatBytes(bytes)} to ${dockerSource(data).name}`);
+    printLine(`volume ${claim.name}: copied ${formatBytes(bytes)} to ${shownSource(dockerSource(data))}`);
   };
   await lock.check();
   using signals = deferSignals();

@@ -141,6 +141,17 @@ it("releases nothing if a container has started again during the copy", async ()
   expect(release).not.toHaveBeenCalled();
 });
 
+it.each([
+  [[], "containers web and starts"],
+  [[{ claim: { name: "data" }, source: { name: "docker:data" } }], "containers web, copies the data of data, and"],
+])("announces only the copies that a move makes", async (fills, text) => {
+  const confirm = vi.fn();
+  runUntilStopped();
+  vi.mocked(fillVolume).mockResolvedValue(0);
+  await enter(confirm, { fills });
+  expect(confirm).toHaveBeenCalledWith(expect.stringContaining(text));
+});
+
 it("names the ports that close before it asks to move into a local cluster", async () => {
   const confirm = vi.fn();
   runUntilStopped();

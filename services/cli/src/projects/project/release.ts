@@ -70,7 +70,7 @@ export function followRelease(
   manifests: readonly ManifestObject[] = [],
   readUrls?: () => Promise<UrlsOf>,
 ): Promise<void> {
-  const state = `the release continues in the cluster; see \`tri ps -n ${submitted.metadata.name}\``;
+  const state = `the release continues in the cluster; see \`tri ps -p ${submitted.metadata.name}\``;
   const work = async (): Promise<void> => {
     let last = "";
     const applied = await follow(client, submitted, ({ status: { phase, message = "" } = {} }) => {

@@ -27,7 +27,7 @@ import {
 import { ignoreNotFound } from "../../shared/access/access.ts";
 import { removeCopy } from "../clones/copies.ts";
 import { CliError, cliError } from "../../shared/errors/problem.ts";
-import { type Deletion, deleteTargets, printDeleted } from "../../kubectl/objects/delete.ts";
+import { type Deletion, deleteTargets } from "../../kubectl/objects/delete.ts";
 import { printLine } from "../../kubectl/objects/output.ts";
 import { type Target, nameOf } from "../../kubectl/objects/resolve.ts";
 import { ignoreForbidden } from "../../kubectl/objects/scope.ts";
@@ -77,11 +77,9 @@ export async function removeProject(
   const spec = { origins, skipServices, deleteVolumes: claims.map(({ metadata }) => metadata.uid!) };
   const isDone = !deletion.dryRun && (await requestRemoval(client, name, spec, objectsOf(targets), deletion));
   const removed = targets.filter((one) => !foreign.includes(one));
-  if (deletion.dryRun) for (const target of removed) printDeleted(target, true);
-  else {
-    for (const service of serviceNames(objectsOf(removed)).toSorted()) printLine(`${service}: removed`);
-    for (const { metadata } of claims) printLine(`volume ${metadata.name}: deleted`);
-  }
+  const suffix = deletion.dryRun ? " (dry run)" : "";
+  for (const service of serviceNames(objectsOf(removed)).toSorted()) printLine(`${service}: removed${suffix}`);
+  for (const { metadata } of claims) printLine(`volume ${metadata.name}: deleted${suffix}`);
   for (const service of skipServices) note(undeclaredNote(service));
   for (const { metadata } of objectsOf(undeclared.filter(isVolume)))
     note(`volume ${metadata.name} may be that of another file, and is kept; --remove-orphans --volumes deletes it`);
@@ -101,8 +99,10 @@ export async function removeProject(
   if (kept.length > 0 || name === "default" || name.startsWith("kube-")) return;
   const request = client.resource<KubeObject>(NAMESPACES).get(name);
   const [object, other] = await Promise.all([ignoreNotFound(request), findOtherContent(client, name)]);
-  if (other !== undefined) note(`namespace ${name} is kept: ${other}`);
-  else if (object !== undefined) await deleteTargets(client, [{ resource: NAMESPACES, object }], deletion);
+  if (other !== undefined) note(`project ${name} is kept: ${other}`);
+  else if (object !== undefined) {
+    await deleteTargets(client, [{ resource: NAMESPACES, object }], deletion, () => `project ${name}: removed`);
+  }
 }
 
 /** Removes the pods and the ports of a project, and keeps its volumes. */

@@ -131,7 +131,7 @@ function waitForPod(
       const reason = last.status?.conditions?.find(({ status, message }) => status === "False" && message)?.message;
       throw cliError("not-ready", printable(`no pod could mount volume ${name}${reason ? `: ${reason}` : ""}`), {
         place: `persistentvolumeclaim/${name}`,
-        fix: `see \`tri why pvc/${name} -n ${namespace}\` and \`tri events -n ${namespace}\``,
+        fix: `see \`tri why pvc/${name} -p ${namespace}\` and \`tri events -p ${namespace}\``,
       });
     },
   );

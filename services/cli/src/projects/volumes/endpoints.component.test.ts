@@ -3,7 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, expect, it, vi } from "vitest";
 import { isRemoteEngine } from "./docker.ts";
-import { openDestination } from "./endpoints.ts";
+import { openDestination, shownSource } from "./endpoints.ts";
 
 const dir = mkdtempSync(join(tmpdir(), "endpoints-"));
 afterAll(() => rmSync(dir, { recursive: true }));
@@ -31,4 +31,9 @@ it("knows that the folders of a remote context are not this machine's", () => {
   expect(isRemoteEngine()).toBe(true);
   vi.stubEnv("DOCKER_HOST", "unix:///run/docker.sock");
   expect(isRemoteEngine()).toBe(false);
+});
+
+it("does not show the random name of an anonymous volume", () => {
+  const names = ["docker:data", `docker:${"3f".repeat(32)}`];
+  expect(names.map((name) => shownSource({ name }))).toEqual(["docker:data", "an anonymous volume of Docker"]);
 });

@@ -42,6 +42,11 @@ export function dockerSource(docker: DockerData): Source {
   return { name: `docker:${docker.source}`, docker, read: (warn) => readDockerData(docker, warn) };
 }
 
+/** Returns the name of a source for people. Docker names an anonymous volume with 64 random digits. */
+export function shownSource({ name }: Pick<Source, "name">): string {
+  return /^docker:[\da-f]{64}$/.test(name) ? "an anonymous volume of Docker" : name;
+}
+
 /** Throws unless the list of running Docker containers that use some data is empty. */
 export function checkStopped(containers: readonly string[], data: string): void {
   if (containers.length === 0) return;

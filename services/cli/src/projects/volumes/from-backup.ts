@@ -41,8 +41,8 @@ export async function copyFromBackup(access: Access, request: Request): Promise<
   const wanted = { volumes: [name], ...(backup !== "latest" && { backup }) };
   const snapshot = selectSet(items, backups.items, wanted).volumes[0]?.snapshot;
   if (snapshot === undefined)
-    throw cliError("not-found", `volume ${name} has no backup "${backup}"`, {
-      fix: `see \`tri backup list -n ${namespace}\``,
+    throw cliError("no-backup", `volume ${name} has no backup "${backup}"`, {
+      fix: `see \`tri backup list -p ${namespace}\``,
     });
   const id = randomUUID().slice(0, 8);
   const reader = { client, namespace, name: backupReaderName(name, id) };

@@ -26,9 +26,9 @@ it("volumes are listed with their node and last backup", () => {
   ] as Parameters<typeof describeVolumes>[0];
   expect(describeVolumes(listed, Date.parse("2026-12-02T05:00:00Z"))).toBe(
     [
-      "NAMESPACE   CLAIM   STATUS    NODE    USED     SIZE   LAST BACKUP   SNAPSHOT",
-      "ns          data    Bound     node1   2.1 MB   1Gi    3h ago        b2",
-      "ns          new     Pending           -               never",
+      "PROJECT   VOLUME   STATUS    NODE    USED     SIZE   LAST BACKUP   SNAPSHOT",
+      "ns        data     Bound     node1   2.1 MB   1Gi    3h ago        b2",
+      "ns        new      Pending           -               never",
       "",
     ].join("\n"),
   );

@@ -29,7 +29,7 @@ export async function listVolumes(client: ApiClient, namespace?: string): Promis
 
 /** Formats volumes as a table. `now` is in milliseconds since the epoch. */
 export function describeVolumes(volumes: readonly ListedVolume[], now: number): string {
-  if (volumes.length === 0) return "no claims found\n";
+  if (volumes.length === 0) return "no volumes found\n";
   const rows = volumes.map(({ claim, volume }) => {
     const [last] = volume === undefined ? snapshotsOfClaim(claim) : snapshotsOf(volume);
     const used = usedBytesOf(volume ?? claim);
@@ -49,5 +49,5 @@ export function describeVolumes(volumes: readonly ListedVolume[], now: number): 
       last?.id ?? "",
     ];
   });
-  return formatTable([["NAMESPACE", "CLAIM", "STATUS", "NODE", "USED", "SIZE", "LAST BACKUP", "SNAPSHOT"], ...rows]);
+  return formatTable([["PROJECT", "VOLUME", "STATUS", "NODE", "USED", "SIZE", "LAST BACKUP", "SNAPSHOT"], ...rows]);
 }

@@ -37,5 +37,5 @@ it("resolves claims, compose names, services and mounts", () => {
     undefined,
   ]);
   expect(() => named("web")).toThrow("several volumes");
-  expect(() => named("api")).toThrow("has no claim");
+  expect(() => named("api")).toThrow("has no volume");
 });

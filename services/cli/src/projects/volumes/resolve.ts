@@ -69,7 +69,7 @@ function claimsNamed(word: string, claims: readonly string[], objects: readonly 
   });
   const [claim, ...others] = new Set(mounted);
   if (claim === undefined) {
-    throw cliError("not-found", `service ${service} has no claim${path ? ` at ${path}` : ""}`, {
+    throw cliError("not-found", `service ${service} has no volume${path ? ` at ${path}` : ""}`, {
       fix: "see `tri volume ls`",
     });
   }
@@ -102,8 +102,8 @@ export async function findVolume(
   const claims = items.filter(({ metadata }) => [name, ...several].includes(metadata.name));
   if (name !== undefined && (options.mayBeNew || existing.includes(name)))
     return { client, namespace, name, objects, claims, existing };
-  throw cliError("not-found", `namespace ${namespace} has no volume or service "${word}"`, {
-    fix: existing.length > 0 ? `name one of: ${existing.join(", ")}` : "select a project with -n; see `tri volume ls`",
+  throw cliError("not-found", `project ${namespace} has no volume or service "${word}"`, {
+    fix: existing.length > 0 ? `name one of: ${existing.join(", ")}` : "select a project with -p; see `tri volume ls`",
   });
 }
 

@@ -135,8 +135,8 @@ function notEmpty({ name, namespace }: ClaimRef, source: Source): Error {
   return cliError("conflict", `volume ${name} is not empty`, {
     place: `persistentvolumeclaim/${name}`,
     fix:
-      `save its data with \`tri volume export ${name} ${name}.tar -n ${namespace}\`, then overwrite it with ` +
-      `\`tri volume import ${name} ${sh`${source.name}`} -n ${namespace} --replace\``,
+      `save its data with \`tri volume export ${name} ${name}.tar -p ${namespace}\`, then overwrite it with ` +
+      `\`tri volume import ${name} ${sh`${source.name}`} -p ${namespace} --replace\``,
   });
 }
 
@@ -204,5 +204,5 @@ export async function checkUnused(claim: ClaimRef): Promise<void> {
 }
 
 function stopCommand({ namespace }: ClaimRef, pods: readonly Pod[]): string {
-  return `tri stop ${[...new Set(pods.map(serviceOf))].join(" ")} -n ${namespace}`;
+  return `tri stop ${[...new Set(pods.map(serviceOf))].join(" ")} -p ${namespace}`;
 }

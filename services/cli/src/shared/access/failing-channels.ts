@@ -9,7 +9,7 @@ export async function channelWarnings(client: ApiClient, project?: string): Prom
   const channels = client.resource<NotificationChannel>(NOTIFICATIONCHANNELS, project);
   const { items = [] } = (await ignoring(["Forbidden", "NotFound"], channels.list())) ?? {};
   return items.flatMap(({ metadata: { name, namespace }, status }) => {
-    const test = `tri notify test ${name}${namespace === CLUSTER_CHANNELS ? "" : ` -n ${namespace}`}`;
+    const test = `tri notify test ${name}${namespace === CLUSTER_CHANNELS ? "" : ` -p ${namespace}`}`;
     return status?.error
       ? [plainLine(`warning: channel ${name} gets no messages: ${status.error}; try \`${test}\``)]
       : [];

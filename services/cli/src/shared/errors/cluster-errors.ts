@@ -114,7 +114,7 @@ export const CLUSTER_ERRORS = {
   },
   "not-found": {
     code: "NotFound",
-    title: "the object does not exist",
+    title: "something that the command needs does not exist",
     fix: "check the spelling of the name",
     details:
       "Most objects belong to a namespace, and a command searches only one unless -A is set. The namespace of a " +
@@ -149,6 +149,14 @@ export const CLUSTER_ERRORS = {
     fix: "run the command again",
     details:
       "Ctrl-C cancels a request that has changed nothing yet. A move from Docker returns to the Docker containers.",
+  },
+  "no-backup": {
+    code: "NotFound",
+    title: "the backup does not exist",
+    fix: "see `tri backup list`",
+    details:
+      "A project has backups only after `tri backup enable`, and old backups expire. `tri backup now` takes one, and " +
+      "`tri volume snapshots` lists those of one volume.",
   },
   "backup-failed": {
     code: "InternalError",
@@ -209,7 +217,7 @@ export const CLUSTER_ERRORS = {
   "not-ready": {
     code: "Timeout",
     title: "a service did not become ready",
-    fix: "inspect it with `tri describe` and `tri logs`",
+    fix: "inspect it with `tri why` and `tri logs`",
     details:
       "A compose project returns to its last good revision, if it has one. Otherwise the objects stay applied, and " +
       "the cluster keeps trying to start their pods. Usual causes are a program " +

@@ -82,7 +82,7 @@ it("leaves a newer folder on another node to a person, even if the home is silen
     const nodes = [home, reported("other", 5), silent("third")];
     const volume = decide(nodes, decide(nodes), x.OUTAGE_MS);
     expect(isServed(volume)).toBe(false);
-    expect(x.conflictCommand(volume)).toBe("tri volume move data -n shop --to NODE");
+    expect(x.conflictCommand(volume)).toBe("tri volume move data -p shop --to NODE");
     expect(x.epochCheckProblem(volume)).toMatch(/^other reported .* on home; .*unverified/);
     expect(stateOf(volume, "other", 5)).toBe("Newer");
   }

@@ -109,7 +109,7 @@ export function startClassMove(
     return startReplacement(observed, volume, { id, source: "class", ref, others: [name] });
   const isLate = now - (parseTime(target.metadata.creationTimestamp ?? "") ?? now) > PROVISION_TIMEOUT_MS;
   if (!isLate) return [];
-  return refusal(`the class ${ref} has not created a volume: see \`tri events -n ${claim.metadata.namespace}\``);
+  return refusal(`the class ${ref} has not created a volume: see \`tri events -p ${claim.metadata.namespace}\``);
 }
 
 /** Returns the next write of the switch, or the reason why the claim stays on its volume. */

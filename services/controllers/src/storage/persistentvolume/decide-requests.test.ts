@@ -358,7 +358,7 @@ describe("after a restore of the cluster's state", () => {
 
   it("a restore does not decide a conflict", () => {
     const world = checking({ phase: "Conflict", newer: [{ node: "n2", epoch: 3 }] });
-    expect(world.request({ node: "n2" }).run().outcome()).toMatch(/^Failed .*tri volume move a -n ns --to NODE/);
+    expect(world.request({ node: "n2" }).run().outcome()).toMatch(/^Failed .*tri volume move a -p ns --to NODE/);
   });
 
   it("a conflict stops the pods, and a move to the newer folder chooses it without a copy", () => {

@@ -151,7 +151,7 @@ export async function existingLocalPath(path: string): Promise<string> {
 export async function checkNotMissing(volume: PersistentVolume, path: string): Promise<void> {
   if (!hasHadData(volume) || (await lstat(path).catch(() => undefined)) !== undefined) return;
   const { name, namespace } = volume.spec.claimRef ?? {};
-  const fix = `run \`tri volume restore ${name} -n ${namespace}\`, or start empty with \`mkdir -p -m 777 ${path}\``;
+  const fix = `run \`tri volume restore ${name} -p ${namespace}\`, or start empty with \`mkdir -p -m 777 ${path}\``;
   throw new TriremeError("NotFound", `the volume has had data, but ${path} is missing on its node: ${fix}`);
 }
 

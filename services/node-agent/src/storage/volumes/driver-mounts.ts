@@ -93,7 +93,7 @@ export class DriverMounts {
     const { pollMs: intervalMs, mountMs: timeoutMs } = this.times;
     const path = await pollUntil(async () => (await this.pathsOf(volume))[0], { intervalMs, timeoutMs, signal });
     if (path !== undefined) return path;
-    const fix = `see \`tri events -n ${volume.spec.claimRef?.namespace}\``;
+    const fix = `see \`tri events -p ${volume.spec.claimRef?.namespace}\``;
     throw new TriremeError("ServiceUnavailable", `no pod could mount ${subjectOf(volume)}: ${fix}`);
   }
 

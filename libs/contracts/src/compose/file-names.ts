@@ -1,0 +1,39 @@
+/** The names of a project's objects in the terms of its compose file, for readers who do not know Kubernetes' kinds. */
+import { type KubeObject, MANIFEST_SERVICE, VOLUME_ANNOTATIONS, podTemplateOf } from "@trireme/api";
+import { isReleased } from "./converted.ts";
+import { NAME_LABEL } from "./depends-on.ts";
+import { isComposeService } from "./marker.ts";
+
+/** The parts of a service, by the kinds of their objects. */
+const PARTS: Readonly<Record<string, string>> = {
+  ConfigMap: "files",
+  HorizontalPodAutoscaler: "autoscale",
+  Ingress: "hosts",
+  NetworkPolicy: "networks",
+  Secret: "secrets",
+  Service: "ports",
+};
+
+/** The objects that belong to no service. */
+const NOUNS: Readonly<Record<string, string>> = {
+  ConfigMap: "config",
+  Namespace: "project",
+  PersistentVolumeClaim: "volume",
+};
+
+/** Whether an object comes from a compose file. Only pods, workloads and claims show that without managed fields. */
+export function isFromComposeFile(object: KubeObject): boolean {
+  const { annotations = {} } = object.metadata;
+  if (isComposeService(object) || VOLUME_ANNOTATIONS.source in annotations) return true;
+  return isReleased(object) && !(MANIFEST_SERVICE in annotations);
+}
+
+/** Names an object of a project, such as `web`, `ports of web` or `volume data`. That of a manifest keeps its kind. */
+export function nameInFile(object: KubeObject): string {
+  const { kind = "", metadata } = object;
+  if (metadata.annotations?.[MANIFEST_SERVICE] !== undefined) return `${kind}/${metadata.name}`;
+  const service = metadata.labels?.[NAME_LABEL];
+  if (podTemplateOf(object) !== undefined) return service ?? metadata.name;
+  if (service !== undefined && PARTS[kind] !== undefined) return `${PARTS[kind]} of ${service}`;
+  return `${NOUNS[kind] ?? kind.toLowerCase()} ${metadata.name}`;
+}
