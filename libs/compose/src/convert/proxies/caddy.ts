@@ -71,7 +71,10 @@ export function caddyRoutes(context: Context, proxies: readonly Proxy[]): Route[
         const [, scheme, written = "-", port] = ADDRESS.exec(address.toLowerCase()) ?? [];
         const host = canonicalHost(written);
         if (host !== "" && !HOST.test(host))
-          at.fail(`an Ingress cannot match the address "${address}"`, "use a host name, without a path and a port");
+          at.fail(
+            `the cluster's proxy cannot match the address "${address}"`,
+            "use a host name, without a path and a port",
+          );
         const name = `site ${address}`;
         const origin: Origin = {
           name,
@@ -166,7 +169,8 @@ function matcherOf({ at, name, words }: Directive): [Omit<Match, "host"> | undef
   if (first === "*") return [undefined, rest];
   if (!/^[/@]/.test(first) || (name === "redir" && !/^(?:\/|https?:)/.test(rest[0] ?? ""))) return [undefined, words];
   const [, path, star] =
-    /^(\/[\w/.~-]*)(\*)?$/.exec(first) ?? at.fail(`an Ingress cannot match ${first}`, "use a path such as /api/*");
+    /^(\/[\w/.~-]*)(\*)?$/.exec(first) ??
+    at.fail(`the cluster's proxy cannot match ${first}`, "use a path such as /api/*");
   return [{ path: path!, type: star ? (path!.endsWith("/") ? "prefix" : "partial") : "exact" }, rest];
 }
 

@@ -185,7 +185,7 @@ function checkImage(source: Value, kind: Kind): void {
 
 function publicPorts({ project, target }: Context, source: Value, kind: Kind, note: Note): Set<number> | undefined {
   const message =
-    "the routes of this proxy would become public, because Ingresses are served on all addresses of the nodes";
+    "the routes of this proxy would become public, because hosts are served on all addresses of the nodes";
   const advice = "and give the routes that are not public a password or an allow list";
   const mode = source.get("network_mode");
   if (mode?.text.includes(":")) mode.fail(message, `remove this key, ${advice}`);

@@ -101,7 +101,7 @@ describe("Traefik's routers", () => {
     "Host(`a.test`",
     "Host(`a.test`) && !PathPrefix(`/admin`)",
     "PathRegexp(`a`)",
-  ])("rejects %s", (rule) => expect(() => converted({ web: labelled(`r.a.rule=${rule}`) })).toThrow("Ingress cannot"));
+  ])("rejects %s", (rule) => expect(() => converted({ web: labelled(`r.a.rule=${rule}`) })).toThrow("proxy cannot"));
 
   it.each([
     [["r.a.tls.certresolver=le"], "https"],

@@ -32,7 +32,7 @@ export function resolveRoutes(routes: readonly Route[]): Route[] {
     if (winner && protectionOf(route) !== "" && !coversPath(winner, route))
       refuse(
         route.origin,
-        `an Ingress cannot distinguish its path from that of ${winner.origin.name}`,
+        `the cluster's proxy cannot distinguish its path from that of ${winner.origin.name}`,
         "use one path for both",
       );
     return winner === undefined;

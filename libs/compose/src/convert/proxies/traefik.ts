@@ -63,7 +63,7 @@ function checkUnserved(blocked: Route, routes: readonly Route[]): void {
       (coversPath(route, blocked) || coversPath(blocked, route)),
   );
   if (served === undefined) return;
-  const reason = `it keeps requests from ${served.origin.name}, which an Ingress cannot do`;
+  const reason = `it keeps requests from ${served.origin.name}, which the cluster's proxy cannot do`;
   refuse(blocked.origin, reason, "route it to the same service, with the middleware ipallowlist");
 }
 
@@ -105,7 +105,7 @@ class Traefik {
       const others = routes.filter((route) => route.origin.name !== name && (route.backend ?? isRedirect(route)));
       if (others.some((route) => keyOf(route) === keyOf(match) && coversPath(route, match))) continue;
       at.fail(
-        `${name} excludes ${match.path}, which an Ingress cannot do`,
+        `${name} excludes ${match.path}, which the cluster's proxy cannot do`,
         `add a router for ${match.path}, or remove the negation`,
       );
     }
@@ -123,7 +123,7 @@ class Traefik {
         .some((one) => this.definitionOf(`${one}@file`.toLowerCase()).has("redirectscheme"));
       if (service === "noop@internal" ? redirects : service.endsWith("@internal")) continue;
       this.proxy?.source.fail(
-        `router ${name}@file would be lost: only the routers in labels become Ingresses`,
+        `router ${name}@file would be lost: only the routers in labels are translated`,
         "move it to the labels of a service, or remove it",
       );
     }
@@ -182,8 +182,8 @@ class Traefik {
       for (const name of labels.below(`${kind}.routers`).names) {
         const origin = originOf(`${kind} router ${name}`, first(labels.below(`${kind}.routers.${name}`)));
         const fix = "publish the service's port with the key ports, and remove the router";
-        if (this.proxy) origin.at.fail(`${origin.name} would be lost: an Ingress serves only HTTP`, fix);
-        origin.note("ignored", `an Ingress serves only HTTP; ${fix}`);
+        if (this.proxy) origin.at.fail(`${origin.name} would be lost: the cluster's proxy serves only HTTP`, fix);
+        origin.note("ignored", `the cluster's proxy serves only HTTP; ${fix}`);
       }
     }
     const [, legacy] = [...labels.entries].find(([name]) => name.endsWith("frontend.rule")) ?? [];
@@ -247,13 +247,13 @@ class Traefik {
     if (entryPoints.length === 0) {
       refuse(
         origin,
-        "its entry points look private, but an Ingress is served on ports 80 and 443",
+        "its entry points look private, but the cluster's proxy serves ports 80 and 443",
         "use a public entry point and an ipallowlist, or remove the router",
       );
     }
     const matches = parseRule(rule, (part) =>
       origin.at.fail(
-        `${origin.name}: an Ingress cannot match ${part}`,
+        `${origin.name}: the cluster's proxy cannot match ${part}`,
         "use Host, Path and PathPrefix with valid names, joined by && and ||",
       ),
     );
